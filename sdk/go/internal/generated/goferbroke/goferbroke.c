@@ -553,6 +553,15 @@ typedef struct gb_cluster_ids {
 } gb_cluster_ids;
 
 
+typedef enum gb_tie {
+    GB_TIE_NONE,
+
+    GB_TIE_TENTATIVE,
+
+    GB_TIE_GUARDED,
+} gb_tie;
+
+
 
 bool gb_cluster_ids_merge(gb_cluster_ids *ids, const gb_cluster_ids *other);
 
@@ -895,6 +904,14 @@ typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling 
 #define GB_JOURNAL_COMPACT_MIN (64 * GB_KIB)
 #define GB_JOURNAL_SYNC_MS 100
 #define GB_JOURNAL_RETRY_MS 1000
+
+
+
+#define GB_DROPPED_FILE_SIZE_MAX (128 * GB_MIB)
+#define GB_DROPPED_TOTAL_SIZE_MAX (256 * GB_MIB)
+#define GB_DROPPED_FILES_MAX 256
+#define GB_DROPPED_AGE_MAX_S (INT64_C(7) * 24 * 3600)
+#define GB_DROPPED_SWEEP_PAUSE_MS 3600000
 
 
 #define GB_STORED_ADDRESSES_MAX 64
@@ -2335,6 +2352,21 @@ typedef struct gb_stall_streak {
     bool is_reported;
 } gb_stall_streak;
 
+
+typedef enum gb_directory_content {
+    DIRECTORY_NONE,
+    DIRECTORY_EMPTY,
+    DIRECTORY_VALUES_ONLY,
+    DIRECTORY_IDS,
+} gb_directory_content;
+
+
+typedef enum gb_values_met {
+    VALUES_NOT_MET,
+    VALUES_MET_AT_JOIN,
+    VALUES_MET_LATER,
+} gb_values_met;
+
 struct gb_engine {
     const gb_allocator *allocator;
     gb_time_us now;
@@ -2401,14 +2433,10 @@ struct gb_engine {
         gb_cluster_ids ids;
         gb_cluster_ids abandoned;
         gb_time_us stays_until;
-        bool was_restored;
-        bool has_old_ids;
+        gb_directory_content directory;
+        gb_tie tie;
+        gb_values_met values_met;
         bool has_moved;
-        bool has_directory;
-        bool has_stored_values;
-        bool is_guarded;
-        bool has_met_values;
-        bool has_joined_values;
         uint32_t former_count;
         uint32_t former[ENGINE_FORMER_MAX];
         char refused[GB_NAME_SIZE_MAX + 1];
@@ -2468,6 +2496,7 @@ struct gb_engine {
         gb_time_us
             unheard_look_at;
         gb_time_us eldest_look_at;
+        gb_time_us heard_at;
     } retention;
 
 
@@ -2576,6 +2605,8 @@ struct gb_engine {
         uint64_t clock_offset;
         void (*observer)(void *user, const gb_record *record);
         void *observer_user;
+        void (*drop_observer)(void *user, gb_record *const *records, size_t count);
+        void *drop_observer_user;
         gb_shared_limits own_limits;
     } shared;
 
@@ -3070,7 +3101,8 @@ typedef struct gb_peer {
     bool was_dialled_to_leave : 1;
     bool is_passed_over : 1;
     uint16_t slot;
-    uint16_t accuser_count;
+    uint16_t accuser_count : 15;
+    bool is_unconfirmed : 1;
     uint16_t verdict_count : 15;
     bool holds_shared : 1;
     uint16_t news_ms;
@@ -3337,10 +3369,6 @@ void gb_engine_mark_listed(gb_engine *engine);
 
 
 
-
-
-
-
 #ifndef GB_ENGINE_SHARED_COMPLETENESS_H
 #define GB_ENGINE_SHARED_COMPLETENESS_H
 
@@ -3349,15 +3377,10 @@ void gb_engine_mark_listed(gb_engine *engine);
 typedef struct gb_completeness {
     bool is_restored;
     bool has_flag;
-    uint32_t obsolete_count;
-    gb_time_us look_at;
-    gb_time_us unsettled_at;
 } gb_completeness;
 
 
 gb_time_us gb_completeness_work(gb_engine *e, bool has_lanes);
-
-bool gb_completeness_misses_member(const gb_engine *e);
 
 bool gb_completeness_awaits_member(const gb_engine *e);
 
@@ -3419,6 +3442,328 @@ gb_slice gb_stamped_encode(const gb_stamped *stamped, uint8_t *buffer);
 int gb_stamped_compare(const gb_stamped *a, const gb_stamped *b);
 
 #endif
+#line 1 "csrc/platform/hash.h"
+
+
+#ifndef GB_PLATFORM_HASH_H
+#define GB_PLATFORM_HASH_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+
+
+#define GB_FNV1A_BASIS UINT64_C(0xcbf29ce484222325)
+#define GB_FNV1A_PRIME UINT64_C(0x00000100000001b3)
+
+
+
+
+static inline uint64_t gb_fnv1a(uint64_t hash, gb_slice bytes)
+{
+    for (size_t i = 0; i < bytes.len; i++) {
+        hash = (hash ^ bytes.base[i]) * GB_FNV1A_PRIME;
+    }
+    return hash;
+}
+
+
+
+static inline uint64_t gb_hash_mix(uint64_t value)
+{
+    value = (value ^ (value >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    value = (value ^ (value >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return value ^ (value >> 31);
+}
+
+
+static inline uint64_t gb_hash_combine(uint64_t a, uint64_t b)
+{
+    return gb_hash_mix(a + UINT64_C(0x9e3779b97f4a7c15) + gb_hash_mix(b));
+}
+
+
+
+
+uint64_t gb_hash_bytes(uint64_t seed, gb_slice bytes);
+
+#endif
+#line 1 "csrc/engine/shared/value_form.h"
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_VALUE_FORM_H
+#define GB_ENGINE_SHARED_VALUE_FORM_H
+
+
+
+
+
+
+
+#define GB_SHARED_PREFIX_SIZE (sizeof GB_GROUP_SHARED - 1)
+
+#define GB_WRITE_HEADER_SIZE_MAX (GB_STAMPED_HEADER_SIZE + GB_NAME_SIZE_MAX + 1 + 8 + 5 + 10)
+
+#define GB_WRITE_OWN_KEY_SIZE 40u
+
+
+#define GB_PROCESS_RECORDS_ALL (UINT64_C(1) << 63)
+
+
+enum {
+    GB_WRITE_SUMMARY = 252,
+    GB_WRITE_MARK = 253,
+    GB_WRITE_PURGE = 254,
+};
+
+
+typedef struct gb_write_id {
+    uint64_t process;
+    uint32_t number;
+} gb_write_id;
+
+typedef struct gb_write {
+    uint64_t stamp;
+    gb_slice writer;
+    uint8_t type;
+    gb_write_id id;
+    uint64_t written_ms;
+    gb_slice value;
+} gb_write;
+
+static inline bool gb_write_id_equal(gb_write_id a, gb_write_id b)
+{
+    return a.process == b.process && a.number == b.number;
+}
+
+static inline uint64_t gb_mark_process(uint64_t a, uint64_t b)
+{
+    return gb_hash_mix(gb_hash_mix(a) + b) >> 2;
+}
+
+static inline bool gb_is_lane_mark(const gb_write *mark)
+{
+    return mark->value.len == 0 && mark->id.process >> 62 == 0;
+}
+static inline bool gb_is_shared_group(gb_slice group)
+{
+    return group.len >= GB_SHARED_PREFIX_SIZE &&
+           memcmp(group.base, GB_GROUP_SHARED, GB_SHARED_PREFIX_SIZE) == 0;
+}
+static inline bool gb_write_is_value(const gb_write *write)
+{
+    return write->type < GB_VALUE_TYPE_COUNT;
+}
+static inline bool gb_write_is_bookkeeping(const gb_write *write)
+{
+    return !gb_write_is_value(write) && write->type != GB_VALUE_TOMBSTONE;
+}
+static inline uint64_t gb_later_stamp(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+
+gb_slice gb_shared_group(gb_slice group, uint8_t buffer[GB_GROUP_SIZE_MAX]);
+
+gb_slice gb_write_own_key(const gb_write *write, char buffer[GB_WRITE_OWN_KEY_SIZE]);
+
+bool gb_write_is_valid(const gb_record *record);
+
+gb_write gb_write_view(const gb_record *record);
+
+gb_slice gb_write_encode(const gb_write *write, uint8_t *buffer);
+
+#endif
+#line 1 "csrc/platform/buf.h"
+
+
+#ifndef GB_PLATFORM_BUF_H
+#define GB_PLATFORM_BUF_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+
+
+
+
+
+
+
+
+
+typedef struct gb_buf {
+    const gb_allocator *allocator;
+    uint8_t *base;
+    size_t len;
+    size_t capacity;
+    size_t limit;
+    gb_err err;
+} gb_buf;
+
+
+void gb_buf_init(gb_buf *buf, const gb_allocator *allocator, size_t limit);
+
+
+void gb_buf_deinit(gb_buf *buf);
+
+
+
+
+
+gb_err gb_buf_reserve(gb_buf *buf, size_t extra);
+
+
+
+uint8_t *gb_buf_extend(gb_buf *buf, size_t count);
+
+
+void gb_buf_append(gb_buf *buf, const void *bytes, size_t len);
+
+void gb_buf_append_slice(gb_buf *buf, gb_slice slice);
+void gb_buf_append_u8(gb_buf *buf, uint8_t value);
+void gb_buf_append_be16(gb_buf *buf, uint16_t value);
+void gb_buf_append_be32(gb_buf *buf, uint32_t value);
+void gb_buf_append_be64(gb_buf *buf, uint64_t value);
+
+
+void gb_buf_truncate(gb_buf *buf, size_t len);
+
+
+void gb_buf_consume(gb_buf *buf, size_t count);
+
+
+static inline gb_slice gb_buf_slice(const gb_buf *buf)
+{
+    return gb_slice_make(buf->base, buf->len);
+}
+
+#endif
+#line 1 "csrc/engine/shared/id_set.h"
+
+
+
+
+#ifndef GB_ENGINE_SHARED_ID_SET_H
+#define GB_ENGINE_SHARED_ID_SET_H
+
+
+
+
+
+typedef struct gb_id_range {
+    uint64_t process;
+    uint32_t after;
+    uint32_t last;
+} gb_id_range;
+
+void gb_id_set_init(gb_buf *set, const gb_allocator *allocator);
+
+void gb_id_set_clear(gb_buf *set);
+
+void gb_id_set_move(gb_buf *set, gb_buf *source);
+
+
+void gb_id_set_add_range(gb_buf *set, gb_id_range range);
+static inline void gb_id_set_add(gb_buf *set, gb_write_id id)
+{
+    gb_id_set_add_range(set, (gb_id_range){id.process, id.number - 1, id.number});
+}
+
+void gb_id_set_add_all(gb_buf *set, const gb_buf *other);
+
+void gb_id_set_normalize(gb_buf *set);
+
+void gb_id_set_subtract(gb_buf *set, const gb_buf *other);
+
+bool gb_id_set_has(const gb_buf *set, gb_write_id id);
+bool gb_id_set_has_all(const gb_buf *set, const gb_buf *other);
+bool gb_id_set_has_any(const gb_buf *set, const gb_buf *other);
+
+uint32_t gb_id_set_last(const gb_buf *set, uint64_t process);
+bool gb_id_set_is_normalized(const gb_buf *set);
+
+static inline size_t gb_id_set_count(const gb_buf *set)
+{
+    return set->len / sizeof(gb_id_range);
+}
+static inline gb_id_range *gb_id_set_ranges(const gb_buf *set)
+{
+    return (gb_id_range *)(void *)set->base;
+}
+
+#endif
+#line 1 "csrc/engine/shared/history.h"
+
+
+
+
+
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_HISTORY_H
+#define GB_ENGINE_SHARED_HISTORY_H
+
+
+
+
+
+#define GB_HISTORY_PROCESSES_MAX 65536u
+
+#define GB_HISTORY_AHEAD_MAX 200000u
+
+typedef struct gb_history {
+    gb_buf obsolete;
+    gb_buf losers;
+    gb_time_us review_at;
+    gb_time_us reviewed_at;
+    uint64_t purged_until;
+
+
+    gb_buf unshared;
+    uint32_t waiting_count;
+    uint32_t ahead_count;
+    uint64_t first_ahead;
+    uint32_t outdated_count;
+    uint32_t revived_count;
+} gb_history;
+
+
+typedef enum gb_review_moment {
+    GB_REVIEW_CATCHING_UP,
+    GB_REVIEW_CAUGHT_UP,
+} gb_review_moment;
+
+void gb_history_init(gb_history *history, const gb_allocator *allocator);
+void gb_history_deinit(gb_history *history);
+
+
+bool gb_history_is_deletion_ahead(const gb_engine *e, const gb_write *write);
+
+bool gb_history_excludes(const gb_engine *e, const gb_write *write);
+
+gb_err gb_history_add_loser(gb_engine *e, gb_write_id id);
+
+void gb_history_review_later(gb_engine *e);
+
+void gb_history_review_soon(gb_engine *e);
+
+void gb_history_follow_clock(gb_engine *e);
+
+
+gb_err gb_history_review(gb_engine *e, gb_review_moment moment);
+
+#endif
 #line 1 "csrc/engine/shared/table.h"
 
 
@@ -3450,8 +3795,9 @@ typedef struct gb_shared_entry {
     bool has_more_copies;
     bool has_own_copy_expired;
 
-    bool is_obsolete;
-    bool is_marked;
+
+    bool is_adopted;
+    bool has_lost_blind_write;
     gb_time_us ends_at;
 } gb_shared_entry;
 
@@ -3571,259 +3917,7 @@ bool gb_lifetime_end(gb_engine *e, gb_shared_entry *entry);
 gb_time_us gb_lifetime_work(gb_engine *e);
 
 #endif
-#line 1 "csrc/platform/hash.h"
-
-
-#ifndef GB_PLATFORM_HASH_H
-#define GB_PLATFORM_HASH_H
-
-#include <stddef.h>
-#include <stdint.h>
-
-
-
-#define GB_FNV1A_BASIS UINT64_C(0xcbf29ce484222325)
-#define GB_FNV1A_PRIME UINT64_C(0x00000100000001b3)
-
-
-
-
-static inline uint64_t gb_fnv1a(uint64_t hash, gb_slice bytes)
-{
-    for (size_t i = 0; i < bytes.len; i++) {
-        hash = (hash ^ bytes.base[i]) * GB_FNV1A_PRIME;
-    }
-    return hash;
-}
-
-
-
-static inline uint64_t gb_hash_mix(uint64_t value)
-{
-    value = (value ^ (value >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    value = (value ^ (value >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return value ^ (value >> 31);
-}
-
-
-static inline uint64_t gb_hash_combine(uint64_t a, uint64_t b)
-{
-    return gb_hash_mix(a + UINT64_C(0x9e3779b97f4a7c15) + gb_hash_mix(b));
-}
-
-
-
-
-uint64_t gb_hash_bytes(uint64_t seed, gb_slice bytes);
-
-#endif
-#line 1 "csrc/engine/shared/value_form.h"
-
-
-
-
-
-#ifndef GB_ENGINE_SHARED_VALUE_FORM_H
-#define GB_ENGINE_SHARED_VALUE_FORM_H
-
-
-
-
-
-
-
-#define GB_SHARED_PREFIX_SIZE (sizeof GB_GROUP_SHARED - 1)
-
-#define GB_WRITE_HEADER_SIZE_MAX (GB_STAMPED_HEADER_SIZE + GB_NAME_SIZE_MAX + 1 + 8 + 5 + 10)
-
-#define GB_WRITE_OWN_KEY_SIZE 32u
-#define GB_MARK_SIZE_MAX 140u
-
-
-#define GB_PROCESS_MARKS_ALL (UINT64_C(1) << 63)
-
-#define GB_PROCESS_BELOW_PURGE (UINT64_C(1) << 62)
-
-#define GB_PROCESS_DEPTH_SHIFT 58
-#define GB_PROCESS_DEPTH_MAX 16u
-
-
-enum {
-    GB_WRITE_MARK = 253,
-    GB_WRITE_PURGE = 254,
-};
-
-
-typedef struct gb_write_id {
-    uint64_t process;
-    uint32_t number;
-} gb_write_id;
-
-typedef struct gb_write {
-    uint64_t stamp;
-    gb_slice writer;
-    uint8_t type;
-    gb_write_id id;
-    uint64_t written_ms;
-    gb_slice value;
-} gb_write;
-
-static inline bool gb_write_id_equal(gb_write_id a, gb_write_id b)
-{
-    return a.process == b.process && a.number == b.number;
-}
-
-
-static inline uint32_t gb_process_depth(uint64_t process)
-{
-    bool is_below =
-        (process & GB_PROCESS_MARKS_ALL) != 0 && (process & GB_PROCESS_BELOW_PURGE) != 0;
-    return is_below ? (uint32_t)(process >> GB_PROCESS_DEPTH_SHIFT) % GB_PROCESS_DEPTH_MAX + 1 : 0;
-}
-
-static inline gb_write_id gb_depth_bound(uint32_t depth, uint64_t stamp)
-{
-    uint64_t second = stamp / 1000000 + 1;
-    return (gb_write_id){UINT64_MAX - depth, second < UINT32_MAX ? (uint32_t)second : UINT32_MAX};
-}
-static inline bool gb_is_depth_bound(gb_write_id id)
-{
-    return id.process >= UINT64_MAX - GB_PROCESS_DEPTH_MAX;
-}
-
-static inline uint64_t gb_mark_process(uint64_t a, uint64_t b)
-{
-    return gb_hash_mix(gb_hash_mix(a) + b) >> 2;
-}
-static inline bool gb_is_shared_group(gb_slice group)
-{
-    return group.len >= GB_SHARED_PREFIX_SIZE &&
-           memcmp(group.base, GB_GROUP_SHARED, GB_SHARED_PREFIX_SIZE) == 0;
-}
-static inline bool gb_write_is_value(const gb_write *write)
-{
-    return write->type < GB_VALUE_TYPE_COUNT;
-}
-
-
-gb_slice gb_shared_group(gb_slice group, uint8_t buffer[GB_GROUP_SIZE_MAX]);
-
-gb_slice gb_write_own_key(const gb_write *write, char buffer[GB_WRITE_OWN_KEY_SIZE]);
-
-bool gb_write_is_valid(const gb_record *record);
-
-gb_write gb_write_view(const gb_record *record);
-
-gb_slice gb_write_encode(const gb_write *write, uint8_t *buffer);
-
-#endif
-#line 1 "csrc/platform/buf.h"
-
-
-#ifndef GB_PLATFORM_BUF_H
-#define GB_PLATFORM_BUF_H
-
-#include <stddef.h>
-#include <stdint.h>
-
-
-
-
-
-
-
-
-
-
-typedef struct gb_buf {
-    const gb_allocator *allocator;
-    uint8_t *base;
-    size_t len;
-    size_t capacity;
-    size_t limit;
-    gb_err err;
-} gb_buf;
-
-
-void gb_buf_init(gb_buf *buf, const gb_allocator *allocator, size_t limit);
-
-
-void gb_buf_deinit(gb_buf *buf);
-
-
-
-
-
-gb_err gb_buf_reserve(gb_buf *buf, size_t extra);
-
-
-
-uint8_t *gb_buf_extend(gb_buf *buf, size_t count);
-
-
-void gb_buf_append(gb_buf *buf, const void *bytes, size_t len);
-
-void gb_buf_append_slice(gb_buf *buf, gb_slice slice);
-void gb_buf_append_u8(gb_buf *buf, uint8_t value);
-void gb_buf_append_be16(gb_buf *buf, uint16_t value);
-void gb_buf_append_be32(gb_buf *buf, uint32_t value);
-void gb_buf_append_be64(gb_buf *buf, uint64_t value);
-
-
-void gb_buf_truncate(gb_buf *buf, size_t len);
-
-
-void gb_buf_consume(gb_buf *buf, size_t count);
-
-
-static inline gb_slice gb_buf_slice(const gb_buf *buf)
-{
-    return gb_slice_make(buf->base, buf->len);
-}
-
-#endif
-#line 1 "csrc/engine/shared/id_set.h"
-
-
-#ifndef GB_ENGINE_SHARED_ID_SET_H
-#define GB_ENGINE_SHARED_ID_SET_H
-
-
-
-
-
-typedef struct gb_id_range {
-    uint64_t process;
-    uint32_t after;
-    uint32_t last;
-} gb_id_range;
-
-void gb_id_set_init(gb_buf *set, const gb_allocator *allocator);
-void gb_id_set_add_range(gb_buf *set, gb_id_range range);
-static inline void gb_id_set_add(gb_buf *set, gb_write_id id)
-{
-    gb_id_set_add_range(set, (gb_id_range){id.process, id.number - 1, id.number});
-}
-
-void gb_id_set_normalize(gb_buf *set);
-
-const gb_id_range *gb_id_set_find(const gb_buf *set, gb_write_id id);
-
-static inline size_t gb_id_set_count(const gb_buf *set)
-{
-    return set->len / sizeof(gb_id_range);
-}
-static inline gb_id_range *gb_id_set_ranges(const gb_buf *set)
-{
-    return (gb_id_range *)(void *)set->base;
-}
-
-#endif
 #line 1 "csrc/engine/shared/purge.h"
-
-
-
-
 
 
 
@@ -3835,50 +3929,101 @@ static inline gb_id_range *gb_id_set_ranges(const gb_buf *set)
 
 
 
-#define GB_PURGE_PROCESSES_MAX 65536u
-
 typedef struct gb_purge_plan {
-    gb_time_us at;
-    uint64_t candidates_hash;
-    bool has_chosen;
-    uint64_t until;
+    gb_time_us purge_at;
+    gb_time_us share_at;
+    gb_buf unshared;
+    uint64_t lasting_weight;
 } gb_purge_plan;
 
+void gb_purge_init(gb_purge_plan *plan, const gb_allocator *allocator);
+void gb_purge_deinit(gb_purge_plan *plan);
 
-
-bool gb_purge_record_is_valid(gb_slice bytes);
-uint32_t gb_purge_record_count(gb_slice bytes);
-
-
-gb_write_id gb_purge_record_last_at(gb_slice bytes, uint32_t position);
-uint32_t gb_purge_record_last(gb_slice bytes, uint64_t process);
-bool gb_purge_record_names(gb_slice bytes, gb_write_id id);
-
-void gb_purge_record_collect(gb_slice bytes, gb_buf *set);
-
-void gb_purge_record_encode(gb_buf *out, const gb_buf *obsolete, const gb_buf *known,
-                            uint32_t in_use_count);
-
-
-
-
-bool gb_purge_names(const gb_engine *e, gb_write_id id);
-
-uint32_t gb_purge_depth_at(const gb_engine *e, uint64_t stamp);
-
-bool gb_purge_makes_obsolete(const gb_engine *e, const gb_write *write);
-
-void gb_purge_collect_known(const gb_engine *e, gb_buf *set);
+void gb_purge_postpone(gb_purge_plan *plan);
 
 gb_time_us gb_purge_work(gb_engine *e);
-void gb_purge_cancel(gb_engine *e);
 
-uint64_t gb_purge_settle_time(const gb_engine *e);
+void gb_purge_hand_over(gb_engine *e);
 
-bool gb_purge_is_pulling(const gb_engine *e);
+#endif
+#line 1 "csrc/engine/shared/summary.h"
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_SUMMARY_H
+#define GB_ENGINE_SHARED_SUMMARY_H
+
+
+
+typedef enum gb_summary_kind {
+    GB_SUMMARY_REPORT = 0,
+    GB_SUMMARY_FULL = 1,
+} gb_summary_kind;
+
+typedef struct gb_summary {
+    gb_summary_kind kind;
+    uint64_t purged_until;
+    gb_buf obsolete;
+    gb_buf needed;
+} gb_summary;
+
+void gb_summary_init(gb_summary *summary, gb_summary_kind kind, const gb_allocator *allocator);
+void gb_summary_deinit(gb_summary *summary);
+
+gb_err gb_summary_error(const gb_summary *summary);
+
+void gb_summary_normalize(gb_summary *summary);
+
+
+void gb_summary_encode(const gb_summary *summary, gb_buf *out);
+
+bool gb_summary_read_head(gb_slice bytes, gb_summary *out);
+
+void gb_summary_decode(gb_slice bytes, gb_summary *out);
+
+#endif
+#line 1 "csrc/engine/shared/report.h"
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_REPORT_H
+#define GB_ENGINE_SHARED_REPORT_H
+
+
+
+
+
+typedef struct gb_report {
+    gb_summary summary;
+    gb_write_id first_id;
+    bool is_changed;
+} gb_report;
+
+void gb_report_init(gb_report *report, const gb_allocator *allocator);
+void gb_report_deinit(gb_report *report);
+
+void gb_report_restart(gb_report *report);
+void gb_report_add(gb_report *report, gb_write_id replaced, gb_write_id replacement);
+
+void gb_report_publish(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/shared/values.h"
+
+
+
+
+
+
+
+
+
+
 
 
 
@@ -3902,9 +4047,9 @@ bool gb_purge_is_pulling(const gb_engine *e);
 
 
 
-#define GB_SHARED_ENTRIES_MAX 750000u
 
-#define GB_SHARED_PURGES_MAX 64u
+
+#define GB_SHARED_ENTRIES_MAX 750000u
 
 #define GB_SHARED_CLOCK_LEAD_MAX (300 * ENGINE_S)
 
@@ -3922,16 +4067,20 @@ typedef struct gb_shared_values {
     gb_shared_table table;
     bool needs_rescan;
     bool is_restoring;
+    bool has_restored;
+    bool has_lanes;
     gb_completeness completeness;
     gb_lifetimes lifetimes;
     gb_departed departed;
+    gb_history history;
+    gb_report report;
+    gb_purge_plan plan;
 
     uint64_t key_count;
     uint64_t bytes;
     uint64_t tombstone_count;
     uint64_t hidden_count;
-    uint64_t mark_count;
-    uint64_t lasting_mark_count;
+    uint64_t bookkeeping_weight;
 
     uint64_t key_limit;
     uint64_t bytes_limit;
@@ -3939,16 +4088,9 @@ typedef struct gb_shared_values {
     uint64_t key_size_limit;
     uint64_t group_size_limit;
 
-
-    gb_write purges[GB_SHARED_PURGES_MAX + 1];
-    uint32_t purge_count;
-    uint64_t purged_until;
-    gb_purge_plan plan;
-    bool has_refused_marked;
-
     uint64_t clock;
-
-    gb_write_id last_ids[GB_PROCESS_DEPTH_MAX + 1];
+    uint64_t least_stamp;
+    gb_write_id last_id;
     uint64_t writes;
     uint64_t refused;
 
@@ -3970,6 +4112,20 @@ static inline uint64_t gb_values_wall_us(const gb_engine *e)
 }
 
 uint32_t gb_values_process_tag(uint64_t instance);
+static inline bool gb_values_is_own(const gb_engine *e, gb_write_id id)
+{
+    return (uint32_t)id.process == gb_values_process_tag(e->instance);
+}
+
+static inline uint64_t gb_values_weight(const gb_write *write)
+{
+    return 1 + write->value.len / 4096;
+}
+
+static inline bool gb_values_is_published(const gb_engine *e, const gb_record *record)
+{
+    return gb_record_is_visible(record, e->now) && gb_is_shared_group(gb_record_group(record));
+}
 
 
 gb_err gb_values_open(gb_engine *e);
@@ -3985,6 +4141,12 @@ static inline bool gb_values_are_dirty(const gb_engine *e)
 
 
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes);
+
+gb_err gb_values_finish_sync(gb_engine *e);
+
+bool gb_values_is_pulling(const gb_engine *e);
+
+gb_err gb_values_review(gb_engine *e);
 void gb_values_follow_config(gb_engine *e);
 
 void gb_values_set_limits(gb_engine *e, const gb_shared_limits *limits);
@@ -3994,15 +4156,34 @@ uint64_t gb_values_limit(const gb_engine *e, const char *key, uint32_t own);
 
 gb_err gb_values_open_record(const gb_engine *e, const gb_delta *delta, gb_record **out);
 
+gb_err gb_values_open_tombstone(const gb_engine *e, const gb_record *value, gb_record **out);
+
+
+gb_err gb_values_merge(gb_engine *e, const gb_record *record, gb_lifetime life,
+                       gb_shared_entry **entry);
+
 gb_err gb_values_put(gb_engine *e, gb_shared_entry **entry, const gb_record *record);
 
-gb_err gb_values_derive(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
-                        gb_shared_entry *entry);
+gb_err gb_values_put_derived(gb_engine *e, const gb_record *record);
 
-void gb_values_remove_obsolete(gb_engine *e, bool has_all);
+void gb_values_remove(gb_engine *e, gb_shared_entry *entry);
+
+void gb_values_count(gb_shared_values *v, const gb_record *record, int sign);
 
 
-gb_err gb_values_write_purge(gb_engine *e, uint64_t until, gb_slice record);
+void gb_values_check(const gb_engine *e);
+
+
+void gb_values_store(const gb_engine *e, const gb_record *record);
+void gb_values_report_drops(const gb_engine *e, gb_record *const *records, size_t count);
+
+
+gb_write_id gb_values_next_id(const gb_engine *e);
+
+uint64_t gb_values_next_stamp(const gb_engine *e);
+
+
+gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id first_id);
 
 gb_err gb_values_set_flag(gb_engine *e, const char *group_name, const char *name, bool is_set);
 bool gb_values_has_flag(const gb_participant *member, const char *group_name, const char *name);
@@ -4014,6 +4195,9 @@ gb_err gb_values_get(const gb_engine *e, gb_time_us now, gb_slice group, gb_slic
 
 
 uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice key);
+
+
+bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key);
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
                        gb_slice key, uint64_t version);
 
@@ -5388,6 +5572,8 @@ typedef enum gb_problem_id {
     GB_PROBLEM_SHARED_VALUES_OUTDATED,
     GB_PROBLEM_SHARED_NEAR_LIMIT,
     GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR,
+    GB_PROBLEM_SHARED_VALUES_DROPPED,
+    GB_PROBLEM_SHARED_VALUES_REVIVED,
     GB_PROBLEM_CODE_COUNT,
 
     GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
@@ -5520,6 +5706,8 @@ void gb_problems_set(gb_problems *problems, gb_problem_id id, const char *subjec
 void gb_problems_update(gb_problems *problems, const gb_problem_kind *kind, const char *subject,
                         const char *detail);
 
+void gb_problems_note(gb_problems *problems, gb_problem_id id, const char *detail);
+
 
 
 void gb_problems_note_joining(gb_problems *problems, gb_problem_id id, const char *attempt);
@@ -5536,12 +5724,74 @@ gb_err gb_problems_visit(gb_problems *problems,
                          bool (*visit)(void *user, const gb_problem *problem), void *user);
 
 #endif
+#line 1 "csrc/store/dropped.h"
+
+
+
+
+
+
+#ifndef GB_STORE_DROPPED_H
+#define GB_STORE_DROPPED_H
+
+
+
+
+
+#define GB_DROPPED_FOLDER "dropped"
+#define GB_DROPPED_NAME_SIZE (sizeof "20260131T235959.999Z.jsonl")
+
+typedef struct gb_dropped_value {
+    gb_shared_value value;
+    gb_record *record;
+} gb_dropped_value;
+
+
+typedef struct gb_dropped {
+    const gb_allocator *allocator;
+    uint64_t size_max;
+    uint64_t size;
+    gb_dropped_value *values;
+    size_t count;
+    size_t capacity;
+    size_t omitted_count;
+} gb_dropped;
+
+
+typedef struct gb_drop_report {
+    size_t count;
+    size_t saved_count;
+    int status;
+    char name[GB_DROPPED_NAME_SIZE];
+} gb_drop_report;
+
+void gb_dropped_init(gb_dropped *dropped, const gb_allocator *allocator, uint64_t size_max);
+void gb_dropped_deinit(gb_dropped *dropped);
+
+void gb_dropped_add(gb_dropped *dropped, gb_record *record, gb_time_us now);
+
+static inline size_t gb_dropped_total(const gb_dropped *dropped)
+{
+    return dropped->count + dropped->omitted_count;
+}
+
+
+
+
+
+gb_drop_report gb_dropped_save(int directory, const gb_dropped *dropped, uint64_t wall_ms);
+
+
+bool gb_dropped_sweep(int directory, const char *kept_name, uint64_t wall_ms);
+
+#endif
 #line 1 "csrc/monitor/problems/conditions.h"
 
 
 
 #ifndef GB_TRANSPORT_PROBLEMS_CONDITIONS_H
 #define GB_TRANSPORT_PROBLEMS_CONDITIONS_H
+
 
 
 
@@ -5585,6 +5835,10 @@ bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
 
 bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
                             uint64_t clock_error_us);
+
+void gb_report_revived(gb_problems *problems, uint64_t count);
+
+void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, const char *directory);
 
 
 
@@ -5812,8 +6066,10 @@ static inline bool gb_key_filter_may_hold(const gb_key_filter *filter, gb_slice 
 
 
 
+
 #ifndef GB_TRANSPORT_STORE_STORE_H
 #define GB_TRANSPORT_STORE_STORE_H
+
 
 
 
@@ -5863,6 +6119,8 @@ typedef struct gb_store_hooks {
     void (*changed)(void *user, int before, int status);
 
     void (*synced)(void *user, int status, int shared_status);
+
+    void (*saved_dropped)(void *user, const gb_drop_report *report);
 } gb_store_hooks;
 
 
@@ -5875,6 +6133,9 @@ bool gb_store_is_running(const gb_store *store);
 void gb_store_changed(gb_store *store, const gb_record *record);
 
 void gb_store_shared_changed(gb_store *store, const gb_record *record);
+
+
+void gb_store_save_dropped(gb_store *store, gb_record *const *records, size_t count);
 
 void gb_store_sync(gb_store *store);
 
@@ -6220,6 +6481,7 @@ typedef struct gb_problem_checks {
     gb_time_us pacing_at;
     gb_time_us shared_at;
     gb_time_us shared_from_us;
+    uint64_t revived_count;
     gb_time_us dates_at;
     gb_time_us dates_from_us;
 
@@ -6798,20 +7060,34 @@ static inline gb_slice gb_writer_slice_of(const gb_writer *writer)
 
 #define GB_IDENTITY_FORMER_SIZE_MAX 512u
 
+
+typedef enum gb_dialled {
+    GB_DIALLED_ADDRESS,
+    GB_DIALLED_SEED,
+    GB_DIALLED_KNOWN_SEED,
+} gb_dialled;
+
 typedef struct gb_identity {
     bool is_present;
-    bool is_to_seed;
-    bool is_to_known_seed;
-
-    bool is_guarded;
-
-    bool is_tentative;
+    gb_dialled dialled;
+    gb_tie tie;
     bool has_moved;
     bool is_new;
     gb_cluster_ids ids;
     gb_slice expected;
     gb_slice former;
 } gb_identity;
+
+static inline bool gb_identity_is_to_seed(const gb_identity *identity)
+{
+    return identity->dialled != GB_DIALLED_ADDRESS;
+}
+
+
+static inline bool gb_identity_offers_directory(const gb_identity *identity)
+{
+    return identity->tie != GB_TIE_NONE && gb_identity_is_to_seed(identity);
+}
 
 
 
@@ -8625,6 +8901,9 @@ void probe_deinit(gb_engine *e);
 gb_time_us peer_forget_departed(gb_engine *e);
 
 
+void gb_retention_note_contact(gb_engine *e);
+
+
 bool peer_is_over(gb_engine *e, const gb_index_entry *entry);
 
 void peer_note_departed(gb_engine *e, gb_peer__peer *peer, const gb_link__link *link,
@@ -8723,10 +9002,7 @@ void gb_guard_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
 bool gb_guard_is_cluster_of_one(const gb_engine *e);
 
 bool gb_guard_is_new(const gb_engine *e);
-
-bool gb_guard_is_on(const gb_engine *e);
-
-bool gb_guard_is_tentative(const gb_engine *e);
+gb_tie gb_guard_tie(const gb_engine *e);
 
 bool gb_guard_may_move(const gb_engine *e);
 
@@ -8734,7 +9010,8 @@ bool gb_guard_may_follow(const gb_engine *e);
 
 bool gb_guard_is_move(const gb_engine *e, const gb_identity *theirs);
 
-void gb_guard_meet(gb_engine *e, const gb_identity *theirs);
+
+void gb_guard_meet(gb_engine *e, const gb_identity *theirs, bool is_first);
 
 gb_slice gb_guard_former_members(const gb_engine *e, uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX]);
 
@@ -8870,6 +9147,51 @@ bool gb_cluster_settings_merge(gb_cluster_config *c);
 void gb_cluster_settings_give(gb_cluster_config *c, const gb_engine_settings *given);
 
 void gb_cluster_settings_end_override(gb_cluster_config *c, gb_slice key);
+
+#endif
+#line 1 "csrc/engine/shared/storage.h"
+
+
+#ifndef GB_ENGINE_SHARED_STORAGE_H
+#define GB_ENGINE_SHARED_STORAGE_H
+
+
+
+
+
+
+
+typedef void gb_shared_observer(void *user, const gb_record *record);
+
+
+
+void gb_shared_observe(gb_engine *e, gb_shared_observer *observer, void *user);
+
+void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
+                             void *user);
+
+
+
+typedef void gb_shared_drop_observer(void *user, gb_record *const *records, size_t count);
+
+
+void gb_shared_observe_drops(gb_engine *e, gb_shared_drop_observer *observer, void *user);
+
+
+
+gb_err gb_shared_end_restore(gb_engine *e);
+
+typedef struct gb_shared_doubts {
+
+
+    uint32_t outdated_count;
+
+
+    uint32_t revived_count;
+
+    uint64_t clock_error_us;
+} gb_shared_doubts;
+gb_shared_doubts gb_shared_take_doubts(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/core/link_table.h"
@@ -9042,6 +9364,7 @@ void know_deinit(gb_engine *e, gb_link__link *link);
 
 void know_redefine(gb_engine *e, uint32_t slot);
 void know_redefine_on(gb_link__link *link, uint32_t slot);
+
 
 bool know_define(gb_engine *e, gb_link__link *link, const uint32_t *slots, uint32_t count);
 void raise_known(gb_engine *e, gb_link__link *link, uint32_t slot, gb_lane lane, uint64_t version);
@@ -9285,6 +9608,7 @@ typedef struct gb_messaging {
     uint32_t sync_count;
     uint32_t reserved_open_count;
     uint32_t paced_count;
+    uint32_t early_count;
 
 
     gb_hash_map inbounds;
@@ -9369,6 +9693,15 @@ static inline gb_slice slice_move(gb_slice slice, uint8_t **at)
 
 #define SYNC_TEXT_SIZE 80
 
+
+typedef enum gb_sync_stage {
+    SYNC_JOINING,
+    SYNC_JOINED,
+    SYNC_KNOWS_MEMBERS,
+    SYNC_CAUGHT_UP,
+} gb_sync_stage;
+
+gb_sync_stage gb_sync_stage_of(gb_engine *e);
 
 
 bool sync_check(gb_engine *e);
@@ -10221,7 +10554,10 @@ typedef struct gb_outbound {
     gb_blob *payload;
     gb_time_us started_at;
     gb_time_us deadline;
+
+    gb_member_filter *early_filter;
     bool is_finished;
+    bool is_shared;
     bool is_paced;
     uint64_t epoch;
     gb_time_us look_at;
@@ -10243,7 +10579,8 @@ typedef struct gb_outbound {
     gb_route_edge avoided[OUTBOUND_AVOIDED_MAX];
 
     uint32_t target_count;
-    gb_target targets[];
+    gb_target *targets;
+    gb_target first_targets[];
 } gb_outbound;
 
 void outbound_init(gb_engine *e, gb_messaging *m);
@@ -10280,6 +10617,12 @@ typedef struct gb_selection_list {
 
 bool selection_make(const gb_engine *e, const gb_call *call, gb_selection_list *out);
 void selection_free(const gb_engine *e, gb_selection_list *list);
+
+size_t gb_selection_size(const gb_selection_list *list);
+
+void gb_selection_store(const gb_selection_list *list, gb_target *memory);
+
+gb_member_filter *gb_selection_copy_filter(const gb_engine *e, const gb_member_filter *filter);
 
 #endif
 #line 1 "csrc/engine/messaging/sending.h"
@@ -10611,6 +10954,117 @@ void stalls_link_closed(gb_engine *e, const gb_link__link *link, const gb_link__
 void stalls_link_opened(gb_engine *e, const gb_peer__peer *peer);
 
 #endif
+#line 1 "csrc/engine/shared/adoption.h"
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_ADOPTION_H
+#define GB_ENGINE_SHARED_ADOPTION_H
+
+
+
+
+
+typedef enum gb_claim_state {
+    GB_CLAIM_WAITING,
+    GB_CLAIM_ADOPTED_NOW,
+    GB_CLAIM_ADOPTED_BEFORE,
+} gb_claim_state;
+
+
+typedef struct gb_claim__adoption {
+    gb_shared_entry *entry;
+    gb_summary summary;
+    gb_buf missing;
+    gb_claim_state state;
+} gb_claim__adoption;
+
+typedef struct gb_adoption {
+    gb_buf held;
+    gb_buf claims;
+} gb_adoption;
+
+
+
+gb_err gb_adoption_open(const gb_engine *e, const gb_buf *obsolete, gb_review_moment moment,
+                        gb_adoption *out);
+void gb_adoption_close(gb_adoption *adoption);
+
+static inline size_t gb_adoption_count(const gb_adoption *adoption)
+{
+    return adoption->claims.len / sizeof(gb_claim__adoption);
+}
+static inline gb_claim__adoption *gb_adoption_at(const gb_adoption *adoption, size_t position)
+{
+    return (gb_claim__adoption *)(void *)adoption->claims.base + position;
+}
+
+#endif
+#line 1 "csrc/engine/shared/legacy.h"
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_LEGACY_H
+#define GB_ENGINE_SHARED_LEGACY_H
+
+
+
+
+
+bool gb_legacy_is_valid(const gb_write *write);
+
+
+void gb_legacy_add_marked(const gb_write *mark, gb_buf *set);
+
+bool gb_legacy_is_mark_in(const gb_write *mark, const gb_buf *set);
+
+
+bool gb_legacy_may_trust_marks(const gb_engine *e);
+
+
+
+void gb_legacy_read_purge(const gb_write *purge, gb_summary *out);
+
+
+void gb_legacy_spare_later_writes(const gb_shared_table *table, gb_summary *purge);
+
+
+static inline bool gb_legacy_is_from_0_3(gb_write_id id)
+{
+    return (id.process & GB_PROCESS_RECORDS_ALL) == 0;
+}
+
+
+
+#define GB_STORED_SUMMARY_GROUP "shared"
+
+gb_slice gb_legacy_stored_group(const gb_record *record);
+
+bool gb_legacy_read_stored(gb_delta *delta);
+
+#endif
+#line 1 "csrc/engine/shared/support.h"
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_SUPPORT_H
+#define GB_ENGINE_SHARED_SUPPORT_H
+
+
+
+
+
+gb_err gb_support_settle(gb_adoption *adoption);
+
+#endif
 #line 1 "csrc/engine/shared/holders.h"
 
 
@@ -10641,6 +11095,8 @@ uint32_t gb_holders_count(const gb_engine *e, const gb_shared_table *table, gb_s
 bool gb_holders_are_enough(const gb_engine *e, const gb_shared_table *table,
                            gb_shared_entry *entry);
 
+bool gb_holders_misses_member(const gb_engine *e);
+
 bool gb_holders_is_cut_off(const gb_engine *e);
 
 gb_err gb_holders_publish(gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry);
@@ -10656,67 +11112,6 @@ bool gb_holders_have_all(const gb_shared_table *table);
 bool gb_holders_has_new_link(const gb_engine *e);
 
 uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table);
-
-#endif
-#line 1 "csrc/engine/shared/marks.h"
-
-
-
-
-
-
-
-#ifndef GB_ENGINE_SHARED_MARKS_H
-#define GB_ENGINE_SHARED_MARKS_H
-
-
-
-
-bool gb_mark_is_valid(const gb_write *mark);
-
-bool gb_mark_next(const gb_write *mark, uint32_t *position, gb_write_id *id);
-
-
-gb_shared_entry *gb_marks_find(const gb_engine *e, uint64_t process);
-
-gb_shared_entry *gb_marks_naming(const gb_engine *e, gb_write_id id);
-
-
-gb_err gb_marks_add(gb_engine *e, const gb_write *loser, const gb_write *winner);
-
-gb_err gb_marks_put_single(gb_engine *e, gb_write_id id);
-
-gb_err gb_marks_merge(gb_engine *e, const gb_write *mark, gb_shared_entry *entry);
-
-#endif
-#line 1 "csrc/engine/shared/storage.h"
-
-
-#ifndef GB_ENGINE_SHARED_STORAGE_H
-#define GB_ENGINE_SHARED_STORAGE_H
-
-
-
-
-
-
-
-typedef void gb_shared_observer(void *user, const gb_record *record);
-
-
-
-void gb_shared_observe(gb_engine *e, gb_shared_observer *observer, void *user);
-
-void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
-                             void *user);
-
-typedef struct gb_shared_doubts {
-
-    uint32_t outdated_count;
-
-    uint64_t clock_error_us;
-} gb_shared_doubts;
-gb_shared_doubts gb_shared_take_doubts(gb_engine *e);
 
 #endif
 #line 1 "csrc/monitor/inspect/question.h"
@@ -11614,6 +12009,8 @@ gb_err gb_node_start_store(gb_node *node);
 
 void gb_node_on_shared(void *user, const gb_record *record);
 
+void gb_node_on_shared_drops(void *user, gb_record *const *records, size_t count);
+
 void gb_node_store_generation(gb_node *node, uint64_t generation);
 
 void gb_node_use_stored_seeds(gb_node *node);
@@ -11824,22 +12221,22 @@ typedef enum gb_name_kind {
 } gb_name_kind;
 
 
-typedef struct gb_claim {
+typedef struct gb_claim__identity {
     const gb_slice *cluster;
     const gb_slice *name;
-} gb_claim;
+} gb_claim__identity;
 
 
 gb_err gb_identity_validate(const char *pattern, gb_err_info *info);
 
 
-bool gb_identity_matches(const char *pattern, gb_claim claim, gb_name_kind kind, gb_slice name);
+bool gb_identity_matches(const char *pattern, gb_claim__identity claim, gb_name_kind kind, gb_slice name);
 
 
 bool gb_identity_is_gofer_uri(gb_slice uri);
 
 
-bool gb_identity_gofer_uri_matches(gb_slice uri, gb_claim claim);
+bool gb_identity_gofer_uri_matches(gb_slice uri, gb_claim__identity claim);
 
 #endif
 #line 1 "csrc/tls/sources.h"
@@ -12286,6 +12683,21 @@ void gb_backlog_prioritize(gb_buf *backlog);
 size_t gb_backlog_prefix(gb_slice entries, uint64_t size_max);
 
 #endif
+#line 1 "csrc/store/batch_line.h"
+
+
+#ifndef GB_STORE_BATCH_LINE_H
+#define GB_STORE_BATCH_LINE_H
+
+
+
+
+
+
+
+void gb_batch_line_append(gb_buf *out, const gb_shared_value *value);
+
+#endif
 #line 1 "csrc/store/inventory.h"
 
 
@@ -12509,6 +12921,15 @@ typedef struct store_journal {
     store_job job;
 } store_journal;
 
+
+typedef struct store_drop_job {
+    gb_dropped values;
+    bool wants_sweep;
+
+    gb_drop_report report;
+    bool has_files;
+} store_drop_job;
+
 struct gb_store {
     const gb_allocator *allocator;
     char *path;
@@ -12532,6 +12953,11 @@ struct gb_store {
     gb_timer timer;
     gb_worker worker;
     gb_buf new_addresses;
+    uint64_t purged_until;
+    gb_dropped dropped;
+    store_drop_job drop_job;
+    gb_timer sweep_timer;
+    bool is_sweep_due;
     bool is_stopped;
     bool is_sync_due;
     bool is_syncing;
@@ -16367,15 +16793,15 @@ gb_err gb_hello_append_identity(gb_out *out, size_t start, uint8_t frame_type,
     uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX];
     gb_slice ids = gb_cluster_ids_encode(&identity->ids, memory);
     size_t size = 1 + gb_writer_slice_size(ids.len) + gb_writer_slice_size(identity->expected.len);
-    bool has_former = (identity->is_guarded || identity->is_tentative) && identity->is_to_seed;
+    bool has_former = gb_identity_offers_directory(identity);
     size += has_former ? gb_writer_slice_size(identity->former.len) : 0;
-    unsigned flags =
-        (identity->is_guarded ? IDENTITY_GUARDED : 0) | (identity->is_new ? IDENTITY_NEW : 0);
-    flags |= identity->is_tentative ? IDENTITY_TENTATIVE : 0;
+    unsigned flags = identity->is_new ? IDENTITY_NEW : 0;
+    flags |= identity->tie == GB_TIE_GUARDED ? IDENTITY_GUARDED : 0;
+    flags |= identity->tie == GB_TIE_TENTATIVE ? IDENTITY_TENTATIVE : 0;
     flags |= identity->has_moved ? IDENTITY_MOVED : 0;
-    if (identity->is_to_seed) {
+    if (gb_identity_is_to_seed(identity)) {
         flags |= has_former ? IDENTITY_GUARDED_TO_SEED : IDENTITY_TO_SEED;
-        flags |= identity->is_to_known_seed ? IDENTITY_TO_KNOWN_SEED : 0;
+        flags |= identity->dialled == GB_DIALLED_KNOWN_SEED ? IDENTITY_TO_KNOWN_SEED : 0;
     }
     gb_err err = gb_out_reserve(out, size);
     if (err != GB_OK) {
@@ -16393,6 +16819,23 @@ gb_err gb_hello_append_identity(gb_out *out, size_t start, uint8_t frame_type,
     return gb_out_frame_finish(out, start, frame_type, 0);
 }
 
+static gb_dialled dialled_of__hello(uint8_t flags)
+{
+    if ((flags & (IDENTITY_TO_SEED | IDENTITY_GUARDED_TO_SEED)) == 0) {
+        return GB_DIALLED_ADDRESS;
+    }
+    return (flags & IDENTITY_TO_KNOWN_SEED) != 0 ? GB_DIALLED_KNOWN_SEED : GB_DIALLED_SEED;
+}
+
+
+static gb_tie tie_of__hello(uint8_t flags)
+{
+    if ((flags & IDENTITY_GUARDED) != 0) {
+        return GB_TIE_GUARDED;
+    }
+    return (flags & IDENTITY_TENTATIVE) != 0 ? GB_TIE_TENTATIVE : GB_TIE_NONE;
+}
+
 gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
 {
     *out = (gb_identity){0};
@@ -16407,10 +16850,8 @@ gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
     gb_reader_init(&reader, rest);
     gb_identity result = {.is_present = true};
     uint8_t flags = gb_reader_u8(&reader);
-    result.is_to_seed = (flags & (IDENTITY_TO_SEED | IDENTITY_GUARDED_TO_SEED)) != 0;
-    result.is_to_known_seed = (flags & IDENTITY_TO_KNOWN_SEED) != 0;
-    result.is_guarded = (flags & IDENTITY_GUARDED) != 0;
-    result.is_tentative = (flags & IDENTITY_TENTATIVE) != 0;
+    result.dialled = dialled_of__hello(flags);
+    result.tie = tie_of__hello(flags);
     result.has_moved = (flags & IDENTITY_MOVED) != 0;
     result.is_new = (flags & IDENTITY_NEW) != 0;
     gb_slice ids = gb_read_bytes(&reader, GB_CLUSTER_IDS_SIZE_MAX, GB_EMALFORMED);
@@ -21678,10 +22119,12 @@ void gb_catalog_sources_close(gb_engine *e)
 
 
 
+
 void gb_engine_join(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
     if (!e->is_stopped && !e->is_leaving) {
+        (void)gb_shared_end_restore(e);
         e->join.is_joining = true;
         e->join.awaits_seeds = false;
         e->rings.dial_check_at = e->now;
@@ -21787,8 +22230,6 @@ void gb_engine_restore_identity(gb_engine *e, const gb_cluster_ids *ids,
                                 const gb_address *addresses, uint32_t count)
 {
     e->identity.ids = *ids;
-    e->identity.was_restored = ids->count > 0;
-    e->identity.has_directory = true;
     gb_guard_restore(e, addresses, count);
 }
 
@@ -22987,8 +23428,6 @@ gb_participant *know_participant(const gb_engine *e, const gb_link__link *link, 
     return p != NULL && loose_means__name_index(loose, p) && !peer_at(e, p->slot)->awaits_refutation ? p : NULL;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/peer.c"
 
@@ -23517,17 +23956,20 @@ bool know_define(gb_engine *e, gb_link__link *link, const uint32_t *slots, uint3
     gb_index_entry entries[ENGINE_LIST_ENTRIES];
     uint32_t entry_count = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const gb_participant *p = gb_map_at(e->map, slots[i]);
         const gb_peer__peer *peer = peer_at(e, slots[i]);
-        if (p == NULL || peer == NULL) {
+        if (peer == NULL || peer->is_unconfirmed) {
             return false;
         }
+    }
+    for (uint32_t i = 0; i < count; i++) {
         if (!define_slot__peer_versions(e, link, slots[i])) {
             if (link->is_doomed) {
                 return false;
             }
             continue;
         }
+        const gb_peer__peer *peer = peer_at(e, slots[i]);
+        const gb_participant *p = peer_participant(e, peer);
         entries[entry_count] = (gb_index_entry){.index = slots[i],
                                                 .name = gb_participant_name(p),
                                                 .generation = p->generation,
@@ -23609,6 +24051,8 @@ void raise_known(gb_engine *e, gb_link__link *link, uint32_t slot, gb_lane lane,
 }
 #pragma pop_macro("ENGINE_I_HAVE_DELAY")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_KEY_COUNT_MIN")
 #pragma push_macro("ENGINE_LEAVE_BOUND")
@@ -24120,7 +24564,12 @@ void gb_engine_received(gb_engine *e, gb_time_us now, uint64_t id, gb_slice byte
     e->stats.bytes_received += link->role == GB_ROLE_CLIENT ? 0 : bytes.len;
     e->rounds.busy_at = bytes.len > ENGINE_BUSY_BYTES ? e->now : e->rounds.busy_at;
     link->heard_at = e->now;
-    receive_bytes(e, link, bytes);
+    if (link_is_member(link)) {
+        gb_retention_note_contact(e);
+    }
+    if (!link->is_doomed) {
+        receive_bytes(e, link, bytes);
+    }
     engine_settle(e);
 }
 
@@ -24465,6 +24914,7 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 
 
 
+
 #include <string.h>
 
 struct gb_map *gb_engine_map(const gb_engine *e)
@@ -24638,6 +25088,7 @@ static void check_link__inspect(const gb_engine *e, const gb_link__link *link)
 void gb_engine_check(const gb_engine *e)
 {
     gb_map_check(e->map);
+    gb_values_check(e);
     uint32_t links = 0;
     uint32_t clients = 0;
     uint32_t dials = 0;
@@ -24957,7 +25408,7 @@ void recount_accusations(gb_engine *e, gb_peer__peer *peer)
 {
     bool was_accused = peer->accuser_count > 0;
     gb_accused__accusations found = look_for_accusers__accusations(e, peer);
-    peer->accuser_count = found.accusers;
+    peer->accuser_count = found.accusers & 0x7fffu;
     peer->verdict_count = found.verdicts & 0x7fffu;
     peer->accused_most = found.most;
     note_proof__accusations(e, peer, found.is_proved);
@@ -25009,7 +25460,7 @@ static void count_accuser__accusations(gb_engine *e, gb_peer__peer *peer, const 
     if (accusation_stands__accusations(peer, after, &accusation)) {
         gb_accused__accusations accused = {peer->accuser_count, peer->verdict_count, peer->accused_most, false};
         accused_by_one_more__accusations(&accused, &accusation);
-        peer->accuser_count = accused.accusers;
+        peer->accuser_count = accused.accusers & 0x7fffu;
         peer->verdict_count = accused.verdicts & 0x7fffu;
         peer->accused_most = accused.most;
         note_proof__accusations(e, peer, accused.is_proved);
@@ -25480,6 +25931,7 @@ static void peer_begin_life__members(gb_engine *e, gb_peer__peer *peer, uint64_t
     peer->is_behind_nat = false;
     peer->is_forget_requested = false;
     peer->awaits_refutation = false;
+    peer->is_unconfirmed = false;
     e->members.departed_count -= peer_is_live(peer) ? 0 : 1;
     peer_put_status(e, peer, GB_STATUS_ALIVE);
     peer->departed_at = GB_NO_TIME;
@@ -25999,6 +26451,7 @@ static void note_answer__probe(gb_engine *e, const gb_probe_op *op)
     if (peer_is_live(peer)) {
         peer->departed_at = GB_NO_TIME;
     }
+    peer->is_unconfirmed = false;
     if (op->kind == PROBE_LOCAL) {
         visit_who_answered__probe(e, peer);
     }
@@ -26912,15 +27365,18 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("ENGINE_CONFIRMATION_TIME")
 #pragma push_macro("ENGINE_GIVING_WAY_PART")
 #pragma push_macro("ENGINE_GRAVE_MORE")
 #pragma push_macro("ENGINE_RECORD_PATIENCE")
 #pragma push_macro("ENGINE_UNHEARD_AGE")
+#undef ENGINE_CONFIRMATION_TIME
 #undef ENGINE_GIVING_WAY_PART
 #undef ENGINE_GRAVE_MORE
 #undef ENGINE_RECORD_PATIENCE
 #undef ENGINE_UNHEARD_AGE
 #line 1 "csrc/engine/membership/retention.c"
+
 
 
 
@@ -26954,6 +27410,8 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
 
 
 #define ENGINE_GRAVE_MORE (60 * ENGINE_S)
+
+#define ENGINE_CONFIRMATION_TIME ENGINE_S
 
 
 static void peer_remove__retention(gb_engine *e, gb_peer__peer *peer)
@@ -27202,10 +27660,13 @@ void peer_note_departed(gb_engine *e, gb_peer__peer *peer, const gb_link__link *
     if (is_later && link->peer == peer && peer->departed_at != GB_NO_TIME) {
         peer->departed_at = e->now;
     }
+    uint64_t most = e->settings.departed_retention_us;
+    if (entry->departed <= most / ENGINE_MS) {
+        peer->is_unconfirmed = false;
+    }
     if (entry->departed == 0 || peer_is_self(e, peer)) {
         return;
     }
-    uint64_t most = e->settings.departed_retention_us;
     bool is_over = entry->departed - 1 >= most / ENGINE_MS;
 
 
@@ -27243,6 +27704,106 @@ void peer_note_departed(gb_engine *e, gb_peer__peer *peer, const gb_link__link *
 
 
 
+
+
+
+
+static void return_from_absence__retention(gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer__peer *peer = e->members.peers[slot];
+        if (peer != NULL && !peer_is_self(e, peer)) {
+            peer->is_unconfirmed = true;
+        }
+    }
+
+    const gb_notice notice = {.text = gb_slice_from_str("silent for too long")};
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (link_is_member(link)) {
+            (void)gb_notice_encode(&link->out, GB_FRAME_BYE, 0, &notice);
+            link_doom(link, GB_CLOSE_BY_US);
+        }
+    }
+    e->retention.departed_check_at = e->now;
+}
+
+void gb_retention_note_contact(gb_engine *e)
+{
+    uint64_t silence = e->now - e->retention.heard_at;
+
+    if (silence > e->settings.departed_retention_us && silence > e->settings.link_timeout_us &&
+        e->retention.heard_at != 0) {
+        return_from_absence__retention(e);
+    }
+    e->retention.heard_at = e->now;
+}
+
+
+static bool has_spoken__retention(const gb_link__link *link)
+{
+    return link != NULL && link_is_member(link) && link->heard_at > link->established_at;
+}
+
+
+
+
+static const gb_link__link *find_witness__retention(const gb_engine *e, gb_time_us *next)
+{
+    const gb_link__link *witness = NULL;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        gb_time_us ready_at = link->established_at + ENGINE_CONFIRMATION_TIME;
+        if (e->now < ready_at) {
+            *next = earlier(*next, ready_at);
+        } else if (has_spoken__retention(link) && link->exchange.was_exchanged &&
+                   (witness == NULL || witness->versions.is_agreed)) {
+            witness = link;
+        }
+    }
+    return witness;
+}
+
+static void check_unconfirmed__retention(gb_engine *e, gb_peer__peer *peer, const gb_link__link *witness)
+{
+    if (peer->link != NULL) {
+        peer->is_unconfirmed = !has_spoken__retention(peer->link);
+        return;
+    }
+
+
+    if (!witness->versions.is_agreed) {
+        peer->departed_at = e->now - e->settings.departed_retention_us;
+    }
+    if (peer_is_live(peer) && peer->has_record) {
+        leave_to_us__retention(e, peer, peer_name(e, witness->peer));
+    }
+}
+
+
+static gb_time_us check_all_unconfirmed__retention(gb_engine *e)
+{
+    bool is_any = false;
+    gb_time_us next = e->now + ENGINE_CONFIRMATION_TIME;
+    const gb_link__link *witness = find_witness__retention(e, &next);
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer__peer *peer = e->members.peers[slot];
+        if (peer == NULL || !peer->is_unconfirmed) {
+            continue;
+        }
+        is_any = true;
+        if (witness != NULL) {
+            check_unconfirmed__retention(e, peer, witness);
+        }
+    }
+    return is_any ? next : GB_NO_TIME;
+}
+
+
+
+
+
 static bool has_departed__retention(const gb_peer__peer *peer)
 {
     return !peer_is_live(peer) ||
@@ -27253,6 +27814,7 @@ gb_time_us peer_forget_departed(gb_engine *e)
 {
 
     gb_time_us next = earlier(retract_outdated__retention(e), e->now + e->settings.departed_retention_us);
+    next = earlier(next, check_all_unconfirmed__retention(e));
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
         if (peer == NULL || peer_is_self(e, peer)) {
@@ -27275,6 +27837,7 @@ gb_time_us peer_forget_departed(gb_engine *e)
     }
     return next;
 }
+#pragma pop_macro("ENGINE_CONFIRMATION_TIME")
 #pragma pop_macro("ENGINE_GIVING_WAY_PART")
 #pragma pop_macro("ENGINE_GRAVE_MORE")
 #pragma pop_macro("ENGINE_RECORD_PATIENCE")
@@ -28993,7 +29556,8 @@ void messaging_work(gb_engine *e)
     gb_messaging *m = e->calls.state;
     bool is_awaited =
         m->receipt_count + m->paced_count > 0 && m->change_no != gb_map_change_no(e->map);
-    if (e->now >= e->calls.due_at || is_awaited || (m->sync_count > 0 && sync_check(e))) {
+    if (e->now >= e->calls.due_at || is_awaited || m->early_count > 0 ||
+        (m->sync_count > 0 && sync_check(e))) {
         e->calls.due_at = GB_NO_TIME;
         m->change_no = gb_map_change_no(e->map);
         inbound_work(e);
@@ -29180,7 +29744,9 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("LEFT_LOOK_PAUSE")
+#pragma push_macro("LOST_WRITE_TEXT")
 #undef LEFT_LOOK_PAUSE
+#undef LOST_WRITE_TEXT
 #line 1 "csrc/engine/messaging/outbound.c"
 
 
@@ -29196,7 +29762,11 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
 
 
 
+
 #define LEFT_LOOK_PAUSE (100 * ENGINE_MS)
+#define LOST_WRITE_TEXT                                                                            \
+    "the write was made before the node was synced, and may have lost against an earlier one; "    \
+    "write it again"
 
 static bool has_number__outbound(void *user, const void *item, const void *key)
 {
@@ -29231,6 +29801,10 @@ static void call_free__outbound(gb_engine *e, gb_outbound *call)
 {
     blob_release(e, call->payload);
     gb_free(e->allocator, call->relays);
+    gb_free(e->allocator, call->early_filter);
+    if (call->targets != call->first_targets) {
+        gb_free(e->allocator, call->targets);
+    }
     gb_free(e->allocator, call);
 }
 
@@ -29245,6 +29819,7 @@ static void finish__outbound(gb_engine *e, gb_outbound *call, gb_err code, gb_sl
     gb_list_push_back(&m->finished, &call->node);
     m->sync_count -= call->message.kind == GB_CALL_SYNC ? 1 : 0;
     m->paced_count -= call->is_paced ? 1 : 0;
+    m->early_count -= call->early_filter != NULL ? 1 : 0;
     m->reserved_open_count -= is_reserved__outbound(e, call->id) ? 1 : 0;
 
     gb_event event = event_make(e, GB_EVENT_CALL_DONE);
@@ -29341,6 +29916,96 @@ void outbound_deinit(gb_engine *e)
 
 
 
+static uint64_t receipt_version__outbound(const gb_engine *e, bool is_shared, gb_slice group, gb_slice key)
+{
+    if (is_shared) {
+        return gb_values_receipt_version(e, group, key);
+    }
+    if (gb_map_waiting_get(e->map, GB_LANE_USER, group, key) != NULL) {
+        return gb_map_version(e->self, GB_LANE_USER) + 1;
+    }
+    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, group, key);
+    return record == NULL ? 0 : record->version;
+}
+
+static void set_version__outbound(gb_engine *e, gb_outbound *call, uint64_t version)
+{
+    GB_ASSERT(!call->is_paced);
+    call->message.version = version;
+    call->is_paced = !call->is_shared && version > gb_map_version(e->self, GB_LANE_USER);
+    e->calls.state->paced_count += call->is_paced ? 1 : 0;
+}
+
+
+static bool is_early__outbound(const gb_engine *e, gb_sync_stage stage, bool is_shared, uint32_t needed)
+{
+    if (is_shared) {
+        return stage < SYNC_CAUGHT_UP;
+    }
+
+    bool has_enough = needed > 0 && e->members.member_counts[GB_STATUS_ALIVE] > needed;
+    return stage < (has_enough ? SYNC_JOINED : SYNC_KNOWS_MEMBERS);
+}
+
+static gb_err select_late__outbound(gb_engine *e, gb_outbound *call)
+{
+    GB_ASSERT(call->target_count == 0);
+    const gb_call request = {.kind = GB_CALL_RECEIPT, .filter = *call->early_filter};
+    gb_selection_list list;
+    gb_err err = selection_make(e, &request, &list) ? GB_OK : GB_ENOMEM;
+    if (err == GB_OK && list.count > 0) {
+        gb_target *targets = gb_alloc(e->allocator, gb_selection_size(&list));
+        if (targets == NULL) {
+            err = GB_ENOMEM;
+        } else {
+            gb_selection_store(&list, targets);
+            call->targets = targets;
+            call->target_count = list.count;
+            call->open_count = list.count;
+        }
+    }
+    selection_free(e, &list);
+    return err;
+}
+
+
+static void start_early_receipt__outbound(gb_engine *e, gb_outbound *call)
+{
+    gb_call_message *message = &call->message;
+
+    if (call->is_shared && gb_values_lost_blind_write(e, message->topic, message->context)) {
+        finish__outbound(e, call, GB_EAGAIN, gb_slice_from_str(LOST_WRITE_TEXT));
+        return;
+    }
+    uint64_t version = receipt_version__outbound(e, call->is_shared, message->topic, message->context);
+    gb_err err = version == 0 ? GB_ENOTFOUND : select_late__outbound(e, call);
+    if (err != GB_OK) {
+        finish__outbound(e, call, err, gb_slice_make(NULL, 0));
+        return;
+    }
+    gb_free(e->allocator, call->early_filter);
+    call->early_filter = NULL;
+    e->calls.state->early_count--;
+    message->generation = e->self->generation;
+    set_version__outbound(e, call, version);
+    finish_if_complete__outbound(e, call);
+}
+
+static void advance_early_receipt__outbound(gb_engine *e, gb_outbound *call, gb_sync_stage stage)
+{
+    char text[SYNC_TEXT_SIZE];
+    if (!is_early__outbound(e, stage, call->is_shared, call->needed)) {
+        start_early_receipt__outbound(e, call);
+    } else if (e->now >= call->deadline) {
+        finish__outbound(e, call, GB_ETIMEDOUT, sync_explain(e, text));
+    } else {
+        messaging_wake_at(e, call->deadline);
+    }
+}
+
+
+
+
 
 static gb_err obstacle_of_leave__outbound(const gb_engine *e, const gb_outbound *call,
                                 const gb_target *target, const gb_peer__peer *peer)
@@ -29425,6 +30090,9 @@ static void look_at_targets__outbound(gb_engine *e, gb_outbound *call)
 
 static void advance__outbound(gb_engine *e, gb_outbound *call)
 {
+    if (call->is_finished || call->early_filter != NULL) {
+        return;
+    }
     if (call->message.kind == GB_CALL_SYNC) {
         char text[SYNC_TEXT_SIZE];
         if (sync_check(e)) {
@@ -29447,8 +30115,12 @@ static void advance__outbound(gb_engine *e, gb_outbound *call)
 
 void outbound_work(gb_engine *e)
 {
+    gb_sync_stage stage = e->calls.state->early_count > 0 ? gb_sync_stage_of(e) : SYNC_JOINING;
     GB_LIST_EACH_SAFE(node, next, &e->calls.state->open)
     {
+        if (call_of__outbound(node)->early_filter != NULL) {
+            advance_early_receipt__outbound(e, call_of__outbound(node), stage);
+        }
         advance__outbound(e, call_of__outbound(node));
     }
 }
@@ -29488,16 +30160,6 @@ void outbound_link_lost(gb_engine *e, const gb_link__link *link)
 
 
 
-
-static uint64_t receipt_version__outbound(const gb_engine *e, const gb_call *call)
-{
-    if (gb_map_waiting_get(e->map, GB_LANE_USER, call->group, call->key) != NULL) {
-        return gb_map_version(e->self, GB_LANE_USER) + 1;
-    }
-    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, call->group, call->key);
-    return record == NULL ? 0 : record->version;
-}
-
 static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, const gb_selection_list *list)
 {
     bool is_receipt = request->kind == GB_CALL_RECEIPT;
@@ -29505,21 +30167,17 @@ static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, co
     gb_slice none = gb_slice_make(NULL, 0);
     gb_slice topic = is_receipt ? request->group : has_payload ? request->topic : none;
     gb_slice context = is_receipt ? request->key : has_payload ? request->context : none;
-    size_t size = sizeof(gb_outbound) + list->count * sizeof(gb_target) + topic.len + context.len;
-    for (uint32_t i = 0; i < list->count; i++) {
-        size += list->targets[i].name.len;
-    }
+    size_t targets_size = gb_selection_size(list);
+    size_t size = sizeof(gb_outbound) + targets_size + topic.len + context.len;
     gb_outbound *call = gb_alloc_zeroed(e->allocator, size);
     gb_blob *payload = call == NULL ? NULL : blob_make(e, has_payload ? request->payload : none);
     if (payload == NULL) {
         gb_free(e->allocator, call);
         return NULL;
     }
-    uint8_t *at = (uint8_t *)&call->targets[list->count];
-    for (uint32_t i = 0; i < list->count; i++) {
-        call->targets[i] = list->targets[i];
-        call->targets[i].name = slice_move(list->targets[i].name, &at);
-    }
+    call->targets = call->first_targets;
+    gb_selection_store(list, call->targets);
+    uint8_t *at = (uint8_t *)call->targets + targets_size;
     call->message.type = GB_MESSAGE_CALL;
     call->message.kind = request->kind;
     call->message.instance = e->instance;
@@ -29539,20 +30197,45 @@ static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, co
     return call;
 }
 
+static gb_outbound *call_make_selected__outbound(gb_engine *e, const gb_call *request)
+{
+    gb_selection_list list;
+    gb_outbound *call = selection_make(e, request, &list) ? call_make__outbound(e, request, &list) : NULL;
+    selection_free(e, &list);
+    return call;
+}
 
-static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request, uint64_t version)
+static gb_outbound *call_make_early__outbound(gb_engine *e, const gb_call *request)
+{
+    const gb_selection_list nobody = {0};
+    gb_member_filter *filter = gb_selection_copy_filter(e, &request->filter);
+    gb_outbound *call = filter == NULL ? NULL : call_make__outbound(e, request, &nobody);
+    if (call == NULL) {
+        gb_free(e->allocator, filter);
+        return NULL;
+    }
+    call->early_filter = filter;
+    return call;
+}
+
+
+static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request, bool is_shared)
 {
     gb_messaging *m = e->calls.state;
-    if (request->kind == GB_CALL_RECEIPT && version == 0) {
+    bool is_receipt = request->kind == GB_CALL_RECEIPT;
+    uint64_t version = is_receipt ? receipt_version__outbound(e, is_shared, request->group, request->key) : 0;
+    if (is_receipt && version == 0) {
         return GB_ENOTFOUND;
     }
     if ((!is_reserved__outbound(e, id) && m->calls.count - m->reserved_open_count >= GB_CALLS_MAX) ||
         (request->payload.len > 0 && !blob_fits(e, request->payload.len))) {
         return GB_EOVERLOADED;
     }
-    gb_selection_list list;
-    gb_outbound *call = selection_make(e, request, &list) ? call_make__outbound(e, request, &list) : NULL;
-    selection_free(e, &list);
+
+    bool is_lost = is_shared && gb_values_lost_blind_write(e, request->group, request->key);
+    bool must_wait =
+        is_lost || (is_receipt && is_early__outbound(e, gb_sync_stage_of(e), is_shared, request->needed));
+    gb_outbound *call = must_wait ? call_make_early__outbound(e, request) : call_make_selected__outbound(e, request);
     if (call == NULL) {
         return GB_ENOMEM;
     }
@@ -29562,36 +30245,35 @@ static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request,
     }
     call->id = id;
     m->reserved_open_count += is_reserved__outbound(e, id) ? 1 : 0;
-    call->message.version = version;
-    call->is_paced =
-        version < GB_SHARED_RECEIPT_BIT && version > gb_map_version(e->self, GB_LANE_USER);
-    m->paced_count += call->is_paced ? 1 : 0;
+    call->is_shared = is_shared;
     gb_list_push_back(&m->open, &call->node);
     if (request->kind == GB_CALL_SYNC) {
         m->sync_count++;
+    } else if (must_wait) {
+        m->early_count++;
+        messaging_wake_at(e, e->now);
     } else {
+        set_version__outbound(e, call, version);
         finish_if_complete__outbound(e, call);
     }
-    if (!call->is_finished) {
-        advance__outbound(e, call);
-    }
+    advance__outbound(e, call);
     return GB_OK;
 }
 
 gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
 {
     if (request->kind != GB_CALL_SHARED_RECEIPT) {
-        return start__outbound(e, id, request,
-                     request->kind == GB_CALL_RECEIPT ? receipt_version__outbound(e, request) : 0);
+        return start__outbound(e, id, request, false);
     }
 
     uint8_t group[GB_GROUP_SIZE_MAX];
     gb_call receipt = *request;
     receipt.kind = GB_CALL_RECEIPT;
     receipt.group = gb_shared_group(request->group, group);
-    return start__outbound(e, id, &receipt, gb_values_receipt_version(e, receipt.group, receipt.key));
+    return start__outbound(e, id, &receipt, true);
 }
 #pragma pop_macro("LEFT_LOOK_PAUSE")
+#pragma pop_macro("LOST_WRITE_TEXT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/messaging/route.c"
@@ -29852,6 +30534,53 @@ void selection_free(const gb_engine *e, gb_selection_list *list)
     if (list->targets != &list->only) {
         gb_free(e->allocator, list->targets);
     }
+}
+
+size_t gb_selection_size(const gb_selection_list *list)
+{
+    size_t size = list->count * sizeof(gb_target);
+    for (uint32_t i = 0; i < list->count; i++) {
+        size += list->targets[i].name.len;
+    }
+    return size;
+}
+
+void gb_selection_store(const gb_selection_list *list, gb_target *memory)
+{
+    uint8_t *at = (uint8_t *)&memory[list->count];
+    for (uint32_t i = 0; i < list->count; i++) {
+        memory[i] = list->targets[i];
+        memory[i].name = slice_move(list->targets[i].name, &at);
+    }
+}
+
+gb_member_filter *gb_selection_copy_filter(const gb_engine *e, const gb_member_filter *filter)
+{
+    size_t size = sizeof *filter;
+    for (uint32_t i = 0; i < filter->name_count; i++) {
+        size += sizeof(gb_slice) + filter->names[i].len;
+    }
+    for (uint32_t i = 0; i < filter->tag_count; i++) {
+        size += sizeof(gb_tag) + filter->tags[i].key.len + filter->tags[i].value.len;
+    }
+    gb_member_filter *copy = gb_alloc(e->allocator, size);
+    if (copy == NULL) {
+        return NULL;
+    }
+    gb_slice *names = (gb_slice *)(void *)(copy + 1);
+    gb_tag *tags = (gb_tag *)(void *)(names + filter->name_count);
+    uint8_t *at = (uint8_t *)(tags + filter->tag_count);
+    for (uint32_t i = 0; i < filter->name_count; i++) {
+        names[i] = slice_move(filter->names[i], &at);
+    }
+    for (uint32_t i = 0; i < filter->tag_count; i++) {
+        tags[i].key = slice_move(filter->tags[i].key, &at);
+        tags[i].value = slice_move(filter->tags[i].value, &at);
+    }
+    *copy = *filter;
+    copy->names = names;
+    copy->tags = tags;
+    return copy;
 }
 #pragma pop_macro("LIVE_STATUSES")
 #pragma GCC diagnostic pop
@@ -30188,6 +30917,7 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 
 
 
+
 #include <stdio.h>
 
 
@@ -30394,7 +31124,8 @@ static bool has_caught_up__sync(gb_engine *e)
     if (awaits_neighbour__sync(e) || awaits_member__sync(e)) {
         return false;
     }
-    return !e->shared.is_kept || !gb_completeness_awaits_member(e);
+    return !e->shared.is_kept ||
+           (!gb_completeness_awaits_member(e) && gb_values_finish_sync(e) == GB_OK);
 }
 
 bool sync_check(gb_engine *e)
@@ -30417,6 +31148,21 @@ bool sync_check(gb_engine *e)
         sync_reset(e);
     }
     return true;
+}
+
+gb_sync_stage gb_sync_stage_of(gb_engine *e)
+{
+    if (sync_check(e)) {
+        return SYNC_CAUGHT_UP;
+    }
+    if (!e->join.is_joined) {
+        return SYNC_JOINING;
+    }
+    if (awaits_minimum__sync(e) || e->now < e->sync.former_until) {
+        return SYNC_JOINED;
+    }
+    bool knows_members = gb_sync_has_lanes(e, GB_LANE_MEMBERSHIP) && !awaits_member__sync(e);
+    return knows_members ? SYNC_KNOWS_MEMBERS : SYNC_JOINED;
 }
 
 gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
@@ -32752,8 +33498,23 @@ static bool are_names_due__digest_out(const gb_link__link *link)
     return link->exchange.comparison_count % 4 == 2;
 }
 
+
+
+static uint32_t omit_unconfirmed__digest_out(gb_engine *e, uint32_t count)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const gb_peer__peer *peer = peer_at(e, e->scratch[i]);
+        if (peer == NULL || !peer->is_unconfirmed) {
+            e->scratch[kept++] = e->scratch[i];
+        }
+    }
+    return kept;
+}
+
 bool gossip_send(gb_engine *e, gb_link__link *link, const gb_digest_plan *plan, uint32_t count)
 {
+    count = omit_unconfirmed__digest_out(e, count);
     for (uint32_t i = 0; are_names_due__digest_out(link) && i < count; i++) {
         know_redefine_on(link, e->scratch[i]);
     }
@@ -33198,8 +33959,6 @@ void gossip_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("FLOW_CALM_COUNT")
 #pragma push_macro("FLOW_JUDGE_PAUSE")
@@ -33572,6 +34331,8 @@ void flow_link_lost(gb_engine *e, const gb_link__link *link)
 #pragma pop_macro("FLOW_JUDGE_PAUSE")
 #pragma pop_macro("FLOW_RATE_MIN")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("CROSSING_GRAFT_DELAY")
 #undef CROSSING_GRAFT_DELAY
@@ -34557,7 +35318,7 @@ static uint32_t list_items__scuttlebutt(gb_engine *e, gb_link__link *link, gb_la
             continue;
         }
         uint64_t known = known_version__scuttlebutt(link, p, lane);
-        if (known >= gb_map_version(p, lane)) {
+        if (known >= gb_map_version(p, lane) || peer_at(e, slot)->is_unconfirmed) {
             continue;
         }
         uint32_t available = gb_map_count_after(p, lane, known, PAPER_COUNT_MAX);
@@ -35977,9 +36738,13 @@ static uint32_t hash_of__directory_guard(gb_slice text, uint16_t port)
 
 void gb_guard_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
 {
-    e->identity.has_old_ids = e->identity.was_restored;
-    e->identity.has_stored_values = has_values__directory_guard(e);
-    e->identity.is_guarded = has_values__directory_guard(e) && e->identity.was_restored;
+    if (e->identity.ids.count > 0) {
+        e->identity.directory = DIRECTORY_IDS;
+        e->identity.tie = has_values__directory_guard(e) ? GB_TIE_GUARDED : GB_TIE_TENTATIVE;
+    } else {
+        e->identity.directory = has_values__directory_guard(e) ? DIRECTORY_VALUES_ONLY : DIRECTORY_EMPTY;
+        e->identity.tie = GB_TIE_NONE;
+    }
     e->identity.stays_until = count > 0 ? e->now + FORMER_CLUSTER_WAIT : 0;
     e->identity.former_count = count < ENGINE_FORMER_MAX ? count : ENGINE_FORMER_MAX;
     for (uint32_t i = 0; i < e->identity.former_count; i++) {
@@ -35996,59 +36761,76 @@ bool gb_guard_is_cluster_of_one(const gb_engine *e)
 
 bool gb_guard_is_new(const gb_engine *e)
 {
-    return !e->identity.has_met_values && !(is_formed__directory_guard(e) && has_values__directory_guard(e));
+    return e->identity.values_met == VALUES_NOT_MET && !(is_formed__directory_guard(e) && has_values__directory_guard(e));
 }
 
-bool gb_guard_is_on(const gb_engine *e)
+gb_tie gb_guard_tie(const gb_engine *e)
 {
-    return e->identity.is_guarded ||
-           (e->identity.has_old_ids && e->join.has_met_member && has_values__directory_guard(e));
-}
-
-bool gb_guard_is_tentative(const gb_engine *e)
-{
-    return e->identity.has_old_ids && !gb_guard_is_on(e);
+    bool has_cluster_values =
+        e->identity.tie == GB_TIE_TENTATIVE && e->join.has_met_member && has_values__directory_guard(e);
+    return has_cluster_values ? GB_TIE_GUARDED : e->identity.tie;
 }
 
 
 static bool awaits_values__directory_guard(const gb_engine *e)
 {
-    return gb_guard_is_tentative(e) && e->identity.has_met_values &&
+    return gb_guard_tie(e) == GB_TIE_TENTATIVE && e->identity.values_met != VALUES_NOT_MET &&
            (!e->sync.is_synced || e->now < e->identity.stays_until);
 }
 
 bool gb_guard_may_move(const gb_engine *e)
 {
-    return gb_guard_is_tentative(e) && e->now >= e->identity.stays_until && !awaits_values__directory_guard(e);
+    return gb_guard_tie(e) == GB_TIE_TENTATIVE && e->now >= e->identity.stays_until &&
+           !awaits_values__directory_guard(e);
 }
 
 bool gb_guard_may_follow(const gb_engine *e)
 {
-    return !e->identity.has_moved && !gb_guard_is_on(e) &&
-           (e->identity.has_old_ids ? !awaits_values__directory_guard(e) : gb_guard_is_new(e));
+    if (e->identity.has_moved) {
+        return false;
+    }
+    switch (gb_guard_tie(e)) {
+    case GB_TIE_NONE:
+        return gb_guard_is_new(e);
+    case GB_TIE_TENTATIVE:
+        return !awaits_values__directory_guard(e);
+    case GB_TIE_GUARDED:
+        break;
+    }
+    return false;
 }
 
 bool gb_guard_is_move(const gb_engine *e, const gb_identity *theirs)
 {
 
-    bool joins_us =
-        theirs->is_to_seed && theirs->is_new && !theirs->is_guarded && !theirs->has_moved;
-    return gb_guard_is_tentative(e) && !e->identity.has_moved && !joins_us &&
+    bool joins_us = gb_identity_is_to_seed(theirs) && theirs->is_new &&
+                    theirs->tie != GB_TIE_GUARDED && !theirs->has_moved;
+    return gb_guard_tie(e) == GB_TIE_TENTATIVE && !e->identity.has_moved && !joins_us &&
            theirs->ids.count > 0 && !gb_cluster_ids_intersect(&e->identity.ids, &theirs->ids);
 }
 
-void gb_guard_meet(gb_engine *e, const gb_identity *theirs)
+static void raise_tie__directory_guard(gb_engine *e, gb_tie tie)
 {
-    if (e->identity.ids.count == 0 && theirs->is_tentative) {
-        e->identity.has_old_ids = true;
+    e->identity.tie = tie > e->identity.tie ? tie : e->identity.tie;
+}
+
+void gb_guard_meet(gb_engine *e, const gb_identity *theirs, bool is_first)
+{
+    if (e->identity.ids.count == 0 && theirs->tie == GB_TIE_TENTATIVE) {
+        raise_tie__directory_guard(e, GB_TIE_TENTATIVE);
         e->identity.stays_until = e->now + FORMER_CLUSTER_WAIT;
     }
-    if (!theirs->is_new) {
-        e->identity.has_met_values = true;
-        e->identity.stays_until = e->now + FORMER_VALUES_WAIT;
-    }
 
-    e->identity.is_guarded = e->identity.is_guarded || theirs->is_guarded;
+    if (theirs->tie == GB_TIE_GUARDED) {
+        raise_tie__directory_guard(e, GB_TIE_GUARDED);
+    }
+    if (theirs->is_new) {
+        return;
+    }
+    e->identity.stays_until = e->now + FORMER_VALUES_WAIT;
+    if (e->identity.values_met == VALUES_NOT_MET) {
+        e->identity.values_met = is_first ? VALUES_MET_AT_JOIN : VALUES_MET_LATER;
+    }
 }
 
 gb_slice gb_guard_former_members(const gb_engine *e, uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX])
@@ -36097,27 +36879,26 @@ static bool has_address__directory_guard(gb_slice former, const gb_address *addr
     return false;
 }
 
-bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
-{
-    bool has_directory = theirs->is_guarded || theirs->is_tentative;
-    if ((has_directory || !theirs->is_new) &&
-        gb_cluster_ids_intersect(&e->identity.abandoned, &theirs->ids)) {
-        return true;
-    }
-    if (theirs->is_tentative && gb_guard_is_tentative(e)) {
-        return true;
-    }
-    if (gb_guard_is_on(e) || awaits_values__directory_guard(e)) {
-        uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX];
-        return has_directory ||
-               !(theirs->is_new || has_address__directory_guard(gb_guard_former_members(e, memory), hello->addresses,
-                                               hello->address_count));
-    }
 
-    if (theirs->is_to_known_seed && !theirs->is_new && e->identity.has_joined_values) {
+static bool guarded_seed_refuses__directory_guard(const gb_engine *e, const gb_hello *hello,
+                                 const gb_identity *theirs)
+{
+    if (theirs->tie != GB_TIE_NONE) {
         return true;
     }
-    if (!has_directory || has_address__directory_guard(theirs->former, e->addresses, e->address_count)) {
+    uint8_t memory[GB_IDENTITY_FORMER_SIZE_MAX];
+    return !theirs->is_new &&
+           !has_address__directory_guard(gb_guard_former_members(e, memory), hello->addresses, hello->address_count);
+}
+
+static bool unguarded_seed_refuses__directory_guard(const gb_engine *e, const gb_identity *theirs)
+{
+
+    if (theirs->dialled == GB_DIALLED_KNOWN_SEED && !theirs->is_new &&
+        e->identity.values_met == VALUES_MET_AT_JOIN) {
+        return true;
+    }
+    if (theirs->tie == GB_TIE_NONE || has_address__directory_guard(theirs->former, e->addresses, e->address_count)) {
         return false;
     }
     if (e->identity.ids.count > 0) {
@@ -36125,8 +36906,24 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
     }
 
 
-    return gb_guard_is_cluster_of_one(e) && !e->identity.has_stored_values &&
+    return gb_guard_is_cluster_of_one(e) && e->identity.directory != DIRECTORY_VALUES_ONLY &&
            !has_hash__directory_guard(theirs->former, hash_of__directory_guard(engine_name(e), 0));
+}
+
+bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
+{
+    bool may_bring_values = theirs->tie != GB_TIE_NONE || !theirs->is_new;
+    if (may_bring_values && gb_cluster_ids_intersect(&e->identity.abandoned, &theirs->ids)) {
+        return true;
+    }
+    gb_tie tie = gb_guard_tie(e);
+    if (tie == GB_TIE_TENTATIVE && theirs->tie == GB_TIE_TENTATIVE) {
+        return true;
+    }
+    if (tie == GB_TIE_GUARDED || awaits_values__directory_guard(e)) {
+        return guarded_seed_refuses__directory_guard(e, hello, theirs);
+    }
+    return unguarded_seed_refuses__directory_guard(e, theirs);
 }
 #pragma pop_macro("FORMER_CLUSTER_WAIT")
 #pragma pop_macro("FORMER_VALUES_WAIT")
@@ -37497,7 +38294,8 @@ static gb_seed *dialled_seed__identity(const gb_engine *e, const gb_link__link *
         }
 
 
-        bool is_from_older_release = !e->identity.was_restored && seed->met_generation == 0 &&
+        bool is_from_older_release = e->identity.directory != DIRECTORY_IDS &&
+                                     seed->met_generation == 0 &&
                                      e->now < peer_at(e, e->self->slot)->known_since + UPGRADE_TIME;
         if (!(seed->is_hint || seed->is_stored) || is_from_older_release) {
             return seed;
@@ -37511,6 +38309,38 @@ static bool leads_to_seed__identity(const gb_engine *e, const gb_link__link *lin
     return dialled_seed__identity(e, link) != NULL;
 }
 
+
+static void describe_dial__identity(const gb_engine *e, const gb_link__link *link, gb_identity *ours,
+                          uint8_t former[GB_IDENTITY_FORMER_SIZE_MAX])
+{
+    const gb_peer__peer *expected = link->dial.expected_slot == UINT64_MAX
+                                  ? NULL
+                                  : peer_at(e, (uint32_t)link->dial.expected_slot);
+    if (expected != NULL) {
+        ours->expected = peer_name(e, expected);
+    }
+    const gb_seed *seed = dialled_seed__identity(e, link);
+    if (seed == NULL) {
+        return;
+    }
+    if (seed->met_generation != 0) {
+
+        ours->dialled = GB_DIALLED_KNOWN_SEED;
+        ours->tie = GB_TIE_NONE;
+        return;
+    }
+    ours->dialled = GB_DIALLED_SEED;
+    if (seed->is_foreign && gb_guard_may_move(e)) {
+
+        ours->tie = GB_TIE_NONE;
+        ours->ids.count = 0;
+    }
+
+    if (ours->tie != GB_TIE_NONE && !ours->has_moved) {
+        ours->former = gb_guard_former_members(e, former);
+    }
+}
+
 gb_err identity_encode(const gb_engine *e, gb_link__link *link, uint8_t frame_type, const gb_hello *hello)
 {
     size_t start = link->out.len;
@@ -37519,33 +38349,12 @@ gb_err identity_encode(const gb_engine *e, gb_link__link *link, uint8_t frame_ty
         return err;
     }
     gb_identity ours = {.ids = e->identity.ids,
-                        .is_guarded = gb_guard_is_on(e),
-                        .is_tentative = gb_guard_is_tentative(e),
+                        .tie = gb_guard_tie(e),
                         .has_moved = e->identity.has_moved,
                         .is_new = gb_guard_is_new(e)};
     uint8_t former[GB_IDENTITY_FORMER_SIZE_MAX];
     if (frame_type == GB_FRAME_HELLO) {
-        const gb_seed *seed = dialled_seed__identity(e, link);
-        ours.is_to_seed = seed != NULL;
-        ours.is_to_known_seed = seed != NULL && seed->met_generation != 0;
-
-        ours.is_guarded = ours.is_guarded && !ours.is_to_known_seed;
-        ours.is_tentative = ours.is_tentative && !ours.is_to_known_seed;
-        if (ours.is_tentative && seed != NULL && seed->is_foreign && gb_guard_may_move(e)) {
-
-            ours.is_tentative = false;
-            ours.ids.count = 0;
-        }
-
-        if (ours.is_to_seed && !ours.has_moved && (ours.is_guarded || ours.is_tentative)) {
-            ours.former = gb_guard_former_members(e, former);
-        }
-        const gb_peer__peer *expected = link->dial.expected_slot == UINT64_MAX
-                                      ? NULL
-                                      : peer_at(e, (uint32_t)link->dial.expected_slot);
-        if (expected != NULL) {
-            ours.expected = peer_name(e, expected);
-        }
+        describe_dial__identity(e, link, &ours, former);
     }
     err = gb_hello_append_identity(&link->out, start, frame_type, &ours);
     if (err != GB_OK) {
@@ -37585,8 +38394,9 @@ static bool stays_apart__identity(const gb_engine *e, const gb_identity *theirs)
     if (theirs->has_moved) {
         return !gb_guard_may_follow(e);
     }
-    return is_left_behind__identity(e, theirs) &&
-           (theirs->is_guarded || !(theirs->is_new || theirs->is_tentative));
+    bool has_values =
+        theirs->tie == GB_TIE_GUARDED || (theirs->tie == GB_TIE_NONE && !theirs->is_new);
+    return has_values && is_left_behind__identity(e, theirs);
 }
 
 
@@ -37601,9 +38411,7 @@ static bool is_foreign__identity(const gb_engine *e, const gb_hello *hello, cons
         return true;
     }
 
-    bool offers_directory =
-        theirs->is_to_seed && !theirs->has_moved && (theirs->is_guarded || theirs->is_tentative);
-    return offers_directory || stays_apart__identity(e, theirs);
+    return (gb_identity_offers_directory(theirs) && !theirs->has_moved) || stays_apart__identity(e, theirs);
 }
 
 
@@ -37623,7 +38431,7 @@ static bool waits_for_seeds__identity(const gb_engine *e)
 
 bool identity_refuses_hello(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
 {
-    if (theirs->is_to_seed || theirs->ids.count == 0) {
+    if (gb_identity_is_to_seed(theirs) || theirs->ids.count == 0) {
         return false;
     }
     if (e->identity.ids.count > 0 || e->join.has_met_member) {
@@ -37643,10 +38451,10 @@ static void note_refusal__identity(gb_engine *e, gb_slice peer)
 
 bool gb_identity_refuses_directory(gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
 {
-    bool is_refused = theirs->is_to_seed &&
+    bool is_refused = gb_identity_is_to_seed(theirs) &&
                       (e->identity.ids.count == 0 || is_foreign__identity(e, hello, theirs)) &&
                       gb_guard_refuses(e, hello, theirs);
-    if (is_refused && !theirs->is_tentative) {
+    if (is_refused && theirs->tie != GB_TIE_TENTATIVE) {
         note_refusal__identity(e, hello->name);
     }
     return is_refused;
@@ -37656,14 +38464,14 @@ void gb_identity_rejected(gb_engine *e, const gb_link__link *link, gb_notice *no
 {
     gb_seed *seed = dialled_seed__identity(e, link);
 
-    if ((e->identity.is_guarded || e->identity.has_old_ids) && seed != NULL &&
+    if (gb_guard_tie(e) != GB_TIE_NONE && seed != NULL &&
         gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_CLUSTER_TEXT))) {
         notice->text = gb_slice_from_str(FOREIGN_DIRECTORY_TEXT);
     }
     if (!gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_DIRECTORY_TEXT))) {
         return;
     }
-    if (seed != NULL && seed->met_generation == 0 && gb_guard_is_tentative(e)) {
+    if (seed != NULL && seed->met_generation == 0 && gb_guard_tie(e) == GB_TIE_TENTATIVE) {
         if (!seed->is_foreign && e->join.is_joined) {
             seed->is_new = true;
             e->join.has_new_seeds = true;
@@ -37686,12 +38494,12 @@ bool identity_refuses_welcome(const gb_engine *e, const gb_link__link *link, con
         return false;
     }
     if (link->purpose != PURPOSE_PROBE) {
-        if (gb_guard_is_tentative(e)) {
+        if (gb_guard_tie(e) == GB_TIE_TENTATIVE) {
             return !leads_to_seed__identity(e, link) || !gb_guard_may_move(e);
         }
 
-        return !leads_to_seed__identity(e, link) || gb_guard_is_on(e) ||
-               ((theirs->is_guarded || theirs->is_tentative) && !gb_guard_is_new(e));
+        return !leads_to_seed__identity(e, link) || gb_guard_tie(e) == GB_TIE_GUARDED ||
+               (theirs->tie != GB_TIE_NONE && !gb_guard_is_new(e));
     }
 
     const gb_peer__peer *peer = peer_named__identity(e, hello->name);
@@ -37747,8 +38555,7 @@ void identity_merge(gb_engine *e, const gb_link__link *link, const gb_identity *
     if (gb_guard_is_move(e, theirs)) {
         abandon_cluster__identity(e, link);
     }
-    gb_guard_meet(e, theirs);
-    e->identity.has_joined_values = had_ids ? e->identity.has_joined_values : !theirs->is_new;
+    gb_guard_meet(e, theirs, !had_ids);
     if (!had_ids && theirs->ids.count == 0) {
         *ids = (gb_cluster_ids){.ids = {e->instance}, .count = 1};
     } else if (gb_cluster_ids_merge(ids, &theirs->ids) && had_ids) {
@@ -37833,7 +38640,7 @@ gb_time_us gb_leave_begins_at(const gb_engine *e)
 bool gb_last_holder_loses_data(const gb_engine *e)
 {
     const gb_shared_values *v = gb_values_of(e);
-    bool loses_values = v != NULL && v->key_count > 0 && !e->identity.has_directory;
+    bool loses_values = v != NULL && v->key_count > 0 && e->identity.directory == DIRECTORY_NONE;
     if (e->drain.seeds_dialled_at != GB_NO_TIME) {
         return loses_values || has_changed_config__last_holder(e);
     }
@@ -38200,6 +39007,7 @@ gb_time_us leave_check(gb_engine *e)
 
 
 
+
 #define ENGINE_STABLE_AGE ENGINE_S
 
 void engine_stop(gb_engine *e)
@@ -38436,6 +39244,7 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     if (!e->own.is_introduced && self_introduce(e) != GB_OK) {
         link_doom(link, GB_CLOSE_BY_US);
     }
+    gb_retention_note_contact(e);
     gb_catalog_mark(e, peer->slot, false);
     gb_link__link *old = peer->link;
     link->state = LINK_OPEN;
@@ -39075,11 +39884,108 @@ void stalls_link_opened(gb_engine *e, const gb_peer__peer *peer)
 #pragma pop_macro("STALL_RELINK_BOUND")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("LOOK_PAUSE")
-#pragma push_macro("LOOK_PAUSE_US_PER_ENTRY")
+#line 1 "csrc/engine/shared/adoption.c"
+
+
+
+
+
+
+
+
+
+static bool is_purge_record__adoption(const gb_claim__adoption *claim)
+{
+    return gb_write_view(gb_shared_record(claim->entry)).type == GB_WRITE_PURGE;
+}
+
+static void add_claim__adoption(gb_adoption *adoption, gb_shared_entry *entry, const gb_write *write)
+{
+    gb_claim__adoption *claim = (gb_claim__adoption *)(void *)gb_buf_extend(&adoption->claims, sizeof *claim);
+    if (claim == NULL) {
+        return;
+    }
+    claim->entry = entry;
+    claim->state = entry->is_adopted ? GB_CLAIM_ADOPTED_BEFORE : GB_CLAIM_WAITING;
+    gb_id_set_init(&claim->missing, adoption->claims.allocator);
+    gb_summary_init(&claim->summary, GB_SUMMARY_REPORT, adoption->claims.allocator);
+    if (write->type == GB_WRITE_SUMMARY) {
+        gb_summary_decode(write->value, &claim->summary);
+    } else {
+        gb_legacy_read_purge(write, &claim->summary);
+    }
+}
+
+static void read_table__adoption(const gb_engine *e, gb_adoption *adoption, gb_buf *marked)
+{
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (!gb_write_is_bookkeeping(&write)) {
+            gb_id_set_add(&adoption->held, write.id);
+        } else if (write.type == GB_WRITE_MARK) {
+            gb_legacy_add_marked(&write, marked);
+        } else {
+            add_claim__adoption(adoption, entry, &write);
+        }
+    }
+    gb_id_set_normalize(&adoption->held);
+    gb_id_set_normalize(marked);
+}
+
+
+static gb_err propose__adoption(const gb_engine *e, const gb_adoption *adoption, const gb_buf *obsolete,
+                      const gb_buf *marked, gb_claim__adoption *claim)
+{
+    gb_id_set_add_all(&claim->missing, &claim->summary.needed);
+    gb_id_set_subtract(&claim->missing, &adoption->held);
+    gb_id_set_subtract(&claim->missing, obsolete);
+    if (is_purge_record__adoption(claim)) {
+        gb_id_set_subtract(&claim->missing, marked);
+        gb_legacy_spare_later_writes(&gb_values_of(e)->table, &claim->summary);
+    }
+    claim->state = GB_CLAIM_ADOPTED_NOW;
+    return claim->missing.err;
+}
+
+gb_err gb_adoption_open(const gb_engine *e, const gb_buf *obsolete, gb_review_moment moment,
+                        gb_adoption *out)
+{
+    gb_buf marked;
+    gb_id_set_init(&marked, e->allocator);
+    gb_id_set_init(&out->held, e->allocator);
+    gb_buf_init(&out->claims, e->allocator, GB_SHARED_ENTRIES_MAX * sizeof(gb_claim__adoption));
+    read_table__adoption(e, out, &marked);
+    gb_err err = out->held.err != GB_OK ? out->held.err : out->claims.err;
+    for (size_t i = 0; i < gb_adoption_count(out) && err == GB_OK; i++) {
+        gb_claim__adoption *claim = gb_adoption_at(out, i);
+        bool is_too_early = moment == GB_REVIEW_CATCHING_UP && is_purge_record__adoption(claim);
+        if (claim->state == GB_CLAIM_WAITING && !is_too_early) {
+            err = propose__adoption(e, out, obsolete, &marked, claim);
+        }
+        err = err != GB_OK ? err : gb_summary_error(&claim->summary);
+    }
+    gb_buf_deinit(&marked);
+    if (err != GB_OK || GB_PLANTED(GB_PLANTED_PURGE_WITHOUT_PROOF)) {
+        return err;
+    }
+    return gb_support_settle(out);
+}
+
+void gb_adoption_close(gb_adoption *adoption)
+{
+    for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
+        gb_summary_deinit(&gb_adoption_at(adoption, i)->summary);
+        gb_buf_deinit(&gb_adoption_at(adoption, i)->missing);
+    }
+    gb_buf_deinit(&adoption->claims);
+    gb_buf_deinit(&adoption->held);
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("FLAG_RETRY")
 #pragma push_macro("RESTORED_FLAG")
-#undef LOOK_PAUSE
-#undef LOOK_PAUSE_US_PER_ENTRY
+#undef FLAG_RETRY
 #undef RESTORED_FLAG
 #line 1 "csrc/engine/shared/completeness.c"
 
@@ -39090,19 +39996,10 @@ void stalls_link_opened(gb_engine *e, const gb_peer__peer *peer)
 
 
 
-
 #define RESTORED_FLAG "restored"
-#define LOOK_PAUSE ENGINE_S
+#define FLAG_RETRY ENGINE_S
 
-#define LOOK_PAUSE_US_PER_ENTRY UINT64_C(50)
-
-bool gb_completeness_misses_member(const gb_engine *e)
-{
-    return e->members.member_counts[GB_STATUS_SUSPECT] > 0 ||
-           e->members.member_counts[GB_STATUS_DEAD] > 0;
-}
-
-static bool is_member_restoring__completeness(const gb_engine *e)
+bool gb_completeness_awaits_member(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
@@ -39114,79 +40011,19 @@ static bool is_member_restoring__completeness(const gb_engine *e)
     return false;
 }
 
-bool gb_completeness_awaits_member(const gb_engine *e)
-{
-    const gb_shared_values *v = gb_values_of(e);
-    return is_member_restoring__completeness(e) ||
-           (v != NULL && v->completeness.obsolete_count > 0 && !gb_completeness_misses_member(e));
-}
-
-
-static bool accounts_for_all__completeness(const gb_engine *e)
-{
-    const gb_shared_values *v = gb_values_of(e);
-    gb_buf known;
-    gb_id_set_init(&known, e->allocator);
-    gb_purge_collect_known(e, &known);
-    bool has_all = known.err == GB_OK;
-    for (uint32_t i = 0; i < v->purge_count; i++) {
-        for (uint32_t at = 0; has_all && at < gb_purge_record_count(v->purges[i].value); at++) {
-            gb_write_id last = gb_purge_record_last_at(v->purges[i].value, at);
-            const gb_id_range *range = gb_id_set_find(&known, last);
-            has_all =
-                (last.process & GB_PROCESS_MARKS_ALL) == 0 || (range != NULL && range->after == 0);
-        }
-    }
-    gb_buf_deinit(&known);
-    return has_all;
-}
-
-
-static bool has_heard_links_since__completeness(const gb_engine *e, gb_time_us since)
-{
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        if (link_is_member(link_of(node)) && link_of(node)->heard_at < since) {
-            return false;
-        }
-    }
-    return e->now >= since;
-}
-
-static gb_time_us remove_obsolete_due__completeness(gb_engine *e, gb_completeness *c, bool has_lanes)
-{
-    bool is_receiving = !has_lanes || gb_holders_has_new_link(e) || gb_purge_is_pulling(e);
-    if (is_receiving || gb_completeness_misses_member(e) || is_member_restoring__completeness(e)) {
-        c->unsettled_at = e->now;
-    }
-    if (is_receiving) {
-        return GB_NO_TIME;
-    }
-    if (e->now >= c->look_at) {
-        c->look_at = e->now + LOOK_PAUSE + gb_values_of(e)->table.count * LOOK_PAUSE_US_PER_ENTRY;
-
-        bool has_all = has_heard_links_since__completeness(e, c->unsettled_at + gb_purge_settle_time(e)) ||
-                       (!is_member_restoring__completeness(e) && accounts_for_all__completeness(e));
-        gb_values_remove_obsolete(e, has_all);
-    }
-    return c->look_at;
-}
-
 gb_time_us gb_completeness_work(gb_engine *e, bool has_lanes)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_completeness *c = &v->completeness;
-    gb_time_us at = c->obsolete_count > 0 ? remove_obsolete_due__completeness(e, c, has_lanes) : GB_NO_TIME;
     c->is_restored = c->is_restored && !(has_lanes && gb_holders_have_all(&v->table));
     if (c->has_flag != c->is_restored &&
         gb_values_set_flag(e, GB_SHARED_FLAG_GROUP, RESTORED_FLAG, c->is_restored) != GB_OK) {
-        return earlier(at, e->now + LOOK_PAUSE);
+        return e->now + FLAG_RETRY;
     }
     c->has_flag = c->is_restored;
-    return at;
+    return GB_NO_TIME;
 }
-#pragma pop_macro("LOOK_PAUSE")
-#pragma pop_macro("LOOK_PAUSE_US_PER_ENTRY")
+#pragma pop_macro("FLAG_RETRY")
 #pragma pop_macro("RESTORED_FLAG")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -40003,7 +40840,6 @@ void gb_engine_read_settings(const gb_engine *e, gb_engine_settings *out)
 
 
 
-
 #define REPUBLISHES_FLAG "republishes"
 
 
@@ -40025,22 +40861,43 @@ void gb_departed_note(gb_engine *e)
     d->look_at = earlier(d->look_at, e->now + DROP_PAUSE);
 }
 
-static uint64_t process_of_lane__departed(const gb_participant *p)
+
+static gb_write mark_of__departed(const gb_participant *p, uint32_t version)
 {
-    return gb_mark_process(p->name_hash, p->generation);
+    return (gb_write){.stamp = version,
+                      .writer = gb_slice_from_str("-"),
+                      .type = GB_WRITE_MARK,
+                      .id = {gb_mark_process(p->name_hash, p->generation), version}};
 }
 
 
 static uint64_t dropped_until__departed(const gb_engine *e, const gb_participant *p)
 {
     const gb_shared_values *v = gb_values_of(e);
-    const gb_shared_entry *mark = gb_marks_find(e, process_of_lane__departed(p));
-    uint64_t version = mark != NULL ? gb_shared_winner(mark).stamp : 0;
-    for (uint32_t i = 0; i < v->purge_count; i++) {
-        uint32_t purged = gb_purge_record_last(v->purges[i].value, process_of_lane__departed(p));
-        version = purged > version ? purged : version;
+    const gb_write mark = mark_of__departed(p, 1);
+    char key[GB_WRITE_OWN_KEY_SIZE];
+    const gb_shared_entry *entry =
+        gb_shared_find(&v->table, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&mark, key));
+    uint64_t summarized = gb_id_set_last(&v->history.obsolete, mark.id.process);
+    return gb_later_stamp(summarized, entry != NULL ? gb_shared_winner(entry).stamp : 0);
+}
+
+static gb_err put_mark__departed(gb_engine *e, const gb_participant *p, uint32_t version)
+{
+    const gb_write mark = mark_of__departed(p, version);
+    char key[GB_WRITE_OWN_KEY_SIZE];
+    uint8_t bytes[GB_WRITE_HEADER_SIZE_MAX];
+    const gb_delta delta = {.type = GB_VALUE_BYTES,
+                            .group = gb_slice_from_str(GB_GROUP_SHARED),
+                            .key = gb_write_own_key(&mark, key),
+                            .value = gb_write_encode(&mark, bytes)};
+    gb_record *record = NULL;
+    gb_err err = gb_values_open_record(e, &delta, &record);
+    if (err == GB_OK) {
+        err = gb_values_put_derived(e, record);
     }
-    return version;
+    gb_record_release(e->allocator, record);
+    return err;
 }
 
 static bool is_shared_record__departed(const gb_record *record)
@@ -40054,7 +40911,7 @@ static bool is_shared_record__departed(const gb_record *record)
 static gb_shared_entry *entry_carried_by__departed(const gb_engine *e, const gb_record *record)
 {
     gb_shared_entry *entry = gb_shared_find_for(&gb_values_of(e)->table, record);
-    return entry != NULL && !entry->is_obsolete &&
+    return entry != NULL &&
                    gb_slice_equal(gb_record_value(record), gb_record_value(gb_shared_record(entry)))
                ? entry
                : NULL;
@@ -40090,6 +40947,14 @@ static bool republish_dropped__departed(gb_engine *e)
     return true;
 }
 
+
+static bool lacks_holders__departed(const gb_engine *e, gb_shared_entry *entry)
+{
+    gb_shared_values *v = gb_values_of(e);
+    return !gb_holders_are_enough(e, &v->table, entry) &&
+           !gb_id_set_has(&v->history.obsolete, gb_write_view(gb_shared_record(entry)).id);
+}
+
 static bool drop_copies__departed(gb_engine *e, const gb_peer__peer *peer)
 {
     gb_participant *p = peer_participant(e, peer);
@@ -40107,14 +40972,13 @@ static bool drop_copies__departed(gb_engine *e, const gb_peer__peer *peer)
     bool has_any = false;
     for (const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM); r != NULL; r = r->newer) {
         gb_shared_entry *entry = entry_carried_by__departed(e, r);
-        if (entry != NULL && !gb_holders_are_enough(e, &gb_values_of(e)->table, entry)) {
+        if (entry != NULL && lacks_holders__departed(e, entry)) {
             return false;
         }
         has_any = has_any || is_shared_record__departed(r);
     }
 
-    if (may_return && dropped_until__departed(e, p) < version &&
-        gb_marks_put_single(e, (gb_write_id){process_of_lane__departed(p), (uint32_t)version}) != GB_OK) {
+    if (may_return && dropped_until__departed(e, p) < version && put_mark__departed(e, p, (uint32_t)version) != GB_OK) {
         return false;
     }
     return !has_any || gb_map_drop_records(e->map, p, GB_LANE_SYSTEM, is_shared_record__departed);
@@ -40146,6 +41010,353 @@ gb_time_us gb_departed_work(gb_engine *e)
 #pragma pop_macro("REPUBLISHES_FLAG")
 #pragma pop_macro("RETURNED_FLAG")
 #pragma pop_macro("RETURNED_TTL_MS")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("LONG_PAUSE")
+#pragma push_macro("LONG_PAUSE_US_PER_ENTRY")
+#pragma push_macro("LOSERS_KEPT")
+#pragma push_macro("SHORT_PAUSE_US_PER_ENTRY")
+#undef LONG_PAUSE
+#undef LONG_PAUSE_US_PER_ENTRY
+#undef LOSERS_KEPT
+#undef SHORT_PAUSE_US_PER_ENTRY
+#line 1 "csrc/engine/shared/history.c"
+
+
+
+
+
+
+
+
+
+
+#define LONG_PAUSE ENGINE_S
+#define LONG_PAUSE_US_PER_ENTRY UINT64_C(200)
+#define SHORT_PAUSE_US_PER_ENTRY UINT64_C(5)
+
+#define LOSERS_KEPT 262144u
+
+void gb_history_init(gb_history *history, const gb_allocator *allocator)
+{
+    *history = (gb_history){.review_at = GB_NO_TIME};
+    gb_id_set_init(&history->obsolete, allocator);
+    gb_id_set_init(&history->losers, allocator);
+    gb_id_set_init(&history->unshared, allocator);
+}
+
+void gb_history_deinit(gb_history *history)
+{
+    gb_buf_deinit(&history->obsolete);
+    gb_buf_deinit(&history->losers);
+    gb_buf_deinit(&history->unshared);
+}
+
+bool gb_history_is_deletion_ahead(const gb_engine *e, const gb_write *write)
+{
+    return write->type == GB_VALUE_TOMBSTONE && write->stamp >= gb_values_next_stamp(e);
+}
+
+
+
+static bool is_excluded_by__history(const gb_engine *e, const gb_buf *obsolete, const gb_write *write)
+{
+    if (write->type == GB_WRITE_MARK) {
+        return gb_legacy_is_mark_in(write, obsolete);
+    }
+    return gb_id_set_has(obsolete, write->id) && !gb_history_is_deletion_ahead(e, write);
+}
+
+bool gb_history_excludes(const gb_engine *e, const gb_write *write)
+{
+    return is_excluded_by__history(e, &gb_values_of(e)->history.obsolete, write);
+}
+
+void gb_history_review_later(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_time_us at = e->now + LONG_PAUSE + v->table.count * LONG_PAUSE_US_PER_ENTRY;
+    v->history.review_at = earlier(v->history.review_at, at);
+}
+
+void gb_history_review_soon(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_time_us at = v->history.reviewed_at + v->table.count * SHORT_PAUSE_US_PER_ENTRY;
+    v->history.review_at = earlier(v->history.review_at, at > e->now ? at : e->now);
+}
+
+void gb_history_follow_clock(gb_engine *e)
+{
+    const gb_history *h = &gb_values_of(e)->history;
+    if (h->ahead_count > 0 && h->first_ahead < gb_values_next_stamp(e)) {
+        gb_history_review_later(e);
+    }
+}
+
+gb_err gb_history_add_loser(gb_engine *e, gb_write_id id)
+{
+    gb_history *h = &gb_values_of(e)->history;
+    gb_id_set_add(&h->losers, id);
+    gb_err err = h->losers.err;
+    h->losers.err = GB_OK;
+    if (gb_id_set_count(&h->losers) > LOSERS_KEPT) {
+        gb_history_review_soon(e);
+    } else {
+        gb_history_review_later(e);
+    }
+    return err == GB_OK ? GB_OK : GB_ENOMEM;
+}
+
+
+
+
+typedef struct review__history {
+    gb_adoption adoption;
+    gb_buf obsolete;
+    gb_buf unshared;
+    gb_buf doubted;
+    gb_buf dropped;
+    uint64_t purged_until;
+    bool has_forgotten;
+} review__history;
+
+static size_t count_processes__history(const gb_buf *set)
+{
+    const gb_id_range *ranges = gb_id_set_ranges(set);
+    size_t count = 0;
+    for (size_t i = 0; i < gb_id_set_count(set); i++) {
+        count += i == 0 || ranges[i].process != ranges[i - 1].process ? 1 : 0;
+    }
+    return count;
+}
+
+
+static void forget_oldest_processes__history(review__history *r)
+{
+    size_t count = count_processes__history(&r->obsolete);
+    if (count <= GB_HISTORY_PROCESSES_MAX) {
+        return;
+    }
+    gb_buf oldest;
+    gb_id_set_init(&oldest, r->obsolete.allocator);
+    for (size_t i = 0; i < gb_id_set_count(&r->obsolete); i++) {
+        uint64_t process = gb_id_set_ranges(&r->obsolete)[i].process;
+        if (count - gb_id_set_count(&oldest) > GB_HISTORY_PROCESSES_MAX &&
+            gb_id_set_last(&r->adoption.held, process) == 0) {
+            gb_id_set_add_range(&oldest, (gb_id_range){process, 0, UINT32_MAX});
+        }
+    }
+    gb_id_set_subtract(&r->obsolete, &oldest);
+    r->has_forgotten = true;
+    gb_buf_deinit(&oldest);
+}
+
+static void add_adopted__history(review__history *r)
+{
+    for (size_t i = 0; i < gb_adoption_count(&r->adoption); i++) {
+        const gb_claim__adoption *claim = gb_adoption_at(&r->adoption, i);
+        if (claim->state == GB_CLAIM_ADOPTED_NOW) {
+            gb_id_set_add_all(&r->obsolete, &claim->summary.obsolete);
+            r->purged_until = gb_later_stamp(r->purged_until, claim->summary.purged_until);
+        }
+    }
+    gb_id_set_normalize(&r->obsolete);
+}
+
+
+static void find_unshared__history(review__history *r)
+{
+    gb_buf shared;
+    gb_id_set_init(&shared, r->obsolete.allocator);
+    for (size_t i = 0; i < gb_adoption_count(&r->adoption); i++) {
+        const gb_claim__adoption *claim = gb_adoption_at(&r->adoption, i);
+        if (gb_id_set_has(&r->obsolete, gb_write_view(gb_shared_record(claim->entry)).id)) {
+            continue;
+        }
+        if (claim->state != GB_CLAIM_WAITING) {
+            gb_id_set_add_all(&shared, &claim->summary.obsolete);
+        } else if (claim->summary.kind == GB_SUMMARY_FULL) {
+            gb_id_set_add_all(&r->doubted, &claim->summary.obsolete);
+        }
+    }
+    gb_id_set_normalize(&shared);
+    gb_id_set_normalize(&r->doubted);
+    gb_id_set_add_all(&r->unshared, &r->obsolete);
+    gb_id_set_subtract(&r->unshared, &shared);
+    gb_buf_deinit(&shared);
+}
+
+static void find_dropped__history(const gb_engine *e, review__history *r)
+{
+    if (!gb_id_set_has_any(&r->obsolete, &r->adoption.held)) {
+        return;
+    }
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        gb_record *record = gb_shared_record(entry);
+        const gb_write write = gb_write_view(record);
+        if (gb_write_is_value(&write) && gb_record_is_visible(record, e->now) &&
+            gb_id_set_has(&r->obsolete, write.id)) {
+            gb_buf_append(&r->dropped, (const void *)&record, sizeof(gb_record *));
+        }
+    }
+}
+
+static gb_err prepare__history(const gb_engine *e, gb_review_moment moment, review__history *r)
+{
+    const gb_history *h = &gb_values_of(e)->history;
+    *r = (review__history){.purged_until = h->purged_until};
+    gb_id_set_init(&r->obsolete, e->allocator);
+    gb_id_set_init(&r->unshared, e->allocator);
+    gb_id_set_init(&r->doubted, e->allocator);
+    gb_buf_init(&r->dropped, e->allocator, GB_SHARED_ENTRIES_MAX * sizeof(gb_record *));
+    gb_id_set_add_all(&r->obsolete, &h->obsolete);
+    gb_id_set_add_all(&r->obsolete, &h->losers);
+    gb_id_set_normalize(&r->obsolete);
+    if (gb_adoption_open(e, &r->obsolete, moment, &r->adoption) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    add_adopted__history(r);
+    forget_oldest_processes__history(r);
+    find_unshared__history(r);
+    find_dropped__history(e, r);
+    bool is_whole = r->obsolete.err == GB_OK && r->unshared.err == GB_OK &&
+                    r->doubted.err == GB_OK && r->dropped.err == GB_OK;
+    return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+
+
+static bool is_unknown_to_purge__history(const review__history *r, const gb_shared_entry *entry,
+                                const gb_write *value)
+{
+    for (size_t i = 0; i < gb_adoption_count(&r->adoption); i++) {
+        const gb_claim__adoption *claim = gb_adoption_at(&r->adoption, i);
+        if (claim->state == GB_CLAIM_ADOPTED_NOW &&
+            claim->summary.purged_until == r->purged_until &&
+            gb_id_set_has(&claim->summary.needed, value->id)) {
+            return false;
+        }
+    }
+    return value->stamp <= r->purged_until && entry->copy_count == 0;
+}
+
+
+static void note_missed_purge__history(gb_engine *e, const review__history *r)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (gb_write_is_bookkeeping(&write) || gb_id_set_has(&r->obsolete, write.id)) {
+            continue;
+        }
+        if (gb_values_is_own(e, write.id) && write.stamp <= r->purged_until) {
+            entry->has_lost_blind_write = true;
+        }
+        if (gb_write_is_value(&write) && gb_legacy_is_from_0_3(write.id) && v->has_restored &&
+            is_unknown_to_purge__history(r, entry, &write)) {
+            v->history.revived_count++;
+        }
+    }
+}
+
+
+
+static void delete_if_ahead__history(gb_engine *e, const gb_shared_entry *entry)
+{
+    const gb_write write = gb_write_view(gb_shared_record(entry));
+    gb_record *tombstone = NULL;
+    if (gb_write_is_value(&write) && write.stamp >= gb_values_next_stamp(e) &&
+        gb_history_excludes(e, &write) &&
+        gb_values_open_tombstone(e, gb_shared_record(entry), &tombstone) == GB_OK) {
+        (void)gb_values_put_derived(e, tombstone);
+        gb_record_release(e->allocator, tombstone);
+    }
+}
+
+
+static void sweep__history(gb_engine *e, const review__history *r)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_history *h = &v->history;
+    uint64_t last_ahead = 0;
+    h->waiting_count = 0;
+    h->ahead_count = 0;
+    h->first_ahead = UINT64_MAX;
+    h->outdated_count = 0;
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        delete_if_ahead__history(e, entry);
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (gb_history_excludes(e, &write)) {
+            gb_values_remove(e, entry);
+        } else if (gb_history_is_deletion_ahead(e, &write)) {
+            h->ahead_count++;
+            h->first_ahead = earlier(h->first_ahead, write.stamp);
+            last_ahead = gb_later_stamp(last_ahead, write.stamp);
+        } else if (gb_write_is_value(&write)) {
+            h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
+        } else if (write.type == GB_WRITE_SUMMARY || write.type == GB_WRITE_PURGE) {
+            h->waiting_count += entry->is_adopted ? 0 : 1;
+        }
+    }
+    if (h->ahead_count > GB_HISTORY_AHEAD_MAX && last_ahead < GB_STAMP_MAX / 4 * 3) {
+        v->least_stamp = last_ahead + 1;
+    }
+}
+
+static void apply__history(gb_engine *e, review__history *r)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_history *h = &v->history;
+    if (r->purged_until > h->purged_until && !v->is_restoring &&
+        !atomic_load(&e->shared.is_synced)) {
+        note_missed_purge__history(e, r);
+    }
+    for (size_t i = 0; i < gb_adoption_count(&r->adoption); i++) {
+        const gb_claim__adoption *claim = gb_adoption_at(&r->adoption, i);
+        claim->entry->is_adopted = claim->state != GB_CLAIM_WAITING;
+        if (claim->state == GB_CLAIM_ADOPTED_NOW && claim->summary.kind == GB_SUMMARY_FULL) {
+            gb_departed_note(e);
+        }
+    }
+    gb_id_set_move(&h->obsolete, &r->obsolete);
+    gb_id_set_move(&h->unshared, &r->unshared);
+    gb_id_set_clear(&h->losers);
+    h->purged_until = r->purged_until;
+    v->needs_rescan = v->needs_rescan || r->has_forgotten;
+    gb_values_report_drops(e, (gb_record *const *)(const void *)r->dropped.base,
+                           r->dropped.len / sizeof(gb_record *));
+    sweep__history(e, r);
+}
+
+gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
+{
+    gb_history *h = &gb_values_of(e)->history;
+    h->review_at = GB_NO_TIME;
+    h->reviewed_at = e->now;
+    review__history r;
+    gb_err err = prepare__history(e, moment, &r);
+    if (err == GB_OK) {
+        apply__history(e, &r);
+    }
+
+    if (err != GB_OK || (moment == GB_REVIEW_CATCHING_UP && h->waiting_count > 0)) {
+        gb_history_review_later(e);
+    }
+    gb_adoption_close(&r.adoption);
+    gb_buf_deinit(&r.obsolete);
+    gb_buf_deinit(&r.unshared);
+    gb_buf_deinit(&r.doubted);
+    gb_buf_deinit(&r.dropped);
+    return err;
+}
+#pragma pop_macro("LONG_PAUSE")
+#pragma pop_macro("LONG_PAUSE_US_PER_ENTRY")
+#pragma pop_macro("LOSERS_KEPT")
+#pragma pop_macro("SHORT_PAUSE_US_PER_ENTRY")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("HOLDERS_WANTED")
@@ -40398,10 +41609,15 @@ bool gb_holders_are_enough(const gb_engine *e, const gb_shared_table *table, gb_
     return count >= (table->is_alone ? 1 : HOLDERS_WANTED);
 }
 
-bool gb_holders_is_cut_off(const gb_engine *e)
+bool gb_holders_misses_member(const gb_engine *e)
 {
     const uint32_t *counts = e->members.member_counts;
-    return counts[GB_STATUS_ALIVE] <= 1 && counts[GB_STATUS_SUSPECT] + counts[GB_STATUS_DEAD] > 0;
+    return counts[GB_STATUS_SUSPECT] + counts[GB_STATUS_DEAD] > 0;
+}
+
+bool gb_holders_is_cut_off(const gb_engine *e)
+{
+    return e->members.member_counts[GB_STATUS_ALIVE] <= 1 && gb_holders_misses_member(e);
 }
 
 
@@ -40488,13 +41704,13 @@ static gb_time_us act_on__holders(gb_engine *e, const gb_shared_table *table, gb
 {
     uint64_t spread = spread_of__holders(table, entry);
     const gb_record *own = record_of__holders(e->self, table, entry);
-    bool is_holder = !entry->is_obsolete && is_copy__holders(e, table, entry, e->self, own);
+    bool is_holder = is_copy__holders(e, table, entry, e->self, own);
     other_holders__holders others = noted_holders__holders(e, table, entry, spread);
     if (entry->has_more_copies && (is_holder || others.domains.count < HOLDERS_WANTED)) {
         recount__holders(e, table, entry);
         others = noted_holders__holders(e, table, entry, spread);
     }
-    bool has_enough = entry->is_obsolete || others.domains.count == HOLDERS_WANTED;
+    bool has_enough = others.domains.count == HOLDERS_WANTED;
     gb_err err = GB_OK;
     if (is_holder || has_enough) {
         entry->short_since = GB_NO_TIME;
@@ -40568,8 +41784,8 @@ void gb_holders_hand_over(gb_engine *e, gb_shared_table *table)
 {
     gb_table_walk walk = gb_table_walk_start(&table->index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        if (!GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD) && !entry->is_obsolete &&
-            gb_holders_count(e, table, entry) == 0 && !has_copy__holders(e, table, entry, e->self)) {
+        if (!GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD) && gb_holders_count(e, table, entry) == 0 &&
+            !has_copy__holders(e, table, entry, e->self)) {
             (void)gb_holders_publish(e, table, entry);
         }
     }
@@ -40595,6 +41811,20 @@ void gb_id_set_init(gb_buf *set, const gb_allocator *allocator)
     gb_buf_init(set, allocator, ID_SET_SIZE_MAX);
 }
 
+void gb_id_set_clear(gb_buf *set)
+{
+    const gb_allocator *allocator = set->allocator;
+    gb_buf_deinit(set);
+    gb_id_set_init(set, allocator);
+}
+
+void gb_id_set_move(gb_buf *set, gb_buf *source)
+{
+    gb_buf_deinit(set);
+    *set = *source;
+    gb_id_set_init(source, set->allocator);
+}
+
 static bool extend_range__id_set(gb_id_range *range, gb_id_range next)
 {
     if (range->process != next.process || next.after < range->after || next.after > range->last) {
@@ -40607,9 +41837,21 @@ static bool extend_range__id_set(gb_id_range *range, gb_id_range next)
 void gb_id_set_add_range(gb_buf *set, gb_id_range range)
 {
     size_t count = gb_id_set_count(set);
-    if (count == 0 || !extend_range__id_set(&gb_id_set_ranges(set)[count - 1], range)) {
+    if (range.after < range.last &&
+        (count == 0 || !extend_range__id_set(&gb_id_set_ranges(set)[count - 1], range))) {
         gb_buf_append(set, &range, sizeof range);
     }
+}
+
+static void take_error__id_set(gb_buf *set, const gb_buf *other)
+{
+    set->err = set->err != GB_OK ? set->err : other->err;
+}
+
+void gb_id_set_add_all(gb_buf *set, const gb_buf *other)
+{
+    gb_buf_append_slice(set, gb_buf_slice(other));
+    take_error__id_set(set, other);
 }
 
 static int compare_ranges__id_set(const void *a, const void *b)
@@ -40622,13 +41864,26 @@ static int compare_ranges__id_set(const void *a, const void *b)
     return (x->after > y->after) - (x->after < y->after);
 }
 
+bool gb_id_set_is_normalized(const gb_buf *set)
+{
+    const gb_id_range *ranges = gb_id_set_ranges(set);
+    for (size_t i = 1; i < gb_id_set_count(set); i++) {
+        const gb_id_range *before = &ranges[i - 1];
+        if (before->process > ranges[i].process ||
+            (before->process == ranges[i].process && before->last >= ranges[i].after)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void gb_id_set_normalize(gb_buf *set)
 {
-    gb_id_range *ranges = gb_id_set_ranges(set);
-    size_t count = gb_id_set_count(set);
-    if (count == 0 || set->err != GB_OK) {
+    if (gb_id_set_is_normalized(set)) {
         return;
     }
+    gb_id_range *ranges = gb_id_set_ranges(set);
+    size_t count = gb_id_set_count(set);
     qsort(ranges, count, sizeof *ranges, compare_ranges__id_set);
     size_t kept = 1;
     for (size_t i = 1; i < count; i++) {
@@ -40639,23 +41894,317 @@ void gb_id_set_normalize(gb_buf *set)
     gb_buf_truncate(set, kept * sizeof *ranges);
 }
 
-static int compare_with_range__id_set(const void *wanted, const void *item)
+
+static size_t position_after__id_set(const gb_buf *set, uint64_t process, uint32_t number)
 {
-    const gb_write_id *id = wanted;
-    const gb_id_range *range = item;
-    if (id->process != range->process) {
-        return id->process < range->process ? -1 : 1;
+    const gb_id_range *ranges = gb_id_set_ranges(set);
+    size_t from = 0;
+    size_t to = gb_id_set_count(set);
+    while (from < to) {
+        size_t middle = from + (to - from) / 2;
+        const gb_id_range *range = &ranges[middle];
+        if (range->process < process || (range->process == process && range->last <= number)) {
+            from = middle + 1;
+        } else {
+            to = middle;
+        }
     }
-    return (id->number > range->last) - (id->number <= range->after);
+    return from;
 }
 
-const gb_id_range *gb_id_set_find(const gb_buf *set, gb_write_id id)
+
+static const gb_id_range *first_overlap__id_set(const gb_buf *set, gb_id_range wanted)
 {
-    return set->len == 0 ? NULL
-                         : bsearch(&id, set->base, gb_id_set_count(set), sizeof(gb_id_range),
-                                   compare_with_range__id_set);
+    size_t at = position_after__id_set(set, wanted.process, wanted.after);
+    if (at == gb_id_set_count(set) || wanted.after >= wanted.last) {
+        return NULL;
+    }
+    const gb_id_range *range = &gb_id_set_ranges(set)[at];
+    return range->process == wanted.process && range->after < wanted.last ? range : NULL;
+}
+
+void gb_id_set_subtract(gb_buf *set, const gb_buf *other)
+{
+    gb_buf result;
+    gb_id_set_init(&result, set->allocator);
+    for (size_t i = 0; i < gb_id_set_count(set); i++) {
+        gb_id_range rest = gb_id_set_ranges(set)[i];
+        for (const gb_id_range *cut; (cut = first_overlap__id_set(other, rest)) != NULL;) {
+            gb_id_set_add_range(&result, (gb_id_range){rest.process, rest.after, cut->after});
+            rest.after = cut->last;
+        }
+        gb_id_set_add_range(&result, rest);
+    }
+    take_error__id_set(&result, set);
+    take_error__id_set(&result, other);
+    gb_id_set_move(set, &result);
+}
+
+bool gb_id_set_has(const gb_buf *set, gb_write_id id)
+{
+    return first_overlap__id_set(set, (gb_id_range){id.process, id.number - 1, id.number}) != NULL;
+}
+
+bool gb_id_set_has_all(const gb_buf *set, const gb_buf *other)
+{
+    for (size_t i = 0; i < gb_id_set_count(other); i++) {
+        const gb_id_range wanted = gb_id_set_ranges(other)[i];
+        const gb_id_range *range = first_overlap__id_set(set, wanted);
+        if (range == NULL || range->after > wanted.after || range->last < wanted.last) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool gb_id_set_has_any(const gb_buf *set, const gb_buf *other)
+{
+    for (size_t i = 0; i < gb_id_set_count(other); i++) {
+        if (first_overlap__id_set(set, gb_id_set_ranges(other)[i]) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
+{
+    size_t end = position_after__id_set(set, process, UINT32_MAX);
+    const gb_id_range *range = end > 0 ? &gb_id_set_ranges(set)[end - 1] : NULL;
+    return range != NULL && range->process == process ? range->last : 0;
 }
 #pragma pop_macro("ID_SET_SIZE_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("FIRST_TIME_PROCESS")
+#pragma push_macro("MARK_BLOCK_IDS")
+#pragma push_macro("MARK_HEADER_SIZE")
+#pragma push_macro("PURGE_ROW_SIZE")
+#undef FIRST_TIME_PROCESS
+#undef MARK_BLOCK_IDS
+#undef MARK_HEADER_SIZE
+#undef PURGE_ROW_SIZE
+#line 1 "csrc/engine/shared/legacy.c"
+
+
+
+
+
+
+
+
+
+#define FIRST_TIME_PROCESS (UINT64_MAX - 16)
+
+
+
+#define MARK_BLOCK_IDS 1024u
+
+#define MARK_HEADER_SIZE 12u
+
+static gb_write_id id_of_bits__legacy(gb_slice value)
+{
+    gb_write_id id = {gb_mark_process(gb_load_be64(value.base), gb_load_be32(value.base + 8)), 0};
+    for (size_t at = MARK_HEADER_SIZE; at < value.len; at++) {
+        id.number += (uint32_t)__builtin_popcount(value.base[at]);
+    }
+    return id;
+}
+
+static bool is_valid_mark__legacy(const gb_write *mark)
+{
+    gb_slice value = mark->value;
+    if (value.len <= MARK_HEADER_SIZE || value.len > MARK_HEADER_SIZE + MARK_BLOCK_IDS / 8) {
+        return value.len == 0;
+    }
+    uint32_t first = gb_load_be32(value.base + 8);
+    return first % MARK_BLOCK_IDS == 0 && (first > 0 || (value.base[MARK_HEADER_SIZE] & 1) == 0) &&
+           value.base[value.len - 1] != 0 && gb_write_id_equal(mark->id, id_of_bits__legacy(value));
+}
+
+
+static bool next_marked__legacy(const gb_write *mark, uint32_t *position, gb_write_id *id)
+{
+    gb_slice value = mark->value;
+    if (value.len == 0) {
+        *id = mark->id;
+        return (*position)++ == 0;
+    }
+    while (*position < (value.len - MARK_HEADER_SIZE) * 8) {
+        uint32_t bit = (*position)++;
+        if ((value.base[MARK_HEADER_SIZE + bit / 8] >> bit % 8 & 1) != 0) {
+            *id = (gb_write_id){gb_load_be64(value.base), gb_load_be32(value.base + 8) + bit};
+            return true;
+        }
+    }
+    return false;
+}
+
+void gb_legacy_add_marked(const gb_write *mark, gb_buf *set)
+{
+    gb_write_id id;
+    for (uint32_t position = 0; next_marked__legacy(mark, &position, &id);) {
+        gb_id_set_add(set, id);
+    }
+}
+
+bool gb_legacy_is_mark_in(const gb_write *mark, const gb_buf *set)
+{
+    gb_write_id id;
+    for (uint32_t position = 0; next_marked__legacy(mark, &position, &id);) {
+        if (!gb_id_set_has(set, id)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool gb_legacy_may_trust_marks(const gb_engine *e)
+{
+    return e->sync.is_synced && !gb_holders_misses_member(e) && !gb_values_is_pulling(e);
+}
+
+
+
+#define PURGE_ROW_SIZE 16u
+
+static uint32_t row_count__legacy(gb_slice bytes)
+{
+    return gb_load_be32(bytes.base);
+}
+
+static const uint8_t *row_at__legacy(gb_slice bytes, uint32_t row)
+{
+    return bytes.base + 4 + (size_t)row * PURGE_ROW_SIZE;
+}
+
+static gb_write_id cover_at__legacy(gb_slice bytes, uint32_t row)
+{
+    return (gb_write_id){gb_load_be64(row_at__legacy(bytes, row)), gb_load_be32(row_at__legacy(bytes, row) + 8)};
+}
+
+
+static uint32_t first_number__legacy(gb_slice bytes, uint32_t row)
+{
+    return row == 0 ? 0 : gb_load_be32(row_at__legacy(bytes, row - 1) + 12);
+}
+
+static uint32_t number_at__legacy(gb_slice bytes, uint32_t position)
+{
+    return gb_load_be32(row_at__legacy(bytes, row_count__legacy(bytes)) + (size_t)position * 4);
+}
+
+static bool is_valid_purge__legacy(gb_slice bytes)
+{
+    uint32_t count = bytes.len >= 4 ? row_count__legacy(bytes) : 0;
+    uint64_t rows_end = 4 + (uint64_t)count * PURGE_ROW_SIZE;
+    if (bytes.len < rows_end || bytes.len != rows_end + (uint64_t)first_number__legacy(bytes, count) * 4) {
+        return false;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t end = first_number__legacy(bytes, i + 1);
+        if (end < first_number__legacy(bytes, i) || end > first_number__legacy(bytes, count) ||
+            (i > 0 && cover_at__legacy(bytes, i).process <= cover_at__legacy(bytes, i - 1).process)) {
+            return false;
+        }
+        for (uint32_t at = first_number__legacy(bytes, i) + 1; at < end; at++) {
+            if (number_at__legacy(bytes, at) <= number_at__legacy(bytes, at - 1)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+bool gb_legacy_is_valid(const gb_write *write)
+{
+    return write->type == GB_WRITE_MARK ? is_valid_mark__legacy(write) : is_valid_purge__legacy(write->value);
+}
+
+
+static void add_in_use__legacy(gb_summary *out, gb_write_id id)
+{
+    if (!gb_legacy_is_from_0_3(id)) {
+        gb_id_set_add(&out->needed, id);
+    }
+}
+
+
+
+static void read_row__legacy(gb_slice bytes, uint32_t row, gb_summary *out)
+{
+    const gb_write_id cover = cover_at__legacy(bytes, row);
+    uint32_t at = first_number__legacy(bytes, row);
+    uint32_t end = first_number__legacy(bytes, row + 1);
+    uint32_t after = 0;
+    for (; at < end && number_at__legacy(bytes, at) <= cover.number; at++) {
+        uint32_t number = number_at__legacy(bytes, at);
+        if (number > 0) {
+            gb_id_set_add_range(&out->obsolete, (gb_id_range){cover.process, after, number - 1});
+            add_in_use__legacy(out, (gb_write_id){cover.process, number});
+        }
+        after = number;
+    }
+    gb_id_set_add_range(&out->obsolete, (gb_id_range){cover.process, after, cover.number});
+    for (; at + 1 < end; at += 2) {
+        const gb_id_range range = {cover.process, number_at__legacy(bytes, at), number_at__legacy(bytes, at + 1)};
+        gb_id_set_add_range(&out->obsolete, range);
+    }
+    if (at < end) {
+        add_in_use__legacy(out, (gb_write_id){cover.process, number_at__legacy(bytes, at)});
+    }
+}
+
+void gb_legacy_read_purge(const gb_write *purge, gb_summary *out)
+{
+    out->kind = GB_SUMMARY_FULL;
+    out->purged_until = purge->stamp;
+    for (uint32_t row = 0; row < row_count__legacy(purge->value); row++) {
+        if (cover_at__legacy(purge->value, row).process < FIRST_TIME_PROCESS) {
+            read_row__legacy(purge->value, row, out);
+        }
+    }
+    gb_summary_normalize(out);
+}
+
+void gb_legacy_spare_later_writes(const gb_shared_table *table, gb_summary *purge)
+{
+    gb_buf later;
+    gb_id_set_init(&later, table->allocator);
+    gb_table_walk walk = gb_table_walk_start(&table->index);
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (!gb_write_is_bookkeeping(&write) && write.stamp > purge->purged_until) {
+            gb_id_set_add(&later, write.id);
+        }
+    }
+    gb_id_set_normalize(&later);
+    gb_id_set_subtract(&purge->obsolete, &later);
+    gb_buf_deinit(&later);
+}
+
+
+
+gb_slice gb_legacy_stored_group(const gb_record *record)
+{
+    bool is_summary = record->group_size == GB_SHARED_PREFIX_SIZE &&
+                      gb_write_view(record).type == GB_WRITE_SUMMARY;
+    return is_summary ? gb_slice_from_str(GB_STORED_SUMMARY_GROUP) : gb_record_group(record);
+}
+
+bool gb_legacy_read_stored(gb_delta *delta)
+{
+    if (!gb_slice_equal(delta->group, gb_slice_from_str(GB_STORED_SUMMARY_GROUP))) {
+        return true;
+    }
+    delta->group = gb_slice_from_str(GB_GROUP_SHARED);
+
+    return !gb_slice_equal(delta->key, gb_slice_from_str("partial"));
+}
+#pragma pop_macro("FIRST_TIME_PROCESS")
+#pragma pop_macro("MARK_BLOCK_IDS")
+#pragma pop_macro("MARK_HEADER_SIZE")
+#pragma pop_macro("PURGE_ROW_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("TRANSIT_ALLOWANCE")
@@ -40791,12 +42340,13 @@ bool gb_lifetime_end(gb_engine *e, gb_shared_entry *entry)
     if (gb_lifetime_of(entry).ends_at > e->now) {
         return false;
     }
-    const gb_record *record = gb_shared_record(entry);
-    gb_write write = gb_write_view(record);
-    write.type = GB_VALUE_TOMBSTONE;
-    write.value = gb_slice_make(NULL, 0);
-    return gb_values_derive(e, gb_record_group(record), gb_record_key(record), &write, entry) ==
-           GB_OK;
+    gb_record *tombstone = NULL;
+    gb_err err = gb_values_open_tombstone(e, gb_shared_record(entry), &tombstone);
+    if (err == GB_OK) {
+        err = gb_values_put_derived(e, tombstone);
+    }
+    gb_record_release(e->allocator, tombstone);
+    return err == GB_OK;
 }
 
 gb_time_us gb_lifetime_work(gb_engine *e)
@@ -40831,172 +42381,15 @@ gb_time_us gb_lifetime_work(gb_engine *e)
 #pragma pop_macro("WALK_PAUSE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("BLOCK_IDS")
-#pragma push_macro("MARK_HEADER_SIZE")
-#undef BLOCK_IDS
-#undef MARK_HEADER_SIZE
-#line 1 "csrc/engine/shared/marks.c"
-
-
-
-
-
-
-
-
-
-
-#define BLOCK_IDS 1024u
-
-#define MARK_HEADER_SIZE 12u
-_Static_assert(MARK_HEADER_SIZE + BLOCK_IDS / 8 == GB_MARK_SIZE_MAX, "a block fits a mark");
-
-static gb_write_id id_of_bits__marks(gb_slice value)
-{
-    gb_write_id id = {gb_mark_process(gb_load_be64(value.base), gb_load_be32(value.base + 8)), 0};
-    for (size_t at = MARK_HEADER_SIZE; at < value.len; at++) {
-        id.number += (uint32_t)__builtin_popcount(value.base[at]);
-    }
-    return id;
-}
-
-bool gb_mark_is_valid(const gb_write *mark)
-{
-    gb_slice value = mark->value;
-    if (value.len <= MARK_HEADER_SIZE || value.len > GB_MARK_SIZE_MAX) {
-        return value.len == 0;
-    }
-    uint32_t first = gb_load_be32(value.base + 8);
-    return first % BLOCK_IDS == 0 && (first > 0 || (value.base[MARK_HEADER_SIZE] & 1) == 0) &&
-           value.base[value.len - 1] != 0 && gb_write_id_equal(mark->id, id_of_bits__marks(value));
-}
-
-static bool has_bit__marks(gb_slice value, uint32_t bit)
-{
-    size_t at = MARK_HEADER_SIZE + bit / 8;
-    return at < value.len && (value.base[at] >> bit % 8 & 1) != 0;
-}
-
-bool gb_mark_next(const gb_write *mark, uint32_t *position, gb_write_id *id)
-{
-    gb_slice value = mark->value;
-    if (value.len == 0) {
-        *id = mark->id;
-        return (*position)++ == 0;
-    }
-    while (*position < (value.len - MARK_HEADER_SIZE) * 8) {
-        uint32_t bit = (*position)++;
-        if (has_bit__marks(value, bit)) {
-            *id = (gb_write_id){gb_load_be64(value.base), gb_load_be32(value.base + 8) + bit};
-            return true;
-        }
-    }
-    return false;
-}
-
-gb_shared_entry *gb_marks_find(const gb_engine *e, uint64_t process)
-{
-    char key[GB_WRITE_OWN_KEY_SIZE];
-    const gb_write mark = {.type = GB_WRITE_MARK, .id = {process, 1}};
-    return gb_shared_find(&gb_values_of(e)->table, gb_slice_from_str(GB_GROUP_SHARED),
-                          gb_write_own_key(&mark, key));
-}
-
-static gb_shared_entry *find_block__marks(const gb_engine *e, gb_write_id id)
-{
-    return gb_marks_find(e, gb_mark_process(id.process, id.number - id.number % BLOCK_IDS));
-}
-
-gb_shared_entry *gb_marks_naming(const gb_engine *e, gb_write_id id)
-{
-    gb_shared_entry *entry = find_block__marks(e, id);
-    return entry != NULL &&
-                   has_bit__marks(gb_write_view(gb_shared_record(entry)).value, id.number % BLOCK_IDS)
-               ? entry
-               : NULL;
-}
-
-static gb_err put_mark__marks(gb_engine *e, gb_write_id id, gb_slice value, gb_shared_entry *entry)
-{
-    if (entry != NULL && gb_shared_winner(entry).stamp >= id.number) {
-        return GB_OK;
-    }
-    const gb_write mark = {.stamp = id.number,
-                           .writer = gb_slice_from_str("-"),
-                           .type = GB_WRITE_MARK,
-                           .id = id,
-                           .value = value};
-    char key[GB_WRITE_OWN_KEY_SIZE];
-    return gb_values_derive(e, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&mark, key),
-                            &mark, entry);
-}
-
-
-static gb_err put_union__marks(gb_engine *e, uint8_t bytes[GB_MARK_SIZE_MAX], size_t size,
-                        gb_shared_entry *entry)
-{
-    gb_slice held =
-        entry != NULL ? gb_write_view(gb_shared_record(entry)).value : gb_slice_make(NULL, 0);
-    for (size_t at = MARK_HEADER_SIZE; at < held.len; at++) {
-        bytes[at] |= held.base[at];
-    }
-    gb_slice value = gb_slice_make(bytes, held.len > size ? held.len : size);
-    return put_mark__marks(e, id_of_bits__marks(value), value, entry);
-}
-
-gb_err gb_marks_add(gb_engine *e, const gb_write *loser, const gb_write *winner)
-{
-    const gb_write_id replaced = loser->id;
-    if (gb_purge_names(e, replaced)) {
-        return GB_OK;
-    }
-
-    uint32_t depth = gb_process_depth(replaced.process);
-    const gb_write_id bound = gb_depth_bound(depth, loser->stamp);
-    if (depth > gb_process_depth(winner->id.process) && !gb_purge_names(e, bound)) {
-        gb_err err = gb_marks_put_single(e, bound);
-        if (err != GB_OK) {
-            return err;
-        }
-    }
-    uint32_t bit = replaced.number % BLOCK_IDS;
-    uint8_t bytes[GB_MARK_SIZE_MAX] = {0};
-    gb_store_be64(bytes, replaced.process);
-    gb_store_be32(bytes + 8, replaced.number - bit);
-    bytes[MARK_HEADER_SIZE + bit / 8] = (uint8_t)(1u << bit % 8);
-    return put_union__marks(e, bytes, MARK_HEADER_SIZE + bit / 8 + 1, find_block__marks(e, replaced));
-}
-
-gb_err gb_marks_put_single(gb_engine *e, gb_write_id id)
-{
-    return put_mark__marks(e, id, gb_slice_make(NULL, 0), gb_marks_find(e, id.process));
-}
-
-gb_err gb_marks_merge(gb_engine *e, const gb_write *mark, gb_shared_entry *entry)
-{
-    if (mark->value.len == 0) {
-        return put_mark__marks(e, mark->id, mark->value, entry);
-    }
-    uint8_t bytes[GB_MARK_SIZE_MAX] = {0};
-    memcpy(bytes, mark->value.base, mark->value.len);
-    return put_union__marks(e, bytes, mark->value.len, entry);
-}
-#pragma pop_macro("BLOCK_IDS")
-#pragma pop_macro("MARK_HEADER_SIZE")
-#pragma GCC diagnostic pop
-#pragma GCC diagnostic push
-#pragma push_macro("MARKS_KEPT")
-#pragma push_macro("PURGE_LOOK_PAUSE")
+#pragma push_macro("BOOKKEEPING_KEPT")
 #pragma push_macro("PURGE_TURNS_MAX")
-#undef MARKS_KEPT
-#undef PURGE_LOOK_PAUSE
+#pragma push_macro("SHARE_PAUSE_US_PER_ENTRY")
+#pragma push_macro("WAITING_KEPT")
+#undef BOOKKEEPING_KEPT
 #undef PURGE_TURNS_MAX
+#undef SHARE_PAUSE_US_PER_ENTRY
+#undef WAITING_KEPT
 #line 1 "csrc/engine/shared/purge.c"
-
-
-
-
-
 
 
 
@@ -41008,107 +42401,46 @@ gb_err gb_marks_merge(gb_engine *e, const gb_write *mark, gb_shared_entry *entry
 
 #include <stdlib.h>
 
-
 #define PURGE_TURNS_MAX 8u
-#define PURGE_LOOK_PAUSE (100 * ENGINE_MS)
 
-#define MARKS_KEPT 1024u
+#define SHARE_PAUSE_US_PER_ENTRY UINT64_C(300)
 
+#define BOOKKEEPING_KEPT 1024u
 
-uint64_t gb_purge_settle_time(const gb_engine *e)
+#define WAITING_KEPT 512u
+
+void gb_purge_init(gb_purge_plan *plan, const gb_allocator *allocator)
 {
-    return 2 * e->settings.heartbeat_interval_us + e->settings.gossip_interval_us;
+    *plan = (gb_purge_plan){.purge_at = GB_NO_TIME, .share_at = GB_NO_TIME};
+    gb_id_set_init(&plan->unshared, allocator);
 }
 
-void gb_purge_cancel(gb_engine *e)
+void gb_purge_deinit(gb_purge_plan *plan)
 {
-    gb_values_of(e)->plan = (gb_purge_plan){.at = GB_NO_TIME};
+    gb_buf_deinit(&plan->unshared);
 }
 
-bool gb_purge_names(const gb_engine *e, gb_write_id id)
+void gb_purge_postpone(gb_purge_plan *plan)
 {
-    const gb_shared_values *v = gb_values_of(e);
-    for (uint32_t i = 0; i < v->purge_count; i++) {
-        if (gb_purge_record_names(v->purges[i].value, id)) {
-            return true;
-        }
-    }
-    return false;
+    plan->purge_at = GB_NO_TIME;
 }
 
-uint32_t gb_purge_depth_at(const gb_engine *e, uint64_t stamp)
+static bool has_too_many_deletions__purge(const gb_shared_values *v)
 {
-    if (stamp > gb_values_of(e)->purged_until) {
-        return 0;
-    }
-    uint32_t purged = GB_PROCESS_DEPTH_MAX;
-    while (purged > 0 && !gb_purge_names(e, gb_depth_bound(purged, stamp))) {
-        purged--;
-    }
-    return purged < GB_PROCESS_DEPTH_MAX ? purged + 1 : purged;
+    return v->tombstone_count > v->tombstone_limit + v->history.ahead_count;
 }
 
-bool gb_purge_makes_obsolete(const gb_engine *e, const gb_write *write)
+static bool is_over_limits__purge(const gb_shared_values *v)
 {
-
-    if (write->type != GB_WRITE_MARK) {
-        return write->stamp <= gb_values_of(e)->purged_until && gb_purge_names(e, write->id);
-    }
-    gb_write_id id;
-    for (uint32_t position = 0; gb_mark_next(write, &position, &id);) {
-        if (!gb_purge_names(e, id)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static void add_bound__purge(gb_buf *set, gb_write_id bound)
-{
-    gb_id_set_add_range(set, (gb_id_range){bound.process, 0, bound.number});
+    return has_too_many_deletions__purge(v) ||
+           v->bookkeeping_weight > v->plan.lasting_weight + BOOKKEEPING_KEPT + v->table.count / 16;
 }
 
 
-static void collect_evidence__purge(const gb_engine *e, const gb_buf *except, gb_buf *set)
-{
-    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        gb_write_id id;
-        for (uint32_t at = 0; write.type == GB_WRITE_MARK && gb_mark_next(&write, &at, &id);) {
-            if (gb_is_depth_bound(id)) {
-                add_bound__purge(set, id);
-            } else if (except == NULL || gb_id_set_find(except, id) == NULL) {
-                gb_id_set_add(set, id);
-            }
-        }
-        if (write.type == GB_WRITE_PURGE) {
-            gb_purge_record_collect(write.value, set);
-        }
-    }
-}
 
-
-static void collect_entries__purge(const gb_engine *e, gb_buf *chosen, gb_buf *kept)
+static bool is_purgeable__purge(const gb_engine *e, const gb_write *write)
 {
-    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (write.type != GB_WRITE_MARK) {
-            gb_id_set_add(entry->is_marked ? chosen : kept, write.id);
-        }
-        uint32_t depth = gb_process_depth(write.id.process);
-        if (entry->is_marked && write.type == GB_VALUE_TOMBSTONE && depth > 0) {
-            add_bound__purge(chosen, gb_depth_bound(depth, write.stamp));
-        }
-    }
-    gb_id_set_normalize(kept);
-}
-
-void gb_purge_collect_known(const gb_engine *e, gb_buf *set)
-{
-    collect_evidence__purge(e, NULL, set);
-    collect_entries__purge(e, set, set);
+    return write->type == GB_VALUE_TOMBSTONE && !gb_history_is_deletion_ahead(e, write);
 }
 
 static int compare_stamps__purge(const void *a, const void *b)
@@ -41119,12 +42451,9 @@ static int compare_stamps__purge(const void *a, const void *b)
 }
 
 
-static gb_err find_until__purge(const gb_engine *e, uint64_t kept, uint64_t *until)
+static gb_err find_purge_end__purge(const gb_engine *e, uint64_t *end)
 {
     const gb_shared_values *v = gb_values_of(e);
-    if (v->tombstone_count <= kept) {
-        return GB_OK;
-    }
     uint64_t *stamps = gb_alloc_array(e->allocator, v->tombstone_count, sizeof *stamps);
     if (stamps == NULL) {
         return GB_ENOMEM;
@@ -41133,154 +42462,157 @@ static gb_err find_until__purge(const gb_engine *e, uint64_t kept, uint64_t *unt
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (write.type == GB_VALUE_TOMBSTONE) {
+        if (is_purgeable__purge(e, &write)) {
             stamps[count++] = write.stamp;
         }
     }
     qsort(stamps, count, sizeof *stamps, compare_stamps__purge);
-    *until = stamps[count - kept - 1];
+    size_t kept = v->tombstone_limit / 2;
+    *end = count > kept ? stamps[count - kept - 1] + 1 : 0;
     gb_free(e->allocator, stamps);
     return GB_OK;
 }
 
-static uint64_t new_mark_count__purge(const gb_shared_values *v)
+
+
+static void read_entries__purge(const gb_engine *e, uint64_t end, gb_summary *full, gb_buf *marked)
 {
-    return v->mark_count - earlier(v->mark_count, v->lasting_mark_count);
+    gb_buf waiting;
+    gb_id_set_init(&waiting, e->allocator);
+    uint64_t waiting_weight = 0;
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (is_purgeable__purge(e, &write) && write.stamp < end) {
+            gb_id_set_add(&full->obsolete, write.id);
+            full->purged_until = gb_later_stamp(full->purged_until, write.stamp);
+        } else if (!gb_write_is_bookkeeping(&write)) {
+            gb_id_set_add(&full->needed, write.id);
+        } else if (write.type == GB_WRITE_MARK) {
+            gb_legacy_add_marked(&write, gb_is_lane_mark(&write) ? &full->obsolete : marked);
+        } else if (entry->is_adopted) {
+            gb_id_set_add(&full->obsolete, write.id);
+        } else {
+            gb_id_set_add(&waiting, write.id);
+            waiting_weight += gb_values_weight(&write);
+        }
+    }
+    if (waiting_weight > WAITING_KEPT) {
+        gb_id_set_add_all(&full->obsolete, &waiting);
+    }
+    gb_buf_deinit(&waiting);
+    gb_id_set_normalize(&full->needed);
+    gb_id_set_normalize(marked);
 }
 
-static bool is_over_limit__purge(const gb_shared_values *v)
-{
-    return v->tombstone_count + new_mark_count__purge(v) > v->tombstone_limit;
-}
 
-static gb_err choose__purge(gb_engine *e)
+static gb_err write_full_summary__purge(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
-    if (is_over_limit__purge(v) && find_until__purge(e, v->tombstone_limit / 2, &v->plan.until) != GB_OK) {
+    uint64_t end = 0;
+    if (has_too_many_deletions__purge(v) && find_purge_end__purge(e, &end) != GB_OK) {
         return GB_ENOMEM;
     }
-    gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        entry->is_marked = write.type == GB_WRITE_PURGE ||
-                           (write.type == GB_VALUE_TOMBSTONE && write.stamp <= v->plan.until);
+    gb_summary full;
+    gb_buf marked;
+    gb_summary_init(&full, GB_SUMMARY_FULL, e->allocator);
+    gb_id_set_init(&marked, e->allocator);
+    full.purged_until = v->history.purged_until;
+    read_entries__purge(e, end, &full, &marked);
+    if (is_over_limits__purge(v) && gb_legacy_may_trust_marks(e)) {
+        gb_id_set_subtract(&marked, &full.needed);
+        gb_id_set_add_all(&full.obsolete, &marked);
     }
-    v->plan.has_chosen = true;
-    return GB_OK;
-}
-
-
-static void assume_whole__purge(gb_buf *obsolete, gb_buf *known)
-{
-    for (size_t i = 1, count = gb_id_set_count(known); i < count; i++) {
-        const gb_id_range *range = &gb_id_set_ranges(known)[i];
-        uint32_t after = range[-1].process == range->process ? range[-1].last : 0;
-        gb_id_set_add_range(obsolete, (gb_id_range){range->process, after, range->after});
-    }
-    gb_buf_append_slice(known, gb_buf_slice(obsolete));
-    gb_id_set_normalize(known);
-}
-
-static void encode_purge__purge(const gb_engine *e, gb_buf *record)
-{
-    gb_buf obsolete;
-    gb_buf known;
-    gb_id_set_init(&obsolete, e->allocator);
-    gb_id_set_init(&known, e->allocator);
-    collect_entries__purge(e, &obsolete, &known);
-
-    collect_evidence__purge(e, &known, &obsolete);
-    gb_buf_append_slice(&known, gb_buf_slice(&obsolete));
-    gb_id_set_normalize(&known);
-    if (GB_PLANTED(GB_PLANTED_PURGE_WITHOUT_PROOF)) {
-        assume_whole__purge(&obsolete, &known);
-    }
-    gb_id_set_normalize(&obsolete);
-    record->err = obsolete.err != GB_OK ? obsolete.err : known.err;
-    if (record->err == GB_OK) {
-        gb_purge_record_encode(record, &obsolete, &known, gb_values_of(e)->table.count);
-    }
-    gb_buf_deinit(&obsolete);
-    gb_buf_deinit(&known);
-}
-
-static gb_err publish__purge(gb_engine *e)
-{
-    gb_shared_values *v = gb_values_of(e);
-    gb_buf record;
-    gb_buf_init(&record, e->allocator, GB_VALUE_SIZE_MAX - GB_WRITE_HEADER_SIZE_MAX);
-    encode_purge__purge(e, &record);
-    uint64_t until = v->plan.until > v->purged_until ? v->plan.until : v->purged_until;
-    gb_err err =
-        record.err != GB_OK ? record.err : gb_values_write_purge(e, until, gb_buf_slice(&record));
-    v->lasting_mark_count = err == GB_OK ? v->mark_count : v->lasting_mark_count;
-    gb_buf_deinit(&record);
+    gb_id_set_add_all(&full.obsolete, &v->history.obsolete);
+    gb_summary_normalize(&full);
+    gb_err err = gb_values_write_summary(e, &full, gb_values_next_id(e));
+    gb_summary_deinit(&full);
+    gb_buf_deinit(&marked);
     return err;
 }
 
-bool gb_purge_is_pulling(const gb_engine *e)
+static void publish_full_summary__purge(gb_engine *e)
 {
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && pull_state(peer, GB_LANE_SYSTEM)->link != 0) {
-            return true;
-        }
+    gb_shared_values *v = gb_values_of(e);
+    gb_err err = write_full_summary__purge(e);
+
+    if (err == GB_ETOOBIG) {
+        gb_id_set_clear(&v->history.obsolete);
+        v->needs_rescan = true;
+        err = write_full_summary__purge(e);
     }
-    return false;
+
+    if (err == GB_OK && gb_values_review(e) == GB_OK) {
+        gb_report_restart(&v->report);
+        v->plan.lasting_weight = v->bookkeeping_weight;
+    }
 }
 
 
-static bool may_lack_writes__purge(const gb_engine *e)
+
+
+static gb_time_us own_turn_at__purge(const gb_engine *e)
 {
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->status == GB_STATUS_SUSPECT) {
-            return true;
-        }
+    uint64_t turn_us = 2 * e->settings.heartbeat_interval_us + e->settings.gossip_interval_us;
+    uint64_t place = earlier(gb_holders_place(e, &gb_values_of(e)->table), PURGE_TURNS_MAX);
+    return e->now + (place + 1) * turn_us;
+}
+
+static void plan_turns__purge(const gb_engine *e, gb_purge_plan *plan)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    plan->lasting_weight = earlier(plan->lasting_weight, v->bookkeeping_weight);
+    if (!is_over_limits__purge(v)) {
+        plan->purge_at = GB_NO_TIME;
+    } else if (plan->purge_at == GB_NO_TIME) {
+        plan->purge_at = own_turn_at__purge(e);
     }
-    return gb_purge_is_pulling(e);
+    if (v->history.unshared.len == 0) {
+        plan->share_at = GB_NO_TIME;
+    } else if (plan->share_at == GB_NO_TIME) {
+        plan->share_at = own_turn_at__purge(e) + v->table.count * SHARE_PAUSE_US_PER_ENTRY;
+        gb_id_set_clear(&plan->unshared);
+        gb_id_set_add_all(&plan->unshared, &v->history.unshared);
+    }
 }
 
 gb_time_us gb_purge_work(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_purge_plan *plan = &v->plan;
-    bool is_due = is_over_limit__purge(v) || new_mark_count__purge(v) > MARKS_KEPT + v->table.count / 16 ||
-                  (v->has_refused_marked && !gb_completeness_misses_member(e));
-
-    is_due = is_due && (e->join.has_met_member || v->writes > 0);
-    if (plan->at != GB_NO_TIME && (!is_due || plan->candidates_hash != v->table.candidates_hash)) {
-        gb_purge_cancel(e);
+    plan_turns__purge(e, plan);
+    bool may_purge = e->now >= plan->purge_at;
+    bool may_share = e->now >= plan->share_at;
+    if (may_purge || may_share) {
+        plan->purge_at = may_purge ? GB_NO_TIME : plan->purge_at;
+        plan->share_at = may_share ? GB_NO_TIME : plan->share_at;
+        if (gb_values_review(e) == GB_OK &&
+            ((may_purge && is_over_limits__purge(v)) ||
+             (may_share && gb_id_set_has_any(&v->history.unshared, &plan->unshared)))) {
+            publish_full_summary__purge(e);
+        }
+        plan_turns__purge(e, plan);
     }
-    if (is_due && plan->at == GB_NO_TIME) {
-        uint64_t turns = earlier(gb_holders_place(e, &v->table), PURGE_TURNS_MAX);
-        plan->at = e->now + turns * gb_purge_settle_time(e);
-        plan->candidates_hash = v->table.candidates_hash;
-    }
-    if (e->now < plan->at) {
-        return plan->at;
-    }
-    if (!plan->has_chosen) {
-
-        v->needs_rescan = v->needs_rescan || v->has_refused_marked;
-        plan->at = e->now + (choose__purge(e) == GB_OK ? gb_purge_settle_time(e) : PURGE_LOOK_PAUSE);
-    } else if (may_lack_writes__purge(e)) {
-        plan->at = e->now + PURGE_LOOK_PAUSE;
-    } else if (publish__purge(e) != GB_OK) {
-        plan->at = e->now + gb_purge_settle_time(e);
-    } else {
-        gb_purge_cancel(e);
-    }
-    return plan->at;
+    return earlier(plan->purge_at, plan->share_at);
 }
-#pragma pop_macro("MARKS_KEPT")
-#pragma pop_macro("PURGE_LOOK_PAUSE")
+
+void gb_purge_hand_over(gb_engine *e)
+{
+    const gb_history *h = &gb_values_of(e)->history;
+    bool is_reviewed = h->review_at == GB_NO_TIME || gb_values_review(e) == GB_OK;
+    if (is_reviewed && h->unshared.len > 0) {
+        publish_full_summary__purge(e);
+    }
+}
+#pragma pop_macro("BOOKKEEPING_KEPT")
 #pragma pop_macro("PURGE_TURNS_MAX")
+#pragma pop_macro("SHARE_PAUSE_US_PER_ENTRY")
+#pragma pop_macro("WAITING_KEPT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("ROW_SIZE")
-#undef ROW_SIZE
-#line 1 "csrc/engine/shared/purge_record.c"
+#pragma push_macro("REPORT_RANGES_MAX")
+#undef REPORT_RANGES_MAX
+#line 1 "csrc/engine/shared/report.c"
 
 
 
@@ -41288,236 +42620,55 @@ gb_time_us gb_purge_work(gb_engine *e)
 
 
 
+#define REPORT_RANGES_MAX 32u
 
-
-
-
-
-
-
-#define ROW_SIZE 16u
-
-static const uint8_t *row_at__purge_record(gb_slice bytes, uint32_t position)
+void gb_report_init(gb_report *report, const gb_allocator *allocator)
 {
-    return bytes.base + 4 + (size_t)position * ROW_SIZE;
+    *report = (gb_report){0};
+    gb_summary_init(&report->summary, GB_SUMMARY_REPORT, allocator);
 }
 
-uint32_t gb_purge_record_count(gb_slice bytes)
+void gb_report_deinit(gb_report *report)
 {
-    return gb_load_be32(bytes.base);
+    gb_summary_deinit(&report->summary);
 }
 
-static gb_write_id cover_at__purge_record(gb_slice bytes, uint32_t position)
+void gb_report_restart(gb_report *report)
 {
-    const uint8_t *row = row_at__purge_record(bytes, position);
-    return (gb_write_id){gb_load_be64(row), gb_load_be32(row + 8)};
+    const gb_allocator *allocator = report->summary.obsolete.allocator;
+    gb_report_deinit(report);
+    gb_report_init(report, allocator);
 }
 
-
-static uint32_t first_number__purge_record(gb_slice bytes, uint32_t position)
+void gb_report_add(gb_report *report, gb_write_id replaced, gb_write_id replacement)
 {
-    return position == 0 ? 0 : gb_load_be32(row_at__purge_record(bytes, position - 1) + 12);
+    gb_id_set_add(&report->summary.obsolete, replaced);
+    gb_id_set_add(&report->summary.needed, replacement);
+    report->is_changed = true;
 }
 
-static uint32_t number_at__purge_record(gb_slice bytes, uint32_t position)
+void gb_report_publish(gb_engine *e)
 {
-    return gb_load_be32(row_at__purge_record(bytes, gb_purge_record_count(bytes)) + (size_t)position * 4);
-}
-
-bool gb_purge_record_is_valid(gb_slice bytes)
-{
-    uint32_t count = bytes.len >= 4 ? gb_purge_record_count(bytes) : 0;
-    uint64_t rows_end = 4 + (uint64_t)count * ROW_SIZE;
-    if (bytes.len < rows_end || bytes.len != rows_end + (uint64_t)first_number__purge_record(bytes, count) * 4) {
-        return false;
+    gb_report *report = &gb_values_of(e)->report;
+    if (!report->is_changed) {
+        return;
     }
-    for (uint32_t i = 0; i < count; i++) {
-        uint32_t end = first_number__purge_record(bytes, i + 1);
-        if (end < first_number__purge_record(bytes, i) || end > first_number__purge_record(bytes, count) ||
-            (i > 0 && cover_at__purge_record(bytes, i).process <= cover_at__purge_record(bytes, i - 1).process)) {
-            return false;
-        }
-        for (uint32_t at = first_number__purge_record(bytes, i) + 1; at < end; at++) {
-            if (number_at__purge_record(bytes, at) <= number_at__purge_record(bytes, at - 1)) {
-                return false;
-            }
-        }
+
+    const gb_write_id id = gb_values_next_id(e);
+    if (report->first_id.number == 0 || report->first_id.process != id.process) {
+        report->first_id = id;
     }
-    return true;
-}
-
-static uint64_t process_at__purge_record(gb_slice bytes, uint32_t position)
-{
-    return cover_at__purge_record(bytes, position).process;
-}
-
-static uint64_t wide_number_at__purge_record(gb_slice bytes, uint32_t position)
-{
-    return number_at__purge_record(bytes, position);
-}
-
-
-static uint32_t search__purge_record(gb_slice bytes, uint64_t (*item_at)(gb_slice, uint32_t), uint32_t from,
-                       uint32_t to, uint64_t wanted)
-{
-    while (from < to) {
-        uint32_t middle = from + (to - from) / 2;
-        bool is_less = item_at(bytes, middle) < wanted;
-        from = is_less ? middle + 1 : from;
-        to = is_less ? to : middle;
-    }
-    return from;
-}
-
-static bool find_row__purge_record(gb_slice bytes, uint64_t process, uint32_t *row)
-{
-    *row = search__purge_record(bytes, process_at__purge_record, 0, gb_purge_record_count(bytes), process);
-    return *row < gb_purge_record_count(bytes) && process_at__purge_record(bytes, *row) == process;
-}
-
-gb_write_id gb_purge_record_last_at(gb_slice bytes, uint32_t position)
-{
-    gb_write_id last = cover_at__purge_record(bytes, position);
-    uint32_t end = first_number__purge_record(bytes, position + 1);
-    if (end > first_number__purge_record(bytes, position) && number_at__purge_record(bytes, end - 1) > last.number) {
-        last.number = number_at__purge_record(bytes, end - 1);
-    }
-    return last;
-}
-
-uint32_t gb_purge_record_last(gb_slice bytes, uint64_t process)
-{
-    uint32_t row;
-    return find_row__purge_record(bytes, process, &row) ? gb_purge_record_last_at(bytes, row).number : 0;
-}
-
-bool gb_purge_record_names(gb_slice bytes, gb_write_id id)
-{
-    uint32_t row;
-    if (!find_row__purge_record(bytes, id.process, &row)) {
-        return false;
-    }
-    uint64_t cover = cover_at__purge_record(bytes, row).number;
-    uint32_t first = first_number__purge_record(bytes, row);
-    uint32_t end = first_number__purge_record(bytes, row + 1);
-    uint32_t at = search__purge_record(bytes, wide_number_at__purge_record, first, end, id.number);
-    if (id.number <= cover) {
-        return at == end || number_at__purge_record(bytes, at) != id.number;
-    }
-    return at < end && (at - search__purge_record(bytes, wide_number_at__purge_record, first, end, cover + 1)) % 2 == 1;
-}
-
-void gb_purge_record_collect(gb_slice bytes, gb_buf *set)
-{
-    for (uint32_t row = 0; row < gb_purge_record_count(bytes); row++) {
-        const gb_write_id cover = cover_at__purge_record(bytes, row);
-        uint32_t at = first_number__purge_record(bytes, row);
-        uint32_t end = first_number__purge_record(bytes, row + 1);
-        uint32_t after = 0;
-        for (; at < end && number_at__purge_record(bytes, at) <= cover.number; at++) {
-            if (number_at__purge_record(bytes, at) - after > 1) {
-                gb_id_set_add_range(set,
-                                    (gb_id_range){cover.process, after, number_at__purge_record(bytes, at) - 1});
-            }
-            after = number_at__purge_record(bytes, at);
-        }
-        gb_id_set_add_range(set, (gb_id_range){cover.process, after, cover.number});
-        for (; at < end; at += 2) {
-            uint32_t last = number_at__purge_record(bytes, at + 1 < end ? at + 1 : at);
-            gb_id_set_add_range(set, (gb_id_range){cover.process, number_at__purge_record(bytes, at), last});
-        }
+    report->is_changed = false;
+    gb_summary_normalize(&report->summary);
+    gb_err err = gb_values_write_summary(e, &report->summary, report->first_id);
+    gb_id_set_add(&report->summary.obsolete, id);
+    size_t range_count =
+        gb_id_set_count(&report->summary.obsolete) + gb_id_set_count(&report->summary.needed);
+    if (err != GB_OK || range_count > REPORT_RANGES_MAX) {
+        gb_report_restart(report);
     }
 }
-
-
-
-typedef struct purge_encoder__purge_record {
-    gb_buf numbers;
-    const gb_buf *obsolete;
-    size_t obsolete_at;
-    size_t pair_room;
-} purge_encoder__purge_record;
-
-static void list_in_use__purge_record(gb_buf *numbers, uint32_t after, uint32_t last)
-{
-    for (uint32_t number = after; number < last && numbers->err == GB_OK; number++) {
-        gb_buf_append_be32(numbers, number + 1);
-    }
-}
-
-static void encode_numbers__purge_record(purge_encoder__purge_record *c, gb_write_id cover, uint32_t last)
-{
-    const gb_id_range *ranges = gb_id_set_ranges(c->obsolete);
-    uint32_t done = 0;
-    for (; c->obsolete_at < gb_id_set_count(c->obsolete) &&
-           ranges[c->obsolete_at].process == cover.process;
-         c->obsolete_at++) {
-        const gb_id_range range = ranges[c->obsolete_at];
-        if (range.last <= cover.number) {
-            list_in_use__purge_record(&c->numbers, done, range.after);
-            done = range.last;
-        } else if (range.after < range.last && c->pair_room > 0) {
-            list_in_use__purge_record(&c->numbers, done, cover.number);
-            gb_buf_append_be32(&c->numbers, range.after);
-            gb_buf_append_be32(&c->numbers, range.last);
-            c->pair_room--;
-            done = range.last;
-        }
-    }
-    list_in_use__purge_record(&c->numbers, done, cover.number);
-    if (last > done && last > cover.number) {
-        gb_buf_append_be32(&c->numbers, last);
-    }
-}
-
-
-static size_t process_end__purge_record(const gb_buf *set, size_t first)
-{
-    const gb_id_range *ranges = gb_id_set_ranges(set);
-    size_t end = first + 1;
-    while (end < gb_id_set_count(set) && ranges[end].process == ranges[first].process) {
-        end++;
-    }
-    return end;
-}
-
-void gb_purge_record_encode(gb_buf *out, const gb_buf *obsolete, const gb_buf *known,
-                            uint32_t in_use_count)
-{
-    const gb_id_range *ranges = gb_id_set_ranges(known);
-    size_t row_count = 0;
-    for (size_t at = 0; at < gb_id_set_count(known); at = process_end__purge_record(known, at)) {
-        row_count++;
-    }
-    size_t needed = 4 + row_count * (ROW_SIZE + 4) + (size_t)in_use_count * 4;
-    purge_encoder__purge_record c = {.obsolete = obsolete,
-                       .pair_room = needed < out->limit ? (out->limit - needed) / 8 : 0};
-    gb_buf_init(&c.numbers, out->allocator, out->limit);
-    gb_buf_append_be32(out, 0);
-    for (size_t at = 0, end; at < gb_id_set_count(known); at = end) {
-        end = process_end__purge_record(known, at);
-
-        const gb_write_id cover = {ranges[at].process, ranges[at].after == 0 ? ranges[at].last : 0};
-        size_t size = c.numbers.len;
-        encode_numbers__purge_record(&c, cover, ranges[end - 1].last);
-        if (row_count > GB_PURGE_PROCESSES_MAX && c.numbers.err == GB_OK &&
-            (c.numbers.len == size || gb_load_be32(c.numbers.base + size) > cover.number)) {
-            gb_buf_truncate(&c.numbers, size);
-            row_count--;
-            continue;
-        }
-        gb_buf_append_be64(out, cover.process);
-        gb_buf_append_be32(out, cover.number);
-        gb_buf_append_be32(out, (uint32_t)(c.numbers.len / 4));
-    }
-    gb_buf_append_slice(out, gb_buf_slice(&c.numbers));
-    out->err = out->err != GB_OK ? out->err : c.numbers.err;
-    if (out->err == GB_OK) {
-        gb_store_be32(out->base, (uint32_t)row_count);
-    }
-    gb_buf_deinit(&c.numbers);
-}
-#pragma pop_macro("ROW_SIZE")
+#pragma pop_macro("REPORT_RANGES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("STAMPED_FORM")
@@ -41575,6 +42726,527 @@ int gb_stamped_compare(const gb_stamped *a, const gb_stamped *b)
     return order != 0 ? order : gb_slice_compare(a->value, b->value);
 }
 #pragma pop_macro("STAMPED_FORM")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/shared/storage.c"
+
+
+
+
+
+
+
+
+
+void gb_shared_observe(gb_engine *e, gb_shared_observer *observer, void *user)
+{
+    e->shared.observer = observer;
+    e->shared.observer_user = user;
+}
+
+void gb_shared_observe_drops(gb_engine *e, gb_shared_drop_observer *observer, void *user)
+{
+    e->shared.drop_observer = observer;
+    e->shared.drop_observer_user = user;
+}
+
+
+
+static gb_delta stored_delta__storage(const gb_record *record)
+{
+    return (gb_delta){.type = record->type,
+                      .group = gb_legacy_stored_group(record),
+                      .key = gb_record_key(record),
+                      .value = gb_record_value(record)};
+}
+
+
+static gb_record *stored_record__storage(const gb_engine *e, const gb_record *record)
+{
+    const gb_delta delta = stored_delta__storage(record);
+    if (delta.group.len == record->group_size) {
+        return gb_record_ref((gb_record *)(uintptr_t)record);
+    }
+    gb_record *copy = NULL;
+    return gb_record_open(e->allocator, &delta, &copy) == GB_OK ? copy : NULL;
+}
+
+void gb_values_store(const gb_engine *e, const gb_record *record)
+{
+    gb_record *stored = e->shared.observer != NULL ? stored_record__storage(e, record) : NULL;
+    if (stored != NULL) {
+        e->shared.observer(e->shared.observer_user, stored);
+        gb_record_release(e->allocator, stored);
+    }
+}
+
+void gb_values_report_drops(const gb_engine *e, gb_record *const *records, size_t count)
+{
+    if (count > 0 && e->shared.drop_observer != NULL) {
+        e->shared.drop_observer(e->shared.drop_observer_user, records, count);
+    }
+
+    for (size_t i = 0; i < count && e->shared.observer != NULL; i++) {
+        gb_record *tombstone = NULL;
+        if (gb_values_open_tombstone(e, records[i], &tombstone) == GB_OK) {
+            gb_values_store(e, tombstone);
+            gb_record_release(e->allocator, tombstone);
+        }
+    }
+}
+
+void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
+                             void *user)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
+    bool wants_more = true;
+    for (const gb_shared_entry *entry; wants_more && (entry = gb_table_walk_next(&walk)) != NULL;) {
+        gb_record *stored = stored_record__storage(e, gb_shared_record(entry));
+        wants_more = stored == NULL || visit(user, stored);
+        gb_record_release(e->allocator, stored);
+    }
+}
+
+void gb_engine_save_shared(const gb_engine *e, gb_time_us now,
+                           bool (*visit)(void *user, const gb_delta *delta), void *user)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_record *record = gb_shared_record(entry);
+        gb_delta delta = stored_delta__storage(record);
+        delta.ttl_ms = gb_record_ttl_left_ms(record, now);
+        delta.version = entry->ends_at > now ? (entry->ends_at - now) / ENGINE_MS : delta.ttl_ms;
+        if (!visit(user, &delta)) {
+            return;
+        }
+    }
+}
+
+
+
+static gb_lifetime stored_lifetime__storage(const gb_engine *e, const gb_delta *delta, bool has_expired)
+{
+    if (delta->ttl_ms == 0 && !has_expired) {
+        return (gb_lifetime){GB_NO_TIME, GB_NO_TIME};
+    }
+    uint64_t left_ms = has_expired ? 0 : delta->ttl_ms;
+    bool may_be_longer = delta->version > left_ms && !GB_PLANTED(GB_PLANTED_STORED_EXPIRY_TRUSTED);
+    uint64_t most_ms = may_be_longer ? earlier(delta->version, UINT32_MAX) : left_ms;
+    return (gb_lifetime){e->now + left_ms * ENGINE_MS, e->now + most_ms * ENGINE_MS};
+}
+
+static gb_err restore_record__storage(gb_engine *e, const gb_record *record, gb_lifetime life)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_shared_entry *entry = gb_shared_find_for(&v->table, record);
+    v->is_restoring = true;
+    gb_err err = gb_values_merge(e, record, life, &entry);
+    if (err == GB_OK && entry != NULL) {
+        gb_holders_note(e, &v->table, entry, NULL, NULL);
+        (void)gb_lifetime_end(e, entry);
+    }
+    v->is_restoring = false;
+    return err;
+}
+
+gb_err gb_engine_restore_shared(gb_engine *e, gb_time_us now, const gb_delta *delta,
+                                bool has_expired)
+{
+    engine_at(e, now);
+    if (!e->shared.is_kept) {
+        return GB_EINVAL;
+    }
+    gb_delta copy = *delta;
+    if (!gb_legacy_read_stored(&copy)) {
+        return GB_OK;
+    }
+    if (!gb_is_shared_group(copy.group) || copy.group.len > GB_GROUP_SIZE_MAX ||
+        copy.key.len > GB_KEY_SIZE_MAX || copy.value.len > GB_VALUE_SIZE_MAX ||
+        copy.ttl_ms > UINT32_MAX) {
+        return GB_EMALFORMED;
+    }
+    copy.ttl_ms = has_expired ? 1 : copy.ttl_ms;
+    gb_record *record = NULL;
+    if (gb_values_open(e) != GB_OK || gb_values_open_record(e, &copy, &record) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    gb_values_of(e)->has_restored = true;
+    gb_values_of(e)->completeness.is_restored = true;
+    const gb_lifetime life = stored_lifetime__storage(e, delta, has_expired);
+    gb_err err = gb_write_is_valid(record) ? restore_record__storage(e, record, life) : GB_EMALFORMED;
+
+    if (err == GB_EKEYS) {
+        err = gb_shared_end_restore(e);
+        err = err != GB_OK ? err : restore_record__storage(e, record, life);
+    }
+    gb_record_release(e->allocator, record);
+    return err;
+}
+
+gb_err gb_shared_end_restore(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    if (v == NULL || !v->has_restored || v->history.review_at == GB_NO_TIME ||
+        e->join.has_met_member) {
+        return GB_OK;
+    }
+    v->is_restoring = true;
+    gb_err err = gb_history_review(e, GB_REVIEW_CAUGHT_UP);
+    v->is_restoring = false;
+    return err;
+}
+
+gb_shared_doubts gb_shared_take_doubts(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    if (v == NULL) {
+        return (gb_shared_doubts){0};
+    }
+
+    bool misses_member = gb_holders_misses_member(e);
+    const gb_shared_doubts doubts = {
+        .outdated_count = misses_member ? v->history.outdated_count : 0,
+        .revived_count = v->history.revived_count,
+        .clock_error_us = v->lifetimes.clock_error_us,
+    };
+    v->history.revived_count = 0;
+    v->lifetimes.clock_error_us = 0;
+    return doubts;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("RUN_STATE_BITS")
+#undef RUN_STATE_BITS
+#line 1 "csrc/engine/shared/summary.c"
+
+
+
+
+
+
+
+
+typedef enum run_state__summary { RUN_END__summary, RUN_UNKNOWN__summary, RUN_OBSOLETE__summary, RUN_NEEDED__summary } run_state__summary;
+#define RUN_STATE_BITS 2
+
+void gb_summary_init(gb_summary *summary, gb_summary_kind kind, const gb_allocator *allocator)
+{
+    *summary = (gb_summary){.kind = kind};
+    gb_id_set_init(&summary->obsolete, allocator);
+    gb_id_set_init(&summary->needed, allocator);
+}
+
+void gb_summary_deinit(gb_summary *summary)
+{
+    gb_buf_deinit(&summary->obsolete);
+    gb_buf_deinit(&summary->needed);
+}
+
+gb_err gb_summary_error(const gb_summary *summary)
+{
+    return summary->obsolete.err != GB_OK ? summary->obsolete.err : summary->needed.err;
+}
+
+void gb_summary_normalize(gb_summary *summary)
+{
+    gb_id_set_normalize(&summary->obsolete);
+    gb_id_set_normalize(&summary->needed);
+    gb_id_set_subtract(&summary->needed, &summary->obsolete);
+}
+
+static void append_varint__summary(gb_buf *out, uint64_t number)
+{
+    uint8_t bytes[GB_VARINT_SIZE_MAX];
+    gb_buf_append(out, bytes, gb_varint_encode(bytes, number));
+}
+
+static void append_run__summary(gb_buf *out, run_state__summary state, uint32_t length)
+{
+    if (length > 0) {
+        append_varint__summary(out, (uint64_t)length << RUN_STATE_BITS | state);
+    }
+}
+
+
+static const gb_id_range *range_at__summary(const gb_buf *set, size_t position)
+{
+    return position < gb_id_set_count(set) ? &gb_id_set_ranges(set)[position] : NULL;
+}
+
+static bool comes_first__summary(const gb_id_range *a, const gb_id_range *b)
+{
+    if (a == NULL || b == NULL) {
+        return a != NULL;
+    }
+    return a->process != b->process ? a->process < b->process : a->after < b->after;
+}
+
+void gb_summary_encode(const gb_summary *summary, gb_buf *out)
+{
+    gb_buf_append_u8(out, (uint8_t)summary->kind);
+    append_varint__summary(out, summary->purged_until);
+    size_t obsolete_at = 0;
+    size_t needed_at = 0;
+    const gb_id_range *before = NULL;
+    for (;;) {
+        const gb_id_range *obsolete = range_at__summary(&summary->obsolete, obsolete_at);
+        const gb_id_range *needed = range_at__summary(&summary->needed, needed_at);
+        bool is_obsolete = comes_first__summary(obsolete, needed);
+        const gb_id_range *range = is_obsolete ? obsolete : needed;
+        if (before != NULL && (range == NULL || range->process != before->process)) {
+            gb_buf_append_u8(out, RUN_END__summary);
+            before = NULL;
+        }
+        if (range == NULL) {
+            return;
+        }
+        if (before == NULL) {
+            gb_buf_append_be64(out, range->process);
+        }
+        uint32_t done = before != NULL ? before->last : 0;
+        GB_ASSERT(done <= range->after);
+        append_run__summary(out, RUN_UNKNOWN__summary, range->after - done);
+        append_run__summary(out, is_obsolete ? RUN_OBSOLETE__summary : RUN_NEEDED__summary, range->last - range->after);
+        obsolete_at += is_obsolete ? 1 : 0;
+        needed_at += is_obsolete ? 0 : 1;
+        before = range;
+    }
+}
+
+
+static bool read_runs__summary(gb_reader *reader, uint64_t process, gb_summary *sets)
+{
+    uint32_t done = 0;
+    for (uint64_t run; (run = gb_reader_varint(reader)) != RUN_END__summary;) {
+        run_state__summary state = (run_state__summary)(run % (1u << RUN_STATE_BITS));
+        uint64_t length = run >> RUN_STATE_BITS;
+        if (state == RUN_END__summary || length == 0 || length > UINT32_MAX - done) {
+            return false;
+        }
+        const gb_id_range range = {process, done, done + (uint32_t)length};
+        if (sets != NULL && state != RUN_UNKNOWN__summary) {
+            gb_id_set_add_range(state == RUN_OBSOLETE__summary ? &sets->obsolete : &sets->needed, range);
+        }
+        done = range.last;
+    }
+    return reader->err == GB_OK;
+}
+
+static bool read_summary__summary(gb_slice bytes, gb_summary *head, gb_summary *sets)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, bytes);
+    uint8_t kind = gb_reader_u8(&reader);
+    head->kind = kind == GB_SUMMARY_FULL ? GB_SUMMARY_FULL : GB_SUMMARY_REPORT;
+    head->purged_until = gb_reader_varint(&reader);
+    if (reader.err != GB_OK || kind > GB_SUMMARY_FULL || head->purged_until > GB_STAMP_MAX) {
+        return false;
+    }
+    bool is_first = true;
+    for (uint64_t before = 0; gb_reader_remaining(&reader) > 0; is_first = false) {
+        uint64_t process = gb_reader_be64(&reader);
+        if ((!is_first && process <= before) || !read_runs__summary(&reader, process, sets)) {
+            return false;
+        }
+        before = process;
+    }
+    return true;
+}
+
+bool gb_summary_read_head(gb_slice bytes, gb_summary *out)
+{
+    return read_summary__summary(bytes, out, NULL);
+}
+
+void gb_summary_decode(gb_slice bytes, gb_summary *out)
+{
+    bool is_valid = read_summary__summary(bytes, out, out);
+    GB_ASSERT(is_valid);
+}
+#pragma pop_macro("RUN_STATE_BITS")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("LIST_SIZE_MAX")
+#undef LIST_SIZE_MAX
+#line 1 "csrc/engine/shared/support.c"
+
+
+
+
+
+
+
+
+
+
+#include <stdlib.h>
+
+#define LIST_SIZE_MAX (1024 * GB_MIB)
+
+
+typedef struct id_segment__support {
+    uint64_t process;
+    uint32_t after;
+    uint32_t namer_count;
+    uint32_t first_need;
+} id_segment__support;
+
+typedef struct segment_need__support {
+    gb_claim__adoption *claim;
+    uint32_t next;
+} segment_need__support;
+
+typedef struct support__support {
+    gb_buf segments;
+    gb_buf needs;
+    gb_buf withdrawn;
+} support__support;
+
+static int compare_segments__support(const void *a, const void *b)
+{
+    const id_segment__support *x = a;
+    const id_segment__support *y = b;
+    if (x->process != y->process) {
+        return x->process < y->process ? -1 : 1;
+    }
+    return (x->after > y->after) - (x->after < y->after);
+}
+
+static id_segment__support *segments_of__support(const support__support *s)
+{
+    return (id_segment__support *)(void *)s->segments.base;
+}
+
+static void add_bounds__support(support__support *s, const gb_buf *set)
+{
+    for (size_t i = 0; i < gb_id_set_count(set); i++) {
+        const gb_id_range range = gb_id_set_ranges(set)[i];
+        const id_segment__support bounds[2] = {{.process = range.process, .after = range.after},
+                                      {.process = range.process, .after = range.last}};
+        gb_buf_append(&s->segments, bounds, sizeof bounds);
+    }
+}
+
+static void sort_segments__support(support__support *s)
+{
+    id_segment__support *segments = segments_of__support(s);
+    size_t count = s->segments.len / sizeof *segments;
+    qsort(segments, count, sizeof *segments, compare_segments__support);
+    size_t kept = 1;
+    for (size_t i = 1; i < count; i++) {
+        if (compare_segments__support(&segments[kept - 1], &segments[i]) != 0) {
+            segments[kept++] = segments[i];
+        }
+    }
+    gb_buf_truncate(&s->segments, kept * sizeof *segments);
+}
+
+typedef void segment_visitor__support(support__support *s, id_segment__support *segment, gb_claim__adoption *claim);
+
+
+static void visit_segments__support(support__support *s, const gb_buf *set, segment_visitor__support *visit, gb_claim__adoption *claim)
+{
+    for (size_t i = 0; i < gb_id_set_count(set); i++) {
+        const gb_id_range range = gb_id_set_ranges(set)[i];
+        const id_segment__support first = {.process = range.process, .after = range.after};
+        id_segment__support *segment = bsearch(&first, segments_of__support(s), s->segments.len / sizeof first,
+                                      sizeof first, compare_segments__support);
+        GB_ASSERT(segment != NULL);
+        for (; segment->after < range.last; segment++) {
+            visit(s, segment, claim);
+        }
+    }
+}
+
+static void withdraw__support(support__support *s, gb_claim__adoption *claim)
+{
+    if (claim->state == GB_CLAIM_ADOPTED_NOW) {
+        claim->state = GB_CLAIM_WAITING;
+        gb_buf_append(&s->withdrawn, (const void *)&claim, sizeof(gb_claim__adoption *));
+    }
+}
+
+static void add_namer__support(support__support *s, id_segment__support *segment, gb_claim__adoption *claim)
+{
+    (void)s;
+    (void)claim;
+    segment->namer_count++;
+}
+
+static void add_need__support(support__support *s, id_segment__support *segment, gb_claim__adoption *claim)
+{
+    if (segment->namer_count == 0) {
+        withdraw__support(s, claim);
+        return;
+    }
+    const segment_need__support need = {claim, segment->first_need};
+    gb_buf_append(&s->needs, &need, sizeof need);
+    if (s->needs.err == GB_OK) {
+        segment->first_need = (uint32_t)(s->needs.len / sizeof need);
+    }
+}
+
+static void remove_namer__support(support__support *s, id_segment__support *segment, gb_claim__adoption *claim)
+{
+    (void)claim;
+    GB_ASSERT(segment->namer_count > 0);
+    segment->namer_count--;
+    const segment_need__support *needs = (const segment_need__support *)(const void *)s->needs.base;
+    for (uint32_t at = segment->first_need; segment->namer_count == 0 && at != 0;) {
+        withdraw__support(s, needs[at - 1].claim);
+        at = needs[at - 1].next;
+    }
+}
+
+static void settle__support(support__support *s, const gb_adoption *adoption)
+{
+    for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
+        gb_claim__adoption *claim = gb_adoption_at(adoption, i);
+        if (claim->state == GB_CLAIM_ADOPTED_NOW) {
+            visit_segments__support(s, &claim->summary.obsolete, add_namer__support, claim);
+        }
+    }
+    for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
+        gb_claim__adoption *claim = gb_adoption_at(adoption, i);
+        if (claim->state == GB_CLAIM_ADOPTED_NOW) {
+            visit_segments__support(s, &claim->missing, add_need__support, claim);
+        }
+    }
+    for (size_t i = 0; i < s->withdrawn.len / sizeof(gb_claim__adoption *); i++) {
+        gb_claim__adoption *claim = ((gb_claim__adoption **)(void *)s->withdrawn.base)[i];
+        visit_segments__support(s, &claim->summary.obsolete, remove_namer__support, claim);
+    }
+}
+
+gb_err gb_support_settle(gb_adoption *adoption)
+{
+    support__support s;
+    gb_buf_init(&s.segments, adoption->claims.allocator, LIST_SIZE_MAX);
+    gb_buf_init(&s.needs, adoption->claims.allocator, LIST_SIZE_MAX);
+    gb_buf_init(&s.withdrawn, adoption->claims.allocator, LIST_SIZE_MAX);
+    for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
+        add_bounds__support(&s, &gb_adoption_at(adoption, i)->missing);
+    }
+    bool misses_any = s.segments.len > 0;
+    for (size_t i = 0; i < gb_adoption_count(adoption) && misses_any; i++) {
+        const gb_claim__adoption *claim = gb_adoption_at(adoption, i);
+        if (claim->state == GB_CLAIM_ADOPTED_NOW) {
+            add_bounds__support(&s, &claim->summary.obsolete);
+        }
+    }
+    if (misses_any && s.segments.err == GB_OK) {
+        sort_segments__support(&s);
+        settle__support(&s, adoption);
+    }
+    bool is_whole = s.segments.err == GB_OK && s.needs.err == GB_OK && s.withdrawn.err == GB_OK;
+    gb_buf_deinit(&s.segments);
+    gb_buf_deinit(&s.needs);
+    gb_buf_deinit(&s.withdrawn);
+    return is_whole ? GB_OK : GB_ENOMEM;
+}
+#pragma pop_macro("LIST_SIZE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/shared/table.c"
@@ -41715,8 +43387,7 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
         (*entry)->short_since = GB_NO_TIME;
         (*entry)->copy_count = 0;
         (*entry)->has_more_copies = false;
-        (*entry)->is_obsolete = false;
-        (*entry)->is_marked = false;
+        (*entry)->is_adopted = false;
         (*entry)->ends_at = 0;
     }
     if (before == NULL) {
@@ -41740,12 +43411,16 @@ void gb_shared_remove(gb_shared_table *table, gb_shared_entry *entry)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("NUMBER_DIGITS")
+#undef NUMBER_DIGITS
 #line 1 "csrc/engine/shared/value_form.c"
 
 
 
 
 
+
+#define NUMBER_DIGITS 8
 
 _Static_assert(GB_SHARED_PREFIX_SIZE + GB_SHARED_GROUP_SIZE_MAX == GB_GROUP_SIZE_MAX,
                "the group of a shared value fits a delta");
@@ -41770,15 +43445,27 @@ static size_t append_hex__value_form(char *buffer, size_t size, uint64_t number,
     return size;
 }
 
+static const char *key_prefix__value_form(uint8_t type)
+{
+    switch (type) {
+    case GB_WRITE_SUMMARY:
+        return "summary";
+    case GB_WRITE_MARK:
+        return "mark";
+    case GB_WRITE_PURGE:
+        return "purge";
+    default:
+        return "ttl";
+    }
+}
+
 gb_slice gb_write_own_key(const gb_write *write, char buffer[GB_WRITE_OWN_KEY_SIZE])
 {
     bool is_mark = write->type == GB_WRITE_MARK;
-    gb_slice kind = gb_slice_from_str(is_mark                         ? "mark"
-                                      : write->type == GB_WRITE_PURGE ? "purge"
-                                                                      : "ttl");
+    gb_slice kind = gb_slice_from_str(key_prefix__value_form(write->type));
     memcpy(buffer, kind.base, kind.len);
     size_t size = append_hex__value_form(buffer, kind.len, write->id.process, 16);
-    size = is_mark ? size : append_hex__value_form(buffer, size, write->id.number, 8);
+    size = is_mark ? size : append_hex__value_form(buffer, size, write->id.number, NUMBER_DIGITS);
     return gb_slice_make((const uint8_t *)buffer, size);
 }
 
@@ -41811,10 +43498,20 @@ bool gb_write_is_valid(const gb_record *record)
         return gb_write_is_value(&write) ? gb_value_check(write.type, write.value) == GB_OK
                                          : write.type == GB_VALUE_TOMBSTONE && write.value.len == 0;
     }
-    char key[GB_WRITE_OWN_KEY_SIZE];
-    bool is_mark = write.type == GB_WRITE_MARK && write.stamp == write.id.number;
-    return (is_mark || write.type == GB_WRITE_PURGE) &&
-           gb_slice_equal(gb_record_key(record), gb_write_own_key(&write, key));
+    char buffer[GB_WRITE_OWN_KEY_SIZE];
+    gb_slice key = gb_record_key(record);
+    gb_slice own_key = gb_write_own_key(&write, buffer);
+    switch (write.type) {
+    case GB_WRITE_SUMMARY:
+        return write.stamp == write.id.number && key.len == own_key.len &&
+               memcmp(key.base, own_key.base, key.len - NUMBER_DIGITS) == 0;
+    case GB_WRITE_MARK:
+        return write.stamp == write.id.number && gb_slice_equal(key, own_key);
+    case GB_WRITE_PURGE:
+        return gb_slice_equal(key, own_key);
+    default:
+        return false;
+    }
 }
 
 gb_write gb_write_view(const gb_record *record)
@@ -41839,11 +43536,10 @@ gb_slice gb_write_encode(const gb_write *write, uint8_t *buffer)
     gb_writer_bytes(&writer, write->value);
     return gb_slice_make(buffer, head_size + gb_writer_slice_of(&writer).len);
 }
+#pragma pop_macro("NUMBER_DIGITS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/shared/values.c"
-
-
 
 
 
@@ -41883,12 +43579,6 @@ void gb_engine_keep_shared(gb_engine *e)
 void gb_engine_set_clock(gb_engine *e, gb_time_us now, uint64_t wall_us)
 {
     e->shared.clock_offset = earlier(wall_us, GB_STAMP_MAX / 2) - now;
-}
-
-void gb_shared_observe(gb_engine *e, gb_shared_observer *observer, void *user)
-{
-    e->shared.observer = observer;
-    e->shared.observer_user = user;
 }
 
 uint32_t gb_values_process_tag(uint64_t instance)
@@ -41936,7 +43626,9 @@ gb_err gb_values_open(gb_engine *e)
     }
     gb_shared_init(&v->table, e, &rules__values);
     v->needs_rescan = e->shared.is_used;
-    v->plan.at = GB_NO_TIME;
+    gb_history_init(&v->history, e->allocator);
+    gb_report_init(&v->report, e->allocator);
+    gb_purge_init(&v->plan, e->allocator);
     v->lifetimes =
         (gb_lifetimes){.due_at = GB_NO_TIME, .store_at = e->now + GB_LIFETIME_STORE_PAUSE};
     e->shared.is_used = true;
@@ -41951,6 +43643,9 @@ void gb_values_close(gb_engine *e)
     gb_shared_values *v = gb_values_of(e);
     if (v != NULL) {
         gb_shared_deinit(&v->table);
+        gb_history_deinit(&v->history);
+        gb_report_deinit(&v->report);
+        gb_purge_deinit(&v->plan);
         gb_free(e->allocator, v);
         atomic_store(&e->shared.values, NULL);
         e->shared.is_kept = false;
@@ -41959,49 +43654,46 @@ void gb_values_close(gb_engine *e)
 
 
 
-
-static gb_record *count__values(gb_shared_values *v, const gb_record *record, int sign)
+static bool is_shown__values(const gb_record *record, const gb_write *write)
 {
-    if (record == NULL) {
-        return NULL;
-    }
+    return gb_write_is_value(write) && !gb_lifetime_is_hidden(record);
+}
+
+static bool count_write__values(gb_shared_values *v, const gb_record *record, int sign)
+{
     const gb_write write = gb_write_view(record);
     uint64_t one = (uint64_t)(int64_t)sign;
     v->tombstone_count += write.type == GB_VALUE_TOMBSTONE ? one : 0;
-    v->mark_count += write.type == GB_WRITE_MARK ? one : 0;
-    if (write.type == GB_WRITE_PURGE && sign > 0) {
-        v->purges[v->purge_count++] = write;
-        v->purged_until = write.stamp > v->purged_until ? write.stamp : v->purged_until;
-    }
-    for (uint32_t i = 0; write.type == GB_WRITE_PURGE && sign < 0 && i < v->purge_count; i++) {
-        if (v->purges[i].value.base == write.value.base) {
-            v->purges[i] = v->purges[--v->purge_count];
-        }
-    }
+    v->bookkeeping_weight += gb_write_is_bookkeeping(&write) ? one * gb_values_weight(&write) : 0;
     v->hidden_count += gb_lifetime_is_hidden(record) ? one : 0;
-    if (!gb_write_is_value(&write) || gb_lifetime_is_hidden(record)) {
-        return NULL;
+    if (!is_shown__values(record, &write)) {
+        return false;
     }
     v->key_count += one;
     v->bytes +=
         one * (record->group_size - GB_SHARED_PREFIX_SIZE + record->key_size + write.value.len);
-    return (gb_record *)(uintptr_t)record;
+    return true;
+}
+
+void gb_values_count(gb_shared_values *v, const gb_record *record, int sign)
+{
+    (void)count_write__values(v, record, sign);
 }
 
 
-static void on_change__values(gb_engine *e, const gb_record *before, const gb_record *after)
+static void on_change__values(gb_engine *e, gb_record *before, const gb_record *after)
 {
     gb_shared_values *v = gb_values_of(e);
-    gb_record *former_value = count__values(v, before, -1);
-    const gb_record *value = count__values(v, after, 1);
+    gb_record *former_value = before != NULL && count_write__values(v, before, -1) ? before : NULL;
+    const gb_record *value = after != NULL && count_write__values(v, after, 1) ? after : NULL;
 
     bool is_visible =
         value != NULL && former_value != NULL
             ? !gb_slice_equal(gb_record_value(value), gb_record_value(former_value)) ||
                   !gb_record_is_visible(former_value, e->now)
             : value != former_value;
-    if (after != NULL && e->shared.observer != NULL) {
-        e->shared.observer(e->shared.observer_user, after);
+    if (after != NULL) {
+        gb_values_store(e, after);
     }
     if (!is_visible || v->is_restoring || (watched_bits(e) & gb_shared_watch_bit()) == 0) {
         return;
@@ -42028,60 +43720,33 @@ gb_err gb_values_put(gb_engine *e, gb_shared_entry **entry, const gb_record *rec
     return err;
 }
 
-static bool has_room_for_purge__values(const gb_shared_values *v, gb_slice purge)
+gb_err gb_values_put_derived(gb_engine *e, const gb_record *record)
 {
-    bool has_room = v->purge_count < GB_SHARED_PURGES_MAX;
-    for (uint32_t i = 0; i < v->purge_count && !has_room; i++) {
-        has_room = gb_purge_record_names(purge, v->purges[i].id);
+    gb_shared_table *table = &gb_values_of(e)->table;
+    gb_shared_entry *entry = gb_shared_find_for(table, record);
+    gb_err err = gb_values_put(e, &entry, record);
+    if (err == GB_OK) {
+        gb_holders_note(e, table, entry, NULL, NULL);
     }
-    return has_room;
+    return err;
 }
 
-static void remove_entry__values(gb_engine *e, gb_shared_entry *entry)
+static void advance_clock__values(gb_engine *e, uint64_t stamp)
 {
     gb_shared_values *v = gb_values_of(e);
+    uint64_t most = gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX;
+
+    if (stamp <= most && (stamp > v->clock || v->clock > most)) {
+        v->clock = stamp;
+    }
+}
+
+void gb_values_remove(gb_engine *e, gb_shared_entry *entry)
+{
+    gb_shared_values *v = gb_values_of(e);
+    advance_clock__values(e, gb_shared_winner(entry).stamp);
     on_change__values(e, gb_shared_record(entry), NULL);
     gb_shared_remove(&v->table, entry);
-    v->needs_rescan = true;
-}
-
-void gb_values_remove_obsolete(gb_engine *e, bool has_all)
-{
-    gb_shared_values *v = gb_values_of(e);
-    v->completeness.obsolete_count = 0;
-    gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (write.type == GB_WRITE_PURGE ||
-            !(entry->is_obsolete || gb_purge_makes_obsolete(e, &write))) {
-            continue;
-        }
-        if (has_all || !gb_write_is_value(&write)) {
-            remove_entry__values(e, entry);
-        } else {
-            entry->is_obsolete = true;
-            v->completeness.obsolete_count++;
-        }
-    }
-}
-
-static void apply_purge__values(gb_engine *e, gb_slice purge)
-{
-    gb_shared_values *v = gb_values_of(e);
-    for (uint32_t i = v->purge_count; i-- > 0;) {
-        char key[GB_WRITE_OWN_KEY_SIZE];
-        if (gb_purge_record_names(purge, v->purges[i].id)) {
-            remove_entry__values(e, gb_shared_find(&v->table, gb_slice_from_str(GB_GROUP_SHARED),
-                                           gb_write_own_key(&v->purges[i], key)));
-        }
-    }
-    if (v->completeness.obsolete_count == 0) {
-        v->completeness.unsettled_at = e->now;
-    }
-    v->completeness.look_at = e->now;
-
-    gb_values_remove_obsolete(e, v->is_restoring);
-    gb_purge_cancel(e);
     v->needs_rescan = true;
 }
 
@@ -42096,22 +43761,17 @@ gb_err gb_values_open_record(const gb_engine *e, const gb_delta *delta, gb_recor
     return err;
 }
 
-gb_err gb_values_derive(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
-                        gb_shared_entry *entry)
+gb_err gb_values_open_tombstone(const gb_engine *e, const gb_record *value, gb_record **out)
 {
-    uint8_t bytes[GB_WRITE_HEADER_SIZE_MAX + GB_MARK_SIZE_MAX];
-    const gb_delta delta = {
-        .type = GB_VALUE_BYTES, .group = group, .key = key, .value = gb_write_encode(write, bytes)};
-    gb_record *record = NULL;
-    gb_err err = gb_values_open_record(e, &delta, &record);
-    if (err == GB_OK) {
-        err = gb_values_put(e, &entry, record);
-    }
-    if (err == GB_OK) {
-        gb_holders_note(e, &gb_values_of(e)->table, entry, NULL, NULL);
-    }
-    gb_record_release(e->allocator, record);
-    return err;
+    gb_write write = gb_write_view(value);
+    write.type = GB_VALUE_TOMBSTONE;
+    write.value = gb_slice_make(NULL, 0);
+    uint8_t bytes[GB_WRITE_HEADER_SIZE_MAX];
+    const gb_delta delta = {.type = GB_VALUE_BYTES,
+                            .group = gb_record_group(value),
+                            .key = gb_record_key(value),
+                            .value = gb_write_encode(&write, bytes)};
+    return gb_values_open_record(e, &delta, out);
 }
 
 
@@ -42127,105 +43787,88 @@ static bool beats__values(const gb_record *record, const gb_write *write, const 
     return gb_shared_wins(entry, &stamped);
 }
 
-
-static bool may_follow_purge_of__values(const gb_write *write, const gb_write *other)
+static gb_err note_loser__values(gb_engine *e, gb_write_id loser, gb_write_id winner)
 {
-    uint32_t depth = gb_process_depth(write->id.process);
-    return depth == GB_PROCESS_DEPTH_MAX || depth > gb_process_depth(other->id.process);
-}
-
-
-
-
-static gb_err mark_loser__values(gb_engine *e, const gb_write *loser, const gb_write *winner)
-{
-    bool is_sure = gb_process_depth(loser->id.process) == 0 ||
-                   (uint32_t)loser->id.process == gb_values_process_tag(e->instance) ||
-                   (!may_follow_purge_of__values(loser, winner) &&
-                    winner->stamp <= gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX);
-    return is_sure ? gb_marks_add(e, loser, winner) : GB_OK;
+    if (gb_values_is_own(e, loser) || gb_values_is_own(e, winner)) {
+        gb_report_add(&gb_values_of(e)->report, loser, winner);
+    }
+    return gb_history_add_loser(e, loser);
 }
 
 static gb_err merge_write__values(gb_engine *e, const gb_record *record, const gb_write *write,
                           gb_lifetime life, gb_shared_entry **entry)
 {
-    gb_shared_values *v = gb_values_of(e);
-    bool has_rival = *entry != NULL && !(*entry)->is_obsolete;
-
-    if (!has_rival && !v->is_restoring && write->stamp <= v->purged_until &&
-        gb_marks_naming(e, write->id) != NULL) {
-        v->has_refused_marked = true;
+    advance_clock__values(e, write->stamp);
+    if (gb_history_excludes(e, write)) {
         return GB_OK;
     }
 
-
-    if (*entry != NULL && !has_rival && !beats__values(record, write, *entry)) {
-        const gb_write obsolete = gb_write_view(gb_shared_record(*entry));
-        if (!gb_write_is_value(write) || !may_follow_purge_of__values(write, &obsolete)) {
-            return GB_OK;
-        }
-        v->needs_rescan = true;
+    const gb_write_id rival =
+        *entry != NULL ? gb_write_view(gb_shared_record(*entry)).id : write->id;
+    bool has_rival = !gb_write_id_equal(rival, write->id);
+    bool wins = *entry == NULL || beats__values(record, write, *entry);
+    if (!wins) {
+        return has_rival ? note_loser__values(e, write->id, rival) : GB_OK;
     }
-    const gb_write rival = has_rival ? gb_write_view(gb_shared_record(*entry)) : *write;
-    bool wins = !has_rival || beats__values(record, write, *entry);
-    gb_err err = GB_OK;
-    if (wins) {
-        bool has_own_times = life.hides_at != gb_record_expires_us(record);
-        err = has_own_times ? gb_lifetime_put(e, entry, record, life)
-                            : gb_values_put(e, entry, record);
-    }
-    if (err != GB_OK || gb_write_id_equal(rival.id, write->id)) {
+    bool has_own_times = life.hides_at != gb_record_expires_us(record);
+    gb_err err =
+        has_own_times ? gb_lifetime_put(e, entry, record, life) : gb_values_put(e, entry, record);
+    if (err != GB_OK) {
         return err;
     }
-    return wins ? mark_loser__values(e, &rival, write) : mark_loser__values(e, write, &rival);
+    if (gb_values_of(e)->history.waiting_count > 0 || gb_history_is_deletion_ahead(e, write)) {
+        gb_history_review_later(e);
+    }
+    if (has_rival && gb_values_is_own(e, rival) && !atomic_load(&e->shared.is_synced)) {
+        (*entry)->has_lost_blind_write = true;
+    }
+    return has_rival ? note_loser__values(e, rival, write->id) : GB_OK;
 }
 
-static gb_err merge_purge__values(gb_engine *e, const gb_record *record, const gb_write *write,
-                          gb_shared_entry **entry)
+static gb_err merge_bookkeeping__values(gb_engine *e, const gb_record *record, const gb_write *write,
+                                gb_shared_entry **entry)
 {
-    if (*entry != NULL || !gb_purge_record_is_valid(write->value) ||
-        gb_purge_record_names(write->value, write->id)) {
+    gb_summary head = {.kind = GB_SUMMARY_REPORT};
+    if (write->type == GB_WRITE_PURGE) {
+        head = (gb_summary){.kind = GB_SUMMARY_FULL, .purged_until = write->stamp};
+    }
+    bool is_valid = write->type == GB_WRITE_SUMMARY ? gb_summary_read_head(write->value, &head)
+                                                    : gb_legacy_is_valid(write);
+    if (!is_valid) {
         return GB_EMALFORMED;
     }
-    gb_err err = has_room_for_purge__values(gb_values_of(e), write->value) ? gb_values_put(e, entry, record)
-                                                                   : GB_EKEYS;
-    if (err == GB_OK) {
-        apply_purge__values(e, write->value);
+    if (gb_history_excludes(e, write) || (*entry != NULL && !beats__values(record, write, *entry))) {
+        return GB_OK;
     }
-    return err;
+    gb_err err = gb_values_put(e, entry, record);
+    if (err != GB_OK) {
+        return err;
+    }
+    advance_clock__values(e, head.purged_until);
+    if (head.purged_until > gb_values_of(e)->history.purged_until) {
+        gb_purge_postpone(&gb_values_of(e)->plan);
+    }
+    if (write->type == GB_WRITE_MARK && gb_is_lane_mark(write)) {
+        gb_departed_note(e);
+    }
+    if (head.kind == GB_SUMMARY_FULL) {
+        gb_history_review_soon(e);
+    } else {
+        gb_history_review_later(e);
+    }
+    return GB_OK;
 }
 
-
-
-static gb_err merge__values(gb_engine *e, const gb_record *record, gb_lifetime life,
-                    gb_shared_entry **entry)
+gb_err gb_values_merge(gb_engine *e, const gb_record *record, gb_lifetime life,
+                       gb_shared_entry **entry)
 {
-    gb_shared_values *v = gb_values_of(e);
     if (*entry != NULL &&
         gb_slice_equal(gb_record_value(record), gb_record_value(gb_shared_record(*entry)))) {
         return gb_lifetime_merge(e, *entry, life);
     }
     const gb_write write = gb_write_view(record);
-    if (write.type == GB_WRITE_MARK && !gb_mark_is_valid(&write)) {
-        return GB_EMALFORMED;
-    }
-    if (gb_purge_makes_obsolete(e, &write)) {
-        return GB_OK;
-    }
-    if (write.stamp > v->clock && write.stamp <= gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX) {
-        v->clock = write.stamp;
-    }
-    if (write.type == GB_WRITE_PURGE || (write.type == GB_WRITE_MARK && write.value.len == 0)) {
-        gb_departed_note(e);
-    }
-    switch (write.type) {
-    case GB_WRITE_MARK:
-        return *entry != NULL ? gb_marks_merge(e, &write, *entry) : gb_values_put(e, entry, record);
-    case GB_WRITE_PURGE:
-        return merge_purge__values(e, record, &write, entry);
-    default:
-        return merge_write__values(e, record, &write, life, entry);
-    }
+    return gb_write_is_bookkeeping(&write) ? merge_bookkeeping__values(e, record, &write, entry)
+                                           : merge_write__values(e, record, &write, life, entry);
 }
 
 
@@ -42257,7 +43900,7 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
     gb_shared_values *v = gb_values_of(e);
     gb_shared_entry *entry = gb_shared_find_for(&v->table, after != NULL ? after : before);
     gb_err err = after != NULL && gb_write_is_valid(after)
-                     ? merge__values(e, after, gb_lifetime_of_copy(publisher, after), &entry)
+                     ? gb_values_merge(e, after, gb_lifetime_of_copy(publisher, after), &entry)
                      : GB_EMALFORMED;
     if (err == GB_OK) {
         watch_clock__values(e, publisher, after);
@@ -42276,73 +43919,18 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
     v->needs_rescan = v->needs_rescan || err == GB_ENOMEM;
 }
 
-static gb_lifetime stored_lifetime__values(const gb_engine *e, const gb_delta *delta, bool has_expired)
-{
-    if (delta->ttl_ms == 0 && !has_expired) {
-        return (gb_lifetime){GB_NO_TIME, GB_NO_TIME};
-    }
-    uint64_t left_ms = has_expired ? 0 : delta->ttl_ms;
-    bool may_be_longer = delta->version > left_ms && !GB_PLANTED(GB_PLANTED_STORED_EXPIRY_TRUSTED);
-    uint64_t most_ms = may_be_longer ? earlier(delta->version, UINT32_MAX) : left_ms;
-    return (gb_lifetime){e->now + left_ms * ENGINE_MS, e->now + most_ms * ENGINE_MS};
-}
 
-gb_err gb_engine_restore_shared(gb_engine *e, gb_time_us now, const gb_delta *delta,
-                                bool has_expired)
-{
-    engine_at(e, now);
-    if (!e->shared.is_kept) {
-        return GB_EINVAL;
-    }
-
-    if (gb_slice_equal(delta->group, gb_slice_from_str(GB_SHARED_FLAG_GROUP))) {
-        return GB_OK;
-    }
-    if (!gb_is_shared_group(delta->group) || delta->group.len > GB_GROUP_SIZE_MAX ||
-        delta->key.len > GB_KEY_SIZE_MAX || delta->value.len > GB_VALUE_SIZE_MAX ||
-        delta->ttl_ms > UINT32_MAX) {
-        return GB_EMALFORMED;
-    }
-    gb_delta copy = *delta;
-    copy.ttl_ms = has_expired ? 1 : copy.ttl_ms;
-    gb_record *record = NULL;
-    if (gb_values_open(e) != GB_OK || gb_values_open_record(e, &copy, &record) != GB_OK) {
-        return GB_ENOMEM;
-    }
-    gb_shared_values *v = gb_values_of(e);
-    gb_shared_entry *entry = gb_shared_find_for(&v->table, record);
-    v->is_restoring = true;
-    v->completeness.is_restored = true;
-    gb_err err = gb_write_is_valid(record)
-                     ? merge__values(e, record, stored_lifetime__values(e, delta, has_expired), &entry)
-                     : GB_EMALFORMED;
-    if (err == GB_OK && entry != NULL) {
-        gb_holders_note(e, &v->table, entry, NULL, NULL);
-        (void)gb_lifetime_end(e, entry);
-    }
-    v->is_restoring = false;
-    gb_record_release(e->allocator, record);
-    return err;
-}
-
-
-
-static bool is_published_write__values(const gb_engine *e, const gb_record *record)
-{
-    return gb_record_is_visible(record, e->now) && gb_is_shared_group(gb_record_group(record));
-}
 
 
 static void rescan__values(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
     v->needs_rescan = false;
-    v->has_refused_marked = false;
     for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
         const gb_participant *p = gb_map_at(e->map, slot);
         const gb_record *first = p != NULL ? gb_map_first(p, GB_LANE_SYSTEM) : NULL;
         for (const gb_record *r = first; r != NULL; r = r->newer) {
-            if (is_published_write__values(e, r)) {
+            if (gb_values_is_published(e, r)) {
                 gb_values_note(e, p, NULL, r);
             }
         }
@@ -42351,13 +43939,39 @@ static void rescan__values(gb_engine *e)
     while (next != NULL && !v->needs_rescan) {
         gb_record *r = gb_record_ref(next);
         next = r->newer;
-        if (is_published_write__values(e, r) && gb_shared_find_for(&v->table, r) == NULL &&
+        if (gb_values_is_published(e, r) && gb_shared_find_for(&v->table, r) == NULL &&
             gb_write_is_valid(r)) {
             gb_err err = self_delete(e, GB_LANE_SYSTEM, gb_record_group(r), gb_record_key(r));
             v->needs_rescan = err == GB_ENOMEM;
         }
         gb_record_release(e->allocator, r);
     }
+}
+
+bool gb_values_is_pulling(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = e->members.peers[slot];
+        if (peer != NULL && pull_state(peer, GB_LANE_SYSTEM)->link != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+gb_err gb_values_review(gb_engine *e)
+{
+    bool is_caught_up = gb_values_of(e)->has_lanes && !gb_values_is_pulling(e);
+    return gb_history_review(e, is_caught_up ? GB_REVIEW_CAUGHT_UP : GB_REVIEW_CATCHING_UP);
+}
+
+gb_err gb_values_finish_sync(gb_engine *e)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    if (v == NULL || v->history.review_at == GB_NO_TIME || atomic_load(&e->shared.is_synced)) {
+        return GB_OK;
+    }
+    return gb_history_review(e, GB_REVIEW_CAUGHT_UP);
 }
 
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
@@ -42371,41 +43985,112 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         return GB_NO_TIME;
     }
     gb_departed_announce(e);
+    gb_report_publish(e);
+
+    bool is_review_due = e->now >= v->history.review_at ||
+                         (has_lanes && !v->has_lanes && v->history.review_at != GB_NO_TIME);
+    v->has_lanes = has_lanes;
+    if (is_review_due) {
+        (void)gb_values_review(e);
+    }
+    gb_time_us at = has_lanes ? gb_purge_work(e) : GB_NO_TIME;
     if (v->needs_rescan) {
         rescan__values(e);
     }
     if (v->needs_rescan) {
         return e->now + ENGINE_RETRY;
     }
-    gb_time_us at = gb_lifetime_work(e);
+    at = earlier(at, gb_lifetime_work(e));
 
     if (has_lanes) {
         at = earlier(at, gb_holders_act(e, &v->table));
     }
     at = earlier(at, gb_completeness_work(e, has_lanes));
-    if (!has_lanes) {
-        gb_purge_cancel(e);
-        return at;
+    if (has_lanes) {
+        at = earlier(at, gb_departed_work(e));
+        at = earlier(at, v->table.changed_at);
     }
-    at = earlier(at, gb_departed_work(e));
-    at = earlier(at, gb_purge_work(e));
-
-    if (v->needs_rescan) {
-        rescan__values(e);
-    }
-    return earlier(at, v->table.changed_at);
+    gb_history_follow_clock(e);
+    return earlier(at, v->history.review_at);
 }
 
 void gb_values_hand_over(gb_engine *e)
 {
     if (gb_values_of(e) != NULL && e->own.kept == NULL) {
+        gb_report_publish(e);
+        gb_purge_hand_over(e);
         gb_holders_hand_over(e, &gb_values_of(e)->table);
     }
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#line 1 "csrc/engine/shared/values_read.c"
+#line 1 "csrc/engine/shared/values_check.c"
 
+
+
+
+
+static void check_entries__values_check(const gb_engine *e, const gb_shared_values *v)
+{
+    gb_shared_values counted = {0};
+    uint32_t count = 0;
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL; count++) {
+        const gb_record *record = gb_shared_record(entry);
+        const gb_write write = gb_write_view(record);
+        GB_ASSERT(gb_shared_find_for(&v->table, record) == entry);
+        GB_ASSERT(entry->copy_count <= GB_SHARED_COPIES_NOTED);
+        GB_ASSERT(!entry->is_adopted || gb_write_is_bookkeeping(&write));
+
+        GB_ASSERT(write.type == GB_VALUE_TOMBSTONE || !gb_history_excludes(e, &write));
+        gb_values_count(&counted, record, 1);
+    }
+    GB_ASSERT(count == v->table.count && count <= GB_SHARED_ENTRIES_MAX);
+    GB_ASSERT(counted.key_count == v->key_count && counted.bytes == v->bytes);
+    GB_ASSERT(counted.tombstone_count == v->tombstone_count);
+    GB_ASSERT(counted.hidden_count == v->hidden_count);
+    GB_ASSERT(counted.bookkeeping_weight == v->bookkeeping_weight);
+}
+
+
+static void check_lane__values_check(const gb_engine *e, const gb_shared_values *v, const gb_participant *p)
+{
+    for (const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM); r != NULL; r = r->newer) {
+        if (r->group_size == GB_SHARED_PREFIX_SIZE || !gb_values_is_published(e, r)) {
+            continue;
+        }
+        const gb_shared_entry *entry = gb_shared_find_for(&v->table, r);
+        if ((entry != NULL && gb_shared_record(entry) == r) || !gb_write_is_valid(r)) {
+            continue;
+        }
+        const gb_write write = gb_write_view(r);
+        GB_ASSERT((entry != NULL && gb_shared_winner(entry).stamp >= write.stamp) ||
+                  gb_id_set_has(&v->history.obsolete, write.id));
+    }
+}
+
+void gb_values_check(const gb_engine *e)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    if (v == NULL) {
+        return;
+    }
+    GB_ASSERT(v->history.obsolete.err == GB_OK && gb_id_set_is_normalized(&v->history.obsolete));
+    GB_ASSERT(v->history.losers.len == 0 || v->history.review_at != GB_NO_TIME);
+    check_entries__values_check(e, v);
+    if (v->needs_rescan || v->table.count == GB_SHARED_ENTRIES_MAX) {
+        return;
+    }
+    for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
+        const gb_participant *p = gb_map_at(e->map, slot);
+        if (p != NULL) {
+            check_lane__values_check(e, v, p);
+        }
+    }
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/shared/values_read.c"
 
 
 
@@ -42474,62 +44159,23 @@ gb_err gb_engine_get_shared(const gb_engine *e, gb_time_us now, gb_slice group, 
 }
 
 
-
-void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
-                             void *user)
-{
-    const gb_shared_values *v = gb_values_of(e);
-    gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
-    const gb_shared_entry *entry = gb_table_walk_next(&walk);
-    while (entry != NULL && visit(user, gb_shared_record(entry))) {
-        entry = gb_table_walk_next(&walk);
-    }
-}
-
-typedef struct listing__values_read {
-    gb_time_us now;
-    gb_slice group;
-    gb_shared_visitor *visit_value;
-    void *user;
-} listing__values_read;
-
-static bool list_record__values_read(void *user, gb_record *record)
-{
-    const listing__values_read *list = user;
-    gb_shared_value value;
-    gb_shared_view(record, list->now, &value);
-    bool is_listed = value.type < GB_VALUE_TYPE_COUNT && gb_record_is_visible(record, list->now) &&
-                     (list->group.len == 0 || gb_slice_equal(value.group, list->group));
-    return !is_listed || list->visit_value(list->user, &value);
-}
-
 bool gb_engine_list_shared(const gb_engine *e, gb_time_us now, gb_slice group,
                            gb_shared_visitor *visit, void *user)
 {
     bool is_synced = atomic_load(&e->shared.is_synced);
-    gb_shared_visit_records(e, list_record__values_read, &(listing__values_read){now, group, visit, user});
-    return is_synced;
-}
-
-void gb_engine_save_shared(const gb_engine *e, gb_time_us now,
-                           bool (*visit)(void *user, const gb_delta *delta), void *user)
-{
     const gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
     for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
         const gb_record *record = gb_shared_record(entry);
-        uint32_t left_ms = gb_record_ttl_left_ms(record, now);
-        const gb_delta delta = {.version = entry->ends_at > now ? (entry->ends_at - now) / ENGINE_MS
-                                                                : left_ms,
-                                .type = record->type,
-                                .ttl_ms = left_ms,
-                                .group = gb_record_group(record),
-                                .key = gb_record_key(record),
-                                .value = gb_record_value(record)};
-        if (!visit(user, &delta)) {
-            return;
+        gb_shared_value value;
+        gb_shared_view(record, now, &value);
+        bool is_listed = value.type < GB_VALUE_TYPE_COUNT && gb_record_is_visible(record, now) &&
+                         (group.len == 0 || gb_slice_equal(value.group, group));
+        if (is_listed && !visit(user, &value)) {
+            break;
         }
     }
+    return is_synced;
 }
 
 static void read_clock_lead__values_read(const gb_engine *e, const gb_shared_values *v, gb_shared_stats *out)
@@ -42562,24 +44208,13 @@ gb_err gb_engine_read_shared(const gb_engine *e, gb_shared_stats *out)
         stats.key_count = v->key_count;
         stats.bytes = v->bytes;
         stats.tombstone_count = v->tombstone_count + v->hidden_count;
-        stats.purged_until = v->purged_until;
+        stats.purged_until = v->history.purged_until;
         stats.writes = v->writes;
         stats.refused = v->refused;
         read_clock_lead__values_read(e, v, &stats);
     }
     memcpy(out, &stats, GB_SIZE_THROUGH(gb_shared_stats, is_synced));
     return GB_OK;
-}
-
-gb_shared_doubts gb_shared_take_doubts(gb_engine *e)
-{
-    gb_shared_values *v = gb_values_of(e);
-    if (v == NULL) {
-        return (gb_shared_doubts){0};
-    }
-    const gb_shared_doubts doubts = {v->completeness.obsolete_count, v->lifetimes.clock_error_us};
-    v->lifetimes.clock_error_us = 0;
-    return doubts;
 }
 
 
@@ -42593,8 +44228,15 @@ uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice 
 
     const gb_write write = gb_write_view(record);
     bool is_exact = gb_slice_compare(write.writer, engine_name(e)) > 0 || write.stamp == 0 ||
-                    (uint32_t)write.id.process == gb_values_process_tag(e->instance);
+                    gb_values_is_own(e, write.id);
     return GB_SHARED_RECEIPT_BIT | (is_exact ? write.stamp : write.stamp - 1);
+}
+
+bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    const gb_shared_entry *entry = v != NULL ? gb_shared_find(&v->table, group, key) : NULL;
+    return entry != NULL && entry->has_lost_blind_write;
 }
 
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
@@ -42628,8 +44270,6 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
 
 
 
-
-
 #include <inttypes.h>
 
 
@@ -42652,17 +44292,13 @@ bool gb_values_has_flag(const gb_participant *member, const char *group_name, co
     return record != NULL && !gb_record_is_tombstone(record);
 }
 
-static gb_write_id next_id__values_write(const gb_engine *e, uint32_t depth)
+gb_write_id gb_values_next_id(const gb_engine *e)
 {
-    gb_write_id last = gb_values_of(e)->last_ids[depth];
+    gb_write_id last = gb_values_of(e)->last_id;
     if (last.number == 0) {
         uint64_t second = earlier(gb_values_wall_us(e) / ENGINE_S, UINT32_MAX);
-        uint64_t high = second / 4 << 32;
-        if (depth > 0) {
-            high = GB_PROCESS_BELOW_PURGE | (uint64_t)(depth - 1) << GB_PROCESS_DEPTH_SHIFT |
-                   second / 64 << 32;
-        }
-        return (gb_write_id){GB_PROCESS_MARKS_ALL | high | gb_values_process_tag(e->instance), 1};
+        uint64_t high = GB_PROCESS_RECORDS_ALL | second / 4 << 32;
+        return (gb_write_id){high | gb_values_process_tag(e->instance), 1};
     }
     return last.number < UINT32_MAX ? (gb_write_id){last.process, last.number + 1}
                                     : (gb_write_id){last.process + (UINT64_C(1) << 32), 1};
@@ -42685,21 +44321,35 @@ static gb_err publish__values_write(gb_engine *e, gb_slice group, gb_slice key, 
                        gb_write_encode(write, large != NULL ? large : small), ttl_ms);
     }
     if (err == GB_OK) {
-        gb_values_of(e)->last_ids[gb_process_depth(write->id.process)] = write->id;
+        gb_values_of(e)->last_id = write->id;
     }
     gb_free(e->allocator, large);
     return err;
 }
 
-gb_err gb_values_write_purge(gb_engine *e, uint64_t until, gb_slice record)
+gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id first_id)
 {
-    const gb_write write = {.stamp = until,
+    if (gb_summary_error(summary) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    gb_buf bytes;
+    gb_buf_init(&bytes, e->allocator, GB_VALUE_SIZE_MAX - GB_WRITE_HEADER_SIZE_MAX);
+    gb_summary_encode(summary, &bytes);
+    const gb_write_id id = gb_values_next_id(e);
+    const gb_write first = {.type = GB_WRITE_SUMMARY, .id = first_id};
+    const gb_write write = {.stamp = id.number,
                             .writer = engine_name(e),
-                            .type = GB_WRITE_PURGE,
-                            .id = next_id__values_write(e, 0),
-                            .value = record};
+                            .type = GB_WRITE_SUMMARY,
+                            .id = id,
+                            .value = gb_buf_slice(&bytes)};
     char key[GB_WRITE_OWN_KEY_SIZE];
-    return publish__values_write(e, gb_slice_from_str(GB_GROUP_SHARED), gb_write_own_key(&write, key), &write, 0);
+    gb_err err = bytes.err;
+    if (err == GB_OK) {
+        gb_slice group = gb_slice_from_str(GB_GROUP_SHARED);
+        err = publish__values_write(e, group, gb_write_own_key(&first, key), &write, 0);
+    }
+    gb_buf_deinit(&bytes);
+    return err;
 }
 
 static gb_err check_write__values_write(gb_slice group, gb_slice key, uint8_t type, gb_slice value,
@@ -42761,48 +44411,30 @@ static gb_err check_limits__values_write(const gb_shared_values *v, const gb_wri
                                v->bytes - freed + added, v->bytes_limit);
     }
     if (held == NULL && v->table.count >= OWN_ENTRIES_MAX) {
-        return gb_err_info_set(info, GB_EKEYS, 0,
-                               "the limit of %u shared values and deletions is reached; deletions "
-                               "are purged some seconds after the members have stopped changing",
-                               OWN_ENTRIES_MAX);
+        return gb_err_info_set(
+            info, GB_EKEYS, 0,
+            "the limit of %u shared values and deletions is reached; deletions "
+            "are purged some seconds after the node has caught up with its cluster",
+            OWN_ENTRIES_MAX);
     }
     return GB_OK;
 }
 
-static uint64_t next_stamp__values_write(const gb_engine *e, const gb_write *held)
+
+
+uint64_t gb_values_next_stamp(const gb_engine *e)
 {
     const gb_shared_values *v = gb_values_of(e);
     uint64_t wall = gb_values_wall_us(e);
-
-    bool is_behind = v->clock >= wall && v->clock <= wall + GB_SHARED_CLOCK_LEAD_MAX;
-    uint64_t stamp = is_behind ? v->clock + 1 : wall;
-
-
-    bool is_credible = v->purged_until <= wall + GB_SHARED_CLOCK_LEAD_MAX ||
-                       GB_PLANTED(GB_PLANTED_PURGE_SPREADS_CLOCK);
-    uint64_t purged = is_credible ? v->purged_until : 0;
-    uint64_t to_beat = held != NULL && held->stamp > purged ? held->stamp : purged;
-    return stamp > to_beat ? stamp : to_beat + 1;
-}
-
-static void publish_entry__values_write(gb_engine *e, const gb_shared_entry *entry)
-{
-    if (entry != NULL) {
-        (void)gb_holders_ensure_copy(e, &gb_values_of(e)->table, entry);
+    uint64_t stamp = gb_later_stamp(wall, v->least_stamp);
+    if (v->clock <= wall + GB_SHARED_CLOCK_LEAD_MAX) {
+        stamp = gb_later_stamp(stamp, v->clock + 1);
     }
-}
-
-
-
-
-static void publish_mark__values_write(gb_engine *e, const gb_write *replaced, const gb_write *write)
-{
-    (void)gb_marks_add(e, replaced, write);
-    uint32_t depth = gb_process_depth(replaced->id.process);
-    if (depth > gb_process_depth(write->id.process)) {
-        publish_entry__values_write(e, gb_marks_find(e, gb_depth_bound(depth, replaced->stamp).process));
+    if (v->history.purged_until <= wall + GB_SHARED_CLOCK_LEAD_MAX ||
+        GB_PLANTED(GB_PLANTED_PURGE_SPREADS_CLOCK)) {
+        stamp = gb_later_stamp(stamp, v->history.purged_until + 1);
     }
-    publish_entry__values_write(e, gb_marks_naming(e, replaced->id));
+    return stamp;
 }
 
 static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice key, gb_write *write,
@@ -42811,7 +44443,7 @@ static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice
     gb_shared_values *v = gb_values_of(e);
     uint8_t buffer[GB_GROUP_SIZE_MAX];
     gb_slice full_group = gb_shared_group(group, buffer);
-    const gb_shared_entry *entry = gb_shared_find(&v->table, full_group, key);
+    gb_shared_entry *entry = gb_shared_find(&v->table, full_group, key);
     gb_write winner = entry != NULL ? gb_write_view(gb_shared_record(entry)) : (gb_write){0};
     if (entry != NULL && gb_lifetime_is_hidden(gb_shared_record(entry))) {
         winner.type = GB_VALUE_TOMBSTONE;
@@ -42828,16 +44460,19 @@ static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice
         v->refused++;
         return err;
     }
-    write->stamp = next_stamp__values_write(e, held);
+    write->stamp = gb_later_stamp(gb_values_next_stamp(e), held != NULL ? held->stamp + 1 : 0);
     write->writer = engine_name(e);
-    write->id = next_id__values_write(e, gb_purge_depth_at(e, write->stamp));
+    write->id = gb_values_next_id(e);
     write->written_ms = gb_values_wall_us(e) / 1000;
     if (write->stamp > GB_STAMP_MAX) {
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
     err = publish__values_write(e, full_group, key, write, ttl_ms);
-    if (err == GB_OK && held != NULL) {
-        publish_mark__values_write(e, held, write);
+    bool may_have_lost =
+        write->stamp <= v->history.purged_until && !atomic_load(&e->shared.is_synced);
+    entry = may_have_lost ? gb_shared_find(&v->table, full_group, key) : entry;
+    if (err == GB_OK && entry != NULL) {
+        entry->has_lost_blind_write = may_have_lost;
     }
     if (err == GB_EKEYS) {
         v->refused++;
@@ -46758,9 +48393,29 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "shared_values_outdated",
             .severity = GB_SEVERITY_WARNING,
             .message = "this node still shows shared values that were deleted or replaced, because "
-                       "it lacks writes that another member may have",
-            .advice = "bring the dead members back, or remove them with gofer forget",
+                       "writes that it needs to remove them safely have not arrived",
+            .advice = "bring the dead members back; if they are gone for good, remove them with "
+                      "gofer forget, and set or delete the keys again",
             .delay_us = SECONDS(60),
+        },
+
+    [GB_PROBLEM_SHARED_VALUES_DROPPED] =
+        {
+            .code = "shared_values_dropped",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "dropped shared values that other members report as deleted or replaced",
+            .advice =
+                "this is normal after the node was stopped or cut off; if values are missing, "
+                "set them again from the saved lines with gofer shared set --batch",
+        },
+    [GB_PROBLEM_SHARED_VALUES_REVIVED] =
+        {
+            .code = "shared_values_revived",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the data directory had shared values from release 0.3 that the cluster did "
+                       "not know, so deleted values may have returned",
+            .advice = "look for unwanted values with gofer shared list, and delete them again",
+            .quiet_us = SECONDS(3600),
         },
     [GB_PROBLEM_SHARED_NEAR_LIMIT] =
         {
@@ -47644,6 +49299,16 @@ void gb_problems_resolve(gb_problems *problems, gb_problem_id id, const char *su
     gb_problems_set(problems, id, subject, NULL);
 }
 
+void gb_problems_note(gb_problems *problems, gb_problem_id id, const char *detail)
+{
+    const gb_problem_kind *kind = gb_problem_kind_of(id);
+    GB_ASSERT(kind->delay_us == 0 && detail != NULL);
+    (void)pthread_mutex_lock(&problems->mutex);
+    update_locked__problems(problems, kind, "", detail);
+    update_locked__problems(problems, kind, "", NULL);
+    (void)pthread_mutex_unlock(&problems->mutex);
+}
+
 void gb_problems_note_joining(gb_problems *problems, gb_problem_id id, const char *attempt)
 {
     char detail[1024] = "no attempt has finished yet";
@@ -47864,6 +49529,7 @@ int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *st
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 
 #define BEGIN_PERCENT 90
@@ -47908,6 +49574,11 @@ bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats)
     return check_clock__shared(problems, stats) || has_many || is_large;
 }
 
+static const char *values_noun__shared(uint64_t count)
+{
+    return count == 1 ? "value" : "values";
+}
+
 bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count, uint64_t clock_error_us)
 {
     char detail[64];
@@ -47920,9 +49591,43 @@ bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count, uint
         gb_problems_resolve(problems, GB_PROBLEM_SHARED_VALUES_OUTDATED, "");
         return false;
     }
-    (void)snprintf(detail, sizeof detail, "%" PRIu32 " values", outdated_count);
+    (void)snprintf(detail, sizeof detail, "%" PRIu32 " %s", outdated_count,
+                   values_noun__shared(outdated_count));
     gb_problems_observe(problems, GB_PROBLEM_SHARED_VALUES_OUTDATED, "", detail);
     return true;
+}
+
+void gb_report_revived(gb_problems *problems, uint64_t count)
+{
+    char detail[32];
+    (void)snprintf(detail, sizeof detail, "%" PRIu64 " %s", count, values_noun__shared(count));
+    gb_problems_observe(problems, GB_PROBLEM_SHARED_VALUES_REVIVED, "", detail);
+}
+
+static void describe_saving__shared(const gb_drop_report *report, const char *directory, char *out,
+                            size_t size)
+{
+    if (directory == NULL) {
+        (void)snprintf(out, size, "not saved, because this node has no data directory");
+    } else if (report->status != 0) {
+        (void)snprintf(out, size, "cannot save to %s/" GB_DROPPED_FOLDER ": %s", directory,
+                       uv_strerror(report->status));
+    } else if (report->saved_count < report->count) {
+        (void)snprintf(out, size,
+                       "there was room for only %zu, saved in %s/" GB_DROPPED_FOLDER "/%s",
+                       report->saved_count, directory, report->name);
+    } else {
+        (void)snprintf(out, size, "saved in %s/" GB_DROPPED_FOLDER "/%s", directory, report->name);
+    }
+}
+
+void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, const char *directory)
+{
+    char detail[GB_PROBLEM_TEXT_MAX];
+    (void)snprintf(detail, sizeof detail, "%zu %s; ", report->count, values_noun__shared(report->count));
+    size_t used = strlen(detail);
+    describe_saving__shared(report, directory, detail + used, sizeof detail - used);
+    gb_problems_note(problems, GB_PROBLEM_SHARED_VALUES_DROPPED, detail);
 }
 #pragma pop_macro("BEGIN_PERCENT")
 #pragma pop_macro("END_PERCENT")
@@ -53646,6 +55351,8 @@ bool gb_node_run_detector(gb_node *node, gb_time_us now)
     return has_acted;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/diagnostics.c"
 
@@ -53734,8 +55441,6 @@ bool gb_node_check_token(gb_node *node, gb_slice token, bool *is_read_only)
     return access == GB_ACCESS_READ_ONLY || access == GB_ACCESS_READ_WRITE;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #pragma push_macro("HOOK_DELTAS_PER_FLUSH_MAX")
 #pragma push_macro("HOOK_REQUEST_SIZE_MAX")
@@ -55164,6 +56869,7 @@ static gb_err node_prepare__open(gb_node *node, const gb_node_options *options, 
     }
     if (err == GB_OK) {
         gb_engine_keep_shared(node->engine);
+        gb_shared_observe_drops(node->engine, gb_node_on_shared_drops, node);
         gb_node_set_clock(node);
         err = node_set_tags__open(node, options, info);
     }
@@ -55422,11 +57128,19 @@ static void on_store_changed__persist(void *user, int before, int status)
     }
 }
 
+static void on_dropped_saved__persist(void *user, const gb_drop_report *report)
+{
+    gb_node *node = user;
+    gb_report_dropped(&node->problems, report, node->metrics.data_directory);
+}
+
 gb_err gb_node_start_store(gb_node *node)
 {
     node->addresses_at = gb_now() + ADDRESSES_FIRST_US;
-    static const gb_store_hooks hooks = {
-        .stopped = on_store_stopped__persist, .changed = on_store_changed__persist, .synced = gb_node_on_synced};
+    static const gb_store_hooks hooks = {.stopped = on_store_stopped__persist,
+                                         .changed = on_store_changed__persist,
+                                         .synced = gb_node_on_synced,
+                                         .saved_dropped = on_dropped_saved__persist};
     return gb_store_start(node->store, node->loop, node->engine, &hooks, node);
 }
 
@@ -55436,6 +57150,16 @@ void gb_node_on_shared(void *user, const gb_record *record)
     gb_node_note_shared(node);
     if (node->store != NULL) {
         gb_store_shared_changed(node->store, record);
+    }
+}
+
+void gb_node_on_shared_drops(void *user, gb_record *const *records, size_t count)
+{
+    gb_node *node = user;
+    if (node->store != NULL) {
+        gb_store_save_dropped(node->store, records, count);
+    } else {
+        gb_report_dropped(&node->problems, &(gb_drop_report){.count = count}, NULL);
     }
 }
 
@@ -55689,6 +57413,10 @@ static void check_shared__problems(gb_node *node, gb_time_us now)
     gb_problem_checks *checks = &node->checks;
     checks->shared_from_us = now + SECOND_US;
     const gb_shared_doubts doubts = gb_shared_take_doubts(node->engine);
+    if (doubts.revived_count > 0) {
+        checks->revived_count += doubts.revived_count;
+        gb_report_revived(&node->problems, checks->revived_count);
+    }
     bool has_doubts =
         gb_check_shared_doubts(&node->problems, doubts.outdated_count, doubts.clock_error_us);
     checks->shared_at = gb_check_shared(&node->problems, &stats) || has_doubts
@@ -56543,6 +58271,8 @@ void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now)
 
 
 
+
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <time.h>
@@ -56672,6 +58402,11 @@ gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_inf
     gb_err err = restore_own__restore(node, options, now_ms, info);
     if (err == GB_OK) {
         err = restore_shared__restore(node, now_ms, info);
+    }
+    if (err == GB_OK) {
+
+        gb_shared_observe(node->engine, gb_node_on_shared, node);
+        err = gb_shared_end_restore(node->engine);
     }
     if (err != GB_OK) {
         return err;
@@ -64653,8 +66388,6 @@ gb_record *gb_map_first(const gb_participant *participant, gb_lane lane)
     return gb_map_lane(participant, lane)->oldest;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/map_open.c"
 
@@ -64719,6 +66452,8 @@ void gb_map_close(gb_map *map)
     gb_free(allocator, map);
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/participant.c"
 
@@ -66252,6 +67987,180 @@ size_t gb_backlog_prefix(gb_slice entries, uint64_t size_max)
 #pragma pop_macro("SMALL_ENTRY_SIZE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/store/batch_line.c"
+
+
+
+
+
+
+
+
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+static const char *const batch_type_names__batch_line[GB_VALUE_TYPE_COUNT] = {
+    [GB_VALUE_STRING] = "string", [GB_VALUE_BYTES] = "bytes",   [GB_VALUE_INT] = "int",
+    [GB_VALUE_INT8] = "int8",     [GB_VALUE_INT16] = "int16",   [GB_VALUE_INT32] = "int32",
+    [GB_VALUE_INT64] = "int64",   [GB_VALUE_UINT8] = "uint8",   [GB_VALUE_UINT16] = "uint16",
+    [GB_VALUE_UINT32] = "uint32", [GB_VALUE_UINT64] = "uint64", [GB_VALUE_FLOAT64] = "float64",
+    [GB_VALUE_BOOL] = "bool",
+};
+
+static void line_put__batch_line(gb_buf *out, const char *text)
+{
+    gb_buf_append_slice(out, gb_slice_from_str(text));
+}
+
+static void line_put_base64__batch_line(gb_buf *out, gb_slice bytes)
+{
+    static const uint8_t digits[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    line_put__batch_line(out, "{\"base64\":\"");
+    for (size_t at = 0; at < bytes.len; at += 3) {
+        size_t count = bytes.len - at < 3 ? bytes.len - at : 3;
+        uint8_t padded[4] = {0};
+        memcpy(padded + 1, bytes.base + at, count);
+        uint32_t bits = gb_load_be32(padded);
+        for (size_t i = 0; i < 4; i++) {
+            gb_buf_append_u8(out, i <= count ? digits[(bits >> (18 - 6 * i)) & 63] : (uint8_t)'=');
+        }
+    }
+    line_put__batch_line(out, "\"}");
+}
+
+
+static void line_put_text__batch_line(gb_buf *out, gb_slice text)
+{
+    if (!gb_utf8_is_valid(text)) {
+        line_put_base64__batch_line(out, text);
+        return;
+    }
+    line_put__batch_line(out, "\"");
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t byte = text.base[i];
+        if (byte < 0x20) {
+            char escape[8];
+            (void)snprintf(escape, sizeof escape, "\\u%04x", (unsigned)byte);
+            line_put__batch_line(out, escape);
+            continue;
+        }
+        if (byte == '"' || byte == '\\') {
+            line_put__batch_line(out, "\\");
+        }
+        gb_buf_append_u8(out, byte);
+    }
+    line_put__batch_line(out, "\"");
+}
+
+static void line_put_integer__batch_line(gb_buf *out, gb_slice bytes, bool is_signed)
+{
+    GB_ASSERT(bytes.len >= 1 && bytes.len <= 8);
+    bool is_negative = is_signed && bytes.base[0] >= 0x80;
+    uint8_t wide[8];
+    memset(wide, is_negative ? 0xFF : 0, sizeof wide);
+    memcpy(wide + sizeof wide - bytes.len, bytes.base, bytes.len);
+    uint64_t bits = gb_load_be64(wide);
+    char text[24];
+    (void)snprintf(text, sizeof text, "%s%" PRIu64, is_negative ? "-" : "",
+                   is_negative ? ~bits + 1 : bits);
+    line_put__batch_line(out, text);
+}
+
+static void line_put_float__batch_line(gb_buf *out, gb_slice bytes)
+{
+    GB_ASSERT(bytes.len == 8);
+    uint64_t bits = gb_load_be64(bytes.base);
+    double number;
+    memcpy(&number, &bits, sizeof number);
+    if (isnan(number)) {
+        line_put__batch_line(out, "\"NaN\"");
+        return;
+    }
+    if (isinf(number)) {
+        line_put__batch_line(out, number < 0 ? "\"-Infinity\"" : "\"Infinity\"");
+        return;
+    }
+
+    char text[48];
+    (void)snprintf(text, sizeof text, "%.16e", number);
+    size_t whole_size = strspn(text, "-0123456789");
+    const char *point = text + whole_size;
+    gb_buf_append(out, text, whole_size);
+    line_put__batch_line(out, ".");
+    line_put__batch_line(out, point + strcspn(point, "0123456789"));
+}
+
+static void line_put_value__batch_line(gb_buf *out, uint8_t type, gb_slice bytes)
+{
+    switch (type) {
+    case GB_VALUE_STRING:
+        line_put_text__batch_line(out, bytes);
+        break;
+    case GB_VALUE_BYTES:
+        line_put_base64__batch_line(out, bytes);
+        break;
+    case GB_VALUE_FLOAT64:
+        line_put_float__batch_line(out, bytes);
+        break;
+    case GB_VALUE_BOOL:
+        GB_ASSERT(bytes.len == 1);
+        line_put__batch_line(out, bytes.base[0] != 0 ? "true" : "false");
+        break;
+    case GB_VALUE_UINT8:
+    case GB_VALUE_UINT16:
+    case GB_VALUE_UINT32:
+    case GB_VALUE_UINT64:
+        line_put_integer__batch_line(out, bytes, false);
+        break;
+    default:
+        line_put_integer__batch_line(out, bytes, true);
+        break;
+    }
+}
+
+
+static void line_put_written__batch_line(gb_buf *out, uint64_t written_ms)
+{
+    time_t second = (time_t)(written_ms / 1000);
+    struct tm parts;
+    char date[32];
+    if (gmtime_r(&second, &parts) == NULL ||
+        strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%S", &parts) == 0) {
+        return;
+    }
+    char field[64];
+    (void)snprintf(field, sizeof field, ",\"written\":\"%s.%03uZ\"", date,
+                   (unsigned)(written_ms % 1000));
+    line_put__batch_line(out, field);
+}
+
+void gb_batch_line_append(gb_buf *out, const gb_shared_value *value)
+{
+    GB_ASSERT(value->type < GB_VALUE_TYPE_COUNT);
+    line_put__batch_line(out, "{\"group\":");
+    line_put_text__batch_line(out, value->group);
+    line_put__batch_line(out, ",\"key\":");
+    line_put_text__batch_line(out, value->key);
+    line_put__batch_line(out, ",\"type\":\"");
+    line_put__batch_line(out, batch_type_names__batch_line[value->type]);
+    line_put__batch_line(out, "\",\"value\":");
+    line_put_value__batch_line(out, value->type, value->value);
+    if (value->ttl_ms != 0) {
+        char field[32];
+        (void)snprintf(field, sizeof field, ",\"ttl_ms\":%" PRIu32, value->ttl_ms);
+        line_put__batch_line(out, field);
+    }
+    line_put__batch_line(out, ",\"writer\":");
+    line_put_text__batch_line(out, value->writer);
+    line_put_written__batch_line(out, value->written_ms);
+    line_put__batch_line(out, "}\n");
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("LARGE_GAP_SIZE")
 #pragma push_macro("SMALL_STEPS_MAX")
 #undef LARGE_GAP_SIZE
@@ -66557,6 +68466,258 @@ int gb_compact_replaced(const gb_allocator *allocator, gb_journal_file *file, bo
 }
 #pragma pop_macro("LARGE_GAP_SIZE")
 #pragma pop_macro("SMALL_STEPS_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("DROPPED_BUFFER_MAX")
+#pragma push_macro("DROPPED_NAME_PATTERN")
+#undef DROPPED_BUFFER_MAX
+#undef DROPPED_NAME_PATTERN
+#line 1 "csrc/store/dropped.c"
+
+
+
+
+
+
+
+
+
+
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <time.h>
+#include <unistd.h>
+
+#define DROPPED_NAME_PATTERN "????????T??????.???Z.jsonl"
+
+#define DROPPED_BUFFER_MAX (8 * GB_SHARED_VALUE_SIZE_MAX)
+
+
+
+void gb_dropped_init(gb_dropped *dropped, const gb_allocator *allocator, uint64_t size_max)
+{
+    *dropped = (gb_dropped){.allocator = allocator, .size_max = size_max};
+}
+
+void gb_dropped_deinit(gb_dropped *dropped)
+{
+    for (size_t i = 0; i < dropped->count; i++) {
+        gb_record_release(dropped->allocator, dropped->values[i].record);
+    }
+    gb_free(dropped->allocator, dropped->values);
+    gb_dropped_init(dropped, dropped->allocator, dropped->size_max);
+}
+
+static bool dropped_reserve__dropped(gb_dropped *dropped)
+{
+    if (dropped->count < dropped->capacity) {
+        return true;
+    }
+    size_t capacity = 2 * dropped->capacity + 16;
+    gb_dropped_value *values =
+        gb_realloc_array(dropped->allocator, dropped->values, capacity, sizeof *values);
+    if (values == NULL) {
+        return false;
+    }
+    dropped->values = values;
+    dropped->capacity = capacity;
+    return true;
+}
+
+void gb_dropped_add(gb_dropped *dropped, gb_record *record, gb_time_us now)
+{
+    gb_shared_value value;
+    gb_shared_view(record, now, &value);
+    uint64_t size = sizeof(gb_dropped_value) + value.group.len + value.key.len + value.value.len;
+    if (dropped->size + size > dropped->size_max || !dropped_reserve__dropped(dropped)) {
+        dropped->omitted_count++;
+        return;
+    }
+    dropped->size += size;
+    dropped->values[dropped->count++] = (gb_dropped_value){value, gb_record_ref(record)};
+}
+
+
+
+
+static int dropped_open_folder__dropped(int directory)
+{
+    int folder = gb_fd_open(directory, GB_DROPPED_FOLDER, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return folder >= 0 ? folder : -errno;
+}
+
+
+static int dropped_create__dropped(int folder, uint64_t wall_ms, char name[GB_DROPPED_NAME_SIZE])
+{
+    for (uint64_t ms = wall_ms; ms <= wall_ms + GB_DROPPED_FILES_MAX; ms++) {
+        time_t second = (time_t)(ms / 1000);
+        struct tm parts;
+        char date[sizeof "20260131T235959"];
+        if (gmtime_r(&second, &parts) == NULL ||
+            strftime(date, sizeof date, "%Y%m%dT%H%M%S", &parts) == 0) {
+            return -ERANGE;
+        }
+        (void)snprintf(name, GB_DROPPED_NAME_SIZE, "%s.%03uZ.jsonl", date, (unsigned)(ms % 1000));
+        int fd = gb_fd_open(folder, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC);
+        if (fd >= 0 || errno != EEXIST) {
+            return fd >= 0 ? fd : -errno;
+        }
+    }
+    return -EEXIST;
+}
+
+
+static uint64_t dropped_room__dropped(int folder, uint64_t size_max)
+{
+    struct statvfs disk;
+    if (fstatvfs(folder, &disk) != 0 || disk.f_blocks == 0) {
+        return size_max;
+    }
+    uint64_t half = (uint64_t)disk.f_bavail * disk.f_frsize / 2;
+    return half < size_max ? half : size_max;
+}
+
+
+static int dropped_write__dropped(int fd, const gb_dropped *dropped, uint64_t room, size_t *count)
+{
+    gb_buf chunk;
+    gb_buf_init(&chunk, dropped->allocator, DROPPED_BUFFER_MAX);
+    int status = 0;
+    for (size_t i = 0; i < dropped->count && status == 0; i++) {
+        size_t start = chunk.len;
+        gb_batch_line_append(&chunk, &dropped->values[i].value);
+        if (chunk.err != GB_OK) {
+            status = -ENOMEM;
+        } else if (chunk.len - start > room) {
+            gb_buf_truncate(&chunk, start);
+        } else {
+            room -= chunk.len - start;
+            *count += 1;
+        }
+        if (status == 0 && (chunk.len >= GB_CHUNK_SIZE || i + 1 == dropped->count)) {
+            status = gb_write_all(fd, gb_buf_slice(&chunk));
+            gb_buf_truncate(&chunk, 0);
+        }
+    }
+    gb_buf_deinit(&chunk);
+    return status;
+}
+
+
+static int dropped_save_file__dropped(int directory, int folder, const gb_dropped *dropped, uint64_t wall_ms,
+                             gb_drop_report *report)
+{
+    int fd = dropped_create__dropped(folder, wall_ms, report->name);
+    if (fd < 0) {
+        return fd;
+    }
+    uint64_t room = dropped_room__dropped(folder, dropped->size_max);
+    int status = dropped_write__dropped(fd, dropped, room, &report->saved_count);
+    if (status == 0 && report->saved_count == 0) {
+        status = dropped->count == 0 ? -ENOMEM : -ENOSPC;
+    }
+    if (status == 0 &&
+        (gb_os_sync(fd) != 0 || gb_os_sync(folder) != 0 || gb_os_sync(directory) != 0)) {
+        status = -errno;
+    }
+    if (gb_fd_close(fd) != 0 && status == 0) {
+        status = -errno;
+    }
+    if (status != 0) {
+        (void)unlinkat(folder, report->name, 0);
+    }
+    return status;
+}
+
+gb_drop_report gb_dropped_save(int directory, const gb_dropped *dropped, uint64_t wall_ms)
+{
+    GB_ASSERT(gb_dropped_total(dropped) > 0);
+    gb_drop_report report = {.count = gb_dropped_total(dropped)};
+    bool has_folder = mkdirat(directory, GB_DROPPED_FOLDER, 0700) == 0 || errno == EEXIST;
+    int folder = has_folder ? dropped_open_folder__dropped(directory) : -errno;
+    if (folder < 0) {
+        return (gb_drop_report){.count = report.count, .status = folder};
+    }
+    int status = dropped_save_file__dropped(directory, folder, dropped, wall_ms, &report);
+    (void)gb_fd_close(folder);
+    return status == 0 ? report : (gb_drop_report){.count = report.count, .status = status};
+}
+
+
+
+typedef struct dropped_listing__dropped {
+    size_t count;
+    uint64_t size;
+    char oldest[GB_DROPPED_NAME_SIZE];
+} dropped_listing__dropped;
+
+
+
+static dropped_listing__dropped dropped_list__dropped(DIR *entries, const char *kept_name, uint64_t wall_ms)
+{
+    dropped_listing__dropped listing = {0};
+    int folder = dirfd(entries);
+    rewinddir(entries);
+    for (const struct dirent *entry; (entry = readdir(entries)) != NULL;) {
+        const char *name = entry->d_name;
+        struct stat file;
+        if (strlen(name) + 1 != GB_DROPPED_NAME_SIZE ||
+            fnmatch(DROPPED_NAME_PATTERN, name, 0) != 0 ||
+            fstatat(folder, name, &file, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISREG(file.st_mode)) {
+            continue;
+        }
+        bool may_go = strcmp(name, kept_name) != 0;
+        bool is_old = (int64_t)(wall_ms / 1000) - GB_DROPPED_AGE_MAX_S > file.st_mtime;
+        if (may_go && is_old && unlinkat(folder, name, 0) == 0) {
+            continue;
+        }
+        listing.count++;
+        listing.size += (uint64_t)file.st_size;
+        if (may_go && (listing.oldest[0] == '\0' || strcmp(name, listing.oldest) < 0)) {
+            memcpy(listing.oldest, name, sizeof listing.oldest);
+        }
+    }
+    return listing;
+}
+
+static bool dropped_has_excess__dropped(const dropped_listing__dropped *listing)
+{
+    return listing->count > GB_DROPPED_FILES_MAX || listing->size > GB_DROPPED_TOTAL_SIZE_MAX;
+}
+
+bool gb_dropped_sweep(int directory, const char *kept_name, uint64_t wall_ms)
+{
+    int folder = dropped_open_folder__dropped(directory);
+    if (folder < 0) {
+        return folder != -ENOENT && folder != -ENOTDIR;
+    }
+    DIR *entries = fdopendir(folder);
+    if (entries == NULL) {
+        (void)gb_fd_close(folder);
+        return true;
+    }
+    dropped_listing__dropped listing = dropped_list__dropped(entries, kept_name, wall_ms);
+    while (dropped_has_excess__dropped(&listing) && unlinkat(folder, listing.oldest, 0) == 0) {
+        listing = dropped_list__dropped(entries, kept_name, wall_ms);
+    }
+    gb_fork_postpone();
+    gb_fd_disown(folder);
+    (void)closedir(entries);
+    gb_fork_allow();
+    if (listing.count == 0) {
+        (void)unlinkat(directory, GB_DROPPED_FOLDER, AT_REMOVEDIR);
+    }
+    return listing.count > 0;
+}
+#pragma pop_macro("DROPPED_BUFFER_MAX")
+#pragma pop_macro("DROPPED_NAME_PATTERN")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ADDRESSES_MAGIC")
@@ -67495,9 +69656,23 @@ static void job_run__job(gb_store *store, store_journal *journal)
     gb_free(store->allocator, job->deltas);
 }
 
+static void job_run_drops__job(gb_store *store)
+{
+    store_drop_job *job = &store->drop_job;
+    if (gb_dropped_total(&job->values) > 0) {
+        job->report = gb_dropped_save(store->directory.fd, &job->values, wall_ms());
+        gb_dropped_deinit(&job->values);
+    }
+    if (job->wants_sweep || job->report.count > 0) {
+        job->has_files = gb_dropped_sweep(store->directory.fd, job->report.name, wall_ms());
+    }
+}
+
 void gb_store_job_run(void *user)
 {
     gb_store *store = user;
+
+    job_run_drops__job(store);
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
         job_run__job(store, &store->journals[kind]);
     }
@@ -67518,7 +69693,8 @@ bool gb_store_has_work(const gb_store *store)
             return true;
         }
     }
-    return store->new_addresses.len > 0 || store->are_ids_unwritten || store->is_sync_due;
+    return store->new_addresses.len > 0 || store->are_ids_unwritten || store->is_sync_due ||
+           store->is_sweep_due || gb_dropped_total(&store->dropped) > 0;
 }
 
 static void job_prepare__job(gb_store *store, store_journal *journal)
@@ -67546,6 +69722,10 @@ void gb_store_job_prepare(gb_store *store)
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
         job_prepare__job(store, &store->journals[kind]);
     }
+    store->drop_job =
+        (store_drop_job){.values = store->dropped, .wants_sweep = store->is_sweep_due};
+    gb_dropped_init(&store->dropped, store->allocator, GB_DROPPED_FILE_SIZE_MAX);
+    store->is_sweep_due = false;
     store->is_syncing = store->is_sync_due;
     store->is_sync_due = false;
     store_job *job = &store->journals[GB_JOURNAL_OWN].job;
@@ -68475,8 +70655,10 @@ gb_err gb_store_snapshot(const gb_store *store, store_journal *journal)
 
 
 
+
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 
 
@@ -68546,6 +70728,7 @@ static gb_err store_load__store(gb_store *store, gb_err_info *info)
     if (err != GB_OK) {
         return err;
     }
+    store->is_sweep_due = faccessat(store->directory.fd, GB_DROPPED_FOLDER, F_OK, 0) == 0;
     err = store_load_generation__store(store, info);
     if (err == GB_OK) {
         err = store_load_ids__store(store);
@@ -68571,6 +70754,7 @@ gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_sl
     }
     store->allocator = allocator;
     store->directory = (gb_directory){.fd = -1, .lock_fd = -1};
+    gb_dropped_init(&store->dropped, allocator, GB_DROPPED_FILE_SIZE_MAX);
     gb_buf_init(&store->addresses, allocator, SMALL_FILE_SIZE_MAX);
     gb_buf_init(&store->new_addresses, allocator, SMALL_FILE_SIZE_MAX);
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
@@ -68605,6 +70789,7 @@ void gb_store_close(gb_store *store)
     }
     GB_ASSERT(!store->worker.is_running);
     gb_store_forget_loaded(store);
+    gb_dropped_deinit(&store->dropped);
     gb_buf_deinit(&store->addresses);
     gb_buf_deinit(&store->new_addresses);
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
@@ -68722,12 +70907,32 @@ int gb_store_status(const gb_store *store)
     return atomic_load(&store->status);
 }
 
+static void on_sweep_timer__store(gb_timer *timer, gb_time_us now)
+{
+    (void)now;
+    gb_store *store = GB_CONTAINER_OF(timer, gb_store, sweep_timer);
+    store->is_sweep_due = true;
+    store_schedule__store(store, GB_JOURNAL_SYNC_MS);
+}
+
+static void store_finish_drops__store(gb_store *store)
+{
+    const store_drop_job *job = &store->drop_job;
+    if (job->has_files && !store->is_stopped) {
+        gb_timer_set(&store->sweep_timer, gb_now() + (gb_time_us)GB_DROPPED_SWEEP_PAUSE_MS * 1000);
+    }
+    if (job->report.count > 0) {
+        store->hooks->saved_dropped(store->user, &job->report);
+    }
+}
+
 static void on_job_done__store(void *user)
 {
     gb_store *store = user;
     const store_journal *own = &store->journals[GB_JOURNAL_OWN];
     const store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
     gb_store_job_finish(store);
+    store_finish_drops__store(store);
     int result = own->status != 0 ? own->status : shared->status;
     if ((own->job.needs_rewrite || shared->job.needs_rewrite) && store->is_syncing) {
 
@@ -68775,6 +70980,9 @@ gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
     static const gb_worker_hooks worker_hooks = {
         .run = gb_store_job_run, .done = on_job_done__store, .stopped = on_worker_stopped__store};
     gb_err err = gb_timer_open(&store->timer, loop, on_store_timer__store);
+    if (err == GB_OK) {
+        err = gb_timer_open(&store->sweep_timer, loop, on_sweep_timer__store);
+    }
     if (err != GB_OK) {
         return err;
     }
@@ -68789,6 +70997,7 @@ void gb_store_stop(gb_store *store)
 {
     store->is_stopped = true;
     gb_timer_close(&store->timer);
+    gb_timer_close(&store->sweep_timer);
     gb_worker_stop(&store->worker);
 }
 
@@ -68810,6 +71019,17 @@ void gb_store_changed(gb_store *store, const gb_record *record)
     store_schedule__store(store, GB_JOURNAL_SYNC_MS);
 }
 
+
+static uint64_t store_purged_until__store(const gb_record *record)
+{
+    const gb_write write = gb_write_view(record);
+    gb_summary head;
+    if (write.type == GB_WRITE_SUMMARY && gb_summary_read_head(write.value, &head)) {
+        return head.purged_until;
+    }
+    return write.type == GB_WRITE_PURGE ? write.stamp : 0;
+}
+
 void gb_store_shared_changed(gb_store *store, const gb_record *record)
 {
     store_journal *journal = &store->journals[GB_JOURNAL_SHARED];
@@ -68818,9 +71038,22 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
 
     journal->is_behind = journal->is_behind || is_first ||
                          !gb_backlog_add(&journal->buffer, record, gb_store_expiry_ms(record));
-    journal->should_rewrite =
-        journal->should_rewrite || gb_write_view(record).type == GB_WRITE_PURGE;
+
+    uint64_t purged_until = store_purged_until__store(record);
+    if (purged_until > store->purged_until) {
+        store->purged_until = purged_until;
+        journal->should_rewrite = true;
+    }
     journal->change_count++;
+    store_schedule__store(store, GB_JOURNAL_SYNC_MS);
+}
+
+void gb_store_save_dropped(gb_store *store, gb_record *const *records, size_t count)
+{
+    gb_time_us now = gb_now();
+    for (size_t i = 0; i < count; i++) {
+        gb_dropped_add(&store->dropped, records[i], now);
+    }
     store_schedule__store(store, GB_JOURNAL_SYNC_MS);
 }
 
@@ -72066,7 +74299,7 @@ static bool expand_value__identity(expansion__identity *out, const gb_slice *val
     return true;
 }
 
-static bool expand__identity(expansion__identity *out, const char *pattern, gb_claim claim)
+static bool expand__identity(expansion__identity *out, const char *pattern, gb_claim__identity claim)
 {
     for (const char *at = pattern; *at != '\0';) {
         size_t len = placeholder_length__identity(at);
@@ -72125,7 +74358,7 @@ static bool matches_wildcard__identity(const expansion__identity *pattern, gb_sl
     return false;
 }
 
-bool gb_identity_matches(const char *pattern, gb_claim claim, gb_name_kind kind, gb_slice name)
+bool gb_identity_matches(const char *pattern, gb_claim__identity claim, gb_name_kind kind, gb_slice name)
 {
     if (strcmp(pattern, GB_IDENTITY_GOFER_PATTERN) == 0) {
         return kind == GB_NAME_URI && gb_identity_gofer_uri_matches(name, claim);
@@ -72171,7 +74404,7 @@ static bool decodes_to__identity(gb_slice part, const gb_slice *value)
     return len > 0 && (value == NULL || len == value->len);
 }
 
-bool gb_identity_gofer_uri_matches(gb_slice uri, gb_claim claim)
+bool gb_identity_gofer_uri_matches(gb_slice uri, gb_claim__identity claim)
 {
     if (!gb_identity_is_gofer_uri(uri)) {
         return false;
@@ -76578,7 +78811,7 @@ static bool check_purpose__verify(STACK_OF(X509) * chain, int purpose, const cha
     return true;
 }
 
-static bool refuse_name__verify(const gb_security *security, const X509 *leaf, gb_claim claim,
+static bool refuse_name__verify(const gb_security *security, const X509 *leaf, gb_claim__identity claim,
                         bool is_about_uri, gb_fault *fault)
 {
     char names[GB_FAULT_NAME_SIZE];
@@ -76608,7 +78841,7 @@ static bool check_names__verify(const gb_security *security, const char *pattern
                         const gb_slice *name, gb_fault *fault)
 {
     gb_slice cluster = gb_slice_from_str(security->settings.cluster);
-    gb_claim claim = {.cluster = cluster.len > 0 ? &cluster : NULL, .name = name};
+    gb_claim__identity claim = {.cluster = cluster.len > 0 ? &cluster : NULL, .name = name};
     int found = 0;
     GENERAL_NAMES *names = X509_get_ext_d2i(leaf, NID_subject_alt_name, &found, NULL);
 

@@ -1682,12 +1682,15 @@ enum {
 
 
 
+
+
     GB_CALL_RECEIPT = 4,
 
 
 
 
     GB_CALL_SYNC = 5,
+
 
 
 
@@ -1716,6 +1719,7 @@ typedef struct gb_call {
     uint32_t needed;
     uint32_t reserved;
 } gb_call;
+
 
 
 
