@@ -51,7 +51,7 @@ import Testing
             switch check {
             case .convergence:
                 self.cutOff(2)
-                try self.write(at: 0)
+                try self.write("other", size: nil, at: 0)
                 self.checker.checkCalm()
             case .loss:
                 self.cutOff(2)
@@ -138,7 +138,9 @@ import Testing
         let cluster = try Cluster("tombstones 2")
         cluster.cutOff(2)
         let write = try cluster.write(at: 2)
-        if wasSeen { try cluster.process(0).lost.insert(write.number) }
+        for node in wasSeen ? [0, 1] : [] {
+            try cluster.process(node).lost.insert(write.number)
+        }
         try cluster.deleteAndPurge()
         cluster.calmDown()
         #expect(cluster.simulation.violations.map(\.kind) == (wasSeen ? [.resurrection] : []))

@@ -17,6 +17,7 @@ extension SharedChecker {
 
     /// Lets time pass until all checks of the final state hold, and reports the first that does not within the bound.
     func checkCalm() {
+        guard self.simulation.violations.isEmpty else { return }
         var failure: Failure?
         _ = self.simulation.run(within: FaultScenario.calmBound, step: .seconds(1)) {
             failure = self.unsettled()

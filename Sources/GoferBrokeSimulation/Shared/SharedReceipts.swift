@@ -70,7 +70,9 @@ final class SharedReceipts {
         if !writer.place.isJoined {
             return self.checker.report(.receipt, at: writer, "has a receipt for \(write), although it has not joined")
         }
-        if let rival = receipt.rival, receipt.holders.contains(where: { self.hasLost(write, against: rival, at: $0) }) {
+        if let rival = receipt.rival, !self.wasRewritten(write, above: rival),
+            receipt.holders.contains(where: { self.hasLost(write, against: rival, at: $0) })
+        {
             return self.checker.report(.receipt, at: writer, "has a receipt for \(write), which lost against the confirmed \(rival)")
         }
         let running = self.checker.running
@@ -80,6 +82,13 @@ final class SharedReceipts {
         guard self.isFaultless, let replaced = write.replaced, write.beats(replaced) else { return }
         for process in running {
             process.overruled.insert(replaced.number)
+        }
+    }
+
+    /// A receipt names a key, so one that waits for the sync confirms the latest write of its process.
+    private func wasRewritten(_ write: SharedWriteFacts, above rival: SharedWriteFacts) -> Bool {
+        self.checker.keys[write.keyIndex].writes.contains {
+            $0.number > write.number && $0.rank.writer == write.rank.writer && $0.beats(rival)
         }
     }
 
