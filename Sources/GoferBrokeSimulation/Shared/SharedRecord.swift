@@ -60,7 +60,9 @@ extension EngineHandle {
         (self.deltas(of: member, lane: .system) ?? []).compactMap { SharedRecord(group: $0.group.bytes, value: $0.bytes) }
     }
 
+    /// The group of the summaries also has a flag, which stays in the lane of a departed member.
     func publishedSummaryCount(of member: String) -> Int {
-        (self.deltas(of: member, lane: .system) ?? []).count { $0.group == SharedRecord.summaryGroup }
+        let deltas = self.deltas(of: member, lane: .system) ?? []
+        return deltas.count { $0.group == SharedRecord.summaryGroup && $0.key.bytes.starts(with: "summary/".utf8) }
     }
 }
