@@ -244,7 +244,10 @@ static void start_early_receipt(gb_engine *e, gb_outbound *call)
 static void advance_early_receipt(gb_engine *e, gb_outbound *call, gb_sync_stage stage)
 {
     char text[SYNC_TEXT_SIZE];
-    if (!is_early(e, stage, call->is_shared, call->needed)) {
+    /* A count that is not reached in time is incomplete, as on a synced node. The members that it
+     * selects now time out at once. */
+    bool is_missed_count = e->now >= call->deadline && call->needed > 0 && stage >= SYNC_JOINED;
+    if (is_missed_count || !is_early(e, stage, call->is_shared, call->needed)) {
         start_early_receipt(e, call);
     } else if (e->now >= call->deadline) {
         finish(e, call, GB_ETIMEDOUT, sync_explain(e, text));

@@ -211,6 +211,10 @@ GB_TEST(early_receipts, need_minimum_members_unless_a_count_of_an_own_value_is_m
     }
     ask(w, 2, (gb_call){.kind = GB_CALL_RECEIPT, .needed = 2});
     expect_ok(await(w));
+    ask(w, 2, (gb_call){.kind = GB_CALL_RECEIPT, .needed = 3});
+    expect_err(await(w), GB_EINCOMPLETE);
+    ask(w, 2, (gb_call){.kind = GB_CALL_SHARED_RECEIPT, .needed = 1});
+    expect_err(await(w), GB_EINCOMPLETE);
     world_close(w);
 }
 

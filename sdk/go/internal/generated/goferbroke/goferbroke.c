@@ -29994,7 +29994,10 @@ static void start_early_receipt__outbound(gb_engine *e, gb_outbound *call)
 static void advance_early_receipt__outbound(gb_engine *e, gb_outbound *call, gb_sync_stage stage)
 {
     char text[SYNC_TEXT_SIZE];
-    if (!is_early__outbound(e, stage, call->is_shared, call->needed)) {
+
+
+    bool is_missed_count = e->now >= call->deadline && call->needed > 0 && stage >= SYNC_JOINED;
+    if (is_missed_count || !is_early__outbound(e, stage, call->is_shared, call->needed)) {
         start_early_receipt__outbound(e, call);
     } else if (e->now >= call->deadline) {
         finish__outbound(e, call, GB_ETIMEDOUT, sync_explain(e, text));
