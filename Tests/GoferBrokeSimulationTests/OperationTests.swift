@@ -121,7 +121,9 @@ import Testing
         let outcome = scenario.run()
         #expect(outcome.violations == [])
         // SharedSwarmTests and the regressions of shared values run the others.
-        let kinds = Set(ClusterOperation.Kind.allCases).subtracting([.forget, .coldStart, .sick])
+        let kinds = Set(ClusterOperation.Kind.allCases).subtracting([
+            .forget, .coldStart, .sick, .crash, .crashLoop, .fail, .rewrite, .erase,
+        ])
         #expect(outcome.operations.keys.count { $0.hasPrefix("operation_") } == kinds.count)
         for premise in ["leaves", "returns", "expiries", "restored_values", "synced_members", "synced_configurations"] {
             #expect(outcome.operations["checked_\(premise)"] != nil, "\(premise)")
