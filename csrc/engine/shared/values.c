@@ -247,6 +247,10 @@ static bool beats(const gb_record *record, const gb_write *write, const gb_share
 
 static gb_err note_loser(gb_engine *e, gb_write_id loser, gb_write_id winner)
 {
+    /* An obsolete deletion that is dated ahead is not refused, so it loses again in each rescan. */
+    if (gb_id_set_has(&gb_values_of(e)->history.obsolete, loser)) {
+        return GB_OK;
+    }
     if (gb_values_is_own(e, loser) || gb_values_is_own(e, winner)) {
         gb_report_add(&gb_values_of(e)->report, loser, winner);
     }

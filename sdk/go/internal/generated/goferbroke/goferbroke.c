@@ -43792,6 +43792,10 @@ static bool beats__values(const gb_record *record, const gb_write *write, const 
 
 static gb_err note_loser__values(gb_engine *e, gb_write_id loser, gb_write_id winner)
 {
+
+    if (gb_id_set_has(&gb_values_of(e)->history.obsolete, loser)) {
+        return GB_OK;
+    }
     if (gb_values_is_own(e, loser) || gb_values_is_own(e, winner)) {
         gb_report_add(&gb_values_of(e)->report, loser, winner);
     }
