@@ -103,6 +103,12 @@ class EarlyTests(SharedCase):
             self.assertEqual(done.code, 1)
             self.assertRegex(done.error, "(?s)line 1: .*has not joined.*3 lines failed")
 
+    def test_a_missed_count_has_a_receipt_before_the_join(self) -> None:
+        _, node = self.launch_behind_frozen_seed()
+        for kind in KINDS:
+            done = node.ask(*kind, "set", "g", "k", "v", "--wait", "1", "--timeout", "200ms", "--json")
+            self.assertEqual((done.code, done.json["receipt"]["complete"]), (1, False))
+
     def test_a_batch_waits_only_once_for_the_join(self) -> None:
         _, node = self.launch_behind_frozen_seed()
         done = node.ask("set", "--batch", "--wait", "all", "--timeout", "200ms", data=batch(200))

@@ -57,7 +57,7 @@ inline note_deletion(record)
 inline write(n, index)
 {
     TELL(n, "writes", BIT(index));
-    CHECK(LATER_WRITE_WINS, BIT(index) > (nodes[n].had & KEY_OF(BIT(index))));
+    CHECK(LATER_WRITE_WINS, BIT(index) > ((nodes[n].had | nodes[n].obsolete) & KEY_OF(BIT(index))));
     made = made | BIT(index);
     note_deletion(BIT(index) & TOMBSTONES);
     previous = ENTRY(n, KEY_OF(BIT(index)));
@@ -117,7 +117,7 @@ inline start_empty(n)
     nodes[n].obsolete = 0;
     nodes[n].adopted = 0;
     nodes[n].own_report = 0;
-    nodes[n].passed = 0;
+    nodes[n].floors = 0;
     nodes[n].had = 0;
     nodes[n].beaten = 0;
     nodes[n].replaced = 0
@@ -161,21 +161,6 @@ inline replace_in_order(n, heir)
     start_empty(n)
 }
 
-/* The process can no longer beat what it has forgotten. */
-inline set_clock_back(n)
-{
-    TELL(n, "has its clock set back", 0);
-    restart_count++;
-    nodes[n].passed = 0;
-    nodes[n].had = UP_TO_ENTRIES(n)
-}
-
-inline time_passes(n, index)
-{
-    TELL(n, "has a clock that passes", BIT(index));
-    pass(n, BIT(index))
-}
-
 /* ---- Properties ---- */
 
 inline check_always(n)
@@ -209,11 +194,11 @@ inline check_settled(n)
 {
     CHECK(CONVERGES, SHOWN(n) == (held & VALUES));
     CHECK(STAYS_DELETED, (SHOWN(n) & known) == 0);
-    CHECK(FREES_TOMBSTONES, (nodes[n].table & TOMBSTONES & known & nodes[n].passed) == 0);
+    CHECK(FREES_TOMBSTONES, (nodes[n].table & TOMBSTONES & known) == 0);
     for (b : 0 .. KEYS - 1) {
         CHECK(KEEPS_A_VALUE, (deleted & KEY(b)) || ((held | known) & KEY(b)) == 0 || (SHOWN(n) & KEY(b)));
-        /* Whatever this node writes next beats every entry of the members. */
-        CHECK(LATER_WRITE_WINS, (held & KEY(b) & ~UP_TO(IDS(ENTRY(n, KEY(b))) & TOMBSTONES) & ~nodes[n].passed) == 0)
+        /* Whatever this node writes next beats every write that a member has or knows to be beaten. */
+        CHECK(LATER_WRITE_WINS, ((held | known) & KEY(b) & ~UP_TO(IDS(ENTRY(n, KEY(b))) & TOMBSTONES) & ~nodes[n].floors) == 0)
     }
 }
 
@@ -255,9 +240,9 @@ inline sort_nodes()
     for (a : 1 .. NODES - 1) {
         for (b : 0 .. NODES - 1 - a) {
             if
-            :: ORDER(table, ORDER(obsolete, ORDER(own_report, ORDER(passed, ORDER(had, ORDER(replaced, false)))))) ->
+            :: ORDER(table, ORDER(obsolete, ORDER(own_report, ORDER(floors, ORDER(had, ORDER(replaced, false)))))) ->
                 SWAP_FIELD(table); SWAP_FIELD(obsolete); SWAP_FIELD(adopted); SWAP_FIELD(own_report);
-                SWAP_FIELD(passed); SWAP_FIELD(had); SWAP_FIELD(beaten); SWAP_FIELD(replaced);
+                SWAP_FIELD(floors); SWAP_FIELD(had); SWAP_FIELD(beaten); SWAP_FIELD(replaced);
                 SWAP(duties[b], duties[b + 1]);
                 SWAP(names[b], names[b + 1])
             :: else
@@ -266,7 +251,7 @@ inline sort_nodes()
     }
 }
 
-/* Saves states. After the last write, nothing reads what decides the next one. Right clocks have then passed every stamp that they meet.
+/* Saves states. After the last write, nothing reads what decides the next one.
  * Without LATE_COPIES, a note or summary that no table has can never return. */
 inline forget_what_cannot_matter()
 {
@@ -275,13 +260,14 @@ inline forget_what_cannot_matter()
         held = held | nodes[a].table;
         if
         :: IDS(made) == ALL_WRITES ->
-#ifndef WRONG_CLOCKS
-            nodes[a].passed = ALL_WRITES;
-#endif
+            nodes[a].floors = ALL_WRITES;
             nodes[a].had = 0;
             nodes[a].own_report = 0
         :: else
         fi
+    }
+    for (a : FIRST_FULL .. RECORDS - 1) {
+        SUMMARY(a).floors = (IDS(made) == ALL_WRITES -> 0 : SUMMARY(a).floors)
     }
 #if !defined(LATE_COPIES) && !defined(OLD_DIRECTORIES) && !defined(IS_NEXT_IN_LANE)
     held = held | ALL_WRITES;
@@ -317,7 +303,6 @@ inline finish_step()
 
 #define MAY_RESTART (restart_count < RESTARTS)
 #define MAY_RECEIVE(n) (wanted[n] & made)
-#define UNPASSED_TOMBSTONES(n) (made & TOMBSTONES & nodes[n].obsolete & ~nodes[n].passed)
 
 active proctype cluster()
 {
@@ -383,13 +368,6 @@ active proctype cluster()
             choices = SHOWN(actor);
             choose();
             d_step { expire(actor, chosen) }
-#endif
-#ifdef WRONG_CLOCKS
-        :: UNPASSED_TOMBSTONES(actor) ->
-            choices = UNPASSED_TOMBSTONES(actor);
-            choose();
-            d_step { time_passes(actor, chosen) }
-        :: d_step { MAY_RESTART && nodes[actor].passed -> set_clock_back(actor) }
 #endif
         :: else -> goto no_step
         fi;

@@ -11,7 +11,7 @@
 
 hidden int marked, purged_until, is_pulling;
 
-#define NEXT_RANKS(n, key) (~UP_TO(ENTRY(n, key)) & ~nodes[n].passed)
+#define NEXT_RANKS(n, key) (~UP_TO(ENTRY(n, key)) & ~nodes[n].floors)
 
 /* The ids that the node's marks name, and the stamps up to its latest purge. A purge record has its stamp in `relies_on`. */
 inline read_evidence(n)
@@ -47,7 +47,7 @@ inline merge_write(n, record)
     if
     :: record & MAKES_OBSOLETE(n)
     :: else ->
-        follow_stamp(n, record);
+        nodes[n].floors = nodes[n].floors | UP_TO(IDS(record) & TOMBSTONES);
         if
         /* The repair rule that loses the value: the mark is taken as proof that a replacement exists. */
         :: (entry & ~MAKES_OBSOLETE(n)) == 0 && (record & marked & purged_until) -> TELL(n, "refuses the marked", record)
@@ -67,7 +67,7 @@ inline merge_write(n, record)
 inline apply_purge(n, index)
 {
     nodes[n].obsolete = nodes[n].obsolete | SUMMARY(index).obsolete;
-    nodes[n].passed = nodes[n].passed | SUMMARY(index).relies_on;
+    nodes[n].floors = nodes[n].floors | SUMMARY(index).relies_on;
     nodes[n].table = nodes[n].table | BIT(index);
     read_evidence(n);
     nodes[n].table = nodes[n].table & ~(MAKES_OBSOLETE(n) & ~VALUES)

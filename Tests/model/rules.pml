@@ -4,51 +4,27 @@
 
 hidden int candidates, covered, blocked, named;
 
-/* ---- R7, clock: a node forgets a tombstone only when its next write will beat it ---- */
+/* ---- R7, stamp: a new write is above the entry and the floor of its key. No clock is trusted, so it may have any such rank ---- */
 
-/* The records that the node may remove or refuse once they are obsolete. */
-#define CLOCK_ALLOWS(n) (~TOMBSTONES | nodes[n].passed)
-
-#ifdef WITHOUT_CLOCK_AT_DROP
-#define REMOVABLE(n) nodes[n].obsolete
-#else
-#define REMOVABLE(n) (nodes[n].obsolete & CLOCK_ALLOWS(n))
-#endif
-
-#if defined(WITHOUT_REFUSAL)
-#define REFUSED(n) (nodes[n].obsolete & ~ALL_WRITES)
-#elif defined(WITHOUT_CLOCK_AT_MERGE)
-#define REFUSED(n) nodes[n].obsolete
-#else
-#define REFUSED(n) (nodes[n].obsolete & CLOCK_ALLOWS(n))
-#endif
-
-/* An obsolete value that is dated ahead of the clock stays as a tombstone with the same id. */
-inline keep_stamp(n)
-{
-#ifndef WITHOUT_KEPT_STAMP
-    found = SHOWN(n) & nodes[n].obsolete & ~nodes[n].passed;
-    nodes[n].table = nodes[n].table & ~found | found << 1;
-    made = made | found << 1;
-#endif
-    skip
-}
-
-/* The ranks that a new write of a key may have: above the key's entry and the hybrid clock. */
 #if defined(WITHOUT_STAMP_ABOVE_ENTRY)
-#define NEXT_RANKS(n, key) (~nodes[n].passed)
-#elif defined(WITHOUT_STAMP_ABOVE_CLOCK)
+#define NEXT_RANKS(n, key) (~nodes[n].floors)
+#elif defined(WITHOUT_STAMP_ABOVE_FLOOR)
 #define NEXT_RANKS(n, key) (~UP_TO(ENTRY(n, key)))
 #else
-#define NEXT_RANKS(n, key) (~UP_TO(ENTRY(n, key)) & ~nodes[n].passed)
+#define NEXT_RANKS(n, key) (~UP_TO(ENTRY(n, key)) & ~nodes[n].floors)
 #endif
 
 /* ---- R1, merge: an obsolete write is refused; otherwise the greater rank wins, and the loser is obsolete ---- */
 
+#ifdef WITHOUT_REFUSAL
+#define REFUSED(n) (nodes[n].obsolete & ~ALL_WRITES)
+#else
+#define REFUSED(n) nodes[n].obsolete
+#endif
+
 inline merge_write(n, record)
 {
     entry = ENTRY(n, KEY_OF(record));
-    follow_stamp(n, record);
     if
     :: record & REFUSED(n)
     :: else ->
@@ -72,6 +48,7 @@ inline merge_summary(n, index)
     :: BIT(index) & REFUSED(n)
     :: else ->
         nodes[n].table = nodes[n].table & ~SUMMARY(index).follows | BIT(index);
+        nodes[n].floors = nodes[n].floors | SUMMARY(index).floors;
         nodes[n].obsolete = nodes[n].obsolete | SUMMARY(index).follows
     fi
 }
@@ -197,10 +174,9 @@ inline adopt(n)
 inline drop(n)
 {
 #ifdef WITHOUT_DROP
-    nodes[n].table = nodes[n].table & ~(REMOVABLE(n) & ~VALUES);
+    nodes[n].table = nodes[n].table & ~(nodes[n].obsolete & ~VALUES);
 #else
-    keep_stamp(n);
-    nodes[n].table = nodes[n].table & ~REMOVABLE(n);
+    nodes[n].table = nodes[n].table & ~nodes[n].obsolete;
 #endif
     nodes[n].adopted = nodes[n].adopted & nodes[n].table;
     nodes[n].own_report = nodes[n].own_report & nodes[n].table
@@ -212,6 +188,9 @@ inline drop(n)
 inline publish_full_summary(n)
 {
     SUMMARY(NEXT_FULL).obsolete = nodes[n].obsolete | nodes[n].adopted;
+#ifndef WITHOUT_FLOORS_IN_SUMMARY
+    SUMMARY(NEXT_FULL).floors = nodes[n].floors;
+#endif
 #ifndef WITHOUT_L_IN_FULL_SUMMARY
     SUMMARY(NEXT_FULL).relies_on = IDS(nodes[n].table) & ~nodes[n].obsolete;
 #endif
@@ -227,6 +206,7 @@ inline purge(n, latest)
 {
     found = nodes[n].table & TOMBSTONES & UP_TO(latest);
     note_beaten(n, found);
+    nodes[n].floors = nodes[n].floors | UP_TO(found & KEY(0)) & KEY(0) | UP_TO(found & KEY(1)) & KEY(1);
 #ifdef WITHOUT_PURGED_IDS
     nodes[n].table = nodes[n].table & ~found;
 #else

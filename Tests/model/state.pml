@@ -55,6 +55,7 @@ short second_key; /* the ids of the writes of the second key */
 typedef Summary {
     short obsolete;  /* S */
     short relies_on; /* L */
+    byte floors;
     short follows    /* a report: its earlier editions; a mark: the writes that are before it in the lane */
 }
 Summary summaries[WRITES + SUMMARIES];
@@ -66,7 +67,7 @@ typedef Node {
     short obsolete; /* OBSOLETE; 0.4: the ids that the node's purge records name */
     short adopted;  /* the summaries in the table that count here */
     short own_report; /* the latest report of this process */
-    byte passed;    /* the stamps that the hybrid clock has passed */
+    byte floors;    /* the ranks that a new write must exceed; 0.4: those that the hybrid clock has passed */
     /* The rest is for the properties. No rule reads it. */
     byte had;       /* the ranks of each key up to the greatest that this process had in its table */
     byte beaten;    /* the ids that this node must never show again */
@@ -140,21 +141,6 @@ inline put(n, record)
 inline note_beaten(n, records)
 {
     nodes[n].beaten = nodes[n].beaten | IDS(records)
-}
-
-inline pass(n, record)
-{
-    nodes[n].passed = nodes[n].passed | UP_TO(IDS(record) & TOMBSTONES)
-}
-
-/* A clock follows a stamp unless that is over five minutes ahead. With WRONG_CLOCKS every stamp may be, and time_passes moves the clock. */
-inline follow_stamp(n, record)
-{
-#ifdef WRONG_CLOCKS
-    skip
-#else
-    pass(n, record)
-#endif
 }
 
 byte full_count;

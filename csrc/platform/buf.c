@@ -111,6 +111,12 @@ void gb_buf_append_be64(gb_buf *buf, uint64_t value)
     }
 }
 
+void gb_buf_append_varint(gb_buf *buf, uint64_t value)
+{
+    uint8_t bytes[GB_VARINT_SIZE_MAX];
+    gb_buf_append(buf, bytes, gb_varint_encode(bytes, value));
+}
+
 void gb_buf_truncate(gb_buf *buf, size_t len)
 {
     GB_ASSERT(len <= buf->len);

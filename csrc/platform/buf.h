@@ -48,6 +48,7 @@ void gb_buf_append_u8(gb_buf *buf, uint8_t value);
 void gb_buf_append_be16(gb_buf *buf, uint16_t value);
 void gb_buf_append_be32(gb_buf *buf, uint32_t value);
 void gb_buf_append_be64(gb_buf *buf, uint64_t value);
+void gb_buf_append_varint(gb_buf *buf, uint64_t value);
 
 /* Shorten to `len`, which is at most the present length. The sticky error stays. */
 void gb_buf_truncate(gb_buf *buf, size_t len);

@@ -112,10 +112,7 @@ final class CallWorkload {
             record.expected = Set(record.names ?? engine.members.filter { $0.status <= .suspect }.map(\.name))
             if record.kind == .receipt { record.expected.remove(place.name) }
         }
-        if record.kind == .receipt, (try? engine.sharedStatistics())?.isSynced != true {
-            record.isEarly = true
-            if record.names == nil { self.earlyReceipts.append(record) }
-        }
+        if record.kind == .receipt { self.noteWhetherEarly(record, engine) }
         let now = place.clock(self.simulation.now)
         record.deadline = now + record.timeout.positiveMicros
         self.simulation.tell {
@@ -201,6 +198,15 @@ final class CallWorkload {
         }
     }
 
+    private func noteWhetherEarly(_ receipt: CallRecord, _ engine: EngineHandle) {
+        do {
+            receipt.isEarly = try !engine.sharedStatistics().isSynced
+        } catch {
+            return self.report("cannot read whether its node is synced: \(error)", of: receipt)
+        }
+        if receipt.isEarly, receipt.names == nil { self.earlyReceipts.append(receipt) }
+    }
+
     private func noteChange(of member: String, at place: NodePlace) {
         self.earlyReceipts.removeAll { !$0.isOpen || !$0.outcomes.isEmpty }
         for receipt in self.earlyReceipts where receipt.caller.name == place.name {
@@ -280,7 +286,8 @@ final class CallWorkload {
         } else if call.kind == .receipt, code == .timedOut {
             self.report(call.checkTimeout(now: place.clock(self.simulation.now)), of: call)
         } else if call.kind == .receipt, !place.isJoined {
-            self.report("selected its members before its node had joined", of: call, as: .write)
+            let isMissedCount = code != nil && call.needed > 0 && place.clock(self.simulation.now) >= call.deadline
+            if !isMissedCount { self.report("selected its members before its node had joined", of: call, as: .write) }
         } else if call.kind != .sync {
             self.report(call.checkEnd(isSuccess: code == nil), of: call)
         } else if code != nil {

@@ -26,10 +26,10 @@ extension SharedChecker {
         if let failure { self.report(failure.check, at: failure.process, failure.text) }
     }
 
-    /// The tombstones that count against the limit. A node keeps purged ones until its clock has passed them.
+    /// The tombstones that count against the limit.
     func tombstoneCount(at process: SharedProcess) -> Int {
         let table = process.place.engine?.saveShared(now: process.place.clock(self.simulation.now)) ?? []
-        return self.entries(table, at: process).count { $0.isTombstone && !self.isAhead($0, of: process) }
+        return self.entries(table, at: process).count { $0.isTombstone }
     }
 
     /// A cluster that a node without the file has founded has the default limit.
@@ -101,10 +101,6 @@ extension SharedChecker {
         table.compactMap { SharedRecord(group: $0.group, value: $0.value) }.compactMap { self.entry($0, at: process) }
     }
 
-    private func isAhead(_ entry: Entry, of process: SharedProcess) -> Bool {
-        self.writes[entry.number - 1].rank.stamp > self.simulation.wallClock(of: process.place)
-    }
-
     private func text(_ entry: Entry) -> String {
         "the \(entry.isTombstone ? "tombstone" : "value") of \(self.writes[entry.number - 1])"
     }
@@ -117,31 +113,24 @@ extension SharedChecker {
             let stored = engine.saveShared(now: process.place.clock(self.simulation.now))
             self.inspect(stored, of: process, engine)
             let entries = self.entries(stored, at: process)
-            let table = Set(entries.filter { !self.mayBeKeptAfterPurge($0, among: running) })
+            let table = Set(entries)
             if let entry = common?.symmetricDifference(table).min(by: { $0.number < $1.number }) {
                 return (.convergence, process, "differs from \(running[0].place.name) in \(self.text(entry))")
             }
             common = table
-            let tombstoneCount = entries.count { $0.isTombstone && !self.isAhead($0, of: process) }
+            let tombstoneCount = entries.count { $0.isTombstone }
             if running.count > 1, self.hasTombstoneLimit(process), tombstoneCount > self.tombstoneLimit {
                 return (.purge, process, "has \(tombstoneCount) tombstones, but the limit is \(self.tombstoneLimit)")
             }
             if let failure = self.wrongCost(at: process, engine, bookkeepingCount: stored.count - entries.count, of: stored.count) {
                 return failure
             }
-            let held = Set(entries)
             for copy in engine.sharedCopies(of: process.place.name).compactMap({ self.entry($0, at: process) }) {
-                guard held.contains(copy) else { return (.copies, process, "still publishes \(self.text(copy)), which is obsolete") }
+                guard table.contains(copy) else { return (.copies, process, "still publishes \(self.text(copy)), which is obsolete") }
                 holders[copy, default: []].append(process)
             }
         }
         return self.wrongCopies(of: common ?? [], holders, among: running)
-    }
-
-    /// Nodes with different clocks may keep different purged tombstones.
-    private func mayBeKeptAfterPurge(_ entry: Entry, among running: [SharedProcess]) -> Bool {
-        entry.isTombstone && running.contains { self.writes[entry.number - 1].rank.stamp <= $0.statistics.purgedUntil }
-            && running.contains { self.isAhead(entry, of: $0) }
     }
 
     /// With the checks of copies and purges, this bounds a node's memory by the table.

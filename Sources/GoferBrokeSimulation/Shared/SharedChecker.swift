@@ -46,8 +46,6 @@ enum SharedCheck: String, Sendable, CaseIterable {
 enum SharedExemption: String {
     /// A process gets a value for the first time after the deletion that beats it was purged.
     case belowPurgedDeletion = "below_a_purged_deletion"
-    /// A write does not beat a purged deletion, because the clock was set back to over five minutes before that.
-    case clockSetBack = "clock_set_back"
 }
 
 final class SharedChecker {
@@ -171,12 +169,7 @@ final class SharedChecker {
             self.report(.clock, at: process, "\(write) is more than five minutes ahead of its writer's clock")
         }
         guard let floor = process[write.keyIndex].floor, !write.beats(floor) else { return }
-        let wasSetBack = floor.rank.stamp > credible && floor.rank.stamp <= process.highestWallClock + Self.clockLeadMax
-        guard wasSetBack, self.mayBePurged(floor, at: process) else {
-            return self.report(.causality, at: process, "\(write) does not beat \(floor), which it had")
-        }
-        self.exempt(write, as: .clockSetBack)
-        process[write.keyIndex].floor = write
+        self.report(.causality, at: process, "\(write) does not beat \(floor), which it had")
     }
 
     /// A monotonic clock that jumps ahead on any node can end a value early for all.
@@ -218,7 +211,7 @@ final class SharedChecker {
             if stored.timeToLive > 0, stored.longestTimeToLive <= stored.timeToLive { process.timed.insert(write.number) }
             guard record.isTombstone, !write.isDeletion else { continue }
             process.lost.insert(write.number)
-            // A dropped value that is dated ahead leaves a tombstone too.
+            // A dropped value leaves a tombstone in the directory too.
             if self.firstDeletion(from: write) == nil { self.report(.loss, at: process, "\(write) has expired early") }
         }
         guard table.count <= Self.smallTableSize else { return }
@@ -237,7 +230,6 @@ final class SharedChecker {
         } catch {
             return self.report(.watch, at: process, "has no statistics: \(error)")
         }
-        process.highestWallClock = max(process.highestWallClock, self.simulation.wallClock(of: process.place))
         if !process.isWatching { self.startWatching(process, engine) }
         if !process.changes.isEmpty {
             let changes = process.changes

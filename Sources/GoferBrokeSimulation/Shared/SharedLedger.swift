@@ -78,7 +78,6 @@ final class SharedProcess {
     var changes: [SharedChange] = []
     /// After its last turn.
     var statistics = SharedStatistics()
-    var highestWallClock: UInt64 = 0
 
     init(_ place: NodePlace) {
         self.place = place

@@ -15,7 +15,8 @@ struct ChangeOptions: ParsableArguments {
         name: .long,
         help: ArgumentHelp(
             "Return only when all other live members, or this many, have the change. Otherwise name those that lack it and exit with 1; "
-                + "the change stays in effect. Members that are too old to confirm are listed and do not fail all.",
+                + "the change stays in effect. Members that are too old to confirm are listed and do not fail all. "
+                + "A node that has just started first waits until it has joined, and for a shared value until it is synced.",
             valueName: "all|n"
         ),
         completion: .list(["all"])

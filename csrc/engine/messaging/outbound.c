@@ -246,7 +246,7 @@ static void advance_early_receipt(gb_engine *e, gb_outbound *call, gb_sync_stage
     char text[SYNC_TEXT_SIZE];
     /* A count that is not reached in time is incomplete, as on a synced node. The members that it
      * selects now time out at once. */
-    bool is_missed_count = e->now >= call->deadline && call->needed > 0 && stage >= SYNC_JOINED;
+    bool is_missed_count = e->now >= call->deadline && call->needed > 0;
     if (is_missed_count || !is_early(e, stage, call->is_shared, call->needed)) {
         start_early_receipt(e, call);
     } else if (e->now >= call->deadline) {

@@ -36,7 +36,7 @@ static void read_table(const gb_engine *e, gb_adoption *adoption, gb_buf *marked
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&adoption->held, write.id);
-        } else if (write.type == GB_WRITE_MARK) {
+        } else if (gb_legacy_only_marks(&write)) {
             gb_legacy_add_marked(&write, marked);
         } else {
             add_claim(adoption, entry, &write);

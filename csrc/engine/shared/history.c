@@ -20,6 +20,7 @@ void gb_history_init(gb_history *history, const gb_allocator *allocator)
     gb_id_set_init(&history->obsolete, allocator);
     gb_id_set_init(&history->losers, allocator);
     gb_id_set_init(&history->unshared, allocator);
+    gb_floors_init(&history->floors, allocator);
 }
 
 void gb_history_deinit(gb_history *history)
@@ -27,26 +28,28 @@ void gb_history_deinit(gb_history *history)
     gb_buf_deinit(&history->obsolete);
     gb_buf_deinit(&history->losers);
     gb_buf_deinit(&history->unshared);
+    gb_floors_deinit(&history->floors);
 }
 
-bool gb_history_is_deletion_ahead(const gb_engine *e, const gb_write *write)
+gb_err gb_history_raise_floors(gb_engine *e, const gb_write *summary)
 {
-    return write->type == GB_VALUE_TOMBSTONE && write->stamp >= gb_values_next_stamp(e);
-}
-
-/* Other nodes may still have a purged deletion. If it is dated ahead, this node must keep it too,
- * so that its next write of the key is stamped above it. */
-static bool is_excluded_by(const gb_engine *e, const gb_buf *obsolete, const gb_write *write)
-{
-    if (write->type == GB_WRITE_MARK) {
-        return gb_legacy_is_mark_in(write, obsolete);
+    gb_summary full;
+    gb_summary_init(&full, GB_SUMMARY_FULL, e->allocator);
+    if (summary->type == GB_WRITE_SUMMARY) {
+        gb_summary_decode(summary->value, &full);
+    } else {
+        gb_legacy_read_purge(summary, &full);
     }
-    return gb_id_set_has(obsolete, write->id) && !gb_history_is_deletion_ahead(e, write);
+    gb_err err = gb_floors_merge(&gb_values_of(e)->history.floors, &full.floors);
+    gb_summary_deinit(&full);
+    return err;
 }
 
 bool gb_history_excludes(const gb_engine *e, const gb_write *write)
 {
-    return is_excluded_by(e, &gb_values_of(e)->history.obsolete, write);
+    const gb_buf *obsolete = &gb_values_of(e)->history.obsolete;
+    return write->type == GB_WRITE_MARK ? gb_legacy_is_mark_in(write, obsolete)
+                                        : gb_id_set_has(obsolete, write->id);
 }
 
 void gb_history_review_later(gb_engine *e)
@@ -61,14 +64,6 @@ void gb_history_review_soon(gb_engine *e)
     gb_shared_values *v = gb_values_of(e);
     gb_time_us at = v->history.reviewed_at + v->table.count * SHORT_PAUSE_US_PER_ENTRY;
     v->history.review_at = earlier(v->history.review_at, at > e->now ? at : e->now);
-}
-
-void gb_history_follow_clock(gb_engine *e)
-{
-    const gb_history *h = &gb_values_of(e)->history;
-    if (h->ahead_count > 0 && h->first_ahead < gb_values_next_stamp(e)) {
-        gb_history_review_later(e);
-    }
 }
 
 gb_err gb_history_add_loser(gb_engine *e, gb_write_id id)
@@ -220,7 +215,7 @@ static bool is_unknown_to_purge(const review *r, const gb_shared_entry *entry,
 }
 
 /* For a node that learns of a purge before it is synced. */
-static void note_missed_purge(gb_engine *e, const review *r)
+static void count_revived(gb_engine *e, const review *r)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
@@ -229,27 +224,10 @@ static void note_missed_purge(gb_engine *e, const review *r)
         if (gb_write_is_bookkeeping(&write) || gb_id_set_has(&r->obsolete, write.id)) {
             continue;
         }
-        if (gb_values_is_own(e, write.id) && write.stamp <= r->purged_until) {
-            entry->has_lost_blind_write = true;
-        }
         if (gb_write_is_value(&write) && gb_legacy_is_from_0_3(write.id) && v->has_restored &&
             is_unknown_to_purge(r, entry, &write)) {
             v->history.revived_count++;
         }
-    }
-}
-
-/* A later write must also beat a value that this node has dropped. So an obsolete value that is
- * dated ahead becomes a deletion, as an expired one does. Without memory it is only dropped. */
-static void delete_if_ahead(gb_engine *e, const gb_shared_entry *entry)
-{
-    const gb_write write = gb_write_view(gb_shared_record(entry));
-    gb_record *tombstone = NULL;
-    if (gb_write_is_value(&write) && write.stamp >= gb_values_next_stamp(e) &&
-        gb_history_excludes(e, &write) &&
-        gb_values_open_tombstone(e, gb_shared_record(entry), &tombstone) == GB_OK) {
-        (void)gb_values_put_derived(e, tombstone); /* an existing entry needs no memory */
-        gb_record_release(e->allocator, tombstone);
     }
 }
 
@@ -258,29 +236,18 @@ static void sweep(gb_engine *e, const review *r)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_history *h = &v->history;
-    uint64_t last_ahead = 0;
     h->waiting_count = 0;
-    h->ahead_count = 0;
-    h->first_ahead = UINT64_MAX;
     h->outdated_count = 0;
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        delete_if_ahead(e, entry);
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (gb_history_excludes(e, &write)) {
             gb_values_remove(e, entry);
-        } else if (gb_history_is_deletion_ahead(e, &write)) {
-            h->ahead_count++;
-            h->first_ahead = earlier(h->first_ahead, write.stamp);
-            last_ahead = gb_later_stamp(last_ahead, write.stamp);
         } else if (gb_write_is_value(&write)) {
             h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
-        } else if (write.type == GB_WRITE_SUMMARY || write.type == GB_WRITE_PURGE) {
+        } else if (gb_write_is_bookkeeping(&write) && !gb_legacy_only_marks(&write)) {
             h->waiting_count += entry->is_adopted ? 0 : 1;
         }
-    }
-    if (h->ahead_count > GB_HISTORY_AHEAD_MAX && last_ahead < GB_STAMP_MAX / 4 * 3) {
-        v->least_stamp = last_ahead + 1;
     }
 }
 
@@ -290,7 +257,7 @@ static void apply(gb_engine *e, review *r)
     gb_history *h = &v->history;
     if (r->purged_until > h->purged_until && !v->is_restoring &&
         !atomic_load(&e->shared.is_synced)) {
-        note_missed_purge(e, r);
+        count_revived(e, r);
     }
     for (size_t i = 0; i < gb_adoption_count(&r->adoption); i++) {
         const gb_claim *claim = gb_adoption_at(&r->adoption, i);

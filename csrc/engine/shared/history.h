@@ -14,12 +14,11 @@
 #define GB_ENGINE_SHARED_HISTORY_H
 
 #include "engine/core/base.h"
+#include "engine/shared/floors.h"
 #include "engine/shared/id_set.h"
 
 /* Beyond this, the oldest processes that have no write in the table are forgotten. */
 #define GB_HISTORY_PROCESSES_MAX 65536u
-/* Beyond this many deletions that are dated ahead, the clock follows them. */
-#define GB_HISTORY_AHEAD_MAX 200000u
 
 typedef struct gb_history {
     gb_buf obsolete;
@@ -27,12 +26,11 @@ typedef struct gb_history {
     gb_time_us review_at; /* GB_NO_TIME: a review would change nothing */
     gb_time_us reviewed_at;
     uint64_t purged_until; /* the greatest of the adopted summaries */
+    gb_floors floors;      /* of all summaries, adopted or not */
 
     /* The results of the latest review. */
     gb_buf unshared;         /* the obsolete writes that no adopted summary names */
     uint32_t waiting_count;  /* summaries that are not adopted */
-    uint32_t ahead_count;    /* deletions that cannot be purged before the clock passes them */
-    uint64_t first_ahead;    /* the least stamp of those */
     uint32_t outdated_count; /* values that a full summary names, which is not adopted */
     uint32_t revived_count;  /* see gb_shared_doubts */
 } gb_history;
@@ -46,8 +44,8 @@ typedef enum gb_review_moment {
 void gb_history_init(gb_history *history, const gb_allocator *allocator);
 void gb_history_deinit(gb_history *history);
 
-/* Whether it is a deletion that this node's next write would not beat by the clock alone. */
-bool gb_history_is_deletion_ahead(const gb_engine *e, const gb_write *write);
+/* Call before a valid full summary or purge record enters the table. Errors: GB_ENOMEM. */
+gb_err gb_history_raise_floors(gb_engine *e, const gb_write *summary);
 /* Whether a valid write must stay out of the table. */
 bool gb_history_excludes(const gb_engine *e, const gb_write *write);
 /* Call when a write has lost against the entry of its key. Errors: GB_ENOMEM. */
@@ -56,8 +54,6 @@ gb_err gb_history_add_loser(gb_engine *e, gb_write_id id);
 void gb_history_review_later(gb_engine *e);
 /* The same with a much shorter pause. */
 void gb_history_review_soon(gb_engine *e);
-/* Plans a review if the clock has passed a deletion that was dated ahead. */
-void gb_history_follow_clock(gb_engine *e);
 /* Adopts the summaries that can be adopted, and removes the entries that are obsolete then.
  * Errors (nothing changed, and the review is planned again): GB_ENOMEM. */
 gb_err gb_history_review(gb_engine *e, gb_review_moment moment);

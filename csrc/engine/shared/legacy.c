@@ -11,6 +11,8 @@
 
 /* ---- Marks ----------------------------------------------------------------------------------- */
 
+/* A weight (values.h). Running nodes of release 0.4 keep adding marks, so this bounds them. */
+#define MARKS_KEPT 65536u
 #define MARK_BLOCK_IDS 1024u
 /* The process, and the first number of the block. */
 #define MARK_HEADER_SIZE 12u
@@ -53,8 +55,22 @@ static bool next_marked(const gb_write *mark, uint32_t *position, gb_write_id *i
     return false;
 }
 
+static void add_collected_marks(const gb_write *purge, gb_buf *set)
+{
+    gb_summary summary;
+    gb_summary_init(&summary, GB_SUMMARY_FULL, set->allocator);
+    gb_legacy_read_purge(purge, &summary);
+    gb_id_set_add_all(set, &summary.obsolete);
+    gb_id_set_add(set, purge->id);
+    gb_summary_deinit(&summary);
+}
+
 void gb_legacy_add_marked(const gb_write *mark, gb_buf *set)
 {
+    if (mark->type == GB_WRITE_PURGE) {
+        add_collected_marks(mark, set);
+        return;
+    }
     gb_write_id id;
     for (uint32_t position = 0; next_marked(mark, &position, &id);) {
         gb_id_set_add(set, id);
@@ -72,9 +88,11 @@ bool gb_legacy_is_mark_in(const gb_write *mark, const gb_buf *set)
     return true;
 }
 
-bool gb_legacy_may_trust_marks(const gb_engine *e)
+bool gb_legacy_may_trust_marks(const gb_engine *e, const gb_summary *full)
 {
-    return e->sync.is_synced && !gb_holders_misses_member(e) && !gb_values_is_pulling(e);
+    bool are_needed = full->purged_until > 0 || gb_values_of(e)->bookkeeping_weight > MARKS_KEPT;
+    return are_needed && e->sync.is_synced && !gb_holders_misses_member(e) &&
+           !gb_values_is_pulling(e);
 }
 
 /* ---- Purge records --------------------------------------------------------------------------- */
@@ -172,6 +190,7 @@ void gb_legacy_read_purge(const gb_write *purge, gb_summary *out)
 {
     out->kind = GB_SUMMARY_FULL;
     out->purged_until = purge->stamp;
+    out->floors.common = purge->stamp;
     for (uint32_t row = 0; row < row_count(purge->value); row++) {
         if (cover_at(purge->value, row).process < FIRST_TIME_PROCESS) {
             read_row(purge->value, row, out);

@@ -13,13 +13,19 @@
 /* For the value of a mark or of a purge record. Any bytes are safe. */
 bool gb_legacy_is_valid(const gb_write *write);
 
-/* Adds the ids that a mark names to a set. */
+/* Whether it is a mark, or a purge record that has purged no deletion and only collects marks. */
+static inline bool gb_legacy_only_marks(const gb_write *write)
+{
+    return write->type == GB_WRITE_MARK || (write->type == GB_WRITE_PURGE && write->stamp == 0);
+}
+/* Adds the ids that such a record names to a set. A purge record also names itself. */
 void gb_legacy_add_marked(const gb_write *mark, gb_buf *set);
 /* Whether the set has every id that a mark names. */
 bool gb_legacy_is_mark_in(const gb_write *mark, const gb_buf *set);
 /* The replacement of a marked write may be lost, and that write the only value of its key. So marks
- * count only on a node that can be expected to have such a write. */
-bool gb_legacy_may_trust_marks(const gb_engine *e);
+ * count only on a node that can be expected to have such a write, and not before they are
+ * needed: `full` is the summary that would take them in. */
+bool gb_legacy_may_trust_marks(const gb_engine *e, const gb_summary *full);
 
 /* Reads a purge record into an empty summary. It needs the writes that the record lists as in use.
  * The record may leave out some, so adopt it only on a node that has caught up. */
@@ -32,6 +38,13 @@ void gb_legacy_spare_later_writes(const gb_shared_table *table, gb_summary *purg
 static inline bool gb_legacy_is_from_0_3(gb_write_id id)
 {
     return (id.process & GB_PROCESS_RECORDS_ALL) == 0;
+}
+
+/* Whether release 0.4 stamped the write below a purge that it knew. Losing proves nothing about
+ * such a write, because the winner may be one of those purged deletions. */
+static inline bool gb_legacy_is_below_purge(gb_write_id id)
+{
+    return id.process >> 62 == 3;
 }
 
 /* Release 0.4 refuses a data directory with an unknown record in GB_GROUP_SHARED, but skips this

@@ -35,7 +35,7 @@ void gb_purge_postpone(gb_purge_plan *plan)
 
 static bool has_too_many_deletions(const gb_shared_values *v)
 {
-    return v->tombstone_count > v->tombstone_limit + v->history.ahead_count;
+    return v->tombstone_count > v->tombstone_limit;
 }
 
 static bool is_over_limits(const gb_shared_values *v)
@@ -45,11 +45,6 @@ static bool is_over_limits(const gb_shared_values *v)
 }
 
 /* ---- The summary ----------------------------------------------------------------------------- */
-
-static bool is_purgeable(const gb_engine *e, const gb_write *write)
-{
-    return write->type == GB_VALUE_TOMBSTONE && !gb_history_is_deletion_ahead(e, write);
-}
 
 static int compare_stamps(const void *a, const void *b)
 {
@@ -70,7 +65,7 @@ static gb_err find_purge_end(const gb_engine *e, uint64_t *end)
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (is_purgeable(e, &write)) {
+        if (write.type == GB_VALUE_TOMBSTONE) {
             stamps[count++] = write.stamp;
         }
     }
@@ -90,13 +85,16 @@ static void read_entries(const gb_engine *e, uint64_t end, gb_summary *full, gb_
     uint64_t waiting_weight = 0;
     gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
     for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (is_purgeable(e, &write) && write.stamp < end) {
+        const gb_record *record = gb_shared_record(entry);
+        const gb_write write = gb_write_view(record);
+        if (write.type == GB_VALUE_TOMBSTONE && write.stamp < end) {
+            gb_floors_add(&full->floors, gb_record_group(record), gb_record_key(record),
+                          write.stamp);
             gb_id_set_add(&full->obsolete, write.id);
             full->purged_until = gb_later_stamp(full->purged_until, write.stamp);
         } else if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&full->needed, write.id);
-        } else if (write.type == GB_WRITE_MARK) {
+        } else if (gb_legacy_only_marks(&write)) {
             gb_legacy_add_marked(&write, gb_is_lane_mark(&write) ? &full->obsolete : marked);
         } else if (entry->is_adopted) {
             gb_id_set_add(&full->obsolete, write.id);
@@ -127,11 +125,12 @@ static gb_err write_full_summary(gb_engine *e)
     gb_id_set_init(&marked, e->allocator);
     full.purged_until = v->history.purged_until;
     read_entries(e, end, &full, &marked);
-    if (is_over_limits(v) && gb_legacy_may_trust_marks(e)) {
+    if (is_over_limits(v) && gb_legacy_may_trust_marks(e, &full)) {
         gb_id_set_subtract(&marked, &full.needed);
         gb_id_set_add_all(&full.obsolete, &marked);
     }
     gb_id_set_add_all(&full.obsolete, &v->history.obsolete);
+    gb_floors_add_all(&full.floors, &v->history.floors);
     gb_summary_normalize(&full);
     gb_err err = gb_values_write_summary(e, &full, gb_values_next_id(e));
     gb_summary_deinit(&full);

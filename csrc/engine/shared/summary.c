@@ -14,16 +14,21 @@ void gb_summary_init(gb_summary *summary, gb_summary_kind kind, const gb_allocat
     *summary = (gb_summary){.kind = kind};
     gb_id_set_init(&summary->obsolete, allocator);
     gb_id_set_init(&summary->needed, allocator);
+    gb_floors_init(&summary->floors, allocator);
 }
 
 void gb_summary_deinit(gb_summary *summary)
 {
     gb_buf_deinit(&summary->obsolete);
     gb_buf_deinit(&summary->needed);
+    gb_floors_deinit(&summary->floors);
 }
 
 gb_err gb_summary_error(const gb_summary *summary)
 {
+    if (summary->floors.keys.err != GB_OK) {
+        return summary->floors.keys.err;
+    }
     return summary->obsolete.err != GB_OK ? summary->obsolete.err : summary->needed.err;
 }
 
@@ -32,18 +37,13 @@ void gb_summary_normalize(gb_summary *summary)
     gb_id_set_normalize(&summary->obsolete);
     gb_id_set_normalize(&summary->needed);
     gb_id_set_subtract(&summary->needed, &summary->obsolete);
-}
-
-static void append_varint(gb_buf *out, uint64_t number)
-{
-    uint8_t bytes[GB_VARINT_SIZE_MAX];
-    gb_buf_append(out, bytes, gb_varint_encode(bytes, number));
+    gb_floors_normalize(&summary->floors);
 }
 
 static void append_run(gb_buf *out, run_state state, uint32_t length)
 {
     if (length > 0) {
-        append_varint(out, (uint64_t)length << RUN_STATE_BITS | state);
+        gb_buf_append_varint(out, (uint64_t)length << RUN_STATE_BITS | state);
     }
 }
 
@@ -64,7 +64,10 @@ static bool comes_first(const gb_id_range *a, const gb_id_range *b)
 void gb_summary_encode(const gb_summary *summary, gb_buf *out)
 {
     gb_buf_append_u8(out, (uint8_t)summary->kind);
-    append_varint(out, summary->purged_until);
+    gb_buf_append_varint(out, summary->purged_until);
+    if (summary->kind == GB_SUMMARY_FULL) {
+        gb_floors_encode(&summary->floors, out);
+    }
     size_t obsolete_at = 0;
     size_t needed_at = 0;
     const gb_id_range *before = NULL;
@@ -120,6 +123,9 @@ static bool read_summary(gb_slice bytes, gb_summary *head, gb_summary *sets)
     head->kind = kind == GB_SUMMARY_FULL ? GB_SUMMARY_FULL : GB_SUMMARY_REPORT;
     head->purged_until = gb_reader_varint(&reader);
     if (reader.err != GB_OK || kind > GB_SUMMARY_FULL || head->purged_until > GB_STAMP_MAX) {
+        return false;
+    }
+    if (kind == GB_SUMMARY_FULL && !gb_floors_read(&reader, sets != NULL ? &sets->floors : NULL)) {
         return false;
     }
     bool is_first = true;

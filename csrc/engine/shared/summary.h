@@ -6,6 +6,7 @@
 #ifndef GB_ENGINE_SHARED_SUMMARY_H
 #define GB_ENGINE_SHARED_SUMMARY_H
 
+#include "engine/shared/floors.h"
 #include "engine/shared/id_set.h"
 
 typedef enum gb_summary_kind {
@@ -18,6 +19,7 @@ typedef struct gb_summary {
     uint64_t purged_until; /* the stamp of the latest purged deletion */
     gb_buf obsolete;
     gb_buf needed;
+    gb_floors floors; /* only in a full summary */
 } gb_summary;
 
 void gb_summary_init(gb_summary *summary, gb_summary_kind kind, const gb_allocator *allocator);

@@ -202,7 +202,6 @@ static void advance_clock(gb_engine *e, uint64_t stamp)
 void gb_values_remove(gb_engine *e, gb_shared_entry *entry)
 {
     gb_shared_values *v = gb_values_of(e);
-    advance_clock(e, gb_shared_winner(entry).stamp);
     on_change(e, gb_shared_record(entry), NULL);
     gb_shared_remove(&v->table, entry);
     v->needs_rescan = true; /* which withdraws this node's copy */
@@ -247,8 +246,7 @@ static bool beats(const gb_record *record, const gb_write *write, const gb_share
 
 static gb_err note_loser(gb_engine *e, gb_write_id loser, gb_write_id winner)
 {
-    /* An obsolete deletion that is dated ahead is not refused, so it loses again in each rescan. */
-    if (gb_id_set_has(&gb_values_of(e)->history.obsolete, loser)) {
+    if (gb_legacy_is_below_purge(loser) && !gb_values_is_own(e, winner)) {
         return GB_OK;
     }
     if (gb_values_is_own(e, loser) || gb_values_is_own(e, winner)) {
@@ -278,7 +276,7 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     if (err != GB_OK) {
         return err;
     }
-    if (gb_values_of(e)->history.waiting_count > 0 || gb_history_is_deletion_ahead(e, write)) {
+    if (gb_values_of(e)->history.waiting_count > 0) {
         gb_history_review_later(e);
     }
     if (has_rival && gb_values_is_own(e, rival) && !atomic_load(&e->shared.is_synced)) {
@@ -301,6 +299,9 @@ static gb_err merge_bookkeeping(gb_engine *e, const gb_record *record, const gb_
     }
     if (gb_history_excludes(e, write) || (*entry != NULL && !beats(record, write, *entry))) {
         return GB_OK;
+    }
+    if (head.kind == GB_SUMMARY_FULL && gb_history_raise_floors(e, write) != GB_OK) {
+        return GB_ENOMEM;
     }
     gb_err err = gb_values_put(e, entry, record);
     if (err != GB_OK) {
@@ -472,7 +473,6 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         at = earlier(at, gb_departed_work(e));
         at = earlier(at, v->table.changed_at);
     }
-    gb_history_follow_clock(e);
     return earlier(at, v->history.review_at);
 }
 

@@ -14,7 +14,8 @@
  * These let deletions be forgotten:
  *
  *   history.c       the writes that are obsolete on this node
- *   summary.c       the form in which nodes tell each other about those
+ *   floors.c        the stamps that new writes must exceed
+ *   summary.c       the form in which nodes tell each other about both
  *   adoption.c      which summaries count on this node
  *   support.c       which of them count together
  *   report.c        the summary of this node's own writes
@@ -72,9 +73,8 @@ typedef struct gb_shared_values {
     uint64_t key_size_limit;
     uint64_t group_size_limit;
 
-    uint64_t clock;       /* the greatest credible stamp */
-    uint64_t least_stamp; /* 0 unless GB_HISTORY_AHEAD_MAX was exceeded */
-    gb_write_id last_id;  /* of this process; number 0: there is none yet */
+    uint64_t clock;      /* the greatest credible stamp */
+    gb_write_id last_id; /* of this process; number 0: there is none yet */
     uint64_t writes;
     uint64_t refused;
 
@@ -163,8 +163,6 @@ void gb_values_report_drops(const gb_engine *e, gb_record *const *records, size_
 
 /* values_write.c */
 gb_write_id gb_values_next_id(const gb_engine *e);
-/* The stamp that a write would get now, unless its key's entry has a greater one. */
-uint64_t gb_values_next_stamp(const gb_engine *e);
 /* Publishes a normalized summary with the next id, under the key of `first_id`.
  * Errors: GB_ETOOBIG, and those of gb_engine_set. */
 gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id first_id);

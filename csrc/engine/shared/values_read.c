@@ -143,7 +143,12 @@ bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key
 {
     const gb_shared_values *v = gb_values_of(e);
     const gb_shared_entry *entry = v != NULL ? gb_shared_find(&v->table, group, key) : NULL;
-    return entry != NULL && entry->has_lost_blind_write;
+    if (entry == NULL) {
+        return false;
+    }
+    const gb_write write = gb_write_view(gb_shared_record(entry));
+    bool is_below_floor = write.stamp <= gb_floors_get(&v->history.floors, group, key);
+    return entry->has_lost_blind_write || (is_below_floor && gb_values_is_own(e, write.id));
 }
 
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,

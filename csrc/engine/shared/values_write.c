@@ -10,6 +10,8 @@
 
 /* Leaves room in the table for what other members write meanwhile. */
 #define OWN_ENTRIES_MAX (GB_SHARED_ENTRIES_MAX - 50000u)
+/* No clock reaches this. A faulty member must not use up the stamps of all keys. */
+#define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
 #define SMALL_VALUE_SIZE 256u
 
 gb_err gb_values_set_flag(gb_engine *e, const char *group_name, const char *name, bool is_set)
@@ -156,21 +158,24 @@ static gb_err check_limits(const gb_shared_values *v, const gb_write *held, size
     return GB_OK;
 }
 
-/* The clock and the purges count only within the lead, because they may be from a wrong clock, also
- * from this node's before it was corrected. */
-uint64_t gb_values_next_stamp(const gb_engine *e)
+/* `held` is the winner of the key, or NULL. */
+static uint64_t stamp_for_write(const gb_engine *e, gb_slice group, gb_slice key,
+                                const gb_write *held)
 {
     const gb_shared_values *v = gb_values_of(e);
     uint64_t wall = gb_values_wall_us(e);
-    uint64_t stamp = gb_later_stamp(wall, v->least_stamp);
+    uint64_t beaten = earlier(gb_floors_get(&v->history.floors, group, key), FLOOR_FOLLOWED_MAX);
+    if (held != NULL) {
+        beaten = gb_later_stamp(beaten, held->stamp);
+    }
+    /* The hybrid clock is beyond the lead after the wall clock was set back. */
     if (v->clock <= wall + GB_SHARED_CLOCK_LEAD_MAX) {
-        stamp = gb_later_stamp(stamp, v->clock + 1);
+        beaten = gb_later_stamp(beaten, v->clock);
     }
-    if (v->history.purged_until <= wall + GB_SHARED_CLOCK_LEAD_MAX ||
-        GB_PLANTED(GB_PLANTED_PURGE_SPREADS_CLOCK)) {
-        stamp = gb_later_stamp(stamp, v->history.purged_until + 1);
+    if (GB_PLANTED(GB_PLANTED_PURGE_SPREADS_CLOCK)) {
+        beaten = gb_later_stamp(beaten, v->history.purged_until);
     }
-    return stamp;
+    return gb_later_stamp(wall, beaten + 1);
 }
 
 static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write *write,
@@ -196,7 +201,7 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
         v->refused++;
         return err;
     }
-    write->stamp = gb_later_stamp(gb_values_next_stamp(e), held != NULL ? held->stamp + 1 : 0);
+    write->stamp = stamp_for_write(e, full_group, key, held);
     write->writer = engine_name(e);
     write->id = gb_values_next_id(e);
     write->written_ms = gb_values_wall_us(e) / 1000;
@@ -204,11 +209,8 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
     err = publish(e, full_group, key, write, ttl_ms);
-    bool may_have_lost =
-        write->stamp <= v->history.purged_until && !atomic_load(&e->shared.is_synced);
-    entry = may_have_lost ? gb_shared_find(&v->table, full_group, key) : entry;
     if (err == GB_OK && entry != NULL) {
-        entry->has_lost_blind_write = may_have_lost;
+        entry->has_lost_blind_write = false;
     }
     if (err == GB_EKEYS) {
         v->refused++;

@@ -92,8 +92,13 @@ GB_TEST(early_receipts, fail_on_a_node_that_cannot_join)
         world *w = open_pair(t, &o, (start_options){0});
         start_cut_off(w);
         write_and_ask(w, 2, (gb_call){.kind = KINDS[i / 2], .needed = i % 2});
-        expect_err(await(w), GB_ETIMEDOUT);
-        expect_slice(TEXT(o.text), TEXT("the node has not joined a cluster"));
+        if (i % 2 == 0) {
+            expect_err(await(w), GB_ETIMEDOUT);
+            expect_slice(TEXT(o.text), TEXT("the node has not joined a cluster"));
+        } else {
+            expect_err(await(w), GB_EINCOMPLETE);
+            expect_uint(o.confirmed_count, 0);
+        }
         world_close(w);
     }
 }

@@ -337,41 +337,52 @@ GB_TEST(shared_history, a_write_beats_a_dropped_value_that_was_dated_ahead)
     world_close(w);
 }
 
-GB_TEST(shared_history, deletions_that_are_dated_ahead_are_purged_when_the_clock_passes_them)
+/* The writer never sees the deletion, only its purge. The backup has the value or the deletion. */
+GB_TEST(shared_history, a_write_from_a_slower_clock_beats_a_purged_deletion)
 {
-    for (int is_set = 0; is_set < 2; is_set++) {
-        world *w = open_cluster(t, 1, 2);
-        join(w, 1, 0, (start_options){.clock_us = 600 * WORLD_S});
-        force_purge(w, 1);
-        leave(w, 1);
-        world_run(w, 10 * WORLD_S);
-        expect_uint(stats(w, 0).tombstone_count, 5);
-        if (is_set) {
-            gb_engine_set_clock(engine(w, 0), w->now, EPOCH + w->now + 600 * WORLD_S);
-            world_flush(w, 0);
-        }
-        world_run(w, (is_set ? 10 : 610) * WORLD_S);
-        expect_uint(stats(w, 0).tombstone_count, 2);
+    for (int variant = 0; variant < 4; variant++) {
+        bool has_value = variant % 2 == 0;
+        bool is_deleter_wrong = variant / 2 == 0;
+        world *w = open_world(t, 3);
+        start(w, 0, 0, (start_options){.clock_us = is_deleter_wrong ? YEAR : 0});
+        set(w, 0, "k", has_value ? "old" : NULL);
+        directory old = save(w, 0);
+        set(w, 0, "k", NULL);
+        force_purge(w, 0);
+        join(w, 1, 0, (start_options){.clock_us = is_deleter_wrong ? 0 : -(int64_t)HOUR});
+        set(w, 1, "k", "new");
+        join(w, 2, 1, (start_options){.stored = &old});
+        discard(&old);
+        world_run(w, 60 * WORLD_S);
+        expect_everywhere(w, "k", "new");
         world_close(w);
     }
 }
 
-GB_TEST(shared_history, too_many_deletions_that_are_dated_ahead_move_the_clock)
+GB_TEST(shared_history, so_does_one_after_more_deletions_than_there_are_floors)
 {
-    world *w = open_cluster(t, 1, 1);
-    gb_engine *e = engine(w, 0);
-    gb_engine_set_clock(e, w->now, EPOCH + YEAR);
-    for (uint32_t i = 0; i <= GB_HISTORY_AHEAD_MAX; i++) {
-        expect_ok(gb_engine_delete_shared(e, w->now, GROUP, TEXT(numbered(i)), NULL));
+    world *w = open_cluster(t, 1, 3);
+    set(w, 0, "k", NULL);
+    directory old = save(w, 0);
+    for (uint32_t i = 0; i < GB_FLOORS_MAX + 100; i++) {
+        expect_ok(gb_engine_delete_shared(engine(w, 0), w->now, GROUP, TEXT(numbered(i)), NULL));
     }
-    gb_engine_set_clock(e, w->now, EPOCH + w->now);
-    for (gb_time_us now = w->now; now < w->now + 120 * WORLD_S; now += 20 * WORLD_S) {
-        engine_at(e, now);
-        (void)gb_values_work(e, true);
-    }
-    expect_true(stats(w, 0).tombstone_count <= 100000);
-    expect_true(gb_values_next_stamp(e) > stats(w, 0).purged_until);
-    w->now = e->now;
+    force_purge(w, 0);
+    join(w, 1, 0, (start_options){.clock_us = -(int64_t)YEAR});
+    set(w, 1, "k", "new");
+    join(w, 2, 1, (start_options){.stored = &old});
+    discard(&old);
+    world_run(w, 60 * WORLD_S);
+    expect_everywhere(w, "k", "new");
+    world_close(w);
+}
+
+GB_TEST(shared_history, deletions_that_are_dated_ahead_count_against_the_limit)
+{
+    world *w = open_cluster(t, 1, 2);
+    join(w, 1, 0, (start_options){.clock_us = YEAR});
+    force_purge(w, 1);
+    expect_uint(stats(w, 0).tombstone_count, 2);
     world_close(w);
 }
 
@@ -397,7 +408,7 @@ GB_TEST(shared_history, a_write_before_the_sync_is_known_to_have_lost)
     }
 }
 
-GB_TEST(shared_history, so_is_one_below_a_purge_that_the_directory_knows)
+GB_TEST(shared_history, a_write_before_the_sync_beats_the_purges_that_its_directory_knows)
 {
     world *w = open_cluster(t, 2, 2);
     set(w, 0, "k", NULL);
@@ -407,7 +418,11 @@ GB_TEST(shared_history, so_is_one_below_a_purge_that_the_directory_knows)
     start(w, 1, 0, (start_options){.stored = &stored, .clock_us = -(int64_t)HOUR});
     discard(&stored);
     set(w, 1, "k", "blind");
-    expect_true(gb_values_lost_blind_write(engine(w, 1), TEXT("shared/g"), TEXT("k")));
+    world_run(w, 5 * WORLD_S);
+    expect_false(gb_values_lost_blind_write(engine(w, 1), TEXT("shared/g"), TEXT("k")));
+    gb_shared_value value;
+    expect_ok(gb_engine_get_shared(engine(w, 0), w->now, GROUP, TEXT("k"), &value));
+    expect_true(value.stamp > EPOCH);
     world_close(w);
 }
 
@@ -451,7 +466,8 @@ static void add_mark(directory *d, gb_write_id id)
 }
 
 /* It names the writes of a process up to `cover`, except `in_use`. */
-static void add_purge(directory *d, gb_write_id id, gb_write_id cover, uint32_t in_use)
+static void add_purge(directory *d, uint64_t until, gb_write_id id, gb_write_id cover,
+                      uint32_t in_use)
 {
     uint8_t bytes[24];
     gb_store_be32(bytes, 1);
@@ -460,7 +476,7 @@ static void add_purge(directory *d, gb_write_id id, gb_write_id cover, uint32_t 
     gb_store_be32(bytes + 16, 1);
     gb_store_be32(bytes + 20, in_use);
     add_write(d, NULL,
-              (gb_write){.stamp = 1000,
+              (gb_write){.stamp = until,
                          .type = GB_WRITE_PURGE,
                          .id = id,
                          .value = gb_slice_make(bytes, sizeof bytes)});
@@ -528,7 +544,7 @@ GB_TEST(shared_history, a_purge_record_of_release_0_4_counts_only_beside_the_wri
     for (int is_whole = 0; is_whole < 2; is_whole++) {
         world *w = open_world(t, 1);
         directory stored = {.allocator = w->allocator};
-        add_purge(&stored, (gb_write_id){OF_0_4, 9}, (gb_write_id){OF_0_4, 3}, 2);
+        add_purge(&stored, 1000, (gb_write_id){OF_0_4, 9}, (gb_write_id){OF_0_4, 3}, 2);
         add_value(&stored, "named", (gb_write_id){OF_0_4, 1});
         if (is_whole) {
             add_value(&stored, "in use", (gb_write_id){OF_0_4, 2});
@@ -540,12 +556,30 @@ GB_TEST(shared_history, a_purge_record_of_release_0_4_counts_only_beside_the_wri
     }
 }
 
+GB_TEST(shared_history, a_write_of_release_0_4_below_a_purge_survives_a_backup_with_the_deletion)
+{
+    world *w = open_world(t, 2);
+    directory old = {.allocator = w->allocator};
+    directory recent = {.allocator = w->allocator};
+    add_write(&old, "k", (gb_write){.stamp = 1000, .type = GB_VALUE_TOMBSTONE, .id = {OF_0_4, 1}});
+    add_purge(&recent, 1000, (gb_write_id){OF_0_4, 9}, (gb_write_id){OF_0_4, 2}, 2);
+    add_value(&recent, "in use", (gb_write_id){OF_0_4, 2});
+    add_value(&recent, "k", (gb_write_id){OF_0_4 | UINT64_C(1) << 62, 1});
+    start(w, 0, 0, (start_options){.stored = &recent});
+    join(w, 1, 0, (start_options){.stored = &old});
+    discard(&old);
+    discard(&recent);
+    world_run(w, 60 * WORLD_S);
+    expect_everywhere(w, "k", "old");
+    world_close(w);
+}
+
 GB_TEST(shared_history, a_purge_replaces_many_purge_records)
 {
     world *w = open_world(t, 2);
     directory stored = {.allocator = w->allocator};
     for (uint32_t i = 0; i < 64; i++) {
-        add_purge(&stored, (gb_write_id){100 + i, 1}, (gb_write_id){OF_0_3, 1}, 1);
+        add_purge(&stored, 1000, (gb_write_id){100 + i, 1}, (gb_write_id){OF_0_3, 1}, 1);
     }
     start(w, 0, 0, (start_options){.stored = &stored});
     discard(&stored);
@@ -624,4 +658,42 @@ GB_TEST(shared_history, summaries_whose_writes_are_lost_are_given_up_in_the_end)
     expect_uint(gb_values_of(engine(w, 0))->bookkeeping_weight, 1);
     expect_everywhere(w, "k", "old");
     world_close(w);
+}
+
+/* Release 0.4 has lost the replacement of "k", and only a retired directory has the value. */
+GB_TEST(shared_history, release_0_4_drops_nothing_while_no_deletion_is_purged)
+{
+    for (int is_mark = 0; is_mark < 2; is_mark++) {
+        world *w = open_world(t, 3);
+        directory retired = {.allocator = w->allocator};
+        directory stored = {.allocator = w->allocator};
+        add_value(&retired, "k", (gb_write_id){OF_0_4, 1});
+        add_value(&stored, "in use", (gb_write_id){OF_0_4, 2});
+        if (is_mark) {
+            add_mark(&stored, (gb_write_id){OF_0_4, 1});
+        } else {
+            add_purge(&stored, 0, (gb_write_id){OF_0_4, 9}, (gb_write_id){OF_0_4, 2}, 2);
+        }
+        start(w, 0, 0, (start_options){.stored = &stored});
+        join(w, 1, 0, (start_options){0});
+        gb_summary empty;
+        gb_summary_init(&empty, GB_SUMMARY_REPORT, w->allocator);
+        for (uint32_t i = 0; i < 1200; i++) {
+            expect_ok(
+                gb_values_write_summary(engine(w, 0), &empty, gb_values_next_id(engine(w, 0))));
+        }
+        gb_summary_deinit(&empty);
+        world_flush(w, 0);
+        world_run(w, 20 * WORLD_S);
+        expect_true(gb_values_of(engine(w, 0))->bookkeeping_weight <= 2);
+
+        join(w, 2, 0, (start_options){.stored = &retired});
+        discard(&retired);
+        discard(&stored);
+        world_run(w, 20 * WORLD_S);
+        expect_everywhere(w, "k", "old");
+        force_purge(w, 0);
+        expect_everywhere(w, "k", "old");
+        world_close(w);
+    }
 }

@@ -63,6 +63,9 @@ GB_TEST(shared_summary, it_is_read_as_written_and_damage_is_harmless)
         gb_summary written;
         gb_summary_init(&written, GB_SUMMARY_FULL, t->allocator);
         written.purged_until = EPOCH + round;
+        written.floors.common = round;
+        gb_floors_add(&written.floors, GROUP, TEXT("a"), EPOCH);
+        gb_floors_add(&written.floors, GROUP, TEXT("b"), EPOCH + round);
         for (uint32_t i = 0; i < IDS; i++) {
             states[i] = gb_rng_below(&t->rng, 3);
             if (states[i] != UNKNOWN) {
@@ -84,6 +87,9 @@ GB_TEST(shared_summary, it_is_read_as_written_and_damage_is_harmless)
         gb_summary_decode(gb_buf_slice(&bytes), &read);
         expect_true(read.kind == GB_SUMMARY_FULL && read.purged_until == EPOCH + round);
         expect_states(t, &read, states);
+        expect_uint(gb_floors_get(&read.floors, GROUP, TEXT("a")), EPOCH);
+        expect_uint(gb_floors_get(&read.floors, GROUP, TEXT("b")), EPOCH + round);
+        expect_uint(gb_floors_get(&read.floors, GROUP, TEXT("c")), round);
         gb_summary_deinit(&read);
 
         gb_summary_init(&read, GB_SUMMARY_REPORT, t->allocator);
@@ -166,4 +172,35 @@ GB_TEST(shared_summary, the_largest_group_that_supports_itself_is_adopted)
         gb_adoption_close(&adoption);
     }
     expect_true(mixed_count > 500);
+}
+
+GB_TEST(shared_summary, floors_never_fall_and_the_greatest_are_exact)
+{
+    enum { KEYS = 2 * GB_FLOORS_MAX, ROUNDS = 8 };
+    uint64_t stamps[KEYS] = {0};
+    gb_floors floors;
+    gb_floors_init(&floors, t->allocator);
+    for (uint32_t round = 0; round < ROUNDS; round++) {
+        gb_floors purged;
+        gb_floors_init(&purged, t->allocator);
+        for (uint32_t i = 0; i < KEYS / 4; i++) {
+            uint32_t key = (uint32_t)gb_rng_below(&t->rng, KEYS);
+            uint64_t stamp = 1 + gb_rng_below(&t->rng, KEYS);
+            gb_floors_add(&purged, GROUP, TEXT(numbered(key)), stamp);
+            stamps[key] = gb_later_stamp(stamps[key], stamp);
+        }
+        gb_floors_normalize(&purged);
+        expect_ok(gb_floors_merge(&floors, &purged));
+        gb_floors_deinit(&purged);
+
+        uint32_t reaching_common = 0;
+        for (uint32_t key = 0; key < KEYS; key++) {
+            expect_uint(gb_floors_get(&floors, GROUP, TEXT(numbered(key))),
+                        gb_later_stamp(stamps[key], floors.common));
+            reaching_common += stamps[key] >= floors.common ? 1 : 0;
+        }
+        expect_true(reaching_common > GB_FLOORS_MAX);
+    }
+    expect_true(floors.common > 0);
+    gb_floors_deinit(&floors);
 }

@@ -267,8 +267,7 @@ static void start_old_directory_first(gb_test *t, int64_t clock_us)
     expect_everywhere(w, "deleted", "not set");
     expect_everywhere(w, "kept", "v");
     expect_everywhere(w, "new", "v");
-    /* A node whose clock is behind the value keeps a deletion, so that its next write is later. */
-    expect_uint(publishers(w, "deleted"), clock_us < 0 ? 1 : 0);
+    expect_uint(publishers(w, "deleted"), 0);
     set(w, 0, "deleted", "again");
     expect_everywhere(w, "deleted", "again");
     discard(&old);

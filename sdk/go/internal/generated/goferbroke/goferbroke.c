@@ -3412,6 +3412,480 @@ void gb_departed_note(gb_engine *e);
 gb_time_us gb_departed_work(gb_engine *e);
 
 #endif
+#line 1 "csrc/platform/buf.h"
+
+
+#ifndef GB_PLATFORM_BUF_H
+#define GB_PLATFORM_BUF_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+
+
+
+
+
+
+
+
+
+typedef struct gb_buf {
+    const gb_allocator *allocator;
+    uint8_t *base;
+    size_t len;
+    size_t capacity;
+    size_t limit;
+    gb_err err;
+} gb_buf;
+
+
+void gb_buf_init(gb_buf *buf, const gb_allocator *allocator, size_t limit);
+
+
+void gb_buf_deinit(gb_buf *buf);
+
+
+
+
+
+gb_err gb_buf_reserve(gb_buf *buf, size_t extra);
+
+
+
+uint8_t *gb_buf_extend(gb_buf *buf, size_t count);
+
+
+void gb_buf_append(gb_buf *buf, const void *bytes, size_t len);
+
+void gb_buf_append_slice(gb_buf *buf, gb_slice slice);
+void gb_buf_append_u8(gb_buf *buf, uint8_t value);
+void gb_buf_append_be16(gb_buf *buf, uint16_t value);
+void gb_buf_append_be32(gb_buf *buf, uint32_t value);
+void gb_buf_append_be64(gb_buf *buf, uint64_t value);
+void gb_buf_append_varint(gb_buf *buf, uint64_t value);
+
+
+void gb_buf_truncate(gb_buf *buf, size_t len);
+
+
+void gb_buf_consume(gb_buf *buf, size_t count);
+
+
+static inline gb_slice gb_buf_slice(const gb_buf *buf)
+{
+    return gb_slice_make(buf->base, buf->len);
+}
+
+#endif
+#line 1 "csrc/platform/varint.h"
+
+
+#ifndef GB_PLATFORM_VARINT_H
+#define GB_PLATFORM_VARINT_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+
+
+
+
+
+#define GB_VARINT_SIZE_MAX 10
+
+
+static inline size_t gb_varint_size(uint64_t value)
+{
+    size_t size = 1;
+    while (value >= 0x80) {
+        value >>= 7;
+        size++;
+    }
+    return size;
+}
+
+
+static inline size_t gb_varint_encode(uint8_t *out, uint64_t value)
+{
+    size_t size = 0;
+    while (GB_UNLIKELY(value >= 0x80)) {
+        out[size++] = (uint8_t)(value | 0x80);
+        value >>= 7;
+    }
+    out[size++] = (uint8_t)value;
+    return size;
+}
+
+
+
+
+
+
+
+
+
+gb_err gb_varint_decode(gb_slice in, uint64_t *value, size_t *size);
+
+
+static inline uint64_t gb_zigzag_encode(int64_t value)
+{
+    uint64_t bits = (uint64_t)value;
+    return (bits << 1) ^ (0 - (bits >> 63));
+}
+
+static inline int64_t gb_zigzag_decode(uint64_t value)
+{
+    uint64_t bits = (value >> 1) ^ (0 - (value & 1));
+    int64_t result;
+    memcpy(&result, &bits, sizeof result);
+    return result;
+}
+
+#endif
+#line 1 "csrc/platform/bytes.h"
+
+
+#ifndef GB_PLATFORM_BYTES_H
+#define GB_PLATFORM_BYTES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+
+
+
+
+
+
+static inline uint16_t gb_load_be16(const uint8_t *at)
+{
+    return (uint16_t)((at[0] << 8) | at[1]);
+}
+
+static inline uint32_t gb_load_be32(const uint8_t *at)
+{
+    return ((uint32_t)at[0] << 24) | ((uint32_t)at[1] << 16) | ((uint32_t)at[2] << 8) | at[3];
+}
+
+static inline uint64_t gb_load_be64(const uint8_t *at)
+{
+    return ((uint64_t)gb_load_be32(at) << 32) | gb_load_be32(at + 4);
+}
+
+static inline void gb_store_be16(uint8_t *at, uint16_t value)
+{
+    at[0] = (uint8_t)(value >> 8);
+    at[1] = (uint8_t)value;
+}
+
+static inline void gb_store_be32(uint8_t *at, uint32_t value)
+{
+    gb_store_be16(at, (uint16_t)(value >> 16));
+    gb_store_be16(at + 2, (uint16_t)value);
+}
+
+static inline void gb_store_be64(uint8_t *at, uint64_t value)
+{
+    gb_store_be32(at, (uint32_t)(value >> 32));
+    gb_store_be32(at + 4, (uint32_t)value);
+}
+
+
+
+
+
+static inline void gb_copy(uint8_t *to, const uint8_t *from, size_t len)
+{
+    if (len > 64) {
+        memcpy(to, from, len);
+    } else if (len >= 32) {
+        memcpy(to, from, 32);
+        memcpy(to + len - 32, from + len - 32, 32);
+    } else if (len >= 16) {
+        memcpy(to, from, 16);
+        memcpy(to + len - 16, from + len - 16, 16);
+    } else if (len >= 8) {
+        memcpy(to, from, 8);
+        memcpy(to + len - 8, from + len - 8, 8);
+    } else if (len >= 4) {
+        memcpy(to, from, 4);
+        memcpy(to + len - 4, from + len - 4, 4);
+    } else if (len > 0) {
+        to[0] = from[0];
+        to[len / 2] = from[len / 2];
+        to[len - 1] = from[len - 1];
+    }
+}
+
+
+
+
+
+
+typedef struct gb_reader {
+    const uint8_t *at;
+    const uint8_t *end;
+    gb_err err;
+} gb_reader;
+
+static inline void gb_reader_init(gb_reader *reader, gb_slice bytes)
+{
+    reader->at = bytes.base;
+    reader->end = bytes.len == 0 ? bytes.base : bytes.base + bytes.len;
+    reader->err = GB_OK;
+}
+
+
+static inline void gb_reader_fail(gb_reader *reader, gb_err err)
+{
+    if (reader->err == GB_OK) {
+        reader->err = err;
+    }
+    reader->at = reader->end;
+}
+
+static inline size_t gb_reader_remaining(const gb_reader *reader)
+{
+    return (size_t)(reader->end - reader->at);
+}
+
+
+static inline gb_slice gb_reader_rest(const gb_reader *reader)
+{
+    return gb_slice_make(reader->at, gb_reader_remaining(reader));
+}
+
+
+static inline const uint8_t *gb_reader_take(gb_reader *reader, size_t count)
+{
+    if (count > gb_reader_remaining(reader)) {
+        gb_reader_fail(reader, GB_EMALFORMED);
+        return NULL;
+    }
+    const uint8_t *at = reader->at;
+    reader->at += count;
+    return at;
+}
+
+static inline uint8_t gb_reader_u8(gb_reader *reader)
+{
+    const uint8_t *at = gb_reader_take(reader, 1);
+    return at == NULL ? 0 : at[0];
+}
+
+static inline uint16_t gb_reader_be16(gb_reader *reader)
+{
+    const uint8_t *at = gb_reader_take(reader, 2);
+    return at == NULL ? 0 : gb_load_be16(at);
+}
+
+static inline uint32_t gb_reader_be32(gb_reader *reader)
+{
+    const uint8_t *at = gb_reader_take(reader, 4);
+    return at == NULL ? 0 : gb_load_be32(at);
+}
+
+static inline uint64_t gb_reader_be64(gb_reader *reader)
+{
+    const uint8_t *at = gb_reader_take(reader, 8);
+    return at == NULL ? 0 : gb_load_be64(at);
+}
+
+
+static inline uint64_t gb_reader_varint(gb_reader *reader)
+{
+
+    if (reader->at != reader->end && *reader->at < 0x80) {
+        return *reader->at++;
+    }
+    uint64_t value = 0;
+    size_t size = 0;
+    if (gb_varint_decode(gb_reader_rest(reader), &value, &size) != GB_OK) {
+        gb_reader_fail(reader, GB_EMALFORMED);
+        return 0;
+    }
+    reader->at += size;
+    return value;
+}
+
+
+static inline gb_slice gb_reader_bytes(gb_reader *reader, size_t count)
+{
+    const uint8_t *at = count == 0 ? NULL : gb_reader_take(reader, count);
+    return gb_slice_make(at, at == NULL ? 0 : count);
+}
+
+
+
+static inline gb_err gb_reader_finish(gb_reader *reader)
+{
+    if (gb_reader_remaining(reader) != 0) {
+        gb_reader_fail(reader, GB_EMALFORMED);
+    }
+    return reader->err;
+}
+
+
+
+
+
+typedef struct gb_writer {
+    uint8_t *base;
+    size_t capacity;
+    size_t len;
+    bool is_overflowed;
+} gb_writer;
+
+
+static inline void gb_writer_init(gb_writer *writer, uint8_t *base, size_t capacity)
+{
+    writer->base = base;
+    writer->capacity = capacity;
+    writer->len = 0;
+    writer->is_overflowed = false;
+}
+
+static inline size_t gb_writer_remaining(const gb_writer *writer)
+{
+    return writer->is_overflowed ? 0 : writer->capacity - writer->len;
+}
+
+
+
+static inline uint8_t *gb_writer_reserve(gb_writer *writer, size_t count)
+{
+    if (writer->is_overflowed || count > writer->capacity - writer->len) {
+        writer->is_overflowed = true;
+        return NULL;
+    }
+    uint8_t *at = writer->base + writer->len;
+    writer->len += count;
+    return at;
+}
+
+static inline void gb_writer_u8(gb_writer *writer, uint8_t value)
+{
+    uint8_t *at = gb_writer_reserve(writer, 1);
+    if (at != NULL) {
+        at[0] = value;
+    }
+}
+
+static inline void gb_writer_be16(gb_writer *writer, uint16_t value)
+{
+    uint8_t *at = gb_writer_reserve(writer, 2);
+    if (at != NULL) {
+        gb_store_be16(at, value);
+    }
+}
+
+static inline void gb_writer_be32(gb_writer *writer, uint32_t value)
+{
+    uint8_t *at = gb_writer_reserve(writer, 4);
+    if (at != NULL) {
+        gb_store_be32(at, value);
+    }
+}
+
+static inline void gb_writer_be64(gb_writer *writer, uint64_t value)
+{
+    uint8_t *at = gb_writer_reserve(writer, 8);
+    if (at != NULL) {
+        gb_store_be64(at, value);
+    }
+}
+
+static inline void gb_writer_varint(gb_writer *writer, uint64_t value)
+{
+    uint8_t *at = gb_writer_reserve(writer, gb_varint_size(value));
+    if (at != NULL) {
+        (void)gb_varint_encode(at, value);
+    }
+}
+
+
+static inline void gb_writer_bytes(gb_writer *writer, gb_slice bytes)
+{
+    if (bytes.len == 0) {
+        return;
+    }
+    uint8_t *at = gb_writer_reserve(writer, bytes.len);
+    if (at != NULL) {
+        memcpy(at, bytes.base, bytes.len);
+    }
+}
+
+
+static inline void gb_writer_slice(gb_writer *writer, gb_slice bytes)
+{
+    size_t head = gb_varint_size(bytes.len);
+    size_t room = gb_writer_remaining(writer);
+    if (head > room || bytes.len > room - head) {
+        writer->is_overflowed = true;
+        return;
+    }
+    gb_writer_varint(writer, bytes.len);
+    gb_writer_bytes(writer, bytes);
+}
+
+
+static inline size_t gb_writer_slice_size(size_t len)
+{
+    return gb_varint_size(len) + len;
+}
+
+
+static inline gb_slice gb_writer_slice_of(const gb_writer *writer)
+{
+    return gb_slice_make(writer->base, writer->len);
+}
+
+#endif
+#line 1 "csrc/engine/shared/floors.h"
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_FLOORS_H
+#define GB_ENGINE_SHARED_FLOORS_H
+
+
+
+
+
+#define GB_FLOORS_MAX 8192u
+
+
+
+typedef struct gb_floors {
+    uint64_t common;
+    gb_buf keys;
+} gb_floors;
+
+void gb_floors_init(gb_floors *floors, const gb_allocator *allocator);
+void gb_floors_deinit(gb_floors *floors);
+
+
+void gb_floors_add(gb_floors *floors, gb_slice group, gb_slice key, uint64_t stamp);
+void gb_floors_add_all(gb_floors *floors, const gb_floors *other);
+
+void gb_floors_normalize(gb_floors *floors);
+
+
+uint64_t gb_floors_get(const gb_floors *floors, gb_slice group, gb_slice key);
+
+gb_err gb_floors_merge(gb_floors *floors, const gb_floors *other);
+
+void gb_floors_encode(const gb_floors *floors, gb_buf *out);
+
+bool gb_floors_read(gb_reader *reader, gb_floors *out);
+
+#endif
 #line 1 "csrc/engine/shared/stamped.h"
 
 
@@ -3579,71 +4053,6 @@ gb_write gb_write_view(const gb_record *record);
 gb_slice gb_write_encode(const gb_write *write, uint8_t *buffer);
 
 #endif
-#line 1 "csrc/platform/buf.h"
-
-
-#ifndef GB_PLATFORM_BUF_H
-#define GB_PLATFORM_BUF_H
-
-#include <stddef.h>
-#include <stdint.h>
-
-
-
-
-
-
-
-
-
-
-typedef struct gb_buf {
-    const gb_allocator *allocator;
-    uint8_t *base;
-    size_t len;
-    size_t capacity;
-    size_t limit;
-    gb_err err;
-} gb_buf;
-
-
-void gb_buf_init(gb_buf *buf, const gb_allocator *allocator, size_t limit);
-
-
-void gb_buf_deinit(gb_buf *buf);
-
-
-
-
-
-gb_err gb_buf_reserve(gb_buf *buf, size_t extra);
-
-
-
-uint8_t *gb_buf_extend(gb_buf *buf, size_t count);
-
-
-void gb_buf_append(gb_buf *buf, const void *bytes, size_t len);
-
-void gb_buf_append_slice(gb_buf *buf, gb_slice slice);
-void gb_buf_append_u8(gb_buf *buf, uint8_t value);
-void gb_buf_append_be16(gb_buf *buf, uint16_t value);
-void gb_buf_append_be32(gb_buf *buf, uint32_t value);
-void gb_buf_append_be64(gb_buf *buf, uint64_t value);
-
-
-void gb_buf_truncate(gb_buf *buf, size_t len);
-
-
-void gb_buf_consume(gb_buf *buf, size_t count);
-
-
-static inline gb_slice gb_buf_slice(const gb_buf *buf)
-{
-    return gb_slice_make(buf->base, buf->len);
-}
-
-#endif
 #line 1 "csrc/engine/shared/id_set.h"
 
 
@@ -3718,9 +4127,8 @@ static inline gb_id_range *gb_id_set_ranges(const gb_buf *set)
 
 
 
-#define GB_HISTORY_PROCESSES_MAX 65536u
 
-#define GB_HISTORY_AHEAD_MAX 200000u
+#define GB_HISTORY_PROCESSES_MAX 65536u
 
 typedef struct gb_history {
     gb_buf obsolete;
@@ -3728,12 +4136,11 @@ typedef struct gb_history {
     gb_time_us review_at;
     gb_time_us reviewed_at;
     uint64_t purged_until;
+    gb_floors floors;
 
 
     gb_buf unshared;
     uint32_t waiting_count;
-    uint32_t ahead_count;
-    uint64_t first_ahead;
     uint32_t outdated_count;
     uint32_t revived_count;
 } gb_history;
@@ -3748,7 +4155,7 @@ void gb_history_init(gb_history *history, const gb_allocator *allocator);
 void gb_history_deinit(gb_history *history);
 
 
-bool gb_history_is_deletion_ahead(const gb_engine *e, const gb_write *write);
+gb_err gb_history_raise_floors(gb_engine *e, const gb_write *summary);
 
 bool gb_history_excludes(const gb_engine *e, const gb_write *write);
 
@@ -3757,8 +4164,6 @@ gb_err gb_history_add_loser(gb_engine *e, gb_write_id id);
 void gb_history_review_later(gb_engine *e);
 
 void gb_history_review_soon(gb_engine *e);
-
-void gb_history_follow_clock(gb_engine *e);
 
 
 gb_err gb_history_review(gb_engine *e, gb_review_moment moment);
@@ -3957,6 +4362,7 @@ void gb_purge_hand_over(gb_engine *e);
 
 
 
+
 typedef enum gb_summary_kind {
     GB_SUMMARY_REPORT = 0,
     GB_SUMMARY_FULL = 1,
@@ -3967,6 +4373,7 @@ typedef struct gb_summary {
     uint64_t purged_until;
     gb_buf obsolete;
     gb_buf needed;
+    gb_floors floors;
 } gb_summary;
 
 void gb_summary_init(gb_summary *summary, gb_summary_kind kind, const gb_allocator *allocator);
@@ -4014,6 +4421,7 @@ void gb_report_publish(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/shared/values.h"
+
 
 
 
@@ -4089,7 +4497,6 @@ typedef struct gb_shared_values {
     uint64_t group_size_limit;
 
     uint64_t clock;
-    uint64_t least_stamp;
     gb_write_id last_id;
     uint64_t writes;
     uint64_t refused;
@@ -4179,8 +4586,6 @@ void gb_values_report_drops(const gb_engine *e, gb_record *const *records, size_
 
 
 gb_write_id gb_values_next_id(const gb_engine *e);
-
-uint64_t gb_values_next_stamp(const gb_engine *e);
 
 
 gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id first_id);
@@ -6675,372 +7080,6 @@ void gb_node_flush(gb_loop_task *task);
 void gb_node_notify(gb_node *node, const gb_event *event);
 
 void gb_node_publish_members(gb_node *node, gb_time_us now);
-
-#endif
-#line 1 "csrc/platform/varint.h"
-
-
-#ifndef GB_PLATFORM_VARINT_H
-#define GB_PLATFORM_VARINT_H
-
-#include <stddef.h>
-#include <stdint.h>
-
-
-
-
-
-
-#define GB_VARINT_SIZE_MAX 10
-
-
-static inline size_t gb_varint_size(uint64_t value)
-{
-    size_t size = 1;
-    while (value >= 0x80) {
-        value >>= 7;
-        size++;
-    }
-    return size;
-}
-
-
-static inline size_t gb_varint_encode(uint8_t *out, uint64_t value)
-{
-    size_t size = 0;
-    while (GB_UNLIKELY(value >= 0x80)) {
-        out[size++] = (uint8_t)(value | 0x80);
-        value >>= 7;
-    }
-    out[size++] = (uint8_t)value;
-    return size;
-}
-
-
-
-
-
-
-
-
-
-gb_err gb_varint_decode(gb_slice in, uint64_t *value, size_t *size);
-
-
-static inline uint64_t gb_zigzag_encode(int64_t value)
-{
-    uint64_t bits = (uint64_t)value;
-    return (bits << 1) ^ (0 - (bits >> 63));
-}
-
-static inline int64_t gb_zigzag_decode(uint64_t value)
-{
-    uint64_t bits = (value >> 1) ^ (0 - (value & 1));
-    int64_t result;
-    memcpy(&result, &bits, sizeof result);
-    return result;
-}
-
-#endif
-#line 1 "csrc/platform/bytes.h"
-
-
-#ifndef GB_PLATFORM_BYTES_H
-#define GB_PLATFORM_BYTES_H
-
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
-
-
-
-
-
-
-
-static inline uint16_t gb_load_be16(const uint8_t *at)
-{
-    return (uint16_t)((at[0] << 8) | at[1]);
-}
-
-static inline uint32_t gb_load_be32(const uint8_t *at)
-{
-    return ((uint32_t)at[0] << 24) | ((uint32_t)at[1] << 16) | ((uint32_t)at[2] << 8) | at[3];
-}
-
-static inline uint64_t gb_load_be64(const uint8_t *at)
-{
-    return ((uint64_t)gb_load_be32(at) << 32) | gb_load_be32(at + 4);
-}
-
-static inline void gb_store_be16(uint8_t *at, uint16_t value)
-{
-    at[0] = (uint8_t)(value >> 8);
-    at[1] = (uint8_t)value;
-}
-
-static inline void gb_store_be32(uint8_t *at, uint32_t value)
-{
-    gb_store_be16(at, (uint16_t)(value >> 16));
-    gb_store_be16(at + 2, (uint16_t)value);
-}
-
-static inline void gb_store_be64(uint8_t *at, uint64_t value)
-{
-    gb_store_be32(at, (uint32_t)(value >> 32));
-    gb_store_be32(at + 4, (uint32_t)value);
-}
-
-
-
-
-
-static inline void gb_copy(uint8_t *to, const uint8_t *from, size_t len)
-{
-    if (len > 64) {
-        memcpy(to, from, len);
-    } else if (len >= 32) {
-        memcpy(to, from, 32);
-        memcpy(to + len - 32, from + len - 32, 32);
-    } else if (len >= 16) {
-        memcpy(to, from, 16);
-        memcpy(to + len - 16, from + len - 16, 16);
-    } else if (len >= 8) {
-        memcpy(to, from, 8);
-        memcpy(to + len - 8, from + len - 8, 8);
-    } else if (len >= 4) {
-        memcpy(to, from, 4);
-        memcpy(to + len - 4, from + len - 4, 4);
-    } else if (len > 0) {
-        to[0] = from[0];
-        to[len / 2] = from[len / 2];
-        to[len - 1] = from[len - 1];
-    }
-}
-
-
-
-
-
-
-typedef struct gb_reader {
-    const uint8_t *at;
-    const uint8_t *end;
-    gb_err err;
-} gb_reader;
-
-static inline void gb_reader_init(gb_reader *reader, gb_slice bytes)
-{
-    reader->at = bytes.base;
-    reader->end = bytes.len == 0 ? bytes.base : bytes.base + bytes.len;
-    reader->err = GB_OK;
-}
-
-
-static inline void gb_reader_fail(gb_reader *reader, gb_err err)
-{
-    if (reader->err == GB_OK) {
-        reader->err = err;
-    }
-    reader->at = reader->end;
-}
-
-static inline size_t gb_reader_remaining(const gb_reader *reader)
-{
-    return (size_t)(reader->end - reader->at);
-}
-
-
-static inline gb_slice gb_reader_rest(const gb_reader *reader)
-{
-    return gb_slice_make(reader->at, gb_reader_remaining(reader));
-}
-
-
-static inline const uint8_t *gb_reader_take(gb_reader *reader, size_t count)
-{
-    if (count > gb_reader_remaining(reader)) {
-        gb_reader_fail(reader, GB_EMALFORMED);
-        return NULL;
-    }
-    const uint8_t *at = reader->at;
-    reader->at += count;
-    return at;
-}
-
-static inline uint8_t gb_reader_u8(gb_reader *reader)
-{
-    const uint8_t *at = gb_reader_take(reader, 1);
-    return at == NULL ? 0 : at[0];
-}
-
-static inline uint16_t gb_reader_be16(gb_reader *reader)
-{
-    const uint8_t *at = gb_reader_take(reader, 2);
-    return at == NULL ? 0 : gb_load_be16(at);
-}
-
-static inline uint32_t gb_reader_be32(gb_reader *reader)
-{
-    const uint8_t *at = gb_reader_take(reader, 4);
-    return at == NULL ? 0 : gb_load_be32(at);
-}
-
-static inline uint64_t gb_reader_be64(gb_reader *reader)
-{
-    const uint8_t *at = gb_reader_take(reader, 8);
-    return at == NULL ? 0 : gb_load_be64(at);
-}
-
-
-static inline uint64_t gb_reader_varint(gb_reader *reader)
-{
-
-    if (reader->at != reader->end && *reader->at < 0x80) {
-        return *reader->at++;
-    }
-    uint64_t value = 0;
-    size_t size = 0;
-    if (gb_varint_decode(gb_reader_rest(reader), &value, &size) != GB_OK) {
-        gb_reader_fail(reader, GB_EMALFORMED);
-        return 0;
-    }
-    reader->at += size;
-    return value;
-}
-
-
-static inline gb_slice gb_reader_bytes(gb_reader *reader, size_t count)
-{
-    const uint8_t *at = count == 0 ? NULL : gb_reader_take(reader, count);
-    return gb_slice_make(at, at == NULL ? 0 : count);
-}
-
-
-
-static inline gb_err gb_reader_finish(gb_reader *reader)
-{
-    if (gb_reader_remaining(reader) != 0) {
-        gb_reader_fail(reader, GB_EMALFORMED);
-    }
-    return reader->err;
-}
-
-
-
-
-
-typedef struct gb_writer {
-    uint8_t *base;
-    size_t capacity;
-    size_t len;
-    bool is_overflowed;
-} gb_writer;
-
-
-static inline void gb_writer_init(gb_writer *writer, uint8_t *base, size_t capacity)
-{
-    writer->base = base;
-    writer->capacity = capacity;
-    writer->len = 0;
-    writer->is_overflowed = false;
-}
-
-static inline size_t gb_writer_remaining(const gb_writer *writer)
-{
-    return writer->is_overflowed ? 0 : writer->capacity - writer->len;
-}
-
-
-
-static inline uint8_t *gb_writer_reserve(gb_writer *writer, size_t count)
-{
-    if (writer->is_overflowed || count > writer->capacity - writer->len) {
-        writer->is_overflowed = true;
-        return NULL;
-    }
-    uint8_t *at = writer->base + writer->len;
-    writer->len += count;
-    return at;
-}
-
-static inline void gb_writer_u8(gb_writer *writer, uint8_t value)
-{
-    uint8_t *at = gb_writer_reserve(writer, 1);
-    if (at != NULL) {
-        at[0] = value;
-    }
-}
-
-static inline void gb_writer_be16(gb_writer *writer, uint16_t value)
-{
-    uint8_t *at = gb_writer_reserve(writer, 2);
-    if (at != NULL) {
-        gb_store_be16(at, value);
-    }
-}
-
-static inline void gb_writer_be32(gb_writer *writer, uint32_t value)
-{
-    uint8_t *at = gb_writer_reserve(writer, 4);
-    if (at != NULL) {
-        gb_store_be32(at, value);
-    }
-}
-
-static inline void gb_writer_be64(gb_writer *writer, uint64_t value)
-{
-    uint8_t *at = gb_writer_reserve(writer, 8);
-    if (at != NULL) {
-        gb_store_be64(at, value);
-    }
-}
-
-static inline void gb_writer_varint(gb_writer *writer, uint64_t value)
-{
-    uint8_t *at = gb_writer_reserve(writer, gb_varint_size(value));
-    if (at != NULL) {
-        (void)gb_varint_encode(at, value);
-    }
-}
-
-
-static inline void gb_writer_bytes(gb_writer *writer, gb_slice bytes)
-{
-    if (bytes.len == 0) {
-        return;
-    }
-    uint8_t *at = gb_writer_reserve(writer, bytes.len);
-    if (at != NULL) {
-        memcpy(at, bytes.base, bytes.len);
-    }
-}
-
-
-static inline void gb_writer_slice(gb_writer *writer, gb_slice bytes)
-{
-    size_t head = gb_varint_size(bytes.len);
-    size_t room = gb_writer_remaining(writer);
-    if (head > room || bytes.len > room - head) {
-        writer->is_overflowed = true;
-        return;
-    }
-    gb_writer_varint(writer, bytes.len);
-    gb_writer_bytes(writer, bytes);
-}
-
-
-static inline size_t gb_writer_slice_size(size_t len)
-{
-    return gb_varint_size(len) + len;
-}
-
-
-static inline gb_slice gb_writer_slice_of(const gb_writer *writer)
-{
-    return gb_slice_make(writer->base, writer->len);
-}
 
 #endif
 #line 1 "csrc/codec/hello.h"
@@ -11019,12 +11058,18 @@ static inline gb_claim__adoption *gb_adoption_at(const gb_adoption *adoption, si
 bool gb_legacy_is_valid(const gb_write *write);
 
 
+static inline bool gb_legacy_only_marks(const gb_write *write)
+{
+    return write->type == GB_WRITE_MARK || (write->type == GB_WRITE_PURGE && write->stamp == 0);
+}
+
 void gb_legacy_add_marked(const gb_write *mark, gb_buf *set);
 
 bool gb_legacy_is_mark_in(const gb_write *mark, const gb_buf *set);
 
 
-bool gb_legacy_may_trust_marks(const gb_engine *e);
+
+bool gb_legacy_may_trust_marks(const gb_engine *e, const gb_summary *full);
 
 
 
@@ -11037,6 +11082,13 @@ void gb_legacy_spare_later_writes(const gb_shared_table *table, gb_summary *purg
 static inline bool gb_legacy_is_from_0_3(gb_write_id id)
 {
     return (id.process & GB_PROCESS_RECORDS_ALL) == 0;
+}
+
+
+
+static inline bool gb_legacy_is_below_purge(gb_write_id id)
+{
+    return id.process >> 62 == 3;
 }
 
 
@@ -29996,7 +30048,7 @@ static void advance_early_receipt__outbound(gb_engine *e, gb_outbound *call, gb_
     char text[SYNC_TEXT_SIZE];
 
 
-    bool is_missed_count = e->now >= call->deadline && call->needed > 0 && stage >= SYNC_JOINED;
+    bool is_missed_count = e->now >= call->deadline && call->needed > 0;
     if (is_missed_count || !is_early__outbound(e, stage, call->is_shared, call->needed)) {
         start_early_receipt__outbound(e, call);
     } else if (e->now >= call->deadline) {
@@ -39926,7 +39978,7 @@ static void read_table__adoption(const gb_engine *e, gb_adoption *adoption, gb_b
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&adoption->held, write.id);
-        } else if (write.type == GB_WRITE_MARK) {
+        } else if (gb_legacy_only_marks(&write)) {
             gb_legacy_add_marked(&write, marked);
         } else {
             add_claim__adoption(adoption, entry, &write);
@@ -41015,6 +41067,185 @@ gb_time_us gb_departed_work(gb_engine *e)
 #pragma pop_macro("RETURNED_TTL_MS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("FLOORS_SIZE_MAX")
+#undef FLOORS_SIZE_MAX
+#line 1 "csrc/engine/shared/floors.c"
+
+
+
+
+
+
+
+#include <stdlib.h>
+
+
+#define FLOORS_SIZE_MAX (32 * GB_MIB)
+
+typedef struct key_floor__floors {
+    uint64_t stamp;
+    uint32_t hash;
+} key_floor__floors;
+
+static key_floor__floors *floor_items__floors(const gb_floors *floors)
+{
+    return (key_floor__floors *)(void *)floors->keys.base;
+}
+
+static size_t floor_count__floors(const gb_floors *floors)
+{
+    return floors->keys.len / sizeof(key_floor__floors);
+}
+
+static uint32_t floor_hash__floors(gb_slice group, gb_slice key)
+{
+    uint64_t of_group = gb_hash_mix(gb_fnv1a(GB_FNV1A_BASIS, group));
+    return (uint32_t)gb_hash_mix(of_group + gb_fnv1a(GB_FNV1A_BASIS, key));
+}
+
+void gb_floors_init(gb_floors *floors, const gb_allocator *allocator)
+{
+    floors->common = 0;
+    gb_buf_init(&floors->keys, allocator, FLOORS_SIZE_MAX);
+}
+
+void gb_floors_deinit(gb_floors *floors)
+{
+    gb_buf_deinit(&floors->keys);
+}
+
+void gb_floors_add(gb_floors *floors, gb_slice group, gb_slice key, uint64_t stamp)
+{
+    const key_floor__floors item = {.stamp = stamp, .hash = floor_hash__floors(group, key)};
+    gb_buf_append(&floors->keys, &item, sizeof item);
+}
+
+void gb_floors_add_all(gb_floors *floors, const gb_floors *other)
+{
+    floors->common = gb_later_stamp(floors->common, other->common);
+    gb_buf_append_slice(&floors->keys, gb_buf_slice(&other->keys));
+    if (other->keys.err != GB_OK) {
+        floors->keys.err = other->keys.err;
+    }
+}
+
+static int compare_floor_hashes__floors(const void *a, const void *b)
+{
+    uint32_t x = ((const key_floor__floors *)a)->hash;
+    uint32_t y = ((const key_floor__floors *)b)->hash;
+    return (x > y) - (x < y);
+}
+
+static int compare_floor_stamps__floors(const void *a, const void *b)
+{
+    uint64_t x = ((const key_floor__floors *)a)->stamp;
+    uint64_t y = ((const key_floor__floors *)b)->stamp;
+    return (x > y) - (x < y);
+}
+
+
+static void compact_floors__floors(gb_floors *floors)
+{
+    key_floor__floors *items = floor_items__floors(floors);
+    size_t kept = 0;
+    qsort(items, floor_count__floors(floors), sizeof *items, compare_floor_hashes__floors);
+    for (size_t i = 0; i < floor_count__floors(floors); i++) {
+        if (kept > 0 && items[kept - 1].hash == items[i].hash) {
+            items[kept - 1].stamp = gb_later_stamp(items[kept - 1].stamp, items[i].stamp);
+        } else if (items[i].stamp > floors->common) {
+            items[kept++] = items[i];
+        }
+    }
+    gb_buf_truncate(&floors->keys, kept * sizeof *items);
+}
+
+void gb_floors_normalize(gb_floors *floors)
+{
+    if (floor_count__floors(floors) == 0) {
+        return;
+    }
+    compact_floors__floors(floors);
+    size_t count = floor_count__floors(floors);
+    if (count > GB_FLOORS_MAX) {
+        qsort(floor_items__floors(floors), count, sizeof(key_floor__floors), compare_floor_stamps__floors);
+        floors->common = floor_items__floors(floors)[count - GB_FLOORS_MAX - 1].stamp;
+        compact_floors__floors(floors);
+    }
+    GB_ASSERT(floor_count__floors(floors) <= GB_FLOORS_MAX);
+}
+
+uint64_t gb_floors_get(const gb_floors *floors, gb_slice group, gb_slice key)
+{
+    if (floor_count__floors(floors) == 0) {
+        return floors->common;
+    }
+    const key_floor__floors wanted = {.hash = floor_hash__floors(group, key)};
+    const key_floor__floors *found = bsearch(&wanted, floor_items__floors(floors), floor_count__floors(floors),
+                                     sizeof wanted, compare_floor_hashes__floors);
+    return found != NULL ? found->stamp : floors->common;
+}
+
+gb_err gb_floors_merge(gb_floors *floors, const gb_floors *other)
+{
+    gb_floors merged;
+    gb_floors_init(&merged, floors->keys.allocator);
+    gb_floors_add_all(&merged, floors);
+    gb_floors_add_all(&merged, other);
+    if (merged.keys.err != GB_OK) {
+        gb_floors_deinit(&merged);
+        return GB_ENOMEM;
+    }
+    gb_floors_normalize(&merged);
+    gb_floors_deinit(floors);
+    *floors = merged;
+    return GB_OK;
+}
+
+void gb_floors_encode(const gb_floors *floors, gb_buf *out)
+{
+    const key_floor__floors *items = floor_items__floors(floors);
+    uint64_t greatest = floors->common;
+    for (size_t i = 0; i < floor_count__floors(floors); i++) {
+        greatest = gb_later_stamp(greatest, items[i].stamp);
+    }
+    gb_buf_append_varint(out, floors->common);
+    gb_buf_append_varint(out, greatest);
+    gb_buf_append_varint(out, floor_count__floors(floors));
+    for (size_t i = 0; i < floor_count__floors(floors); i++) {
+        gb_buf_append_be32(out, items[i].hash);
+        gb_buf_append_varint(out, greatest - items[i].stamp);
+    }
+}
+
+bool gb_floors_read(gb_reader *reader, gb_floors *out)
+{
+    uint64_t common = gb_reader_varint(reader);
+    uint64_t greatest = gb_reader_varint(reader);
+    uint64_t count = gb_reader_varint(reader);
+    if (common > greatest || greatest > GB_STAMP_MAX || count > GB_FLOORS_MAX) {
+        return false;
+    }
+    uint32_t before = 0;
+    for (uint64_t i = 0; i < count; i++) {
+        uint32_t hash = gb_reader_be32(reader);
+        uint64_t distance = gb_reader_varint(reader);
+        if ((i > 0 && hash <= before) || distance >= greatest - common) {
+            return false;
+        }
+        if (out != NULL) {
+            const key_floor__floors item = {.stamp = greatest - distance, .hash = hash};
+            gb_buf_append(&out->keys, &item, sizeof item);
+        }
+        before = hash;
+    }
+    if (out != NULL) {
+        out->common = common;
+    }
+    return reader->err == GB_OK;
+}
+#pragma pop_macro("FLOORS_SIZE_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("LONG_PAUSE")
 #pragma push_macro("LONG_PAUSE_US_PER_ENTRY")
 #pragma push_macro("LOSERS_KEPT")
@@ -41046,6 +41277,7 @@ void gb_history_init(gb_history *history, const gb_allocator *allocator)
     gb_id_set_init(&history->obsolete, allocator);
     gb_id_set_init(&history->losers, allocator);
     gb_id_set_init(&history->unshared, allocator);
+    gb_floors_init(&history->floors, allocator);
 }
 
 void gb_history_deinit(gb_history *history)
@@ -41053,26 +41285,28 @@ void gb_history_deinit(gb_history *history)
     gb_buf_deinit(&history->obsolete);
     gb_buf_deinit(&history->losers);
     gb_buf_deinit(&history->unshared);
+    gb_floors_deinit(&history->floors);
 }
 
-bool gb_history_is_deletion_ahead(const gb_engine *e, const gb_write *write)
+gb_err gb_history_raise_floors(gb_engine *e, const gb_write *summary)
 {
-    return write->type == GB_VALUE_TOMBSTONE && write->stamp >= gb_values_next_stamp(e);
-}
-
-
-
-static bool is_excluded_by__history(const gb_engine *e, const gb_buf *obsolete, const gb_write *write)
-{
-    if (write->type == GB_WRITE_MARK) {
-        return gb_legacy_is_mark_in(write, obsolete);
+    gb_summary full;
+    gb_summary_init(&full, GB_SUMMARY_FULL, e->allocator);
+    if (summary->type == GB_WRITE_SUMMARY) {
+        gb_summary_decode(summary->value, &full);
+    } else {
+        gb_legacy_read_purge(summary, &full);
     }
-    return gb_id_set_has(obsolete, write->id) && !gb_history_is_deletion_ahead(e, write);
+    gb_err err = gb_floors_merge(&gb_values_of(e)->history.floors, &full.floors);
+    gb_summary_deinit(&full);
+    return err;
 }
 
 bool gb_history_excludes(const gb_engine *e, const gb_write *write)
 {
-    return is_excluded_by__history(e, &gb_values_of(e)->history.obsolete, write);
+    const gb_buf *obsolete = &gb_values_of(e)->history.obsolete;
+    return write->type == GB_WRITE_MARK ? gb_legacy_is_mark_in(write, obsolete)
+                                        : gb_id_set_has(obsolete, write->id);
 }
 
 void gb_history_review_later(gb_engine *e)
@@ -41087,14 +41321,6 @@ void gb_history_review_soon(gb_engine *e)
     gb_shared_values *v = gb_values_of(e);
     gb_time_us at = v->history.reviewed_at + v->table.count * SHORT_PAUSE_US_PER_ENTRY;
     v->history.review_at = earlier(v->history.review_at, at > e->now ? at : e->now);
-}
-
-void gb_history_follow_clock(gb_engine *e)
-{
-    const gb_history *h = &gb_values_of(e)->history;
-    if (h->ahead_count > 0 && h->first_ahead < gb_values_next_stamp(e)) {
-        gb_history_review_later(e);
-    }
 }
 
 gb_err gb_history_add_loser(gb_engine *e, gb_write_id id)
@@ -41246,7 +41472,7 @@ static bool is_unknown_to_purge__history(const review__history *r, const gb_shar
 }
 
 
-static void note_missed_purge__history(gb_engine *e, const review__history *r)
+static void count_revived__history(gb_engine *e, const review__history *r)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
@@ -41254,9 +41480,6 @@ static void note_missed_purge__history(gb_engine *e, const review__history *r)
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (gb_write_is_bookkeeping(&write) || gb_id_set_has(&r->obsolete, write.id)) {
             continue;
-        }
-        if (gb_values_is_own(e, write.id) && write.stamp <= r->purged_until) {
-            entry->has_lost_blind_write = true;
         }
         if (gb_write_is_value(&write) && gb_legacy_is_from_0_3(write.id) && v->has_restored &&
             is_unknown_to_purge__history(r, entry, &write)) {
@@ -41266,47 +41489,22 @@ static void note_missed_purge__history(gb_engine *e, const review__history *r)
 }
 
 
-
-static void delete_if_ahead__history(gb_engine *e, const gb_shared_entry *entry)
-{
-    const gb_write write = gb_write_view(gb_shared_record(entry));
-    gb_record *tombstone = NULL;
-    if (gb_write_is_value(&write) && write.stamp >= gb_values_next_stamp(e) &&
-        gb_history_excludes(e, &write) &&
-        gb_values_open_tombstone(e, gb_shared_record(entry), &tombstone) == GB_OK) {
-        (void)gb_values_put_derived(e, tombstone);
-        gb_record_release(e->allocator, tombstone);
-    }
-}
-
-
 static void sweep__history(gb_engine *e, const review__history *r)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_history *h = &v->history;
-    uint64_t last_ahead = 0;
     h->waiting_count = 0;
-    h->ahead_count = 0;
-    h->first_ahead = UINT64_MAX;
     h->outdated_count = 0;
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        delete_if_ahead__history(e, entry);
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (gb_history_excludes(e, &write)) {
             gb_values_remove(e, entry);
-        } else if (gb_history_is_deletion_ahead(e, &write)) {
-            h->ahead_count++;
-            h->first_ahead = earlier(h->first_ahead, write.stamp);
-            last_ahead = gb_later_stamp(last_ahead, write.stamp);
         } else if (gb_write_is_value(&write)) {
             h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
-        } else if (write.type == GB_WRITE_SUMMARY || write.type == GB_WRITE_PURGE) {
+        } else if (gb_write_is_bookkeeping(&write) && !gb_legacy_only_marks(&write)) {
             h->waiting_count += entry->is_adopted ? 0 : 1;
         }
-    }
-    if (h->ahead_count > GB_HISTORY_AHEAD_MAX && last_ahead < GB_STAMP_MAX / 4 * 3) {
-        v->least_stamp = last_ahead + 1;
     }
 }
 
@@ -41316,7 +41514,7 @@ static void apply__history(gb_engine *e, review__history *r)
     gb_history *h = &v->history;
     if (r->purged_until > h->purged_until && !v->is_restoring &&
         !atomic_load(&e->shared.is_synced)) {
-        note_missed_purge__history(e, r);
+        count_revived__history(e, r);
     }
     for (size_t i = 0; i < gb_adoption_count(&r->adoption); i++) {
         const gb_claim__adoption *claim = gb_adoption_at(&r->adoption, i);
@@ -41980,10 +42178,12 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("FIRST_TIME_PROCESS")
+#pragma push_macro("MARKS_KEPT")
 #pragma push_macro("MARK_BLOCK_IDS")
 #pragma push_macro("MARK_HEADER_SIZE")
 #pragma push_macro("PURGE_ROW_SIZE")
 #undef FIRST_TIME_PROCESS
+#undef MARKS_KEPT
 #undef MARK_BLOCK_IDS
 #undef MARK_HEADER_SIZE
 #undef PURGE_ROW_SIZE
@@ -42001,6 +42201,8 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 
 
 
+
+#define MARKS_KEPT 65536u
 #define MARK_BLOCK_IDS 1024u
 
 #define MARK_HEADER_SIZE 12u
@@ -42043,8 +42245,22 @@ static bool next_marked__legacy(const gb_write *mark, uint32_t *position, gb_wri
     return false;
 }
 
+static void add_collected_marks__legacy(const gb_write *purge, gb_buf *set)
+{
+    gb_summary summary;
+    gb_summary_init(&summary, GB_SUMMARY_FULL, set->allocator);
+    gb_legacy_read_purge(purge, &summary);
+    gb_id_set_add_all(set, &summary.obsolete);
+    gb_id_set_add(set, purge->id);
+    gb_summary_deinit(&summary);
+}
+
 void gb_legacy_add_marked(const gb_write *mark, gb_buf *set)
 {
+    if (mark->type == GB_WRITE_PURGE) {
+        add_collected_marks__legacy(mark, set);
+        return;
+    }
     gb_write_id id;
     for (uint32_t position = 0; next_marked__legacy(mark, &position, &id);) {
         gb_id_set_add(set, id);
@@ -42062,9 +42278,11 @@ bool gb_legacy_is_mark_in(const gb_write *mark, const gb_buf *set)
     return true;
 }
 
-bool gb_legacy_may_trust_marks(const gb_engine *e)
+bool gb_legacy_may_trust_marks(const gb_engine *e, const gb_summary *full)
 {
-    return e->sync.is_synced && !gb_holders_misses_member(e) && !gb_values_is_pulling(e);
+    bool are_needed = full->purged_until > 0 || gb_values_of(e)->bookkeeping_weight > MARKS_KEPT;
+    return are_needed && e->sync.is_synced && !gb_holders_misses_member(e) &&
+           !gb_values_is_pulling(e);
 }
 
 
@@ -42162,6 +42380,7 @@ void gb_legacy_read_purge(const gb_write *purge, gb_summary *out)
 {
     out->kind = GB_SUMMARY_FULL;
     out->purged_until = purge->stamp;
+    out->floors.common = purge->stamp;
     for (uint32_t row = 0; row < row_count__legacy(purge->value); row++) {
         if (cover_at__legacy(purge->value, row).process < FIRST_TIME_PROCESS) {
             read_row__legacy(purge->value, row, out);
@@ -42205,6 +42424,7 @@ bool gb_legacy_read_stored(gb_delta *delta)
     return !gb_slice_equal(delta->key, gb_slice_from_str("partial"));
 }
 #pragma pop_macro("FIRST_TIME_PROCESS")
+#pragma pop_macro("MARKS_KEPT")
 #pragma pop_macro("MARK_BLOCK_IDS")
 #pragma pop_macro("MARK_HEADER_SIZE")
 #pragma pop_macro("PURGE_ROW_SIZE")
@@ -42430,7 +42650,7 @@ void gb_purge_postpone(gb_purge_plan *plan)
 
 static bool has_too_many_deletions__purge(const gb_shared_values *v)
 {
-    return v->tombstone_count > v->tombstone_limit + v->history.ahead_count;
+    return v->tombstone_count > v->tombstone_limit;
 }
 
 static bool is_over_limits__purge(const gb_shared_values *v)
@@ -42440,11 +42660,6 @@ static bool is_over_limits__purge(const gb_shared_values *v)
 }
 
 
-
-static bool is_purgeable__purge(const gb_engine *e, const gb_write *write)
-{
-    return write->type == GB_VALUE_TOMBSTONE && !gb_history_is_deletion_ahead(e, write);
-}
 
 static int compare_stamps__purge(const void *a, const void *b)
 {
@@ -42465,7 +42680,7 @@ static gb_err find_purge_end__purge(const gb_engine *e, uint64_t *end)
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (is_purgeable__purge(e, &write)) {
+        if (write.type == GB_VALUE_TOMBSTONE) {
             stamps[count++] = write.stamp;
         }
     }
@@ -42485,13 +42700,16 @@ static void read_entries__purge(const gb_engine *e, uint64_t end, gb_summary *fu
     uint64_t waiting_weight = 0;
     gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
     for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (is_purgeable__purge(e, &write) && write.stamp < end) {
+        const gb_record *record = gb_shared_record(entry);
+        const gb_write write = gb_write_view(record);
+        if (write.type == GB_VALUE_TOMBSTONE && write.stamp < end) {
+            gb_floors_add(&full->floors, gb_record_group(record), gb_record_key(record),
+                          write.stamp);
             gb_id_set_add(&full->obsolete, write.id);
             full->purged_until = gb_later_stamp(full->purged_until, write.stamp);
         } else if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&full->needed, write.id);
-        } else if (write.type == GB_WRITE_MARK) {
+        } else if (gb_legacy_only_marks(&write)) {
             gb_legacy_add_marked(&write, gb_is_lane_mark(&write) ? &full->obsolete : marked);
         } else if (entry->is_adopted) {
             gb_id_set_add(&full->obsolete, write.id);
@@ -42522,11 +42740,12 @@ static gb_err write_full_summary__purge(gb_engine *e)
     gb_id_set_init(&marked, e->allocator);
     full.purged_until = v->history.purged_until;
     read_entries__purge(e, end, &full, &marked);
-    if (is_over_limits__purge(v) && gb_legacy_may_trust_marks(e)) {
+    if (is_over_limits__purge(v) && gb_legacy_may_trust_marks(e, &full)) {
         gb_id_set_subtract(&marked, &full.needed);
         gb_id_set_add_all(&full.obsolete, &marked);
     }
     gb_id_set_add_all(&full.obsolete, &v->history.obsolete);
+    gb_floors_add_all(&full.floors, &v->history.floors);
     gb_summary_normalize(&full);
     gb_err err = gb_values_write_summary(e, &full, gb_values_next_id(e));
     gb_summary_deinit(&full);
@@ -42939,16 +43158,21 @@ void gb_summary_init(gb_summary *summary, gb_summary_kind kind, const gb_allocat
     *summary = (gb_summary){.kind = kind};
     gb_id_set_init(&summary->obsolete, allocator);
     gb_id_set_init(&summary->needed, allocator);
+    gb_floors_init(&summary->floors, allocator);
 }
 
 void gb_summary_deinit(gb_summary *summary)
 {
     gb_buf_deinit(&summary->obsolete);
     gb_buf_deinit(&summary->needed);
+    gb_floors_deinit(&summary->floors);
 }
 
 gb_err gb_summary_error(const gb_summary *summary)
 {
+    if (summary->floors.keys.err != GB_OK) {
+        return summary->floors.keys.err;
+    }
     return summary->obsolete.err != GB_OK ? summary->obsolete.err : summary->needed.err;
 }
 
@@ -42957,18 +43181,13 @@ void gb_summary_normalize(gb_summary *summary)
     gb_id_set_normalize(&summary->obsolete);
     gb_id_set_normalize(&summary->needed);
     gb_id_set_subtract(&summary->needed, &summary->obsolete);
-}
-
-static void append_varint__summary(gb_buf *out, uint64_t number)
-{
-    uint8_t bytes[GB_VARINT_SIZE_MAX];
-    gb_buf_append(out, bytes, gb_varint_encode(bytes, number));
+    gb_floors_normalize(&summary->floors);
 }
 
 static void append_run__summary(gb_buf *out, run_state__summary state, uint32_t length)
 {
     if (length > 0) {
-        append_varint__summary(out, (uint64_t)length << RUN_STATE_BITS | state);
+        gb_buf_append_varint(out, (uint64_t)length << RUN_STATE_BITS | state);
     }
 }
 
@@ -42989,7 +43208,10 @@ static bool comes_first__summary(const gb_id_range *a, const gb_id_range *b)
 void gb_summary_encode(const gb_summary *summary, gb_buf *out)
 {
     gb_buf_append_u8(out, (uint8_t)summary->kind);
-    append_varint__summary(out, summary->purged_until);
+    gb_buf_append_varint(out, summary->purged_until);
+    if (summary->kind == GB_SUMMARY_FULL) {
+        gb_floors_encode(&summary->floors, out);
+    }
     size_t obsolete_at = 0;
     size_t needed_at = 0;
     const gb_id_range *before = NULL;
@@ -43045,6 +43267,9 @@ static bool read_summary__summary(gb_slice bytes, gb_summary *head, gb_summary *
     head->kind = kind == GB_SUMMARY_FULL ? GB_SUMMARY_FULL : GB_SUMMARY_REPORT;
     head->purged_until = gb_reader_varint(&reader);
     if (reader.err != GB_OK || kind > GB_SUMMARY_FULL || head->purged_until > GB_STAMP_MAX) {
+        return false;
+    }
+    if (kind == GB_SUMMARY_FULL && !gb_floors_read(&reader, sets != NULL ? &sets->floors : NULL)) {
         return false;
     }
     bool is_first = true;
@@ -43747,7 +43972,6 @@ static void advance_clock__values(gb_engine *e, uint64_t stamp)
 void gb_values_remove(gb_engine *e, gb_shared_entry *entry)
 {
     gb_shared_values *v = gb_values_of(e);
-    advance_clock__values(e, gb_shared_winner(entry).stamp);
     on_change__values(e, gb_shared_record(entry), NULL);
     gb_shared_remove(&v->table, entry);
     v->needs_rescan = true;
@@ -43792,8 +44016,7 @@ static bool beats__values(const gb_record *record, const gb_write *write, const 
 
 static gb_err note_loser__values(gb_engine *e, gb_write_id loser, gb_write_id winner)
 {
-
-    if (gb_id_set_has(&gb_values_of(e)->history.obsolete, loser)) {
+    if (gb_legacy_is_below_purge(loser) && !gb_values_is_own(e, winner)) {
         return GB_OK;
     }
     if (gb_values_is_own(e, loser) || gb_values_is_own(e, winner)) {
@@ -43823,7 +44046,7 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
     if (err != GB_OK) {
         return err;
     }
-    if (gb_values_of(e)->history.waiting_count > 0 || gb_history_is_deletion_ahead(e, write)) {
+    if (gb_values_of(e)->history.waiting_count > 0) {
         gb_history_review_later(e);
     }
     if (has_rival && gb_values_is_own(e, rival) && !atomic_load(&e->shared.is_synced)) {
@@ -43846,6 +44069,9 @@ static gb_err merge_bookkeeping__values(gb_engine *e, const gb_record *record, c
     }
     if (gb_history_excludes(e, write) || (*entry != NULL && !beats__values(record, write, *entry))) {
         return GB_OK;
+    }
+    if (head.kind == GB_SUMMARY_FULL && gb_history_raise_floors(e, write) != GB_OK) {
+        return GB_ENOMEM;
     }
     gb_err err = gb_values_put(e, entry, record);
     if (err != GB_OK) {
@@ -44017,7 +44243,6 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         at = earlier(at, gb_departed_work(e));
         at = earlier(at, v->table.changed_at);
     }
-    gb_history_follow_clock(e);
     return earlier(at, v->history.review_at);
 }
 
@@ -44048,8 +44273,7 @@ static void check_entries__values_check(const gb_engine *e, const gb_shared_valu
         GB_ASSERT(gb_shared_find_for(&v->table, record) == entry);
         GB_ASSERT(entry->copy_count <= GB_SHARED_COPIES_NOTED);
         GB_ASSERT(!entry->is_adopted || gb_write_is_bookkeeping(&write));
-
-        GB_ASSERT(write.type == GB_VALUE_TOMBSTONE || !gb_history_excludes(e, &write));
+        GB_ASSERT(!gb_history_excludes(e, &write));
         gb_values_count(&counted, record, 1);
     }
     GB_ASSERT(count == v->table.count && count <= GB_SHARED_ENTRIES_MAX);
@@ -44243,7 +44467,12 @@ bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key
 {
     const gb_shared_values *v = gb_values_of(e);
     const gb_shared_entry *entry = v != NULL ? gb_shared_find(&v->table, group, key) : NULL;
-    return entry != NULL && entry->has_lost_blind_write;
+    if (entry == NULL) {
+        return false;
+    }
+    const gb_write write = gb_write_view(gb_shared_record(entry));
+    bool is_below_floor = write.stamp <= gb_floors_get(&v->history.floors, group, key);
+    return entry->has_lost_blind_write || (is_below_floor && gb_values_is_own(e, write.id));
 }
 
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
@@ -44264,8 +44493,10 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("FLOOR_FOLLOWED_MAX")
 #pragma push_macro("OWN_ENTRIES_MAX")
 #pragma push_macro("SMALL_VALUE_SIZE")
+#undef FLOOR_FOLLOWED_MAX
 #undef OWN_ENTRIES_MAX
 #undef SMALL_VALUE_SIZE
 #line 1 "csrc/engine/shared/values_write.c"
@@ -44281,6 +44512,8 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
 
 
 #define OWN_ENTRIES_MAX (GB_SHARED_ENTRIES_MAX - 50000u)
+
+#define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
 #define SMALL_VALUE_SIZE 256u
 
 gb_err gb_values_set_flag(gb_engine *e, const char *group_name, const char *name, bool is_set)
@@ -44428,20 +44661,23 @@ static gb_err check_limits__values_write(const gb_shared_values *v, const gb_wri
 }
 
 
-
-uint64_t gb_values_next_stamp(const gb_engine *e)
+static uint64_t stamp_for_write__values_write(const gb_engine *e, gb_slice group, gb_slice key,
+                                const gb_write *held)
 {
     const gb_shared_values *v = gb_values_of(e);
     uint64_t wall = gb_values_wall_us(e);
-    uint64_t stamp = gb_later_stamp(wall, v->least_stamp);
+    uint64_t beaten = earlier(gb_floors_get(&v->history.floors, group, key), FLOOR_FOLLOWED_MAX);
+    if (held != NULL) {
+        beaten = gb_later_stamp(beaten, held->stamp);
+    }
+
     if (v->clock <= wall + GB_SHARED_CLOCK_LEAD_MAX) {
-        stamp = gb_later_stamp(stamp, v->clock + 1);
+        beaten = gb_later_stamp(beaten, v->clock);
     }
-    if (v->history.purged_until <= wall + GB_SHARED_CLOCK_LEAD_MAX ||
-        GB_PLANTED(GB_PLANTED_PURGE_SPREADS_CLOCK)) {
-        stamp = gb_later_stamp(stamp, v->history.purged_until + 1);
+    if (GB_PLANTED(GB_PLANTED_PURGE_SPREADS_CLOCK)) {
+        beaten = gb_later_stamp(beaten, v->history.purged_until);
     }
-    return stamp;
+    return gb_later_stamp(wall, beaten + 1);
 }
 
 static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice key, gb_write *write,
@@ -44467,7 +44703,7 @@ static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice
         v->refused++;
         return err;
     }
-    write->stamp = gb_later_stamp(gb_values_next_stamp(e), held != NULL ? held->stamp + 1 : 0);
+    write->stamp = stamp_for_write__values_write(e, full_group, key, held);
     write->writer = engine_name(e);
     write->id = gb_values_next_id(e);
     write->written_ms = gb_values_wall_us(e) / 1000;
@@ -44475,11 +44711,8 @@ static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
     err = publish__values_write(e, full_group, key, write, ttl_ms);
-    bool may_have_lost =
-        write->stamp <= v->history.purged_until && !atomic_load(&e->shared.is_synced);
-    entry = may_have_lost ? gb_shared_find(&v->table, full_group, key) : entry;
     if (err == GB_OK && entry != NULL) {
-        entry->has_lost_blind_write = may_have_lost;
+        entry->has_lost_blind_write = false;
     }
     if (err == GB_EKEYS) {
         v->refused++;
@@ -44532,6 +44765,7 @@ gb_err gb_engine_delete_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_
 {
     return write_shared__values_write(e, now, group, key, GB_VALUE_TOMBSTONE, gb_slice_make(NULL, 0), 0, info);
 }
+#pragma pop_macro("FLOOR_FOLLOWED_MAX")
 #pragma pop_macro("OWN_ENTRIES_MAX")
 #pragma pop_macro("SMALL_VALUE_SIZE")
 #pragma GCC diagnostic pop
@@ -44686,6 +44920,8 @@ bool gb_engine_punch_route(const gb_engine *e, uint64_t id, uint64_t *carrier, b
     return true;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("FIRST_CHECK")
 #pragma push_macro("FIRST_HOME_PAUSE")
@@ -45069,8 +45305,6 @@ gb_time_us reachability_due(gb_engine *e)
 #pragma pop_macro("SECOND_HOME_PAUSE")
 #pragma pop_macro("STRANGER_DELAY")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("ATTEMPTS_MAX")
 #pragma push_macro("HANDSHAKE_TIME")
@@ -55295,6 +55529,8 @@ void gb_node_init_conns(gb_node *node)
     gb_conn_set_init(&node->net, node->loop, &owner, node);
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/detection.c"
 
@@ -55357,8 +55593,6 @@ bool gb_node_run_detector(gb_node *node, gb_time_us now)
     return has_acted;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/diagnostics.c"
 
@@ -60468,6 +60702,12 @@ void gb_buf_append_be64(gb_buf *buf, uint64_t value)
     if (at != NULL) {
         gb_store_be64(at, value);
     }
+}
+
+void gb_buf_append_varint(gb_buf *buf, uint64_t value)
+{
+    uint8_t bytes[GB_VARINT_SIZE_MAX];
+    gb_buf_append(buf, bytes, gb_varint_encode(bytes, value));
 }
 
 void gb_buf_truncate(gb_buf *buf, size_t len)
