@@ -132,19 +132,8 @@ let package = Package(
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
             ],
-            resources: [
-                .embedInCode("Resources/api.js"),
-                .embedInCode("Resources/charts.js"),
-                .embedInCode("Resources/cluster.js"),
-                .embedInCode("Resources/dom.js"),
-                .embedInCode("Resources/icon.svg"),
-                .embedInCode("Resources/index.html"),
-                .embedInCode("Resources/openapi.json"),
-                .embedInCode("Resources/page.css"),
-                .embedInCode("Resources/page.js"),
-                .embedInCode("Resources/values.js"),
-                .embedInCode("Resources/views.js"),
-            ],
+            // scripts/embed-page turns these into Swift.
+            exclude: ["Resources"],
             swiftSettings: swiftSettings
         ),
         // What `gofer node` adds to the library: services, checks, DNS, handlers and the file service.

@@ -185,14 +185,23 @@ class PageTests(BrowserCase):
 
     def test_a_refused_token_is_asked_for_again(self):
         page = self.page
-        self.open(self.place.found("n1", *HTTP, *token_arguments(self.place)))
+        node = self.place.found("n1", *HTTP, *token_arguments(self.place))
+        # The icon has the page's origin, but no script that could use or clear the token.
+        page.open(f"http://{http_address(node)}/icon.svg")
         # A loopback server needs no token, but it refuses a wrong one with the same status.
         page.run("sessionStorage.setItem('token', 'revoked-0123456789abcdef')")
-        page.call("/refresh", {})
+        self.open(node)
         page.expect("#verdict", "needs a token")
+        requests_after_a_change_of_tabs = """const original = fetch, urls = [];
+            window.fetch = (url, options) => { urls.push(url); return original(url, options); };
+            document.dispatchEvent(new Event('visibilitychange'));
+            return [...urls];"""
+        self.assertEqual(page.run(requests_after_a_change_of_tabs), [])
         page.expect("#census", "refused the token")
         self.assertEqual(page.texts("#members tr"), [])
-        page.type("#token:focus", READER + ENTER)
+        # The selector :focus would also depend on whether the browser's window has the focus yet.
+        self.assertEqual(page.run("return document.activeElement.id"), "token")
+        page.type("#token", READER + ENTER)
         page.expect("#verdict", "Healthy")
         self.assertEqual(page.texts("#login"), [])
         stored = page.run("return [sessionStorage.token, localStorage.length, document.cookie, location.search]")

@@ -12,16 +12,16 @@ enum Page {
     /// The route of each file, by path.
     static var routes: [String: Route] {
         [
-            "/": self.file(PackageResources.index_html, "text/html"),
-            "/icon.svg": self.file(PackageResources.icon_svg, "image/svg+xml"),
-            "/page.css": self.file(PackageResources.page_css, "text/css"),
-            "/api.js": self.file(PackageResources.api_js, "text/javascript"),
-            "/charts.js": self.file(PackageResources.charts_js, "text/javascript"),
-            "/cluster.js": self.file(PackageResources.cluster_js, "text/javascript"),
-            "/dom.js": self.file(PackageResources.dom_js, "text/javascript"),
-            "/page.js": self.file(PackageResources.page_js, "text/javascript"),
-            "/values.js": self.file(PackageResources.values_js, "text/javascript"),
-            "/views.js": self.file(PackageResources.views_js, "text/javascript"),
+            "/": self.file(EmbeddedFiles.index_html, "text/html"),
+            "/icon.svg": self.file(EmbeddedFiles.icon_svg, "image/svg+xml"),
+            "/page.css": self.file(EmbeddedFiles.page_css, "text/css"),
+            "/api.js": self.file(EmbeddedFiles.api_js, "text/javascript"),
+            "/charts.js": self.file(EmbeddedFiles.charts_js, "text/javascript"),
+            "/cluster.js": self.file(EmbeddedFiles.cluster_js, "text/javascript"),
+            "/dom.js": self.file(EmbeddedFiles.dom_js, "text/javascript"),
+            "/page.js": self.file(EmbeddedFiles.page_js, "text/javascript"),
+            "/values.js": self.file(EmbeddedFiles.values_js, "text/javascript"),
+            "/views.js": self.file(EmbeddedFiles.views_js, "text/javascript"),
         ]
     }
 

@@ -135,7 +135,8 @@ function connect() {
   follow(own.signal, fail).catch(fail);
 }
 
-document.addEventListener("visibilitychange", connect);
+// A user who fetches a token from another tab must find the prompt unchanged.
+document.addEventListener("visibilitychange", () => { if (!outage?.needsToken || hasToken()) connect(); });
 document.addEventListener("click", (event) => {
   const isInGraph = event.target.closest("#graph");
   const name = event.target.closest("[data-member]")?.dataset.member ?? (isInGraph ? memberAt(event) : undefined);

@@ -59,7 +59,7 @@ struct Site: Sendable {
         routes["/metrics"] = Route(.probe, .task { _ in await metrics.response() })
         routes["/v1/prometheus-targets"] = Route(.read, .task { PrometheusTargets.response(to: $0, on: node) })
         routes["/v1/prometheus-service-targets"] = Route(.read, .task { PrometheusTargets.serviceResponse(to: $0, on: node) })
-        routes["/v1/openapi.json"] = Route(.read, .immediate { _ in HTTPResponse(json: PackageResources.openapi_json) })
+        routes["/v1/openapi.json"] = Route(.read, .immediate { _ in HTTPResponse(json: EmbeddedFiles.openapi_json) })
         for verb in ClientVerb.overHTTP {
             let isRead = ClientVerb.readOnly.contains(verb)
             routes["/v1/\(verb.rawValue)"] = Route(isRead ? .read : .write, .verb(verb), methods: isRead ? [.GET, .HEAD, .POST] : [.POST])
