@@ -7,10 +7,16 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
 # Builds of all scripts share these folders; each kind of build has its own, so that none undoes another's work.
 swift_scratch="$root/.build"
-# The package and the Swift example share it; a cached manifest would be that of whichever was built last.
+# Other packages are built there too; a cached manifest would be that of whichever was built last.
 swift_options=(--scratch-path "$swift_scratch" --disable-build-manifest-caching)
 # Debug information takes time to build, and no test reads it. Stack traces still have function names.
 swift_options+=(-debug-info-format none)
+# The demo and the tests share one build without optimisation. It has SwiftPM's release configuration, because that compiles each
+# module in one piece, which is the cheapest way to compile everything once.
+plain_scratch="$root/.build-demo"
+plain_options=(--scratch-path "$plain_scratch" --disable-build-manifest-caching -debug-info-format none
+    -c release -Xswiftc -Onone -Xcc -O0 -Xswiftc -enable-testing -Xswiftc -no-emit-module-separately-wmo
+    -Xswiftc -Xfrontend -Xswiftc -disable-llvm-verify)
 tested_swift=6.3
 c_scratch="$root/.build-c"
 lint_scratch="$root/.build-lint"
@@ -22,6 +28,29 @@ die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
 print_help() { sed -n '1,2d; /^#/!q; s/^# \{0,1\}//p' "$root/scripts/${0##*/}"; }
 # refuse MESSAGE: for a wrong command line.
 refuse() { printf '%s: %s; see %s --help\n' "${0##*/}" "$*" "$0" >&2; exit 64; }
+
+# show_progress LABEL LOG: runs until it is killed, or the script ends.
+show_progress() {
+    local begin=$SECONDS shown=$SECONDS pause=300
+    [ ! -t 2 ] || pause=20
+    while sleep 1 2>/dev/null && kill -0 $$ 2>/dev/null; do
+        [ $((SECONDS - shown)) -ge $pause ] || continue
+        shown=$SECONDS
+        printf '  %s, %d s so far  %.60s\n' "$1" $((SECONDS - begin)) "$(tail -n 1 "$2" | tr -cd ' -~')" >&2
+    done
+}
+
+# with_progress LABEL LOG COMMAND…: appends the command's output to the log, and shows the last line of that from time to time.
+with_progress() {
+    local progress_pid progress_status=0
+    show_progress "$1" "$2" >/dev/null 9>&- &
+    progress_pid=$!
+    disown "$progress_pid"
+    "${@:3}" >>"$2" 2>&1 || progress_status=$?
+    # With another signal, a shell that has only just been forked would run the script's traps.
+    kill -KILL "$progress_pid" 2>/dev/null || true
+    return $progress_status
+}
 
 # The clang beside swift has the sanitizers' runtimes and libFuzzer, and is there where no `cc` is.
 find_toolchain() {
@@ -39,11 +68,21 @@ treat_warnings_as_errors() {
     export GOFERBROKE_WARNINGS_AS_ERRORS=${GOFERBROKE_WARNINGS_AS_ERRORS:-$is_tested}
 }
 
-# build_dependent_package FOLDER OPTION…: builds a package that depends on this one, in the shared build folder.
-# It gets this package's pins, because other versions of the dependencies would be compiled again on each switch.
-build_dependent_package() {
-    cp "$root/Package.resolved" "$1/" && swift build --package-path "$@" "${swift_options[@]}"
+# The compiler is about a tenth faster with the allocator that `gofer` needs anyway. macOS ignores the variable.
+build_swift() { LD_PRELOAD=libmimalloc.so swift build "$@"; }
+
+# Warnings must not stop a newcomer's demo, and other flags would compile everything again. So they are errors only in CI.
+build_plain() {
+    local -x GOFERBROKE_WARNINGS_AS_ERRORS=${GOFERBROKE_WARNINGS_AS_ERRORS:-0}
+    [ "${CI:-}" = true ] || GOFERBROKE_WARNINGS_AS_ERRORS=0
+    build_swift "${plain_options[@]}" "$@"
 }
+
+plain_path() { echo "$plain_scratch/release/$1"; }
+
+# build_dependent_package FOLDER OPTION…: builds a package that depends on this one, with the modules of build_plain.
+# It gets this package's pins, because other versions of the dependencies would be compiled again on each switch.
+build_dependent_package() { cp "$root/Package.resolved" "$1/" && build_plain --package-path "$@"; }
 
 # import_options BUILD-FOLDER MODULE: prints, one on each line, the options that a Swift tool needs to import a module of a debug build.
 # They come from SwiftPM's build plan, because only that lists the module maps of all C dependencies.
@@ -89,6 +128,8 @@ need_packages() {
         has_package "$package" || missing+=("$package")
     done
     [ ${#missing[@]} -gt 0 ] || return 0
+    [ "$(id -u)" = 0 ] || command -v sudo >/dev/null ||
+        die "system packages are missing; run this as root: apt-get install --no-install-recommends ${missing[*]}"
     say "installing system packages with apt-get: ${missing[*]}"
     # Debian would start these as unauthenticated servers on all addresses. The tests need only the programs.
     for package in serf prometheus haproxy nginx caddy unbound; do
@@ -99,35 +140,32 @@ need_packages() {
         as_root systemctl mask "$package.service" >>"$log" 2>&1 || die "systemctl mask $package.service failed, see $log"
     done
     if ! compgen -G '/var/lib/apt/lists/*_Packages*' >/dev/null; then
-        as_root apt-get update -q </dev/null >>"$log" 2>&1 || die "apt-get update failed, see $log"
+        with_progress apt-get "$log" as_root apt-get update -q </dev/null || die "apt-get update failed, see $log"
     fi
-    install_packages "${missing[@]}" >>"$log" 2>&1 && return 0
+    with_progress apt-get "$log" install_packages "${missing[@]}" && return 0
     # Lists may be older than the packages on the servers.
-    as_root apt-get update -q </dev/null >>"$log" 2>&1 || die "apt-get update failed, see $log"
-    install_packages "${missing[@]}" >>"$log" 2>&1 || die "apt-get install ${missing[*]} failed, see $log"
+    with_progress apt-get "$log" as_root apt-get update -q </dev/null || die "apt-get update failed, see $log"
+    with_progress apt-get "$log" install_packages "${missing[@]}" || die "apt-get install ${missing[*]} failed, see $log"
 }
+
+make_venv() { python3 -m venv --clear "$1" && "$1/bin/pip" install --disable-pip-version-check "$2"; }
 
 # need_pip_package VENV NAME VERSION: installs a tool that Debian 12 lacks into a virtual environment of its own.
 need_pip_package() {
     local venv=$1 name=$2 version=$3
     ! "$venv/bin/python" -c "import importlib.metadata as m; exit(m.version('$name') != '$version')" 2>/dev/null || return 0
     say "installing $name $version with pip into $venv"
-    python3 -m venv --clear "$venv" && "$venv/bin/pip" install --quiet --disable-pip-version-check "$name==$version" ||
-        die "cannot install $name $version; check that pip can reach its package index"
+    mkdir -p "${venv%/*}"
+    with_progress pip "$venv.log" make_venv "$venv" "$name==$version" ||
+        die "cannot install $name $version; check that pip can reach its package index, and see $venv.log"
 }
 
 # The versions are pinned so that a new release cannot fail the tests.
 need_ruff() { need_pip_package "$lint_scratch/venv" ruff 0.17.8; }
 need_gunicorn() { need_pip_package "$c_scratch/gunicorn" gunicorn 27.0.1; }
+need_opentelemetry_proto() { need_pip_package "$c_scratch/opentelemetry" opentelemetry-proto 1.46.2; }
+need_py_consul() { need_pip_package "$c_scratch/py-consul" py-consul 1.8.0; }
 need_zig() { need_pip_package "$c_scratch/zig" ziglang 0.13.0; }
 
 # What is built on: libuv, c-ares, OpenSSL, and for the executable mimalloc and ldns.
 demo_packages=(libuv1-dev libc-ares-dev libssl-dev libmimalloc-dev libldns-dev)
-# What the tests use beside it: the build of the C core, as users make it and with ninja, its formatter, integration tests, the check
-# of goferbroke.pc, hosts made of network namespaces, the stacks of a run that is stuck, counts of instructions, the ABI check, the linters,
-# an independent TLS peer, a name server, a tool that empties the tables of a NAT router, Serf, whose scripts must run unchanged,
-# what the Go and Python packages are built with, and the consumers of the metrics, the web page and the OpenAPI file,
-# an HTTP client, two proxies, two DNS clients, a tracer of system calls, and a model checker.
-test_packages=(cmake gcc make ninja-build clang-format python3 pkgconf iproute2 nftables elfutils valgrind abigail-tools
-    clang-tidy shellcheck mypy python3-venv openssl dnsmasq-base conntrack serf golang-go python3-dev patchelf
-    prometheus chromium chromium-driver fonts-dejavu-core python3-jsonschema curl haproxy nginx-light bind9-dnsutils dnsperf strace spin)

@@ -28,6 +28,8 @@ jobs:
           fetch-depth: 0 # the compatibility checks build earlier releases
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: scripts/demo
+        env:
+          GOFERBROKE_WARNINGS_AS_ERRORS: 1 # as in the tests, which share this build
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v6

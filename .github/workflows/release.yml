@@ -30,7 +30,7 @@ jobs:
         with:
           fetch-depth: 0 # with all tags
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: scripts/test packages
+      - run: scripts/setup
       - name: Both tags were pushed, and they are the version of the sources
         run: git show-ref --verify "refs/tags/sdk/go/$GITHUB_REF_NAME" && scripts/release --check "${GITHUB_REF_NAME#v}"
       - run: scripts/test package package-install

@@ -23,6 +23,10 @@ GOFER = os.path.abspath(os.environ.get("GOFER", ROOT / ".build/release/gofer"))
 PATIENCE = float(os.environ.get("PATIENCE", "30"))
 # Seeds the random test data. Ports stay unseeded, so that concurrent runs choose different ones.
 SEED = int(os.environ.get("GB_TEST_SEED", "1"))
+# A folder for the output of all processes. scripts/test removes it unless the stage fails.
+NODE_LOGS = os.environ.get("GB_NODE_LOGS")
+SAVED_LINES_MAX = 10_000
+SAVED_LINE_LENGTH_MAX = 2_000
 
 
 def wait_until(condition, what, seconds=PATIENCE):
@@ -176,7 +180,8 @@ class Place:
 
     awaits_former_members = False
 
-    def __init__(self):
+    def __init__(self, name="shared-by-a-class"):
+        self.name = name
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="gb-"))
         (self.folder / "run").mkdir(mode=0o700)
         self.environment = {k: v for k, v in os.environ.items() if not k.startswith("GOFERBROKE_") or k == "GOFERBROKE_LIBRARY"}
@@ -194,7 +199,16 @@ class Place:
             for pipe in (process.popen.stdout, process.popen.stdin):
                 if pipe is not None:
                     pipe.close()
+        if NODE_LOGS and self.processes:
+            self.save_logs(pathlib.Path(NODE_LOGS, self.name, self.folder.name))
         shutil.rmtree(self.folder, ignore_errors=True)
+
+    def save_logs(self, folder):
+        folder.mkdir(parents=True, exist_ok=True)
+        for number, process in enumerate(self.processes, 1):
+            name = re.sub(r"[^\w-]", "_", str(getattr(process, "name", "process")))[:40]
+            lines = [str(process.popen.args), *(line for _, line in process.lines[-SAVED_LINES_MAX:])]
+            (folder / f"{number}-{name}.log").write_text("".join(line[:SAVED_LINE_LENGTH_MAX] + "\n" for line in lines))
 
     def file(self, name, text):
         path = self.folder / name
@@ -271,7 +285,7 @@ class Case(unittest.TestCase):
     """A test with a place of its own."""
 
     def setUp(self):
-        self.place = Place()
+        self.place = Place(self.id())
         self.addCleanup(self.place.close)
 
     def assert_exit(self, answer, code, *words):

@@ -23,7 +23,10 @@ run_unit() {
         else
             status=1
             counted 0 1 0
+            repeat_with ${GB_TEST_EMULATOR:+"$GB_TEST_EMULATOR"} "$c_scratch/$folder/${words[0]}" "${words[@]:1}"
         fi
+        [[ $output != *FAILED* ]] ||
+            sed -nE 's/^FAILED ([^ ]+).*/\1/p' <<<"$output" | repeat_each ${GB_TEST_EMULATOR:+"$GB_TEST_EMULATOR"} "$c_scratch/$folder/${words[0]}"
     done
     return $status
 }
@@ -37,20 +40,45 @@ build_asan() { configure asan -DGB_SANITIZE=address,undefined && cmake --build "
 
 build_tsan() { configure tsan -DGB_SANITIZE=thread && cmake --build "$c_scratch/tsan" --target system_tests; }
 
-# The gate runs the unit tests under the sanitizers, so only a long run builds and runs them once more with this compiler.
+# build_user TARGET…: the build that users make, with the system's compiler and generator.
 build_user() {
-    local targets=(--target goferbroke goferbroke_static)
-    [ "${is_long:?}" = no ] || targets=()
-    env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR="${GOFERBROKE_WARNINGS_AS_ERRORS:?}" && cmake --build "$c_scratch/user" -j "$jobs" "${targets[@]}"
+    env -u CC cmake -S cmake -B "$c_scratch/user" -DGB_WERROR="${GOFERBROKE_WARNINGS_AS_ERRORS:?}" &&
+        cmake --build "$c_scratch/user" -j "$jobs" --target "$@"
 }
 
-# Builds ahead for c-asan, c-tsan and c-install. Their tests depend on real time and run alone, but the builds can overlap with other work.
-stage_c-build() { build_asan && build_tsan && build_user; }
+stage_c-build() { build_user all; }
+
+# run_area AREA: most tests with sockets wait more than they compute, so several processes share them.
+run_area() {
+    local names index shares=() width=$jobs
+    [[ " ${system_tests[*]} " != *" test_$1 "* ]] || width=4
+    mapfile -t names < <("$c_scratch/user/test_$1" --list | grep -vE "^($(slow_tests c))")
+    [ ${#names[@]} -gt 0 ] || die "test_$1 lists no test"
+    for index in "${!names[@]}"; do shares[index % width]+=" ${names[index]}"; done
+    in_parallel run_share "${shares[@]/#/test_$1}"
+}
+
+# run_share PROGRAM TEST…: each in a process of its own, so that a crash names its test.
+run_share() {
+    local names=("${@:2}")
+    run_unit user "${names[@]/#/$1 }"
+}
+
+# The library as users get it. The c-asan stage runs these tests again with sanitizers, and the slow ones too.
+stage_c-unit() {
+    local areas=("$quick_area") area status=0
+    [ -n "$quick_area" ] || mapfile -t areas < <(c_areas)
+    has_passed c-build || build_user "${areas[@]/#/test_}" || return 1
+    for area in "${areas[@]}"; do run_area "$area" || status=1; done
+    return $status
+}
+
+# The tests of c-asan and c-tsan depend on real time, but their builds can overlap with other work.
+stage_sanitizers-build() { build_asan && build_tsan; }
 
 stage_c-asan() {
     export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1 UBSAN_OPTIONS=print_stacktrace=1
     local pure process status=0
-    build_asan || return 1
     # The layers below runtime only compute. They use the CPU that the other tests leave free while they wait.
     mapfile -t pure < <(unit_programs asan | grep -vxFf <(printf '%s\n' "${system_tests[@]}"))
     (renice -n 19 -p "$BASHPID" && run_unit asan "${pure[@]}") >"$logs/c-asan-pure.out" 2>&1 &
@@ -62,7 +90,6 @@ stage_c-asan() {
 }
 
 stage_c-tsan() {
-    build_tsan || return 1
     run_unit tsan "${system_tests[@]}"
 }
 
@@ -73,14 +100,11 @@ check_without_tls() {
         run_unit without-tls "test_tls tls_text."
 }
 
-# The build that users make, with the system's compiler and generator, its own tests through ctest, and the installed package used
-# from outside.
+# The installed package used from outside. A long run also runs all unit tests through ctest.
 stage_c-install() {
     local tests=(--exclude-regex '^unit_')
     [ "$is_long" = no ] || tests=()
-    build_user || return 1
     ctest --test-dir "$c_scratch/user" --output-on-failure --no-tests=error "${tests[@]}" || return 1
     scripts/symbols "$c_scratch/user/libgoferbroke.a" || return 1
-    check_without_tls || return 1
-    cmake --install "$c_scratch/user" --prefix "$c_scratch/installed"
+    check_without_tls
 }

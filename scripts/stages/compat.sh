@@ -4,7 +4,7 @@
 # shellcheck shell=bash
 
 # Set by scripts/lib.sh.
-: "${root:?}" "${c_scratch:?}" "${swift_scratch:?}" "${swift_options:?}"
+: "${root:?}" "${c_scratch:?}"
 
 declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a [0.3]=5a3caa1 [0.4]=764f594)
 # The sources and builds of each release. They never change, so they are made once.
@@ -115,9 +115,9 @@ compare_constants() {
         diff "$compat_scratch"/constants-{released,today}
 }
 
-# run_swift_program PACKAGE PRODUCT LINE: a debug build, which reuses the modules of the swift-build stage.
+# run_swift_program PACKAGE PRODUCT LINE: reuses the modules of the swift-build stage.
 run_swift_program() {
-    GOFERBROKE_PATH=$root build_dependent_package "$1" --product "$2" && prints "$3" "$swift_scratch/debug/$2"
+    GOFERBROKE_PATH=$root build_dependent_package "$1" --product "$2" && prints "$3" "$(plain_path "$2")"
 }
 
 # The program is copied, because it needs a module that points to this checkout.
@@ -180,11 +180,10 @@ stage_compat-build() {
 
 stage_compat() {
     local status=0 released_node=
-    export GOFER=${GOFER:-$(release_path gofer)} PYTHONDONTWRITEBYTECODE=1
-    [ -x "$GOFER" ] || stage_gofer || return 1
-    has_passed sdks-build || (stage_sdks-build) || return 1
+    GOFER=$(optimised_gofer)
+    export GOFER
     rm -rf "$compat_scratch"
-    install_library "$root" "$c_scratch/user" "$today" && git_works || return 1
+    cmake --install "$c_scratch/user" --prefix "$today" && git_works || return 1
 
     check_release 0.4 || status=1
     check_release 0.3 || status=1
@@ -195,7 +194,7 @@ stage_compat() {
     # Last, because its Swift program turns on a trait of swift-configuration, and each switch compiles that package again.
     check_release 0.1 || status=1
     [ ! -x "$releases/0.1/node" ] || released_node=$releases/0.1/node
-    RELEASED_C_NODE=$released_node timeout 600 python3 Tests/integration/run.py test_compatibility || status=1
+    RELEASED_C_NODE=$released_node run_suite integration 600 test_compatibility || status=1
     return $status
 }
 

@@ -6,7 +6,6 @@ readonly consul_programs=(consul=1.7.3 traefik=3.7.1 prometheus=2.34.0)
 
 stage_consul-api() {
     local venv=${c_scratch:?}/py-consul
-    need_pip_package "$venv" py-consul 1.8.0
     PATH=$venv/bin:$PATH integration_tests test_consul
 }
 

@@ -28,11 +28,10 @@ released_deb() {
 
 stage_deployment() {
     local old unpacked=$root/.build-package/unpacked
-    need_packages "${log:?}" debootstrap e2fsprogs qemu-system-x86 systemd
     find_compose || die "cannot install Docker Compose; put docker-compose or micromamba on the PATH"
     has_passed package || scripts/package || return 1
     old=${RELEASED_DEB:-$(released_deb)} || return 1
     mkdir -p "$unpacked" && dpkg-deb --extract dist/gofer_*.deb "$unpacked" || return 1
-    GOFER=$unpacked/usr/bin/gofer RELEASED_DEB=$old PYTHONDONTWRITEBYTECODE=1 \
-        timeout 3600 python3 Tests/integration/run.py test_deployment test_watchdog test_systemd_files
+    GOFER=$unpacked/usr/bin/gofer RELEASED_DEB=$old \
+        run_suite integration 3600 test_deployment test_watchdog test_systemd_files
 }

@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 # Set by scripts/lib.sh.
-: "${root:?}" "${swift_scratch:?}"
+: "${root:?}"
 
 readonly tutorial_code=$root/Sources/GoferBroke/GoferBroke.docc/Tutorial/Code
 readonly tutorial_package=$root/.build-docs/tutorial
@@ -17,7 +17,7 @@ build_tutorial_step() {
 }
 
 run_tutorial() {
-    timeout 120 "$swift_scratch/debug/Shop" >"$tutorial_package/output.txt" &&
+    timeout 120 "$(plain_path Shop)" >"$tutorial_package/output.txt" &&
         diff -u "$tutorial_code/output.txt" "$tutorial_package/output.txt"
 }
 

@@ -64,7 +64,6 @@ stage_fuzz-build() {
 # All programs, two at a time.
 stage_fuzz() {
     local status=0 name names good=0 bad=0
-    has_passed fuzz-build || stage_fuzz-build || return 1
     names="configuration $(cd Tests/c/fuzz && printf '%s\n' fuzz_*.c | sed 's/^fuzz_//; s/\.c$//')"
     corpora=$(mktemp -d)
     make_corpora "$names" || return 1
@@ -78,6 +77,7 @@ fuzz_one NAME || echo failed >\"\$logs/fuzz-NAME.failed\""
             rm "$logs/fuzz-$name.failed"
             bad=$((bad + 1)) status=1
             tail -n 40 "$logs/fuzz-$name.log"
+            sed -n 's/.*Test unit written to //p' "$logs/fuzz-$name.log" | repeat_each "$c_scratch/fuzz/fuzz_$name"
         else
             good=$((good + 1))
         fi

@@ -19,10 +19,8 @@ find_kubernetes() {
 
 stage_kubernetes() {
     local python=python3
-    need_packages "${log:?}" python3-yaml dnsmasq-base openssl
     # Only Debian's Python sees python3-yaml, and another one may come first on the PATH.
     "$python" -c 'import yaml' 2>/dev/null || python=/usr/bin/python3
     find_kubernetes || say "skipped: cannot install Kubernetes; put micromamba, or kube-apiserver, kubectl and etcd, on the PATH"
-    GOFER=${GOFER:-$(release_path gofer)} PYTHONDONTWRITEBYTECODE=1 timeout 1800 \
-        "$python" Tests/integration/run.py test_kubernetes_api test_kubernetes_pods
+    run_suite integration 1800 test_kubernetes_api test_kubernetes_pods
 }

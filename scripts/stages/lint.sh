@@ -48,7 +48,7 @@ check_exempt_list() {
 # A header is checked as a file of its own. So clang-tidy needs no header filter, and it stays silent about exempt headers.
 # A caller may set the array tidy_options.
 lint_c() {
-    # The gate runs every check, but stops the static analyser earlier in each function, which takes a quarter of the time.
+    # CI runs every check, but stops the static analyser earlier in each function, which takes a quarter of the time.
     local depth=(-Xclang -analyzer-config -Xclang max-nodes=15000)
     [ "${is_long:?}" = no ] || depth=()
     printf '%s\0' "$@" | xargs -0 -r -P "$(nproc)" -I FILE clang-tidy --quiet "${tidy_options[@]}" FILE -- -x c -std=gnu11 "${depth[@]}" \
@@ -84,7 +84,6 @@ run_linter() {
 
 stage_lint() {
     local file status=0 c=() c_sdks=() python=() typed_python=() shell=()
-    need_ruff
     while read -r file; do
         case $(language_of "$file") in
         c) if [[ $file == sdk/* ]]; then c_sdks+=("$file"); else c+=("$file"); fi ;;

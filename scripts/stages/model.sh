@@ -3,9 +3,9 @@
 # shellcheck shell=bash
 
 stage_model() {
-    if [ "${is_long:?}" = yes ]; then
-        scripts/model long
-    else
-        scripts/model
-    fi
+    local output searches=()
+    [ "${is_long:?}" = no ] || searches=(long)
+    captured scripts/model "${searches[@]}" && return 0
+    sed -nE 's/^FAIL ([^:]+):.*/\1/p' "$output" | repeat_each scripts/model
+    return 1
 }

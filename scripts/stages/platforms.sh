@@ -32,13 +32,12 @@ cross_compile() {
 
 stage_cross() {
     local target status=0
-    need_zig
     rm -rf "$c_scratch/cross"
     copy_library_headers "$c_scratch/cross/include" || return 1
     for target in "${cross_targets[@]}"; do
         check "the core compiles for $target" cross_compile "$target" || status=1
     done
-    # Also after swift-build: other packages are built in the same folder, and replace its build plan.
+    # darwin-check reads the plan of a debug build.
     swift build "${swift_options[@]:?}" || return 1
     scripts/darwin-check "${swift_scratch:?}/debug" \
         --headers "$(find "$c_scratch/zig" -type d -name any-macos-any)" "$c_scratch/cross/include" || status=1
@@ -73,11 +72,10 @@ build_arm64() {
 # Emulation does not test memory ordering: QEMU keeps that of the host.
 stage_arm64() {
     local programs status=0
-    need_packages "${log:?}" gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
     fetch_arm64_libraries "$c_scratch/arm64-libraries" && build_arm64 "$c_scratch/arm64-libraries" || return 1
     mapfile -t programs < <(unit_programs arm64)
     GB_TEST_EMULATOR=qemu-aarch64 run_unit arm64 "${programs[@]}" || status=1
-    GOFER=${GOFER:-$(release_path gofer)} C_DRIVER=$c_scratch/arm64/emulated-driver CONFORMANCE_JOBS=2 PYTHONDONTWRITEBYTECODE=1 \
-        timeout 900 python3 Tests/conformance/run.py '[c]' || status=1
+    C_DRIVER=$c_scratch/arm64/emulated-driver CONFORMANCE_JOBS=2 \
+        run_suite conformance 900 '[c]' || status=1
     return $status
 }

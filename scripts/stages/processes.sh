@@ -5,72 +5,62 @@
 # Most that the tests with hosts may take; 80 are usual.
 readonly hosts_seconds=240
 
-integration_tests() { GOFER=$(release_path gofer) PYTHONDONTWRITEBYTECODE=1 timeout 1200 python3 Tests/integration/run.py "$@"; }
+# run_suite FOLDER SECONDS NAME…: runs Tests/FOLDER/run.py. On SIGTERM it removes its namespaces; only then it may be killed.
+run_suite() {
+    local output runner=("${python:-python3}" "Tests/$1/run.py")
+    local -x GOFER=$(optimised_gofer)
+    [ -z "${ONLY_CHECK:-}" ] || return 0
+    captured timeout -k 15 "$2" "${runner[@]}" "${@:3}" && return 0
+    # A name may be followed by the parameters of a subtest. The failure of a class reads "setUpClass (NAME)".
+    sed -nE 's/^=== (setUp|tearDown)\w+ \((.*)\)/\2/p; s/^=== (unittest.loader._FailedTest.)?([^ ]+).*/\2/p' "$output" | repeat_each "${runner[@]}"
+    return 1
+}
 
-# integration_lane NAME ARGUMENT…: at a lower priority than the tests that measure time
-integration_lane() { renice -n 10 -p "$BASHPID" >/dev/null && integration_tests "${@:2}" >"$logs/integration-$1.out" 2>&1; }
+integration_tests() { run_suite integration 1200 "$@"; }
 
-# Most modules wait more than they compute, so they run in three lanes. Those that load the CPU or need port 8081 run alone afterwards.
+# The modules that scripts/test runs, in lanes, because they wait more than they compute. The integration stage has all others.
+readonly main_modules=('test_cluster test_life test_commands test_messaging' 'test_shared test_confirmations test_services' test_manual)
+
+stage_processes() { GOFER=$(plain_path gofer) in_parallel integration_tests "${main_modules[@]}"; }
+
+# integration_lane ARGUMENT…: at a lower priority than the tests that measure time
+integration_lane() { renice -n 10 -p "$BASHPID" >/dev/null && integration_tests "$@"; }
+
+# The modules that load the CPU or need port 8081 run alone at the end.
 stage_integration() {
-    local process processes=() status=0
-    local timed=(test_cluster test_life test_refusals) pages=(test_manual test_command_lines)
-    local alone=(test_bench test_simulate test_stalled_clients)
-    integration_lane pages "${pages[@]}" &
-    processes+=($!)
-    integration_lane others --except "${timed[@]}" "${pages[@]}" "${alone[@]}" &
-    processes+=($!)
+    local process status=0 timed=(test_refusals test_command_lines test_handlers) alone=(test_bench test_simulate test_stalled_clients)
+    in_parallel integration_lane "--except ${main_modules[*]} ${timed[*]} ${alone[*]}" &
+    process=$!
     integration_tests "${timed[@]}" || status=1
-    for process in "${processes[@]}"; do wait "$process" || status=1; done
-    cat "$logs"/integration-{pages,others}.out
+    wait "$process" || status=1
     integration_tests "${alone[@]}" || status=1
     return $status
 }
 
-# hosts_lane NUMBER CLASS…: in a process of its own, so that what only waits waits at the same time
-hosts_lane() {
-    local number=$1
-    shift
-    # On SIGTERM it removes its namespaces; only then it may be killed.
-    GOFER=$(release_path gofer) PYTHONDONTWRITEBYTECODE=1 timeout -k 15 "$hosts_seconds" \
-        python3 Tests/integration/run.py "${@/#/test_hosts.}" >"$logs/hosts-$number.log" 2>&1
-}
+hosts_lane() { run_suite integration "$hosts_seconds" "${@/#/test_hosts.}"; }
 
 # Each node on a host of its own: network namespaces, which need root; where they can't be made each test counts as skipped.
 stage_hosts() {
-    local class index process processes=() status=0
+    local class status=0
     local lanes=("SilentHostTests RestartTests" "OneWayTests MeasureTests MoveTests" "PartitionTests StopTests LossTests")
     for class in $(sed -n 's/^class \(.*Tests\)(.*/\1/p' Tests/integration/test_hosts.py); do
         [[ " ${lanes[*]} " == *" $class "* ]] || { say "$class runs in no lane"; status=1; }
     done
-    for index in "${!lanes[@]}"; do
-        # shellcheck disable=SC2086
-        hosts_lane "$index" ${lanes[index]} &
-        processes+=($!)
-    done
-    for process in "${processes[@]}"; do wait "$process" || status=1; done
-    cat "$logs"/hosts-[012].log
+    in_parallel hosts_lane "${lanes[@]}" || status=1
     return $status
 }
 
 # Routers, NAT and DNS in network namespaces. These tests mostly wait, so each class runs in a process of its own, all at once.
 # Classes named Slow… run only in a long run.
 stage_networks() {
-    local module class lane lanes=(test_dns test_dns_hosts) process processes=() lane_logs=() status=0 tries=2 seconds=240
+    local module class lanes=(test_dns test_dns_hosts) tries=2 seconds=240
     [ "$is_long" = no ] || tries=20 seconds=900
     for module in test_nat test_network_faults test_networks; do
         for class in $(sed -n 's/^class \(.*Tests\)(.*/\1/p' "Tests/integration/$module.py"); do
             [[ $is_long = no && $class = Slow* ]] || lanes+=("$module.$class")
         done
     done
-    for lane in "${lanes[@]}"; do
-        lane_logs+=("$logs/networks-$lane.log")
-        GOFER=$(release_path gofer) NAT_TRIES=${NAT_TRIES:-$tries} PYTHONDONTWRITEBYTECODE=1 timeout -k 15 "$seconds" \
-            python3 Tests/integration/run.py "$lane" >"${lane_logs[-1]}" 2>&1 &
-        processes+=($!)
-    done
-    for process in "${processes[@]}"; do wait "$process" || status=1; done
-    cat "${lane_logs[@]}"
-    return $status
+    NAT_TRIES=${NAT_TRIES:-$tries} in_parallel run_suite "${lanes[@]/#/integration $seconds }"
 }
 
 # 256 MB to eight hosts on links of 100 Mbit/s. It measures time, so it runs alone, and only in a long run.
@@ -85,7 +75,7 @@ stage_dns-load() { integration_tests test_dns_load; }
 # What 10,000 service instances cost. Only in a long run.
 stage_catalog-load() {
     local program=$c_scratch/catalog_spread
-    build_user && cc -O2 -I include Tests/c/load/catalog_spread.c -L "$c_scratch/user" -lgoferbroke -o "$program" &&
+    cc -O2 -I include Tests/c/load/catalog_spread.c -L "$c_scratch/user" -lgoferbroke -o "$program" &&
         LD_LIBRARY_PATH=$c_scratch/user "$program" && integration_tests test_catalog_load
 }
 
@@ -98,7 +88,6 @@ stage_thousand() { integration_tests test_thousand; }
 # The recipes of docs/SERVICES.md with real proxies and resolvers. Only in a long run.
 stage_service-recipes() {
     local unpacked=$c_scratch/systemd-resolved package
-    need_packages "${log:?}" caddy unbound
     # Installing systemd-resolved would replace this machine's resolver, so it is only unpacked.
     if [ ! -x "$unpacked/lib/systemd/systemd-resolved" ] && command -v apt-get >/dev/null; then
         mkdir -p "$unpacked" && (cd "$unpacked" && apt-get download -q libsystemd-shared systemd-resolved) || return 1
@@ -109,35 +98,41 @@ stage_service-recipes() {
 
 # Each as its README says: against the installed library; the Swift one as a package of its own.
 stage_examples() {
-    local mode=debug
-    [ -d "$c_scratch/installed" ] || stage_c-install || return 1
-    [ -x "$(release_path gofer)" ] || stage_gofer || return 1
+    local programs=$plain_scratch/release
+    cmake --install "$c_scratch/user" --prefix "$c_scratch/installed" || return 1
     cmake -S Examples/c -B "$c_scratch/example" -G Ninja -DCMAKE_C_COMPILER="$CC" -DCMAKE_C_FLAGS=-Werror \
         -DCMAKE_PREFIX_PATH="$c_scratch/installed" && cmake --build "$c_scratch/example" || return 1
-    # A debug build reuses the modules of the swift-build stage.
-    [ "$is_long" = no ] || mode=release
-    build_dependent_package Examples/swift -c "$mode" -j "$jobs" || return 1
+    if [ "$is_long" = no ]; then
+        build_dependent_package Examples/swift || return 1
+    else
+        programs=$swift_scratch/release
+        cp Package.resolved Examples/swift/ && build_swift --package-path Examples/swift -c release "${swift_options[@]}" || return 1
+    fi
     local library
     library=$(find "$c_scratch/installed" -name libgoferbroke.so.0.1 | head -n 1)
-    GOFER=$(release_path gofer) C_NODE="$c_scratch/example/node" SWIFT_EXAMPLES=$swift_scratch/$mode \
-        GOFERBROKE_LIBRARY="$library" PYTHONDONTWRITEBYTECODE=1 timeout 600 python3 Tests/integration/run.py test_examples
+    C_NODE="$c_scratch/example/node" SWIFT_EXAMPLES=$programs \
+        GOFERBROKE_LIBRARY="$library" run_suite integration 600 test_examples
 }
 
 # Examples/shop through restarts, scaling and kills. Only in a long run.
 stage_shop() {
-    cp Package.resolved Examples/shop/prices/ && GOFER=$(release_path gofer) Examples/shop/run --build || return 1
+    cp Package.resolved Examples/shop/prices/ && GOFER=$(optimised_gofer) Examples/shop/run --build || return 1
     PRICES=$swift_scratch/debug/Prices STOREFRONT=$c_scratch/storefront GUNICORN=$c_scratch/gunicorn/bin/gunicorn \
         PYTHONPATH=sdk/python/src integration_tests test_shop
 }
 
 stage_demo() {
-    local obstacle
-    GOFER=$(release_path gofer) scripts/demo && GOFER=$(release_path gofer) scripts/demo --secure || return 1
-    GOFER=$(release_path gofer) scripts/demo --uses || return 1
-    obstacle=$(PYTHONPATH=Tests/integration python3 -B -c 'import network; print(network.obstacle() or "")') || return 1
+    local obstacle status=0
+    export GOFER=$(plain_path gofer)
+    check demo scripts/demo || status=1
+    check "demo --secure" scripts/demo --secure || status=1
+    check "demo --uses" scripts/demo --uses || status=1
+    obstacle=$(PYTHONPATH=Tests/integration python3 -c 'import network; print(network.obstacle() or "")') || return 1
     if [ -n "$obstacle" ]; then
         say "skipped: scripts/demo --nat: $obstacle"
+        counted 0 0 1
     else
-        GOFER=$(release_path gofer) scripts/demo --nat
+        check "demo --nat" scripts/demo --nat || status=1
     fi
+    return $status
 }

@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 # Set by scripts/lib.sh.
-: "${c_scratch:?}" "${swift_options:?}"
+: "${swift_scratch:?}" "${swift_options:?}"
 
 readonly slow_list=Tests/slow.txt
 # Empty: all areas.
@@ -16,44 +16,25 @@ swift_areas() { basename -a -s Tests Tests/*Tests; }
 choose_quick_area() {
     # shellcheck disable=SC2034
     if quick_area=$(c_areas | grep -xF -e "$1"); then
-        plan=(packages c-quick)
+        plan=(c-unit)
     elif quick_area=$(swift_areas | grep -ixF -e "$1" -e "GoferBroke$1"); then
-        plan=(packages swift-quick)
+        plan=(swift-quick)
     else
         refuse "unknown area \"$1\"; the areas are $({ c_areas && swift_areas; } | paste -sd ' ')"
     fi
 }
 
-# slow_tests KIND: a regular expression for the tests of that kind that only the gate runs.
+# slow_tests KIND: a regular expression for the tests of that kind in the list of slow ones.
 slow_tests() { sed -n "s/^$1 //p" "$slow_list" | paste -sd '|'; }
 
-# Most tests with sockets wait more than they compute, so each test gets a process, and several share a core.
-quick_unit() {
-    local width=${jobs:?}
-    [[ " ${system_tests[*]:?} " != *" $1 "* ]] || width=$((jobs * 4))
-    export c_scratch
-    export -f run_unit counted
-    # shellcheck disable=SC2016
-    "$c_scratch/quick/$1" --list | grep -vE "^($(slow_tests c))" |
-        xargs -r -n 1 -P "$width" "$BASH" -c 'run_unit quick "$0 $1"' "$1"
-}
-
-stage_c-quick() {
-    local areas=("$quick_area") area status=0
-    [ -n "$quick_area" ] || mapfile -t areas < <(c_areas)
-    configure quick -DCMAKE_BUILD_TYPE=Debug -DCMAKE_C_FLAGS=-O1 &&
-        cmake --build "$c_scratch/quick" --target "${areas[@]/#/test_}" || return 1
-    for area in "${areas[@]}"; do quick_unit "test_$area" || status=1; done
-    return $status
-}
-
+# It has a debug build of its own, which compiles only the files that a change affects.
 # One target at a time, because tests that only compute would starve those that wait in real time.
 stage_swift-quick() {
     local areas=("$quick_area") area status=0
     [ -n "$quick_area" ] || mapfile -t areas < <(swift_areas)
-    stage_swift-build || return 1
+    build_swift --build-tests "${swift_options[@]}" || return 1
     for area in "${areas[@]}"; do
-        swift_tests "${swift_options[@]}" --skip-build --filter "^${area}Tests\\." --skip "$(slow_tests swift)" || status=1
+        swift_tests "$swift_scratch/debug" --filter "^${area}Tests\\." --skip "$(slow_tests swift)" || status=1
     done
     return $status
 }

@@ -8,7 +8,7 @@
 readonly sdk_scratch=$c_scratch/sdks
 readonly go_modules=(sdk/go Tests/conformance/drivers/go Benchmarks/sdks/go)
 
-# Lets cgo and the programs that it links find the library that build_sdks installs. Without the tag, Go would
+# Lets cgo and the programs that it links find the library that sdks-build installs. Without the tag, Go would
 # compile the C core again for each set of flags.
 use_sdk_library() {
     local folder
@@ -17,8 +17,8 @@ use_sdk_library() {
 }
 
 install_sdk_library() {
-    rm -rf "$sdk_scratch"
-    build_user && cmake --install "$c_scratch/user" --prefix "$sdk_scratch/installed" && use_sdk_library
+    rm -rf "$sdk_scratch/installed"
+    cmake --install "$c_scratch/user" --prefix "$sdk_scratch/installed" && use_sdk_library
 }
 
 # go_in FOLDER ARGUMENT…: every caller passes -race, so that all share one set of compiled packages.
@@ -26,42 +26,67 @@ go_in() { (cd "$1" && go "${@:2}"); }
 
 is_go_formatted() { ! gofmt -l "${go_modules[@]}" 2>&1 | grep .; }
 
-# The gate links the library that is built already. In a long run the package compiles its own, as it does for users.
+# The package links the library that is built already. In a long run it compiles its own, as it does for users.
 install_python_package() {
     local -x GOFERBROKE_USE_INSTALLED=ON
     [ "${is_long:?}" = no ] || GOFERBROKE_USE_INSTALLED=OFF
-    python3 -m venv "$sdk_scratch/venv" && "$sdk_scratch/venv/bin/pip" install --disable-pip-version-check ./sdk/python
+    [ -x "$sdk_scratch/venv/bin/pip" ] || python3 -m venv "$sdk_scratch/venv" || return 1
+    "$sdk_scratch/venv/bin/pip" install --disable-pip-version-check --force-reinstall ./sdk/python
 }
 
-# The Go driver is the one program of the gate that compiles the module's copy of the core. -O0 halves the time for that.
-build_drivers() {
+# The Go driver is the one program of CI that compiles the module's copy of the core. -O0 halves the time for that.
+stage_drivers-build() {
+    export CC=gcc
+    use_sdk_library
     gcc -std=c11 -Wall -Wextra -Werror -I "$sdk_scratch/installed/include" Tests/conformance/drivers/c/*.c \
         -L "$LD_LIBRARY_PATH" -lgoferbroke -o "$sdk_scratch/c-driver" &&
         GOFLAGS='' CGO_CFLAGS=-O0 go_in Tests/conformance/drivers/go build -race -buildvcs=false -o "$sdk_scratch/go-driver"
 }
 
-# Builds ahead for the sdks and conformance stages, whose tests depend on real time. It also lints the Go code, because go vet must compile it.
 stage_sdks-build() {
+    export CC=gcc
+    # This runs no test, but fills Go's build cache.
+    install_sdk_library && go_in sdk/go test -race -run '^$' ./... && install_python_package
+}
+
+stage_go-lint() {
     local module status=0
     export CC=gcc
-    install_sdk_library || return 1
+    use_sdk_library
     check gofmt is_go_formatted || status=1
     for module in "${go_modules[@]}"; do check "go vet in $module" go_in "$module" vet -race ./... || status=1; done
-    # This runs no test, but fills Go's build cache.
-    go_in sdk/go test -race -run '^$' ./... || status=1
-    build_drivers || status=1
-    install_python_package || status=1
+    return $status
+}
+
+go_tests() {
+    local output status=0 command=(env -C sdk/go go test -race -count=1 -v ./...)
+    captured "${command[@]}" || status=1
+    sed -nE 's/^--- SKIP: (\w+).*/skipped: \1 in Go/p' "$output"
+    sed -nE 's/^--- FAIL: (\w+).*/^\1$/p' "$output" | repeat_each "${command[@]}" -run
+    counted "$(grep -c '^--- PASS' "$output")" "$(grep -c '^--- FAIL' "$output")" "$(grep -c '^--- SKIP' "$output")"
+    return $status
+}
+
+python_tests() {
+    local output status=0 total failed skipped command=("$sdk_scratch/venv/bin/python" -m unittest discover -v -s sdk/python/tests)
+    captured timeout 600 "${command[@]}" || status=1
+    sed -nE "s/.* \.\.\. skipped '(.*)'$/skipped: \1/p" "$output"
+    sed -nE 's/^(FAIL|ERROR): \w+ \(([^)]+)\).*/\2/p' "$output" | repeat_each "${command[@]}" -k
+    total=$(sed -nE 's/^Ran ([0-9]+) tests?.*/\1/p' "$output")
+    failed=$(grep -oE '^(FAIL|ERROR): \w+ \([^)]+\)' "$output" | sort -u | wc -l)
+    skipped=$(grep -c ' \.\.\. skipped ' "$output")
+    [ -z "$total" ] || counted $((total - failed - skipped)) "$failed" "$skipped"
     return $status
 }
 
 stage_sdks() {
-    local status=0 python=$sdk_scratch/venv/bin/python
-    has_passed sdks-build || stage_sdks-build || return 1
+    local status=0
     use_sdk_library
-    export CC=gcc PYTHONDONTWRITEBYTECODE=1 GOFER=${GOFER:-$(release_path gofer)}
-    check "Go tests" go_in sdk/go test -race -count=1 ./... || status=1
-    check "Python tests" timeout 600 "$python" -m unittest discover -s sdk/python/tests || status=1
-    SDK_PYTHON=$python timeout 600 python3 Tests/integration/run.py test_rolling_restart || status=1
+    GOFER=$(plain_path gofer)
+    export CC=gcc GOFER
+    go_tests || status=1
+    python_tests || status=1
+    SDK_PYTHON=$sdk_scratch/venv/bin/python run_suite integration 600 test_rolling_restart || status=1
     return $status
 }
 
@@ -69,28 +94,24 @@ stage_sdks() {
 check_python_client() {
     local bin=$c_scratch/gunicorn/bin
     CC=false GOFERBROKE_CLIENT_ONLY=1 "$bin/pip" install --quiet --disable-pip-version-check --force-reinstall ./sdk/python &&
-        GUNICORN=$bin/gunicorn PYTHONDONTWRITEBYTECODE=1 \
+        GUNICORN=$bin/gunicorn \
             timeout 600 "$bin/python" -m unittest discover -s sdk/python/tests -p 'test_client*'
 }
 
 stage_conformance() {
-    # This comes first, because the build of the SDKs sets CC to a compiler that SwiftPM cannot use.
-    has_passed swift-build || swift build --product ConformanceDriver "${swift_options[@]:?}" || return 1
-    has_passed sdks-build || stage_sdks-build || return 1
     use_sdk_library
-    GOFER=${GOFER:-$(release_path gofer)} SWIFT_DRIVER=${swift_scratch:?}/debug/ConformanceDriver C_DRIVER=$sdk_scratch/c-driver \
-        GO_DRIVER=$sdk_scratch/go-driver SDK_PYTHON=$sdk_scratch/venv/bin/python PYTHONDONTWRITEBYTECODE=1 \
-        timeout 600 python3 Tests/conformance/run.py
+    SWIFT_DRIVER=$(plain_path ConformanceDriver) C_DRIVER=$sdk_scratch/c-driver \
+        GO_DRIVER=$sdk_scratch/go-driver SDK_PYTHON=$sdk_scratch/venv/bin/python \
+        run_suite conformance 600
 }
 
 # The packages as users get them, outside the checkout.
 stage_sdks-install() {
     local status=0
-    need_packages "${log:?}" debootstrap
-    need_gunicorn
-    export CC=gcc GOFER=${GOFER:-$(release_path gofer)}
+    GOFER=$(optimised_gofer)
+    export CC=gcc GOFER
     check "Go program with go mod vendor" sdk/go/check-vendor || status=1
-    PYTHONDONTWRITEBYTECODE=1 timeout -k 15 1800 python3 Tests/integration/run.py test_amalgamation || status=1
+    run_suite integration 1800 test_amalgamation || status=1
     check "Python wheel and git URL" sdk/python/check-install || status=1
     check "Python client under gunicorn" check_python_client || status=1
     return $status
@@ -98,6 +119,5 @@ stage_sdks-install() {
 
 # SwiftPM, Go and pip install by version from a temporary clone with the tags of scripts/release.
 stage_release-install() {
-    need_packages "${log:?}" debootstrap
-    GOFER=${GOFER:-$(release_path gofer)} PYTHONDONTWRITEBYTECODE=1 timeout -k 15 3600 python3 Tests/integration/run.py test_release_install
+    run_suite integration 3600 test_release_install
 }

@@ -3,13 +3,23 @@
 # shellcheck shell=bash
 
 # Costs that are the same in each run, against Tests/c/costs/expected.txt.
-stage_costs() { GOFER=$(release_path gofer) scripts/costs; }
+stage_costs() { GOFER=$(optimised_gofer) scripts/costs; }
+
+# A few seeds with the unoptimised build. The simulate stage has other seeds.
+stage_swarms() {
+    local status=0 GOFER=$(plain_path gofer) swarm_first=$((swarm_first + 3000))
+    run_swarm short-swarm 2 || status=1
+    run_swarm short-swarm-operations 2 --operations || status=1
+    run_swarm short-swarm-shared 2 --shared || status=1
+    run_swarm short-swarm-services 2 --services || status=1
+    return $status
+}
 
 # Random clusters with random faults, half of the seeds in each of two processes, and printed scenarios that failed once. A failure prints
 # its seed and its scenario.
 stage_simulate() {
     local gofer status=0
-    gofer=$(release_path gofer)
+    gofer=$(optimised_gofer)
     run_swarm swarm "$swarm_seeds" || status=1
     run_swarm swarm-nat "$nat_seeds" --nat || status=1
     run_swarm swarm-calls "$call_seeds" --calls || status=1
@@ -52,7 +62,7 @@ stage_simulate() {
 run_detection() {
     local kind status=0
     for kind in swift built-in; do
-        check "$1 ($kind)" timeout 600 "$(release_path gofer)" simulate "$@" --detectors "$kind" || status=1
+        check "$1 ($kind)" timeout 600 "$(optimised_gofer)" simulate "$@" --detectors "$kind" || status=1
     done
     return $status
 }
@@ -75,13 +85,14 @@ run_long_detection() {
 # run_swarm LOG_NAME SEED_COUNT [FLAG...]
 run_swarm() {
     local log=$logs/$1 count=$2 first=$swarm_first half=$(($2 / 2)) status=0 output
-    local swarm=("$(release_path gofer)" simulate swarm --keep-going "${@:3}")
+    local swarm=("$(optimised_gofer)" simulate swarm --keep-going "${@:3}")
     "${swarm[@]}" --seeds "$first..$((first + half - 1))" >"$log-1.log" 2>&1 &
     local other=$!
     "${swarm[@]}" --seeds "$((first + half))..$((first + count - 1))" >"$log-2.log" 2>&1 || status=1
     wait "$other" || status=1
     output=$(cat "$log-1.log" "$log-2.log")
     printf '%s\n' "$output"
+    sed -nE 's/.*\bseed ([0-9]+)( failed;| of the swarm).*/\1..\1/p' <<<"$output" | repeat_each "${swarm[@]}" --seeds
     # "N seeds, N failed" of each; one that broke off has none.
     counted_seeds "$output" "$count" || status=1
     return $status
@@ -94,12 +105,13 @@ stage_planted() { scripts/planted; }
 replay_regressions() {
     local file good=0 bad=0
     for file in Tests/GoferBrokeSimulationTests/Regressions/*.scenario; do
-        if timeout 600 "$(release_path gofer)" simulate replay "$file" >"$logs/replay.log" 2>&1; then
+        if timeout 600 "$(optimised_gofer)" simulate replay "$file" >"$logs/replay.log" 2>&1; then
             good=$((good + 1))
         else
             bad=$((bad + 1))
             printf '%s:\n' "$file"
             tail -n 5 "$logs/replay.log"
+            repeat_with "$(optimised_gofer)" simulate replay "$file"
         fi
     done
     counted $good $bad 0

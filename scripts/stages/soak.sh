@@ -4,7 +4,5 @@
 
 # A cycle usually takes about four minutes. On SIGTERM the test removes its network namespaces.
 stage_soak() {
-    rm -rf "${logs:?}/soak"
-    GOFER=${GOFER:-$(release_path gofer)} SOAK_KEEP=${SOAK_KEEP:-$logs/soak} PYTHONDONTWRITEBYTECODE=1 \
-        timeout -k 15 $((900 * ${SOAK_CYCLES:-1})) python3 Tests/integration/run.py test_soak
+    SOAK_KEEP=${SOAK_KEEP:-${GB_NODE_LOGS:?}/run} run_suite integration $((900 * ${SOAK_CYCLES:-1})) test_soak
 }

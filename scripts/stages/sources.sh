@@ -16,4 +16,4 @@ stage_format() {
 
 stage_layers() { scripts/layers --self-test && scripts/layers; }
 
-stage_go-core() { scripts/go-core --check; }
+stage_generated() { check go-core scripts/go-core --check && check embed-page scripts/embed-page --check; }

@@ -4,20 +4,11 @@
 
 # tls_tests NAME…: runs the modules Tests/integration/test_tls_NAME.py.
 tls_tests() {
-    GOFER=$(release_path gofer) PYTHONDONTWRITEBYTECODE=1 timeout 600 python3 Tests/integration/run.py "${@/#/test_tls_}"
+    run_suite integration 600 "${@/#/test_tls_}"
 }
 
 # These modules mostly wait, so they run at the same time.
-stage_tls() {
-    local name process processes=() status=0 names=(refusals credentials clients migration chains)
-    for name in "${names[@]}"; do
-        tls_tests "$name" >"${logs:?}/tls-$name.out" 2>&1 &
-        processes+=($!)
-    done
-    for process in "${processes[@]}"; do wait "$process" || status=1; done
-    for name in "${names[@]}"; do cat "$logs/tls-$name.out"; done
-    return $status
-}
+stage_tls() { in_parallel tls_tests refusals credentials clients migration chains; }
 
 # It uses all the CPU that it gets, so it runs alone.
 stage_tls-load() {

@@ -138,10 +138,19 @@ func (p place) start(name string, arguments ...string) testNode {
 		}
 	}
 	check(p.t, output.SetReadDeadline(time.Time{}))
+	wholeLog := make(chan string, 1)
 	go func() {
 		for lines.Scan() { // A full pipe would block the node.
+			log += lines.Text() + "\n"
 		}
+		wholeLog <- log
 	}()
+	p.t.Cleanup(func() {
+		if p.t.Failed() {
+			output.SetReadDeadline(time.Now())
+			p.t.Logf("the log of node %s:\n%s", name, <-wholeLog)
+		}
+	})
 	return testNode{command.Process, found["address"], found["client-socket"], found["clients"]}
 }
 

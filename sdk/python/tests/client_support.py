@@ -34,6 +34,10 @@ class ClientTest(NodeTest):
         seeds = ["--seed", seed.gossip] if seed else ["--mode", "seed", "--seed", f"file={self.home}/no-seeds"]
         command = [self.executable, "node", "--name", name, "--cluster", "shop", "--node-ip", "127.0.0.1", "--node-port", "0"]
         log = self.folder() / "log"
+        if logs := os.environ.get("GB_NODE_LOGS"):
+            # scripts/test keeps this folder if a test fails.
+            log = pathlib.Path(logs, self.id(), f"{name}-{log.parent.name}.log")
+            log.parent.mkdir(parents=True, exist_ok=True)
         with log.open("w") as output:
             command += ["--client-port", str(client_port), *seeds, *arguments]
             process = self.enterContext(subprocess.Popen(command, cwd=self.home, stdout=output, stderr=output))
