@@ -165,6 +165,7 @@ need_ruff() { need_pip_package "$lint_scratch/venv" ruff 0.17.8; }
 need_gunicorn() { need_pip_package "$c_scratch/gunicorn" gunicorn 27.0.1; }
 need_opentelemetry_proto() { need_pip_package "$c_scratch/opentelemetry" opentelemetry-proto 1.46.2; }
 need_py_consul() { need_pip_package "$c_scratch/py-consul" py-consul 1.8.0; }
+need_scikit_build_core() { need_pip_package "$c_scratch/sdks/venv" scikit-build-core 1.2.1; }
 need_zig() { need_pip_package "$c_scratch/zig" ziglang 0.13.0; }
 
 # What is built on: libuv, c-ares, OpenSSL, and for the executable mimalloc and ldns.

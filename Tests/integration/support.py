@@ -199,12 +199,15 @@ class Place:
             for pipe in (process.popen.stdout, process.popen.stdin):
                 if pipe is not None:
                     pipe.close()
-        if NODE_LOGS and self.processes:
+        if NODE_LOGS:
             self.save_logs(pathlib.Path(NODE_LOGS, self.name, self.folder.name))
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def save_logs(self, folder):
         folder.mkdir(parents=True, exist_ok=True)
+        for path in self.folder.glob("*.log"):
+            if path.is_file():
+                shutil.copy(path, folder)
         for number, process in enumerate(self.processes, 1):
             name = re.sub(r"[^\w-]", "_", str(getattr(process, "name", "process")))[:40]
             lines = [str(process.popen.args), *(line for _, line in process.lines[-SAVED_LINES_MAX:])]

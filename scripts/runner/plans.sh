@@ -17,13 +17,12 @@ readonly ci_plan=(
      | idle format layers generated sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
      | idle @gofer swift-build simulate costs'
 )
-readonly long_plan=(
-    "${default_plan[@]}"
-    "${ci_plan[@]}"
-    'c-portable cross arm64 mixed-releases sdks-install swift-tsan planted file-spread backend-folder dns-load catalog-load
+readonly long_only_plan=(
+    'swift-quick c-portable cross arm64 mixed-releases sdks-install swift-tsan planted file-spread backend-folder dns-load catalog-load
      service-recipes large-cluster thousand soak'
     'consul shop docs release-install package package-install deployment kubernetes'
 )
+readonly long_plan=(gofer "${default_plan[@]}" "${ci_plan[@]}" "${long_only_plan[@]}")
 readonly quick_plan=('format layers generated c-unit swift-quick')
 
 declare -A builds_of=() packages_of=()
@@ -43,7 +42,7 @@ readonly browser_packages='chromium chromium-driver fonts-dejavu-core'
 # scripts/test and scripts/test quick
 needs swift-build      ''                       "$swift_packages"
 needs c-build          ''                       "$core_packages gcc make"
-needs sdks-build       c-build                  'golang-go python3-dev python3-venv'
+needs sdks-build       c-build                  'golang-go python3-dev pip:scikit_build_core'
 needs c-unit           ''                       "$core_packages gcc make"
 needs swift-test       swift-build              'openssl elfutils'
 needs swift-logic      swift-build              elfutils
@@ -76,7 +75,7 @@ needs tls              gofer                    "$namespace_packages openssl"
 needs tls-load         gofer                    "$namespace_packages openssl"
 needs hosts            gofer                    "$namespace_packages"
 needs networks         gofer                    "$namespace_packages bind9-dnsutils conntrack dnsmasq-base openssl"
-needs consul-api       gofer                    'openssl pip:py_consul'
+needs consul-api       gofer                    'bind9-dnsutils openssl pip:py_consul'
 needs monitoring       gofer \
     "$namespace_packages $browser_packages curl haproxy openssl prometheus python3-jsonschema pip:opentelemetry_proto"
 needs conformance      'gofer swift-build drivers-build'           'openssl prometheus strace'
@@ -100,7 +99,7 @@ needs service-recipes  gofer                    "$namespace_packages bind9-dnsut
 needs large-cluster    gofer                    'python3 openssl'
 needs thousand         gofer                    python3
 needs soak             gofer                    "$namespace_packages bind9-dnsutils openssl"
-needs consul           gofer                    'python3 bind9-dnsutils openssl'
+needs consul           gofer                    "$namespace_packages bind9-dnsutils openssl"
 needs shop             gofer                    'golang-go pip:gunicorn'
 needs docs             swift-build              python3
 needs release-install  gofer                    "$core_packages $namespace_packages debootstrap gcc golang-go make python3-dev python3-venv"

@@ -17,8 +17,12 @@ repeat_with() {
     printf 'repeat:'
     for variable in $(compgen -e); do
         case $variable in
-        GB_TEST_SEED) ;;
+        GB_TEST_SEED | GOFER) ;;
         OLDPWD | PWD | GOFERBROKE_WARNINGS_AS_ERRORS) continue ;;
+        PATH)
+            [ "$PATH" = "${callers_environment[PATH]}" ] || printf ' PATH="%s"' "${PATH/"${callers_environment[PATH]}"/\$PATH}"
+            continue
+            ;;
         *) [ "${!variable}" != "${callers_environment[$variable]-}" ] || continue ;;
         esac
         printf ' %s=%q' "$variable" "${!variable}"
@@ -36,6 +40,7 @@ repeat_each() {
 # repeat_stage [CHECK]: prints the command for the present stage, or for one check of it.
 repeat_stage() {
     printf 'repeat: GB_TEST_SEED=%s ' "${GB_TEST_SEED:?}"
+    [ "${CI:-}" != true ] || printf 'CI=true '
     [ $# = 0 ] || printf 'ONLY_CHECK=%s ' "${1@Q}"
     printf 'scripts/test %s%s\n' "${GB_TEST_LONG:+long }" "${stage:?}"
 }

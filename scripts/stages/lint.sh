@@ -79,7 +79,7 @@ lint_shell() { shellcheck --external-sources --source-path=SCRIPTDIR "$@"; }
 
 # run_linter NAME FUNCTION FILE…: without files, some linters would search the whole tree.
 run_linter() {
-    [ $# -le 2 ] || check "$1 on $(($# - 2)) files" "${@:2}"
+    [ $# -le 2 ] || check "$1" "${@:2}"
 }
 
 stage_lint() {

@@ -21,7 +21,8 @@ integration_tests() { run_suite integration 1200 "$@"; }
 # The modules that scripts/test runs, in lanes, because they wait more than they compute. The integration stage has all others.
 readonly main_modules=('test_cluster test_life test_commands test_messaging' 'test_shared test_confirmations test_services' test_manual)
 
-stage_processes() { GOFER=$(plain_path gofer) in_parallel integration_tests "${main_modules[@]}"; }
+# Without optimisation, a command that lists a large table is several times slower.
+stage_processes() { PATIENCE=${PATIENCE:-90} GOFER=$(main_gofer) in_parallel integration_tests "${main_modules[@]}"; }
 
 # integration_lane ARGUMENT…: at a lower priority than the tests that measure time
 integration_lane() { renice -n 10 -p "$BASHPID" >/dev/null && integration_tests "$@"; }
@@ -123,7 +124,7 @@ stage_shop() {
 
 stage_demo() {
     local obstacle status=0
-    export GOFER=$(plain_path gofer)
+    export GOFER=$(main_gofer)
     check demo scripts/demo || status=1
     check "demo --secure" scripts/demo --secure || status=1
     check "demo --uses" scripts/demo --uses || status=1

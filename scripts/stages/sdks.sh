@@ -30,8 +30,7 @@ is_go_formatted() { ! gofmt -l "${go_modules[@]}" 2>&1 | grep .; }
 install_python_package() {
     local -x GOFERBROKE_USE_INSTALLED=ON
     [ "${is_long:?}" = no ] || GOFERBROKE_USE_INSTALLED=OFF
-    [ -x "$sdk_scratch/venv/bin/pip" ] || python3 -m venv "$sdk_scratch/venv" || return 1
-    "$sdk_scratch/venv/bin/pip" install --disable-pip-version-check --force-reinstall ./sdk/python
+    "$sdk_scratch/venv/bin/pip" install --disable-pip-version-check --no-build-isolation --no-index --force-reinstall ./sdk/python
 }
 
 # The Go driver is the one program of CI that compiles the module's copy of the core. -O0 halves the time for that.
@@ -82,7 +81,7 @@ python_tests() {
 stage_sdks() {
     local status=0
     use_sdk_library
-    GOFER=$(plain_path gofer)
+    GOFER=$(main_gofer)
     export CC=gcc GOFER
     go_tests || status=1
     python_tests || status=1

@@ -7,7 +7,7 @@ stage_costs() { GOFER=$(optimised_gofer) scripts/costs; }
 
 # A few seeds with the unoptimised build. The simulate stage has other seeds.
 stage_swarms() {
-    local status=0 GOFER=$(plain_path gofer) swarm_first=$((swarm_first + 3000))
+    local status=0 GOFER=$(main_gofer) swarm_first=$((swarm_first + 3000))
     run_swarm short-swarm 2 || status=1
     run_swarm short-swarm-operations 2 --operations || status=1
     run_swarm short-swarm-shared 2 --shared || status=1

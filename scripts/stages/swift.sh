@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 # Most that a run of the tests may take; 300 are usual for the longest.
-readonly swift_seconds=900
+swift_seconds=900
 
 # stop_stuck PID: of a run that does not end, shows where each thread of its tests stands, and kills it.
 stop_stuck() {
@@ -18,6 +18,15 @@ stop_stuck() {
     kill -KILL "${pids[@]}" 2>/dev/null # some may have ended
 }
 
+# filters_for_failures OUTPUT: a filter cannot match a display name, but it can match the place of the declaration.
+filters_for_failures() {
+    local name
+    sed -nE 's/^[^A-Za-z]*Test (\w+)\(.* failed after.*/\/\1[(]/p' "$1"
+    sed -nE 's/^[^A-Za-z]*Test (".*") .*failed after.*/\1/p' "$1" | while read -r name; do
+        grep -rnF -B 1 -e "$name" Tests/*Tests | sed -nE 's/^[^ ]*(\/[^/ ]+\.swift)[:-]([0-9]+)[:-] *@Test.*/\1:\2:/p'
+    done
+}
+
 # swift_tests BUILD-FOLDER OPTION…: runs the test program, and counts. `swift test` would plan the build again, and lock its folder.
 swift_tests() {
     local output=$logs/$stage.swift status=0 total failed skipped run
@@ -27,7 +36,7 @@ swift_tests() {
     timeout "$swift_seconds" tail --pid="$run" -f /dev/null || stop_stuck "$run" >>"$output" 2>&1
     wait "$run" || status=1
     cat "$output"
-    sed -nE 's/^[^A-Za-z]*Test (\w+)\(.* failed after.*/\/\1[(]/p' "$output" | repeat_each "${program[@]}" --filter
+    filters_for_failures "$output" | repeat_each "${program[@]}" --filter
     sed -nE 's/^[^A-Za-z]*Test (.*) skipped(\.|(:.*))$/skipped: \1\3/p' "$output"
     total=$(grep -oE 'Test run with [0-9]+ tests?' "$output" | awk '{ n += $4 } END { print n + 0 }')
     failed=$(grep -cE '^[^A-Za-z]*Test (\w+\(|").* failed after' "$output")
@@ -55,7 +64,8 @@ stage_swift-test() {
     return $status
 }
 
-stage_swift-logic() { swift_tests "$plain_scratch/release" --filter "$computing_tests"; }
+# In an idle lane, it may have to wait for all other work.
+stage_swift-logic() { swift_seconds=3600 swift_tests "$plain_scratch/release" --filter "$computing_tests"; }
 
 # Without the 64 nodes on one loop: they share the threads that the other tests have, and take minutes there.
 stage_swift-tsan() {
