@@ -224,6 +224,14 @@ static bool has_receipt_key(const gb_engine *e, const gb_inbound *in)
     return record != NULL && record->version >= in->version && !gb_map_is_held(p, GB_LANE_USER);
 }
 
+/* For a receipt whose key has arrived. A payload asks whether the caller's write has won. */
+static gb_err receipt_outcome(const gb_engine *e, const gb_inbound *in, size_t payload_size)
+{
+    bool must_win = payload_size > 0 && in->version >= GB_SHARED_RECEIPT_BIT;
+    return must_win && !gb_values_is_written_by(e, in->instance, in->group, in->key) ? GB_EHANDLER
+                                                                                     : GB_OK;
+}
+
 static void notify(gb_engine *e, const gb_inbound *in, const gb_call_message *message)
 {
     gb_event event = event_make(e, in->kind == GB_CALL_EVENT ? GB_EVENT_USER : GB_EVENT_CALL);
@@ -256,7 +264,7 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
 {
     const gb_messaging *m = e->calls.state;
     if (in->kind == GB_CALL_RECEIPT && has_receipt_key(e, in)) {
-        return GB_OK;
+        return receipt_outcome(e, in, message->tail.len);
     }
     if (history_is_forgotten(e, in)) {
         return GB_EANSWER_LOST;
@@ -530,7 +538,7 @@ void inbound_work(gb_engine *e)
             continue;
         }
         if (in->is_running && in->kind == GB_CALL_RECEIPT && has_receipt_key(e, in)) {
-            conclude(e, in, GB_OK, gb_slice_make(NULL, 0));
+            conclude(e, in, receipt_outcome(e, in, in->payload_size), gb_slice_make(NULL, 0));
         }
         settle(e, in);
     }

@@ -14,6 +14,8 @@
 
 /* How often a call checks whether it still waits for a member that has left. */
 #define LEFT_LOOK_PAUSE (100 * ENGINE_MS)
+/* The payload of a receipt that a greater write of another process does not satisfy. */
+#define MUST_WIN "\1"
 #define LOST_WRITE_TEXT                                                                            \
     "the write was made before the node was synced, and may have lost against an earlier one; "    \
     "write it again"
@@ -99,6 +101,10 @@ static void close_target(gb_engine *e, gb_outbound *call, gb_target *target, gb_
                          gb_slice payload)
 {
     if (call->is_finished || !target->is_open) {
+        return;
+    }
+    if (call->is_shared && code == GB_EHANDLER) {
+        finish(e, call, GB_EAGAIN, gb_slice_from_str(LOST_WRITE_TEXT));
         return;
     }
     target->is_open = false;
@@ -413,17 +419,19 @@ void outbound_link_lost(gb_engine *e, const gb_link *link)
 
 /* ---- Starting -------------------------------------------------------------------------------- */
 
-static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_selection_list *list)
+static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_selection_list *list,
+                              bool must_win)
 {
     bool is_receipt = request->kind == GB_CALL_RECEIPT;
     bool has_payload = !is_receipt && request->kind != GB_CALL_SYNC;
     gb_slice none = gb_slice_make(NULL, 0);
     gb_slice topic = is_receipt ? request->group : has_payload ? request->topic : none;
     gb_slice context = is_receipt ? request->key : has_payload ? request->context : none;
+    gb_slice tail = must_win ? gb_slice_from_str(MUST_WIN) : has_payload ? request->payload : none;
     size_t targets_size = gb_selection_size(list);
     size_t size = sizeof(gb_outbound) + targets_size + topic.len + context.len;
     gb_outbound *call = gb_alloc_zeroed(e->allocator, size);
-    gb_blob *payload = call == NULL ? NULL : blob_make(e, has_payload ? request->payload : none);
+    gb_blob *payload = call == NULL ? NULL : blob_make(e, tail);
     if (payload == NULL) {
         gb_free(e->allocator, call);
         return NULL;
@@ -453,16 +461,20 @@ static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_sel
 static gb_outbound *call_make_selected(gb_engine *e, const gb_call *request)
 {
     gb_selection_list list;
-    gb_outbound *call = selection_make(e, request, &list) ? call_make(e, request, &list) : NULL;
+    gb_outbound *call =
+        selection_make(e, request, &list) ? call_make(e, request, &list, false) : NULL;
     selection_free(e, &list);
     return call;
 }
 
-static gb_outbound *call_make_early(gb_engine *e, const gb_call *request)
+static gb_outbound *call_make_early(gb_engine *e, const gb_call *request, bool is_shared)
 {
+    /* The sync may miss an earlier write, if the members are catching up too. */
+    bool must_win =
+        is_shared && gb_values_is_written_by(e, e->instance, request->group, request->key);
     const gb_selection_list nobody = {0};
     gb_member_filter *filter = gb_selection_copy_filter(e, &request->filter);
-    gb_outbound *call = filter == NULL ? NULL : call_make(e, request, &nobody);
+    gb_outbound *call = filter == NULL ? NULL : call_make(e, request, &nobody, must_win);
     if (call == NULL) {
         gb_free(e->allocator, filter);
         return NULL;
@@ -488,7 +500,8 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_s
     bool is_lost = is_shared && gb_values_lost_blind_write(e, request->group, request->key);
     bool must_wait =
         is_lost || (is_receipt && is_early(e, gb_sync_stage_of(e), is_shared, request->needed));
-    gb_outbound *call = must_wait ? call_make_early(e, request) : call_make_selected(e, request);
+    gb_outbound *call =
+        must_wait ? call_make_early(e, request, is_shared) : call_make_selected(e, request);
     if (call == NULL) {
         return GB_ENOMEM;
     }

@@ -174,12 +174,14 @@ bool gb_values_has_flag(const gb_participant *member, const char *group_name, co
  * record is not referenced. */
 gb_err gb_values_get(const gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
                      gb_record **out);
-/* These three take the group of the delta. The version for a receipt of this node's latest write of
+/* These four take the group of the delta. The version for a receipt of this node's latest write of
  * a key; 0: the key has no entry. */
 uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice key);
 /* Whether this process wrote the key last before it was synced, and that write has lost against
  * another, or is dated below a purged deletion. */
 bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key);
+/* Whether the entry of the key is a write of that process. */
+bool gb_values_is_written_by(const gb_engine *e, uint64_t instance, gb_slice group, gb_slice key);
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
                        gb_slice key, uint64_t version);
 

@@ -151,6 +151,13 @@ bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key
     return entry->has_lost_blind_write || (is_below_floor && gb_values_is_own(e, write.id));
 }
 
+bool gb_values_is_written_by(const gb_engine *e, uint64_t instance, gb_slice group, gb_slice key)
+{
+    const gb_record *record = find_record(e, group, key);
+    return record != NULL &&
+           (uint32_t)gb_write_view(record).id.process == gb_values_process_tag(instance);
+}
+
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
                        gb_slice key, uint64_t version)
 {

@@ -313,3 +313,20 @@ GB_TEST(early_receipts, succeed_if_the_write_wins)
     expect_everywhere(w, "k", "new");
     world_close(w);
 }
+
+/* A member that is itself catching up can get the greater write after the writer has synced. */
+GB_TEST(early_receipts, fail_if_only_a_member_has_the_greater_write_of_another_process)
+{
+    for (uint32_t rival = 0; rival <= 2; rival += 2) {
+        outcome o;
+        world *w = open_pair(t, &o, (start_options){0});
+        start(w, 2, 0, (start_options){0});
+        write_and_ask(w, 2, (gb_call){.kind = GB_CALL_SHARED_RECEIPT});
+        while (!engine(w, 2)->sync.is_synced && !o.is_done) {
+            world_run(w, 10);
+        }
+        set(w, rival, "k", "greater");
+        expect_err(await(w), rival == 2 ? GB_OK : GB_EAGAIN);
+        world_close(w);
+    }
+}

@@ -4603,6 +4603,8 @@ uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice 
 
 
 bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key);
+
+bool gb_values_is_written_by(const gb_engine *e, uint64_t instance, gb_slice group, gb_slice key);
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
                        gb_slice key, uint64_t version);
 
@@ -29192,6 +29194,14 @@ static bool has_receipt_key__inbound(const gb_engine *e, const gb_inbound *in)
     return record != NULL && record->version >= in->version && !gb_map_is_held(p, GB_LANE_USER);
 }
 
+
+static gb_err receipt_outcome__inbound(const gb_engine *e, const gb_inbound *in, size_t payload_size)
+{
+    bool must_win = payload_size > 0 && in->version >= GB_SHARED_RECEIPT_BIT;
+    return must_win && !gb_values_is_written_by(e, in->instance, in->group, in->key) ? GB_EHANDLER
+                                                                                     : GB_OK;
+}
+
 static void notify__inbound(gb_engine *e, const gb_inbound *in, const gb_call_message *message)
 {
     gb_event event = event_make(e, in->kind == GB_CALL_EVENT ? GB_EVENT_USER : GB_EVENT_CALL);
@@ -29224,7 +29234,7 @@ static gb_err deliver__inbound(gb_engine *e, gb_inbound *in, const gb_call_messa
 {
     const gb_messaging *m = e->calls.state;
     if (in->kind == GB_CALL_RECEIPT && has_receipt_key__inbound(e, in)) {
-        return GB_OK;
+        return receipt_outcome__inbound(e, in, message->tail.len);
     }
     if (history_is_forgotten(e, in)) {
         return GB_EANSWER_LOST;
@@ -29498,7 +29508,7 @@ void inbound_work(gb_engine *e)
             continue;
         }
         if (in->is_running && in->kind == GB_CALL_RECEIPT && has_receipt_key__inbound(e, in)) {
-            conclude__inbound(e, in, GB_OK, gb_slice_make(NULL, 0));
+            conclude__inbound(e, in, receipt_outcome__inbound(e, in, in->payload_size), gb_slice_make(NULL, 0));
         }
         settle__inbound(e, in);
     }
@@ -29797,8 +29807,10 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
 #pragma GCC diagnostic push
 #pragma push_macro("LEFT_LOOK_PAUSE")
 #pragma push_macro("LOST_WRITE_TEXT")
+#pragma push_macro("MUST_WIN")
 #undef LEFT_LOOK_PAUSE
 #undef LOST_WRITE_TEXT
+#undef MUST_WIN
 #line 1 "csrc/engine/messaging/outbound.c"
 
 
@@ -29816,6 +29828,8 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
 
 
 #define LEFT_LOOK_PAUSE (100 * ENGINE_MS)
+
+#define MUST_WIN "\1"
 #define LOST_WRITE_TEXT                                                                            \
     "the write was made before the node was synced, and may have lost against an earlier one; "    \
     "write it again"
@@ -29901,6 +29915,10 @@ static void close_target__outbound(gb_engine *e, gb_outbound *call, gb_target *t
                          gb_slice payload)
 {
     if (call->is_finished || !target->is_open) {
+        return;
+    }
+    if (call->is_shared && code == GB_EHANDLER) {
+        finish__outbound(e, call, GB_EAGAIN, gb_slice_from_str(LOST_WRITE_TEXT));
         return;
     }
     target->is_open = false;
@@ -30215,17 +30233,19 @@ void outbound_link_lost(gb_engine *e, const gb_link__link *link)
 
 
 
-static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, const gb_selection_list *list)
+static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, const gb_selection_list *list,
+                              bool must_win)
 {
     bool is_receipt = request->kind == GB_CALL_RECEIPT;
     bool has_payload = !is_receipt && request->kind != GB_CALL_SYNC;
     gb_slice none = gb_slice_make(NULL, 0);
     gb_slice topic = is_receipt ? request->group : has_payload ? request->topic : none;
     gb_slice context = is_receipt ? request->key : has_payload ? request->context : none;
+    gb_slice tail = must_win ? gb_slice_from_str(MUST_WIN) : has_payload ? request->payload : none;
     size_t targets_size = gb_selection_size(list);
     size_t size = sizeof(gb_outbound) + targets_size + topic.len + context.len;
     gb_outbound *call = gb_alloc_zeroed(e->allocator, size);
-    gb_blob *payload = call == NULL ? NULL : blob_make(e, has_payload ? request->payload : none);
+    gb_blob *payload = call == NULL ? NULL : blob_make(e, tail);
     if (payload == NULL) {
         gb_free(e->allocator, call);
         return NULL;
@@ -30255,16 +30275,20 @@ static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, co
 static gb_outbound *call_make_selected__outbound(gb_engine *e, const gb_call *request)
 {
     gb_selection_list list;
-    gb_outbound *call = selection_make(e, request, &list) ? call_make__outbound(e, request, &list) : NULL;
+    gb_outbound *call =
+        selection_make(e, request, &list) ? call_make__outbound(e, request, &list, false) : NULL;
     selection_free(e, &list);
     return call;
 }
 
-static gb_outbound *call_make_early__outbound(gb_engine *e, const gb_call *request)
+static gb_outbound *call_make_early__outbound(gb_engine *e, const gb_call *request, bool is_shared)
 {
+
+    bool must_win =
+        is_shared && gb_values_is_written_by(e, e->instance, request->group, request->key);
     const gb_selection_list nobody = {0};
     gb_member_filter *filter = gb_selection_copy_filter(e, &request->filter);
-    gb_outbound *call = filter == NULL ? NULL : call_make__outbound(e, request, &nobody);
+    gb_outbound *call = filter == NULL ? NULL : call_make__outbound(e, request, &nobody, must_win);
     if (call == NULL) {
         gb_free(e->allocator, filter);
         return NULL;
@@ -30290,7 +30314,8 @@ static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request,
     bool is_lost = is_shared && gb_values_lost_blind_write(e, request->group, request->key);
     bool must_wait =
         is_lost || (is_receipt && is_early__outbound(e, gb_sync_stage_of(e), is_shared, request->needed));
-    gb_outbound *call = must_wait ? call_make_early__outbound(e, request) : call_make_selected__outbound(e, request);
+    gb_outbound *call =
+        must_wait ? call_make_early__outbound(e, request, is_shared) : call_make_selected__outbound(e, request);
     if (call == NULL) {
         return GB_ENOMEM;
     }
@@ -30329,6 +30354,7 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
 }
 #pragma pop_macro("LEFT_LOOK_PAUSE")
 #pragma pop_macro("LOST_WRITE_TEXT")
+#pragma pop_macro("MUST_WIN")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/messaging/route.c"
@@ -44473,6 +44499,13 @@ bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key
     const gb_write write = gb_write_view(gb_shared_record(entry));
     bool is_below_floor = write.stamp <= gb_floors_get(&v->history.floors, group, key);
     return entry->has_lost_blind_write || (is_below_floor && gb_values_is_own(e, write.id));
+}
+
+bool gb_values_is_written_by(const gb_engine *e, uint64_t instance, gb_slice group, gb_slice key)
+{
+    const gb_record *record = find_record__values_read(e, group, key);
+    return record != NULL &&
+           (uint32_t)gb_write_view(record).id.process == gb_values_process_tag(instance);
 }
 
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
@@ -66634,6 +66667,8 @@ gb_record *gb_map_first(const gb_participant *participant, gb_lane lane)
     return gb_map_lane(participant, lane)->oldest;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/map_open.c"
 
@@ -66698,8 +66733,6 @@ void gb_map_close(gb_map *map)
     gb_free(allocator, map);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/participant.c"
 
