@@ -32,7 +32,7 @@ refuse() { printf '%s: %s; see %s --help\n' "${0##*/}" "$*" "$0" >&2; exit 64; }
 # show_progress LABEL LOG: runs until it is killed, or the script ends.
 show_progress() {
     local begin=$SECONDS shown=$SECONDS pause=300
-    [ ! -t 2 ] || pause=20
+    [ ! -t 2 ] || pause=12
     while sleep 1 2>/dev/null && kill -0 $$ 2>/dev/null; do
         [ $((SECONDS - shown)) -ge $pause ] || continue
         shown=$SECONDS

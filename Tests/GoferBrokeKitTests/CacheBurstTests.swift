@@ -44,7 +44,7 @@ private let seeds: [UInt64] = isLong ? [1, 2, 3, 4, 5] : [1]
         #expect(!test.cluster.trace.contains { $0.contains("has the problem") })
     }
 
-    @Test(.enabled(if: isLong))
+    @Test(.enabled(if: isLong, "runs in scripts/test long"))
     func manyReadersLeaveRoomAtOneOwner() async throws {
         let test = try await CacheCluster(nodes: 20)
         let keys = test.keys(100, ownedBy: 0)
@@ -55,7 +55,7 @@ private let seeds: [UInt64] = isLong ? [1, 2, 3, 4, 5] : [1]
         #expect(test.loads == 100)
     }
 
-    @Test(.enabled(if: isLong))
+    @Test(.enabled(if: isLong, "runs in scripts/test long"))
     func theCachesOfANodeShareOneBudget() async throws {
         let test = try await CacheCluster(nodes: 2)
         let (keys, loads) = (test.keys(70, ownedBy: 1), Mutex(0))
@@ -76,7 +76,7 @@ private let seeds: [UInt64] = isLong ? [1, 2, 3, 4, 5] : [1]
         #expect(caches.allSatisfy { $0.statistics.deferredFetches == 0 })
     }
 
-    @Test(.enabled(if: isLong))
+    @Test(.enabled(if: isLong, "runs in scripts/test long"))
     func aBurstOfInvalidationsLeavesRoomForPlainRequests() async throws {
         let test = try await CacheCluster(nodes: 2)
         let (cache, confirmed) = (try test.cache(0), Mutex(0))

@@ -24,7 +24,7 @@ import Testing
         try await self.rollingRestart(keys: 100, reads: 500, isGraceful: isGraceful)
     }
 
-    @Test(.enabled(if: ProcessInfo.processInfo.environment["GB_TEST_LONG"] != nil), arguments: [true, false])
+    @Test(.enabled(if: ProcessInfo.processInfo.environment["GB_TEST_LONG"] != nil, "runs in scripts/test long"), arguments: [true, false])
     func aRollingRestartKeepsTheHitRate(isGraceful: Bool) async throws {
         try await self.rollingRestart(keys: 1000, reads: 5000, isGraceful: isGraceful)
     }

@@ -171,7 +171,8 @@ GB_TEST(pacing, what_waits_is_on_the_disk_also_when_the_journal_is_written_anew)
         was_compacted = journal_size(&k) < wait.before;
     }
     expect_true(was_compacted);
-    expect_true(something_waits(a));
+    /* The statistics may be half a second old, which is about as long as the loop takes. */
+    kit_wait(&k, "changes wait", something_waits, a);
     expect_ok(
         gb_node_delete(a, GB_LANE_USER, gb_slice_from_str("test"), gb_slice_from_str("told")));
     kit_wait(&k, "changes wait", something_waits, a);
