@@ -36,7 +36,7 @@ show_progress() {
     while sleep 1 2>/dev/null && kill -0 $$ 2>/dev/null; do
         [ $((SECONDS - shown)) -ge $pause ] || continue
         shown=$SECONDS
-        printf '  %s, %d s so far  %.60s\n' "$1" $((SECONDS - begin)) "$(tail -n 1 "$2" | tr -cd ' -~')" >&2
+        printf '  %s, %d s so far  %.60s\n' "$1" $((SECONDS - begin)) "$(tail "$2" | grep -v ' passed, ' | tail -n 1 | tr -cd ' -~')" >&2
     done
 }
 

@@ -9,12 +9,12 @@
 readonly default_plan=(
     'swift-build @sdks-build swift-test processes demo
      | c-build sdks-build c-unit @swift-test sdks
-     | idle swift-logic swarms'
+     | idle generated swift-logic swarms'
 )
 readonly ci_plan=(
     'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks conformance examples compat fuzz
      | @integration consul-api hosts networks
-     | idle format layers generated sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
+     | idle format layers sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
      | idle @gofer swift-build simulate costs'
 )
 readonly long_only_plan=(
@@ -47,6 +47,7 @@ needs c-unit           ''                       "$core_packages gcc make"
 needs swift-test       swift-build              'openssl elfutils'
 needs swift-logic      swift-build              elfutils
 needs swift-quick      ''                       "$swift_packages openssl elfutils"
+needs generated        ''                       python3
 needs swarms           swift-build              ''
 needs processes        swift-build              "$namespace_packages bind9-dnsutils"
 needs demo             swift-build              "$namespace_packages"
@@ -60,7 +61,6 @@ needs compat-build     ''                       "$core_packages gcc make"
 needs drivers-build    sdks-build               ''
 needs format           ''                       clang-format
 needs layers           ''                       python3
-needs generated        ''                       python3
 needs lint             ''                       "$swift_packages clang-tidy shellcheck mypy python3-dev pip:ruff"
 needs go-lint          sdks-build               ''
 needs model            ''                       'python3 spin gcc'

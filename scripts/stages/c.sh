@@ -55,13 +55,23 @@ run_area() {
     mapfile -t names < <("$c_scratch/user/test_$1" --list | grep -vE "^($(slow_tests c))")
     [ ${#names[@]} -gt 0 ] || die "test_$1 lists no test"
     for index in "${!names[@]}"; do shares[index % width]+=" ${names[index]}"; done
+    say "running ${#names[@]} tests of $1"
     in_parallel run_share "${shares[@]/#/test_$1}"
 }
 
-# run_share PROGRAM TEST…: each in a process of its own, so that a crash names its test.
+# run_share PROGRAM TEST…: each in a process of its own, so that a crash names its test. It prints only those that fail.
 run_share() {
-    local names=("${@:2}")
-    run_unit user "${names[@]/#/$1 }"
+    local name text passed=0 status=0
+    for name in "${@:2}"; do
+        if text=$(run_unit user "$1 $name"); then
+            passed=$((passed + 1))
+        else
+            say "$text"
+            status=1
+        fi
+    done
+    counted $passed 0 0
+    return $status
 }
 
 # The library as users get it. The c-asan stage runs these tests again with sanitizers, and the slow ones too.

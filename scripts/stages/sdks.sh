@@ -69,7 +69,7 @@ go_tests() {
 python_tests() {
     local output status=0 total failed skipped command=("$sdk_scratch/venv/bin/python" -m unittest discover -v -s sdk/python/tests)
     captured timeout 600 "${command[@]}" || status=1
-    sed -nE "s/.* \.\.\. skipped '(.*)'$/skipped: \1/p" "$output"
+    sed -nE "s/ \(test_[^)]*\)//; s/(.*) \.\.\. skipped '(.*)'$/skipped: \1: \2/p" "$output"
     sed -nE 's/^(FAIL|ERROR): \w+ \(([^)]+)\).*/\2/p' "$output" | repeat_each "${command[@]}" -k
     total=$(sed -nE 's/^Ran ([0-9]+) tests?.*/\1/p' "$output")
     failed=$(grep -oE '^(FAIL|ERROR): \w+ \([^)]+\)' "$output" | sort -u | wc -l)
