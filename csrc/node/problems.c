@@ -143,7 +143,8 @@ static void check_shared(gb_node *node, gb_time_us now)
     }
     bool has_doubts =
         gb_check_shared_doubts(&node->problems, doubts.outdated_count, doubts.clock_error_us);
-    checks->shared_at = gb_check_shared(&node->problems, &stats) || has_doubts
+    bool is_floor_ahead = gb_check_shared_floor(&node->problems, doubts.floor_lead_us);
+    checks->shared_at = gb_check_shared(&node->problems, &stats) || has_doubts || is_floor_ahead
                             ? checks->shared_from_us
                             : UINT64_MAX;
 }

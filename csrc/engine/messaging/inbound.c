@@ -7,6 +7,7 @@
 #include "engine/messaging/channel.h"
 #include "engine/messaging/history.h"
 #include "engine/messaging/outbound.h"
+#include "engine/messaging/sync.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
@@ -224,12 +225,24 @@ static bool has_receipt_key(const gb_engine *e, const gb_inbound *in)
     return record != NULL && record->version >= in->version && !gb_map_is_held(p, GB_LANE_USER);
 }
 
-/* For a receipt whose key has arrived. A payload asks whether the caller's write has won. */
-static gb_err receipt_outcome(const gb_engine *e, const gb_inbound *in, size_t payload_size)
+/* GB_EAGAIN: not known yet. A payload asks whether the caller's write has won, which a node cannot
+ * tell while it still expects the cluster's values. */
+static gb_err receipt_outcome(gb_engine *e, const gb_inbound *in, size_t payload_size)
 {
-    bool must_win = payload_size > 0 && in->version >= GB_SHARED_RECEIPT_BIT;
-    return must_win && !gb_values_is_written_by(e, in->instance, in->group, in->key) ? GB_EHANDLER
-                                                                                     : GB_OK;
+    if (!has_receipt_key(e, in)) {
+        return GB_EAGAIN;
+    }
+    if (payload_size == 0 || in->version < GB_SHARED_RECEIPT_BIT) {
+        return GB_OK;
+    }
+    if (!gb_values_is_written_by(e, in->instance, in->group, in->key)) {
+        return GB_EHANDLER;
+    }
+    if (e->now >= e->sync.former_until && gb_sync_has_lanes(e, GB_LANE_SYSTEM)) {
+        return GB_OK;
+    }
+    messaging_wake_at(e, e->now + ENGINE_RETRY);
+    return GB_EAGAIN;
 }
 
 static void notify(gb_engine *e, const gb_inbound *in, const gb_call_message *message)
@@ -263,8 +276,11 @@ static gb_err deliver_reserved(gb_engine *e, gb_inbound *in, const gb_call_messa
 static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *message)
 {
     const gb_messaging *m = e->calls.state;
-    if (in->kind == GB_CALL_RECEIPT && has_receipt_key(e, in)) {
-        return receipt_outcome(e, in, message->tail.len);
+    if (in->kind == GB_CALL_RECEIPT) {
+        gb_err outcome = receipt_outcome(e, in, message->tail.len);
+        if (outcome != GB_EAGAIN) {
+            return outcome;
+        }
     }
     if (history_is_forgotten(e, in)) {
         return GB_EANSWER_LOST;
@@ -537,8 +553,11 @@ void inbound_work(gb_engine *e)
             abandon(e, in);
             continue;
         }
-        if (in->is_running && in->kind == GB_CALL_RECEIPT && has_receipt_key(e, in)) {
-            conclude(e, in, receipt_outcome(e, in, in->payload_size), gb_slice_make(NULL, 0));
+        if (in->is_running && in->kind == GB_CALL_RECEIPT) {
+            gb_err outcome = receipt_outcome(e, in, in->payload_size);
+            if (outcome != GB_EAGAIN) {
+                conclude(e, in, outcome, gb_slice_make(NULL, 0));
+            }
         }
         settle(e, in);
     }

@@ -175,10 +175,13 @@ gb_shared_doubts gb_shared_take_doubts(gb_engine *e)
     }
     /* Otherwise the missing writes are lost, and these values are the latest that exist. */
     bool misses_member = gb_holders_misses_member(e);
+    uint64_t wall = gb_values_wall_us(e);
+    uint64_t common = v->history.floors.common;
     const gb_shared_doubts doubts = {
         .outdated_count = misses_member ? v->history.outdated_count : 0,
         .revived_count = v->history.revived_count,
         .clock_error_us = v->lifetimes.clock_error_us,
+        .floor_lead_us = common > wall + GB_SHARED_CLOCK_LEAD_MAX ? common - wall : 0,
     };
     v->history.revived_count = 0;
     v->lifetimes.clock_error_us = 0;

@@ -38,6 +38,8 @@ typedef struct gb_shared_doubts {
     uint32_t revived_count;
     /* Since the last call, a member's copy has outlasted a stored expiry by at least this much. */
     uint64_t clock_error_us;
+    /* How far the floor of all keys is ahead of this node's clock; 0: at most five minutes. */
+    uint64_t floor_lead_us;
 } gb_shared_doubts;
 gb_shared_doubts gb_shared_take_doubts(gb_engine *e);
 

@@ -47,6 +47,8 @@ bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
 /* The same for the fields of gb_shared_doubts. */
 bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
                             uint64_t clock_error_us);
+/* Takes gb_shared_doubts.floor_lead_us. Returns whether the problem holds. */
+bool gb_check_shared_floor(gb_problems *problems, uint64_t lead_us);
 /* `count` is the sum of gb_shared_doubts.revived_count since the start. */
 void gb_report_revived(gb_problems *problems, uint64_t count);
 /* `directory` is the path of the data directory; NULL if the node has none. */

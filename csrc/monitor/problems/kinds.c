@@ -116,6 +116,15 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "synchronize the clocks of both machines; until then, the faster clock wins "
                       "concurrent writes",
         },
+    [GB_PROBLEM_SHARED_FLOOR_AHEAD] =
+        {
+            .code = "shared_clock_skew",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "many purged deletions are dated in the future, so clocks do not decide "
+                       "between concurrent shared writes",
+            .advice = "synchronize the clocks; until this ends, let a new node sync before it "
+                      "writes, or ask for a receipt",
+        },
     [GB_PROBLEM_STORED_EXPIRY_EARLY] =
         {
             .code = "shared_clock_skew",

@@ -72,6 +72,18 @@ bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count, uint
     return true;
 }
 
+bool gb_check_shared_floor(gb_problems *problems, uint64_t lead_us)
+{
+    if (lead_us == 0) {
+        gb_problems_resolve(problems, GB_PROBLEM_SHARED_FLOOR_AHEAD, "floor");
+        return false;
+    }
+    char detail[32];
+    (void)snprintf(detail, sizeof detail, "by %" PRIu64 " min", lead_us / 60000000);
+    gb_problems_observe(problems, GB_PROBLEM_SHARED_FLOOR_AHEAD, "floor", detail);
+    return true;
+}
+
 void gb_report_revived(gb_problems *problems, uint64_t count)
 {
     char detail[32];

@@ -330,3 +330,28 @@ GB_TEST(early_receipts, fail_if_only_a_member_has_the_greater_write_of_another_p
         world_close(w);
     }
 }
+
+/* The seed restarts empty and meets the writer first. Only node 1 has the earlier write. */
+GB_TEST(early_receipts, are_not_confirmed_by_a_seed_that_awaits_its_former_members)
+{
+    for (int does_return = 0; does_return < 2; does_return++) {
+        outcome o;
+        world *w = open_after_a_write_from_ahead(t, &o, "old");
+        world_kill(w, 0);
+        w->nodes[1].part = 1;
+        w->nodes[0].join_flags = GB_JOIN_AWAITS_FORMER_MEMBERS;
+        start(w, 0, 0, (start_options){0});
+        start(w, 2, 0, (start_options){0});
+        write_and_ask(w, 2, (gb_call){.kind = GB_CALL_SHARED_RECEIPT});
+        world_run(w, WORLD_S);
+        expect_false(o.is_done);
+        if (does_return) {
+            w->nodes[1].part = 0;
+            meet(w, 1, 0);
+            expect_loss_and_write_again(w);
+        } else {
+            expect_ok(await(w));
+            world_close(w);
+        }
+    }
+}

@@ -377,6 +377,32 @@ GB_TEST(shared_history, so_does_one_after_more_deletions_than_there_are_floors)
     world_close(w);
 }
 
+GB_TEST(shared_history, a_common_floor_that_is_ahead_is_reported_and_removes_no_value)
+{
+    world *w = open_cluster(t, 1, 3);
+    set(w, 0, "kept", "v");
+    join(w, 1, 0, (start_options){.clock_us = YEAR});
+    force_purge(w, 1);
+    expect_uint(gb_shared_take_doubts(engine(w, 0)).floor_lead_us, 0);
+    for (uint32_t i = 0; i < GB_FLOORS_MAX + 100; i++) {
+        expect_ok(gb_engine_delete_shared(engine(w, 1), w->now, GROUP, TEXT(numbered(i)), NULL));
+    }
+    force_purge(w, 1);
+    leave(w, 1);
+    expect_true(gb_shared_take_doubts(engine(w, 0)).floor_lead_us > YEAR / 2);
+
+    set(w, 0, "k", "confirmed");
+    start(w, 2, 0, (start_options){0});
+    set(w, 2, "k", "blind");
+    world_run(w, 10 * WORLD_S);
+    expect_true(gb_values_lost_blind_write(engine(w, 2), TEXT("shared/g"), TEXT("k")));
+    expect_everywhere(w, "k", "confirmed");
+    set(w, 2, "k", "again");
+    expect_everywhere(w, "k", "again");
+    expect_everywhere(w, "kept", "v");
+    world_close(w);
+}
+
 GB_TEST(shared_history, deletions_that_are_dated_ahead_count_against_the_limit)
 {
     world *w = open_cluster(t, 1, 2);
@@ -696,4 +722,27 @@ GB_TEST(shared_history, release_0_4_drops_nothing_while_no_deletion_is_purged)
         expect_everywhere(w, "k", "old");
         world_close(w);
     }
+}
+
+/* After a purge, the same records also describe a value that was deleted. */
+GB_TEST(shared_history, a_value_that_release_0_4_has_purged_goes_to_the_safety_net)
+{
+    size_t count = 0;
+    world *w = open_world(t, 2);
+    directory retired = {.allocator = w->allocator};
+    directory stored = {.allocator = w->allocator};
+    add_value(&retired, "k", (gb_write_id){OF_0_4, 1});
+    add_value(&stored, "in use", (gb_write_id){OF_0_4, 2});
+    add_purge(&stored, 1000, (gb_write_id){OF_0_4, 9}, (gb_write_id){OF_0_4, 2}, 2);
+    start(w, 0, 0, (start_options){.stored = &stored});
+    start(w, 1, 0, (start_options){.stored = &retired});
+    gb_shared_observe_drops(engine(w, 1), count_drops, &count);
+    discard(&retired);
+    discard(&stored);
+    world_run(w, 20 * WORLD_S);
+    expect_uint(count, 1);
+    set(w, 1, "k", "restored");
+    force_purge(w, 0);
+    expect_everywhere(w, "k", "restored");
+    world_close(w);
 }

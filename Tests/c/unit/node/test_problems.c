@@ -134,6 +134,17 @@ GB_TEST(conditions, shared_values_near_a_limit_are_one_problem_while_they_hover)
     gb_problems_deinit(&p);
 }
 
+GB_TEST(conditions, a_floor_that_is_ahead_is_a_problem_until_the_clock_reaches_it)
+{
+    gb_problems p;
+    open_virtual(t, &p);
+    expect_true(gb_check_shared_floor(&p, UINT64_C(3600000000)));
+    expect_at(t, &p, 1, "shared_clock_skew", "(by 60 min)");
+    expect_false(gb_check_shared_floor(&p, 0));
+    expect_at(t, &p, 2, "", "");
+    gb_problems_deinit(&p);
+}
+
 GB_TEST(conditions, revived_values_are_a_problem_for_an_hour)
 {
     gb_problems p;

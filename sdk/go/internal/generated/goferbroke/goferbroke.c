@@ -5976,6 +5976,7 @@ typedef enum gb_problem_id {
     GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE,
     GB_PROBLEM_SERVICE_TAG_INVALID,
     GB_PROBLEM_SHARED_CLOCK_SKEW,
+    GB_PROBLEM_SHARED_FLOOR_AHEAD,
     GB_PROBLEM_SHARED_VALUES_OUTDATED,
     GB_PROBLEM_SHARED_NEAR_LIMIT,
     GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR,
@@ -6242,6 +6243,8 @@ bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
 
 bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
                             uint64_t clock_error_us);
+
+bool gb_check_shared_floor(gb_problems *problems, uint64_t lead_us);
 
 void gb_report_revived(gb_problems *problems, uint64_t count);
 
@@ -9231,6 +9234,8 @@ typedef struct gb_shared_doubts {
     uint32_t revived_count;
 
     uint64_t clock_error_us;
+
+    uint64_t floor_lead_us;
 } gb_shared_doubts;
 gb_shared_doubts gb_shared_take_doubts(gb_engine *e);
 
@@ -28983,6 +28988,7 @@ void history_deinit(gb_engine *e)
 
 
 
+
 #define ACTIVE_MAX (4u * GB_CALLS_MAX)
 
 #define RESERVED_MAX 256u
@@ -29195,11 +29201,23 @@ static bool has_receipt_key__inbound(const gb_engine *e, const gb_inbound *in)
 }
 
 
-static gb_err receipt_outcome__inbound(const gb_engine *e, const gb_inbound *in, size_t payload_size)
+
+static gb_err receipt_outcome__inbound(gb_engine *e, const gb_inbound *in, size_t payload_size)
 {
-    bool must_win = payload_size > 0 && in->version >= GB_SHARED_RECEIPT_BIT;
-    return must_win && !gb_values_is_written_by(e, in->instance, in->group, in->key) ? GB_EHANDLER
-                                                                                     : GB_OK;
+    if (!has_receipt_key__inbound(e, in)) {
+        return GB_EAGAIN;
+    }
+    if (payload_size == 0 || in->version < GB_SHARED_RECEIPT_BIT) {
+        return GB_OK;
+    }
+    if (!gb_values_is_written_by(e, in->instance, in->group, in->key)) {
+        return GB_EHANDLER;
+    }
+    if (e->now >= e->sync.former_until && gb_sync_has_lanes(e, GB_LANE_SYSTEM)) {
+        return GB_OK;
+    }
+    messaging_wake_at(e, e->now + ENGINE_RETRY);
+    return GB_EAGAIN;
 }
 
 static void notify__inbound(gb_engine *e, const gb_inbound *in, const gb_call_message *message)
@@ -29233,8 +29251,11 @@ static gb_err deliver_reserved__inbound(gb_engine *e, gb_inbound *in, const gb_c
 static gb_err deliver__inbound(gb_engine *e, gb_inbound *in, const gb_call_message *message)
 {
     const gb_messaging *m = e->calls.state;
-    if (in->kind == GB_CALL_RECEIPT && has_receipt_key__inbound(e, in)) {
-        return receipt_outcome__inbound(e, in, message->tail.len);
+    if (in->kind == GB_CALL_RECEIPT) {
+        gb_err outcome = receipt_outcome__inbound(e, in, message->tail.len);
+        if (outcome != GB_EAGAIN) {
+            return outcome;
+        }
     }
     if (history_is_forgotten(e, in)) {
         return GB_EANSWER_LOST;
@@ -29507,8 +29528,11 @@ void inbound_work(gb_engine *e)
             abandon__inbound(e, in);
             continue;
         }
-        if (in->is_running && in->kind == GB_CALL_RECEIPT && has_receipt_key__inbound(e, in)) {
-            conclude__inbound(e, in, receipt_outcome__inbound(e, in, in->payload_size), gb_slice_make(NULL, 0));
+        if (in->is_running && in->kind == GB_CALL_RECEIPT) {
+            gb_err outcome = receipt_outcome__inbound(e, in, in->payload_size);
+            if (outcome != GB_EAGAIN) {
+                conclude__inbound(e, in, outcome, gb_slice_make(NULL, 0));
+            }
         }
         settle__inbound(e, in);
     }
@@ -43154,10 +43178,13 @@ gb_shared_doubts gb_shared_take_doubts(gb_engine *e)
     }
 
     bool misses_member = gb_holders_misses_member(e);
+    uint64_t wall = gb_values_wall_us(e);
+    uint64_t common = v->history.floors.common;
     const gb_shared_doubts doubts = {
         .outdated_count = misses_member ? v->history.outdated_count : 0,
         .revived_count = v->history.revived_count,
         .clock_error_us = v->lifetimes.clock_error_us,
+        .floor_lead_us = common > wall + GB_SHARED_CLOCK_LEAD_MAX ? common - wall : 0,
     };
     v->history.revived_count = 0;
     v->lifetimes.clock_error_us = 0;
@@ -48653,6 +48680,15 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "synchronize the clocks of both machines; until then, the faster clock wins "
                       "concurrent writes",
         },
+    [GB_PROBLEM_SHARED_FLOOR_AHEAD] =
+        {
+            .code = "shared_clock_skew",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "many purged deletions are dated in the future, so clocks do not decide "
+                       "between concurrent shared writes",
+            .advice = "synchronize the clocks; until this ends, let a new node sync before it "
+                      "writes, or ask for a receipt",
+        },
     [GB_PROBLEM_STORED_EXPIRY_EARLY] =
         {
             .code = "shared_clock_skew",
@@ -49867,6 +49903,18 @@ bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count, uint
     (void)snprintf(detail, sizeof detail, "%" PRIu32 " %s", outdated_count,
                    values_noun__shared(outdated_count));
     gb_problems_observe(problems, GB_PROBLEM_SHARED_VALUES_OUTDATED, "", detail);
+    return true;
+}
+
+bool gb_check_shared_floor(gb_problems *problems, uint64_t lead_us)
+{
+    if (lead_us == 0) {
+        gb_problems_resolve(problems, GB_PROBLEM_SHARED_FLOOR_AHEAD, "floor");
+        return false;
+    }
+    char detail[32];
+    (void)snprintf(detail, sizeof detail, "by %" PRIu64 " min", lead_us / 60000000);
+    gb_problems_observe(problems, GB_PROBLEM_SHARED_FLOOR_AHEAD, "floor", detail);
     return true;
 }
 
@@ -57692,7 +57740,8 @@ static void check_shared__problems(gb_node *node, gb_time_us now)
     }
     bool has_doubts =
         gb_check_shared_doubts(&node->problems, doubts.outdated_count, doubts.clock_error_us);
-    checks->shared_at = gb_check_shared(&node->problems, &stats) || has_doubts
+    bool is_floor_ahead = gb_check_shared_floor(&node->problems, doubts.floor_lead_us);
+    checks->shared_at = gb_check_shared(&node->problems, &stats) || has_doubts || is_floor_ahead
                             ? checks->shared_from_us
                             : UINT64_MAX;
 }
