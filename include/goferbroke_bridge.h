@@ -42,9 +42,13 @@ gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
 gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count,
                              const gb_tag *deletes, size_t delete_count);
 
-/* As gb_catalog_change and gb_catalog_visit_drains. They wait for the loop, where `visit` runs. */
+/* As the functions of goferbroke_catalog.h. They wait for the loop, where `visit` runs. */
 gb_err gb_bridge_change_services(gb_node *node, const gb_service_change *change, gb_err_info *info);
 gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user);
+gb_err gb_bridge_find_drain(gb_node *node, uint8_t scope, gb_slice name, gb_drain_visitor *visit,
+                            void *user);
+gb_err gb_bridge_find_own(gb_node *node, gb_slice id, gb_instance_visitor *visit, void *user);
+gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out);
 
 /* As gb_node_check_token, but also for a scoped token. `flags` gets GB_CLIENT_…, and `scope` gets
  * the token's rules with a NUL. */

@@ -51,6 +51,13 @@ gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *
                          gb_err_info *info);
 /* Visits the changes that give a new process the same drains, in the order to apply them. */
 void gb_catalog_visit_drains(const gb_engine *e, gb_drain_visitor *visit, void *user);
+/* Visits that one of them, if it exists. A service's name is in lower case, the node's is empty. */
+void gb_catalog_find_drain(const gb_engine *e, uint8_t scope, gb_slice name,
+                           gb_drain_visitor *visit, void *user);
+/* Visits this node's instance with exactly this id as gb_catalog_list shows it, if there is one. */
+gb_err gb_catalog_find_own(const gb_engine *e, gb_slice id, gb_instance_visitor *visit, void *user);
+/* Whether the host has set this `service.` or `offline.` tag of this node, and not the catalog. */
+bool gb_catalog_is_host_tag(const gb_engine *e, gb_slice key);
 
 /* As the reading functions of services.h. Any thread, inside a read section. */
 gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit,

@@ -78,6 +78,66 @@ gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user
     return gb_command_run(node, run_drain_visit, &(drain_visit){visit, user});
 }
 
+typedef struct drain_search {
+    uint8_t scope;
+    gb_slice name;
+    gb_drain_visitor *visit;
+    void *user;
+} drain_search;
+
+static gb_err run_drain_search(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const drain_search *call = argument;
+    gb_catalog_find_drain(node->engine, call->scope, call->name, call->visit, call->user);
+    return GB_OK;
+}
+
+gb_err gb_bridge_find_drain(gb_node *node, uint8_t scope, gb_slice name, gb_drain_visitor *visit,
+                            void *user)
+{
+    return gb_command_run(node, run_drain_search, &(drain_search){scope, name, visit, user});
+}
+
+typedef struct instance_search {
+    gb_slice id;
+    gb_instance_visitor *visit;
+    void *user;
+} instance_search;
+
+static gb_err run_instance_search(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const instance_search *call = argument;
+    return gb_catalog_find_own(node->engine, call->id, call->visit, call->user);
+}
+
+gb_err gb_bridge_find_own(gb_node *node, gb_slice id, gb_instance_visitor *visit, void *user)
+{
+    return gb_command_run(node, run_instance_search, &(instance_search){id, visit, user});
+}
+
+typedef struct tag_question {
+    gb_slice key;
+    bool is_host_tag;
+} tag_question;
+
+static gb_err run_tag_question(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    tag_question *call = argument;
+    call->is_host_tag = gb_catalog_is_host_tag(node->engine, call->key);
+    return GB_OK;
+}
+
+gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out)
+{
+    tag_question call = {.key = key};
+    gb_err err = gb_command_run(node, run_tag_question, &call);
+    *out = call.is_host_tag;
+    return err;
+}
+
 gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visitor *visit,
                               void *user)
 {

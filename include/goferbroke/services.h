@@ -28,7 +28,7 @@ struct gb_node;
 /* The id of the check that holds the application's own reports. */
 #define GB_CHECK_APPLICATION "app"
 
-#define GB_INSTANCES_MAX 1000 /* of one node */
+#define GB_INSTANCES_MAX 5000 /* of one node */
 #define GB_SERVICE_NAME_SIZE_MAX 63
 #define GB_INSTANCE_ID_SIZE_MAX 200
 #define GB_INSTANCE_TAGS_MAX 64
@@ -36,7 +36,7 @@ struct gb_node;
 #define GB_INSTANCE_CHECKS_MAX 32
 #define GB_INSTANCE_SIZE_MAX 16384      /* bytes of all texts of an instance, apart from outputs */
 #define GB_INSTANCE_OUTPUT_SIZE_MAX 200 /* an output is made one line, and cut to this size */
-#define GB_DRAINS_MAX 2048
+#define GB_DRAINS_MAX 10240
 #define GB_RESTART_GRACE_MAX_MS 300000
 
 /* A check has one of the first four states. Later releases may add states that are not offered. */

@@ -191,6 +191,15 @@ void gb_catalog_visit_drains(const gb_engine *e, gb_drain_visitor *visit, void *
     }
 }
 
+void gb_catalog_find_drain(const gb_engine *e, uint8_t scope, gb_slice name,
+                           gb_drain_visitor *visit, void *user)
+{
+    const drain_rule *rule = gb_catalog_of(e) != NULL ? find_rule(e, scope, name) : NULL;
+    if (rule != NULL) {
+        visit(user, &rule->change);
+    }
+}
+
 void gb_drains_close(gb_engine *e)
 {
     GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->drains)

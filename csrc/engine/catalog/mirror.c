@@ -255,6 +255,18 @@ gb_err gb_mirror_work(gb_engine *e)
     return err;
 }
 
+bool gb_catalog_is_host_tag(const gb_engine *e, gb_slice key)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    const gb_record *tag =
+        gb_map_get(e->self, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS), key);
+    gb_service_name name;
+    if (tag == NULL || gb_record_is_tombstone(tag) || !gb_service_of_tag(tag, &name)) {
+        return false;
+    }
+    return c == NULL || find_mirror(c, gb_service_name_text(&name)) == NULL;
+}
+
 bool gb_mirror_make_room(gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);

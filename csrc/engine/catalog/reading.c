@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* reading.c: lists and picks instances, on any thread. */
-#include "engine/catalog/index.h"
+#include "engine/catalog/sources.h"
 
 #include "platform/alloc.h"
 #include "platform/forms.h"
@@ -116,6 +116,15 @@ gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor
     }
     gb_free(e->allocator, (void *)f.items);
     return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+gb_err gb_catalog_find_own(const gb_engine *e, gb_slice id, gb_instance_visitor *visit, void *user)
+{
+    const gb_listed *listed = gb_sources_find_own(e, id);
+    if (listed != NULL) {
+        (void)show_listed(listed, visit, user);
+    }
+    return GB_OK;
 }
 
 static uint32_t share_of(const gb_listed *listed, uint8_t flags)

@@ -378,6 +378,16 @@ void gb_sources_work(gb_engine *e)
     }
 }
 
+const gb_listed *gb_sources_find_own(const gb_engine *e, gb_slice id)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    uint32_t slot = e->self->slot;
+    if (c == NULL || slot >= c->source_count || c->sources[slot] == NULL) {
+        return NULL;
+    }
+    return gb_index_find(e, &c->sources[slot]->by_id, id);
+}
+
 void gb_catalog_sources_close(gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);
