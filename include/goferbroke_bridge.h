@@ -31,6 +31,15 @@ void gb_bridge_set_hook(gb_node *node, gb_bridge_hook *hook, void *user);
  * would delay it), and as gb_node_set and gb_node_delete. After an error nothing has changed. */
 gb_err gb_bridge_write(gb_node *node, gb_delta *change);
 
+/* Work for the loop's thread. It must not wait or run application code. Inside it, the functions of
+ * its node that otherwise wait for the loop do their work at once. */
+typedef void gb_bridge_job(void *user);
+
+/* Runs `job` once, after the commands and jobs that were posted before it, and does not wait.
+ * Keep the node open until the job has begun. A full command queue refuses no job, so each one
+ * needs a caller that awaits it. Errors: GB_ECLOSED, GB_ENOMEM; the job then never runs. */
+gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
+
 /* As gb_engine_use_config_file and gb_engine_set_config. They wait for the loop, and
  * gb_node_read_config has the change on return. Further errors: GB_ECLOSED, GB_EBUSY, GB_EFULL. */
 gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count);

@@ -153,9 +153,21 @@ gb_err gb_node_cancel(gb_node *node, uint64_t id)
     return gb_command_post(node, command);
 }
 
+typedef struct topic_change {
+    gb_slice topic;
+    bool is_served;
+} topic_change;
+
+static gb_err change_topic(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const topic_change *change = argument;
+    return gb_engine_serve(node->engine, change->topic, change->is_served);
+}
+
 gb_err gb_node_serve(gb_node *node, gb_slice topic, bool is_served)
 {
-    return gb_command_await(node, is_served ? GB_COMMAND_SERVE : GB_COMMAND_STOP_SERVING, topic);
+    return gb_command_run(node, change_topic, &(topic_change){topic, is_served});
 }
 
 gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload)

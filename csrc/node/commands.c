@@ -30,7 +30,9 @@ gb_err gb_command_post(gb_node *node, gb_command *command)
     (void)pthread_mutex_lock(&node->command_mutex);
     /* Answers to clients have a bound of their own, by bytes and by client. */
     bool is_answer = command->kind == GB_COMMAND_CLIENT_SEND;
-    if (node->command_count >= GB_COMMANDS_MAX && !is_answer) {
+    if (command->kind == GB_COMMAND_JOB) {
+        gb_command_list_push(&node->jobs, command);
+    } else if (node->command_count >= GB_COMMANDS_MAX && !is_answer) {
         err = GB_EFULL;
     } else {
         gb_command_list_push(&node->commands, command);
@@ -55,19 +57,20 @@ gb_slice gb_command_copy(uint8_t **at, gb_slice bytes)
     return copy;
 }
 
-static gb_err post_and_wait(gb_node *node, gb_command_kind kind, gb_awaited awaited)
+gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
 {
     gb_loop *loop = node->loop;
     if (atomic_load(&node->is_closed)) {
         return GB_ECLOSED;
     }
     if (pthread_equal(pthread_self(), loop->thread)) {
-        return GB_EBUSY;
+        return node->is_in_job ? work(node, argument, gb_now()) : GB_EBUSY;
     }
-    gb_command *command = gb_command_make(node, kind, 0);
+    gb_command *command = gb_command_make(node, GB_COMMAND_RUN, 0);
     if (command == NULL) {
         return GB_ENOMEM;
     }
+    gb_awaited awaited = {.work = work, .argument = argument};
     command->as.awaited = &awaited;
     gb_err err = gb_command_post(node, command);
     if (err != GB_OK) {
@@ -81,14 +84,19 @@ static gb_err post_and_wait(gb_node *node, gb_command_kind kind, gb_awaited awai
     return awaited.result;
 }
 
-gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key)
+gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user)
 {
-    return post_and_wait(node, kind, (gb_awaited){.key = key});
-}
-
-gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
-{
-    return post_and_wait(node, GB_COMMAND_RUN, (gb_awaited){.work = work, .argument = argument});
+    GB_ASSERT(!atomic_load(&node->should_close));
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    gb_command *command = gb_command_make(node, GB_COMMAND_JOB, 0);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    command->as.job.run = job;
+    command->as.job.user = user;
+    return gb_command_post(node, command);
 }
 
 static gb_err post_simple(gb_node *node, gb_command_kind kind)

@@ -11,10 +11,8 @@ gb_command *gb_command_make(gb_node *node, gb_command_kind kind, size_t bytes_si
 gb_slice gb_command_copy(uint8_t **at, gb_slice bytes);
 /* Takes `command`, also on failure. Errors: GB_EFULL. */
 gb_err gb_command_post(gb_node *node, gb_command *command);
-/* Posts a command that uses gb_awaited, and returns its result.
- * Further errors: GB_ECLOSED, GB_EBUSY (the loop's thread), GB_EFULL, GB_ENOMEM. */
-gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key);
-/* Runs `work` on the loop, and returns its result. Further errors: as gb_command_await. */
+/* Runs `work` on the loop, and returns its result. Inside a gb_bridge_job it runs at once.
+ * Further errors: GB_ECLOSED, GB_EBUSY (elsewhere on the loop's thread), GB_EFULL, GB_ENOMEM. */
 gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
 /* Checks a user change and leaves it for the loop, without waking that. A change of type
  * GB_VALUE_TOMBSTONE deletes. Errors: as gb_node_set and gb_node_delete. */

@@ -43,10 +43,8 @@ typedef enum gb_command_kind {
     GB_COMMAND_CALL, /* `bytes` begins with its gb_call */
     GB_COMMAND_CANCEL,
     GB_COMMAND_ANSWER,
-    GB_COMMAND_SERVE,
-    GB_COMMAND_STOP_SERVING,
-    GB_COMMAND_REFRESH_MEMBERS,
     GB_COMMAND_RUN,
+    GB_COMMAND_JOB,
     GB_COMMAND_DROP_LINK, /* test_hooks.h */
 } gb_command_kind;
 
@@ -55,8 +53,7 @@ typedef gb_err gb_command_work(gb_node *node, void *argument, gb_time_us now);
 
 /* A command whose thread waits for the result. It lies on that thread's stack. */
 typedef struct gb_awaited {
-    gb_slice key;          /* a topic */
-    gb_command_work *work; /* of GB_COMMAND_RUN */
+    gb_command_work *work;
     void *argument;
     /* under loop->mutex */
     bool is_done;
@@ -93,6 +90,10 @@ typedef struct gb_command {
             size_t reserved; /* counted in `answer_bytes` */
             gb_slice payload;
         } answer;
+        struct {
+            gb_bridge_job *run;
+            void *user;
+        } job;
         gb_awaited *awaited;
         uint32_t position;
     } as;
@@ -262,7 +263,8 @@ struct gb_node {
     gb_event_queue events;
     gb_problems problems;
     gb_pending pending;
-    pthread_mutex_t command_mutex; /* `commands`; the loop only tries it */
+    pthread_mutex_t command_mutex; /* `jobs` and `commands`; the loop only tries it */
+    gb_command_list jobs;
     gb_command_list commands;
     uint32_t command_count;      /* of them, without answers to clients */
     pthread_mutex_t stats_mutex; /* `stats`; the loop only tries it */
@@ -300,6 +302,7 @@ struct gb_node {
     gb_timer timer;
     gb_command_list taken;  /* commands being carried out */
     uint32_t waiting_count; /* answers that wait, of all clients */
+    bool is_in_job;
     bool is_members_dirty;
     /* gb_node_watch found values whose owner is not a member yet. Atomic, so tests can set it. */
     _Atomic bool has_unlisted_values;

@@ -118,6 +118,7 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
     node->socket_at = UINT64_MAX;
     node->seeds_are_own = options->seed_count > 0;
     gb_node_init_conns(node);
+    gb_command_list_init(&node->jobs);
     gb_command_list_init(&node->commands);
     gb_command_list_init(&node->taken);
     gb_command_list_init(&node->calls.receipts);
@@ -188,6 +189,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_epoch_deinit(&node->epoch);
     gb_event_queue_deinit(&node->events);
     gb_pending_deinit(&node->pending);
+    GB_ASSERT(node->jobs.count == 0);
     free_commands(node, &node->commands);
     free_commands(node, &node->taken);
     gb_node_free_joins(node);

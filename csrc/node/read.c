@@ -3,6 +3,7 @@
 #include "node/read.h"
 
 #include "node/commands.h"
+#include "node/turn.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
 #include "state/map.h"
@@ -274,8 +275,7 @@ void gb_node_watch(gb_node *node, uint64_t bits)
      * belong to a member that is not in the published list yet. Hosts of gb_node_open rely on this
      * function not blocking, so only a node from gb_node_start waits. */
     if (node->owns_loop) {
-        const gb_slice none = gb_slice_make(NULL, 0);
-        (void)gb_command_await(node, GB_COMMAND_REFRESH_MEMBERS, none);
+        (void)gb_command_run(node, gb_node_refresh_members, NULL);
     }
 }
 

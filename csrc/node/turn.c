@@ -37,6 +37,8 @@
 #define FLUSH_ROUNDS_MAX 4
 /* Less than this sent, and the engine had nothing more to say on the link. */
 #define FLUSH_AGAIN_SIZE (16 * GB_KIB)
+/* Further jobs wait for the next turn, so that a burst of them delays no heartbeat. */
+#define JOBS_PER_TURN_MAX 64
 #define STATS_PAUSE_US 250000
 #define STATS_AGE_MAX_US 500000
 #define RECLAIM_PAUSE_US 5000
@@ -109,20 +111,20 @@ static bool has_unlisted_values(const gb_node *node)
     return false;
 }
 
+gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now)
+{
+    (void)unused;
+    (void)now;
+    /* A host that watches no values cannot miss any. */
+    node->has_unlisted_values =
+        node->is_watching && (node->has_unlisted_values || has_unlisted_values(node));
+    return replace_members(node);
+}
+
 static void run_awaited(gb_node *node, const gb_command *command, gb_time_us now)
 {
     gb_awaited *awaited = command->as.awaited;
-    gb_err result;
-    if (command->kind == GB_COMMAND_RUN) {
-        result = awaited->work(node, awaited->argument, now);
-    } else if (command->kind == GB_COMMAND_REFRESH_MEMBERS) {
-        /* A host that watches no values cannot miss any. */
-        node->has_unlisted_values =
-            node->is_watching && (node->has_unlisted_values || has_unlisted_values(node));
-        result = replace_members(node);
-    } else {
-        result = gb_engine_serve(node->engine, awaited->key, command->kind == GB_COMMAND_SERVE);
-    }
+    gb_err result = awaited->work(node, awaited->argument, now);
     (void)pthread_mutex_lock(&node->loop->mutex);
     awaited->result = result;
     awaited->is_done = true;
@@ -181,9 +183,11 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
     case GB_COMMAND_ANSWER:
         gb_node_run_answer(node, command, now);
         break;
-    case GB_COMMAND_SERVE:
-    case GB_COMMAND_STOP_SERVING:
-    case GB_COMMAND_REFRESH_MEMBERS:
+    case GB_COMMAND_JOB:
+        node->is_in_job = true;
+        command->as.job.run(command->as.job.user);
+        node->is_in_job = false;
+        break;
     case GB_COMMAND_RUN:
         run_awaited(node, command, now);
         break;
@@ -194,7 +198,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
     gb_free(node->allocator, command);
 }
 
-/* true: somebody holds the lock at this moment, look again. */
+/* true: jobs are left, or somebody holds the lock at this moment; look again. */
 static bool node_run_commands(gb_node *node, gb_time_us now)
 {
     if (pthread_mutex_trylock(&node->command_mutex) != 0) {
@@ -204,11 +208,15 @@ static bool node_run_commands(gb_node *node, gb_time_us now)
         gb_command_list_push(&node->taken, command);
     }
     node->command_count = 0;
+    for (uint32_t i = 0; i < JOBS_PER_TURN_MAX && node->jobs.count > 0; i++) {
+        gb_command_list_push(&node->taken, gb_command_list_pop(&node->jobs));
+    }
+    bool has_more = node->jobs.count > 0;
     (void)pthread_mutex_unlock(&node->command_mutex);
     for (gb_command *command; (command = gb_command_list_pop(&node->taken)) != NULL;) {
         run_command(node, command, now);
     }
-    return false;
+    return has_more;
 }
 
 /* ---- What was posted
@@ -304,7 +312,8 @@ void gb_node_process(gb_loop_task *task)
     }
     gb_node_apply_security(node);
     bool has_more = node_run_commands(node, now);
-    has_more = gb_node_apply_pending(node, now) || has_more;
+    /* A job may have given the engine a later time. */
+    has_more = gb_node_apply_pending(node, gb_now()) || has_more;
     gb_node_mark_dirty(node);
     if (has_more) {
         gb_loop_post(node->loop, &node->task);

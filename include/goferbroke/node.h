@@ -95,7 +95,7 @@ typedef struct gb_node_options {
     bool no_delta_events; /* as gb_node_watch(node, 0) from the start */
     uint32_t participant_count_max;
     uint32_t link_count_max;
-    uint32_t client_count_max;   /* 0: 256; never more than a quarter of RLIMIT_NOFILE */
+    uint32_t client_count_max;   /* 0: 4096; fewer if RLIMIT_NOFILE is low */
     uint32_t event_count_max;    /* queued events; 0: 65,536 */
     gb_poller *poller;           /* tells of events instead of gb_node_event_fd; NULL: none */
     gb_engine_settings settings; /* zeros: defaults */

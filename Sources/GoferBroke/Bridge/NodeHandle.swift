@@ -392,6 +392,59 @@ final class NodeHandle: @unchecked Sendable {
         try? self.withNode("use the core") { body($0) }
     }
 
+    // MARK: Jobs
+
+    /// Runs `body` on the event loop, and suspends the task meanwhile. Cancellation has no effect.
+    ///
+    /// `body` must not wait or run application code, which includes log handlers. Inside it, the calls of this handle that otherwise
+    /// wait for the loop do their work at once. They throw `closed` if the node has begun to close since.
+    func onLoop<Value: Sendable>(
+        _ operation: String,
+        _ body: @escaping @Sendable () throws(GoferBrokeError) -> Value
+    ) async throws(GoferBrokeError) -> Value {
+        let result: Result<Value, GoferBrokeError> = await withCheckedContinuation { continuation in
+            do throws(GoferBrokeError) {
+                try self.post(operation) { continuation.resume(returning: Result(catching: body)) }
+            } catch {
+                continuation.resume(returning: .failure(error))
+            }
+        }
+        return try result.get()
+    }
+
+    /// As ``onLoop(_:_:)``, but returns at once. Jobs run in the order of these calls, and the caller bounds their number.
+    func post(_ operation: String, _ body: @escaping @Sendable () -> Void) throws(GoferBrokeError) {
+        try self.withNode(operation) { node throws(GoferBrokeError) in
+            // The job counts as a call under way, so the node stays open until it has run.
+            guard self.enter() else { throw .closed(operation) }
+            let job = Unmanaged.passRetained(Job(handle: self, body: body))
+            let err = gb_bridge_post_job(node, { Job.run($0) }, job.toOpaque())
+            if err != GB_OK {
+                job.release()
+                self.exit()
+            }
+            try GoferBrokeError.check(err, operation)
+        }
+    }
+
+    /// Carries a closure through the `user` pointer of a `gb_bridge_job`.
+    private final class Job {
+        private let handle: NodeHandle
+        private let body: @Sendable () -> Void
+
+        init(handle: NodeHandle, body: @escaping @Sendable () -> Void) {
+            self.handle = handle
+            self.body = body
+        }
+
+        static func run(_ user: UnsafeMutableRawPointer?) {
+            guard let user else { return }
+            let job = Unmanaged<Job>.fromOpaque(user).takeRetainedValue()
+            job.body()
+            job.handle.exit()
+        }
+    }
+
     // MARK: Commands
 
     var generation: UInt64 {
