@@ -118,7 +118,9 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         let change = [("sync", false), ("wait", false), ("timeout_ms", false)]
         switch self {
         case .members, .events, .info, .configShow, .leave, .security, .tags, .sync, .sharedSync, .announceRenew: return []
-        case .announce: return [("instance", true), ("lease_ms", false), ("health", false), ("output", false)]
+        case .announce:
+            let ages = [("age_ms", false), ("report_age_ms", false)]
+            return [("instance", true), ("lease_ms", false), ("health", false), ("output", false)] + ages
         case .withdraw: return [("id", true)]
         case .reportHealth: return [("id", true), ("health", true), ("output", false), ("check", false)]
         case .get: return [("node", false), ("group", true), ("key", true)]
@@ -141,7 +143,8 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .survey: return [("check", false), ("timeout_ms", false)]
         case .request: return [("node", true), ("name", true), ("payload", false), ("bulk", false), ("timeout_ms", false)]
         case .query, .event: return [("name", true), ("payload", false), ("nodes", false), ("tags", false), ("timeout_ms", false)]
-        case .userEvents, .services, .servicesWatch: return [("name", false)]
+        case .services: return [("name", false), ("unverified", false)]
+        case .userEvents, .servicesWatch: return [("name", false)]
         case .serve: return [("name", true)]
         case .serveUpdate: return [("name", true), ("lease_ms", false), ("drain", false)]
         case .answer: return [("call", true), ("payload", false), ("code", false), ("message", false)]
@@ -217,6 +220,12 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var output: String?
     /// The field `check` of `report_health`.
     package var checkID: String?
+    /// How long ago the application announced the instance; nil means now.
+    package var ageMilliseconds: UInt64?
+    /// How long ago the application made the report in `health`; nil means now.
+    package var reportAgeMilliseconds: UInt64?
+    /// Whether `services` lists only the node's own instances with a probe that has not passed its latest run in this process.
+    package var unverified: Bool?
 
     /// Makes a request.
     package init(
@@ -307,6 +316,9 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.health = try container.field("health", "a string")
         self.output = try container.field("output", "a string")
         self.leaseMilliseconds = try container.field("lease_ms", "a number of milliseconds")
+        self.ageMilliseconds = try container.field("age_ms", "a number of milliseconds")
+        self.reportAgeMilliseconds = try container.field("report_age_ms", "a number of milliseconds")
+        self.unverified = try container.field("unverified", "true or false")
         self.drain = try container.field("drain", "true or false")
         self.prefix = try container.field("prefix", "a string or {\"base64\": …}")
         self.all = try container.field("all", "true or false")
@@ -378,6 +390,9 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.health, forKey: Field(stringValue: "health"))
         try container.encodeIfPresent(self.output, forKey: Field(stringValue: "output"))
         try container.encodeIfPresent(self.checkID, forKey: Field(stringValue: "check"))
+        try container.encodeIfPresent(self.ageMilliseconds, forKey: Field(stringValue: "age_ms"))
+        try container.encodeIfPresent(self.reportAgeMilliseconds, forKey: Field(stringValue: "report_age_ms"))
+        try container.encodeIfPresent(self.unverified, forKey: Field(stringValue: "unverified"))
     }
 
     /// The type of the value, by its name.

@@ -9,8 +9,7 @@ enum ServiceList {
     static func response(to request: HTTPRequest, on node: GossipNode) async -> HTTPResponse {
         do throws(ClientFailure) {
             let isPost = request.head.method == .POST
-            var message = isPost ? try VerbFields.message(.services, from: request) : ClientRequestMessage(.services)
-            if !isPost { message.name = try self.name(in: request) }
+            let message = try isPost ? VerbFields.message(.services, from: request) : self.message(inQueryOf: request)
             var instances: [[UInt8]] = []
             let end = try await node.answer(message, access: request.access) { item throws(ClientFailure) in
                 instances.append(try ClientJSON.encode(item.body))
@@ -23,6 +22,23 @@ enum ServiceList {
         } catch {
             return HTTPResponse(error)
         }
+    }
+
+    private static func message(inQueryOf request: HTTPRequest) throws(ClientFailure) -> ClientRequestMessage {
+        var message = ClientRequestMessage(.services)
+        for (name, value) in try VerbFields.parameters(in: request.query) {
+            let text = String(decoding: value, as: UTF8.self)
+            switch name {
+            case "name":
+                message.name = try ServiceInstance.checkedName(text)
+            case "unverified":
+                guard let flag = Bool(text) else { throw ClientFailure(.badRequest, "\"unverified\" must be true or false") }
+                message.unverified = flag
+            default:
+                throw ClientFailure(.badRequest, "\(request.path) takes only the query parameters \"name\" and \"unverified\"")
+            }
+        }
+        return message
     }
 
     /// The query parameter `name`, in lower case. Any other parameter is refused, because a misspelled one would select all services.
