@@ -55,18 +55,34 @@ public final class Announcement: Service {
         /// With the last report.
         var message = ClientRequestMessage(.announce)
         var task: Task<Void, Never>?
-        /// The last one on which it was sent.
-        var link: ClientLink?
+        /// Whether a node may have the instance.
+        var wasSent = false
+        /// The last connection on which a node has accepted it.
+        var holder: ClientLink?
         var withdrawal: Task<Void, Never>?
+        let announced = ContinuousClock.now
         var reported = ContinuousClock.now
 
         /// Reconnecting must not count as a report. A worker that never reports leaves the health to the others.
-        var currentMessage: ClientRequestMessage {
+        func announcement(withAges: Bool) -> ClientRequestMessage {
             var message = self.message
-            if message.health != nil, let time = message.instance?.ttlMilliseconds, self.reported + .milliseconds(time) < .now {
-                (message.health, message.output) = (ServiceInstance.Health.failing.rawValue, "no report within the TTL")
+            let now = ContinuousClock.now
+            if withAges { message.ageMilliseconds = UInt64((now - self.announced).wholeMilliseconds) }
+            guard message.health != nil else { return message }
+            if withAges { message.reportAgeMilliseconds = UInt64((now - self.reported).wholeMilliseconds) }
+            if let time = message.instance?.ttlMilliseconds, self.reported + .milliseconds(time) < now {
+                message.health = ServiceInstance.Health.failing.rawValue
+                message.output = "no report within the TTL"
             }
             return message
+        }
+
+        var report: ClientRequestMessage {
+            var report = ClientRequestMessage(.reportHealth)
+            report.id = self.message.instance?.instanceID
+            report.health = self.message.health
+            report.output = self.message.output
+            return report
         }
     }
 
@@ -96,7 +112,7 @@ public final class Announcement: Service {
     public func report(_ health: ServiceInstance.Health, output: String = "") async throws(GoferBrokeError) {
         try self.note(health, output: output)
         do {
-            try await self.client.session.run(waitsForNode: false, repeats: { $0.code == .busy }, { try await self.send(on: $0) })
+            try await self.client.session.run(waitsForNode: false, repeats: { $0.code == .busy }, { try await self.sendReport(on: $0) })
         } catch {
             if !error.isTransient || error.code == .busy { throw GoferBrokeError(error, operation: "report the health of \(self.id)") }
         }
@@ -130,16 +146,44 @@ public final class Announcement: Service {
         }
     }
 
-    /// The request is queued under the lock, so that it cannot overtake a later report or the withdrawal.
-    fileprivate func send(on link: ClientLink) async throws(ClientFailure) {
-        let exchange = self.state.withLock { state -> ClientLink.Exchange? in
-            guard state.withdrawal == nil else { return nil }
-            state.link = link
-            return link.start(state.currentMessage)
+    /// The ages tell the node which worker announced and reported last. A node of release 0.4 refuses them.
+    private static func tryWithAges(_ send: (_ withAges: Bool) async throws -> Void) async throws {
+        do {
+            try await send(true)
+        } catch let failure as ClientFailure where failure.code == .badRequest {
+            try await send(false)
         }
-        guard let exchange else { return }
-        try await link.finish(exchange)
-        link.renewals.withLock { _ = $0.insert(ClientRequestMessage(.announceRenew)) }
+    }
+
+    /// Requests are queued under the lock, so that they cannot overtake a later report or the withdrawal.
+    fileprivate func send(on link: ClientLink) async throws {
+        try await Self.tryWithAges { withAges in
+            let exchange = self.state.withLock { state -> ClientLink.Exchange? in
+                guard state.withdrawal == nil else { return nil }
+                state.wasSent = true
+                return link.start(state.announcement(withAges: withAges))
+            }
+            guard let exchange else { return }
+            try await link.finish(exchange)
+            self.state.withLock { $0.holder = link }
+            link.renewals.withLock { _ = $0.insert(ClientRequestMessage(.announceRenew)) }
+        }
+    }
+
+    /// Only a holder can report, so any other connection announces the instance with the report.
+    private func sendReport(on link: ClientLink) async throws {
+        let exchange = self.state.withLock { state -> ClientLink.Exchange? in
+            guard state.withdrawal == nil, state.holder === link else { return nil }
+            return link.start(state.report)
+        }
+        guard let exchange else { return try await self.send(on: link) }
+        do throws(ClientFailure) {
+            try await link.finish(exchange)
+        } catch {
+            guard error.code == .notFound else { throw error }
+            // The hold has ended because the node used the id itself for a while.
+            try await self.send(on: link)
+        }
     }
 
     private func end() async {
@@ -148,12 +192,14 @@ public final class Announcement: Service {
         }
         defer { self.client.offers.withLock { if $0.announcements[self.id] === self { $0.announcements[self.id] = nil } } }
         let (last, session) = (self.state.withLock { $0 }, self.client.session)
-        guard last.link != nil else { return }
+        guard last.wasSent else { return }
         do {
             let isRemoved = try await session.run { link in
                 guard self.client.offers.withLock({ $0.announcements[self.id] ?? self }) === self else { return false }
                 // Only a holder can withdraw what the node's previous process has handed over.
-                if link !== last.link { try await link.ask(last.currentMessage) }
+                if link !== last.holder {
+                    try await Self.tryWithAges { try await link.ask(last.announcement(withAges: $0)) }
+                }
                 var message = ClientRequestMessage(.withdraw)
                 message.id = self.id
                 return try ClientJSON.decode(Answer.self, from: await link.ask(message)).removed

@@ -22,10 +22,11 @@ var errWithdrawn = failure(ErrClosed, "the announcement has ended")
 
 // An Announcement offers a service instance until it is withdrawn or its client ends.
 type Announcement struct {
-	task     *task
-	instance json.RawMessage
-	ttl      time.Duration
-	id       atomic.Value
+	task      *task
+	instance  json.RawMessage
+	ttl       time.Duration
+	announced time.Time
+	id        atomic.Value
 
 	turn        chan struct{} // a lock that a context can give up on; it orders the requests and guards the rest
 	holder      *Client       // the connection that last announced it
@@ -70,7 +71,7 @@ func (c *Client) Announce(ctx context.Context, definition catalog.Definition) (*
 		return nil, err
 	}
 	t := c.newTask(context.Background(), fmt.Sprintf("announce %q", definition.Service))
-	a := &Announcement{task: t, instance: instance, ttl: definition.TTL, turn: make(chan struct{}, 1)}
+	a := &Announcement{task: t, instance: instance, ttl: definition.TTL, announced: time.Now(), turn: make(chan struct{}, 1)}
 	if c.reconnects() {
 		err = t.start(ctx, a.hold)
 	} else {
@@ -142,7 +143,18 @@ func (a *Announcement) send(ctx context.Context, conn *Client) error {
 	} else if a.health != "" {
 		fields["health"], fields["output"] = a.health, a.output
 	}
+	// The ages tell the node which worker announced and reported last.
+	fields["age_ms"] = time.Since(a.announced).Milliseconds()
+	if a.health != "" {
+		fields["report_age_ms"] = time.Since(a.reported).Milliseconds()
+	}
 	answer, err := ask[struct{ ID string }](ctx, conn, classPlain, "announce", fields)
+	if errors.Is(err, ErrBadRequest) {
+		// A node of release 0.4 refuses the ages.
+		delete(fields, "age_ms")
+		delete(fields, "report_age_ms")
+		answer, err = ask[struct{ ID string }](ctx, conn, classPlain, "announce", fields)
+	}
 	if err == nil {
 		a.holder = conn
 		a.id.Store(answer.ID)

@@ -10,7 +10,7 @@ from .._errors import Error
 from .._instances import Health
 from . import _messages
 from ._errors import failure, log
-from ._session import Hold, Session
+from ._session import HealthReport, Hold, Session
 from ._waiters import Waiter, run_blocking, sleep_until
 
 if TYPE_CHECKING:
@@ -53,15 +53,17 @@ class AsyncAnnouncement:
 
     async def report(self, health: Health | str = Health.HEALTHY, output: str = "") -> None:
         """Reports the instance as healthy, warning, starting or failing, and renews its TTL. The state outlasts a reconnect."""
-        state, session = _messages.health_state(health, output), self._client._session()
+        report = HealthReport(_messages.health_state(health, output), time.monotonic())
+        session = self._client._session()
         if self._hold.withdraw_by is not None:
             raise failure("GB_ECLOSED", f"the instance {self.id!r} is withdrawn")
         is_inherited = session is not self._session
         if is_inherited:  # Only a holder can report, so a forked child becomes one.
-            self._session, self._hold = session, Hold(self._hold.instance, state)
+            self._hold = Hold(self._hold.instance, self._hold.announced_at, report)
+            self._session = session
         for hold in (self._hold, *session.holds):
             if hold.name == self.id:
-                hold.state, hold.reported_at = state, time.monotonic()
+                hold.report = report
         if is_inherited or not (session.is_away and self._client._reconnect):
             await self._send()
 

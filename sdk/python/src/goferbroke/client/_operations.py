@@ -27,7 +27,7 @@ from ._pool import Pool, closed_error
 from ._resuming import Gap, ResumingStream, ServiceCopy, ValueGap
 from ._retrying import Backoff, may_repeat
 from ._serving import Handler, Server
-from ._session import Hold, Session
+from ._session import HealthReport, Hold, Session
 from ._stream import Stream
 from ._waiters import BLOCKING, Waiter, sleep_until
 
@@ -441,8 +441,9 @@ class Operations:
         The default id is SERVICE-PORT, and processes with the same id share the instance. With `reconnect` and no node, it returns
         after the client's timeout and keeps trying.
         """
-        state = {} if health is None else _messages.health_state(health, output)
-        announcement = AsyncAnnouncement(self, Hold(_messages.definition(service, port), state))
+        now = time.monotonic()
+        report = None if health is None else HealthReport(_messages.health_state(health, output), now)
+        announcement = AsyncAnnouncement(self, Hold(_messages.definition(service, port), now, report))
         await announcement._start()
         return announcement
 

@@ -11,7 +11,7 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Literal, NamedTuple
 
 from .._errors import Error
 from .._following import Followed, FollowedShared, put_or_delete
@@ -57,19 +57,39 @@ class _Wish:
             self.fail(error)
 
 
+class HealthReport(NamedTuple):
+    state: Json
+    made_at: float
+
+
 class Hold(_Wish):
     """This process's hold on an instance."""
 
-    def __init__(self, instance: Json, state: Json) -> None:
+    def __init__(self, instance: Json, announced_at: float, report: HealthReport | None) -> None:
         parts = instance["service"].lower(), instance.get("address"), instance["port"]
         super().__init__(instance.get("id") or "-".join(str(part) for part in parts if part))
-        self.instance, self.state, self.reported_at = instance, state, time.monotonic()
+        self.instance = instance
+        self.announced_at = announced_at
+        self.report = report
+        self.next_verb: Literal["announce", "report_health"] = "announce"
         self.was_sent = self.is_held = False
         self.withdraw_by: float | None = None
 
+    def announce_again(self) -> None:
+        self.next_verb = "announce"
+        self.due = 0
+
     def fields(self) -> Json:
-        has_expired = self.state and time.monotonic() - self.reported_at > self.instance.get("ttl_ms", math.inf) / 1000
-        return {"instance": self.instance} | ({"health": "failing", "output": "no report within the TTL"} if has_expired else self.state)
+        """The ages tell the node which worker announced and reported last."""
+        report = self.report  # Another thread may replace it.
+        now = time.monotonic()
+        fields: Json = {"instance": self.instance, "age_ms": int((now - self.announced_at) * 1000)}
+        if report is None:
+            return fields
+        fields["report_age_ms"] = int((now - report.made_at) * 1000)
+        if fields["report_age_ms"] > self.instance.get("ttl_ms", math.inf):
+            return fields | {"health": "failing", "output": "no report within the TTL"}
+        return fields | report.state
 
 
 class _Watch(_Wish):
@@ -200,7 +220,8 @@ class Session:
             if not is_passing(error):
                 watch.fail(error)
         for hold in self.holds.copy():
-            hold.is_held, hold.due = False, 0
+            hold.is_held = False
+            hold.announce_again()
             if not (is_passing(error) and self._waits_for_node):
                 hold.fail(error)
 
@@ -221,7 +242,7 @@ class Session:
                 renew_at = time.monotonic() + connection.heartbeat_interval
                 if self.holds and isinstance(await self._ask(connection, "announce_renew", {}), Error):
                     for hold in self.holds.copy():
-                        hold.due = 0  # Announcing shows which one the node refuses.
+                        hold.announce_again()  # This shows which one the node refuses.
             due = min([renew_at, *(wish.due for wish in (*self.holds, *self._watches))])
             await self._receive(connection, 0)
             while not self._has_news and time.monotonic() < due:
@@ -231,16 +252,13 @@ class Session:
         hold.due = math.inf
         count, withdraw_by = len(hold.waiting), hold.withdraw_by
         answer: Json | Error = {}
-        # A restarted node may have taken the instance over, and only a holder can withdraw it.
-        if withdraw_by is None or (hold.was_sent and not hold.is_held and time.monotonic() < withdraw_by):
-            hold.was_sent, lease_ms = True, math.ceil(UNANSWERED_MAX * connection.heartbeat_interval * 1000)
-            answer = await self._ask(connection, "announce", hold.fields() | {"lease_ms": lease_ms})
-            if not isinstance(answer, Error):
-                hold.name, hold.is_held = answer.get("id", hold.name), True
-        # The node counts connections, so announcements of one id in this process share their hold.
-        is_shared = any(other is not hold and other.is_held and other.name == hold.name for other in self.holds.copy())
-        if withdraw_by is not None and hold.is_held and not is_shared:
-            answer = await self._ask(connection, "withdraw", {"id": hold.name})
+        if withdraw_by is None:
+            answer = await self._report_or_announce(connection, hold)
+        elif hold.was_sent and not hold.is_held and time.monotonic() < withdraw_by:
+            # A restarted node may have taken the instance over, and only a holder can withdraw it.
+            answer = await self._announce(connection, hold)
+        if withdraw_by is not None and hold.is_held:
+            answer = await self._release(connection, hold)
         if isinstance(answer, Error):
             hold.postpone(answer)
         elif withdraw_by is None:
@@ -249,6 +267,37 @@ class Session:
             hold.is_held = hold.was_sent = False
             self.holds.remove(hold)
             hold.succeed(len(hold.waiting), bool(answer.get("removed")))
+
+    async def _report_or_announce(self, connection: Connection, hold: Hold) -> Json | Error:
+        if hold.next_verb == "announce" or hold.report is None:
+            return await self._announce(connection, hold)
+        answer = await self._ask(connection, "report_health", {"id": hold.name} | hold.report.state)
+        if isinstance(answer, Error) and answer.name == "GB_ENOTFOUND":
+            # The hold has ended because the node used the id itself for a while.
+            return await self._announce(connection, hold)
+        return answer
+
+    async def _announce(self, connection: Connection, hold: Hold) -> Json | Error:
+        hold.was_sent = True
+        fields = hold.fields() | {"lease_ms": math.ceil(UNANSWERED_MAX * connection.heartbeat_interval * 1000)}
+        answer = await self._ask(connection, "announce", fields)
+        if isinstance(answer, Error) and answer.name == "GB_EINVAL":
+            # A node of release 0.4 refuses the ages.
+            answer = await self._ask(connection, "announce", fields | {"age_ms": None, "report_age_ms": None})
+        if not isinstance(answer, Error):
+            hold.name = answer.get("id", hold.name)
+            hold.is_held = True
+            hold.next_verb = "report_health"
+        return answer
+
+    async def _release(self, connection: Connection, hold: Hold) -> Json | Error:
+        # The node counts connections, so announcements of one id in this process share their hold.
+        twins = [other for other in self.holds.copy() if other is not hold and other.is_held and other.name == hold.name]
+        if not twins:
+            return await self._ask(connection, "withdraw", {"id": hold.name})
+        if twins[-1].instance != hold.instance:
+            twins[-1].announce_again()
+        return {}
 
     async def _send_watch(self, connection: Connection, watch: _Watch) -> None:
         if (followed := watch.followed()) is None or followed._is_closed:
