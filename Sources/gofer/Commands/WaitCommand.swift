@@ -136,8 +136,8 @@ struct WaitCommand: AsyncParsableCommand {
     /// A restarted node offers an instance with the state of its previous process, until enough checks have failed.
     private func unverified(of service: String) throws(CommandFailure) -> String? {
         do {
-            let answer = try ServicesCommand.ask(ServiceRequest(op: .unverified, names: [service]), through: self.client)
-            return answer.services.first.map { "a check of \(($0.id ?? $0.service).shown()) has not run yet, or has just failed" }
+            let instances = try self.unverifiedInstances(of: service)
+            return instances.first.map { "a check of \(($0.id ?? $0.service).shown()) has not run yet, or has just failed" }
         } catch let error as CommandFailure {
             // An embedded node runs no probes.
             if error.failure.code == .noHandler { return nil }
@@ -145,6 +145,23 @@ struct WaitCommand: AsyncParsableCommand {
             return error.description
         } catch {
             return "\(error)"
+        }
+    }
+
+    private func unverifiedInstances(of service: String) throws -> [InstanceAnswer] {
+        var message = ClientRequestMessage(.services)
+        message.name = service
+        message.unverified = true
+        var instances: [InstanceAnswer] = []
+        do throws(CommandFailure) {
+            try self.client.session().readAll(message) { payload throws(CommandFailure) in
+                instances.append(try NodeSession.decode(payload))
+            }
+            return instances
+        } catch {
+            guard error.failure.code == .badRequest else { throw error }
+            // Release 0.4 lacks the field. Its reserved topic needs a client that may write.
+            return try ServicesCommand.ask(ServiceRequest(op: .unverified, names: [service]), through: self.client).services
         }
     }
 
