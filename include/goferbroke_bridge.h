@@ -58,11 +58,24 @@ gb_err gb_bridge_find_drain(gb_node *node, uint8_t scope, gb_slice name, gb_drai
                             void *user);
 gb_err gb_bridge_find_own(gb_node *node, gb_slice id, gb_instance_visitor *visit, void *user);
 gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out);
+gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size);
+gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
 
 /* As gb_node_check_token, but also for a scoped token. `flags` gets GB_CLIENT_…, and `scope` gets
  * the token's rules with a NUL. */
 bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
                            char scope[GB_CLIENT_SCOPE_SIZE_MAX]);
+
+/* `flags` and `scope` are as above. The arguments are lent for the call. */
+typedef void gb_bridge_token_visitor(void *user, gb_slice token, uint32_t flags, const char *scope);
+/* Visits the tokens that the node accepts now. It does not wait for the loop. */
+void gb_bridge_visit_tokens(gb_node *node, gb_bridge_token_visitor *visit, void *user);
+/* Writes a line of text for each problem that a node would report about the tokens of `options`.
+ * The text is cut to fit, and is empty if the options cannot be loaded. */
+void gb_bridge_token_warnings(const gb_security_options *options, char *out, size_t capacity);
+/* The first 64 bits of a SHA-256 digest of both arguments; 0 if OpenSSL cannot compute it. A build
+ * without TLS lacks this function. */
+uint64_t gb_bridge_token_digest(const char *salt, gb_slice token);
 
 #define GB_BRIDGE_CLUSTER_ID_SIZE 17
 /* Writes the id of an unnamed cluster as 16 hexadecimal digits. It is as recent as the statistics.

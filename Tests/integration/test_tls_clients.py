@@ -144,7 +144,7 @@ class PolicyTests(ClientChecks, TLSCase):
         text = f"{reader} read-only # read-only\n\n{first} read-write # read-only\n{second} READ-WRITE # grafana-ro\n"
         self.start("--client-token-file", self.place.file("tokens", text))
         self.node.expect("problem=client_token_role_unclear")
-        self.assertIn("(line 3 and 1 more)", problems()["client_token_role_unclear"])
+        self.assertIn("(line 3, line 4)", problems()["client_token_role_unclear"])
         self.assertNotIn(first, self.node.text + str(problems()))
         self.assert_read_write(self.token_flags(first))
         text = text.replace("read-write", "read-only")

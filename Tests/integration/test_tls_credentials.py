@@ -150,7 +150,7 @@ class StartTests(TLSCase):
         for port, flags, expected in (
             (8081, [], {"gossip_not_encrypted", "client_port_open"}),
             (8082, [*key, "--tls-mode", "prefer"], {"gossip_not_encrypted", "client_port_open"}),
-            (8083, tokens, {"gossip_not_encrypted", "client_token_not_encrypted"}),
+            (8083, tokens, {"gossip_not_encrypted", "client_token_not_encrypted", "client_token_without_role"}),
             (8084, key, set()),
         ):
             with self.subTest(flags):

@@ -9,6 +9,7 @@
 #include "node/security.h"
 #include "platform/alloc.h"
 #include "runtime/loop/os.h"
+#include "tls/loaded.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -217,6 +218,21 @@ bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
     gb_security_release(state.security);
     *flags = client_flags_of(access);
     return access != GB_ACCESS_NONE;
+}
+
+void gb_bridge_visit_tokens(gb_node *node, gb_bridge_token_visitor *visit, void *user)
+{
+    GB_ASSERT(visit != NULL);
+    gb_reloader_state state;
+    gb_reloader_read(node->security.reloader, &state);
+    const gb_tokens *tokens = &state.security->tokens;
+    bool accepts_tokens = !gb_security_get_policy(state.security)->is_client_tls_required;
+    for (size_t i = 0; accepts_tokens && i < tokens->count; i++) {
+        const gb_token *token = &tokens->items[i];
+        uint32_t flags = client_flags_of((gb_access)token->access);
+        visit(user, gb_slice_make(token->bytes, token->len), flags, token->scope);
+    }
+    gb_security_release(state.security);
 }
 
 static gb_err authorize(void *user, const gb_greeting *claim, gb_ruling *out)

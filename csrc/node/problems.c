@@ -7,7 +7,11 @@
 #include "engine/shared/storage.h"
 #include "net/address.h"
 #include "node/commands.h"
+#include "platform/assert.h"
 #include "tls/loaded.h"
+
+#include <stdio.h>
+#include <string.h>
 
 #define SECOND_US UINT64_C(1000000)
 #define DEFAULT_SEED_PORT 8081
@@ -50,6 +54,57 @@ static const char *exposed_address(const gb_node *node, const char *bound_host, 
     return out;
 }
 
+static const gb_problem_id token_problems[GB_TOKEN_DOUBT_COUNT] = {
+    [GB_TOKEN_ROLE_UNCLEAR] = GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR,
+    [GB_TOKEN_WITHOUT_ROLE] = GB_PROBLEM_CLIENT_TOKEN_WITHOUT_ROLE,
+    [GB_TOKEN_WITH_COMMENT_MARK] = GB_PROBLEM_CLIENT_TOKEN_WITH_COMMENT_MARK,
+};
+
+static void check_tokens(gb_node *node)
+{
+    for (gb_token_doubt doubt = 0; doubt < GB_TOKEN_DOUBT_COUNT; doubt++) {
+        char lines[GB_TOKEN_LINES_TEXT_SIZE];
+        bool is_present = gb_tokens_describe_lines(&node->net.security->tokens, doubt, lines);
+        gb_problems_set(&node->problems, token_problems[doubt], "", is_present ? lines : NULL);
+    }
+}
+
+void gb_node_end_token_problems(gb_node *node, const gb_security *next)
+{
+    for (gb_token_doubt doubt = 0; doubt < GB_TOKEN_DOUBT_COUNT; doubt++) {
+        char before[GB_TOKEN_LINES_TEXT_SIZE];
+        char after[GB_TOKEN_LINES_TEXT_SIZE];
+        (void)gb_tokens_describe_lines(&node->net.security->tokens, doubt, before);
+        (void)gb_tokens_describe_lines(&next->tokens, doubt, after);
+        if (strcmp(before, after) != 0) {
+            gb_problems_resolve(&node->problems, token_problems[doubt], "");
+        }
+    }
+}
+
+void gb_bridge_token_warnings(const gb_security_options *options, char *out, size_t capacity)
+{
+    GB_ASSERT(capacity > 0);
+    out[0] = '\0';
+    gb_sources *sources = NULL;
+    gb_security *security = NULL;
+    gb_err err = gb_sources_open_node(NULL, options, NULL, NULL, &sources, NULL);
+    if (err == GB_OK) {
+        err = gb_security_load(sources, &security, NULL);
+    }
+    for (gb_token_doubt doubt = 0; err == GB_OK && doubt < GB_TOKEN_DOUBT_COUNT; doubt++) {
+        char lines[GB_TOKEN_LINES_TEXT_SIZE];
+        if (gb_tokens_describe_lines(&security->tokens, doubt, lines)) {
+            const gb_problem_kind *kind = gb_problem_kind_of(token_problems[doubt]);
+            size_t size = strlen(out);
+            (void)snprintf(out + size, capacity - size, "%s (%s); %s\n", kind->message, lines,
+                           kind->advice);
+        }
+    }
+    gb_security_release(security);
+    gb_sources_close(sources);
+}
+
 void gb_node_check_security(gb_node *node, const gb_err_info *reload)
 {
     char gossip[GB_ENDPOINT_TEXT_SIZE];
@@ -57,8 +112,7 @@ void gb_node_check_security(gb_node *node, const gb_err_info *reload)
     gb_check_exposure(&node->problems, &node->net.security->status,
                       exposed_address(node, node->bound_host, node->port, gossip),
                       exposed_address(node, node->client_host, node->client_port, client));
-    const gb_tokens *tokens = &node->net.security->tokens;
-    gb_check_token_roles(&node->problems, tokens->unclear_count, tokens->first_unclear_line);
+    check_tokens(node);
     gb_problems_set(&node->problems, GB_PROBLEM_TLS_RELOAD_FAILED, "",
                     reload != NULL && reload->code != GB_OK ? reload->text : NULL);
     check_dates(node, true);

@@ -11,6 +11,9 @@ void gb_node_start_checks(gb_node *node);
 void gb_node_check_event(gb_node *node, const gb_event *event);
 /* After a reload of the credentials, with its result. */
 void gb_node_check_security(gb_node *node, const gb_err_info *reload);
+/* Before `next` replaces the credentials. A problem is logged only when it begins, so this ends
+ * those that will name other lines of the token file. */
+void gb_node_end_token_problems(gb_node *node, const gb_security *next);
 /* The shared values have changed. It does not call the engine. */
 void gb_node_note_shared(gb_node *node);
 /* Runs the checks that are due, and stages GB_EVENT_PROBLEM. */

@@ -108,6 +108,7 @@ void gb_node_apply_security(gb_node *node)
     gb_reloader_state state;
     gb_reloader_read(node->security.reloader, &state);
     bool is_new = state.security != node->net.security;
+    gb_node_end_token_problems(node, state.security);
     gb_security_release(node->net.security);
     node->net.security = state.security;
     const gb_event event = {.kind = GB_EVENT_SECURITY,

@@ -4,8 +4,11 @@
 
 #include "tls/describe.h"
 
+#include <goferbroke_bridge.h>
+#include <openssl/evp.h>
 #include <openssl/sha.h>
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #include "platform/utf8.h"
@@ -114,6 +117,24 @@ bool gb_x509_key_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE])
     bool is_done = X509_pubkey_digest(certificate, EVP_sha256(), digest, NULL) == 1;
     gb_short_id_format(digest, out);
     return is_done;
+}
+
+uint64_t gb_bridge_token_digest(const char *salt, gb_slice token)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
+    /* As in credentials.c: the first use of OpenSSL decides this. */
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    EVP_MD_CTX *context = EVP_MD_CTX_new();
+    bool is_done = context != NULL && EVP_DigestInit_ex(context, EVP_sha256(), NULL) == 1 &&
+                   EVP_DigestUpdate(context, salt, strlen(salt) + 1) == 1 &&
+                   EVP_DigestUpdate(context, token.base, token.len) == 1 &&
+                   EVP_DigestFinal_ex(context, digest, NULL) == 1;
+    EVP_MD_CTX_free(context);
+    uint64_t start = 0;
+    for (size_t i = 0; is_done && i < sizeof start; i++) {
+        start = start << 8 | digest[i];
+    }
+    return start;
 }
 
 bool gb_ids_append(char *list, size_t capacity, const char *id)

@@ -3,10 +3,14 @@
 #include "tls/secrets.h"
 
 #include "platform/alloc.h"
+#include "platform/assert.h"
 #include "platform/err_info.h"
 #include "tls/text.h"
 #include "tls/token_shape.h"
 
+#include <stdio.h>
+
+#define NAMED_LINES_MAX 12
 #define BASE64_KEY_DIGITS 43
 #define HEX_KEY_DIGITS 64
 
@@ -262,11 +266,10 @@ static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_tokens *out
                 "line %u repeats a token with another role or other rules; remove one of them",
                 lines.number);
         }
-        if (is_role_unclear(rest)) {
-            out->first_unclear_line =
-                out->unclear_count == 0 ? lines.number : out->first_unclear_line;
-            out->unclear_count++;
-        }
+        token->line = lines.number;
+        token->doubts[GB_TOKEN_ROLE_UNCLEAR] = is_role_unclear(rest);
+        token->doubts[GB_TOKEN_WITHOUT_ROLE] = gb_text_take_word(&rest).len == 0;
+        token->doubts[GB_TOKEN_WITH_COMMENT_MARK] = gb_text_contains(word, "#");
         earlier.count++;
     }
     return GB_OK;
@@ -303,6 +306,32 @@ gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_or
         gb_tokens_deinit(allocator, out);
     }
     return err;
+}
+
+bool gb_tokens_describe_lines(const gb_tokens *tokens, gb_token_doubt doubt,
+                              char out[GB_TOKEN_LINES_TEXT_SIZE])
+{
+    GB_ASSERT(doubt < GB_TOKEN_DOUBT_COUNT);
+    size_t count = 0;
+    size_t size = 0;
+    out[0] = '\0';
+    for (size_t i = 0; i < tokens->count; i++) {
+        const gb_token *token = &tokens->items[i];
+        if (!token->doubts[doubt]) {
+            continue;
+        }
+        if (count < NAMED_LINES_MAX) {
+            size += (size_t)snprintf(out + size, GB_TOKEN_LINES_TEXT_SIZE - size, "%sline %u",
+                                     count > 0 ? ", " : "", token->line);
+            GB_ASSERT(size < GB_TOKEN_LINES_TEXT_SIZE);
+        }
+        count++;
+    }
+    if (count > NAMED_LINES_MAX) {
+        (void)snprintf(out + size, GB_TOKEN_LINES_TEXT_SIZE - size, " and %zu more",
+                       count - NAMED_LINES_MAX);
+    }
+    return count > 0;
 }
 
 void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens)

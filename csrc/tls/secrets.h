@@ -16,19 +16,28 @@ typedef struct gb_shared_keys {
     uint8_t keys[GB_SHARED_KEYS_MAX][GB_SHARED_KEY_SIZE];
 } gb_shared_keys;
 
+/* Why an accepted line may not do what its writer meant. */
+typedef enum gb_token_doubt {
+    GB_TOKEN_ROLE_UNCLEAR, /* it has the role read-write, and a comment that says read-only */
+    GB_TOKEN_WITHOUT_ROLE,
+    GB_TOKEN_WITH_COMMENT_MARK,
+    GB_TOKEN_DOUBT_COUNT,
+} gb_token_doubt;
+
+#define GB_TOKEN_LINES_TEXT_SIZE 256
+
 typedef struct gb_token {
     uint8_t bytes[GB_TOKEN_SIZE_MAX]; /* padded with zeros */
     uint8_t len;
     uint8_t access;                       /* a gb_access */
     char scope[GB_CLIENT_SCOPE_SIZE_MAX]; /* with GB_ACCESS_SCOPED; otherwise empty */
+    bool doubts[GB_TOKEN_DOUBT_COUNT];
+    unsigned line;
 } gb_token;
 
 typedef struct gb_tokens {
     size_t count;
     gb_token *items;
-    /* The lines with the role read-write and a comment that says read-only. */
-    unsigned unclear_count;
-    unsigned first_unclear_line;
 } gb_tokens;
 
 /* Decides which words count as a token without a role. */
@@ -49,6 +58,9 @@ gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_or
                        gb_tokens *out, gb_err_info *info);
 /* The lines of a token file that are neither empty nor a comment. */
 size_t gb_tokens_count(gb_slice text);
+/* Writes the lines with that doubt, as in "line 2, line 5 and 7 more". False if there are none. */
+bool gb_tokens_describe_lines(const gb_tokens *tokens, gb_token_doubt doubt,
+                              char out[GB_TOKEN_LINES_TEXT_SIZE]);
 /* Wipes and frees the tokens. */
 void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens);
 /* The time taken depends only on the number of tokens and on the length of `token`. */

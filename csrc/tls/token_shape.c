@@ -222,6 +222,23 @@ static bool is_word_boundary(gb_slice text, size_t i)
            (text.base[i - 1] >= 'a' && text.base[i] < 'a');
 }
 
+static bool follows_not(gb_slice text, size_t i)
+{
+    size_t len = strlen("not ");
+    return i >= len && is_word_boundary(text, i - len) &&
+           gb_text_equal_folded(gb_slice_make(text.base + i - len, len), "not ");
+}
+
+static bool is_one_word(gb_slice comment)
+{
+    comment = gb_text_trim(comment);
+    while (gb_text_has_prefix(comment, "#")) {
+        comment = gb_text_skip(comment, 1);
+    }
+    (void)gb_text_take_word(&comment);
+    return gb_text_take_word(&comment).len == 0;
+}
+
 /* A space in `phrase` matches any number of bytes that are not letters. */
 static bool has_phrase(gb_slice text, const char *phrase)
 {
@@ -236,7 +253,8 @@ static bool has_phrase(gb_slice text, const char *phrase)
                 break;
             }
         }
-        if (*next == '\0' && is_word_boundary(text, start) && is_word_boundary(text, i)) {
+        if (*next == '\0' && is_word_boundary(text, start) && is_word_boundary(text, i) &&
+            !follows_not(text, start)) {
             return true;
         }
     }
@@ -246,14 +264,17 @@ static bool has_phrase(gb_slice text, const char *phrase)
 unsigned gb_token_comment_roles(gb_slice comment)
 {
     static const char *const read_only[] = {
-        "read only",    "reads only", "reading only", "read access only", "only read",
-        "only reads",   "view only",  "no write",     "no writes",        "not write",
-        "cannot write", "ro",         "r/o",
+        "read only", "reads only", "reading only", "read access only", "only read",    "only reads",
+        "view only", "no write",   "no writes",    "not write",        "cannot write", "r/o",
     };
     bool can_write = has_phrase(comment, "read write") || has_phrase(comment, "r w");
     unsigned roles = can_write ? GB_COMMENT_READ_WRITE : 0;
     for (size_t i = 0; i < sizeof read_only / sizeof read_only[0]; i++) {
         roles |= has_phrase(comment, read_only[i]) ? GB_COMMENT_READ_ONLY : 0;
+    }
+    /* Among other words, these two letters can mean anything. */
+    if (is_one_word(comment) && has_phrase(comment, "ro")) {
+        roles |= GB_COMMENT_READ_ONLY;
     }
     return roles;
 }

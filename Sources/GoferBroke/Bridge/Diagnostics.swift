@@ -21,6 +21,45 @@ extension NodeHandle {
         guard isValid == true else { return nil }
         return ClientAccess(flags: flags, rules: String(decoding: rules.prefix { $0 != 0 }.map { UInt8(clamping: $0) }, as: UTF8.self))
     }
+
+    /// A token that the file repeats is listed once. Nil if the node is closed.
+    func clientTokens() -> [ClientToken]? {
+        var list = TokenList(cluster: self.cluster)
+        return self.withCore { node in
+            withUnsafeMutablePointer(to: &list) { list in
+                let visit: @convention(c) (UnsafeMutableRawPointer?, gb_slice, UInt32, UnsafePointer<CChar>?) -> Void = {
+                    user,
+                    token,
+                    flags,
+                    scope in
+                    let access = ClientAccess(flags: flags, rules: scope.map { String(cString: $0) } ?? "")
+                    user?.assumingMemoryBound(to: TokenList.self).pointee.add(token, access: access)
+                }
+                gb_bridge_visit_tokens(node, visit, list)
+                return list.pointee.tokens
+            }
+        }
+    }
+
+    func fingerprint(ofToken token: [UInt8]) -> String {
+        token.withUnsafeBufferPointer { TokenList.fingerprint(of: gb_slice($0), cluster: self.cluster) }
+    }
+}
+
+private struct TokenList {
+    let cluster: String
+    var tokens: [ClientToken] = []
+
+    /// Data directories hold these, so the computation must not change.
+    static func fingerprint(of token: gb_slice, cluster: String) -> String {
+        String(gb_bridge_token_digest("goferbroke client token \(cluster)", token), radix: 16)
+    }
+
+    mutating func add(_ secret: gb_slice, access: ClientAccess) {
+        let fingerprint = Self.fingerprint(of: secret, cluster: self.cluster)
+        guard !self.tokens.contains(where: { $0.fingerprint == fingerprint }) else { return }
+        self.tokens.append(ClientToken(fingerprint: fingerprint, access: access))
+    }
 }
 
 extension ClientAccess {

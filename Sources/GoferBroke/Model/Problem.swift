@@ -42,6 +42,10 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let clientTokenNotEncrypted = Self(rawValue: "client_token_not_encrypted")
         /// A line of the token file has the role read-write, and a comment that says read-only.
         public static let clientTokenRoleUnclear = Self(rawValue: "client_token_role_unclear")
+        /// A client token has neither a role nor rules, so it has full access.
+        public static let clientTokenWithoutRole = Self(rawValue: "client_token_without_role")
+        /// A client token contains `#`, which may have been meant to begin a comment.
+        public static let clientTokenWithCommentMark = Self(rawValue: "client_token_with_comment_mark")
         /// New credentials or security settings were refused, and the previous ones are still in force.
         public static let tlsReloadFailed = Self(rawValue: "tls_reload_failed")
         /// The node's certificate or its CA has less than a fifth of its lifetime left.

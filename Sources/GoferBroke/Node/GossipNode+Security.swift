@@ -47,6 +47,23 @@ extension GossipNode {
         try self.nodeSecurity.change(to: wanted) { self.configuration }
     }
 
+    // MARK: Tokens
+
+    /// The tokens in force. After the node has stopped, it keeps its last value, so that no token seems revoked.
+    package var clientTokens: [ClientToken] { self.nodeSecurity.tokens }
+
+    /// The fingerprint that this token has, or would have, in ``clientTokens``.
+    package func fingerprint(ofToken token: String) -> String {
+        self.handle.fingerprint(ofToken: Array(token.utf8))
+    }
+
+    /// Calls `body` whenever ``clientTokens`` may have changed. It runs on the thread that handles events, so it must not block.
+    ///
+    /// The node keeps `body`, which must therefore not hold the node strongly.
+    package func onTokensReloaded(_ body: @escaping @Sendable () -> Void) {
+        self.nodeSecurity.addTokenObserver(body)
+    }
+
     // MARK: Events
 
     func log(_ refused: RefusedConnection) {
@@ -65,6 +82,8 @@ extension GossipNode {
         } else {
             self.logger.notice("reloaded TLS credentials", metadata: status.logMetadata)
         }
+        // Also after a refusal, because one event can stand for several reloads.
+        self.nodeSecurity.notifyTokenObservers()
     }
 }
 

@@ -17,6 +17,8 @@ final class NodeSecurity: Sendable {
 
     private let handle: NodeHandle
     private let last: LastKnown<SecurityStatus>
+    private let lastTokens: LastKnown<[ClientToken]>
+    private let tokenObservers = Mutex<[@Sendable () -> Void]>([])
     private let securityState: Mutex<SecurityState>
     /// Held during a change of the security options, so that `securityState` describes the options that the core has.
     private let changingSecurity = Mutex(())
@@ -24,6 +26,7 @@ final class NodeSecurity: Sendable {
     init(handle: NodeHandle, status: SecurityStatus, unusable: (options: SecurityOptions, reason: String)?) {
         self.handle = handle
         self.last = LastKnown(status)
+        self.lastTokens = LastKnown(handle.clientTokens() ?? [])
         self.securityState = Mutex(SecurityState(unusable: unusable))
     }
 
@@ -31,6 +34,20 @@ final class NodeSecurity: Sendable {
         var status = self.last.updated(with: self.handle.security())
         status.reloadError = self.securityState.withLock { $0.refusal } ?? status.reloadError
         return status
+    }
+
+    var tokens: [ClientToken] { self.lastTokens.updated(with: self.handle.clientTokens()) }
+
+    func addTokenObserver(_ observer: @escaping @Sendable () -> Void) {
+        self.tokenObservers.withLock { $0.append(observer) }
+    }
+
+    func notifyTokenObservers() {
+        // An observer may ask only after the node has closed.
+        _ = self.lastTokens.updated(with: self.handle.clientTokens())
+        for observer in self.tokenObservers.withLock({ $0 }) {
+            observer()
+        }
     }
 
     var unusableOptions: SecurityOptions? { self.securityState.withLock { $0.unusable?.options } }

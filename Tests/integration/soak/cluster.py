@@ -57,6 +57,7 @@ class Cluster:
             answer = place.gofer("keygen", "--out", name)
             assert answer.code == 0, answer
         self.token = next(line for line in (place.folder / "token").read_text().splitlines() if line and line[0] != "#")
+        (place.folder / "token").write_text(f"{self.token} read-write\n")
         settings = FILE_SETTINGS | {"Cluster.MaxSharedTombstones": shared.TOMBSTONES_MAX} | profile.settings
         place.file("cluster.conf", "".join(f"{key} = {value}\n" for key, value in settings.items()))
 

@@ -59,8 +59,6 @@ void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, cons
 /* Each address is NULL unless other machines can reach that port. */
 void gb_check_exposure(gb_problems *problems, const gb_security_status *status,
                        const char *gossip_address, const char *client_address);
-/* `count` lines of the token file have a comment that contradicts their role. */
-void gb_check_token_roles(gb_problems *problems, unsigned count, unsigned first_line);
 /* Checks certificates and revocation lists at the wall clock's `second`. Returns the next second at
  * which the result changes; INT64_MAX: never. */
 int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *status,

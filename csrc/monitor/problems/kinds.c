@@ -225,6 +225,22 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "correct the role or the comment in ClientTokenFile (--client-token-file); "
                       "the node reloads it without a restart",
         },
+    [GB_PROBLEM_CLIENT_TOKEN_WITHOUT_ROLE] =
+        {
+            .code = "client_token_without_role",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a client token has no role, so it has full access whatever a comment says",
+            .advice = "write read-write, read-only or rules after the token in ClientTokenFile "
+                      "(--client-token-file)",
+        },
+    [GB_PROBLEM_CLIENT_TOKEN_WITH_COMMENT_MARK] =
+        {
+            .code = "client_token_with_comment_mark",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a client token contains #, so the text after it is part of the token",
+            .advice = "put a space before a comment in ClientTokenFile (--client-token-file), or "
+                      "use a token without #",
+        },
     [GB_PROBLEM_TLS_RELOAD_FAILED] =
         {
             .code = "tls_reload_failed",

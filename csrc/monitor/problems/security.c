@@ -36,17 +36,6 @@ void gb_check_exposure(gb_problems *problems, const gb_security_status *status,
                access == GB_CLIENT_ACCESS_PLAIN_TOKEN ? client_address : NULL, mode);
 }
 
-void gb_check_token_roles(gb_problems *problems, unsigned count, unsigned first_line)
-{
-    char detail[48];
-    if (count > 1) {
-        (void)snprintf(detail, sizeof detail, "line %u and %u more", first_line, count - 1);
-    } else {
-        (void)snprintf(detail, sizeof detail, "line %u", first_line);
-    }
-    gb_problems_set(problems, GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR, "", count > 0 ? detail : NULL);
-}
-
 typedef struct date_check {
     gb_problems *problems;
     int64_t second;

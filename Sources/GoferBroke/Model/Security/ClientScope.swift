@@ -79,6 +79,8 @@ package struct ClientScope: Sendable, Hashable {
         self.rules = text.split(separator: " ").compactMap { word -> Rule? in
             guard let right = Right.allCases.first(where: { word.hasPrefix($0.rawValue) }) else { return nil }
             let name = word.dropFirst(right.rawValue.count)
+            // The Consul API stores the service `Cart.API` as `cart-api`. No service has a dot in its name.
+            if right.isAboutServices { return Rule(right, Names(pattern: Substring(name.map { $0 == "." ? "-" : $0 }))) }
             guard right.isAboutValues, let slash = name.firstIndex(of: "/") else { return Rule(right, Names(pattern: name)) }
             return Rule(right, Names(pattern: name[..<slash]), keys: Names(pattern: name[slash...].dropFirst()))
         }

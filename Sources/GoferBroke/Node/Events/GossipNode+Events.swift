@@ -49,6 +49,7 @@ extension GossipNode: NodeEventSink {
         case .lagged(let count):
             if count > 0 {
                 self.messenger?.noteDropped(count)
+                self.nodeSecurity.notifyTokenObservers()
                 self.logger.warning("internal events were dropped; reloading members and values", metadata: ["count": "\(count)"])
             }
         case .load(let load):

@@ -231,6 +231,23 @@ GB_TEST(tls_text, a_role_in_a_comment_does_not_give_write_access)
     }
 }
 
+GB_TEST(tls_text, doubtful_tokens_are_accepted_and_named_by_their_lines)
+{
+    const char *text = "# cart: write:service:cart\n" HEX "\n" HEX " # office in RO\n" HEX
+                       " # deploy bot, not read-only\n" HEX " read-write #bot\n" HEX
+                       "#bot read-only\n" BASE64 " read:value:a";
+    gb_tokens tokens;
+    expect_ok(
+        gb_tokens_parse(t->allocator, gb_slice_from_str(text), GB_TOKENS_IN_LIST, &tokens, NULL));
+    char lines[GB_TOKEN_LINES_TEXT_SIZE];
+    expect_true(gb_tokens_describe_lines(&tokens, GB_TOKEN_WITHOUT_ROLE, lines));
+    expect_str(lines, "line 2, line 3, line 4");
+    expect_true(gb_tokens_describe_lines(&tokens, GB_TOKEN_WITH_COMMENT_MARK, lines));
+    expect_str(lines, "line 6");
+    expect_false(gb_tokens_describe_lines(&tokens, GB_TOKEN_ROLE_UNCLEAR, lines));
+    gb_tokens_deinit(t->allocator, &tokens);
+}
+
 GB_TEST(tls_text, a_role_in_a_comment_above_does_not_give_write_access)
 {
     gb_tokens tokens;
