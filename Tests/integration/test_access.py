@@ -301,6 +301,7 @@ class SocketTests(AccessCase):
             return self.place.run([*inside, *command, *words]).end()
 
         self.assertEqual([gofer(GROUP, "set", "g", "k", "v"), gofer(GROUP, "leave"), gofer(USER, "members")], [0, 1, 69])
+        self.place.processes[-1].expect("no permission.*gofer-clients")
         self.assertEqual(self.place.run([*inside, GOFER, "members"]).end(), 0)
         program = f"import os, sys; sys.path.insert(0, {str(ROOT / 'sdk/python/src')!r}); from goferbroke.client import Client; "
         program += f"os.setgroups([{GROUP}]); os.setuid({USER}); Client().members()"

@@ -59,6 +59,7 @@ package struct DoorFinder<Connection: NodeConnection> {
             notes += silent.map { "no answer from \($0)" }
         }
         if !others.isEmpty { notes.insert("running nodes: \(others.sorted().joined(separator: ", "))", at: 0) }
+        if let advice = SocketFolder.adviceOnClosedService() { notes.append(advice) }
         let details = notes.isEmpty ? "" : " (\(notes.joined(separator: "; ")))"
         let lacks = UInt16(name) != nil ? "a port needs its host, as in localhost:\(name); " : ""
         let message =
@@ -108,11 +109,13 @@ package struct DoorFinder<Connection: NodeConnection> {
         if !frozen.isEmpty, frozen.count == silent.count {
             throw Self.frozen("the node at \(frozen.joined(separator: " and the node at "))")
         }
-        let advice = "start one with gofer node, or give --node a socket path or HOST:PORT"
+        let closedService = SocketFolder.adviceOnClosedService()
+        let advice = closedService ?? "start one with gofer node, or give --node a socket path or HOST:PORT"
         // A node may be running behind a silent socket, or in a folder that was not searched.
         guard unusable.isEmpty, silent.isEmpty else {
             throw ClientFailure(.noNode, "no node answers: \((unusable + silent).joined(separator: ", ")); \(advice)")
         }
+        if let closedService { throw ClientFailure(.noNode, closedService) }
         let searched = self.folders.map(\.path).joined(separator: ", ")
         throw ClientFailure(.noNode, "no node runs on this machine for this user; \(advice) (searched \(searched))")
     }

@@ -12,6 +12,14 @@
 extension SocketFolder {
     /// The most entries of the folder that are looked at.
     private static let entryCountMax = 1_024
+    private static let groupPath = "/run/gofer/clients"
+
+    /// What to do if gofer.service runs, but this process may not enter its folders. Otherwise nil.
+    static func adviceOnClosedService() -> String? {
+        guard access(self.groupPath, R_OK) != 0, errno == EACCES else { return nil }
+        return "this user has no permission to use the node of gofer.service; use sudo, or join the group of \(self.groupPath) "
+            + "(adduser USER gofer-clients) and log in again"
+    }
 
     /// Where nodes of that user may have put their sockets: a service has another environment than a shell.
     package static func all(environment: [String: String] = Self.currentEnvironment, userID: UInt32 = Self.currentUserID) -> [SocketFolder]
@@ -35,7 +43,7 @@ extension SocketFolder {
         guard stat("/run", &run) == 0, run.st_uid == 0, run.st_mode & 0o022 == 0 else { return nil }
         guard lstat("/run/gofer", &runtime) == 0, runtime.st_mode & S_IFMT == S_IFDIR, runtime.st_mode & 0o022 == 0 else { return nil }
         guard userID == 0 || userID == runtime.st_uid else {
-            var folder = SocketFolder(path: "/run/gofer/clients", userID: runtime.st_uid)
+            var folder = SocketFolder(path: self.groupPath, userID: runtime.st_uid)
             folder.isForGroup = true
             return access(folder.path, R_OK) == 0 ? folder : nil
         }

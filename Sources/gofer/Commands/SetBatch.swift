@@ -15,6 +15,7 @@ struct SetBatch {
     private var windowSize = 0
     private var setCount = 0
     private var failedCount = 0
+    private var forbiddenCount = 0
     /// The lines that failed with each of ``summarizedCodes``.
     private var repeats: [ClientFailure.Code: (first: Int, last: Int, count: Int)] = [:]
     private var typeChanges = BatchTypeChanges()
@@ -59,7 +60,7 @@ struct SetBatch {
             for lines in self.repeats.values.sorted(by: { $0.first < $1.first }) where lines.count > 1 {
                 done += ", \(lines.count) of them for the same reason as line \(lines.first) (the last was line \(lines.last))"
             }
-            throw CommandFailure(.failed, .failed, done)
+            throw CommandFailure(.failed, self.forbiddenCount > 0 ? .forbidden : .failed, done)
         }
         guard self.sender.shortfall == nil else { throw CommandFailure(.failed, .notVisible, done) }
         if !self.isJSON { try Console.write(done + "\n" + self.sender.confirmation) }
@@ -147,8 +148,11 @@ struct SetBatch {
         var output = ""
         for (request, answer) in zip(self.window, answers) {
             if let failure = NodeSession.refusal(in: answer) {
-                // Every line would fail in the same way.
-                if failure.code == .forbidden { throw CommandFailure(failure) }
+                if failure.code == .forbidden {
+                    // Every line would fail in the same way.
+                    if self.forbiddenCount == 0, self.setCount == 0, self.hasRole() { throw CommandFailure(failure) }
+                    self.forbiddenCount += 1
+                }
                 if failure.code == .unknownVerb { throw NodeSession.oldRelease(self.session.node, lacks: "shared set", code: failure.code) }
                 if self.sender.options.keys.contains(where: { failure.message.hasPrefix("unknown field \"\($0)\"") }) {
                     throw NodeSession.oldRelease(self.session.node, lacks: "set --wait|--sync", code: failure.code)
@@ -163,6 +167,16 @@ struct SetBatch {
         self.window.removeAll(keepingCapacity: true)
         self.windowSize = 0
         if !output.isEmpty { try Console.write(output) }
+    }
+
+    /// Whether the client has a role, and not rules that depend on the key. No rule allows reading the configuration.
+    private func hasRole() -> Bool {
+        do {
+            _ = try self.session.ask(ClientRequestMessage(.configShow), ConfigurationAnswer.self)
+            return true
+        } catch {
+            return false
+        }
     }
 
     private mutating func report(_ failure: ClientFailure, line: Int) {

@@ -55,7 +55,7 @@ func serviceFolder(run string, user int) (socketFolder, bool) {
 func findNode(ctx context.Context, folders []socketFolder, name string, o Options) (*Client, error) {
 	var paths []string
 	for _, folder := range folders {
-		paths = append(paths, folder.path)
+		paths = append(paths, folder.describe())
 		found := nodesIn(ctx, folder, name, o)
 		if len(found) == 1 {
 			return found[0], nil
@@ -74,6 +74,16 @@ func findNode(ctx context.Context, folders []socketFolder, name string, o Option
 		what = fmt.Sprintf("no node named %q", name)
 	}
 	return nil, failure(ErrNoNode, "%s answers in %s; give a socket path or HOST:PORT", what, strings.Join(paths, ", "))
+}
+
+// describe returns the path, with advice if it is the service's folder and this user may not read it.
+func (f socketFolder) describe() string {
+	if filepath.Base(f.path) == "clients" {
+		if _, err := os.ReadDir(f.path); os.IsPermission(err) {
+			return f.path + " (no permission; add this user to its group, usually gofer-clients)"
+		}
+	}
+	return f.path
 }
 
 func nodesIn(ctx context.Context, folder socketFolder, name string, o Options) (found []*Client) {

@@ -170,6 +170,8 @@ class Dialer:
                 raise no_node(f"several nodes may be meant; give a name or a socket path ({'; '.join(notes)})")
             if silent and candidates == [self._found]:
                 raise no_node(silent[0])
+        if os.path.isdir(_RUN + _OF_GROUP) and not os.access(_RUN + _OF_GROUP, os.R_OK):
+            notes.append(f"no permission to read {_RUN}{_OF_GROUP}; add this user to its group, usually gofer-clients")
         notes.append(f"searched {', '.join(dict(folders))}")
         what = f"no node named {name!r}" if name else "no node"
         raise no_node(f"{what} answers on this machine; start one, or give a socket path or HOST:PORT ({'; '.join(notes)})")
