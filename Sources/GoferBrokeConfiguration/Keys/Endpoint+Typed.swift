@@ -28,6 +28,19 @@ extension Endpoint {
         return String(scalars.dropFirst().dropLast())
     }
 
+    static let ipv4Form = "an IPv4 address of four numbers from 0 to 255 without leading zeros"
+
+    /// Resolvers read 10.9.3.010 as 10.9.3.8, and 10.9.7 as 10.9.0.7. The catalog has the same rule in `instance_form.c`.
+    package static func isMistypedIPv4(_ host: String) -> Bool {
+        func isNumber(_ part: Substring) -> Bool {
+            guard part.count <= String(UInt32.max).count else { return false }
+            return part.hasPrefix("0x") ? part.dropFirst(2).allSatisfy(\.isHexDigit) : part.allSatisfy(\.isNumber)
+        }
+        let parts = host.lowercased().split(separator: ".", omittingEmptySubsequences: false)
+        guard !host.isEmpty, parts.allSatisfy(isNumber) else { return false }
+        return parts.count != 4 || parts.contains { UInt8($0)?.description != String($0) }
+    }
+
     /// Whether the text is certainly a host alone, and not a port alone or a mistyped `HOST:PORT`.
     private static func isPlainHost(_ text: String) -> Bool {
         let host = withoutBrackets(text)

@@ -4,33 +4,70 @@
 extension ServiceRegistration.Check {
     static let options = ["interval", "timeout", "grace", "failures", "successes", "warn"]
     private static let times: ClosedRange<UInt32> = 50...3_600_000
+    static let timesToLive: ClosedRange<UInt32> = 50...86_400_000
     private static let counts = 1...100
 
     /// Options come before the target. They may also follow it, unless it is a command.
     init(text: String) throws(ValueProblem) {
-        func isOption(_ word: Substring) -> Bool { word.first { !$0.isLetter } == "=" && !word.contains(":") }
         var words = text.split(whereSeparator: \.isWhitespace)[...]
         var given: [Substring] = []
-        while words.count > 1, words.first.map(isOption) == true { given.append(words.removeFirst()) }
+        while words.count > 1, words.first.map(Self.isOption) == true { given.append(words.removeFirst()) }
         let isCommand = words.first?.lowercased().hasPrefix("exec:") == true
-        while !isCommand, words.count > 1, words.last.map(isOption) == true { given.append(words.removeLast()) }
+        while !isCommand, words.count > 1, words.last.map(Self.isOption) == true { given.append(words.removeLast()) }
         self.init(
             try ServiceCheck.target(String(text[(words.first?.startIndex ?? text.endIndex)..<(words.last?.endIndex ?? text.endIndex)]))
         )
+        try refuseSeparatorInPath(isLastWord: words.last?.endIndex == text.endIndex)
+        try set(given)
+    }
+
+    /// Reads the value of `--ttl`: a time, which options may follow.
+    package init(timeToLive text: String) throws(ConfigurationError) {
+        let words = text.split(whereSeparator: \.isWhitespace)
+        let time = words.prefix { !Self.isOption($0) }
+        do throws(ValueProblem) {
+            var check = Self(.ttl(milliseconds: try Self.milliseconds(time.joined(separator: " "), Self.timesToLive)))
+            try check.set(Array(words[time.endIndex...]))
+            self = check
+        } catch {
+            throw error.error(at: nil, key: "Checks")
+        }
+    }
+
+    private static func isOption(_ word: Substring) -> Bool { word.first { !$0.isLetter } == "=" && !word.contains(":") }
+
+    /// In `/health, interval=5s` and `/health,interval=5s`, the comma is not meant to be requested.
+    private func refuseSeparatorInPath(isLastWord: Bool) throws(ValueProblem) {
+        guard case .http(_, _, let path, _) = target, let separator = path.lastIndex(where: { $0 == "," || $0 == ";" }) else { return }
+        let rest = path[separator...].dropFirst().lowercased()
+        // A query may end with a separator, and may have semicolons between its parameters.
+        let isInQuery = path[..<separator].contains("?")
+        let endsURL = rest.isEmpty && !(isInQuery && isLastWord)
+        let beginsOption = Self.options.contains { rest.hasPrefix($0 + "=") } && !(isInQuery && path[separator] == ";")
+        guard endsURL || beginsOption else { return }
+        throw ValueProblem(
+            code: .wrongType,
+            expected: "only spaces between a URL and its options",
+            found: path[separator] == "," ? "a comma" : "a semicolon",
+            hint: "if it is part of the URL, write \(path[separator] == "," ? "%2C" : "%3B")"
+        )
+    }
+
+    private mutating func set(_ given: [Substring]) throws(ValueProblem) {
         let known = Self.options.filter { target.kind == "ttl" ? $0 == "grace" : target.kind != "tcp" || $0 != "warn" }
         var unused = Set(known)
         for option in given {
-            let (key, value) = try ServiceName.entry(String(option), form: "OPTION=VALUE")
+            let (key, value) = ServiceName.entry(String(option)) ?? (String(option), "")
             switch unused.remove(key.lowercased()) {
             case "interval": intervalMilliseconds = try Self.milliseconds(value, Self.times)
             case "timeout": timeoutMilliseconds = try Self.milliseconds(value, Self.times)
             case "grace": graceMilliseconds = try Self.milliseconds(value, 0...Self.times.upperBound)
             case "failures": failures = try Self.number(value, Self.counts)
             case "successes": successes = try Self.number(value, Self.counts)
-            case "warn": warningStatus = try Self.number(value, isCommand ? 1...255 : 200...599)
+            case "warn": warningStatus = try Self.number(value, target.kind == "exec" ? 1...255 : 200...599)
             default:
                 let expected = "the options of \(target.kind) checks, each once (\(known.joined(separator: ", ")))"
-                throw ValueProblem(code: .wrongType, expected: expected, found: String(option).quotedForError)
+                throw ValueProblem(code: .wrongType, expected: expected, found: key.quotedForError)
             }
         }
     }
@@ -40,10 +77,14 @@ extension ServiceRegistration.Check {
             .milliseconds(range.lowerBound) ... .milliseconds(range.upperBound),
             bareMilliseconds: false
         )
-        guard case .duration(let time) = try type.value(of: text) else {
-            throw ValueProblem(code: .wrongType, expected: type.expectation, found: text.quotedForError)
+        var problem = ValueProblem(code: .wrongType, expected: type.expectation, found: "")
+        do {
+            if case .duration(let time) = try type.value(of: text) { return UInt32(clamping: Quantity.microseconds(time) / 1_000) }
+        } catch {
+            problem = error
         }
-        return UInt32(clamping: Quantity.microseconds(time) / 1_000)
+        problem.found = ServiceCheck.quoted(word: text) ?? ServiceCheck.hiddenText
+        throw problem
     }
 
     private static func number(_ text: String, _ range: ClosedRange<Int>) throws(ValueProblem) -> Int {
@@ -51,13 +92,20 @@ extension ServiceRegistration.Check {
         throw ValueProblem(
             code: .outOfRange,
             expected: "a number from \(range.lowerBound) to \(range.upperBound)",
-            found: text.quotedForError
+            found: ServiceCheck.quoted(word: text) ?? ServiceCheck.hiddenText
         )
     }
 
     /// The text for a file's `{ Check = …, Interval = … }`.
     static func text(of block: ConfigurationBlock) throws(ValueProblem) -> String {
         let given = block.statements.filter { $0.key.foldedName != "check" }
+        if let other = given.first(where: { !options.contains($0.key.foldedName) }) {
+            let expected = "Check, Interval, Timeout, Grace, Failures, Successes or Warn"
+            throw other.placing(
+                ValueProblem(code: .wrongType, expected: expected, found: ServiceCheck.quoted(word: other.key) ?? ServiceCheck.hiddenText),
+                key: "Checks"
+            )
+        }
         guard let target = block.value(spelledLike: "Check")?.text, given.count == block.statements.count - 1 else {
             throw ValueProblem(code: .wrongType, expected: "one Check = \"…\" in the block", found: "none or several")
         }
@@ -80,7 +128,7 @@ extension ServiceRegistration.Check {
         for (name, values) in headers ?? [:] {
             guard !name.isEmpty, name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }),
                 values.allSatisfy({ $0.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7F } })
-            else { return "the header \(name.quotedForError) has an invalid name, or a control character in its value" }
+            else { return "a header has an invalid name, or a control character in its value" }
             guard !["content-length", "transfer-encoding", "upgrade"].contains(name.lowercased()) else {
                 return "a check cannot send the header \(name)"
             }

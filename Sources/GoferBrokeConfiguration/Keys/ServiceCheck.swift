@@ -38,7 +38,7 @@ package struct ServiceCheck: Sendable, Hashable {
     }
 
     package static let listHint = "give several as a list in square brackets, or repeat --check"
-    static let countMax = 4_000
+    static let countMax = 20_000
     private static let forms = "http://HOST:PORT/PATH, https://HOST:PORT/PATH, tcp://HOST:PORT, exec:COMMAND or ttl:TIME"
 
     /// The id of its instance, in lower case.
@@ -48,11 +48,6 @@ package struct ServiceCheck: Sendable, Hashable {
     package let check: ServiceRegistration.Check
 
     package var target: Target { check.target }
-
-    /// Reads a check without its name.
-    package static func parse(_ text: String) throws(ConfigurationError) -> [ServiceRegistration.Check] {
-        try NodeConfiguration().setting(key: "Checks", to: "check=" + text, isRunning: false).services.checks.map(\.check)
-    }
 
     /// Reads a target alone, without options.
     package static func parse(target text: String) throws(ConfigurationError) -> Target {
@@ -65,11 +60,31 @@ package struct ServiceCheck: Sendable, Hashable {
         guard texts.count <= countMax else {
             throw ValueProblem(code: .outOfRange, expected: "at most \(countMax) checks", found: "\(texts.count)")
         }
-        return try texts.map { text throws(ValueProblem) in
-            let (name, value) = try ServiceName.entry(text, form: "NAME=CHECK, such as web=http://127.0.0.1:8000/health")
-            guard !name.isEmpty else { throw ValueProblem(code: .wrongType, expected: "NAME=CHECK", found: text.quotedForError) }
-            return ServiceCheck(service: name.lowercased(), text: "\(name.lowercased())=\(value)", check: try .init(text: value))
+        return try texts.enumerated().map { index, text throws(ValueProblem) in
+            do throws(ValueProblem) {
+                return try entry(text)
+            } catch {
+                var problem = error
+                if let id = ServiceName.entry(text).flatMap({ quoted(word: $0.name) }) {
+                    problem.expected += " in the check of \(id)"
+                } else if texts.count > 1 {
+                    problem.expected += " in check number \(index + 1)"
+                }
+                throw problem
+            }
         }
+    }
+
+    private static func entry(_ text: String) throws(ValueProblem) -> ServiceCheck {
+        // An id may have a colon, but an equals sign within a URL or a command does not end an id.
+        guard let (id, value) = ServiceName.entry(text), !id.isEmpty, targetMark(in: id) == nil else {
+            throw ValueProblem(
+                code: .wrongType,
+                expected: "NAME=CHECK, such as web=http://127.0.0.1:8000/health",
+                found: "no NAME= at the start"
+            )
+        }
+        return ServiceCheck(service: id.lowercased(), text: "\(id.lowercased())=\(value)", check: try .init(text: value))
     }
 
     /// The words after the first that look like the start of a check.
@@ -97,15 +112,15 @@ package struct ServiceCheck: Sendable, Hashable {
         return found.map { ($0.name, $0.isStatement && ids.contains($0.name)) }
     }
 
-    /// The command's last word, if it looks like an option of the check.
+    /// The start of the command's last word, such as `interval=`, if it looks like an option of the check.
     package var optionAfterCommand: String? {
         guard case .exec(let command) = target, let word = command.split(separator: " ").last else { return nil }
-        return ServiceRegistration.Check.options.contains { word.hasPrefix($0 + "=") } ? String(word) : nil
+        return ServiceRegistration.Check.options.map { $0 + "=" }.first { word.hasPrefix($0) }
     }
 
     static func target(_ text: String) throws(ValueProblem) -> Target {
         func refusal(_ expected: String, hint: String? = nil) -> ValueProblem {
-            ValueProblem(code: .wrongType, expected: expected, found: text.quotedForError, hint: hint)
+            ValueProblem(code: .wrongType, expected: expected, found: text.isEmpty ? "nothing" : hiddenText, hint: hint)
         }
         let scheme = String(text.unicodeScalars.prefix { $0 != ":" }).lowercased()
         var rest = text.unicodeScalars.drop { $0 != ":" }.dropFirst()
@@ -121,12 +136,13 @@ package struct ServiceCheck: Sendable, Hashable {
         guard !laterChecks(in: scanned).contains(where: { ServiceName.problem(with: $0.name) == nil }) else {
             throw ValueProblem(code: .wrongType, expected: "one check", found: "several", hint: listHint)
         }
-        if scheme == "ttl" { return .ttl(milliseconds: try ServiceRegistration.Check.milliseconds(String(rest), 50...86_400_000)) }
+        if scheme == "ttl" {
+            return .ttl(milliseconds: try ServiceRegistration.Check.milliseconds(String(rest), ServiceRegistration.Check.timesToLive))
+        }
         guard ["http", "https", "tcp"].contains(scheme), rest.starts(with: "//".unicodeScalars) else { throw refusal(forms) }
         rest = rest.dropFirst(2).prefix { $0 != "#" }
         let authority = rest.prefix { $0 != "/" && $0 != "?" }
         guard !authority.contains("@") else {
-            // The text is not shown, because it has a password.
             throw ValueProblem(code: .wrongType, expected: "a URL without user and password", found: "an @", hint: "use exec: with curl")
         }
         guard rest.allSatisfy({ (0x21...0x7E).contains($0.value) }) else {
@@ -136,6 +152,10 @@ package struct ServiceCheck: Sendable, Hashable {
         let defaultPort = ["http": ":80", "https": ":443"][scheme] ?? ":"
         guard let endpoint = Endpoint(String(authority) + (hasPort ? "" : defaultPort)) else {
             throw refusal("\(scheme)://HOST:PORT, with a port from 1 to 65535 and an IPv6 address in brackets")
+        }
+        // People write 0 and 127.1 on purpose, and these stay on the machine.
+        if Endpoint.isMistypedIPv4(endpoint.host), endpoint.host != "0", !endpoint.host.hasPrefix("127.") {
+            throw refusal(Endpoint.ipv4Form)
         }
         let path = String(rest[authority.endIndex...])
         guard scheme != "tcp" else {

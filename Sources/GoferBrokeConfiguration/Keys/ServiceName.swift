@@ -30,23 +30,29 @@ package enum ServiceName {
         return ValueProblem(code: .outOfRange, expected: expected, found: name.quotedForError)
     }
 
-    /// Splits `NAME=VALUE`.
-    static func entry(_ text: String, form: String) throws(ValueProblem) -> (name: String, value: String) {
+    /// Splits `NAME=VALUE`. Nil if the text has no equals sign.
+    static func entry(_ text: String) -> (name: String, value: String)? {
         let parts = text.unicodeScalars.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map { String($0) }
-        guard parts.count == 2, !parts[0].unicodeScalars.contains(":") else {
-            throw ValueProblem(code: .wrongType, expected: form, found: text.quotedForError)
-        }
+        guard parts.count == 2 else { return nil }
         return (TagText.trimmed(parts[0]), TagText.trimmed(parts[1]))
     }
 
     /// The longest value of the keys `Services` and `Checks`.
-    static let textSizeMax = 1 << 20
+    static let textSizeMax = 4 << 20
 
     /// Splits such a value. One element of a list may hold many entries.
     static func texts(in text: String, example: String) throws(ValueProblem) -> [String] {
         var limits = ConfigurationLimits()
-        (limits.stringSize, limits.documentSize) = (limits.totalSize, limits.totalSize)
-        return try ScriptHandler.texts(in: text, example: example, limits: limits)
+        // Quoting makes a text longer.
+        limits.totalSize = 4 * textSizeMax
+        limits.documentSize = limits.totalSize
+        limits.stringSize = limits.totalSize
+        do {
+            return try ScriptHandler.texts(in: text, example: example, limits: limits)
+        } catch {
+            // The text is not shown, because a check may hold a secret.
+            throw ValueProblem(code: error.code, expected: error.expected, found: "other text in square brackets")
+        }
     }
 
     /// In lower case, without dots at its ends. The limit leaves room for the labels in front of it.

@@ -3,7 +3,7 @@
 
 extension ServiceRegistration {
     /// `GB_INSTANCES_MAX`
-    private static let countMax = 1_000
+    private static let countMax = 5_000
 
     /// Reads entries as the key `Services` does.
     package static func parse(_ entries: [String]) throws(ConfigurationError) -> [ServiceRegistration] {
@@ -12,14 +12,12 @@ extension ServiceRegistration {
 
     /// The entry, without its checks.
     package var text: String {
-        var options = (id == service ? [] : ["id=\(id)"]) + tags.map { "tag=\($0)" }
-        options += metadata.sorted { $0.key < $1.key }.map { "meta.\($0.key)=\($0.value)" } + (weight == 1 ? [] : ["weight=\(weight)"])
         let place = address.map { Endpoint(host: $0, port: port).description } ?? "\(port)"
-        return "\(service)=\(place)" + Self.text(ofOptions: options)
+        return "\(service)=\(place)" + Self.text(ofOptions: options.map { "\($0.parts.key)=\($0.parts.value)" })
     }
 
     /// What follows the port in an entry.
-    package static func text(ofOptions options: [String]) -> String {
+    private static func text(ofOptions options: [String]) -> String {
         options.map { option in
             let scalars = option.unicodeScalars
             guard scalars.contains(where: { $0.properties.isWhitespace || ",;\"'".unicodeScalars.contains($0) }) else {
@@ -66,66 +64,56 @@ extension ServiceRegistration {
                 parts[parts.count - 1].unicodeScalars.append(scalar)
             }
         }
-        guard quote == nil else { throw ValueProblem(code: .wrongType, expected: "a closing quote", found: text.quotedForError) }
+        guard quote == nil else {
+            throw ValueProblem(code: .wrongType, expected: "a closing quote", found: ServiceCheck.quoted(upToTarget: text))
+        }
         return parts.filter { !$0.isEmpty }
     }
 
     private init(entry: String) throws(ValueProblem) {
-        let (name, value) = try ServiceName.entry(entry, form: "NAME=PORT, such as web=8000")
+        guard let (name, value) = ServiceName.entry(entry), !name.contains(":") else {
+            throw ValueProblem(code: .wrongType, expected: "NAME=PORT, such as web=8000", found: ServiceCheck.quoted(upToTarget: entry))
+        }
         if let problem = ServiceName.problem(with: name) { throw problem }
         let words = try Self.split(value, keepsQuotes: false) { $0.properties.isWhitespace }
-        let place = words.first ?? ""
-        let endpoint = place.contains(":") ? Endpoint(place) : nil
-        guard let port = endpoint?.port ?? ServiceName.port(place) else {
-            let hint = place.allSatisfy(\.isNumber) ? nil : "write PORT or HOST:PORT, with an IPv6 address in brackets"
-            throw ValueProblem(code: .outOfRange, expected: "a port from 1 to 65535 for \(name)", found: place.quotedForError, hint: hint)
-        }
-        self.init(name, port: port, address: endpoint?.host)
+        let (address, port) = try Self.place(words.first ?? "", of: name)
+        self.init(name, port: port, address: address)
         var seen: Set<String> = []
         for word in words.dropFirst() {
-            func refusal(_ expected: String) -> ValueProblem {
-                ValueProblem(code: .wrongType, expected: expected, found: word.quotedForError)
+            guard let option = Option(word: word) else {
+                let expected = "id=ID, tag=TAG, meta.KEY=VALUE or weight=N after the port, or a comma before the next service"
+                throw ValueProblem(code: .wrongType, expected: expected, found: ServiceCheck.quoted(upToTarget: word))
             }
-            let key = String(word.unicodeScalars.prefix { $0 != "=" })
-            let value = String(word.unicodeScalars.dropFirst(key.unicodeScalars.count + 1))
-            guard key.lowercased() == "tag" || seen.insert(key).inserted else { throw refusal("each option once") }
-            switch key.lowercased() {
-            case "id" where !value.isEmpty: id = value
-            case "tag" where !value.isEmpty: tags.append(value)
-            case "weight":
-                guard let number = ServiceName.port(value) else { throw refusal("a weight from 1 to 65535") }
-                weight = number
-            case let lower where lower.hasPrefix("meta.") && key != word: metadata[String(key.dropFirst("meta.".count))] = value
-            default: throw refusal("id=ID, tag=TAG, meta.KEY=VALUE or weight=N after the port, or a comma before the next service")
-            }
+            try set(option, seen: &seen)
         }
     }
 
-    /// The entry for a file's `ID { Service = …, Port = … }`.
-    static func entry(_ id: String?, block: ConfigurationBlock) throws(ValueProblem) -> String {
-        var (fields, options) = ([String: String](), [String]())
-        for statement in block.statements {
-            switch (statement.key.foldedName, statement.value.content) {
-            case (let key, .scalar(let value)) where ["service", "id", "address", "port", "weight"].contains(key) && fields[key] == nil:
-                fields[key] = TagText.trimmed(value.text)
-            case ("tags", .array(let tags)) where tags.allSatisfy({ $0.text != nil }):
-                options += tags.compactMap(\.text).map { "tag=\(TagText.trimmed($0))" }
-            case ("metadata", .block(let pairs)) where pairs.statements.allSatisfy({ $0.value.text != nil && !$0.key.contains("=") }):
-                options += pairs.statements.map { "meta.\($0.key)=\($0.value.text ?? "")" }
-            default:
-                let expected = "Service, Id, Address, Port, Weight, Tags = [ … ] or Metadata { \"KEY\" = VALUE }, each once"
-                throw ValueProblem(
-                    code: .wrongType,
-                    expected: expected,
-                    found: "\(statement.key.quotedForError) with \(statement.value.shown)"
-                )
-            }
+    /// Reads `PORT` or `HOST:PORT`.
+    private static func place(_ text: String, of name: String) throws(ValueProblem) -> (address: String?, port: UInt16) {
+        if let port = ServiceName.port(text) { return (nil, port) }
+        if text.contains(":"), let endpoint = Endpoint(text) { return (try address(endpoint.host), endpoint.port) }
+        let hasPort = text.lastIndex(of: ":").flatMap { ServiceName.port(String(text[$0...].dropFirst())) } != nil
+        throw ValueProblem(
+            code: .outOfRange,
+            expected: hasPort ? "an IP address or host name before the port of \(name)" : "a port from 1 to 65535 for \(name)",
+            found: ServiceCheck.quoted(upToTarget: text),
+            hint: text.allSatisfy(\.isNumber) ? nil : "write PORT or HOST:PORT, with an IPv6 address in brackets"
+        )
+    }
+
+    static func address(_ text: String) throws(ValueProblem) -> String {
+        let host = Endpoint.withoutBrackets(text)
+        guard Endpoint.isHost(host), !host.contains(";") else {
+            throw ValueProblem(
+                code: .outOfRange,
+                expected: "an IP address or host name as the Address, without a port or prefix length",
+                found: ServiceCheck.quoted(upToTarget: text),
+                hint: host.isEmpty ? "omit it to use the node's address" : nil
+            )
         }
-        guard let service = fields["service"] ?? id, let port = fields["port"].flatMap(ServiceName.port) else {
-            throw ValueProblem(code: .wrongType, expected: "a name and a Port from 1 to 65535", found: "a block without them")
+        guard !Endpoint.isMistypedIPv4(host) else {
+            throw ValueProblem(code: .outOfRange, expected: Endpoint.ipv4Form, found: host.quotedForError)
         }
-        if let id = fields["id"] ?? id, id.lowercased() != service.lowercased() { options.append("id=\(id)") }
-        if let weight = fields["weight"] { options.append("weight=\(weight)") }
-        return Self(service, port: port, address: fields["address"].map { Endpoint.withoutBrackets($0) }).text + text(ofOptions: options)
+        return host
     }
 }

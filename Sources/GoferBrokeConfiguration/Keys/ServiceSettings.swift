@@ -46,7 +46,7 @@ extension NodeConfiguration {
             \.services.checksText,
             bytes: 0...ServiceName.textSizeMax,
             .live,
-            "One health check as `ID=URL`, `ID=exec:COMMAND` or `ID=ttl:TIME`, or a list or block of up to 4000"
+            "One health check as `ID=URL`, `ID=exec:COMMAND` or `ID=ttl:TIME`, or a list or block of up to 20000"
         ),
         .duration("CheckInterval", \.services.interval, checkTimes, .live, "Time between two runs of a check"),
         .duration("CheckTimeout", \.services.timeout, checkTimes, .live, "A check that takes longer has failed"),
@@ -96,7 +96,8 @@ extension ConfigurationKey {
             return services.instancesText
         }
         guard path == "Checks", let high = try? ServiceCheck.list(higher), let low = try? ServiceCheck.list(lower) else { return nil }
-        services.checks = high + low.filter { check in !high.contains { $0.service == check.service } }
+        let ids = Set(high.map(\.service))
+        services.checks = high + low.filter { !ids.contains($0.service) }
         return services.checksText
     }
 
@@ -107,7 +108,13 @@ extension ConfigurationKey {
         case .scalar(let scalar): return try self.value(of: scalar.text)
         case .array(let elements): entries = elements.map { (nil, $0) }
         case .block(let block):
+            let innerKeys = path == "Checks" ? ["check"] + ServiceRegistration.Check.options : ServiceRegistration.blockKeys
             for statement in block.statements {
+                try statement.refuseDots(unlessBefore: innerKeys, key: path)
+                if path == "Checks", statement.key.contains("=") {
+                    let problem = ValueProblem(code: .wrongType, expected: "an id without = for a check", found: "an = in the id")
+                    throw statement.placing(problem, key: path)
+                }
                 if case .array(let elements) = statement.value.content {
                     entries += elements.map { (statement.key, $0) }
                 } else {
@@ -122,7 +129,7 @@ extension ConfigurationKey {
                 switch value.content {
                 case .scalar(let scalar): entry = prefix + scalar.text
                 case .block(let block) where path == "Checks": entry = try prefix + ServiceRegistration.Check.text(of: block)
-                case .block(let block): entry = try ServiceRegistration.entry(name, block: block)
+                case .block(let block): entry = try ServiceRegistration(name: name, block: block).text
                 case .array:
                     let example = path == "Checks" ? "web = \"http://127.0.0.1:8000/health\"" : "web = 8000"
                     throw ValueProblem(code: .wrongType, expected: "entries such as \(example)", found: value.shown)
@@ -130,7 +137,7 @@ extension ConfigurationKey {
                 _ = try self.value(of: ScriptHandler.joined([entry]))
                 return entry
             } catch {
-                throw ValueProblem(placed: error.error(at: value.position, key: path))
+                throw ValueProblem(placed: error.placed ?? error.error(at: value.position, key: path))
             }
         }
         return try self.value(of: ScriptHandler.joined(texts))

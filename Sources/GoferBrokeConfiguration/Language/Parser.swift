@@ -34,7 +34,11 @@ struct ParseSession {
         }
         chain.append((name: file, normal: normalPath(file)))
         defer { chain.removeLast() }
-        return try parser.parseFile(&self, depth: depth, prefix: prefix)
+        do {
+            return try parser.parseFile(&self, depth: depth, prefix: prefix)
+        } catch {
+            throw parser.isInChecks ? error.withoutTextOfCheck : error
+        }
     }
 
     /// Reads and parses the file that an `include` names.
@@ -199,6 +203,8 @@ private struct FileParser {
     private var isJSON = false
     /// The line of the last comma that ended a statement.
     private var commaLine = 0
+    /// Whether the last key was `Checks` or is within it.
+    private(set) var isInChecks = false
 
     init(lexer: Lexer) {
         self.lexer = lexer
@@ -247,6 +253,7 @@ private struct FileParser {
             let (firstWord, isQuoted) = try keyText(token, end: end)
             let key = isQuoted ? firstWord : readKeyWords(after: firstWord)
             let keyPosition = token.position
+            isInChecks = (prefix.isEmpty ? key : prefix).prefix { $0 != "." }.lowercased() == "checks"
             token = try next(.key, skippingNewlinesBefore: .openBrace)
             if key == "include", !isQuoted, case .string(let name) = token.kind {
                 try session.countNode(at: keyPosition)
@@ -350,7 +357,7 @@ private struct FileParser {
             throw ConfigurationError(
                 .syntax,
                 at: token.position,
-                expected: "\"=\", \":\" or \"{\" after \(key.quotedForError)",
+                expected: "\"=\", \":\" or \"{\" after \(isInChecks ? "the key" : key.quotedForError)",
                 found: token.kind.shown,
                 hint: key == "include"
                     ? "put the name of the included file in quotes" : keyPosition.line == commaLine ? ConfigurationError.listHint : nil

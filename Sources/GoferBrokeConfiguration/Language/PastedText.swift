@@ -64,7 +64,7 @@ extension String {
             .syntax,
             at: position,
             expected: "straight quotes (\") or no quotes",
-            found: "a curly quote in \(quotedForError)"
+            found: "a curly quote in \(ServiceCheck.quoted(upToTarget: self))"
         )
     }
 }

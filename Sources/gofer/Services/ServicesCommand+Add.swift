@@ -34,22 +34,40 @@ extension ServicesCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            let given = [("id=", self.id), ("tag=", self.tag), ("meta.", self.meta), ("weight=", self.weight)]
-            let options = ServiceRegistration.text(ofOptions: given.flatMap { key, values in values.map { key + $0 } })
-            var instances: [ServiceRegistration]
-            do throws(ConfigurationError) {
-                instances = try ServiceRegistration.parse(self.services.map { $0 + options })
-                for time in self.ttl where !instances.isEmpty { instances[0].checks += try ServiceCheck.parse("ttl:" + time) }
-            } catch {
-                throw CommandFailure.usage(error.cause)
-            }
-            guard !instances.isEmpty else { throw CommandFailure.usage("expected NAME=PORT, such as web=8000") }
-            guard instances.count == 1 || (options.isEmpty && self.ttl.isEmpty) else {
-                throw CommandFailure.usage("--id, --tag, --meta, --weight and --ttl describe one instance; add the others separately")
-            }
+            let instances = try self.instances()
             var request = ServiceRequest(op: .add, ports: Dictionary(instances.map { ($0.id, $0.port) }) { $1 })
             if !instances.allSatisfy(\.isSimple) { (request.op, request.ports, request.instances) = (.register, [:], instances) }
             try ServicesCommand.change(request, through: self.client)
+        }
+
+        private func instances() throws -> [ServiceRegistration] {
+            do {
+                let named = try ServiceRegistration.parse(self.services)
+                guard var instance = named.first else { throw CommandFailure.usage("expected NAME=PORT, such as web=8000") }
+                let options = try self.options()
+                if options.isEmpty, self.ttl.isEmpty { return named }
+                guard named.count == 1 else {
+                    throw CommandFailure.usage("--id, --tag, --meta, --weight and --ttl describe one instance; add the others separately")
+                }
+                try instance.add(options)
+                instance.checks = try self.ttl.map { try ServiceRegistration.Check(timeToLive: $0) }
+                return [instance]
+            } catch let error as ConfigurationError {
+                throw CommandFailure.usage(error.cause)
+            }
+        }
+
+        private func options() throws(CommandFailure) -> [ServiceRegistration.Option] {
+            var options = self.id.map(ServiceRegistration.Option.id)
+            options += self.tag.map(ServiceRegistration.Option.tag)
+            options += self.weight.map(ServiceRegistration.Option.weight)
+            for pair in self.meta {
+                guard let option = ServiceRegistration.Option(metadata: pair) else {
+                    throw .usage("expected KEY=VALUE after --meta, found \(pair.quoted)")
+                }
+                options.append(option)
+            }
+            return options
         }
     }
 }

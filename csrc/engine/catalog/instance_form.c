@@ -116,6 +116,44 @@ static bool is_host(gb_slice text)
                              gb_form_count(text, ':') != 1 && gb_form_word(text, "0.0.0.0|::") < 0);
 }
 
+/* Decimal, octal or hexadecimal. Longer text can be a name, such as the id of a container. */
+static bool is_number(gb_slice text)
+{
+    bool is_valid = text.len <= strlen("4294967295");
+    bool is_hex = gb_form_take_prefix(&text, "0x");
+    for (size_t i = 0; is_valid && i < text.len; i++) {
+        uint8_t byte = gb_form_lower(text.base[i]);
+        is_valid = gb_form_is_digit(byte) || (is_hex && byte >= 'a' && byte <= 'f');
+    }
+    return is_valid;
+}
+
+static bool is_octet(gb_slice number)
+{
+    uint64_t value = 0;
+    bool is_padded = number.len > 1 && number.base[0] == '0';
+    return !is_padded && gb_form_integer(number, &value) && value <= UINT8_MAX;
+}
+
+/* Resolvers read 10.9.3.010 as 10.9.3.8, and 10.9.7 as 10.9.0.7. */
+static bool is_mistyped_ipv4(gb_slice host)
+{
+    if (host.len == 0) {
+        return false;
+    }
+    bool is_standard = gb_form_count(host, '.') == 3;
+    for (size_t at = 0; at <= host.len;) {
+        gb_slice part = gb_form_part(host, at, host.len);
+        part.len = gb_form_find(part, '.');
+        if (!is_number(part)) {
+            return false;
+        }
+        is_standard = is_standard && is_octet(part);
+        at += part.len + 1;
+    }
+    return !is_standard;
+}
+
 static gb_err validate_labels(const gb_instance *in, gb_err_info *info)
 {
     for (uint32_t i = 0; i < in->tag_count; i++) {
@@ -160,9 +198,10 @@ static gb_err validate_checks(const gb_instance *in, gb_err_info *info)
     return GB_OK;
 }
 
-gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info)
+/* The rules for the instances of all members. They cannot become stricter, because members of all
+ * releases must list the same instances. */
+static gb_err validate_published(const gb_instance *in, gb_err_info *info)
 {
-    const gb_instance *in = instance;
     gb_service_name name;
     if ((in->tag_count > 0 && in->tags == NULL) || (in->check_count > 0 && in->checks == NULL) ||
         (in->metadata_count > 0 && in->metadata == NULL)) {
@@ -194,6 +233,16 @@ gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info)
     return err == GB_OK ? validate_checks(in, info) : err;
 }
 
+gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info)
+{
+    gb_err err = validate_published(instance, info);
+    if (err == GB_OK && is_mistyped_ipv4(instance->address)) {
+        return refuse_text("an IPv4 address of four numbers from 0 to 255 without leading zeros",
+                           instance->address, info);
+    }
+    return err;
+}
+
 bool gb_instance_is_acceptable(const gb_instance *instance)
 {
     bool is_valid = instance->id.len > 0 && instance->weight > 0 && instance->warning_weight > 0 &&
@@ -201,7 +250,7 @@ bool gb_instance_is_acceptable(const gb_instance *instance)
     for (uint32_t i = 0; i < instance->check_count; i++) {
         is_valid = is_valid && is_label(instance->checks[i].output);
     }
-    return is_valid && gb_instance_validate(instance, NULL) == GB_OK;
+    return is_valid && validate_published(instance, NULL) == GB_OK;
 }
 
 /* ---- Encoding -------------------------------------------------------------------------------- */
@@ -268,14 +317,19 @@ static gb_slice read_text(gb_reader *r)
 
 bool gb_instance_decode(const gb_record *record, gb_instance_form *out)
 {
+    return gb_instance_decode_value(gb_record_key(record), gb_record_value(record), out);
+}
+
+bool gb_instance_decode_value(gb_slice id, gb_slice value, gb_instance_form *out)
+{
     gb_instance *in = &out->instance;
     *in = (gb_instance){.size = sizeof *in,
-                        .id = gb_record_key(record),
+                        .id = id,
                         .tags = out->tags,
                         .metadata = out->metadata,
                         .checks = out->checks};
     gb_reader r;
-    gb_reader_init(&r, gb_record_value(record));
+    gb_reader_init(&r, value);
     in->health = gb_reader_u8(&r);
     in->flags = gb_reader_u8(&r) & ENCODED_FLAGS;
     in->port = gb_reader_be16(&r);
