@@ -123,4 +123,30 @@ private func instance(at address: String? = nil, _ change: (inout ServiceInstanc
             #expect(try self.dns.ask(name).code == .serverFailure)
         }
     }
+
+    @Test func aChangeOfALargeServiceIsListedOnlyForAQuery() throws {
+        let many = (0...DNSIndex.smallServiceSizeMax).map { instance(at: "10.0.3.\($0)") }
+        self.dns.catalog.set(many, of: "a")
+        _ = try self.dns.ask(web)
+        self.dns.catalog.set(many + [instance(at: "10.0.4.1")], of: "a")
+        #expect(self.dns.index.withLock { $0.postponeLarge(of: ["web", "api"]) } == ["api"])
+        #expect(self.dns.catalog.listingCount.withLock { $0 } == 1)
+        #expect(try self.data("0a000401.addr.gofer") == ["10.0.4.1"])
+    }
+
+    @Test func aMistypedAddressOfAnOlderMemberIsNotResolved() async throws {
+        self.dns.catalog.set([instance(at: "10.9.7"), instance(at: "db.example")], of: "a")
+        _ = try self.dns.ask(web)
+        let wasAsked = NodePromise<Void>()
+        let resolver: DNSServer.Resolver = { host in
+            wasAsked.fulfill(())
+            return host == "db.example" ? "10.0.3.7" : "10.9.0.7"
+        }
+        let lookups = DNSHostLookups(index: self.dns.index, resolver: resolver, runtime: nil)
+        let task = Task { await lookups.run() }
+        _ = await wasAsked.value()
+        task.cancel()
+        await task.value
+        #expect(try self.data(web) == ["10.0.3.7"])
+    }
 }

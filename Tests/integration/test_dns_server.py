@@ -271,6 +271,13 @@ class LifeTests(Case):
         self.assertEqual([dig(port, record.split()[3]).data for record in records], [["127.0.0.2"], ["127.0.3.7"]])
         self.assertEqual(dig(port, WEB, "SRV").data, records)
 
+    def test_unequal_weights_are_scaled_for_haproxy(self) -> None:
+        node = self.place.found("a", "--dns", "0", "--service", "web=80 weight=2")
+        port = serving(node)
+        for weight, expected in ((2, [2, 2]), (99, [512, 25344]), (1000, [130, 65000]), (65535, [2, 65535])):
+            self.assert_exit(node.ask("services", "add", "web=81", "--id", "other", "--weight", str(weight)), 0)
+            self.assertEqual(sorted(int(record.split()[1]) for record in dig(port, WEB_SRV, "SRV").data), expected)
+
     def test_the_records_of_a_query_take_no_memory(self):
         node = self.place.found("a", "--dns", "0")
         udp = connect(self, serving(node), socket.SOCK_DGRAM)

@@ -42,6 +42,8 @@ struct DNSHosts: Sendable {
     private var states: [Host: State] = [:]
     /// The hosts whose text is a name.
     private var named: Set<Host> = []
+    /// Those of `named` whose first lookup has yet to start.
+    private var newlyNamed: Set<Host> = []
     /// Also has the names between a node name with dots and `node.DOMAIN`.
     private var owners: [DNSName: Set<Host>] = [:]
     private var cache: [DNSName: DNSRecords] = [:]
@@ -55,6 +57,8 @@ struct DNSHosts: Sendable {
     }
 
     var lookups: [Lookup] { self.named.map(self.lookup(of:)) }
+
+    var hasNewLookups: Bool { !self.newlyNamed.isEmpty }
 
     var ownAddresses: [DNSAddress] { self.own.flatMap { self.states[$0.host]?.addresses } ?? [] }
 
@@ -90,7 +94,13 @@ struct DNSHosts: Sendable {
     mutating func resolve(_ lookup: Lookup, to address: DNSAddress) {
         guard let state = self.states[lookup.host], lookup == self.lookup(of: lookup.host), state.addresses != [address] else { return }
         self.change(lookup.host) { $0.addresses = [address] }
-        self.reconsiderLoopback()
+        if lookup.host.isOfMember { self.reconsiderLoopback() }
+    }
+
+    mutating func takeNewLookups(atMost count: Int) -> [Lookup] {
+        let hosts = Array(self.newlyNamed.prefix(count))
+        self.newlyNamed.subtract(hosts)
+        return hosts.map(self.lookup(of:))
     }
 
     /// The services whose records the changes since the last call have affected.
@@ -109,6 +119,7 @@ struct DNSHosts: Sendable {
             self.change(old.host) { if isStale { $0.addresses = [] } }
         }
         if let new { self.change(new.host) { _ in } }
+        if new?.generation != old?.generation { self.newlyNamed.formUnion(self.named.filter { $0.member == id }) }
         self.reconsiderLoopback()
     }
 
@@ -133,12 +144,17 @@ struct DNSHosts: Sendable {
         let isUsed = !state.services.isEmpty || self.isCurrent(host)
         if isUsed {
             self.states[host] = state
-            if address == nil, !host.text.isEmpty { self.named.insert(host) }
+            if address == nil, !host.text.isEmpty {
+                self.named.insert(host)
+                if isNew { self.newlyNamed.insert(host) }
+            }
             if host.isOfMember, state.addresses.contains(where: { $0.scope != .loopback }) { self.spansHosts = true }
             for name in self.names(of: state) {
                 self.owners[name, default: []].insert(host)
                 self.cache[name] = nil
             }
+        } else {
+            self.newlyNamed.remove(host)
         }
         if state.addresses != before { self.outdatedServices.formUnion(state.services) }
         // The SRV targets of hosts with the same node name depend on each other.

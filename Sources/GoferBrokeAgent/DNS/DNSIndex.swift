@@ -23,6 +23,11 @@ struct DNSIndex: Sendable {
         case complete
     }
 
+    /// A service with more instances is not listed again for each change.
+    static let smallServiceSizeMax = 64
+
+    /// Raised when ``takeNewLookups(atMost:)`` has something to return.
+    let newLookupSignal = NodeSignal()
     let domain: DNSName
     let authority: DNSRecord
     private(set) var knowledge = Knowledge.nothing
@@ -38,6 +43,8 @@ struct DNSIndex: Sendable {
     private var cache: [DNSName: (service: String, revision: UInt64, records: DNSRecords)] = [:]
     /// The keys of `cache`, by service.
     private var cachedNames: [String: Set<DNSName>] = [:]
+    /// The large services that may have changed since they were listed.
+    private var postponed: Set<String> = []
 
     /// `serverAddress` is that of `ns.DOMAIN`; nil means this node's. Nil if the domain is not a domain name.
     init?(source: any DNSSource, settings: NodeConfiguration.DNS, serverAddress: DNSAddress?) {
@@ -80,6 +87,22 @@ struct DNSIndex: Sendable {
         self.changeHosts { $0.resolve(lookup, to: address) }
     }
 
+    mutating func takeNewLookups(atMost count: Int) -> [DNSHosts.Lookup] {
+        self.hosts.takeNewLookups(atMost: count)
+    }
+
+    /// Returns the changed services that are small enough to list now. The others wait for a query or ``takePostponed()``.
+    mutating func postponeLarge(of changed: Set<String>) -> Set<String> {
+        let large = changed.filter { self.services[$0]?.instanceCount ?? 0 > Self.smallServiceSizeMax }
+        self.postponed.formUnion(large)
+        return changed.subtracting(large)
+    }
+
+    mutating func takePostponed() -> Set<String> {
+        defer { self.postponed = [] }
+        return self.postponed
+    }
+
     /// Nil removes the service.
     mutating func store(_ service: DNSService?, named name: String) {
         let old = self.services[name]
@@ -99,6 +122,7 @@ struct DNSIndex: Sendable {
     private mutating func changeHosts(_ body: (inout DNSHosts) -> Void) {
         let own = self.hosts.ownAddresses
         body(&self.hosts)
+        if self.hosts.hasNewLookups { self.newLookupSignal.raise() }
         for service in self.hosts.takeOutdatedServices() { self.dropRecords(of: service) }
         if own != self.hosts.ownAddresses { self.describeServer() }
     }
@@ -124,17 +148,19 @@ struct DNSIndex: Sendable {
         if let cached = self.cache[name], cached.revision == self.source.revision(ofService: cached.service) { return cached.records }
         if let records = self.fixed[name] { return self.knowledge == .complete ? records : nil }
         guard var labels = name.labels(before: self.serviceParent), var serviceName = labels.popLast() else {
+            // The name may be an SRV target that another server has given out.
+            for service in self.takePostponed() { self.refresh(service) }
             return self.hosts.records(of: name)
         }
-        let hasAddresses = serviceName != "_tcp"
-        if !hasAddresses {
+        let form: DNSService.NameForm = serviceName == "_tcp" ? .rfc2782 : .plain
+        if form == .rfc2782 {
             guard let label = labels.popLast(), labels.isEmpty, label.hasPrefix("_") else { return nil }
             serviceName = String(label.dropFirst())
         }
         self.refresh(serviceName)
         let tag = labels.isEmpty ? nil : labels.joined(separator: ".")
         guard let service = self.services[serviceName],
-            let records = service.records(tag: tag, hasAddresses: hasAddresses, hosts: self.hosts, timeToLive: self.timeToLive)
+            let records = service.records(tag: tag, form: form, hosts: self.hosts, timeToLive: self.timeToLive)
         else { return nil }
         self.cache[name] = (serviceName, service.revision, records)
         self.cachedNames[serviceName, default: []].insert(name)

@@ -4,6 +4,14 @@
 internal import GoferBroke
 
 struct DNSService: Sendable {
+    /// The form of the name in a query.
+    enum NameForm {
+        /// `[TAG.]NAME.service`
+        case plain
+        /// `_NAME._tcp.service`, which has only SRV records. HAProxy asks for this one.
+        case rfc2782
+    }
+
     private struct Instance {
         var host: DNSHosts.Host
         var port: UInt16
@@ -12,6 +20,7 @@ struct DNSService: Sendable {
     }
 
     let revision: UInt64
+    let instanceCount: Int
     private var offered: [Instance] = []
     /// Places in `offered`, by the tags of all instances in lower case.
     private var tagged: [String: [Int]] = [:]
@@ -20,6 +29,7 @@ struct DNSService: Sendable {
     init?(_ instances: [ServiceInstance], revision: UInt64) {
         guard !instances.isEmpty else { return nil }
         self.revision = revision
+        self.instanceCount = instances.count
         for instance in instances {
             let isOffered = instance.health.isOffered
             for tag in instance.tags { self.tagged[tag.lowercased(), default: []] += isOffered ? [self.offered.count] : [] }
@@ -40,13 +50,21 @@ struct DNSService: Sendable {
 
     var hosts: Set<DNSHosts.Host> { Set(self.offered.lazy.map { $0.host }) }
 
+    /// HAProxy divides SRV weights by 256 and rounds up. A common factor makes up for that, and keeps the shares for other clients.
+    private var weightFactor: UInt16 {
+        let weights = self.offered.map(\.weight)
+        guard let greatest = weights.max(), greatest != weights.min() else { return 1 }
+        return min(256, UInt16.max / greatest)
+    }
+
     /// Nil if no instance has the tag.
-    func records(tag: String?, hasAddresses: Bool, hosts: DNSHosts, timeToLive: UInt32) -> DNSRecords? {
+    func records(tag: String?, form: NameForm, hosts: DNSHosts, timeToLive: UInt32) -> DNSRecords? {
         var instances = self.offered
         if let tag {
             guard let places = self.tagged[tag] else { return nil }
             instances = places.map { self.offered[$0] }
         }
+        let factor = form == .rfc2782 ? self.weightFactor : 1
         var addresses: [(DNSAddress, zone: String?)] = []
         var items: [DNSRecords.Item] = []
         var ports: [DNSName: Set<UInt16>] = [:]
@@ -54,10 +72,10 @@ struct DNSService: Sendable {
         for instance in instances {
             let known = hosts.addresses(of: instance.host)
             lacksAddress = lacksAddress || known == nil
-            if hasAddresses { addresses += (known ?? []).map { ($0, instance.zone) } }
+            if form == .plain { addresses += (known ?? []).map { ($0, instance.zone) } }
             guard instance.port != 0, let target = hosts.target(of: instance.host),
                 ports[target.name, default: []].insert(instance.port).inserted,
-                let record = DNSRecord(target: target.name, port: instance.port, weight: instance.weight, timeToLive: timeToLive)
+                let record = DNSRecord(target: target.name, port: instance.port, weight: instance.weight * factor, timeToLive: timeToLive)
             else { continue }
             var item = DNSRecords.Item(record: record, zone: instance.zone, isLoopback: target.addresses.first?.scope == .loopback)
             if ports[target.name]?.count == 1 {

@@ -7,6 +7,8 @@ internal import GoferBrokeConfiguration
 struct DNSUpdates: Sendable {
     /// A node that has not synced after this long is probably cut off, and answers what it knows.
     private static let syncPatience = Duration.seconds(5)
+    /// The longest time for which the change of a large service stays unread.
+    private static let postponementMax = Duration.seconds(30)
 
     let node: GossipNode
     let index: Mutex<DNSIndex>
@@ -16,6 +18,7 @@ struct DNSUpdates: Sendable {
     func run() async {
         async let resolving: Void = self.lookups.run()
         async let following: Void = self.followCatalog()
+        async let catchingUp: Void = self.readPostponed()
         await withTaskGroup(of: Void.self) { group in
             group.addTask {
                 repeat {
@@ -27,7 +30,7 @@ struct DNSUpdates: Sendable {
             group.cancelAll()
         }
         if !Task.isCancelled { await self.followMembers(.complete) }
-        _ = await (resolving, following)
+        _ = await (resolving, following, catchingUp)
     }
 
     private func followMembers(_ knowledge: DNSIndex.Knowledge) async {
@@ -35,7 +38,7 @@ struct DNSUpdates: Sendable {
         for await event in self.node.events {
             switch event {
             case .snapshot(let members):
-                self.read(.all)
+                self.read(self.names(in: .all))
                 self.index.withLock { $0.replace(with: members, knowledge: knowledge) }
             case .memberJoined(let member), .memberRestarted(let member), .memberUpdated(let member), .memberSuspected(let member),
                 .memberAlive(let member), .memberDied(let member), .memberLeft(let member):
@@ -43,7 +46,6 @@ struct DNSUpdates: Sendable {
             case .memberForgotten(let member): self.index.withLock { $0.remove(member) }
             default: continue
             }
-            self.lookups.wake()
         }
     }
 
@@ -51,20 +53,29 @@ struct DNSUpdates: Sendable {
     private func followCatalog() async {
         let feed = self.node.catalog.changes()
         while let change = await feed?.next() {
-            let time = ContinuousClock().measure { self.read(change) }
-            self.lookups.wake()
-            // A large service that keeps changing must not take a whole core.
+            let changed = self.names(in: change)
+            let small = self.index.withLock { $0.postponeLarge(of: changed) }
+            let time = ContinuousClock().measure { self.read(small) }
+            // Services that keep changing must not take a whole core.
             try? await Task.sleep(for: min(time * 9, .seconds(1)))
         }
     }
 
+    private func readPostponed() async {
+        while (try? await Task.sleep(for: Self.postponementMax)) != nil {
+            self.read(self.index.withLock { $0.takePostponed() })
+        }
+    }
+
+    private func names(in change: ServiceWatches.Change) -> Set<String> {
+        switch change {
+        case .services(let names): names
+        case .all: self.index.withLock { Set($0.services.keys) }.union(self.node.services().map { $0.service })
+        }
+    }
+
     /// Lists outside the lock, so that queries for other services do not wait.
-    private func read(_ change: ServiceWatches.Change) {
-        let names =
-            switch change {
-            case .services(let names): names
-            case .all: self.index.withLock { Set($0.services.keys) }.union(self.node.services().map { $0.service })
-            }
+    private func read(_ names: Set<String>) {
         for name in names {
             let (known, revision) = (self.index.withLock { $0.services[name]?.revision }, self.node.revision(ofService: name))
             guard known != revision, let instances = try? self.node.listInstances(of: name) else { continue }

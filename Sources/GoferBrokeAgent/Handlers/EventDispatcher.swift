@@ -13,6 +13,7 @@ actor EventDispatcher {
     private static let retryDelays = Duration.seconds(1)...Duration.seconds(30)
     /// The longest wait of a service event for the event of its member.
     private static let memberEventTime = Duration.seconds(1)
+    private static let cheapListingTime = Duration.milliseconds(2)
 
     private let node: GossipNode
     private let runners: [ScriptRunner]
@@ -98,6 +99,7 @@ actor EventDispatcher {
     func followCatalog() async {
         guard self.ledger.backlogs.contains(where: \.services.isUsed), let changes = self.node.catalog.changes() else { return }
         while let change = await changes.next() {
+            let start = ContinuousClock.now
             var services: [String?] = [nil]
             if case .services(let names) = change { services = names.filter(self.ledger.watches).sorted() }
             var records: [InstanceRecord] = []
@@ -105,7 +107,10 @@ actor EventDispatcher {
                 guard let instances = try? self.node.catalog.instances(of: service) else { continue }
                 records += self.ledger.differences(from: instances, of: service)
             }
+            let listingTime = start.duration(to: .now)
             if !records.isEmpty { await self.post(records) }
+            // The pause lets the changes of a large service share one listing.
+            if listingTime > Self.cheapListingTime { try? await Task.sleep(for: min(listingTime * 9, .seconds(1))) }
         }
     }
 
