@@ -58,7 +58,9 @@ package enum ClientJSON {
             throw ClientFailure(.badRequest, "the field \(path(context)) is null")
         } catch {
             _ = try self.utf8(bytes, named: "the message")
-            throw ClientFailure(.badRequest, "the message is not valid JSON")
+            // Valid syntax with an unknown word gets no position. `gofer services` recognises an older node by that ending.
+            let place = JSONSyntax.firstError(in: bytes).map { " at line \($0.line), column \($0.column)" } ?? ""
+            throw ClientFailure(.badRequest, "the message is not valid JSON" + place)
         }
     }
 
