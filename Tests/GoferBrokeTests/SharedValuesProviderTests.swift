@@ -47,4 +47,16 @@ import Testing
             #expect(seen == [1, 2, 60])
         }
     }
+
+    @Test func aDecoderAppliesOnlyToText() async throws {
+        try await ClientFixture.run { fixture, _ in
+            let node = try await fixture.start(flags: ["text": "AQI=", "list": "AQ==, Ag==", "bad": "?"])
+            try await node.shared.set(SharedKey("flags", "raw"), to: Array("AQI=".utf8))
+            let reader = ConfigReader(provider: SharedValuesProvider(try await node.follow(group: "flags"), bytesDecoder: .base64))
+            #expect(reader.bytes(forKey: "text") == [1, 2])
+            #expect(reader.byteChunkArray(forKey: "list") == [[1], [2]])
+            #expect(reader.bytes(forKey: "raw") == Array("AQI=".utf8))
+            #expect(reader.bytes(forKey: "bad") == nil)
+        }
+    }
 }

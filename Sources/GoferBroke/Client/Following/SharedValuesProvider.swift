@@ -15,12 +15,13 @@ public struct SharedValuesProvider: ConfigProvider {
     private struct Snapshot: ConfigSnapshot {
         let group: FollowedGroup
         let entries: [DeltaLabel: SharedEntry]
+        let bytesDecoder: (any ConfigBytesFromStringDecoder)?
 
         var providerName: String { "SharedValuesProvider[\(self.group.group)]" }
 
         func value(forKey key: AbsoluteConfigKey, type: ConfigType) throws -> LookupResult {
             guard let entry = self.entries[DeltaLabel(key.dotted)] else { return LookupResult(encodedKey: key.dotted, value: nil) }
-            guard let content = entry.content(type) else {
+            guard let content = entry.content(type, bytesDecoder: self.bytesDecoder) else {
                 self.group.logOnce(entry, expected: type.rawValue)
                 let reason = "cannot convert the \(entry.type) value to \(type.rawValue)"
                 throw GoferBrokeError(code: .wrongType, operation: "read shared \(entry.name)", reason: reason)
@@ -30,10 +31,20 @@ public struct SharedValuesProvider: ConfigProvider {
     }
 
     private let group: FollowedGroup
+    private let bytesDecoder: (any ConfigBytesFromStringDecoder)?
 
-    /// Makes a provider, which keeps the group followed.
+    /// Makes a provider, which keeps the group followed. Text that is read as bytes gives its UTF-8.
     public init(_ group: FollowedGroup) {
         self.group = group
+        self.bytesDecoder = nil
+    }
+
+    /// Makes a provider that decodes text which is read as bytes. With `.base64`, it agrees with swift-configuration's own providers.
+    ///
+    /// A value of the type `bytes` is never decoded.
+    public init(_ group: FollowedGroup, bytesDecoder: some ConfigBytesFromStringDecoder) {
+        self.group = group
+        self.bytesDecoder = bytesDecoder
     }
 
     /// The name in the reader's diagnostics.
@@ -41,7 +52,7 @@ public struct SharedValuesProvider: ConfigProvider {
 
     /// The values as they are now.
     public func snapshot() -> any ConfigSnapshot {
-        Snapshot(group: self.group, entries: self.group.entries)
+        Snapshot(group: self.group, entries: self.group.entries, bytesDecoder: self.bytesDecoder)
     }
 
     /// Reads the last known value from memory.
@@ -72,7 +83,9 @@ public struct SharedValuesProvider: ConfigProvider {
     nonisolated(nonsending) public func watchSnapshot<Return: ~Copyable>(
         updatesHandler: nonisolated(nonsending) (ConfigUpdatesAsyncSequence<any ConfigSnapshot, Never>) async throws -> Return
     ) async throws -> Return {
-        let updates = self.group.changes.map { Snapshot(group: self.group, entries: $0) as any ConfigSnapshot }
+        let updates = self.group.changes.map {
+            Snapshot(group: self.group, entries: $0, bytesDecoder: self.bytesDecoder) as any ConfigSnapshot
+        }
         return try await updatesHandler(ConfigUpdatesAsyncSequence(updates))
     }
 }
@@ -82,19 +95,31 @@ extension AbsoluteConfigKey {
 }
 
 extension SharedEntry {
-    fileprivate func content(_ type: ConfigType) -> ConfigContent? {
+    fileprivate func content(_ type: ConfigType, bytesDecoder: (any ConfigBytesFromStringDecoder)?) -> ConfigContent? {
         switch type {
         case .string: self.converted().map(ConfigContent.string)
         case .int: self.converted().map(ConfigContent.int)
         case .double: self.converted().map(ConfigContent.double)
         case .bool: self.converted().map(ConfigContent.bool)
-        case .bytes: self.converted().map(ConfigContent.bytes)
+        case .bytes: self.bytes(decodedBy: bytesDecoder).map(ConfigContent.bytes)
         case .stringArray: self.array().map(ConfigContent.stringArray)
         case .intArray: self.array().map(ConfigContent.intArray)
         case .doubleArray: self.array().map(ConfigContent.doubleArray)
         case .boolArray: self.array().map(ConfigContent.boolArray)
-        case .byteChunkArray: self.array().map(ConfigContent.byteChunkArray)
+        case .byteChunkArray: self.chunks(decodedBy: bytesDecoder).map(ConfigContent.byteChunkArray)
         }
+    }
+
+    private func bytes(decodedBy decoder: (any ConfigBytesFromStringDecoder)?) -> [UInt8]? {
+        guard let decoder, let text: String = self.value() else { return self.converted() }
+        return decoder.decode(ClientValue.trimmed(text[...]))
+    }
+
+    private func chunks(decodedBy decoder: (any ConfigBytesFromStringDecoder)?) -> [[UInt8]]? {
+        if let chunks: [[UInt8]] = self.value() { return chunks }
+        guard let decoder, let texts: [String] = self.array() else { return self.array() }
+        let chunks = texts.compactMap { decoder.decode($0) }
+        return chunks.count == texts.count ? chunks : nil
     }
 
     private func array<Element: DeltaValue & Codable>() -> [Element]? {
