@@ -44,6 +44,9 @@ class OnlySeed(Case):
         self.place.awaits_former_members = True
         node = self.place.found("a", *HTTP, "--dns", "127.0.0.1:0")
         requests = [
+            lambda: node.ask("shared", "get", "app", "other", "--timeout", "1s").code,
+            lambda: node.ask("shared", "list", "empty", "--timeout", "1s").code,
+            lambda: node.ask("shared", "delete", "empty", "--all", "--timeout", "1s").code,
             lambda: node.ask("shared", "get", "app", "other").code,
             lambda: node.ask("shared", "list", "empty").code,
             lambda: node.ask("wait", "--synced").code,
@@ -58,7 +61,7 @@ class OnlySeed(Case):
             self.assert_exit(node.ask("shared", "set", "app", "database", "early"), 0)
             self.assertEqual(value(node), "early")
             self.assertEqual([answer.done() for answer in answers], [False] * len(requests))
-            self.assertEqual([answer.result() for answer in answers], [1, 0, 0, 0, 404, 200, "NXDOMAIN", "NXDOMAIN"])
+            self.assertEqual([answer.result() for answer in answers], [1, 0, 0, 1, 0, 0, 0, 404, 200, "NXDOMAIN", "NXDOMAIN"])
 
 
 class ForeignDirectory(Case):

@@ -154,12 +154,9 @@ struct SharedCommand: ParsableCommand {
             guard self.client.target?.contains(":") != true else { return false }
             var message = deletion
             message.verb = .sharedGet
-            do {
-                _ = try NodeSession(door: self.client.target, timeout: .milliseconds(500)).ask(message, SharedValueAnswer.self)
-                return false
-            } catch {
-                return error.failure.code == .notFound
-            }
+            // Unlike `ask`, `askAll` does not wait for a seed that has just started.
+            let answers = try? NodeSession(door: self.client.target, timeout: .milliseconds(500)).askAll([ClientJSON.encode(message)])
+            return answers?.first.flatMap(NodeSession.refusal)?.code == .notFound
         }
 
         private func deleteMany() throws(CommandFailure) {

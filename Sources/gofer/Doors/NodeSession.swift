@@ -16,6 +16,9 @@ extension DoorFinder {
 
 /// A conversation with one node.
 struct NodeSession {
+    /// Longer than any `GossipNode.formerMemberWait`.
+    private static let heldAnswerTimeout = Duration.seconds(5)
+
     private let connection: ClientConnection
     private let timeout: Duration
 
@@ -66,7 +69,7 @@ struct NodeSession {
     ) throws(CommandFailure) -> (answer: Answer, payload: [UInt8]) {
         let requestID = try self.send(message)
         while true {
-            let frame: ClientConnection.Answer? = try isTimed ? self.receiveInTime() : self.receive(within: nil)
+            let frame: ClientConnection.Answer? = try isTimed ? self.receiveInTime(of: message.verb) : self.receive(within: nil)
             guard let frame, frame.requestID == requestID, frame.isLast else { continue }
             return (try self.decodeLast(frame.payload, of: message), frame.payload)
         }
@@ -120,7 +123,7 @@ struct NodeSession {
     func readAll(_ message: ClientRequestMessage, _ body: ([UInt8]) throws(CommandFailure) -> Void) throws(CommandFailure) {
         let requestID = try self.send(message)
         while true {
-            let frame = try self.receiveInTime()
+            let frame = try self.receiveInTime(of: message.verb)
             guard frame.requestID == requestID else { continue }
             guard frame.isLast else {
                 try body(frame.payload)
@@ -132,9 +135,12 @@ struct NodeSession {
         }
     }
 
-    private func receiveInTime() throws(CommandFailure) -> ClientConnection.Answer {
-        guard let frame = try self.receive(within: self.timeout) else {
-            throw CommandFailure(.noNode, .noNode, "no answer from \(self.door) in \(self.timeout.wholeMilliseconds) ms")
+    private func receiveInTime(of verb: ClientVerb? = nil) throws(CommandFailure) -> ClientConnection.Answer {
+        // A seed that has just started holds these answers back. It has greeted this client in time, so it is not missing.
+        let mayBeHeld = verb == .sharedGet || verb == .sharedList || verb == .sharedDeleteMany
+        let timeout = mayBeHeld ? max(self.timeout, NodeSession.heldAnswerTimeout) : self.timeout
+        guard let frame = try self.receive(within: timeout) else {
+            throw CommandFailure(.noNode, .noNode, "no answer from \(self.door) in \(timeout.wholeMilliseconds) ms")
         }
         return frame
     }
