@@ -59,6 +59,14 @@ gb_err gb_catalog_find_own(const gb_engine *e, gb_slice id, gb_instance_visitor 
 /* Whether the host has set this `service.` or `offline.` tag of this node, and not the catalog. */
 bool gb_catalog_is_host_tag(const gb_engine *e, gb_slice key);
 
+#define GB_CATALOG_SNAPSHOT_SIZE_MAX (8 << 20)
+/* After GB_SERVICE_RESTART, writes the other members' instances for the next process. It leaves out
+ * the members that do not fit. Returns the size, which is 0 if there is nothing to pass on. */
+size_t gb_catalog_snapshot(const gb_engine *e, uint8_t *out, size_t capacity);
+/* Lists those instances until their members' records arrive, and at most for the grace. Call it
+ * before the join, and only within the grace. Errors: GB_EMALFORMED, GB_ECLOSED, GB_ENOMEM. */
+gb_err gb_catalog_inherit(gb_engine *e, gb_time_us now, gb_slice snapshot);
+
 /* As the reading functions of services.h. Any thread, inside a read section. */
 gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit,
                        void *user);

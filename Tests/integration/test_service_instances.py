@@ -15,6 +15,7 @@ from test_services import CHECK, QUICK, ServiceCase
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SHARED_VALUES_GOFER = os.environ.get("SHARED_VALUES_GOFER", "")
+RELEASE_0_4_GOFER = os.environ.get("RELEASE_0_4_GOFER", "")
 # With these, a new process cannot offer web by its own checks.
 SLOW = ("--check-interval", "1h", "--check-successes", "2")
 WEB = ("--service", "web=8000", "--check", CHECK)
@@ -119,12 +120,17 @@ class InstanceTests(ServiceCase):
             a.expect("node started")
             self.assert_exit(a.ask("services", "drain", "--strict"), 75, "has not synced")
 
-    def test_a_node_has_at_most_a_thousand_instances(self):
-        a = self.place.found("a", "--dns", "0", "--service", ",".join(f"s{n}=80" for n in range(999)))
-        self.assert_exit(a.ask("services", "add", "x=1", "y=2"), 1, "at most 1000 instances")
+    def test_a_node_has_at_most_five_thousand_instances(self):
+        a = self.place.found("a", "--dns", "0", "--service", ",".join(f"s{n}=80" for n in range(4999)))
+        self.assert_exit(a.ask("services", "add", "x=1", "y=2"), 1, "at most 5000 instances")
         self.assert_exit(a.ask("services", "add", "z=3"), 0)
         self.assert_exit(a.ask("services", "drain", "--strict"), 0)
-        self.assertEqual(list(states(a).values()), ["draining"] * 1000)
+        self.assertEqual(list(states(a).values()), ["draining"] * 5000)
+
+    def test_the_tags_of_many_services_give_way_to_an_offline_tag(self):
+        a = self.place.found("a", "--service", ",".join(f"s{n}=80" for n in range(40)))
+        self.assert_exit(a.ask("tags", "set", "offline.s0=80 failing"), 0)
+        self.assertEqual(states(a)["s0"], "failing")
 
 
 @unittest.skipUnless(SHARED_VALUES_GOFER, "SHARED_VALUES_GOFER does not name the gofer of release 0.3")
@@ -136,6 +142,29 @@ class ReleasedTests(ServiceCase):
         self.assert_exit(new.ask("services", "drain", "w3", "--strict"), 0)
         self.assert_exit(new.ask("services", "drain", "w1", "--strict"), 75, "list it: old (too old")
         self.assert_exit(new.ask("services", "drain", "w2", "--strict"), 0)
+
+    @unittest.skipUnless(RELEASE_0_4_GOFER, "RELEASE_0_4_GOFER does not name the gofer of release 0.4")
+    def test_released_members_survive_a_node_with_five_thousand_instances(self):
+        old = self.place.found("old", executable=RELEASE_0_4_GOFER)
+        older = self.place.join("older", old, executable=SHARED_VALUES_GOFER)
+        names = [f"s{n}" for n in range(5000)]
+        new = self.place.join("new", old, arguments=("--service", ",".join(f"{name}=80" for name in names)))
+        wait_until(lambda: states(old) == dict.fromkeys(names, "healthy"), "0.4 lists all instances")
+        wait_until(lambda: len(states(older)) == 32, "0.3 lists those that have a tag")
+        self.assertEqual(interrupt(new), 0)
+        wait_until(lambda: states(old) == states(older) == {}, "the instances are gone")
+        self.assertEqual((old.status_of("older"), older.status_of("old")), ("alive", "alive"))
+
+    @unittest.skipUnless(RELEASE_0_4_GOFER, "RELEASE_0_4_GOFER does not name the gofer of release 0.4")
+    def test_released_members_follow_an_offline_tag(self):
+        new = self.place.found("new", "--service", "web=80,api=81 weight=2")
+        released = [self.place.join(f"old{n}", new, executable=path) for n, path in enumerate((SHARED_VALUES_GOFER, RELEASE_0_4_GOFER))]
+        self.assert_exit(new.ask("tags", "set", "offline.web=80 failing", "offline.api=81 draining"), 0)
+        for node in released:
+            await_states(node, web="failing", api="draining")
+        self.assert_exit(new.ask("tags", "delete", "offline.web", "offline.api"), 0)
+        for node in released:
+            await_states(node, web="healthy", api="healthy")
 
     def test_an_answer_of_a_catch_all_handler_is_no_drain(self):
         old = self.place.found("old", "--service", "web=80", "--handler", "query=true", executable=SHARED_VALUES_GOFER)
@@ -257,6 +286,18 @@ class HandOverTests(ServiceCase):
         self.assertEqual(states(b), dict.fromkeys(kept, "healthy"))
         interrupt(b, signal.SIGKILL)
         self.assertEqual(states(self.place.join("b", a, arguments=(*WEB, *SLOW))), {"web": "starting"})
+
+    def test_a_node_lists_the_instances_of_a_member_that_restarts_with_it(self):
+        self.place.environment["GOFERBROKE_RESTART_GRACE"] = "5m"
+        a = self.place.found("a")
+        b = self.place.join("b", a, arguments=("--service", "web=80"))
+        await_states(a, web="healthy")
+        interrupt(a, signal.SIGUSR2)
+        interrupt(b, signal.SIGUSR2)
+        a = self.place.found("a")
+        self.assertEqual(states(a), {"web": "healthy"})
+        self.place.join("b", a, arguments=("--service", "api=81"))
+        await_states(a, api="healthy")
 
     def test_a_hand_over_counts_only_whole_within_its_grace_and_in_the_same_boot(self):
         arguments, file = (*WEB, "--data-directory", str(self.place.folder / "data")), self.place.folder / "data/handover"

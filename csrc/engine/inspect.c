@@ -3,6 +3,7 @@
 #include <goferbroke/engine.h>
 
 #include "engine/driver.h"
+#include "engine/catalog/catalog.h"
 #include "engine/core/addresses.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
@@ -195,6 +196,7 @@ void gb_engine_check(const gb_engine *e)
 {
     gb_map_check(e->map);
     gb_values_check(e);
+    gb_catalog_check(e);
     uint32_t links = 0;
     uint32_t clients = 0;
     uint32_t dials = 0;

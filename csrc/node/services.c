@@ -3,6 +3,7 @@
 #include "node/commands.h"
 
 #include "engine/driver.h"
+#include "platform/bytes.h"
 #include "platform/err_info.h"
 #include "platform/hash.h"
 
@@ -136,6 +137,34 @@ gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out)
     gb_err err = gb_command_run(node, run_tag_question, &call);
     *out = call.is_host_tag;
     return err;
+}
+
+static gb_err run_catalog_snapshot(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    gb_writer *out = argument;
+    out->len = gb_catalog_snapshot(node->engine, out->base, out->capacity);
+    return GB_OK;
+}
+
+gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size)
+{
+    gb_writer writer;
+    gb_writer_init(&writer, out, capacity);
+    gb_err err = gb_command_run(node, run_catalog_snapshot, &writer);
+    *size = writer.len;
+    return err;
+}
+
+static gb_err run_catalog_inherit(gb_node *node, void *argument, gb_time_us now)
+{
+    const gb_slice *snapshot = argument;
+    return gb_catalog_inherit(node->engine, now, *snapshot);
+}
+
+gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot)
+{
+    return gb_command_run(node, run_catalog_inherit, &snapshot);
 }
 
 gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visitor *visit,

@@ -7,8 +7,11 @@
 
 #define HEAP_CAPACITY_MIN 16
 
-static bool heap_is_before(const gb_heap_node *a, const gb_heap_node *b)
+static bool heap_is_before(const gb_heap *heap, const gb_heap_node *a, const gb_heap_node *b)
 {
+    if (a->key == b->key && heap->wins_tie != NULL) {
+        return heap->wins_tie(a, b);
+    }
     return a->key != b->key ? a->key < b->key : a->sequence < b->sequence;
 }
 
@@ -23,7 +26,7 @@ static void heap_rise(gb_heap *heap, gb_heap_node *node)
     size_t index = node->index;
     while (index > 0) {
         size_t parent = (index - 1) / 2;
-        if (!heap_is_before(node, heap->nodes[parent])) {
+        if (!heap_is_before(heap, node, heap->nodes[parent])) {
             break;
         }
         heap_place(heap, heap->nodes[parent], index);
@@ -40,10 +43,11 @@ static void heap_sink(gb_heap *heap, gb_heap_node *node)
         if (child >= heap->count) {
             break;
         }
-        if (child + 1 < heap->count && heap_is_before(heap->nodes[child + 1], heap->nodes[child])) {
+        if (child + 1 < heap->count &&
+            heap_is_before(heap, heap->nodes[child + 1], heap->nodes[child])) {
             child++;
         }
-        if (!heap_is_before(heap->nodes[child], node)) {
+        if (!heap_is_before(heap, heap->nodes[child], node)) {
             break;
         }
         heap_place(heap, heap->nodes[child], index);

@@ -24,6 +24,8 @@ typedef struct gb_heap {
     size_t count;
     size_t capacity;
     uint64_t sequence;
+    /* May be set after gb_heap_init, to order equal keys in another way. */
+    bool (*wins_tie)(const gb_heap_node *a, const gb_heap_node *b);
 } gb_heap;
 
 /* Empty, without memory. Borrows `allocator` until deinit. */

@@ -17,7 +17,7 @@ import (
 // Announce adds a service instance to this node, or atomically replaces the one with the same ID.
 // It lasts until it is withdrawn or the node stops. If the address and port stay the same, so do the
 // states of its checks. Announcing never ends a drain. An error names the invalid field or the
-// limit; a node may have 1,000 instances.
+// limit; a node may have 5,000 instances.
 func (n *Node) Announce(definition catalog.Definition) error {
 	op := fmt.Sprintf("announce %.64q", definition.Service)
 	var given converter

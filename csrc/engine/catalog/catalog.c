@@ -5,6 +5,7 @@
 #include "engine/catalog/drains.h"
 #include "engine/catalog/index.h"
 #include "engine/catalog/mirror.h"
+#include "engine/catalog/snapshot.h"
 #include "engine/catalog/sources.h"
 #include "engine/membership/self.h"
 #include "engine/replication/admission.h"
@@ -23,8 +24,9 @@ static gb_catalog *open_catalog(gb_engine *e)
     c = gb_alloc_zeroed(e->allocator, sizeof *c);
     if (c != NULL) {
         gb_list_init(&c->changed);
-        gb_list_init(&c->own);
-        gb_list_init(&c->drains);
+        gb_catalog_sources_open(e, c);
+        gb_own_open(e, c);
+        gb_drains_open(e, c);
         e->catalog.marks = &c->marks;
         atomic_store_explicit(&e->catalog.state, c, memory_order_release);
         gb_sources_mark_all(e);
@@ -44,6 +46,16 @@ void gb_catalog_close(gb_engine *e)
     }
 }
 
+void gb_catalog_check(const gb_engine *e)
+{
+    if (gb_catalog_of(e) != NULL) {
+        gb_own_check(e);
+        gb_drains_check(e);
+        gb_mirror_check(e);
+        gb_catalog_sources_check(e);
+    }
+}
+
 static gb_err publish_all(gb_engine *e, const gb_catalog *c)
 {
     gb_err err = self_publish_kept(e);
@@ -51,9 +63,9 @@ static gb_err publish_all(gb_engine *e, const gb_catalog *c)
         gb_own_work(e);
         err = gb_mirror_work(e);
     }
-    if (err == GB_OK && !e->own.is_introduced && c->own_count > 0) {
+    if (err == GB_OK && !e->own.is_introduced && c->own_by_id.count > 0) {
         char count[16];
-        (void)snprintf(count, sizeof count, "%u", (unsigned)c->own_count);
+        (void)snprintf(count, sizeof count, "%u", (unsigned)c->own_by_id.count);
         err = self_set_fact(e, gb_slice_from_str(GB_CATALOG_GROUP),
                             gb_slice_from_str(GB_CATALOG_COUNT), gb_slice_from_str(count));
     }
@@ -71,7 +83,7 @@ void gb_catalog_work(gb_engine *e)
     if (e->is_leaving) {
         e->catalog.due_at = GB_NO_TIME;
     } else if (publish_all(e, c) == GB_OK) {
-        e->catalog.due_at = c->own_at;
+        e->catalog.due_at = gb_own_due_at(c);
     }
     gb_sources_work(e);
     gb_index_report(e);
@@ -109,7 +121,8 @@ static gb_err change_instance(gb_engine *e, const gb_service_change *change, gb_
     if (own == NULL && gb_service_name_read(change->name, &name)) {
         /* The default id is in lower case, however the host spells the service. */
         own = gb_own_find(e, gb_service_name_text(&name));
-        own = own != NULL && gb_slice_equal(own->service, gb_service_name_text(&name)) ? own : NULL;
+        own = own != NULL && gb_slice_equal(own->service->text, gb_service_name_text(&name)) ? own
+                                                                                             : NULL;
     }
     if (own == NULL) {
         char shown[GB_SHOWN_SIZE];
@@ -138,7 +151,7 @@ static gb_err apply_change(gb_engine *e, const gb_service_change *change, gb_err
         return c->is_leaving ? GB_ECLOSED : change_restart(e, change, info);
     case GB_SERVICE_LEAVE:
         c->is_leaving = !is_restart_announced(e);
-        c->is_own_outdated = true;
+        gb_own_outdate(e, GB_DRAIN_NODE, gb_slice_from_str(""));
         return GB_OK;
     default:
         return gb_drains_change(e, *change, info);
@@ -179,6 +192,27 @@ void gb_catalog_hand_over(gb_engine *e)
     }
 }
 
+gb_err gb_catalog_inherit(gb_engine *e, gb_time_us now, gb_slice snapshot)
+{
+    engine_at(e, now);
+    if (e->is_stopped || e->is_leaving) {
+        return GB_ECLOSED;
+    }
+    if (snapshot.len == 0) {
+        return GB_OK;
+    }
+    if (!gb_catalog_snapshot_is_valid(snapshot)) {
+        return GB_EMALFORMED;
+    }
+    if (open_catalog(e) == NULL) {
+        return GB_ENOMEM;
+    }
+    gb_catalog_work(e); /* drops the instances of members that were just forgotten */
+    gb_err err = gb_catalog_snapshot_apply(e, snapshot);
+    gb_catalog_work(e);
+    return err;
+}
+
 gb_err gb_catalog_answer_drain(gb_engine *e, gb_slice payload)
 {
     size_t end = gb_form_find(payload, ' ');
@@ -201,6 +235,9 @@ gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes 
     gb_err err = gb_tags_change(e, now, changes);
     for (size_t i = 0; err == GB_EKEYS && i < changes->set_count && gb_mirror_make_room(e); i++) {
         err = gb_tags_change(e, now, changes);
+    }
+    if (gb_catalog_of(e) != NULL && (err == GB_OK || err == GB_ENOMEM)) {
+        gb_mirror_note_host_tags(e, changes);
     }
     if (e->catalog.is_dirty && !e->is_stopped) {
         if (gb_catalog_of(e) != NULL) {

@@ -13,6 +13,8 @@ void gb_catalog_work(gb_engine *e);
 void gb_catalog_hand_over(gb_engine *e);
 /* Carries out a request on GB_TOPIC_DRAIN, and returns the code of its answer. */
 gb_err gb_catalog_answer_drain(gb_engine *e, gb_slice payload);
+/* Asserts the invariants, for gb_engine_check. */
+void gb_catalog_check(const gb_engine *e);
 void gb_catalog_close(gb_engine *e);
 
 /* As gb_tags_change, for the host. The catalog has the change on return. */

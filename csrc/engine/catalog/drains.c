@@ -2,6 +2,7 @@
 /* drains.c: see drains.h. */
 #include "engine/catalog/drains.h"
 
+#include "engine/catalog/by_name.h"
 #include "engine/catalog/own.h"
 #include "engine/catalog/service_tags.h"
 #include "platform/alloc.h"
@@ -9,7 +10,9 @@
 #include "platform/forms.h"
 
 typedef struct drain_rule {
+    gb_slice key; /* its name */
     gb_list_node node;
+    gb_list_node loose;
     gb_service_change change; /* GB_SERVICE_RESUME: an exception to a wider rule */
     uint8_t name[GB_INSTANCE_ID_SIZE_MAX];
     uint8_t reason[GB_INSTANCE_OUTPUT_SIZE_MAX];
@@ -20,23 +23,48 @@ static drain_rule *rule_of(gb_list_node *node)
     return GB_CONTAINER_OF(node, drain_rule, node);
 }
 
+void gb_drains_open(const gb_engine *e, gb_catalog *c)
+{
+    gb_list_init(&c->drains);
+    gb_list_init(&c->loose_exceptions);
+    for (int scope = GB_DRAIN_NODE; scope <= GB_DRAIN_INSTANCE; scope++) {
+        gb_by_name_init(e, &c->drains_by_name[scope]);
+    }
+}
+
 static drain_rule *find_rule(const gb_engine *e, int scope, gb_slice name)
 {
-    GB_LIST_EACH(node, &gb_catalog_of(e)->drains)
-    {
-        if (rule_of(node)->change.scope == scope &&
-            gb_slice_equal(rule_of(node)->change.name, name)) {
-            return rule_of(node);
-        }
-    }
-    return NULL;
+    GB_ASSERT(scope <= GB_DRAIN_INSTANCE);
+    return gb_by_name_find(e, &gb_catalog_of(e)->drains_by_name[scope], name);
+}
+
+static bool is_exception(const drain_rule *rule)
+{
+    return rule->change.kind == GB_SERVICE_RESUME;
+}
+
+static bool drains_service(const drain_rule *rule)
+{
+    return rule->change.scope == GB_DRAIN_SERVICE && !is_exception(rule);
 }
 
 static void free_rule(gb_engine *e, drain_rule *rule)
 {
-    gb_catalog_of(e)->drain_count--;
+    gb_catalog *c = gb_catalog_of(e);
+    c->drain_count--;
+    c->drained_service_count -= drains_service(rule) ? 1 : 0;
+    gb_by_name_remove(e, &c->drains_by_name[rule->change.scope], &rule->key);
     gb_list_remove(&rule->node);
+    gb_list_remove(&rule->loose);
     gb_free(e->allocator, rule);
+}
+
+void gb_drains_note_absence(gb_engine *e, gb_slice id)
+{
+    drain_rule *rule = find_rule(e, GB_DRAIN_INSTANCE, id);
+    if (rule != NULL && is_exception(rule)) {
+        gb_list_move_back(&gb_catalog_of(e)->loose_exceptions, &rule->loose);
+    }
 }
 
 uint32_t gb_drains_of(const gb_engine *e, gb_slice service, gb_slice id, gb_slice *reason)
@@ -55,13 +83,6 @@ uint32_t gb_drains_of(const gb_engine *e, gb_slice service, gb_slice id, gb_slic
     return flags;
 }
 
-/* An instance that is only a tag has the name of its service as its id. */
-static gb_slice service_of_id(const gb_engine *e, gb_slice id)
-{
-    const gb_own_instance *own = gb_own_find(e, id);
-    return own != NULL ? own->service : id;
-}
-
 static bool has_own_tag(const gb_engine *e, gb_slice service)
 {
     gb_service_tags tags;
@@ -70,13 +91,8 @@ static bool has_own_tag(const gb_engine *e, gb_slice service)
 
 static bool knows_service(const gb_engine *e, gb_slice service)
 {
-    GB_LIST_EACH(node, &gb_catalog_of(e)->own)
-    {
-        if (gb_slice_equal(gb_own_of(node)->service, service)) {
-            return true;
-        }
-    }
-    return has_own_tag(e, service) || find_rule(e, GB_DRAIN_SERVICE, service) != NULL;
+    return gb_own_find_service(e, service) != NULL || has_own_tag(e, service) ||
+           find_rule(e, GB_DRAIN_SERVICE, service) != NULL;
 }
 
 /* Settles the scope, and the case of a service's name. False if the name fits nothing. */
@@ -102,19 +118,62 @@ static bool resolve_target(const gb_engine *e, gb_service_change *change, gb_ser
     return change->scope == GB_DRAIN_INSTANCE && name.len <= GB_INSTANCE_ID_SIZE_MAX;
 }
 
-static bool replaces_rule(const gb_engine *e, const gb_service_change *change,
-                          const gb_service_change *rule)
+/* `rule` may be NULL. No exception outlasts a new drain, which would otherwise miss an instance. */
+static void override_rule(gb_engine *e, const gb_service_change *wider, drain_rule *rule)
 {
-    if (rule->scope <= change->scope) {
-        return rule->scope == change->scope && gb_slice_equal(rule->name, change->name);
+    if (rule != NULL && (wider->kind != GB_SERVICE_ADD_DRAIN || is_exception(rule))) {
+        free_rule(e, rule);
     }
-    /* No exception outlasts a change of the wider rule, or a new drain would miss an instance. */
-    bool is_wide = change->kind == GB_SERVICE_DRAIN || change->kind == GB_SERVICE_RESUME ||
-                   (change->kind == GB_SERVICE_ADD_DRAIN && rule->kind == GB_SERVICE_RESUME);
-    bool may_be_exception = change->kind != GB_SERVICE_RESUME && rule->kind == GB_SERVICE_RESUME &&
-                            gb_own_find(e, rule->name) == NULL && !has_own_tag(e, rule->name);
-    return is_wide && (change->scope == GB_DRAIN_NODE || may_be_exception ||
-                       gb_slice_equal(service_of_id(e, rule->name), change->name));
+}
+
+/* The service of an absent instance is unknown, so the drain of any service ends its exception. */
+static void end_loose_exceptions(gb_engine *e)
+{
+    GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->loose_exceptions)
+    {
+        drain_rule *rule = GB_CONTAINER_OF(node, drain_rule, loose);
+        if (gb_own_find(e, rule->key) != NULL) {
+            gb_list_remove(node);
+        } else if (!has_own_tag(e, rule->key)) {
+            free_rule(e, rule);
+        }
+    }
+}
+
+static void override_rules_in_service(gb_engine *e, const gb_service_change *change)
+{
+    const gb_own_service *service = gb_own_find_service(e, change->name);
+    if (service != NULL) {
+        GB_LIST_EACH(node, &service->instances)
+        {
+            override_rule(e, change, find_rule(e, GB_DRAIN_INSTANCE, gb_own_of_sibling(node)->id));
+        }
+    }
+    /* An instance that is only a tag has the name of its service as its id. */
+    if (gb_own_find(e, change->name) == NULL) {
+        override_rule(e, change, find_rule(e, GB_DRAIN_INSTANCE, change->name));
+    }
+    if (change->kind != GB_SERVICE_RESUME) {
+        end_loose_exceptions(e);
+    }
+}
+
+static void override_narrower_rules(gb_engine *e, const gb_service_change *change)
+{
+    if (change->scope == GB_DRAIN_SERVICE) {
+        override_rules_in_service(e, change);
+    } else if (change->scope == GB_DRAIN_NODE) {
+        GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->drains)
+        {
+            override_rule(e, change, rule_of(node));
+        }
+    }
+}
+
+static bool has_drain(const gb_engine *e, int scope, gb_slice name)
+{
+    const drain_rule *rule = find_rule(e, scope, name);
+    return rule != NULL && !is_exception(rule);
 }
 
 static bool needs_rule(const gb_engine *e, const gb_service_change *change)
@@ -122,16 +181,49 @@ static bool needs_rule(const gb_engine *e, const gb_service_change *change)
     if (change->kind != GB_SERVICE_RESUME) {
         return change->kind != GB_SERVICE_REMOVE_DRAIN;
     }
-    /* The service of an absent instance is unknown, so any wider drain may cover it. */
-    GB_LIST_EACH(node, &gb_catalog_of(e)->drains)
-    {
-        const gb_service_change *rule = &rule_of(node)->change;
-        if (rule->kind == GB_SERVICE_DRAIN && rule->scope < change->scope &&
-            (replaces_rule(e, rule, change) || gb_own_find(e, change->name) == NULL)) {
-            return true;
-        }
+    if (has_drain(e, GB_DRAIN_NODE, gb_slice_from_str(""))) {
+        return change->scope != GB_DRAIN_NODE;
     }
-    return false;
+    if (change->scope != GB_DRAIN_INSTANCE) {
+        return false;
+    }
+    /* The service of an absent instance is unknown, so any wider drain may cover it. */
+    const gb_own_instance *own = gb_own_find(e, change->name);
+    return own != NULL ? has_drain(e, GB_DRAIN_SERVICE, own->service->text)
+                       : gb_catalog_of(e)->drained_service_count > 0;
+}
+
+/* Also reserves its place for link_rule. NULL: no memory. */
+static drain_rule *allocate_rule(gb_engine *e, const gb_service_change *change)
+{
+    bool has_room = gb_by_name_reserve(&gb_catalog_of(e)->drains_by_name[change->scope]);
+    drain_rule *rule = has_room ? gb_alloc_zeroed(e->allocator, sizeof *rule) : NULL;
+    if (rule == NULL) {
+        return NULL;
+    }
+    GB_ASSERT(change->name.len <= sizeof rule->name);
+    if (change->name.len > 0) {
+        memcpy(rule->name, change->name.base, change->name.len);
+    }
+    rule->key = gb_slice_make(rule->name, change->name.len);
+    rule->change = (gb_service_change){.kind = change->kind == GB_SERVICE_RESUME ? GB_SERVICE_RESUME
+                                                                                 : GB_SERVICE_DRAIN,
+                                       .scope = change->scope,
+                                       .name = rule->key,
+                                       .output = gb_instance_line(change->output, rule->reason)};
+    return rule;
+}
+
+static void link_rule(gb_engine *e, drain_rule *rule)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_by_name_add(e, &c->drains_by_name[rule->change.scope], &rule->key);
+    gb_list_push_back(&c->drains, &rule->node);
+    c->drain_count++;
+    c->drained_service_count += drains_service(rule) ? 1 : 0;
+    if (rule->change.scope == GB_DRAIN_INSTANCE && gb_own_find(e, rule->key) == NULL) {
+        gb_drains_note_absence(e, rule->key);
+    }
 }
 
 gb_err gb_drains_change(gb_engine *e, gb_service_change change, gb_err_info *info)
@@ -143,37 +235,29 @@ gb_err gb_drains_change(gb_engine *e, gb_service_change change, gb_err_info *inf
         return gb_err_info_set(info, GB_ENOTFOUND, 0, "this node has no service or instance \"%s\"",
                                gb_form_show(change.name, shown));
     }
+    drain_rule *old = find_rule(e, change.scope, change.name);
     drain_rule *added = NULL;
     if (needs_rule(e, &change)) {
-        if (c->drain_count >= GB_DRAINS_MAX && change.scope != GB_DRAIN_NODE) {
+        if (old == NULL && c->drain_count >= GB_DRAINS_MAX && change.scope != GB_DRAIN_NODE) {
             return gb_err_info_set(info, GB_EKEYS, 0,
                                    "a node may have at most %d drains; resume the whole node",
                                    GB_DRAINS_MAX);
         }
-        added = gb_alloc_zeroed(e->allocator, sizeof *added);
+        added = allocate_rule(e, &change);
         if (added == NULL) {
             return GB_ENOMEM;
         }
-        if (change.name.len > 0) {
-            memcpy(added->name, change.name.base, change.name.len);
-        }
-        added->change = (gb_service_change){
-            .kind = change.kind == GB_SERVICE_RESUME ? GB_SERVICE_RESUME : GB_SERVICE_DRAIN,
-            .scope = change.scope,
-            .name = gb_slice_make(added->name, change.name.len),
-            .output = gb_instance_line(change.output, added->reason)};
     }
-    GB_LIST_EACH_SAFE(node, next, &c->drains)
-    {
-        if (replaces_rule(e, &change, &rule_of(node)->change)) {
-            free_rule(e, rule_of(node));
-        }
+    if (old != NULL) {
+        free_rule(e, old);
+    }
+    if (change.kind != GB_SERVICE_REMOVE_DRAIN) {
+        override_narrower_rules(e, &change);
     }
     if (added != NULL) {
-        gb_list_push_back(&c->drains, &added->node);
-        c->drain_count++;
+        link_rule(e, added);
     }
-    c->is_own_outdated = true;
+    gb_own_outdate(e, change.scope, change.name);
     c->have_tags_changed = true;
     return GB_OK;
 }
@@ -194,16 +278,43 @@ void gb_catalog_visit_drains(const gb_engine *e, gb_drain_visitor *visit, void *
 void gb_catalog_find_drain(const gb_engine *e, uint8_t scope, gb_slice name,
                            gb_drain_visitor *visit, void *user)
 {
-    const drain_rule *rule = gb_catalog_of(e) != NULL ? find_rule(e, scope, name) : NULL;
+    if (gb_catalog_of(e) == NULL || scope > GB_DRAIN_INSTANCE) {
+        return;
+    }
+    const drain_rule *rule = find_rule(e, scope, name);
     if (rule != NULL) {
         visit(user, &rule->change);
     }
 }
 
+void gb_drains_check(const gb_engine *e)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    uint32_t count = 0;
+    uint32_t service_count = 0;
+    GB_LIST_EACH(node, &c->drains)
+    {
+        const drain_rule *rule = rule_of(node);
+        GB_ASSERT(find_rule(e, rule->change.scope, rule->key) == rule);
+        GB_ASSERT(rule->change.scope != GB_DRAIN_NODE || !is_exception(rule));
+        if (rule->change.scope == GB_DRAIN_INSTANCE && is_exception(rule)) {
+            GB_ASSERT(gb_list_node_is_linked(&rule->loose) || gb_own_find(e, rule->key) != NULL);
+        }
+        count++;
+        service_count += drains_service(rule) ? 1 : 0;
+    }
+    GB_ASSERT(count == c->drain_count && service_count == c->drained_service_count);
+    GB_ASSERT(count <= GB_DRAINS_MAX + c->drains_by_name[GB_DRAIN_NODE].count);
+}
+
 void gb_drains_close(gb_engine *e)
 {
-    GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->drains)
+    gb_catalog *c = gb_catalog_of(e);
+    GB_LIST_EACH_SAFE(node, next, &c->drains)
     {
         free_rule(e, rule_of(node));
+    }
+    for (int scope = GB_DRAIN_NODE; scope <= GB_DRAIN_INSTANCE; scope++) {
+        gb_hash_map_deinit(&c->drains_by_name[scope]);
     }
 }

@@ -173,6 +173,29 @@ void gb_index_report(gb_engine *e)
     }
 }
 
+void gb_index_check_listed(const gb_engine *e, const gb_table *by_id, const gb_listed *listed)
+{
+    GB_ASSERT(gb_index_find(e, by_id, gb_record_key(listed->record)) == listed);
+    GB_ASSERT(listed->weight > 0 && listed->revision <= listed->service->revision);
+    gb_table_probe probe = gb_table_probe_start(&listed->service->instances, listed->hash);
+    for (const gb_listed *other; (other = gb_table_probe_next(&probe)) != listed;) {
+        GB_ASSERT(other != NULL);
+    }
+}
+
+void gb_index_check(const gb_engine *e, size_t count)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    GB_ASSERT(gb_list_is_empty(&c->changed));
+    size_t sum = 0;
+    gb_table_walk walk = gb_table_walk_start(&c->services);
+    for (const gb_service *service; (service = gb_table_walk_next(&walk)) != NULL;) {
+        GB_ASSERT(service->instances.count > 0 && service->revision <= c->revision);
+        sum += service->instances.count;
+    }
+    GB_ASSERT(sum == count);
+}
+
 void gb_index_close(gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);

@@ -31,6 +31,10 @@ gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice serv
 void gb_index_remove(gb_engine *e, gb_table *by_id, gb_listed *listed);
 /* Emits one GB_EVENT_SERVICE for each service that has changed. */
 void gb_index_report(gb_engine *e);
+/* Asserts that the instance is listed under its id and its service. */
+void gb_index_check_listed(const gb_engine *e, const gb_table *by_id, const gb_listed *listed);
+/* Asserts that the services have `count` instances in all. */
+void gb_index_check(const gb_engine *e, size_t count);
 void gb_index_close(gb_engine *e);
 
 /* Any thread, inside a read section. */

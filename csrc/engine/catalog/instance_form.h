@@ -32,10 +32,16 @@ gb_slice gb_instance_line(gb_slice text, uint8_t memory[GB_INSTANCE_OUTPUT_SIZE_
 /* Whether a service tag can say all about it, apart from its checks. */
 bool gb_instance_is_simple(const gb_instance *instance);
 
+static inline uint16_t gb_instance_present_weight(const gb_instance *instance)
+{
+    return instance->health == GB_HEALTH_WARNING ? instance->warning_weight : instance->weight;
+}
+
 /* Returns an owned record whose key is the id; NULL: no memory. */
 gb_record *gb_instance_encode(const gb_allocator *allocator, const gb_instance *instance);
 /* The slices point into the record. False if it is malformed; its texts are not checked. */
 bool gb_instance_decode(const gb_record *record, gb_instance_form *out);
+bool gb_instance_decode_value(gb_slice id, gb_slice value, gb_instance_form *out);
 /* For an instance that was decoded from another member's record. */
 bool gb_instance_is_acceptable(const gb_instance *instance);
 

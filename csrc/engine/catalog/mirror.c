@@ -3,12 +3,12 @@
 #include "engine/catalog/mirror.h"
 
 #include "engine/catalog/drains.h"
-#include "engine/catalog/service_tags.h"
 #include "engine/membership/self.h"
-#include "engine/membership/tags.h"
 #include "platform/bytes.h"
 
 #include <stdio.h>
+
+#define MIRROR_KEY_SIZE (GB_SERVICE_PREFIX_SIZE + UINT8_MAX + 1)
 
 static gb_mirror *find_mirror(gb_catalog *c, gb_slice service)
 {
@@ -30,36 +30,134 @@ static void forget_mirror(gb_catalog *c, gb_mirror *mirror)
 
 static bool has_default_id(const gb_own_instance *own)
 {
-    return gb_slice_equal(gb_record_key(own->record), own->service);
+    return gb_slice_equal(own->id, own->service->text);
 }
 
 void gb_mirror_note(gb_engine *e, const gb_own_instance *own)
 {
     gb_catalog *c = gb_catalog_of(e);
-    gb_mirror *mirror = find_mirror(c, own->service);
+    gb_mirror *mirror = find_mirror(c, own->service->text);
+    bool fits_tag = gb_heap_node_is_linked(&own->candidate);
     if (mirror != NULL) {
         mirror->is_outdated = true;
-    } else if ((own->fits_tag && !c->is_short_of_tags) || has_default_id(own)) {
+    } else if ((fits_tag && !c->is_short_of_tags) || has_default_id(own)) {
         c->may_lack_mirror = true;
     }
 }
 
+static gb_slice key_of_mirror(const gb_mirror *mirror, char memory[MIRROR_KEY_SIZE])
+{
+    const char *prefix =
+        mirror->health == GB_HEALTH_HEALTHY ? GB_OFFERED_PREFIX : GB_OFFLINE_PREFIX;
+    (void)snprintf(memory, MIRROR_KEY_SIZE, "%s%.*s", prefix, (int)mirror->name.size,
+                   (const char *)mirror->name.bytes);
+    return gb_slice_from_str(memory);
+}
+
+static bool is_key_of_mirror(const gb_mirror *mirror, gb_slice key)
+{
+    char memory[MIRROR_KEY_SIZE];
+    return gb_slice_equal(key_of_mirror(mirror, memory), key);
+}
+
+/* ---- The host's tags ------------------------------------------------------------------------- */
+
+/* This node's service tag or its tombstone; NULL if there is neither. */
+static const gb_record *find_service_tag(const gb_engine *e, gb_slice key, gb_service_name *name)
+{
+    const gb_record *record =
+        gb_map_get(e->self, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS), key);
+    return record != NULL && gb_service_of_tag(record, name) ? record : NULL;
+}
+
+bool gb_catalog_is_host_tag(const gb_engine *e, gb_slice key)
+{
+    gb_service_name name;
+    const gb_record *record = find_service_tag(e, key, &name);
+    if (record == NULL || gb_record_is_tombstone(record)) {
+        return false;
+    }
+    gb_catalog *c = gb_catalog_of(e);
+    const gb_mirror *mirror = c != NULL ? find_mirror(c, gb_service_name_text(&name)) : NULL;
+    return mirror == NULL || !is_key_of_mirror(mirror, key);
+}
+
+static bool is_set_offline_by_host(const gb_engine *e, const gb_service_tag *tag)
+{
+    return tag != NULL && tag->health != GB_HEALTH_HEALTHY && gb_catalog_is_host_tag(e, tag->key);
+}
+
+const gb_service_tag *gb_mirror_host_offline_tag(const gb_engine *e, gb_slice id,
+                                                 gb_service_tags *memory)
+{
+    const gb_service_tag *tag = gb_service_tag_read(e->self, id, memory);
+    return is_set_offline_by_host(e, tag) ? tag : NULL;
+}
+
+static void note_host_tag(gb_engine *e, gb_tag changed)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_service_name name;
+    const gb_record *record = find_service_tag(e, changed.key, &name);
+    if (record == NULL) {
+        return;
+    }
+    gb_slice service = gb_service_name_text(&name);
+    gb_own_outdate(e, GB_DRAIN_INSTANCE, service);
+    c->have_tags_changed = true;
+    e->catalog.is_dirty = true;
+
+    gb_mirror *mirror = find_mirror(c, service);
+    if (mirror == NULL || !is_key_of_mirror(mirror, changed.key)) {
+        return;
+    }
+    /* The host takes the tag over even if it repeats the value, unless the service is offered. */
+    gb_service_tags tags;
+    const gb_service_tag *tag = gb_service_tag_read(e->self, service, &tags);
+    bool is_offline = tag != NULL && tag->health != GB_HEALTH_HEALTHY;
+    if (is_offline && gb_slice_equal(gb_record_value(record), changed.value)) {
+        forget_mirror(c, mirror);
+    }
+}
+
+void gb_mirror_note_host_tags(gb_engine *e, const gb_tag_changes *changes)
+{
+    for (size_t i = 0; i < changes->set_count; i++) {
+        note_host_tag(e, changes->sets[i]);
+    }
+    for (size_t i = 0; i < changes->delete_count; i++) {
+        note_host_tag(e, (gb_tag){.key = changes->deletes[i].key});
+    }
+}
+
+/* Deletes only the catalog's tag, which would otherwise pass for the host's later. */
+static gb_err yield_to_host(gb_engine *e, gb_mirror *mirror)
+{
+    char key[MIRROR_KEY_SIZE];
+    const gb_tag tag = {.key = key_of_mirror(mirror, key)};
+    gb_err err = gb_tags_change(e, e->now, &(gb_tag_changes){.deletes = &tag, .delete_count = 1});
+    if (err != GB_OK && err != GB_ENOTFOUND) {
+        return err;
+    }
+    forget_mirror(gb_catalog_of(e), mirror);
+    return GB_OK;
+}
+
+/* ---- The catalog's tags ---------------------------------------------------------------------- */
+
 /* Replaces all tags of the service in one step. With port 0 it only deletes them. */
 static gb_err write_tag(gb_engine *e, const gb_mirror *wanted, gb_slice output)
 {
-    bool is_offered = wanted->health == GB_HEALTH_HEALTHY;
-    char key[GB_SERVICE_PREFIX_SIZE + UINT8_MAX + 1];
+    char key[MIRROR_KEY_SIZE];
     char value[GB_TAG_VALUE_SIZE_MAX + 1];
-    (void)snprintf(key, sizeof key, "%s%.*s", is_offered ? GB_OFFERED_PREFIX : GB_OFFLINE_PREFIX,
-                   (int)wanted->name.size, (const char *)wanted->name.bytes);
-    if (is_offered) {
+    if (wanted->health == GB_HEALTH_HEALTHY) {
         (void)snprintf(value, sizeof value, "%u", (unsigned)wanted->port);
     } else {
         (void)snprintf(value, sizeof value, "%u %s%s%.*s", (unsigned)wanted->port,
                        gb_health_name(wanted->health), output.len > 0 ? " " : "", (int)output.len,
                        (const char *)output.base);
     }
-    const gb_tag tag = {gb_slice_from_str(key), gb_slice_from_str(value)};
+    const gb_tag tag = {key_of_mirror(wanted, key), gb_slice_from_str(value)};
     gb_tag deletes[GB_TAGS_MAX];
     gb_tag_changes changes = {.sets = &tag, .set_count = wanted->port != 0, .deletes = deletes};
     for (const gb_record *r = gb_map_first(e->self, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
@@ -138,23 +236,6 @@ static gb_err drain_host_tag(gb_engine *e, gb_mirror *mirror, const gb_service_t
     return err;
 }
 
-/* The instance that stands for a service: the healthiest, and then the one with the least id. */
-static const gb_own_instance *representative(const gb_catalog *c, gb_slice service)
-{
-    const gb_own_instance *best = NULL;
-    GB_LIST_EACH(node, &c->own)
-    {
-        const gb_own_instance *own = gb_own_of(node);
-        if (own->fits_tag && gb_slice_equal(own->service, service) &&
-            (best == NULL || own->health < best->health ||
-             (own->health == best->health &&
-              gb_slice_compare(gb_record_key(own->record), gb_record_key(best->record)) < 0))) {
-            best = own;
-        }
-    }
-    return best;
-}
-
 static gb_err update_service(gb_engine *e, gb_service_name name)
 {
     gb_catalog *c = gb_catalog_of(e);
@@ -162,6 +243,13 @@ static gb_err update_service(gb_engine *e, gb_service_name name)
     gb_service_tags tags;
     const gb_service_tag *tag = gb_service_tag_read(e->self, service, &tags);
     gb_mirror *mirror = find_mirror(c, service);
+    bool is_overruled = is_set_offline_by_host(e, tag);
+    if (is_overruled && mirror != NULL) {
+        return yield_to_host(e, mirror); /* update_others comes back to the host's tag */
+    }
+    if (is_overruled && gb_own_find(e, service) != NULL) {
+        return GB_OK; /* that instance follows the tag */
+    }
     if (mirror != NULL &&
         (tag == NULL || tag->port != mirror->port || tag->health != mirror->health)) {
         forget_mirror(c, mirror); /* the host has changed the tag */
@@ -174,7 +262,7 @@ static gb_err update_service(gb_engine *e, gb_service_name name)
         gb_own_find(e, service) == NULL) {
         return drain_host_tag(e, mirror, tag);
     }
-    const gb_own_instance *own = representative(c, service);
+    const gb_own_instance *own = gb_own_representative(e, service);
     if (own == NULL) {
         return tag != NULL ? delete_tags(e, name) : GB_OK;
     }
@@ -190,7 +278,7 @@ static gb_err update_service(gb_engine *e, gb_service_name name)
                     in->health == GB_HEALTH_FAILING ? in->output : gb_slice_from_str(""));
 }
 
-/* The host's tags, and then the services that have none. */
+/* The host's tags, and then the services that have none. The room for tags bounds both loops. */
 static gb_err update_others(gb_engine *e, gb_catalog *c)
 {
     gb_err err = GB_OK;
@@ -202,17 +290,15 @@ static gb_err update_others(gb_engine *e, gb_catalog *c)
         }
     }
     c->is_short_of_tags = false;
-    GB_LIST_EACH(node, &c->own)
+    GB_LIST_EACH(node, &c->taggable)
     {
-        const gb_own_instance *own = gb_own_of(node);
-        gb_service_name name;
+        const gb_own_service *service = GB_CONTAINER_OF(node, gb_own_service, taggable);
         if (err != GB_OK || c->is_short_of_tags) {
             break;
         }
-        if (own->fits_tag && find_mirror(c, own->service) == NULL &&
-            gb_service_tags_find(&tags, own->service) == NULL &&
-            gb_service_name_read(own->service, &name)) {
-            err = update_service(e, name);
+        if (find_mirror(c, service->text) == NULL &&
+            gb_service_tags_find(&tags, service->text) == NULL) {
+            err = update_service(e, service->name);
         }
     }
     return err;
@@ -255,16 +341,27 @@ gb_err gb_mirror_work(gb_engine *e)
     return err;
 }
 
-bool gb_catalog_is_host_tag(const gb_engine *e, gb_slice key)
+void gb_mirror_check(const gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);
-    const gb_record *tag =
-        gb_map_get(e->self, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS), key);
-    gb_service_name name;
-    if (tag == NULL || gb_record_is_tombstone(tag) || !gb_service_of_tag(tag, &name)) {
-        return false;
+    GB_ASSERT(c->mirror_count <= GB_TAGS_MAX);
+    if (c->have_tags_changed || e->is_leaving || e->is_stopped || e->own.kept != NULL) {
+        return;
     }
-    return c == NULL || find_mirror(c, gb_service_name_text(&name)) == NULL;
+    for (uint32_t i = 0; i < c->mirror_count; i++) {
+        const gb_mirror *mirror = &c->mirrors[i];
+        gb_slice service = gb_service_name_text(&mirror->name);
+        GB_ASSERT(find_mirror(c, service) == mirror);
+        gb_service_tags tags;
+        const gb_service_tag *tag = gb_service_tag_read(e->self, service, &tags);
+        GB_ASSERT(tag != NULL && tag->port == mirror->port && tag->health == mirror->health);
+        if (mirror->kind != GB_MIRROR_DRAINED_TAG) {
+            const gb_own_instance *own = gb_own_representative(e, service);
+            GB_ASSERT(own != NULL);
+            GB_ASSERT(gb_health_is_offered((uint8_t)own->candidate.key) ==
+                      gb_health_is_offered(tag->health));
+        }
+    }
 }
 
 bool gb_mirror_make_room(gb_engine *e)

@@ -7,12 +7,20 @@
 #define GB_ENGINE_CATALOG_MIRROR_H
 
 #include "engine/catalog/own.h"
+#include "engine/catalog/service_tags.h"
+#include "engine/membership/tags.h"
 
 /* The instance has changed, or is about to go. */
 void gb_mirror_note(gb_engine *e, const gb_own_instance *own);
+/* The host has made these changes, or some of them. */
+void gb_mirror_note_host_tags(gb_engine *e, const gb_tag_changes *changes);
+/* The `offline.` tag that the host has set for this id, in `memory`, or NULL. */
+const gb_service_tag *gb_mirror_host_offline_tag(const gb_engine *e, gb_slice id,
+                                                 gb_service_tags *memory);
 /* Errors: GB_ENOMEM; call it again. */
 gb_err gb_mirror_work(gb_engine *e);
 /* Gives up a tag for the host, unless release 0.3 would have needed it too. */
 bool gb_mirror_make_room(gb_engine *e);
+void gb_mirror_check(const gb_engine *e);
 
 #endif

@@ -2,6 +2,7 @@
 /* own.c: see own.h. */
 #include "engine/catalog/own.h"
 
+#include "engine/catalog/by_name.h"
 #include "engine/catalog/drains.h"
 #include "engine/catalog/mirror.h"
 #include "engine/catalog/service_tags.h"
@@ -11,23 +12,118 @@
 #include "platform/forms.h"
 #include "platform/options.h"
 
+void gb_own_open(const gb_engine *e, gb_catalog *c)
+{
+    gb_list_init(&c->own);
+    gb_list_init(&c->taggable);
+    gb_by_name_init(e, &c->own_by_id);
+    gb_by_name_init(e, &c->own_services);
+    gb_heap_init(&c->own_due, e->allocator);
+}
+
 gb_own_instance *gb_own_find(const gb_engine *e, gb_slice id)
 {
-    uint32_t hash = gb_catalog_hash(e, id);
-    GB_LIST_EACH(node, &gb_catalog_of(e)->own)
-    {
-        gb_own_instance *own = gb_own_of(node);
-        if (own->id_hash == hash && gb_slice_equal(gb_record_key(own->record), id)) {
-            return own;
-        }
+    return gb_by_name_find(e, &gb_catalog_of(e)->own_by_id, id);
+}
+
+gb_own_service *gb_own_find_service(const gb_engine *e, gb_slice name)
+{
+    return gb_by_name_find(e, &gb_catalog_of(e)->own_services, name);
+}
+
+static const gb_own_instance *own_of_candidate(const gb_heap_node *node)
+{
+    return (const void *)((const char *)node - offsetof(gb_own_instance, candidate));
+}
+
+const gb_own_instance *gb_own_representative(const gb_engine *e, gb_slice service)
+{
+    const gb_own_service *found = gb_own_find_service(e, service);
+    const gb_heap_node *best = found != NULL ? gb_heap_min(&found->candidates) : NULL;
+    return best != NULL ? own_of_candidate(best) : NULL;
+}
+
+static bool has_lesser_id(const gb_heap_node *a, const gb_heap_node *b)
+{
+    return gb_slice_compare(own_of_candidate(a)->id, own_of_candidate(b)->id) < 0;
+}
+
+/* NULL: no memory. Otherwise settle_own_service must follow. */
+static gb_own_service *open_own_service(gb_engine *e, gb_slice name)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_own_service *service = gb_own_find_service(e, name);
+    if (service != NULL || !gb_by_name_reserve(&c->own_services)) {
+        return service;
     }
-    return NULL;
+    service = gb_alloc_zeroed(e->allocator, sizeof *service);
+    if (service == NULL) {
+        return NULL;
+    }
+    bool is_valid = gb_service_name_read(name, &service->name);
+    GB_ASSERT(is_valid);
+    service->text = gb_service_name_text(&service->name);
+    gb_list_init(&service->instances);
+    gb_heap_init(&service->candidates, e->allocator);
+    service->candidates.wins_tie = has_lesser_id;
+    gb_by_name_add(e, &c->own_services, &service->text);
+    return service;
+}
+
+/* After instances have come or gone. It frees a service that has none. */
+static void settle_own_service(gb_engine *e, gb_own_service *service)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    if (service->candidates.count == 0) {
+        gb_list_remove(&service->taggable);
+    } else if (!gb_list_node_is_linked(&service->taggable)) {
+        gb_list_push_back(&c->taggable, &service->taggable);
+    }
+    if (gb_list_is_empty(&service->instances)) {
+        gb_by_name_remove(e, &c->own_services, &service->text);
+        gb_heap_deinit(&service->candidates);
+        gb_free(e->allocator, service);
+    }
+}
+
+/* Also reserves its places, so that nothing can fail once it is published. NULL: no memory. */
+static gb_own_instance *allocate_own(gb_engine *e, gb_own_service *service, uint32_t check_count)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    if (!gb_by_name_reserve(&c->own_by_id) ||
+        gb_heap_reserve(&c->own_due, c->own_due.count + 1) != GB_OK ||
+        gb_heap_reserve(&service->candidates, service->candidates.count + 1) != GB_OK) {
+        return NULL;
+    }
+    size_t count = (size_t)check_count + 1;
+    gb_own_instance *own = gb_alloc_zeroed(e->allocator, sizeof *own + count * sizeof *own->times);
+    if (own == NULL) {
+        return NULL;
+    }
+    own->service = service;
+    gb_heap_node_init(&own->candidate);
+    gb_heap_node_init(&own->due);
+    for (size_t i = 0; i < count; i++) {
+        own->times[i] = (gb_check_times){e->now, e->now};
+    }
+    return own;
+}
+
+static void set_reserved_key(gb_heap *heap, gb_heap_node *node, uint64_t key)
+{
+    gb_err err = gb_heap_set(heap, node, key);
+    GB_ASSERT(err == GB_OK);
 }
 
 static void free_own(gb_engine *e, gb_own_instance *own)
 {
-    gb_catalog_of(e)->own_count--;
+    gb_catalog *c = gb_catalog_of(e);
+    gb_by_name_remove(e, &c->own_by_id, &own->id);
+    gb_heap_remove(&c->own_due, &own->due);
+    gb_heap_remove(&own->service->candidates, &own->candidate);
     gb_list_remove(&own->node);
+    gb_list_remove(&own->sibling);
+    settle_own_service(e, own->service);
     gb_record_release(e->allocator, own->record);
     gb_free(e->allocator, own);
 }
@@ -47,6 +143,15 @@ static gb_time_us check_expires_at(const gb_instance_check *check, const gb_chec
     }
     gb_time_us at = times->reported_at + check->ttl_ms * ENGINE_MS;
     return at > grace_ends_at(check, times) ? at : grace_ends_at(check, times);
+}
+
+static gb_time_us own_expires_at(const gb_own_instance *own, const gb_instance *in)
+{
+    gb_time_us at = GB_NO_TIME;
+    for (uint32_t i = 0; i < in->check_count; i++) {
+        at = earlier(at, check_expires_at(&in->checks[i], &own->times[i]));
+    }
+    return at;
 }
 
 static gb_instance_check *find_check(gb_instance_form *form, gb_slice id)
@@ -92,6 +197,17 @@ static void judge_own(const gb_engine *e, gb_instance *in)
         in->health = GB_HEALTH_DRAINING;
         in->output = reason;
     }
+    gb_service_tags tags;
+    const gb_service_tag *offline = gb_mirror_host_offline_tag(e, in->id, &tags);
+    if (offline != NULL) {
+        in->health = offline->health;
+        in->output = offline->output;
+    }
+}
+
+static bool instance_fits_tag(const gb_instance *in)
+{
+    return in->address.len == 0 && in->port != 0 && gb_service_fits_tag(in->service);
 }
 
 /* Writes the instance if it has changed. `form` may point into `own->record`, and is overwritten.
@@ -119,16 +235,12 @@ static gb_err publish_own(gb_engine *e, gb_own_instance *own, gb_instance_form *
     gb_record_release(e->allocator, own->record);
     own->record = record;
     (void)gb_instance_decode(record, form);
-    own->service = in->service;
-    own->health = in->health;
-    own->fits_tag = in->address.len == 0 && in->port != 0 && gb_service_fits_tag(in->service);
-    own->expires_at = GB_NO_TIME;
-    for (uint32_t i = 0; i < in->check_count; i++) {
-        own->expires_at =
-            earlier(own->expires_at, check_expires_at(&in->checks[i], &own->times[i]));
+    own->id = in->id;
+    own->is_outdated = false;
+    set_reserved_key(&gb_catalog_of(e)->own_due, &own->due, own_expires_at(own, in));
+    if (instance_fits_tag(in)) {
+        set_reserved_key(&own->service->candidates, &own->candidate, in->health);
     }
-    gb_catalog *c = gb_catalog_of(e);
-    c->own_at = earlier(c->own_at, own->expires_at);
     if (is_changed) {
         gb_mirror_note(e, own);
     }
@@ -161,22 +273,14 @@ static gb_err inherit_checks(const gb_own_instance *old, gb_own_instance *own,
     return err;
 }
 
-static gb_err replace_own(gb_engine *e, gb_instance_form *form, gb_err_info *info)
+/* `old` may be NULL. */
+static gb_err replace_own(gb_engine *e, gb_own_instance *old, gb_own_service *service,
+                          gb_instance_form *form, gb_err_info *info)
 {
     gb_catalog *c = gb_catalog_of(e);
-    gb_own_instance *old = gb_own_find(e, form->instance.id);
-    if (old == NULL && c->own_count >= GB_INSTANCES_MAX) {
-        return gb_err_info_set(info, GB_EKEYS, 0, "a node may have at most %d instances",
-                               GB_INSTANCES_MAX);
-    }
-    size_t count = (size_t)form->instance.check_count + 1;
-    gb_own_instance *own = gb_alloc_zeroed(e->allocator, sizeof *own + count * sizeof *own->times);
+    gb_own_instance *own = allocate_own(e, service, form->instance.check_count);
     if (own == NULL) {
         return GB_ENOMEM;
-    }
-    own->id_hash = gb_catalog_hash(e, form->instance.id);
-    for (size_t i = 0; i < count; i++) {
-        own->times[i] = (gb_check_times){e->now, e->now};
     }
     gb_map_exempt_system_lane(e->map);
     gb_err err = old != NULL ? inherit_checks(old, own, form, info) : GB_OK;
@@ -186,12 +290,29 @@ static gb_err replace_own(gb_engine *e, gb_instance_form *form, gb_err_info *inf
         return err;
     }
     gb_list_push_back(&c->own, &own->node);
-    c->own_count++;
+    gb_list_push_back(&service->instances, &own->sibling);
     if (old != NULL) {
         gb_mirror_note(e, old);
         free_own(e, old);
     }
+    gb_by_name_add(e, &c->own_by_id, &own->id);
     return GB_OK;
+}
+
+static gb_err admit_own(gb_engine *e, gb_instance_form *form, gb_err_info *info)
+{
+    gb_own_instance *old = gb_own_find(e, form->instance.id);
+    if (old == NULL && gb_catalog_of(e)->own_by_id.count >= GB_INSTANCES_MAX) {
+        return gb_err_info_set(info, GB_EKEYS, 0, "a node may have at most %d instances",
+                               GB_INSTANCES_MAX);
+    }
+    gb_own_service *service = open_own_service(e, form->instance.service);
+    if (service == NULL) {
+        return GB_ENOMEM;
+    }
+    gb_err err = replace_own(e, old, service, form, info);
+    settle_own_service(e, service);
+    return err;
 }
 
 gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info)
@@ -221,7 +342,7 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
     }
     in->checks = form.checks;
     err = in->ttl_ms != 0 ? add_application_check(&form, in->ttl_ms, info) : GB_OK;
-    return err == GB_OK ? replace_own(e, &form, info) : err;
+    return err == GB_OK ? admit_own(e, &form, info) : err;
 }
 
 /* To the check `id`, or to all with a TTL. Returns whether there was one. */
@@ -283,6 +404,7 @@ gb_err gb_own_withdraw(gb_engine *e, gb_own_instance *own)
         return GB_ENOMEM;
     }
     gb_mirror_note(e, own);
+    gb_drains_note_absence(e, own->id);
     free_own(e, own);
     return GB_OK;
 }
@@ -300,28 +422,107 @@ static gb_err refresh_own(gb_engine *e, gb_own_instance *own)
     return publish_own(e, own, &form);
 }
 
+static void outdate_own(gb_catalog *c, gb_own_instance *own)
+{
+    own->is_outdated = true;
+    set_reserved_key(&c->own_due, &own->due, 0);
+}
+
+void gb_own_outdate(gb_engine *e, uint8_t scope, gb_slice name)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_own_instance *own = scope == GB_DRAIN_INSTANCE ? gb_own_find(e, name) : NULL;
+    gb_own_service *service = scope == GB_DRAIN_SERVICE ? gb_own_find_service(e, name) : NULL;
+    if (own != NULL) {
+        outdate_own(c, own);
+    } else if (service != NULL) {
+        GB_LIST_EACH(node, &service->instances)
+        {
+            outdate_own(c, gb_own_of_sibling(node));
+        }
+    } else if (scope == GB_DRAIN_NODE) {
+        GB_LIST_EACH(node, &c->own)
+        {
+            outdate_own(c, gb_own_of(node));
+        }
+    }
+}
+
+gb_time_us gb_own_due_at(const gb_catalog *c)
+{
+    const gb_heap_node *next = gb_heap_min(&c->own_due);
+    return next != NULL ? next->key : GB_NO_TIME;
+}
+
 void gb_own_work(gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);
-    if (!c->is_own_outdated && e->now < c->own_at) {
-        return;
-    }
-    c->own_at = GB_NO_TIME;
-    GB_LIST_EACH(node, &c->own)
-    {
-        gb_own_instance *own = gb_own_of(node);
-        if ((c->is_own_outdated || e->now >= own->expires_at) && refresh_own(e, own) != GB_OK) {
-            own->expires_at = e->now + ENGINE_RETRY;
+    while (gb_own_due_at(c) <= e->now) {
+        gb_own_instance *own = GB_CONTAINER_OF(gb_heap_min(&c->own_due), gb_own_instance, due);
+        if (refresh_own(e, own) != GB_OK) {
+            own->is_outdated = true;
+            set_reserved_key(&c->own_due, &own->due, e->now + ENGINE_RETRY);
         }
-        c->own_at = earlier(c->own_at, own->expires_at);
+        GB_ASSERT(own->due.key > e->now);
     }
-    c->is_own_outdated = false;
 }
 
 void gb_own_close(gb_engine *e)
 {
-    GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->own)
+    gb_catalog *c = gb_catalog_of(e);
+    GB_LIST_EACH_SAFE(node, next, &c->own)
     {
         free_own(e, gb_own_of(node));
     }
+    gb_hash_map_deinit(&c->own_by_id);
+    gb_hash_map_deinit(&c->own_services);
+    gb_heap_deinit(&c->own_due);
+}
+
+/* ---- Invariants ------------------------------------------------------------------------------ */
+
+static void check_own_instance(const gb_engine *e, const gb_own_instance *own)
+{
+    gb_instance_form form;
+    const gb_instance *in = &form.instance;
+    GB_ASSERT(gb_instance_decode(own->record, &form));
+    GB_ASSERT(gb_instance_is_acceptable(in));
+    GB_ASSERT(gb_own_find(e, in->id) == own);
+    GB_ASSERT(gb_own_find_service(e, in->service) == own->service);
+    GB_ASSERT(gb_heap_node_is_linked(&own->candidate) == instance_fits_tag(in));
+    if (instance_fits_tag(in)) {
+        const gb_heap_node *best = gb_heap_min(&own->service->candidates);
+        GB_ASSERT(own->candidate.key == in->health && best->key <= in->health);
+        GB_ASSERT(best->key < in->health || !has_lesser_id(&own->candidate, best));
+    }
+    /* A leave ends the publishing, and a change of generation interrupts it. */
+    if (own->is_outdated || e->is_leaving || e->is_stopped || e->own.kept != NULL) {
+        return;
+    }
+    const gb_record *published =
+        gb_map_get(e->self, GB_LANE_SYSTEM, gb_record_group(own->record), in->id);
+    GB_ASSERT(published != NULL);
+    GB_ASSERT(gb_slice_equal(gb_record_value(published), gb_record_value(own->record)));
+    GB_ASSERT(own->due.key <= own_expires_at(own, in));
+    gb_instance judged = *in;
+    judge_own(e, &judged);
+    GB_ASSERT(judged.health == in->health && judged.flags == in->flags);
+}
+
+void gb_own_check(const gb_engine *e)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    size_t count = 0;
+    size_t cursor = 0;
+    for (const gb_own_service *s; (s = gb_hash_map_next(&c->own_services, &cursor)) != NULL;) {
+        GB_ASSERT(!gb_list_is_empty(&s->instances));
+        GB_ASSERT(gb_list_node_is_linked(&s->taggable) == (s->candidates.count > 0));
+        GB_LIST_EACH(node, &s->instances)
+        {
+            check_own_instance(e, gb_own_of_sibling(node));
+            count++;
+        }
+    }
+    GB_ASSERT(count == c->own_by_id.count && count == c->own_due.count);
+    GB_ASSERT(count <= GB_INSTANCES_MAX);
 }

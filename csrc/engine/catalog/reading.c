@@ -120,7 +120,8 @@ gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor
 
 gb_err gb_catalog_find_own(const gb_engine *e, gb_slice id, gb_instance_visitor *visit, void *user)
 {
-    const gb_listed *listed = gb_sources_find_own(e, id);
+    const gb_catalog_source *own = gb_sources_own(e);
+    const gb_listed *listed = own != NULL ? gb_index_find(e, &own->by_id, id) : NULL;
     if (listed != NULL) {
         (void)show_listed(listed, visit, user);
     }

@@ -2,8 +2,9 @@
 /* sources.c: see sources.h. docs/ALGORITHM.md gives the rules and their reasons. */
 #include "engine/catalog/sources.h"
 
-#include "engine/catalog/index.h"
+#include "engine/catalog/by_name.h"
 #include "engine/catalog/origin.h"
+#include "engine/catalog/own.h"
 #include "engine/catalog/service_tags.h"
 #include "platform/alloc.h"
 #include "platform/forms.h"
@@ -12,30 +13,6 @@
 
 /* How long a former generation's instances wait for records that are known to be on their way. */
 #define ARRIVAL_PATIENCE (10 * ENGINE_S)
-
-/* What applies to all instances of a member. */
-typedef struct standing {
-    uint8_t status; /* GB_STATUS_ALIVE also for a suspect member, and during its restart */
-    uint8_t flags;  /* GB_INSTANCE_… */
-    bool has_record;
-    bool keeps_former;
-    bool is_elsewhere; /* its loopback addresses are useless here */
-} standing;
-
-typedef struct gb_catalog_source {
-    gb_table by_id;
-    gb_record *origin;
-    uint64_t generation;
-    uint64_t membership_version; /* the index has the records up to these two */
-    uint64_t system_version;
-    uint64_t grace_us;             /* of this generation's restart; 0: none is announced */
-    gb_time_us grace_until;        /* GB_NO_TIME until the member departs */
-    gb_time_us former_grace_until; /* of the former generation's restart */
-    gb_time_us arrival_until;
-    gb_time_us due_at;
-    standing standing;
-    bool is_here;
-} gb_catalog_source;
 
 /* One look at a member. */
 typedef struct source_pass {
@@ -73,7 +50,7 @@ static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *
     gb_listed wanted = {.record = record,
                         .origin = source->origin,
                         .generation = source->generation,
-                        .weight = in->health == GB_HEALTH_WARNING ? in->warning_weight : in->weight,
+                        .weight = gb_instance_present_weight(in),
                         .health = in->health,
                         .flags = source->standing.flags};
     gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
@@ -205,6 +182,12 @@ static bool have_records_arrived(const gb_participant *p)
     return missing == 0;
 }
 
+static bool has_inherited_versions(const gb_participant *p, const gb_inheritance *inheritance)
+{
+    return gb_map_version(p, GB_LANE_MEMBERSHIP) >= inheritance->membership_version &&
+           gb_map_version(p, GB_LANE_SYSTEM) >= inheritance->system_version;
+}
+
 static gb_time_us later_of(gb_time_us a, gb_time_us b)
 {
     return a > b ? a : b;
@@ -215,11 +198,11 @@ static gb_time_us if_ahead(const gb_engine *e, gb_time_us at)
     return at > e->now ? at : GB_NO_TIME;
 }
 
-static standing judge_member(gb_engine *e, gb_catalog_source *source, const gb_peer *peer)
+static gb_standing judge_member(gb_engine *e, gb_catalog_source *source, const gb_peer *peer)
 {
     const gb_participant *p = peer_participant(e, peer);
-    standing s = {.has_record = p->is_self || peer->has_record,
-                  .is_elsewhere = gb_catalog_of(e)->spans_hosts && !source->is_here};
+    gb_standing s = {.has_record = p->is_self || peer->has_record,
+                     .is_elsewhere = gb_catalog_of(e)->spans_hosts && !source->is_here};
     source->grace_us =
         earlier(number_in_fact(p, GB_CATALOG_RESTART), GB_RESTART_GRACE_MAX_MS) * ENGINE_MS;
     source->grace_until = end_of_grace(e, peer, source->grace_us);
@@ -227,12 +210,18 @@ static standing judge_member(gb_engine *e, gb_catalog_source *source, const gb_p
     if (e->now < source->arrival_until && s.has_record && have_records_arrived(p)) {
         source->arrival_until = 0;
     }
+    if (s.has_record && has_inherited_versions(p, &source->inheritance)) {
+        source->inheritance.until = 0;
+    }
     gb_time_us former_until = later_of(source->former_grace_until, source->arrival_until);
+    former_until = later_of(former_until, source->inheritance.until);
     e->catalog.former_until = later_of(e->catalog.former_until, former_until);
     source->due_at = earlier(if_ahead(e, source->grace_until), if_ahead(e, former_until));
 
     s.status = is_restarting || peer_is_live(peer) ? GB_STATUS_ALIVE : peer->status;
-    s.keeps_former = s.status == GB_STATUS_ALIVE && e->now < former_until;
+    /* The records that are on their way may show that the member has left only to restart. */
+    bool may_be_restarting = s.status == GB_STATUS_LEFT && e->now < source->inheritance.until;
+    s.keeps_former = may_be_restarting || (s.status == GB_STATUS_ALIVE && e->now < former_until);
     gb_slice zone = gb_record_key(source->origin);
     bool is_near = zone.len > 0 && gb_slice_equal(zone, gb_origin_zone(e->self));
     s.flags = (uint8_t)((is_near ? GB_INSTANCE_IS_IN_OWN_ZONE : 0) |
@@ -271,6 +260,33 @@ static void free_source(gb_engine *e, gb_catalog_source *source)
     }
 }
 
+static void unlist_source(gb_engine *e, gb_catalog_source *source)
+{
+    gb_table_walk walk = gb_table_walk_start(&source->by_id);
+    for (gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+        gb_index_remove(e, &source->by_id, listed);
+    }
+    free_source(e, source);
+}
+
+/* Frees `inherited`. The caller owns its source. */
+static gb_catalog_source *take_inherited(gb_engine *e, gb_inherited *inherited)
+{
+    gb_catalog_source *source = inherited->source;
+    gb_by_name_remove(e, &gb_catalog_of(e)->inherited, &inherited->name);
+    gb_list_remove(&inherited->node);
+    gb_free(e->allocator, inherited);
+    return source;
+}
+
+/* NULL: no memory. */
+static gb_catalog_source *source_for_new_member(gb_engine *e, gb_slice name)
+{
+    gb_inherited *inherited = gb_by_name_find(e, &gb_catalog_of(e)->inherited, name);
+    return inherited != NULL ? take_inherited(e, inherited)
+                             : gb_alloc_zeroed(e->allocator, sizeof(gb_catalog_source));
+}
+
 static gb_err update_slot(gb_engine *e, uint32_t slot, bool is_all)
 {
     gb_catalog_source **place = &gb_catalog_of(e)->sources[slot];
@@ -279,18 +295,15 @@ static gb_err update_slot(gb_engine *e, uint32_t slot, bool is_all)
     bool is_member = peer != NULL && peer->is_announced;
     if (source != NULL && (!is_member || source->origin == NULL ||
                            !gb_slice_equal(gb_record_group(source->origin), peer_name(e, peer)))) {
-        gb_table_walk walk = gb_table_walk_start(&source->by_id);
-        for (gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
-            gb_index_remove(e, &source->by_id, listed);
-        }
-        free_source(e, source);
+        unlist_source(e, source);
         source = *place = NULL;
     }
     if (!is_member) {
         return GB_OK;
     }
     if (source == NULL) {
-        source = *place = gb_alloc_zeroed(e->allocator, sizeof *source);
+        source = *place = source_for_new_member(e, peer_name(e, peer));
+        is_all = true;
     }
     bool has_moved = false;
     if (source == NULL || locate_member(e, source, peer, &has_moved) != GB_OK) {
@@ -298,6 +311,7 @@ static gb_err update_slot(gb_engine *e, uint32_t slot, bool is_all)
     }
     if (source->generation != peer->generation) {
         source->generation = peer->generation;
+        source->inheritance = (gb_inheritance){0};
         if (!GB_PLANTED(GB_PLANTED_GRACE_CUT_SHORT)) {
             source->former_grace_until =
                 later_of(source->former_grace_until,
@@ -306,13 +320,62 @@ static gb_err update_slot(gb_engine *e, uint32_t slot, bool is_all)
         source->arrival_until = source->by_id.count > 0 ? e->now + ARRIVAL_PATIENCE : 0;
         is_all = true;
     }
-    const standing before = source->standing;
+    const gb_standing before = source->standing;
     source->standing = judge_member(e, source, peer);
     is_all = is_all || has_moved || memcmp(&before, &source->standing, sizeof before) != 0;
     return derive_changes(e, source, peer_participant(e, peer), is_all);
 }
 
 /* ---- All members ----------------------------------------------------------------------------- */
+
+void gb_catalog_sources_open(const gb_engine *e, gb_catalog *c)
+{
+    gb_by_name_init(e, &c->inherited);
+    gb_list_init(&c->inherited_list);
+}
+
+bool gb_sources_has_member(const gb_engine *e, gb_slice name)
+{
+    const gb_participant *p = gb_map_find(e->map, name);
+    const gb_peer *peer = p != NULL ? peer_at(e, p->slot) : NULL;
+    return (peer != NULL && peer->is_announced) ||
+           gb_by_name_find(e, &gb_catalog_of(e)->inherited, name) != NULL;
+}
+
+gb_catalog_source *gb_sources_inherit(gb_engine *e, const gb_delta *origin,
+                                      gb_inheritance inheritance)
+{
+    GB_ASSERT(!gb_sources_has_member(e, origin->group));
+    gb_catalog *c = gb_catalog_of(e);
+    gb_inherited *inherited = gb_alloc_zeroed(e->allocator, sizeof *inherited);
+    gb_catalog_source *source = gb_alloc_zeroed(e->allocator, sizeof *source);
+    if (inherited == NULL || source == NULL || !gb_by_name_reserve(&c->inherited) ||
+        gb_record_open(e->allocator, origin, &source->origin) != GB_OK) {
+        gb_free(e->allocator, inherited);
+        gb_free(e->allocator, source);
+        return NULL;
+    }
+    source->inheritance = inheritance;
+    inherited->name = gb_record_group(source->origin);
+    inherited->source = source;
+    gb_by_name_add(e, &c->inherited, &inherited->name);
+    gb_list_push_back(&c->inherited_list, &inherited->node);
+    c->sources_at = earlier(c->sources_at, inheritance.until);
+    return source;
+}
+
+static void expire_inherited(gb_engine *e, gb_catalog *c)
+{
+    GB_LIST_EACH_SAFE(node, next, &c->inherited_list)
+    {
+        gb_time_us until = gb_inherited_of(node)->source->inheritance.until;
+        if (e->now >= until) {
+            unlist_source(e, take_inherited(e, gb_inherited_of(node)));
+        } else {
+            c->sources_at = earlier(c->sources_at, until);
+        }
+    }
+}
 
 void gb_sources_mark_all(gb_engine *e)
 {
@@ -363,6 +426,7 @@ void gb_sources_work(gb_engine *e)
     if (e->now >= c->sources_at) {
         c->sources_at = GB_NO_TIME;
         e->catalog.is_dirty = true;
+        expire_inherited(e, c);
         for (uint32_t slot = 0; slot < c->source_count; slot++) {
             if (c->sources[slot] != NULL && c->sources[slot]->due_at != GB_NO_TIME) {
                 gb_catalog_mark(e, slot, false);
@@ -378,14 +442,10 @@ void gb_sources_work(gb_engine *e)
     }
 }
 
-const gb_listed *gb_sources_find_own(const gb_engine *e, gb_slice id)
+const gb_catalog_source *gb_sources_own(const gb_engine *e)
 {
     const gb_catalog *c = gb_catalog_of(e);
-    uint32_t slot = e->self->slot;
-    if (c == NULL || slot >= c->source_count || c->sources[slot] == NULL) {
-        return NULL;
-    }
-    return gb_index_find(e, &c->sources[slot]->by_id, id);
+    return c != NULL && e->self->slot < c->source_count ? c->sources[e->self->slot] : NULL;
 }
 
 void gb_catalog_sources_close(gb_engine *e)
@@ -395,4 +455,60 @@ void gb_catalog_sources_close(gb_engine *e)
         free_source(e, c->sources[slot]);
     }
     gb_free(e->allocator, (void *)c->sources);
+    GB_LIST_EACH_SAFE(node, next, &c->inherited_list)
+    {
+        free_source(e, take_inherited(e, gb_inherited_of(node)));
+    }
+    gb_hash_map_deinit(&c->inherited);
+}
+
+/* ---- Invariants ------------------------------------------------------------------------------ */
+
+/* For a member whose changes have all reached the index. */
+static void check_settled_source(const gb_engine *e, const gb_catalog_source *source,
+                                 const gb_peer *peer)
+{
+    const gb_standing *s = &source->standing;
+    GB_ASSERT(peer != NULL);
+    GB_ASSERT(gb_slice_equal(gb_record_group(source->origin), peer_name(e, peer)));
+    GB_ASSERT(gb_catalog_of(e)->sources_at <= source->due_at);
+    GB_ASSERT(!s->keeps_former || source->due_at != GB_NO_TIME);
+    gb_table_walk walk = gb_table_walk_start(&source->by_id);
+    for (const gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+        gb_index_check_listed(e, &source->by_id, listed);
+        GB_ASSERT(s->keeps_former || listed->generation == peer->generation);
+        GB_ASSERT(s->keeps_former || s->status != GB_STATUS_LEFT);
+        GB_ASSERT((s->status == GB_STATUS_DEAD) == (listed->health == GB_HEALTH_DEAD) ||
+                  s->keeps_former || GB_PLANTED(GB_PLANTED_DEAD_INSTANCES_OFFERED));
+    }
+    if (peer_is_self(e, peer) && s->status == GB_STATUS_ALIVE && e->own.kept == NULL) {
+        GB_LIST_EACH(node, &gb_catalog_of(e)->own)
+        {
+            GB_ASSERT(gb_index_find(e, &source->by_id, gb_own_of(node)->id) != NULL);
+        }
+    }
+}
+
+void gb_catalog_sources_check(const gb_engine *e)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    size_t count = 0;
+    for (uint32_t slot = 0; slot < c->source_count; slot++) {
+        const gb_catalog_source *source = c->sources[slot];
+        if (source == NULL) {
+            continue;
+        }
+        count += source->by_id.count;
+        bool is_marked = (c->marks.changed[slot / 64] >> slot % 64 & 1) != 0;
+        if (!is_marked) {
+            check_settled_source(e, source, peer_at(e, slot));
+        }
+    }
+    GB_LIST_EACH(node, &c->inherited_list)
+    {
+        const gb_catalog_source *source = gb_inherited_of(node)->source;
+        GB_ASSERT(c->sources_at <= source->inheritance.until);
+        count += source->by_id.count;
+    }
+    gb_index_check(e, count);
 }

@@ -8,6 +8,8 @@
 
 #include "engine/catalog/instance_form.h"
 #include "engine/core/catalog_marks.h"
+#include "platform/hash_map.h"
+#include "platform/heap.h"
 
 /* Facts in the membership lane, where they arrive in order with the tags and the leave. */
 #define GB_CATALOG_GROUP "catalog"
@@ -34,16 +36,22 @@ typedef struct gb_catalog {
     struct gb_catalog_source **sources; /* by slot */
     uint32_t source_count;
     gb_time_us sources_at;
-    bool spans_hosts; /* a member has had an address that is not loopback */
+    bool spans_hosts;      /* a member has had an address that is not loopback */
+    gb_hash_map inherited; /* the sources from a snapshot whose members are not known yet */
+    gb_list inherited_list;
     /* own.c */
     gb_list own;
-    uint32_t own_count;
-    gb_time_us own_at;
-    bool is_own_outdated; /* the drains have changed */
+    gb_hash_map own_by_id;
+    gb_hash_map own_services;
+    gb_list taggable; /* the own services with a candidate */
+    gb_heap own_due;  /* all own instances, by when they must be judged again */
     bool is_leaving;
     /* drains.c */
     gb_list drains;
+    gb_hash_map drains_by_name[GB_DRAIN_INSTANCE + 1]; /* for each scope */
+    gb_list loose_exceptions; /* at least those of instances that are not announced */
     uint32_t drain_count;
+    uint32_t drained_service_count;
     /* mirror.c */
     gb_mirror mirrors[GB_TAGS_MAX];
     uint32_t mirror_count;

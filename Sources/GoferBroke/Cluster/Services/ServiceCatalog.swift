@@ -36,7 +36,7 @@ public struct ServiceCatalog: Sendable {
     ///
     /// If the address and port stay the same, so do the states of its checks. Announcing never ends a drain.
     ///
-    /// - Throws: ``GoferBrokeError`` that names the invalid field or the limit. A node may have 1,000 instances.
+    /// - Throws: ``GoferBrokeError`` that names the invalid field or the limit. A node may have 5,000 instances.
     public func announce(_ definition: ServiceDefinition) async throws(GoferBrokeError) {
         try await self.node().changeServices(.announce(definition))
     }

@@ -6,6 +6,7 @@
 #include "engine/core/context.h"
 
 #include <stdio.h>
+#include <time.h>
 
 #define TEXT(string) gb_slice_from_str(string)
 #define SHOW(slice) (int)(slice).len, (const char *)(slice).base
@@ -68,6 +69,7 @@ static const char *listed_at(world *w, uint32_t index)
 static const char *listed(world *w)
 {
     world_run(w, 20 * WORLD_MS);
+    world_check(w);
     return listed_at(w, 0);
 }
 
@@ -319,7 +321,7 @@ GB_TEST(catalog, limits_are_named_and_many_services_leave_room_for_tags)
         expect_err(ANNOUNCE(w, 1, .service = TEXT(name), .port = 1),
                    i < GB_INSTANCES_MAX ? GB_OK : GB_EKEYS);
     }
-    expect_str(info.text, "a node may have at most 1000 instances");
+    expect_str(info.text, "a node may have at most 5000 instances");
     expect_ok(set_tag(w, 1, "role", "api"));
     expect_ok(set_tag(w, 1, "zone", "east"));
     expect_str(tag_of(w, "service.s0"), "1");
@@ -397,9 +399,12 @@ static bool attempt_changes(gb_test *t, const gb_allocator *allocator)
                    ANNOUNCE(w, 1, .port = 1) == GB_OK &&
                    ANNOUNCE(w, 1, .id = TEXT("a"), .port = 2, .ttl_ms = 5) == GB_OK &&
                    set_tag(w, 1, "service.db", "3") == GB_OK &&
+                   set_tag(w, 1, "offline.web", "1 failing") == GB_OK &&
                    drain(w, GB_SERVICE_DRAIN, "") == GB_OK &&
                    CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("web")) == GB_OK;
+    world_check(w);
     world_run(w, WORLD_S);
+    world_check(w);
     world_close(w);
     return is_done;
 }
@@ -407,4 +412,309 @@ static bool attempt_changes(gb_test *t, const gb_allocator *allocator)
 GB_TEST(catalog, no_failed_allocation_leaks_or_crashes)
 {
     gb_test_each_allocation_failure(t, attempt_changes);
+}
+
+static void count_drain(void *user, const gb_service_change *rule)
+{
+    *(unsigned *)user += rule->kind == GB_SERVICE_DRAIN;
+}
+
+GB_TEST(catalog, one_own_instance_or_drain_is_found_by_its_exact_name)
+{
+    world *w = start_world(t, (world_options){0});
+    const gb_engine *e = w->nodes[1].engine;
+    unsigned drains = 0;
+    listing[0] = '\0';
+    expect_ok(gb_catalog_find_own(e, TEXT("a"), describe, NULL));
+    gb_catalog_find_drain(e, GB_DRAIN_NODE, TEXT(""), count_drain, &drains);
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1));
+    expect_ok(ANNOUNCE(w, 2, .id = TEXT("A"), .port = 2));
+    expect_ok(set_tag(w, 1, "service.db", "3"));
+    expect_ok(drain(w, GB_SERVICE_DRAIN, "a"));
+    world_run(w, WORLD_S);
+    expect_ok(gb_catalog_find_own(e, TEXT("a"), describe, NULL));
+    expect_ok(gb_catalog_find_own(e, TEXT("A"), describe, NULL));
+    expect_ok(gb_catalog_find_own(e, TEXT("db"), describe, NULL));
+    expect_str(listing, "a=h1:1 draining, db=h1:3 healthy");
+    for (uint8_t scope = GB_DRAIN_NODE; scope <= GB_DRAIN_NAMED; scope++) {
+        gb_catalog_find_drain(e, scope, TEXT("a"), count_drain, &drains);
+    }
+    expect_uint(drains, 1);
+    world_close(w);
+}
+
+/* ---- The host's offline tag ------------------------------------------------------------------ */
+
+static gb_err delete_tag(world *w, const char *key)
+{
+    gb_err err = gb_engine_delete_tag(w->nodes[1].engine, w->now, TEXT(key));
+    world_flush(w, 1);
+    return err;
+}
+
+GB_TEST(catalog, the_host_s_offline_tag_withdraws_an_instance_until_it_is_deleted)
+{
+    /* With a weight, members follow the record and not the tag. */
+    for (uint16_t weight = 1; weight <= 2; weight++) {
+        world *w = start_world(t, (world_options){0});
+        expect_ok(ANNOUNCE(w, 1, .port = 1, .weight = weight));
+        expect_ok(ANNOUNCE(w, 1, .id = TEXT("x"), .port = 2));
+        expect_ok(set_tag(w, 1, "offline.web", "1 failing by hand"));
+        expect_str(listed(w), "web=h1:1 failing, x=h1:2 healthy");
+        expect_ok(report(w, "web", GB_HEALTH_FAILING, "no disk"));
+        expect_ok(report(w, "web", GB_HEALTH_HEALTHY, ""));
+        expect_ok(drain(w, GB_SERVICE_DRAIN, ""));
+        expect_ok(drain(w, GB_SERVICE_RESUME, ""));
+        expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("web")));
+        expect_ok(ANNOUNCE(w, 1, .port = 1, .weight = weight));
+        expect_str(listed(w), "web=h1:1 failing, x=h1:2 healthy");
+        expect_str(tag_of(w, "offline.web"), "1 failing by hand");
+        expect_str(tag_of(w, "service.web"), "");
+        expect_ok(delete_tag(w, "offline.web"));
+        expect_str(listed(w), "web=h1:1 healthy, x=h1:2 healthy");
+        expect_str(tag_of(w, "service.web"), "1");
+        world_close(w);
+    }
+}
+
+GB_TEST(catalog, the_host_takes_an_offline_tag_over_by_setting_the_same_value)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_ok(ANNOUNCE(w, 1, .port = 1));
+    expect_ok(drain(w, GB_SERVICE_DRAIN, "web"));
+    expect_uint(gb_catalog_is_host_tag(w->nodes[1].engine, TEXT("offline.web")), false);
+    expect_ok(set_tag(w, 1, "offline.web", "1 draining"));
+    expect_uint(gb_catalog_is_host_tag(w->nodes[1].engine, TEXT("offline.web")), true);
+    expect_ok(drain(w, GB_SERVICE_RESUME, "web"));
+    expect_str(listed(w), "web=h1:1 draining");
+    world_close(w);
+}
+
+GB_TEST(catalog, a_deleted_offline_tag_leaves_no_instance_behind)
+{
+    world *w = start_world(t, (world_options){0});
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1));
+    expect_ok(set_tag(w, 1, "offline.Web", "9 failing"));
+    expect_str(listed(w), "a=h1:1 healthy, web=h1:9 failing");
+    expect_ok(delete_tag(w, "offline.Web"));
+    expect_str(listed(w), "a=h1:1 healthy");
+    world_close(w);
+}
+
+static void change_at_random(world *w, gb_rng *rng)
+{
+    static const char *const names[] = {"web", "db", "a", "b", "c", ""};
+    static const char *const tags[][2] = {{"service.web", "1"},
+                                          {"service.db", "2"},
+                                          {"offline.web", "1 draining"},
+                                          {"offline.Web", "2 failing"},
+                                          {"offline.web", "wrong"}};
+    gb_slice name = TEXT(names[gb_rng_u64(rng) % 6]);
+    const char *const *tag = tags[gb_rng_u64(rng) % 5];
+    gb_instance instance = {.size = sizeof instance, .id = name};
+    instance.service = TEXT(names[gb_rng_u64(rng) % 2]);
+    instance.port = (uint16_t)(1 + gb_rng_u64(rng) % 2);
+    instance.ttl_ms = (uint32_t)(gb_rng_u64(rng) % 3 * 100);
+    gb_service_change wanted = {.name = name, .instance = &instance};
+    wanted.kind = (uint8_t)(GB_SERVICE_ANNOUNCE + gb_rng_u64(rng) % GB_SERVICE_REMOVE_DRAIN);
+    wanted.scope = (uint8_t)(gb_rng_u64(rng) % (GB_DRAIN_NAMED + 1));
+    wanted.health = (uint8_t)(gb_rng_u64(rng) % (GB_HEALTH_FAILING + 1));
+    uint64_t choice = gb_rng_u64(rng) % 12;
+    if (choice == 0) {
+        (void)set_tag(w, 1, tag[0], tag[1]);
+    } else if (choice < 3) {
+        (void)delete_tag(w, tag[0]);
+    } else {
+        (void)change(w, 1, wanted);
+    }
+}
+
+GB_TEST(catalog, random_changes_keep_the_invariants_and_all_members_agree)
+{
+    world *w = start_world(t, (world_options){0});
+    gb_rng rng = w->rng;
+    for (int i = 0; i < 2000; i++) {
+        change_at_random(w, &rng);
+        char own[sizeof listing];
+        memcpy(own, listed_at(w, 1), sizeof own);
+        expect_str(listed(w), own);
+    }
+    world_close(w);
+}
+
+/* ---- A restart of all nodes ------------------------------------------------------------------ */
+
+static uint8_t snapshot[1024];
+static size_t snapshot_size;
+
+/* Node 1 has two instances. Node 0 has stopped with a grace of 10 s, and has left a snapshot. */
+static world *start_and_stop_reader(gb_test *t, world_options options)
+{
+    world *w = start_world(t, options);
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1, .address = TEXT("db")));
+    expect_ok(ANNOUNCE(w, 1, .port = 2));
+    world_run(w, WORLD_S);
+    expect_uint(gb_catalog_snapshot(w->nodes[0].engine, snapshot, sizeof snapshot), 0);
+    expect_ok(CHANGE(w, 0, .kind = GB_SERVICE_RESTART, .grace_ms = 10000));
+    expect_uint(gb_catalog_snapshot(w->nodes[0].engine, snapshot, 40), 0);
+    snapshot_size = gb_catalog_snapshot(w->nodes[0].engine, snapshot, sizeof snapshot);
+    world_kill(w, 0);
+    return w;
+}
+
+static gb_err inherit(world *w)
+{
+    gb_err err =
+        gb_catalog_inherit(w->nodes[0].engine, w->now, gb_slice_make(snapshot, snapshot_size));
+    world_flush(w, 0);
+    return err;
+}
+
+static gb_err restart_reader(world *w)
+{
+    const uint32_t seeds[] = {0, 2};
+    world_start_with(w, 0, "node-0", 0, seeds, 2);
+    return inherit(w);
+}
+
+GB_TEST(catalog, a_restart_of_all_nodes_withdraws_nothing_within_the_grace)
+{
+    for (int has_survivor = 0; has_survivor <= 1; has_survivor++) {
+        bool is_strict = false;
+        world *w = start_and_stop_reader(
+            t, (world_options){.on_event = expect_both, .on_event_user = &is_strict});
+        stop(w, 10000);
+        if (!has_survivor) {
+            world_kill(w, 2);
+        }
+        is_strict = true;
+        expect_ok(restart_reader(w));
+        world_run(w, 9 * WORLD_S);
+        expect_uint(picks_of(w, "web=h1:2 healthy"), 50);
+        world_start(w, 1, 0);
+        expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1, .address = TEXT("db")));
+        expect_ok(ANNOUNCE(w, 1, .port = 2));
+        world_run(w, 15 * WORLD_S);
+        expect_str(listed(w), "a=db:1 healthy, web=h1:2 healthy");
+        world_close(w);
+    }
+}
+
+GB_TEST(catalog, inherited_instances_end_with_the_grace_despite_another_restart)
+{
+    world *w = start_and_stop_reader(t, (world_options){0});
+    world_kill(w, 1);
+    world_kill(w, 2);
+    expect_ok(restart_reader(w));
+    world_run(w, 6 * WORLD_S);
+    expect_ok(CHANGE(w, 0, .kind = GB_SERVICE_RESTART, .grace_ms = 10000));
+    snapshot_size = gb_catalog_snapshot(w->nodes[0].engine, snapshot, sizeof snapshot);
+    world_kill(w, 0);
+    expect_ok(restart_reader(w));
+    world_run(w, 3 * WORLD_S);
+    expect_str(listed(w), "a=db:1 healthy, web=h1:2 healthy");
+    world_run(w, WORLD_S);
+    expect_str(listed(w), "");
+    world_close(w);
+}
+
+GB_TEST(catalog, inherited_instances_give_way_to_what_has_happened_meanwhile)
+{
+    enum { WITHDRAWAL, LEAVE, CRASH };
+    for (int event = WITHDRAWAL; event <= CRASH; event++) {
+        world *w = start_and_stop_reader(t, (world_options){0});
+        if (event == WITHDRAWAL) {
+            expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("web")));
+        } else if (event == LEAVE) {
+            stop(w, 0);
+        } else {
+            world_kill(w, 1);
+            world_start(w, 1, 0);
+        }
+        expect_ok(restart_reader(w));
+        world_run(w, WORLD_S);
+        expect_ok(inherit(w)); /* it skips the members that are known */
+        expect_str(listed(w), event == WITHDRAWAL ? "a=db:1 healthy" : "");
+        world_close(w);
+    }
+}
+
+static bool attempt_inheritance(gb_test *t, const gb_allocator *allocator)
+{
+    world *w = world_open(
+        t, &(world_options){.node_count = 1, .engine_allocator = allocator, .may_fail = true});
+    gb_err err = world_try_start(w, 0, "node-0", 0, NULL, 0);
+    err = err == GB_OK ? inherit(w) : err;
+    if (err == GB_EMALFORMED) {
+        expect_str(listed(w), "");
+    } else if (err == GB_OK) {
+        (void)gb_catalog_pick(w->nodes[0].engine, TEXT("web"), 0, describe, NULL);
+    }
+    world_check(w);
+    world_close(w);
+    return err == GB_OK;
+}
+
+GB_TEST(catalog, a_damaged_snapshot_or_a_failed_allocation_does_no_harm)
+{
+    world_close(start_and_stop_reader(t, (world_options){0}));
+    gb_test_each_allocation_failure(t, attempt_inheritance);
+    for (size_t bit = 0; bit < 8 * snapshot_size; bit++) {
+        snapshot[bit / 8] ^= (uint8_t)(1U << bit % 8);
+        (void)attempt_inheritance(t, t->allocator);
+        snapshot[bit / 8] ^= (uint8_t)(1U << bit % 8);
+    }
+    while (--snapshot_size > 1) {
+        expect_uint(attempt_inheritance(t, t->allocator), false);
+    }
+}
+
+/* ---- Cost ------------------------------------------------------------------------------------ */
+
+/* Without `service`, each instance is a service of its own. */
+static void add_drained_instances(world *w, const char *service, int from, int to)
+{
+    gb_test *t = w->test;
+    for (int i = from; i < to; i++) {
+        char id[16];
+        (void)snprintf(id, sizeof id, "s%d", i);
+        expect_ok(ANNOUNCE(w, 1, .service = TEXT(service != NULL ? service : id), .id = TEXT(id),
+                           .port = 1, .ttl_ms = 3600000));
+        expect_ok(drain(w, GB_SERVICE_DRAIN, id));
+    }
+    world_run(w, WORLD_S);
+}
+
+/* The least CPU time that the owner and two receivers take for one change of each kind. */
+static clock_t time_of_changes(world *w)
+{
+    gb_test *t = w->test;
+    clock_t least = 0;
+    for (int i = 0; i < 30; i++) {
+        clock_t start = clock();
+        expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 2, .ttl_ms = 10));
+        world_run(w, 20 * WORLD_MS);
+        expect_ok(report(w, "a", GB_HEALTH_HEALTHY, ""));
+        expect_ok(drain(w, GB_SERVICE_DRAIN, "a"));
+        expect_ok(drain(w, GB_SERVICE_RESUME, "a"));
+        expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("a")));
+        world_run(w, 20 * WORLD_MS);
+        clock_t time = clock() - start;
+        least = i == 0 || time < least ? time : least;
+    }
+    return least;
+}
+
+GB_TEST(catalog, a_change_costs_about_the_same_with_many_instances_and_drains)
+{
+    const char *const services[] = {"web", NULL};
+    for (int i = 0; i < 2; i++) {
+        world *w = start_world(t, (world_options){0});
+        add_drained_instances(w, services[i], 0, 50);
+        clock_t few = time_of_changes(w);
+        add_drained_instances(w, services[i], 50, 1000);
+        expect_uint(time_of_changes(w) <= 3 * few, true);
+        world_check(w);
+        world_close(w);
+    }
 }

@@ -215,7 +215,7 @@ class BaseNode:
         """Adds an instance to this node, or atomically replaces the one with the same id. It lasts until withdraw() or the node's end.
 
         If the address and port stay the same, so do the states of its checks. Announcing never ends a drain.
-        InvalidArgumentError names the field or its limit. Beyond 1,000 instances it raises LimitError.
+        InvalidArgumentError names the field or its limit. Beyond 5,000 instances it raises LimitError.
         """
         self._handle.announce(*definition_fields(definition))
 
