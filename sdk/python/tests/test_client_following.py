@@ -105,6 +105,33 @@ class Following(ClientTest):
         """)
         self.assertEqual(output, "gone\n")
 
+    def test_a_child_that_reports_does_not_bring_back_the_old_port(self):
+        self.start()
+        output = self.run_program("""
+            import os, time
+            from goferbroke import ServiceDefinition
+            from goferbroke.client import Client
+            old, new = Client("a"), Client("a")
+            cart = old.announce(ServiceDefinition("cart", 8000, id="cart"))
+            time.sleep(0.5)  # longer than a request takes
+            new.announce(ServiceDefinition("cart", 8001, id="cart"))
+            if os.fork():
+                os.wait()
+            else:
+                cart.report()
+                print(old.pick("cart").port, flush=True)
+            os._exit(0)
+        """)
+        self.assertEqual(output, "8001\n")
+
+    def test_the_earlier_announcement_of_a_process_returns_when_the_later_one_is_withdrawn(self):
+        client = self.client(self.start().socket, settle_time=0)
+        old, new = (client.announce(gb.ServiceDefinition("cart", port, id="cart")) for port in (8000, 8001))
+        old.report()
+        self.assertEqual(client.pick("cart").port, 8001)
+        new.withdraw()
+        self.until(lambda: client.pick("cart").port == 8000)
+
     @unittest.skipUnless(os.environ.get("GUNICORN"), "set GUNICORN to the path of gunicorn")
     def test_gunicorn_workers_share_an_instance(self):
         client = self.client(self.start().socket)
