@@ -4,6 +4,7 @@
 import contextlib
 import os
 import pathlib
+import resource
 import socket
 import socketserver
 import ssl
@@ -258,6 +259,23 @@ class HTTPSTests(Checks):
             node = self.place.launch(name, "--node-port", "0", "--seed", f"127.0.0.1:{closed}", *check)
             self.assertNotEqual(node.end(), 0)
             self.assertIn(reason, node.text)
+
+
+class ShortageTests(Checks):
+    def test_a_check_without_descriptors_counts_as_not_started(self) -> None:
+        if not hasattr(resource, "prlimit"):
+            self.skipTest("it needs prlimit")
+        port = self.serve().port
+        checks = {"command": "exec:true", "address": f"tcp://127.0.0.1:{port}", "name": f"http://localhost:{port}/ok"}
+        node = self.start(checks | {"closed": f"tcp://localhost:{self.closed_port()}"}, "--log-level", "debug")
+        self.await_results(node, dict.fromkeys(checks, PASSES) | {"closed": "cannot connect"})
+        self.assertNotIn("started=false", node.text)
+        limits = resource.prlimit(node.popen.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(node.popen.pid, resource.RLIMIT_NOFILE, (8, limits[1]))
+        for name in checks:
+            node.expect(f"check ran.*service={name} started=false")
+        resource.prlimit(node.popen.pid, resource.RLIMIT_NOFILE, limits)
+        self.await_results(node, dict.fromkeys(checks, PASSES))
 
 
 class CommandTests(Checks):

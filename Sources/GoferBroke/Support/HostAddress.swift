@@ -13,6 +13,8 @@
 package struct HostAddress: Sendable {
     package struct Failure: Error {
         package let reason: String
+        /// Whether the cause is a ``Shortage``, and not the name.
+        package var isShortage = false
     }
 
     package let isIPv4: Bool
@@ -26,9 +28,16 @@ package struct HostAddress: Sendable {
         var hints = addrinfo()
         hints.ai_protocol = Int32(IPPROTO_TCP)
         var list: UnsafeMutablePointer<addrinfo>?
+        errno = 0
         let code = getaddrinfo(host, nil, &hints, &list)
+        let systemCode = code == EAI_MEMORY ? ENOMEM : errno
         guard code == 0, let list else {
-            let reason = (code == EAI_SYSTEM ? String(cString: strerror(errno)) : String(cString: gai_strerror(code))).lowercased()
+            let systemReason = String(cString: strerror(systemCode)).lowercased()
+            // glibc may report an unknown name if it cannot open its files. It sets EAGAIN if a name server does not answer.
+            if systemCode != EAGAIN, Shortage.isReported(by: systemCode) {
+                throw Failure(reason: "the name lookup failed: \(systemReason)", isShortage: true)
+            }
+            let reason = code == EAI_SYSTEM ? systemReason : String(cString: gai_strerror(code)).lowercased()
             throw Failure(reason: code == EAI_NONAME ? "the host name has no address" : "the name lookup failed: \(reason)")
         }
         defer { freeaddrinfo(list) }

@@ -9,11 +9,15 @@ final class CheckCommand: Sendable {
     private let command: String
     private let environment: [String: String]
     private let timeout: Duration
+    private let secrets: CheckSecrets
     /// The shells that were killed and have not ended yet. One that waits for a dead disk or NFS server may never end.
     private let dyingCount = Mutex(0)
 
-    init(_ command: String, environment: [String: String], timeout: Duration) {
-        (self.command, self.environment, self.timeout) = (command, environment, timeout)
+    init(_ command: String, environment: [String: String], timeout: Duration, secrets: CheckSecrets) {
+        self.command = command
+        self.environment = environment
+        self.timeout = timeout
+        self.secrets = secrets
     }
 
     func run() async -> CheckResult {
@@ -32,7 +36,9 @@ final class CheckCommand: Sendable {
                 errors: .pipe(pipe)
             )
         } catch {
-            return CheckResult(passed: false, cause: "\(error)")
+            var result = CheckResult(passed: false, cause: "\(error)")
+            result.couldNotStart = error.isShortage
+            return result
         }
         var output: [UInt8] = []
         let hasExited = await child.waitAndKillGroup(until: deadline) {
@@ -40,6 +46,7 @@ final class CheckCommand: Sendable {
             output += chunk.prefix(CheckResult.quoteSizeMax - output.count)
             return !chunk.isEmpty
         }
+        output = self.secrets.masking(output, sizeMax: CheckResult.quoteSizeMax)
         guard hasExited else {
             self.reapLater(child)
             let cause = "the command did not finish within \(Quantity.text(self.timeout)) and was killed"
@@ -48,7 +55,13 @@ final class CheckCommand: Sendable {
         let ending = child.reap()
         guard let failure = ending.failure else { return CheckResult(passed: true, cause: "the command succeeded", quoting: output) }
         let status: Int? = if case .exited(let code) = ending { Int(code) } else { nil }
-        return CheckResult(passed: false, cause: "the command \(failure)\(self.explanation(of: ending))", quoting: output, status: status)
+        return CheckResult(
+            passed: false,
+            cause: "the command \(failure)",
+            detail: self.explanation(of: ending),
+            quoting: output,
+            status: status
+        )
     }
 
     /// Only for the statuses with which the shell reports that it cannot run or find a program.

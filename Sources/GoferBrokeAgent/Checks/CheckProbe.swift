@@ -19,6 +19,7 @@ package struct CheckProbe: Sendable {
     private let timeout: Duration
     private let logger: Logger
     private let hidesBody: Bool
+    private let secrets: CheckSecrets
 
     /// Prepares a check. For an `https://` check, it reads the CA certificates.
     ///
@@ -40,6 +41,7 @@ package struct CheckProbe: Sendable {
     )
         throws(GoferBrokeError)
     {
+        self.secrets = CheckSecrets(check)
         switch check.target {
         case .http(let host, let port, let path, let usesTLS):
             let tls = usesTLS ? try Self.tls(settings) : nil
@@ -56,7 +58,7 @@ package struct CheckProbe: Sendable {
             environment["GOFER_SERVICE_ID"] = instance.id
             environment["GOFER_SERVICE_ADDRESS"] = instance.address
             environment["GOFER_SERVICE_PORT"] = "\(instance.port)"
-            self.action = .command(CheckCommand(command, environment: environment, timeout: settings.timeout))
+            self.action = .command(CheckCommand(command, environment: environment, timeout: settings.timeout, secrets: self.secrets))
         }
         (self.service, self.timeout, self.logger, self.hidesBody) = (instance.id, settings.timeout, logger, check.hidesBody == true)
     }
@@ -69,7 +71,7 @@ package struct CheckProbe: Sendable {
             "check ran",
             metadata: [
                 "service": "\(self.service)", "passed": "\(result.passed)", "duration": "\(ContinuousClock.now - start)",
-                "output": "\(result.output)",
+                "output": "\(result.cause)", "started": "\(!result.couldNotStart)",
             ]
         )
         return result
@@ -98,15 +100,18 @@ package struct CheckProbe: Sendable {
 
     /// The status alone decides, even if the body is cut short.
     private func result(of response: HTTPClient.Response) -> CheckResult {
-        var cause = "HTTP status \(response.status)"
+        var detail = ""
         // Following it would let the server choose which host the node connects to.
         if !self.hidesBody, (300...399).contains(response.status), let location = response.header("Location") {
-            cause += ", a redirect to \(String(location.unicodeScalars.prefix(200))), which checks do not follow"
+            // A login page gets the whole URL in its query, in any encoding.
+            let place = self.secrets.masking(location.prefix { $0 != "?" && $0 != "#" }.utf8, sizeMax: 200)
+            detail = ", a redirect to \(String(decoding: place, as: UTF8.self)), which checks do not follow"
         }
         return CheckResult(
             passed: (200...299).contains(response.status),
-            cause: cause,
-            quoting: self.hidesBody ? [] : response.body,
+            cause: "HTTP status \(response.status)",
+            detail: detail,
+            quoting: self.hidesBody ? [] : self.secrets.masking(response.body, sizeMax: CheckResult.quoteSizeMax),
             status: Int(response.status)
         )
     }
@@ -115,7 +120,7 @@ package struct CheckProbe: Sendable {
     private func result(of failure: HTTPClient.Failure, server: Endpoint) -> CheckResult {
         let cause =
             switch failure {
-            case .cannotConnect(let reason): "cannot connect to \(server): \(reason)"
+            case .cannotConnect(let reason), .shortage(let reason): "cannot connect to \(server): \(reason)"
             case .tls(let reason): "TLS with \(server) failed: \(reason)"
             case .timedOut: "\(server) did not answer within \(Quantity.text(self.timeout))"
             case .connectionLost: "\(server) closed the connection without an answer"
@@ -123,6 +128,8 @@ package struct CheckProbe: Sendable {
             case .tooLarge: "the headers from \(server) are larger than \(HTTPClient.responseSizeMax) bytes"
             case .cancelled: "the check was cancelled"
             }
-        return CheckResult(passed: false, cause: cause)
+        var result = CheckResult(passed: false, cause: cause)
+        if case .shortage = failure { result.couldNotStart = true }
+        return result
     }
 }

@@ -9,16 +9,23 @@ package struct CheckResult: Sendable, Hashable {
     package var passed: Bool
     /// One line without control characters: the cause, and then the start of the response body or of the command's output.
     package var output: String
+    /// The start of ``output``, in the node's own words. Log only this, because the rest may repeat a secret of the check.
+    package var cause: String
     /// The HTTP status, or the exit status of a command that failed.
     var status: Int?
+    /// The node lacked descriptors, processes, memory or local ports, so the result says nothing about the service.
+    package var couldNotStart = false
 
     package init(passed: Bool, output: String) {
-        (self.passed, self.output) = (passed, output)
+        self.passed = passed
+        self.output = output
+        self.cause = output
     }
 
-    init(passed: Bool, cause: String, quoting bytes: [UInt8] = [], status: Int? = nil) {
+    init(passed: Bool, cause: String, detail: String = "", quoting bytes: [UInt8] = [], status: Int? = nil) {
         let quote = Self.line(bytes.prefix(Self.quoteSizeMax))
-        self.init(passed: passed, output: Self.line(cause.utf8) + (quote.isEmpty ? "" : ": \(quote)"))
+        self.init(passed: passed, output: Self.line((cause + detail).utf8) + (quote.isEmpty ? "" : ": \(quote)"))
+        self.cause = Self.line(cause.utf8)
         self.status = status
     }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The steps of one exchange of the HTTP client: look up, connect, send and read, under one deadline.
 
+internal import GoferBroke
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
@@ -118,7 +119,30 @@ final class ClientExchange: @unchecked Sendable {
             self.timeoutFailure = .timedOut
             try use(channel)
         }
-        used.whenFailure { self.finish($0 as? Failure ?? .cannotConnect(Self.describe($0))) }
+        used.whenFailure { self.finish($0 as? Failure ?? Self.shortage(in: $0) ?? .cannotConnect(Self.describe($0))) }
+    }
+
+    /// One such attempt is enough, because the server may listen only on that address.
+    private static func shortage(in error: any Error) -> Failure? {
+        for attempt in (error as? NIOConnectionError)?.connectionErrors ?? [] {
+            guard let code = (attempt.error as? IOError)?.errnoCode else { continue }
+            if Shortage.isReported(by: code) { return .shortage(self.describe(attempt.error)) }
+            if code == EADDRNOTAVAIL, self.hasSourceAddress(for: attempt.target) { return .shortage("no local port is free") }
+        }
+        return nil
+    }
+
+    /// A missing source address, as with IPv6 turned off, gives the same error as a lack of ports. This test sends nothing.
+    private static func hasSourceAddress(for target: SocketAddress) -> Bool {
+        #if canImport(Glibc)
+            let type = Int32(SOCK_DGRAM.rawValue)
+        #else
+            let type = SOCK_DGRAM
+        #endif
+        let descriptor = socket(target.protocol.rawValue, type, 0)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        return connectSocket(descriptor, to: target)
     }
 
     private static func describe(_ error: any Error) -> String {
@@ -131,6 +155,10 @@ final class ClientExchange: @unchecked Sendable {
         if let error = error as? IOError { return String(cString: strerror(error.errnoCode)).lowercased() }
         return "\(error)"
     }
+}
+
+private func connectSocket(_ descriptor: Int32, to target: SocketAddress) -> Bool {
+    target.withSockAddr { address, size in connect(descriptor, address, socklen_t(size)) == 0 }
 }
 
 /// Hands the result of a lookup to NIO, which tries the addresses as RFC 8305 describes.

@@ -13,6 +13,8 @@ package struct HTTPClient: Sendable {
     package enum Failure: Error, Sendable, Equatable {
         /// No connection was made. The reason is a fragment, such as "connection refused".
         case cannotConnect(String)
+        /// This machine lacks descriptors, memory or local ports, so nothing is known about the server.
+        case shortage(String)
         /// The TLS handshake or a TLS record failed, with the reason.
         case tls(String)
         /// The connection was made, but the response did not arrive in time.
@@ -47,7 +49,9 @@ package struct HTTPClient: Sendable {
     static let clientCheckHeader = "Gofer-Client-Check"
 
     /// The one thread of all `async` calls. The first call starts it.
-    private static let sharedGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private static let sharedGroup = Mutex<MultiThreadedEventLoopGroup?>(nil)
+    /// An event loop takes three. The rest is for what other threads open meanwhile.
+    private static let loopDescriptorCount = 16
 
     let host: String
     let port: Int
@@ -113,11 +117,21 @@ package struct HTTPClient: Sendable {
         }.joined()
     }
 
+    /// Nil if the loop cannot start now. NIO would end the process then.
+    private static func sharedLoop() -> (any EventLoop)? {
+        self.sharedGroup.withLock { group in
+            if group == nil, !Shortage.lacksDescriptors(count: self.loopDescriptorCount) {
+                group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+            }
+            return group?.next()
+        }
+    }
+
     private func run<Value: Sendable>(_ start: @escaping @Sendable (ClientExchange) -> EventLoopFuture<Result<Value, Failure>>) async
         -> Result<Value, Failure>
     {
         guard !Task.isCancelled else { return .failure(.cancelled) }
-        let loop = Self.sharedGroup.next()
+        guard let loop = Self.sharedLoop() else { return .failure(.shortage("too many open files")) }
         let exchange = ClientExchange(client: self, loop: loop)
         let result = loop.flatSubmit { start(exchange) }
         return await withTaskCancellationHandler {

@@ -73,7 +73,7 @@ final class HostLookup: Sendable {
         do {
             return .success(try HostAddress.all(of: host).map(convert))
         } catch {
-            return .failure(.cannotConnect(error.reason))
+            return .failure(error.isShortage ? .shortage(error.reason) : .cannotConnect(error.reason))
         }
     }
 }
