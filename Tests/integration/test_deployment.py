@@ -163,6 +163,15 @@ class SystemdTests(GuestCase):
         self.sh("systemctl restart gofer")
         self.assert_upgraded(old)
 
+    def test_an_upgrade_keeps_a_node_that_would_not_start_again(self) -> None:
+        self.start()
+        old = self.unit("MainPID")
+        self.sh("gofer keygen --out /etc/gofer/only-for-root")
+        self.append("/etc/gofer/node.conf", "ClientTokenFile = /etc/gofer/only-for-root\n")
+        self.sh("dpkg --install today.deb 2>&1", "was not restarted")
+        self.assertEqual((self.unit("ActiveState"), self.unit("MainPID")), ("active", old))
+        self.assertIn("kill -HUP", self.unit("ExecReload"))
+
     def test_no_request_fails_during_an_upgrade_or_a_restart(self) -> None:
         self.start(WEB + RESTART_GRACE)
         self.sh("gofer wait --service web")

@@ -105,6 +105,7 @@ class ContentTests(Case):
         share = self.place.folder / "share"
         for name in ("bash-completion/completions/gofer", "zsh/site-functions/_gofer", "fish/vendor_completions.d/gofer.fish"):
             self.assertIn("cluster-config", (share / name).read_text())
+        self.assertTrue((share / "doc/gofer/systemd/gofer.service.d/clients.conf").is_file())
         titles = "\n".join(re.findall("(?m)^===== .*", (share / "doc/gofer/THIRD-PARTY-NOTICES").read_text()))
         packages = [pin["identity"] for pin in json.loads((ROOT / "Package.resolved").read_text())["pins"]]
         for name in ("Swift runtime", *packages, *(path.name for path in self.place.folder.glob("lib/**/lib*"))):

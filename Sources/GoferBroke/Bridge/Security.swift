@@ -81,6 +81,17 @@ extension SecurityOptions {
         try GoferBrokeError.check(err, info, operation)
     }
 
+    /// The problems that a node would report about the lines of its token file.
+    package func tokenWarnings() throws(GoferBrokeError) -> [String] {
+        let pool = CStringPool()
+        let options = try SecurityOptions(clientTokens: self.clientTokens).lend(from: pool, operation: "check the tokens")
+        let capacity = 2_048
+        var lines = [CChar](repeating: 0, count: capacity)
+        withExtendedLifetime(pool) { gb_bridge_token_warnings(options, &lines, capacity) }
+        let bytes = lines.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }
+        return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
+    }
+
     func checkInCore(cluster: String?, name: String?) throws(GoferBrokeError) -> SecurityStatus {
         let operation = "check the credentials"
         let pool = CStringPool()

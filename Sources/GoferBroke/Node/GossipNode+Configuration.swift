@@ -98,6 +98,12 @@ extension GossipNode {
             self.seeds ?? self.node.seeds(in: self.cluster.configuration)
         }
 
+        /// Checks the settings and reads the credentials as a starting node does. It opens no port and no data directory.
+        package func check() throws(GoferBrokeError) -> SecurityStatus {
+            let options = try self.options()
+            return try options.security.check(cluster: options.cluster, name: options.name)
+        }
+
         func options() throws(GoferBrokeError) -> NodeOptions {
             do {
                 try self.cluster.configuration.validate()

@@ -4,7 +4,6 @@
 internal import ArgumentParser
 internal import GoferBroke
 internal import GoferBrokeAgent
-internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
 /// `gofer config`
@@ -31,20 +30,37 @@ struct ConfigCommand: ParsableCommand {
                 A file with SeedServers or a Cluster block is read as a cluster configuration, and any other file as a node \
                 configuration. --document overrides this. An error is reported as FILE:LINE:COLUMN, with exit status 78.
 
+                A file may be meant for another machine, so what is merely missing here gives a warning. --command-line \
+                checks a whole node on this machine: both files, the options, the environment and the credentials.
+
                 Examples:
 
                   gofer config check cluster.conf
                   gofer config check node.conf --document node --json
+                  gofer config check --command-line node --config node.conf
                 """
         )
 
-        @Argument(help: "The file. Use - for standard input.", completion: .file()) var file: String
+        @Argument(help: "The file. Use - for standard input.", completion: .file()) var file: String?
         @Option(name: .long, help: "The kind of file: cluster or node.", completion: .list(["cluster", "node"]))
         var document: String?
         @Flag(name: .long, help: "Print results and errors as JSON.") var json = false
+        @Option(
+            name: .long,
+            parsing: .remaining,
+            help: ArgumentHelp("Instead of a file, the arguments of gofer that start the node. It must come last.", valueName: "argument")
+        )
+        var commandLine: [String] = []
 
         func run() throws {
-            let report = try ConfigurationCheck.report(file: self.file, document: self.document, environment: Environment.all)
+            let report: ConfigurationCheck
+            if let file = self.file, self.commandLine.isEmpty {
+                report = try ConfigurationCheck.report(file: file, document: self.document, environment: Environment.all)
+            } else if self.file == nil, self.document == nil, !self.commandLine.isEmpty {
+                report = try ConfigurationCheck.report(commandLine: self.commandLine, environment: Environment.all)
+            } else {
+                throw CommandFailure.usage("give either a file, or --command-line and the arguments that start the node")
+            }
             try Console.write(self.json ? ShownJSON.line(try ClientJSON.encode(report)) + "\n" : report.text)
         }
     }
@@ -139,27 +155,34 @@ struct ConfigurationCheck: Codable {
         } catch {
             throw CommandFailure(error)
         }
-        let warnings = try node.warnings + self.checkStart(with: node.configuration, file: file)
+        let warnings = try node.warnings + self.warnings(about: file) { try StartCheck.run(file: node.configuration) }
         return ConfigurationCheck(file: file, document: "node", keys: node.givenKeys, warnings: warnings)
     }
 
-    /// Makes the checks of a starting node. What flags or late credentials may still supply is only a warning.
-    private static func checkStart(with configuration: NodeConfiguration, file: String) throws(CommandFailure) -> [String] {
-        let table = ServiceTable(configuration)
-        var warnings: [String]
+    /// The same for everything that `gofer` would read with these arguments.
+    static func report(commandLine: [String], environment: [String: String]) throws(CommandFailure) -> ConfigurationCheck {
+        let arguments = NodeArguments.normalized(commandLine)
+        guard arguments.first == "node" else { throw .usage("--command-line must begin with node, as in: node --config node.conf") }
+        let command: NodeCommand
         do {
-            warnings = try table.validate()
+            command = try NodeCommand.parse(Array(arguments.dropFirst()))
         } catch {
-            guard table.configured.isEmpty else {
-                throw CommandFailure(.configuration, .configuration, "\(file.shown()): \(error.message)")
-            }
-            warnings = [error.message]
+            throw .usage("--command-line: \(NodeCommand.message(for: error))")
         }
-        do { try table.validateFiles() } catch { warnings.append("a node would not start on this machine: \(error)") }
-        do { _ = try SecurityOptions(configuration).check() } catch {
-            warnings.append("a node would not start with this file alone: \(error)")
+        let settings = try NodeSettings.load(command.flags, environment: environment)
+        let file = command.config ?? "the command line"
+        var warnings = NodeArguments.warnings(arguments) + settings.warnings
+        warnings += try self.warnings(about: file) { try StartCheck.run(settings) }
+        return ConfigurationCheck(file: file, document: "node", keys: settings.node.givenKeys, warnings: warnings)
+    }
+
+    private static func warnings(about file: String, from check: () throws -> [String]) throws(CommandFailure) -> [String] {
+        do {
+            return try check()
+        } catch {
+            let reason = (error as? ClientFailure)?.message ?? "\(error)"
+            throw CommandFailure(.configuration, .configuration, "\(file.shown()): \(reason)")
         }
-        return warnings
     }
 
     private static func kind(_ document: String?) throws(CommandFailure) -> ConfigurationDocumentKind? {

@@ -81,7 +81,7 @@ public struct SecurityOptions: Sendable, Hashable {
     /// The maximum number of those from one address or IPv6 /64: 1 to 4,096. Nil means 64.
     public var maxHandshakesPerAddress: Int?
     /// The certificate comes only from the `Internal.*FilePath` keys, which release 0.1 ignored. Such a node must keep starting.
-    var isFromFallbackKeys = false
+    package var isFromFallbackKeys = false
 
     /// Creates options. Nothing is read or checked until a node uses them, or until ``check(cluster:name:)``.
     public init(
