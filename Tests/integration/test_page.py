@@ -118,6 +118,13 @@ class PageTests(BrowserCase):
         self.assertEqual(page.texts("#services-card"), [])
         self.assertEqual(page.console(), [])
 
+    def test_tags_and_metadata_are_labelled_and_warnings_are_counted_apart(self) -> None:
+        node = self.place.found("n1", *HTTP, "--service", f"web=80 tag=a=b meta.v={SCRIPT},web=81 id=slow", "--check", "slow=ttl:1h")
+        self.assert_exit(node.ask("services", "report", "slow", "warning"), 0)
+        self.open(node)
+        self.page.expect("#service-counts", "web: 1 of 2 healthy, 1 warning")
+        self.assertEqual(self.page.texts("#instances td:last-child small"), ["Tags: a=b", f"Metadata: v={SCRIPT}"])
+
     def test_checks_drains_and_flags_are_shown_at_any_width(self):
         page = self.page
         node = self.place.found("n1", *HTTP, "--service", "web=8000,db=192.0.2.7:5432", "--check", "web=exec:true")

@@ -65,7 +65,8 @@ function reconcile(parent, wanted) {
 /** A search field with Previous and Next buttons. Returns a function that picks the rows to show. */
 export function pager(name, size, render) {
   const search = byId(`${name}-search`);
-  const [label, previous, next] = byId(`${name}-pager`).children;
+  const [label, previous, next] = [html("span", {}), html("button", {}, "Previous"), html("button", {}, "Next")];
+  byId(`${name}-pager`).append(label, previous, next);
   let page = 0;
   const turn = (to) => { page = to; render(); };
   search.addEventListener("input", () => turn(0));

@@ -46,23 +46,27 @@ const pageOfInstances = pager("instance", 10, () => renderServices());
 function renderServices() {
   byId("services-card").hidden = !cluster.instances.size;
   const counts = [...services()].map(([name, instances]) => {
-    const healthy = instances.filter(isOffered).length;
-    return { name, instances, healthy, tone: problemOfService(name, instances)?.severity ?? (healthy < instances.length ? "" : "good") };
-  }).sort((a, b) => (a.healthy > 0) - (b.healthy > 0) || (a.tone === "good") - (b.tone === "good") || byName(a.name, b.name));
-  show(byId("service-counts"), counts.slice(0, 24).map(({ name, instances, healthy, tone }) =>
-    html("span", { class: "tag", "data-key": name }, `${name}: `, html("span", { class: `toned ${tone}` }, `${healthy} of ${instances.length} healthy`))),
+    const offered = instances.filter(isOffered).length;
+    const warnings = instances.filter((i) => i.health === "warning").length;
+    const text = `${offered - warnings} of ${instances.length} healthy${warnings ? `, ${count(warnings, "warning")}` : ""}`;
+    return { name, text, offered, tone: problemOfService(name, instances)?.severity ?? (offered < instances.length ? "" : "good") };
+  }).sort((a, b) => (a.offered > 0) - (b.offered > 0) || (a.tone === "good") - (b.tone === "good") || byName(a.name, b.name));
+  show(byId("service-counts"), counts.slice(0, 24).map(({ name, text, tone }) =>
+    html("span", { class: "tag", "data-key": name }, `${name}: `, html("span", { class: `toned ${tone}` }, text))),
   counts.length > 24 && `+${counts.length - 24}`);
   const rank = ({ health }) => (health === "failing" || health === "dead" ? 0 : health === "healthy" ? 2 : 1);
   const sorted = [...cluster.instances.values()].sort((a, b) => rank(a) - rank(b) || byName(a.key, b.key));
   const addressOf = ({ address, port }) => `${address?.includes(":") ? `[${address}]` : address ?? "unknown"}:${port}`;
   const checksOf = (i) => i.checks?.map((c) => `${shorten(c.name ?? c.kind ?? c.id, 32)} check`).join(", ") ?? (isOffered(i) ? "no known check" : "");
-  const labelsOf = (i) => [i.restarting && "node restarting", i.weight && `weight ${i.weight}`, ...i.tags ?? [],
-    ...Object.entries(i.metadata ?? {}).map((pair) => pair.join("="))].filter(Boolean);
-  const textOf = (i) => [i.service, i.id, i.node, addressOf(i), i.health, checksOf(i), i.output, labelsOf(i)].join(" ");
+  const factsOf = (i) => [i.restarting && "node restarting", i.weight && `weight ${i.weight}`].filter(Boolean).join(", ");
+  const metadataOf = (i) => Object.entries(i.metadata ?? {}).map((pair) => pair.join("="));
+  const textOf = (i) => [i.service, i.id, i.node, addressOf(i), i.health, checksOf(i), i.output, factsOf(i), i.tags, metadataOf(i)].join(" ");
+  const labelled = (label, texts = []) => texts.length > 0 && html("small", { class: "muted" }, `${label}: `,
+    texts.slice(0, 8).map((text) => tag([shorten(text, 80)])), texts.length > 8 && `+${texts.length - 8}`);
   const note = (text) => text && html("small", { class: "muted" }, shorten(text, 200));
   show(byId("instances"), pageOfInstances(sorted, textOf).map((i) => html("tr", { "data-key": i.key, class: i.checks ? "" : "unchecked" },
-    [[i.service, note(i.id)], memberButton(i.node), addressOf(i), [badge(i.health), note(checksOf(i))],
-      [i.output && html("code", {}, i.output), note(labelsOf(i).join(", "))]].map((cell) => html("td", {}, cell)))));
+    [[i.service, note(i.id)], memberButton(i.node), [addressOf(i), note(factsOf(i))], [badge(i.health), note(checksOf(i))],
+      [i.output && html("code", {}, i.output), labelled("Tags", i.tags), labelled("Metadata", metadataOf(i))]].map((cell) => html("td", {}, cell)))));
 }
 
 const versionOf = (name) => infoOf(name)?.version ?? cluster.versions.get(name) ?? "–";
