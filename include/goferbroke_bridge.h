@@ -40,6 +40,9 @@ typedef void gb_bridge_job(void *user);
  * needs a caller that awaits it. Errors: GB_ECLOSED, GB_ENOMEM; the job then never runs. */
 gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
 
+/* As gb_node_serve with `false`, but it does not wait. Errors: GB_EFULL, GB_ENOMEM. */
+gb_err gb_bridge_stop_serving(gb_node *node, gb_slice topic);
+
 /* As gb_engine_use_config_file and gb_engine_set_config. They wait for the loop, and
  * gb_node_read_config has the change on return. Further errors: GB_ECLOSED, GB_EBUSY, GB_EFULL. */
 gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count);
@@ -203,6 +206,13 @@ gb_err gb_bridge_https_receive(struct gb_tls_session *session, gb_slice bytes, g
 gb_err gb_bridge_https_send(struct gb_tls_session *session, gb_slice plain, gb_out *wire);
 /* Appends close_notify to `wire`, unless the session has failed or has already sent it. */
 void gb_bridge_https_shutdown(struct gb_tls_session *session, gb_out *wire);
+
+/* A client with full access and this name in its HELLO may exceed the node's limit on clients. */
+#define GB_BRIDGE_OPERATOR_NAME "gofer"
+/* As gb_client_open_secure, with a name for the HELLO, which may be empty. */
+gb_err gb_bridge_open_client(const char *door, const char *name,
+                             const gb_security_options *security, uint64_t timeout_us,
+                             gb_client **out, gb_err_info *info);
 
 /* Sends `count` requests in one write, with ids from `first_id` up. `payloads` holds them back to
  * back, and `sizes` their sizes in bytes. Errors: as gb_client_send. */

@@ -87,6 +87,7 @@ static const struct {
     {"NetworkType", NULL},
     {"ClientPort", NULL},
     {"ClientSocket", NULL},
+    {"MaxClients", NULL},
     {"LogLevel", NULL},
     {"Handlers", NULL},
     {"HandlerTimeout", NULL},

@@ -81,7 +81,7 @@ static gb_err client_read(gb_client *client, uint64_t deadline, gb_frame *out)
 /* ---- Handshake
  * ----------------------------------------------------------------------------------- */
 
-static gb_err client_hello(gb_client *client, gb_slice token, uint64_t deadline)
+static gb_err client_hello(gb_client *client, const char *name, gb_slice token, uint64_t deadline)
 {
     uint64_t instance = 0;
     (void)uv_random(NULL, NULL, &instance, sizeof instance, 0, NULL);
@@ -92,6 +92,7 @@ static gb_err client_hello(gb_client *client, gb_slice token, uint64_t deadline)
         .features = GB_FEATURES_OURS,
         .role = GB_ROLE_CLIENT,
         .cluster = gb_slice_make(NULL, 0), /* whoever answers at this door */
+        .name = gb_slice_from_str(name),
         .instance = instance,
     };
     gb_err err = gb_hello_encode(&client->out, GB_FRAME_HELLO, 0, &hello);
@@ -133,8 +134,8 @@ static gb_err client_refused(const gb_frame *frame, gb_err_info *info)
 }
 
 /* `security` may be NULL. */
-static gb_err client_handshake(gb_client *client, gb_security *security, uint64_t deadline,
-                               gb_err_info *info)
+static gb_err client_handshake(gb_client *client, const char *name, gb_security *security,
+                               uint64_t deadline, gb_err_info *info)
 {
     gb_err err = gb_parser_open(client->allocator, GB_FRAME_PAYLOAD_MAX, &client->parser);
     if (err == GB_OK && security != NULL &&
@@ -143,7 +144,7 @@ static gb_err client_handshake(gb_client *client, gb_security *security, uint64_
     }
     gb_slice token = security == NULL ? gb_slice_make(NULL, 0) : gb_security_first_token(security);
     if (err == GB_OK) {
-        err = client_hello(client, token, deadline);
+        err = client_hello(client, name, token, deadline);
     }
     gb_frame frame;
     if (err == GB_OK) {
@@ -176,6 +177,13 @@ gb_err gb_client_open(const char *door, uint64_t timeout_us, gb_client **out, gb
 gb_err gb_client_open_secure(const char *door, const gb_security_options *security,
                              uint64_t timeout_us, gb_client **out, gb_err_info *info)
 {
+    return gb_bridge_open_client(door, "", security, timeout_us, out, info);
+}
+
+gb_err gb_bridge_open_client(const char *door, const char *name,
+                             const gb_security_options *security, uint64_t timeout_us,
+                             gb_client **out, gb_err_info *info)
+{
     gb_err_info own_info;
     info = info == NULL ? &own_info : info;
     gb_err_info_clear(info);
@@ -203,7 +211,7 @@ gb_err gb_client_open_secure(const char *door, const gb_security_options *securi
         err = gb_socket_connect(door, deadline, &client->stream.fd, info);
     }
     if (err == GB_OK) {
-        err = client_handshake(client, credentials, deadline, info);
+        err = client_handshake(client, name, credentials, deadline, info);
         if (err != GB_OK) {
             gb_err_info_wrap(info, "connect to %.150s", door);
         }

@@ -196,6 +196,12 @@ void gb_engine_set_authorizer(gb_engine *e, gb_authorizer authorize, void *user)
     e->authorizer.user = user;
 }
 
+void gb_engine_set_client_limits(gb_engine *e, uint32_t count_max, uint32_t handshake_count_max)
+{
+    e->client_count_max = count_max;
+    e->client_handshake_count_max = handshake_count_max;
+}
+
 void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
 {
     gb_engine_settings before = e->settings;

@@ -12,6 +12,10 @@
 /* Without an authorizer, every peer is accepted. */
 void gb_engine_set_authorizer(gb_engine *engine, gb_authorizer authorize, void *user);
 
+/* By default the engine admits a quarter of `link_count_max` clients, and greets 64 at a time. */
+void gb_engine_set_client_limits(gb_engine *engine, uint32_t count_max,
+                                 uint32_t handshake_count_max);
+
 /* Refuses members whose widest advertised scope is not this GB_SCOPE_…. 0 accepts all. */
 void gb_engine_set_strict_scope(gb_engine *engine, uint32_t scope);
 

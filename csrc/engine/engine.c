@@ -101,6 +101,14 @@ void engine_settle(gb_engine *e)
             link_close(e, link, link->doom_cause);
         }
     }
+    /* A doomed client has been touched, so idle ones cost nothing here. */
+    GB_LIST_EACH(node, &e->table.touched)
+    {
+        gb_link *link = GB_CONTAINER_OF(node, gb_link, touched);
+        if (link->is_doomed && link->is_counted) {
+            link_close(e, link, link->doom_cause);
+        }
+    }
 }
 
 static gb_err options_check(const gb_engine_options *o, gb_err_info *info)
@@ -213,6 +221,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->now = now;
     gb_rng_init(&e->rng, options->seed);
     gb_list_init(&e->table.links);
+    gb_list_init(&e->table.clients);
     gb_list_init(&e->table.touched);
     e->i_have_at = GB_NO_TIME;
     e->stall_at = GB_NO_TIME;
@@ -232,6 +241,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
     e->link_count_max = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
+    e->client_count_max = e->link_count_max / 4;
+    e->client_handshake_count_max = GB_HANDSHAKES_MAX / 4;
     e->settings = options->settings;
     engine_fill_settings(&e->settings);
     flow_init(e);
@@ -291,6 +302,10 @@ void gb_engine_close(gb_engine *e)
         messaging_deinit(e);
     }
     ENGINE_EACH_LINK(e, link)
+    {
+        link_free(e, link);
+    }
+    ENGINE_EACH_CLIENT(e, link)
     {
         link_free(e, link);
     }

@@ -57,6 +57,10 @@ void gb_engine_read_stats(const gb_engine *e, gb_engine_stats *out)
         out->queued_bytes += link->queued;
         out->links_open += link_is_member(link) ? 1 : 0;
     }
+    ENGINE_EACH_CLIENT(e, link)
+    {
+        out->queued_bytes += link->queued;
+    }
     out->members_alive = e->members.member_counts[GB_STATUS_ALIVE];
     out->members_suspect = e->members.member_counts[GB_STATUS_SUSPECT];
     out->members_dead = e->members.member_counts[GB_STATUS_DEAD];
@@ -192,18 +196,35 @@ static void check_link(const gb_engine *e, const gb_link *link)
     check_indexes(e, link);
 }
 
+static void check_link_lists(const gb_engine *e)
+{
+    uint32_t count = 0;
+    ENGINE_EACH_LINK(e, link)
+    {
+        GB_ASSERT(!link->is_counted && link_find(e, link->id) == link);
+        count++;
+    }
+    ENGINE_EACH_CLIENT(e, link)
+    {
+        GB_ASSERT(link->role == GB_ROLE_CLIENT && link_find(e, link->id) == link);
+        count++;
+    }
+    GB_ASSERT(count == e->table.link_count);
+    GB_ASSERT(link_count_without_clients(e) <= e->link_count_max);
+}
+
 void gb_engine_check(const gb_engine *e)
 {
     gb_map_check(e->map);
     gb_values_check(e);
     gb_catalog_check(e);
-    uint32_t links = 0;
+    check_link_lists(e);
+    uint32_t client_links = 0;
     uint32_t clients = 0;
     uint32_t dials = 0;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        const gb_link *link = link_of(node);
-        links++;
+    for (uint32_t i = 0; i < e->table.link_count; i++) {
+        const gb_link *link = e->table.link_index[i].link;
+        client_links += link->role == GB_ROLE_CLIENT ? 1 : 0;
         clients += link->role == GB_ROLE_CLIENT && link->is_counted ? 1 : 0;
         dials += link->state == LINK_DIALLING ? 1 : 0;
         GB_ASSERT(link->id <= e->table.link_no);
@@ -222,7 +243,7 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(link->pull.pull_count == 0 || e->stall_at != GB_NO_TIME);
     }
     ring_check(e);
-    GB_ASSERT(links == e->table.link_count && links <= e->link_count_max);
+    GB_ASSERT(client_links == e->table.client_link_count);
     GB_ASSERT(clients == e->table.client_count);
     GB_ASSERT(dials == e->table.dial_count);
     uint32_t departed = 0;

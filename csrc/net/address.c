@@ -23,6 +23,8 @@
 #include <uv.h>
 
 #define LISTEN_BACKLOG 511
+/* Unlike TCP, a Unix socket with a full backlog fails a connect that does not block. */
+#define UNIX_LISTEN_BACKLOG 4096
 
 gb_err gb_err_from_errno(int code)
 {
@@ -350,7 +352,7 @@ gb_err gb_listen_unix(const char *path, int *out, uint64_t *device, uint64_t *in
         /* Nobody can connect before listen, so the mode stands in time, whatever the umask. */
         if (bind(fd, (const struct sockaddr *)&address, sizeof address) != 0) {
             code = errno;
-        } else if (chmod(path, S_IRUSR | S_IWUSR) != 0 || listen(fd, LISTEN_BACKLOG) != 0) {
+        } else if (chmod(path, S_IRUSR | S_IWUSR) != 0 || listen(fd, UNIX_LISTEN_BACKLOG) != 0) {
             code = errno;
             (void)unlink(path);
         }

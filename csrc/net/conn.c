@@ -59,6 +59,11 @@ void gb_conn_set_init(gb_conn_set *set, gb_loop *loop, const gb_conn_owner *owne
     gb_hash_map_init(&set->links, set->allocator, conn_is, NULL);
 }
 
+uint32_t gb_conn_set_load(const gb_conn_set *set)
+{
+    return set->conn_count - set->unauthenticated_count - set->admitted_client_count;
+}
+
 void gb_conn_set_deinit(gb_conn_set *set)
 {
     gb_hash_map_deinit(&set->links);
@@ -77,6 +82,10 @@ static _Atomic uint32_t *conn_link_counter(const gb_conn *conn)
 
 void gb_conn_authorized(gb_conn *conn, bool is_member_link)
 {
+    if (conn->role == GB_ROLE_CLIENT) {
+        GB_ASSERT(!conn->is_authorized && conn->state == GB_CONN_OPEN);
+        conn->set->admitted_client_count++;
+    }
     conn->is_authorized = true;
     conn->is_member_link = is_member_link;
     (void)atomic_fetch_add(conn_link_counter(conn), is_member_link ? 1 : 0);
@@ -160,6 +169,7 @@ void gb_conn_abort(gb_conn *conn)
     conn_forget_link(conn);
     conn->state = GB_CONN_CLOSED;
     conn->set->client_conn_count -= conn->role == GB_ROLE_CLIENT ? 1 : 0;
+    conn->set->admitted_client_count -= conn->role == GB_ROLE_CLIENT && conn->is_authorized ? 1 : 0;
     gb_timer_close(&conn->timer);
     gb_list_remove(&conn->writing);
     gb_list_remove(&conn->resuming);
@@ -288,7 +298,7 @@ void gb_conn_finish(gb_conn *conn)
     }
     /* Those that drain are none of the engine's any more, so they have a bound of their own. */
     if (conn->state != GB_CONN_OPEN || !conn->has_output ||
-        set->conn_count - set->unauthenticated_count > 2 * GB_LINKS_MAX) {
+        gb_conn_set_load(set) > 2 * GB_LINKS_MAX) {
         gb_conn_abort(conn);
         return;
     }

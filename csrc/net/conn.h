@@ -62,9 +62,10 @@ typedef struct gb_conn_set {
     gb_list writing;
     gb_hash_map links; /* link number -> gb_conn */
     uint32_t conn_count;
-    uint32_t client_conn_count; /* without those that are closed */
-    gb_security *security;      /* in force; the owner sets it before the first connection */
-    gb_list unauthenticated[2]; /* guards on the gossip port and on the client port */
+    uint32_t client_conn_count;     /* without those that are closed */
+    uint32_t admitted_client_count; /* those of them whose HELLO was accepted */
+    gb_security *security;          /* in force; the owner sets it before the first connection */
+    gb_list unauthenticated[2];     /* guards on the gossip port and on the client port */
     uint32_t unauthenticated_count;
     uint32_t racing_count; /* sockets of race.c */
     /* any thread */
@@ -130,6 +131,9 @@ typedef struct gb_conn {
 void gb_conn_set_init(gb_conn_set *set, gb_loop *loop, const gb_conn_owner *owner, void *user);
 /* Any thread, after the last connection was freed. */
 void gb_conn_set_deinit(gb_conn_set *set);
+
+/* The connections without admitted clients and unauthenticated guards, which have other bounds. */
+uint32_t gb_conn_set_load(const gb_conn_set *set);
 
 /* A listener has accepted `fd` (taken, also on failure) from `peer`. */
 void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct sockaddr_storage *peer);

@@ -13,23 +13,32 @@ static uint32_t client_limit(const gb_node *node)
     return share < node->client_count_max ? share : node->client_count_max;
 }
 
-/* Whoever is turned away sees a reset: the host is told why, once until somebody is let in. */
-static void listener_say_crowded(gb_node *node, gb_listener *listener)
+/* The places beyond the limit that only operators may take. */
+static uint32_t spare_places(const gb_listener *listener)
 {
-    if (listener->is_crowded) {
-        return;
+    uint32_t spare = 2 + gb_fd_share() / 16;
+    spare = spare < GB_CLIENTS_SPARE_MAX ? spare : GB_CLIENTS_SPARE_MAX;
+    return listener->is_local ? spare : spare / 2;
+}
+
+static void describe_client_limit(const gb_node *node, char *text, size_t capacity)
+{
+    uint32_t limit = client_limit(node);
+    (void)snprintf(
+        text, capacity,
+        "client connection limit reached (%u); refusing new clients; raise %s to allow more",
+        (unsigned)limit,
+        limit < node->client_count_max ? "the node's file descriptor limit (ulimit -n)"
+                                       : "the node's MaxClients");
+}
+
+/* The host gets one report until the listener admits a connection again. */
+static void report_crowded(gb_node *node, gb_listener *listener, const char *text)
+{
+    if (!listener->is_crowded) {
+        listener->is_crowded = true;
+        gb_node_notify_limit(node, GB_EFULL, text);
     }
-    listener->is_crowded = true;
-    bool is_client = listener->role == GB_ROLE_CLIENT;
-    uint32_t limit = is_client ? client_limit(node) : 2 * GB_LINKS_MAX;
-    char text[160];
-    (void)snprintf(text, sizeof text, "%s connection limit reached (%u); refusing new %s%s",
-                   is_client ? "client" : "member", (unsigned)limit,
-                   is_client ? "clients" : "connections",
-                   is_client && limit < node->client_count_max
-                       ? "; raise the file descriptor limit (ulimit -n) to allow more"
-                       : "");
-    gb_node_notify_limit(node, GB_EFULL, text);
 }
 
 /* Nobody keeps a client's place by saying nothing: of those that have connected and were never
@@ -93,28 +102,65 @@ static void limit_unauthenticated(const gb_node *node)
     }
 }
 
-static bool listener_has_room(const gb_node *node, const gb_listener *listener)
+static bool may_accept_member(gb_node *node, gb_listener *listener)
 {
-    if (listener->role != GB_ROLE_CLIENT) {
-        limit_unauthenticated(node);
-        return node->net.conn_count - node->net.unauthenticated_count < 2 * GB_LINKS_MAX;
+    limit_unauthenticated(node);
+    if (gb_conn_set_load(&node->net) < 2 * GB_LINKS_MAX) {
+        listener->is_crowded = false;
+        return true;
     }
-    if (gb_event_queue_is_crowded(&node->events)) {
-        return false;
+    char text[96];
+    (void)snprintf(text, sizeof text,
+                   "member connection limit reached (%d); refusing new connections",
+                   2 * GB_LINKS_MAX);
+    report_crowded(node, listener, text);
+    return false;
+}
+
+/* A full node still accepts: only HELLO shows an operator, and only REJECT can give a reason. */
+static bool may_accept_client(gb_node *node, gb_listener *listener)
+{
+    uint32_t wanted = node->net.admitted_client_count + GB_CLIENTS_PENDING_MAX;
+    uint32_t share = gb_fd_share();
+    uint32_t most = (wanted < share ? wanted : share) + 2 * spare_places(listener);
+    if (node->net.client_conn_count < most || listener_oust_silent(node, listener)) {
+        return true;
     }
-    uint32_t limit = client_limit(node);
-    return node->net.client_conn_count + listener_reserved(node, listener, limit) < limit ||
-           listener_oust_silent(node, listener);
+    char text[GB_ERROR_TEXT_MAX + 1];
+    describe_client_limit(node, text, sizeof text);
+    report_crowded(node, listener, text);
+    return false;
 }
 
 static bool may_accept(void *user, gb_listener *listener)
 {
-    if (!listener_has_room(user, listener)) {
-        listener_say_crowded(user, listener);
-        return false;
+    return listener->role == GB_ROLE_CLIENT ? may_accept_client(user, listener)
+                                            : may_accept_member(user, listener);
+}
+
+gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, bool is_operator, gb_ruling *out)
+{
+    GB_ASSERT(conn->role == GB_ROLE_CLIENT);
+    gb_listener *listener =
+        conn->uv.handle.type == UV_TCP ? &node->client_door : &node->socket_door;
+    if (gb_event_queue_is_crowded(&node->events)) {
+        (void)snprintf(out->text, sizeof out->text,
+                       "the node's event queue is full; refusing new clients");
+        report_crowded(node, listener, out->text);
+        return GB_EREJECTED_FULL;
     }
-    listener->is_crowded = false;
-    return true;
+    uint32_t count = node->net.admitted_client_count;
+    uint32_t limit = client_limit(node);
+    if (count + listener_reserved(node, listener, limit) < limit) {
+        listener->is_crowded = false;
+        return GB_OK;
+    }
+    if (is_operator && count < limit + spare_places(listener)) {
+        return GB_OK;
+    }
+    describe_client_limit(node, out->text, sizeof out->text);
+    report_crowded(node, listener, out->text);
+    return GB_EREJECTED_FULL;
 }
 
 static void on_problem(void *user, gb_err code, const char *text)

@@ -6,6 +6,7 @@
 
 #include "engine/driver.h"
 #include "net/guard.h"
+#include "node/admission.h"
 #include "node/security.h"
 #include "platform/alloc.h"
 #include "runtime/loop/os.h"
@@ -263,6 +264,14 @@ static gb_err authorize(void *user, const gb_greeting *claim, gb_ruling *out)
         }
         gb_guard_authenticated(guard);
     }
+    if (conn->role == GB_ROLE_CLIENT) {
+        bool is_operator = access == GB_ACCESS_READ_WRITE &&
+                           gb_slice_equal(claim->name, gb_slice_from_str(GB_BRIDGE_OPERATOR_NAME));
+        err = gb_node_admit_client(node, conn, is_operator, out);
+        if (err != GB_OK) {
+            return err;
+        }
+    }
     gb_conn_authorized(conn, claim->role == GB_ROLE_MEMBER && conn->role == GB_ROLE_MEMBER);
     return GB_OK;
 }
@@ -270,6 +279,9 @@ static gb_err authorize(void *user, const gb_greeting *claim, gb_ruling *out)
 void gb_node_install_authorizer(gb_node *node)
 {
     gb_engine_set_authorizer(node->engine, authorize, node);
+    /* The limits of admission.c are reached first. */
+    gb_engine_set_client_limits(node->engine, node->client_count_max + GB_CLIENTS_SPARE_MAX,
+                                2 * GB_CLIENTS_PENDING_MAX);
 }
 
 gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure)

@@ -170,6 +170,17 @@ gb_err gb_node_serve(gb_node *node, gb_slice topic, bool is_served)
     return gb_command_run(node, change_topic, &(topic_change){topic, is_served});
 }
 
+gb_err gb_bridge_stop_serving(gb_node *node, gb_slice topic)
+{
+    gb_command *command = gb_command_make(node, GB_COMMAND_STOP_SERVING, topic.len);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    uint8_t *at = (uint8_t *)command->bytes;
+    command->as.name = gb_command_copy(&at, topic);
+    return gb_command_post(node, command);
+}
+
 gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload)
 {
     if (code != GB_OK && code != GB_EHANDLER && code != GB_ENO_HANDLER && code != GB_EOVERLOADED &&

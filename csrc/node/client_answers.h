@@ -5,8 +5,13 @@
 
 #include "node/node.h"
 
+void gb_node_init_clients(gb_node *node);
+void gb_node_deinit_clients(gb_node *node);
+/* Any thread. Counts `size` bytes as queued for a client. Errors: GB_EFULL, GB_ECLOSED. */
+gb_err gb_node_reserve_answer(gb_node *node, uint64_t link, size_t size, size_t limit);
+
 /* Loop thread. Gives a client a slot, so that any thread can answer it. Returns
- * NULL if none is free. */
+ * NULL if there is no memory. */
 gb_client_slot *gb_node_learn_client(gb_node *node, uint64_t link);
 void gb_node_forget_client(gb_node *node, uint64_t link);
 /* Takes `command`. It is sent after the answers that wait for the same client. */

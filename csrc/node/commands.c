@@ -255,27 +255,6 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
 /* ---- Clients
  * ------------------------------------------------------------------------------------- */
 
-/* Count `size` bytes as queued for the client of `link`. */
-static gb_err client_reserve(gb_node *node, uint64_t link, size_t size, size_t limit,
-                             uint32_t *slot)
-{
-    for (uint32_t i = 0; i < node->client_count_max && link != 0; i++) {
-        gb_client_slot *at = &node->clients[i];
-        if (atomic_load(&at->link) != link) {
-            continue;
-        }
-        size_t before = atomic_fetch_add(&at->queued, size);
-        /* One answer always fits, however large. */
-        if (before > 0 && before + size > limit) {
-            (void)atomic_fetch_sub(&at->queued, size);
-            return GB_EFULL;
-        }
-        *slot = i;
-        return GB_OK;
-    }
-    return GB_ECLOSED;
-}
-
 gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
                            gb_slice payload)
 {
@@ -296,8 +275,7 @@ gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uin
     size_t limit =
         frame_type == GB_FRAME_CLIENT_ITEM ? GB_CLIENT_STREAM_BACKLOG_MAX : GB_CLIENT_BACKLOG_MAX;
     /* An empty answer costs memory too. */
-    gb_err err =
-        client_reserve(node, link, sizeof *command + payload.len, limit, &command->as.send.slot);
+    gb_err err = gb_node_reserve_answer(node, link, sizeof *command + payload.len, limit);
     if (err != GB_OK) {
         gb_free(node->allocator, command);
         return err;

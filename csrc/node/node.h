@@ -43,6 +43,7 @@ typedef enum gb_command_kind {
     GB_COMMAND_CALL, /* `bytes` begins with its gb_call */
     GB_COMMAND_CANCEL,
     GB_COMMAND_ANSWER,
+    GB_COMMAND_STOP_SERVING,
     GB_COMMAND_RUN,
     GB_COMMAND_JOB,
     GB_COMMAND_DROP_LINK, /* test_hooks.h */
@@ -64,7 +65,7 @@ typedef struct gb_command {
     struct gb_command *next;
     gb_command_kind kind;
     union {
-        gb_slice name; /* GB_COMMAND_FORGET */
+        gb_slice name; /* GB_COMMAND_FORGET, GB_COMMAND_STOP_SERVING */
         gb_action act;
         gb_engine_settings settings;
         struct {
@@ -74,7 +75,6 @@ typedef struct gb_command {
         } seeds;
         struct {
             uint64_t link;
-            uint32_t slot;
             uint32_t request_id;
             uint8_t frame_type;
             gb_slice payload;
@@ -108,12 +108,20 @@ typedef struct gb_command_list {
 
 /* A client that is connected: what threads need to know to answer it without the loop. */
 typedef struct gb_client_slot {
-    _Atomic uint64_t link; /* 0: free */
+    uint64_t link;
     _Atomic size_t queued; /* bytes posted and not yet taken by the engine */
     /* the loop's thread alone */
+    gb_list_node stalled;        /* in gb_client_table.stalled while `waiting` is not empty */
     gb_command_list waiting;     /* answers since its link was full */
     uint64_t queued_event_count; /* its requests and cancellations that went to the host's queue */
 } gb_client_slot;
+
+typedef struct gb_client_table {
+    /* The loop holds it to change `slots`, and other threads while they use a slot. */
+    pthread_mutex_t mutex;
+    gb_hash_map slots; /* link -> gb_client_slot */
+    gb_list stalled;   /* the loop's thread */
+} gb_client_table;
 
 typedef struct gb_node_hook {
     _Atomic(gb_bridge_hook *) serve;
@@ -271,7 +279,7 @@ struct gb_node {
     gb_engine_stats stats;
     gb_network_status network_status; /* also under `stats_mutex` */
     gb_cluster_ids cluster_ids;       /* also under `stats_mutex` */
-    gb_client_slot *clients;          /* client_count_max of them */
+    gb_client_table clients;
     gb_sync_state sync;
     gb_node_calls calls;
     gb_health health;
@@ -300,8 +308,7 @@ struct gb_node {
     gb_listener client_door;
     gb_listener socket_door;
     gb_timer timer;
-    gb_command_list taken;  /* commands being carried out */
-    uint32_t waiting_count; /* answers that wait, of all clients */
+    gb_command_list taken; /* commands being carried out */
     bool is_in_job;
     bool is_members_dirty;
     /* gb_node_watch found values whose owner is not a member yet. Atomic, so tests can set it. */

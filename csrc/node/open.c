@@ -7,6 +7,7 @@
 #include "net/address.h"
 #include "net/conn.h"
 #include "node/addresses.h"
+#include "node/client_answers.h"
 #include "node/conn_owner.h"
 #include "node/detection.h"
 #include "node/inspection.h"
@@ -35,7 +36,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#define CLIENTS_DEFAULT 256
 #define EVENTS_DEFAULT 65536
 
 /* ---- Shells: the memory of nodes
@@ -102,14 +102,8 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
     node->client_door.fd = -1;
     node->socket_door.fd = -1;
     node->socket_next = -1;
-    bool has_clients = options->client_listen.host != NULL || options->client_socket != NULL;
-    node->client_count_max = !has_clients                     ? 1
-                             : options->client_count_max == 0 ? CLIENTS_DEFAULT
-                                                              : options->client_count_max;
-    /* As many as the engine takes. */
-    uint32_t links = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
-    uint32_t most = links < 4 ? 1 : links / 4;
-    node->client_count_max = node->client_count_max < most ? node->client_count_max : most;
+    node->client_count_max =
+        options->client_count_max == 0 ? GB_CLIENTS_DEFAULT : options->client_count_max;
     node->retry_at = UINT64_MAX;
     node->config_at = UINT64_MAX;
     node->reclaim_at = UINT64_MAX;
@@ -141,6 +135,7 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
         gb_event_queue_deinit(&node->events);
         return err;
     }
+    gb_node_init_clients(node);
     gb_health_init(&node->health, node->allocator);
     gb_problems_init(&node->problems, node->allocator);
     (void)pthread_mutex_init(&node->command_mutex, NULL);
@@ -195,9 +190,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_node_free_joins(node);
     gb_free(node->allocator, node->seed_files);
     free_commands(node, &node->calls.receipts);
-    for (uint32_t i = 0; node->clients != NULL && i < node->client_count_max; i++) {
-        free_commands(node, &node->clients[i].waiting);
-    }
+    gb_node_deinit_clients(node);
     gb_conn_set_deinit(&node->net);
     gb_problems_deinit(&node->problems);
     (void)pthread_mutex_destroy(&node->command_mutex);
@@ -209,7 +202,6 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     if (node->socket_next >= 0) {
         (void)gb_fd_close(node->socket_next);
     }
-    gb_free(node->allocator, node->clients);
     gb_free(node->allocator, node->name);
     gb_free(node->allocator, node->cluster);
     gb_free(node->allocator, node->listen_host);
@@ -275,10 +267,6 @@ static gb_err node_copy_texts(gb_node *node, const gb_node_options *options)
     node->name = gb_alloc_copy(a, options->name, node->name_size);
     node->cluster = gb_alloc_copy(a, options->cluster, node->cluster_size);
     node->listen_host = gb_alloc_copy(a, host, strlen(host));
-    node->clients = gb_alloc_zeroed(a, node->client_count_max * sizeof *node->clients);
-    for (uint32_t i = 0; node->clients != NULL && i < node->client_count_max; i++) {
-        gb_command_list_init(&node->clients[i].waiting);
-    }
     if (options->client_socket != NULL) {
         node->socket_path = copy_absolute(a, options->client_socket);
     }
@@ -286,7 +274,7 @@ static gb_err node_copy_texts(gb_node *node, const gb_node_options *options)
         node->metrics.data_directory = copy_absolute(a, options->data_directory);
     }
     bool is_whole = node->name != NULL && node->cluster != NULL && node->listen_host != NULL &&
-                    node->clients != NULL &&
+
                     (options->data_directory == NULL || node->metrics.data_directory != NULL) &&
                     (options->client_socket == NULL || node->socket_path != NULL);
     return is_whole ? GB_OK : GB_ENOMEM;

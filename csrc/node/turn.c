@@ -183,6 +183,10 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
     case GB_COMMAND_ANSWER:
         gb_node_run_answer(node, command, now);
         break;
+    case GB_COMMAND_STOP_SERVING:
+        /* It fails only if the topic cannot have been served. */
+        (void)gb_engine_serve(node->engine, command->as.name, false);
+        break;
     case GB_COMMAND_JOB:
         node->is_in_job = true;
         command->as.job.run(command->as.job.user);
@@ -312,8 +316,7 @@ void gb_node_process(gb_loop_task *task)
     }
     gb_node_apply_security(node);
     bool has_more = node_run_commands(node, now);
-    /* A job may have given the engine a later time. */
-    has_more = gb_node_apply_pending(node, gb_now()) || has_more;
+    has_more = gb_node_apply_pending(node, now) || has_more;
     gb_node_mark_dirty(node);
     if (has_more) {
         gb_loop_post(node->loop, &node->task);

@@ -81,15 +81,24 @@
 /* Nodes on one loop: simulations and tests put hundreds there. */
 #define GB_NODES_PER_LOOP_MAX 4096
 
-/* Clients (command-line tools, applications) on one node's client doors. */
-#define GB_CLIENTS_MAX 256
+/* Clients (command-line tools, applications) on one node's client listeners. The default gives each
+ * of 1,000 workers four connections. */
+#define GB_CLIENTS_DEFAULT 4096
+#define GB_CLIENTS_MAX 65536
 
-/* Requests of one client without an answer, more than a host refuses at its own pace: a client that
- * has more out does not read what it is told, and its link ends. */
-#define GB_CLIENT_REQUESTS_MAX 1024
+/* Connections beyond that limit for operators on the Unix socket. The client port has half. */
+#define GB_CLIENTS_SPARE_MAX 32
 
-/* Places among them that only the Unix socket may take: who is on the machine itself must get in
- * however many remote clients stay connected. One where there are not twice as many. */
+/* Client connections that wait for WELCOME or have got REJECT. All workers of a machine connect at
+ * once when their node restarts. */
+#define GB_CLIENTS_PENDING_MAX 512
+
+/* Requests of one client without an answer. It is well above the sum of ClientDoor's limits, which
+ * answer `busy`. A client that has more does not read its answers, and its link ends. */
+#define GB_CLIENT_REQUESTS_MAX 2048
+
+/* Places among the clients that only the Unix socket may take: who is on the machine itself must
+ * get in however many remote clients stay connected. One where there are not twice as many. */
 #define GB_CLIENTS_LOCAL_MIN 16
 
 /* --- What waits --- */

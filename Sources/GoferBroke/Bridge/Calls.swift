@@ -240,9 +240,13 @@ extension NodeHandle {
         _ = self.withCore { gb_node_cancel($0, id) }
     }
 
-    /// Waits for the loop.
+    /// Waits for the loop only to begin serving.
     func serve(_ topic: String, isServed: Bool) throws(GoferBrokeError) {
-        let err = self.withCore { node in topic.slice.withUnsafeBufferPointer { gb_node_serve(node, gb_slice($0), isServed) } }
+        let err = self.withCore { node in
+            topic.slice.withUnsafeBufferPointer {
+                isServed ? gb_node_serve(node, gb_slice($0), true) : gb_bridge_stop_serving(node, gb_slice($0))
+            }
+        }
         guard let err else { throw .closed("serve \(topic)") }
         try GoferBrokeError.check(err, "serve \(topic)")
     }

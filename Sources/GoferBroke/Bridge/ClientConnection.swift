@@ -44,11 +44,13 @@ package final class ClientConnection {
     ///   - timeout: How long that may take.
     ///   - security: The credentials for a client port. A socket needs none and ignores them.
     ///   - heartbeat: Sends PING whenever the connection waits, and ends a wait that has no timeout.
+    ///   - isOperator: Asks for one of the places that a node keeps beyond `MaxClients`.
     package init(
         door: String,
         timeout: Duration,
         security: SecurityOptions = SecurityOptions(),
-        heartbeat: ClientHeartbeat = ClientHeartbeat(interval: ClientHeartbeat.defaultInterval)
+        heartbeat: ClientHeartbeat = ClientHeartbeat(interval: ClientHeartbeat.defaultInterval),
+        isOperator: Bool = false
     ) throws(GoferBrokeError) {
         guard !door.utf8.contains(0) else {
             throw GoferBrokeError(code: .invalidArgument, operation: "connect", reason: "the address contains a NUL byte")
@@ -57,7 +59,8 @@ package final class ClientConnection {
         var info = gb_err_info()
         let pool = CStringPool()
         let options = security == SecurityOptions() ? nil : try security.lend(from: pool, operation: "connect to \(door)")
-        let err = withExtendedLifetime(pool) { gb_client_open_secure(door, options, timeout.clampedMicroseconds, &client, &info) }
+        let name = isOperator ? GB_BRIDGE_OPERATOR_NAME : ""
+        let err = withExtendedLifetime(pool) { gb_bridge_open_client(door, name, options, timeout.clampedMicroseconds, &client, &info) }
         do {
             try GoferBrokeError.check(err, info, "")
         } catch {

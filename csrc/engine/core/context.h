@@ -151,7 +151,9 @@ struct gb_engine {
     bool reports_restart_alone; /* without GB_CHANGE_UPDATED after it */
     uint64_t features;          /* GB_FEATURE_… that this node offers */
     _Atomic uint64_t watched;   /* gb_watch_bit of what GB_EVENT_DELTA is told of; any thread */
-    uint32_t link_count_max;
+    uint32_t link_count_max;    /* without the links of clients */
+    uint32_t client_count_max;
+    uint32_t client_handshake_count_max;
     gb_engine_settings settings;
     gb_address *addresses;
     uint8_t address_count;
@@ -272,12 +274,14 @@ struct gb_engine {
     /* core/link_table.c */
     struct {
         gb_list links;
+        gb_list clients; /* admitted ones are not in `links`, so gossip never walks over them */
         gb_list touched; /* links with something to send, to feed or to end; see link_touch */
         gb_link_place *link_index; /* by id, rising */
         uint32_t link_capacity;
         uint32_t link_count;
         bool has_doomed; /* a link is doomed */
         uint32_t client_count;
+        uint32_t client_link_count; /* includes handshakes and links that are closing */
         uint32_t dial_count;
         uint64_t link_no;
     } table;

@@ -52,7 +52,7 @@ typedef struct gb_loose_index gb_loose_index; /* core/name_index.h */
 typedef struct gb_queued_message gb_queued_message; /* messaging/channel.c */
 
 typedef struct gb_link {
-    gb_list_node node; /* in engine->table.links */
+    gb_list_node node; /* in engine->table.links or .clients */
     gb_time_us due_at; /* nothing of it is due before: heartbeat, timeouts, the end of a visit */
     uint64_t id;
     uint64_t known_no; /* what has not changed here since is known there as here, but for the
@@ -320,11 +320,18 @@ static inline void gossip_look_at(gb_link *link, gb_time_us at)
 /* The place of the first link with an id of at least this. */
 uint32_t index_place(const gb_engine *e, uint64_t id);
 
-/* Walk over all links; the present one may be freed. */
-#define ENGINE_EACH_LINK(e, link)                                                                  \
-    for (gb_list_node *node_##link = (e)->table.links.head.next, *next_##link = node_##link->next; \
-         node_##link != &(e)->table.links.head;                                                    \
-         node_##link = next_##link, next_##link = node_##link->next)                               \
+/* The links that count against `link_count_max`. */
+static inline uint32_t link_count_without_clients(const gb_engine *e)
+{
+    return e->table.link_count - e->table.client_link_count;
+}
+
+/* Walk over a list of links; the present one may be freed. */
+#define ENGINE_EACH_IN(list, link)                                                                 \
+    for (gb_list_node *node_##link = (list).head.next, *next_##link = node_##link->next;           \
+         node_##link != &(list).head; node_##link = next_##link, next_##link = node_##link->next)  \
         for (gb_link *link = link_of(node_##link); link != NULL; link = NULL)
+#define ENGINE_EACH_LINK(e, link) ENGINE_EACH_IN((e)->table.links, link)
+#define ENGINE_EACH_CLIENT(e, link) ENGINE_EACH_IN((e)->table.clients, link)
 
 #endif

@@ -39,11 +39,12 @@ static void index_remove(gb_engine *e, const gb_link *link)
     memmove(e->table.link_index + place, e->table.link_index + place + 1,
             (e->table.link_count - place - 1) * sizeof *e->table.link_index);
     e->table.link_count--;
+    e->table.client_link_count -= link->role == GB_ROLE_CLIENT ? 1 : 0;
 }
 
 gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **out)
 {
-    if (e->table.link_count >= e->link_count_max) {
+    if (role != GB_ROLE_CLIENT && link_count_without_clients(e) >= e->link_count_max) {
         return GB_EFULL;
     }
     gb_link *link = index_reserve(e) ? gb_alloc_zeroed(e->allocator, sizeof *link) : NULL;
@@ -73,6 +74,7 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link **
     gb_list_push_back(&e->table.links, &link->node);
     e->table.link_index[e->table.link_count] = (gb_link_place){link->id, link};
     e->table.link_count++;
+    e->table.client_link_count += role == GB_ROLE_CLIENT ? 1 : 0;
     link->due_at = GB_NO_TIME;
     gossip_look_at(link, e->now + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS);
     *out = link;

@@ -131,8 +131,7 @@ static void goodbye_older_life(gb_engine *e, gb_link *link, const gb_peer *known
 
 static void accept_client(gb_engine *e, gb_link *link, const gb_hello *hello)
 {
-    uint32_t places = e->link_count_max / 4;
-    if (e->table.client_count >= (places < GB_CLIENTS_MAX ? places : GB_CLIENTS_MAX)) {
+    if (e->table.client_count >= e->client_count_max) {
         reject(e, link, GB_EREJECTED_FULL, 0, "client connection limit reached");
         return;
     }
@@ -141,6 +140,8 @@ static void accept_client(gb_engine *e, gb_link *link, const gb_hello *hello)
         gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
         link->is_counted = true;
         e->table.client_count++;
+        gb_list_remove(&link->node);
+        gb_list_push_back(&e->table.clients, &link->node);
     }
 }
 

@@ -260,9 +260,9 @@ static void report_to_clients(gb_engine *e, const gb_event *left, bool loses_dat
 {
     const char *text = left->count > 0 ? "left confirmed" : "left alone";
     text = loses_data || (left->flags & GB_LEFT_UNDELIVERED) != 0 ? "left unconfirmed" : text;
-    ENGINE_EACH_LINK(e, link)
+    ENGINE_EACH_CLIENT(e, link)
     {
-        if (link->role == GB_ROLE_CLIENT && link->state == LINK_OPEN) {
+        if (link->state == LINK_OPEN) {
             link_bye(e, link, GB_CLOSE_BY_US, GB_OK, text);
         }
     }

@@ -39,6 +39,16 @@
 /* A link that lived shorter than this is no reason to dial again at once. */
 #define ENGINE_STABLE_AGE ENGINE_S
 
+static void end_at_stop(gb_engine *e, gb_link *link)
+{
+    if (link->state == LINK_OPEN) {
+        link_bye(e, link, GB_CLOSE_BY_US, e->is_leaving ? GB_OK : GB_ECLOSED,
+                 e->is_leaving ? "left" : "stopped");
+    } else {
+        link_close(e, link, GB_CLOSE_BY_US);
+    }
+}
+
 void engine_stop(gb_engine *e)
 {
     e->is_stopped = true;
@@ -48,13 +58,19 @@ void engine_stop(gb_engine *e)
     }
     ENGINE_EACH_LINK(e, link)
     {
-        if (link->state == LINK_OPEN) {
-            link_bye(e, link, GB_CLOSE_BY_US, e->is_leaving ? GB_OK : GB_ECLOSED,
-                     e->is_leaving ? "left" : "stopped");
-        } else {
-            link_close(e, link, GB_CLOSE_BY_US);
-        }
+        end_at_stop(e, link);
     }
+    ENGINE_EACH_CLIENT(e, link)
+    {
+        end_at_stop(e, link);
+    }
+}
+
+/* Incoming links leave some places to dials. Clients have limits of their own. */
+static bool has_free_link(const gb_engine *e, uint8_t role)
+{
+    uint32_t reserve = e->link_count_max / 4 < GB_DIALS_MAX ? e->link_count_max / 4 : GB_DIALS_MAX;
+    return role == GB_ROLE_CLIENT || link_count_without_clients(e) + reserve < e->link_count_max;
 }
 
 bool make_room(gb_engine *e, uint8_t role)
@@ -75,9 +91,8 @@ bool make_room(gb_engine *e, uint8_t role)
             held = held == NULL ? link : held;
         }
     }
-    uint32_t reserve = e->link_count_max / 4 < GB_DIALS_MAX ? e->link_count_max / 4 : GB_DIALS_MAX;
-    uint32_t most = role == GB_ROLE_CLIENT ? GB_HANDSHAKES_MAX / 4 : GB_HANDSHAKES_MAX;
-    if (silent_count + held_count < most && e->table.link_count + reserve < e->link_count_max) {
+    uint32_t most = role == GB_ROLE_CLIENT ? e->client_handshake_count_max : GB_HANDSHAKES_MAX;
+    if (silent_count + held_count < most && has_free_link(e, role)) {
         return true;
     }
     bool is_held_next = held != NULL && silent_count < GB_HANDSHAKES_SILENT_MIN;
@@ -89,7 +104,7 @@ bool make_room(gb_engine *e, uint8_t role)
     if (victim->is_gone) {
         link_free(e, victim);
     }
-    return e->table.link_count + reserve < e->link_count_max;
+    return has_free_link(e, role);
 }
 
 /* Another open link to the same peer, if any. */

@@ -216,6 +216,10 @@ static void trim_links(gb_engine *e)
         link_touch(link);
         e->rounds.busy_at = feed_is_empty(link) ? e->rounds.busy_at : e->now;
     }
+    ENGINE_EACH_CLIENT(e, link)
+    {
+        link_trim(e, link);
+    }
 }
 
 void gossip_round(gb_engine *e)
@@ -256,7 +260,7 @@ gb_time_us gossip_due(gb_engine *e)
         e->links_look_at = GB_NO_TIME;
         /* They lie apart in memory, and where many nodes run, none is in the cache: asked for
          * together they come together. */
-        for (uint32_t i = 0; i < e->table.link_count; i++) {
+        for (uint32_t i = 0; i < link_count_without_clients(e); i++) {
             GB_PREFETCH(e->table.link_index[i].link);
         }
         ENGINE_EACH_LINK(e, link)

@@ -2,6 +2,8 @@
 /* test_client_door.c: clients of a node, over a Unix socket and TCP. */
 #include "kit/kit.h"
 
+#include <goferbroke_bridge.h>
+
 #include <netinet/in.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -267,7 +269,11 @@ GB_TEST(client_door, more_clients_than_allowed_are_turned_away)
         expect_ok(gb_client_open(path, TIMEOUT_US, &clients[i], NULL));
     }
     gb_client *third = NULL;
-    expect_true(gb_client_open(path, TIMEOUT_US, &third, NULL) != GB_OK);
+    gb_err_info info;
+    expect_err(gb_client_open(path, TIMEOUT_US, &third, &info), GB_EREJECTED_FULL);
+    expect_not_null(strstr(info.text, "client connection limit reached (2)"));
+    expect_ok(gb_bridge_open_client(path, GB_BRIDGE_OPERATOR_NAME, NULL, TIMEOUT_US, &third, NULL));
+    gb_client_close(third);
     gb_client_close(clients[0]);
     kit_expect_event(&k, node, GB_EVENT_CLIENT_CLOSED);
     gb_client_close(clients[1]);
@@ -318,7 +324,7 @@ GB_TEST(client_door, silent_remote_connections_shut_nobody_out_where_places_are_
     gb_node_options options = kit_options("a");
     options.client_listen.host = "127.0.0.1";
     options.client_socket = path;
-    options.link_count_max = 32; /* 8 of them for clients */
+    options.client_count_max = 8;
     gb_node *node = kit_node(&k, &options);
     struct sockaddr_in address = {.sin_family = AF_INET,
                                   .sin_port = htons(gb_node_client_port(node)),
