@@ -176,7 +176,7 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "limit reached",
             .advice = "reduce the number of connections, members or keys, or raise the limit in "
-                      "the cluster configuration",
+                      "the configuration",
             .quiet_us = SECONDS(120),
         },
     /* Flow control switches on and off under a steady overload, so a short gap is not an end. */

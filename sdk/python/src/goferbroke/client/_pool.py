@@ -30,7 +30,7 @@ class Pool:
         self.plain_turns, self.call_turns = Turns(size, message), Turns(size, message)
         # A node drops connections when too many from one address are in their handshake.
         self._dial_turns = Turns(4, "")
-        # A node accepts 256 clients, so a burst must not leave many connections behind. The oldest is dropped, which closes it.
+        # A node limits its clients, so a burst must not leave many connections behind. The oldest is dropped, which closes it.
         self._idle: deque[Connection] = deque(maxlen=(size + 1) // 2)
         self._all: set[weakref.ref[Connection]] = set()
 
