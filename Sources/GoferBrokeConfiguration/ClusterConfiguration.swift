@@ -391,7 +391,7 @@ public struct ClusterConfiguration: KeyedConfiguration {
             \.maxConnections,
             64...1_024,
             .restart,
-            "Maximum number of open connections per node; a quarter of them are for clients"
+            "Maximum number of open connections per node, without those of clients"
         ),
         .integer("Cluster.MaxSharedKeys", \.maxSharedKeys, 1...400_000, .live, "Maximum number of shared values in the cluster"),
         .size(

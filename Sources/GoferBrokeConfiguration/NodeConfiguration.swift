@@ -80,6 +80,8 @@ public struct NodeConfiguration: KeyedConfiguration {
     public var clientPort: UInt16?
     /// The socket for clients as text: empty for the usual place, `off` for none, else a path. See ``clientSocket``.
     public var clientSocketText = ""
+    /// The most connections on the client socket and the client port together.
+    public var maxClients = 4_096
     /// The folder in which generation, own deltas and known addresses survive a restart; empty for none.
     public var dataDirectory = ""
     /// How much is logged.
@@ -234,6 +236,13 @@ public struct NodeConfiguration: KeyedConfiguration {
             bytes: 0...4_096,
             .restart,
             "Path of the Unix socket for clients; `off` for none, empty for a socket in the user's runtime directory"
+        ),
+        .integer(
+            "MaxClients",
+            \.maxClients,
+            1...65_536,
+            .restart,
+            "Maximum number of client connections; at most a quarter of the limit of open files is used"
         ),
         .name(
             "DataDirectory",

@@ -70,7 +70,7 @@ struct KeyConsumerTests {
     /// What ``ScriptHandlers`` reads. Tests/integration/test_handlers.py shows the effect of each key.
     private static let scripts: Consumer = { _, node in String(describing: node.scripts) }
     /// Tests/integration/test_services.py, test_service_checks.py and test_dns_server.py show the effect of each key.
-    private static let services: Consumer = { _, node in String(describing: ServiceTable(node).settings) }
+    private static let services: Consumer = { _, node in String(describing: ConfiguredServices(node).settings) }
     private static let dns: Consumer = { _, node in String(describing: node.dns) }
     private static let consul: Consumer = { _, node in String(describing: node.consul) }
     private static let files: Consumer = { _, node in String(describing: FileService.options(node)) }

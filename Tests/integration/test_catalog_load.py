@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Two clusters of 16 processes, one with 10,000 instances. It checks their answers, and prints what the instances cost."""
+"""Clusters and nodes with thousands of instances. It checks their answers, and prints what the instances cost."""
 
+import os
 import re
 import statistics
 import time
@@ -8,6 +9,7 @@ from pathlib import Path
 
 import test_dns_load
 from client import StreamClient
+from consul_support import OPEN_API, PASSING, api_of
 from dns_support import dig, serving
 from support import Case, wait_until
 
@@ -25,6 +27,29 @@ def resident_bytes(nodes):
 
 def bytes_sent(clients):
     return sum(client.ask(verb="info")["traffic"]["bytes_sent"] for client in clients)
+
+
+def cpu_seconds(node):
+    fields = Path(f"/proc/{node.popen.pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+class RegistrationTests(Case):
+    def register(self, count, services):
+        name = f"n{count}-{services}"
+        node = self.place.found(name, *OPEN_API, "--dns", "0", "--data-directory", str(self.place.folder / name))
+        api = api_of(node)
+        before = cpu_seconds(node)
+        for number in range(count):
+            api.register(f"s{number % services}", ID=f"i{number}", Check=PASSING)
+        seconds = cpu_seconds(node) - before
+        self.assertEqual(api.count("agent/services"), count)
+        return seconds
+
+    def test_5000_registrations_with_a_data_directory(self):
+        for services in (1, 5000):
+            few, many = self.register(500, services), self.register(5000, services)
+            print(f"up to {services} services: {few:.2f} CPU s for 500 registrations, {many:.2f} for 5,000; ratio {many / few:.1f}")
 
 
 class CatalogLoadTests(Case):

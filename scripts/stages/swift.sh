@@ -59,6 +59,7 @@ readonly computing_tests='GoferBrokeSimulationTests|GoferBrokeMembershipTests|Go
 stage_swift-test() {
     local status=0 large=(--skip sixtyFourNodes)
     [ "$is_long" = no ] || large=()
+    [ "$is_long" = no ] || INSTANCE_SEQUENCES=10000 swift_tests "$plain_scratch/release" --filter InstancePropertyTests || status=1
     swift_tests "$plain_scratch/release" --skip "$computing_tests|GoferBrokeKitTests" "${large[@]}" || status=1
     swift_tests "$plain_scratch/release" --filter GoferBrokeKitTests --skip '[Rr]ealNode' || status=1
     swift_tests "$plain_scratch/release" --filter 'GoferBrokeKitTests.*[Rr]ealNode' || status=1

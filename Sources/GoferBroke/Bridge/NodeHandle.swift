@@ -22,6 +22,7 @@ struct NodeOptions: Sendable {
     var dataDirectory: String?
     var participantCountMax: UInt32 = 0
     var linkCountMax: UInt32 = 0
+    var clientCountMax: UInt32 = 0
     var minimumMembers: UInt32 = 0
     var awaitsFormerMembers = false
     /// Events that may wait for the pump; 0: the core's default.
@@ -181,6 +182,7 @@ final class NodeHandle: @unchecked Sendable {
         c.join_flags = GB_JOIN_LATE_RESTARTS | (options.awaitsFormerMembers ? GB_JOIN_AWAITS_FORMER_MEMBERS : 0)
         c.participant_count_max = options.participantCountMax
         c.link_count_max = options.linkCountMax
+        c.client_count_max = options.clientCountMax
         c.minimum_members = options.minimumMembers
         c.event_count_max = options.eventCountMax
         c.poller = events.poller

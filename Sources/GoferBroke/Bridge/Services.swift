@@ -26,6 +26,7 @@ extension ServiceInstance.Health {
 
 extension ServiceInstance {
     package static let countMax = Int(GB_INSTANCES_MAX)
+    static let checkCountMax = Int(GB_INSTANCE_CHECKS_MAX)
     /// The topic on which the core of any member takes drains.
     package static let drainTopic = GB_TOPIC_DRAIN
 
@@ -47,7 +48,7 @@ extension ServiceInstance {
         }
     }
 
-    private static func collect(
+    fileprivate static func collect(
         _ service: String,
         _ list: (gb_slice, InstanceVisitor, UnsafeMutableRawPointer) -> gb_err
     ) -> (instances: [ServiceInstance], err: gb_err) {
@@ -146,6 +147,20 @@ extension ServiceDefinition {
     }
 }
 
+extension ServiceDrain {
+    static let countMax = Int(GB_DRAINS_MAX)
+
+    fileprivate typealias Visitor = @convention(c) (UnsafeMutableRawPointer?, UnsafePointer<gb_service_change>?) -> Void
+
+    fileprivate func isFound(by find: (UInt8, gb_slice, Visitor, UnsafeMutableRawPointer) -> Void) -> Bool {
+        let visit: Visitor = { user, _ in user?.storeBytes(of: true, as: Bool.self) }
+        var name = self.name
+        var isFound = false
+        name.withUTF8 { name in withUnsafeMutablePointer(to: &isFound) { find(self.scope.rawValue, gb_slice(name), visit, $0) } }
+        return isFound
+    }
+}
+
 extension ServiceChange {
     private var kind: Int {
         switch self {
@@ -183,26 +198,21 @@ extension ServiceChange {
 }
 
 extension NodeHandle {
-    /// Waits for the loop.
-    func apply(_ change: ServiceChange) throws(GoferBrokeError) {
-        try change.apply { change, info in self.withCore { gb_bridge_change_services($0, change, info) } ?? GB_ECLOSED }
-    }
-
     func instances(of service: String?) throws(GoferBrokeError) -> [ServiceInstance] {
         try ServiceInstance.listing(service) { name, visit, user in
             self.withCore { gb_node_list_instances($0, name, visit, user) } ?? GB_ECLOSED
         }
     }
 
-    func instances(on member: String, of service: String?, id: String?) throws(GoferBrokeError) -> [ServiceInstance] {
-        typealias Filter = (member: String, id: String?, visit: InstanceVisitor, user: UnsafeMutableRawPointer)
+    func instances(on member: String, where isWanted: @escaping (String, String) -> Bool) throws(GoferBrokeError) -> [ServiceInstance] {
+        typealias Filter = (member: String, isWanted: (String, String) -> Bool, visit: InstanceVisitor, user: UnsafeMutableRawPointer)
         let visitMatch: InstanceVisitor = { user, core in
             guard let filter = user?.assumingMemoryBound(to: Filter.self).pointee, let core else { return false }
-            let isMatch = core.pointee.node.text == filter.member && (filter.id == nil || core.pointee.id.text == filter.id)
+            let isMatch = core.pointee.node.text == filter.member && filter.isWanted(core.pointee.service.text, core.pointee.id.text)
             return !isMatch || filter.visit(filter.user, core)
         }
-        return try ServiceInstance.listing(service) { name, visit, user in
-            var filter: Filter = (member, id, visit, user)
+        return try ServiceInstance.listing(nil) { name, visit, user in
+            var filter: Filter = (member, isWanted, visit, user)
             return withUnsafeMutablePointer(to: &filter) { filter in
                 self.withCore { gb_node_list_instances($0, name, visitMatch, filter) } ?? GB_ECLOSED
             }
@@ -219,22 +229,63 @@ extension NodeHandle {
         var name = service ?? ""
         return name.withUTF8 { name in self.withCore { gb_node_service_revision($0, gb_slice(name)) } ?? 0 }
     }
+}
 
-    /// Waits for the loop.
-    func serviceDrains() throws(GoferBrokeError) -> [ServiceDrain] {
-        var rules: [ServiceDrain] = []
-        let visit: @convention(c) (UnsafeMutableRawPointer?, UnsafePointer<gb_service_change>?) -> Void = { user, core in
-            guard let core = core?.pointee, let scope = ServiceDrain.Scope(rawValue: core.scope) else { return }
-            let rule = ServiceDrain(scope, name: core.name.text, isDrained: core.kind == GB_SERVICE_DRAIN, reason: core.output.text)
-            user?.assumingMemoryBound(to: [ServiceDrain].self).pointee.append(rule)
+/// Only for the event loop. Once the node is closed, it finds nothing and refuses every change.
+struct NodeCatalog: Sendable {
+    let handle: NodeHandle
+
+    var nodeName: String { self.handle.name }
+
+    var tags: [String: String] {
+        self.handle.tags(of: Member(name: self.nodeName, generation: self.handle.generation, status: .alive, address: nil))
+    }
+
+    func isHostTag(_ key: String) -> Bool {
+        var key = key
+        var isHostTag = false
+        let err = key.withUTF8 { key in self.handle.withCore { gb_bridge_is_host_tag($0, gb_slice(key), &isHostTag) } }
+        return err == GB_OK && isHostTag
+    }
+
+    func instance(id: String) -> ServiceInstance? {
+        let found = ServiceInstance.collect(id) { id, visit, user in
+            self.handle.withCore { gb_bridge_find_own($0, id, visit, user) } ?? GB_ECLOSED
         }
-        let err = withUnsafeMutablePointer(to: &rules) { rules in self.withCore { gb_bridge_visit_drains($0, visit, rules) } }
-        try GoferBrokeError.check(err ?? GB_ECLOSED, "read the drains")
-        return rules
+        return found.instances.first
+    }
+
+    func allInstances() throws(GoferBrokeError) -> [ServiceInstance] {
+        try self.handle.instances(on: self.nodeName) { _, _ in true }
+    }
+
+    func hasRule(like drain: ServiceDrain) -> Bool {
+        drain.isFound { scope, name, visit, user in _ = self.handle.withCore { gb_bridge_find_drain($0, scope, name, visit, user) } }
+    }
+
+    func apply(_ change: ServiceChange) throws(GoferBrokeError) {
+        try change.apply { change, info in self.handle.withCore { gb_bridge_change_services($0, change, info) } ?? GB_ECLOSED }
+    }
+
+    func changeTags(set: [String: String], delete: Set<String>) throws(GoferBrokeError) {
+        if !set.isEmpty || !delete.isEmpty { try self.handle.changeTags(set: set, delete: delete) }
     }
 }
 
 extension EngineHandle {
+    func isHostTag(_ key: String) -> Bool {
+        var key = key
+        return key.withUTF8 { gb_catalog_is_host_tag(self.engine, gb_slice($0)) }
+    }
+
+    func ownInstance(id: String) -> ServiceInstance? {
+        ServiceInstance.collect(id) { gb_catalog_find_own(self.engine, $0, $1, $2) }.instances.first
+    }
+
+    func hasRule(like drain: ServiceDrain) -> Bool {
+        drain.isFound { gb_catalog_find_drain(self.engine, $0, $1, $2, $3) }
+    }
+
     package func apply(_ change: ServiceChange, now: UInt64) throws(GoferBrokeError) {
         try change.apply { gb_catalog_change(self.engine, now, $0, $1) }
     }

@@ -144,6 +144,7 @@ package struct DoorFinder<Connection: NodeConnection> {
         if error.code == .invalidArgument { return ClientFailure(.usage, error.description) }
         // Waiting or retrying does not help with these, so they are not reported as a missing node.
         if error.code == .tls || error.code == .unauthorized { return ClientFailure(error) }
+        if error.code == .peerFull { return ClientFailure(.noNode, "the node refused the connection: \(error.description)") }
         if error.code == .roleRefused {
             let advice = "give --node the node's name or socket path, or start the node with --client-port and use that port"
             return ClientFailure(.noNode, "\(address) is a gossip port, which does not serve clients; \(advice)")

@@ -110,7 +110,9 @@ extension GossipNode {
         } catch {
             throw GoferBrokeError(error, operation: operation)
         }
-        try self.handle.setConfiguration(entry, operation: operation)
+        try await self.handle.onLoop(operation) { [handle = self.handle] () throws(GoferBrokeError) in
+            try handle.setConfiguration(entry, operation: operation)
+        }
         self.carryOut { $0.refreshConfiguration(reading: self.handle) }
     }
 

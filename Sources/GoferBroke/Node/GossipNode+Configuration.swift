@@ -143,6 +143,7 @@ extension GossipNode {
             }
             options.participantCountMax = UInt32(clamping: cluster.maxNumberOfNodes)
             options.linkCountMax = UInt32(clamping: cluster.maxConnections)
+            options.clientCountMax = UInt32(clamping: self.node.maxClients)
             options.eventCountMax = self.eventCountMax
             options.engine = EngineSettings(cluster, leaveTimeout: self.node.leaveTimeout)
             let security = if let given = self.security { given } else { try SecurityOptions(self.node) }

@@ -14,14 +14,14 @@ extension GossipNode {
     ///   - value: At most 255 bytes, without control characters.
     /// - Throws: ``GoferBrokeError``: `invalidArgument`, `keySize`, `valueSize`, `tooManyKeys` for a 33rd tag, `closed`, `cancelled`.
     public func setTag(_ key: String, to value: String) async throws(GoferBrokeError) {
-        try await self.whenNotFull("set a tag") { () throws(GoferBrokeError) in try self.handle.setTag(key, to: value) }
+        try await self.changeOnLoop("set a tag") { handle throws(GoferBrokeError) in try handle.setTag(key, to: value) }
     }
 
     /// Deletes a tag of this node, for every member.
     ///
     /// - Throws: ``GoferBrokeError``: `notFound`, `closed`, `cancelled`.
     public func deleteTag(_ key: String) async throws(GoferBrokeError) {
-        try await self.whenNotFull("delete a tag") { () throws(GoferBrokeError) in try self.handle.deleteTag(key) }
+        try await self.changeOnLoop("delete a tag") { handle throws(GoferBrokeError) in try handle.deleteTag(key) }
     }
 
     /// Applies a change of the configured tags. Tags that were set at run time under other keys stay.

@@ -10,11 +10,6 @@ extension GossipNode {
         self.handle.value(lane: .membership, group: "catalog", key: "restart", type: .string, from: self.name) != nil
     }
 
-    /// Blocks until the loop has made the change.
-    package func apply(_ change: ServiceChange) throws(GoferBrokeError) {
-        try self.clientDoor.announcements.overrule(with: change, on: self)
-    }
-
     func whenSynced(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
         let (runtime, owner) = (self.processRuntime, WeakNode(self))
         return runtime.spawn {
@@ -27,13 +22,10 @@ extension GossipNode {
     }
 
     /// One member's instances. It is much cheaper than filtering a list.
-    package func instances(on member: String, of service: String? = nil, id: String? = nil) throws(GoferBrokeError) -> [ServiceInstance] {
-        try self.handle.instances(on: member, of: service, id: id)
-    }
-
-    /// The rules that give a new process the same drains, in the order in which to apply them. Waits for the loop.
-    package func serviceDrains() throws(GoferBrokeError) -> [ServiceDrain] {
-        try self.handle.serviceDrains()
+    package func instances(on member: String, where isWanted: @escaping (_ service: String, _ id: String) -> Bool = { _, _ in true })
+        throws(GoferBrokeError) -> [ServiceInstance]
+    {
+        try self.handle.instances(on: member, where: isWanted)
     }
 
     /// Differs after each change of a service, or of any. It takes one lookup, so a cache can check it on each read.
@@ -44,7 +36,7 @@ extension GossipNode {
 
 extension GossipNode: CatalogBackend {
     package func changeServices(_ change: ServiceChange) async throws(GoferBrokeError) {
-        try await self.whenNotFull(change.operation) { () throws(GoferBrokeError) in try self.apply(change) }
+        try await self.ownInstances.perform(.program(change))
     }
 
     package func listInstances(of service: String?) throws(GoferBrokeError) -> [ServiceInstance] {

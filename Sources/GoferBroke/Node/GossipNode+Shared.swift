@@ -32,7 +32,7 @@ extension GossipNode {
 extension GossipNode: SharedBackend {
     package func writeShared(_ write: SharedWrite) async throws(GoferBrokeError) {
         try self.logic.limits.check(write)
-        try await self.whenNotFull(write.operation) { () throws(GoferBrokeError) in try self.handle.writeShared(write) }
+        try await self.changeOnLoop(write.operation) { handle throws(GoferBrokeError) in try handle.writeShared(write) }
     }
 
     package func readShared(_ name: SharedName) throws(GoferBrokeError) -> SharedEntry? {

@@ -76,14 +76,35 @@ extension GossipNode {
             } catch {
                 guard error.code == .queueFull else { throw error }
             }
-            do {
-                try await Task.sleep(for: pause)
-            } catch {
-                let reason = "the task was cancelled while the queue of changes was full"
-                throw GoferBrokeError(code: .cancelled, operation: operation(), reason: reason)
-            }
-            pause = min(pause * 2, .milliseconds(50))
+            try await Self.backOff(&pause, operation: operation())
         }
+    }
+
+    /// As ``whenNotFull(_:_:)``, for a change that the event loop must make. `body` runs there.
+    func changeOnLoop(
+        _ operation: String,
+        _ body: @escaping @Sendable (NodeHandle) throws(GoferBrokeError) -> Void
+    ) async throws(GoferBrokeError) {
+        let handle = self.handle
+        var pause = Duration.milliseconds(1)
+        while true {
+            do throws(GoferBrokeError) {
+                return try await handle.onLoop(operation) { () throws(GoferBrokeError) in try body(handle) }
+            } catch {
+                guard error.code == .queueFull else { throw error }
+            }
+            try await Self.backOff(&pause, operation: operation)
+        }
+    }
+
+    private static func backOff(_ pause: inout Duration, operation: String) async throws(GoferBrokeError) {
+        do {
+            try await Task.sleep(for: pause)
+        } catch {
+            let reason = "the task was cancelled while the queue of changes was full"
+            throw GoferBrokeError(code: .cancelled, operation: operation, reason: reason)
+        }
+        pause = min(pause * 2, .milliseconds(50))
     }
 
     // MARK: Reading

@@ -52,6 +52,8 @@ public final class GossipNode: Service {
     let detector: DetectorBox
     let metrics: NodeMetrics
     let clientDoor: ClientDoor
+    /// Every change of this node's service instances goes through it.
+    package let ownInstances: InstanceRunner
     let lifetime: NodeLifetime
     let seedKeeper: SeedKeeper
     let logic: LogicRunner
@@ -116,6 +118,7 @@ public final class GossipNode: Service {
             areSystemFactsOff: configuration.node.areSystemFactsOff
         )
         self.logic = LogicRunner(configuration, handle: handle, detector: self.detector, hub: self.hub, housekeeping: self.housekeeping)
+        self.ownInstances = InstanceRunner(handle: handle, tasks: self.spawned, logger: self.logger)
         self.clientDoor = ClientDoor()
         self.clientDoor.attach(self)
         self.hub.sayWatched { handle.watch($0) }
@@ -254,7 +257,7 @@ public final class GossipNode: Service {
     func beginLeave() {
         self.lifetime.beginLeave()
         // Callers must turn away while the hooks finish their work. In a task, because the leave must not wait for a loop that hangs.
-        if self.revision(ofService: nil) > 0 { Task { [handle = self.handle] in try? handle.apply(.leave) } }
+        if self.revision(ofService: nil) > 0 { Task { [instances = self.ownInstances] in await instances.notify(.program(.leave)) } }
         self.leaveHooks.run(on: self.processRuntime, timeout: self.lifetime.leaveTimeout) { [weak self] in self?.leaveNow() }
     }
 

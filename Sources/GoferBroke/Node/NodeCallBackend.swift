@@ -32,6 +32,10 @@ struct NodeCallBackend: CallBackend {
         try self.handle.serve(topic, isServed: isServed)
     }
 
+    func startServing(_ topic: String) async throws(GoferBrokeError) {
+        try await self.handle.onLoop("serve \(topic)") { () throws(GoferBrokeError) in try self.serve(topic, isServed: true) }
+    }
+
     func answer(_ id: UInt64, with reply: CallReply) {
         self.handle.answer(id, with: reply)
     }

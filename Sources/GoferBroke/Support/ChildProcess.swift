@@ -144,6 +144,7 @@ package struct ChildProcess: Sendable {
         let flags = (hasOwnGroup ? POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF : 0) | POSIX_SPAWN_SETSIGMASK | closingFlag
         try check(posix_spawnattr_setflags(&attributes, Int16(flags)))
 
+        let words = OpenFileLimit.restoring(for: words, environment: environment)
         let arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) }
         let variables: [UnsafeMutablePointer<CChar>?] = environment.map { strdup("\($0.key)=\($0.value)") }
         defer {

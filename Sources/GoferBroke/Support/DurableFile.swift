@@ -22,6 +22,15 @@ package enum DurableFile {
         try self.commit(temporary, to: path)
     }
 
+    /// A power failure does not bring the file back. It need not exist.
+    package static func remove(_ name: String, in directory: String) throws {
+        let path = directory + "/" + name
+        guard access(path, F_OK) == 0 else { return }
+        guard unlink(path) == 0 else { throw Errno(rawValue: errno) }
+        let folder = try FileDescriptor.open(directory, .readOnly, options: .closeOnExec)
+        try folder.closeAfter { try self.sync(folder.rawValue) }
+    }
+
     /// Gives a file that is already synced its final name, so that a power failure does not undo it.
     ///
     /// With `isBestEffort`, only the rename can fail. A user's folder may be unreadable, or on a file system that cannot sync it.

@@ -36,8 +36,7 @@ package enum ScriptFile {
 
     /// What is wrong with a program, and how to fix it. Nil if it does not exist or no fault is found.
     static func fault(of program: String, environment: [String: String], needsInterpreterLine: Bool = true) -> String? {
-        let folders = (environment["PATH"] ?? "/usr/bin:/bin").split(separator: ":")
-        let paths = (program.contains("/") ? [program] : folders.map { "\($0)/\(program)" }).filter(self.isRegularFile)
+        let paths = self.paths(of: program, environment: environment)
         guard let path = paths.first(where: { access($0, X_OK) == 0 }) else {
             return paths.first.map {
                 "\($0.debugDescription) is not executable; run chmod +x on it, and check that its file system is not mounted noexec"
@@ -45,6 +44,16 @@ package enum ScriptFile {
         }
         let fault = self.fault(inHead: self.head(of: path), needsInterpreterLine: needsInterpreterLine)
         return fault.map { "\(path.debugDescription) \($0)" }
+    }
+
+    /// Whether a program exists and has no fault.
+    static func canStart(_ program: String, environment: [String: String]) -> Bool {
+        !self.paths(of: program, environment: environment).isEmpty && self.fault(of: program, environment: environment) == nil
+    }
+
+    private static func paths(of program: String, environment: [String: String]) -> [String] {
+        let folders = (environment["PATH"] ?? "/usr/bin:/bin").split(separator: ":")
+        return (program.contains("/") ? [program] : folders.map { "\($0)/\(program)" }).filter(self.isRegularFile)
     }
 
     private static func fault(inHead head: [UInt8], needsInterpreterLine: Bool) -> String? {

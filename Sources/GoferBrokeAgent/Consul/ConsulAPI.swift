@@ -28,7 +28,6 @@ package struct ConsulAPI: Sendable {
     private let queries: ConsulQueries
     private let catalog: ConsulCatalog
     private let keys: ConsulKeys
-    private let registry: ConsulRegistry
 
     /// A server that does not listen yet; nil if the API is off.
     package static func server(for services: NodeServices, allowedHosts: [String]) -> HTTPServer? {
@@ -45,7 +44,8 @@ package struct ConsulAPI: Sendable {
 
     private init(_ services: NodeServices) {
         let (node, settings) = (services.node, services.node.nodeConfiguration.consul)
-        (self.services, self.datacenter, self.registry) = (services, settings.datacenter, ConsulRegistry(services))
+        self.services = services
+        self.datacenter = settings.datacenter
         self.queries = ConsulQueries(logger: node.logger)
         self.catalog = ConsulCatalog(node: node, datacenter: settings.datacenter, waiters: self.queries.waiters)
         self.keys = ConsulKeys(node: node, group: DeltaLabel(settings.group), queries: self.queries)
@@ -69,7 +69,7 @@ package struct ConsulAPI: Sendable {
                 let read = try ConsulCatalogRead(kind, name: name, parameters, access: request.access)
                 return try await self.queries.answer(request, parameters, on: read.topic) { try self.catalog.answer(read) }
             }
-            if let read = self.localRead(endpoint, name: name, access: request.access) {
+            if let read = try await self.localRead(endpoint, name: name, access: request.access) {
                 try self.parameters(of: request, "GET")
                 return Response(json: try await ConsulQueries.whenSynced(read).bytes)
             }
@@ -121,7 +121,7 @@ package struct ConsulAPI: Sendable {
     }
 
     /// The reads that describe this node and have no index. The function returns nil while it must wait for the sync.
-    private func localRead(_ endpoint: String, name: String, access: ClientAccess) -> (() throws -> ConsulJSON?)? {
+    private func localRead(_ endpoint: String, name: String, access: ClientAccess) async throws -> (() throws -> ConsulJSON?)? {
         let node = self.services.node
         func own() throws -> [ServiceInstance] { try node.instances(on: node.name).filter(access.shows).sorted { $0.id < $1.id } }
         func leader() -> ConsulJSON? {
@@ -134,13 +134,15 @@ package struct ConsulAPI: Sendable {
         case "agent/self": return { self.catalog.currentNode(named: node.name).shown(to: access).agentJSON }
         case "agent/services": return { ConsulJSON(fields: try own().map { ($0.id, ConsulJSON(fields: $0.consulFields())) }) }
         case "agent/service/":
+            let instance = try await self.services.instances.read { $0.instance(InstanceID(name)) }
             return {
-                if let instance = try own().first(where: { $0.id == name }) { return ConsulJSON(fields: instance.consulFields()) }
+                if let instance, access.shows(instance) { return ConsulJSON(fields: instance.consulFields()) }
                 throw ClientFailure(.notFound, "this node has no instance with the id \(name.quoted)")
             }
         case "agent/checks":
+            let rule = try await self.services.instances.read { $0.stored.rules[DrainRule.Target(.node)] }
+            let drains = rule.map { [$0.inCatalog] } ?? []
             return {
-                let drains = try node.serviceDrains().filter { $0.scope == .node && $0.isDrained }
                 let checks =
                     try drains.map { ConsulHealth.maintenance(ofNode: node.name, reason: $0.reason) }
                     + own().flatMap { ConsulHealth.checks(of: $0) }
@@ -151,38 +153,38 @@ package struct ConsulAPI: Sendable {
     }
 
     private func change(_ request: Request, _ endpoint: String, name: String) async throws {
-        let (registry, body, access) = (self.registry, request.body, request.access)
+        let fingerprint = request.token.map { self.services.node.fingerprint(ofToken: String(decoding: $0, as: UTF8.self)) }
+        let registry = ConsulRegistry(services: self.services, token: ClientToken(fingerprint: fingerprint ?? "", access: request.access))
+        let body = request.body
         @discardableResult func put(_ own: String...) throws -> ConsulParameters { try self.parameters(of: request, "PUT", own) }
         switch endpoint {
         case "agent/service/register":
             try await registry.register(
                 body,
-                replacesChecks: put("replace-existing-checks").isSet("replace-existing-checks"),
-                access: access
+                replacesChecks: put("replace-existing-checks").isSet("replace-existing-checks")
             )
         case "agent/service/deregister/":
             try put()
-            try await registry.deregister(name, access: access)
+            try await registry.deregister(name)
         case "agent/check/register":
             try put()
-            try await registry.registerCheck(body, access: access)
+            try await registry.registerCheck(body)
         case "agent/check/deregister/":
             try put()
-            try await registry.deregisterCheck(name, access: access)
+            try await registry.deregisterCheck(name)
         case "agent/check/update/":
             try put()
-            try await registry.update(check: name, body, access: access)
-        case "agent/check/pass/": try await registry.report(.healthy, check: name, output: put("note")["note"] ?? "", access: access)
-        case "agent/check/warn/": try await registry.report(.warning, check: name, output: put("note")["note"] ?? "", access: access)
-        case "agent/check/fail/": try await registry.report(.failing, check: name, output: put("note")["note"] ?? "", access: access)
+            try await registry.update(check: name, body)
+        case "agent/check/pass/": try await registry.report(.healthy, check: name, output: put("note")["note"] ?? "")
+        case "agent/check/warn/": try await registry.report(.warning, check: name, output: put("note")["note"] ?? "")
+        case "agent/check/fail/": try await registry.report(.failing, check: name, output: put("note")["note"] ?? "")
         case "agent/maintenance", "agent/service/maintenance/":
             let given = try put("enable", "reason")
             guard given["enable"]?.isEmpty == false else { throw ClientFailure(.badRequest, "expected enable=true or enable=false") }
             try await registry.setMaintenance(
                 of: name.isEmpty ? nil : name,
                 isOn: given.isSet("enable"),
-                reason: given["reason"] ?? "",
-                access: access
+                reason: given["reason"] ?? ""
             )
         default:
             // Not 404, which clients read as an empty result.

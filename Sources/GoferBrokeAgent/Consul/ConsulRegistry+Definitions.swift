@@ -4,18 +4,6 @@
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 
-extension ServiceInstance {
-    /// Marks the id of a check that was registered through the Consul API. Only those are unique on the whole node.
-    fileprivate static let consulMark = "consul:"
-    fileprivate static let nativeMark = "gofer:"
-
-    /// The `CheckID`: as it was registered, or `gofer:INSTANCE:CHECK` for a check from any other source.
-    func consulID(of check: Check) -> String {
-        guard check.id.utf8.starts(with: Self.consulMark.utf8) else { return "\(Self.nativeMark)\(self.id):\(check.id)" }
-        return String(decoding: check.id.utf8.dropFirst(Self.consulMark.utf8.count), as: UTF8.self)
-    }
-}
-
 extension ConsulRegistry {
     static let nodeMaintenanceID = "_node_maintenance"
     static let serviceMaintenancePrefix = "_service_maintenance:"
@@ -32,7 +20,7 @@ extension ConsulRegistry {
     struct NewService {
         /// Without checks.
         var registration: ServiceRegistration
-        var checks: [NewCheck]
+        var checks: [ConsulCheck]
 
         init(_ body: [UInt8]) throws {
             var fields = try Fields(body)
@@ -59,68 +47,64 @@ extension ConsulRegistry {
             try fields.finish(ignoring: ["Locality", "Token"])
             self.registration = new
             self.checks = try given.enumerated().map { index, check in
-                try NewCheck(check, id: "service:\(id)" + (given.count > 1 ? ":\(index + 1)" : ""), name: "Service '\(name)' check")
+                try ConsulRegistry.check(
+                    check,
+                    id: "service:\(id)" + (given.count > 1 ? ":\(index + 1)" : ""),
+                    name: "Service '\(name)' check"
+                )
             }
         }
     }
 
-    struct NewCheck {
-        let consulID: String
-        /// It is not stored, so after a crash the check must pass first.
-        let firstState: ServiceInstance.Check
-        let check: ServiceRegistration.Check
+    /// `id` and `name` are the defaults.
+    static func check(_ given: Fields, id defaultID: String, name: String) throws -> ConsulCheck {
+        var fields = given
+        let ids = (try fields.text("ID"), try fields.text("CheckID"))
+        let id = ids.0 ?? ids.1 ?? defaultID
+        guard !["serfHealth", nodeMaintenanceID].contains(id),
+            ![serviceMaintenancePrefix, ConsulCheck.nativeMark].contains(where: { id.utf8.starts(with: $0.utf8) })
+        else { throw ClientFailure(.badRequest, "the check id \(id.quoted) is reserved; choose another") }
+        let (name, health) = (try fields.text("Name") ?? name, try health(ofStatus: fields.text("Status") ?? "critical"))
+        // Programs ask for a few seconds and rely on Consul's minimum. Without it, one failed probe would remove them for good.
+        let removal = try fields.milliseconds("DeregisterCriticalServiceAfter").map { max($0, 60_000) }
+        var check = try Self.check(&fields)
+        check.name = name
+        check.removalMilliseconds = removal
+        return ConsulCheck(check, id: id, health: health)
+    }
 
-        /// `id` and `name` are the defaults.
-        init(_ given: Fields, id defaultID: String, name: String) throws {
-            var fields = given
-            let ids = (try fields.text("ID"), try fields.text("CheckID"))
-            let id = ids.0 ?? ids.1 ?? defaultID
-            guard !["serfHealth", nodeMaintenanceID].contains(id),
-                ![serviceMaintenancePrefix, ServiceInstance.nativeMark].contains(where: { id.utf8.starts(with: $0.utf8) })
-            else { throw ClientFailure(.badRequest, "the check id \(id.quoted) is reserved; choose another") }
-            let (name, health) = (try fields.text("Name") ?? name, try health(ofStatus: fields.text("Status") ?? "critical"))
-            // Programs ask for a few seconds and rely on Consul's minimum. Without it, one failed probe would remove them for good.
-            let removal = try fields.milliseconds("DeregisterCriticalServiceAfter").map { max($0, 60_000) }
-            var check = try Self.check(&fields)
-            // The time until a removal begins with a real failure.
-            self.firstState = .init(id: ServiceInstance.consulMark + id, health: health == .failing ? .starting : health)
-            (check.id, check.name, check.removalMilliseconds) = (self.firstState.id, name, removal)
-            (self.consulID, self.check) = (id, check)
+    private static func check(_ fields: inout Fields) throws -> ServiceRegistration.Check {
+        let (ttl, http, tcp) = (try fields.milliseconds("TTL"), try fields.text("HTTP"), try fields.text("TCP"))
+        let (interval, timeout) = (try fields.milliseconds("Interval"), try fields.milliseconds("Timeout"))
+        let (method, headers) = (try fields.text("Method"), try fields.listsByKey("Header"))
+        let (successes, failures) = (try fields.number("SuccessBeforePassing"), max(try fields.number("FailuresBeforeCritical"), 1))
+        let skipsVerification = try fields.flag("TLSSkipVerify")
+        guard [0, failures].contains(try fields.number("FailuresBeforeWarning")) else {
+            throw unsupported("FailuresBeforeWarning", "a check keeps its status until FailuresBeforeCritical is reached")
         }
-
-        private static func check(_ fields: inout Fields) throws -> ServiceRegistration.Check {
-            let (ttl, http, tcp) = (try fields.milliseconds("TTL"), try fields.text("HTTP"), try fields.text("TCP"))
-            let (interval, timeout) = (try fields.milliseconds("Interval"), try fields.milliseconds("Timeout"))
-            let (method, headers) = (try fields.text("Method"), try fields.listsByKey("Header"))
-            let (successes, failures) = (try fields.number("SuccessBeforePassing"), max(try fields.number("FailuresBeforeCritical"), 1))
-            let skipsVerification = try fields.flag("TLSSkipVerify")
-            guard [0, failures].contains(try fields.number("FailuresBeforeWarning")) else {
-                throw unsupported("FailuresBeforeWarning", "a check keeps its status until FailuresBeforeCritical is reached")
+        try fields.finish(ignoring: [
+            "Notes", "ServiceID", "Token", "Shell", "OutputMaxSize", "DisableRedirects", "GRPCUseTLS", "H2PingUseTLS",
+        ])
+        var check: ServiceRegistration.Check
+        switch (ttl, http, tcp, interval) {
+        case (let ttl?, nil, nil, nil): return .init(.ttl(milliseconds: ttl))
+        case (nil, let url?, nil, .some):
+            guard ["http://", "https://"].contains(where: url.lowercased().hasPrefix) else {
+                throw ClientFailure(.badRequest, "HTTP must be a URL that begins with http:// or https://")
             }
-            try fields.finish(ignoring: [
-                "Notes", "ServiceID", "Token", "Shell", "OutputMaxSize", "DisableRedirects", "GRPCUseTLS", "H2PingUseTLS",
-            ])
-            var check: ServiceRegistration.Check
-            switch (ttl, http, tcp, interval) {
-            case (let ttl?, nil, nil, nil): return .init(.ttl(milliseconds: ttl))
-            case (nil, let url?, nil, .some):
-                guard ["http://", "https://"].contains(where: url.lowercased().hasPrefix) else {
-                    throw ClientFailure(.badRequest, "HTTP must be a URL that begins with http:// or https://")
-                }
-                check = .init(try self.target(url, field: "HTTP"))
-                (check.method, check.headers) = (method?.uppercased(), headers.isEmpty ? nil : headers)
-                (check.warningStatus, check.verifiesTLS) = (429, skipsVerification ? false : nil)
-            case (nil, nil, let address?, .some):
-                check = .init(try self.target("tcp://" + (address.hasPrefix(":") ? "localhost" : "") + address, field: "TCP"))
-            default: throw ClientFailure(.badRequest, "a check needs either a TTL, or an Interval with one of HTTP and TCP")
-            }
-            (check.intervalMilliseconds, check.timeoutMilliseconds) = (interval.map { max($0, 1_000) }, timeout ?? 10_000)
-            (check.successes, check.failures) = (Int(max(successes, 1)), Int(failures))
-            return check
+            check = .init(try self.target(url, field: "HTTP"))
+            (check.method, check.headers) = (method?.uppercased(), headers.isEmpty ? nil : headers)
+            (check.warningStatus, check.verifiesTLS) = (429, skipsVerification ? false : nil)
+        case (nil, nil, let address?, .some):
+            check = .init(try self.target("tcp://" + (address.hasPrefix(":") ? "localhost" : "") + address, field: "TCP"))
+        default: throw ClientFailure(.badRequest, "a check needs either a TTL, or an Interval with one of HTTP and TCP")
         }
+        (check.intervalMilliseconds, check.timeoutMilliseconds) = (interval.map { max($0, 1_000) }, timeout ?? 10_000)
+        (check.successes, check.failures) = (Int(max(successes, 1)), Int(failures))
+        return check
+    }
 
-        private static func target(_ text: String, field: String) throws -> ServiceCheck.Target {
-            do { return try ServiceCheck.parse(target: text) } catch { throw ClientFailure(.badRequest, "\(field): \(error)") }
-        }
+    private static func target(_ text: String, field: String) throws -> ServiceCheck.Target {
+        do { return try ServiceCheck.parse(target: text) } catch { throw ClientFailure(.badRequest, "\(field): \(error)") }
     }
 }

@@ -14,43 +14,13 @@ internal import SystemPackage
     internal import Darwin
 #endif
 
-struct HandOver: Codable, Sendable {
-    /// What the checks have found out about an instance.
-    struct Instance: Codable, Sendable {
-        var service: String
-        var address: String?
-        var port: UInt16
-        var isOffered: Bool
-        /// These two are by the check's id.
-        var health: [String: String] = [:]
-        var output: [String: String] = [:]
-
-        init(_ instance: ServiceInstance) {
-            (self.service, self.address, self.port) = (instance.service, instance.address, instance.port)
-            self.isOffered = instance.health.isOffered
-            for check in instance.checks { (self.health[check.id], self.output[check.id]) = (check.health.rawValue, check.output) }
-        }
-
-        /// An offered instance stays offered until its new checks fail. A result says nothing about another endpoint.
-        func pass(to definition: inout ServiceDefinition) {
-            guard self.address == definition.address, self.port == definition.port else { return }
-            for (index, check) in definition.checks.enumerated() {
-                let known = [ServiceInstance.Health.healthy, .warning, .failing].first { $0.rawValue == self.health[check.id] }
-                definition.checks[index].health = known ?? (self.isOffered ? .healthy : .starting)
-                definition.checks[index].output = self.output[check.id] ?? ""
-            }
-        }
-    }
-
+struct HandOver: Sendable {
     var changes: ServiceChanges
-    /// By id.
-    var instances: [String: Instance]
-    /// The service tags that clients have set.
-    var tags: [String: String]
+    var inherited: InheritedInstances
     /// In nanoseconds since the machine started.
     var deadline: UInt64
-    /// The instances that clients hold.
-    var announced: [AnnouncedInstance]?
+    /// The other members' instances, in case those restart too.
+    var catalog: ClientPayload?
 
     /// Only this node may take the file, and only until the machine restarts.
     private static func header(for node: GossipNode) throws -> [UInt8] {
@@ -95,7 +65,30 @@ struct HandOver: Codable, Sendable {
             node.logger.notice("ignoring a hand-over that is too old, damaged or not this node's", metadata: ["path": "\(path)"])
             return nil
         }
-        node.logger.info("took over the services of the previous process", metadata: ["instances": "\(found.instances.count)"])
+        node.logger.info("took over the services of the previous process", metadata: ["instances": "\(found.inherited.instances.count)"])
         return found
+    }
+}
+
+/// The fields of `inherited` stand beside the others.
+extension HandOver: Codable {
+    private enum CodingKeys: CodingKey {
+        case changes, deadline, catalog
+    }
+
+    init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        self.changes = try fields.decode(ServiceChanges.self, forKey: .changes)
+        self.deadline = try fields.decode(UInt64.self, forKey: .deadline)
+        self.catalog = try fields.decodeIfPresent(ClientPayload.self, forKey: .catalog)
+        self.inherited = try InheritedInstances(from: decoder)
+    }
+
+    func encode(to encoder: any Encoder) throws {
+        var fields = encoder.container(keyedBy: CodingKeys.self)
+        try fields.encode(self.changes, forKey: .changes)
+        try fields.encode(self.deadline, forKey: .deadline)
+        try fields.encodeIfPresent(self.catalog, forKey: .catalog)
+        try self.inherited.encode(to: encoder)
     }
 }

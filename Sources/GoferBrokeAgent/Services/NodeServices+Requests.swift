@@ -1,17 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Answers `gofer services` and the other members.
+// Answers `gofer services`.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 
 extension NodeServices {
-    /// The host fact of a member that serves DNS.
-    private static let dnsFact: DeltaLabel = "serves_dns"
-    private static let confirmationTime = Duration.seconds(3)
-    private static let syncTime = Duration.seconds(2)
     private static let firstCheckTime = Duration.seconds(5)
-    /// With outputs of about 1 KiB, the answer stays far below the size of a value.
-    private static let outputCountMax = 100
 
     func serveRequests() throws(GoferBrokeError) {
         if !self.node.nodeConfiguration.dns.endpoints.isEmpty { try self.node.setFact(Self.dnsFact, to: "true") }
@@ -39,46 +33,49 @@ extension NodeServices {
     }
 
     private func answer(_ request: ServiceRequest, from sender: CallSender) async throws -> ServiceAnswer {
-        let (names, member) = (request.names, request.member ?? sender.name)
+        let names = request.names
         switch request.op {
         case .output:
-            return Self.answer(self.instances.filter { !$0.output.isEmpty && (names.isEmpty || names.contains($0.service)) })
+            return try await self.ownOutputs(of: names)
         case .confirm:
-            let ids = request.ids.map { Set($0) }
-            _ = try await self.instances(of: member, within: nil) { instance in
-                let isCovered = request.services.map { $0.isEmpty || $0.contains(instance.service) } == true
-                return !instance.health.isOffered || !(isCovered || ids?.contains(instance.id) ?? names.contains(instance.service))
-            }
-            var answer = ServiceAnswer()
-            if ids != nil { answer.checkedIDs = true }
-            return answer
+            return try await self.confirm(request, of: request.member ?? sender.name)
         case _ where !sender.name.utf8.elementsEqual(self.node.name.utf8) || sender.isQuery:
             throw ClientFailure(.forbidden, "only this node's own clients can change its services")
         case .outputs:
             return try await self.outputs(of: names)
         case .unverified:
-            return Self.answer(self.monitor.unverified.filter { names.contains($0.service) })
+            let all = try await self.instances.read { logic throws(GoferBrokeError) in try logic.unverified(of: nil) }
+            return ServiceAnswer(showing: all.filter { names.contains($0.service) })
         case .add, .register:
             return try await self.add(request)
         case .report:
-            guard let report = request.report, let id = names.first else { throw ClientFailure(.badRequest, "expected an id and a report") }
-            try self.report(ServiceInstance.Health(rawValue: report.health), of: id, check: report.check, output: report.output)
+            guard let given = request.report, let id = names.first else { throw ClientFailure(.badRequest, "expected an id and a report") }
+            let report = HealthReport(ServiceInstance.Health(rawValue: given.health), output: given.output)
+            try await self.instances.perform(.command(.report(report, id: id, check: given.check)))
             return ServiceAnswer()
         case .remove:
-            let chosen = names.isEmpty ? [] : try self.select(request, from: self.instances, of: self.node.name)
-            let notes = try await self.deregister(chosen) + self.awaitDNSServers(chosen)
-            let removed = "removed \(chosen.count) instances: \(Self.list(chosen.map(\.id)))"
-            return Self.answer([], notes: (chosen.count > names.count ? [removed] : []) + notes)
+            return try await self.remove(names)
         case .drain, .resume:
-            return try await self.changeDrains(request)
+            return try await self.changeDrains(of: names, isDrain: request.op == .drain)
         case .awaitDrain, .awaitResume:
-            let chosen = try self.select(request, from: self.node.instances(on: member), of: member)
-            let (ids, isDrain) = (Set(chosen.map(\.id)), request.op == .awaitDrain)
-            let notes = isDrain ? try await self.awaitDNSServers(chosen) : []
-            let now = try await self.instances(of: member, within: Self.confirmationTime) {
-                !ids.contains($0.id) || $0.health.isOffered != isDrain
-            }
-            return Self.answer(now.filter { ids.contains($0.id) }, notes: notes)
+            return try await self.awaitChange(request, of: request.member ?? sender.name)
+        }
+    }
+
+    private func change(_ command: InstanceRequest.Command) async throws -> (chosen: [ServiceInstance], notes: [String]) {
+        let outcome = try await self.instances.perform(.command(command))
+        var notes = outcome.notes.map(Self.text)
+        if let failure = await self.store() { notes.append(failure.message) }
+        return (outcome.instances, notes)
+    }
+
+    private static func text(of note: InstanceOutcome.Note) -> String {
+        switch note {
+        case .replaced(let old): "replaced \(old.text); to keep both, give each its own --id"
+        case .replacedChecks(let id): "replaced the checks of \(id)"
+        case .returnsAtNextStart(let entry): "\(entry.text) is in the node's configuration, so it returns at the next start"
+        case .checkFollows(let kind, let id, let port): "the \(kind) check of \(id) now tests port \(port)"
+        case .checkStays(let kind, let id): "the \(kind) check of \(id) is unchanged"
         }
     }
 
@@ -88,105 +85,50 @@ extension NodeServices {
         guard simple.allSatisfy(\.isSimple), all.allSatisfy({ $0.checks.allSatisfy { $0.target.kind == "ttl" } }) else {
             throw ClientFailure(.badRequest, "expected service names with their ports, and only TTL checks")
         }
-        let notes = try await self.register(all)
-        let added = try await self.awaitFirstChecks(Set(all.map(\.id)))
-        let drained = added.filter { $0.health == .draining }.map { "\($0.id) is drained; end that with gofer services resume" }
-        return Self.answer(added, notes: notes + drained)
+        var notes = all.compactMap(ConfiguredServices.warning)
+        notes += try await self.change(.add(all)).notes
+        let added = try await self.awaitFirstChecks(of: all.map { InstanceID($0.id) })
+        notes += added.filter { $0.health == .draining }.map { "\($0.id) is drained; end that with gofer services resume" }
+        return ServiceAnswer(showing: added, notes: notes)
     }
 
-    private func changeDrains(_ request: ServiceRequest) async throws -> ServiceAnswer {
-        let chosen = try self.select(request, from: self.instances, of: self.node.name)
-        let isDrain = request.op == .drain
-        let rules = request.names.map { ServiceDrain(.named, name: $0, isDrained: isDrain) }
-        var notes = try await self.drain(rules.isEmpty ? [ServiceDrain(.node, isDrained: isDrain)] : rules)
-        if chosen.isEmpty, rules.isEmpty {
+    private func remove(_ names: [String]) async throws -> ServiceAnswer {
+        var (removed, notes) = try await self.change(.remove(names: names))
+        if removed.count > names.count {
+            notes.insert("removed \(removed.count) instances: \(ServiceInstance.shortList(removed.map(\.id)))", at: 0)
+        }
+        return ServiceAnswer(showing: [], notes: notes, unconfirmed: try await self.awaitDNSServers(removed))
+    }
+
+    private func changeDrains(of names: [String], isDrain: Bool) async throws -> ServiceAnswer {
+        var (chosen, notes) = try await self.change(isDrain ? .drain(names: names) : .resume(names: names))
+        if chosen.isEmpty, names.isEmpty {
             notes.append("node \(self.node.name.quoted) has no services" + (isDrain ? "; later ones will be drained" : ""))
         }
-        if isDrain { notes += try await self.awaitDNSServers(chosen, services: request.names.map { $0.lowercased() }) }
-        return Self.answer(try await self.awaitFirstChecks(Set(chosen.map(\.id))), notes: notes)
-    }
-
-    /// A name is a service, or else an id, as in the catalog's drains. A request that names nothing means all.
-    private func select(_ request: ServiceRequest, from all: [ServiceInstance], of member: String) throws -> [ServiceInstance] {
-        let (services, ids) = (Set(all.map(\.service)), Set(all.map(\.id)))
-        let wantedServices = services.intersection(request.names.map { $0.lowercased() })
-        let wantedIDs = Set(request.names.filter { !services.contains($0.lowercased()) })
-        // The drain of an application's instance outlasts the application.
-        let drained = request.op == .resume ? try self.node.serviceDrains().map(\.name) : []
-        if let name = wantedIDs.subtracting(ids).subtracting(drained).min() {
-            let reason = "node \(member.quoted) has no such service; it has \(all.isEmpty ? "none" : Self.list(ids.union(services)))"
-            throw GoferBrokeError(code: .notFound, operation: "\(request.op) \(name.quoted)", reason: reason)
-        }
-        return all.filter { request.names.isEmpty || wantedServices.contains($0.service) || wantedIDs.contains($0.id) }
-    }
-
-    private static func list(_ names: some Collection<String>) -> String {
-        names.sorted().prefix(32).joined(separator: ", ") + (names.count > 32 ? " and more" : "")
-    }
-
-    /// A list that must be cut begins with the instances that are not offered, because they decide the exit status.
-    private static func answer(_ instances: [ServiceInstance], notes: [String] = []) -> ServiceAnswer {
-        var (instances, notes) = (instances, Array(notes.suffix(self.outputCountMax)))
-        if instances.count > self.outputCountMax {
-            notes.append("only \(self.outputCountMax) of \(instances.count) instances are shown")
-            instances = instances.filter { !$0.health.isOffered } + instances.filter(\.health.isOffered)
-        }
-        return ServiceAnswer(services: instances.prefix(self.outputCountMax).map { .init($0) }, notes: notes.isEmpty ? nil : notes)
-    }
-
-    /// A member's instances, once all of them meet the condition or the time is over.
-    private func instances(of member: String, within time: Duration?, until isSettled: (ServiceInstance) -> Bool) async throws
-        -> [ServiceInstance]
-    {
-        let deadline = time.map { self.runtime.now + $0 }
-        while true {
-            let instances = try self.node.instances(on: member)
-            if instances.allSatisfy(isSettled) || deadline.map({ self.runtime.now >= $0 }) == true { return instances }
-            try await self.runtime.sleep(for: .milliseconds(20))
-        }
+        let unconfirmed = isDrain ? try await self.awaitDNSServers(chosen, services: names.map { $0.lowercased() }) : []
+        return ServiceAnswer(showing: try await self.awaitFirstChecks(of: chosen.map(\.key)), notes: notes, unconfirmed: unconfirmed)
     }
 
     /// It does not wait for a TTL check, which the caller may be about to report.
-    private func awaitFirstChecks(_ ids: Set<String>) async throws -> [ServiceInstance] {
-        _ = try await self.instances(of: self.node.name, within: Self.firstCheckTime) {
-            !ids.contains($0.id) || $0.health != .starting || !$0.checks.contains { $0.health == .starting && $0.timeToLive == nil }
+    private func awaitFirstChecks(of ids: [InstanceID]) async throws -> [ServiceInstance] {
+        let instances = try await self.poll(for: Self.firstCheckTime) {
+            try await self.instances.read { logic in Set(ids).compactMap(logic.instance) }
+        } untilAll: { instance in
+            instance.health != .starting || !instance.checks.contains { $0.health == .starting && $0.timeToLive == nil }
         }
-        return self.instances.filter { ids.contains($0.id) }
+        return instances.sorted { ($0.service, $0.key) < ($1.service, $1.key) }
     }
 
-    /// Only those members are asked, because others might run a catch-all script for the query. The instances are of one member.
-    private func awaitDNSServers(_ instances: [ServiceInstance], services: [String]? = nil) async throws -> [String] {
-        guard let member = instances.first?.node ?? services.map({ _ in self.node.name }) else { return [] }
-        // Members that this node does not know yet may still offer the instances of its previous process.
-        let isSynced = (try? await self.node.waitUntilSynced(timeout: Self.syncTime)) != nil
-        // Release 0.3 reads only the names, and waits until the sender's tags no longer offer them. No tag has an address.
-        let offered = Set(self.instances.filter { $0.health.isOffered && $0.address == nil }.map(\.service))
-        let needsIDs = instances.contains { $0.address == nil && (member != self.node.name || offered.contains($0.service)) }
-        var request = ServiceRequest(op: .confirm, names: Array(Set(instances.map(\.service)).subtracting(offered)))
-        (request.ids, request.member, request.services) = (instances.map(\.id), member, services)
-        let servers = self.node.members(matching: .live).map(\.name).filter { self.node.fact(Self.dnsFact, of: $0) != nil }
-        let answers = try await self.ask(servers, request, timeout: Self.confirmationTime)
-        var silent = servers.filter { answers[$0] == nil && self.node.member(named: $0).map(MemberFilter.live.matches) == true }
-        if needsIDs { silent += answers.filter { $0.value.checkedIDs != true }.keys.sorted().map { "\($0) (too old to confirm this)" } }
-        if !isSynced { silent.append("any that this node does not know, because it has not synced") }
-        return silent.isEmpty ? [] : [ServiceRequest.unconfirmedNote + silent.prefix(10).joined(separator: ", ")]
-    }
-
-    private func outputs(of names: [String]) async throws -> ServiceAnswer {
-        let failing = self.node.services().filter { $0.health == .failing && (names.isEmpty || names.contains($0.service)) }
-        let members = failing.prefix(Self.outputCountMax).map(\.node)
-        let answers = try await self.ask(members, ServiceRequest(op: .output, names: names), timeout: .seconds(1))
-        let instances = answers.flatMap { member, answer in answer.services.filter { $0.node == member } }
-        return ServiceAnswer(services: Array(instances.prefix(Self.outputCountMax)))
-    }
-
-    /// The answers by member, without those that failed.
-    private func ask(_ members: [String], _ request: ServiceRequest, timeout: Duration) async throws -> [String: ServiceAnswer] {
-        var answers: [String: ServiceAnswer] = [:]
-        let filter = MemberFilter(names: Set(members))
-        for try await answer in try self.node.query(ServiceRequest.key, ClientJSON.encode(request), to: filter, timeout: timeout) {
-            answers[answer.member] = try? ClientJSON.decode(ServiceAnswer.self, from: answer.result.get())
+    /// Returns the last list, also if the time is over. A long list is read less often.
+    func poll(for time: Duration?, _ list: () async throws -> [ServiceInstance], untilAll isSettled: (ServiceInstance) -> Bool)
+        async throws -> [ServiceInstance]
+    {
+        let deadline = time.map { self.runtime.now + $0 }
+        while true {
+            let instances = try await list()
+            if instances.allSatisfy(isSettled) { return instances }
+            if let deadline, self.runtime.now >= deadline { return instances }
+            try await self.runtime.sleep(for: .milliseconds(20 + instances.count / 20))
         }
-        return answers
     }
 }

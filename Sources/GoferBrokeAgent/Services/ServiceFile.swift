@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The file `services` in the data directory: the line "goferbroke-services VERSION", and a StoredLine with ServiceChanges in JSON.
+// The files that keep StoredInstances in the data directory.
+//
+// `services` has the line "goferbroke-services VERSION", and a StoredLine with ServiceChanges.
+// `services.journal` has the line "goferbroke-services-journal 1", and a StoredLine for each later write. A line counts only beside
+// the `services` whose checksum it has, so deleting or replacing that file is enough.
 
-internal import Dispatch
 internal import GoferBroke
 internal import GoferBrokeConfiguration
+internal import SystemPackage
 
 #if canImport(Glibc)
     internal import Glibc
@@ -13,30 +17,77 @@ internal import GoferBrokeConfiguration
     internal import Darwin
 #endif
 
-/// Keeps what `gofer services` changed, so that a restart neither loses a service nor ends a drain.
-final class ServiceFile: Sendable {
+/// Its functions wait for the disk.
+struct ServiceFile: Sendable {
+    private struct JournalLine: Codable {
+        var base: String
+        var changes: [StoredInstances.Change]
+    }
+
+    private enum Journal {
+        case absent
+        case open(size: Int)
+        /// Nothing may be appended: it may end in a partial line, or the contents have changed in another way.
+        case unusable
+    }
+
     /// Room for the most instances of the largest size, even if JSON escapes every byte.
-    static let sizeMax = 128 << 20
+    static let sizeMax = 640 << 20
+    /// Up to this size, each write replaces `services`, so that earlier releases find everything even after a crash.
+    private static let smallSize = 16 << 10
+    private static let journalName = "services.journal"
+    private static let journalHeader = Array("goferbroke-services-journal 1\n".utf8)
 
     private let directory: String
-    private let queue = DispatchQueue(label: "gofer.services")
-    private let stored: Mutex<ServiceChanges>
+    private(set) var contents = StoredInstances()
+    private var unwritten: [StoredInstances.Change] = []
+    /// These three describe `services`.
+    private var base: ServiceChanges? = ServiceChanges()
+    private var baseSize = 0
+    private var baseChecksum = ""
+    private var journal = Journal.absent
 
-    /// Reads the file. A node does not start with one that it cannot read, because it might offer a drained service.
+    private var journalPath: String { self.directory + "/" + Self.journalName }
+
+    /// A node does not start with a file that it cannot read, because it might offer a drained service.
     init(directory: String) throws(ClientFailure) {
+        self.directory = directory
         let path = directory + "/services"
-        var changes = ServiceChanges()
-        if access(path, F_OK) == 0 {
-            guard let bytes = try? LocalConfigurationFileSystem().contents(of: path, limit: Self.sizeMax),
-                let read: ServiceChanges = Self.decode(bytes, after: Self.header(1)) ?? Self.decode(bytes, after: Self.header(2)),
-                read.isValid, bytes.starts(with: Self.header(read.version))
-            else {
-                let advice = "delete it to start without the services that were added or drained at run time"
-                throw ClientFailure(.dataDirectory, "\(path.quoted) is unreadable, damaged or of a newer release; \(advice)")
-            }
-            changes = read
+        guard let bytes = try Self.read(path) else { return }
+        guard let read: ServiceChanges = Self.decode(bytes, after: Self.header(1)) ?? Self.decode(bytes, after: Self.header(2)),
+            read.isValid, bytes.starts(with: Self.header(read.version))
+        else { throw Self.damaged(path) }
+        self.contents = read.stored
+        self.noteBase(read, bytes: bytes)
+        try self.replayJournal()
+    }
+
+    private mutating func replayJournal() throws(ClientFailure) {
+        guard let bytes = try Self.read(self.journalPath) else { return }
+        guard bytes.starts(with: Self.journalHeader) else { throw Self.damaged(self.journalPath) }
+        self.journal = .unusable
+        // What follows the last line feed was never confirmed.
+        let lines = bytes.dropFirst(Self.journalHeader.count).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        for line in lines.dropLast() {
+            guard let read: JournalLine = Self.decode(line + [UInt8(ascii: "\n")], after: []) else { throw Self.damaged(self.journalPath) }
+            guard read.base == self.baseChecksum else { continue }
+            for change in read.changes { self.contents.apply(change) }
         }
-        (self.directory, self.stored) = (directory, Mutex(changes))
+        guard ServiceChanges(self.contents).isValid else { throw Self.damaged(self.journalPath) }
+    }
+
+    private static func read(_ path: String) throws(ClientFailure) -> [UInt8]? {
+        guard access(path, F_OK) == 0 else { return nil }
+        do {
+            return try LocalConfigurationFileSystem().contents(of: path, limit: self.sizeMax)
+        } catch {
+            throw self.damaged(path, cause: " (\(error))")
+        }
+    }
+
+    private static func damaged(_ path: String, cause: String = "") -> ClientFailure {
+        let advice = "delete it to start without the services that were added or drained at run time"
+        return ClientFailure(.dataDirectory, "\(path.quoted) is unreadable, damaged or of a newer release\(cause); \(advice)")
     }
 
     private static func header(_ version: Int) -> [UInt8] { Array("goferbroke-services \(version)\n".utf8) }
@@ -47,25 +98,59 @@ final class ServiceFile: Sendable {
         return try? ClientJSON.decode(Value.self, from: Array(bytes.dropFirst(header.count)))
     }
 
-    var changes: ServiceChanges { self.stored.withLock { $0 } }
+    private mutating func noteBase(_ base: ServiceChanges, bytes: [UInt8]) {
+        self.base = base
+        self.baseSize = bytes.count
+        self.baseChecksum = StoredLine.digits(StoredLine.checksum(bytes))
+    }
 
-    /// Stores what `latest` returns when its turn comes, so that concurrent calls end with the newest state.
-    func write(_ latest: @escaping @Sendable () -> ServiceChanges) async throws {
-        try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<Void, any Error>) in
-            self.queue.async {
-                continuation.resume(
-                    with: Result {
-                        let changes = latest()
-                        guard changes != self.changes else { return }
-                        try DurableFile.replace(
-                            "services",
-                            in: self.directory,
-                            with: Self.header(changes.version) + StoredLine.make(ClientJSON.encode(changes))
-                        )
-                        self.stored.withLock { $0 = changes }
-                    }
-                )
-            }
+    // MARK: Writing
+
+    /// These two change only the memory.
+    mutating func apply(_ changes: [StoredInstances.Change]) {
+        for change in changes { self.contents.apply(change) }
+        self.unwritten += changes
+    }
+
+    mutating func replace(with contents: StoredInstances) {
+        self.contents = contents
+        self.journal = .unusable
+    }
+
+    /// The journal grows to the size of `services` at most, so a change costs the same on average however large that is.
+    mutating func write(compacting: Bool, drainedServices: () -> [String]?) throws {
+        let changes = self.unwritten
+        let journal = self.journal
+        self.unwritten = []
+        self.journal = .unusable
+        switch journal {
+        case .absent where compacting && changes.isEmpty: self.journal = .absent
+        case .absent where !compacting && self.baseSize > Self.smallSize: self.journal = try self.append(changes, to: journal)
+        case .open(let size) where !compacting && size < self.baseSize: self.journal = try self.append(changes, to: journal)
+        default: try self.rewrite(drainedServices: drainedServices)
         }
+    }
+
+    private func append(_ changes: [StoredInstances.Change], to journal: Journal) throws -> Journal {
+        guard !changes.isEmpty else { return journal }
+        let line = StoredLine.make(try ClientJSON.encode(JournalLine(base: self.baseChecksum, changes: changes)))
+        guard case .open = journal else {
+            try DurableFile.replace(Self.journalName, in: self.directory, with: Self.journalHeader + line)
+            return .open(size: line.count)
+        }
+        return .open(size: Int(try DurableFile.write(line, to: self.journalPath, options: .append, sync: true)))
+    }
+
+    private mutating func rewrite(drainedServices: () -> [String]?) throws {
+        let new = ServiceChanges(self.contents, drainedServices: drainedServices() ?? self.base?.drained ?? [])
+        if new != self.base {
+            let bytes = Self.header(new.version) + StoredLine.make(try ClientJSON.encode(new))
+            // After an error, the file may have either contents.
+            self.base = nil
+            try DurableFile.replace("services", in: self.directory, with: bytes)
+            self.noteBase(new, bytes: bytes)
+        }
+        try DurableFile.remove(Self.journalName, in: self.directory)
+        self.journal = .absent
     }
 }

@@ -32,8 +32,6 @@ package struct ServiceRequest: Codable, Sendable {
         }
     }
 
-    /// The start of a note.
-    package static let unconfirmedNote = "these members have not confirmed, so their DNS may still list it: "
     package static let key = RequestKey<[UInt8], [UInt8]>("gofer.services")
 
     package var op: Operation
@@ -57,13 +55,45 @@ package struct ServiceRequest: Codable, Sendable {
 package struct ServiceAnswer: Codable, Sendable {
     package typealias Instance = InstanceAnswer
 
+    /// With outputs of about 1 KiB, the answer stays far below the size of a value.
+    static let countMax = 100
+
     package var services: [Instance] = []
     /// What the operator should know, although the change was made.
     package var notes: [String]?
+    /// The DNS servers that have not confirmed a drain or a removal. A note says the same.
+    private var unconfirmed: [String]?
     /// For `confirm`. Release 0.3 ignores `member` and `ids`, and answers without this.
     var checkedIDs: Bool?
 
-    package init(services: [Instance] = [], notes: [String]? = nil) {
-        (self.services, self.notes) = (services, notes)
+    package init(services: [Instance] = []) {
+        self.services = services
+    }
+
+    /// A list that must be cut begins with the instances that are not offered, because they decide the exit status.
+    package init(showing instances: [ServiceInstance], notes given: [String] = [], unconfirmed: [String] = []) {
+        var shown = instances
+        var notes = Array(given.suffix(Self.countMax))
+        if !unconfirmed.isEmpty {
+            self.unconfirmed = Array(unconfirmed.prefix(Self.countMax))
+            notes.append(Self.note(onUnconfirmed: unconfirmed))
+        }
+        if instances.count > Self.countMax {
+            notes.append("only \(Self.countMax) of \(instances.count) instances are shown")
+            shown = instances.filter { !$0.health.isOffered } + instances.filter(\.health.isOffered)
+        }
+        self.services = shown.prefix(Self.countMax).map { Instance($0) }
+        self.notes = notes.isEmpty ? nil : notes
+    }
+
+    /// Nodes of releases 0.3 and 0.4 send only the note.
+    package var unconfirmedMembers: [String] {
+        let start = Self.note(onUnconfirmed: [])
+        return self.unconfirmed ?? (self.notes ?? []).filter { $0.hasPrefix(start) }.map { String($0.dropFirst(start.count)) }
+    }
+
+    /// Commands of release 0.4 recognise it by its start.
+    package static func note(onUnconfirmed members: [String]) -> String {
+        "these members have not confirmed, so their DNS may still list it: " + members.prefix(10).joined(separator: ", ")
     }
 }

@@ -72,7 +72,8 @@ struct ShardsCommand: ParsableCommand {
     /// The live members that have the tags. There is at least one.
     private func members() throws -> [Member] {
         let filter = MemberFilter(tags: try ValueInput.tags(self.tag))
-        let (answer, _) = try self.client.session().ask(ClientRequestMessage(.members), MembersAnswer.self)
+        let session = try self.client.session()
+        let (answer, _) = try session.ask(ClientRequestMessage(.members), MembersAnswer.self)
         let known = try answer.members.compactMap { found -> Member? in
             // Without the members' zones and weights, the table would be wrong.
             guard let tags = found.tags else {
@@ -83,6 +84,8 @@ struct ShardsCommand: ParsableCommand {
             member.tags = tags
             return member
         }
+        // A scoped token sees only its own node, which would seem to own every shard. The node refuses it this verb.
+        if known.count == 1 { _ = try session.ask(ClientRequestMessage(.tags), TagsAnswer.self) }
         let members = known.filter(filter.matches)
         guard !members.isEmpty else {
             let wanted = self.tag.isEmpty ? "is known" : "has " + self.tag.map { "the tag \($0.quoted)" }.joined(separator: " and ")

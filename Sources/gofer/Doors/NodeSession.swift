@@ -32,7 +32,7 @@ struct NodeSession {
         let heartbeat = try NodeSession.heartbeat()
         let finder = DoorFinder(folders: folders) { (door: String) throws(GoferBrokeError) in
             do throws(GoferBrokeError) {
-                return try ClientConnection(door: door, timeout: timeout, security: security, heartbeat: heartbeat)
+                return try ClientConnection(door: door, timeout: timeout, security: security, heartbeat: heartbeat, isOperator: true)
             } catch {
                 throw ClientCredentials.explain(error, options: security, isSocket: door.contains("/"))
             }

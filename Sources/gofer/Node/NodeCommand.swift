@@ -219,7 +219,7 @@ struct NodeCommand: AsyncParsableCommand {
         let services: NodeServices
         do {
             try FileService.start(on: node, configuration: settings.node.configuration)
-            services = try NodeServices(start, on: node, environment: environment)
+            services = try await NodeServices(start, on: node, environment: environment)
         } catch {
             await node.shutdown()
             throw CommandFailure(error)
@@ -431,7 +431,7 @@ struct ReloadService: Service {
         EarlySignals.raiseAgain()
         for await signal in signals.cancelOnGracefulShutdown() {
             if signal == .sigusr2 {
-                self.services?.handOver()
+                await self.services?.handOver()
                 // The rest is an ordinary stop.
                 kill(getpid(), SIGTERM)
                 continue
@@ -439,7 +439,7 @@ struct ReloadService: Service {
             self.manager?.beginReload()
             defer { self.manager?.endReload() }
             do {
-                current = self.apply(try self.load(), over: current)
+                current = await self.apply(try self.load(), over: current)
             } catch {
                 self.logger.error("configuration not reloaded", metadata: ["error": "\(error.description)"])
             }
@@ -447,7 +447,7 @@ struct ReloadService: Service {
     }
 
     /// Applies what was read, and returns the settings to compare the next reload with.
-    func apply(_ read: NodeSettings, over current: NodeSettings) -> NodeSettings {
+    func apply(_ read: NodeSettings, over current: NodeSettings) async -> NodeSettings {
         var new = read
         do {
             // Also if no key has changed, because the files may have.
@@ -458,7 +458,7 @@ struct ReloadService: Service {
         }
         do {
             // All keys together, because a new service must not be offered before its check exists.
-            try self.services?.configure(new.node.configuration)
+            try await self.services?.configure(new.node.configuration)
         } catch {
             self.logger.error("services not reloaded; the previous ones stay in force", metadata: ["error": "\(error)"])
             new.node.configuration.services = current.node.configuration.services
@@ -496,8 +496,8 @@ struct ReloadService: Service {
             try self.node.setSeedSources(new.node.configuration.seedSources)
         case .tags:
             try self.node.changeTags(
-                from: ServiceTable.otherTags(old.node.configuration),
-                to: ServiceTable.otherTags(new.node.configuration)
+                from: ConfiguredServices.otherTags(old.node.configuration),
+                to: ConfiguredServices.otherTags(new.node.configuration)
             )
         case .services, .checks, .checkInterval, .checkTimeout, .checkFailures, .checkSuccesses, .checkCAFile, .checkVerifyTLS,
             .restartGrace:
@@ -511,10 +511,13 @@ struct ReloadService: Service {
 
     private func say(_ message: Logger.Message, _ differences: [ConfigurationDifference]) {
         for difference in differences {
-            self.logger.notice(
-                message,
-                metadata: ["key": "\(difference.key.path)", "old": "\(difference.text)", "new": "\(difference.otherText)"]
-            )
+            var metadata: Logger.Metadata = ["key": "\(difference.key.path)"]
+            // Commands and URLs may hold passwords.
+            if !["Checks", "Handlers"].contains(difference.key.path) {
+                metadata["old"] = "\(difference.text)"
+                metadata["new"] = "\(difference.otherText)"
+            }
+            self.logger.notice(message, metadata: metadata)
         }
     }
 }

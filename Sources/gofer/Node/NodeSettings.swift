@@ -150,7 +150,7 @@ struct NodeSettings: Sendable {
         } catch {
             throw CommandFailure(error)
         }
-        do { settings.warnings += try ServiceTable(settings.node.configuration).validate() } catch { throw CommandFailure(error) }
+        do { settings.warnings += try ConfiguredServices(settings.node.configuration).validate() } catch { throw CommandFailure(error) }
         return settings
     }
 

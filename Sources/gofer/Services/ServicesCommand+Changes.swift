@@ -121,7 +121,8 @@ extension ServicesCommand {
         // An unset shell variable must not drain the whole node.
         guard !request.names.contains(""), member != "" else { throw CommandFailure.usage("expected a name, found an empty value") }
         let answer = try member.map { try self.askApplication($0, request, through: client) } ?? self.askNode(request, through: client)
-        if isStrict, let note = answer.notes?.first(where: { $0.hasPrefix(ServiceRequest.unconfirmedNote) }) {
+        if isStrict, !answer.unconfirmedMembers.isEmpty {
+            let note = ServiceAnswer.note(onUnconfirmed: answer.unconfirmedMembers)
             throw CommandFailure(.temporary, .timedOut, "the drain is in force, but \(note.shown())")
         }
         try self.print(answer, for: client)
@@ -180,7 +181,9 @@ extension ServicesCommand {
         }
         var wait = ServiceRequest(op: request.op == .drain ? .awaitDrain : .awaitResume, names: request.names)
         wait.member = member
-        let note = request.op == .drain ? ServiceRequest.unconfirmedNote + "all" : "the instances are resumed, but may not be healthy yet"
-        return (try? self.ask(wait, through: client)) ?? ServiceAnswer(notes: [note + "; to wait, use --member on a gofer node"])
+        if let answer = try? self.ask(wait, through: client) { return answer }
+        let advice = "to wait, use --member on a gofer node"
+        guard request.op == .resume else { return ServiceAnswer(showing: [], unconfirmed: ["all; \(advice)"]) }
+        return ServiceAnswer(showing: [], notes: ["the instances are resumed, but may not be healthy yet; \(advice)"])
     }
 }

@@ -99,10 +99,10 @@ class Announcing(Scenario):
         ):
             self.assertIn(text, self.assert_refused(kind, announce, subject, **{"service": "web", **fields}).message)
         self.assertEqual(instances(subject), [])
-        for start in range(0, 1000, 50):
+        for start in range(0, 5000, 50):
             for number in [subject.begin(*announcement("web", id=f"w{index}")) for index in range(start, start + 50)]:
                 subject.result(number)
-        self.assertIn("1000 instances", self.assert_refused("too-many-keys", announce, subject, "web").message)
+        self.assertIn("5000 instances", self.assert_refused("too-many-keys", announce, subject, "web").message)
 
     def test_the_application_and_an_operator_drain_and_resume(self):
         subject, peer = self.pair()

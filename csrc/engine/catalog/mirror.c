@@ -94,6 +94,19 @@ const gb_service_tag *gb_mirror_host_offline_tag(const gb_engine *e, gb_slice id
     return is_set_offline_by_host(e, tag) ? tag : NULL;
 }
 
+/* Deletes only the catalog's tag, which would otherwise pass for the host's later. */
+static gb_err yield_to_host(gb_engine *e, gb_mirror *mirror)
+{
+    char key[MIRROR_KEY_SIZE];
+    const gb_tag tag = {.key = key_of_mirror(mirror, key)};
+    gb_err err = gb_tags_change(e, e->now, &(gb_tag_changes){.deletes = &tag, .delete_count = 1});
+    if (err != GB_OK && err != GB_ENOTFOUND) {
+        return err;
+    }
+    forget_mirror(gb_catalog_of(e), mirror);
+    return GB_OK;
+}
+
 static void note_host_tag(gb_engine *e, gb_tag changed)
 {
     gb_catalog *c = gb_catalog_of(e);
@@ -108,15 +121,22 @@ static void note_host_tag(gb_engine *e, gb_tag changed)
     e->catalog.is_dirty = true;
 
     gb_mirror *mirror = find_mirror(c, service);
-    if (mirror == NULL || !is_key_of_mirror(mirror, changed.key)) {
-        return;
-    }
-    /* The host takes the tag over even if it repeats the value, unless the service is offered. */
+    bool is_set =
+        !gb_record_is_tombstone(record) && gb_slice_equal(gb_record_value(record), changed.value);
     gb_service_tags tags;
     const gb_service_tag *tag = gb_service_tag_read(e->self, service, &tags);
-    bool is_offline = tag != NULL && tag->health != GB_HEALTH_HEALTHY;
-    if (is_offline && gb_slice_equal(gb_record_value(record), changed.value)) {
-        forget_mirror(c, mirror);
+    if (mirror == NULL || !is_set || tag == NULL) {
+        return;
+    }
+    /* The host takes the tag over even if it repeats the value, unless it offers an announced id.
+     */
+    bool is_id_free = gb_own_find(e, service) == NULL;
+    if (is_key_of_mirror(mirror, changed.key)) {
+        if (is_id_free || tag->health != GB_HEALTH_HEALTHY) {
+            forget_mirror(c, mirror);
+        }
+    } else if (is_id_free && mirror->health != GB_HEALTH_HEALTHY && tag->offered_port != 0) {
+        (void)yield_to_host(e, mirror); /* without memory, the catalog's tag goes on hiding it */
     }
 }
 
@@ -128,19 +148,6 @@ void gb_mirror_note_host_tags(gb_engine *e, const gb_tag_changes *changes)
     for (size_t i = 0; i < changes->delete_count; i++) {
         note_host_tag(e, (gb_tag){.key = changes->deletes[i].key});
     }
-}
-
-/* Deletes only the catalog's tag, which would otherwise pass for the host's later. */
-static gb_err yield_to_host(gb_engine *e, gb_mirror *mirror)
-{
-    char key[MIRROR_KEY_SIZE];
-    const gb_tag tag = {.key = key_of_mirror(mirror, key)};
-    gb_err err = gb_tags_change(e, e->now, &(gb_tag_changes){.deletes = &tag, .delete_count = 1});
-    if (err != GB_OK && err != GB_ENOTFOUND) {
-        return err;
-    }
-    forget_mirror(gb_catalog_of(e), mirror);
-    return GB_OK;
 }
 
 /* ---- The catalog's tags ---------------------------------------------------------------------- */

@@ -10,7 +10,16 @@ package protocol CallBackend: Sendable {
     func start(_ call: Call, opened: (UInt64) -> Void) throws(GoferBrokeError)
     func cancel(_ id: UInt64)
     func serve(_ topic: String, isServed: Bool) throws(GoferBrokeError)
+    /// Begins to serve a topic without blocking a thread.
+    func startServing(_ topic: String) async throws(GoferBrokeError)
     func answer(_ id: UInt64, with reply: CallReply)
     /// Starts the task of a handler. `body` has answered the call when it returns. A simulator binds ``Waits/observer`` around it.
     func spawn(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never>
+}
+
+extension CallBackend {
+    /// For a backend that never waits.
+    package func startServing(_ topic: String) async throws(GoferBrokeError) {
+        try self.serve(topic, isServed: true)
+    }
 }

@@ -158,7 +158,7 @@ extension ClusterNode {
         return try self.requireMessenger(call.operation).start(call)
     }
 
-    private func requireMessenger(_ operation: @autoclosure () -> String) throws(GoferBrokeError) -> Messenger {
+    func requireMessenger(_ operation: @autoclosure () -> String) throws(GoferBrokeError) -> Messenger {
         if let messenger = self.messenger { return messenger }
         let reason = "\(Self.self) does not support calls; use a GossipNode or a SimulatedNode, or forward its `messenger`"
         throw GoferBrokeError(code: .notSupported, operation: operation(), reason: reason)

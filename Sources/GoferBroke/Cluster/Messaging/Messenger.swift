@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The bookkeeping of calls, for real and simulated nodes alike.
 //
-// Locks: nothing is called under `state`. `serving` is held while the backend changes a topic, and `state` is taken inside it.
+// Locks: nothing is called under `state`. `serving` keeps a name taken until the backend has its removal, and `state` is taken inside it.
 
 /// Keeps a node's open calls, request handlers and subscribers of user events.
 ///
@@ -138,9 +138,32 @@ public final class Messenger: Sendable {
     // MARK: Handlers
 
     func serve(_ topic: String, handler: @escaping Handler) throws(GoferBrokeError) -> RequestService {
+        let service = try self.register(topic, handler: handler)
+        do throws(GoferBrokeError) {
+            try self.backend.serve(topic, isServed: true)
+        } catch {
+            self.state.withLock { $0.served[topic] = nil }
+            throw error
+        }
+        return service
+    }
+
+    /// As ``serve(_:handler:)``, without blocking a thread.
+    func startServing(_ topic: String, handler: @escaping Handler) async throws(GoferBrokeError) -> RequestService {
+        let service = try self.register(topic, handler: handler)
+        do throws(GoferBrokeError) {
+            try await self.backend.startServing(topic)
+        } catch {
+            self.state.withLock { $0.served[topic] = nil }
+            throw error
+        }
+        return service
+    }
+
+    /// Puts the handler into the table, which must happen before the core can report a call for it.
+    private func register(_ topic: String, handler: @escaping Handler) throws(GoferBrokeError) -> RequestService {
         let id = try self.serving.withLock { _ throws(GoferBrokeError) -> UInt64 in
-            // The handler is in the table before the core can report a call for it.
-            let id = try self.state.withLock { state throws(GoferBrokeError) -> UInt64 in
+            try self.state.withLock { state throws(GoferBrokeError) -> UInt64 in
                 guard !state.isStopped else { throw GoferBrokeError.closed("serve \(topic)") }
                 guard state.served[topic] == nil else {
                     let reason = "this name already has a handler; cancel its service first"
@@ -150,13 +173,6 @@ public final class Messenger: Sendable {
                 state.served[topic] = Served(id: state.lastID, handler: handler)
                 return state.lastID
             }
-            do throws(GoferBrokeError) {
-                try self.backend.serve(topic, isServed: true)
-            } catch {
-                self.state.withLock { $0.served[topic] = nil }
-                throw error
-            }
-            return id
         }
         return RequestService(name: topic) { [weak self] in self?.stopServing(topic, id: id) }
     }

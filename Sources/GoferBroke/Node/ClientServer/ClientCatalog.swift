@@ -14,7 +14,24 @@ extension ClientMessaging {
 
     /// Returns whether all instances were sent.
     func listServices(named name: String?, send: ClientSend) async throws(ClientFailure) -> Bool {
-        for instance in try self.instances(of: try name.map(ServiceInstance.checkedName)) {
+        try await Self.list(self.instances(of: try name.map(ServiceInstance.checkedName)), send: send)
+    }
+
+    /// The same for this node's instances whose probes have not just passed.
+    func listUnverified(named name: String?, send: ClientSend) async throws(ClientFailure) -> Bool {
+        let service = try name.map(ServiceInstance.checkedName)
+        let own = try self.node().ownInstances
+        let instances: [ServiceInstance]
+        do throws(GoferBrokeError) {
+            instances = try await own.read { logic throws(GoferBrokeError) in try logic.unverified(of: service) }
+        } catch {
+            throw ClientFailure(error)
+        }
+        return try await Self.list(instances, send: send)
+    }
+
+    private static func list(_ instances: [ServiceInstance], send: ClientSend) async throws(ClientFailure) -> Bool {
+        for instance in instances {
             guard !Task.isCancelled, try await send(ClientItem("set", InstanceAnswer(instance))) else { return false }
         }
         return true

@@ -74,7 +74,6 @@ package final class ClientDoor: Sendable {
 
     private let state = Mutex(State())
     private let services = ClientServices()
-    let announcements = ClientAnnouncements()
     let binaryServer = Mutex<ClientBinaryMessage.Server?>(nil)
     /// The door is made with its node.
     private let started = ClientTime.now()
@@ -178,7 +177,11 @@ package final class ClientDoor: Sendable {
         client?.streams.values.forEach { $0.cancel() }
         Task {
             guard let node = try? self.state.withLock({ $0.backend })?.clientMessaging.node() else { return }
-            self.announcements.release(link: link, on: node)
+            await node.ownInstances.notify(.linkClosed(link))
+            // A request that was under way may still add a hold.
+            guard let request = client?.current?.task else { return }
+            await request.value
+            await node.ownInstances.notify(.linkClosed(link))
         }
     }
 
@@ -306,7 +309,7 @@ package final class ClientDoor: Sendable {
             return try ClientJSON.encode(["name": name])
         case .announce, .announceRenew, .withdraw, .reportHealth:
             let lease = try ClientDoor.duration(message.leaseMilliseconds, field: "lease_ms")
-            return try await self.announcements.answer(message, lease: lease, link: link, on: backend.clientMessaging.node())
+            return try await backend.clientMessaging.changeHolds(message, lease: lease, link: link, access: access)
         case .join:
             let timeout = try ClientDoor.duration(message.timeoutMilliseconds, field: "timeout_ms") ?? .seconds(10)
             return try ClientJSON.encode(try await backend.clientJoin(addresses: message.addresses ?? [], timeout: timeout))
@@ -498,6 +501,7 @@ package final class ClientDoor: Sendable {
         case .query: return try await messaging.query(message, send: send)
         case .survey: return try await messaging.survey(message, send: send)
         case .trace: return try await messaging.trace(message, send: send)
+        case .services where message.unverified == true: return try await messaging.listUnverified(named: message.name, send: send)
         case .services: return try await messaging.listServices(named: message.name, send: send)
         case .servicesWatch: try await messaging.watchServices(named: message.name, send: send)
         case .userEvents: try await messaging.followUserEvents(named: message.name, send: send)

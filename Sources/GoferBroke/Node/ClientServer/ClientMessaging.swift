@@ -48,12 +48,15 @@ package struct ClientMessaging: Sendable {
             guard let reason = TagList.reasonToRefuse(key: key, value: value) else { continue }
             throw ClientFailure(.badRequest, "no tag was changed: \(reason)")
         }
-        let count = Set(try self.tags().tags.keys).union(tags.keys).count
-        guard count <= TagList.countMax else {
+        do {
+            return try await self.changeTags(set: tags, delete: [])
+        } catch {
+            // Only the core knows whether the tags of services can make room.
+            let count = Set(try self.tags().tags.keys).union(tags.keys).count
+            guard error.code == ClientFailure.Code(.tooManyKeys), count > TagList.countMax else { throw error }
             let cause = "the node would have \(count) tags, and the limit is \(TagList.countMax)"
-            throw ClientFailure(ClientFailure.Code(.tooManyKeys), "no tag was changed: \(cause); delete some first")
+            throw ClientFailure(error.code, "no tag was changed: \(cause); delete some first")
         }
-        return try await self.changeTags(set: tags, delete: [])
     }
 
     func deleteTags(_ keys: [String]) async throws(ClientFailure) -> TagsAnswer {
@@ -67,7 +70,7 @@ package struct ClientMessaging: Sendable {
     private func changeTags(set tags: [String: String], delete keys: Set<String>) async throws(ClientFailure) -> TagsAnswer {
         let node = try self.node()
         do throws(GoferBrokeError) {
-            try await node.whenNotFull("change tags") { () throws(GoferBrokeError) in try node.handle.changeTags(set: tags, delete: keys) }
+            try await node.ownInstances.perform(.changeTags(set: tags, delete: keys))
         } catch {
             throw ClientFailure(error)
         }

@@ -41,7 +41,7 @@ extension ClientMessaging {
         let mark = String(UInt64.random(in: .min ... .max), radix: 16)
         let handle = try self.node().handle
         do throws(GoferBrokeError) {
-            try handle.trace(mark: mark)
+            try await handle.onLoop("send a marked update") { () throws(GoferBrokeError) in try handle.trace(mark: mark) }
         } catch {
             throw ClientFailure(error)
         }

@@ -490,6 +490,21 @@ GB_TEST(catalog, the_host_takes_an_offline_tag_over_by_setting_the_same_value)
     world_close(w);
 }
 
+GB_TEST(catalog, the_tag_of_another_instance_does_not_swallow_the_host_s)
+{
+    for (int is_failing = 0; is_failing < 2; is_failing++) {
+        world *w = start_world(t, (world_options){0});
+        expect_ok(ANNOUNCE(w, 1, .id = TEXT("x"), .port = 1));
+        expect_ok(report(w, "x", is_failing ? GB_HEALTH_FAILING : GB_HEALTH_HEALTHY, ""));
+        expect_ok(set_tag(w, 1, "service.web", "1"));
+        expect_str(listed(w), is_failing ? "web=h1:1 healthy, x=h1:1 failing"
+                                         : "web=h1:1 healthy, x=h1:1 healthy");
+        expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("x")));
+        expect_str(listed(w), "web=h1:1 healthy");
+        world_close(w);
+    }
+}
+
 GB_TEST(catalog, a_deleted_offline_tag_leaves_no_instance_behind)
 {
     world *w = start_world(t, (world_options){0});

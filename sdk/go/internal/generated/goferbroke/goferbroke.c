@@ -629,6 +629,21 @@ gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *
 
 void gb_catalog_visit_drains(const gb_engine *e, gb_drain_visitor *visit, void *user);
 
+void gb_catalog_find_drain(const gb_engine *e, uint8_t scope, gb_slice name,
+                           gb_drain_visitor *visit, void *user);
+
+gb_err gb_catalog_find_own(const gb_engine *e, gb_slice id, gb_instance_visitor *visit, void *user);
+
+bool gb_catalog_is_host_tag(const gb_engine *e, gb_slice key);
+
+#define GB_CATALOG_SNAPSHOT_SIZE_MAX (8 << 20)
+
+
+size_t gb_catalog_snapshot(const gb_engine *e, uint8_t *out, size_t capacity);
+
+
+gb_err gb_catalog_inherit(gb_engine *e, gb_time_us now, gb_slice snapshot);
+
 
 gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit,
                        void *user);
@@ -682,6 +697,8 @@ void gb_catalog_work(gb_engine *e);
 void gb_catalog_hand_over(gb_engine *e);
 
 gb_err gb_catalog_answer_drain(gb_engine *e, gb_slice payload);
+
+void gb_catalog_check(const gb_engine *e);
 void gb_catalog_close(gb_engine *e);
 
 
@@ -817,11 +834,20 @@ typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling 
 #define GB_NODES_PER_LOOP_MAX 4096
 
 
-#define GB_CLIENTS_MAX 256
+
+#define GB_CLIENTS_DEFAULT 4096
+#define GB_CLIENTS_MAX 65536
+
+
+#define GB_CLIENTS_SPARE_MAX 32
 
 
 
-#define GB_CLIENT_REQUESTS_MAX 1024
+#define GB_CLIENTS_PENDING_MAX 512
+
+
+
+#define GB_CLIENT_REQUESTS_MAX 2048
 
 
 
@@ -2382,6 +2408,8 @@ struct gb_engine {
     uint64_t features;
     _Atomic uint64_t watched;
     uint32_t link_count_max;
+    uint32_t client_count_max;
+    uint32_t client_handshake_count_max;
     gb_engine_settings settings;
     gb_address *addresses;
     uint8_t address_count;
@@ -2502,12 +2530,14 @@ struct gb_engine {
 
     struct {
         gb_list links;
+        gb_list clients;
         gb_list touched;
         gb_link_place *link_index;
         uint32_t link_capacity;
         uint32_t link_count;
         bool has_doomed;
         uint32_t client_count;
+        uint32_t client_link_count;
         uint32_t dial_count;
         uint64_t link_no;
     } table;
@@ -3039,11 +3069,18 @@ static inline void gossip_look_at(gb_link__link *link, gb_time_us at)
 uint32_t index_place(const gb_engine *e, uint64_t id);
 
 
-#define ENGINE_EACH_LINK(e, link)                                                                  \
-    for (gb_list_node *node_##link = (e)->table.links.head.next, *next_##link = node_##link->next; \
-         node_##link != &(e)->table.links.head;                                                    \
-         node_##link = next_##link, next_##link = node_##link->next)                               \
+static inline uint32_t link_count_without_clients(const gb_engine *e)
+{
+    return e->table.link_count - e->table.client_link_count;
+}
+
+
+#define ENGINE_EACH_IN(list, link)                                                                 \
+    for (gb_list_node *node_##link = (list).head.next, *next_##link = node_##link->next;           \
+         node_##link != &(list).head; node_##link = next_##link, next_##link = node_##link->next)  \
         for (gb_link__link *link = link_of(node_##link); link != NULL; link = NULL)
+#define ENGINE_EACH_LINK(e, link) ENGINE_EACH_IN((e)->table.links, link)
+#define ENGINE_EACH_CLIENT(e, link) ENGINE_EACH_IN((e)->table.clients, link)
 
 #endif
 #line 1 "csrc/engine/core/peer.h"
@@ -3224,6 +3261,10 @@ void tunnel_deinit(gb_engine *e);
 
 
 void gb_engine_set_authorizer(gb_engine *engine, gb_authorizer authorize, void *user);
+
+
+void gb_engine_set_client_limits(gb_engine *engine, uint32_t count_max,
+                                 uint32_t handshake_count_max);
 
 
 void gb_engine_set_strict_scope(gb_engine *engine, uint32_t scope);
@@ -4645,6 +4686,18 @@ gb_err gb_bridge_write(gb_node *node, gb_delta *change);
 
 
 
+typedef void gb_bridge_job(void *user);
+
+
+
+
+gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
+
+
+gb_err gb_bridge_stop_serving(gb_node *node, gb_slice topic);
+
+
+
 gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count);
 gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
 
@@ -4657,11 +4710,28 @@ gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count
 
 gb_err gb_bridge_change_services(gb_node *node, const gb_service_change *change, gb_err_info *info);
 gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user);
+gb_err gb_bridge_find_drain(gb_node *node, uint8_t scope, gb_slice name, gb_drain_visitor *visit,
+                            void *user);
+gb_err gb_bridge_find_own(gb_node *node, gb_slice id, gb_instance_visitor *visit, void *user);
+gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out);
+gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size);
+gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
 
 
 
 bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
                            char scope[GB_CLIENT_SCOPE_SIZE_MAX]);
+
+
+typedef void gb_bridge_token_visitor(void *user, gb_slice token, uint32_t flags, const char *scope);
+
+void gb_bridge_visit_tokens(gb_node *node, gb_bridge_token_visitor *visit, void *user);
+
+
+void gb_bridge_token_warnings(const gb_security_options *options, char *out, size_t capacity);
+
+
+uint64_t gb_bridge_token_digest(const char *salt, gb_slice token);
 
 #define GB_BRIDGE_CLUSTER_ID_SIZE 17
 
@@ -4789,6 +4859,13 @@ gb_err gb_bridge_https_receive(struct gb_tls_session *session, gb_slice bytes, g
 gb_err gb_bridge_https_send(struct gb_tls_session *session, gb_slice plain, gb_out *wire);
 
 void gb_bridge_https_shutdown(struct gb_tls_session *session, gb_out *wire);
+
+
+#define GB_BRIDGE_OPERATOR_NAME "gofer"
+
+gb_err gb_bridge_open_client(const char *door, const char *name,
+                             const gb_security_options *security, uint64_t timeout_us,
+                             gb_client **out, gb_err_info *info);
 
 
 
@@ -5167,6 +5244,8 @@ typedef struct gb_heap {
     size_t count;
     size_t capacity;
     uint64_t sequence;
+
+    bool (*wins_tie)(const gb_heap_node *a, const gb_heap_node *b);
 } gb_heap;
 
 
@@ -5528,6 +5607,7 @@ typedef struct gb_conn_set {
     gb_hash_map links;
     uint32_t conn_count;
     uint32_t client_conn_count;
+    uint32_t admitted_client_count;
     gb_security *security;
     gb_list unauthenticated[2];
     uint32_t unauthenticated_count;
@@ -5595,6 +5675,9 @@ typedef struct gb_conn {
 void gb_conn_set_init(gb_conn_set *set, gb_loop *loop, const gb_conn_owner *owner, void *user);
 
 void gb_conn_set_deinit(gb_conn_set *set);
+
+
+uint32_t gb_conn_set_load(const gb_conn_set *set);
 
 
 void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct sockaddr_storage *peer);
@@ -5976,16 +6059,18 @@ typedef enum gb_problem_id {
     GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE,
     GB_PROBLEM_SERVICE_TAG_INVALID,
     GB_PROBLEM_SHARED_CLOCK_SKEW,
-    GB_PROBLEM_SHARED_FLOOR_AHEAD,
     GB_PROBLEM_SHARED_VALUES_OUTDATED,
     GB_PROBLEM_SHARED_NEAR_LIMIT,
     GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR,
+    GB_PROBLEM_CLIENT_TOKEN_WITHOUT_ROLE,
+    GB_PROBLEM_CLIENT_TOKEN_WITH_COMMENT_MARK,
     GB_PROBLEM_SHARED_VALUES_DROPPED,
     GB_PROBLEM_SHARED_VALUES_REVIVED,
     GB_PROBLEM_CODE_COUNT,
 
     GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
     GB_PROBLEM_SEED_LEADS_BACK,
+    GB_PROBLEM_SHARED_FLOOR_AHEAD,
     GB_PROBLEM_STORED_EXPIRY_EARLY,
     GB_PROBLEM_ADDRESS_WILDCARD,
     GB_PROBLEM_STORED_FILE_IGNORED,
@@ -6255,8 +6340,6 @@ void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, cons
 
 void gb_check_exposure(gb_problems *problems, const gb_security_status *status,
                        const char *gossip_address, const char *client_address);
-
-void gb_check_token_roles(gb_problems *problems, unsigned count, unsigned first_line);
 
 
 int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *status,
@@ -6731,10 +6814,9 @@ typedef enum gb_command_kind {
     GB_COMMAND_CALL,
     GB_COMMAND_CANCEL,
     GB_COMMAND_ANSWER,
-    GB_COMMAND_SERVE,
     GB_COMMAND_STOP_SERVING,
-    GB_COMMAND_REFRESH_MEMBERS,
     GB_COMMAND_RUN,
+    GB_COMMAND_JOB,
     GB_COMMAND_DROP_LINK,
 } gb_command_kind;
 
@@ -6743,7 +6825,6 @@ typedef gb_err gb_command_work(gb_node *node, void *argument, gb_time_us now);
 
 
 typedef struct gb_awaited {
-    gb_slice key;
     gb_command_work *work;
     void *argument;
 
@@ -6765,7 +6846,6 @@ typedef struct gb_command {
         } seeds;
         struct {
             uint64_t link;
-            uint32_t slot;
             uint32_t request_id;
             uint8_t frame_type;
             gb_slice payload;
@@ -6781,6 +6861,10 @@ typedef struct gb_command {
             size_t reserved;
             gb_slice payload;
         } answer;
+        struct {
+            gb_bridge_job *run;
+            void *user;
+        } job;
         gb_awaited *awaited;
         uint32_t position;
     } as;
@@ -6795,12 +6879,20 @@ typedef struct gb_command_list {
 
 
 typedef struct gb_client_slot {
-    _Atomic uint64_t link;
+    uint64_t link;
     _Atomic size_t queued;
 
+    gb_list_node stalled;
     gb_command_list waiting;
     uint64_t queued_event_count;
 } gb_client_slot;
+
+typedef struct gb_client_table {
+
+    pthread_mutex_t mutex;
+    gb_hash_map slots;
+    gb_list stalled;
+} gb_client_table;
 
 typedef struct gb_node_hook {
     _Atomic(gb_bridge_hook *) serve;
@@ -6951,13 +7043,14 @@ struct gb_node {
     gb_problems problems;
     gb_pending pending;
     pthread_mutex_t command_mutex;
+    gb_command_list jobs;
     gb_command_list commands;
     uint32_t command_count;
     pthread_mutex_t stats_mutex;
     gb_engine_stats stats;
     gb_network_status network_status;
     gb_cluster_ids cluster_ids;
-    gb_client_slot *clients;
+    gb_client_table clients;
     gb_sync_state sync;
     gb_node_calls calls;
     gb_health health;
@@ -6987,7 +7080,7 @@ struct gb_node {
     gb_listener socket_door;
     gb_timer timer;
     gb_command_list taken;
-    uint32_t waiting_count;
+    bool is_in_job;
     bool is_members_dirty;
 
     _Atomic bool has_unlisted_values;
@@ -7042,8 +7135,6 @@ gb_slice gb_command_copy(uint8_t **at, gb_slice bytes);
 gb_err gb_command_post(gb_node *node, gb_command *command);
 
 
-gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key);
-
 gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
 
 
@@ -7085,6 +7176,8 @@ void gb_node_flush(gb_loop_task *task);
 void gb_node_notify(gb_node *node, const gb_event *event);
 
 void gb_node_publish_members(gb_node *node, gb_time_us now);
+
+gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now);
 
 #endif
 #line 1 "csrc/codec/hello.h"
@@ -8081,10 +8174,16 @@ gb_slice gb_instance_line(gb_slice text, uint8_t memory[GB_INSTANCE_OUTPUT_SIZE_
 
 bool gb_instance_is_simple(const gb_instance *instance);
 
+static inline uint16_t gb_instance_present_weight(const gb_instance *instance)
+{
+    return instance->health == GB_HEALTH_WARNING ? instance->warning_weight : instance->weight;
+}
+
 
 gb_record *gb_instance_encode(const gb_allocator *allocator, const gb_instance *instance);
 
 bool gb_instance_decode(const gb_record *record, gb_instance_form *out);
+bool gb_instance_decode_value(gb_slice id, gb_slice value, gb_instance_form *out);
 
 bool gb_instance_is_acceptable(const gb_instance *instance);
 
@@ -8137,6 +8236,8 @@ static inline bool gb_has_service_prefix(gb_slice key)
 
 
 
+
+
 #define GB_CATALOG_GROUP "catalog"
 #define GB_CATALOG_SUMMARIES "summaries"
 #define GB_CATALOG_RESTART "restart"
@@ -8162,15 +8263,21 @@ typedef struct gb_catalog {
     uint32_t source_count;
     gb_time_us sources_at;
     bool spans_hosts;
+    gb_hash_map inherited;
+    gb_list inherited_list;
 
     gb_list own;
-    uint32_t own_count;
-    gb_time_us own_at;
-    bool is_own_outdated;
+    gb_hash_map own_by_id;
+    gb_hash_map own_services;
+    gb_list taggable;
+    gb_heap own_due;
     bool is_leaving;
 
     gb_list drains;
+    gb_hash_map drains_by_name[GB_DRAIN_INSTANCE + 1];
+    gb_list loose_exceptions;
     uint32_t drain_count;
+    uint32_t drained_service_count;
 
     gb_mirror mirrors[GB_TAGS_MAX];
     uint32_t mirror_count;
@@ -8207,10 +8314,14 @@ static inline uint32_t gb_catalog_hash(const gb_engine *e, gb_slice name)
 
 
 
+void gb_drains_open(const gb_engine *e, gb_catalog *c);
 
 uint32_t gb_drains_of(const gb_engine *e, gb_slice service, gb_slice id, gb_slice *reason);
 
 gb_err gb_drains_change(gb_engine *e, gb_service_change change, gb_err_info *info);
+
+void gb_drains_note_absence(gb_engine *e, gb_slice id);
+void gb_drains_check(const gb_engine *e);
 void gb_drains_close(gb_engine *e);
 
 #endif
@@ -8248,6 +8359,10 @@ gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice serv
 void gb_index_remove(gb_engine *e, gb_table *by_id, gb_listed *listed);
 
 void gb_index_report(gb_engine *e);
+
+void gb_index_check_listed(const gb_engine *e, const gb_table *by_id, const gb_listed *listed);
+
+void gb_index_check(const gb_engine *e, size_t count);
 void gb_index_close(gb_engine *e);
 
 
@@ -8274,14 +8389,24 @@ typedef struct gb_check_times {
     gb_time_us started_at;
 } gb_check_times;
 
+
+typedef struct gb_own_service {
+    gb_slice text;
+    gb_service_name name;
+    gb_list instances;
+    gb_heap candidates;
+    gb_list_node taggable;
+} gb_own_service;
+
 typedef struct gb_own_instance {
-    gb_list_node node;
-    uint32_t id_hash;
-    uint8_t health;
-    bool fits_tag;
+    gb_slice id;
     gb_record *record;
-    gb_slice service;
-    gb_time_us expires_at;
+    gb_own_service *service;
+    gb_list_node node;
+    gb_list_node sibling;
+    gb_heap_node candidate;
+    gb_heap_node due;
+    bool is_outdated;
     gb_check_times times[];
 } gb_own_instance;
 
@@ -8290,15 +8415,66 @@ static inline gb_own_instance *gb_own_of(gb_list_node *node)
     return GB_CONTAINER_OF(node, gb_own_instance, node);
 }
 
+static inline gb_own_instance *gb_own_of_sibling(gb_list_node *node)
+{
+    return GB_CONTAINER_OF(node, gb_own_instance, sibling);
+}
+
+void gb_own_open(const gb_engine *e, gb_catalog *c);
 gb_own_instance *gb_own_find(const gb_engine *e, gb_slice id);
+gb_own_service *gb_own_find_service(const gb_engine *e, gb_slice name);
+
+const gb_own_instance *gb_own_representative(const gb_engine *e, gb_slice service);
 
 gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info);
 gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change *report,
                      gb_err_info *info);
 gb_err gb_own_withdraw(gb_engine *e, gb_own_instance *own);
 
+void gb_own_outdate(gb_engine *e, uint8_t scope, gb_slice name);
+
 void gb_own_work(gb_engine *e);
+gb_time_us gb_own_due_at(const gb_catalog *c);
+void gb_own_check(const gb_engine *e);
 void gb_own_close(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/catalog/service_tags.h"
+
+
+#ifndef GB_ENGINE_CATALOG_SERVICE_TAGS_H
+#define GB_ENGINE_CATALOG_SERVICE_TAGS_H
+
+
+
+
+typedef struct gb_service_tag {
+    gb_service_name name;
+    gb_slice key;
+    gb_slice output;
+    uint16_t port;
+    uint16_t offered_port;
+    uint8_t health;
+} gb_service_tag;
+
+
+typedef struct gb_service_tags {
+    uint32_t count;
+    gb_service_tag items[GB_TAGS_MAX];
+} gb_service_tags;
+
+
+bool gb_service_fits_tag(gb_slice service);
+
+bool gb_service_of_tag(const gb_record *record, gb_service_name *out);
+
+void gb_service_tags_read(const gb_participant *p, gb_service_tags *out);
+const gb_service_tag *gb_service_tags_find(const gb_service_tags *tags, gb_slice service);
+
+const gb_service_tag *gb_service_tag_read(const gb_participant *p, gb_slice service,
+                                          gb_service_tags *memory);
+
+gb_instance gb_service_tag_instance(const gb_service_tag *tag);
 
 #endif
 #line 1 "csrc/engine/catalog/mirror.h"
@@ -8313,11 +8489,34 @@ void gb_own_close(gb_engine *e);
 
 
 
+
+
 void gb_mirror_note(gb_engine *e, const gb_own_instance *own);
+
+void gb_mirror_note_host_tags(gb_engine *e, const gb_tag_changes *changes);
+
+const gb_service_tag *gb_mirror_host_offline_tag(const gb_engine *e, gb_slice id,
+                                                 gb_service_tags *memory);
 
 gb_err gb_mirror_work(gb_engine *e);
 
 bool gb_mirror_make_room(gb_engine *e);
+void gb_mirror_check(const gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/catalog/snapshot.h"
+
+
+
+
+#ifndef GB_ENGINE_CATALOG_SNAPSHOT_H
+#define GB_ENGINE_CATALOG_SNAPSHOT_H
+
+
+
+bool gb_catalog_snapshot_is_valid(gb_slice snapshot);
+
+gb_err gb_catalog_snapshot_apply(gb_engine *e, gb_slice snapshot);
 
 #endif
 #line 1 "csrc/engine/catalog/sources.h"
@@ -8328,9 +8527,62 @@ bool gb_mirror_make_room(gb_engine *e);
 
 
 
+
+typedef struct gb_standing {
+    uint8_t status;
+    uint8_t flags;
+    bool has_record;
+    bool keeps_former;
+    bool is_elsewhere;
+} gb_standing;
+
+
+typedef struct gb_inheritance {
+    uint64_t membership_version;
+    uint64_t system_version;
+    gb_time_us until;
+} gb_inheritance;
+
+typedef struct gb_catalog_source {
+    gb_table by_id;
+    gb_record *origin;
+    uint64_t generation;
+    uint64_t membership_version;
+    uint64_t system_version;
+    uint64_t grace_us;
+    gb_time_us grace_until;
+    gb_time_us former_grace_until;
+    gb_time_us arrival_until;
+    gb_inheritance inheritance;
+    gb_time_us due_at;
+    gb_standing standing;
+    bool is_here;
+} gb_catalog_source;
+
+
+typedef struct gb_inherited {
+    gb_slice name;
+    gb_list_node node;
+    gb_catalog_source *source;
+} gb_inherited;
+
+static inline gb_inherited *gb_inherited_of(gb_list_node *node)
+{
+    return GB_CONTAINER_OF(node, gb_inherited, node);
+}
+
+void gb_catalog_sources_open(const gb_engine *e, gb_catalog *c);
+
+bool gb_sources_has_member(const gb_engine *e, gb_slice name);
+
+gb_catalog_source *gb_sources_inherit(gb_engine *e, const gb_delta *origin,
+                                      gb_inheritance inheritance);
 void gb_sources_mark_all(gb_engine *e);
 
 void gb_sources_work(gb_engine *e);
+
+const gb_catalog_source *gb_sources_own(const gb_engine *e);
+void gb_catalog_sources_check(const gb_engine *e);
 void gb_catalog_sources_close(gb_engine *e);
 
 #endif
@@ -8387,42 +8639,47 @@ gb_time_us admit_due(gb_engine *e);
 void admit_all(gb_engine *e);
 
 #endif
-#line 1 "csrc/engine/catalog/service_tags.h"
+#line 1 "csrc/engine/catalog/by_name.h"
 
 
-#ifndef GB_ENGINE_CATALOG_SERVICE_TAGS_H
-#define GB_ENGINE_CATALOG_SERVICE_TAGS_H
+#ifndef GB_ENGINE_CATALOG_BY_NAME_H
+#define GB_ENGINE_CATALOG_BY_NAME_H
 
 
 
+static inline bool gb_by_name_matches(void *user, const void *item, const void *name)
+{
+    (void)user;
+    return gb_slice_equal(*(const gb_slice *)item, *(const gb_slice *)name);
+}
 
-typedef struct gb_service_tag {
-    gb_service_name name;
-    gb_slice key;
-    gb_slice output;
-    uint16_t port;
-    uint16_t offered_port;
-    uint8_t health;
-} gb_service_tag;
+static inline void gb_by_name_init(const gb_engine *e, gb_hash_map *map)
+{
+    gb_hash_map_init(map, e->allocator, gb_by_name_matches, NULL);
+}
+
+static inline void *gb_by_name_find(const gb_engine *e, const gb_hash_map *map, gb_slice name)
+{
+    return map->count == 0 ? NULL : gb_hash_map_find(map, gb_catalog_hash(e, name), &name);
+}
 
 
-typedef struct gb_service_tags {
-    uint32_t count;
-    gb_service_tag items[GB_TAGS_MAX];
-} gb_service_tags;
+static inline bool gb_by_name_reserve(gb_hash_map *map)
+{
+    return gb_hash_map_reserve(map, map->count + 1) == GB_OK;
+}
 
+static inline void gb_by_name_add(const gb_engine *e, gb_hash_map *map, gb_slice *item)
+{
+    gb_err err = gb_hash_map_insert(map, gb_catalog_hash(e, *item), item);
+    GB_ASSERT(err == GB_OK);
+}
 
-bool gb_service_fits_tag(gb_slice service);
-
-bool gb_service_of_tag(const gb_record *record, gb_service_name *out);
-
-void gb_service_tags_read(const gb_participant *p, gb_service_tags *out);
-const gb_service_tag *gb_service_tags_find(const gb_service_tags *tags, gb_slice service);
-
-const gb_service_tag *gb_service_tag_read(const gb_participant *p, gb_slice service,
-                                          gb_service_tags *memory);
-
-gb_instance gb_service_tag_instance(const gb_service_tag *tag);
+static inline void gb_by_name_remove(const gb_engine *e, gb_hash_map *map, const gb_slice *item)
+{
+    const void *removed = gb_hash_map_remove(map, gb_catalog_hash(e, *item), item);
+    GB_ASSERT(removed == item);
+}
 
 #endif
 #line 1 "csrc/engine/core/effects.h"
@@ -11868,7 +12125,11 @@ gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32
 
 
 
+
 gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role);
+
+
+gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, bool is_operator, gb_ruling *out);
 
 #endif
 #line 1 "csrc/node/authorize.h"
@@ -11910,270 +12171,6 @@ void gb_node_apply_security(gb_node *node);
 void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal);
 
 #endif
-#line 1 "csrc/node/calls.h"
-
-
-#ifndef GB_NODE_CALLS_H
-#define GB_NODE_CALLS_H
-
-
-
-
-void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now);
-void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now);
-void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now);
-
-void gb_node_start_receipts(gb_node *node, gb_time_us now);
-
-#endif
-#line 1 "csrc/node/client_answers.h"
-
-
-#ifndef GB_NODE_CLIENT_ANSWERS_H
-#define GB_NODE_CLIENT_ANSWERS_H
-
-
-
-
-
-gb_client_slot *gb_node_learn_client(gb_node *node, uint64_t link);
-void gb_node_forget_client(gb_node *node, uint64_t link);
-
-void gb_node_answer_client(gb_node *node, gb_command *command, gb_time_us now);
-void gb_node_retry_answers(gb_node *node, gb_time_us now);
-
-bool gb_node_answer_at_once(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
-                            gb_slice payload);
-
-#endif
-#line 1 "csrc/node/cluster_config.h"
-
-
-#ifndef GB_NODE_CLUSTER_CONFIG_H
-#define GB_NODE_CLUSTER_CONFIG_H
-
-
-
-
-void gb_node_follow_settings(gb_node *node);
-
-void gb_node_follow_config(gb_node *node, gb_time_us now);
-
-#endif
-#line 1 "csrc/node/test_hooks.h"
-
-
-#ifndef GB_TRANSPORT_NODE_TEST_HOOKS_H
-#define GB_TRANSPORT_NODE_TEST_HOOKS_H
-
-
-
-
-
-gb_err gb_node_test_drop_link(gb_node *node, uint32_t position);
-
-#endif
-#line 1 "csrc/node/conn_owner.h"
-
-
-#ifndef GB_NODE_CONN_OWNER_H
-#define GB_NODE_CONN_OWNER_H
-
-
-
-
-void gb_node_init_conns(gb_node *node);
-
-#endif
-#line 1 "csrc/node/detection.h"
-
-
-#ifndef GB_NODE_DETECTION_H
-#define GB_NODE_DETECTION_H
-
-
-
-
-
-gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_err_info *info);
-
-bool gb_node_detect(gb_node *node, const gb_event *event);
-
-bool gb_node_run_detector(gb_node *node, gb_time_us now);
-
-#endif
-#line 1 "csrc/node/hook.h"
-
-
-#ifndef GB_NODE_HOOK_H
-#define GB_NODE_HOOK_H
-
-
-
-
-bool gb_node_offer_event(gb_node *node, const gb_event *event, uint64_t queued_count);
-
-#endif
-#line 1 "csrc/node/inspection.h"
-
-
-#ifndef GB_NODE_INSPECTION_H
-#define GB_NODE_INSPECTION_H
-
-
-
-
-void gb_node_open_inspector(gb_node *node, const gb_node_options *options);
-
-bool gb_node_inspect(gb_node *node, const gb_event *event);
-
-#endif
-#line 1 "csrc/node/report.h"
-
-
-#ifndef GB_NODE_REPORT_H
-#define GB_NODE_REPORT_H
-
-
-
-
-void gb_node_begin_reports(gb_node *node);
-
-void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now);
-
-#endif
-#line 1 "csrc/node/metrics.h"
-
-
-#ifndef GB_NODE_METRICS_H
-#define GB_NODE_METRICS_H
-
-
-
-
-void gb_node_note_progress(gb_node *node, gb_time_us now);
-
-void gb_node_free_scraper(gb_node *node, struct gb_scraper *scraper);
-
-#endif
-#line 1 "csrc/node/persist.h"
-
-
-#ifndef GB_NODE_PERSIST_H
-#define GB_NODE_PERSIST_H
-
-
-
-gb_err gb_node_start_store(gb_node *node);
-
-void gb_node_on_shared(void *user, const gb_record *record);
-
-void gb_node_on_shared_drops(void *user, gb_record *const *records, size_t count);
-
-void gb_node_store_generation(gb_node *node, uint64_t generation);
-
-void gb_node_use_stored_seeds(gb_node *node);
-
-void gb_node_dial_stored(gb_node *node, gb_time_us now);
-
-void gb_node_restore_identity(gb_node *node);
-
-void gb_node_store_identity(gb_node *node);
-void gb_node_store_addresses(gb_node *node, gb_time_us now);
-
-#endif
-#line 1 "csrc/node/problems.h"
-
-
-#ifndef GB_NODE_PROBLEMS_H
-#define GB_NODE_PROBLEMS_H
-
-
-
-
-void gb_node_start_checks(gb_node *node);
-
-void gb_node_check_event(gb_node *node, const gb_event *event);
-
-void gb_node_check_security(gb_node *node, const gb_err_info *reload);
-
-void gb_node_note_shared(gb_node *node);
-
-void gb_node_run_checks(gb_node *node, gb_time_us now);
-gb_time_us gb_node_checks_deadline(const gb_node *node);
-
-uint32_t gb_node_network_type(const gb_node *node);
-
-#endif
-#line 1 "csrc/node/restore.h"
-
-
-#ifndef GB_NODE_RESTORE_H
-#define GB_NODE_RESTORE_H
-
-
-
-
-
-gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_info *info);
-
-#endif
-#line 1 "csrc/node/shared.h"
-
-
-#ifndef GB_NODE_SHARED_H
-#define GB_NODE_SHARED_H
-
-
-
-
-void gb_node_set_clock(gb_node *node);
-
-#endif
-#line 1 "csrc/node/socket_folder.h"
-
-
-#ifndef GB_NODE_SOCKET_FOLDER_H
-#define GB_NODE_SOCKET_FOLDER_H
-
-
-
-
-void gb_node_note_socket_folder(gb_node *node);
-
-
-bool gb_node_restore_socket_folder(const gb_node *node);
-
-#endif
-#line 1 "csrc/node/traversal.h"
-
-
-#ifndef GB_NODE_TRAVERSAL_H
-#define GB_NODE_TRAVERSAL_H
-
-
-
-
-
-void gb_node_enable_traversal(gb_node *node);
-
-void gb_node_traversal_effect(gb_node *node, gb_effect *effect);
-
-#endif
-#line 1 "csrc/node/sync.h"
-
-
-#ifndef GB_NODE_SYNC_H
-#define GB_NODE_SYNC_H
-
-
-
-
-void gb_node_advance_sync(gb_node *node);
-
-void gb_node_on_synced(void *user, int status, int shared_status);
-
-#endif
 #line 1 "csrc/tls/token_scope.h"
 
 
@@ -12210,19 +12207,28 @@ typedef struct gb_shared_keys {
     uint8_t keys[GB_SHARED_KEYS_MAX][GB_SHARED_KEY_SIZE];
 } gb_shared_keys;
 
+
+typedef enum gb_token_doubt {
+    GB_TOKEN_ROLE_UNCLEAR,
+    GB_TOKEN_WITHOUT_ROLE,
+    GB_TOKEN_WITH_COMMENT_MARK,
+    GB_TOKEN_DOUBT_COUNT,
+} gb_token_doubt;
+
+#define GB_TOKEN_LINES_TEXT_SIZE 256
+
 typedef struct gb_token {
     uint8_t bytes[GB_TOKEN_SIZE_MAX];
     uint8_t len;
     uint8_t access;
     char scope[GB_CLIENT_SCOPE_SIZE_MAX];
+    bool doubts[GB_TOKEN_DOUBT_COUNT];
+    unsigned line;
 } gb_token;
 
 typedef struct gb_tokens {
     size_t count;
     gb_token *items;
-
-    unsigned unclear_count;
-    unsigned first_unclear_line;
 } gb_tokens;
 
 
@@ -12243,6 +12249,9 @@ gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_or
                        gb_tokens *out, gb_err_info *info);
 
 size_t gb_tokens_count(gb_slice text);
+
+bool gb_tokens_describe_lines(const gb_tokens *tokens, gb_token_doubt doubt,
+                              char out[GB_TOKEN_LINES_TEXT_SIZE]);
 
 void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens);
 
@@ -12425,6 +12434,278 @@ gb_err gb_security_load(const gb_sources *sources, gb_security **out, gb_err_inf
 gb_err gb_credentials_load(gb_security *security, const gb_sources *sources, gb_err_info *info);
 
 void gb_credentials_close(const gb_allocator *allocator, gb_credentials *credentials);
+
+#endif
+#line 1 "csrc/node/calls.h"
+
+
+#ifndef GB_NODE_CALLS_H
+#define GB_NODE_CALLS_H
+
+
+
+
+void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now);
+void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now);
+void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now);
+
+void gb_node_start_receipts(gb_node *node, gb_time_us now);
+
+#endif
+#line 1 "csrc/node/client_answers.h"
+
+
+#ifndef GB_NODE_CLIENT_ANSWERS_H
+#define GB_NODE_CLIENT_ANSWERS_H
+
+
+
+void gb_node_init_clients(gb_node *node);
+void gb_node_deinit_clients(gb_node *node);
+
+gb_err gb_node_reserve_answer(gb_node *node, uint64_t link, size_t size, size_t limit);
+
+
+
+gb_client_slot *gb_node_learn_client(gb_node *node, uint64_t link);
+void gb_node_forget_client(gb_node *node, uint64_t link);
+
+void gb_node_answer_client(gb_node *node, gb_command *command, gb_time_us now);
+void gb_node_retry_answers(gb_node *node, gb_time_us now);
+
+bool gb_node_answer_at_once(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
+                            gb_slice payload);
+
+#endif
+#line 1 "csrc/node/cluster_config.h"
+
+
+#ifndef GB_NODE_CLUSTER_CONFIG_H
+#define GB_NODE_CLUSTER_CONFIG_H
+
+
+
+
+void gb_node_follow_settings(gb_node *node);
+
+void gb_node_follow_config(gb_node *node, gb_time_us now);
+
+#endif
+#line 1 "csrc/node/test_hooks.h"
+
+
+#ifndef GB_TRANSPORT_NODE_TEST_HOOKS_H
+#define GB_TRANSPORT_NODE_TEST_HOOKS_H
+
+
+
+
+
+gb_err gb_node_test_drop_link(gb_node *node, uint32_t position);
+
+#endif
+#line 1 "csrc/node/conn_owner.h"
+
+
+#ifndef GB_NODE_CONN_OWNER_H
+#define GB_NODE_CONN_OWNER_H
+
+
+
+
+void gb_node_init_conns(gb_node *node);
+
+#endif
+#line 1 "csrc/node/detection.h"
+
+
+#ifndef GB_NODE_DETECTION_H
+#define GB_NODE_DETECTION_H
+
+
+
+
+
+gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_err_info *info);
+
+bool gb_node_detect(gb_node *node, const gb_event *event);
+
+bool gb_node_run_detector(gb_node *node, gb_time_us now);
+
+#endif
+#line 1 "csrc/node/hook.h"
+
+
+#ifndef GB_NODE_HOOK_H
+#define GB_NODE_HOOK_H
+
+
+
+
+bool gb_node_offer_event(gb_node *node, const gb_event *event, uint64_t queued_count);
+
+#endif
+#line 1 "csrc/node/inspection.h"
+
+
+#ifndef GB_NODE_INSPECTION_H
+#define GB_NODE_INSPECTION_H
+
+
+
+
+void gb_node_open_inspector(gb_node *node, const gb_node_options *options);
+
+bool gb_node_inspect(gb_node *node, const gb_event *event);
+
+#endif
+#line 1 "csrc/node/report.h"
+
+
+#ifndef GB_NODE_REPORT_H
+#define GB_NODE_REPORT_H
+
+
+
+
+void gb_node_begin_reports(gb_node *node);
+
+void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now);
+
+#endif
+#line 1 "csrc/node/metrics.h"
+
+
+#ifndef GB_NODE_METRICS_H
+#define GB_NODE_METRICS_H
+
+
+
+
+void gb_node_note_progress(gb_node *node, gb_time_us now);
+
+void gb_node_free_scraper(gb_node *node, struct gb_scraper *scraper);
+
+#endif
+#line 1 "csrc/node/persist.h"
+
+
+#ifndef GB_NODE_PERSIST_H
+#define GB_NODE_PERSIST_H
+
+
+
+gb_err gb_node_start_store(gb_node *node);
+
+void gb_node_on_shared(void *user, const gb_record *record);
+
+void gb_node_on_shared_drops(void *user, gb_record *const *records, size_t count);
+
+void gb_node_store_generation(gb_node *node, uint64_t generation);
+
+void gb_node_use_stored_seeds(gb_node *node);
+
+void gb_node_dial_stored(gb_node *node, gb_time_us now);
+
+void gb_node_restore_identity(gb_node *node);
+
+void gb_node_store_identity(gb_node *node);
+void gb_node_store_addresses(gb_node *node, gb_time_us now);
+
+#endif
+#line 1 "csrc/node/problems.h"
+
+
+#ifndef GB_NODE_PROBLEMS_H
+#define GB_NODE_PROBLEMS_H
+
+
+
+
+void gb_node_start_checks(gb_node *node);
+
+void gb_node_check_event(gb_node *node, const gb_event *event);
+
+void gb_node_check_security(gb_node *node, const gb_err_info *reload);
+
+
+void gb_node_end_token_problems(gb_node *node, const gb_security *next);
+
+void gb_node_note_shared(gb_node *node);
+
+void gb_node_run_checks(gb_node *node, gb_time_us now);
+gb_time_us gb_node_checks_deadline(const gb_node *node);
+
+uint32_t gb_node_network_type(const gb_node *node);
+
+#endif
+#line 1 "csrc/node/restore.h"
+
+
+#ifndef GB_NODE_RESTORE_H
+#define GB_NODE_RESTORE_H
+
+
+
+
+
+gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_info *info);
+
+#endif
+#line 1 "csrc/node/shared.h"
+
+
+#ifndef GB_NODE_SHARED_H
+#define GB_NODE_SHARED_H
+
+
+
+
+void gb_node_set_clock(gb_node *node);
+
+#endif
+#line 1 "csrc/node/socket_folder.h"
+
+
+#ifndef GB_NODE_SOCKET_FOLDER_H
+#define GB_NODE_SOCKET_FOLDER_H
+
+
+
+
+void gb_node_note_socket_folder(gb_node *node);
+
+
+bool gb_node_restore_socket_folder(const gb_node *node);
+
+#endif
+#line 1 "csrc/node/traversal.h"
+
+
+#ifndef GB_NODE_TRAVERSAL_H
+#define GB_NODE_TRAVERSAL_H
+
+
+
+
+
+void gb_node_enable_traversal(gb_node *node);
+
+void gb_node_traversal_effect(gb_node *node, gb_effect *effect);
+
+#endif
+#line 1 "csrc/node/sync.h"
+
+
+#ifndef GB_NODE_SYNC_H
+#define GB_NODE_SYNC_H
+
+
+
+
+void gb_node_advance_sync(gb_node *node);
+
+void gb_node_on_synced(void *user, int status, int shared_status);
 
 #endif
 #line 1 "csrc/node/read.h"
@@ -13594,6 +13875,7 @@ static const struct {
     {"NetworkType", NULL},
     {"ClientPort", NULL},
     {"ClientSocket", NULL},
+    {"MaxClients", NULL},
     {"LogLevel", NULL},
     {"Handlers", NULL},
     {"HandlerTimeout", NULL},
@@ -14836,7 +15118,7 @@ static gb_err client_read__client(gb_client *client, uint64_t deadline, gb_frame
 
 
 
-static gb_err client_hello__client(gb_client *client, gb_slice token, uint64_t deadline)
+static gb_err client_hello__client(gb_client *client, const char *name, gb_slice token, uint64_t deadline)
 {
     uint64_t instance = 0;
     (void)uv_random(NULL, NULL, &instance, sizeof instance, 0, NULL);
@@ -14847,6 +15129,7 @@ static gb_err client_hello__client(gb_client *client, gb_slice token, uint64_t d
         .features = GB_FEATURES_OURS,
         .role = GB_ROLE_CLIENT,
         .cluster = gb_slice_make(NULL, 0),
+        .name = gb_slice_from_str(name),
         .instance = instance,
     };
     gb_err err = gb_hello_encode(&client->out, GB_FRAME_HELLO, 0, &hello);
@@ -14888,8 +15171,8 @@ static gb_err client_refused__client(const gb_frame *frame, gb_err_info *info)
 }
 
 
-static gb_err client_handshake__client(gb_client *client, gb_security *security, uint64_t deadline,
-                               gb_err_info *info)
+static gb_err client_handshake__client(gb_client *client, const char *name, gb_security *security,
+                               uint64_t deadline, gb_err_info *info)
 {
     gb_err err = gb_parser_open(client->allocator, GB_FRAME_PAYLOAD_MAX, &client->parser);
     if (err == GB_OK && security != NULL &&
@@ -14898,7 +15181,7 @@ static gb_err client_handshake__client(gb_client *client, gb_security *security,
     }
     gb_slice token = security == NULL ? gb_slice_make(NULL, 0) : gb_security_first_token(security);
     if (err == GB_OK) {
-        err = client_hello__client(client, token, deadline);
+        err = client_hello__client(client, name, token, deadline);
     }
     gb_frame frame;
     if (err == GB_OK) {
@@ -14931,6 +15214,13 @@ gb_err gb_client_open(const char *door, uint64_t timeout_us, gb_client **out, gb
 gb_err gb_client_open_secure(const char *door, const gb_security_options *security,
                              uint64_t timeout_us, gb_client **out, gb_err_info *info)
 {
+    return gb_bridge_open_client(door, "", security, timeout_us, out, info);
+}
+
+gb_err gb_bridge_open_client(const char *door, const char *name,
+                             const gb_security_options *security, uint64_t timeout_us,
+                             gb_client **out, gb_err_info *info)
+{
     gb_err_info own_info;
     info = info == NULL ? &own_info : info;
     gb_err_info_clear(info);
@@ -14958,7 +15248,7 @@ gb_err gb_client_open_secure(const char *door, const gb_security_options *securi
         err = gb_socket_connect(door, deadline, &client->stream.fd, info);
     }
     if (err == GB_OK) {
-        err = client_handshake__client(client, credentials, deadline, info);
+        err = client_handshake__client(client, name, credentials, deadline, info);
         if (err != GB_OK) {
             gb_err_info_wrap(info, "connect to %.150s", door);
         }
@@ -19720,6 +20010,7 @@ bool gb_fd_is_reported(const gb_fd_member *m)
 
 
 
+
 #include <stdio.h>
 
 static gb_catalog *open_catalog__catalog(gb_engine *e)
@@ -19731,8 +20022,9 @@ static gb_catalog *open_catalog__catalog(gb_engine *e)
     c = gb_alloc_zeroed(e->allocator, sizeof *c);
     if (c != NULL) {
         gb_list_init(&c->changed);
-        gb_list_init(&c->own);
-        gb_list_init(&c->drains);
+        gb_catalog_sources_open(e, c);
+        gb_own_open(e, c);
+        gb_drains_open(e, c);
         e->catalog.marks = &c->marks;
         atomic_store_explicit(&e->catalog.state, c, memory_order_release);
         gb_sources_mark_all(e);
@@ -19752,6 +20044,16 @@ void gb_catalog_close(gb_engine *e)
     }
 }
 
+void gb_catalog_check(const gb_engine *e)
+{
+    if (gb_catalog_of(e) != NULL) {
+        gb_own_check(e);
+        gb_drains_check(e);
+        gb_mirror_check(e);
+        gb_catalog_sources_check(e);
+    }
+}
+
 static gb_err publish_all__catalog(gb_engine *e, const gb_catalog *c)
 {
     gb_err err = self_publish_kept(e);
@@ -19759,9 +20061,9 @@ static gb_err publish_all__catalog(gb_engine *e, const gb_catalog *c)
         gb_own_work(e);
         err = gb_mirror_work(e);
     }
-    if (err == GB_OK && !e->own.is_introduced && c->own_count > 0) {
+    if (err == GB_OK && !e->own.is_introduced && c->own_by_id.count > 0) {
         char count[16];
-        (void)snprintf(count, sizeof count, "%u", (unsigned)c->own_count);
+        (void)snprintf(count, sizeof count, "%u", (unsigned)c->own_by_id.count);
         err = self_set_fact(e, gb_slice_from_str(GB_CATALOG_GROUP),
                             gb_slice_from_str(GB_CATALOG_COUNT), gb_slice_from_str(count));
     }
@@ -19779,7 +20081,7 @@ void gb_catalog_work(gb_engine *e)
     if (e->is_leaving) {
         e->catalog.due_at = GB_NO_TIME;
     } else if (publish_all__catalog(e, c) == GB_OK) {
-        e->catalog.due_at = c->own_at;
+        e->catalog.due_at = gb_own_due_at(c);
     }
     gb_sources_work(e);
     gb_index_report(e);
@@ -19817,7 +20119,8 @@ static gb_err change_instance__catalog(gb_engine *e, const gb_service_change *ch
     if (own == NULL && gb_service_name_read(change->name, &name)) {
 
         own = gb_own_find(e, gb_service_name_text(&name));
-        own = own != NULL && gb_slice_equal(own->service, gb_service_name_text(&name)) ? own : NULL;
+        own = own != NULL && gb_slice_equal(own->service->text, gb_service_name_text(&name)) ? own
+                                                                                             : NULL;
     }
     if (own == NULL) {
         char shown[GB_SHOWN_SIZE];
@@ -19846,7 +20149,7 @@ static gb_err apply_change__catalog(gb_engine *e, const gb_service_change *chang
         return c->is_leaving ? GB_ECLOSED : change_restart__catalog(e, change, info);
     case GB_SERVICE_LEAVE:
         c->is_leaving = !is_restart_announced__catalog(e);
-        c->is_own_outdated = true;
+        gb_own_outdate(e, GB_DRAIN_NODE, gb_slice_from_str(""));
         return GB_OK;
     default:
         return gb_drains_change(e, *change, info);
@@ -19887,6 +20190,27 @@ void gb_catalog_hand_over(gb_engine *e)
     }
 }
 
+gb_err gb_catalog_inherit(gb_engine *e, gb_time_us now, gb_slice snapshot)
+{
+    engine_at(e, now);
+    if (e->is_stopped || e->is_leaving) {
+        return GB_ECLOSED;
+    }
+    if (snapshot.len == 0) {
+        return GB_OK;
+    }
+    if (!gb_catalog_snapshot_is_valid(snapshot)) {
+        return GB_EMALFORMED;
+    }
+    if (open_catalog__catalog(e) == NULL) {
+        return GB_ENOMEM;
+    }
+    gb_catalog_work(e);
+    gb_err err = gb_catalog_snapshot_apply(e, snapshot);
+    gb_catalog_work(e);
+    return err;
+}
+
 gb_err gb_catalog_answer_drain(gb_engine *e, gb_slice payload)
 {
     size_t end = gb_form_find(payload, ' ');
@@ -19909,6 +20233,9 @@ gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes 
     gb_err err = gb_tags_change(e, now, changes);
     for (size_t i = 0; err == GB_EKEYS && i < changes->set_count && gb_mirror_make_room(e); i++) {
         err = gb_tags_change(e, now, changes);
+    }
+    if (gb_catalog_of(e) != NULL && (err == GB_OK || err == GB_ENOMEM)) {
+        gb_mirror_note_host_tags(e, changes);
     }
     if (e->catalog.is_dirty && !e->is_stopped) {
         if (gb_catalog_of(e) != NULL) {
@@ -19965,8 +20292,11 @@ bool gb_catalog_take_mistakes(gb_engine *e, char *out, size_t capacity)
 
 
 
+
 typedef struct drain_rule__drains {
+    gb_slice key;
     gb_list_node node;
+    gb_list_node loose;
     gb_service_change change;
     uint8_t name[GB_INSTANCE_ID_SIZE_MAX];
     uint8_t reason[GB_INSTANCE_OUTPUT_SIZE_MAX];
@@ -19977,23 +20307,48 @@ static drain_rule__drains *rule_of__drains(gb_list_node *node)
     return GB_CONTAINER_OF(node, drain_rule__drains, node);
 }
 
+void gb_drains_open(const gb_engine *e, gb_catalog *c)
+{
+    gb_list_init(&c->drains);
+    gb_list_init(&c->loose_exceptions);
+    for (int scope = GB_DRAIN_NODE; scope <= GB_DRAIN_INSTANCE; scope++) {
+        gb_by_name_init(e, &c->drains_by_name[scope]);
+    }
+}
+
 static drain_rule__drains *find_rule__drains(const gb_engine *e, int scope, gb_slice name)
 {
-    GB_LIST_EACH(node, &gb_catalog_of(e)->drains)
-    {
-        if (rule_of__drains(node)->change.scope == scope &&
-            gb_slice_equal(rule_of__drains(node)->change.name, name)) {
-            return rule_of__drains(node);
-        }
-    }
-    return NULL;
+    GB_ASSERT(scope <= GB_DRAIN_INSTANCE);
+    return gb_by_name_find(e, &gb_catalog_of(e)->drains_by_name[scope], name);
+}
+
+static bool is_exception__drains(const drain_rule__drains *rule)
+{
+    return rule->change.kind == GB_SERVICE_RESUME;
+}
+
+static bool drains_service__drains(const drain_rule__drains *rule)
+{
+    return rule->change.scope == GB_DRAIN_SERVICE && !is_exception__drains(rule);
 }
 
 static void free_rule__drains(gb_engine *e, drain_rule__drains *rule)
 {
-    gb_catalog_of(e)->drain_count--;
+    gb_catalog *c = gb_catalog_of(e);
+    c->drain_count--;
+    c->drained_service_count -= drains_service__drains(rule) ? 1 : 0;
+    gb_by_name_remove(e, &c->drains_by_name[rule->change.scope], &rule->key);
     gb_list_remove(&rule->node);
+    gb_list_remove(&rule->loose);
     gb_free(e->allocator, rule);
+}
+
+void gb_drains_note_absence(gb_engine *e, gb_slice id)
+{
+    drain_rule__drains *rule = find_rule__drains(e, GB_DRAIN_INSTANCE, id);
+    if (rule != NULL && is_exception__drains(rule)) {
+        gb_list_move_back(&gb_catalog_of(e)->loose_exceptions, &rule->loose);
+    }
 }
 
 uint32_t gb_drains_of(const gb_engine *e, gb_slice service, gb_slice id, gb_slice *reason)
@@ -20012,13 +20367,6 @@ uint32_t gb_drains_of(const gb_engine *e, gb_slice service, gb_slice id, gb_slic
     return flags;
 }
 
-
-static gb_slice service_of_id__drains(const gb_engine *e, gb_slice id)
-{
-    const gb_own_instance *own = gb_own_find(e, id);
-    return own != NULL ? own->service : id;
-}
-
 static bool has_own_tag__drains(const gb_engine *e, gb_slice service)
 {
     gb_service_tags tags;
@@ -20027,13 +20375,8 @@ static bool has_own_tag__drains(const gb_engine *e, gb_slice service)
 
 static bool knows_service__drains(const gb_engine *e, gb_slice service)
 {
-    GB_LIST_EACH(node, &gb_catalog_of(e)->own)
-    {
-        if (gb_slice_equal(gb_own_of(node)->service, service)) {
-            return true;
-        }
-    }
-    return has_own_tag__drains(e, service) || find_rule__drains(e, GB_DRAIN_SERVICE, service) != NULL;
+    return gb_own_find_service(e, service) != NULL || has_own_tag__drains(e, service) ||
+           find_rule__drains(e, GB_DRAIN_SERVICE, service) != NULL;
 }
 
 
@@ -20059,19 +20402,62 @@ static bool resolve_target__drains(const gb_engine *e, gb_service_change *change
     return change->scope == GB_DRAIN_INSTANCE && name.len <= GB_INSTANCE_ID_SIZE_MAX;
 }
 
-static bool replaces_rule__drains(const gb_engine *e, const gb_service_change *change,
-                          const gb_service_change *rule)
+
+static void override_rule__drains(gb_engine *e, const gb_service_change *wider, drain_rule__drains *rule)
 {
-    if (rule->scope <= change->scope) {
-        return rule->scope == change->scope && gb_slice_equal(rule->name, change->name);
+    if (rule != NULL && (wider->kind != GB_SERVICE_ADD_DRAIN || is_exception__drains(rule))) {
+        free_rule__drains(e, rule);
+    }
+}
+
+
+static void end_loose_exceptions__drains(gb_engine *e)
+{
+    GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->loose_exceptions)
+    {
+        drain_rule__drains *rule = GB_CONTAINER_OF(node, drain_rule__drains, loose);
+        if (gb_own_find(e, rule->key) != NULL) {
+            gb_list_remove(node);
+        } else if (!has_own_tag__drains(e, rule->key)) {
+            free_rule__drains(e, rule);
+        }
+    }
+}
+
+static void override_rules_in_service__drains(gb_engine *e, const gb_service_change *change)
+{
+    const gb_own_service *service = gb_own_find_service(e, change->name);
+    if (service != NULL) {
+        GB_LIST_EACH(node, &service->instances)
+        {
+            override_rule__drains(e, change, find_rule__drains(e, GB_DRAIN_INSTANCE, gb_own_of_sibling(node)->id));
+        }
     }
 
-    bool is_wide = change->kind == GB_SERVICE_DRAIN || change->kind == GB_SERVICE_RESUME ||
-                   (change->kind == GB_SERVICE_ADD_DRAIN && rule->kind == GB_SERVICE_RESUME);
-    bool may_be_exception = change->kind != GB_SERVICE_RESUME && rule->kind == GB_SERVICE_RESUME &&
-                            gb_own_find(e, rule->name) == NULL && !has_own_tag__drains(e, rule->name);
-    return is_wide && (change->scope == GB_DRAIN_NODE || may_be_exception ||
-                       gb_slice_equal(service_of_id__drains(e, rule->name), change->name));
+    if (gb_own_find(e, change->name) == NULL) {
+        override_rule__drains(e, change, find_rule__drains(e, GB_DRAIN_INSTANCE, change->name));
+    }
+    if (change->kind != GB_SERVICE_RESUME) {
+        end_loose_exceptions__drains(e);
+    }
+}
+
+static void override_narrower_rules__drains(gb_engine *e, const gb_service_change *change)
+{
+    if (change->scope == GB_DRAIN_SERVICE) {
+        override_rules_in_service__drains(e, change);
+    } else if (change->scope == GB_DRAIN_NODE) {
+        GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->drains)
+        {
+            override_rule__drains(e, change, rule_of__drains(node));
+        }
+    }
+}
+
+static bool has_drain__drains(const gb_engine *e, int scope, gb_slice name)
+{
+    const drain_rule__drains *rule = find_rule__drains(e, scope, name);
+    return rule != NULL && !is_exception__drains(rule);
 }
 
 static bool needs_rule__drains(const gb_engine *e, const gb_service_change *change)
@@ -20079,16 +20465,49 @@ static bool needs_rule__drains(const gb_engine *e, const gb_service_change *chan
     if (change->kind != GB_SERVICE_RESUME) {
         return change->kind != GB_SERVICE_REMOVE_DRAIN;
     }
-
-    GB_LIST_EACH(node, &gb_catalog_of(e)->drains)
-    {
-        const gb_service_change *rule = &rule_of__drains(node)->change;
-        if (rule->kind == GB_SERVICE_DRAIN && rule->scope < change->scope &&
-            (replaces_rule__drains(e, rule, change) || gb_own_find(e, change->name) == NULL)) {
-            return true;
-        }
+    if (has_drain__drains(e, GB_DRAIN_NODE, gb_slice_from_str(""))) {
+        return change->scope != GB_DRAIN_NODE;
     }
-    return false;
+    if (change->scope != GB_DRAIN_INSTANCE) {
+        return false;
+    }
+
+    const gb_own_instance *own = gb_own_find(e, change->name);
+    return own != NULL ? has_drain__drains(e, GB_DRAIN_SERVICE, own->service->text)
+                       : gb_catalog_of(e)->drained_service_count > 0;
+}
+
+
+static drain_rule__drains *allocate_rule__drains(gb_engine *e, const gb_service_change *change)
+{
+    bool has_room = gb_by_name_reserve(&gb_catalog_of(e)->drains_by_name[change->scope]);
+    drain_rule__drains *rule = has_room ? gb_alloc_zeroed(e->allocator, sizeof *rule) : NULL;
+    if (rule == NULL) {
+        return NULL;
+    }
+    GB_ASSERT(change->name.len <= sizeof rule->name);
+    if (change->name.len > 0) {
+        memcpy(rule->name, change->name.base, change->name.len);
+    }
+    rule->key = gb_slice_make(rule->name, change->name.len);
+    rule->change = (gb_service_change){.kind = change->kind == GB_SERVICE_RESUME ? GB_SERVICE_RESUME
+                                                                                 : GB_SERVICE_DRAIN,
+                                       .scope = change->scope,
+                                       .name = rule->key,
+                                       .output = gb_instance_line(change->output, rule->reason)};
+    return rule;
+}
+
+static void link_rule__drains(gb_engine *e, drain_rule__drains *rule)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_by_name_add(e, &c->drains_by_name[rule->change.scope], &rule->key);
+    gb_list_push_back(&c->drains, &rule->node);
+    c->drain_count++;
+    c->drained_service_count += drains_service__drains(rule) ? 1 : 0;
+    if (rule->change.scope == GB_DRAIN_INSTANCE && gb_own_find(e, rule->key) == NULL) {
+        gb_drains_note_absence(e, rule->key);
+    }
 }
 
 gb_err gb_drains_change(gb_engine *e, gb_service_change change, gb_err_info *info)
@@ -20100,37 +20519,29 @@ gb_err gb_drains_change(gb_engine *e, gb_service_change change, gb_err_info *inf
         return gb_err_info_set(info, GB_ENOTFOUND, 0, "this node has no service or instance \"%s\"",
                                gb_form_show(change.name, shown));
     }
+    drain_rule__drains *old = find_rule__drains(e, change.scope, change.name);
     drain_rule__drains *added = NULL;
     if (needs_rule__drains(e, &change)) {
-        if (c->drain_count >= GB_DRAINS_MAX && change.scope != GB_DRAIN_NODE) {
+        if (old == NULL && c->drain_count >= GB_DRAINS_MAX && change.scope != GB_DRAIN_NODE) {
             return gb_err_info_set(info, GB_EKEYS, 0,
                                    "a node may have at most %d drains; resume the whole node",
                                    GB_DRAINS_MAX);
         }
-        added = gb_alloc_zeroed(e->allocator, sizeof *added);
+        added = allocate_rule__drains(e, &change);
         if (added == NULL) {
             return GB_ENOMEM;
         }
-        if (change.name.len > 0) {
-            memcpy(added->name, change.name.base, change.name.len);
-        }
-        added->change = (gb_service_change){
-            .kind = change.kind == GB_SERVICE_RESUME ? GB_SERVICE_RESUME : GB_SERVICE_DRAIN,
-            .scope = change.scope,
-            .name = gb_slice_make(added->name, change.name.len),
-            .output = gb_instance_line(change.output, added->reason)};
     }
-    GB_LIST_EACH_SAFE(node, next, &c->drains)
-    {
-        if (replaces_rule__drains(e, &change, &rule_of__drains(node)->change)) {
-            free_rule__drains(e, rule_of__drains(node));
-        }
+    if (old != NULL) {
+        free_rule__drains(e, old);
+    }
+    if (change.kind != GB_SERVICE_REMOVE_DRAIN) {
+        override_narrower_rules__drains(e, &change);
     }
     if (added != NULL) {
-        gb_list_push_back(&c->drains, &added->node);
-        c->drain_count++;
+        link_rule__drains(e, added);
     }
-    c->is_own_outdated = true;
+    gb_own_outdate(e, change.scope, change.name);
     c->have_tags_changed = true;
     return GB_OK;
 }
@@ -20148,11 +20559,47 @@ void gb_catalog_visit_drains(const gb_engine *e, gb_drain_visitor *visit, void *
     }
 }
 
+void gb_catalog_find_drain(const gb_engine *e, uint8_t scope, gb_slice name,
+                           gb_drain_visitor *visit, void *user)
+{
+    if (gb_catalog_of(e) == NULL || scope > GB_DRAIN_INSTANCE) {
+        return;
+    }
+    const drain_rule__drains *rule = find_rule__drains(e, scope, name);
+    if (rule != NULL) {
+        visit(user, &rule->change);
+    }
+}
+
+void gb_drains_check(const gb_engine *e)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    uint32_t count = 0;
+    uint32_t service_count = 0;
+    GB_LIST_EACH(node, &c->drains)
+    {
+        const drain_rule__drains *rule = rule_of__drains(node);
+        GB_ASSERT(find_rule__drains(e, rule->change.scope, rule->key) == rule);
+        GB_ASSERT(rule->change.scope != GB_DRAIN_NODE || !is_exception__drains(rule));
+        if (rule->change.scope == GB_DRAIN_INSTANCE && is_exception__drains(rule)) {
+            GB_ASSERT(gb_list_node_is_linked(&rule->loose) || gb_own_find(e, rule->key) != NULL);
+        }
+        count++;
+        service_count += drains_service__drains(rule) ? 1 : 0;
+    }
+    GB_ASSERT(count == c->drain_count && service_count == c->drained_service_count);
+    GB_ASSERT(count <= GB_DRAINS_MAX + c->drains_by_name[GB_DRAIN_NODE].count);
+}
+
 void gb_drains_close(gb_engine *e)
 {
-    GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->drains)
+    gb_catalog *c = gb_catalog_of(e);
+    GB_LIST_EACH_SAFE(node, next, &c->drains)
     {
         free_rule__drains(e, rule_of__drains(node));
+    }
+    for (int scope = GB_DRAIN_NODE; scope <= GB_DRAIN_INSTANCE; scope++) {
+        gb_hash_map_deinit(&c->drains_by_name[scope]);
     }
 }
 #pragma GCC diagnostic pop
@@ -20333,6 +20780,29 @@ void gb_index_report(gb_engine *e)
     }
 }
 
+void gb_index_check_listed(const gb_engine *e, const gb_table *by_id, const gb_listed *listed)
+{
+    GB_ASSERT(gb_index_find(e, by_id, gb_record_key(listed->record)) == listed);
+    GB_ASSERT(listed->weight > 0 && listed->revision <= listed->service->revision);
+    gb_table_probe probe = gb_table_probe_start(&listed->service->instances, listed->hash);
+    for (const gb_listed *other; (other = gb_table_probe_next(&probe)) != listed;) {
+        GB_ASSERT(other != NULL);
+    }
+}
+
+void gb_index_check(const gb_engine *e, size_t count)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    GB_ASSERT(gb_list_is_empty(&c->changed));
+    size_t sum = 0;
+    gb_table_walk walk = gb_table_walk_start(&c->services);
+    for (const gb_service *service; (service = gb_table_walk_next(&walk)) != NULL;) {
+        GB_ASSERT(service->instances.count > 0 && service->revision <= c->revision);
+        sum += service->instances.count;
+    }
+    GB_ASSERT(sum == count);
+}
+
 void gb_index_close(gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);
@@ -20469,6 +20939,44 @@ static bool is_host__instance_form(gb_slice text)
                              gb_form_count(text, ':') != 1 && gb_form_word(text, "0.0.0.0|::") < 0);
 }
 
+
+static bool is_number__instance_form(gb_slice text)
+{
+    bool is_valid = text.len <= strlen("4294967295");
+    bool is_hex = gb_form_take_prefix(&text, "0x");
+    for (size_t i = 0; is_valid && i < text.len; i++) {
+        uint8_t byte = gb_form_lower(text.base[i]);
+        is_valid = gb_form_is_digit(byte) || (is_hex && byte >= 'a' && byte <= 'f');
+    }
+    return is_valid;
+}
+
+static bool is_octet__instance_form(gb_slice number)
+{
+    uint64_t value = 0;
+    bool is_padded = number.len > 1 && number.base[0] == '0';
+    return !is_padded && gb_form_integer(number, &value) && value <= UINT8_MAX;
+}
+
+
+static bool is_mistyped_ipv4__instance_form(gb_slice host)
+{
+    if (host.len == 0) {
+        return false;
+    }
+    bool is_standard = gb_form_count(host, '.') == 3;
+    for (size_t at = 0; at <= host.len;) {
+        gb_slice part = gb_form_part(host, at, host.len);
+        part.len = gb_form_find(part, '.');
+        if (!is_number__instance_form(part)) {
+            return false;
+        }
+        is_standard = is_standard && is_octet__instance_form(part);
+        at += part.len + 1;
+    }
+    return !is_standard;
+}
+
 static gb_err validate_labels__instance_form(const gb_instance *in, gb_err_info *info)
 {
     for (uint32_t i = 0; i < in->tag_count; i++) {
@@ -20513,9 +21021,10 @@ static gb_err validate_checks__instance_form(const gb_instance *in, gb_err_info 
     return GB_OK;
 }
 
-gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info)
+
+
+static gb_err validate_published__instance_form(const gb_instance *in, gb_err_info *info)
 {
-    const gb_instance *in = instance;
     gb_service_name name;
     if ((in->tag_count > 0 && in->tags == NULL) || (in->check_count > 0 && in->checks == NULL) ||
         (in->metadata_count > 0 && in->metadata == NULL)) {
@@ -20547,6 +21056,16 @@ gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info)
     return err == GB_OK ? validate_checks__instance_form(in, info) : err;
 }
 
+gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info)
+{
+    gb_err err = validate_published__instance_form(instance, info);
+    if (err == GB_OK && is_mistyped_ipv4__instance_form(instance->address)) {
+        return refuse_text__instance_form("an IPv4 address of four numbers from 0 to 255 without leading zeros",
+                           instance->address, info);
+    }
+    return err;
+}
+
 bool gb_instance_is_acceptable(const gb_instance *instance)
 {
     bool is_valid = instance->id.len > 0 && instance->weight > 0 && instance->warning_weight > 0 &&
@@ -20554,7 +21073,7 @@ bool gb_instance_is_acceptable(const gb_instance *instance)
     for (uint32_t i = 0; i < instance->check_count; i++) {
         is_valid = is_valid && is_label__instance_form(instance->checks[i].output);
     }
-    return is_valid && gb_instance_validate(instance, NULL) == GB_OK;
+    return is_valid && validate_published__instance_form(instance, NULL) == GB_OK;
 }
 
 
@@ -20621,14 +21140,19 @@ static gb_slice read_text__instance_form(gb_reader *r)
 
 bool gb_instance_decode(const gb_record *record, gb_instance_form *out)
 {
+    return gb_instance_decode_value(gb_record_key(record), gb_record_value(record), out);
+}
+
+bool gb_instance_decode_value(gb_slice id, gb_slice value, gb_instance_form *out)
+{
     gb_instance *in = &out->instance;
     *in = (gb_instance){.size = sizeof *in,
-                        .id = gb_record_key(record),
+                        .id = id,
                         .tags = out->tags,
                         .metadata = out->metadata,
                         .checks = out->checks};
     gb_reader r;
-    gb_reader_init(&r, gb_record_value(record));
+    gb_reader_init(&r, value);
     in->health = gb_reader_u8(&r);
     in->flags = gb_reader_u8(&r) & ENCODED_FLAGS;
     in->port = gb_reader_be16(&r);
@@ -20666,6 +21190,8 @@ bool gb_instance_decode(const gb_record *record, gb_instance_form *out)
 #pragma pop_macro("ENCODED_FLAGS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("MIRROR_KEY_SIZE")
+#undef MIRROR_KEY_SIZE
 #line 1 "csrc/engine/catalog/mirror.c"
 
 
@@ -20675,9 +21201,9 @@ bool gb_instance_decode(const gb_record *record, gb_instance_form *out)
 
 
 
-
-
 #include <stdio.h>
+
+#define MIRROR_KEY_SIZE (GB_SERVICE_PREFIX_SIZE + UINT8_MAX + 1)
 
 static gb_mirror *find_mirror__mirror(gb_catalog *c, gb_slice service)
 {
@@ -20699,36 +21225,141 @@ static void forget_mirror__mirror(gb_catalog *c, gb_mirror *mirror)
 
 static bool has_default_id__mirror(const gb_own_instance *own)
 {
-    return gb_slice_equal(gb_record_key(own->record), own->service);
+    return gb_slice_equal(own->id, own->service->text);
 }
 
 void gb_mirror_note(gb_engine *e, const gb_own_instance *own)
 {
     gb_catalog *c = gb_catalog_of(e);
-    gb_mirror *mirror = find_mirror__mirror(c, own->service);
+    gb_mirror *mirror = find_mirror__mirror(c, own->service->text);
+    bool fits_tag = gb_heap_node_is_linked(&own->candidate);
     if (mirror != NULL) {
         mirror->is_outdated = true;
-    } else if ((own->fits_tag && !c->is_short_of_tags) || has_default_id__mirror(own)) {
+    } else if ((fits_tag && !c->is_short_of_tags) || has_default_id__mirror(own)) {
         c->may_lack_mirror = true;
     }
 }
 
+static gb_slice key_of_mirror__mirror(const gb_mirror *mirror, char memory[MIRROR_KEY_SIZE])
+{
+    const char *prefix =
+        mirror->health == GB_HEALTH_HEALTHY ? GB_OFFERED_PREFIX : GB_OFFLINE_PREFIX;
+    (void)snprintf(memory, MIRROR_KEY_SIZE, "%s%.*s", prefix, (int)mirror->name.size,
+                   (const char *)mirror->name.bytes);
+    return gb_slice_from_str(memory);
+}
+
+static bool is_key_of_mirror__mirror(const gb_mirror *mirror, gb_slice key)
+{
+    char memory[MIRROR_KEY_SIZE];
+    return gb_slice_equal(key_of_mirror__mirror(mirror, memory), key);
+}
+
+
+
+
+static const gb_record *find_service_tag__mirror(const gb_engine *e, gb_slice key, gb_service_name *name)
+{
+    const gb_record *record =
+        gb_map_get(e->self, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS), key);
+    return record != NULL && gb_service_of_tag(record, name) ? record : NULL;
+}
+
+bool gb_catalog_is_host_tag(const gb_engine *e, gb_slice key)
+{
+    gb_service_name name;
+    const gb_record *record = find_service_tag__mirror(e, key, &name);
+    if (record == NULL || gb_record_is_tombstone(record)) {
+        return false;
+    }
+    gb_catalog *c = gb_catalog_of(e);
+    const gb_mirror *mirror = c != NULL ? find_mirror__mirror(c, gb_service_name_text(&name)) : NULL;
+    return mirror == NULL || !is_key_of_mirror__mirror(mirror, key);
+}
+
+static bool is_set_offline_by_host__mirror(const gb_engine *e, const gb_service_tag *tag)
+{
+    return tag != NULL && tag->health != GB_HEALTH_HEALTHY && gb_catalog_is_host_tag(e, tag->key);
+}
+
+const gb_service_tag *gb_mirror_host_offline_tag(const gb_engine *e, gb_slice id,
+                                                 gb_service_tags *memory)
+{
+    const gb_service_tag *tag = gb_service_tag_read(e->self, id, memory);
+    return is_set_offline_by_host__mirror(e, tag) ? tag : NULL;
+}
+
+
+static gb_err yield_to_host__mirror(gb_engine *e, gb_mirror *mirror)
+{
+    char key[MIRROR_KEY_SIZE];
+    const gb_tag tag = {.key = key_of_mirror__mirror(mirror, key)};
+    gb_err err = gb_tags_change(e, e->now, &(gb_tag_changes){.deletes = &tag, .delete_count = 1});
+    if (err != GB_OK && err != GB_ENOTFOUND) {
+        return err;
+    }
+    forget_mirror__mirror(gb_catalog_of(e), mirror);
+    return GB_OK;
+}
+
+static void note_host_tag__mirror(gb_engine *e, gb_tag changed)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_service_name name;
+    const gb_record *record = find_service_tag__mirror(e, changed.key, &name);
+    if (record == NULL) {
+        return;
+    }
+    gb_slice service = gb_service_name_text(&name);
+    gb_own_outdate(e, GB_DRAIN_INSTANCE, service);
+    c->have_tags_changed = true;
+    e->catalog.is_dirty = true;
+
+    gb_mirror *mirror = find_mirror__mirror(c, service);
+    bool is_set =
+        !gb_record_is_tombstone(record) && gb_slice_equal(gb_record_value(record), changed.value);
+    gb_service_tags tags;
+    const gb_service_tag *tag = gb_service_tag_read(e->self, service, &tags);
+    if (mirror == NULL || !is_set || tag == NULL) {
+        return;
+    }
+
+
+    bool is_id_free = gb_own_find(e, service) == NULL;
+    if (is_key_of_mirror__mirror(mirror, changed.key)) {
+        if (is_id_free || tag->health != GB_HEALTH_HEALTHY) {
+            forget_mirror__mirror(c, mirror);
+        }
+    } else if (is_id_free && mirror->health != GB_HEALTH_HEALTHY && tag->offered_port != 0) {
+        (void)yield_to_host__mirror(e, mirror);
+    }
+}
+
+void gb_mirror_note_host_tags(gb_engine *e, const gb_tag_changes *changes)
+{
+    for (size_t i = 0; i < changes->set_count; i++) {
+        note_host_tag__mirror(e, changes->sets[i]);
+    }
+    for (size_t i = 0; i < changes->delete_count; i++) {
+        note_host_tag__mirror(e, (gb_tag){.key = changes->deletes[i].key});
+    }
+}
+
+
+
 
 static gb_err write_tag__mirror(gb_engine *e, const gb_mirror *wanted, gb_slice output)
 {
-    bool is_offered = wanted->health == GB_HEALTH_HEALTHY;
-    char key[GB_SERVICE_PREFIX_SIZE + UINT8_MAX + 1];
+    char key[MIRROR_KEY_SIZE];
     char value[GB_TAG_VALUE_SIZE_MAX + 1];
-    (void)snprintf(key, sizeof key, "%s%.*s", is_offered ? GB_OFFERED_PREFIX : GB_OFFLINE_PREFIX,
-                   (int)wanted->name.size, (const char *)wanted->name.bytes);
-    if (is_offered) {
+    if (wanted->health == GB_HEALTH_HEALTHY) {
         (void)snprintf(value, sizeof value, "%u", (unsigned)wanted->port);
     } else {
         (void)snprintf(value, sizeof value, "%u %s%s%.*s", (unsigned)wanted->port,
                        gb_health_name(wanted->health), output.len > 0 ? " " : "", (int)output.len,
                        (const char *)output.base);
     }
-    const gb_tag tag = {gb_slice_from_str(key), gb_slice_from_str(value)};
+    const gb_tag tag = {key_of_mirror__mirror(wanted, key), gb_slice_from_str(value)};
     gb_tag deletes[GB_TAGS_MAX];
     gb_tag_changes changes = {.sets = &tag, .set_count = wanted->port != 0, .deletes = deletes};
     for (const gb_record *r = gb_map_first(e->self, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
@@ -20807,23 +21438,6 @@ static gb_err drain_host_tag__mirror(gb_engine *e, gb_mirror *mirror, const gb_s
     return err;
 }
 
-
-static const gb_own_instance *representative__mirror(const gb_catalog *c, gb_slice service)
-{
-    const gb_own_instance *best = NULL;
-    GB_LIST_EACH(node, &c->own)
-    {
-        const gb_own_instance *own = gb_own_of(node);
-        if (own->fits_tag && gb_slice_equal(own->service, service) &&
-            (best == NULL || own->health < best->health ||
-             (own->health == best->health &&
-              gb_slice_compare(gb_record_key(own->record), gb_record_key(best->record)) < 0))) {
-            best = own;
-        }
-    }
-    return best;
-}
-
 static gb_err update_service__mirror(gb_engine *e, gb_service_name name)
 {
     gb_catalog *c = gb_catalog_of(e);
@@ -20831,6 +21445,13 @@ static gb_err update_service__mirror(gb_engine *e, gb_service_name name)
     gb_service_tags tags;
     const gb_service_tag *tag = gb_service_tag_read(e->self, service, &tags);
     gb_mirror *mirror = find_mirror__mirror(c, service);
+    bool is_overruled = is_set_offline_by_host__mirror(e, tag);
+    if (is_overruled && mirror != NULL) {
+        return yield_to_host__mirror(e, mirror);
+    }
+    if (is_overruled && gb_own_find(e, service) != NULL) {
+        return GB_OK;
+    }
     if (mirror != NULL &&
         (tag == NULL || tag->port != mirror->port || tag->health != mirror->health)) {
         forget_mirror__mirror(c, mirror);
@@ -20843,7 +21464,7 @@ static gb_err update_service__mirror(gb_engine *e, gb_service_name name)
         gb_own_find(e, service) == NULL) {
         return drain_host_tag__mirror(e, mirror, tag);
     }
-    const gb_own_instance *own = representative__mirror(c, service);
+    const gb_own_instance *own = gb_own_representative(e, service);
     if (own == NULL) {
         return tag != NULL ? delete_tags__mirror(e, name) : GB_OK;
     }
@@ -20871,17 +21492,15 @@ static gb_err update_others__mirror(gb_engine *e, gb_catalog *c)
         }
     }
     c->is_short_of_tags = false;
-    GB_LIST_EACH(node, &c->own)
+    GB_LIST_EACH(node, &c->taggable)
     {
-        const gb_own_instance *own = gb_own_of(node);
-        gb_service_name name;
+        const gb_own_service *service = GB_CONTAINER_OF(node, gb_own_service, taggable);
         if (err != GB_OK || c->is_short_of_tags) {
             break;
         }
-        if (own->fits_tag && find_mirror__mirror(c, own->service) == NULL &&
-            gb_service_tags_find(&tags, own->service) == NULL &&
-            gb_service_name_read(own->service, &name)) {
-            err = update_service__mirror(e, name);
+        if (find_mirror__mirror(c, service->text) == NULL &&
+            gb_service_tags_find(&tags, service->text) == NULL) {
+            err = update_service__mirror(e, service->name);
         }
     }
     return err;
@@ -20924,6 +21543,29 @@ gb_err gb_mirror_work(gb_engine *e)
     return err;
 }
 
+void gb_mirror_check(const gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    GB_ASSERT(c->mirror_count <= GB_TAGS_MAX);
+    if (c->have_tags_changed || e->is_leaving || e->is_stopped || e->own.kept != NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < c->mirror_count; i++) {
+        const gb_mirror *mirror = &c->mirrors[i];
+        gb_slice service = gb_service_name_text(&mirror->name);
+        GB_ASSERT(find_mirror__mirror(c, service) == mirror);
+        gb_service_tags tags;
+        const gb_service_tag *tag = gb_service_tag_read(e->self, service, &tags);
+        GB_ASSERT(tag != NULL && tag->port == mirror->port && tag->health == mirror->health);
+        if (mirror->kind != GB_MIRROR_DRAINED_TAG) {
+            const gb_own_instance *own = gb_own_representative(e, service);
+            GB_ASSERT(own != NULL);
+            GB_ASSERT(gb_health_is_offered((uint8_t)own->candidate.key) ==
+                      gb_health_is_offered(tag->health));
+        }
+    }
+}
+
 bool gb_mirror_make_room(gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);
@@ -20938,6 +21580,7 @@ bool gb_mirror_make_room(gb_engine *e)
     }
     return spare != NULL && delete_tags__mirror(e, spare->name) == GB_OK;
 }
+#pragma pop_macro("MIRROR_KEY_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/catalog/origin.c"
@@ -21063,23 +21706,119 @@ bool gb_origin_is_here(const gb_engine *e, const gb_peer__peer *peer, gb_slice h
 
 
 
+
+void gb_own_open(const gb_engine *e, gb_catalog *c)
+{
+    gb_list_init(&c->own);
+    gb_list_init(&c->taggable);
+    gb_by_name_init(e, &c->own_by_id);
+    gb_by_name_init(e, &c->own_services);
+    gb_heap_init(&c->own_due, e->allocator);
+}
+
 gb_own_instance *gb_own_find(const gb_engine *e, gb_slice id)
 {
-    uint32_t hash = gb_catalog_hash(e, id);
-    GB_LIST_EACH(node, &gb_catalog_of(e)->own)
-    {
-        gb_own_instance *own = gb_own_of(node);
-        if (own->id_hash == hash && gb_slice_equal(gb_record_key(own->record), id)) {
-            return own;
-        }
+    return gb_by_name_find(e, &gb_catalog_of(e)->own_by_id, id);
+}
+
+gb_own_service *gb_own_find_service(const gb_engine *e, gb_slice name)
+{
+    return gb_by_name_find(e, &gb_catalog_of(e)->own_services, name);
+}
+
+static const gb_own_instance *own_of_candidate__own(const gb_heap_node *node)
+{
+    return (const void *)((const char *)node - offsetof(gb_own_instance, candidate));
+}
+
+const gb_own_instance *gb_own_representative(const gb_engine *e, gb_slice service)
+{
+    const gb_own_service *found = gb_own_find_service(e, service);
+    const gb_heap_node *best = found != NULL ? gb_heap_min(&found->candidates) : NULL;
+    return best != NULL ? own_of_candidate__own(best) : NULL;
+}
+
+static bool has_lesser_id__own(const gb_heap_node *a, const gb_heap_node *b)
+{
+    return gb_slice_compare(own_of_candidate__own(a)->id, own_of_candidate__own(b)->id) < 0;
+}
+
+
+static gb_own_service *open_own_service__own(gb_engine *e, gb_slice name)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_own_service *service = gb_own_find_service(e, name);
+    if (service != NULL || !gb_by_name_reserve(&c->own_services)) {
+        return service;
     }
-    return NULL;
+    service = gb_alloc_zeroed(e->allocator, sizeof *service);
+    if (service == NULL) {
+        return NULL;
+    }
+    bool is_valid = gb_service_name_read(name, &service->name);
+    GB_ASSERT(is_valid);
+    service->text = gb_service_name_text(&service->name);
+    gb_list_init(&service->instances);
+    gb_heap_init(&service->candidates, e->allocator);
+    service->candidates.wins_tie = has_lesser_id__own;
+    gb_by_name_add(e, &c->own_services, &service->text);
+    return service;
+}
+
+
+static void settle_own_service__own(gb_engine *e, gb_own_service *service)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    if (service->candidates.count == 0) {
+        gb_list_remove(&service->taggable);
+    } else if (!gb_list_node_is_linked(&service->taggable)) {
+        gb_list_push_back(&c->taggable, &service->taggable);
+    }
+    if (gb_list_is_empty(&service->instances)) {
+        gb_by_name_remove(e, &c->own_services, &service->text);
+        gb_heap_deinit(&service->candidates);
+        gb_free(e->allocator, service);
+    }
+}
+
+
+static gb_own_instance *allocate_own__own(gb_engine *e, gb_own_service *service, uint32_t check_count)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    if (!gb_by_name_reserve(&c->own_by_id) ||
+        gb_heap_reserve(&c->own_due, c->own_due.count + 1) != GB_OK ||
+        gb_heap_reserve(&service->candidates, service->candidates.count + 1) != GB_OK) {
+        return NULL;
+    }
+    size_t count = (size_t)check_count + 1;
+    gb_own_instance *own = gb_alloc_zeroed(e->allocator, sizeof *own + count * sizeof *own->times);
+    if (own == NULL) {
+        return NULL;
+    }
+    own->service = service;
+    gb_heap_node_init(&own->candidate);
+    gb_heap_node_init(&own->due);
+    for (size_t i = 0; i < count; i++) {
+        own->times[i] = (gb_check_times){e->now, e->now};
+    }
+    return own;
+}
+
+static void set_reserved_key__own(gb_heap *heap, gb_heap_node *node, uint64_t key)
+{
+    gb_err err = gb_heap_set(heap, node, key);
+    GB_ASSERT(err == GB_OK);
 }
 
 static void free_own__own(gb_engine *e, gb_own_instance *own)
 {
-    gb_catalog_of(e)->own_count--;
+    gb_catalog *c = gb_catalog_of(e);
+    gb_by_name_remove(e, &c->own_by_id, &own->id);
+    gb_heap_remove(&c->own_due, &own->due);
+    gb_heap_remove(&own->service->candidates, &own->candidate);
     gb_list_remove(&own->node);
+    gb_list_remove(&own->sibling);
+    settle_own_service__own(e, own->service);
     gb_record_release(e->allocator, own->record);
     gb_free(e->allocator, own);
 }
@@ -21099,6 +21838,15 @@ static gb_time_us check_expires_at__own(const gb_instance_check *check, const gb
     }
     gb_time_us at = times->reported_at + check->ttl_ms * ENGINE_MS;
     return at > grace_ends_at__own(check, times) ? at : grace_ends_at__own(check, times);
+}
+
+static gb_time_us own_expires_at__own(const gb_own_instance *own, const gb_instance *in)
+{
+    gb_time_us at = GB_NO_TIME;
+    for (uint32_t i = 0; i < in->check_count; i++) {
+        at = earlier(at, check_expires_at__own(&in->checks[i], &own->times[i]));
+    }
+    return at;
 }
 
 static gb_instance_check *find_check__own(gb_instance_form *form, gb_slice id)
@@ -21144,6 +21892,17 @@ static void judge_own__own(const gb_engine *e, gb_instance *in)
         in->health = GB_HEALTH_DRAINING;
         in->output = reason;
     }
+    gb_service_tags tags;
+    const gb_service_tag *offline = gb_mirror_host_offline_tag(e, in->id, &tags);
+    if (offline != NULL) {
+        in->health = offline->health;
+        in->output = offline->output;
+    }
+}
+
+static bool instance_fits_tag__own(const gb_instance *in)
+{
+    return in->address.len == 0 && in->port != 0 && gb_service_fits_tag(in->service);
 }
 
 
@@ -21171,16 +21930,12 @@ static gb_err publish_own__own(gb_engine *e, gb_own_instance *own, gb_instance_f
     gb_record_release(e->allocator, own->record);
     own->record = record;
     (void)gb_instance_decode(record, form);
-    own->service = in->service;
-    own->health = in->health;
-    own->fits_tag = in->address.len == 0 && in->port != 0 && gb_service_fits_tag(in->service);
-    own->expires_at = GB_NO_TIME;
-    for (uint32_t i = 0; i < in->check_count; i++) {
-        own->expires_at =
-            earlier(own->expires_at, check_expires_at__own(&in->checks[i], &own->times[i]));
+    own->id = in->id;
+    own->is_outdated = false;
+    set_reserved_key__own(&gb_catalog_of(e)->own_due, &own->due, own_expires_at__own(own, in));
+    if (instance_fits_tag__own(in)) {
+        set_reserved_key__own(&own->service->candidates, &own->candidate, in->health);
     }
-    gb_catalog *c = gb_catalog_of(e);
-    c->own_at = earlier(c->own_at, own->expires_at);
     if (is_changed) {
         gb_mirror_note(e, own);
     }
@@ -21213,22 +21968,14 @@ static gb_err inherit_checks__own(const gb_own_instance *old, gb_own_instance *o
     return err;
 }
 
-static gb_err replace_own__own(gb_engine *e, gb_instance_form *form, gb_err_info *info)
+
+static gb_err replace_own__own(gb_engine *e, gb_own_instance *old, gb_own_service *service,
+                          gb_instance_form *form, gb_err_info *info)
 {
     gb_catalog *c = gb_catalog_of(e);
-    gb_own_instance *old = gb_own_find(e, form->instance.id);
-    if (old == NULL && c->own_count >= GB_INSTANCES_MAX) {
-        return gb_err_info_set(info, GB_EKEYS, 0, "a node may have at most %d instances",
-                               GB_INSTANCES_MAX);
-    }
-    size_t count = (size_t)form->instance.check_count + 1;
-    gb_own_instance *own = gb_alloc_zeroed(e->allocator, sizeof *own + count * sizeof *own->times);
+    gb_own_instance *own = allocate_own__own(e, service, form->instance.check_count);
     if (own == NULL) {
         return GB_ENOMEM;
-    }
-    own->id_hash = gb_catalog_hash(e, form->instance.id);
-    for (size_t i = 0; i < count; i++) {
-        own->times[i] = (gb_check_times){e->now, e->now};
     }
     gb_map_exempt_system_lane(e->map);
     gb_err err = old != NULL ? inherit_checks__own(old, own, form, info) : GB_OK;
@@ -21238,12 +21985,29 @@ static gb_err replace_own__own(gb_engine *e, gb_instance_form *form, gb_err_info
         return err;
     }
     gb_list_push_back(&c->own, &own->node);
-    c->own_count++;
+    gb_list_push_back(&service->instances, &own->sibling);
     if (old != NULL) {
         gb_mirror_note(e, old);
         free_own__own(e, old);
     }
+    gb_by_name_add(e, &c->own_by_id, &own->id);
     return GB_OK;
+}
+
+static gb_err admit_own__own(gb_engine *e, gb_instance_form *form, gb_err_info *info)
+{
+    gb_own_instance *old = gb_own_find(e, form->instance.id);
+    if (old == NULL && gb_catalog_of(e)->own_by_id.count >= GB_INSTANCES_MAX) {
+        return gb_err_info_set(info, GB_EKEYS, 0, "a node may have at most %d instances",
+                               GB_INSTANCES_MAX);
+    }
+    gb_own_service *service = open_own_service__own(e, form->instance.service);
+    if (service == NULL) {
+        return GB_ENOMEM;
+    }
+    gb_err err = replace_own__own(e, old, service, form, info);
+    settle_own_service__own(e, service);
+    return err;
 }
 
 gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info)
@@ -21273,7 +22037,7 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
     }
     in->checks = form.checks;
     err = in->ttl_ms != 0 ? add_application_check__own(&form, in->ttl_ms, info) : GB_OK;
-    return err == GB_OK ? replace_own__own(e, &form, info) : err;
+    return err == GB_OK ? admit_own__own(e, &form, info) : err;
 }
 
 
@@ -21335,6 +22099,7 @@ gb_err gb_own_withdraw(gb_engine *e, gb_own_instance *own)
         return GB_ENOMEM;
     }
     gb_mirror_note(e, own);
+    gb_drains_note_absence(e, own->id);
     free_own__own(e, own);
     return GB_OK;
 }
@@ -21352,30 +22117,109 @@ static gb_err refresh_own__own(gb_engine *e, gb_own_instance *own)
     return publish_own__own(e, own, &form);
 }
 
+static void outdate_own__own(gb_catalog *c, gb_own_instance *own)
+{
+    own->is_outdated = true;
+    set_reserved_key__own(&c->own_due, &own->due, 0);
+}
+
+void gb_own_outdate(gb_engine *e, uint8_t scope, gb_slice name)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_own_instance *own = scope == GB_DRAIN_INSTANCE ? gb_own_find(e, name) : NULL;
+    gb_own_service *service = scope == GB_DRAIN_SERVICE ? gb_own_find_service(e, name) : NULL;
+    if (own != NULL) {
+        outdate_own__own(c, own);
+    } else if (service != NULL) {
+        GB_LIST_EACH(node, &service->instances)
+        {
+            outdate_own__own(c, gb_own_of_sibling(node));
+        }
+    } else if (scope == GB_DRAIN_NODE) {
+        GB_LIST_EACH(node, &c->own)
+        {
+            outdate_own__own(c, gb_own_of(node));
+        }
+    }
+}
+
+gb_time_us gb_own_due_at(const gb_catalog *c)
+{
+    const gb_heap_node *next = gb_heap_min(&c->own_due);
+    return next != NULL ? next->key : GB_NO_TIME;
+}
+
 void gb_own_work(gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);
-    if (!c->is_own_outdated && e->now < c->own_at) {
-        return;
-    }
-    c->own_at = GB_NO_TIME;
-    GB_LIST_EACH(node, &c->own)
-    {
-        gb_own_instance *own = gb_own_of(node);
-        if ((c->is_own_outdated || e->now >= own->expires_at) && refresh_own__own(e, own) != GB_OK) {
-            own->expires_at = e->now + ENGINE_RETRY;
+    while (gb_own_due_at(c) <= e->now) {
+        gb_own_instance *own = GB_CONTAINER_OF(gb_heap_min(&c->own_due), gb_own_instance, due);
+        if (refresh_own__own(e, own) != GB_OK) {
+            own->is_outdated = true;
+            set_reserved_key__own(&c->own_due, &own->due, e->now + ENGINE_RETRY);
         }
-        c->own_at = earlier(c->own_at, own->expires_at);
+        GB_ASSERT(own->due.key > e->now);
     }
-    c->is_own_outdated = false;
 }
 
 void gb_own_close(gb_engine *e)
 {
-    GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->own)
+    gb_catalog *c = gb_catalog_of(e);
+    GB_LIST_EACH_SAFE(node, next, &c->own)
     {
         free_own__own(e, gb_own_of(node));
     }
+    gb_hash_map_deinit(&c->own_by_id);
+    gb_hash_map_deinit(&c->own_services);
+    gb_heap_deinit(&c->own_due);
+}
+
+
+
+static void check_own_instance__own(const gb_engine *e, const gb_own_instance *own)
+{
+    gb_instance_form form;
+    const gb_instance *in = &form.instance;
+    GB_ASSERT(gb_instance_decode(own->record, &form));
+    GB_ASSERT(gb_instance_is_acceptable(in));
+    GB_ASSERT(gb_own_find(e, in->id) == own);
+    GB_ASSERT(gb_own_find_service(e, in->service) == own->service);
+    GB_ASSERT(gb_heap_node_is_linked(&own->candidate) == instance_fits_tag__own(in));
+    if (instance_fits_tag__own(in)) {
+        const gb_heap_node *best = gb_heap_min(&own->service->candidates);
+        GB_ASSERT(own->candidate.key == in->health && best->key <= in->health);
+        GB_ASSERT(best->key < in->health || !has_lesser_id__own(&own->candidate, best));
+    }
+
+    if (own->is_outdated || e->is_leaving || e->is_stopped || e->own.kept != NULL) {
+        return;
+    }
+    const gb_record *published =
+        gb_map_get(e->self, GB_LANE_SYSTEM, gb_record_group(own->record), in->id);
+    GB_ASSERT(published != NULL);
+    GB_ASSERT(gb_slice_equal(gb_record_value(published), gb_record_value(own->record)));
+    GB_ASSERT(own->due.key <= own_expires_at__own(own, in));
+    gb_instance judged = *in;
+    judge_own__own(e, &judged);
+    GB_ASSERT(judged.health == in->health && judged.flags == in->flags);
+}
+
+void gb_own_check(const gb_engine *e)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    size_t count = 0;
+    size_t cursor = 0;
+    for (const gb_own_service *s; (s = gb_hash_map_next(&c->own_services, &cursor)) != NULL;) {
+        GB_ASSERT(!gb_list_is_empty(&s->instances));
+        GB_ASSERT(gb_list_node_is_linked(&s->taggable) == (s->candidates.count > 0));
+        GB_LIST_EACH(node, &s->instances)
+        {
+            check_own_instance__own(e, gb_own_of_sibling(node));
+            count++;
+        }
+    }
+    GB_ASSERT(count == c->own_by_id.count && count == c->own_due.count);
+    GB_ASSERT(count <= GB_INSTANCES_MAX);
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -21500,6 +22344,16 @@ gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor
     }
     gb_free(e->allocator, (void *)f.items);
     return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+gb_err gb_catalog_find_own(const gb_engine *e, gb_slice id, gb_instance_visitor *visit, void *user)
+{
+    const gb_catalog_source *own = gb_sources_own(e);
+    const gb_listed *listed = own != NULL ? gb_index_find(e, &own->by_id, id) : NULL;
+    if (listed != NULL) {
+        (void)show_listed__reading(listed, visit, user);
+    }
+    return GB_OK;
 }
 
 static uint32_t share_of__reading(const gb_listed *listed, uint8_t flags)
@@ -21750,6 +22604,242 @@ const char *gb_service_tag_mistake(gb_tag tag)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("CATALOG_SNAPSHOT_VERSION")
+#pragma push_macro("SAVED_FLAGS")
+#undef CATALOG_SNAPSHOT_VERSION
+#undef SAVED_FLAGS
+#line 1 "csrc/engine/catalog/snapshot.c"
+
+
+
+
+
+
+
+
+
+#define CATALOG_SNAPSHOT_VERSION 1
+#define SAVED_FLAGS (GB_INSTANCE_IS_IN_OWN_ZONE | GB_INSTANCE_IS_RESTARTING)
+
+
+
+
+static void save_source__snapshot(const gb_engine *e, gb_writer *out, const gb_catalog_source *source,
+                        gb_inheritance inheritance)
+{
+    if (source->by_id.count == 0 || inheritance.until <= e->now) {
+        return;
+    }
+    gb_writer w = *out;
+    if (w.len == 0) {
+        gb_writer_u8(&w, CATALOG_SNAPSHOT_VERSION);
+    }
+    gb_writer_slice(&w, gb_record_group(source->origin));
+    gb_writer_slice(&w, gb_record_key(source->origin));
+    gb_writer_slice(&w, gb_record_value(source->origin));
+    gb_writer_varint(&w, source->generation);
+    gb_writer_varint(&w, inheritance.membership_version);
+    gb_writer_varint(&w, inheritance.system_version);
+    gb_writer_varint(&w, inheritance.until - e->now);
+    gb_writer_varint(&w, source->grace_us);
+    gb_writer_varint(&w, source->by_id.count);
+    gb_table_walk walk = gb_table_walk_start(&source->by_id);
+    for (const gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+        gb_writer_slice(&w, gb_record_key(listed->record));
+        gb_writer_slice(&w, gb_record_value(listed->record));
+        gb_writer_u8(&w, listed->health);
+        gb_writer_u8(&w, listed->flags);
+    }
+    if (!w.is_overflowed) {
+        *out = w;
+    }
+}
+
+
+static gb_inheritance inheritance_of__snapshot(const gb_engine *e, const gb_catalog_source *source,
+                                     uint64_t own_grace_us)
+{
+    gb_time_us until = source->grace_us > 0
+                           ? earlier(source->grace_until, e->now + source->grace_us)
+                           : e->now + own_grace_us;
+    return (gb_inheritance){.membership_version = source->membership_version,
+                            .system_version = source->system_version,
+                            .until = until};
+}
+
+size_t gb_catalog_snapshot(const gb_engine *e, uint8_t *out, size_t capacity)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    const gb_catalog_source *own = gb_sources_own(e);
+    if (own == NULL || own->grace_us == 0) {
+        return 0;
+    }
+    gb_writer w;
+    gb_writer_init(&w, out, capacity);
+    for (uint32_t slot = 0; slot < c->source_count; slot++) {
+        const gb_catalog_source *source = c->sources[slot];
+        if (source == NULL || source == own) {
+            continue;
+        }
+        if (e->now < source->inheritance.until) {
+            save_source__snapshot(e, &w, source, source->inheritance);
+        } else if (source->standing.status == GB_STATUS_ALIVE) {
+            save_source__snapshot(e, &w, source, inheritance_of__snapshot(e, source, own->grace_us));
+        }
+    }
+    GB_LIST_EACH(node, &c->inherited_list)
+    {
+        const gb_catalog_source *source = gb_inherited_of(node)->source;
+        save_source__snapshot(e, &w, source, source->inheritance);
+    }
+    return w.len;
+}
+
+
+
+typedef struct saved_member__snapshot {
+    gb_delta origin;
+    uint64_t generation;
+    uint64_t membership_version;
+    uint64_t system_version;
+    uint64_t keep_us;
+    uint64_t grace_us;
+    uint64_t instance_count;
+} saved_member__snapshot;
+
+typedef struct saved_instance__snapshot {
+    gb_delta record;
+    gb_instance_form form;
+    uint8_t health;
+    uint8_t flags;
+} saved_instance__snapshot;
+
+static void require_saved__snapshot(gb_reader *r, bool condition)
+{
+    if (!condition) {
+        gb_reader_fail(r, GB_EMALFORMED);
+    }
+}
+
+static gb_slice read_saved_bytes__snapshot(gb_reader *r, size_t size_max)
+{
+    uint64_t size = gb_reader_varint(r);
+    require_saved__snapshot(r, size <= size_max);
+    return gb_reader_bytes(r, (size_t)size);
+}
+
+static saved_member__snapshot read_saved_member__snapshot(gb_reader *r)
+{
+    saved_member__snapshot m = {.origin = {.type = GB_VALUE_BYTES}};
+    m.origin.group = read_saved_bytes__snapshot(r, GB_NAME_SIZE_MAX);
+    m.origin.key = read_saved_bytes__snapshot(r, GB_TAG_VALUE_SIZE_MAX);
+    m.origin.value = read_saved_bytes__snapshot(r, 2 * GB_HOST_SIZE_MAX + 1);
+    m.generation = gb_reader_varint(r);
+    m.membership_version = gb_reader_varint(r);
+    m.system_version = gb_reader_varint(r);
+    m.keep_us = gb_reader_varint(r);
+    m.grace_us = gb_reader_varint(r);
+    m.instance_count = gb_reader_varint(r);
+    require_saved__snapshot(r, gb_name_validate(m.origin.group) == GB_OK);
+    require_saved__snapshot(r, gb_form_count(m.origin.value, ' ') > 0);
+    require_saved__snapshot(r, m.keep_us <= GB_RESTART_GRACE_MAX_MS * ENGINE_MS);
+    require_saved__snapshot(r, m.grace_us <= GB_RESTART_GRACE_MAX_MS * ENGINE_MS);
+    return m;
+}
+
+static void read_saved_instance__snapshot(gb_reader *r, saved_instance__snapshot *out)
+{
+    out->record = (gb_delta){.type = GB_VALUE_BYTES};
+    out->record.key = read_saved_bytes__snapshot(r, GB_INSTANCE_ID_SIZE_MAX);
+    out->record.value = read_saved_bytes__snapshot(r, GB_VALUE_SIZE_MAX);
+    out->health = gb_reader_u8(r);
+    out->flags = gb_reader_u8(r) & SAVED_FLAGS;
+    bool is_decoded = gb_instance_decode_value(out->record.key, out->record.value, &out->form);
+    require_saved__snapshot(r, is_decoded && gb_instance_is_acceptable(&out->form.instance));
+    require_saved__snapshot(r, out->health <= GB_HEALTH_UNREACHABLE);
+}
+
+static void skip_saved_instances__snapshot(gb_reader *r, const saved_member__snapshot *member)
+{
+    saved_instance__snapshot saved;
+    for (uint64_t i = 0; r->err == GB_OK && i < member->instance_count; i++) {
+        read_saved_instance__snapshot(r, &saved);
+    }
+}
+
+bool gb_catalog_snapshot_is_valid(gb_slice snapshot)
+{
+    gb_reader r;
+    gb_reader_init(&r, snapshot);
+    require_saved__snapshot(&r, snapshot.len <= GB_CATALOG_SNAPSHOT_SIZE_MAX);
+    require_saved__snapshot(&r, gb_reader_u8(&r) == CATALOG_SNAPSHOT_VERSION);
+    while (r.err == GB_OK && gb_reader_remaining(&r) > 0) {
+        const saved_member__snapshot member = read_saved_member__snapshot(&r);
+        skip_saved_instances__snapshot(&r, &member);
+    }
+    return r.err == GB_OK;
+}
+
+
+static gb_err inherit_instance__snapshot(gb_engine *e, gb_reader *r, gb_catalog_source *source)
+{
+    saved_instance__snapshot saved;
+    read_saved_instance__snapshot(r, &saved);
+    GB_ASSERT(r->err == GB_OK);
+    const gb_instance *in = &saved.form.instance;
+    gb_listed wanted = {.origin = source->origin,
+                        .weight = gb_instance_present_weight(in),
+                        .health = saved.health,
+                        .flags = saved.flags};
+    gb_err err = gb_record_open(e->allocator, &saved.record, &wanted.record);
+    if (err == GB_OK) {
+        gb_listed *old = gb_index_find(e, &source->by_id, in->id);
+        err = gb_index_put(e, &source->by_id, old, in->service, wanted);
+        gb_record_release(e->allocator, wanted.record);
+    }
+    return err;
+}
+
+static gb_err inherit_member__snapshot(gb_engine *e, gb_reader *r)
+{
+    const saved_member__snapshot member = read_saved_member__snapshot(r);
+    GB_ASSERT(r->err == GB_OK);
+    if (gb_sources_has_member(e, member.origin.group)) {
+        skip_saved_instances__snapshot(r, &member);
+        return GB_OK;
+    }
+    const gb_inheritance inheritance = {.membership_version = member.membership_version,
+                                        .system_version = member.system_version,
+                                        .until = e->now + member.keep_us};
+    gb_catalog_source *source = gb_sources_inherit(e, &member.origin, inheritance);
+    if (source == NULL) {
+        return GB_ENOMEM;
+    }
+    source->generation = member.generation;
+    source->grace_us = member.grace_us;
+    source->grace_until = member.grace_us > 0 ? inheritance.until : 0;
+    gb_err err = GB_OK;
+    for (uint64_t i = 0; err == GB_OK && i < member.instance_count; i++) {
+        err = inherit_instance__snapshot(e, r, source);
+    }
+    return err;
+}
+
+gb_err gb_catalog_snapshot_apply(gb_engine *e, gb_slice snapshot)
+{
+    gb_reader r;
+    gb_reader_init(&r, snapshot);
+    (void)gb_reader_u8(&r);
+    gb_err err = GB_OK;
+    while (err == GB_OK && gb_reader_remaining(&r) > 0) {
+        err = inherit_member__snapshot(e, &r);
+    }
+    return err;
+}
+#pragma pop_macro("CATALOG_SNAPSHOT_VERSION")
+#pragma pop_macro("SAVED_FLAGS")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("ARRIVAL_PATIENCE")
 #undef ARRIVAL_PATIENCE
 #line 1 "csrc/engine/catalog/sources.c"
@@ -21766,36 +22856,13 @@ const char *gb_service_tag_mistake(gb_tag tag)
 
 
 
+
 #define ARRIVAL_PATIENCE (10 * ENGINE_S)
-
-
-typedef struct standing__sources {
-    uint8_t status;
-    uint8_t flags;
-    bool has_record;
-    bool keeps_former;
-    bool is_elsewhere;
-} standing__sources;
-
-typedef struct gb_catalog_source {
-    gb_table by_id;
-    gb_record *origin;
-    uint64_t generation;
-    uint64_t membership_version;
-    uint64_t system_version;
-    uint64_t grace_us;
-    gb_time_us grace_until;
-    gb_time_us former_grace_until;
-    gb_time_us arrival_until;
-    gb_time_us due_at;
-    standing__sources standing;
-    bool is_here;
-} gb_catalog_source__sources;
 
 
 typedef struct source_pass__sources {
     gb_engine *e;
-    gb_catalog_source__sources *source;
+    gb_catalog_source *source;
     const gb_participant *p;
     gb_err err;
 } source_pass__sources;
@@ -21824,11 +22891,11 @@ static const gb_service_tag *tag_for__sources(const source_pass__sources *pass, 
 static void list_instance__sources(source_pass__sources *pass, gb_listed *old, const gb_instance *in,
                           gb_record *record)
 {
-    gb_catalog_source__sources *source = pass->source;
+    gb_catalog_source *source = pass->source;
     gb_listed wanted = {.record = record,
                         .origin = source->origin,
                         .generation = source->generation,
-                        .weight = in->health == GB_HEALTH_WARNING ? in->warning_weight : in->weight,
+                        .weight = gb_instance_present_weight(in),
                         .health = in->health,
                         .flags = source->standing.flags};
     gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
@@ -21856,7 +22923,7 @@ static bool awaits_record__sources(const source_pass__sources *pass, const gb_li
 
 static void derive__sources(source_pass__sources *pass, gb_slice id)
 {
-    gb_catalog_source__sources *source = pass->source;
+    gb_catalog_source *source = pass->source;
     gb_listed *old = gb_index_find(pass->e, &source->by_id, id);
     bool is_present = source->standing.status != GB_STATUS_LEFT && source->standing.has_record;
     gb_record *record =
@@ -21901,7 +22968,7 @@ static const gb_record *first_after__sources(const gb_participant *p, gb_lane la
     return first;
 }
 
-static gb_err derive_changes__sources(gb_engine *e, gb_catalog_source__sources *source, const gb_participant *p,
+static gb_err derive_changes__sources(gb_engine *e, gb_catalog_source *source, const gb_participant *p,
                              bool is_all)
 {
     source_pass__sources pass = {.e = e, .source = source, .p = p};
@@ -21960,6 +23027,12 @@ static bool have_records_arrived__sources(const gb_participant *p)
     return missing == 0;
 }
 
+static bool has_inherited_versions__sources(const gb_participant *p, const gb_inheritance *inheritance)
+{
+    return gb_map_version(p, GB_LANE_MEMBERSHIP) >= inheritance->membership_version &&
+           gb_map_version(p, GB_LANE_SYSTEM) >= inheritance->system_version;
+}
+
 static gb_time_us later_of__sources(gb_time_us a, gb_time_us b)
 {
     return a > b ? a : b;
@@ -21970,11 +23043,11 @@ static gb_time_us if_ahead__sources(const gb_engine *e, gb_time_us at)
     return at > e->now ? at : GB_NO_TIME;
 }
 
-static standing__sources judge_member__sources(gb_engine *e, gb_catalog_source__sources *source, const gb_peer__peer *peer)
+static gb_standing judge_member__sources(gb_engine *e, gb_catalog_source *source, const gb_peer__peer *peer)
 {
     const gb_participant *p = peer_participant(e, peer);
-    standing__sources s = {.has_record = p->is_self || peer->has_record,
-                  .is_elsewhere = gb_catalog_of(e)->spans_hosts && !source->is_here};
+    gb_standing s = {.has_record = p->is_self || peer->has_record,
+                     .is_elsewhere = gb_catalog_of(e)->spans_hosts && !source->is_here};
     source->grace_us =
         earlier(number_in_fact__sources(p, GB_CATALOG_RESTART), GB_RESTART_GRACE_MAX_MS) * ENGINE_MS;
     source->grace_until = end_of_grace__sources(e, peer, source->grace_us);
@@ -21982,12 +23055,18 @@ static standing__sources judge_member__sources(gb_engine *e, gb_catalog_source__
     if (e->now < source->arrival_until && s.has_record && have_records_arrived__sources(p)) {
         source->arrival_until = 0;
     }
+    if (s.has_record && has_inherited_versions__sources(p, &source->inheritance)) {
+        source->inheritance.until = 0;
+    }
     gb_time_us former_until = later_of__sources(source->former_grace_until, source->arrival_until);
+    former_until = later_of__sources(former_until, source->inheritance.until);
     e->catalog.former_until = later_of__sources(e->catalog.former_until, former_until);
     source->due_at = earlier(if_ahead__sources(e, source->grace_until), if_ahead__sources(e, former_until));
 
     s.status = is_restarting || peer_is_live(peer) ? GB_STATUS_ALIVE : peer->status;
-    s.keeps_former = s.status == GB_STATUS_ALIVE && e->now < former_until;
+
+    bool may_be_restarting = s.status == GB_STATUS_LEFT && e->now < source->inheritance.until;
+    s.keeps_former = may_be_restarting || (s.status == GB_STATUS_ALIVE && e->now < former_until);
     gb_slice zone = gb_record_key(source->origin);
     bool is_near = zone.len > 0 && gb_slice_equal(zone, gb_origin_zone(e->self));
     s.flags = (uint8_t)((is_near ? GB_INSTANCE_IS_IN_OWN_ZONE : 0) |
@@ -21995,7 +23074,7 @@ static standing__sources judge_member__sources(gb_engine *e, gb_catalog_source__
     return s;
 }
 
-static gb_err locate_member__sources(gb_engine *e, gb_catalog_source__sources *source, const gb_peer__peer *peer,
+static gb_err locate_member__sources(gb_engine *e, gb_catalog_source *source, const gb_peer__peer *peer,
                             bool *has_moved)
 {
     gb_catalog *c = gb_catalog_of(e);
@@ -22017,7 +23096,7 @@ static gb_err locate_member__sources(gb_engine *e, gb_catalog_source__sources *s
     return GB_OK;
 }
 
-static void free_source__sources(gb_engine *e, gb_catalog_source__sources *source)
+static void free_source__sources(gb_engine *e, gb_catalog_source *source)
 {
     if (source != NULL) {
         gb_table_deinit(&source->by_id, e->allocator);
@@ -22026,26 +23105,50 @@ static void free_source__sources(gb_engine *e, gb_catalog_source__sources *sourc
     }
 }
 
+static void unlist_source__sources(gb_engine *e, gb_catalog_source *source)
+{
+    gb_table_walk walk = gb_table_walk_start(&source->by_id);
+    for (gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+        gb_index_remove(e, &source->by_id, listed);
+    }
+    free_source__sources(e, source);
+}
+
+
+static gb_catalog_source *take_inherited__sources(gb_engine *e, gb_inherited *inherited)
+{
+    gb_catalog_source *source = inherited->source;
+    gb_by_name_remove(e, &gb_catalog_of(e)->inherited, &inherited->name);
+    gb_list_remove(&inherited->node);
+    gb_free(e->allocator, inherited);
+    return source;
+}
+
+
+static gb_catalog_source *source_for_new_member__sources(gb_engine *e, gb_slice name)
+{
+    gb_inherited *inherited = gb_by_name_find(e, &gb_catalog_of(e)->inherited, name);
+    return inherited != NULL ? take_inherited__sources(e, inherited)
+                             : gb_alloc_zeroed(e->allocator, sizeof(gb_catalog_source));
+}
+
 static gb_err update_slot__sources(gb_engine *e, uint32_t slot, bool is_all)
 {
-    gb_catalog_source__sources **place = &gb_catalog_of(e)->sources[slot];
-    gb_catalog_source__sources *source = *place;
+    gb_catalog_source **place = &gb_catalog_of(e)->sources[slot];
+    gb_catalog_source *source = *place;
     const gb_peer__peer *peer = peer_at(e, slot);
     bool is_member = peer != NULL && peer->is_announced;
     if (source != NULL && (!is_member || source->origin == NULL ||
                            !gb_slice_equal(gb_record_group(source->origin), peer_name(e, peer)))) {
-        gb_table_walk walk = gb_table_walk_start(&source->by_id);
-        for (gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
-            gb_index_remove(e, &source->by_id, listed);
-        }
-        free_source__sources(e, source);
+        unlist_source__sources(e, source);
         source = *place = NULL;
     }
     if (!is_member) {
         return GB_OK;
     }
     if (source == NULL) {
-        source = *place = gb_alloc_zeroed(e->allocator, sizeof *source);
+        source = *place = source_for_new_member__sources(e, peer_name(e, peer));
+        is_all = true;
     }
     bool has_moved = false;
     if (source == NULL || locate_member__sources(e, source, peer, &has_moved) != GB_OK) {
@@ -22053,6 +23156,7 @@ static gb_err update_slot__sources(gb_engine *e, uint32_t slot, bool is_all)
     }
     if (source->generation != peer->generation) {
         source->generation = peer->generation;
+        source->inheritance = (gb_inheritance){0};
         if (!GB_PLANTED(GB_PLANTED_GRACE_CUT_SHORT)) {
             source->former_grace_until =
                 later_of__sources(source->former_grace_until,
@@ -22061,13 +23165,62 @@ static gb_err update_slot__sources(gb_engine *e, uint32_t slot, bool is_all)
         source->arrival_until = source->by_id.count > 0 ? e->now + ARRIVAL_PATIENCE : 0;
         is_all = true;
     }
-    const standing__sources before = source->standing;
+    const gb_standing before = source->standing;
     source->standing = judge_member__sources(e, source, peer);
     is_all = is_all || has_moved || memcmp(&before, &source->standing, sizeof before) != 0;
     return derive_changes__sources(e, source, peer_participant(e, peer), is_all);
 }
 
 
+
+void gb_catalog_sources_open(const gb_engine *e, gb_catalog *c)
+{
+    gb_by_name_init(e, &c->inherited);
+    gb_list_init(&c->inherited_list);
+}
+
+bool gb_sources_has_member(const gb_engine *e, gb_slice name)
+{
+    const gb_participant *p = gb_map_find(e->map, name);
+    const gb_peer__peer *peer = p != NULL ? peer_at(e, p->slot) : NULL;
+    return (peer != NULL && peer->is_announced) ||
+           gb_by_name_find(e, &gb_catalog_of(e)->inherited, name) != NULL;
+}
+
+gb_catalog_source *gb_sources_inherit(gb_engine *e, const gb_delta *origin,
+                                      gb_inheritance inheritance)
+{
+    GB_ASSERT(!gb_sources_has_member(e, origin->group));
+    gb_catalog *c = gb_catalog_of(e);
+    gb_inherited *inherited = gb_alloc_zeroed(e->allocator, sizeof *inherited);
+    gb_catalog_source *source = gb_alloc_zeroed(e->allocator, sizeof *source);
+    if (inherited == NULL || source == NULL || !gb_by_name_reserve(&c->inherited) ||
+        gb_record_open(e->allocator, origin, &source->origin) != GB_OK) {
+        gb_free(e->allocator, inherited);
+        gb_free(e->allocator, source);
+        return NULL;
+    }
+    source->inheritance = inheritance;
+    inherited->name = gb_record_group(source->origin);
+    inherited->source = source;
+    gb_by_name_add(e, &c->inherited, &inherited->name);
+    gb_list_push_back(&c->inherited_list, &inherited->node);
+    c->sources_at = earlier(c->sources_at, inheritance.until);
+    return source;
+}
+
+static void expire_inherited__sources(gb_engine *e, gb_catalog *c)
+{
+    GB_LIST_EACH_SAFE(node, next, &c->inherited_list)
+    {
+        gb_time_us until = gb_inherited_of(node)->source->inheritance.until;
+        if (e->now >= until) {
+            unlist_source__sources(e, take_inherited__sources(e, gb_inherited_of(node)));
+        } else {
+            c->sources_at = earlier(c->sources_at, until);
+        }
+    }
+}
 
 void gb_sources_mark_all(gb_engine *e)
 {
@@ -22084,7 +23237,7 @@ static bool reserve_sources__sources(gb_engine *e, gb_catalog *c)
         if (sources == NULL) {
             return false;
         }
-        c->sources = (gb_catalog_source__sources **)sources;
+        c->sources = (gb_catalog_source **)sources;
     }
     while (c->source_count < e->members.peer_count) {
         c->sources[c->source_count++] = NULL;
@@ -22118,6 +23271,7 @@ void gb_sources_work(gb_engine *e)
     if (e->now >= c->sources_at) {
         c->sources_at = GB_NO_TIME;
         e->catalog.is_dirty = true;
+        expire_inherited__sources(e, c);
         for (uint32_t slot = 0; slot < c->source_count; slot++) {
             if (c->sources[slot] != NULL && c->sources[slot]->due_at != GB_NO_TIME) {
                 gb_catalog_mark(e, slot, false);
@@ -22133,6 +23287,12 @@ void gb_sources_work(gb_engine *e)
     }
 }
 
+const gb_catalog_source *gb_sources_own(const gb_engine *e)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    return c != NULL && e->self->slot < c->source_count ? c->sources[e->self->slot] : NULL;
+}
+
 void gb_catalog_sources_close(gb_engine *e)
 {
     gb_catalog *c = gb_catalog_of(e);
@@ -22140,6 +23300,62 @@ void gb_catalog_sources_close(gb_engine *e)
         free_source__sources(e, c->sources[slot]);
     }
     gb_free(e->allocator, (void *)c->sources);
+    GB_LIST_EACH_SAFE(node, next, &c->inherited_list)
+    {
+        free_source__sources(e, take_inherited__sources(e, gb_inherited_of(node)));
+    }
+    gb_hash_map_deinit(&c->inherited);
+}
+
+
+
+
+static void check_settled_source__sources(const gb_engine *e, const gb_catalog_source *source,
+                                 const gb_peer__peer *peer)
+{
+    const gb_standing *s = &source->standing;
+    GB_ASSERT(peer != NULL);
+    GB_ASSERT(gb_slice_equal(gb_record_group(source->origin), peer_name(e, peer)));
+    GB_ASSERT(gb_catalog_of(e)->sources_at <= source->due_at);
+    GB_ASSERT(!s->keeps_former || source->due_at != GB_NO_TIME);
+    gb_table_walk walk = gb_table_walk_start(&source->by_id);
+    for (const gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+        gb_index_check_listed(e, &source->by_id, listed);
+        GB_ASSERT(s->keeps_former || listed->generation == peer->generation);
+        GB_ASSERT(s->keeps_former || s->status != GB_STATUS_LEFT);
+        GB_ASSERT((s->status == GB_STATUS_DEAD) == (listed->health == GB_HEALTH_DEAD) ||
+                  s->keeps_former || GB_PLANTED(GB_PLANTED_DEAD_INSTANCES_OFFERED));
+    }
+    if (peer_is_self(e, peer) && s->status == GB_STATUS_ALIVE && e->own.kept == NULL) {
+        GB_LIST_EACH(node, &gb_catalog_of(e)->own)
+        {
+            GB_ASSERT(gb_index_find(e, &source->by_id, gb_own_of(node)->id) != NULL);
+        }
+    }
+}
+
+void gb_catalog_sources_check(const gb_engine *e)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    size_t count = 0;
+    for (uint32_t slot = 0; slot < c->source_count; slot++) {
+        const gb_catalog_source *source = c->sources[slot];
+        if (source == NULL) {
+            continue;
+        }
+        count += source->by_id.count;
+        bool is_marked = (c->marks.changed[slot / 64] >> slot % 64 & 1) != 0;
+        if (!is_marked) {
+            check_settled_source__sources(e, source, peer_at(e, slot));
+        }
+    }
+    GB_LIST_EACH(node, &c->inherited_list)
+    {
+        const gb_catalog_source *source = gb_inherited_of(node)->source;
+        GB_ASSERT(c->sources_at <= source->inheritance.until);
+        count += source->by_id.count;
+    }
+    gb_index_check(e, count);
 }
 #pragma pop_macro("ARRIVAL_PATIENCE")
 #pragma GCC diagnostic pop
@@ -22341,6 +23557,12 @@ void gb_engine_set_authorizer(gb_engine *e, gb_authorizer authorize, void *user)
 {
     e->authorizer.authorize = authorize;
     e->authorizer.user = user;
+}
+
+void gb_engine_set_client_limits(gb_engine *e, uint32_t count_max, uint32_t handshake_count_max)
+{
+    e->client_count_max = count_max;
+    e->client_handshake_count_max = handshake_count_max;
 }
 
 void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
@@ -23020,6 +24242,8 @@ void effects_deinit(gb_engine *e)
 }
 #pragma pop_macro("ENGINE_STREAM_BYTES")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link.c"
 
@@ -23210,11 +24434,12 @@ static void index_remove__link_table(gb_engine *e, const gb_link__link *link)
     memmove(e->table.link_index + place, e->table.link_index + place + 1,
             (e->table.link_count - place - 1) * sizeof *e->table.link_index);
     e->table.link_count--;
+    e->table.client_link_count -= link->role == GB_ROLE_CLIENT ? 1 : 0;
 }
 
 gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link__link **out)
 {
-    if (e->table.link_count >= e->link_count_max) {
+    if (role != GB_ROLE_CLIENT && link_count_without_clients(e) >= e->link_count_max) {
         return GB_EFULL;
     }
     gb_link__link *link = index_reserve__link_table(e) ? gb_alloc_zeroed(e->allocator, sizeof *link) : NULL;
@@ -23244,6 +24469,7 @@ gb_err link_open(gb_engine *e, uint8_t role, gb_link_purpose purpose, gb_link__l
     gb_list_push_back(&e->table.links, &link->node);
     e->table.link_index[e->table.link_count] = (gb_link_place){link->id, link};
     e->table.link_count++;
+    e->table.client_link_count += role == GB_ROLE_CLIENT ? 1 : 0;
     link->due_at = GB_NO_TIME;
     gossip_look_at(link, e->now + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS);
     *out = link;
@@ -24110,8 +25336,6 @@ void raise_known(gb_engine *e, gb_link__link *link, uint32_t slot, gb_lane lane,
 }
 #pragma pop_macro("ENGINE_I_HAVE_DELAY")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_KEY_COUNT_MIN")
 #pragma push_macro("ENGINE_LEAVE_BOUND")
@@ -24346,6 +25570,14 @@ void engine_settle(gb_engine *e)
             link_close(e, link, link->doom_cause);
         }
     }
+
+    GB_LIST_EACH(node, &e->table.touched)
+    {
+        gb_link__link *link = GB_CONTAINER_OF(node, gb_link__link, touched);
+        if (link->is_doomed && link->is_counted) {
+            link_close(e, link, link->doom_cause);
+        }
+    }
 }
 
 static gb_err options_check__engine(const gb_engine_options *o, gb_err_info *info)
@@ -24458,6 +25690,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->now = now;
     gb_rng_init(&e->rng, options->seed);
     gb_list_init(&e->table.links);
+    gb_list_init(&e->table.clients);
     gb_list_init(&e->table.touched);
     e->i_have_at = GB_NO_TIME;
     e->stall_at = GB_NO_TIME;
@@ -24477,6 +25710,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
     e->link_count_max = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
+    e->client_count_max = e->link_count_max / 4;
+    e->client_handshake_count_max = GB_HANDSHAKES_MAX / 4;
     e->settings = options->settings;
     engine_fill_settings(&e->settings);
     flow_init(e);
@@ -24536,6 +25771,10 @@ void gb_engine_close(gb_engine *e)
         messaging_deinit(e);
     }
     ENGINE_EACH_LINK(e, link)
+    {
+        link_free(e, link);
+    }
+    ENGINE_EACH_CLIENT(e, link)
     {
         link_free(e, link);
     }
@@ -24974,6 +26213,7 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 
 
 
+
 #include <string.h>
 
 struct gb_map *gb_engine_map(const gb_engine *e)
@@ -25008,6 +26248,10 @@ void gb_engine_read_stats(const gb_engine *e, gb_engine_stats *out)
         const gb_link__link *link = link_of(node);
         out->queued_bytes += link->queued;
         out->links_open += link_is_member(link) ? 1 : 0;
+    }
+    ENGINE_EACH_CLIENT(e, link)
+    {
+        out->queued_bytes += link->queued;
     }
     out->members_alive = e->members.member_counts[GB_STATUS_ALIVE];
     out->members_suspect = e->members.member_counts[GB_STATUS_SUSPECT];
@@ -25144,17 +26388,35 @@ static void check_link__inspect(const gb_engine *e, const gb_link__link *link)
     check_indexes__inspect(e, link);
 }
 
+static void check_link_lists__inspect(const gb_engine *e)
+{
+    uint32_t count = 0;
+    ENGINE_EACH_LINK(e, link)
+    {
+        GB_ASSERT(!link->is_counted && link_find(e, link->id) == link);
+        count++;
+    }
+    ENGINE_EACH_CLIENT(e, link)
+    {
+        GB_ASSERT(link->role == GB_ROLE_CLIENT && link_find(e, link->id) == link);
+        count++;
+    }
+    GB_ASSERT(count == e->table.link_count);
+    GB_ASSERT(link_count_without_clients(e) <= e->link_count_max);
+}
+
 void gb_engine_check(const gb_engine *e)
 {
     gb_map_check(e->map);
     gb_values_check(e);
-    uint32_t links = 0;
+    gb_catalog_check(e);
+    check_link_lists__inspect(e);
+    uint32_t client_links = 0;
     uint32_t clients = 0;
     uint32_t dials = 0;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        const gb_link__link *link = link_of(node);
-        links++;
+    for (uint32_t i = 0; i < e->table.link_count; i++) {
+        const gb_link__link *link = e->table.link_index[i].link;
+        client_links += link->role == GB_ROLE_CLIENT ? 1 : 0;
         clients += link->role == GB_ROLE_CLIENT && link->is_counted ? 1 : 0;
         dials += link->state == LINK_DIALLING ? 1 : 0;
         GB_ASSERT(link->id <= e->table.link_no);
@@ -25173,7 +26435,7 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(link->pull.pull_count == 0 || e->stall_at != GB_NO_TIME);
     }
     ring_check(e);
-    GB_ASSERT(links == e->table.link_count && links <= e->link_count_max);
+    GB_ASSERT(client_links == e->table.client_link_count);
     GB_ASSERT(clients == e->table.client_count);
     GB_ASSERT(dials == e->table.dial_count);
     uint32_t departed = 0;
@@ -34064,6 +35326,8 @@ void gossip_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("FLOW_CALM_COUNT")
 #pragma push_macro("FLOW_JUDGE_PAUSE")
@@ -34436,8 +35700,6 @@ void flow_link_lost(gb_engine *e, const gb_link__link *link)
 #pragma pop_macro("FLOW_JUDGE_PAUSE")
 #pragma pop_macro("FLOW_RATE_MIN")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("CROSSING_GRAFT_DELAY")
 #undef CROSSING_GRAFT_DELAY
@@ -37496,8 +38758,7 @@ static void goodbye_older_life__handshake(gb_engine *e, gb_link__link *link, con
 
 static void accept_client__handshake(gb_engine *e, gb_link__link *link, const gb_hello *hello)
 {
-    uint32_t places = e->link_count_max / 4;
-    if (e->table.client_count >= (places < GB_CLIENTS_MAX ? places : GB_CLIENTS_MAX)) {
+    if (e->table.client_count >= e->client_count_max) {
         reject__handshake(e, link, GB_EREJECTED_FULL, 0, "client connection limit reached");
         return;
     }
@@ -37506,6 +38767,8 @@ static void accept_client__handshake(gb_engine *e, gb_link__link *link, const gb
         gb_parser_set_limit(link->parser, GB_FRAME_PAYLOAD_MAX);
         link->is_counted = true;
         e->table.client_count++;
+        gb_list_remove(&link->node);
+        gb_list_push_back(&e->table.clients, &link->node);
     }
 }
 
@@ -39025,9 +40288,9 @@ static void report_to_clients__leave(gb_engine *e, const gb_event *left, bool lo
 {
     const char *text = left->count > 0 ? "left confirmed" : "left alone";
     text = loses_data || (left->flags & GB_LEFT_UNDELIVERED) != 0 ? "left unconfirmed" : text;
-    ENGINE_EACH_LINK(e, link)
+    ENGINE_EACH_CLIENT(e, link)
     {
-        if (link->role == GB_ROLE_CLIENT && link->state == LINK_OPEN) {
+        if (link->state == LINK_OPEN) {
             link_bye(e, link, GB_CLOSE_BY_US, GB_OK, text);
         }
     }
@@ -39115,6 +40378,16 @@ gb_time_us leave_check(gb_engine *e)
 
 #define ENGINE_STABLE_AGE ENGINE_S
 
+static void end_at_stop__lifecycle(gb_engine *e, gb_link__link *link)
+{
+    if (link->state == LINK_OPEN) {
+        link_bye(e, link, GB_CLOSE_BY_US, e->is_leaving ? GB_OK : GB_ECLOSED,
+                 e->is_leaving ? "left" : "stopped");
+    } else {
+        link_close(e, link, GB_CLOSE_BY_US);
+    }
+}
+
 void engine_stop(gb_engine *e)
 {
     e->is_stopped = true;
@@ -39124,13 +40397,19 @@ void engine_stop(gb_engine *e)
     }
     ENGINE_EACH_LINK(e, link)
     {
-        if (link->state == LINK_OPEN) {
-            link_bye(e, link, GB_CLOSE_BY_US, e->is_leaving ? GB_OK : GB_ECLOSED,
-                     e->is_leaving ? "left" : "stopped");
-        } else {
-            link_close(e, link, GB_CLOSE_BY_US);
-        }
+        end_at_stop__lifecycle(e, link);
     }
+    ENGINE_EACH_CLIENT(e, link)
+    {
+        end_at_stop__lifecycle(e, link);
+    }
+}
+
+
+static bool has_free_link__lifecycle(const gb_engine *e, uint8_t role)
+{
+    uint32_t reserve = e->link_count_max / 4 < GB_DIALS_MAX ? e->link_count_max / 4 : GB_DIALS_MAX;
+    return role == GB_ROLE_CLIENT || link_count_without_clients(e) + reserve < e->link_count_max;
 }
 
 bool make_room(gb_engine *e, uint8_t role)
@@ -39151,9 +40430,8 @@ bool make_room(gb_engine *e, uint8_t role)
             held = held == NULL ? link : held;
         }
     }
-    uint32_t reserve = e->link_count_max / 4 < GB_DIALS_MAX ? e->link_count_max / 4 : GB_DIALS_MAX;
-    uint32_t most = role == GB_ROLE_CLIENT ? GB_HANDSHAKES_MAX / 4 : GB_HANDSHAKES_MAX;
-    if (silent_count + held_count < most && e->table.link_count + reserve < e->link_count_max) {
+    uint32_t most = role == GB_ROLE_CLIENT ? e->client_handshake_count_max : GB_HANDSHAKES_MAX;
+    if (silent_count + held_count < most && has_free_link__lifecycle(e, role)) {
         return true;
     }
     bool is_held_next = held != NULL && silent_count < GB_HANDSHAKES_SILENT_MIN;
@@ -39165,7 +40443,7 @@ bool make_room(gb_engine *e, uint8_t role)
     if (victim->is_gone) {
         link_free(e, victim);
     }
-    return e->table.link_count + reserve < e->link_count_max;
+    return has_free_link__lifecycle(e, role);
 }
 
 
@@ -39757,6 +41035,10 @@ static void trim_links__rounds(gb_engine *e)
         link_touch(link);
         e->rounds.busy_at = feed_is_empty(link) ? e->rounds.busy_at : e->now;
     }
+    ENGINE_EACH_CLIENT(e, link)
+    {
+        link_trim(e, link);
+    }
 }
 
 void gossip_round(gb_engine *e)
@@ -39797,7 +41079,7 @@ gb_time_us gossip_due(gb_engine *e)
         e->links_look_at = GB_NO_TIME;
 
 
-        for (uint32_t i = 0; i < e->table.link_count; i++) {
+        for (uint32_t i = 0; i < link_count_without_clients(e); i++) {
             GB_PREFETCH(e->table.link_index[i].link);
         }
         ENGINE_EACH_LINK(e, link)
@@ -44829,6 +46111,8 @@ gb_err gb_engine_delete_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_
 #pragma pop_macro("OWN_ENTRIES_MAX")
 #pragma pop_macro("SMALL_VALUE_SIZE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/traversal/punch.c"
 
@@ -44980,8 +46264,6 @@ bool gb_engine_punch_route(const gb_engine *e, uint64_t id, uint64_t *carrier, b
     return true;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("FIRST_CHECK")
 #pragma push_macro("FIRST_HOME_PAUSE")
@@ -48740,7 +50022,7 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "limit reached",
             .advice = "reduce the number of connections, members or keys, or raise the limit in "
-                      "the cluster configuration",
+                      "the configuration",
             .quiet_us = SECONDS(120),
         },
 
@@ -48788,6 +50070,22 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .message = "a client token can write, although its comment says read-only",
             .advice = "correct the role or the comment in ClientTokenFile (--client-token-file); "
                       "the node reloads it without a restart",
+        },
+    [GB_PROBLEM_CLIENT_TOKEN_WITHOUT_ROLE] =
+        {
+            .code = "client_token_without_role",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a client token has no role, so it has full access whatever a comment says",
+            .advice = "write read-write, read-only or rules after the token in ClientTokenFile "
+                      "(--client-token-file)",
+        },
+    [GB_PROBLEM_CLIENT_TOKEN_WITH_COMMENT_MARK] =
+        {
+            .code = "client_token_with_comment_mark",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a client token contains #, so the text after it is part of the token",
+            .advice = "put a space before a comment in ClientTokenFile (--client-token-file), or "
+                      "use a token without #",
         },
     [GB_PROBLEM_TLS_RELOAD_FAILED] =
         {
@@ -49740,17 +51038,6 @@ void gb_check_exposure(gb_problems *problems, const gb_security_status *status,
                access == GB_CLIENT_ACCESS_PLAIN_TOKEN ? client_address : NULL, mode);
 }
 
-void gb_check_token_roles(gb_problems *problems, unsigned count, unsigned first_line)
-{
-    char detail[48];
-    if (count > 1) {
-        (void)snprintf(detail, sizeof detail, "line %u and %u more", first_line, count - 1);
-    } else {
-        (void)snprintf(detail, sizeof detail, "line %u", first_line);
-    }
-    gb_problems_set(problems, GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR, "", count > 0 ? detail : NULL);
-}
-
 typedef struct date_check__security {
     gb_problems *problems;
     int64_t second;
@@ -49956,8 +51243,10 @@ void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, cons
 #pragma GCC diagnostic push
 #pragma push_macro("KNOCK_TIMEOUT_MS")
 #pragma push_macro("LISTEN_BACKLOG")
+#pragma push_macro("UNIX_LISTEN_BACKLOG")
 #undef KNOCK_TIMEOUT_MS
 #undef LISTEN_BACKLOG
+#undef UNIX_LISTEN_BACKLOG
 #line 1 "csrc/net/address.c"
 
 
@@ -49984,6 +51273,8 @@ void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, cons
 #include <uv.h>
 
 #define LISTEN_BACKLOG 511
+
+#define UNIX_LISTEN_BACKLOG 4096
 
 gb_err gb_err_from_errno(int code)
 {
@@ -50311,7 +51602,7 @@ gb_err gb_listen_unix(const char *path, int *out, uint64_t *device, uint64_t *in
 
         if (bind(fd, (const struct sockaddr *)&address, sizeof address) != 0) {
             code = errno;
-        } else if (chmod(path, S_IRUSR | S_IWUSR) != 0 || listen(fd, LISTEN_BACKLOG) != 0) {
+        } else if (chmod(path, S_IRUSR | S_IWUSR) != 0 || listen(fd, UNIX_LISTEN_BACKLOG) != 0) {
             code = errno;
             (void)unlink(path);
         }
@@ -50342,6 +51633,7 @@ void gb_unlink_unix(const char *path, uint64_t device, uint64_t inode)
 }
 #pragma pop_macro("KNOCK_TIMEOUT_MS")
 #pragma pop_macro("LISTEN_BACKLOG")
+#pragma pop_macro("UNIX_LISTEN_BACKLOG")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("CONN_KEEPALIVE_S")
@@ -50410,6 +51702,11 @@ void gb_conn_set_init(gb_conn_set *set, gb_loop *loop, const gb_conn_owner *owne
     gb_hash_map_init(&set->links, set->allocator, conn_is__conn, NULL);
 }
 
+uint32_t gb_conn_set_load(const gb_conn_set *set)
+{
+    return set->conn_count - set->unauthenticated_count - set->admitted_client_count;
+}
+
 void gb_conn_set_deinit(gb_conn_set *set)
 {
     gb_hash_map_deinit(&set->links);
@@ -50428,6 +51725,10 @@ static _Atomic uint32_t *conn_link_counter__conn(const gb_conn *conn)
 
 void gb_conn_authorized(gb_conn *conn, bool is_member_link)
 {
+    if (conn->role == GB_ROLE_CLIENT) {
+        GB_ASSERT(!conn->is_authorized && conn->state == GB_CONN_OPEN);
+        conn->set->admitted_client_count++;
+    }
     conn->is_authorized = true;
     conn->is_member_link = is_member_link;
     (void)atomic_fetch_add(conn_link_counter__conn(conn), is_member_link ? 1 : 0);
@@ -50511,6 +51812,7 @@ void gb_conn_abort(gb_conn *conn)
     conn_forget_link__conn(conn);
     conn->state = GB_CONN_CLOSED;
     conn->set->client_conn_count -= conn->role == GB_ROLE_CLIENT ? 1 : 0;
+    conn->set->admitted_client_count -= conn->role == GB_ROLE_CLIENT && conn->is_authorized ? 1 : 0;
     gb_timer_close(&conn->timer);
     gb_list_remove(&conn->writing);
     gb_list_remove(&conn->resuming);
@@ -50639,7 +51941,7 @@ void gb_conn_finish(gb_conn *conn)
     }
 
     if (conn->state != GB_CONN_OPEN || !conn->has_output ||
-        set->conn_count - set->unauthenticated_count > 2 * GB_LINKS_MAX) {
+        gb_conn_set_load(set) > 2 * GB_LINKS_MAX) {
         gb_conn_abort(conn);
         return;
     }
@@ -54090,22 +55392,31 @@ static uint32_t client_limit__admission(const gb_node *node)
 }
 
 
-static void listener_say_crowded__admission(gb_node *node, gb_listener *listener)
+static uint32_t spare_places__admission(const gb_listener *listener)
 {
-    if (listener->is_crowded) {
-        return;
+    uint32_t spare = 2 + gb_fd_share() / 16;
+    spare = spare < GB_CLIENTS_SPARE_MAX ? spare : GB_CLIENTS_SPARE_MAX;
+    return listener->is_local ? spare : spare / 2;
+}
+
+static void describe_client_limit__admission(const gb_node *node, char *text, size_t capacity)
+{
+    uint32_t limit = client_limit__admission(node);
+    (void)snprintf(
+        text, capacity,
+        "client connection limit reached (%u); refusing new clients; raise %s to allow more",
+        (unsigned)limit,
+        limit < node->client_count_max ? "the node's file descriptor limit (ulimit -n)"
+                                       : "the node's MaxClients");
+}
+
+
+static void report_crowded__admission(gb_node *node, gb_listener *listener, const char *text)
+{
+    if (!listener->is_crowded) {
+        listener->is_crowded = true;
+        gb_node_notify_limit(node, GB_EFULL, text);
     }
-    listener->is_crowded = true;
-    bool is_client = listener->role == GB_ROLE_CLIENT;
-    uint32_t limit = is_client ? client_limit__admission(node) : 2 * GB_LINKS_MAX;
-    char text[160];
-    (void)snprintf(text, sizeof text, "%s connection limit reached (%u); refusing new %s%s",
-                   is_client ? "client" : "member", (unsigned)limit,
-                   is_client ? "clients" : "connections",
-                   is_client && limit < node->client_count_max
-                       ? "; raise the file descriptor limit (ulimit -n) to allow more"
-                       : "");
-    gb_node_notify_limit(node, GB_EFULL, text);
 }
 
 
@@ -54169,28 +55480,65 @@ static void limit_unauthenticated__admission(const gb_node *node)
     }
 }
 
-static bool listener_has_room__admission(const gb_node *node, const gb_listener *listener)
+static bool may_accept_member__admission(gb_node *node, gb_listener *listener)
 {
-    if (listener->role != GB_ROLE_CLIENT) {
-        limit_unauthenticated__admission(node);
-        return node->net.conn_count - node->net.unauthenticated_count < 2 * GB_LINKS_MAX;
+    limit_unauthenticated__admission(node);
+    if (gb_conn_set_load(&node->net) < 2 * GB_LINKS_MAX) {
+        listener->is_crowded = false;
+        return true;
     }
-    if (gb_event_queue_is_crowded(&node->events)) {
-        return false;
+    char text[96];
+    (void)snprintf(text, sizeof text,
+                   "member connection limit reached (%d); refusing new connections",
+                   2 * GB_LINKS_MAX);
+    report_crowded__admission(node, listener, text);
+    return false;
+}
+
+
+static bool may_accept_client__admission(gb_node *node, gb_listener *listener)
+{
+    uint32_t wanted = node->net.admitted_client_count + GB_CLIENTS_PENDING_MAX;
+    uint32_t share = gb_fd_share();
+    uint32_t most = (wanted < share ? wanted : share) + 2 * spare_places__admission(listener);
+    if (node->net.client_conn_count < most || listener_oust_silent__admission(node, listener)) {
+        return true;
     }
-    uint32_t limit = client_limit__admission(node);
-    return node->net.client_conn_count + listener_reserved__admission(node, listener, limit) < limit ||
-           listener_oust_silent__admission(node, listener);
+    char text[GB_ERROR_TEXT_MAX + 1];
+    describe_client_limit__admission(node, text, sizeof text);
+    report_crowded__admission(node, listener, text);
+    return false;
 }
 
 static bool may_accept__admission(void *user, gb_listener *listener)
 {
-    if (!listener_has_room__admission(user, listener)) {
-        listener_say_crowded__admission(user, listener);
-        return false;
+    return listener->role == GB_ROLE_CLIENT ? may_accept_client__admission(user, listener)
+                                            : may_accept_member__admission(user, listener);
+}
+
+gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, bool is_operator, gb_ruling *out)
+{
+    GB_ASSERT(conn->role == GB_ROLE_CLIENT);
+    gb_listener *listener =
+        conn->uv.handle.type == UV_TCP ? &node->client_door : &node->socket_door;
+    if (gb_event_queue_is_crowded(&node->events)) {
+        (void)snprintf(out->text, sizeof out->text,
+                       "the node's event queue is full; refusing new clients");
+        report_crowded__admission(node, listener, out->text);
+        return GB_EREJECTED_FULL;
     }
-    listener->is_crowded = false;
-    return true;
+    uint32_t count = node->net.admitted_client_count;
+    uint32_t limit = client_limit__admission(node);
+    if (count + listener_reserved__admission(node, listener, limit) < limit) {
+        listener->is_crowded = false;
+        return GB_OK;
+    }
+    if (is_operator && count < limit + spare_places__admission(listener)) {
+        return GB_OK;
+    }
+    describe_client_limit__admission(node, out->text, sizeof out->text);
+    report_crowded__admission(node, listener, out->text);
+    return GB_EREJECTED_FULL;
 }
 
 static void on_problem__admission(void *user, gb_err code, const char *text)
@@ -54206,6 +55554,8 @@ gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/node/authorize.c"
+
+
 
 
 
@@ -54427,6 +55777,21 @@ bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
     return access != GB_ACCESS_NONE;
 }
 
+void gb_bridge_visit_tokens(gb_node *node, gb_bridge_token_visitor *visit, void *user)
+{
+    GB_ASSERT(visit != NULL);
+    gb_reloader_state state;
+    gb_reloader_read(node->security.reloader, &state);
+    const gb_tokens *tokens = &state.security->tokens;
+    bool accepts_tokens = !gb_security_get_policy(state.security)->is_client_tls_required;
+    for (size_t i = 0; accepts_tokens && i < tokens->count; i++) {
+        const gb_token *token = &tokens->items[i];
+        uint32_t flags = client_flags_of__authorize((gb_access)token->access);
+        visit(user, gb_slice_make(token->bytes, token->len), flags, token->scope);
+    }
+    gb_security_release(state.security);
+}
+
 static gb_err authorize__authorize(void *user, const gb_greeting *claim, gb_ruling *out)
 {
     gb_node *node = user;
@@ -54455,6 +55820,14 @@ static gb_err authorize__authorize(void *user, const gb_greeting *claim, gb_ruli
         }
         gb_guard_authenticated(guard);
     }
+    if (conn->role == GB_ROLE_CLIENT) {
+        bool is_operator = access == GB_ACCESS_READ_WRITE &&
+                           gb_slice_equal(claim->name, gb_slice_from_str(GB_BRIDGE_OPERATOR_NAME));
+        err = gb_node_admit_client(node, conn, is_operator, out);
+        if (err != GB_OK) {
+            return err;
+        }
+    }
     gb_conn_authorized(conn, claim->role == GB_ROLE_MEMBER && conn->role == GB_ROLE_MEMBER);
     return GB_OK;
 }
@@ -54462,6 +55835,9 @@ static gb_err authorize__authorize(void *user, const gb_greeting *claim, gb_ruli
 void gb_node_install_authorizer(gb_node *node)
 {
     gb_engine_set_authorizer(node->engine, authorize__authorize, node);
+
+    gb_engine_set_client_limits(node->engine, node->client_count_max + GB_CLIENTS_SPARE_MAX,
+                                2 * GB_CLIENTS_PENDING_MAX);
 }
 
 gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_failure *failure)
@@ -54652,9 +56028,32 @@ gb_err gb_node_cancel(gb_node *node, uint64_t id)
     return gb_command_post(node, command);
 }
 
+typedef struct topic_change__calls {
+    gb_slice topic;
+    bool is_served;
+} topic_change__calls;
+
+static gb_err change_topic__calls(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const topic_change__calls *change = argument;
+    return gb_engine_serve(node->engine, change->topic, change->is_served);
+}
+
 gb_err gb_node_serve(gb_node *node, gb_slice topic, bool is_served)
 {
-    return gb_command_await(node, is_served ? GB_COMMAND_SERVE : GB_COMMAND_STOP_SERVING, topic);
+    return gb_command_run(node, change_topic__calls, &(topic_change__calls){topic, is_served});
+}
+
+gb_err gb_bridge_stop_serving(gb_node *node, gb_slice topic)
+{
+    gb_command *command = gb_command_make(node, GB_COMMAND_STOP_SERVING, topic.len);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    uint8_t *at = (uint8_t *)command->bytes;
+    command->as.name = gb_command_copy(&at, topic);
+    return gb_command_post(node, command);
 }
 
 gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload)
@@ -54779,32 +56178,96 @@ void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now
 
 
 
-static gb_client_slot *client_slot__client_answers(gb_node *node, uint64_t link)
+
+static bool slot_has_link__client_answers(void *user, const void *item, const void *key)
 {
-    for (uint32_t i = 0; i < node->client_count_max; i++) {
-        if (atomic_load(&node->clients[i].link) == link) {
-            return &node->clients[i];
-        }
+    (void)user;
+    const gb_client_slot *slot = item;
+    const uint64_t *link = key;
+    return slot->link == *link;
+}
+
+static gb_client_slot *client_slot__client_answers(const gb_node *node, uint64_t link)
+{
+    return gb_hash_map_find(&node->clients.slots, gb_hash_mix(link), &link);
+}
+
+static void free_slot__client_answers(const gb_node *node, gb_client_slot *slot)
+{
+    for (gb_command *command; (command = gb_command_list_pop(&slot->waiting)) != NULL;) {
+        gb_free(node->allocator, command);
     }
-    return NULL;
+    gb_list_remove(&slot->stalled);
+    gb_free(node->allocator, slot);
+}
+
+void gb_node_init_clients(gb_node *node)
+{
+    (void)pthread_mutex_init(&node->clients.mutex, NULL);
+    gb_hash_map_init(&node->clients.slots, node->allocator, slot_has_link__client_answers, NULL);
+    gb_list_init(&node->clients.stalled);
+}
+
+void gb_node_deinit_clients(gb_node *node)
+{
+    size_t cursor = 0;
+    for (gb_client_slot *slot; (slot = gb_hash_map_next(&node->clients.slots, &cursor)) != NULL;) {
+        free_slot__client_answers(node, slot);
+    }
+    gb_hash_map_deinit(&node->clients.slots);
+    (void)pthread_mutex_destroy(&node->clients.mutex);
 }
 
 gb_client_slot *gb_node_learn_client(gb_node *node, uint64_t link)
 {
     gb_client_slot *slot = client_slot__client_answers(node, link);
-    if (slot == NULL && (slot = client_slot__client_answers(node, 0)) != NULL) {
-        slot->queued_event_count = 0;
-        atomic_store(&slot->link, link);
+    if (slot != NULL) {
+        return slot;
+    }
+    slot = gb_alloc_zeroed(node->allocator, sizeof *slot);
+    if (slot == NULL) {
+        return NULL;
+    }
+    slot->link = link;
+    gb_command_list_init(&slot->waiting);
+    (void)pthread_mutex_lock(&node->clients.mutex);
+    gb_err err = gb_hash_map_insert(&node->clients.slots, gb_hash_mix(link), slot);
+    (void)pthread_mutex_unlock(&node->clients.mutex);
+    if (err != GB_OK) {
+        free_slot__client_answers(node, slot);
+        return NULL;
     }
     return slot;
 }
 
 void gb_node_forget_client(gb_node *node, uint64_t link)
 {
-    gb_client_slot *slot = client_slot__client_answers(node, link);
+    (void)pthread_mutex_lock(&node->clients.mutex);
+    gb_client_slot *slot = gb_hash_map_remove(&node->clients.slots, gb_hash_mix(link), &link);
+    (void)pthread_mutex_unlock(&node->clients.mutex);
     if (slot != NULL) {
-        atomic_store(&slot->link, 0);
+        free_slot__client_answers(node, slot);
     }
+}
+
+static gb_err reserve__client_answers(gb_client_slot *slot, size_t size, size_t limit)
+{
+    size_t queued = atomic_load(&slot->queued);
+
+    if (queued > 0 && queued + size > limit) {
+        return GB_EFULL;
+    }
+    (void)atomic_fetch_add(&slot->queued, size);
+    return GB_OK;
+}
+
+gb_err gb_node_reserve_answer(gb_node *node, uint64_t link, size_t size, size_t limit)
+{
+    (void)pthread_mutex_lock(&node->clients.mutex);
+    gb_client_slot *slot = client_slot__client_answers(node, link);
+    gb_err err = slot == NULL ? GB_ECLOSED : reserve__client_answers(slot, size, limit);
+    (void)pthread_mutex_unlock(&node->clients.mutex);
+    return err;
 }
 
 
@@ -54825,7 +56288,7 @@ bool gb_node_answer_at_once(gb_node *node, uint64_t link, uint8_t frame_type, ui
 }
 
 
-static bool client_send__client_answers(gb_node *node, gb_command *command, gb_time_us now)
+static bool client_send__client_answers(gb_node *node, gb_client_slot *slot, gb_command *command, gb_time_us now)
 {
     gb_conn *conn = gb_conn_find(&node->net, command->as.send.link);
     if (must_wait__client_answers(conn, command->as.send.frame_type)) {
@@ -54843,34 +56306,41 @@ static bool client_send__client_answers(gb_node *node, gb_command *command, gb_t
             gb_conn_lost(conn, GB_CLOSE_BY_US, UV_ENOMEM);
         }
     }
-    (void)atomic_fetch_sub(&node->clients[command->as.send.slot].queued,
-                           sizeof *command + command->as.send.payload.len);
+    (void)atomic_fetch_sub(&slot->queued, sizeof *command + command->as.send.payload.len);
     gb_free(node->allocator, command);
     return true;
 }
 
 void gb_node_answer_client(gb_node *node, gb_command *command, gb_time_us now)
 {
-    gb_command_list *waiting = &node->clients[command->as.send.slot].waiting;
-    if (waiting->count > 0 || !client_send__client_answers(node, command, now)) {
-        gb_command_list_push(waiting, command);
-        node->waiting_count++;
+    gb_client_slot *slot = client_slot__client_answers(node, command->as.send.link);
+    if (slot == NULL) {
+        gb_free(node->allocator, command);
+    } else if (slot->waiting.count > 0) {
+        gb_command_list_push(&slot->waiting, command);
+    } else if (!client_send__client_answers(node, slot, command, now)) {
+        gb_command_list_push(&slot->waiting, command);
+        gb_list_push_back(&node->clients.stalled, &slot->stalled);
     }
 }
 
 void gb_node_retry_answers(gb_node *node, gb_time_us now)
 {
-    for (uint32_t i = 0; i < node->client_count_max && node->waiting_count > 0; i++) {
-        gb_command_list *waiting = &node->clients[i].waiting;
+    GB_LIST_EACH_SAFE(at, following, &node->clients.stalled)
+    {
+        gb_client_slot *slot = GB_CONTAINER_OF(at, gb_client_slot, stalled);
+        gb_command_list *waiting = &slot->waiting;
         for (gb_command *first; (first = waiting->first) != NULL;) {
             gb_command *next = first->next;
-            if (!client_send__client_answers(node, first, now)) {
+            if (!client_send__client_answers(node, slot, first, now)) {
                 break;
             }
             waiting->first = next;
             waiting->end = next == NULL ? &waiting->first : waiting->end;
             waiting->count--;
-            node->waiting_count--;
+        }
+        if (waiting->count == 0) {
+            gb_list_remove(&slot->stalled);
         }
     }
 }
@@ -55053,7 +56523,9 @@ gb_err gb_command_post(gb_node *node, gb_command *command)
     (void)pthread_mutex_lock(&node->command_mutex);
 
     bool is_answer = command->kind == GB_COMMAND_CLIENT_SEND;
-    if (node->command_count >= GB_COMMANDS_MAX && !is_answer) {
+    if (command->kind == GB_COMMAND_JOB) {
+        gb_command_list_push(&node->jobs, command);
+    } else if (node->command_count >= GB_COMMANDS_MAX && !is_answer) {
         err = GB_EFULL;
     } else {
         gb_command_list_push(&node->commands, command);
@@ -55078,19 +56550,20 @@ gb_slice gb_command_copy(uint8_t **at, gb_slice bytes)
     return copy;
 }
 
-static gb_err post_and_wait__commands(gb_node *node, gb_command_kind kind, gb_awaited awaited)
+gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
 {
     gb_loop *loop = node->loop;
     if (atomic_load(&node->is_closed)) {
         return GB_ECLOSED;
     }
     if (pthread_equal(pthread_self(), loop->thread)) {
-        return GB_EBUSY;
+        return node->is_in_job ? work(node, argument, gb_now()) : GB_EBUSY;
     }
-    gb_command *command = gb_command_make(node, kind, 0);
+    gb_command *command = gb_command_make(node, GB_COMMAND_RUN, 0);
     if (command == NULL) {
         return GB_ENOMEM;
     }
+    gb_awaited awaited = {.work = work, .argument = argument};
     command->as.awaited = &awaited;
     gb_err err = gb_command_post(node, command);
     if (err != GB_OK) {
@@ -55104,14 +56577,19 @@ static gb_err post_and_wait__commands(gb_node *node, gb_command_kind kind, gb_aw
     return awaited.result;
 }
 
-gb_err gb_command_await(gb_node *node, gb_command_kind kind, gb_slice key)
+gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user)
 {
-    return post_and_wait__commands(node, kind, (gb_awaited){.key = key});
-}
-
-gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
-{
-    return post_and_wait__commands(node, GB_COMMAND_RUN, (gb_awaited){.work = work, .argument = argument});
+    GB_ASSERT(!atomic_load(&node->should_close));
+    if (atomic_load(&node->is_closed)) {
+        return GB_ECLOSED;
+    }
+    gb_command *command = gb_command_make(node, GB_COMMAND_JOB, 0);
+    if (command == NULL) {
+        return GB_ENOMEM;
+    }
+    command->as.job.run = job;
+    command->as.job.user = user;
+    return gb_command_post(node, command);
 }
 
 static gb_err post_simple__commands(gb_node *node, gb_command_kind kind)
@@ -55270,27 +56748,6 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
 
 
 
-
-static gb_err client_reserve__commands(gb_node *node, uint64_t link, size_t size, size_t limit,
-                             uint32_t *slot)
-{
-    for (uint32_t i = 0; i < node->client_count_max && link != 0; i++) {
-        gb_client_slot *at = &node->clients[i];
-        if (atomic_load(&at->link) != link) {
-            continue;
-        }
-        size_t before = atomic_fetch_add(&at->queued, size);
-
-        if (before > 0 && before + size > limit) {
-            (void)atomic_fetch_sub(&at->queued, size);
-            return GB_EFULL;
-        }
-        *slot = i;
-        return GB_OK;
-    }
-    return GB_ECLOSED;
-}
-
 gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
                            gb_slice payload)
 {
@@ -55311,8 +56768,7 @@ gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uin
     size_t limit =
         frame_type == GB_FRAME_CLIENT_ITEM ? GB_CLIENT_STREAM_BACKLOG_MAX : GB_CLIENT_BACKLOG_MAX;
 
-    gb_err err =
-        client_reserve__commands(node, link, sizeof *command + payload.len, limit, &command->as.send.slot);
+    gb_err err = gb_node_reserve_answer(node, link, sizeof *command + payload.len, limit);
     if (err != GB_OK) {
         gb_free(node->allocator, command);
         return err;
@@ -55480,6 +56936,8 @@ gb_err gb_node_test_drop_link(gb_node *node, uint32_t position)
     return gb_command_post(node, command);
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/conn_owner.c"
 
@@ -55610,8 +57068,6 @@ void gb_node_init_conns(gb_node *node)
     gb_conn_set_init(&node->net, node->loop, &owner, node);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/detection.c"
 
@@ -56687,11 +58143,10 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("CLIENTS_DEFAULT")
 #pragma push_macro("EVENTS_DEFAULT")
-#undef CLIENTS_DEFAULT
 #undef EVENTS_DEFAULT
 #line 1 "csrc/node/open.c"
+
 
 
 
@@ -56729,7 +58184,6 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings)
 #include <time.h>
 #include <unistd.h>
 
-#define CLIENTS_DEFAULT 256
 #define EVENTS_DEFAULT 65536
 
 
@@ -56796,14 +58250,8 @@ static gb_err node_init__open(gb_node *node, const gb_node_options *options)
     node->client_door.fd = -1;
     node->socket_door.fd = -1;
     node->socket_next = -1;
-    bool has_clients = options->client_listen.host != NULL || options->client_socket != NULL;
-    node->client_count_max = !has_clients                     ? 1
-                             : options->client_count_max == 0 ? CLIENTS_DEFAULT
-                                                              : options->client_count_max;
-
-    uint32_t links = options->link_count_max == 0 ? GB_LINKS_MAX : options->link_count_max;
-    uint32_t most = links < 4 ? 1 : links / 4;
-    node->client_count_max = node->client_count_max < most ? node->client_count_max : most;
+    node->client_count_max =
+        options->client_count_max == 0 ? GB_CLIENTS_DEFAULT : options->client_count_max;
     node->retry_at = UINT64_MAX;
     node->config_at = UINT64_MAX;
     node->reclaim_at = UINT64_MAX;
@@ -56812,6 +58260,7 @@ static gb_err node_init__open(gb_node *node, const gb_node_options *options)
     node->socket_at = UINT64_MAX;
     node->seeds_are_own = options->seed_count > 0;
     gb_node_init_conns(node);
+    gb_command_list_init(&node->jobs);
     gb_command_list_init(&node->commands);
     gb_command_list_init(&node->taken);
     gb_command_list_init(&node->calls.receipts);
@@ -56834,6 +58283,7 @@ static gb_err node_init__open(gb_node *node, const gb_node_options *options)
         gb_event_queue_deinit(&node->events);
         return err;
     }
+    gb_node_init_clients(node);
     gb_health_init(&node->health, node->allocator);
     gb_problems_init(&node->problems, node->allocator);
     (void)pthread_mutex_init(&node->command_mutex, NULL);
@@ -56882,14 +58332,13 @@ static gb_err node_deinit__open(gb_node *node, gb_err_info *info)
     gb_epoch_deinit(&node->epoch);
     gb_event_queue_deinit(&node->events);
     gb_pending_deinit(&node->pending);
+    GB_ASSERT(node->jobs.count == 0);
     free_commands__open(node, &node->commands);
     free_commands__open(node, &node->taken);
     gb_node_free_joins(node);
     gb_free(node->allocator, node->seed_files);
     free_commands__open(node, &node->calls.receipts);
-    for (uint32_t i = 0; node->clients != NULL && i < node->client_count_max; i++) {
-        free_commands__open(node, &node->clients[i].waiting);
-    }
+    gb_node_deinit_clients(node);
     gb_conn_set_deinit(&node->net);
     gb_problems_deinit(&node->problems);
     (void)pthread_mutex_destroy(&node->command_mutex);
@@ -56901,7 +58350,6 @@ static gb_err node_deinit__open(gb_node *node, gb_err_info *info)
     if (node->socket_next >= 0) {
         (void)gb_fd_close(node->socket_next);
     }
-    gb_free(node->allocator, node->clients);
     gb_free(node->allocator, node->name);
     gb_free(node->allocator, node->cluster);
     gb_free(node->allocator, node->listen_host);
@@ -56967,10 +58415,6 @@ static gb_err node_copy_texts__open(gb_node *node, const gb_node_options *option
     node->name = gb_alloc_copy(a, options->name, node->name_size);
     node->cluster = gb_alloc_copy(a, options->cluster, node->cluster_size);
     node->listen_host = gb_alloc_copy(a, host, strlen(host));
-    node->clients = gb_alloc_zeroed(a, node->client_count_max * sizeof *node->clients);
-    for (uint32_t i = 0; node->clients != NULL && i < node->client_count_max; i++) {
-        gb_command_list_init(&node->clients[i].waiting);
-    }
     if (options->client_socket != NULL) {
         node->socket_path = copy_absolute__open(a, options->client_socket);
     }
@@ -56978,7 +58422,7 @@ static gb_err node_copy_texts__open(gb_node *node, const gb_node_options *option
         node->metrics.data_directory = copy_absolute__open(a, options->data_directory);
     }
     bool is_whole = node->name != NULL && node->cluster != NULL && node->listen_host != NULL &&
-                    node->clients != NULL &&
+
                     (options->data_directory == NULL || node->metrics.data_directory != NULL) &&
                     (options->client_socket == NULL || node->socket_path != NULL);
     return is_whole ? GB_OK : GB_ENOMEM;
@@ -57302,7 +58746,6 @@ gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info)
     (void)gb_loop_close(own_loop);
     return err;
 }
-#pragma pop_macro("CLIENTS_DEFAULT")
 #pragma pop_macro("EVENTS_DEFAULT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -57606,6 +59049,10 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now)
 
 
 
+
+#include <stdio.h>
+#include <string.h>
+
 #define SECOND_US UINT64_C(1000000)
 #define DEFAULT_SEED_PORT 8081
 
@@ -57647,6 +59094,57 @@ static const char *exposed_address__problems(const gb_node *node, const char *bo
     return out;
 }
 
+static const gb_problem_id token_problems__problems[GB_TOKEN_DOUBT_COUNT] = {
+    [GB_TOKEN_ROLE_UNCLEAR] = GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR,
+    [GB_TOKEN_WITHOUT_ROLE] = GB_PROBLEM_CLIENT_TOKEN_WITHOUT_ROLE,
+    [GB_TOKEN_WITH_COMMENT_MARK] = GB_PROBLEM_CLIENT_TOKEN_WITH_COMMENT_MARK,
+};
+
+static void check_tokens__problems(gb_node *node)
+{
+    for (gb_token_doubt doubt = 0; doubt < GB_TOKEN_DOUBT_COUNT; doubt++) {
+        char lines[GB_TOKEN_LINES_TEXT_SIZE];
+        bool is_present = gb_tokens_describe_lines(&node->net.security->tokens, doubt, lines);
+        gb_problems_set(&node->problems, token_problems__problems[doubt], "", is_present ? lines : NULL);
+    }
+}
+
+void gb_node_end_token_problems(gb_node *node, const gb_security *next)
+{
+    for (gb_token_doubt doubt = 0; doubt < GB_TOKEN_DOUBT_COUNT; doubt++) {
+        char before[GB_TOKEN_LINES_TEXT_SIZE];
+        char after[GB_TOKEN_LINES_TEXT_SIZE];
+        (void)gb_tokens_describe_lines(&node->net.security->tokens, doubt, before);
+        (void)gb_tokens_describe_lines(&next->tokens, doubt, after);
+        if (strcmp(before, after) != 0) {
+            gb_problems_resolve(&node->problems, token_problems__problems[doubt], "");
+        }
+    }
+}
+
+void gb_bridge_token_warnings(const gb_security_options *options, char *out, size_t capacity)
+{
+    GB_ASSERT(capacity > 0);
+    out[0] = '\0';
+    gb_sources *sources = NULL;
+    gb_security *security = NULL;
+    gb_err err = gb_sources_open_node(NULL, options, NULL, NULL, &sources, NULL);
+    if (err == GB_OK) {
+        err = gb_security_load(sources, &security, NULL);
+    }
+    for (gb_token_doubt doubt = 0; err == GB_OK && doubt < GB_TOKEN_DOUBT_COUNT; doubt++) {
+        char lines[GB_TOKEN_LINES_TEXT_SIZE];
+        if (gb_tokens_describe_lines(&security->tokens, doubt, lines)) {
+            const gb_problem_kind *kind = gb_problem_kind_of(token_problems__problems[doubt]);
+            size_t size = strlen(out);
+            (void)snprintf(out + size, capacity - size, "%s (%s); %s\n", kind->message, lines,
+                           kind->advice);
+        }
+    }
+    gb_security_release(security);
+    gb_sources_close(sources);
+}
+
 void gb_node_check_security(gb_node *node, const gb_err_info *reload)
 {
     char gossip[GB_ENDPOINT_TEXT_SIZE];
@@ -57654,8 +59152,7 @@ void gb_node_check_security(gb_node *node, const gb_err_info *reload)
     gb_check_exposure(&node->problems, &node->net.security->status,
                       exposed_address__problems(node, node->bound_host, node->port, gossip),
                       exposed_address__problems(node, node->client_host, node->client_port, client));
-    const gb_tokens *tokens = &node->net.security->tokens;
-    gb_check_token_roles(&node->problems, tokens->unclear_count, tokens->first_unclear_line);
+    check_tokens__problems(node);
     gb_problems_set(&node->problems, GB_PROBLEM_TLS_RELOAD_FAILED, "",
                     reload != NULL && reload->code != GB_OK ? reload->text : NULL);
     check_dates__problems(node, true);
@@ -57968,6 +59465,7 @@ bool gb_bridge_publish_problems(gb_node *node)
 
 
 
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -58235,8 +59733,7 @@ void gb_node_watch(gb_node *node, uint64_t bits)
 
 
     if (node->owns_loop) {
-        const gb_slice none = gb_slice_make(NULL, 0);
-        (void)gb_command_await(node, GB_COMMAND_REFRESH_MEMBERS, none);
+        (void)gb_command_run(node, gb_node_refresh_members, NULL);
     }
 }
 
@@ -58860,6 +60357,7 @@ void gb_node_apply_security(gb_node *node)
     gb_reloader_state state;
     gb_reloader_read(node->security.reloader, &state);
     bool is_new = state.security != node->net.security;
+    gb_node_end_token_problems(node, state.security);
     gb_security_release(node->net.security);
     node->net.security = state.security;
     const gb_event event = {.kind = GB_EVENT_SECURITY,
@@ -59188,6 +60686,7 @@ bool gb_node_reads_seed_files(const gb_node *node)
 
 
 
+
 typedef struct service_call__services {
     const gb_service_change *change;
     gb_err_info *info;
@@ -59258,6 +60757,94 @@ static gb_err run_drain_visit__services(gb_node *node, void *argument, gb_time_u
 gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user)
 {
     return gb_command_run(node, run_drain_visit__services, &(drain_visit__services){visit, user});
+}
+
+typedef struct drain_search__services {
+    uint8_t scope;
+    gb_slice name;
+    gb_drain_visitor *visit;
+    void *user;
+} drain_search__services;
+
+static gb_err run_drain_search__services(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const drain_search__services *call = argument;
+    gb_catalog_find_drain(node->engine, call->scope, call->name, call->visit, call->user);
+    return GB_OK;
+}
+
+gb_err gb_bridge_find_drain(gb_node *node, uint8_t scope, gb_slice name, gb_drain_visitor *visit,
+                            void *user)
+{
+    return gb_command_run(node, run_drain_search__services, &(drain_search__services){scope, name, visit, user});
+}
+
+typedef struct instance_search__services {
+    gb_slice id;
+    gb_instance_visitor *visit;
+    void *user;
+} instance_search__services;
+
+static gb_err run_instance_search__services(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const instance_search__services *call = argument;
+    return gb_catalog_find_own(node->engine, call->id, call->visit, call->user);
+}
+
+gb_err gb_bridge_find_own(gb_node *node, gb_slice id, gb_instance_visitor *visit, void *user)
+{
+    return gb_command_run(node, run_instance_search__services, &(instance_search__services){id, visit, user});
+}
+
+typedef struct tag_question__services {
+    gb_slice key;
+    bool is_host_tag;
+} tag_question__services;
+
+static gb_err run_tag_question__services(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    tag_question__services *call = argument;
+    call->is_host_tag = gb_catalog_is_host_tag(node->engine, call->key);
+    return GB_OK;
+}
+
+gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out)
+{
+    tag_question__services call = {.key = key};
+    gb_err err = gb_command_run(node, run_tag_question__services, &call);
+    *out = call.is_host_tag;
+    return err;
+}
+
+static gb_err run_catalog_snapshot__services(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    gb_writer *out = argument;
+    out->len = gb_catalog_snapshot(node->engine, out->base, out->capacity);
+    return GB_OK;
+}
+
+gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size)
+{
+    gb_writer writer;
+    gb_writer_init(&writer, out, capacity);
+    gb_err err = gb_command_run(node, run_catalog_snapshot__services, &writer);
+    *size = writer.len;
+    return err;
+}
+
+static gb_err run_catalog_inherit__services(gb_node *node, void *argument, gb_time_us now)
+{
+    const gb_slice *snapshot = argument;
+    return gb_catalog_inherit(node->engine, now, *snapshot);
+}
+
+gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot)
+{
+    return gb_command_run(node, run_catalog_inherit__services, &snapshot);
 }
 
 gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visitor *visit,
@@ -59625,6 +61212,7 @@ void gb_node_traversal_effect(gb_node *node, gb_effect *effect)
 #pragma GCC diagnostic push
 #pragma push_macro("FLUSH_AGAIN_SIZE")
 #pragma push_macro("FLUSH_ROUNDS_MAX")
+#pragma push_macro("JOBS_PER_TURN_MAX")
 #pragma push_macro("RECLAIM_PAUSE_US")
 #pragma push_macro("SOCKET_PAUSE_US")
 #pragma push_macro("SOCKET_REOPEN_US")
@@ -59632,6 +61220,7 @@ void gb_node_traversal_effect(gb_node *node, gb_effect *effect)
 #pragma push_macro("STATS_PAUSE_US")
 #undef FLUSH_AGAIN_SIZE
 #undef FLUSH_ROUNDS_MAX
+#undef JOBS_PER_TURN_MAX
 #undef RECLAIM_PAUSE_US
 #undef SOCKET_PAUSE_US
 #undef SOCKET_REOPEN_US
@@ -59677,6 +61266,8 @@ void gb_node_traversal_effect(gb_node *node, gb_effect *effect)
 #define FLUSH_ROUNDS_MAX 4
 
 #define FLUSH_AGAIN_SIZE (16 * GB_KIB)
+
+#define JOBS_PER_TURN_MAX 64
 #define STATS_PAUSE_US 250000
 #define STATS_AGE_MAX_US 500000
 #define RECLAIM_PAUSE_US 5000
@@ -59749,20 +61340,20 @@ static bool has_unlisted_values__turn(const gb_node *node)
     return false;
 }
 
+gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now)
+{
+    (void)unused;
+    (void)now;
+
+    node->has_unlisted_values =
+        node->is_watching && (node->has_unlisted_values || has_unlisted_values__turn(node));
+    return replace_members__turn(node);
+}
+
 static void run_awaited__turn(gb_node *node, const gb_command *command, gb_time_us now)
 {
     gb_awaited *awaited = command->as.awaited;
-    gb_err result;
-    if (command->kind == GB_COMMAND_RUN) {
-        result = awaited->work(node, awaited->argument, now);
-    } else if (command->kind == GB_COMMAND_REFRESH_MEMBERS) {
-
-        node->has_unlisted_values =
-            node->is_watching && (node->has_unlisted_values || has_unlisted_values__turn(node));
-        result = replace_members__turn(node);
-    } else {
-        result = gb_engine_serve(node->engine, awaited->key, command->kind == GB_COMMAND_SERVE);
-    }
+    gb_err result = awaited->work(node, awaited->argument, now);
     (void)pthread_mutex_lock(&node->loop->mutex);
     awaited->result = result;
     awaited->is_done = true;
@@ -59821,9 +61412,15 @@ static void run_command__turn(gb_node *node, gb_command *command, gb_time_us now
     case GB_COMMAND_ANSWER:
         gb_node_run_answer(node, command, now);
         break;
-    case GB_COMMAND_SERVE:
     case GB_COMMAND_STOP_SERVING:
-    case GB_COMMAND_REFRESH_MEMBERS:
+
+        (void)gb_engine_serve(node->engine, command->as.name, false);
+        break;
+    case GB_COMMAND_JOB:
+        node->is_in_job = true;
+        command->as.job.run(command->as.job.user);
+        node->is_in_job = false;
+        break;
     case GB_COMMAND_RUN:
         run_awaited__turn(node, command, now);
         break;
@@ -59844,11 +61441,15 @@ static bool node_run_commands__turn(gb_node *node, gb_time_us now)
         gb_command_list_push(&node->taken, command);
     }
     node->command_count = 0;
+    for (uint32_t i = 0; i < JOBS_PER_TURN_MAX && node->jobs.count > 0; i++) {
+        gb_command_list_push(&node->taken, gb_command_list_pop(&node->jobs));
+    }
+    bool has_more = node->jobs.count > 0;
     (void)pthread_mutex_unlock(&node->command_mutex);
     for (gb_command *command; (command = gb_command_list_pop(&node->taken)) != NULL;) {
         run_command__turn(node, command, now);
     }
-    return false;
+    return has_more;
 }
 
 
@@ -60287,6 +61888,7 @@ static void node_begin_close__turn(gb_node *node)
 }
 #pragma pop_macro("FLUSH_AGAIN_SIZE")
 #pragma pop_macro("FLUSH_ROUNDS_MAX")
+#pragma pop_macro("JOBS_PER_TURN_MAX")
 #pragma pop_macro("RECLAIM_PAUSE_US")
 #pragma pop_macro("SOCKET_PAUSE_US")
 #pragma pop_macro("SOCKET_REOPEN_US")
@@ -61793,8 +63395,11 @@ void *gb_hash_map_next(const gb_hash_map *map, size_t *cursor)
 
 #define HEAP_CAPACITY_MIN 16
 
-static bool heap_is_before__heap(const gb_heap_node *a, const gb_heap_node *b)
+static bool heap_is_before__heap(const gb_heap *heap, const gb_heap_node *a, const gb_heap_node *b)
 {
+    if (a->key == b->key && heap->wins_tie != NULL) {
+        return heap->wins_tie(a, b);
+    }
     return a->key != b->key ? a->key < b->key : a->sequence < b->sequence;
 }
 
@@ -61809,7 +63414,7 @@ static void heap_rise__heap(gb_heap *heap, gb_heap_node *node)
     size_t index = node->index;
     while (index > 0) {
         size_t parent = (index - 1) / 2;
-        if (!heap_is_before__heap(node, heap->nodes[parent])) {
+        if (!heap_is_before__heap(heap, node, heap->nodes[parent])) {
             break;
         }
         heap_place__heap(heap, heap->nodes[parent], index);
@@ -61826,10 +63431,11 @@ static void heap_sink__heap(gb_heap *heap, gb_heap_node *node)
         if (child >= heap->count) {
             break;
         }
-        if (child + 1 < heap->count && heap_is_before__heap(heap->nodes[child + 1], heap->nodes[child])) {
+        if (child + 1 < heap->count &&
+            heap_is_before__heap(heap, heap->nodes[child + 1], heap->nodes[child])) {
             child++;
         }
-        if (!heap_is_before__heap(heap->nodes[child], node)) {
+        if (!heap_is_before__heap(heap, heap->nodes[child], node)) {
             break;
         }
         heap_place__heap(heap, heap->nodes[child], index);
@@ -73460,8 +75066,11 @@ bool gb_ids_append(char *list, size_t capacity, const char *id);
 
 #line 6 "csrc/tls/describe.c"
 
+
+#include <openssl/evp.h>
 #include <openssl/sha.h>
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 
@@ -73572,6 +75181,24 @@ bool gb_x509_key_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE])
     return is_done;
 }
 
+uint64_t gb_bridge_token_digest(const char *salt, gb_slice token)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
+
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    EVP_MD_CTX *context = EVP_MD_CTX_new();
+    bool is_done = context != NULL && EVP_DigestInit_ex(context, EVP_sha256(), NULL) == 1 &&
+                   EVP_DigestUpdate(context, salt, strlen(salt) + 1) == 1 &&
+                   EVP_DigestUpdate(context, token.base, token.len) == 1 &&
+                   EVP_DigestFinal_ex(context, digest, NULL) == 1;
+    EVP_MD_CTX_free(context);
+    uint64_t start = 0;
+    for (size_t i = 0; is_done && i < sizeof start; i++) {
+        start = start << 8 | digest[i];
+    }
+    return start;
+}
+
 bool gb_ids_append(char *list, size_t capacity, const char *id)
 {
     size_t len = strlen(list);
@@ -73583,7 +75210,7 @@ bool gb_ids_append(char *list, size_t capacity, const char *id)
 }
 
 #endif
-#line 130 "csrc/tls/describe.c"
+#line 151 "csrc/tls/describe.c"
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/tls/fault.c"
@@ -76693,8 +78320,10 @@ bool gb_security_is_revoked(const gb_security *security, gb_slice serials)
 #pragma GCC diagnostic push
 #pragma push_macro("BASE64_KEY_DIGITS")
 #pragma push_macro("HEX_KEY_DIGITS")
+#pragma push_macro("NAMED_LINES_MAX")
 #undef BASE64_KEY_DIGITS
 #undef HEX_KEY_DIGITS
+#undef NAMED_LINES_MAX
 #line 1 "csrc/tls/secrets.c"
 
 
@@ -76705,6 +78334,10 @@ bool gb_security_is_revoked(const gb_security *security, gb_slice serials)
 
 
 
+
+#include <stdio.h>
+
+#define NAMED_LINES_MAX 12
 #define BASE64_KEY_DIGITS 43
 #define HEX_KEY_DIGITS 64
 
@@ -76960,11 +78593,10 @@ static gb_err parse_tokens__secrets(gb_slice text, gb_token_origin origin, gb_to
                 "line %u repeats a token with another role or other rules; remove one of them",
                 lines.number);
         }
-        if (is_role_unclear__secrets(rest)) {
-            out->first_unclear_line =
-                out->unclear_count == 0 ? lines.number : out->first_unclear_line;
-            out->unclear_count++;
-        }
+        token->line = lines.number;
+        token->doubts[GB_TOKEN_ROLE_UNCLEAR] = is_role_unclear__secrets(rest);
+        token->doubts[GB_TOKEN_WITHOUT_ROLE] = gb_text_take_word(&rest).len == 0;
+        token->doubts[GB_TOKEN_WITH_COMMENT_MARK] = gb_text_contains(word, "#");
         earlier.count++;
     }
     return GB_OK;
@@ -77001,6 +78633,32 @@ gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_or
         gb_tokens_deinit(allocator, out);
     }
     return err;
+}
+
+bool gb_tokens_describe_lines(const gb_tokens *tokens, gb_token_doubt doubt,
+                              char out[GB_TOKEN_LINES_TEXT_SIZE])
+{
+    GB_ASSERT(doubt < GB_TOKEN_DOUBT_COUNT);
+    size_t count = 0;
+    size_t size = 0;
+    out[0] = '\0';
+    for (size_t i = 0; i < tokens->count; i++) {
+        const gb_token *token = &tokens->items[i];
+        if (!token->doubts[doubt]) {
+            continue;
+        }
+        if (count < NAMED_LINES_MAX) {
+            size += (size_t)snprintf(out + size, GB_TOKEN_LINES_TEXT_SIZE - size, "%sline %u",
+                                     count > 0 ? ", " : "", token->line);
+            GB_ASSERT(size < GB_TOKEN_LINES_TEXT_SIZE);
+        }
+        count++;
+    }
+    if (count > NAMED_LINES_MAX) {
+        (void)snprintf(out + size, GB_TOKEN_LINES_TEXT_SIZE - size, " and %zu more",
+                       count - NAMED_LINES_MAX);
+    }
+    return count > 0;
 }
 
 void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens)
@@ -77043,6 +78701,7 @@ const char *gb_tokens_scope(const gb_tokens *tokens, gb_slice token)
 }
 #pragma pop_macro("BASE64_KEY_DIGITS")
 #pragma pop_macro("HEX_KEY_DIGITS")
+#pragma pop_macro("NAMED_LINES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/tls/security.c"
@@ -78818,6 +80477,23 @@ static bool is_word_boundary__token_shape(gb_slice text, size_t i)
            (text.base[i - 1] >= 'a' && text.base[i] < 'a');
 }
 
+static bool follows_not__token_shape(gb_slice text, size_t i)
+{
+    size_t len = strlen("not ");
+    return i >= len && is_word_boundary__token_shape(text, i - len) &&
+           gb_text_equal_folded(gb_slice_make(text.base + i - len, len), "not ");
+}
+
+static bool is_one_word__token_shape(gb_slice comment)
+{
+    comment = gb_text_trim(comment);
+    while (gb_text_has_prefix(comment, "#")) {
+        comment = gb_text_skip(comment, 1);
+    }
+    (void)gb_text_take_word(&comment);
+    return gb_text_take_word(&comment).len == 0;
+}
+
 
 static bool has_phrase__token_shape(gb_slice text, const char *phrase)
 {
@@ -78832,7 +80508,8 @@ static bool has_phrase__token_shape(gb_slice text, const char *phrase)
                 break;
             }
         }
-        if (*next == '\0' && is_word_boundary__token_shape(text, start) && is_word_boundary__token_shape(text, i)) {
+        if (*next == '\0' && is_word_boundary__token_shape(text, start) && is_word_boundary__token_shape(text, i) &&
+            !follows_not__token_shape(text, start)) {
             return true;
         }
     }
@@ -78842,14 +80519,17 @@ static bool has_phrase__token_shape(gb_slice text, const char *phrase)
 unsigned gb_token_comment_roles(gb_slice comment)
 {
     static const char *const read_only[] = {
-        "read only",    "reads only", "reading only", "read access only", "only read",
-        "only reads",   "view only",  "no write",     "no writes",        "not write",
-        "cannot write", "ro",         "r/o",
+        "read only", "reads only", "reading only", "read access only", "only read",    "only reads",
+        "view only", "no write",   "no writes",    "not write",        "cannot write", "r/o",
     };
     bool can_write = has_phrase__token_shape(comment, "read write") || has_phrase__token_shape(comment, "r w");
     unsigned roles = can_write ? GB_COMMENT_READ_WRITE : 0;
     for (size_t i = 0; i < sizeof read_only / sizeof read_only[0]; i++) {
         roles |= has_phrase__token_shape(comment, read_only[i]) ? GB_COMMENT_READ_ONLY : 0;
+    }
+
+    if (is_one_word__token_shape(comment) && has_phrase__token_shape(comment, "ro")) {
+        roles |= GB_COMMENT_READ_ONLY;
     }
     return roles;
 }

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The thresholds of a check.
 
-package import GoferBroke
-
 /// Counts the latest results in a row that agree.
 package struct CheckStreak: Sendable {
     private let failures: Int
@@ -11,7 +9,8 @@ package struct CheckStreak: Sendable {
     private var count = 0
 
     package init(failures: Int, successes: Int) {
-        (self.failures, self.successes) = (failures, successes)
+        self.failures = failures
+        self.successes = successes
     }
 
     /// Returns whether the result decides the check's state.

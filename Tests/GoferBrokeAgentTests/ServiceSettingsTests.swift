@@ -5,13 +5,9 @@ import GoferBrokeConfiguration
 import GoferBrokeAgent
 import Testing
 
-@Suite struct ServiceTableTests {
+@Suite struct ServiceSettingsTests {
     private func configuration(_ values: [String: String]) throws -> NodeConfiguration {
         try ConfigurationLayers<NodeConfiguration>(flags: values).resolved().configuration
-    }
-
-    private func checked(_ more: [String: String] = [:]) throws -> NodeConfiguration {
-        try self.configuration(more.merging(["Services": "web=80", "Checks": "web=tcp://localhost:80"]) { own, _ in own })
     }
 
     /// Each + or - is a result, and each letter is the first of the health after it.
@@ -24,20 +20,6 @@ import Testing
             return state.rawValue.prefix(1)
         }
         #expect(seen.joined() == expected)
-    }
-
-    @Test func aReloadKeepsTheChangesOfClients() throws {
-        var table = ServiceTable(try self.configuration(["Services": "web=80,db=1"]))
-        table.add(ServiceRegistration("api", port: 90))
-        table.remove("db")
-        table.configure(try self.checked(["Services": "web=80,db=1"]))
-        #expect(table.registrations.mapValues(\.port) == ["web": 80, "api": 90])
-    }
-
-    @Test func theConfigurationWinsOverStoredServices() throws {
-        let table = ServiceTable(try self.checked(), added: [ServiceRegistration("web", port: 81), ServiceRegistration("api", port: 90)])
-        #expect(table.registrations.mapValues(\.port) == ["web": 80, "api": 90])
-        #expect(Array(table.added.keys) == ["api"])
     }
 
     @Test func anEntryKeepsAnyText() throws {

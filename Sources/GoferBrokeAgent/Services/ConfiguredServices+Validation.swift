@@ -4,10 +4,10 @@
 package import GoferBroke
 internal import GoferBrokeConfiguration
 
-extension ServiceTable {
+extension ConfiguredServices {
     /// Throws what must stop the node, and returns warnings.
     package func validate() throws(ClientFailure) -> [String] {
-        let ids = Set(self.configured.keys.map { $0.lowercased() })
+        let ids = Set(self.instances.keys.map { $0.text.lowercased() })
         var warnings = self.settings.instances.compactMap(Self.warning)
         for check in self.settings.checks {
             let name = check.service.quoted
@@ -28,7 +28,7 @@ extension ServiceTable {
                 warnings.append("\(option.quoted) is part of the command that checks \(name); put options of the check before exec:")
             }
         }
-        for registration in self.registrations.values {
+        for registration in self.instances.values.map(self.addingChecks) {
             do { try registration.definition.validate() } catch { throw ClientFailure(.configuration, error.description) }
         }
         return warnings

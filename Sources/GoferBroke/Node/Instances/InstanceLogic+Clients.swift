@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+// The instances that last while a client's connection holds them.
+
+extension InstanceLogic {
+    /// `GB_CHECK_APPLICATION`
+    private static let applicationCheck = "app"
+
+    mutating func serve(_ request: InstanceRequest.Client, link: UInt64, access: ClientAccess) throws(GoferBrokeError) -> InstanceOutcome {
+        let holder = HeldInstance.Holder.connection(link)
+        switch request {
+        case .renew:
+            for id in self.idsByLink[link] ?? [] { self.renewLease(of: id, by: holder) }
+        case .announce(let instance, let report, let lease, let ages):
+            try self.announce(HeldInstance.Hold(instance, report: report, leaseTime: lease, now: self.now), ages: ages, link, access)
+        case .report(let report, let id, let check):
+            try report.health.checkAsReport(operation: "report_health")
+            let isKnownCheck = ["", Self.applicationCheck].contains(check ?? "")
+            guard var entry = try self.heldInstance(id, for: .report), entry.holds[holder] != nil, isKnownCheck else {
+                throw .refusal(.notFound, id, "this connection has not announced it, or the check is not \"\(Self.applicationCheck)\"")
+            }
+            entry.report(report, by: holder, now: self.now)
+            try self.commit(entry, as: id)
+        case .withdraw(let id):
+            guard var entry = try self.heldInstance(id, for: .change), entry.holds[holder] != nil else { break }
+            entry.release(holder)
+            try self.commit(entry, as: id)
+            self.unlink(id, from: link)
+            return InstanceOutcome(hasEndedLastHold: self.held[id]?.published == nil)
+        }
+        return InstanceOutcome()
+    }
+
+    private func heldInstance(_ id: InstanceID, for right: InstanceRequester.Right) throws(GoferBrokeError) -> HeldInstance? {
+        guard self.phase != .restarting else { throw .refusal(.closed, id, "the node is restarting") }
+        try InstanceRequester.client.require(right, over: self.owner(of: id), id: id)
+        return self.held[id]
+    }
+
+    private mutating func announce(_ hold: HeldInstance.Hold, ages: InstanceRequest.Ages?, _ link: UInt64, _ access: ClientAccess)
+        throws(GoferBrokeError)
+    {
+        let id = InstanceID(hold.instance.instanceID)
+        let service = hold.instance.service.lowercased()
+        try access.require(service: service)
+        var entry = try self.heldInstance(id, for: .change) ?? HeldInstance(service: service)
+        try hold.report?.health.checkAsReport(operation: "announce")
+        try Self.definition(of: hold.instance, report: hold.report).validate()
+        guard entry.service == service || entry.holds.keys.allSatisfy({ $0 == .connection(link) }) else {
+            throw .refusal(.invalidArgument, id, "another client uses this id for another service; choose another id")
+        }
+        try self.requireUndrained(id, service: service, access: access)
+        try self.requireRoom(for: [id], code: .tooManyKeys)
+        entry.announce(hold, by: .connection(link), ages: ages, now: self.now)
+        try self.commit(entry, as: id)
+        self.idsByLink[link, default: []].insert(id)
+    }
+
+    private mutating func renewLease(of id: InstanceID, by holder: HeldInstance.Holder) {
+        guard let hold = self.held[id]?.holds[holder] else { return }
+        self.held[id]?.holds[holder]?.lease = .running(until: self.now + hold.leaseTime)
+        if hold.lease == .lapsed { self.settle(id) }
+    }
+
+    // MARK: The node's own events
+
+    mutating func releaseHolds(of link: UInt64) {
+        for id in self.idsByLink.removeValue(forKey: link) ?? [] {
+            self.held[id]?.release(.connection(link))
+            self.settle(id)
+        }
+    }
+
+    mutating func expireLeases(of id: InstanceID) {
+        let wasPublished = self.held[id]?.published != nil
+        self.held[id]?.expireLeases(at: self.now)
+        self.settle(id)
+        if wasPublished, self.held[id]?.published == nil { self.effects.events.append(.leaseLapsed(id)) }
+    }
+
+    mutating func adopt(_ inherited: HeldInstance.Inherited) {
+        let id = InstanceID(inherited.instance.instanceID)
+        let service = inherited.instance.service.lowercased()
+        // The new configuration or another application may have the id.
+        guard self.owner(of: id) == nil || self.held[id]?.service == service else { return }
+        var entry = self.held[id] ?? HeldInstance(service: service)
+        entry.adopt(inherited, now: self.now)
+        self.attempt(on: id) { logic throws(GoferBrokeError) in try logic.commit(entry, as: id) }
+    }
+
+    /// Announces an instance of the node itself, which takes its id away from the clients.
+    mutating func announceForNode(_ definition: ServiceDefinition) throws(GoferBrokeError) {
+        let id = InstanceID(definition.instanceID)
+        if self.held[id] != nil { try definition.validate() }
+        // Otherwise it would inherit a report that nobody can change.
+        try self.takeFromClients(id)
+        try self.catalog.apply(.announce(definition))
+    }
+
+    mutating func takeFromClients(_ id: InstanceID) throws(GoferBrokeError) {
+        try self.publish(nil, over: self.held[id]?.published, as: id)
+        self.forgetHolds(of: id)
+    }
+
+    /// For an instance that has left the catalog.
+    mutating func forgetHolds(of id: InstanceID) {
+        guard let entry = self.held.removeValue(forKey: id) else { return }
+        for link in entry.links { self.unlink(id, from: link) }
+        self.cancelTimer(of: id)
+        self.observe(id)
+        self.forgetDrains(of: id, service: entry.service, keeping: .ofAdministrators)
+    }
+
+    private mutating func unlink(_ id: InstanceID, from link: UInt64) {
+        self.idsByLink[link]?.remove(id)
+        if self.idsByLink[link]?.isEmpty == true { self.idsByLink[link] = nil }
+    }
+
+    // MARK: The catalog
+
+    /// Publishes a change that has happened in any case, now or later.
+    private mutating func settle(_ id: InstanceID) {
+        guard let entry = self.held[id] else { return }
+        if self.phase != .restarting {
+            let isDone = self.attempt(on: id) { logic throws(GoferBrokeError) in try logic.commit(entry, as: id) }
+            if isDone { return }
+        }
+        self.wake(id, by: self.now + Self.retryPause)
+    }
+
+    /// Keeps the new state of the holds only if the catalog takes what follows from it.
+    private mutating func commit(_ given: HeldInstance, as id: InstanceID) throws(GoferBrokeError) {
+        var entry = given
+        entry.published = given.offer(at: self.now)
+        try self.publish(entry.published, over: given.published, as: id)
+        self.held[id] = entry
+        guard !entry.holds.isEmpty else { return self.forgetHolds(of: id) }
+        if let deadline = entry.deadline { self.wake(id, by: deadline) }
+        guard entry.published != given.published else { return }
+        self.claimDrain(of: id, for: entry.service)
+        self.keepDrains(of: id, service: entry.service)
+        self.observe(id)
+    }
+
+    private func publish(_ offer: HeldInstance.Offer?, over old: HeldInstance.Offer?, as id: InstanceID) throws(GoferBrokeError) {
+        guard offer != old else { return }
+        guard let offer else { return try self.catalog.apply(.withdraw(id: id.text)) }
+        if offer.instance != old?.instance { try self.catalog.apply(.announce(Self.definition(of: offer.instance, report: offer.report))) }
+        // An instance that was listed already has kept its state. It gets no check unless it needs one.
+        guard old != nil, offer.report != nil || self.catalog.instance(id)?.checks.isEmpty == false else { return }
+        try self.publish(offer.report ?? HealthReport(.healthy), of: id, check: nil)
+    }
+
+    /// A new instance has its health from its first moment.
+    private static func definition(of instance: ClientInstance, report: HealthReport?) -> ServiceDefinition {
+        var definition = instance.definition
+        guard let report else { return definition }
+        var check = ServiceInstance.Check(id: self.applicationCheck, health: report.health, timeToLive: definition.timeToLive.take())
+        check.kind = check.timeToLive == nil ? "report" : "ttl"
+        check.output = report.output
+        definition.checks = [check]
+        return definition
+    }
+}

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+// What an operator changes with `gofer services` and `gofer tags`.
+
+internal import GoferBrokeConfiguration
+
+extension InstanceLogic {
+    mutating func run(_ command: InstanceRequest.Command) throws(GoferBrokeError) -> InstanceOutcome {
+        try self.requireRunning()
+        switch command {
+        case .add(let registrations):
+            return try self.add(registrations.map { OwnedRegistration($0, owner: .command) })
+        case .remove(let names):
+            return try self.remove(names)
+        case .drain(let names):
+            return try self.changeDrains(of: self.targets(names, for: "drain"), to: .drain)
+        case .resume(let names):
+            return try self.changeDrains(of: self.targets(names, for: "resume", acceptsRules: true), to: .exception)
+        case .report(let report, let text, let check):
+            try self.report(report, of: self.id(spelled: text), check: check, from: .administrator)
+            return InstanceOutcome()
+        }
+    }
+
+    private mutating func add(_ entries: [OwnedRegistration]) throws(GoferBrokeError) -> InstanceOutcome {
+        for entry in entries { try self.validate(entry, from: .administrator) }
+        try self.requireRoom(for: entries.map(\.id), code: .invalidArgument)
+        let notes = entries.flatMap { self.notes(onAdding: $0.registration) }
+        let replaced = entries.compactMap { self.catalog.instance($0.id) }
+        for entry in entries { try self.registerIfChanged(entry) }
+        for instance in replaced { self.forgetDrains(of: instance.key, service: instance.service, keeping: .nothing) }
+        return InstanceOutcome(notes: notes)
+    }
+
+    private func notes(onAdding new: ServiceRegistration) -> [InstanceOutcome.Note] {
+        let id = InstanceID(new.id)
+        var notes: [InstanceOutcome.Note] = []
+        if let instance = self.catalog.instance(id) {
+            let old = self.registered[id]?.given.registration ?? ServiceRegistration(instance.service, port: instance.port)
+            if old.text != new.text { notes.append(.replaced(old)) }
+            if old.checks != new.checks, !old.checks.isEmpty { notes.append(.replacedChecks(id: new.id)) }
+        }
+        guard let configured = self.configured.instances[id], configured != new else { return notes }
+        notes.append(.returnsAtNextStart(configured))
+        guard configured.port != new.port else { return notes }
+        for target in self.configured.checks(of: new.id).map(\.target) {
+            let follows = target.port == configured.port
+            notes.append(
+                follows ? .checkFollows(kind: target.kind, id: new.id, port: new.port) : .checkStays(kind: target.kind, id: new.id)
+            )
+        }
+        return notes
+    }
+
+    private mutating func remove(_ names: [String]) throws(GoferBrokeError) -> InstanceOutcome {
+        guard !names.isEmpty else { return InstanceOutcome() }
+        let chosen = try self.instances(under: self.targets(names, for: "remove"))
+        for id in chosen.map(\.key) { try InstanceRequester.administrator.require(.change, over: self.owner(of: id), id: id) }
+        for instance in chosen { try self.remove(instance, keeping: .nothing) }
+        let configured = chosen.compactMap { self.configured.entry($0.key) }
+        return InstanceOutcome(instances: chosen, notes: configured.map { .returnsAtNextStart($0) })
+    }
+
+    /// With `acceptsRules`, a name may also be that of a drain whose application is absent.
+    private func targets(_ names: [String], for operation: String, acceptsRules: Bool = false) throws(GoferBrokeError) -> [DrainRule.Target]
+    {
+        guard !names.isEmpty else { return [DrainRule.Target(.node)] }
+        return try names.map { name throws(GoferBrokeError) in
+            for target in [DrainRule.Target(.service, name.lowercased()), DrainRule.Target(.instance, name)] {
+                if self.isInUse(target) || (acceptsRules && self.stored.rules[target] != nil) { return target }
+            }
+            throw .noSuchService(name, operation: operation, on: self.catalog.nodeName, among: try self.catalog.allInstances())
+        }
+    }
+
+    // MARK: Tags
+
+    /// The tag `service.NAME` also stands for a registered instance with the id NAME. Setting it moves that, and deleting it removes it.
+    mutating func changeTags(set: [String: String], delete: Set<String>) throws(GoferBrokeError) {
+        let setTags = set.compactMap { tag in ServiceInstance(tag: tag).map { (key: tag.key, instance: $0) } }
+        let present = self.catalog.tags.filter { delete.contains($0.key) }
+        let deletedTags = present.compactMap { tag in ServiceInstance(tag: tag).map { (key: tag.key, instance: $0) } }
+        var moved: [String: OwnedRegistration] = [:]
+        var removed: [String: ServiceInstance] = [:]
+        for (key, instance) in setTags where self.catalog.instance(instance.key)?.port != instance.port {
+            guard var registration = try self.registration(behind: instance) else { continue }
+            registration.port = instance.port
+            moved[key] = OwnedRegistration(registration, owner: .command)
+        }
+        for (key, instance) in deletedTags {
+            if try self.registration(behind: instance) != nil { removed[key] = instance }
+        }
+        for entry in moved.values { try self.validate(entry, from: .administrator) }
+        try self.requireRoom(for: moved.values.map(\.id), code: .tooManyKeys)
+
+        try self.catalog.changeTags(set: set.filter { moved[$0.key] == nil }, delete: delete.subtracting(removed.keys))
+        for entry in moved.values { try self.registerIfChanged(entry) }
+        for instance in removed.values { try self.remove(instance, keeping: .ofAdministrators) }
+        for tag in setTags + deletedTags { self.observe(tag.instance.key) }
+    }
+
+    private func registration(behind tag: ServiceInstance) throws(GoferBrokeError) -> ServiceRegistration? {
+        guard tag.health == .healthy else { return nil }
+        try InstanceRequester.administrator.require(.change, over: self.owner(of: tag.key), id: tag.key)
+        guard let registration = self.registered[tag.key]?.given.registration ?? self.configured.instances[tag.key] else { return nil }
+        guard registration.service == tag.service, registration.address == nil else { return nil }
+        try self.requireRunning()
+        return registration
+    }
+}
+
+extension GoferBrokeError {
+    package static func noSuchService(_ name: String, operation: String, on member: String, among all: [ServiceInstance]) -> Self {
+        let names = Set(all.flatMap { [$0.id, $0.service] })
+        let reason = "node \(member.clientQuoted) has no such service; it has \(all.isEmpty ? "none" : ServiceInstance.shortList(names))"
+        return Self(code: .notFound, operation: "\(operation) \(name.clientQuoted)", reason: reason)
+    }
+}
+
+extension ServiceInstance {
+    package static func shortList(_ names: some Collection<String>) -> String {
+        names.sorted().prefix(32).joined(separator: ", ") + (names.count > 32 ? " and more" : "")
+    }
+}

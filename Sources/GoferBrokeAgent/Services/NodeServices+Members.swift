@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+// What `gofer services` needs from other members: the confirmation of a drain, and the latest output of their checks.
+
+internal import GoferBroke
+
+extension NodeServices {
+    /// The host fact of a member that serves DNS.
+    static let dnsFact: DeltaLabel = "serves_dns"
+    private static let confirmationTime = Duration.seconds(3)
+    private static let syncTime = Duration.seconds(2)
+
+    // MARK: Confirmations
+
+    /// Returns the DNS servers that may still offer the instances, which are of one member. `services` is as in ``ServiceRequest``.
+    func awaitDNSServers(_ instances: [ServiceInstance], services: [String]? = nil) async throws -> [String] {
+        guard !instances.isEmpty || services != nil else { return [] }
+        // Members that this node does not know yet may still offer the instances of its previous process.
+        let isSynced = (try? await self.node.waitUntilSynced(timeout: Self.syncTime)) != nil
+        let unknown = isSynced ? [] : ["any that this node does not know, because it has not synced"]
+        // Only those are asked, because other members might run a catch-all script for the query.
+        let servers = self.node.members(matching: .live).map(\.name).filter { self.node.fact(Self.dnsFact, of: $0) != nil }
+        guard !servers.isEmpty else { return unknown }
+
+        // Release 0.3 reads only the names, and waits until the sender's tags no longer offer them. No tag has an address.
+        let member = instances.first?.node ?? self.node.name
+        let inTags = self.node.member(named: self.node.name)?.services ?? []
+        let offered = Set(inTags.filter(\.health.isOffered).map(\.service))
+        let needsIDs = instances.contains { $0.address == nil && (member != self.node.name || offered.contains($0.service)) }
+        var request = ServiceRequest(op: .confirm, names: Array(Set(instances.map(\.service)).subtracting(offered)))
+        request.ids = instances.map(\.id)
+        request.member = member
+        request.services = services
+        let answers = try await self.ask(servers, request, timeout: Self.confirmationTime)
+        let silent = servers.filter { answers[$0] == nil && self.node.member(named: $0).map(MemberFilter.live.matches) == true }
+        let tooOld = needsIDs ? answers.filter { $0.value.checkedIDs != true }.keys.sorted() : []
+        return silent + tooOld.map { "\($0) (too old to confirm this)" } + unknown
+    }
+
+    /// Answers once this node no longer offers what the request names.
+    func confirm(_ request: ServiceRequest, of member: String) async throws -> ServiceAnswer {
+        let ids = Set(request.ids ?? [])
+        let services = Set(request.services ?? []).union(request.ids == nil ? request.names : [])
+        let isWholeNode = request.services == []
+        _ = try await self.poll(for: nil) {
+            try self.node.instances(on: member) { service, id in isWholeNode || services.contains(service) || ids.contains(id) }
+        } untilAll: {
+            !$0.health.isOffered
+        }
+        var answer = ServiceAnswer()
+        if request.ids != nil { answer.checkedIDs = true }
+        return answer
+    }
+
+    /// Waits for the effect of a drain or resume that an application has taken.
+    func awaitChange(_ request: ServiceRequest, of member: String) async throws -> ServiceAnswer {
+        let isDrain = request.op == .awaitDrain
+        let all = try self.node.instances(on: member)
+        var chosen = request.names.isEmpty ? all : []
+        for name in request.names {
+            let ofService = all.filter { $0.service == name.lowercased() }
+            let found = ofService.isEmpty ? all.filter { $0.id == name } : ofService
+            guard !found.isEmpty else { throw GoferBrokeError.noSuchService(name, operation: "\(request.op)", on: member, among: all) }
+            chosen += found
+        }
+        let ids = Set(chosen.map(\.id))
+        let unconfirmed = isDrain ? try await self.awaitDNSServers(chosen) : []
+        let instances = try await self.poll(for: Self.confirmationTime) {
+            try self.node.instances(on: member) { _, id in ids.contains(id) }
+        } untilAll: {
+            $0.health.isOffered != isDrain
+        }
+        return ServiceAnswer(showing: instances, unconfirmed: unconfirmed)
+    }
+
+    // MARK: Outputs
+
+    func outputs(of names: [String]) async throws -> ServiceAnswer {
+        let failing = self.node.services().filter { $0.health == .failing && (names.isEmpty || names.contains($0.service)) }
+        let members = failing.prefix(ServiceAnswer.countMax).map(\.node)
+        let answers = try await self.ask(members, ServiceRequest(op: .output, names: names), timeout: .seconds(1))
+        let instances = answers.flatMap { member, answer in answer.services.filter { $0.node == member } }
+        return ServiceAnswer(services: Array(instances.prefix(ServiceAnswer.countMax)))
+    }
+
+    func ownOutputs(of names: [String]) async throws -> ServiceAnswer {
+        let own = try self.node.instances(on: self.node.name) { service, _ in names.isEmpty || names.contains(service) }
+        let ids = own.filter { !$0.output.isEmpty }.map(\.key)
+        return ServiceAnswer(showing: try await self.instances.read { logic in ids.compactMap(logic.instance) })
+    }
+
+    /// The answers by member, without those that failed.
+    private func ask(_ members: [String], _ request: ServiceRequest, timeout: Duration) async throws -> [String: ServiceAnswer] {
+        var answers: [String: ServiceAnswer] = [:]
+        let filter = MemberFilter(names: Set(members))
+        for try await answer in try self.node.query(ServiceRequest.key, ClientJSON.encode(request), to: filter, timeout: timeout) {
+            answers[answer.member] = try? ClientJSON.decode(ServiceAnswer.self, from: answer.result.get())
+        }
+        return answers
+    }
+}
