@@ -157,6 +157,7 @@ struct KeyConsumerTests {
         "node Relay": options,
         "node ClientPort": options,
         "node ClientSocket": options,
+        "node MaxClients": options,
         "node DataDirectory": options,
         "node LogLevel": log,
         "node LeaveTimeout": engine,

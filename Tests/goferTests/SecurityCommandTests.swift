@@ -102,7 +102,7 @@ struct SecurityCommandTests {
             #expect(failure.description.contains("--token-file"))
         }
         _ = try session(["--token-file", tokens])
-        let info = node.clientInfo(started: .now(), uptime: .zero)
+        let info = await node.clientInfo(started: .now(), uptime: .zero)
         #expect(info.security?.clientAccess == "plain-token")
         #expect(InfoText.text(info, for: .plain).contains("client access    plain-token"))
         await node.shutdown()

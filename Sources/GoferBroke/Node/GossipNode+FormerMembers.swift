@@ -16,6 +16,6 @@ extension GossipNode {
     @discardableResult
     package func waitForFormerMembers() async -> Bool {
         guard let timeout = self.formerMemberWait else { return false }
-        return (try? await self.waitUntilSynced(timeout: timeout)) != nil
+        return await self.syncWait.outcome(within: timeout, on: self.processRuntime) == .synced
     }
 }

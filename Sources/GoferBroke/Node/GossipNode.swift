@@ -45,6 +45,7 @@ public final class GossipNode: Service {
     let logTap = LogTap()
     let handle: NodeHandle
     let callBackend: NodeCallBackend
+    let syncWait: SyncWait
     let hub = Hub()
     package let serviceWatches = ServiceWatches()
     let spawned = SpawnedTasks()
@@ -87,7 +88,9 @@ public final class GossipNode: Service {
         self.handle = handle
         let callBackend = NodeCallBackend(handle)
         self.callBackend = callBackend
-        self.messenger = Messenger(node: handle.name, backend: callBackend)
+        let messenger = Messenger(node: handle.name, backend: callBackend)
+        self.messenger = messenger
+        self.syncWait = SyncWait(messenger)
         self.name = handle.name
         self.cluster = handle.cluster
         self.port = handle.port

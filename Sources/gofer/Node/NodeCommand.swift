@@ -206,6 +206,11 @@ struct NodeCommand: AsyncParsableCommand {
         let sink = LogSink(settings.node.configuration)
         defer { sink.flush() }
         let logger = sink.logger(label: "gofer")
+        do {
+            try OpenFileLimit.raise()
+        } catch {
+            logger.warning("cannot raise the limit of open files", metadata: ["error": "\(error)"])
+        }
         for warning in warnings {
             logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
         }
@@ -330,7 +335,7 @@ struct NodeCommand: AsyncParsableCommand {
         if path == nil, case .path(let given) = settings.node.configuration.clientSocket { path = given }
         let (cluster, name) = (settings.cluster.configuration.name, settings.node.configuration.nodeName)
         // Names are their bytes: two spellings of one letter are two nodes.
-        guard let path, let other = try? ClientConnection(door: path, timeout: .seconds(1)),
+        guard let path, let other = try? ClientConnection(door: path, timeout: .seconds(1), isOperator: true),
             other.cluster.utf8.elementsEqual(cluster.utf8), other.node.utf8.elementsEqual(name.utf8)
         else { return CommandFailure(error) }
         let reason =

@@ -81,7 +81,7 @@ extension GossipNode: ClientBackend {
         return KeyAnswer(node: self.name, group: group, key: key, generation: self.generation)
     }
 
-    package func clientInfo(started: ClientTime, uptime: Duration) -> InfoAnswer {
+    package func clientInfo(started: ClientTime, uptime: Duration) async -> InfoAnswer {
         let network = self.network
         var addresses = network.advertised.map(\.endpoint.description)
         if addresses.isEmpty {
@@ -103,7 +103,11 @@ extension GossipNode: ClientBackend {
         answer.security = SecurityInfoAnswer(self.security)
         answer.network = NetworkAnswer(network)
         answer.clusterID = self.handle.clusterID
-        answer.shared = (try? self.sharedStatistics()).flatMap(SharedInfoAnswer.init)
+        let shared = try? await self.handle.onLoop("read the statistics of shared values") {
+            [handle = self.handle] () throws(GoferBrokeError) in
+            try handle.sharedStatistics()
+        }
+        answer.shared = shared.flatMap(SharedInfoAnswer.init)
         answer.shared?.stored = self.clientHasDataDirectory
         return answer
     }

@@ -22,7 +22,7 @@ package protocol ClientBackend: AnyObject, Sendable {
     /// Deletes an own value.
     func clientDelete(group: DeltaLabel, key: DeltaLabel) async throws(ClientFailure) -> KeyAnswer
     /// The node and its counters; `started` is when it was made.
-    func clientInfo(started: ClientTime, uptime: Duration) -> InfoAnswer
+    func clientInfo(started: ClientTime, uptime: Duration) async -> InfoAnswer
     /// The TLS status that each member has published.
     func clientSecurity() -> SecurityAnswer
     /// What is known about a member, and why.

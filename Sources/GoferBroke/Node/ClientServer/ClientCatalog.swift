@@ -50,13 +50,9 @@ extension ClientMessaging {
             listedRevision = revision
             if isSynced { break }
             let node = try self.node()
-            do throws(GoferBrokeError) {
-                try await node.waitUntilSynced(timeout: Self.unsyncedInterval)
-                isSynced = true
-            } catch {
-                guard error.code != .closed else { return }
-                if error.code != .timedOut { try? await Task.sleep(for: Self.unsyncedInterval) }
-            }
+            let outcome = await node.syncWait.outcome(within: Self.unsyncedInterval, on: node.processRuntime)
+            guard outcome != .closed else { return }
+            isSynced = outcome == .synced
         }
         guard !Task.isCancelled, try await send(.synced) else { return }
         while let change = await feed.next() {

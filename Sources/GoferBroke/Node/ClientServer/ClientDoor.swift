@@ -258,8 +258,8 @@ package final class ClientDoor: Sendable {
         return try ClientJSON.encode(try await ClientDoor.prepareCall(message, on: backend)())
     }
 
-    private func info(of backend: any ClientBackend) -> InfoAnswer {
-        backend.clientInfo(started: self.started, uptime: self.begin.duration(to: .now))
+    private func info(of backend: any ClientBackend) async -> InfoAnswer {
+        await backend.clientInfo(started: self.started, uptime: self.begin.duration(to: .now))
     }
 
     /// Before its last answer goes out: whoever has that may use the id again.
@@ -281,7 +281,7 @@ package final class ClientDoor: Sendable {
     ) async throws(ClientFailure) -> [UInt8] {
         switch message.verb {
         case .members: return try ClientJSON.encode(access.visiblePart(of: backend.clientMembers()))
-        case .info: return try ClientJSON.encode(self.info(of: backend))
+        case .info: return try ClientJSON.encode(await self.info(of: backend))
         case .security: return try ClientJSON.encode(backend.clientSecurity())
         case .configShow: return try ClientJSON.encode(backend.clientConfiguration())
         case .leave: return try ClientJSON.encode(backend.clientLeaveAnswer())

@@ -93,7 +93,10 @@ package struct ClientMessaging: Sendable {
                 let receipt = try await node.broadcast(EventKey<[UInt8]>(name), payload, to: filter, timeout: timeout)
                 return BroadcastAnswer(name: name, receipt: ReceiptAnswer(receipt))
             default:
-                try await node.waitUntilSynced(timeout: timeout)
+                if await node.syncWait.outcome(within: timeout, on: node.processRuntime) != .synced {
+                    // Only a call of its own says what is missing.
+                    try await node.waitUntilSynced(timeout: .milliseconds(1))
+                }
                 return SyncedAnswer(node: node.name)
             }
         } catch {
@@ -197,12 +200,12 @@ package struct ClientMessaging: Sendable {
         }
     }
 
-    func serve(_ name: String, handler: @escaping @Sendable ([UInt8], CallSender) async throws -> [UInt8]) throws(ClientFailure)
+    func serve(_ name: String, handler: @escaping @Sendable ([UInt8], CallSender) async throws -> [UInt8]) async throws(ClientFailure)
         -> RequestService
     {
         let node = try self.node()
         do throws(GoferBrokeError) {
-            return try node.serve(RawKey(name), handler: handler)
+            return try await node.requireMessenger("serve \(name)").startServing(name, handler: RawKey(name).untyped(handler))
         } catch {
             guard error.code == .busy else { throw ClientFailure(error) }
             throw ClientFailure(.busy, "\(name.clientQuoted) already has a handler on \(node.name.clientQuoted); stop that one first")

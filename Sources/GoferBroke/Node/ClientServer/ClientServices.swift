@@ -62,7 +62,7 @@ final class ClientServices: Sendable {
         }
         if let expired { self.stop(expired) }
         let outbox = Mailbox(Outbox())
-        let service = try messaging.serve(name) { payload, sender in
+        let service = try await messaging.serve(name) { payload, sender in
             try await self.handle(payload, from: sender, link: link, outbox: outbox)
         }
         let holder = Holder(link: link, service: service, outbox: outbox)

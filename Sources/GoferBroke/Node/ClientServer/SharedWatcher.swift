@@ -33,7 +33,7 @@ final class SharedWatcher: Sendable {
         }
         self.subscription = Subscription(node.hub.subscribe(self.watch), of: node.hub)
         let watch = self.watch
-        self.marker = marksSynced ? node.whenSynced { watch.markSynced() } : nil
+        self.marker = marksSynced ? node.syncWait.whenSynced { watch.markSynced() } : nil
     }
 
     deinit { self.marker?.cancel() }

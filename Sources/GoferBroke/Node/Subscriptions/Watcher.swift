@@ -27,7 +27,7 @@ final class Watcher: Sendable {
             isMarkDue.withLock { $0 = true }
             bell.update { $0.ring() }
         }
-        self.marker = marksSynced ? node.whenSynced(mark) : nil
+        self.marker = marksSynced ? node.syncWait.whenSynced(mark) : nil
     }
 
     deinit {
