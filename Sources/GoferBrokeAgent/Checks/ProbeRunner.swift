@@ -81,7 +81,7 @@ final class ProbeRunner: Sendable {
             Problem.Code(rawValue: "check_not_started"),
             message: "the node cannot run a health check, so its instance keeps its last state",
             detail: "\(probe.instance.id): \(cause)",
-            advice: "raise the node's limit of open files, processes or memory, or run fewer checks",
+            advice: "remove the cause: raise the node's limit of open files, processes or memory, or correct CheckCAFile",
             quietTime: probe.settings.interval * 2 + probe.settings.timeout
         )
     }

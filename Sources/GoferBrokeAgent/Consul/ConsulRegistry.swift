@@ -32,7 +32,7 @@ struct ConsulRegistry: Sendable {
             throw Self.unsupported("a check without a ServiceID", "checks belong to instances, not to the whole node")
         }
         let registration = try await self.services.instances.read { logic throws(GoferBrokeError) in
-            try logic.registrationForCheck(id, token: self.token)
+            try logic.registrationForCheck(id, token: self.token).registration
         }
         try await self.validate([new], of: registration)
         try await self.change(.addCheck(new, id))
@@ -81,6 +81,11 @@ struct ConsulRegistry: Sendable {
         var registration = given
         registration.checks = Array(Dictionary(checks.map { ($0.consulID, $0.check) }) { $1 }.values)
         try registration.validateAsAdded()
+        if registration.checks.contains(where: { $0.target.kind == "https" && $0.verifiesTLS != false }) {
+            // Otherwise the check would never run, and would keep the status that it was registered with.
+            let settings = try await self.services.instances.read { $0.configured.settings }
+            if !settings.tlsCAFile.isEmpty { _ = try CheckProbe.tls(settings) }
+        }
         for check in registration.checks {
             switch check.target {
             case .exec, .ttl: continue

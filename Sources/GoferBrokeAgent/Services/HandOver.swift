@@ -39,6 +39,8 @@ struct HandOver: Sendable {
         return [directory.isEmpty ? nil : directory + "/handover", node.clientSocketPath.map { $0 + ".handover" }].compactMap { $0 }
     }
 
+    static func hasPlace(on node: GossipNode) -> Bool { !self.paths(for: node).isEmpty }
+
     func write(for node: GossipNode) throws {
         guard let path = Self.paths(for: node).first else {
             throw ClientFailure(.failed, "the node has no data directory and no client socket")

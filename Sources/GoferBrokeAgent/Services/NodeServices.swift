@@ -19,10 +19,14 @@ package final class NodeServices: Sendable {
         }
     }
 
+    /// A token file can be incomplete for a moment while it is edited.
+    private static let revocationDelay = Duration.seconds(5)
+
     let node: GossipNode
     let runtime: any NodeRuntime
     private let probes: ProbeRunner
     private let writer: ServiceWriter?
+    private let revocation = Mutex<Task<Void, Never>?>(nil)
 
     var instances: InstanceRunner { self.node.ownInstances }
 
@@ -44,9 +48,9 @@ package final class NodeServices: Sendable {
         let stored = handOver?.changes.stored ?? start.file?.contents ?? StoredInstances()
         try await self.instances.perform(.start(configured, stored, handOver?.inherited))
         if let catalog = handOver?.catalog { await self.inherit(catalog.bytes) }
-        node.onTokensReloaded { [weak self] in runtime.spawn { [self] in await self?.removeRevoked() } }
-        await self.removeRevoked()
-        self.writer?.begin()
+        node.onTokensReloaded { [weak self] in self?.planRevocation() }
+        if !start.configuration.clientTokenFile.isEmpty { self.planRevocation() }
+        self.writer?.rewrite()
 
         try self.serveRequests()
         runtime.beforeLeaving { [weak self] in await self?.stop() }
@@ -75,11 +79,17 @@ package final class NodeServices: Sendable {
         let configured = ConfiguredServices(configuration)
         try configured.validateFiles()
         try await self.instances.perform(.reload(configured))
-        _ = await self.store()
+        self.writer?.rewrite()
     }
 
-    private func removeRevoked() async {
-        await self.instances.notify(.tokensReloaded(self.node.clientTokens))
+    private func planRevocation() {
+        self.revocation.withLock { task in
+            task?.cancel()
+            task = self.runtime.spawn {
+                guard (try? await self.runtime.sleep(for: Self.revocationDelay)) != nil else { return }
+                await self.instances.notify(.tokensReloaded(self.node.clientTokens))
+            }
+        }
     }
 
     /// Returns when all changes so far are on disk, or with the reason why not. A full disk must not prevent a drain.
@@ -95,10 +105,21 @@ package final class NodeServices: Sendable {
             guard grace > .zero else { return }
             let deadline = CoreClock.nanoseconds + UInt64(Quantity.microseconds(grace)) * 1_000
             let (stored, inherited) = try await self.instances.restart(grace: grace)
-            let catalog = ClientPayload(try await self.node.catalogSnapshot())
+            guard HandOver.hasPlace(on: self.node) || !inherited.instances.isEmpty || stored != StoredInstances() else { return }
+            let catalog = await self.catalogSnapshot()
             try HandOver(changes: ServiceChanges(stored), inherited: inherited, deadline: deadline, catalog: catalog).write(for: self.node)
         } catch {
             self.node.logger.warning("cannot hand over the services to the next process", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// The rest of the hand-over matters more, and must not fail with it.
+    private func catalogSnapshot() async -> ClientPayload? {
+        do {
+            return ClientPayload(try await self.node.catalogSnapshot())
+        } catch {
+            self.node.logger.warning("cannot hand over the other members' instances", metadata: ["error": "\(error)"])
+            return nil
         }
     }
 

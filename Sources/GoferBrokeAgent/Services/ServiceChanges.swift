@@ -44,8 +44,10 @@ struct ServiceChanges: Codable, Sendable, Hashable {
 
         let rules = stored.rules.values.sorted { $0.target < $1.target }
         let isPlain = rules.allSatisfy { $0.target.scope == .service && $0.kind == .drain }
-        self.drained = Set(isPlain ? rules.map(\.target.name) : drainedServices()).sorted()
         self.drains = isPlain ? nil : rules.map(\.inCatalog)
+        // Only release 0.3 needs that list beside `drains`, and making it reads all instances.
+        let drained = isPlain ? rules.map(\.target.name) : self.version == 1 ? drainedServices() : []
+        self.drained = Set(drained).sorted()
         self.awaited = ifAny(rules.filter(\.awaitsInstance).map(\.target.name))
         self.rules = ifAny(rules.filter { $0.service != nil })
     }

@@ -124,7 +124,7 @@ struct ServiceFile: Sendable {
         self.unwritten = []
         self.journal = .unusable
         switch journal {
-        case .absent where compacting && changes.isEmpty: self.journal = .absent
+        case .absent where changes.isEmpty: self.journal = .absent
         case .absent where !compacting && self.baseSize > Self.smallSize: self.journal = try self.append(changes, to: journal)
         case .open(let size) where !compacting && size < self.baseSize: self.journal = try self.append(changes, to: journal)
         default: try self.rewrite(drainedServices: drainedServices)

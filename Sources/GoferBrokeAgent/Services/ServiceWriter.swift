@@ -44,9 +44,12 @@ final class ServiceWriter: Sendable {
         }
     }
 
-    /// Call it when the start has succeeded.
-    func begin() {
-        self.inbox.withLock { self.planWrite(&$0) }
+    /// Call it when the start has succeeded, and after a reload, which can change the services that a drain of the node covers.
+    func rewrite() {
+        self.inbox.withLock { inbox in
+            inbox.changes = nil
+            self.planWrite(&inbox)
+        }
     }
 
     /// Returns the error if some change is not on disk. Compacting leaves no journal.

@@ -26,6 +26,8 @@ package struct ServiceRegistration: Codable, Sendable, Hashable {
         package var verifiesTLS: Bool?
         /// The instance is removed when this check has not passed for so long.
         package var removalMilliseconds: UInt32?
+        /// The fingerprint of the scoped token that registered it.
+        package var scopedToken: String?
 
         package init(_ target: ServiceCheck.Target, id: String? = nil) {
             (self.target, self.id) = (target, id)

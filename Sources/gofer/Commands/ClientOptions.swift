@@ -43,11 +43,16 @@ struct ClientOptions: ParsableArguments {
         try self.session(timeout: try self.patience(defaultTimeout))
     }
 
+    /// For a stream without an end. It leaves the spare places of a full node to other commands.
+    func lastingSession() throws(CommandFailure) -> NodeSession {
+        try self.session(timeout: try self.patience(.seconds(5)), isOperator: false)
+    }
+
     /// A conversation that ignores `--timeout`, for commands that give the option another meaning.
-    func session(timeout: Duration) throws(CommandFailure) -> NodeSession {
+    func session(timeout: Duration, isOperator: Bool = true) throws(CommandFailure) -> NodeSession {
         let security = try self.credentials.options(environment: Environment.all)
         do {
-            return try NodeSession(door: self.target, timeout: timeout, security: security)
+            return try NodeSession(door: self.target, timeout: timeout, security: security, isOperator: isOperator)
         } catch {
             var failure = error
             if self.node == nil, self.target != nil { failure.failure.message += " (the node was chosen by GOFER_NODE)" }
@@ -80,7 +85,7 @@ struct ClientOptions: ParsableArguments {
     /// Prints each element of an endless stream: as JSON if that is wanted, otherwise what `line` makes of it.
     func follow(_ message: ClientRequestMessage, line: ([UInt8], Terminal) throws(CommandFailure) -> String) throws(CommandFailure) {
         let terminal = Terminal.current()
-        try self.session().follow(message, whileRead: Console.output) { payload throws(CommandFailure) in
+        try self.lastingSession().follow(message, whileRead: Console.output) { payload throws(CommandFailure) in
             try Console.write(line: self.json ? ShownJSON.line(payload) : try line(payload, terminal))
         }
     }

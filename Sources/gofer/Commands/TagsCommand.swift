@@ -13,7 +13,8 @@ struct TagsCommand: ParsableCommand {
         abstract: "Shows or changes the tags of a node.",
         discussion: """
             Tags describe a node, such as role=api. Every member learns them, and --tag selects members by them. A change lasts \
-            until the node restarts; gofer node --tag sets a tag at every start. gofer members shows the tags of all members.
+            until the node restarts; gofer node --tag sets a tag at every start. gofer members shows the tags of all members. \
+            The tag service.NAME of an added service changes that service, as gofer services would.
 
             Examples:
 

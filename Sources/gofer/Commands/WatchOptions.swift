@@ -29,7 +29,7 @@ struct WatchOptions: ParsableArguments {
         while true {
             var isConnecting = true
             do throws(CommandFailure) {
-                let session = try client.session()
+                let session = try client.lastingSession()
                 // Another node of this machine must not take its place while it restarts.
                 if client.target == nil { client.node = session.door }
                 (isConnecting, hasConnected) = (false, true)

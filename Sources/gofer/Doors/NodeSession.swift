@@ -27,12 +27,13 @@ struct NodeSession {
         door: String?,
         timeout: Duration,
         security: SecurityOptions = SecurityOptions(),
-        folders: [SocketFolder] = SocketFolder.all()
+        folders: [SocketFolder] = SocketFolder.all(),
+        isOperator: Bool = true
     ) throws(CommandFailure) {
         let heartbeat = try NodeSession.heartbeat()
         let finder = DoorFinder(folders: folders) { (door: String) throws(GoferBrokeError) in
             do throws(GoferBrokeError) {
-                return try ClientConnection(door: door, timeout: timeout, security: security, heartbeat: heartbeat, isOperator: true)
+                return try ClientConnection(door: door, timeout: timeout, security: security, heartbeat: heartbeat, isOperator: isOperator)
             } catch {
                 throw ClientCredentials.explain(error, options: security, isSocket: door.contains("/"))
             }

@@ -22,6 +22,7 @@ enum StartCheck {
         try self.checkPorts(node)
         try self.checkHTTPS(node, security: security)
         try self.checkDataDirectory(node.dataDirectory)
+        if case .path(let path) = node.clientSocket { try self.checkSocket(path, dataDirectory: node.dataDirectory) }
         try ConfiguredServices(node).validateFiles()
         _ = try NodeServices.Start(node)
         return try SecurityOptions(node).tokenWarnings()
@@ -94,6 +95,17 @@ enum StartCheck {
         let code = errno
         guard code != ENOENT else { return }
         throw self.refusal("cannot use the data directory \(path.quoted): \(String(cString: strerror(code)).lowercased())")
+    }
+
+    private static func checkSocket(_ path: String, dataDirectory: String) throws(GoferBrokeError) {
+        var status = stat()
+        if lstat(path, &status) == 0, status.st_mode & S_IFMT != S_IFSOCK {
+            throw self.refusal("the client socket \(path.quoted) exists, but is no socket")
+        }
+        let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        guard folder != dataDirectory + "/", access(folder, W_OK | X_OK) != 0 else { return }
+        let cause = String(cString: strerror(errno)).lowercased()
+        throw self.refusal("cannot create the client socket in \(folder.quoted): \(cause)")
     }
 
     private static func refusal(_ reason: String) -> GoferBrokeError {

@@ -92,7 +92,7 @@ import Testing
         try bench.send(.consul(.beginMaintenance(InstanceID("w"), reason: "r"), self.scoped))
         try bench.send(.linkClosed(1))
         try bench.send(self.announce(nil, link: 2))
-        #expect(bench["w"]?.health == .healthy)
+        #expect(bench["w"]?.health == .draining)
         try bench.send(.consul(.beginMaintenance(InstanceID("w"), reason: "r"), self.administrator))
         try bench.send(.linkClosed(2))
         try bench.send(self.announce(nil, link: 3, service: "db"))
@@ -134,6 +134,21 @@ import Testing
         }
         try bench.send(.tokensReloaded([self.administrator, InstanceBench.token("s", rules: "read:service:web")]))
         #expect(try bench.catalog.allInstances().map(\.id) == ["own"])
+    }
+
+    @Test func aCheckOrATagDoesNotChangeTheOwner() throws {
+        let bench = try InstanceBench()
+        for (id, owner, other) in [("web", self.scoped, self.administrator), ("own", self.administrator, self.scoped)] {
+            try bench.send(self.register(id, as: owner))
+            let check = ConsulCheck(ServiceRegistration.Check(.ttl(milliseconds: 9_000)), id: id, health: .healthy)
+            try bench.send(.consul(.addCheck(check, InstanceID(id)), other))
+        }
+        #expect(throws: GoferBrokeError.self) { try bench.send(.changeTags(set: [:], delete: ["service.web"])) }
+        #expect(throws: GoferBrokeError.self) { try bench.send(.changeTags(set: ["offline.web": "junk"], delete: [])) }
+        try bench.send(.changeTags(set: ["service.web": "81"], delete: []))
+        try bench.send(.tokensReloaded([]))
+        #expect(bench["web"] == nil)
+        #expect(bench["own"]?.checks == [])
     }
 
     @Test func eachOfMoreChecksThanTheCatalogHoldsCounts() throws {

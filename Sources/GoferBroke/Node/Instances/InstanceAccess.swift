@@ -66,7 +66,11 @@ enum InstanceRequester: Sendable {
         case (_, _, .report):
             throw .refusal(.notFound, id, "it has no such TTL check, or only its program can report")
         case (_, .clients, .change), (_, .program, .change):
-            throw .refusal(.invalidArgument, id, "a program has announced it; drain it, stop that program, or choose another --id")
+            throw .refusal(
+                .invalidArgument,
+                id,
+                "a program has announced it; drain it or stop that program, or add yours with another --id"
+            )
         case (_, _, .change):
             throw .refusal(.forbidden, id, "it belongs to the node's operator; use another id, or a read-write token")
         }

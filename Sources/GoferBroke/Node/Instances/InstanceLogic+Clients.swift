@@ -101,13 +101,12 @@ extension InstanceLogic {
         self.forgetHolds(of: id)
     }
 
-    /// For an instance that has left the catalog.
+    /// For an instance that has left the catalog. Its drains stay, because its application may only be restarting.
     mutating func forgetHolds(of id: InstanceID) {
         guard let entry = self.held.removeValue(forKey: id) else { return }
         for link in entry.links { self.unlink(id, from: link) }
         self.cancelTimer(of: id)
         self.observe(id)
-        self.forgetDrains(of: id, service: entry.service, keeping: .ofAdministrators)
     }
 
     private mutating func unlink(_ id: InstanceID, from link: UInt64) {

@@ -76,6 +76,7 @@ extension InstanceLogic {
 
     /// The tag `service.NAME` also stands for a registered instance with the id NAME. Setting it moves that, and deleting it removes it.
     mutating func changeTags(set: [String: String], delete: Set<String>) throws(GoferBrokeError) {
+        for tag in set { try self.requireKept(tag) }
         let setTags = set.compactMap { tag in ServiceInstance(tag: tag).map { (key: tag.key, instance: $0) } }
         let present = self.catalog.tags.filter { delete.contains($0.key) }
         let deletedTags = present.compactMap { tag in ServiceInstance(tag: tag).map { (key: tag.key, instance: $0) } }
@@ -84,10 +85,15 @@ extension InstanceLogic {
         for (key, instance) in setTags where self.catalog.instance(instance.key)?.port != instance.port {
             guard var registration = try self.registration(behind: instance) else { continue }
             registration.port = instance.port
-            moved[key] = OwnedRegistration(registration, owner: .command)
+            let owner = self.stored.instances[instance.key]?.owner ?? .command
+            moved[key] = OwnedRegistration(registration, owner: owner)
         }
         for (key, instance) in deletedTags {
-            if try self.registration(behind: instance) != nil { removed[key] = instance }
+            guard try self.registration(behind: instance) != nil else { continue }
+            guard self.stored.instances[instance.key]?.registration.isSimple != false else {
+                throw .refusal(.invalidArgument, instance.key, "a tag could not restore its checks or options; use gofer services remove")
+            }
+            removed[key] = instance
         }
         for entry in moved.values { try self.validate(entry, from: .administrator) }
         try self.requireRoom(for: moved.values.map(\.id), code: .tooManyKeys)
@@ -96,6 +102,15 @@ extension InstanceLogic {
         for entry in moved.values { try self.registerIfChanged(entry) }
         for instance in removed.values { try self.remove(instance, keeping: .ofAdministrators) }
         for tag in setTags + deletedTags { self.observe(tag.instance.key) }
+    }
+
+    /// The catalog would overwrite a malformed tag of a service that it describes itself.
+    private func requireKept(_ tag: (key: String, value: String)) throws(GoferBrokeError) {
+        guard ServiceInstance(tag: tag) == nil else { return }
+        let own = self.catalog.tags.filter { !self.catalog.isHostTag($0.key) }.compactMap(ServiceInstance.init(tag:))
+        guard own.contains(where: { ["service." + $0.service, "offline." + $0.service].contains(tag.key.lowercased()) }) else { return }
+        let forms = "service.NAME=PORT or offline.NAME=PORT STATE"
+        throw .refusal(.invalidArgument, nil, "no tag was changed: \(tag.key.clientQuoted) is the tag of a service; write \(forms)")
     }
 
     private func registration(behind tag: ServiceInstance) throws(GoferBrokeError) -> ServiceRegistration? {

@@ -5,6 +5,7 @@ internal import GoferBrokeConfiguration
 
 extension InstanceLogic {
     mutating func start(_ configured: ConfiguredServices, stored: StoredInstances, inherited: InheritedInstances?) throws(GoferBrokeError) {
+        let early = self.listed
         // The rules come first, so that no drained instance is offered for a moment.
         for rule in stored.rules.values.sorted(by: { $0.target < $1.target }) {
             try self.catalog.apply(.drain(rule.inCatalog))
@@ -23,8 +24,11 @@ extension InstanceLogic {
         for rule in stored.rules.values where !rule.awaitsInstance && (inherited == nil || former.contains(rule.target.name)) {
             self.forgetIfUnused(rule.target, keeping: .nothing)
         }
-        // The log shows changes, and the first state is none.
-        self.effects.events.removeAll { if case .changed = $0 { true } else { false } }
+        // The log shows changes, and the first state is none. Clients may have caused a line already.
+        self.effects.events.removeAll { event in
+            guard case .changed(let instance, _) = event else { return false }
+            return early[instance.key] == nil
+        }
     }
 
     private mutating func restore(_ tag: (key: String, value: String)) {

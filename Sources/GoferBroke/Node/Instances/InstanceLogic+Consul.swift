@@ -34,13 +34,13 @@ extension ServiceInstance {
 
 extension ClientToken {
     fileprivate var requester: InstanceRequester { InstanceRequester(consul: self.access) }
-    fileprivate var owner: InstanceOwner { .consul(scopedToken: self.requester == .scopedToken ? self.fingerprint : nil) }
+    fileprivate var scopedFingerprint: String? { self.requester == .scopedToken ? self.fingerprint : nil }
 }
 
 extension InstanceLogic {
     /// Removing what does not exist is no error, so that a client can repeat the call.
     mutating func serve(_ request: InstanceRequest.Consul, token: ClientToken) throws(GoferBrokeError) {
-        guard token.access.mayWrite else { throw Self.forbidden("change services", token) }
+        guard token.access.mayWrite else { throw Self.forbidden("change services") }
         try self.requireRunning()
         switch request {
         case .register(let registration, let checks, let replacesChecks):
@@ -77,7 +77,8 @@ extension InstanceLogic {
         try self.requireUndrained(id, service: given.service, access: token.access)
         var registration = given
         if !replacesChecks { registration.checks = self.registered[id]?.givenWithCheckIDs.checks ?? [] }
-        try self.add(checks, to: registration, token: token)
+        let owner: InstanceOwner = self.owner(of: id) == .command ? .command : .consul(scopedToken: token.scopedFingerprint)
+        try self.add(checks, to: OwnedRegistration(registration, owner: owner), token: token)
         guard let old else { return }
         self.forgetDrains(of: id, service: old.service, keeping: KeptDrains(consul: token.requester))
         // In Consul, maintenance is one of the checks.
@@ -86,8 +87,9 @@ extension InstanceLogic {
     }
 
     /// As in Consul, a check whose id exists keeps its state, also if it moves to another port or instance.
-    private mutating func add(_ checks: [ConsulCheck], to given: ServiceRegistration, token: ClientToken) throws(GoferBrokeError) {
-        var new = OwnedRegistration(given, owner: token.owner)
+    private mutating func add(_ checks: [ConsulCheck], to base: OwnedRegistration, token: ClientToken) throws(GoferBrokeError) {
+        let given = base.registration
+        var new = base
         var losers: [InstanceID: OwnedRegistration] = [:]
         var first = CheckResults(service: given.service, address: given.address, port: given.port)
         for state in self.catalog.instance(new.id)?.checks ?? [] where given.checks.contains(where: { $0.id == state.id }) {
@@ -100,16 +102,16 @@ extension InstanceLogic {
                 let whole = OwnedRegistration(entry.givenWithCheckIDs, owner: entry.given.owner)
                 losers[other, default: whole].registration.checks.removeAll { $0.id == added.check.id }
             }
+            var check = added.check
+            check.scopedToken = token.scopedFingerprint
             if let index = new.registration.checks.firstIndex(where: { $0.id == added.check.id }) {
-                new.registration.checks[index] = added.check
+                new.registration.checks[index] = check
             } else {
-                new.registration.checks.append(added.check)
+                new.registration.checks.append(check)
             }
         }
         for entry in [new] + losers.values { try self.validate(entry, from: token.requester) }
         try self.requireRoom(for: [new.id], code: .invalidArgument)
-        // An operator's instance does not lose its protection by getting a check.
-        if self.registered[new.id]?.given.owner == .command { new.owner = .command }
         try self.register(new, first: first)
         for entry in losers.values { try self.registerIfChanged(entry) }
     }
@@ -131,14 +133,24 @@ extension InstanceLogic {
 
     /// A rotation of a token changes nothing, because another scoped token then covers the service.
     mutating func removeRevoked(keeping tokens: [ClientToken]) {
-        // Without any token, the node may still be waiting for its credentials.
-        guard self.phase == .running, !tokens.isEmpty else { return }
-        for (id, entry) in self.registered {
-            guard case .consul(let fingerprint?) = entry.given.owner, let instance = self.listed[id] else { continue }
+        guard self.phase == .running else { return }
+        func isRevoked(_ fingerprint: String?, for service: String) -> Bool {
+            guard let fingerprint else { return false }
             let successors = tokens.lazy.filter { $0.fingerprint == fingerprint || $0.requester == .scopedToken }
-            guard !successors.contains(where: { $0.access.mayChange(service: instance.service) }) else { continue }
+            return !successors.contains { $0.access.mayChange(service: service) }
+        }
+        for (id, entry) in self.registered {
+            guard case .consul(let token) = entry.given.owner, let instance = self.listed[id] else { continue }
+            var rest = OwnedRegistration(entry.givenWithCheckIDs, owner: entry.given.owner)
+            rest.registration.checks.removeAll { isRevoked($0.scopedToken, for: instance.service) }
             self.attempt(on: id) { logic throws(GoferBrokeError) in
-                try logic.remove(instance, keeping: .ofAdministrators)
+                if isRevoked(token, for: instance.service) {
+                    try logic.remove(instance, keeping: .ofAdministrators)
+                } else if rest.registration != entry.givenWithCheckIDs {
+                    try logic.registerIfChanged(rest)
+                } else {
+                    return
+                }
                 logic.effects.events.append(.tokenRevoked(id))
             }
         }
@@ -151,7 +163,7 @@ extension InstanceLogic {
             guard try self.find(id, token: token) != nil else { throw Self.unknown("instance", id.text) }
             return DrainRule.Target(.instance, id.text)
         }
-        guard token.requester == .administrator else { throw Self.forbidden("change the maintenance of the whole node", token) }
+        guard token.requester == .administrator else { throw Self.forbidden("change the maintenance of the whole node") }
         return DrainRule.Target(.node)
     }
 
@@ -179,7 +191,7 @@ extension InstanceLogic {
         let service = DrainRule.Target(.service, instance.service)
         let rules = [target, service].compactMap { self.stored.rules[$0] }.filter { $0.kind != .exception }
         guard rules.allSatisfy({ token.requester.mayEnd($0.kind) }) else {
-            throw Self.forbidden("end a drain by gofer services, or an operator's maintenance", token)
+            throw Self.forbidden("end a drain by gofer services, or an operator's maintenance")
         }
         if rules.last?.target == service {
             // The others get rules of their own, because an exception for this one would also override the node's maintenance.
@@ -208,17 +220,19 @@ extension InstanceLogic {
     }
 
     /// The registration to which this client may add a check.
-    package func registrationForCheck(_ id: InstanceID, token: ClientToken) throws(GoferBrokeError) -> ServiceRegistration {
+    package func registrationForCheck(_ id: InstanceID, token: ClientToken) throws(GoferBrokeError) -> OwnedRegistration {
         guard try self.find(id, token: token) != nil else { throw Self.unknown("instance", id.text) }
         guard let entry = self.registered[id] else {
             throw .refusal(.invalidArgument, id, "it comes from a tag or a running program, so it cannot get a check")
         }
         try token.requester.require(.change, over: self.owner(of: id), id: id)
-        return entry.givenWithCheckIDs
+        // With a check of its own, a configured instance must be stored.
+        let owner = entry.given.owner == .configuration ? .consul(scopedToken: nil) : entry.given.owner
+        return OwnedRegistration(entry.givenWithCheckIDs, owner: owner)
     }
 
-    private static func forbidden(_ action: String, _ token: ClientToken) -> GoferBrokeError {
-        .refusal(.forbidden, nil, token.access.refusal(to: action).message)
+    private static func forbidden(_ action: String) -> GoferBrokeError {
+        .refusal(.forbidden, nil, "this token cannot \(action); use a read-write token")
     }
 
     private static func unknown(_ kind: String, _ id: String) -> GoferBrokeError {

@@ -114,10 +114,10 @@ extension InstanceLogic {
         return former != service
     }
 
-    /// Taking such an id ends its rule, which only an operator may do.
+    /// Taking such an id ends its rule, so it needs the right to do that.
     func requireUndrained(_ id: InstanceID, service: String, access: ClientAccess) throws(GoferBrokeError) {
         guard access != .readWrite, let rule = self.stored.rules[DrainRule.Target(.instance, id.text)] else { return }
-        guard let former = rule.service, former != service else { return }
+        guard let former = rule.service, former != service, !InstanceRequester.client.mayEnd(rule.kind) else { return }
         throw .refusal(.forbidden, id, "an instance of another service is drained under this id; choose another id")
     }
 

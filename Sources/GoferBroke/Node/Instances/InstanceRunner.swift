@@ -112,7 +112,7 @@ package final class InstanceRunner: Sendable {
         case .failedTooLong(let id):
             self.logger.notice("service failed for its DeregisterCriticalServiceAfter", metadata: ["id": "\(id.text)"])
         case .tokenRevoked(let id):
-            self.logger.warning("removed an instance because its token was revoked", metadata: ["id": "\(id.text)"])
+            self.logger.warning("removed an instance or check that a revoked token had registered", metadata: ["id": "\(id.text)"])
         case .notPublished(let id, let error):
             self.handle.report(
                 Problem.Code(rawValue: "service_unpublished"),
