@@ -1,27 +1,43 @@
 # SPDX-License-Identifier: Apache-2.0
 """Looks the node's certificates up in revocation lists.
 
-The check of the ssl module would refuse a CA without a list and an outdated list, which nodes accept. That module cannot verify
-a signature alone, so the file is trusted as the CA file is, and a list belongs to the CA whose name and key id it has.
+The check of the ssl module would refuse a CA without a list and an outdated list, which nodes accept. The rules here are
+those of csrc/tls/revocation.c, and Tests/revocation has the cases that all clients must agree on.
 """
 
 import ssl
 from typing import Any, NamedTuple
 
 from .._types import Path
+from . import _signatures
 from ._credentials import CERTIFICATE, CredentialFile
-from ._errors import failure
+from ._errors import failure, log
 
 _INTEGER, _SEQUENCE, _KEY_ID, _TAGGED_0, _TAGGED_3 = 0x02, 0x30, 0x80, 0xA0, 0xA3
 _AUTHORITY_KEY, _REASON, _REMOVE_FROM_LIST = b"\x55\x1d\x23", b"\x55\x1d\x15", b"\x0a\x01\x08"
+_SUBJECT_KEY = b"\x55\x1d\x0e"
 
 
-class _Issued(NamedTuple):
-    """A certificate, or the entries of a list."""
+class _Certificate(NamedTuple):
+    der: bytes
+    serial: bytes
+    issuer: list[bytes]
+    subject: list[bytes]
+    key_id: bytes | None
 
+
+class _List(NamedTuple):
+    der: bytes
     issuer: list[bytes]
     key_id: bytes | None
     serials: set[bytes]
+
+    def is_from(self, ca: _Certificate) -> bool:
+        if self.issuer != ca.subject:
+            return False
+        if _signatures.can_verify():
+            return _signatures.is_signed_by(self.der, ca.der)
+        return None in (self.key_id, ca.key_id) or self.key_id == ca.key_id
 
 
 def _elements(der: bytes) -> list[tuple[int, bytes]]:
@@ -60,16 +76,18 @@ def _signed_fields(der: bytes, version_tag: int) -> list[tuple[int, bytes]]:
     return fields[1:] if fields[0][0] == version_tag else fields
 
 
-def _certificate(der: bytes) -> _Issued:
-    (_, serial), _, (_, issuer), *rest = _signed_fields(der, _TAGGED_0)
-    return _Issued(_name(issuer), _key_id(dict(rest).get(_TAGGED_3)), {serial})
+def _certificate(der: bytes) -> _Certificate:
+    (_, serial), _, (_, issuer), _, (_, subject), *rest = _signed_fields(der, _TAGGED_0)
+    extensions = dict(rest).get(_TAGGED_3)
+    key_id = extensions and _extension(_contents(extensions)[0], _SUBJECT_KEY)
+    return _Certificate(der, serial, _name(issuer), _name(subject), _contents(key_id)[0] if key_id else None)
 
 
-def _list(der: bytes) -> _Issued:
+def _list(der: bytes) -> _List:
     _, (_, issuer), *rest = _signed_fields(der, _INTEGER)
     entries = map(_contents, _contents(dict(rest).get(_SEQUENCE, b"")))
     serials = {serial for serial, _, *extensions in entries if _extension(b"".join(extensions), _REASON) != _REMOVE_FROM_LIST}
-    return _Issued(_name(issuer), _key_id(dict(rest).get(_TAGGED_0)), serials)
+    return _List(der, _name(issuer), _key_id(dict(rest).get(_TAGGED_0)), serials)
 
 
 class Revocations:
@@ -78,25 +96,37 @@ class Revocations:
         lists, cas = self._file.blocks("CRL"), CredentialFile("CA", ca_path).blocks(CERTIFICATE)
         try:
             self._lists = [_list(block.der) for block in lists]
-            self._trusted_names = [_name(_signed_fields(block.der, _TAGGED_0)[4][1]) for block in cas]
+            self._cas = [_certificate(block.der) for block in cas]
         except (ValueError, IndexError) as error:
             raise self._file.refusal("a CRL is damaged; copy or export it again as PEM") from error
+        if not _signatures.can_verify():
+            log.warning("this Python cannot verify the signatures of CRLs; protect the file as you do the CA file path=%r", str(path))
 
     def check(self, connection: Any) -> None:
         try:
             chain = [_certificate(der) for der in _verified_chain(connection)]
         except (ValueError, IndexError) as error:
             raise failure("GB_ETLS", "the node's certificate is not valid DER") from error
-        # A wrong file would silently revoke nothing. With intermediate CAs, a list may be that of an unknown sibling.
-        if len(chain) <= 2 and not any(each.issuer in self._trusted_names for each in self._lists):
-            raise self._file.refusal("none of its CRLs is from a trusted CA; use the current CA's CRL")
-        for certificate in chain:
-            named = [each for each in self._lists if each.issuer == certificate.issuer]
-            own = [each for each in named if None in (each.key_id, certificate.key_id) or each.key_id == certificate.key_id]
-            if named and not own and self._trusted_names.count(certificate.issuer) == 1:
-                raise self._file.refusal("its CRL is from another CA of the same name; use the current CA's CRL")
-            if any(certificate.serials <= each.serials for each in own):
+        self._check_origins(chain)
+        for certificate, issuer in zip(chain, [*chain[1:], None], strict=True):
+            naming = [each for each in self._lists if each.issuer == certificate.issuer and certificate.serial in each.serials]
+            # The issuer of the highest CA may be unknown, so its lists are believed.
+            if any(issuer is None or each.is_from(issuer) for each in naming):
                 raise failure("GB_ETLS", "the node's certificate, or that of its CA, is revoked")
+
+    def _check_origins(self, chain: list[_Certificate]) -> None:
+        """A wrong file would silently revoke nothing."""
+        signed = [each for each in self._lists if any(map(each.is_from, self._cas + chain[1:]))]
+        for each in self._lists:
+            namesakes = [ca for ca in self._cas if ca.subject == each.issuer]
+            if each in signed or not namesakes:
+                continue
+            is_forged = each.key_id is not None and any(ca.key_id == each.key_id for ca in namesakes)
+            if is_forged or all(other.issuer != each.issuer for other in signed):
+                raise self._file.refusal("a CRL is not signed by the trusted CA of that name; use the current CA's CRL")
+        # With intermediate CAs, a list may be that of an unknown sibling.
+        if len(chain) <= 2 and not signed:
+            raise self._file.refusal("none of its CRLs is from a trusted CA; use the current CA's CRL")
 
 
 def _verified_chain(connection: Any) -> list[bytes]:
