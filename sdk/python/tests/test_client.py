@@ -209,6 +209,6 @@ class Readme(ClientTest):
     def test_each_example_prints_what_its_comments_say(self):
         self.start("web-1")
         examples = re.findall(r"```python\n(.*?)```", (PACKAGE / "CLIENT.md").read_text(), re.DOTALL)
-        self.assertEqual(len(examples), 3)
+        self.assertEqual(len(examples), 4)
         for example in examples:
             self.assertEqual(self.run_program(example).splitlines(), re.findall(r"print\(.*\)  # (.*)", example))

@@ -24,6 +24,18 @@ class Following(NodeTest):
         a.delete_shared("g", "k")
         self.until(lambda: not group.snapshot())
 
+    def test_allow_stale_gives_what_an_unsynced_node_has(self):
+        a = self.node("a", settings={"MinimumMembers": 2})
+        a.set_shared("g", "k", 1)
+        flag, web = a.follow("g", "k", 0, allow_stale=True), a.follow_service("web", allow_stale=True)
+        self.assertEqual((flag.value, flag.is_current), (1, False))
+        self.assertRaises(gb.NotFoundError, web.pick)
+        a.announce("web", 80, tags=["v2"])
+        self.until(lambda: web.instances)
+        self.assertEqual((web.pick(tag="v2").id, web.is_current), ("web-80", False))
+        self.node("b", a)
+        self.until(lambda: flag.is_current and web.is_current)
+
     def test_changes_end_with_the_node(self):
         async def main():
             async with gb.AsyncNode("a", **options()) as node:

@@ -12,6 +12,7 @@ from driver import PARSERS, LogLines, error_word, released, say, spawn, to_word
 
 import goferbroke
 from goferbroke.client import AsyncClient, Client
+from goferbroke.testing import AsyncFakeClient, FakeClient
 
 
 def echo(request):
@@ -21,14 +22,24 @@ def echo(request):
     return request.payload
 
 
+def instance_of(service, port, health, tag):
+    return goferbroke.Instance(service, "peer", f"{service}-{port}", "127.0.0.1", int(port), health, tags=(tag,) if tag else ())
+
+
 class Application:
     client_class = Client
+    stand_in_class = FakeClient
 
     def __init__(self, given):
+        if given.get("StandIn") == "true":
+            self.client = self.stand_in_class()
+            return
         files = {f"{key.lower()}_file": given[key] for key in ("CA", "Cert", "Key", "CRL") if key in given}
         self.client = self.client_class(
             given["Node"],
             reconnect=True,
+            allow_stale=given.get("Stale") == "true",
+            token_file=given.get("TokenFile"),
             timeout=int(given["Timeout"]) / 1000,
             heartbeat_interval=int(given["Heartbeat"]) / 1000,
             settle_time=int(given["Settle"]) / 1000,
@@ -53,6 +64,8 @@ class Application:
         match words:
             case ["announce", service, port]:
                 self.announcement = finish(client.announce(service, int(port)))
+            case ["announce-as", service, port, id]:
+                self.announcement = finish(client.announce(service, int(port), id=id))
             case ["report", health, output]:
                 finish(self.announcement.report(health, output))
             case ["withdraw"]:
@@ -88,6 +101,9 @@ class Application:
                 return [[self.flag.age, self.group.age, self.service.age]]
             case ["pick"]:
                 return [[self.service.pick().host_port]]
+            case ["pick-with", tag, fallback]:
+                instance = self.service.pick(tag=tag, fallback=int(fallback) / 1000)
+                return [[instance.host_port, to_word(instance.is_fallback)]]
             case ["convert", kind, key, default]:
                 return [[to_word(self.group.get(key, PARSERS.get(kind, int)(default)))]]
             case ["spin", count]:
@@ -95,7 +111,21 @@ class Application:
                 os.write(1, b"* spinning\n")
                 os.write(1, b"* spun %d\n" % sum(self.flag.value for _ in range(int(count))))
                 return []
-        raise ValueError(f"unknown command {words}")
+        return self.control_stand_in(words)
+
+    def control_stand_in(self, words):
+        match words:
+            case ["stand-in-set", group, key, kind, value]:
+                self.client.node.set_shared(group, key, PARSERS.get(kind, int)(value))
+            case ["stand-in-delete", group, key]:
+                self.client.node.delete_shared(group, key)
+            case ["stand-in-instances", service, *instances]:
+                self.client.node.set_instances(service, [instance_of(service, *word.split(":")) for word in instances])
+            case ["stand-in-announced"]:
+                return [[each.id, each.port, each.health] for each in self.client.node.announced]
+            case _:
+                raise ValueError(f"unknown command {words}")
+        return []
 
     def answer(self, number, *words):
         try:
@@ -108,6 +138,7 @@ class Application:
 
 class AsyncApplication(Application):
     client_class = AsyncClient
+    stand_in_class = AsyncFakeClient
 
     def __init__(self, given):
         super().__init__(given)

@@ -153,21 +153,21 @@ class AsyncNode(BaseNode):
         await self.wait_joined(timeout)
         await self._run(Call(SYNC, time_until(deadline)))
 
-    async def follow(self, group: str, key: str, default: V, *, timeout: float = 10) -> FollowedValue[V]:
+    async def follow(self, group: str, key: str, default: V, *, timeout: float = 10, allow_stale: bool = False) -> FollowedValue[V]:
         """See Node.follow."""
-        with self._following(followed := FollowedValue(group, key, default)) as ready:
+        with self._following(followed := FollowedValue(group, key, default), allow_stale) as ready:
             await ready.wait_async(timeout)
         return followed
 
-    async def follow_group(self, group: str, *, timeout: float = 10) -> FollowedGroup:
+    async def follow_group(self, group: str, *, timeout: float = 10, allow_stale: bool = False) -> FollowedGroup:
         """See Node.follow_group."""
-        with self._following(followed := FollowedGroup(group)) as ready:
+        with self._following(followed := FollowedGroup(group), allow_stale) as ready:
             await ready.wait_async(timeout)
         return followed
 
-    async def follow_service(self, service: str, *, timeout: float = 10) -> FollowedService:
+    async def follow_service(self, service: str, *, timeout: float = 10, allow_stale: bool = False) -> FollowedService:
         """See Node.follow_service."""
-        with self._following(followed := FollowedService(service, self.pick)) as ready:
+        with self._following(followed := FollowedService(service, self.pick), allow_stale) as ready:
             await ready.wait_async(timeout)
         return followed
 

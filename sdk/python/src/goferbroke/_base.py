@@ -17,7 +17,7 @@ from ._errors import EAGAIN, ECLOSED, EREPLACED, ClosedError, Error, NotFoundErr
 from ._events import LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log, log_event, summary_of
 from ._feeding import Feed
 from ._following import Followed, FollowedShared
-from ._instances import Health, Instance, ServiceDefinition
+from ._instances import Health, Instance, ServiceDefinition, default_id, definition_of
 from ._monitoring import Problem, Severity, Statistics
 from ._native import Handle, shared_watch_bit, watch_bit
 from ._placement import ShardTable
@@ -211,13 +211,18 @@ class BaseNode:
 
     # Services
 
-    def announce(self, definition: ServiceDefinition) -> None:
+    def announce(self, definition: str | ServiceDefinition, port: int | None = None, **options: Any) -> None:
         """Adds an instance to this node, or atomically replaces the one with the same id. It lasts until withdraw() or the node's end.
 
         If the address and port stay the same, so do the states of its checks. Announcing never ends a drain.
         InvalidArgumentError names the field or its limit. Beyond 5,000 instances it raises LimitError.
+
+        The short form announce("web", 8000, ttl=5) is that of a client, and has a client's default id, SERVICE-PORT.
         """
-        self._handle.announce(*definition_fields(definition))
+        given = definition_of(definition, port, options)
+        if isinstance(definition, str) and given.id is None:
+            given = dataclasses.replace(given, id=default_id(given.service, given.address, given.port))
+        self._handle.announce(*definition_fields(given))
 
     def withdraw(self, id: str) -> None:
         """Removes an instance of this node. Raises NotFoundError."""
@@ -357,8 +362,9 @@ class BaseNode:
         return self._stream(Kind.USER, Buffer(buffer, wants))
 
     @contextlib.contextmanager
-    def _following(self, followed: Followed[Any]) -> Iterator[Outcome[None]]:
+    def _following(self, followed: Followed[Any], allow_stale: bool) -> Iterator[Outcome[None]]:
         """The block waits for the first complete state, and its timeout is only logged."""
+        followed._allows_stale = allow_stale
         feed = Feed(self._handle, followed)
         followed._unsubscribe, followed._check_blocking = feed.stop, self._check_blocking
         kind, bits = (Kind.SHARED, shared_watch_bit()) if isinstance(followed, FollowedShared) else (Kind.SERVICE, 0)

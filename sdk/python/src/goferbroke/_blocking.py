@@ -92,21 +92,24 @@ class Node(BaseNode):
         self.wait_joined(timeout)
         self._run(Call(SYNC, time_until(deadline)))
 
-    def follow(self, group: str, key: str, default: V, *, timeout: float = 10) -> FollowedValue[V]:
-        """Keeps a shared value in memory. It waits for a synced node; after `timeout` it returns with the default, and keeps trying."""
-        with self._following(followed := FollowedValue(group, key, default)) as ready:
+    def follow(self, group: str, key: str, default: V, *, timeout: float = 10, allow_stale: bool = False) -> FollowedValue[V]:
+        """Keeps a shared value in memory. It waits for a synced node; after `timeout` it returns with the default, and keeps trying.
+
+        With `allow_stale`, it returns at once with what the node has, and `age` is infinite until the node is synced.
+        """
+        with self._following(followed := FollowedValue(group, key, default), allow_stale) as ready:
             ready.wait(timeout)
         return followed
 
-    def follow_group(self, group: str, *, timeout: float = 10) -> FollowedGroup:
+    def follow_group(self, group: str, *, timeout: float = 10, allow_stale: bool = False) -> FollowedGroup:
         """As follow(), for all shared values of a group."""
-        with self._following(followed := FollowedGroup(group)) as ready:
+        with self._following(followed := FollowedGroup(group), allow_stale) as ready:
             ready.wait(timeout)
         return followed
 
-    def follow_service(self, service: str, *, timeout: float = 10) -> FollowedService:
+    def follow_service(self, service: str, *, timeout: float = 10, allow_stale: bool = False) -> FollowedService:
         """As follow(), for the instances of a service."""
-        with self._following(followed := FollowedService(service, self.pick)) as ready:
+        with self._following(followed := FollowedService(service, self.pick), allow_stale) as ready:
             ready.wait(timeout)
         return followed
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from ._catalog import instance_of
 from ._errors import ClosedError
-from ._following import Candidate, Followed, FollowedShared
+from ._following import Candidate, Contact, Followed, FollowedShared
 from ._native import Handle
 from ._shared import Place, RawShared, list_shared, name_bytes
 from ._types import Lagged
@@ -24,6 +24,7 @@ class Feed:
         self._handle, self._followed = handle, weakref.ref(followed)
         self._lock = threading.RLock()
         self._is_synced = False
+        self._polling_ended: Outcome[None] = Outcome("the node is not synced yet")
 
     def start(self, unsubscribe: Callable[[], None]) -> None:
         self._unsubscribe = unsubscribe
@@ -33,14 +34,24 @@ class Feed:
 
     def stop(self) -> None:
         self._unsubscribe()
+        self._polling_ended.succeed(None)
         self.ready.succeed(None)
 
     def _wait_synced(self) -> None:
         with contextlib.suppress(ClosedError):
-            while not self.ready.ends_within(_SYNC_CHECK_SECONDS) and self._followed() is not None:
-                self.put(Lagged(0))
+            while not self._polling_ended.ends_within(_SYNC_CHECK_SECONDS) and self._followed() is not None:
+                if self._is_node_synced():
+                    self.put(Lagged(0))
+                    return
+
+    def _is_node_synced(self) -> bool:
+        return list_shared(self._handle, b"system", False)[1]  # The listing of any group says it.
+
+    def _contact(self) -> Contact | None:
+        return Contact() if self._is_synced else None
 
     def fail(self, error: Exception) -> None:
+        self._polling_ended.succeed(None)
         self.ready.fail(error)
         if (followed := self._followed()) is not None:
             followed._end()
@@ -50,21 +61,21 @@ class Feed:
             return
         with self._lock:
             if not self._is_synced and isinstance(item, Lagged):
-                _, self._is_synced = list_shared(self._handle, b"system", False)  # The listing of any group says it.
-            if not self._is_synced:
+                self._is_synced = self._is_node_synced()
+            if not (self._is_synced or followed._wants_partial):
                 return
             if isinstance(followed, FollowedShared):
                 self._read_shared(followed, item)
             elif isinstance(item, Lagged) or item == followed._name:
                 found = self._handle.instances(followed._name, False)
-                followed._replace({index: Candidate(instance_of(fields)) for index, fields in enumerate(found)})
+                followed._replace({index: Candidate(instance_of(fields)) for index, fields in enumerate(found)}, self._contact())
             self.ready.succeed(None)
 
     def _read_shared(self, followed: FollowedShared[Any], item: Place | str | Lagged) -> None:
         group = name_bytes(followed._group)
         if not isinstance(item, tuple):
             entries = (shared.entry() for shared in list_shared(self._handle, group, True)[0])
-            followed._replace({entry.key: entry.value for entry in entries if followed._key in (None, entry.key)})
+            followed._replace({entry.key: entry.value for entry in entries if followed._key in (None, entry.key)}, self._contact())
         elif item[0] == group and followed._key in (None, key := item[1].decode(errors="surrogateescape")):
             found = self._handle.get_shared(*item)
             followed._put(key, None if isinstance(found, int) else RawShared._make(found).entry().value)

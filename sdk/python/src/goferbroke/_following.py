@@ -1,25 +1,30 @@
 # SPDX-License-Identifier: Apache-2.0
 """Copies in memory that a client or a node keeps current. Readers take no lock, so a fork cannot leave one held."""
 
+import dataclasses
+import enum
 import logging
 import math
 import os
 import random
 import time
 import weakref
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from typing import Any, Generic, NamedTuple, Self, TypeVar
 
 from ._codes import CODES
 from ._conversion import converter_for
-from ._errors import EAGAIN, ECLOSED, EINVAL, error_for
-from ._instances import Instance
+from ._errors import EAGAIN, ECLOSED, EINVAL, NotSyncedError, error_for
+from ._instances import Health, Instance
+from ._runtime import process_id
 from ._values import Value
 from ._waiting import Reader, Source
 
 T = TypeVar("T")
 V = TypeVar("V", bound=Value)
 log = logging.getLogger("goferbroke")
+_LOST_SECONDS_MAX = 3600
+_LOST_COUNT_MAX = 1024
 
 
 def checked_name(what: str, name: str) -> str:
@@ -43,13 +48,39 @@ class _Changes(Source[T]):
         return None if before == self._sent else self._sent
 
 
+class Contact:
+    """When a process last heard from its node. That vouches for its copies for `valid_for` seconds, and only in that process."""
+
+    def __init__(self, valid_for: float = math.inf) -> None:
+        self.heard_at = time.monotonic()
+        self._valid_for = valid_for
+        self._process = process_id()
+
+    @property
+    def is_recent(self) -> bool:
+        return self._process == process_id() and time.monotonic() - self.heard_at <= self._valid_for
+
+
+class Content(enum.Enum):
+    NOTHING = enum.auto()
+    PARTIAL = enum.auto()
+    """What a node had that was not synced."""
+    COMPLETE = enum.auto()
+    """The state of a synced node, now or earlier."""
+
+
 class Followed(Generic[T]):
     """It stays current until it is closed or no longer referenced. Without a node, it keeps its last state."""
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._items: dict[Any, Any] = {}
-        self._stale_since: float | None = -math.inf
+        self._content = Content.NOTHING
+        self._contact: Contact | None = None  # of the synced node that feeds the copy
+        self._stale_since = -math.inf
+        self._allows_stale = False
+        self._process = process_id()
+        self._resume_in_child: Callable[[], None] = lambda: None
         self._is_closed = False
         self._readers: set[weakref.ref[_Changes[T]]] = set()
         self._unsubscribe: Callable[[], None] = lambda: None
@@ -57,12 +88,27 @@ class Followed(Generic[T]):
 
     @property
     def age(self) -> float:
-        """0 while the copy is current, or else the seconds since it was. It is infinite before the first complete state."""
-        since = self._stale_since
-        return 0 if since is None else time.monotonic() - since
+        """0 while the copy is current, or else the seconds since it was known to be. It is infinite before the first complete state."""
+        self._notice_fork()
+        contact = self._contact
+        if contact is None:
+            return time.monotonic() - self._stale_since
+        return 0 if contact.is_recent else time.monotonic() - contact.heard_at
+
+    @property
+    def age_or_none(self) -> float | None:
+        """As `age`, with None in place of infinity, which JSON cannot hold."""
+        age = self.age
+        return None if age == math.inf else age
+
+    @property
+    def is_current(self) -> bool:
+        """Whether `age` is 0."""
+        return self.age == 0
 
     def changes(self) -> Reader[T]:
         """Streams the state now and after each change. Read it as a Stream. A slow reader skips to the newest state."""
+        self._notice_fork()
         source = _Changes(self._current)
         self._readers.add(weakref.ref(source, self._readers.discard))
         self._notify()
@@ -85,13 +131,24 @@ class Followed(Generic[T]):
     def _refresh(self) -> None:
         """Runs after the items have changed."""
 
+    def _notice_fork(self) -> None:
+        if self._process != process_id():
+            self._process = process_id()
+            self._resume_in_child()
+
     # For the one thread that feeds the copy.
 
-    def _replace(self, items: dict[Any, Any]) -> None:
+    @property
+    def _wants_partial(self) -> bool:
+        return self._allows_stale and self._content is not Content.COMPLETE
+
+    def _replace(self, items: dict[Any, Any], contact: Contact | None) -> None:
+        """`contact` is None if the node is not synced. Items that are None are left out."""
         if not self._is_closed:
-            self._items = items
+            self._items = {key: item for key, item in items.items() if item is not None}
             self._refresh()
-            self._stale_since = None
+            self._content = Content.PARTIAL if contact is None else Content.COMPLETE
+            self._contact = contact
             self._notify()
 
     def _put(self, key: object, item: object) -> None:
@@ -101,8 +158,9 @@ class Followed(Generic[T]):
             self._notify()
 
     def _interrupt(self) -> None:
-        if self._stale_since is None:
-            self._stale_since = time.monotonic()
+        if (contact := self._contact) is not None:
+            self._stale_since = time.monotonic() if contact.is_recent else contact.heard_at
+            self._contact = None
 
     def _end(self) -> None:
         self._is_closed = True
@@ -149,12 +207,24 @@ class FollowedShared(Followed[T]):
 class FollowedValue(FollowedShared[V]):
     """One shared value, from follow()."""
 
-    value: V
-    """It has the default's type, and is the default if the key is not set or cannot be converted."""
-
     def __init__(self, group: str, key: str, default: V) -> None:
         super().__init__(group, checked_name("key", key))
         self._default: V = default
+        self._refresh()
+
+    @property
+    def value(self) -> V:
+        """It has the default's type, and is the default if the key is not set or cannot be converted."""
+        self._notice_fork()
+        return self._value
+
+    # Applications' tests assign to `value`, or patch it with unittest.mock.
+    @value.setter
+    def value(self, value: V) -> None:
+        self._value: V = value
+
+    @value.deleter
+    def value(self) -> None:
         self._refresh()
 
     def __bool__(self) -> bool:
@@ -162,7 +232,7 @@ class FollowedValue(FollowedShared[V]):
         return bool(self.value)
 
     def _refresh(self) -> None:
-        self.value = self._converted(self._key or "", self._default)
+        self._value = self._converted(self._key or "", self._default)
 
     def _current(self) -> V:
         return self.value
@@ -176,10 +246,12 @@ class FollowedGroup(FollowedShared[dict[str, Value]]):
 
     def get(self, key: str, default: V) -> V:
         """The value in the default's type, or the default if the key is not set or cannot be converted."""
+        self._notice_fork()
         return self._converted(key, default)
 
     def snapshot(self) -> dict[str, Value]:
         """The values by key, in their stored types."""
+        self._notice_fork()
         return self._items.copy()
 
     def _current(self) -> dict[str, Value]:
@@ -189,40 +261,86 @@ class FollowedGroup(FollowedShared[dict[str, Value]]):
 class Candidate(NamedTuple):
     instance: Instance
     is_same_zone: bool = False
+    lost_at: float = -math.inf
+    """When it stopped being offered, if that happened only because its node was no longer heard."""
+    is_listed: bool = True
+    """False if it is kept only as a fallback."""
 
 
 def sorted_instances(candidates: Iterable[Candidate]) -> list[Instance]:
-    return sorted((each.instance for each in candidates), key=lambda instance: (instance.service, instance.member, instance.id))
+    listed = (each.instance for each in candidates if each.is_listed)
+    return sorted(listed, key=lambda instance: (instance.service, instance.member, instance.id))
 
 
-def pick_among(service: str, candidates: Iterable[Candidate]) -> Instance:
+def pick_among(service: str, candidates: Iterable[Candidate], tag: str | None, fallback: float) -> Instance:
     """The rule of docs/CLIENT.md, where `weight` is that of the present health."""
-    offered = [each for each in candidates if each.instance.health.is_offered]
-    nearest = [each.instance for each in offered if each.is_same_zone] or [each.instance for each in offered]
-    if not nearest:
-        raise error_for(CODES["GB_ENOTFOUND"], "the service has no healthy instance", about=f"pick an instance of {service!r}")
+    if not isinstance(tag, str | None):
+        raise TypeError(f"tag must be a str or None, not {type(tag).__name__}")
+    if isinstance(fallback, bool) or not fallback >= 0:
+        raise error_for(EINVAL, f"fallback must be a number of seconds from 0 up, not {fallback!r}")
+    tagged = [each for each in candidates if not tag or tag in each.instance.tags]
+    if offered := [each for each in tagged if each.instance.health.is_offered]:
+        return _choose(offered)
+    earliest = time.monotonic() - min(fallback, _LOST_SECONDS_MAX)
+    if lost := [each for each in tagged if each.lost_at > earliest]:
+        return dataclasses.replace(_choose(lost), is_fallback=True)
+    cause = "the service has no healthy instance" + (f" with the tag {tag!r}" if tag else "")
+    raise error_for(CODES["GB_ENOTFOUND"], cause, about=f"pick an instance of {service!r}")
+
+
+def _choose(candidates: list[Candidate]) -> Instance:
+    nearest = [each.instance for each in candidates if each.is_same_zone] or [each.instance for each in candidates]
     return random.choices(nearest, [max(instance.weight, 1) for instance in nearest])[0]
 
 
 class FollowedService(Followed[list[Instance]]):
     """The instances of a service, from follow_service()."""
 
-    def __init__(self, service: str, pick: Callable[[str], Instance] | None = None) -> None:
+    def __init__(self, service: str, pick: Callable[..., Instance] | None = None) -> None:
         super().__init__(checked_name("service", service).lower())
         self._pick = pick
 
     @property
     def instances(self) -> list[Instance]:
         """The instances in any state, by member and id."""
+        self._notice_fork()
         return sorted_instances(self._items.copy().values())
 
-    def pick(self) -> Instance:
-        """As Node.pick. Raises NotFoundError, or NotSyncedError before the first complete state."""
-        if self._pick is not None and not self._is_closed:
-            return self._pick(self._name)
-        if self._stale_since == -math.inf:
-            raise error_for(EAGAIN, "no synced node has answered yet", about=f"pick an instance of {self._name!r}")
-        return pick_among(self._name, self._items.copy().values())
+    def pick(self, *, tag: str | None = None, fallback: float = 0) -> Instance:
+        """As Node.pick. Raises NotFoundError. Without `allow_stale`, it raises NotSyncedError before the first complete state.
+
+        With `tag`, only instances with that tag count. If none is offered, `fallback` allows one that was offered until its node
+        was lost, for so many seconds (at most 3,600). Such a result has `is_fallback`.
+        """
+        self._notice_fork()
+        try:
+            if self._pick is not None and not self._is_closed:
+                return self._pick(self._name, tag=tag, fallback=fallback)
+            if self._content is Content.NOTHING:
+                raise error_for(EAGAIN, "no synced node has answered yet", about=f"pick an instance of {self._name!r}")
+        except NotSyncedError as error:
+            if self._allows_stale:
+                raise error_for(CODES["GB_ENOTFOUND"], error.message) from None
+            raise
+        return pick_among(self._name, self._items.copy().values(), tag, fallback)
+
+    def _fallbacks(self, gone: Container[tuple[str, str | None]]) -> dict[Any, Candidate]:
+        """What to keep of instances that a restarted node does not mention. `gone` has members and ids; None stands for all ids."""
+        kept = {}
+        for key, each in self._items.items():
+            instance = each.instance
+            if (instance.member, instance.id) in gone or (instance.member, None) in gone:
+                continue
+            lost_at = time.monotonic() if instance.health.is_offered else each.lost_at
+            kept[key] = Candidate(dataclasses.replace(instance, health=Health.DEAD), each.is_same_zone, lost_at, is_listed=False)
+        return kept
+
+    def _refresh(self) -> None:
+        earliest = time.monotonic() - _LOST_SECONDS_MAX
+        newest_first = sorted(((each.lost_at, key) for key, each in self._items.items() if not each.is_listed), reverse=True)
+        for index, (lost_at, key) in enumerate(newest_first):
+            if index >= _LOST_COUNT_MAX or lost_at < earliest:
+                del self._items[key]
 
     def _current(self) -> list[Instance]:
         return self.instances

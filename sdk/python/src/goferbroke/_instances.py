@@ -4,6 +4,7 @@
 import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
+from typing import Any
 
 
 class Health(enum.StrEnum):
@@ -70,6 +71,18 @@ class ServiceDefinition:
     """The application reports their results, and the worst one decides."""
 
 
+def definition_of(service: str | ServiceDefinition, port: int | None, options: Mapping[str, Any]) -> ServiceDefinition:
+    if isinstance(service, str) and port is not None:
+        return ServiceDefinition(service, port, **options)
+    if isinstance(service, ServiceDefinition) and port is None and not options:
+        return service
+    raise TypeError('give a service and its port, as in announce("web", 8000, ttl=5), or only a goferbroke.ServiceDefinition')
+
+
+def default_id(service: str, address: str | None, port: int) -> str:
+    return f"{service.lower()}-{address}-{port}" if address else f"{service.lower()}-{port}"
+
+
 @dataclass(frozen=True)
 class Instance:
     """A snapshot of one entry of the service catalog."""
@@ -89,6 +102,8 @@ class Instance:
     tags: tuple[str, ...] = ()
     metadata: Mapping[str, str] = field(default_factory=dict, hash=False)
     checks: tuple[Check, ...] = ()
+    is_fallback: bool = False
+    """Whether pick() found no offered instance, and chose this one because it was offered when its node was last heard."""
 
     @property
     def host_port(self) -> str:

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from typing import Generic, Self, TypeVar
 
 from ._errors import ECLOSED, EINVAL, ETIMEDOUT, ClosedError, Error, RejectedError, error_for
+from ._runtime import wakeup_queue
 from ._types import Lagged
 from ._values import check_seconds
 
@@ -62,9 +63,9 @@ class Source(Generic[T]):
             raise copy.copy(error)
         return result
 
-    def _time_left(self, deadline: float | None) -> float | None:
+    def _time_left(self, deadline: float | None) -> float:
         if deadline is None:
-            return None
+            return 86_400  # gevent refuses an endless wait that only another thread can end.
         left = deadline - time.monotonic()
         if not left > 0:
             raise error_for(ETIMEDOUT, self.timeout_message)
@@ -72,13 +73,7 @@ class Source(Generic[T]):
 
     def wait(self, timeout: float | None = None) -> T:
         deadline = _deadline(timeout)
-        # Unlike threading.Event, SimpleQueue is safe if a signal handler closes the node on the waiting thread.
-        wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
-
-        def wake() -> None:
-            if wakeups.empty():
-                wakeups.put(None)
-
+        wakeups, wake = wakeup_queue()
         try:
             self._wakers.add(wake)
             while (result := self._poll()) is None:

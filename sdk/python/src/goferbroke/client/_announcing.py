@@ -10,7 +10,7 @@ from .._errors import Error
 from .._instances import Health
 from . import _messages
 from ._errors import failure, log
-from ._session import HealthReport, Hold, Session
+from ._session import HealthReport, Hold, Link, Session
 from ._waiters import Waiter, run_blocking, sleep_until
 
 if TYPE_CHECKING:
@@ -44,11 +44,14 @@ class AsyncAnnouncement:
             raise
 
     async def _send(self) -> None:
+        client = self._client
+        outcome = self._session.update(self._hold)
+        if not client._reconnect:
+            await client._waiter.result(outcome, time.monotonic() + client._timeout)
+            return
         try:
-            await self._client._waiter.result(self._session.update(self._hold), time.monotonic() + self._client._timeout)
+            await client._wait_at_start(outcome)
         except TimeoutError:
-            if not self._client._reconnect:
-                raise
             log.warning("no node has answered yet; the instance is announced when one does id=%r", self.id)
 
     async def report(self, health: Health | str = Health.HEALTHY, output: str = "") -> None:
@@ -64,7 +67,7 @@ class AsyncAnnouncement:
         for hold in (self._hold, *session.holds):
             if hold.name == self.id:
                 hold.report = report
-        if is_inherited or not (session.is_away and self._client._reconnect):
+        if is_inherited or not (session.link is Link.AWAY and self._client._reconnect):
             await self._send()
 
     async def withdraw(self) -> None:

@@ -5,7 +5,7 @@ import functools
 import inspect
 import ssl
 from collections.abc import Awaitable, Callable, Coroutine
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from .._following import FollowedValue, V
 from .._instances import Health, ServiceDefinition
@@ -32,7 +32,7 @@ class AsyncClient(Operations):
 
     _waiter = ASYNCIO
 
-    async def __aenter__(self) -> "AsyncClient":
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -84,15 +84,16 @@ class Client:
         heartbeat_interval: float = 5,
         reconnect: bool = False,
         settle_time: float = 1,
+        allow_stale: bool = False,
     ) -> None:
-        self._operations = _BlockingOperations(
+        self._operations: Operations = _BlockingOperations(
             node, token=token, token_file=token_file, tls=tls, timeout=timeout, max_connections=max_connections,
-            heartbeat_interval=heartbeat_interval, reconnect=reconnect, settle_time=settle_time,
+            heartbeat_interval=heartbeat_interval, reconnect=reconnect, settle_time=settle_time, allow_stale=allow_stale,
         )
 
     __init__.__doc__ = Operations.__init__.__doc__
 
-    def __enter__(self) -> "Client":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -114,10 +115,11 @@ class Client:
         run_blocking(self._operations._serve(topic, run, concurrency))
 
     def announce(
-        self, service: str | ServiceDefinition, port: int | None = None, *, health: Health | str | None = None, output: str = ""
+        self, service: str | ServiceDefinition, port: int | None = None, *, health: Health | str | None = None, output: str = "",
+        **options: Any,
     ) -> Announcement:
         """See AsyncClient.announce."""
-        return Announcement(run_blocking(self._operations.announce(service, port, health=health, output=output)))
+        return Announcement(run_blocking(self._operations.announce(service, port, health=health, output=output, **options)))
 
     def follow(self, group: str, key: str, default: V, *, timeout: float | None = None) -> FollowedValue[V]:
         """See AsyncClient.follow."""

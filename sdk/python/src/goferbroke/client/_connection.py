@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """One connection to a node. One thread or task uses it at a time; only interrupt() is for the others."""
 
+import _socket
 import contextlib
 import errno
 import math
@@ -13,6 +14,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from .._errors import Error
+from .._following import Contact
+from .._runtime import unpatched
 from . import _wire
 from ._errors import DisconnectedError, disconnected, failure, no_node
 from ._tls import Credentials
@@ -27,13 +30,14 @@ _HEARTBEAT_ID = 1  # A PING of is_usable() follows a request, so it never has th
 _connections: "weakref.WeakSet[Connection]" = weakref.WeakSet()
 
 
-def _close_inherited() -> None:
+def close_inherited() -> None:
     """A child's copy would keep a call or a served topic open after the parent has ended."""
     for connection in list(_connections):
-        connection.close()
+        if connection.process != os.getpid():
+            connection.close()
 
 
-os.register_at_fork(after_in_child=_close_inherited)
+os.register_at_fork(after_in_child=close_inherited)
 
 
 class Connection:
@@ -54,7 +58,9 @@ class Connection:
         self.last_used = time.monotonic()
         self._decoder = _wire.Decoder()
         self._last_id = 0
-        self._socket = socket.socket(family, socket.SOCK_STREAM)
+        self.contact = Contact(valid_for=2 * heartbeat_interval)
+        # It never blocks, so it needs nothing of gevent, whose sockets belong to one thread.
+        self._socket: socket.socket = unpatched(socket, "socket")(family, socket.SOCK_STREAM)
         self._socket.setblocking(False)
         _connections.add(self)
 
@@ -66,7 +72,10 @@ class Connection:
         """Ends the connection and wakes its user. In a forked child it does nothing, because it would end the parent's too."""
         if self.process == os.getpid():
             with contextlib.suppress(OSError):
-                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # SSLSocket's own method would switch to plain text.
+                # SSLSocket's own method would switch to plain text. gevent's SSLSocket wraps the system's socket.
+                plain = getattr(self._socket, "_sock", self._socket)
+                if isinstance(plain, _socket.socket):
+                    _socket.socket.shutdown(plain, socket.SHUT_RDWR)
 
     def close(self) -> None:
         self.interrupt()
@@ -181,7 +190,7 @@ class Connection:
         if (frame := self._next_frame()) is not None:
             return frame
         # Waiting before every read lets other tasks run while a stream is busy.
-        if not (isinstance(self._socket, ssl.SSLSocket) and self._socket.pending()):
+        if not (hasattr(self._socket, "pending") and self._socket.pending()):
             self.is_waiting = True
             await waiter.ready([self._socket, *others], min(deadline, self.heartbeat_due))
             self.is_waiting = False
@@ -204,6 +213,7 @@ class Connection:
             raise disconnected(f"the connection to {self.name} ended: {error}") from error
         if not data:
             raise disconnected(f"the connection to {self.name} ended")
+        self.contact.heard_at = time.monotonic()
         self._decoder.feed(data)
         self._unanswered = 0  # A PONG may wait behind a large frame.
         return True

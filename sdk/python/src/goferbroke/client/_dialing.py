@@ -2,17 +2,18 @@
 """Finds a node as `gofer` does (docs/CLIENT.md, "Connecting"), and connects to it."""
 
 import contextlib
+import functools
 import itertools
 import os
 import socket
 import ssl
 import stat
-import threading
 import time
 from collections.abc import Sequence
 from typing import Any
 
 from .._errors import Error
+from .._runtime import start_native_thread, unpatched
 from .._types import TLS, Path
 from .._waiting import Outcome
 from ._connection import UNANSWERED_MAX, Connection
@@ -118,13 +119,13 @@ class Dialer:
 
     async def _resolve(self, waiter: Waiter, deadline: float) -> Sequence[Any]:
         with contextlib.suppress(OSError, ValueError):
-            return socket.getaddrinfo(self._host, self._port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+            return self._addresses(flags=socket.AI_NUMERICHOST)
         # getaddrinfo has no timeout and ignores Ctrl-C, so it gets a thread. Callers share it, so that threads cannot pile up.
         lookup = self._lookup
         if lookup is None or lookup[0] != os.getpid():
             lookup = self._lookup = os.getpid(), Outcome("")
             try:
-                threading.Thread(target=self._look_up, args=[lookup[1]], name="goferbroke lookup", daemon=True).start()
+                start_native_thread(functools.partial(self._look_up, lookup[1]))
             except RuntimeError:
                 self._look_up(lookup[1])
         try:
@@ -132,9 +133,12 @@ class Dialer:
         except TimeoutError:
             raise no_node(f"cannot resolve {self._host!r} in time") from None
 
+    def _addresses(self, **options: int) -> Sequence[Any]:
+        return list(unpatched(socket, "getaddrinfo")(self._host, self._port, type=socket.SOCK_STREAM, **options))
+
     def _look_up(self, outcome: Outcome[Sequence[Any]]) -> None:
         try:
-            addresses = socket.getaddrinfo(self._host, self._port, type=socket.SOCK_STREAM)
+            addresses = self._addresses()
         except (OSError, ValueError) as error:
             self._lookup = None
             outcome.fail(no_node(f"cannot resolve {self._host!r}: {error}"))

@@ -6,12 +6,13 @@ import contextlib
 import datetime
 import json
 import math
+import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal, TypeAlias, TypeVar
 
 from .._errors import ClosedError, Error, IncompleteError
 from .._following import Candidate, checked_name
-from .._instances import Check, Health, Instance, ServiceDefinition
+from .._instances import Check, Health, Instance, ServiceDefinition, definition_of
 from .._monitoring import Problem, Severity
 from .._types import Change, Entry, Lagged, Member, MemberChange, MemberEvent, Report, Request, SharedChange, SharedEntry, Status, UserEvent
 from .._values import Payload, Value, ValueType, decode, encode, pairs_of, payload_bytes, ttl_ms, uint16
@@ -239,13 +240,8 @@ def complete_receipt(answer: Json) -> Report:
 # Services and followed values
 
 
-def definition(service: str | ServiceDefinition, port: int | None) -> Json:
-    if isinstance(service, str) and port is not None:
-        given = ServiceDefinition(service, port)
-    elif isinstance(service, ServiceDefinition) and port is None:
-        given = service
-    else:
-        raise TypeError('give a service and its port, as in announce("web", 8000), or only a ServiceDefinition')
+def definition(service: str | ServiceDefinition, port: int | None = None, **options: Any) -> Json:
+    given = definition_of(service, port, options)
     if given.checks or given.warning_weight is not None:
         raise failure("GB_EINVAL", "a client's instance takes neither checks nor warning_weight; use report() and ttl")
     if isinstance(given.tags, str | dict):
@@ -276,16 +272,24 @@ def _check(fields: Json) -> Check:
 
 
 def keyed_instance(item: Json) -> tuple[object, Candidate | None]:
+    key, candidate = keyed_candidate(item)
+    return key, None if item["event"] == "deleted" else candidate
+
+
+def keyed_candidate(item: Json) -> tuple[object, Candidate | None]:
+    """Unlike keyed_instance, it keeps a deleted instance that can be a fallback."""
     key = item["service"], item["node"], item.get("id", item["service"])
-    if item["event"] == "deleted":
+    is_listed = item["event"] != "deleted"
+    if not is_listed and "lost_ms" not in item:
         return key, None
+    lost_at = time.monotonic() - item.get("lost_ms", math.inf) / 1000
     weight = item.get("weight", 1)
     instance = Instance(
         *key, item.get("address", ""), item["port"], Health(item["health"]), item.get("output", ""), item.get("zone", ""), weight, weight,
         tuple(item.get("tags", ())), item.get("metadata", {}), tuple(map(_check, item.get("checks", ()))),
     )
-    return key, Candidate(instance, item.get("same_zone", False))
+    return key, Candidate(instance, item.get("same_zone", False), lost_at, is_listed)
 
 
 def keyed_value(item: Json) -> tuple[str, Value | None]:
-    return _name_of(item["key"]), _value_of(item)[0] if item["event"] == "set" else None
+    return _name_of(item["key"]), None if item["event"] == "deleted" else _value_of(item)[0]

@@ -15,25 +15,29 @@ from .._errors import ClosedError, Error, NotFoundError, NotSyncedError
 from .._following import Candidate, Followed, FollowedGroup, FollowedService, FollowedValue, V, checked_name, pick_among, sorted_instances
 from .._instances import Health, Instance, ServiceDefinition
 from .._monitoring import Problem
+from .._runtime import after_fork
 from .._types import TLS, Change, Entry, Lagged, Member, MemberEvent, Path, Report, SharedChange, SharedEntry, Status, UserEvent
 from .._values import Payload, Value, ValueType, pairs_of, ticks, ttl_ms
+from .._waiting import Outcome
 from . import _messages, _wire
 from ._announcing import AsyncAnnouncement, withdraw_all
-from ._connection import Connection
+from ._connection import Connection, close_inherited
 from ._dialing import Dialer
 from ._errors import DisconnectedError, NoNodeError, failure, malformed, no_node
 from ._messages import Json, Wait, text, whole
 from ._pool import Pool, closed_error
 from ._resuming import Gap, ResumingStream, ServiceCopy, ValueGap
-from ._retrying import Backoff, may_repeat
+from ._retrying import Absence, Backoff, may_repeat
 from ._serving import Handler, Server
-from ._session import HealthReport, Hold, Session
+from ._session import HealthReport, Hold, NodeSession, Session
 from ._stream import Stream
 from ._waiters import BLOCKING, Waiter, sleep_until
 
 T = TypeVar("T")
 # The node ends a call at its timeout and says which members are missing. The client waits this much longer for that.
 _GRACE_SECONDS = 1
+# After the shared timeout of a start, a call still waits this long for one attempt, because the node may just have returned.
+_LAST_ATTEMPT_SECONDS = 0.05
 
 
 def _deadline(timeout: float) -> float:
@@ -58,12 +62,12 @@ _followers: "weakref.WeakSet[Operations]" = weakref.WeakSet()
 
 
 def _follow_in_child() -> None:
-    """A read from memory cannot notice a fork, so the child starts to follow at once."""
+    """The child starts to follow at once, so that its first read is current."""
     for client in list(_followers):
         client._process()
 
 
-os.register_at_fork(after_in_child=_follow_in_child)
+after_fork(_follow_in_child)
 
 
 class Operations:
@@ -81,6 +85,7 @@ class Operations:
         heartbeat_interval: float = 5,
         reconnect: bool = False,
         settle_time: float = 1,
+        allow_stale: bool = False,
     ) -> None:
         """Makes a client, which connects when it is first used.
 
@@ -92,6 +97,8 @@ class Operations:
 
         With `reconnect`, methods wait for an absent node within their timeout, and watches resume. After an instance is removed,
         withdraw() and close() wait `settle_time` seconds.
+
+        With `allow_stale`, followed copies and pick() use what a node has that is not synced yet, and do not wait for it.
         """
         _deadline(timeout)
         if not isinstance(max_connections, int) or max_connections < 1:
@@ -101,6 +108,7 @@ class Operations:
         if not 0 <= settle_time <= 3600:
             raise failure("GB_EINVAL", f"settle_time must be from 0 to 3600 seconds, not {settle_time!r}")
         self._reconnect, self._settle_time = reconnect, settle_time
+        self._allows_stale = allow_stale
         self._dialer = Dialer(node, token, token_file, tls, heartbeat_interval)
         self._dialer.keeps_node = reconnect
         self._timeout, self._max_connections = timeout, max_connections
@@ -111,9 +119,10 @@ class Operations:
         """Goes by the process id, because uWSGI forks without running Python's fork handlers."""
         own = os.getpid()
         if own not in self._processes:
-            self._processes.setdefault(own, _Process(Pool(self._dialer, self._waiter, self._max_connections)))
+            self._processes.setdefault(own, _Process(Pool(self._dialer, self._waiter, self._max_connections, Absence())))
             for other in self._processes.copy().keys() - {own}:
                 if (parent := self._processes.pop(other, None)) is not None and parent.session is not None:
+                    close_inherited()
                     for followed in parent.session.release():
                         self._session().follow(followed)
             if self._is_closed:
@@ -126,9 +135,26 @@ class Operations:
             if self._is_closed:
                 raise closed_error()
             if process.session is None:
-                process.session = Session(Pool(self._dialer, BLOCKING, 1), self._timeout, self._reconnect)
+                process.session = self._new_session()
                 _followers.add(self)
             return process.session
+
+    def _new_session(self) -> Session:
+        return NodeSession(Pool(self._dialer, BLOCKING, 1, self._process().pool.absence), self._timeout, self._reconnect)
+
+    def _start_deadline(self) -> float:
+        """For calls that go on in the background after their timeout. While no node answers, they share one timeout."""
+        return self._process().pool.absence.deadline(self._timeout)
+
+    async def _wait_at_start(self, outcome: Outcome[bool]) -> None:
+        own_deadline = _deadline(self._timeout)
+        shared_deadline = max(self._start_deadline(), time.monotonic() + _LAST_ATTEMPT_SECONDS)
+        try:
+            await self._waiter.result(outcome, min(own_deadline, shared_deadline))
+        except TimeoutError:
+            if self._process().pool.absence.is_ongoing:
+                raise
+            await self._waiter.result(outcome, own_deadline)
 
     def _wake_session(self) -> None:
         if (session := self._process().session) is not None:
@@ -237,7 +263,8 @@ class Operations:
 
         connection = None
         with contextlib.suppress(NoNodeError):
-            _, connection = await self._open(verb, fields, skips_first=skips_first)
+            deadline = _deadline(self._timeout)
+            connection = await self._retry(lambda: reopen(self._waiter, deadline), self._start_deadline())
         return ResumingStream(self._process().pool, connection, reopen, convert, gap)
 
     async def close(self, *, timeout: float = 5) -> None:
@@ -423,8 +450,14 @@ class Operations:
     async def _follow(self, followed: Followed[Any], timeout: float | None) -> None:
         deadline = _deadline(self._timeout if timeout is None else timeout)
         followed._unsubscribe = self._wake_session
+        followed._resume_in_child = self._wake_session
+        followed._allows_stale = self._allows_stale
         try:
-            await self._waiter.result(self._session().follow(followed), deadline)
+            outcome = self._session().follow(followed)
+            if timeout is None:
+                await self._wait_at_start(outcome)
+            else:
+                await self._waiter.result(outcome, deadline)
         except TimeoutError:
             followed._log_late()
         except BaseException:
@@ -434,16 +467,17 @@ class Operations:
     # Services
 
     async def announce(
-        self, service: str | ServiceDefinition, port: int | None = None, *, health: Health | str | None = None, output: str = ""
+        self, service: str | ServiceDefinition, port: int | None = None, *, health: Health | str | None = None, output: str = "",
+        **options: Any,
     ) -> AsyncAnnouncement:
         """Offers an instance while this process runs, also after the node has restarted. `health` is its first state.
 
         The default id is SERVICE-PORT, and processes with the same id share the instance. With `reconnect` and no node, it returns
-        after the client's timeout and keeps trying.
+        after the client's timeout and keeps trying. `options` are fields of ServiceDefinition, such as `tags` and `ttl`.
         """
         now = time.monotonic()
         report = None if health is None else HealthReport(_messages.health_state(health, output), now)
-        announcement = AsyncAnnouncement(self, Hold(_messages.definition(service, port), now, report))
+        announcement = AsyncAnnouncement(self, Hold(_messages.definition(service, port, **options), now, report))
         await announcement._start()
         return announcement
 
@@ -456,11 +490,14 @@ class Operations:
         """Lists instances in any state, by service, member and id. Without `reconnect`, some may be missing until the node is synced."""
         return sorted_instances(await self._candidates(service, synced=self._reconnect))
 
-    async def pick(self, service: str) -> Instance:
-        """As Node.pick, but it waits for the node to be synced before it raises NotFoundError. follow_service() is faster."""
-        with contextlib.suppress(NotFoundError):
-            return pick_among(service, await self._candidates(checked_name("service", service), synced=False))
-        return pick_among(service, await self._candidates(service, synced=True))
+    async def pick(self, service: str, *, tag: str | None = None, fallback: float = 0) -> Instance:
+        """As FollowedService.pick, which is faster. Without `allow_stale`, it waits for a synced node before it raises NotFoundError."""
+        try:
+            return pick_among(service, await self._candidates(checked_name("service", service), synced=False), tag, fallback)
+        except NotFoundError:
+            if self._allows_stale:
+                raise
+        return pick_among(service, await self._candidates(service, synced=True), tag, fallback)
 
     async def watch_service(self, service: str | None = None) -> Stream[list[Instance]]:
         """Streams the result of instances() once the node is synced, and again after each change."""
@@ -573,7 +610,7 @@ class Operations:
             raise failure("GB_EBUSY", f"topic {topic!r} has a handler already; call stop_serving first")
         server = Server(process.pool, self._waiter, topic, handler, concurrency, self._timeout)
         try:
-            await self._retry(server.start, _deadline(self._timeout))
+            await self._retry(server.start, self._start_deadline())
         except NoNodeError as absence:
             if not self._reconnect:
                 raise

@@ -11,9 +11,11 @@ import weakref
 from collections import deque
 
 from .._errors import Error
+from .._runtime import process_id
 from ._connection import Connection
 from ._dialing import Dialer
 from ._errors import failure, no_node
+from ._retrying import Absence
 from ._waiters import Turns, Waiter
 
 
@@ -22,8 +24,10 @@ def closed_error() -> Error:
 
 
 class Pool:
-    def __init__(self, dialer: Dialer, waiter: Waiter, size: int) -> None:
-        self.is_closed = False
+    def __init__(self, dialer: Dialer, waiter: Waiter, size: int, absence: Absence) -> None:
+        self.absence = absence
+        self._is_closed = False
+        self._process = process_id()
         self._dialer, self._waiter = dialer, waiter
         # Calls have their own limit, so that those that wait for other members cannot hold up reads and writes.
         message = f"all {size} connections were in use until the timeout, and nothing was sent; raise max_connections"
@@ -33,6 +37,11 @@ class Pool:
         # A node limits its clients, so a burst must not leave many connections behind. The oldest is dropped, which closes it.
         self._idle: deque[Connection] = deque(maxlen=(size + 1) // 2)
         self._all: set[weakref.ref[Connection]] = set()
+
+    @property
+    def is_closed(self) -> bool:
+        """It is closed in a forked child, where gevent keeps running the parent's greenlets."""
+        return self._is_closed or self._process != process_id()
 
     async def dial(self, deadline: float, waiter: Waiter | None = None) -> Connection:
         waiter = waiter or self._waiter
@@ -44,7 +53,8 @@ class Pool:
                     await waiter.result(ticket, deadline)
             except TimeoutError:
                 raise no_node("the node did not answer earlier handshakes in time") from None
-            connection = await self._dialer.dial(waiter, deadline)
+            with self.absence.attempt(deadline):
+                connection = await self._dialer.dial(waiter, deadline)
         self._all.add(weakref.ref(connection, self._all.discard))
         if self.is_closed:
             connection.close()
@@ -72,7 +82,7 @@ class Pool:
             self._idle.clear()
 
     def close(self) -> None:
-        self.is_closed = True
+        self._is_closed = True
         self._idle.clear()
         for reference in self._all.copy():
             if (connection := reference()) is not None:

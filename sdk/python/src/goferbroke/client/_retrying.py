@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """When to try again, and which requests may be repeated."""
 
+import contextlib
+import math
 import random
 import time
+from collections.abc import Iterator
 
 from .._errors import ClosedError, Error, NetworkError, NotSyncedError
 from ._errors import DisconnectedError, NoNodeError
@@ -33,3 +36,33 @@ class Backoff:
     def next_attempt(self, error: Error) -> float:
         delay, self._delay = self._delay, min(2 * self._delay, _LAST_SECONDS)
         return time.monotonic() + (delay if is_passing(error) else _REFUSED_SECONDS) * random.uniform(0.5, 1)
+
+
+class Absence:
+    """Since when a process has tried in vain to reach its node, so that the calls of its start can share one timeout."""
+
+    def __init__(self) -> None:
+        self._since = -math.inf
+        self._known_until = -math.inf  # Without further attempts, the node may have returned unnoticed.
+
+    @property
+    def is_ongoing(self) -> bool:
+        return time.monotonic() < self._known_until
+
+    def deadline(self, timeout: float) -> float:
+        return (self._since if self.is_ongoing else time.monotonic()) + timeout
+
+    @contextlib.contextmanager
+    def attempt(self, deadline: float) -> Iterator[None]:
+        """Surrounds an attempt to connect. A refusal ends the absence too."""
+        if not self.is_ongoing:
+            self._since = time.monotonic()
+        self._known_until = deadline + 2 * _LAST_SECONDS
+        known_until = -math.inf
+        try:
+            yield
+        except NoNodeError:
+            known_until = time.monotonic() + 2 * _LAST_SECONDS
+            raise
+        finally:
+            self._known_until = known_until

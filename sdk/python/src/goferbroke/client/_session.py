@@ -4,17 +4,21 @@
 Callers record what they want and wake the thread, which brings the node up to date. So a new connection needs no other steps.
 """
 
+import _socket
 import contextlib
+import enum
 import math
 import socket
 import time
 import weakref
 from collections import deque
-from collections.abc import Callable
-from typing import Any, Literal, NamedTuple
+from collections.abc import Callable, Iterable
+from typing import Any, Literal, NamedTuple, Protocol
 
 from .._errors import Error
-from .._following import Followed, FollowedShared, put_or_delete
+from .._following import Contact, Followed, FollowedService, FollowedShared
+from .._instances import default_id
+from .._runtime import start_native_thread, unpatched
 from .._waiting import Outcome
 from . import _messages, _wire
 from ._connection import UNANSWERED_MAX, Connection
@@ -22,7 +26,7 @@ from ._errors import disconnected, failure, log
 from ._messages import Json
 from ._pool import Pool, closed_error
 from ._retrying import Backoff, is_passing
-from ._waiters import BLOCKING
+from ._waiters import BLOCKING, run_blocking
 
 _FOLLOWED_MAX = 960  # The node ends a connection that has 1,024 unanswered requests.
 
@@ -62,17 +66,24 @@ class HealthReport(NamedTuple):
     made_at: float
 
 
+class _Holding(enum.Enum):
+    UNSENT = enum.auto()
+    """No node has the instance from this hold."""
+    UNCERTAIN = enum.auto()
+    """It was sent, but the present connection has no confirmation."""
+    HELD = enum.auto()
+
+
 class Hold(_Wish):
     """This process's hold on an instance."""
 
     def __init__(self, instance: Json, announced_at: float, report: HealthReport | None) -> None:
-        parts = instance["service"].lower(), instance.get("address"), instance["port"]
-        super().__init__(instance.get("id") or "-".join(str(part) for part in parts if part))
+        super().__init__(instance.get("id") or default_id(instance["service"], instance.get("address"), instance.get("port", 0)))
         self.instance = instance
         self.announced_at = announced_at
         self.report = report
         self.next_verb: Literal["announce", "report_health"] = "announce"
-        self.was_sent = self.is_held = False
+        self.state = _Holding.UNSENT
         self.withdraw_by: float | None = None
 
     def announce_again(self) -> None:
@@ -92,50 +103,117 @@ class Hold(_Wish):
         return fields | report.state
 
 
+def latest_holds(holds: Iterable[Hold]) -> dict[str, Hold]:
+    """The hold that defines each id. The node has one hold for each connection, so a process must choose among its own."""
+    return {hold.name: hold for hold in sorted(holds, key=lambda each: each.announced_at) if hold.withdraw_by is None}
+
+
+class _Watching(enum.Enum):
+    IDLE = enum.auto()
+    """It has no stream."""
+    FILLING = enum.auto()
+    """It collects a new copy until the node is synced. Readers see the old one."""
+    PREVIEWING = enum.auto()
+    """As FILLING, but readers have nothing better, and see each element at once."""
+    LIVE = enum.auto()
+
+
 class _Watch(_Wish):
     def __init__(self, followed: Followed[Any]) -> None:
         super().__init__(followed._name)
-        self.followed, self.stream_id = weakref.ref(followed), 0
-        self.fresh: dict[Any, Any] | None = None  # the copy that is being filled
+        self.followed = weakref.ref(followed)
+        self.stream_id = 0
+        self.state = _Watching.IDLE
+        self._fresh: dict[Any, Any] = {}  # the new copy, where None marks a deleted item of the old one
         self._convert: Callable[[Json], tuple[object, object]]
         if isinstance(followed, FollowedShared):
-            self.request = _messages.request("shared_watch", _messages.filters(followed._group, followed._key) | {"mark_synced": True})
+            fields = _messages.filters(followed._group, followed._key)
+            self.request = _messages.request("shared_watch", fields | {"mark_synced": True})
+            self.listing = "shared_list" if followed._key is None else "shared_get", fields
             self._convert = _messages.keyed_value
         else:
             self.request = _messages.request("services_watch", {"name": self.name})
-            self._convert = _messages.keyed_instance
+            self.listing = "services", {"name": self.name}
+            self._convert = _messages.keyed_candidate
 
-    def on_item(self, item: Json) -> None:
+    def begin(self) -> None:
+        self.due = math.inf
+        self.state = _Watching.FILLING
+
+    def on_item(self, item: Json, contact: Contact) -> None:
         if (followed := self.followed()) is None:
             return
         if item["event"] in ("set", "deleted"):
-            if self.fresh is None:
-                followed._put(*self._convert(item))
-            else:
-                put_or_delete(self.fresh, *self._convert(item))
-        elif item["event"] == "synced" and self.fresh is not None:
-            followed._replace(self.fresh)
-            self.fresh = None
+            self._on_change(followed, *self._convert(item))
+        elif item["event"] == "synced" and self.state is not _Watching.LIVE:
+            if isinstance(followed, FollowedService):
+                gone = {(each["node"], each.get("id")) for each in item.get("gone", ())}
+                self._fresh = followed._fallbacks(gone) | self._fresh
+            followed._replace(self._fresh, contact)
+            self._fresh = {}
+            self.state = _Watching.LIVE
+            self.succeed(len(self.waiting))
+
+    def _on_change(self, followed: Followed[Any], key: object, item: object) -> None:
+        if self.state is not _Watching.FILLING:
+            followed._put(key, item)
+        if self.state is _Watching.LIVE:
+            return
+        if item is None and key not in followed._items:
+            self._fresh.pop(key, None)
+        else:
+            self._fresh[key] = item
+
+    def preview(self, followed: Followed[Any], listed: list[Json]) -> None:
+        """Shows what an unsynced node has. That node may lack anything, so earlier items stay."""
+        if self.state is _Watching.FILLING:
+            items = dict(self._convert(item) for item in listed if item["event"] in ("set", "value"))
+            followed._replace(followed._items | items | self._fresh, None)
+            self.state = _Watching.PREVIEWING
             self.succeed(len(self.waiting))
 
     def interrupt(self) -> None:
-        self.stream_id, self.due = 0, 0
+        self.state = _Watching.IDLE
+        self.stream_id = 0
+        self.due = 0
+        self._fresh = {}
         if (followed := self.followed()) is not None:
             followed._interrupt()
 
 
-class Session:
+class Link(enum.Enum):
+    STARTING = enum.auto()
+    """The first attempt to connect has not ended."""
+    CONNECTED = enum.auto()
+    AWAY = enum.auto()
+
+
+class Session(Protocol):
+    """What a client needs of NodeSession, or of the stand-in in goferbroke.testing."""
+
+    link: Link
+    holds: list[Hold]
+
+    def follow(self, followed: Followed[Any]) -> Outcome[bool]: ...
+    def update(self, hold: Hold) -> Outcome[bool]: ...
+    def withdraw(self, hold: Hold, deadline: float) -> Outcome[bool]: ...
+    def wake(self) -> None: ...
+    def close(self) -> None: ...
+    def release(self) -> list[Followed[Any]]: ...
+
+
+class NodeSession:
     def __init__(self, pool: Pool, timeout: float, waits_for_node: bool) -> None:
         self._pool, self._timeout, self._waits_for_node = pool, timeout, waits_for_node
-        self.is_away = False
+        self.link = Link.STARTING
         self.holds: list[Hold] = []
         self._watches: list[_Watch] = []
         self._streams: dict[int, _Watch] = {}
         self._has_news = False
-        self._wakeups, self._waker = socket.socketpair()
+        self._wakeups, self._waker = (unpatched(socket, "socket")(fileno=end.detach()) for end in _socket.socketpair())
         self._wakeups.setblocking(False)
         self._waker.setblocking(False)
-        BLOCKING.spawn("goferbroke session", self._run, self._end)
+        start_native_thread(self._run_to_end)
 
     # For any thread
 
@@ -158,7 +236,7 @@ class Session:
     def withdraw(self, hold: Hold, deadline: float) -> Outcome[bool]:
         hold.withdraw_by = deadline
         outcome = self.update(hold)
-        if self.is_away and not hold.was_sent:
+        if self.link is Link.AWAY and hold.state is _Holding.UNSENT:
             outcome.succeed(False)
         return outcome
 
@@ -186,11 +264,14 @@ class Session:
 
     # The session's thread
 
-    def _end(self) -> None:
-        self.close()
-        self.release()
-        for wish in (*self.holds, *self._watches):
-            wish.fail(closed_error())
+    def _run_to_end(self) -> None:
+        try:
+            run_blocking(self._run())
+        finally:
+            self.close()
+            self.release()
+            for wish in (*self.holds, *self._watches):
+                wish.fail(closed_error())
 
     async def _run(self) -> None:
         backoff, logged = Backoff(), ""
@@ -198,11 +279,14 @@ class Session:
             connected_at = math.inf
             try:
                 with contextlib.closing(await self._pool.dial(time.monotonic() + self._timeout)) as connection:
-                    self.is_away, connected_at = False, time.monotonic()
+                    self.link = Link.CONNECTED
+                    connected_at = time.monotonic()
                     await self._serve(connection)
-            except Error as error:
+            except Exception as cause:
                 if self._pool.is_closed:
                     return
+                # No exception may end the thread: gevent can replace the ssl module in the middle of a handshake.
+                error = cause if isinstance(cause, Error) else disconnected(f"the session failed unexpectedly: {cause!r}")
                 if time.monotonic() - connected_at > 1:
                     backoff, logged = Backoff(), ""
                 if logged != (kind := "away" if is_passing(error) else error.name):
@@ -213,14 +297,15 @@ class Session:
                 self._take_wakeups()
 
     def _on_lost(self, error: Error) -> None:
-        self.is_away = True
+        self.link = Link.AWAY
         self._streams.clear()
         for watch in self._watches.copy():
             watch.interrupt()
             if not is_passing(error):
                 watch.fail(error)
         for hold in self.holds.copy():
-            hold.is_held = False
+            if hold.state is _Holding.HELD:
+                hold.state = _Holding.UNCERTAIN
             hold.announce_again()
             if not (is_passing(error) and self._waits_for_node):
                 hold.fail(error)
@@ -254,17 +339,17 @@ class Session:
         answer: Json | Error = {}
         if withdraw_by is None:
             answer = await self._report_or_announce(connection, hold)
-        elif hold.was_sent and not hold.is_held and time.monotonic() < withdraw_by:
+        elif hold.state is _Holding.UNCERTAIN and time.monotonic() < withdraw_by:
             # A restarted node may have taken the instance over, and only a holder can withdraw it.
             answer = await self._announce(connection, hold)
-        if withdraw_by is not None and hold.is_held:
+        if withdraw_by is not None and hold.state is _Holding.HELD:
             answer = await self._release(connection, hold)
         if isinstance(answer, Error):
             hold.postpone(answer)
         elif withdraw_by is None:
             hold.succeed(count)
         else:
-            hold.is_held = hold.was_sent = False
+            hold.state = _Holding.UNSENT
             self.holds.remove(hold)
             hold.succeed(len(hold.waiting), bool(answer.get("removed")))
 
@@ -278,7 +363,16 @@ class Session:
         return answer
 
     async def _announce(self, connection: Connection, hold: Hold) -> Json | Error:
-        hold.was_sent = True
+        latest = latest_holds(other for other in self.holds.copy() if other.name == hold.name).get(hold.name, hold)
+        if latest is not hold and not isinstance(await self._send_definition(connection, latest), Error):
+            hold.state = _Holding.HELD
+            hold.next_verb = "report_health"
+            return {}
+        return await self._send_definition(connection, hold)
+
+    async def _send_definition(self, connection: Connection, hold: Hold) -> Json | Error:
+        if hold.state is _Holding.UNSENT:
+            hold.state = _Holding.UNCERTAIN
         fields = hold.fields() | {"lease_ms": math.ceil(UNANSWERED_MAX * connection.heartbeat_interval * 1000)}
         answer = await self._ask(connection, "announce", fields)
         if isinstance(answer, Error) and answer.name == "GB_EINVAL":
@@ -286,13 +380,13 @@ class Session:
             answer = await self._ask(connection, "announce", fields | {"age_ms": None, "report_age_ms": None})
         if not isinstance(answer, Error):
             hold.name = answer.get("id", hold.name)
-            hold.is_held = True
+            hold.state = _Holding.HELD
             hold.next_verb = "report_health"
         return answer
 
     async def _release(self, connection: Connection, hold: Hold) -> Json | Error:
         # The node counts connections, so announcements of one id in this process share their hold.
-        twins = [other for other in self.holds.copy() if other is not hold and other.is_held and other.name == hold.name]
+        twins = [other for other in self.holds.copy() if other is not hold and other.state is _Holding.HELD and other.name == hold.name]
         if not twins:
             return await self._ask(connection, "withdraw", {"id": hold.name})
         if twins[-1].instance != hold.instance:
@@ -305,16 +399,35 @@ class Session:
             if self._streams.pop(watch.stream_id, None) is not None:
                 await connection.send(BLOCKING, _wire.CANCEL, b"{}", math.inf, watch.stream_id)
         elif watch.due <= time.monotonic():
-            watch.due, watch.fresh = math.inf, {}
+            watch.begin()
             watch.stream_id = await connection.send(BLOCKING, _wire.REQUEST, watch.request, math.inf)
             self._streams[watch.stream_id] = watch
             await self._receive(connection, 0)
+            if followed._wants_partial:
+                await self._preview(connection, watch, followed)
 
-    async def _ask(self, connection: Connection, verb: str, fields: Json) -> Json | Error:
+    async def _preview(self, connection: Connection, watch: _Watch, followed: Followed[Any]) -> None:
+        """The watch of an unsynced node does not say where its present state ends, but a listing does."""
+        if not isinstance(await self._ask(connection, "wait_synced", {"timeout_ms": 1}), Error):
+            return
+        listed: list[Json] = []
+        verb, fields = watch.listing
+        answer = await self._ask(connection, verb, fields, listed.append)
+        if isinstance(answer, Error):
+            if answer.name != "GB_EAGAIN":
+                return  # The node has refused, or is synced by now. The watch reports either.
+        elif verb == "shared_get":
+            listed.append(answer | {"event": "value"})
+        watch.preview(followed, listed)
+
+    async def _ask(
+        self, connection: Connection, verb: str, fields: Json, on_item: Callable[[Json], object] = _messages.whole
+    ) -> Json | Error:
         """Returns the node's refusal, and raises the connection's failure."""
         request_id = await connection.send(BLOCKING, _wire.REQUEST, _messages.request(verb, fields), math.inf)
         while (frame := await self._receive(connection, math.inf)) is None or frame[:2] != (_wire.RESPONSE, request_id):
-            pass
+            if frame is not None and frame[:2] == (_wire.ITEM, request_id):
+                _messages.parse(frame.payload, on_item)
         try:
             return _messages.parse(frame.payload, _messages.whole, verb)
         except Error as error:
@@ -324,7 +437,8 @@ class Session:
         if (frame := await connection.poll(BLOCKING, deadline, [self._wakeups])) is None:
             self._take_wakeups()
         elif frame.kind == _wire.ITEM and frame.id in self._streams:
-            _messages.parse(frame.payload, self._streams[frame.id].on_item)
+            receiver = self._streams[frame.id]
+            _messages.parse(frame.payload, lambda item: receiver.on_item(item, connection.contact))
         elif (watch := self._streams.pop(frame.id, None)) is not None:
             watch.interrupt()
             self._has_news = True

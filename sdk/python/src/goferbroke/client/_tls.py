@@ -36,6 +36,7 @@ class Credentials:
         paths += [tls.crl_file] if isinstance(tls, TLS) else []
         self._paths = [path for path in (token_file, *paths) if path is not None]
         self._stamps = [_stamp(path) for path in self._paths]
+        self._context_class = ssl.SSLContext
         self._revocations: Revocations | None = None
         self._loaded = self._load()
 
@@ -50,12 +51,14 @@ class Credentials:
 
     def current(self) -> tuple[bytes, ssl.SSLContext | None]:
         stamps = [_stamp(path) for path in self._paths]
-        if stamps != self._stamps:
+        context_class = ssl.SSLContext  # Once gevent has replaced it, earlier contexts no longer work.
+        if stamps != self._stamps or context_class is not self._context_class:
             try:
                 self._loaded = self._load()
             except Error as error:
                 log.warning("cannot reload the client's credentials; the previous ones stay in use cause=%r", str(error))
             self._stamps = stamps
+            self._context_class = context_class
         return self._loaded
 
     def check_node(self, connection: ssl.SSLSocket) -> None:

@@ -16,6 +16,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import Any, Protocol, TypeVar
 
+from .._runtime import for_this_thread
 from .._waiting import Outcome
 
 T = TypeVar("T")
@@ -39,7 +40,7 @@ class Waiter(Protocol):
 
 class _Blocking:
     async def ready(self, sockets: Sequence[socket.socket], deadline: float, *, to_write: bool = False) -> None:
-        poller = select.poll()
+        poller = for_this_thread(select, "poll")()
         for each in sockets:
             poller.register(each, select.POLLOUT if to_write else select.POLLIN)
         poller.poll(_time_left(deadline) * 1000)
