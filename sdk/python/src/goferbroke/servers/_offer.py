@@ -1,0 +1,166 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The life cycle that all servers share. It has a thread of its own, so that no server waits for the node."""
+
+import asyncio
+import dataclasses
+import enum
+import os
+import signal
+import threading
+import time
+from collections.abc import Callable, Coroutine
+from types import FrameType
+from typing import Any, TypeVar
+
+from .._errors import Error
+from .._instances import ServiceDefinition
+from .._runtime import start_native_thread
+from .._waiting import Outcome
+from ..client import AsyncAnnouncement, AsyncClient, Client, _messages
+from ..client._errors import failure, log
+from ..client._retrying import is_passing
+from ..client._waiters import BLOCKING, run_blocking, sleep_until
+from ._ports import Reach, probe
+
+T = TypeVar("T")
+STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+_STARTING_TICK_SECONDS = 0.1
+_TICK_SECONDS = 1.0
+_CLOSED_PORT_WARNING_SECONDS = 10
+
+
+def check_definition(definition: ServiceDefinition) -> None:
+    """Raises what announce() would, while the caller can still see it."""
+    _messages.definition(definition)
+    if definition.ttl is not None:
+        raise failure("GB_EINVAL", "a server's instance takes no ttl, because nothing reports its health; use Client.announce")
+
+
+class _Phase(enum.Enum):
+    WAITING = enum.auto()  # No caller knows of the instance, so the server may stop at once.
+    OFFERED = enum.auto()  # from just before the announcement until the end of the settle time
+    ENDED = enum.auto()
+
+
+class Offer:
+    """Offers an instance from the moment that its port accepts connections until stop()."""
+
+    def __init__(self, client: Client | AsyncClient | None, definition: ServiceDefinition, port: Callable[[], int | None]) -> None:
+        """`port` gives the server's present port, or None while the server cannot answer."""
+        self._owns_client = client is None
+        client = client or Client(reconnect=True)
+        self._client = client._operations if isinstance(client, Client) else client
+        self._definition = definition
+        self._port = port
+        self._phase = _Phase.WAITING
+        self._started_at = time.monotonic()
+        self._host = definition.address
+        self._logged: set[str] = set()
+        self._delayed_signal: int | None = None
+        self._stopping: Outcome[None] = Outcome("the server still runs")
+        self.ended: Outcome[None] = Outcome("the instance is still offered")
+
+    def start(self) -> None:
+        start_native_thread(self._run_to_end)
+
+    def stop(self) -> bool:
+        """Begins the withdrawal. Returns whether the server must keep answering until `ended`."""
+        # _announce takes these two steps in the other order, so at least one side sees the other without a lock.
+        self._stopping.succeed(None)
+        return self._phase is _Phase.OFFERED
+
+    def delay_stop_signals(self) -> None:
+        """The server's handlers get SIGTERM and SIGINT only after the withdrawal. A second Ctrl-C passes at once."""
+        if threading.current_thread() is not threading.main_thread():
+            return  # Such a server handles no signals.
+        for number in STOP_SIGNALS:
+            if callable(handler := signal.getsignal(number)):
+                self._delay(number, handler)
+
+    def _delay(self, number: int, handler: Callable[[int, FrameType | None], object]) -> None:
+        owner = os.getpid()
+
+        def on_signal(_: int, frame: FrameType | None) -> None:
+            is_impatient = number == signal.SIGINT and self._delayed_signal is not None
+            if os.getpid() == owner and not is_impatient and self.stop():
+                self._delayed_signal = number
+                if self._phase is _Phase.OFFERED:  # Otherwise _end may have missed it.
+                    return
+            self._delayed_signal = None
+            handler(number, frame)
+
+        signal.signal(number, on_signal)
+
+    # The offer's thread
+
+    def _run_to_end(self) -> None:
+        try:
+            self._run()
+        finally:
+            self._end()
+
+    def _end(self) -> None:
+        self._phase = _Phase.ENDED
+        if (number := self._delayed_signal) is not None:
+            os.kill(os.getpid(), number)
+        self.ended.succeed(None)
+
+    def _finish(self, call: Coroutine[Any, Any, T]) -> T:
+        return asyncio.run(call) if isinstance(self._client, AsyncClient) else run_blocking(call)
+
+    def _log_once(self, message: str, details: str) -> None:
+        if message not in self._logged:
+            self._logged.add(message)
+            log.error("%s service=%r %s", message, self._definition.service, details)
+
+    def _run(self) -> None:
+        pause = 0.0
+        while not self._stopping.ends_within(pause):
+            pause = _STARTING_TICK_SECONDS
+            try:
+                if (port := self._port()) is not None and self._is_listening(port):
+                    self._offer(port)
+            except Error as error:
+                self._phase = _Phase.WAITING
+                if self._client._is_closed:
+                    return
+                self._log_once(f"cannot announce the server; retrying error={error.name}", f"cause={error.message!r}")
+                pause = _TICK_SECONDS
+        if self._owns_client:
+            self._finish(self._client.close())
+
+    def _node_host(self) -> str | None:
+        try:
+            members = self._finish(self._client.members())
+        except Error as error:
+            if is_passing(error):
+                raise
+            return None  # A token may allow only the announcement.
+        return next((member.host for member in members if member.is_self and member.host), None)
+
+    def _is_listening(self, port: int) -> bool:
+        self._host = self._host or self._node_host()
+        reach = probe(self._host, port)
+        details = f"address={self._host} port={port}"
+        if reach is Reach.ONLY_LOOPBACK:
+            self._log_once("the server listens only on loopback, but its instance has another address; listen on 0.0.0.0", details)
+        elif reach is Reach.CLOSED and time.monotonic() - self._started_at > _CLOSED_PORT_WARNING_SECONDS:
+            self._log_once("the port accepts no connections, so the instance is not announced yet; check the port", details)
+        return reach is not Reach.CLOSED
+
+    def _announce(self, port: int) -> AsyncAnnouncement | None:
+        self._phase = _Phase.OFFERED
+        if self._stopping.ends_within(0):
+            return None
+        return self._finish(self._client.announce(dataclasses.replace(self._definition, port=port)))
+
+    def _offer(self, port: int) -> None:
+        """Returns when the server stops, or moves to another port."""
+        if (announcement := self._announce(port)) is None:
+            return
+        while self._port() == port and not self._stopping.ends_within(_TICK_SECONDS):
+            pass
+        # withdraw() waits only in the last worker. The others must wait too, because callers keep connections to them.
+        settled_at = time.monotonic() + self._client._settle_time
+        self._finish(announcement.withdraw())
+        run_blocking(sleep_until(BLOCKING, settled_at))

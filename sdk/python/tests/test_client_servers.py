@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: Apache-2.0
+"""goferbroke.servers without a web server. Tests/integration/test_servers.py has the real ones."""
+
+import asyncio
+import contextlib
+import socket
+import subprocess
+import sys
+import unittest
+from unittest import mock
+
+import goferbroke as gb
+from client_support import ClientTest
+from goferbroke.client import AsyncClient
+from goferbroke.servers import AnnounceMiddleware, _ports, gunicorn_hook
+from goferbroke.testing import AsyncFakeClient, FakeClient
+from support import PATIENCE
+
+
+async def without_lifespan(scope, receive, send):
+    raise ValueError("only HTTP")
+
+
+@contextlib.contextmanager
+def running(app):
+    """Plays the server's part of the lifespan."""
+    events, answers = asyncio.Queue(), asyncio.Queue()
+    with asyncio.Runner() as runner:
+        task = runner.get_loop().create_task(app({"type": "lifespan"}, events.get, answers.put))
+
+        def exchange(event):
+            events.put_nowait({"type": event})
+            assert runner.run(asyncio.wait_for(answers.get(), PATIENCE)) == {"type": f"{event}.complete"}
+
+        with mock.patch("signal.signal"):
+            exchange("lifespan.startup")
+        yield
+        exchange("lifespan.shutdown")
+        task.result()
+
+
+class WithoutNode(unittest.TestCase):
+    def test_a_stand_in_sees_the_announcement_without_a_port(self):
+        for fake in (FakeClient(), AsyncFakeClient()):
+            with running(AnnounceMiddleware(without_lifespan, "cart", 8000, client=fake)):
+                self.assertEqual([instance.port for instance in fake.node.announced], [8000])
+            self.assertEqual(fake.node.announced, [])
+
+    def test_mistakes_are_refused_at_once(self):
+        self.assertRaises(TypeError, AnnounceMiddleware, without_lifespan, "cart")
+        self.assertRaises(gb.InvalidArgumentError, AnnounceMiddleware, without_lifespan, "cart", 0)
+        self.assertRaisesRegex(gb.InvalidArgumentError, "ttl", gunicorn_hook, gb.ServiceDefinition("cart", 8000, ttl=5))
+
+
+class WithNode(ClientTest):
+    def bound_port(self):
+        self.listener = self.enterContext(socket.socket())
+        self.listener.bind(("127.0.0.1", 0))
+        return self.listener.getsockname()[1]
+
+    def test_the_instance_waits_for_its_port(self):
+        node = self.start()
+        lists = self.client(node.socket).watch_service("cart")
+        self.assertEqual(lists.get(PATIENCE), [])
+        client = AsyncClient(node.socket, settle_time=0)
+        self.addCleanup(lambda: asyncio.run(client.close()))
+        with running(AnnounceMiddleware(without_lifespan, "cart", self.bound_port(), client=client)):
+            self.assertRaises(gb.TimedOutError, lists.get, 0.2)
+            self.listener.listen()
+            self.assertEqual(len(lists.get(PATIENCE)), 1)
+        self.assertEqual(lists.get(PATIENCE), [])
+
+    def test_a_server_that_listens_only_on_loopback_is_reported(self):
+        client = self.client(self.start().socket, settle_time=0)
+        definition = gb.ServiceDefinition("cart", self.bound_port(), address="127.0.0.3")
+        self.listener.listen()
+        self.enterContext(mock.patch.object(_ports, "_is_loopback", lambda host: False))  # It stands for a public address.
+        with self.assertLogs("goferbroke", "ERROR") as logs, running(AnnounceMiddleware(without_lifespan, definition, client=client)):
+            self.until(lambda: logs.output)
+        self.assertRegex(logs.output[0], "only on loopback.*address=127.0.0.3")
+
+    def test_an_absent_node_delays_neither_the_start_nor_the_stop(self):
+        client = self.client(str(self.home / "absent.sock"), reconnect=True, timeout=3600)
+        with running(AnnounceMiddleware(without_lifespan, "cart", self.bound_port(), client=client)):
+            self.listener.listen()
+
+    def test_the_wrapper_has_the_status_of_its_server(self):
+        wrapper = [sys.executable, "-m", "goferbroke.servers", "--node", self.home / "absent.sock", "cart", str(self.bound_port())]
+        self.assertEqual(subprocess.call([*wrapper, "sh", "-c", "exit 7"], timeout=PATIENCE), 7)
