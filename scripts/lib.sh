@@ -148,17 +148,29 @@ need_packages() {
     with_progress apt-get "$log" install_packages "${missing[@]}" || die "apt-get install ${missing[*]} failed, see $log"
 }
 
-make_venv() { python3 -m venv --clear "$1" && "$1/bin/pip" install --disable-pip-version-check "$2"; }
+make_venv() { python3 -m venv --clear "$1" && "$1/bin/pip" install --disable-pip-version-check "${@:2}"; }
 
-# need_pip_package VENV NAME VERSION: installs a tool that Debian 12 lacks into a virtual environment of its own.
-need_pip_package() {
-    local venv=$1 name=$2 version=$3
-    ! "$venv/bin/python" -c "import importlib.metadata as m; exit(m.version('$name') != '$version')" 2>/dev/null || return 0
-    say "installing $name $version with pip into $venv"
-    mkdir -p "${venv%/*}"
-    with_progress pip "$venv.log" make_venv "$venv" "$name==$version" ||
-        die "cannot install $name $version; check that pip can reach its package index, and see $venv.log"
+# has_pip_packages VENV NAME==VERSION…
+has_pip_packages() {
+    "$1/bin/python" - "${@:2}" 2>/dev/null <<'END'
+import importlib.metadata, sys
+pins = [pin.split("==") for pin in sys.argv[1:]]
+sys.exit(any(importlib.metadata.version(name) != version for name, version in pins))
+END
 }
+
+# need_pip_packages VENV NAME==VERSION…: installs tools that Debian 12 lacks into a virtual environment of their own.
+need_pip_packages() {
+    local venv=$1
+    ! has_pip_packages "$@" || return 0
+    say "installing ${*:2} with pip into $venv"
+    mkdir -p "${venv%/*}"
+    with_progress pip "$venv.log" make_venv "$@" ||
+        die "cannot install ${*:2}; check that pip can reach its package index, and see $venv.log"
+}
+
+# need_pip_package VENV NAME VERSION
+need_pip_package() { need_pip_packages "$1" "$2==$3"; }
 
 # The versions are pinned so that a new release cannot fail the tests.
 need_ruff() { need_pip_package "$lint_scratch/venv" ruff 0.17.8; }
@@ -166,6 +178,11 @@ need_gunicorn() { need_pip_package "$c_scratch/gunicorn" gunicorn 27.0.1; }
 need_opentelemetry_proto() { need_pip_package "$c_scratch/opentelemetry" opentelemetry-proto 1.46.2; }
 need_py_consul() { need_pip_package "$c_scratch/py-consul" py-consul 1.8.0; }
 need_scikit_build_core() { need_pip_package "$c_scratch/sdks/venv" scikit-build-core 1.2.1; }
+need_web_servers() {
+    local -x PIP_COMPILE=0 # The tests import few of the modules.
+    need_pip_packages "$c_scratch/web-servers" gunicorn==27.0.1 gevent==26.9.0 pyuwsgi==2.0.31 uvicorn==0.58.0 \
+        flask==3.1.3 fastapi==0.170.7 starlette==1.11.2 packaging==26.2
+}
 need_zig() { need_pip_package "$c_scratch/zig" ziglang 0.13.0; }
 
 # What is built on: libuv, c-ares, OpenSSL, and for the executable mimalloc and ldns.

@@ -13,7 +13,7 @@ readonly default_plan=(
 )
 readonly ci_plan=(
     'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks conformance examples compat fuzz
-     | @integration consul-api hosts networks
+     | @integration consul-api hosts networks servers
      | idle format layers sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
      | idle @gofer swift-build simulate costs'
 )
@@ -78,6 +78,7 @@ needs networks         gofer                    "$namespace_packages bind9-dnsut
 needs consul-api       gofer                    'bind9-dnsutils openssl pip:py_consul'
 needs monitoring       gofer \
     "$namespace_packages $browser_packages curl haproxy openssl prometheus python3-jsonschema pip:opentelemetry_proto"
+needs servers          'gofer sdks-build'       ''
 needs conformance      'gofer swift-build drivers-build'           'openssl prometheus strace'
 needs examples         'gofer swift-build c-build'                 'ninja-build openssl python3'
 needs compat           'gofer swift-build sdks-build compat-build' "$namespace_packages abigail-tools"
@@ -100,7 +101,7 @@ needs large-cluster    gofer                    'python3 openssl'
 needs thousand         gofer                    python3
 needs soak             gofer                    "$namespace_packages bind9-dnsutils openssl"
 needs consul           gofer                    "$namespace_packages bind9-dnsutils openssl"
-needs shop             gofer                    'golang-go pip:gunicorn'
+needs shop             gofer                    "$namespace_packages golang-go pip:gunicorn"
 needs docs             swift-build              python3
 needs release-install  gofer                    "$core_packages $namespace_packages debootstrap gcc golang-go make python3-dev python3-venv"
 needs package          ''                       'python3 bind9-dnsutils iproute2 lintian man-db openssl'

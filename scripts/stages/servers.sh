@@ -1,0 +1,17 @@
+# SPDX-License-Identifier: Apache-2.0
+# The stage of scripts/test that runs the documented recipes under real web servers.
+# shellcheck shell=bash
+
+servers_lane() { run_suite integration 600 "${@/#/test_servers.}"; }
+
+# The tests mostly wait, so they run in lanes. With the flags of sdks-build, Go only has to link.
+stage_servers() {
+    local status=0
+    need_web_servers # here, so that the other lanes do not wait for pip
+    use_sdk_library
+    export CC=gcc GOFLAGS="$GOFLAGS -race" PATH=${c_scratch:?}/web-servers/bin:$PATH PYTHONPATH=${root:?}/sdk/python/src
+    check "the cart's unit test" python3 -B -m unittest discover -s Examples/shop/cart || status=1
+    check "the storefront's unit test" go_in Examples/shop/storefront test -vet=off -count=1 || status=1
+    in_parallel servers_lane 'GunicornTests UwsgiTests' 'GeventTests UvicornTests GoTests' || status=1
+    return $status
+}
