@@ -37,6 +37,10 @@ type Config struct {
 	// reports while 1,024 wait. The node logs nothing by itself, so set it to LogProblem or to a
 	// function of your own.
 	OnProblem func(problem Problem, hasEnded bool)
+
+	// AllowStale lets followed values and services begin at once with what the node has before it is
+	// synced, such as stored values and its own instances. Their Age is follow.Never until the sync.
+	AllowStale bool
 }
 
 // TLSConfig names the files with a node's credentials: either ClusterKeyFile, or CAFile, CertFile

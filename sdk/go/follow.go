@@ -12,15 +12,19 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
 	"github.com/kristianJW54/GoferBroke/sdk/go/follow"
 	"github.com/kristianJW54/GoferBroke/sdk/go/internal/mirror"
 )
 
-const followTimeout = 10 * time.Second
+const (
+	followTimeout = 10 * time.Second
+	syncPause     = 20 * time.Millisecond
+)
 
 // Follow keeps a shared value in memory, converted to the type of the fallback, until it is closed.
 // It waits until the node is synced. At the context's deadline, or after 10 seconds if there is none,
-// it returns all the same, and the result has the fallback until the node is synced.
+// it returns all the same, and the result has the fallback until the node is synced. See also Config.AllowStale.
 func Follow[T Value](ctx context.Context, n *Node, group, key string, fallback T) (*follow.Value[T], error) {
 	g, err := n.followShared(ctx, Selector{KeyGroup: group, Key: key})
 	if err != nil {
@@ -55,10 +59,13 @@ func (n *Node) followShared(ctx context.Context, selector Selector) (*follow.Gro
 
 // copyShared returns false if the node has stopped or is no longer synced.
 func (n *Node) copyShared(w *sharedWatcher, values *mirror.Map[any]) bool {
+	isUsable := func(err error) bool {
+		return err == nil || errors.Is(err, ErrNotSynced) && n.allowsStale && values.Age() == follow.Never
+	}
 	changed, needsListing := w.take(n)
 	if needsListing {
 		list, err := n.ListShared(w.selector)
-		if err != nil {
+		if !isUsable(err) {
 			return false
 		}
 		all := map[string]any{}
@@ -69,7 +76,7 @@ func (n *Node) copyShared(w *sharedWatcher, values *mirror.Map[any]) bool {
 	}
 	for id := range changed {
 		shared, err := n.GetShared(id.group, id.key)
-		if err != nil && !errors.Is(err, ErrNotFound) {
+		if !isUsable(err) && !errors.Is(err, ErrNotFound) {
 			return false
 		}
 		values.Update(id.key, shared.Value, err == nil)
@@ -94,7 +101,16 @@ func (n *Node) FollowService(ctx context.Context, service string) (*follow.Servi
 	if err != nil {
 		return nil, err
 	}
-	return follow.NewService(instances, func(isSynced bool) error { return pickError(service, isSynced) }), nil
+	return follow.NewService(instances, func(options catalog.PickOptions) (catalog.Instance, error) {
+		isSynced := instances.Age() != follow.Never
+		if chosen := mirror.PickTagged(instances, options.Tag); chosen != nil {
+			return chosen.Instance, nil
+		}
+		if options.Fallback > 0 {
+			return n.PickWith(service, options)
+		}
+		return catalog.Instance{}, pickError(service, isSynced)
+	}), nil
 }
 
 func isWoken(ctx context.Context, wake <-chan struct{}) bool {
@@ -105,16 +121,39 @@ func isWoken(ctx context.Context, wake <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
+// fillUntilSynced copies what an unsynced node has.
+func fillUntilSynced[V any](life context.Context, n *Node, m *mirror.Map[V], fill func(context.Context, *mirror.Map[V])) {
+	// Any listing says whether the node is synced.
+	if _, err := n.ListShared(Selector{KeyGroup: "system"}); !errors.Is(err, ErrNotSynced) {
+		return
+	}
+	unsynced, stop := context.WithCancel(life)
+	defer stop()
+	go func() {
+		defer stop()
+		for unsynced.Err() == nil && n.WaitSynced(unsynced) != nil {
+			time.Sleep(syncPause)
+		}
+	}()
+	m.SetSource(mirror.Source{IsUnsynced: true})
+	fill(unsynced, m)
+	m.SetSource(mirror.Source{})
+}
+
 // startMirror runs fill whenever the node is synced, and waits for the first state.
 func startMirror[V any](ctx context.Context, n *Node, op string, fill func(context.Context, *mirror.Map[V])) (*mirror.Map[V], error) {
-	if err := n.checkWait(ctx, op); err != nil {
+	// An earlier call of the application's start may have used up the deadline.
+	if err := n.checkWait(ctx, op); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return nil, err
 	}
 	life, stop := context.WithCancel(n.life)
 	m := mirror.New[V](stop)
 	filled := m.Changed()
 	go func() {
-		for ; life.Err() == nil; time.Sleep(20 * time.Millisecond) {
+		if n.allowsStale {
+			fillUntilSynced(life, n, m, fill)
+		}
+		for ; life.Err() == nil; time.Sleep(syncPause) {
 			if n.WaitSynced(life) == nil {
 				fill(life, m)
 				m.MarkStale()

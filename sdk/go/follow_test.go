@@ -3,9 +3,13 @@
 package goferbroke
 
 import (
+	"context"
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
+	"github.com/kristianJW54/GoferBroke/sdk/go/follow"
 )
 
 func TestFollow(t *testing.T) {
@@ -27,4 +31,36 @@ func TestFollow(t *testing.T) {
 	must(t, b.Close())
 	eventually(t, "a growing age", func() bool { return cart.Age() > 0 && checkout.Age() > 0 })
 	equal(t, len(cart.Instances()), 1)
+}
+
+func TestFollowBeforeTheSyncAndAfterACrash(t *testing.T) {
+	a, err := Start(Config{Name: "a", ClusterName: "stale", AllowStale: true, Settings: map[string]string{"MinimumMembers": "2"}})
+	must(t, err)
+	defer a.Close()
+	must(t, a.SetShared("flags", "checkout", "on"))
+	must(t, a.Announce(catalog.Definition{Service: "cart", Port: 80}))
+	checkout, err := Follow(testContext(t), a, "flags", "checkout", false)
+	must(t, err)
+	cart, err := a.FollowService(testContext(t), "cart")
+	must(t, err)
+	must(t, errorOf(cart.Pick()))
+	equal(t, checkout.Value() && checkout.Age() == follow.Never && cart.Age() == follow.Never, true)
+	expired, cancel := context.WithTimeout(testContext(t), 0)
+	defer cancel()
+	flags, err := a.FollowGroup(expired, "flags")
+	must(t, err)
+
+	b, err := Start(Config{Name: "b", ClusterName: "stale", Seeds: []string{fmt.Sprintf("127.0.0.1:%d", a.Port())}})
+	must(t, err)
+	defer b.Close()
+	eventually(t, "the sync", func() bool { return checkout.Age() == 0 && cart.Age() == 0 && flags.Age() == 0 })
+	must(t, b.Announce(catalog.Definition{Service: "cart", Port: 81, Tags: []string{"v2"}}))
+	options := catalog.PickOptions{Tag: "v2", Fallback: time.Hour}
+	eventually(t, "the tagged instance", func() bool { return errorOf(cart.PickWith(options)) == nil })
+	must(t, b.Close())
+	eventually(t, "the fallback", func() bool {
+		instance, err := cart.PickWith(options)
+		must(t, err)
+		return instance.IsFallback && instance.Port == 81
+	})
 }

@@ -33,6 +33,7 @@ type Node struct {
 	c             *C.gb_node
 	name, cluster string
 	port          int
+	allowsStale   bool
 
 	// Each use of c holds gate for reading. Close locks it and never unlocks it.
 	gate      sync.RWMutex
@@ -92,6 +93,7 @@ func Start(config Config) (*Node, error) {
 		name:         goString(C.gb_node_name(c)),
 		cluster:      goString(C.gb_node_cluster(c)),
 		port:         int(C.gb_node_port(c)),
+		allowsStale:  config.AllowStale,
 		eventFile:    eventFile,
 		pumpDone:     make(chan struct{}),
 		done:         make(chan struct{}),

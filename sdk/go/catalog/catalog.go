@@ -66,6 +66,17 @@ type Instance struct {
 	Metadata              map[string]string
 	Weight, WarningWeight int
 	Checks                []Check // empty if nothing checks it, or if only a tag describes it
+	IsFallback            bool    // a pick returned it because of PickOptions.Fallback; its Health is Dead
+}
+
+// PickOptions narrow or widen a pick. The zero value picks among all offered instances.
+type PickOptions struct {
+	// Tag selects the instances that have this tag.
+	Tag string
+	// Fallback applies if no selected instance is offered. The pick then returns one that was offered when its node was
+	// last heard, for this long after it stopped being offered, and at most for an hour. It never returns one that is
+	// known to have failed its check, or to be drained or withdrawn.
+	Fallback time.Duration
 }
 
 // HostPort returns "host:port" for a URL or net.Dial, with an IPv6 address in brackets.

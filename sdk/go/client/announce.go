@@ -1,10 +1,12 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sort"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -20,6 +22,14 @@ const (
 
 var errWithdrawn = failure(ErrClosed, "the announcement has ended")
 
+type holdState int
+
+const (
+	holdPending  holdState = iota // no node has accepted it yet
+	holdAccepted                  // holder has it, or had it until that connection ended
+	holdWithdrawn
+)
+
 // An Announcement offers a service instance until it is withdrawn or its client ends.
 type Announcement struct {
 	task      *task
@@ -27,13 +37,31 @@ type Announcement struct {
 	ttl       time.Duration
 	announced time.Time
 	id        atomic.Value
+	accepted  chan struct{} // closed when it first reaches holdAccepted
 
-	turn        chan struct{} // a lock that a context can give up on; it orders the requests and guards the rest
-	holder      *Client       // the connection that last announced it
-	health      catalog.Health
-	output      string
-	reported    time.Time
-	isWithdrawn bool
+	// Twins are announcements of one client with the same key. The node counts only one hold for them.
+	key      string
+	endpoint string
+	order    uint64
+
+	turn     chan struct{} // a lock that a context can give up on; twins share it; it orders the requests and guards the rest
+	state    holdState
+	holder   *Client // the connection that last announced it
+	health   catalog.Health
+	output   string
+	reported time.Time
+	settled  time.Time // when callers have learnt of the withdrawal
+}
+
+// instanceID returns the ID that a node gives to a client's instance.
+func instanceID(d catalog.Definition) string {
+	switch {
+	case d.ID != "":
+		return d.ID
+	case d.Address != "":
+		return fmt.Sprintf("%s-%s-%d", strings.ToLower(d.Service), d.Address, d.Port)
+	}
+	return fmt.Sprintf("%s-%d", strings.ToLower(d.Service), d.Port)
 }
 
 func encodeInstance(d catalog.Definition) (json.RawMessage, error) {
@@ -62,34 +90,66 @@ func encodeInstance(d catalog.Definition) (json.RawMessage, error) {
 // Announce offers an instance while this process runs and answers. The default ID is SERVICE-PORT or
 // SERVICE-ADDRESS-PORT, so the workers of one application share an instance. The context limits only the wait.
 // With Options.Reconnect, Announce also succeeds if no node comes in time, and announces when one does.
+// That includes a deadline that has already passed. Of two announcements with one ID, the later one counts.
 func (c *Client) Announce(ctx context.Context, definition catalog.Definition) (*Announcement, error) {
-	if err := c.checkCall(ctx); err != nil {
+	check := c.checkCall
+	if c.reconnects() {
+		check = c.checkStart
+	}
+	if err := check(ctx); err != nil {
 		return nil, err
 	}
+	a, err := c.newAnnouncement(definition)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.start(ctx); err != nil {
+		go a.Withdraw(context.Background()) // The node may still accept a request that the caller gave up on.
+		return nil, err
+	}
+	return a, nil
+}
+
+func (c *Client) newAnnouncement(definition catalog.Definition) (*Announcement, error) {
 	instance, err := encodeInstance(definition)
 	if err != nil {
 		return nil, err
 	}
-	t := c.newTask(context.Background(), fmt.Sprintf("announce %q", definition.Service))
-	a := &Announcement{task: t, instance: instance, ttl: definition.TTL, announced: time.Now(), turn: make(chan struct{}, 1)}
-	if c.reconnects() {
-		err = t.start(ctx, a.hold)
-	} else {
-		go t.run(a.hold)
-		select {
-		case <-t.ready:
-		case <-t.done:
-			err = t.err
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
+	a := &Announcement{
+		task:      c.newTask(context.Background(), fmt.Sprintf("announce %q", definition.Service)),
+		instance:  instance,
+		ttl:       definition.TTL,
+		announced: time.Now(),
+		accepted:  make(chan struct{}),
+		key:       instanceID(definition),
+		endpoint:  fmt.Sprintf("%s:%d", definition.Address, definition.Port),
+		turn:      make(chan struct{}, 1),
 	}
-	if err != nil {
-		go a.Withdraw(context.Background()) // The node may still accept a request that the caller gave up on.
-		return nil, err
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastOrder++
+	a.order = c.lastOrder
+	if twins := a.twins(); len(twins) > 0 {
+		a.turn = twins[0].turn
 	}
 	c.announcements.Store(a, nil)
 	return a, nil
+}
+
+func (a *Announcement) start(ctx context.Context) error {
+	t := a.task
+	if t.client.reconnects() {
+		return t.start(ctx, a.hold)
+	}
+	go t.run(a.hold)
+	select {
+	case <-t.ready:
+		return nil
+	case <-t.done:
+		return t.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // ID returns the instance's ID, or "" until a node has accepted it.
@@ -119,8 +179,7 @@ func (a *Announcement) hold(conn *Client) error {
 	a.turn <- struct{}{}
 	err := a.task.life.Err()
 	if err == nil {
-		// It is never cancelled, because Withdraw must know the outcome.
-		err = a.send(context.Background(), conn)
+		err = a.sendLatest(conn)
 	}
 	a.unlock()
 	if err != nil {
@@ -135,18 +194,55 @@ func (a *Announcement) hold(conn *Client) error {
 	return conn.Err()
 }
 
+// sendLatest announces the latest twin that the node accepts, so the order in which twins reconnect does not matter.
+// The requests are never cancelled, because Withdraw must know their outcome.
+func (a *Announcement) sendLatest(conn *Client) error {
+	for _, twin := range a.twins() {
+		if twin.order < a.order || !twin.isRunning() {
+			continue
+		}
+		// The twin's own task reports its errors.
+		if twin.holder == conn || twin.send(context.Background(), conn) == nil {
+			a.accept(conn, twin.ID())
+			return nil
+		}
+	}
+	return a.send(context.Background(), conn)
+}
+
+func (a *Announcement) accept(conn *Client, id string) {
+	a.holder = conn
+	a.id.Store(id)
+	if a.state == holdPending {
+		a.state = holdAccepted
+		close(a.accepted)
+	}
+}
+
+// lastReporter returns the announcement that has the latest report about this address and port.
+func (a *Announcement) lastReporter() *Announcement {
+	last := a
+	for _, twin := range a.twins() {
+		if twin.isRunning() && twin.endpoint == a.endpoint && twin.reported.After(last.reported) {
+			last = twin
+		}
+	}
+	return last
+}
+
 func (a *Announcement) send(ctx context.Context, conn *Client) error {
 	fields := request{"instance": a.instance, "lease_ms": milliseconds(maxUnanswered * conn.options.HeartbeatInterval)}
-	if a.health != "" && a.ttl > 0 && time.Since(a.reported) > a.ttl {
-		// Reconnecting must not count as a report. A worker that never reports leaves the health to the others.
-		fields["health"], fields["output"] = catalog.Failing, "no report within the TTL"
-	} else if a.health != "" {
-		fields["health"], fields["output"] = a.health, a.output
-	}
 	// The ages tell the node which worker announced and reported last.
 	fields["age_ms"] = time.Since(a.announced).Milliseconds()
-	if a.health != "" {
-		fields["report_age_ms"] = time.Since(a.reported).Milliseconds()
+	// A worker that never reports leaves the health to the others.
+	if last := a.lastReporter(); last.health != "" {
+		age := time.Since(last.reported)
+		fields["report_age_ms"] = age.Milliseconds()
+		fields["health"], fields["output"] = last.health, last.output
+		if a.ttl > 0 && age > a.ttl {
+			// Reconnecting must not count as a report.
+			fields["health"], fields["output"] = catalog.Failing, "no report within the TTL"
+		}
 	}
 	answer, err := ask[struct{ ID string }](ctx, conn, classPlain, "announce", fields)
 	if errors.Is(err, ErrBadRequest) {
@@ -156,8 +252,7 @@ func (a *Announcement) send(ctx context.Context, conn *Client) error {
 		answer, err = ask[struct{ ID string }](ctx, conn, classPlain, "announce", fields)
 	}
 	if err == nil {
-		a.holder = conn
-		a.id.Store(answer.ID)
+		a.accept(conn, answer.ID)
 	}
 	return err
 }
@@ -195,7 +290,8 @@ func (a *Announcement) Report(ctx context.Context, health catalog.Health, output
 }
 
 // Withdraw ends the announcement. If that removes the instance, it returns after Options.SettleTime, so that you can
-// then stop the listener without losing a request. If the context ends first, the withdrawal goes on.
+// then stop the listener without losing a request. If the context ends during the call, the withdrawal goes on.
+// A context that has already ended, such as that of a signal, does not shorten the wait.
 func (a *Announcement) Withdraw(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
@@ -203,6 +299,8 @@ func (a *Announcement) Withdraw(ctx context.Context) error {
 	if a == nil || a.task == nil {
 		return nil
 	}
+	ctx, cancel := a.task.client.limitWithdrawal(ctx)
+	defer cancel()
 	a.task.stop()
 	result := make(chan error, 1)
 	go func() { result <- a.withdraw() }()
@@ -214,19 +312,37 @@ func (a *Announcement) Withdraw(ctx context.Context) error {
 	}
 }
 
-func (a *Announcement) withdraw() error {
-	c := a.task.client
-	defer c.announcements.Delete(a)
+func (a *Announcement) withdraw() (err error) {
+	defer a.task.client.announcements.Delete(a)
 	a.turn <- struct{}{}
-	defer a.unlock()
-	if a.isWithdrawn || a.holder == nil || a.hasTwin() {
+	if a.state == holdAccepted {
+		err = a.release()
+	}
+	a.state = holdWithdrawn
+	settled := a.settled
+	a.unlock()
+	time.Sleep(time.Until(settled))
+	if isOutage(err) || errors.Is(err, ErrNoNode) {
+		return nil // The hold ends with its connection.
+	}
+	return err
+}
+
+// release ends the hold, or hands it back to an earlier twin.
+func (a *Announcement) release() error {
+	heir := a.heir()
+	if heir != nil && (heir.order > a.order || bytes.Equal(heir.instance, a.instance)) {
 		return nil
 	}
-	a.isWithdrawn = true
+	c := a.task.client
 	wait, cancel := context.WithTimeout(context.Background(), handOverTime)
 	defer cancel()
 	var answer struct{ Removed bool }
 	err := c.retry(wait, func(conn *Client) (bool, error) {
+		if heir != nil {
+			answer.Removed = heir.endpoint != a.endpoint
+			return true, heir.send(context.Background(), conn)
+		}
 		// Only a holder can end an instance that a restarted node has taken over.
 		if conn != a.holder {
 			if err := a.send(context.Background(), conn); err != nil {
@@ -236,20 +352,31 @@ func (a *Announcement) withdraw() error {
 		return true, conn.do(context.Background(), classPlain, "withdraw", request{"id": a.ID()}, &answer)
 	})
 	if answer.Removed {
-		time.Sleep(c.options.SettleTime)
-	}
-	if isOutage(err) || errors.Is(err, ErrNoNode) {
-		return nil // The hold ends with its connection.
+		a.settled = time.Now().Add(c.options.SettleTime)
 	}
 	return err
 }
 
-// hasTwin finds a running announcement with the same ID. The node counts only one hold for each connection.
-func (a *Announcement) hasTwin() (found bool) {
+func (a *Announcement) isRunning() bool { return a.task.life.Err() == nil }
+
+// heir returns the latest twin that keeps the hold, or nil.
+func (a *Announcement) heir() *Announcement {
+	for _, twin := range a.twins() {
+		if twin.isRunning() && twin.state == holdAccepted {
+			return twin
+		}
+	}
+	return nil
+}
+
+// twins returns the client's other announcements with this key, the latest first.
+func (a *Announcement) twins() (twins []*Announcement) {
 	a.task.client.announcements.Range(func(key, _ any) bool {
-		other := key.(*Announcement)
-		found = other.ID() == a.ID() && other.task.life.Err() == nil
-		return !found
+		if other := key.(*Announcement); other != a && other.key == a.key {
+			twins = append(twins, other)
+		}
+		return true
 	})
-	return found
+	sort.Slice(twins, func(i, j int) bool { return twins[i].order > twins[j].order })
+	return twins
 }

@@ -47,6 +47,8 @@ type Client struct {
 	socket        net.Conn
 	conn          net.Conn  // the socket, or TLS over it
 	redial        *redialer // only with Options.Reconnect
+	standIn       *StandIn  // takes the place of the socket
+	created       time.Time
 
 	announcements, servers sync.Map // the sets of what Shutdown ends
 	renewing               sync.Once
@@ -57,22 +59,24 @@ type Client struct {
 	done   chan struct{}
 
 	pingDue    chan struct{}
-	progressed atomic.Bool // bytes have moved since the last heartbeat
-	stalled    atomic.Bool // the reader waits for a slow consumer, and so cannot see answers
-	waiting    sync.Map    // the set of exchanges that have not ended, including those that are not sent yet
+	heard      atomic.Int64 // when the last bytes came, as a duration since created
+	progressed atomic.Bool  // bytes have moved since the last heartbeat
+	stalled    atomic.Bool  // the reader waits for a slow consumer, and so cannot see answers
+	waiting    sync.Map     // the set of exchanges that have not ended, including those that are not sent yet
 
 	gate        chan struct{} // held while a call or a stream is sent; it guards unconfirmed
 	unconfirmed int
 
-	mu     sync.Mutex
-	open   map[uint32]*exchange
-	lastID uint32
-	err    error
+	mu        sync.Mutex
+	open      map[uint32]*exchange
+	lastID    uint32
+	err       error
+	lastOrder uint64 // of the announcements
 }
 
 func newClient(socket net.Conn, options Options) *Client {
 	c := &Client{
-		options: options, socket: socket, conn: socket,
+		options: options, socket: socket, conn: socket, created: time.Now(),
 		out: make(chan frame), opened: make(chan struct{}, 1), done: make(chan struct{}),
 		pingDue: make(chan struct{}, 1), gate: make(chan struct{}, 1), open: map[uint32]*exchange{},
 	}

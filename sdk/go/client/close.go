@@ -10,19 +10,33 @@ import (
 // most Options.WaitTimeout plus Options.SettleTime. Close always returns nil, and may be called again.
 func (c *Client) Close() error {
 	if c.dialled() {
-		limit := c.options.WaitTimeout
-		if c.options.SettleTime > 0 {
-			limit += c.options.SettleTime
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), limit)
+		ctx, cancel := c.limitEnd()
 		defer cancel()
 		c.close(ctx, c.reconnects())
 	}
 	return nil
 }
 
+// limitEnd returns a context with enough time to withdraw and to settle.
+func (c *Client) limitEnd() (context.Context, context.CancelFunc) {
+	limit := c.options.WaitTimeout
+	if c.options.SettleTime > 0 {
+		limit += c.options.SettleTime
+	}
+	return context.WithTimeout(context.Background(), limit)
+}
+
+// limitWithdrawal replaces a context that has already ended. It is the reason for the withdrawal, not its limit.
+func (c *Client) limitWithdrawal(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Err() != nil {
+		return c.limitEnd()
+	}
+	return ctx, func() {}
+}
+
 // Shutdown withdraws the client's instances, lets its running handlers answer, and closes it. If the context ends
 // first, it closes the client at once and returns the context's error. A handler must call it in a new goroutine.
+// As with Withdraw, a context that has ended before the call does not skip the settling.
 func (c *Client) Shutdown(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
@@ -34,8 +48,15 @@ func (c *Client) Shutdown(ctx context.Context) error {
 }
 
 func (c *Client) close(ctx context.Context, drains bool) {
+	// All stop first, so that none hands its ID to a twin.
+	c.announcements.Range(func(key, _ any) bool {
+		key.(*Announcement).task.stop()
+		return true
+	})
+	withdrawing, cancel := c.limitWithdrawal(ctx)
+	defer cancel()
 	// Their errors do not matter, because the end of the connection ends both.
-	endAll(ctx, &c.announcements, (*Announcement).Withdraw)
+	endAll(withdrawing, &c.announcements, (*Announcement).Withdraw)
 	if drains {
 		endAll(ctx, &c.servers, (*Server).Shutdown)
 	}

@@ -37,13 +37,21 @@ type Options struct {
 	// Reads are repeated, but a change or request that may have run fails with ErrDisconnected.
 	Reconnect bool
 	// WaitTimeout is how long a call whose context has no deadline waits for a node to come or to catch up.
-	// The default is 10 seconds.
+	// The calls that follow, announce or serve wait only once for the same absent node. The default is 10 seconds.
 	WaitTimeout time.Duration
 	// SettleTime is how long Withdraw and Close wait after they have removed an instance, so that its callers learn
 	// of that. The default is 1 second, and a negative time means none.
 	SettleTime time.Duration
 	// Logger gets the failures that no call can return. The default is log.Default().
 	Logger interface{ Printf(string, ...any) }
+	// TokenFile names a file whose first token takes the place of Token. It is read again for each connection.
+	TokenFile string
+	// AllowStale lets followed values and services begin with what an unsynced node has, such as stored values and
+	// local instances, instead of waiting for its sync. Their Age is follow.Never until then. An unsynced node never
+	// replaces a complete copy.
+	AllowStale bool
+	// ShutdownTimeout is how long ListenAndServe and ServeListener let open requests finish. The default is 25 seconds.
+	ShutdownTimeout time.Duration
 }
 
 // Dial connects to a node. The target is one of:
@@ -64,19 +72,32 @@ func Dial(ctx context.Context, target string, options *Options) (*Client, error)
 		return nil, errNilContext
 	case len(o.Token) > maxToken:
 		return nil, failure(ErrBadRequest, "the token has %d bytes, and the limit is %d", len(o.Token), maxToken)
-	case o.StreamBuffer < 0 || o.StallTimeout < 0 || o.WaitTimeout < 0:
-		return nil, failure(ErrBadRequest, "StreamBuffer, StallTimeout and WaitTimeout must not be negative")
+	case o.Token != "" && o.TokenFile != "":
+		return nil, failure(ErrBadRequest, "give either Token or TokenFile")
+	case o.StreamBuffer < 0 || o.StallTimeout < 0 || o.WaitTimeout < 0 || o.ShutdownTimeout < 0:
+		return nil, failure(ErrBadRequest, "StreamBuffer, StallTimeout, WaitTimeout and ShutdownTimeout must not be negative")
 	case o.HeartbeatInterval != 0 && (o.HeartbeatInterval < 10*time.Millisecond || o.HeartbeatInterval > time.Hour):
 		return nil, failure(ErrBadRequest, "HeartbeatInterval must be from 10ms to 1h, not %v", o.HeartbeatInterval)
 	}
+	o.setDefaults()
+	if target == "" {
+		target = os.Getenv("GOFER_NODE")
+	}
+	if o.Reconnect {
+		return dialReconnecting(ctx, target, o)
+	}
+	return dialOnce(ctx, target, o)
+}
+
+func (o *Options) setDefaults() {
 	if o.StreamBuffer == 0 {
 		o.StreamBuffer = 16 << 20
 	}
 	if o.StallTimeout == 0 {
 		o.StallTimeout = 2 * time.Second
 	}
-	if target == "" {
-		target = os.Getenv("GOFER_NODE")
+	if o.ShutdownTimeout == 0 {
+		o.ShutdownTimeout = 25 * time.Second
 	}
 	if o.WaitTimeout == 0 {
 		o.WaitTimeout = 10 * time.Second
@@ -87,10 +108,6 @@ func Dial(ctx context.Context, target string, options *Options) (*Client, error)
 	if o.Logger == nil {
 		o.Logger = log.Default()
 	}
-	if o.Reconnect {
-		return dialReconnecting(ctx, target, o)
-	}
-	return dialOnce(ctx, target, o)
 }
 
 func dialOnce(ctx context.Context, target string, o Options) (*Client, error) {
@@ -114,6 +131,12 @@ func dialOnce(ctx context.Context, target string, o Options) (*Client, error) {
 func connect(ctx context.Context, network, address string, o Options) (*Client, error) {
 	if network == "unix" {
 		o.Token, o.TLS = "", nil
+	} else if o.TokenFile != "" {
+		token, err := readToken(o.TokenFile)
+		if err != nil {
+			return nil, err
+		}
+		o.Token = token
 	}
 	if o.HeartbeatInterval == 0 {
 		o.HeartbeatInterval = defaultHeartbeatInterval

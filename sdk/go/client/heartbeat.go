@@ -12,6 +12,8 @@ const (
 	defaultHeartbeatInterval = 5 * time.Second
 	// maxUnanswered is the number of heartbeats in a row that the node may leave unanswered.
 	maxUnanswered = 4
+	// overdueAfter is the number of heartbeat intervals of silence after which a copy is no longer current.
+	overdueAfter = 2
 	// heartbeatID is the request id of every heartbeat, and of no request.
 	heartbeatID = math.MaxUint32
 	// writeChunk is the unit in which a large write shows progress.
@@ -95,6 +97,15 @@ func (c *Client) waitingExchanges() (impatient []*exchange, hasPatient bool) {
 	return impatient, hasPatient
 }
 
+// silence implements mirror.Source. It reads only the clock, so it is right even if no goroutine of the client runs.
+func (c *Client) silence() time.Duration {
+	silence := time.Since(c.created) - time.Duration(c.heard.Load())
+	if c.standIn != nil || silence <= overdueAfter*c.options.HeartbeatInterval {
+		return 0
+	}
+	return silence
+}
+
 // progressReader reads from the node. Any bytes count as progress, because a PONG may wait behind a large frame.
 type progressReader struct{ client *Client }
 
@@ -102,6 +113,7 @@ func (r progressReader) Read(buffer []byte) (int, error) {
 	count, err := r.client.conn.Read(buffer)
 	if count > 0 {
 		r.client.progressed.Store(true)
+		r.client.heard.Store(int64(time.Since(r.client.created)))
 	}
 	return count, err
 }

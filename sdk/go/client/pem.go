@@ -49,11 +49,15 @@ func readStart(path string, size int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(file, size))
 }
 
+func splitLines(text string) []string {
+	return strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n")
+}
+
 func scanPEM(text, kind string) ([]*pem.Block, error) {
 	if len(text) > maxPEMSize {
 		return nil, errors.New("it is larger than 4 MiB; check the path")
 	}
-	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n")
+	lines := splitLines(text)
 	if lines[len(lines)-1] == "" {
 		lines = lines[:len(lines)-1]
 	}

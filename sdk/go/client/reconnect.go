@@ -19,10 +19,21 @@ const (
 	refusalPause = 5 * time.Second
 )
 
+// A sessionState is the outcome of a redialer's attempts so far.
+type sessionState int
+
+const (
+	sessionDialling  sessionState = iota // no node answers, and a task's start waits for one
+	sessionConnected                     // the last attempt succeeded, though its connection may have ended since
+	sessionRefused                       // the last attempt failed because of a credential
+	sessionAbsent                        // a start has waited for WaitTimeout in vain, so further ones do not wait
+)
+
 // A redialer belongs to a Client with Options.Reconnect. That Client has no socket, and passes its requests to
 // one plain Client after another.
 type redialer struct {
 	mu       sync.Mutex
+	session  sessionState
 	latest   *Client       // nil until the first connection
 	failure  error         // of the last attempt
 	replaced chan struct{} // closed after each attempt
@@ -37,11 +48,45 @@ func (r *redialer) state() (*Client, <-chan struct{}, error) {
 func (r *redialer) record(conn *Client, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.failure = err; err == nil {
+	r.failure = err
+	switch {
+	case err == nil:
+		r.session = sessionConnected
 		r.latest = conn
+	case isRefusedCredential(err):
+		r.session = sessionRefused
+	case r.session != sessionAbsent:
+		r.session = sessionDialling
 	}
 	close(r.replaced)
 	r.replaced = make(chan struct{})
+}
+
+// noteTimeout records that a wait under limitWait(ctx) has run out. A caller's own deadline may be short, so it does not count.
+func (c *Client) noteTimeout(ctx context.Context) {
+	if _, hasDeadline := ctx.Deadline(); hasDeadline || !c.reconnects() {
+		return
+	}
+	r := c.redial
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.session != sessionRefused && r.latest.Err() != nil {
+		r.session = sessionAbsent
+	}
+}
+
+// limitStart is limitWait for the start of a task.
+func (c *Client) limitStart(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline && c.reconnects() && c.redial.isAbsent() {
+		return context.WithTimeout(ctx, 0)
+	}
+	return c.limitWait(ctx)
+}
+
+func (r *redialer) isAbsent() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.session == sessionAbsent
 }
 
 type backoff time.Duration
@@ -76,6 +121,9 @@ func dialReconnecting(ctx context.Context, target string, o Options) (*Client, e
 		return nil, err
 	}
 	c.redial.record(conn, err)
+	if wait.Err() != nil {
+		c.noteTimeout(ctx)
+	}
 	go c.redialLoop(target, conn, err)
 	return c, nil
 }
@@ -133,6 +181,14 @@ func (c *Client) checkCall(ctx context.Context) error {
 		return err
 	}
 	return ctx.Err()
+}
+
+// checkStart is checkCall for work that goes on after its deadline, which an earlier call may have used up.
+func (c *Client) checkStart(ctx context.Context) error {
+	if err := c.checkCall(ctx); err != context.DeadlineExceeded {
+		return err
+	}
+	return nil
 }
 
 // lifetime returns a context that also ends with the client.

@@ -12,6 +12,9 @@ import (
 
 // each passes the elements of a stream to visit, and returns why the stream ended.
 func (c *Client) each(ctx context.Context, class class, verb string, fields request, visit func(json.RawMessage) error) error {
+	if c.standIn != nil {
+		return c.standIn.each(ctx, verb, fields, visit)
+	}
 	s, err := openStream[json.RawMessage](ctx, c, class, verb, fields)
 	if err != nil {
 		return err

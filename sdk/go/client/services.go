@@ -12,7 +12,7 @@ import (
 
 var errNoServiceName = failure(ErrBadRequest, "the name of the service is empty")
 
-func decodeInstance(item []byte) (event, key string, instance mirror.Instance, err error) {
+func decodeInstance(item []byte) (element[mirror.Instance], error) {
 	var w struct {
 		catalog.Instance
 		Event, Node, Address string
@@ -24,7 +24,7 @@ func decodeInstance(item []byte) (event, key string, instance mirror.Instance, e
 		}
 	}
 	w.Weight, w.Metadata = 1, map[string]string{}
-	err = unmarshal(item, &w)
+	err := unmarshal(item, &w)
 	i := w.Instance
 	i.Member, i.Host, i.WarningWeight = w.Node, w.Address, w.Weight
 	if i.ID == "" {
@@ -34,33 +34,24 @@ func decodeInstance(item []byte) (event, key string, instance mirror.Instance, e
 		check.TTL, check.Grace = time.Duration(check.TTLMs)*time.Millisecond, time.Duration(check.GraceMs)*time.Millisecond
 		i.Checks = append(i.Checks, check.Check)
 	}
-	return w.Event, mirror.Key(i), mirror.Instance{Instance: i, IsInOwnZone: w.SameZone}, err
+	return element[mirror.Instance]{w.Event, mirror.Key(i), mirror.Instance{Instance: i, IsInOwnZone: w.SameZone}}, err
 }
 
-func (c *Client) newService(parent context.Context, service string) (*follow.Service, *task, func(*Client) error) {
-	fields := request{}
-	if service != "" {
-		fields["name"] = service
-	}
+func (c *Client) newService(parent context.Context, service string, allowsStale bool) (*follow.Service, *task, func(*Client) error) {
 	t := c.newTask(parent, fmt.Sprintf("follow the service %q", service))
-	instances, fill := newMirror(t, "services_watch", fields, decodeInstance)
-	return follow.NewService(instances, func(isSynced bool) error {
-		if isSynced {
-			return failure(ErrNotFound, "the service %q has no healthy instance", service)
-		}
-		return failure(ErrNotSynced, "no synced node has listed the service %q yet", service)
-	}), t, fill
+	s := &serviceCopy{name: service, task: t, allowsStale: allowsStale, instances: mirror.New[mirror.Instance](t.stop), lost: mirror.Losses{}}
+	return follow.NewService(s.instances, s.pick), t, s.fill
 }
 
 // FollowService is Follow for the instances of a service.
 func (c *Client) FollowService(ctx context.Context, service string) (*follow.Service, error) {
-	if err := c.checkCall(ctx); err != nil {
+	if err := c.checkStart(ctx); err != nil {
 		return nil, err
 	}
 	if service == "" {
 		return nil, errNoServiceName
 	}
-	s, t, fill := c.newService(context.Background(), service)
+	s, t, fill := c.newService(context.Background(), service, c.options.AllowStale)
 	if err := t.start(ctx, fill); err != nil {
 		return nil, err
 	}
@@ -74,7 +65,7 @@ func (c *Client) readService(ctx context.Context, service string) (*follow.Servi
 	}
 	wait, cancel := c.limitWait(ctx)
 	defer cancel()
-	s, t, fill := c.newService(wait, service)
+	s, t, fill := c.newService(wait, service, false)
 	defer t.stop()
 	go t.run(fill)
 	select {
@@ -104,6 +95,11 @@ func (c *Client) Instances(ctx context.Context, service string) ([]catalog.Insta
 // Pick returns an offered instance, chosen at random by weight, from the node's zone if that has one, or ErrNotFound.
 // It fetches the whole list, so use FollowService to pick often.
 func (c *Client) Pick(ctx context.Context, service string) (catalog.Instance, error) {
+	return c.PickWith(ctx, service, catalog.PickOptions{})
+}
+
+// PickWith is Pick with a tag, a fallback or both. A followed service also remembers what its node has forgotten.
+func (c *Client) PickWith(ctx context.Context, service string, options catalog.PickOptions) (catalog.Instance, error) {
 	if service == "" {
 		return catalog.Instance{}, errNoServiceName
 	}
@@ -111,7 +107,7 @@ func (c *Client) Pick(ctx context.Context, service string) (catalog.Instance, er
 	if err != nil {
 		return catalog.Instance{}, err
 	}
-	return s.Pick()
+	return s.PickWith(options)
 }
 
 // WatchService streams the result of Instances, and again after each change. A slow reader skips to the newest list.
@@ -119,7 +115,7 @@ func (c *Client) WatchService(ctx context.Context, service string) (*Stream[[]ca
 	if err := c.checkCall(ctx); err != nil {
 		return nil, err
 	}
-	s, t, fill := c.newService(ctx, service)
+	s, t, fill := c.newService(ctx, service, false)
 	t.endsAtRefusal = true
 	changed := s.Changed()
 	go t.run(fill)

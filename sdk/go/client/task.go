@@ -3,7 +3,14 @@ package client
 import (
 	"context"
 	"errors"
-	"sync"
+	"sync/atomic"
+)
+
+// The states of a task. It leaves the first one once.
+const (
+	taskStarting int32 = iota // its owner waits, and gets a refusal as an error
+	taskRunning               // its owner has gone on
+	taskFailed                // it ended while it was starting
 )
 
 // A task is work that a client takes up again on each connection: a watch, a topic or an announcement.
@@ -15,8 +22,8 @@ type task struct {
 
 	life  context.Context
 	stop  context.CancelFunc
-	once  sync.Once
-	ready chan struct{} // closed when start no longer reports errors
+	state atomic.Int32
+	ready chan struct{} // closed in the state taskRunning
 	done  chan struct{}
 	err   error // final once done is closed
 }
@@ -27,12 +34,19 @@ func (c *Client) newTask(parent context.Context, what string) *task {
 	return t
 }
 
-func (t *task) markReady() { t.once.Do(func() { close(t.ready) }) }
+func (t *task) markReady() {
+	if t.state.CompareAndSwap(taskStarting, taskRunning) {
+		close(t.ready)
+	}
+}
+
+// failStart reports whether the task was still starting, so that its owner gets the error.
+func (t *task) failStart() bool { return t.state.CompareAndSwap(taskStarting, taskFailed) }
 
 // start runs the task, and waits for markReady or a refusal. If neither comes in time, the task goes on.
 func (t *task) start(ctx context.Context, work func(conn *Client) error) error {
 	go t.run(work)
-	wait, cancel := t.client.limitWait(ctx)
+	wait, cancel := t.client.limitStart(ctx)
 	defer cancel()
 	select {
 	case <-t.ready:
@@ -42,9 +56,11 @@ func (t *task) start(ctx context.Context, work func(conn *Client) error) error {
 			t.stop()
 			return wait.Err()
 		}
+		t.client.noteTimeout(ctx)
 		t.client.options.Logger.Printf("goferbroke: cannot %s yet, and will keep trying: no node is ready", t.what)
 	}
-	if t.markReady(); !isClosed(t.ready) {
+	t.markReady()
+	if t.state.Load() == taskFailed {
 		<-t.done
 		return t.err
 	}
@@ -58,7 +74,7 @@ func (t *task) run(work func(conn *Client) error) {
 	if err := t.client.Err(); err != nil {
 		t.err = err
 	}
-	t.once.Do(func() {})
+	t.failStart()
 }
 
 func (t *task) repeat(work func(conn *Client) error) error {
@@ -76,7 +92,7 @@ func (t *task) repeat(work func(conn *Client) error) error {
 		}
 		if conn == nil {
 			// A credential was refused. The redialer logs that, so only a waiting start needs to know.
-			if t.once.Do(func() {}); !isClosed(t.ready) {
+			if t.failStart() {
 				return err
 			}
 			_ = sleep(t.life, longestPause)
@@ -88,8 +104,7 @@ func (t *task) repeat(work func(conn *Client) error) error {
 		}
 		pause := pauses.next()
 		if !isOutage(err) {
-			// This takes the place of markReady if start is still waiting.
-			if t.once.Do(func() {}); t.endsAtRefusal || !isClosed(t.ready) {
+			if t.failStart() || t.endsAtRefusal {
 				return err
 			}
 			if err.Error() != logged {

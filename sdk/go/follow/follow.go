@@ -3,9 +3,12 @@
 // Package follow has shared values and services that stay current in memory. Get them from Follow,
 // FollowGroup and FollowService of a client or an embedded node. Any number of goroutines may read
 // them, and a read never waits for the node. Do not change the slices and maps inside a result.
+//
+// A zero Value, Group or Service is empty, and its Age is Never. For unit tests, see client.StandIn.
 package follow
 
 import (
+	"errors"
 	"sort"
 	"time"
 
@@ -18,7 +21,7 @@ const Never = mirror.Never
 
 // Copy has the methods that Value, Group and Service share.
 type Copy interface {
-	// Age is 0 while the node is connected and synced, and otherwise the time since it last was.
+	// Age is 0 while a synced node keeps answering, and otherwise the time since the last contact with one.
 	Age() time.Duration
 	// Changed returns a channel that is closed at the next change. Call it before you read, so that
 	// you miss none. Close does not close the channel.
@@ -43,6 +46,9 @@ func NewGroup(name string, values *mirror.Map[any], logf func(string, ...any)) *
 // Snapshot returns all values by key, without conversion.
 func (g *Group) Snapshot() map[string]any {
 	all := map[string]any{}
+	if g.isZero() {
+		return all
+	}
 	g.values.Each(func(key string, value *any) { all[key] = *value })
 	return all
 }
@@ -50,6 +56,9 @@ func (g *Group) Snapshot() map[string]any {
 // Get returns a value, converted to T. It returns the fallback if the key is not set or its value
 // cannot be converted. The latter is logged once for that value.
 func Get[T Type](g *Group, key string, fallback T) T {
+	if g.isZero() {
+		return fallback
+	}
 	item := g.values.Get(key)
 	if item == nil {
 		return fallback
@@ -87,16 +96,19 @@ func (v *Value[T]) Value() T { return Get(v.group, v.key, v.fallback) }
 type Service struct {
 	Copy
 	instances *mirror.Map[mirror.Instance]
-	explain   func(isSynced bool) error
+	pick      func(catalog.PickOptions) (catalog.Instance, error)
 }
 
 // NewService is for the packages of this module. Applications call FollowService.
-func NewService(instances *mirror.Map[mirror.Instance], explain func(isSynced bool) error) *Service {
-	return &Service{instances, instances, explain}
+func NewService(instances *mirror.Map[mirror.Instance], pick func(catalog.PickOptions) (catalog.Instance, error)) *Service {
+	return &Service{instances, instances, pick}
 }
 
 // Instances returns the last known instances, whatever their health, sorted by service, member and ID.
 func (s *Service) Instances() []catalog.Instance {
+	if s.isZero() {
+		return nil
+	}
 	var all []catalog.Instance
 	s.instances.Each(func(_ string, i *mirror.Instance) { all = append(all, i.Instance) })
 	sort.Slice(all, func(i, j int) bool { return mirror.Key(all[i]) < mirror.Key(all[j]) })
@@ -105,10 +117,16 @@ func (s *Service) Instances() []catalog.Instance {
 
 // Pick returns an offered instance, chosen at random by weight, from the node's zone if that has one.
 // It fails with ErrNotFound of the client or node, or with its ErrNotSynced while Age is Never.
-func (s *Service) Pick() (catalog.Instance, error) {
-	isSynced := s.Age() != Never
-	if instance := mirror.Pick(s.instances); instance != nil {
-		return instance.Instance, nil
+func (s *Service) Pick() (catalog.Instance, error) { return s.PickWith(catalog.PickOptions{}) }
+
+// PickWith is Pick with a tag, a fallback or both.
+func (s *Service) PickWith(options catalog.PickOptions) (catalog.Instance, error) {
+	if s.isZero() {
+		return catalog.Instance{}, errors.New("goferbroke: the service does not come from FollowService")
 	}
-	return catalog.Instance{}, s.explain(isSynced)
+	return s.pick(options)
 }
+
+func (g *Group) isZero() bool { return g == nil || g.values == nil }
+
+func (s *Service) isZero() bool { return s == nil || s.instances == nil }

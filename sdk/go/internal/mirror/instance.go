@@ -21,27 +21,53 @@ func Key(i catalog.Instance) string { return i.Service + "\x00" + i.Member + "\x
 func Random() uint64 { return new(maphash.Hash).Sum64() }
 
 // Pick follows the rule of docs/CLIENT.md. It returns nil if no instance is offered.
-func Pick(instances *Map[Instance]) (chosen *Instance) {
-	var total uint64
+func Pick(instances *Map[Instance]) *Instance { return PickTagged(instances, "") }
+
+// PickTagged is Pick among the instances with a tag, or among all for "".
+func PickTagged(instances *Map[Instance], tag string) *Instance {
+	d := draw{tag: tag}
 	instances.Each(func(_ string, i *Instance) {
-		if !i.Health.IsOffered() {
-			return
-		}
-		if chosen != nil && chosen.IsInOwnZone != i.IsInOwnZone {
-			if chosen.IsInOwnZone {
-				return
-			}
-			total = 0
-		}
-		weight := uint64(1)
-		if i.Health == catalog.Warning && i.WarningWeight > 0 {
-			weight = uint64(i.WarningWeight)
-		} else if i.Weight > 0 {
-			weight = uint64(i.Weight)
-		}
-		if total += weight; Random()%total < weight {
-			chosen = i
+		if i.Health.IsOffered() {
+			d.consider(i)
 		}
 	})
-	return chosen
+	return d.chosen
+}
+
+// A draw chooses by tag, zone and weight in one pass.
+type draw struct {
+	tag    string
+	total  uint64
+	chosen *Instance
+}
+
+func (d *draw) consider(i *Instance) {
+	if d.tag != "" && !i.hasTag(d.tag) {
+		return
+	}
+	if d.chosen != nil && d.chosen.IsInOwnZone != i.IsInOwnZone {
+		if d.chosen.IsInOwnZone {
+			return
+		}
+		d.total = 0
+	}
+	weight := uint64(1)
+	if i.Health == catalog.Warning && i.WarningWeight > 0 {
+		weight = uint64(i.WarningWeight)
+	} else if i.Weight > 0 {
+		weight = uint64(i.Weight)
+	}
+	d.total += weight
+	if Random()%d.total < weight {
+		d.chosen = i
+	}
+}
+
+func (i *Instance) hasTag(wanted string) bool {
+	for _, tag := range i.Tags {
+		if tag == wanted {
+			return true
+		}
+	}
+	return false
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Never is the age of a copy that has not been filled.
+// Never is the age of a copy that has never been complete.
 const Never = time.Duration(math.MaxInt64)
 
 // An Item lasts as long as its key keeps its value.
@@ -20,12 +20,36 @@ type Item[V any] struct {
 	WasLogged atomic.Bool
 }
 
+type state int
+
+const (
+	partial state = iota // nothing yet, or only what an unsynced node has
+	current              // complete, and its source sends the changes
+	stale                // complete at staleSince
+)
+
+// A Source describes the node that fills a copy. The zero value is a synced node in this process.
+type Source struct {
+	IsUnsynced bool
+	// Silence returns the time since the last contact once the next one is overdue, and otherwise 0. It may be nil.
+	Silence func() time.Duration
+}
+
+func (s Source) silence() time.Duration {
+	if s.Silence == nil {
+		return 0
+	}
+	return s.Silence()
+}
+
 // A Map is a copy with one writer and any number of readers.
 type Map[V any] struct {
 	stop func()
 
 	mu         sync.RWMutex
-	items      map[string]*Item[V] // nil until the first Replace
+	items      map[string]*Item[V] // nil until the first Replace or Update
+	state      state
+	source     Source
 	staleSince time.Time
 	changed    chan struct{}
 }
@@ -33,7 +57,14 @@ type Map[V any] struct {
 // New returns an empty copy. Its Close calls stop.
 func New[V any](stop func()) *Map[V] { return &Map[V]{stop: stop, changed: make(chan struct{})} }
 
-// Replace swaps in a complete and current state.
+// SetSource says where the next states come from.
+func (m *Map[V]) SetSource(source Source) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.source = source
+}
+
+// Replace swaps in all that the source has. That makes the copy current, unless the source is unsynced.
 func (m *Map[V]) Replace(values map[string]V) {
 	items := make(map[string]*Item[V], len(values))
 	differs := m.items == nil || len(m.items) != len(values)
@@ -46,16 +77,23 @@ func (m *Map[V]) Replace(values map[string]V) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.items, m.staleSince = items, time.Time{}
+	m.items = items
+	if !m.source.IsUnsynced {
+		differs = differs || m.state == partial
+		m.state = current
+	}
 	if differs {
 		m.notify()
 	}
 }
 
-// Update sets or deletes one key. Replace must come first.
+// Update sets or deletes one key.
 func (m *Map[V]) Update(key string, value V, exists bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.items == nil {
+		m.items = map[string]*Item[V]{}
+	}
 	if item := m.items[key]; !exists && item != nil {
 		delete(m.items, key)
 		m.notify()
@@ -74,8 +112,9 @@ func (m *Map[V]) notify() {
 func (m *Map[V]) MarkStale() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.staleSince.IsZero() {
-		m.staleSince = time.Now()
+	if m.state == current {
+		m.state = stale
+		m.staleSince = time.Now().Add(-m.source.silence())
 	}
 }
 
@@ -99,11 +138,11 @@ func (m *Map[V]) Each(visit func(key string, value *V)) {
 func (m *Map[V]) Age() time.Duration {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	switch {
-	case m.items == nil:
+	switch m.state {
+	case partial:
 		return Never
-	case m.staleSince.IsZero():
-		return 0
+	case current:
+		return m.source.silence()
 	}
 	return time.Since(m.staleSince) + 1 // A coarse clock must not make it look current.
 }

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package client
+
+import (
+	"testing"
+
+	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
+)
+
+// Tests/conformance compares following and announcing with a real node.
+func TestStandInAnswersOrRefusesPlainCalls(t *testing.T) {
+	standIn := NewStandIn()
+	defer standIn.Close()
+	ctx, c := testContext(t), standIn.Client()
+	fails(t, errorOf(c.GetShared(ctx, "limits", "items")), ErrNotFound)
+	check(t, standIn.SetShared("limits", "items", 7))
+	items, err := GetShared[int](ctx, c, "limits", "items")
+	equal(t, []any{items, err}, []any{7, nil})
+	fails(t, standIn.SetShared("limits", "items", struct{}{}), ErrWrongType)
+	standIn.SetInstances("Prices", catalog.Instance{Port: 1}, catalog.Instance{Port: 2, Tags: []string{"v2"}})
+	i, err := c.PickWith(ctx, "prices", catalog.PickOptions{Tag: "v2"})
+	equal(t, []any{i.HostPort(), err}, []any{"127.0.0.1:2", nil})
+	check(t, c.Ping(ctx))
+	fails(t, errorOf(c.Members(ctx)), ErrBadRequest)
+	fails(t, errorOf(c.UserEvents(ctx, "")), ErrBadRequest)
+}
