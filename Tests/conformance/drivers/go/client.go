@@ -18,6 +18,7 @@ import (
 // application is the driver as a client of `gofer node`.
 type application struct {
 	*client.Client
+	standIn      *client.StandIn
 	announcement atomic.Pointer[client.Announcement]
 	followers    atomic.Pointer[followers]
 }
@@ -37,11 +38,18 @@ func runClient(arguments []string) {
 	options := client.Options{
 		Reconnect: true, WaitTimeout: milliseconds(given["Timeout"]),
 		HeartbeatInterval: milliseconds(given["Heartbeat"]), SettleTime: milliseconds(given["Settle"]),
+		AllowStale: given["Stale"] == "true", TokenFile: given["TokenFile"],
 	}
 	if given["CA"] != "" {
 		options.TLS = must(client.LoadTLS(client.TLSFiles{CA: given["CA"], Cert: given["Cert"], Key: given["Key"], CRL: given["CRL"]}))
 	}
-	a := application{Client: must(client.Dial(context.Background(), given["Node"], &options))}
+	var a application
+	if given["StandIn"] == "true" {
+		a.standIn = client.NewStandIn()
+		a.Client = a.standIn.Client()
+	} else {
+		a.Client = must(client.Dial(context.Background(), given["Node"], &options))
+	}
 	defer a.Close()
 	say("* ready")
 	answerCommands(a.perform)
@@ -50,8 +58,28 @@ func runClient(arguments []string) {
 func (a *application) perform(verb string, word []string, item func(...any)) error {
 	ctx := context.Background()
 	switch verb {
-	case "announce":
-		announcement, err := a.Announce(ctx, catalog.Definition{Service: word[0], Port: must(strconv.Atoi(word[1]))})
+	case "stand-in-set":
+		return a.standIn.SetShared(word[0], word[1], parsers[word[2]](word[3]))
+	case "stand-in-delete":
+		return a.standIn.DeleteShared(word[0], word[1])
+	case "stand-in-instances":
+		var instances []catalog.Instance
+		for _, text := range word[1:] {
+			part := strings.Split(text, ":")
+			port := must(strconv.Atoi(part[0]))
+			instances = append(instances, catalog.Instance{Port: port, Health: catalog.Health(part[1]), Tags: strings.Fields(part[2])})
+		}
+		a.standIn.SetInstances(word[0], instances...)
+	case "stand-in-announced":
+		for _, instance := range a.standIn.Announced() {
+			item(instance.ID, instance.Port, instance.Health)
+		}
+	case "announce", "announce-as":
+		definition := catalog.Definition{Service: word[0], Port: must(strconv.Atoi(word[1]))}
+		if verb == "announce-as" {
+			definition.ID = word[2]
+		}
+		announcement, err := a.Announce(ctx, definition)
 		a.announcement.Store(announcement)
 		return err
 	case "report":
@@ -106,6 +134,10 @@ func (f *followers) read(verb string, word []string, item func(...any)) error {
 	case "pick":
 		instance, err := f.service.Pick()
 		item(instance.HostPort())
+		return err
+	case "pick-with":
+		instance, err := f.service.PickWith(catalog.PickOptions{Tag: word[0], Fallback: milliseconds(word[1])})
+		item(instance.HostPort(), instance.IsFallback)
 		return err
 	case "convert":
 		switch fallback := parsers[word[0]](word[2]).(type) {
