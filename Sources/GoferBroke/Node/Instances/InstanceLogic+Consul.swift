@@ -75,15 +75,25 @@ extension InstanceLogic {
         try token.access.require(service: given.service)
         let old = try self.find(id, token: token)
         try self.requireUndrained(id, service: given.service, access: token.access)
+        try self.requireSameAddressForCommands(of: given)
         var registration = given
         if !replacesChecks { registration.checks = self.registered[id]?.givenWithCheckIDs.checks ?? [] }
-        let owner: InstanceOwner = self.owner(of: id) == .command ? .command : .consul(scopedToken: token.scopedFingerprint)
+        let isOperators = [.configuration, .command].contains(self.registered[id]?.given.owner)
+        let owner: InstanceOwner = isOperators ? .command : .consul(scopedToken: token.scopedFingerprint)
         try self.add(checks, to: OwnedRegistration(registration, owner: owner), token: token)
         guard let old else { return }
         self.forgetDrains(of: id, service: old.service, keeping: KeptDrains(consul: token.requester))
         // In Consul, maintenance is one of the checks.
         guard replacesChecks, let rule = self.stored.rules[DrainRule.Target(.instance, id.text)] else { return }
         if case .maintenance = rule.kind, token.requester.mayEnd(rule.kind) { try self.removeRule(rule.target) }
+    }
+
+    /// The networks that are allowed for this API cannot be applied to a command.
+    private func requireSameAddressForCommands(of given: ServiceRegistration) throws(GoferBrokeError) {
+        let id = InstanceID(given.id)
+        guard let configured = self.configured.instances[id], configured.address != given.address else { return }
+        guard self.configured.checks(of: given.id).contains(where: { $0.target.kind == "exec" }) else { return }
+        throw .refusal(.forbidden, id, "a configured command checks its address; change that in the node's configuration")
     }
 
     /// As in Consul, a check whose id exists keeps its state, also if it moves to another port or instance.
@@ -227,7 +237,7 @@ extension InstanceLogic {
         }
         try token.requester.require(.change, over: self.owner(of: id), id: id)
         // With a check of its own, a configured instance must be stored.
-        let owner = entry.given.owner == .configuration ? .consul(scopedToken: nil) : entry.given.owner
+        let owner = entry.given.owner == .configuration ? .command : entry.given.owner
         return OwnedRegistration(entry.givenWithCheckIDs, owner: owner)
     }
 

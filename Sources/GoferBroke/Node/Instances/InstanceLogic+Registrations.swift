@@ -36,13 +36,8 @@ extension InstanceLogic {
         try requester.require(.change, over: .configuration, id: new.id)
         try self.configured.addingChecks(to: new.registration).definition.validate()
         guard configured.address != new.registration.address else { return }
-        let probes = self.configured.checks(of: configured.id).filter { $0.timeToLive == nil }
-        if probes.contains(where: { $0.target.port != nil }) {
+        if self.configured.checks(of: configured.id).contains(where: { $0.target.port != nil }) {
             throw .refusal(.invalidArgument, new.id, "its check would test the old address; change both in the node's configuration")
-        }
-        // The networks that are allowed for the Consul API cannot be applied to a command.
-        if !probes.isEmpty, new.owner != .command {
-            throw .refusal(.forbidden, new.id, "a configured command checks its address; change that in the node's configuration")
         }
     }
 
