@@ -63,6 +63,9 @@ gb_err gb_bridge_find_own(gb_node *node, gb_slice id, gb_instance_visitor *visit
 gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out);
 gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size);
 gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
+gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user);
+/* This one does not wait for the loop. */
+void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user);
 
 /* As gb_node_check_token, but also for a scoped token. `flags` gets GB_CLIENT_…, and `scope` gets
  * the token's rules with a NUL. */

@@ -73,6 +73,22 @@ gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor
 gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
                        gb_instance_visitor *visit, void *user);
 uint64_t gb_catalog_revision(const gb_engine *e, gb_slice service);
+gb_err gb_catalog_pick_with(const gb_engine *e, gb_time_us now, gb_slice service,
+                            const gb_pick_options *options, uint64_t random,
+                            gb_instance_visitor *visit, void *user);
+
+/* The instance is lent for the call. Its offer ended `lost_ms` ago. */
+typedef void gb_lost_visitor(void *user, const gb_instance *instance, uint32_t lost_ms);
+/* Visits the instances that a pick can fall back to, in no order. An empty `service` means all. Any
+ * thread, inside a read section. */
+void gb_catalog_visit_lost(const gb_engine *e, gb_time_us now, gb_slice service,
+                           gb_lost_visitor *visit, void *user);
+
+/* An empty `id` means the whole member. */
+typedef void gb_gone_visitor(void *user, gb_slice member, gb_slice id);
+/* Visits the members that have left for good, and the latest withdrawals of the others. It is for a
+ * client that remembers more than this process does. */
+void gb_catalog_visit_gone(const gb_engine *e, gb_gone_visitor *visit, void *user);
 
 /* Checks an instance as gb_node_announce does. */
 gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info);

@@ -116,6 +116,7 @@ static const struct {
     {"DNSTimeToLive", NULL},
     {"DNSNegativeTimeToLive", NULL},
     {"DNSMaxAddresses", NULL},
+    {"DNSFallback", NULL},
     {"ConsulAPIPort", NULL},
     {"ConsulAPIHost", NULL},
     {"ConsulAPITLS", NULL},

@@ -6,6 +6,7 @@
 #include "platform/bytes.h"
 #include "platform/err_info.h"
 #include "platform/hash.h"
+#include "platform/options.h"
 
 typedef struct service_call {
     const gb_service_change *change;
@@ -176,13 +177,57 @@ gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visit
     return err;
 }
 
+typedef struct gone_visit {
+    gb_gone_visitor *visit;
+    void *user;
+} gone_visit;
+
+static gb_err run_gone_visit(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const gone_visit *call = argument;
+    gb_catalog_visit_gone(node->engine, call->visit, call->user);
+    return GB_OK;
+}
+
+gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user)
+{
+    return gb_command_run(node, run_gone_visit, &(gone_visit){visit, user});
+}
+
+void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_catalog_visit_lost(node->engine, gb_now(), service, visit, user);
+    gb_epoch_exit(section);
+}
+
+static uint64_t random_for_pick(gb_node *node)
+{
+    return gb_hash_combine(node->inspection.started_at, atomic_fetch_add(&node->pick_count, 1));
+}
+
 gb_err gb_node_pick_instance(gb_node *node, gb_slice service, gb_instance_visitor *visit,
                              void *user)
 {
-    uint64_t random =
-        gb_hash_combine(node->inspection.started_at, atomic_fetch_add(&node->pick_count, 1));
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    gb_err err = gb_catalog_pick(node->engine, service, random, visit, user);
+    gb_err err = gb_catalog_pick(node->engine, service, random_for_pick(node), visit, user);
+    gb_epoch_exit(section);
+    return err;
+}
+
+gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick_options *options,
+                                  gb_instance_visitor *visit, void *user)
+{
+    gb_pick_options known;
+    gb_err err = gb_options_copy(&known, sizeof known, options,
+                                 GB_SIZE_THROUGH(gb_pick_options, fallback_ms), "pick", NULL);
+    if (err != GB_OK) {
+        return err;
+    }
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    err = gb_catalog_pick_with(node->engine, gb_now(), service, &known, random_for_pick(node),
+                               visit, user);
     gb_epoch_exit(section);
     return err;
 }

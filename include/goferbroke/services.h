@@ -38,6 +38,7 @@ struct gb_node;
 #define GB_INSTANCE_OUTPUT_SIZE_MAX 200 /* an output is made one line, and cut to this size */
 #define GB_DRAINS_MAX 10240
 #define GB_RESTART_GRACE_MAX_MS 300000
+#define GB_FALLBACK_MAX_MS 3600000
 
 /* A check has one of the first four states. Later releases may add states that are not offered. */
 enum {
@@ -78,6 +79,7 @@ typedef struct gb_instance_check {
 #define GB_INSTANCE_IS_TAG 0x08u          /* only a `service.` or `offline.` tag describes it */
 #define GB_INSTANCE_IS_IN_OWN_ZONE 0x10u  /* its node and this one have the same tag `zone` */
 #define GB_INSTANCE_IS_RESTARTING 0x20u   /* see gb_node_announce_restart */
+#define GB_INSTANCE_IS_FALLBACK 0x40u     /* see gb_pick_options */
 
 /* An options struct; see goferbroke.h. All texts are UTF-8. Only tags and the values of metadata
  * may have control characters. */
@@ -152,6 +154,21 @@ GB_EXTERN gb_err gb_node_pick_instance(struct gb_node *node, gb_slice service,
                                        gb_instance_visitor *visit, void *user);
 /* A number that differs after each change of that list. Read it before the list that you cache. */
 GB_EXTERN uint64_t gb_node_service_revision(struct gb_node *node, gb_slice service);
+
+/* An options struct; see goferbroke.h. */
+typedef struct gb_pick_options {
+    size_t size;  /* sizeof(gb_pick_options) */
+    gb_slice tag; /* only instances with exactly this tag; empty: all */
+    /* If none is offered, choose among those that were offered when their node was last heard, for
+     * this long after their offer ended. The result then has GB_HEALTH_DEAD and
+     * GB_INSTANCE_IS_FALLBACK. 0: never. A value above GB_FALLBACK_MAX_MS means that limit. */
+    uint64_t fallback_ms;
+} gb_pick_options;
+
+/* As gb_node_pick_instance. Errors: also GB_EINVAL (`options` is NULL, or its size is wrong). */
+GB_EXTERN gb_err gb_node_pick_instance_with(struct gb_node *node, gb_slice service,
+                                            const gb_pick_options *options,
+                                            gb_instance_visitor *visit, void *user);
 
 #ifdef __cplusplus
 }

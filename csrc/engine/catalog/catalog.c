@@ -3,7 +3,7 @@
 #include "engine/catalog/catalog.h"
 
 #include "engine/catalog/drains.h"
-#include "engine/catalog/index.h"
+#include "engine/catalog/lost.h"
 #include "engine/catalog/mirror.h"
 #include "engine/catalog/snapshot.h"
 #include "engine/catalog/sources.h"
@@ -25,6 +25,7 @@ static gb_catalog *open_catalog(gb_engine *e)
     if (c != NULL) {
         gb_list_init(&c->changed);
         gb_catalog_sources_open(e, c);
+        gb_lost_open(c);
         gb_own_open(e, c);
         gb_drains_open(e, c);
         e->catalog.marks = &c->marks;
@@ -40,6 +41,7 @@ void gb_catalog_close(gb_engine *e)
         gb_own_close(e);
         gb_drains_close(e);
         gb_catalog_sources_close(e);
+        gb_lost_close(e);
         gb_index_close(e);
         gb_free(e->allocator, gb_catalog_of(e));
         e->catalog.marks = NULL;
@@ -52,6 +54,7 @@ void gb_catalog_check(const gb_engine *e)
         gb_own_check(e);
         gb_drains_check(e);
         gb_mirror_check(e);
+        gb_lost_check(e);
         gb_catalog_sources_check(e);
     }
 }
@@ -86,7 +89,9 @@ void gb_catalog_work(gb_engine *e)
         e->catalog.due_at = gb_own_due_at(c);
     }
     gb_sources_work(e);
+    gb_lost_work(e);
     gb_index_report(e);
+    e->catalog.due_at = earlier(e->catalog.due_at, c->lost_sweep_at);
     e->catalog.due_at = earlier(e->catalog.due_at, c->sources_at);
 }
 

@@ -10,7 +10,7 @@ static uint32_t hash_of_service(const void *item)
     return ((const gb_service *)item)->hash;
 }
 
-static uint32_t hash_of_listed(const void *item)
+uint32_t gb_listed_hash(const void *item)
 {
     return ((const gb_listed *)item)->hash;
 }
@@ -20,7 +20,7 @@ static uint32_t hash_of_id(const void *item)
     return ((const gb_listed *)item)->id_hash;
 }
 
-static void release_listed(const gb_allocator *allocator, void *object)
+void gb_listed_release(const gb_allocator *allocator, void *object)
 {
     gb_listed *listed = object;
     gb_record_release(allocator, listed->record);
@@ -31,6 +31,7 @@ static void release_listed(const gb_allocator *allocator, void *object)
 static void release_service(const gb_allocator *allocator, void *object)
 {
     gb_table_deinit(&((gb_service *)object)->instances, allocator);
+    gb_table_deinit(&((gb_service *)object)->lost, allocator);
     gb_free(allocator, object);
 }
 
@@ -62,8 +63,7 @@ gb_listed *gb_index_find(const gb_engine *e, const gb_table *by_id, gb_slice id)
     return NULL;
 }
 
-/* After the change, so that a reader with the new revision finds the new state. */
-static void note_change(gb_catalog *c, gb_service *service)
+void gb_index_note_change(gb_catalog *c, gb_service *service)
 {
     atomic_store(&service->revision, atomic_fetch_add(&c->revision, 1) + 1);
     if (!gb_list_node_is_linked(&service->changed)) {
@@ -76,7 +76,7 @@ static bool reserve_one(gb_engine *e, gb_table *table, gb_table_hash_fn hash_of)
     return gb_table_reserve(table, e->allocator, 1, hash_of, gb_map_table_retire(e->map)) == GB_OK;
 }
 
-static gb_service *open_service(gb_engine *e, gb_slice name)
+gb_service *gb_index_open_service(gb_engine *e, gb_slice name)
 {
     gb_catalog *c = gb_catalog_of(e);
     gb_service *service = gb_index_service(e, name);
@@ -88,7 +88,7 @@ static gb_service *open_service(gb_engine *e, gb_slice name)
         (void)gb_service_name_read(name, &service->name);
         service->hash = gb_catalog_hash(e, gb_service_name_text(&service->name));
         gb_table_insert(&c->services, service->hash, service);
-        note_change(c, service);
+        gb_index_note_change(c, service);
     }
     return service;
 }
@@ -102,7 +102,7 @@ static bool look_the_same(const gb_listed *a, const gb_listed *b)
 static void unlist(gb_engine *e, gb_listed *listed)
 {
     gb_table_remove(&listed->service->instances, listed->hash, listed);
-    note_change(gb_catalog_of(e), listed->service);
+    gb_index_note_change(gb_catalog_of(e), listed->service);
 }
 
 gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice service,
@@ -114,12 +114,12 @@ gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice serv
         return GB_OK;
     }
     gb_slice id = gb_record_key(wanted.record);
-    wanted.service = open_service(e, service);
+    wanted.service = gb_index_open_service(e, service);
     wanted.revision = is_same ? old->revision : atomic_load(&c->revision) + 1;
     wanted.id_hash = gb_catalog_hash(e, id);
     wanted.hash = gb_map_key_hash(e->map, gb_record_group(wanted.origin), id);
     bool has_room = wanted.service != NULL && (old != NULL || reserve_one(e, by_id, hash_of_id)) &&
-                    reserve_one(e, &wanted.service->instances, hash_of_listed);
+                    reserve_one(e, &wanted.service->instances, gb_listed_hash);
     gb_listed *listed = has_room ? gb_alloc(e->allocator, sizeof *listed) : NULL;
     if (listed == NULL) {
         return GB_ENOMEM;
@@ -133,7 +133,7 @@ gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice serv
         gb_table_insert(&listed->service->instances, listed->hash, listed);
     }
     if (!is_same) {
-        note_change(c, listed->service);
+        gb_index_note_change(c, listed->service);
     }
     if (old == NULL) {
         gb_table_insert(by_id, listed->id_hash, listed);
@@ -143,7 +143,7 @@ gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice serv
         unlist(e, old);
     }
     gb_table_replace(by_id, listed->id_hash, old, listed);
-    gb_map_retire(e->map, release_listed, old);
+    gb_map_retire(e->map, gb_listed_release, old);
     return GB_OK;
 }
 
@@ -151,7 +151,7 @@ void gb_index_remove(gb_engine *e, gb_table *by_id, gb_listed *listed)
 {
     unlist(e, listed);
     gb_table_remove(by_id, listed->id_hash, listed);
-    gb_map_retire(e->map, release_listed, listed);
+    gb_map_retire(e->map, gb_listed_release, listed);
 }
 
 void gb_index_report(gb_engine *e)
@@ -163,8 +163,9 @@ void gb_index_report(gb_engine *e)
         gb_event event = event_make(e, GB_EVENT_SERVICE);
         event.text = gb_service_name_text(&service->name);
         effect_notify(e, &event);
-        if (service->instances.count > 0) {
-            gb_table_shrink(&service->instances, e->allocator, hash_of_listed, retire);
+        if (service->instances.count + service->lost.count > 0) {
+            gb_table_shrink(&service->lost, e->allocator, gb_listed_hash, retire);
+            gb_table_shrink(&service->instances, e->allocator, gb_listed_hash, retire);
             continue;
         }
         gb_table_remove(&c->services, service->hash, service);
@@ -190,10 +191,11 @@ void gb_index_check(const gb_engine *e, size_t count)
     size_t sum = 0;
     gb_table_walk walk = gb_table_walk_start(&c->services);
     for (const gb_service *service; (service = gb_table_walk_next(&walk)) != NULL;) {
-        GB_ASSERT(service->instances.count > 0 && service->revision <= c->revision);
-        sum += service->instances.count;
+        GB_ASSERT(service->instances.count + service->lost.count > 0);
+        GB_ASSERT(service->revision <= c->revision);
+        sum += service->instances.count + service->lost.count;
     }
-    GB_ASSERT(sum == count);
+    GB_ASSERT(sum == count + c->lost.count);
 }
 
 void gb_index_close(gb_engine *e)
@@ -203,7 +205,7 @@ void gb_index_close(gb_engine *e)
     for (gb_service *service; (service = gb_table_walk_next(&services)) != NULL;) {
         gb_table_walk walk = gb_table_walk_start(&service->instances);
         for (gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
-            release_listed(e->allocator, listed);
+            gb_listed_release(e->allocator, listed);
         }
         release_service(e->allocator, service);
     }

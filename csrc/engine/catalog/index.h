@@ -40,11 +40,20 @@ void gb_index_close(gb_engine *e);
 /* Any thread, inside a read section. */
 typedef struct gb_service {
     gb_table instances;
+    gb_table lost; /* of gb_lost; see lost.h */
     _Atomic uint64_t revision;
     gb_list_node changed;
     uint32_t hash;
     gb_service_name name;
 } gb_service;
 gb_service *gb_index_service(const gb_engine *e, gb_slice name);
+
+/* For lost.c. A service without entries lasts until gb_index_report. NULL: no memory. */
+gb_service *gb_index_open_service(gb_engine *e, gb_slice name);
+/* Call it after the change, so that a reader with the new revision finds the new state. */
+void gb_index_note_change(gb_catalog *c, gb_service *service);
+/* These two take anything that begins with a gb_listed. */
+uint32_t gb_listed_hash(const void *item);
+void gb_listed_release(const gb_allocator *allocator, void *object);
 
 #endif

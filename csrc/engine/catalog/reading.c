@@ -2,6 +2,7 @@
 /* reading.c: lists and picks instances, on any thread. */
 #include "engine/catalog/sources.h"
 
+#include "engine/catalog/lost.h"
 #include "platform/alloc.h"
 #include "platform/forms.h"
 
@@ -16,6 +17,8 @@ typedef struct found {
     const gb_listed **items;
     size_t count;
     size_t capacity;
+    gb_time_us now;
+    uint64_t fallback_us; /* it also takes the instances that have been lost for less than this */
 } found;
 
 static bool add_found(found *f, const gb_listed *listed)
@@ -32,7 +35,18 @@ static bool add_found(found *f, const gb_listed *listed)
     return true;
 }
 
-/* These two return false if there is no memory. */
+/* These three return false if there is no memory. */
+static bool collect_lost(found *f, const gb_service *service)
+{
+    gb_table_walk walk = gb_table_walk_start(&service->lost);
+    for (const gb_lost *lost; (lost = gb_table_walk_next(&walk)) != NULL;) {
+        if (gb_lost_age(lost, f->now) < f->fallback_us && !add_found(f, &lost->listed)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool collect_service(found *f, const gb_service *service)
 {
     size_t start = f->count;
@@ -45,6 +59,9 @@ static bool collect_service(found *f, const gb_service *service)
             if (!add_found(f, listed)) {
                 return false;
             }
+        }
+        if (f->fallback_us > 0 && !collect_lost(f, service)) {
+            return false;
         }
     }
     return true;
@@ -76,11 +93,15 @@ static int compare_listed(const void *left, const void *right)
                       : gb_slice_compare(gb_record_key(a->record), gb_record_key(b->record));
 }
 
-static bool show_listed(const gb_listed *listed, gb_instance_visitor *visit, void *user)
+static bool is_fallback(const gb_listed *listed)
 {
-    gb_instance_form form;
-    (void)gb_instance_decode(listed->record, &form);
-    gb_instance *in = &form.instance;
+    return (listed->flags & GB_INSTANCE_IS_FALLBACK) != 0;
+}
+
+static const gb_instance *read_listed(const gb_listed *listed, gb_instance_form *form)
+{
+    (void)gb_instance_decode(listed->record, form);
+    gb_instance *in = &form->instance;
     gb_slice hosts = gb_record_value(listed->origin);
     size_t space = gb_form_find(hosts, ' ');
     in->host = in->address;
@@ -95,7 +116,40 @@ static bool show_listed(const gb_listed *listed, gb_instance_visitor *visit, voi
     in->health = listed->health;
     in->flags |= listed->flags;
     in->revision = listed->revision;
-    return visit(user, in);
+    in->weight = is_fallback(listed) ? listed->weight : in->weight;
+    return in;
+}
+
+static bool show_listed(const gb_listed *listed, gb_instance_visitor *visit, void *user)
+{
+    gb_instance_form form;
+    return visit(user, read_listed(listed, &form));
+}
+
+static void show_lost(const gb_service *service, gb_time_us now, gb_lost_visitor *visit, void *user)
+{
+    gb_table_walk walk = service == NULL ? (gb_table_walk){0} : gb_table_walk_start(&service->lost);
+    for (const gb_lost *lost; (lost = gb_table_walk_next(&walk)) != NULL;) {
+        if (now < lost->expires_at) {
+            gb_instance_form form;
+            visit(user, read_listed(&lost->listed, &form),
+                  (uint32_t)(gb_lost_age(lost, now) / ENGINE_MS));
+        }
+    }
+}
+
+void gb_catalog_visit_lost(const gb_engine *e, gb_time_us now, gb_slice service,
+                           gb_lost_visitor *visit, void *user)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    if (service.len > 0) {
+        show_lost(gb_index_service(e, service), now, visit, user);
+    } else if (c != NULL) {
+        gb_table_walk walk = gb_table_walk_start(&c->services);
+        for (const gb_service *each; (each = gb_table_walk_next(&walk)) != NULL;) {
+            show_lost(each, now, visit, user);
+        }
+    }
 }
 
 gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit, void *user)
@@ -128,13 +182,36 @@ gb_err gb_catalog_find_own(const gb_engine *e, gb_slice id, gb_instance_visitor 
     return GB_OK;
 }
 
-static uint32_t share_of(const gb_listed *listed, uint8_t flags)
+static bool has_instance_tag(const gb_listed *listed, gb_slice tag)
 {
-    return gb_health_is_offered(listed->health) && (listed->flags & flags) == flags ? listed->weight
-                                                                                    : 0;
+    gb_instance_form form;
+    (void)gb_instance_decode(listed->record, &form);
+    for (uint32_t i = 0; i < form.instance.tag_count; i++) {
+        if (gb_slice_equal(form.tags[i], tag)) {
+            return true;
+        }
+    }
+    return false;
 }
 
-/* Among the offered instances with these flags. */
+static void keep_tagged(found *f, gb_slice tag)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < f->count; i++) {
+        if (has_instance_tag(f->items[i], tag)) {
+            f->items[count++] = f->items[i];
+        }
+    }
+    f->count = count;
+}
+
+static uint32_t share_of(const gb_listed *listed, uint8_t flags)
+{
+    bool is_usable = gb_health_is_offered(listed->health) || (flags & GB_INSTANCE_IS_FALLBACK) != 0;
+    return is_usable && (listed->flags & flags) == flags ? listed->weight : 0;
+}
+
+/* Among the instances with these flags. Without GB_INSTANCE_IS_FALLBACK, they must be offered. */
 static const gb_listed *choose_listed(const found *f, uint8_t flags, uint64_t random)
 {
     uint64_t total = 0;
@@ -151,15 +228,34 @@ static const gb_listed *choose_listed(const found *f, uint8_t flags, uint64_t ra
     return NULL;
 }
 
+static const gb_listed *choose_nearest(const found *f, uint8_t flags, uint64_t random)
+{
+    const gb_listed *chosen =
+        choose_listed(f, (uint8_t)(flags | GB_INSTANCE_IS_IN_OWN_ZONE), random);
+    return chosen != NULL ? chosen : choose_listed(f, flags, random);
+}
+
 gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
                        gb_instance_visitor *visit, void *user)
 {
+    return gb_catalog_pick_with(e, 0, service, &(gb_pick_options){0}, random, visit, user);
+}
+
+gb_err gb_catalog_pick_with(const gb_engine *e, gb_time_us now, gb_slice service,
+                            const gb_pick_options *options, uint64_t random,
+                            gb_instance_visitor *visit, void *user)
+{
     gb_err err = atomic_load(&e->shared.is_synced) ? GB_ENOTFOUND : GB_EAGAIN;
-    found f = {.allocator = e->allocator};
+    found f = {.allocator = e->allocator,
+               .now = now,
+               .fallback_us = earlier(options->fallback_ms, GB_FALLBACK_MAX_MS) * ENGINE_MS};
     const gb_listed *chosen = NULL;
     if (collect_service(&f, gb_index_service(e, service))) {
-        chosen = choose_listed(&f, GB_INSTANCE_IS_IN_OWN_ZONE, random);
-        chosen = chosen != NULL ? chosen : choose_listed(&f, 0, random);
+        if (options->tag.len > 0) {
+            keep_tagged(&f, options->tag);
+        }
+        chosen = choose_nearest(&f, 0, random);
+        chosen = chosen != NULL ? chosen : choose_nearest(&f, GB_INSTANCE_IS_FALLBACK, random);
     } else {
         err = GB_ENOMEM;
     }

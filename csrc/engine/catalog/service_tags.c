@@ -135,6 +135,21 @@ const gb_service_tag *gb_service_tag_read(const gb_participant *p, gb_slice serv
     return memory->count > 0 ? memory->items : NULL;
 }
 
+bool gb_service_tag_is_deleted(const gb_participant *p, gb_slice service)
+{
+    bool is_deleted = false;
+    for (const gb_record *r = gb_map_first(p, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+        gb_service_name name;
+        if (gb_service_of_tag(r, &name) && gb_slice_equal(gb_service_name_text(&name), service)) {
+            if (!gb_record_is_tombstone(r)) {
+                return false;
+            }
+            is_deleted = true;
+        }
+    }
+    return is_deleted;
+}
+
 gb_instance gb_service_tag_instance(const gb_service_tag *tag)
 {
     return (gb_instance){.size = sizeof(gb_instance),

@@ -31,6 +31,8 @@ const gb_service_tag *gb_service_tags_find(const gb_service_tags *tags, gb_slice
 /* The tag of one service, in `memory`, or NULL. It parses no other tag. */
 const gb_service_tag *gb_service_tag_read(const gb_participant *p, gb_slice service,
                                           gb_service_tags *memory);
+/* Whether the member has deleted a tag of this service, and has no other. */
+bool gb_service_tag_is_deleted(const gb_participant *p, gb_slice service);
 /* Borrows from `tag`. */
 gb_instance gb_service_tag_instance(const gb_service_tag *tag);
 

@@ -146,6 +146,9 @@ static void read_saved_instance(gb_reader *r, saved_instance *out)
     bool is_decoded = gb_instance_decode_value(out->record.key, out->record.value, &out->form);
     require_saved(r, is_decoded && gb_instance_is_acceptable(&out->form.instance));
     require_saved(r, out->health <= GB_HEALTH_UNREACHABLE);
+    if (is_decoded && gb_health_is_offered(out->health)) {
+        require_saved(r, out->health == out->form.instance.health);
+    }
 }
 
 static void skip_saved_instances(gb_reader *r, const saved_member *member)

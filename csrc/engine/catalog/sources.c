@@ -3,6 +3,7 @@
 #include "engine/catalog/sources.h"
 
 #include "engine/catalog/by_name.h"
+#include "engine/catalog/lost.h"
 #include "engine/catalog/origin.h"
 #include "engine/catalog/own.h"
 #include "engine/catalog/service_tags.h"
@@ -43,30 +44,6 @@ static const gb_service_tag *tag_for(const source_pass *pass, gb_slice id, gb_se
     return tag;
 }
 
-static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *in,
-                          gb_record *record)
-{
-    gb_catalog_source *source = pass->source;
-    gb_listed wanted = {.record = record,
-                        .origin = source->origin,
-                        .generation = source->generation,
-                        .weight = gb_instance_present_weight(in),
-                        .health = in->health,
-                        .flags = source->standing.flags};
-    gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
-    if (source->standing.status == GB_STATUS_DEAD &&
-        !GB_PLANTED(GB_PLANTED_DEAD_INSTANCES_OFFERED)) {
-        wanted.health = GB_HEALTH_DEAD;
-    } else if (gb_health_is_offered(in->health) && source->standing.is_elsewhere &&
-               gb_host_is_loopback(host)) {
-        wanted.health = GB_HEALTH_UNREACHABLE;
-    }
-    if (record == NULL ||
-        gb_index_put(pass->e, &source->by_id, old, in->service, wanted) != GB_OK) {
-        pass->err = GB_ENOMEM;
-    }
-}
-
 /* After a restart, a tag can also become a summary before the record of its instance arrives. */
 static bool awaits_record(const source_pass *pass, const gb_listed *listed, gb_slice id)
 {
@@ -75,12 +52,108 @@ static bool awaits_record(const source_pass *pass, const gb_listed *listed, gb_s
                                                    gb_service_tag_read(pass->p, id, &tags) != NULL);
 }
 
+static gb_lost *find_lost(const source_pass *pass, gb_slice id)
+{
+    return gb_lost_find(pass->e, gb_record_group(pass->source->origin), id);
+}
+
+/* For an instance of a departed member. A new node goes by the age of the departure. */
+static uint64_t time_since_offer(const source_pass *pass, const gb_listed *old)
+{
+    if (old != NULL && gb_health_is_offered(old->health)) {
+        return 0;
+    }
+    gb_time_us departed_at = peer_at(pass->e, pass->p->slot)->departed_at;
+    if (departed_at == GB_NO_TIME) {
+        return GB_LOST_AGE_MAX;
+    }
+    uint64_t age = pass->e->now - departed_at;
+    return age - earlier(age, pass->source->grace_us);
+}
+
+/* It is lost before its offer ends, and offered before it is no longer lost, so no pick misses it.
+ */
+static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *in,
+                          gb_record *record)
+{
+    gb_catalog_source *source = pass->source;
+    uint8_t status = source->standing.status;
+    if (record == NULL) {
+        pass->err = GB_ENOMEM;
+        return;
+    }
+    if (status == GB_STATUS_LEFT && old != NULL && awaits_record(pass, old, in->id)) {
+        return;
+    }
+    gb_listed wanted = {.record = record,
+                        .origin = source->origin,
+                        .generation = source->generation,
+                        .weight = gb_instance_present_weight(in),
+                        .health = in->health,
+                        .flags = source->standing.flags};
+    gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
+    if (gb_health_is_offered(in->health) && source->standing.is_elsewhere &&
+        gb_host_is_loopback(host)) {
+        wanted.health = GB_HEALTH_UNREACHABLE;
+    }
+    bool is_lost = status != GB_STATUS_ALIVE && gb_health_is_offered(wanted.health);
+    if (is_lost) {
+        gb_lost_put(pass->e, in->service, &wanted, time_since_offer(pass, old));
+    }
+    if (status == GB_STATUS_DEAD && !GB_PLANTED(GB_PLANTED_DEAD_INSTANCES_OFFERED)) {
+        wanted.health = GB_HEALTH_DEAD;
+    }
+    if (status == GB_STATUS_LEFT) {
+        if (old != NULL) {
+            gb_index_remove(pass->e, &source->by_id, old);
+        }
+    } else if (gb_index_put(pass->e, &source->by_id, old, in->service, wanted) != GB_OK) {
+        pass->err = GB_ENOMEM;
+    }
+    if (!is_lost) {
+        gb_lost_remove(pass->e, find_lost(pass, gb_record_key(record)));
+    }
+}
+
+static void lose_if_offered(gb_engine *e, const gb_listed *listed)
+{
+    if (gb_health_is_offered(listed->health)) {
+        gb_lost_put(e, gb_service_name_text(&listed->service->name), listed, 0);
+    }
+}
+
+/* For an instance without a record. Otherwise only a new process has not announced it. */
+static bool is_ended_on_purpose(const source_pass *pass, const gb_listed *known)
+{
+    const gb_standing *s = &pass->source->standing;
+    bool is_same_process = s->has_record && known->generation == pass->source->generation;
+    return s->has_left_for_good || is_same_process ||
+           gb_service_tag_is_deleted(pass->p, gb_record_key(known->record));
+}
+
+/* For an id that the member does not describe. `withdrawal` is its record, if it has one. */
+static void unlist_instance(source_pass *pass, gb_listed *old, gb_slice id,
+                            const gb_record *withdrawal)
+{
+    gb_lost *lost = find_lost(pass, id);
+    if (lost != NULL && (withdrawal != NULL || is_ended_on_purpose(pass, &lost->listed))) {
+        gb_lost_remove(pass->e, lost);
+    }
+    if (old == NULL || (withdrawal == NULL && awaits_record(pass, old, id))) {
+        return;
+    }
+    if (withdrawal == NULL && !is_ended_on_purpose(pass, old)) {
+        lose_if_offered(pass->e, old);
+    }
+    gb_index_remove(pass->e, &pass->source->by_id, old);
+}
+
 /* `id` may point into the listed instance, which this can free. */
 static void derive(source_pass *pass, gb_slice id)
 {
     gb_catalog_source *source = pass->source;
     gb_listed *old = gb_index_find(pass->e, &source->by_id, id);
-    bool is_present = source->standing.status != GB_STATUS_LEFT && source->standing.has_record;
+    bool is_present = !source->standing.has_left_for_good && source->standing.has_record;
     gb_record *record =
         is_present ? gb_map_get(pass->p, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_INSTANCES), id)
                    : NULL;
@@ -105,8 +178,8 @@ static void derive(source_pass *pass, gb_slice id)
         record = gb_instance_encode(pass->e->allocator, in);
         list_instance(pass, old, in, record);
         gb_record_release(pass->e->allocator, record);
-    } else if (old != NULL && (record != NULL || !awaits_record(pass, old, id))) {
-        gb_index_remove(pass->e, &source->by_id, old);
+    } else {
+        unlist_instance(pass, old, id, record);
     }
 }
 
@@ -219,6 +292,7 @@ static gb_standing judge_member(gb_engine *e, gb_catalog_source *source, const g
     source->due_at = earlier(if_ahead(e, source->grace_until), if_ahead(e, former_until));
 
     s.status = is_restarting || peer_is_live(peer) ? GB_STATUS_ALIVE : peer->status;
+    s.has_left_for_good = s.status == GB_STATUS_LEFT && source->grace_us == 0;
     /* The records that are on their way may show that the member has left only to restart. */
     bool may_be_restarting = s.status == GB_STATUS_LEFT && e->now < source->inheritance.until;
     s.keeps_former = may_be_restarting || (s.status == GB_STATUS_ALIVE && e->now < former_until);
@@ -295,6 +369,9 @@ static gb_err update_slot(gb_engine *e, uint32_t slot, bool is_all)
     bool is_member = peer != NULL && peer->is_announced;
     if (source != NULL && (!is_member || source->origin == NULL ||
                            !gb_slice_equal(gb_record_group(source->origin), peer_name(e, peer)))) {
+        if (source->origin != NULL) {
+            gb_lost_remove_member(e, gb_record_group(source->origin));
+        }
         unlist_source(e, source);
         source = *place = NULL;
     }
@@ -323,6 +400,9 @@ static gb_err update_slot(gb_engine *e, uint32_t slot, bool is_all)
     const gb_standing before = source->standing;
     source->standing = judge_member(e, source, peer);
     is_all = is_all || has_moved || memcmp(&before, &source->standing, sizeof before) != 0;
+    if (is_all && source->standing.has_left_for_good) {
+        gb_lost_remove_member(e, peer_name(e, peer));
+    }
     return derive_changes(e, source, peer_participant(e, peer), is_all);
 }
 
@@ -364,13 +444,22 @@ gb_catalog_source *gb_sources_inherit(gb_engine *e, const gb_delta *origin,
     return source;
 }
 
+static void lose_source(gb_engine *e, gb_catalog_source *source)
+{
+    gb_table_walk walk = gb_table_walk_start(&source->by_id);
+    for (const gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+        lose_if_offered(e, listed);
+    }
+    unlist_source(e, source);
+}
+
 static void expire_inherited(gb_engine *e, gb_catalog *c)
 {
     GB_LIST_EACH_SAFE(node, next, &c->inherited_list)
     {
         gb_time_us until = gb_inherited_of(node)->source->inheritance.until;
         if (e->now >= until) {
-            unlist_source(e, take_inherited(e, gb_inherited_of(node)));
+            lose_source(e, take_inherited(e, gb_inherited_of(node)));
         } else {
             c->sources_at = earlier(c->sources_at, until);
         }
@@ -476,6 +565,9 @@ static void check_settled_source(const gb_engine *e, const gb_catalog_source *so
     gb_table_walk walk = gb_table_walk_start(&source->by_id);
     for (const gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
         gb_index_check_listed(e, &source->by_id, listed);
+        bool is_lost = gb_lost_find(e, peer_name(e, peer), gb_record_key(listed->record)) != NULL;
+        GB_ASSERT(!is_lost || listed->health == GB_HEALTH_DEAD || s->keeps_former ||
+                  GB_PLANTED(GB_PLANTED_DEAD_INSTANCES_OFFERED));
         GB_ASSERT(s->keeps_former || listed->generation == peer->generation);
         GB_ASSERT(s->keeps_former || s->status != GB_STATUS_LEFT);
         GB_ASSERT((s->status == GB_STATUS_DEAD) == (listed->health == GB_HEALTH_DEAD) ||

@@ -11,7 +11,8 @@ typedef struct gb_standing {
     uint8_t flags;  /* GB_INSTANCE_… */
     bool has_record;
     bool keeps_former;
-    bool is_elsewhere; /* its loopback addresses are useless here */
+    bool has_left_for_good; /* without announcing a restart */
+    bool is_elsewhere;      /* its loopback addresses are useless here */
 } gb_standing;
 
 /* How much this node's previous process knew of a member's generation. */

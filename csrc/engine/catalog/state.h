@@ -32,6 +32,10 @@ typedef struct gb_catalog {
     gb_table services;
     _Atomic uint64_t revision;
     gb_list changed; /* services that await their event */
+    /* lost.c */
+    gb_table lost;     /* by member and id */
+    gb_list lost_list; /* in the order of their arrival */
+    gb_time_us lost_sweep_at;
     /* sources.c */
     struct gb_catalog_source **sources; /* by slot */
     uint32_t source_count;

@@ -389,7 +389,7 @@ struct gb_engine {
         _Atomic(struct gb_catalog *) state; /* NULL until the first service */
         struct gb_catalog_marks *marks;     /* likewise */
         gb_time_us due_at;
-        gb_time_us former_until; /* instances of a former generation may be listed until then */
+        gb_time_us former_until; /* instances of a former generation may be kept until then */
         bool is_dirty;
         bool has_records; /* an instance was announced, so system lanes are pushed */
         bool are_tags_unchecked;

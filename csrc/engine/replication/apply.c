@@ -122,7 +122,7 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
         link->is_parent = true;
     }
     push_changed(e, p, lane, result->version_before, link);
-    if (lane == GB_LANE_SYSTEM && e->now < e->catalog.former_until) {
+    if (lane != GB_LANE_USER && e->now < e->catalog.former_until) {
         gb_catalog_mark(e, p->slot, false); /* the map reports no deletion of an unknown key */
     }
     if (lane == GB_LANE_MEMBERSHIP && result->version_before > 0) {

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The service catalog: instances, checks, drains, tags and restarts. */
+#include "watcher.h"
 #include "world.h"
 
 #include "engine/catalog/instance_form.h"
+#include "engine/catalog/lost.h"
 #include "engine/core/context.h"
 
 #include <stdio.h>
@@ -732,4 +734,193 @@ GB_TEST(catalog, a_change_costs_about_the_same_with_many_instances_and_drains)
         world_check(w);
         world_close(w);
     }
+}
+
+/* ---- Falling back ---------------------------------------------------------------------------- */
+
+static bool mark_port(void *user, const gb_instance *in)
+{
+    ((char *)user)[in->port - 1] = (in->flags & GB_INSTANCE_IS_FALLBACK) != 0 ? 'F' : 'o';
+    return true;
+}
+
+/* For the ports 1 to 4: whether node 0 picks it as offered (o), as a fallback (F) or never (-). */
+static const char *picked(world *w, const char *tag, uint64_t fallback_ms)
+{
+    (void)listed(w);
+    const gb_pick_options options = {.tag = TEXT(tag), .fallback_ms = fallback_ms};
+    (void)snprintf(listing, sizeof listing, "----");
+    for (uint64_t random = 0; random < 12; random++) {
+        (void)gb_catalog_pick_with(w->nodes[0].engine, w->now, TEXT("web"), &options, random,
+                                   mark_port, listing);
+    }
+    return listing;
+}
+
+/* Node 1 has a healthy instance with a tag, a failing one, a drained one and a withdrawn one. */
+static world *start_provider(gb_test *t)
+{
+    world *w = start_world(t, (world_options){.has_detector = true, .on_event = watcher_on_event});
+    const gb_slice tag = TEXT("v2");
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1, .tags = &tag, .tag_count = 1));
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("b"), .port = 2));
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("c"), .port = 3));
+    expect_ok(ANNOUNCE(w, 1, .id = TEXT("d"), .port = 4));
+    expect_str(picked(w, "", 60000), "oooo");
+    expect_ok(report(w, "b", GB_HEALTH_FAILING, ""));
+    expect_ok(drain(w, GB_SERVICE_DRAIN, "c"));
+    expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("d")));
+    expect_str(picked(w, "", 60000), "o---");
+    return w;
+}
+
+static void run_until_lost(world *w)
+{
+    gb_test *t = w->test;
+    for (int i = 0; i < 5000 && strcmp(picked(w, "v2", 1000), "o---") == 0; i++) {
+        world_run(w, 20 * WORLD_MS);
+    }
+    expect_str(listing, "F---");
+}
+
+GB_TEST(catalog, a_pick_falls_back_for_a_time_while_gossip_is_blocked)
+{
+    world *w = start_provider(t);
+    w->nodes[1].part = 1;
+    run_until_lost(w);
+    expect_str(listed(w), "a=h1:1 dead, b=h1:2 dead, c=h1:3 dead");
+    expect_str(picked(w, "", 0), "----");
+    world_run(w, 9 * WORLD_S);
+    expect_ok(set_tag(w, 0, "zone", "east"));
+    expect_str(picked(w, "", 10000), "F---");
+    expect_str(picked(w, "", 9000), "----");
+    expect_ok(ANNOUNCE(w, 0, .port = 4));
+    expect_str(picked(w, "", 60000), "---o");
+    expect_str(picked(w, "v2", 60000), "F---");
+    expect_str(picked(w, "V2", 60000), "----");
+    expect_ok(report(w, "a", GB_HEALTH_FAILING, ""));
+    w->nodes[1].part = 0;
+    world_run(w, 60 * WORLD_S);
+    expect_str(picked(w, "v2", UINT64_MAX), "----");
+    world_close(w);
+}
+
+GB_TEST(catalog, a_fallback_outlasts_a_crash_until_the_new_process_decides)
+{
+    enum { ANNOUNCEMENT, FAILURE, WITHDRAWAL, LEAVE, OUTCOMES };
+    for (int i = 0; i < 2 * OUTCOMES; i++) {
+        world *w = start_provider(t);
+        world_kill(w, 1);
+        if (i >= OUTCOMES) {
+            run_until_lost(w);
+        }
+        world_start(w, 1, 0);
+        world_run(w, 15 * WORLD_S);
+        expect_str(listed(w), "");
+        expect_str(picked(w, "", 60000), "F---");
+        int outcome = i % OUTCOMES;
+        if (outcome == LEAVE) {
+            stop(w, 0);
+        } else if (outcome == WITHDRAWAL) {
+            /* Without a flush between the two, the members get only the tombstone. */
+            const gb_instance a = {.size = sizeof a,
+                                   .service = TEXT("web"),
+                                   .id = TEXT("a"),
+                                   .address = TEXT("db"),
+                                   .port = 1};
+            const gb_service_change first = {.kind = GB_SERVICE_ANNOUNCE, .instance = &a};
+            expect_ok(gb_catalog_change(w->nodes[1].engine, w->now, &first, NULL));
+            expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = a.id));
+        } else {
+            const gb_instance_check check = {.id = TEXT("c"), .health = GB_HEALTH_FAILING};
+            expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 2, .checks = &check,
+                               .check_count = outcome == FAILURE));
+        }
+        expect_str(picked(w, "", 60000), outcome == ANNOUNCEMENT ? "-o--" : "----");
+        expect_uint(gb_catalog_of(w->nodes[0].engine)->lost.count, 0);
+        world_close(w);
+    }
+}
+
+GB_TEST(catalog, a_fallback_follows_a_grace_and_ends_after_an_hour_also_for_a_new_node)
+{
+    world *w = start_provider(t);
+    stop(w, 5000);
+    run_until_lost(w);
+    expect_str(listed(w), "");
+    world_kill(w, 0);
+    world_start_with(w, 0, "node-0", 0, (const uint32_t[]){2}, 1);
+    world_run(w, 10 * WORLD_S);
+    expect_str(picked(w, "", 11000), "F---");
+    expect_str(picked(w, "", 9000), "----");
+    world_run(w, 3585 * WORLD_S);
+    expect_str(picked(w, "", UINT64_MAX), "F---");
+    world_run(w, 6 * WORLD_S);
+    expect_str(picked(w, "", UINT64_MAX), "----");
+    world_run(w, 10 * WORLD_S);
+    expect_ok(set_tag(w, 0, "zone", "east"));
+    expect_uint(gb_catalog_of(w->nodes[0].engine)->services.count, 0);
+    world_close(w);
+}
+
+GB_TEST(catalog, inherited_instances_become_fallbacks_until_their_member_is_heard)
+{
+    world *w = start_and_stop_reader(t, (world_options){0});
+    w->nodes[0].part = 1;
+    expect_ok(restart_reader(w));
+    expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("web")));
+    expect_ok(drain(w, GB_SERVICE_DRAIN, "a"));
+    world_run(w, 11 * WORLD_S);
+    expect_str(picked(w, "", 2000), "FF--");
+    w->nodes[0].part = 0;
+    world_run(w, 60 * WORLD_S);
+    expect_str(picked(w, "", UINT64_MAX), "----");
+    world_close(w);
+}
+
+static void describe_gone(void *user, gb_slice member, gb_slice id)
+{
+    (void)user;
+    size_t at = strlen(listing);
+    (void)snprintf(listing + at, sizeof listing - at, "%.*s/%.*s ", SHOW(member), SHOW(id));
+}
+
+GB_TEST(catalog, a_deleted_tag_and_a_member_that_left_are_gone_and_no_fallback)
+{
+    world *w = start_provider(t);
+    expect_ok(set_tag(w, 2, "service.web", "4"));
+    expect_str(picked(w, "", 60000), "o--o");
+    expect_ok(gb_engine_delete_tag(w->nodes[2].engine, w->now, TEXT("service.web")));
+    world_flush(w, 2);
+    for (int has_left = 0; has_left <= 1; has_left++) {
+        if (has_left) {
+            stop(w, 0);
+        }
+        expect_str(picked(w, "", 60000), has_left ? "----" : "o---");
+        listing[0] = '\0';
+        gb_catalog_visit_gone(w->nodes[0].engine, describe_gone, NULL);
+        expect_str(listing, has_left ? "node-1/ node-2/web " : "node-1/d node-2/web ");
+    }
+    world_close(w);
+}
+
+GB_TEST(catalog, a_crash_loop_with_new_ids_keeps_only_the_newest_fallbacks)
+{
+    world *w = start_world(t, (world_options){0});
+    world_kill(w, 2);
+    for (int i = 1; i <= 17000; i++) {
+        char id[16];
+        (void)snprintf(id, sizeof id, "s%d", i);
+        expect_ok(ANNOUNCE(w, 1, .id = TEXT(id), .port = 1, .address = TEXT("db")));
+        if (i % 1000 == 0) {
+            world_run(w, WORLD_S);
+            world_kill(w, 1);
+            world_start(w, 1, 0);
+        }
+    }
+    world_run(w, WORLD_S);
+    world_check(w);
+    expect_uint(gb_catalog_of(w->nodes[0].engine)->lost.count, GB_LOST_MAX);
+    expect_uint(gb_lost_find(w->nodes[0].engine, TEXT("node-1"), TEXT("s17000")) != NULL, true);
+    world_close(w);
 }

@@ -650,6 +650,22 @@ gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor
 gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
                        gb_instance_visitor *visit, void *user);
 uint64_t gb_catalog_revision(const gb_engine *e, gb_slice service);
+gb_err gb_catalog_pick_with(const gb_engine *e, gb_time_us now, gb_slice service,
+                            const gb_pick_options *options, uint64_t random,
+                            gb_instance_visitor *visit, void *user);
+
+
+typedef void gb_lost_visitor(void *user, const gb_instance *instance, uint32_t lost_ms);
+
+
+void gb_catalog_visit_lost(const gb_engine *e, gb_time_us now, gb_slice service,
+                           gb_lost_visitor *visit, void *user);
+
+
+typedef void gb_gone_visitor(void *user, gb_slice member, gb_slice id);
+
+
+void gb_catalog_visit_gone(const gb_engine *e, gb_gone_visitor *visit, void *user);
 
 
 gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info);
@@ -4716,6 +4732,9 @@ gb_err gb_bridge_find_own(gb_node *node, gb_slice id, gb_instance_visitor *visit
 gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out);
 gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size);
 gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
+gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user);
+
+void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user);
 
 
 
@@ -8259,6 +8278,10 @@ typedef struct gb_catalog {
     _Atomic uint64_t revision;
     gb_list changed;
 
+    gb_table lost;
+    gb_list lost_list;
+    gb_time_us lost_sweep_at;
+
     struct gb_catalog_source **sources;
     uint32_t source_count;
     gb_time_us sources_at;
@@ -8368,12 +8391,60 @@ void gb_index_close(gb_engine *e);
 
 typedef struct gb_service {
     gb_table instances;
+    gb_table lost;
     _Atomic uint64_t revision;
     gb_list_node changed;
     uint32_t hash;
     gb_service_name name;
 } gb_service;
 gb_service *gb_index_service(const gb_engine *e, gb_slice name);
+
+
+gb_service *gb_index_open_service(gb_engine *e, gb_slice name);
+
+void gb_index_note_change(gb_catalog *c, gb_service *service);
+
+uint32_t gb_listed_hash(const void *item);
+void gb_listed_release(const gb_allocator *allocator, void *object);
+
+#endif
+#line 1 "csrc/engine/catalog/lost.h"
+
+
+#ifndef GB_ENGINE_CATALOG_LOST_H
+#define GB_ENGINE_CATALOG_LOST_H
+
+
+
+#define GB_LOST_MAX 16384
+#define GB_LOST_AGE_MAX (GB_FALLBACK_MAX_MS * ENGINE_MS)
+
+
+typedef struct gb_lost {
+    gb_listed listed;
+    gb_time_us expires_at;
+    gb_list_node node;
+} gb_lost;
+
+
+static inline uint64_t gb_lost_age(const gb_lost *lost, gb_time_us now)
+{
+    gb_time_us horizon = now + GB_LOST_AGE_MAX;
+    return horizon > lost->expires_at ? horizon - lost->expires_at : 0;
+}
+
+void gb_lost_open(gb_catalog *c);
+gb_lost *gb_lost_find(const gb_engine *e, gb_slice member, gb_slice id);
+
+
+void gb_lost_put(gb_engine *e, gb_slice service, const gb_listed *offered, uint64_t age);
+
+void gb_lost_remove(gb_engine *e, gb_lost *lost);
+void gb_lost_remove_member(gb_engine *e, gb_slice member);
+
+void gb_lost_work(gb_engine *e);
+void gb_lost_check(const gb_engine *e);
+void gb_lost_close(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/catalog/own.h"
@@ -8474,6 +8545,8 @@ const gb_service_tag *gb_service_tags_find(const gb_service_tags *tags, gb_slice
 const gb_service_tag *gb_service_tag_read(const gb_participant *p, gb_slice service,
                                           gb_service_tags *memory);
 
+bool gb_service_tag_is_deleted(const gb_participant *p, gb_slice service);
+
 gb_instance gb_service_tag_instance(const gb_service_tag *tag);
 
 #endif
@@ -8533,6 +8606,7 @@ typedef struct gb_standing {
     uint8_t flags;
     bool has_record;
     bool keeps_former;
+    bool has_left_for_good;
     bool is_elsewhere;
 } gb_standing;
 
@@ -8680,6 +8754,147 @@ static inline void gb_by_name_remove(const gb_engine *e, gb_hash_map *map, const
     const void *removed = gb_hash_map_remove(map, gb_catalog_hash(e, *item), item);
     GB_ASSERT(removed == item);
 }
+
+#endif
+#line 1 "csrc/state/lane.h"
+
+
+
+
+
+#ifndef GB_STATE_LANE_H
+#define GB_STATE_LANE_H
+
+
+
+
+
+
+
+
+#define GB_LANE_CURSOR_COUNT 4
+
+typedef struct gb_lane_extra gb_lane_extra;
+
+struct gb_lane_state {
+    gb_table table;
+    gb_participant *participant;
+    gb_record *oldest;
+    gb_record *newest;
+    uint64_t version;
+    uint64_t floor;
+    uint64_t byte_count;
+    gb_lane_extra *extra;
+    gb_lane lane;
+    bool is_staged;
+
+};
+
+struct gb_lane_extra {
+    gb_lane_state *lane;
+    gb_lane_state *staged;
+
+
+
+    uint64_t floor_least;
+
+
+
+    uint64_t version_most;
+    uint32_t tombstone_count;
+    uint8_t cursor_next;
+    gb_record *tombstone_oldest;
+    gb_record *tombstone_newest;
+    gb_heap_node purge_node;
+
+    gb_record *cursors[GB_LANE_CURSOR_COUNT];
+};
+
+
+
+
+
+typedef struct gb_tombstone {
+    gb_record *newer;
+    gb_record *older;
+    gb_time_us since_us;
+} gb_tombstone;
+
+
+typedef struct gb_expiry {
+    gb_heap_node node;
+    gb_record *record;
+    gb_lane_state *lane;
+} gb_expiry;
+
+
+gb_err gb_record_open_with(const gb_allocator *allocator, const gb_delta *delta,
+                           size_t trailer_size, gb_record **out);
+void *gb_record_trailer(gb_record *record);
+static inline gb_tombstone *gb_record_tombstone(gb_record *record)
+{
+    return gb_record_trailer(record);
+}
+static inline gb_expiry *gb_record_expiry(gb_record *record)
+{
+    return gb_record_trailer(record);
+}
+
+uint64_t gb_record_size(const gb_record *record);
+
+
+
+
+const gb_lane_state *gb_map_lane(const gb_participant *participant, gb_lane lane);
+
+gb_lane_state *gb_map_lane_there(const gb_participant *participant, gb_lane lane);
+
+void gb_lane_init(gb_lane_state *lane, gb_participant *participant, gb_lane number);
+
+gb_err gb_lane_extend(gb_lane_state *lane, const gb_allocator *allocator);
+
+static inline gb_lane_state *gb_lane_staged(const gb_lane_state *lane)
+{
+    return lane->extra == NULL ? NULL : lane->extra->staged;
+}
+static inline gb_record *gb_lane_tombstone_oldest(const gb_lane_state *lane)
+{
+    return lane->extra == NULL ? NULL : lane->extra->tombstone_oldest;
+}
+
+
+void gb_lane_deinit(gb_lane_state *lane, const gb_allocator *allocator);
+
+uint32_t gb_lane_hash_of(const void *record);
+
+uint32_t gb_lane_key_hash(uint64_t seed, gb_slice group, gb_slice key);
+
+
+static inline gb_record *gb_lane_find(const gb_lane_state *lane, uint32_t hash, gb_slice group,
+                                      gb_slice key)
+{
+    gb_table_probe probe = gb_table_probe_start(&lane->table, hash);
+    for (gb_record *record; (record = gb_table_probe_next(&probe)) != NULL;) {
+        if (record->hash == hash && gb_record_has_key(record, group, key)) {
+            return record;
+        }
+    }
+    return NULL;
+}
+
+
+
+
+
+gb_record *gb_lane_put(gb_lane_state *lane, gb_record *record);
+
+void gb_lane_take(gb_lane_state *lane, gb_record *record);
+
+
+
+gb_record *gb_lane_after(const gb_lane_state *lane, uint64_t from);
+
+void gb_lane_remember(gb_lane_state *lane, const gb_allocator *allocator, gb_record *record);
 
 #endif
 #line 1 "csrc/engine/core/effects.h"
@@ -8833,147 +9048,6 @@ int gb_planted_bug(void);
 #else
 #define GB_PLANTED(bug) false
 #endif
-
-#endif
-#line 1 "csrc/state/lane.h"
-
-
-
-
-
-#ifndef GB_STATE_LANE_H
-#define GB_STATE_LANE_H
-
-
-
-
-
-
-
-
-#define GB_LANE_CURSOR_COUNT 4
-
-typedef struct gb_lane_extra gb_lane_extra;
-
-struct gb_lane_state {
-    gb_table table;
-    gb_participant *participant;
-    gb_record *oldest;
-    gb_record *newest;
-    uint64_t version;
-    uint64_t floor;
-    uint64_t byte_count;
-    gb_lane_extra *extra;
-    gb_lane lane;
-    bool is_staged;
-
-};
-
-struct gb_lane_extra {
-    gb_lane_state *lane;
-    gb_lane_state *staged;
-
-
-
-    uint64_t floor_least;
-
-
-
-    uint64_t version_most;
-    uint32_t tombstone_count;
-    uint8_t cursor_next;
-    gb_record *tombstone_oldest;
-    gb_record *tombstone_newest;
-    gb_heap_node purge_node;
-
-    gb_record *cursors[GB_LANE_CURSOR_COUNT];
-};
-
-
-
-
-
-typedef struct gb_tombstone {
-    gb_record *newer;
-    gb_record *older;
-    gb_time_us since_us;
-} gb_tombstone;
-
-
-typedef struct gb_expiry {
-    gb_heap_node node;
-    gb_record *record;
-    gb_lane_state *lane;
-} gb_expiry;
-
-
-gb_err gb_record_open_with(const gb_allocator *allocator, const gb_delta *delta,
-                           size_t trailer_size, gb_record **out);
-void *gb_record_trailer(gb_record *record);
-static inline gb_tombstone *gb_record_tombstone(gb_record *record)
-{
-    return gb_record_trailer(record);
-}
-static inline gb_expiry *gb_record_expiry(gb_record *record)
-{
-    return gb_record_trailer(record);
-}
-
-uint64_t gb_record_size(const gb_record *record);
-
-
-
-
-const gb_lane_state *gb_map_lane(const gb_participant *participant, gb_lane lane);
-
-gb_lane_state *gb_map_lane_there(const gb_participant *participant, gb_lane lane);
-
-void gb_lane_init(gb_lane_state *lane, gb_participant *participant, gb_lane number);
-
-gb_err gb_lane_extend(gb_lane_state *lane, const gb_allocator *allocator);
-
-static inline gb_lane_state *gb_lane_staged(const gb_lane_state *lane)
-{
-    return lane->extra == NULL ? NULL : lane->extra->staged;
-}
-static inline gb_record *gb_lane_tombstone_oldest(const gb_lane_state *lane)
-{
-    return lane->extra == NULL ? NULL : lane->extra->tombstone_oldest;
-}
-
-
-void gb_lane_deinit(gb_lane_state *lane, const gb_allocator *allocator);
-
-uint32_t gb_lane_hash_of(const void *record);
-
-uint32_t gb_lane_key_hash(uint64_t seed, gb_slice group, gb_slice key);
-
-
-static inline gb_record *gb_lane_find(const gb_lane_state *lane, uint32_t hash, gb_slice group,
-                                      gb_slice key)
-{
-    gb_table_probe probe = gb_table_probe_start(&lane->table, hash);
-    for (gb_record *record; (record = gb_table_probe_next(&probe)) != NULL;) {
-        if (record->hash == hash && gb_record_has_key(record, group, key)) {
-            return record;
-        }
-    }
-    return NULL;
-}
-
-
-
-
-
-gb_record *gb_lane_put(gb_lane_state *lane, gb_record *record);
-
-void gb_lane_take(gb_lane_state *lane, gb_record *record);
-
-
-
-gb_record *gb_lane_after(const gb_lane_state *lane, uint64_t from);
-
-void gb_lane_remember(gb_lane_state *lane, const gb_allocator *allocator, gb_record *record);
 
 #endif
 #line 1 "csrc/engine/core/settings.h"
@@ -13904,6 +13978,7 @@ static const struct {
     {"DNSTimeToLive", NULL},
     {"DNSNegativeTimeToLive", NULL},
     {"DNSMaxAddresses", NULL},
+    {"DNSFallback", NULL},
     {"ConsulAPIPort", NULL},
     {"ConsulAPIHost", NULL},
     {"ConsulAPITLS", NULL},
@@ -20023,6 +20098,7 @@ static gb_catalog *open_catalog__catalog(gb_engine *e)
     if (c != NULL) {
         gb_list_init(&c->changed);
         gb_catalog_sources_open(e, c);
+        gb_lost_open(c);
         gb_own_open(e, c);
         gb_drains_open(e, c);
         e->catalog.marks = &c->marks;
@@ -20038,6 +20114,7 @@ void gb_catalog_close(gb_engine *e)
         gb_own_close(e);
         gb_drains_close(e);
         gb_catalog_sources_close(e);
+        gb_lost_close(e);
         gb_index_close(e);
         gb_free(e->allocator, gb_catalog_of(e));
         e->catalog.marks = NULL;
@@ -20050,6 +20127,7 @@ void gb_catalog_check(const gb_engine *e)
         gb_own_check(e);
         gb_drains_check(e);
         gb_mirror_check(e);
+        gb_lost_check(e);
         gb_catalog_sources_check(e);
     }
 }
@@ -20084,7 +20162,9 @@ void gb_catalog_work(gb_engine *e)
         e->catalog.due_at = gb_own_due_at(c);
     }
     gb_sources_work(e);
+    gb_lost_work(e);
     gb_index_report(e);
+    e->catalog.due_at = earlier(e->catalog.due_at, c->lost_sweep_at);
     e->catalog.due_at = earlier(e->catalog.due_at, c->sources_at);
 }
 
@@ -20604,6 +20684,80 @@ void gb_drains_close(gb_engine *e)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("GONE_MAX")
+#pragma push_macro("GONE_RECORDS_MAX")
+#undef GONE_MAX
+#undef GONE_RECORDS_MAX
+#line 1 "csrc/engine/catalog/gone.c"
+
+
+
+
+
+
+
+
+#define GONE_MAX 4096
+
+#define GONE_RECORDS_MAX 256
+
+typedef struct gone_search__gone {
+    gb_gone_visitor *visit;
+    void *user;
+    gb_slice member;
+    uint32_t count;
+} gone_search__gone;
+
+static void show_gone__gone(gone_search__gone *search, gb_slice id)
+{
+    if (search->count < GONE_MAX) {
+        search->count++;
+        search->visit(search->user, search->member, id);
+    }
+}
+
+static void show_withdrawals__gone(gone_search__gone *search, const gb_participant *p, gb_lane lane)
+{
+    const gb_record *r = gb_map_lane(p, lane)->newest;
+    for (int i = 0; r != NULL && i < GONE_RECORDS_MAX; i++, r = r->older) {
+        gb_slice key = gb_record_key(r);
+        if (!gb_record_is_tombstone(r) || key.len == 0 || key.len > GB_INSTANCE_ID_SIZE_MAX) {
+            continue;
+        }
+        gb_service_name name;
+        if (gb_slice_equal(gb_record_group(r), gb_slice_from_str(GB_GROUP_INSTANCES))) {
+            show_gone__gone(search, key);
+        } else if (gb_service_of_tag(r, &name) &&
+                   gb_service_tag_is_deleted(p, gb_service_name_text(&name))) {
+            show_gone__gone(search, gb_service_name_text(&name));
+        }
+    }
+}
+
+void gb_catalog_visit_gone(const gb_engine *e, gb_gone_visitor *visit, void *user)
+{
+    gone_search__gone search = {.visit = visit, .user = user};
+    for (uint32_t slot = 0; slot < e->members.peer_count && search.count < GONE_MAX; slot++) {
+        const gb_peer__peer *peer = peer_at(e, slot);
+        if (peer == NULL || !peer->is_announced) {
+            continue;
+        }
+        const gb_participant *p = peer_participant(e, peer);
+        const gb_record *restart = gb_catalog_fact(p, GB_CATALOG_RESTART);
+        search.member = peer_name(e, peer);
+        if (peer->status == GB_STATUS_LEFT &&
+            (restart == NULL || gb_record_is_tombstone(restart))) {
+            show_gone__gone(&search, gb_slice_from_str(""));
+        } else {
+            show_withdrawals__gone(&search, p, GB_LANE_SYSTEM);
+            show_withdrawals__gone(&search, p, GB_LANE_MEMBERSHIP);
+        }
+    }
+}
+#pragma pop_macro("GONE_MAX")
+#pragma pop_macro("GONE_RECORDS_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/engine/catalog/index.c"
 
 
@@ -20617,7 +20771,7 @@ static uint32_t hash_of_service__index(const void *item)
     return ((const gb_service *)item)->hash;
 }
 
-static uint32_t hash_of_listed__index(const void *item)
+uint32_t gb_listed_hash(const void *item)
 {
     return ((const gb_listed *)item)->hash;
 }
@@ -20627,7 +20781,7 @@ static uint32_t hash_of_id__index(const void *item)
     return ((const gb_listed *)item)->id_hash;
 }
 
-static void release_listed__index(const gb_allocator *allocator, void *object)
+void gb_listed_release(const gb_allocator *allocator, void *object)
 {
     gb_listed *listed = object;
     gb_record_release(allocator, listed->record);
@@ -20638,6 +20792,7 @@ static void release_listed__index(const gb_allocator *allocator, void *object)
 static void release_service__index(const gb_allocator *allocator, void *object)
 {
     gb_table_deinit(&((gb_service *)object)->instances, allocator);
+    gb_table_deinit(&((gb_service *)object)->lost, allocator);
     gb_free(allocator, object);
 }
 
@@ -20669,8 +20824,7 @@ gb_listed *gb_index_find(const gb_engine *e, const gb_table *by_id, gb_slice id)
     return NULL;
 }
 
-
-static void note_change__index(gb_catalog *c, gb_service *service)
+void gb_index_note_change(gb_catalog *c, gb_service *service)
 {
     atomic_store(&service->revision, atomic_fetch_add(&c->revision, 1) + 1);
     if (!gb_list_node_is_linked(&service->changed)) {
@@ -20683,7 +20837,7 @@ static bool reserve_one__index(gb_engine *e, gb_table *table, gb_table_hash_fn h
     return gb_table_reserve(table, e->allocator, 1, hash_of, gb_map_table_retire(e->map)) == GB_OK;
 }
 
-static gb_service *open_service__index(gb_engine *e, gb_slice name)
+gb_service *gb_index_open_service(gb_engine *e, gb_slice name)
 {
     gb_catalog *c = gb_catalog_of(e);
     gb_service *service = gb_index_service(e, name);
@@ -20695,7 +20849,7 @@ static gb_service *open_service__index(gb_engine *e, gb_slice name)
         (void)gb_service_name_read(name, &service->name);
         service->hash = gb_catalog_hash(e, gb_service_name_text(&service->name));
         gb_table_insert(&c->services, service->hash, service);
-        note_change__index(c, service);
+        gb_index_note_change(c, service);
     }
     return service;
 }
@@ -20709,7 +20863,7 @@ static bool look_the_same__index(const gb_listed *a, const gb_listed *b)
 static void unlist__index(gb_engine *e, gb_listed *listed)
 {
     gb_table_remove(&listed->service->instances, listed->hash, listed);
-    note_change__index(gb_catalog_of(e), listed->service);
+    gb_index_note_change(gb_catalog_of(e), listed->service);
 }
 
 gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice service,
@@ -20721,12 +20875,12 @@ gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice serv
         return GB_OK;
     }
     gb_slice id = gb_record_key(wanted.record);
-    wanted.service = open_service__index(e, service);
+    wanted.service = gb_index_open_service(e, service);
     wanted.revision = is_same ? old->revision : atomic_load(&c->revision) + 1;
     wanted.id_hash = gb_catalog_hash(e, id);
     wanted.hash = gb_map_key_hash(e->map, gb_record_group(wanted.origin), id);
     bool has_room = wanted.service != NULL && (old != NULL || reserve_one__index(e, by_id, hash_of_id__index)) &&
-                    reserve_one__index(e, &wanted.service->instances, hash_of_listed__index);
+                    reserve_one__index(e, &wanted.service->instances, gb_listed_hash);
     gb_listed *listed = has_room ? gb_alloc(e->allocator, sizeof *listed) : NULL;
     if (listed == NULL) {
         return GB_ENOMEM;
@@ -20740,7 +20894,7 @@ gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice serv
         gb_table_insert(&listed->service->instances, listed->hash, listed);
     }
     if (!is_same) {
-        note_change__index(c, listed->service);
+        gb_index_note_change(c, listed->service);
     }
     if (old == NULL) {
         gb_table_insert(by_id, listed->id_hash, listed);
@@ -20750,7 +20904,7 @@ gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice serv
         unlist__index(e, old);
     }
     gb_table_replace(by_id, listed->id_hash, old, listed);
-    gb_map_retire(e->map, release_listed__index, old);
+    gb_map_retire(e->map, gb_listed_release, old);
     return GB_OK;
 }
 
@@ -20758,7 +20912,7 @@ void gb_index_remove(gb_engine *e, gb_table *by_id, gb_listed *listed)
 {
     unlist__index(e, listed);
     gb_table_remove(by_id, listed->id_hash, listed);
-    gb_map_retire(e->map, release_listed__index, listed);
+    gb_map_retire(e->map, gb_listed_release, listed);
 }
 
 void gb_index_report(gb_engine *e)
@@ -20770,8 +20924,9 @@ void gb_index_report(gb_engine *e)
         gb_event event = event_make(e, GB_EVENT_SERVICE);
         event.text = gb_service_name_text(&service->name);
         effect_notify(e, &event);
-        if (service->instances.count > 0) {
-            gb_table_shrink(&service->instances, e->allocator, hash_of_listed__index, retire);
+        if (service->instances.count + service->lost.count > 0) {
+            gb_table_shrink(&service->lost, e->allocator, gb_listed_hash, retire);
+            gb_table_shrink(&service->instances, e->allocator, gb_listed_hash, retire);
             continue;
         }
         gb_table_remove(&c->services, service->hash, service);
@@ -20797,10 +20952,11 @@ void gb_index_check(const gb_engine *e, size_t count)
     size_t sum = 0;
     gb_table_walk walk = gb_table_walk_start(&c->services);
     for (const gb_service *service; (service = gb_table_walk_next(&walk)) != NULL;) {
-        GB_ASSERT(service->instances.count > 0 && service->revision <= c->revision);
-        sum += service->instances.count;
+        GB_ASSERT(service->instances.count + service->lost.count > 0);
+        GB_ASSERT(service->revision <= c->revision);
+        sum += service->instances.count + service->lost.count;
     }
-    GB_ASSERT(sum == count);
+    GB_ASSERT(sum == count + c->lost.count);
 }
 
 void gb_index_close(gb_engine *e)
@@ -20810,7 +20966,7 @@ void gb_index_close(gb_engine *e)
     for (gb_service *service; (service = gb_table_walk_next(&services)) != NULL;) {
         gb_table_walk walk = gb_table_walk_start(&service->instances);
         for (gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
-            release_listed__index(e->allocator, listed);
+            gb_listed_release(e->allocator, listed);
         }
         release_service__index(e->allocator, service);
     }
@@ -21188,6 +21344,171 @@ bool gb_instance_decode_value(gb_slice id, gb_slice value, gb_instance_form *out
     return r.err == GB_OK;
 }
 #pragma pop_macro("ENCODED_FLAGS")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("LOST_SWEEP_DELAY")
+#undef LOST_SWEEP_DELAY
+#line 1 "csrc/engine/catalog/lost.c"
+
+
+
+
+
+
+
+#define LOST_SWEEP_DELAY (10 * ENGINE_S)
+
+static gb_lost *lost_of__lost(gb_list_node *node)
+{
+    return GB_CONTAINER_OF(node, gb_lost, node);
+}
+
+void gb_lost_open(gb_catalog *c)
+{
+    gb_list_init(&c->lost_list);
+    c->lost_sweep_at = GB_NO_TIME;
+}
+
+gb_lost *gb_lost_find(const gb_engine *e, gb_slice member, gb_slice id)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    if (c->lost.count == 0) {
+        return NULL;
+    }
+    gb_table_probe probe = gb_table_probe_start(&c->lost, gb_map_key_hash(e->map, member, id));
+    for (gb_lost *lost; (lost = gb_table_probe_next(&probe)) != NULL;) {
+        if (gb_slice_equal(gb_record_key(lost->listed.record), id) &&
+            gb_slice_equal(gb_record_group(lost->listed.origin), member)) {
+            return lost;
+        }
+    }
+    return NULL;
+}
+
+void gb_lost_remove(gb_engine *e, gb_lost *lost)
+{
+    if (lost == NULL) {
+        return;
+    }
+    gb_catalog *c = gb_catalog_of(e);
+    gb_table_remove(&lost->listed.service->lost, lost->listed.hash, lost);
+    gb_table_remove(&c->lost, lost->listed.hash, lost);
+    gb_list_remove(&lost->node);
+    gb_index_note_change(c, lost->listed.service);
+    gb_map_retire(e->map, gb_listed_release, lost);
+}
+
+static bool reserve_lost__lost(gb_engine *e, gb_table *table)
+{
+    return gb_table_reserve(table, e->allocator, 1, gb_listed_hash, gb_map_table_retire(e->map)) ==
+           GB_OK;
+}
+
+static void add_lost__lost(gb_engine *e, gb_slice name, gb_listed listed, gb_time_us expires_at)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_service *service = gb_index_open_service(e, name);
+    bool has_room = service != NULL && reserve_lost__lost(e, &service->lost) && reserve_lost__lost(e, &c->lost);
+    gb_lost *lost = has_room ? gb_alloc_zeroed(e->allocator, sizeof *lost) : NULL;
+    if (lost == NULL) {
+        return;
+    }
+    (void)gb_record_ref(listed.record);
+    (void)gb_record_ref(listed.origin);
+    listed.service = service;
+    listed.revision = atomic_load(&c->revision) + 1;
+    lost->listed = listed;
+    lost->expires_at = expires_at;
+    gb_list_push_back(&c->lost_list, &lost->node);
+    gb_table_insert(&c->lost, listed.hash, lost);
+    gb_table_insert(&service->lost, listed.hash, lost);
+    gb_index_note_change(c, service);
+    c->lost_sweep_at = earlier(c->lost_sweep_at, expires_at + LOST_SWEEP_DELAY);
+    if (e->catalog.former_until < expires_at) {
+        e->catalog.former_until = expires_at;
+    }
+}
+
+void gb_lost_put(gb_engine *e, gb_slice service, const gb_listed *offered, uint64_t age)
+{
+    GB_ASSERT(gb_health_is_offered(offered->health));
+    gb_catalog *c = gb_catalog_of(e);
+    gb_slice member = gb_record_group(offered->origin);
+    gb_slice id = gb_record_key(offered->record);
+    gb_listed listed = *offered;
+    listed.health = GB_HEALTH_DEAD;
+    listed.flags =
+        (uint8_t)((offered->flags & GB_INSTANCE_IS_IN_OWN_ZONE) | GB_INSTANCE_IS_FALLBACK);
+    listed.hash = gb_map_key_hash(e->map, member, id);
+    gb_lost *old = gb_lost_find(e, member, id);
+    if (old != NULL) {
+        add_lost__lost(e, service, listed, old->expires_at);
+        gb_lost_remove(e, old);
+    } else if (age < GB_LOST_AGE_MAX) {
+        add_lost__lost(e, service, listed, e->now + GB_LOST_AGE_MAX - age);
+    }
+    if (c->lost.count > GB_LOST_MAX) {
+        gb_lost_remove(e, lost_of__lost(gb_list_first(&c->lost_list)));
+    }
+}
+
+void gb_lost_remove_member(gb_engine *e, gb_slice member)
+{
+    GB_LIST_EACH_SAFE(node, next, &gb_catalog_of(e)->lost_list)
+    {
+        if (gb_slice_equal(gb_record_group(lost_of__lost(node)->listed.origin), member)) {
+            gb_lost_remove(e, lost_of__lost(node));
+        }
+    }
+}
+
+void gb_lost_work(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    if (e->now < c->lost_sweep_at) {
+        return;
+    }
+    c->lost_sweep_at = GB_NO_TIME;
+    GB_LIST_EACH_SAFE(node, next, &c->lost_list)
+    {
+        gb_lost *lost = lost_of__lost(node);
+        if (e->now >= lost->expires_at) {
+            gb_lost_remove(e, lost);
+        } else {
+            c->lost_sweep_at = earlier(c->lost_sweep_at, lost->expires_at + LOST_SWEEP_DELAY);
+        }
+    }
+    gb_table_shrink(&c->lost, e->allocator, gb_listed_hash, gb_map_table_retire(e->map));
+}
+
+void gb_lost_check(const gb_engine *e)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    size_t count = 0;
+    GB_LIST_EACH(node, &c->lost_list)
+    {
+        const gb_lost *lost = lost_of__lost(node);
+        gb_slice member = gb_record_group(lost->listed.origin);
+        GB_ASSERT(gb_lost_find(e, member, gb_record_key(lost->listed.record)) == lost);
+        GB_ASSERT(c->lost_sweep_at <= lost->expires_at + LOST_SWEEP_DELAY);
+        gb_instance_form form;
+        bool is_decoded = gb_instance_decode(lost->listed.record, &form);
+        GB_ASSERT(is_decoded && gb_health_is_offered(form.instance.health));
+        count++;
+    }
+    GB_ASSERT(count == c->lost.count && count <= GB_LOST_MAX);
+}
+
+void gb_lost_close(gb_engine *e)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    GB_LIST_EACH_SAFE(node, next, &c->lost_list)
+    {
+        gb_listed_release(e->allocator, lost_of__lost(node));
+    }
+    gb_table_deinit(&c->lost, e->allocator);
+}
+#pragma pop_macro("LOST_SWEEP_DELAY")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("MIRROR_KEY_SIZE")
@@ -22233,6 +22554,7 @@ void gb_own_check(const gb_engine *e)
 
 
 
+
 #include <stdlib.h>
 
 
@@ -22244,6 +22566,8 @@ typedef struct found__reading {
     const gb_listed **items;
     size_t count;
     size_t capacity;
+    gb_time_us now;
+    uint64_t fallback_us;
 } found__reading;
 
 static bool add_found__reading(found__reading *f, const gb_listed *listed)
@@ -22261,6 +22585,17 @@ static bool add_found__reading(found__reading *f, const gb_listed *listed)
 }
 
 
+static bool collect_lost__reading(found__reading *f, const gb_service *service)
+{
+    gb_table_walk walk = gb_table_walk_start(&service->lost);
+    for (const gb_lost *lost; (lost = gb_table_walk_next(&walk)) != NULL;) {
+        if (gb_lost_age(lost, f->now) < f->fallback_us && !add_found__reading(f, &lost->listed)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool collect_service__reading(found__reading *f, const gb_service *service)
 {
     size_t start = f->count;
@@ -22273,6 +22608,9 @@ static bool collect_service__reading(found__reading *f, const gb_service *servic
             if (!add_found__reading(f, listed)) {
                 return false;
             }
+        }
+        if (f->fallback_us > 0 && !collect_lost__reading(f, service)) {
+            return false;
         }
     }
     return true;
@@ -22304,11 +22642,15 @@ static int compare_listed__reading(const void *left, const void *right)
                       : gb_slice_compare(gb_record_key(a->record), gb_record_key(b->record));
 }
 
-static bool show_listed__reading(const gb_listed *listed, gb_instance_visitor *visit, void *user)
+static bool is_fallback__reading(const gb_listed *listed)
 {
-    gb_instance_form form;
-    (void)gb_instance_decode(listed->record, &form);
-    gb_instance *in = &form.instance;
+    return (listed->flags & GB_INSTANCE_IS_FALLBACK) != 0;
+}
+
+static const gb_instance *read_listed__reading(const gb_listed *listed, gb_instance_form *form)
+{
+    (void)gb_instance_decode(listed->record, form);
+    gb_instance *in = &form->instance;
     gb_slice hosts = gb_record_value(listed->origin);
     size_t space = gb_form_find(hosts, ' ');
     in->host = in->address;
@@ -22323,7 +22665,40 @@ static bool show_listed__reading(const gb_listed *listed, gb_instance_visitor *v
     in->health = listed->health;
     in->flags |= listed->flags;
     in->revision = listed->revision;
-    return visit(user, in);
+    in->weight = is_fallback__reading(listed) ? listed->weight : in->weight;
+    return in;
+}
+
+static bool show_listed__reading(const gb_listed *listed, gb_instance_visitor *visit, void *user)
+{
+    gb_instance_form form;
+    return visit(user, read_listed__reading(listed, &form));
+}
+
+static void show_lost__reading(const gb_service *service, gb_time_us now, gb_lost_visitor *visit, void *user)
+{
+    gb_table_walk walk = service == NULL ? (gb_table_walk){0} : gb_table_walk_start(&service->lost);
+    for (const gb_lost *lost; (lost = gb_table_walk_next(&walk)) != NULL;) {
+        if (now < lost->expires_at) {
+            gb_instance_form form;
+            visit(user, read_listed__reading(&lost->listed, &form),
+                  (uint32_t)(gb_lost_age(lost, now) / ENGINE_MS));
+        }
+    }
+}
+
+void gb_catalog_visit_lost(const gb_engine *e, gb_time_us now, gb_slice service,
+                           gb_lost_visitor *visit, void *user)
+{
+    const gb_catalog *c = gb_catalog_of(e);
+    if (service.len > 0) {
+        show_lost__reading(gb_index_service(e, service), now, visit, user);
+    } else if (c != NULL) {
+        gb_table_walk walk = gb_table_walk_start(&c->services);
+        for (const gb_service *each; (each = gb_table_walk_next(&walk)) != NULL;) {
+            show_lost__reading(each, now, visit, user);
+        }
+    }
 }
 
 gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit, void *user)
@@ -22356,10 +22731,33 @@ gb_err gb_catalog_find_own(const gb_engine *e, gb_slice id, gb_instance_visitor 
     return GB_OK;
 }
 
+static bool has_instance_tag__reading(const gb_listed *listed, gb_slice tag)
+{
+    gb_instance_form form;
+    (void)gb_instance_decode(listed->record, &form);
+    for (uint32_t i = 0; i < form.instance.tag_count; i++) {
+        if (gb_slice_equal(form.tags[i], tag)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void keep_tagged__reading(found__reading *f, gb_slice tag)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < f->count; i++) {
+        if (has_instance_tag__reading(f->items[i], tag)) {
+            f->items[count++] = f->items[i];
+        }
+    }
+    f->count = count;
+}
+
 static uint32_t share_of__reading(const gb_listed *listed, uint8_t flags)
 {
-    return gb_health_is_offered(listed->health) && (listed->flags & flags) == flags ? listed->weight
-                                                                                    : 0;
+    bool is_usable = gb_health_is_offered(listed->health) || (flags & GB_INSTANCE_IS_FALLBACK) != 0;
+    return is_usable && (listed->flags & flags) == flags ? listed->weight : 0;
 }
 
 
@@ -22379,15 +22777,34 @@ static const gb_listed *choose_listed__reading(const found__reading *f, uint8_t 
     return NULL;
 }
 
+static const gb_listed *choose_nearest__reading(const found__reading *f, uint8_t flags, uint64_t random)
+{
+    const gb_listed *chosen =
+        choose_listed__reading(f, (uint8_t)(flags | GB_INSTANCE_IS_IN_OWN_ZONE), random);
+    return chosen != NULL ? chosen : choose_listed__reading(f, flags, random);
+}
+
 gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
                        gb_instance_visitor *visit, void *user)
 {
+    return gb_catalog_pick_with(e, 0, service, &(gb_pick_options){0}, random, visit, user);
+}
+
+gb_err gb_catalog_pick_with(const gb_engine *e, gb_time_us now, gb_slice service,
+                            const gb_pick_options *options, uint64_t random,
+                            gb_instance_visitor *visit, void *user)
+{
     gb_err err = atomic_load(&e->shared.is_synced) ? GB_ENOTFOUND : GB_EAGAIN;
-    found__reading f = {.allocator = e->allocator};
+    found__reading f = {.allocator = e->allocator,
+               .now = now,
+               .fallback_us = earlier(options->fallback_ms, GB_FALLBACK_MAX_MS) * ENGINE_MS};
     const gb_listed *chosen = NULL;
     if (collect_service__reading(&f, gb_index_service(e, service))) {
-        chosen = choose_listed__reading(&f, GB_INSTANCE_IS_IN_OWN_ZONE, random);
-        chosen = chosen != NULL ? chosen : choose_listed__reading(&f, 0, random);
+        if (options->tag.len > 0) {
+            keep_tagged__reading(&f, options->tag);
+        }
+        chosen = choose_nearest__reading(&f, 0, random);
+        chosen = chosen != NULL ? chosen : choose_nearest__reading(&f, GB_INSTANCE_IS_FALLBACK, random);
     } else {
         err = GB_ENOMEM;
     }
@@ -22547,6 +22964,21 @@ const gb_service_tag *gb_service_tag_read(const gb_participant *p, gb_slice serv
         }
     }
     return memory->count > 0 ? memory->items : NULL;
+}
+
+bool gb_service_tag_is_deleted(const gb_participant *p, gb_slice service)
+{
+    bool is_deleted = false;
+    for (const gb_record *r = gb_map_first(p, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+        gb_service_name name;
+        if (gb_service_of_tag(r, &name) && gb_slice_equal(gb_service_name_text(&name), service)) {
+            if (!gb_record_is_tombstone(r)) {
+                return false;
+            }
+            is_deleted = true;
+        }
+    }
+    return is_deleted;
 }
 
 gb_instance gb_service_tag_instance(const gb_service_tag *tag)
@@ -22757,6 +23189,9 @@ static void read_saved_instance__snapshot(gb_reader *r, saved_instance__snapshot
     bool is_decoded = gb_instance_decode_value(out->record.key, out->record.value, &out->form);
     require_saved__snapshot(r, is_decoded && gb_instance_is_acceptable(&out->form.instance));
     require_saved__snapshot(r, out->health <= GB_HEALTH_UNREACHABLE);
+    if (is_decoded && gb_health_is_offered(out->health)) {
+        require_saved__snapshot(r, out->health == out->form.instance.health);
+    }
 }
 
 static void skip_saved_instances__snapshot(gb_reader *r, const saved_member__snapshot *member)
@@ -22857,6 +23292,7 @@ gb_err gb_catalog_snapshot_apply(gb_engine *e, gb_slice snapshot)
 
 
 
+
 #define ARRIVAL_PATIENCE (10 * ENGINE_S)
 
 
@@ -22888,30 +23324,6 @@ static const gb_service_tag *tag_for__sources(const source_pass__sources *pass, 
     return tag;
 }
 
-static void list_instance__sources(source_pass__sources *pass, gb_listed *old, const gb_instance *in,
-                          gb_record *record)
-{
-    gb_catalog_source *source = pass->source;
-    gb_listed wanted = {.record = record,
-                        .origin = source->origin,
-                        .generation = source->generation,
-                        .weight = gb_instance_present_weight(in),
-                        .health = in->health,
-                        .flags = source->standing.flags};
-    gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
-    if (source->standing.status == GB_STATUS_DEAD &&
-        !GB_PLANTED(GB_PLANTED_DEAD_INSTANCES_OFFERED)) {
-        wanted.health = GB_HEALTH_DEAD;
-    } else if (gb_health_is_offered(in->health) && source->standing.is_elsewhere &&
-               gb_host_is_loopback(host)) {
-        wanted.health = GB_HEALTH_UNREACHABLE;
-    }
-    if (record == NULL ||
-        gb_index_put(pass->e, &source->by_id, old, in->service, wanted) != GB_OK) {
-        pass->err = GB_ENOMEM;
-    }
-}
-
 
 static bool awaits_record__sources(const source_pass__sources *pass, const gb_listed *listed, gb_slice id)
 {
@@ -22920,12 +23332,108 @@ static bool awaits_record__sources(const source_pass__sources *pass, const gb_li
                                                    gb_service_tag_read(pass->p, id, &tags) != NULL);
 }
 
+static gb_lost *find_lost__sources(const source_pass__sources *pass, gb_slice id)
+{
+    return gb_lost_find(pass->e, gb_record_group(pass->source->origin), id);
+}
+
+
+static uint64_t time_since_offer__sources(const source_pass__sources *pass, const gb_listed *old)
+{
+    if (old != NULL && gb_health_is_offered(old->health)) {
+        return 0;
+    }
+    gb_time_us departed_at = peer_at(pass->e, pass->p->slot)->departed_at;
+    if (departed_at == GB_NO_TIME) {
+        return GB_LOST_AGE_MAX;
+    }
+    uint64_t age = pass->e->now - departed_at;
+    return age - earlier(age, pass->source->grace_us);
+}
+
+
+
+static void list_instance__sources(source_pass__sources *pass, gb_listed *old, const gb_instance *in,
+                          gb_record *record)
+{
+    gb_catalog_source *source = pass->source;
+    uint8_t status = source->standing.status;
+    if (record == NULL) {
+        pass->err = GB_ENOMEM;
+        return;
+    }
+    if (status == GB_STATUS_LEFT && old != NULL && awaits_record__sources(pass, old, in->id)) {
+        return;
+    }
+    gb_listed wanted = {.record = record,
+                        .origin = source->origin,
+                        .generation = source->generation,
+                        .weight = gb_instance_present_weight(in),
+                        .health = in->health,
+                        .flags = source->standing.flags};
+    gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
+    if (gb_health_is_offered(in->health) && source->standing.is_elsewhere &&
+        gb_host_is_loopback(host)) {
+        wanted.health = GB_HEALTH_UNREACHABLE;
+    }
+    bool is_lost = status != GB_STATUS_ALIVE && gb_health_is_offered(wanted.health);
+    if (is_lost) {
+        gb_lost_put(pass->e, in->service, &wanted, time_since_offer__sources(pass, old));
+    }
+    if (status == GB_STATUS_DEAD && !GB_PLANTED(GB_PLANTED_DEAD_INSTANCES_OFFERED)) {
+        wanted.health = GB_HEALTH_DEAD;
+    }
+    if (status == GB_STATUS_LEFT) {
+        if (old != NULL) {
+            gb_index_remove(pass->e, &source->by_id, old);
+        }
+    } else if (gb_index_put(pass->e, &source->by_id, old, in->service, wanted) != GB_OK) {
+        pass->err = GB_ENOMEM;
+    }
+    if (!is_lost) {
+        gb_lost_remove(pass->e, find_lost__sources(pass, gb_record_key(record)));
+    }
+}
+
+static void lose_if_offered__sources(gb_engine *e, const gb_listed *listed)
+{
+    if (gb_health_is_offered(listed->health)) {
+        gb_lost_put(e, gb_service_name_text(&listed->service->name), listed, 0);
+    }
+}
+
+
+static bool is_ended_on_purpose__sources(const source_pass__sources *pass, const gb_listed *known)
+{
+    const gb_standing *s = &pass->source->standing;
+    bool is_same_process = s->has_record && known->generation == pass->source->generation;
+    return s->has_left_for_good || is_same_process ||
+           gb_service_tag_is_deleted(pass->p, gb_record_key(known->record));
+}
+
+
+static void unlist_instance__sources(source_pass__sources *pass, gb_listed *old, gb_slice id,
+                            const gb_record *withdrawal)
+{
+    gb_lost *lost = find_lost__sources(pass, id);
+    if (lost != NULL && (withdrawal != NULL || is_ended_on_purpose__sources(pass, &lost->listed))) {
+        gb_lost_remove(pass->e, lost);
+    }
+    if (old == NULL || (withdrawal == NULL && awaits_record__sources(pass, old, id))) {
+        return;
+    }
+    if (withdrawal == NULL && !is_ended_on_purpose__sources(pass, old)) {
+        lose_if_offered__sources(pass->e, old);
+    }
+    gb_index_remove(pass->e, &pass->source->by_id, old);
+}
+
 
 static void derive__sources(source_pass__sources *pass, gb_slice id)
 {
     gb_catalog_source *source = pass->source;
     gb_listed *old = gb_index_find(pass->e, &source->by_id, id);
-    bool is_present = source->standing.status != GB_STATUS_LEFT && source->standing.has_record;
+    bool is_present = !source->standing.has_left_for_good && source->standing.has_record;
     gb_record *record =
         is_present ? gb_map_get(pass->p, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_INSTANCES), id)
                    : NULL;
@@ -22950,8 +23458,8 @@ static void derive__sources(source_pass__sources *pass, gb_slice id)
         record = gb_instance_encode(pass->e->allocator, in);
         list_instance__sources(pass, old, in, record);
         gb_record_release(pass->e->allocator, record);
-    } else if (old != NULL && (record != NULL || !awaits_record__sources(pass, old, id))) {
-        gb_index_remove(pass->e, &source->by_id, old);
+    } else {
+        unlist_instance__sources(pass, old, id, record);
     }
 }
 
@@ -23064,6 +23572,7 @@ static gb_standing judge_member__sources(gb_engine *e, gb_catalog_source *source
     source->due_at = earlier(if_ahead__sources(e, source->grace_until), if_ahead__sources(e, former_until));
 
     s.status = is_restarting || peer_is_live(peer) ? GB_STATUS_ALIVE : peer->status;
+    s.has_left_for_good = s.status == GB_STATUS_LEFT && source->grace_us == 0;
 
     bool may_be_restarting = s.status == GB_STATUS_LEFT && e->now < source->inheritance.until;
     s.keeps_former = may_be_restarting || (s.status == GB_STATUS_ALIVE && e->now < former_until);
@@ -23140,6 +23649,9 @@ static gb_err update_slot__sources(gb_engine *e, uint32_t slot, bool is_all)
     bool is_member = peer != NULL && peer->is_announced;
     if (source != NULL && (!is_member || source->origin == NULL ||
                            !gb_slice_equal(gb_record_group(source->origin), peer_name(e, peer)))) {
+        if (source->origin != NULL) {
+            gb_lost_remove_member(e, gb_record_group(source->origin));
+        }
         unlist_source__sources(e, source);
         source = *place = NULL;
     }
@@ -23168,6 +23680,9 @@ static gb_err update_slot__sources(gb_engine *e, uint32_t slot, bool is_all)
     const gb_standing before = source->standing;
     source->standing = judge_member__sources(e, source, peer);
     is_all = is_all || has_moved || memcmp(&before, &source->standing, sizeof before) != 0;
+    if (is_all && source->standing.has_left_for_good) {
+        gb_lost_remove_member(e, peer_name(e, peer));
+    }
     return derive_changes__sources(e, source, peer_participant(e, peer), is_all);
 }
 
@@ -23209,13 +23724,22 @@ gb_catalog_source *gb_sources_inherit(gb_engine *e, const gb_delta *origin,
     return source;
 }
 
+static void lose_source__sources(gb_engine *e, gb_catalog_source *source)
+{
+    gb_table_walk walk = gb_table_walk_start(&source->by_id);
+    for (const gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
+        lose_if_offered__sources(e, listed);
+    }
+    unlist_source__sources(e, source);
+}
+
 static void expire_inherited__sources(gb_engine *e, gb_catalog *c)
 {
     GB_LIST_EACH_SAFE(node, next, &c->inherited_list)
     {
         gb_time_us until = gb_inherited_of(node)->source->inheritance.until;
         if (e->now >= until) {
-            unlist_source__sources(e, take_inherited__sources(e, gb_inherited_of(node)));
+            lose_source__sources(e, take_inherited__sources(e, gb_inherited_of(node)));
         } else {
             c->sources_at = earlier(c->sources_at, until);
         }
@@ -23321,6 +23845,9 @@ static void check_settled_source__sources(const gb_engine *e, const gb_catalog_s
     gb_table_walk walk = gb_table_walk_start(&source->by_id);
     for (const gb_listed *listed; (listed = gb_table_walk_next(&walk)) != NULL;) {
         gb_index_check_listed(e, &source->by_id, listed);
+        bool is_lost = gb_lost_find(e, peer_name(e, peer), gb_record_key(listed->record)) != NULL;
+        GB_ASSERT(!is_lost || listed->health == GB_HEALTH_DEAD || s->keeps_former ||
+                  GB_PLANTED(GB_PLANTED_DEAD_INSTANCES_OFFERED));
         GB_ASSERT(s->keeps_former || listed->generation == peer->generation);
         GB_ASSERT(s->keeps_former || s->status != GB_STATUS_LEFT);
         GB_ASSERT((s->status == GB_STATUS_DEAD) == (listed->health == GB_HEALTH_DEAD) ||
@@ -23884,6 +24411,8 @@ bool peer_adopt_addresses(gb_engine *e, gb_peer__peer *peer, const gb_record *be
     return is_changed;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_TICK_PHASES")
 #undef ENGINE_TICK_PHASES
@@ -24242,8 +24771,6 @@ void effects_deinit(gb_engine *e)
 }
 #pragma pop_macro("ENGINE_STREAM_BYTES")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link.c"
 
@@ -34668,7 +35195,7 @@ static void after_apply__apply(gb_engine *e, gb_link__link *link, gb_peer__peer 
         link->is_parent = true;
     }
     push_changed(e, p, lane, result->version_before, link);
-    if (lane == GB_LANE_SYSTEM && e->now < e->catalog.former_until) {
+    if (lane != GB_LANE_USER && e->now < e->catalog.former_until) {
         gb_catalog_mark(e, p->slot, false);
     }
     if (lane == GB_LANE_MEMBERSHIP && result->version_before > 0) {
@@ -34749,6 +35276,8 @@ void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 }
 #pragma pop_macro("ENGINE_REFUSED_PAUSE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_BUCKET_LOAD")
 #undef ENGINE_BUCKET_LOAD
@@ -35326,8 +35855,6 @@ void gossip_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("FLOW_CALM_COUNT")
 #pragma push_macro("FLOW_JUDGE_PAUSE")
@@ -45834,6 +46361,8 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
     return (uint32_t)write.id.process == gb_values_process_tag(instance);
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("FLOOR_FOLLOWED_MAX")
 #pragma push_macro("OWN_ENTRIES_MAX")
@@ -46111,8 +46640,6 @@ gb_err gb_engine_delete_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_
 #pragma pop_macro("OWN_ENTRIES_MAX")
 #pragma pop_macro("SMALL_VALUE_SIZE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/traversal/punch.c"
 
@@ -60687,6 +61214,7 @@ bool gb_node_reads_seed_files(const gb_node *node)
 
 
 
+
 typedef struct service_call__services {
     const gb_service_change *change;
     gb_err_info *info;
@@ -60856,13 +61384,57 @@ gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visit
     return err;
 }
 
+typedef struct gone_visit__services {
+    gb_gone_visitor *visit;
+    void *user;
+} gone_visit__services;
+
+static gb_err run_gone_visit__services(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    const gone_visit__services *call = argument;
+    gb_catalog_visit_gone(node->engine, call->visit, call->user);
+    return GB_OK;
+}
+
+gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user)
+{
+    return gb_command_run(node, run_gone_visit__services, &(gone_visit__services){visit, user});
+}
+
+void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_catalog_visit_lost(node->engine, gb_now(), service, visit, user);
+    gb_epoch_exit(section);
+}
+
+static uint64_t random_for_pick__services(gb_node *node)
+{
+    return gb_hash_combine(node->inspection.started_at, atomic_fetch_add(&node->pick_count, 1));
+}
+
 gb_err gb_node_pick_instance(gb_node *node, gb_slice service, gb_instance_visitor *visit,
                              void *user)
 {
-    uint64_t random =
-        gb_hash_combine(node->inspection.started_at, atomic_fetch_add(&node->pick_count, 1));
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    gb_err err = gb_catalog_pick(node->engine, service, random, visit, user);
+    gb_err err = gb_catalog_pick(node->engine, service, random_for_pick__services(node), visit, user);
+    gb_epoch_exit(section);
+    return err;
+}
+
+gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick_options *options,
+                                  gb_instance_visitor *visit, void *user)
+{
+    gb_pick_options known;
+    gb_err err = gb_options_copy(&known, sizeof known, options,
+                                 GB_SIZE_THROUGH(gb_pick_options, fallback_ms), "pick", NULL);
+    if (err != GB_OK) {
+        return err;
+    }
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    err = gb_catalog_pick_with(node->engine, gb_now(), service, &known, random_for_pick__services(node),
+                               visit, user);
     gb_epoch_exit(section);
     return err;
 }
@@ -68132,6 +68704,8 @@ void gb_lane_remember(gb_lane_state *lane, const gb_allocator *allocator, gb_rec
     extra->cursor_next = (uint8_t)((extra->cursor_next + 1) % GB_LANE_CURSOR_COUNT);
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/map.c"
 
@@ -68322,8 +68896,6 @@ gb_record *gb_map_first(const gb_participant *participant, gb_lane lane)
     return gb_map_lane(participant, lane)->oldest;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/map_open.c"
 

@@ -2078,6 +2078,7 @@ struct gb_node;
 #define GB_INSTANCE_OUTPUT_SIZE_MAX 200
 #define GB_DRAINS_MAX 10240
 #define GB_RESTART_GRACE_MAX_MS 300000
+#define GB_FALLBACK_MAX_MS 3600000
 
 
 enum {
@@ -2118,6 +2119,7 @@ typedef struct gb_instance_check {
 #define GB_INSTANCE_IS_TAG 0x08u
 #define GB_INSTANCE_IS_IN_OWN_ZONE 0x10u
 #define GB_INSTANCE_IS_RESTARTING 0x20u
+#define GB_INSTANCE_IS_FALLBACK 0x40u
 
 
 
@@ -2192,6 +2194,21 @@ GB_EXTERN gb_err gb_node_pick_instance(struct gb_node *node, gb_slice service,
                                        gb_instance_visitor *visit, void *user);
 
 GB_EXTERN uint64_t gb_node_service_revision(struct gb_node *node, gb_slice service);
+
+
+typedef struct gb_pick_options {
+    size_t size;
+    gb_slice tag;
+
+
+
+    uint64_t fallback_ms;
+} gb_pick_options;
+
+
+GB_EXTERN gb_err gb_node_pick_instance_with(struct gb_node *node, gb_slice service,
+                                            const gb_pick_options *options,
+                                            gb_instance_visitor *visit, void *user);
 
 #ifdef __cplusplus
 }
