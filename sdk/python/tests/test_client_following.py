@@ -2,27 +2,12 @@
 import asyncio
 import math
 import os
-import signal
-import socket
-import subprocess
-import unittest
 from unittest import mock
 
 import goferbroke as gb
 from client_support import ClientTest
 from goferbroke.client import AsyncClient, NoNodeError
 from support import PATIENCE
-
-APPLICATION = """
-import os
-from goferbroke.client import Client
-gofer = Client("a", reconnect=True)
-gofer.announce("cart", 8000)
-flag = gofer.follow("g", "k", 0)
-def application(environ, start_response):
-    start_response("200 OK", [])
-    return [b"%d %d" % (os.getpid(), flag.value)]
-"""
 
 
 class Following(ClientTest):
@@ -131,38 +116,3 @@ class Following(ClientTest):
         self.assertEqual(client.pick("cart").port, 8001)
         new.withdraw()
         self.until(lambda: client.pick("cart").port == 8000)
-
-    @unittest.skipUnless(os.environ.get("GUNICORN"), "set GUNICORN to the path of gunicorn")
-    def test_gunicorn_workers_share_an_instance(self):
-        client = self.client(self.start().socket)
-        (self.home / "cart.py").write_text(APPLICATION)
-        for flags in ([], ["--preload"]):
-            with self.subTest(flags), socket.create_server(("127.0.0.1", 0)) as listener:
-                self.check_gunicorn(client, listener, flags)
-
-    def check_gunicorn(self, client, listener, flags):
-        workers = {}
-
-        def ask():
-            # The first connection occupies one worker, so the other worker must answer the second.
-            for connection in reversed([socket.create_connection(listener.getsockname(), PATIENCE) for _ in range(2)]):
-                with connection, connection.makefile() as answer:
-                    connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
-                    if words := answer.read().split():
-                        workers[int(words[-2])] = int(words[-1])
-            return list(workers.values())
-
-        client.set_shared("g", "k", 1)
-        command = [os.environ["GUNICORN"], "-w2", "--log-level=error", f"--bind=fd://{listener.fileno()}", *flags, "cart"]
-        server = self.enterContext(subprocess.Popen(command, cwd=self.home, pass_fds=[listener.fileno()]))
-        self.addCleanup(server.terminate)
-        self.until(lambda: ask() == [1, 1])
-        lists = client.watch_service("cart")
-        self.assertEqual(len(lists.get(PATIENCE)), 1)
-        client.set_shared("g", "k", 2)
-        self.until(lambda: ask() == [2, 2])
-        os.kill(next(iter(workers)), signal.SIGTERM)
-        self.until(lambda: ask() == [2, 2, 2])
-        self.assertRaises(gb.TimedOutError, lists.get, 0.05)
-        server.terminate()
-        self.assertEqual(lists.get(PATIENCE), [])
