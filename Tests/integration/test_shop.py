@@ -5,11 +5,13 @@ import http.client
 import os
 import re
 import signal
+import subprocess
 import threading
 import time
 from pathlib import Path
 
 from goferbroke.client import Client
+from network import Network, obstacle
 from support import GOFER, Case, alive, interrupt, wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -39,7 +41,8 @@ def fetch(address):
 class Customers:
     """Two threads that send requests to the storefronts."""
 
-    def __init__(self, node):
+    def __init__(self, node, fallback):
+        self.fallback = fallback
         self.client = Client(node.socket, reconnect=True)
         self.storefronts = self.client.follow_service("storefront")
         self.answers, self.failures, self.is_done = [], [], False
@@ -51,7 +54,7 @@ class Customers:
         while not self.is_done:
             start = time.monotonic()
             try:
-                self.answers.append(fetch(self.storefronts.pick().host_port))
+                self.answers.append(fetch(self.storefronts.pick(fallback=self.fallback).host_port))
             except Exception as error:
                 self.failures.append((start, repr(error)))
 
@@ -79,13 +82,16 @@ class ExampleTests(Case):
         wait_until(lambda: fetch(address).count("sale=true") == 3, "all follow the flag")
 
     def test_no_service_has_more_than_15_lines_about_the_cluster(self):
-        about = re.compile(r"(?i)gofer|announcement|\.value\b|\.pick\(|hostport|storefront\.host")
+        about = re.compile(r"(?i)gofer|announcement|\.value\b|\.pick(with)?\(|hostport|storefront\.host")
         for pattern in ("storefront/*.go", "cart/*.py", "prices/Sources/*.swift"):
-            lines = [line for path in SHOP.glob(pattern) for line in path.read_text().splitlines() if about.search(line)]
+            sources = [path for path in SHOP.glob(pattern) if "test" not in path.name]
+            lines = [line for path in sources for line in path.read_text().splitlines() if about.search(line)]
             self.assertIn(len(lines), range(4, 16), lines)
 
 
-class OrdinaryDayTests(Case):
+class ShopCase(Case):
+    customers_fallback = 0
+
     def setUp(self):
         super().setUp()
         self.place.environment.update(PYTHONPATH=str(ROOT / "sdk/python/src"), PYTHONDONTWRITEBYTECODE="1")
@@ -96,7 +102,7 @@ class OrdinaryDayTests(Case):
         for name, services in (("n1", "storefront cart"), ("n2", "cart prices"), ("n3", "prices storefront")):
             for service in services.split():
                 self.start(service, name)
-        self.customers = Customers(self.nodes["edge"])
+        self.customers = Customers(self.nodes["edge"], self.customers_fallback)
         self.addCleanup(self.customers.close)
 
     def start_node(self, name):
@@ -133,6 +139,60 @@ class OrdinaryDayTests(Case):
     def change_flag(self, command, *value):
         self.assert_exit(self.nodes["edge"].ask("shared", command, "flags", "sale", *value, "--wait", "all"), 0)
 
+
+class DiscoveryFailureTests(ShopCase):
+    """The whole shop runs in a network namespace, whose packets the test may drop."""
+
+    customers_fallback = 300
+
+    def setUp(self):
+        if reason := obstacle():
+            self.skipTest(reason)
+        self.network = Network(1)
+        self.addCleanup(self.network.close)
+        self.enterContext(self.network.entered(1))
+        super().setUp()
+        self.change_flag("set", "true")
+        self.expect("the start", "true")
+
+    def nft(self, text):
+        subprocess.run([*self.network.inside(1), "nft", "-f", "-"], input=text + "\n", text=True, check=True)
+
+    def keep_shopping(self, seconds):
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            self.assertNotIn("sale=false", self.customers.await_answers(20))
+            self.assertEqual(self.customers.failures[:3], [])
+
+    def expect_recovery(self, step):
+        wait_until(lambda: all(alive(node) == len(self.nodes) for node in self.nodes.values()), "the cluster is whole", seconds=90)
+        self.change_flag("set", "false")
+        self.expect(step, "false")
+        print(f"shop: none of {len(self.customers.answers)} requests failed through {step}")
+
+    def test_no_request_fails_while_gossip_is_blocked_for_a_minute(self):
+        ports = ", ".join(str(node.port) for node in self.nodes.values())
+        self.nft("add table inet gossip\nadd chain inet gossip input { type filter hook input priority 0; }")
+        for end in ("sport", "dport"):
+            self.nft(f"add rule inet gossip input meta l4proto {{ tcp, udp }} th {end} {{ {ports} }} drop")
+        self.keep_shopping(60)
+        self.assertTrue(self.customers.storefronts.pick(fallback=self.customers_fallback).is_fallback)
+        self.nft("delete table inet gossip")
+        self.expect_recovery("blocked gossip")
+
+    def test_no_request_fails_while_all_nodes_are_killed_and_restarted(self):
+        seeds = [word for node in self.nodes.values() for word in ("--seed", node.address)]
+        for node in self.nodes.values():
+            node.kill()
+        # With these pauses, the first nodes count as synced while they know none of the other nodes' instances.
+        for name, node in self.nodes.items():
+            self.keep_shopping(4)
+            flags = ("--node-port", str(node.port), *seeds, "--data-directory", str(self.place.folder / name))
+            self.nodes[name] = self.place.launch(name, *flags)
+        self.expect_recovery("a crash of all nodes")
+
+
+class OrdinaryDayTests(ShopCase):
     def restart_nodes(self, number):
         for name in self.nodes:
             interrupt(self.nodes[name], number)

@@ -7,14 +7,14 @@ from wsgiref.types import StartResponse, WSGIEnvironment
 
 from goferbroke.client import Client
 
-gofer = Client(reconnect=True)
+gofer = Client(reconnect=True, allow_stale=True)
 sale = gofer.follow("flags", "sale", False)
 prices = gofer.follow_service("prices")
 http = build_opener(ProxyHandler({}))
 
 
 def application(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
-    with http.open(f"http://{prices.pick().host_port}/", timeout=10) as response:
+    with http.open(f"http://{prices.pick(fallback=300).host_port}/", timeout=10) as response:
         price = response.read()
     start_response("200 OK", [("Content-Type", "text/plain")])
     return [f"cart:{environ['SERVER_PORT']} sale={sale.value}\n".lower().encode() + price]

@@ -10,9 +10,6 @@ import (
 	"log"
 	"net"
 	"net/http"
-	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
@@ -20,19 +17,24 @@ import (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
-	port := listener.Addr().(*net.TCPAddr).Port
+	ctx := context.Background()
+	gofer := must(client.Dial(ctx, "", &client.Options{Reconnect: true, AllowStale: true}))
+	defer gofer.Close()
+	server := &http.Server{Addr: "127.0.0.1:0", Handler: pages(ctx, gofer), ReadHeaderTimeout: 10 * time.Second}
+	if err := gofer.ListenAndServe(ctx, server, catalog.Definition{Service: "storefront"}); err != nil {
+		log.Fatal(err)
+	}
+}
 
-	gofer := must(client.Dial(ctx, "", &client.Options{Reconnect: true}))
+func pages(ctx context.Context, gofer *client.Client) http.Handler {
 	sale := must(client.Follow(ctx, gofer, "flags", "sale", false))
 	carts := must(gofer.FollowService(ctx, "cart"))
 
-	http.HandleFunc("/currency", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "EUR") })
-	http.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/currency", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "EUR") })
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		var body []byte
-		cart, err := carts.Pick()
+		cart, err := carts.PickWith(catalog.PickOptions{Fallback: 5 * time.Minute})
 		if err == nil {
 			body, err = fetch("http://" + cart.HostPort())
 		}
@@ -40,15 +42,10 @@ func main() {
 			http.Error(w, err.Error(), http.StatusBadGateway)
 			return
 		}
+		port := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr).Port
 		fmt.Fprintf(w, "storefront:%d sale=%t\n%s", port, sale.Value(), body)
 	})
-	server := &http.Server{ReadHeaderTimeout: 10 * time.Second}
-	go server.Serve(listener)
-
-	must(gofer.Announce(ctx, catalog.Definition{Service: "storefront", Port: port}))
-	<-ctx.Done()
-	gofer.Close() // first, so that callers turn away while the server still answers
-	server.Shutdown(context.Background())
+	return mux
 }
 
 func fetch(url string) ([]byte, error) {
