@@ -125,6 +125,7 @@ class _Watch(_Wish):
         self.stream_id = 0
         self.state = _Watching.IDLE
         self._fresh: dict[Any, Any] = {}  # the new copy, where None marks a deleted item of the old one
+        self.former_request: bytes | None = None  # for a node of release 0.4, which refuses `request`
         self._convert: Callable[[Json], tuple[object, object]]
         if isinstance(followed, FollowedShared):
             fields = _messages.filters(followed._group, followed._key)
@@ -132,9 +133,17 @@ class _Watch(_Wish):
             self.listing = "shared_list" if followed._key is None else "shared_get", fields
             self._convert = _messages.keyed_value
         else:
-            self.request = _messages.request("services_watch", {"name": self.name})
+            self.request = _messages.request("services_watch", {"name": self.name, "lost": True})
+            self.former_request = _messages.request("services_watch", {"name": self.name})
             self.listing = "services", {"name": self.name}
             self._convert = _messages.keyed_candidate
+        self.next_request = self.request
+
+    def on_refusal(self, error: Error) -> None:
+        if error.name == "GB_EINVAL" and self.former_request is not None and self.next_request is self.request:
+            self.next_request = self.former_request
+        else:
+            self.postpone(error)
 
     def begin(self) -> None:
         self.due = math.inf
@@ -301,6 +310,7 @@ class NodeSession:
         self._streams.clear()
         for watch in self._watches.copy():
             watch.interrupt()
+            watch.next_request = watch.request  # The node may have been upgraded.
             if not is_passing(error):
                 watch.fail(error)
         for hold in self.holds.copy():
@@ -400,7 +410,7 @@ class NodeSession:
                 await connection.send(BLOCKING, _wire.CANCEL, b"{}", math.inf, watch.stream_id)
         elif watch.due <= time.monotonic():
             watch.begin()
-            watch.stream_id = await connection.send(BLOCKING, _wire.REQUEST, watch.request, math.inf)
+            watch.stream_id = await connection.send(BLOCKING, _wire.REQUEST, watch.next_request, math.inf)
             self._streams[watch.stream_id] = watch
             await self._receive(connection, 0)
             if followed._wants_partial:
@@ -446,5 +456,5 @@ class NodeSession:
                 _messages.check_complete(frame.payload)
                 watch.postpone(disconnected("the node has ended the stream"))
             except Error as error:
-                watch.postpone(error)
+                watch.on_refusal(error)
         return frame
