@@ -194,12 +194,18 @@ static inline bool bridge_visit_instance(void *visitor, const gb_instance *insta
     return true;
 }
 
-static inline gb_err bridge_instances(gb_node *node, _GoString_ service, bool is_pick,
-                                      uintptr_t visitor)
+static inline gb_err bridge_instances(gb_node *node, _GoString_ service, uintptr_t visitor)
 {
-    gb_slice name = bridge_slice(service);
-    return is_pick ? gb_node_pick_instance(node, name, bridge_visit_instance, &visitor)
-                   : gb_node_list_instances(node, name, bridge_visit_instance, &visitor);
+    return gb_node_list_instances(node, bridge_slice(service), bridge_visit_instance, &visitor);
+}
+
+static inline gb_err bridge_pick(gb_node *node, _GoString_ service, _GoString_ tag,
+                                 uint64_t fallback_ms, uintptr_t visitor)
+{
+    const gb_pick_options options = {
+        .size = sizeof options, .tag = bridge_slice(tag), .fallback_ms = fallback_ms};
+    return gb_node_pick_instance_with(node, bridge_slice(service), &options, bridge_visit_instance,
+                                      &visitor);
 }
 
 static inline bool bridge_list_shared(gb_node *node, _GoString_ group, uintptr_t visitor)

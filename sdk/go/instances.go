@@ -28,6 +28,7 @@ func newInstance(view *C.gb_instance) catalog.Instance {
 		Host: goString(view.host), Port: int(view.port), Zone: goString(view.zone),
 		Health: newHealth(view.health), Output: goString(view.output),
 		Weight: int(view.weight), WarningWeight: int(view.warning_weight), Metadata: map[string]string{},
+		IsFallback: view.flags&C.GB_INSTANCE_IS_FALLBACK != 0,
 	}
 	for _, tag := range unsafe.Slice(view.tags, view.tag_count) {
 		instance.Tags = append(instance.Tags, goString(tag))
@@ -45,28 +46,28 @@ func newInstance(view *C.gb_instance) catalog.Instance {
 	return instance
 }
 
-// readCatalog lists or picks. Two lists with the same revisions are equal.
-func (n *Node) readCatalog(service string, isPick C.bool) (instances []catalog.Instance, revisions []uint64, code C.gb_err) {
-	code = n.visitCatalog(service, isPick, func(view *C.gb_instance) {
+// readCatalog lists a service. Two lists with the same revisions are equal.
+func (n *Node) readCatalog(service string) (instances []catalog.Instance, revisions []uint64, code C.gb_err) {
+	code = n.visitCatalog(service, func(view *C.gb_instance) {
 		instances, revisions = append(instances, newInstance(view)), append(revisions, uint64(view.revision))
 	})
 	return instances, revisions, code
 }
 
-func (n *Node) visitCatalog(service string, isPick C.bool, visit func(*C.gb_instance)) C.gb_err {
+func (n *Node) visitCatalog(service string, visit func(*C.gb_instance)) C.gb_err {
 	if !n.enter() {
 		return C.GB_ECLOSED
 	}
 	defer n.exit()
 	visitor := cgo.NewHandle(visit)
 	defer visitor.Delete()
-	return C.bridge_instances(n.c, service, isPick, C.uintptr_t(visitor))
+	return C.bridge_instances(n.c, service, C.uintptr_t(visitor))
 }
 
 // copyInstances returns false if the node has stopped.
 func (n *Node) copyInstances(service string, instances *mirror.Map[mirror.Instance]) bool {
 	all := map[string]mirror.Instance{}
-	code := n.visitCatalog(service, false, func(view *C.gb_instance) {
+	code := n.visitCatalog(service, func(view *C.gb_instance) {
 		instance := newInstance(view)
 		all[mirror.Key(instance)] = mirror.Instance{Instance: instance, IsInOwnZone: view.flags&C.GB_INSTANCE_IS_IN_OWN_ZONE != 0}
 	})
@@ -79,7 +80,7 @@ func (n *Node) copyInstances(service string, instances *mirror.Map[mirror.Instan
 // Instances returns the instances of a service, or of all if service is empty, whatever their health.
 // They are sorted by service, member and ID. Some may be missing until the node is synced.
 func (n *Node) Instances(service string) ([]catalog.Instance, error) {
-	instances, _, code := n.readCatalog(service, false)
+	instances, _, code := n.readCatalog(service)
 	return instances, n.check("list service instances", code)
 }
 
@@ -87,14 +88,34 @@ func (n *Node) Instances(service string) ([]catalog.Instance, error) {
 // one. It never waits. It returns ErrNotFound if there is none, and ErrNotSynced if the node cannot
 // know that yet.
 func (n *Node) Pick(service string) (catalog.Instance, error) {
-	instances, _, code := n.readCatalog(service, true)
+	return n.PickWith(service, catalog.PickOptions{})
+}
+
+// PickWith is Pick with a tag, a fallback or both.
+func (n *Node) PickWith(service string, options catalog.PickOptions) (catalog.Instance, error) {
+	instance, code := n.pick(service, options)
 	if code == C.GB_OK {
-		return instances[0], nil
+		return instance, nil
 	}
 	if code == C.GB_ENOTFOUND || code == C.GB_EAGAIN {
 		return catalog.Instance{}, pickError(service, code == C.GB_ENOTFOUND)
 	}
 	return catalog.Instance{}, n.check(pickOp(service), code)
+}
+
+func (n *Node) pick(service string, options catalog.PickOptions) (instance catalog.Instance, code C.gb_err) {
+	if !n.enter() {
+		return instance, C.GB_ECLOSED
+	}
+	defer n.exit()
+	var fallback C.uint64_t
+	if options.Fallback > 0 {
+		fallback = C.uint64_t(options.Fallback.Milliseconds())
+	}
+	visitor := cgo.NewHandle(func(view *C.gb_instance) { instance = newInstance(view) })
+	defer visitor.Delete()
+	code = C.bridge_pick(n.c, service, options.Tag, fallback, C.uintptr_t(visitor))
+	return instance, code
 }
 
 func pickOp(service string) string { return fmt.Sprintf("pick an instance of %.64q", service) }
@@ -137,7 +158,7 @@ func (n *Node) forwardInstances(ctx context.Context, w serviceWatcher, out chan<
 		select {
 		case <-w.wake:
 			var code C.gb_err
-			if instances, listed, code = n.readCatalog(w.service, false); code != C.GB_OK {
+			if instances, listed, code = n.readCatalog(w.service); code != C.GB_OK {
 				return
 			}
 			offer = out

@@ -32,11 +32,11 @@ func TestAnnouncingTheSameDefinitionIsNoChange(t *testing.T) {
 	checks := []catalog.Check{{ID: "c", Name: "Disk", Kind: "df", Health: catalog.Warning, Output: "90%"}}
 	web := catalog.Definition{Service: "web", Port: 80, Metadata: map[string]string{"a": "", "b": "", "c": ""}, Checks: checks}
 	must(t, n.Announce(web))
-	_, before, _ := n.readCatalog("web", false)
+	_, before, _ := n.readCatalog("web")
 	for i := 0; i < 30; i++ {
 		must(t, n.Announce(web))
 	}
-	instances, after, _ := n.readCatalog("web", false)
+	instances, after, _ := n.readCatalog("web")
 	equal(t, after, before)
 	equal(t, instances[0].Checks, checks)
 }
@@ -71,4 +71,21 @@ func TestEventsOmitChangesOfInstances(t *testing.T) {
 	must(t, n.Announce(catalog.Definition{Service: "db", Address: "db.example", Port: 5432}))
 	must(t, errorOf(n.SendEvent(testContext(t), "end", nil, Target{})))
 	equal(t, receive(t, events).Kind, EventUser)
+}
+
+func TestPickSelectsByTagAndFallsBackAfterACrash(t *testing.T) {
+	a, b := pair(t)
+	must(t, a.Announce(catalog.Definition{Service: "web", Port: 1}))
+	must(t, b.Announce(catalog.Definition{Service: "web", Port: 2, Tags: []string{"v2"}}))
+	isOffered := func() bool { return errorOf(a.PickWith("web", catalog.PickOptions{Tag: "v2"})) == nil }
+	eventually(t, "the instance arrives", isOffered)
+	must(t, b.Close())
+	eventually(t, "its offer ends", func() bool { return !isOffered() })
+	for tag, port := range map[string]int{"": 1, "v2": 2} {
+		instance, err := a.PickWith("web", catalog.PickOptions{Tag: tag, Fallback: time.Minute})
+		must(t, err)
+		equal(t, instance.Port, port)
+		equal(t, instance.IsFallback, port == 2)
+	}
+	wantError(t, errorOf(a.PickWith("web", catalog.PickOptions{Tag: "v2", Fallback: -time.Second})), ErrNotFound)
 }

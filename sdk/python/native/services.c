@@ -135,12 +135,12 @@ static bool visit_instance(void *found, const gb_instance *in)
     PyObject *metadata = PyList_New(0);
     PyObject *checks = PyList_New(0);
     /* From here on, `found` owns the three lists. */
-    bool is_whole =
-        append(found, Py_BuildValue("KNNNNisNNiiNNN", (unsigned long long)in->revision,
-                                    to_text(in->service), to_text(in->node), to_text(in->id),
-                                    to_text(in->host), in->port, gb_health_name(in->health),
-                                    to_text(in->output), to_text(in->zone), in->weight,
-                                    in->warning_weight, tags, metadata, checks));
+    bool is_whole = append(
+        found, Py_BuildValue("KNNNNisNNiiNNNi", (unsigned long long)in->revision,
+                             to_text(in->service), to_text(in->node), to_text(in->id),
+                             to_text(in->host), in->port, gb_health_name(in->health),
+                             to_text(in->output), to_text(in->zone), in->weight, in->warning_weight,
+                             tags, metadata, checks, (in->flags & GB_INSTANCE_IS_FALLBACK) != 0));
     for (uint32_t i = 0; is_whole && i < in->tag_count; i++) {
         is_whole = append(tags, to_text(in->tags[i]));
     }
@@ -162,15 +162,22 @@ static PyObject *handle_instances(handle *self, PyObject *args)
 {
     gb_slice service;
     int is_pick = 0;
-    if (!PyArg_ParseTuple(args, "O&p", text_slice, &service, &is_pick) || !is_usable(self)) {
+    gb_slice tag = {0};
+    unsigned fallback_ms = 0;
+    if (!PyArg_ParseTuple(args, "O&p|O&I", text_slice, &service, &is_pick, text_slice, &tag,
+                          &fallback_ms) ||
+        !is_usable(self)) {
         return NULL;
     }
+    const gb_pick_options options = {
+        .size = sizeof options, .tag = tag, .fallback_ms = fallback_ms};
     int was_enabled = PyGC_Disable();
     PyObject *found = PyList_New(0);
     gb_err err = GB_OK;
     if (found != NULL) {
-        err = is_pick ? gb_node_pick_instance(self->node, service, visit_instance, found)
-                      : gb_node_list_instances(self->node, service, visit_instance, found);
+        err = is_pick
+                  ? gb_node_pick_instance_with(self->node, service, &options, visit_instance, found)
+                  : gb_node_list_instances(self->node, service, visit_instance, found);
     }
     restore_collector(was_enabled);
     if (err != GB_OK || PyErr_Occurred() != NULL) {

@@ -26,6 +26,19 @@ class Services(NodeTest):
         self.assertRaises(gb.InvalidArgumentError, node.drain_services, "")
         self.assertEqual(node.pick("web").checks, (check,))
 
+    def test_a_pick_selects_by_tag_and_falls_back_after_a_crash(self) -> None:
+        a, b = self.pair()
+        a.announce(WEB)
+        b.announce(gb.ServiceDefinition("web", 81, tags=["v2"]))
+        self.until(lambda: len(a.instances("web")) == 2)
+        self.assertEqual(a.pick("web", tag="v2").port, 81)
+        b.close(leave=False)
+        self.until(lambda: a.pick("web", tag="v2", fallback=float("inf")).is_fallback)
+        self.assertEqual(a.follow_service("web").pick(tag="v2", fallback=60).port, 81)
+        self.assertEqual(a.pick("web", fallback=60).port, 80)
+        self.assertRaises(gb.NotFoundError, a.pick, "web", tag="v2")
+        self.assertRaises(gb.InvalidArgumentError, a.pick, "web", fallback=-1)
+
     def test_a_slow_reader_skips_to_the_newest_list_and_ends_with_the_node(self):
         node = self.node("a")
         lists = node.watch_service()

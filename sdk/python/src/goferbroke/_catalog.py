@@ -49,10 +49,10 @@ def _check_of(id: str, health: str, output: str, name: str, kind: str, ttl: int,
 
 
 def instance_of(fields: tuple[Any, ...]) -> Instance:
-    _revision, service, member, id, host, port, health, output, zone, weight, warning_weight, tags, metadata, checks = fields
+    _revision, service, member, id, host, port, health, output, zone, weight, warning_weight, tags, metadata, checks, is_fallback = fields
     return Instance(
         service, member, id, host, port, Health(health), output, zone, weight, warning_weight, tuple(tags), dict(metadata),
-        tuple(_check_of(*check) for check in checks),
+        tuple(_check_of(*check) for check in checks), is_fallback=bool(is_fallback),
     )
 
 
