@@ -12,6 +12,9 @@ stage_servers() {
     export CC=gcc GOFLAGS="$GOFLAGS -race" PATH=${c_scratch:?}/web-servers/bin:$PATH PYTHONPATH=${root:?}/sdk/python/src
     check "the cart's unit test" python3 -B -m unittest discover -s Examples/shop/cart || status=1
     check "the storefront's unit test" go_in Examples/shop/storefront test -vet=off -count=1 || status=1
+    if [ "${is_long:?}" = yes ]; then
+        check "the Python client under gevent" python3 -B -m unittest discover -s sdk/python/tests -p test_client_outages.py -k gevent || status=1
+    fi
     in_parallel servers_lane 'GunicornTests UwsgiTests' 'GeventTests UvicornTests GoTests' || status=1
     return $status
 }
