@@ -103,6 +103,8 @@ final class DNSCatalog: DNSSource {
         return self.state.withLock { $0.instances }.values.joined().filter { $0.service == service }.sorted { $0.node < $1.node }
     }
 
+    func catalogEntries(of service: String?) -> [CatalogEntry] { self.listInstances(of: service).map { .listed($0, lost: nil) } }
+
     func advertisedHosts(of member: String) -> [String] { self.advertised.withLock { $0[member] ?? [] } }
 }
 

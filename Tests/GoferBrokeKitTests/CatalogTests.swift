@@ -41,6 +41,26 @@ import Testing
         #expect(try ports() == [1, 2])
     }
 
+    @Test func pickSelectsByTagAndFallsBackToWhatWasHealthy() async throws {
+        let farm = try await CatalogFixture()
+        let catalog = farm.client.catalog
+        try await farm.change {
+            for port: UInt16 in [4, 5] {
+                try await farm.b.catalog.announce(ServiceDefinition("web", port: port, id: "w\(port)", tags: ["v2"]))
+            }
+            try await farm.b.catalog.report(.failing, of: "w5")
+        }
+        #expect(try catalog.pick("web", tag: "v2").port == 4)
+        farm.cluster.kill(farm.b)
+        try await farm.cluster.run(for: .seconds(60))
+        for _ in 0..<20 {
+            let found = try catalog.pick("web", tag: "v2", fallback: .seconds(300))
+            #expect(found.port == 4 && found.isFallback)
+            #expect(try !catalog.pick("web", fallback: .seconds(300)).isFallback)
+        }
+        #expect(throws: GoferBrokeError.self) { try catalog.pick("web", tag: "v2", fallback: .seconds(5)) }
+    }
+
     @Test func aDrainCoversLaterInstancesAndATimeToLiveNeedsReports() async throws {
         let farm = try await CatalogFixture()
         try await farm.change {

@@ -184,6 +184,7 @@ struct KeyConsumerTests {
         "node DNSAddresses": dns,
         "node DNSNegativeTimeToLive": dns,
         "node DNSMaxAddresses": dns,
+        "node DNSFallback": dns,
         "node DNSDomain": dns,
         "node DNSTimeToLive": dns,
         "node ConsulAPIPort": consul,

@@ -15,6 +15,33 @@ extension CStringPool {
     }
 }
 
+extension gb_pick_options {
+    fileprivate static func with(tag: String?, fallback: Duration, _ body: (UnsafePointer<Self>) -> gb_err) -> gb_err {
+        var tag = tag ?? ""
+        let milliseconds = UInt64(clamping: fallback.clampedMilliseconds)
+        return tag.withUTF8 { tag in
+            withUnsafePointer(to: Self(size: MemoryLayout<Self>.stride, tag: gb_slice(tag), fallback_ms: milliseconds), body)
+        }
+    }
+}
+
+extension LostInstance {
+    fileprivate typealias Visitor = @convention(c) (UnsafeMutableRawPointer?, UnsafePointer<gb_instance>?, UInt32) -> Void
+
+    fileprivate static func collect(_ service: String?, _ list: (gb_slice, Visitor, UnsafeMutableRawPointer) -> Void) -> [LostInstance] {
+        guard service != "" else { return [] }
+        let visit: Visitor = { user, core, milliseconds in
+            guard let core else { return }
+            let lost = LostInstance(instance: ServiceInstance(core.pointee), age: .milliseconds(milliseconds))
+            user?.assumingMemoryBound(to: [LostInstance].self).pointee.append(lost)
+        }
+        var name = service ?? ""
+        var found: [LostInstance] = []
+        name.withUTF8 { name in withUnsafeMutablePointer(to: &found) { list(gb_slice(name), visit, $0) } }
+        return found
+    }
+}
+
 extension ServiceInstance.Health {
     fileprivate init(core: UInt8) {
         self.init(rawValue: String(cString: gb_health_name(core)))
@@ -30,7 +57,7 @@ extension ServiceInstance {
     /// The topic on which the core of any member takes drains.
     package static let drainTopic = GB_TOPIC_DRAIN
 
-    private init(_ core: gb_instance) {
+    fileprivate init(_ core: gb_instance) {
         let health = Health(core: core.health)
         self.init(service: core.service.text, node: core.node.text, host: core.host.textIfAny, port: core.port, health: health)
         (self.id, self.output, self.revision) = (core.id.text, core.output.text, core.revision)
@@ -219,10 +246,28 @@ extension NodeHandle {
         }
     }
 
-    func pickInstance(of service: String) throws(GoferBrokeError) -> ServiceInstance {
+    func pickInstance(of service: String, tag: String?, fallback: Duration) throws(GoferBrokeError) -> ServiceInstance {
         try ServiceInstance.picking(service) { name, visit, user in
-            self.withCore { gb_node_pick_instance($0, name, visit, user) } ?? GB_ECLOSED
+            gb_pick_options.with(tag: tag, fallback: fallback) { options in
+                self.withCore { gb_node_pick_instance_with($0, name, options, visit, user) } ?? GB_ECLOSED
+            }
         }
+    }
+
+    func lostInstances(of service: String?) -> [LostInstance] {
+        LostInstance.collect(service) { name, visit, user in _ = self.withCore { gb_bridge_visit_lost($0, name, visit, user) } }
+    }
+
+    /// Without an id, the member has left for good. Only for the event loop.
+    func goneInstances() throws(GoferBrokeError) -> [(node: String, id: String?)] {
+        typealias Found = [(node: String, id: String?)]
+        let visit: @convention(c) (UnsafeMutableRawPointer?, gb_slice, gb_slice) -> Void = { user, member, id in
+            user?.assumingMemoryBound(to: Found.self).pointee.append((member.text, id.textIfAny))
+        }
+        var found = Found()
+        let err = withUnsafeMutablePointer(to: &found) { found in self.withCore { gb_bridge_visit_gone($0, visit, found) } }
+        try GoferBrokeError.check(err ?? GB_ECLOSED, "list withdrawn instances")
+        return found
     }
 
     func revision(ofService service: String?) -> UInt64 {
@@ -294,7 +339,19 @@ extension EngineHandle {
         try ServiceInstance.listing(service) { gb_catalog_list(self.engine, $0, $1, $2) }
     }
 
-    package func pickInstance(of service: String, random: UInt64) throws(GoferBrokeError) -> ServiceInstance {
-        try ServiceInstance.picking(service) { gb_catalog_pick(self.engine, $0, random, $1, $2) }
+    package func lostInstances(now: UInt64) -> [LostInstance] {
+        LostInstance.collect(nil) { gb_catalog_visit_lost(self.engine, now, $0, $1, $2) }
+    }
+
+    package func pickInstance(
+        of service: String,
+        tag: String?,
+        fallback: Duration,
+        random: UInt64,
+        now: UInt64
+    ) throws(GoferBrokeError) -> ServiceInstance {
+        try ServiceInstance.picking(service) { name, visit, user in
+            gb_pick_options.with(tag: tag, fallback: fallback) { gb_catalog_pick_with(self.engine, now, name, $0, random, visit, user) }
+        }
     }
 }

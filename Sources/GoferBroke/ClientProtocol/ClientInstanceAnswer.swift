@@ -38,6 +38,8 @@ package struct InstanceAnswer: Codable, Sendable {
     var weight: UInt16?
     var checks: [Check]?
     var isRestarting: Bool?
+    /// Set if a pick may fall back to it: the time since it was last offered.
+    package var lostMilliseconds: Int64?
 
     private enum CodingKeys: String, CodingKey {
         case service, node, address, port, health, output, id, zone, tags, metadata, weight, checks
@@ -45,6 +47,7 @@ package struct InstanceAnswer: Codable, Sendable {
         case otherAddress = "other_address"
         case isInOwnZone = "same_zone"
         case isRestarting = "restarting"
+        case lostMilliseconds = "lost_ms"
     }
 
     package init(_ instance: ServiceInstance) {
@@ -115,6 +118,17 @@ package struct InstanceKeyAnswer: Codable, Sendable, Hashable {
     package static func == (a: Self, b: Self) -> Bool {
         a.service == b.service && a.node.utf8.elementsEqual(b.node.utf8) && (a.id ?? "").utf8.elementsEqual((b.id ?? "").utf8)
     }
+}
+
+/// The body of the event `synced` in `services_watch`.
+package struct ServicesSyncedAnswer: Codable, Sendable {
+    /// An instance that was withdrawn or, without an id, a member that has left for good.
+    package struct Gone: Codable, Sendable, Hashable {
+        package var node: String
+        package var id: String?
+    }
+
+    package var gone: [Gone]?
 }
 
 extension ServiceInstance {

@@ -144,7 +144,8 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .request: return [("node", true), ("name", true), ("payload", false), ("bulk", false), ("timeout_ms", false)]
         case .query, .event: return [("name", true), ("payload", false), ("nodes", false), ("tags", false), ("timeout_ms", false)]
         case .services: return [("name", false), ("unverified", false)]
-        case .userEvents, .servicesWatch: return [("name", false)]
+        case .servicesWatch: return [("name", false), ("lost", false)]
+        case .userEvents: return [("name", false)]
         case .serve: return [("name", true)]
         case .serveUpdate: return [("name", true), ("lease_ms", false), ("drain", false)]
         case .answer: return [("call", true), ("payload", false), ("code", false), ("message", false)]
@@ -226,6 +227,8 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var reportAgeMilliseconds: UInt64?
     /// Whether `services` lists only the node's own instances with a probe that has not passed its latest run in this process.
     package var unverified: Bool?
+    /// Whether `services_watch` also sends what a pick needs to fall back.
+    package var includesLost: Bool?
 
     /// Makes a request.
     package init(
@@ -318,6 +321,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.leaseMilliseconds = try container.field("lease_ms", "a number of milliseconds")
         self.ageMilliseconds = try container.field("age_ms", "a number of milliseconds")
         self.reportAgeMilliseconds = try container.field("report_age_ms", "a number of milliseconds")
+        self.includesLost = try container.field("lost", "true or false")
         self.unverified = try container.field("unverified", "true or false")
         self.drain = try container.field("drain", "true or false")
         self.prefix = try container.field("prefix", "a string or {\"base64\": …}")
@@ -392,6 +396,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.checkID, forKey: Field(stringValue: "check"))
         try container.encodeIfPresent(self.ageMilliseconds, forKey: Field(stringValue: "age_ms"))
         try container.encodeIfPresent(self.reportAgeMilliseconds, forKey: Field(stringValue: "report_age_ms"))
+        try container.encodeIfPresent(self.includesLost, forKey: Field(stringValue: "lost"))
         try container.encodeIfPresent(self.unverified, forKey: Field(stringValue: "unverified"))
     }
 

@@ -28,6 +28,18 @@ extension GossipNode {
         try self.handle.instances(on: member, where: isWanted)
     }
 
+    /// The listed and the lost instances of one service, or of all.
+    package func catalogEntries(of service: String?) throws(GoferBrokeError) -> [CatalogEntry] {
+        // An instance can be lost or return between two reads. With three, one of them has it.
+        let lostBefore = self.handle.lostInstances(of: service)
+        let listed = try self.handle.instances(of: service)
+        return CatalogEntry.merging(listed, with: lostBefore + self.handle.lostInstances(of: service))
+    }
+
+    func goneInstances() async throws(GoferBrokeError) -> [(node: String, id: String?)] {
+        try await self.handle.onLoop("list withdrawn instances") { [handle] () throws(GoferBrokeError) in try handle.goneInstances() }
+    }
+
     /// Differs after each change of a service, or of any. It takes one lookup, so a cache can check it on each read.
     package func revision(ofService service: String?) -> UInt64 {
         self.handle.revision(ofService: service)
@@ -43,7 +55,7 @@ extension GossipNode: CatalogBackend {
         try self.handle.instances(of: service)
     }
 
-    package func pickInstance(of service: String) throws(GoferBrokeError) -> ServiceInstance {
-        try self.handle.pickInstance(of: service)
+    package func pickInstance(of service: String, tag: String?, fallback: Duration) throws(GoferBrokeError) -> ServiceInstance {
+        try self.handle.pickInstance(of: service, tag: tag, fallback: fallback)
     }
 }

@@ -6,9 +6,9 @@ internal import GoferBrokeConfiguration
 
 /// What the index reads from its node. No call waits for another thread.
 protocol DNSSource: Sendable {
-    /// 0 for a service without instances.
+    /// 0 for a service without listed or lost instances.
     func revision(ofService service: String?) -> UInt64
-    func listInstances(of service: String?) throws(GoferBrokeError) -> [ServiceInstance]
+    func catalogEntries(of service: String?) throws(GoferBrokeError) -> [CatalogEntry]
     func advertisedHosts(of member: String) -> [String]
 }
 
@@ -30,6 +30,7 @@ struct DNSIndex: Sendable {
     let newLookupSignal = NodeSignal()
     let domain: DNSName
     let authority: DNSRecord
+    let fallback: Duration
     private(set) var knowledge = Knowledge.nothing
     private(set) var services: [String: DNSService] = [:]
 
@@ -55,6 +56,7 @@ struct DNSIndex: Sendable {
         else { return nil }
         (self.source, self.domain, self.timeToLive, self.authority) = (source, domain, UInt32(clamping: settings.timeToLive), authority)
         (self.serviceParent, self.nameServer, self.serverAddress) = (service, nameServer, serverAddress)
+        self.fallback = settings.fallback
         self.hosts = DNSHosts(nodes: node, addresses: address, timeToLive: self.timeToLive)
         // RFC 8020: NXDOMAIN for these would deny every name below them.
         for name in [node, address, service, tcp] { self.fixed[name] = DNSRecords() }
@@ -103,6 +105,11 @@ struct DNSIndex: Sendable {
         return self.postponed
     }
 
+    /// Frees the names of fallbacks that have expired while nobody asked for their service.
+    mutating func dropExpiredFallbacks() {
+        for name in self.services.keys where self.hasExpiredFallback(name) { self.refresh(name) }
+    }
+
     /// Nil removes the service.
     mutating func store(_ service: DNSService?, named name: String) {
         let old = self.services[name]
@@ -115,8 +122,14 @@ struct DNSIndex: Sendable {
     private mutating func refresh(_ name: String) {
         // The revision is read first, so that a change during the listing causes another one.
         let revision = self.source.revision(ofService: name)
-        guard revision != self.services[name]?.revision ?? 0, let instances = try? self.source.listInstances(of: name) else { return }
-        self.store(DNSService(instances, revision: revision), named: name)
+        let isOutdated = revision != self.services[name]?.revision ?? 0 || self.hasExpiredFallback(name)
+        guard isOutdated, let entries = try? self.source.catalogEntries(of: name) else { return }
+        self.store(DNSService(entries, revision: revision, fallback: self.fallback), named: name)
+    }
+
+    private func hasExpiredFallback(_ name: String) -> Bool {
+        guard self.fallback > .zero, let expiry = self.services[name]?.firstExpiry else { return false }
+        return expiry <= .now
     }
 
     private mutating func changeHosts(_ body: (inout DNSHosts) -> Void) {
@@ -145,7 +158,11 @@ struct DNSIndex: Sendable {
     /// Nil if the name is not known. The domain itself is known only after the sync, so a query for it tests readiness.
     mutating func records(of name: DNSName) -> DNSRecords? {
         guard self.knowledge != .nothing else { return nil }
-        if let cached = self.cache[name], cached.revision == self.source.revision(ofService: cached.service) { return cached.records }
+        if let cached = self.cache[name], cached.revision == self.source.revision(ofService: cached.service),
+            !self.hasExpiredFallback(cached.service)
+        {
+            return cached.records
+        }
         if let records = self.fixed[name] { return self.knowledge == .complete ? records : nil }
         guard var labels = name.labels(before: self.serviceParent), var serviceName = labels.popLast() else {
             // The name may be an SRV target that another server has given out.

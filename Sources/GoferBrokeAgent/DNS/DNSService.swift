@@ -17,52 +17,81 @@ struct DNSService: Sendable {
         var port: UInt16
         var weight: UInt16
         var zone: String?
-    }
 
-    let revision: UInt64
-    let instanceCount: Int
-    private var offered: [Instance] = []
-    /// Places in `offered`, by the tags of all instances in lower case.
-    private var tagged: [String: [Int]] = [:]
-
-    /// Nil if there are no instances.
-    init?(_ instances: [ServiceInstance], revision: UInt64) {
-        guard !instances.isEmpty else { return nil }
-        self.revision = revision
-        self.instanceCount = instances.count
-        for instance in instances {
-            let isOffered = instance.health.isOffered
-            for tag in instance.tags { self.tagged[tag.lowercased(), default: []] += isOffered ? [self.offered.count] : [] }
-            guard isOffered else { continue }
-            let host = DNSHosts.Host(
+        init(_ instance: ServiceInstance) {
+            self.host = DNSHosts.Host(
                 member: Array(instance.node.utf8),
                 text: instance.host ?? "",
                 otherFamily: instance.otherHost.flatMap(DNSAddress.init),
                 isOfMember: instance.address == nil
             )
-            self.offered.append(Instance(host: host, port: instance.port, weight: instance.currentWeight, zone: instance.zone))
+            self.port = instance.port
+            self.weight = instance.currentWeight
+            self.zone = instance.zone
         }
+    }
+
+    let revision: UInt64
+    let instanceCount: Int
+    /// When the first fallback in its answers ends.
+    private(set) var firstExpiry: ContinuousClock.Instant?
+    /// The offered instances, and then the fallbacks that some answer has.
+    private var usable: [Instance] = []
+    private var offeredCount = 0
+    /// Places in `usable`, by the tags of all instances in lower case.
+    private var tagged: [String: [Int]] = [:]
+
+    /// Nil if there are no instances.
+    init?(_ entries: [CatalogEntry], revision: UInt64, fallback: Duration) {
+        let instances = entries.compactMap { $0.listed }
+        let lost = entries.compactMap { $0.lost }.filter { $0.age < fallback }
+        guard !instances.isEmpty || !lost.isEmpty else { return nil }
+        self.revision = revision
+        self.instanceCount = entries.count
+        for instance in instances {
+            let isOffered = instance.health.isOffered
+            for tag in instance.tags { self.tagged[tag.lowercased(), default: []] += isOffered ? [self.usable.count] : [] }
+            if isOffered { self.usable.append(Instance(instance)) }
+        }
+        self.offeredCount = self.usable.count
+        self.addFallbacks(lost, lasting: fallback)
         // RFC 8020: NXDOMAIN for `2.web` would deny `v1.2.web`. A longer tag fits into no name.
         for tag in self.tagged.keys where tag.utf8.count < 255 {
             for dot in tag.indices where tag[dot] == "." { self.tagged[String(tag[dot...].dropFirst()), default: []] += [] }
         }
     }
 
-    var hosts: Set<DNSHosts.Host> { Set(self.offered.lazy.map { $0.host }) }
+    /// A lost instance serves only the names that have no offered one.
+    private mutating func addFallbacks(_ candidates: [LostInstance], lasting fallback: Duration) {
+        let offeredByTag = self.tagged
+        for lost in candidates {
+            let tags = lost.instance.tags.map { $0.lowercased() }.filter { offeredByTag[$0, default: []].isEmpty }
+            guard self.offeredCount == 0 || !tags.isEmpty else { continue }
+            for tag in tags { self.tagged[tag, default: []].append(self.usable.count) }
+            self.usable.append(Instance(lost.instance))
+            let expiry = ContinuousClock.now.advanced(by: fallback - lost.age)
+            self.firstExpiry = min(self.firstExpiry ?? expiry, expiry)
+        }
+    }
+
+    var hosts: Set<DNSHosts.Host> { Set(self.usable.lazy.map { $0.host }) }
+
+    /// The answer for a name without a tag.
+    private var untagged: [Instance] { self.offeredCount == 0 ? self.usable : Array(self.usable.prefix(self.offeredCount)) }
 
     /// HAProxy divides SRV weights by 256 and rounds up. A common factor makes up for that, and keeps the shares for other clients.
     private var weightFactor: UInt16 {
-        let weights = self.offered.map(\.weight)
+        let weights = self.untagged.map(\.weight)
         guard let greatest = weights.max(), greatest != weights.min() else { return 1 }
         return min(256, UInt16.max / greatest)
     }
 
     /// Nil if no instance has the tag.
     func records(tag: String?, form: NameForm, hosts: DNSHosts, timeToLive: UInt32) -> DNSRecords? {
-        var instances = self.offered
+        var instances = self.untagged
         if let tag {
             guard let places = self.tagged[tag] else { return nil }
-            instances = places.map { self.offered[$0] }
+            instances = places.map { self.usable[$0] }
         }
         let factor = form == .rfc2782 ? self.weightFactor : 1
         var addresses: [(DNSAddress, zone: String?)] = []

@@ -7,12 +7,16 @@ internal import GoferBrokeConfiguration
 struct DNSUpdates: Sendable {
     /// A node that has not synced after this long is probably cut off, and answers what it knows.
     private static let syncPatience = Duration.seconds(5)
+    /// With a fallback, the operator prefers an old answer to none. A node that reaches its peers usually syncs within this.
+    private static let fallbackSyncPatience = Duration.milliseconds(500)
     /// The longest time for which the change of a large service stays unread.
     private static let postponementMax = Duration.seconds(30)
 
     let node: GossipNode
     let index: Mutex<DNSIndex>
     let lookups: DNSHostLookups
+
+    private var fallback: Duration { self.index.withLock { $0.fallback } }
 
     /// Returns when the task is cancelled.
     func run() async {
@@ -21,8 +25,9 @@ struct DNSUpdates: Sendable {
         async let catchingUp: Void = self.readPostponed()
         await withTaskGroup(of: Void.self) { group in
             group.addTask {
+                let patience = self.fallback > .zero ? Self.fallbackSyncPatience : Self.syncPatience
                 repeat {
-                    guard (try? await Task.sleep(for: Self.syncPatience)) != nil else { return }
+                    guard (try? await Task.sleep(for: patience)) != nil else { return }
                 } while self.node.members(matching: .live).count < self.node.nodeConfiguration.minimumMembers
                 await self.followMembers(.partial)
             }
@@ -64,6 +69,7 @@ struct DNSUpdates: Sendable {
     private func readPostponed() async {
         while (try? await Task.sleep(for: Self.postponementMax)) != nil {
             self.read(self.index.withLock { $0.takePostponed() })
+            self.index.withLock { $0.dropExpiredFallbacks() }
         }
     }
 
@@ -78,8 +84,8 @@ struct DNSUpdates: Sendable {
     private func read(_ names: Set<String>) {
         for name in names {
             let (known, revision) = (self.index.withLock { $0.services[name]?.revision }, self.node.revision(ofService: name))
-            guard known != revision, let instances = try? self.node.listInstances(of: name) else { continue }
-            let service = DNSService(instances, revision: revision)
+            guard known != revision, let entries = try? self.node.catalogEntries(of: name) else { continue }
+            let service = DNSService(entries, revision: revision, fallback: self.fallback)
             // A query may have stored a later list meanwhile.
             self.index.withLock { if $0.services[name]?.revision ?? 0 <= max(known ?? 0, revision) { $0.store(service, named: name) } }
         }

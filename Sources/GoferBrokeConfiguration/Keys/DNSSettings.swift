@@ -9,6 +9,8 @@ extension NodeConfiguration {
         package var domain = "gofer"
         /// 0 means all.
         package var addressCountMax = 0
+        /// Zero means off.
+        package var fallback = Duration.zero
         var lifetime = Duration.zero
         // The texts are checked before they are set.
         var negativeLifetimeText = ""
@@ -83,6 +85,13 @@ extension NodeConfiguration {
             "How long resolvers may cache that there is no answer; empty means `DNSTimeToLive`"
         ),
         .integer("DNSMaxAddresses", \.dns.addressCountMax, 0...4_096, .restart, "The most A or AAAA records in an answer; 0 means all"),
+        .duration(
+            "DNSFallback",
+            \.dns.fallback,
+            Duration.zero ... .seconds(3_600),
+            .restart,
+            "How long answers fall back to instances whose node is no longer heard; 0s means never"
+        ),
     ]
 }
 

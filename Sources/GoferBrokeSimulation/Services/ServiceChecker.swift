@@ -155,6 +155,7 @@ final class ServiceChecker {
             Set(self.observers[Int(place.slot)].lists.values.joined().filter { names.contains($0.node) })
         }
         guard let first = self.simulation.running.first else { return }
+        for place in self.simulation.running { self.checkFallbacks(of: hosts, at: place) }
         let listed = catalog(first)
         for place in self.simulation.running.dropFirst() {
             guard let odd = catalog(place).symmetricDifference(listed).map({ "\($0.id) of \($0.node) (\($0.health))" }).min() else {
@@ -173,6 +174,16 @@ final class ServiceChecker {
             self.count("checked_settled_hosts")
             if found.sorted() != wanted.sorted() {
                 self.report("health", at: first, "\(host.place.name) has \(found.sorted()) instead of \(wanted.sorted())")
+            }
+        }
+    }
+
+    private func checkFallbacks(of hosts: [ServiceHost], at place: NodePlace) {
+        for lost in place.engine?.lostInstances(now: place.clock(self.simulation.now)) ?? [] {
+            let instance = lost.instance
+            self.count("checked_fallbacks")
+            if hosts.contains(where: { $0.place.name == instance.node && $0.place.isRunning && $0.instances[instance.id] != nil }) {
+                self.report("fallback", at: place, "\(instance.id) of \(instance.node) is a fallback, although its node announces it")
             }
         }
     }

@@ -25,6 +25,7 @@ extension NodeCommand {
         var dns = NodeDNSOptions()
         (dns.dns, dns.dnsDomain, dns.dnsTtl) = (all("dns"), last("dns-domain"), last("dns-ttl"))
         (dns.dnsNegativeTtl, dns.dnsMaxAddresses) = (last("dns-negative-ttl"), last("dns-max-addresses"))
+        dns.dnsFallback = last("dns-fallback")
 
         var consul = NodeConsulOptions()
         (consul.consulApi, consul.consulDatacenter) = (last("consul-api"), last("consul-datacenter"))

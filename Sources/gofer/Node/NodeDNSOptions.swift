@@ -17,6 +17,8 @@ struct NodeDNSOptions: ParsableArguments {
     var dnsNegativeTtl: String?
     @Option(help: ArgumentHelp("The most addresses in an answer (default: all). Use 1 for clients that sort them.", valueName: "n"))
     var dnsMaxAddresses: String?
+    @Option(help: ArgumentHelp("If no instance is offered, how long to answer with those of lost nodes (default: 0s).", valueName: "time"))
+    var dnsFallback: String?
 
     func settings() throws(CommandFailure) -> [NodeServiceOptions.Setting] {
         var given: [(flag: String, key: String, value: String?)] = [
@@ -24,6 +26,7 @@ struct NodeDNSOptions: ParsableArguments {
             ("--dns-ttl", "DNSTimeToLive", self.dnsTtl),
             ("--dns-negative-ttl", "DNSNegativeTimeToLive", self.dnsNegativeTtl),
             ("--dns-max-addresses", "DNSMaxAddresses", self.dnsMaxAddresses),
+            ("--dns-fallback", "DNSFallback", self.dnsFallback),
         ]
         if !self.dns.isEmpty {
             // `off` cancels the addresses before it.

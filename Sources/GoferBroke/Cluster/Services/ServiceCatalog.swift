@@ -5,7 +5,7 @@
 package protocol CatalogBackend: Sendable {
     func changeServices(_ change: ServiceChange) async throws(GoferBrokeError)
     func listInstances(of service: String?) throws(GoferBrokeError) -> [ServiceInstance]
-    func pickInstance(of service: String) throws(GoferBrokeError) -> ServiceInstance
+    func pickInstance(of service: String, tag: String?, fallback: Duration) throws(GoferBrokeError) -> ServiceInstance
     /// Those of the present process.
     var serviceWatches: ServiceWatches { get }
 }
@@ -89,7 +89,18 @@ public struct ServiceCatalog: Sendable {
     ///
     /// - Throws: ``GoferBrokeError``: `notFound`, or `notSynced` if none is known and the node has not caught up yet.
     public func pick(_ service: String) throws(GoferBrokeError) -> ServiceInstance {
-        try self.node().pickInstance(of: service)
+        try self.pick(service, tag: nil)
+    }
+
+    /// The same with options.
+    ///
+    /// - Parameters:
+    ///   - service: The service's name.
+    ///   - tag: Only instances with exactly this tag.
+    ///   - fallback: If none is offered, it chooses among those that were offered when their node was last heard, for this long
+    ///     after their offer ended, and for at most an hour. The result then has ``ServiceInstance/isFallback``.
+    public func pick(_ service: String, tag: String? = nil, fallback: Duration = .zero) throws(GoferBrokeError) -> ServiceInstance {
+        try self.node().pickInstance(of: service, tag: tag, fallback: fallback)
     }
 
     /// The result of ``instances(of:)`` now, and again after each change. A slow reader skips to the latest list.

@@ -75,6 +75,7 @@ public struct ServiceInstance: Sendable, Hashable {
         package static let tag = Flags(rawValue: 0x08)
         package static let inOwnZone = Flags(rawValue: 0x10)
         package static let restarting = Flags(rawValue: 0x20)
+        package static let fallback = Flags(rawValue: 0x40)
     }
 
     /// The service's name: a DNS label of at most 63 bytes, in lower case.
@@ -115,6 +116,12 @@ public struct ServiceInstance: Sendable, Hashable {
     public init(service: String, node: String, host: String?, port: UInt16, health: Health = .healthy, output: String = "") {
         (self.service, self.node, self.host, self.port, self.health, self.output) = (service, node, host, port, health, output)
         self.id = service
+    }
+
+    /// Whether a pick chose it only because no instance is offered. It was offered when its node was last heard.
+    public package(set) var isFallback: Bool {
+        get { self.flags.contains(.fallback) }
+        set { self.flags = newValue ? self.flags.union(.fallback) : self.flags.subtracting(.fallback) }
     }
 
     /// `HOST:PORT` for a URL, with an IPv6 address in brackets.
