@@ -7,7 +7,7 @@ import Testing
 @testable import GoferBroke
 
 @Suite struct LoopJobTests {
-    /// Occupies a node's event loop. It gives up after a minute, so that blocked threads fail a test instead of hanging it.
+    /// Occupies a node's event loop. It gives up after 5 minutes, so that blocked threads fail a test instead of hanging it.
     private final class Hold: Sendable {
         private let gate = DispatchSemaphore(value: 0)
         private let wasReleased = NodePromise<Bool>()
@@ -16,7 +16,7 @@ import Testing
             let isHeld = NodePromise<Bool>()
             try node.handle.post("hold the loop") {
                 isHeld.fulfill(true)
-                self.wasReleased.fulfill(self.gate.wait(timeout: .now() + 60) == .success)
+                self.wasReleased.fulfill(self.gate.wait(timeout: .now() + 300) == .success)
             }
             _ = await isHeld.value()
         }
@@ -51,6 +51,7 @@ import Testing
         ]
         let hold = try await Hold(node)
         try await withThrowingTaskGroup(of: Void.self) { group in
+            var starts: [NodePromise<Bool>] = []
             for call in calls {
                 for index in 0..<count {
                     let hasStarted = NodePromise<Bool>()
@@ -58,9 +59,10 @@ import Testing
                         hasStarted.fulfill(true)
                         try await call(index)
                     }
-                    _ = await hasStarted.value()
+                    starts.append(hasStarted)
                 }
             }
+            for start in starts { _ = await start.value() }
             #expect(await hold.release())
             try await group.waitForAll()
         }

@@ -25,10 +25,12 @@ extension GossipNode {
     }
 
     /// Applies a change of the configured tags. Tags that were set at run time under other keys stay.
-    package func changeTags(from old: [String: String], to new: [String: String]) throws(GoferBrokeError) {
+    package func changeTags(from old: [String: String], to new: [String: String]) async throws(GoferBrokeError) {
         let present = self.member(named: self.name)?.tags ?? [:]
         let removed = old.keys.filter { new[$0] == nil && present[$0] != nil }
-        try self.handle.changeTags(set: new.filter { old[$0.key] != $0.value }, delete: Set(removed))
+        try await self.changeOnLoop("change tags") { handle throws(GoferBrokeError) in
+            try handle.changeTags(set: new.filter { old[$0.key] != $0.value }, delete: Set(removed))
+        }
     }
 
     /// As ``ClusterNode/setOrdered(_:to:expiresAfter:)``, for bytes of a wire type.

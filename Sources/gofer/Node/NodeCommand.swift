@@ -468,21 +468,21 @@ struct ReloadService: Service {
             self.logger.error("services not reloaded; the previous ones stay in force", metadata: ["error": "\(error)"])
             new.node.configuration.services = current.node.configuration.services
         }
-        self.apply(SettingsReload(from: current, to: new, startedWith: self.settings), new, over: current)
+        await self.apply(SettingsReload(from: current, to: new, startedWith: self.settings), new, over: current)
         return new
     }
 
-    private func apply(_ reload: SettingsReload, _ new: NodeSettings, over old: NodeSettings) {
+    private func apply(_ reload: SettingsReload, _ new: NodeSettings, over old: NodeSettings) async {
         for warning in new.warnings {
             self.logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
         }
-        let applied = reload.applied.filter { difference in
+        var applied: [ConfigurationDifference] = []
+        for difference in reload.applied {
             do {
-                try self.apply(difference.key, new, over: old)
-                return true
+                try await self.apply(difference.key, new, over: old)
+                applied.append(difference)
             } catch {
                 self.logger.error("configuration key not changed", metadata: ["key": "\(difference.key.path)", "error": "\(error)"])
-                return false
             }
         }
         self.say("configuration key changed", applied)
@@ -494,13 +494,13 @@ struct ReloadService: Service {
         self.logger.info("configuration reloaded", metadata: ["differences": "\(count)"])
     }
 
-    private func apply(_ key: ConfigurationKey, _ new: NodeSettings, over old: NodeSettings) throws(GoferBrokeError) {
+    private func apply(_ key: ConfigurationKey, _ new: NodeSettings, over old: NodeSettings) async throws(GoferBrokeError) {
         switch LiveKey(rawValue: key.path) {
         case .seeds, .seedServers:
             try self.node.setSeeds(new.seeds)
             try self.node.setSeedSources(new.node.configuration.seedSources)
         case .tags:
-            try self.node.changeTags(
+            try await self.node.changeTags(
                 from: ConfiguredServices.otherTags(old.node.configuration),
                 to: ConfiguredServices.otherTags(new.node.configuration)
             )
