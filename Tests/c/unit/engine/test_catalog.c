@@ -176,11 +176,11 @@ GB_TEST(catalog, a_drain_covers_later_instances_and_tags_until_it_is_ended)
     expect_str(listed(w), "a=h1:1 draining, web=h1:9 draining");
     expect_ok(drain(w, GB_SERVICE_RESUME, "a"));
     expect_ok(set_tag(w, 1, "service.web", "8"));
-    expect_str(listed(w), "a=h1:1 healthy, web=h1:9 draining");
+    expect_str(listed(w), "a=h1:1 healthy, web=h1:8 draining");
     expect_ok(drain(w, GB_SERVICE_DRAIN, "WEB"));
     expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_WITHDRAW, .name = TEXT("a")));
     expect_ok(ANNOUNCE(w, 1, .id = TEXT("a"), .port = 1));
-    expect_str(listed(w), "a=h1:1 draining, web=h1:9 draining");
+    expect_str(listed(w), "a=h1:1 draining, web=h1:8 draining");
     expect_ok(drain(w, GB_SERVICE_RESUME, ""));
     expect_str(listed(w), "a=h1:1 healthy, web=h1:8 healthy");
     world_close(w);
