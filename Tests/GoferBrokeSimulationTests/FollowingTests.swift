@@ -22,4 +22,37 @@ import Testing
         #expect(web.instances.map(\.id) == ["heavy", "light"])
         #expect((Duration.seconds(9)...(.seconds(11))).contains(web.age))
     }
+
+    @Test func aNodeThatIsCutOffServesWhatItHasUntilItIsSynced() async throws {
+        let cluster = SimulatedCluster(seed: 1)
+        let key = SharedKey<Bool>("flags", "checkout")
+        let seed = try cluster.add("seed")
+        cluster.kill(seed)
+        let node = try cluster.add("node")
+        try await node.shared.set(key, to: false)
+        let flag = try await cluster.run { try await node.follow(key, default: true, allowStale: true) }
+        let web = try await cluster.run { try await node.follow(service: "web", allowStale: true) }
+        try await node.announce("web", port: 1)
+        try await cluster.run(for: .milliseconds(100))
+        #expect(!flag.value && flag.ageSeconds == nil)
+        #expect(try web.pick().id == "web-1" && !web.isCurrent)
+        cluster.restart(seed)
+        try await cluster.run(for: .seconds(30))
+        #expect(!flag.value && flag.isCurrent && web.isCurrent)
+    }
+
+    @Test func aFollowedServiceFallsBackToTheInstanceOfADeadNode() async throws {
+        let cluster = SimulatedCluster(seed: 1)
+        let provider = try cluster.add("provider")
+        let caller = try cluster.add("caller")
+        try await provider.announce("web", port: 1)
+        let withdrawn = try await provider.announce(ServiceDefinition("web", port: 2, tags: ["old"]))
+        let web = try await cluster.run { try await caller.follow(service: "web") }
+        try await cluster.run { await withdrawn.withdraw() }
+        cluster.kill(provider)
+        try await cluster.run(for: .seconds(60))
+        #expect(throws: GoferBrokeError.self) { try web.pick() }
+        #expect(throws: GoferBrokeError.self) { try web.pick(tag: "old", fallback: .seconds(300)) }
+        #expect(try web.pick(fallback: .seconds(300)).isFallback)
+    }
 }

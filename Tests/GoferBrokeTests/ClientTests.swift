@@ -15,14 +15,18 @@ final class ClientFixture: Sendable {
     private let path = "/tmp/\(Unique.name("client")).sock"
     private let node = Mutex<GossipNode?>(nil)
 
-    private init(timeout: Duration) throws {
+    private init(timeout: Duration, settleTime: Duration) throws {
         var configuration = GossipClient.Configuration(node: self.path, timeout: timeout)
-        configuration.settleTime = .zero
+        configuration.settleTime = settleTime
         self.client = try GossipClient(configuration: configuration, logger: self.log.logger())
     }
 
-    static func run(timeout: Duration = .seconds(15), _ body: (ClientFixture, GossipClient) async throws -> Void) async throws {
-        let fixture = try ClientFixture(timeout: timeout)
+    static func run(
+        timeout: Duration = .seconds(15),
+        settleTime: Duration = .zero,
+        _ body: (ClientFixture, GossipClient) async throws -> Void
+    ) async throws {
+        let fixture = try ClientFixture(timeout: timeout, settleTime: settleTime)
         await #expect(throws: Never.self) { try await body(fixture, fixture.client) }
         await fixture.client.close()
         await fixture.stop()
@@ -220,6 +224,50 @@ final class ClientFixture: Sendable {
         }
         await cluster.shutdown()
         withExtendedLifetime(authority) {}
+    }
+
+    @Test func aReportDoesNotMoveAnInstanceBackToAnOldPort() async throws {
+        try await ClientFixture.run { fixture, client in
+            let node = try await fixture.start()
+            let newer = try GossipClient(configuration: client.session.configuration, logger: quietLogger())
+            let old = try await client.announce(ServiceDefinition("cart", port: 1, id: "cart"))
+            try await newer.announce(ServiceDefinition("cart", port: 2, id: "cart"))
+            try await old.report(.healthy)
+            #expect(try node.catalog.pick("cart").port == 2)
+            await newer.close()
+        }
+    }
+
+    @Test func aCancelledTaskStillWithdrawsAndSettles() async throws {
+        try await ClientFixture.run(settleTime: .milliseconds(200)) { fixture, client in
+            let node = try await fixture.start()
+            for discovery in [client, node] as [any GossipDiscovery] {
+                let announcement = try await discovery.announce("cart", port: 8_000)
+                let withdrawal = Task {
+                    withUnsafeCurrentTask { $0?.cancel() }
+                    return await ContinuousClock().measure { await announcement.withdraw() }
+                }
+                #expect(await withdrawal.value >= .milliseconds(200))
+                #expect(try node.catalog.instances().isEmpty)
+            }
+        }
+    }
+
+    @Test func aClientANodeAndTheStandInAnnounceAlike() async throws {
+        try await ClientFixture.run { fixture, client in
+            for discovery in [client, try await fixture.start(), FakeClient()] as [any GossipDiscovery] {
+                let carts = try await discovery.follow(service: "Cart", allowStale: true)
+                let cart = try await discovery.announce(ServiceDefinition("cart", port: 8_000, tags: ["v2"]), health: .starting)
+                #expect(await carts.changes.first { !$0.isEmpty }?.map(\.health) == [.starting])
+                try await cart.report(.healthy)
+                try await eventually("it is offered") { (try? carts.pick(tag: "v2"))?.id == "cart-8000" && carts.isCurrent }
+                #expect(await self.code { try carts.pick(tag: "v1", fallback: .seconds(60)) } == .notFound)
+                #expect(await self.code { try await cart.report(.dead) } == .invalidArgument)
+                await cart.withdraw()
+                #expect(await carts.changes.contains([]))
+                #expect(await self.code { try await cart.report(.healthy) } == .closed)
+            }
+        }
     }
 
     @Test func aFollowedValueIsConvertedOrLoggedOnce() async throws {

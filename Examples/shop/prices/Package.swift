@@ -21,7 +21,9 @@ let package = Package(
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ]
-        )
+            ],
+            path: "Sources"
+        ),
+        .testTarget(name: "PricesTests", dependencies: ["Prices"], path: "Tests"),
     ]
 )

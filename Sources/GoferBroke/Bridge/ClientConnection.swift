@@ -33,6 +33,8 @@ package final class ClientConnection {
     package let node: String
     /// The text of the node's BYE, once that has been read.
     package private(set) var byeText: String?
+    /// Is called for each frame of the node, including the answers to heartbeats.
+    var onFrame: (() -> Void)?
     private let client: OpaquePointer
     private var lastRequestID: UInt32 = 0
     private var heartbeat: ClientHeartbeat
@@ -179,6 +181,7 @@ package final class ClientConnection {
             if err == GB_ETIMEDOUT { return nil }
             try GoferBrokeError.check(err, "read the response from \(self.door)")
             self.heartbeat.noteInput()
+            self.onFrame?()
             if Int(frame.type) == Int(GB_FRAME_BYE) {
                 var notice = gb_notice()
                 if gb_notice_decode(frame.payload, &notice) == GB_OK { self.byeText = notice.text.text }

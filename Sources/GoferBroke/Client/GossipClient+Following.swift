@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A client's followed values and services, and its reads of the catalog.
 
+internal import Logging
+
 extension GossipClient {
     /// Keeps a shared value in memory, so that reading it never waits or fails.
     ///
@@ -19,7 +21,24 @@ extension GossipClient {
 
     /// As ``follow(_:default:)``, for the instances of a service.
     public func follow(service: String) async throws(GoferBrokeError) -> FollowedService {
-        try await self.session.follow(service: service)
+        try await self.session.follow(instancesOf: service)
+    }
+
+    /// With `allowStale`, this begins with what the node has, instead of waiting for it to be synced. Such a copy is not current.
+    public func follow<Value: DeltaValue>(_ key: SharedKey<Value>, default standard: Value, allowStale: Bool)
+        async throws(GoferBrokeError) -> FollowedValue<Value>
+    {
+        FollowedValue(try await self.session.follow(key.group, key: key.key, allowStale: allowStale), default: standard)
+    }
+
+    /// As ``follow(_:default:allowStale:)``, for all shared values of a group.
+    public func follow(group: String, allowStale: Bool) async throws(GoferBrokeError) -> FollowedGroup {
+        try await self.session.follow(DeltaLabel(group), key: nil, allowStale: allowStale)
+    }
+
+    /// As ``follow(_:default:allowStale:)``, for the instances of a service.
+    public func follow(service: String, allowStale: Bool) async throws(GoferBrokeError) -> FollowedService {
+        try await self.session.follow(instancesOf: service, allowStale: allowStale)
     }
 
     /// The service instances of the cluster.
@@ -36,18 +55,30 @@ extension GossipClient {
 
         /// An offered instance, as ``ServiceCatalog/pick(_:)`` chooses it. Throws `notFound` if a synced node knows none.
         public func pick(_ service: String) async throws(GoferBrokeError) -> ServiceInstance {
-            var instances = try await self.instances(of: service)
-            if !instances.contains(where: \.health.isOffered) {
-                try await self.client.waitUntilSynced(timeout: self.client.session.configuration.timeout)
-                instances = try await self.instances(of: service)
-            }
-            return try FollowedService.pick(service, from: instances, random: .random(in: .min ... .max))
+            try await self.pick(service, tag: nil, fallback: .zero)
+        }
+
+        /// As ``FollowedService/pick(tag:fallback:)``, but it can fall back only to instances that the node still lists.
+        public func pick(_ service: String, tag: String? = nil, fallback: Duration = .zero) async throws(GoferBrokeError)
+            -> ServiceInstance
+        {
+            let pick = try InstancePick(service, tag: tag, fallback: fallback)
+            if let instance = try await self.attempt(pick) { return instance }
+            try await self.client.waitUntilSynced(timeout: self.client.session.configuration.timeout)
+            guard let instance = try await self.attempt(pick) else { throw pick.notFound }
+            return instance
+        }
+
+        private func attempt(_ pick: InstancePick) async throws(GoferBrokeError) -> ServiceInstance? {
+            let answers = try await self.client.session.list(ClientRequestMessage(.services, name: pick.service), of: InstanceAnswer.self)
+            let now = NodeContact.now
+            return pick.choose(from: answers.map { $0.record(at: now) }, random: .random(in: .min ... .max)) { now }
         }
 
         /// The instances once the node is synced, and again after each change. A slow reader skips to the latest list.
         public func watch(_ service: String? = nil) -> AsyncThrowingStream<[ServiceInstance], any Error> {
             .producing(keepingNewest: 1) { output in
-                let followed = try await self.client.session.follow(service: service)
+                let followed = try await self.client.session.follow(instancesOf: service)
                 guard await followed.replica.waitUntilComplete() else { return }
                 for await instances in followed.changes { output.yield(instances) }
             }
@@ -73,45 +104,123 @@ extension AsyncThrowingStream where Failure == any Error, Element: Sendable {
 }
 
 extension ClientSession {
-    fileprivate func follow(_ group: DeltaLabel, key: DeltaLabel?) async throws(GoferBrokeError) -> FollowedGroup {
+    /// How to keep one kind of copy.
+    private struct Source<Key: Hashable & Sendable, Value: Sendable> {
+        let name: String
+        let watch: ClientRequestMessage
+        /// Applies an element of the watch.
+        let take: @Sendable (Replica<Key, Value>, _ event: String, _ payload: [UInt8], NodeContact) throws -> Void
+        /// Asks the node which keys it has now.
+        let keys: @Sendable () async throws -> [Key]
+    }
+
+    /// How long `allowStale` waits for a node that is about to be synced.
+    private static let syncPatience = Duration.milliseconds(50)
+
+    fileprivate func follow(_ group: DeltaLabel, key: DeltaLabel?, allowStale: Bool = false) async throws(GoferBrokeError) -> FollowedGroup
+    {
         try FollowedGroup.check(group)
-        var message = ClientRequestMessage(.sharedWatch, group: group, key: key)
-        message.marksSynced = true
-        let (replica, owner) = try await self.replicate(message, named: key.map { "\(group):\($0)" } ?? "\(group)") { event, payload in
-            let change = try SharedChange(event: event, payload)
-            return (change.key, change.entry)
+        var watch = ClientRequestMessage(.sharedWatch, group: group, key: key)
+        watch.marksSynced = true
+        let name = key.map { "\(group):\($0)" } ?? "\(group)"
+        let source = Source<DeltaLabel, SharedEntry>(name: name, watch: watch) { replica, event, payload, contact in
+            if event == "synced" {
+                replica.complete(contact: contact)
+            } else if event == "set" || event == "deleted" {
+                let change = try SharedChange(event: event, payload)
+                replica.set(change.key, to: change.entry)
+            }
+        } keys: {
+            try await self.storedKeys(ClientRequestMessage(.sharedList, group: group, key: key))
         }
+        let (replica, owner) = try await self.replicate(source, allowStale: allowStale)
         return FollowedGroup(group, replica: replica, owner: owner, logger: self.logger)
     }
 
-    fileprivate func follow(service: String?) async throws(GoferBrokeError) -> FollowedService {
-        if let service { try FollowedService.check(service) }
-        let (message, name) = (ClientRequestMessage(.servicesWatch, name: service), service ?? "services")
-        let (replica, owner) = try await self.replicate(message, named: name) { event, payload -> (InstanceKeyAnswer, ServiceInstance?) in
-            (try Self.decode(payload), event == "set" ? (try Self.decode(payload) as InstanceAnswer).instance : nil)
+    /// An unsynced node lists what it has, and then fails with `not_synced`.
+    private func storedKeys(_ listing: ClientRequestMessage) async throws(ClientFailure) -> [DeltaLabel] {
+        try await self.run { link in
+            let keys = Mutex([DeltaLabel]())
+            do throws(ClientFailure) {
+                try await link.ask(listing) { event, payload in
+                    let key = try SharedChange(event: event, payload).key
+                    keys.withLock { $0.append(key) }
+                }
+            } catch {
+                guard error.code == .notSynced else { throw error }
+            }
+            return keys.withLock { $0 }
         }
+    }
+
+    fileprivate func follow(instancesOf service: String?, allowStale: Bool = false) async throws(GoferBrokeError) -> FollowedService {
+        if let service { try FollowedService.check(service) }
+        var watch = ClientRequestMessage(.servicesWatch, name: service)
+        watch.includesLost = true
+        let name = service ?? "services"
+        let source = Source<InstanceKeyAnswer, ServiceRecord>(name: name, watch: watch) { replica, event, payload, contact in
+            try replica.take(event: event, payload, contact: contact)
+        } keys: {
+            try await self.list(ClientRequestMessage(.services, name: service), of: InstanceKeyAnswer.self)
+        }
+        let (replica, owner) = try await self.replicate(source, allowStale: allowStale)
         return FollowedService(name, replica: replica, owner: owner, seed: .random(in: .min ... .max))
     }
 
-    private func replicate<Key, Value>(
-        _ message: ClientRequestMessage,
-        named name: String,
-        _ decode: @escaping @Sendable (String, [UInt8]) throws -> (Key, Value?)
-    ) async throws(GoferBrokeError) -> (Replica<Key, Value>, TaskOwner) {
-        let replica = Replica<Key, Value> { .nanoseconds(CoreClock.nanoseconds) }
+    private func replicate<Key, Value>(_ source: Source<Key, Value>, allowStale: Bool)
+        async throws(GoferBrokeError) -> (Replica<Key, Value>, TaskOwner)
+    {
+        let replica = Replica<Key, Value> { NodeContact.now }
         let close: @Sendable () -> Void = { replica.interrupt(forGood: true) }
-        let task = try await self.establish("follow \(name)", atEnd: close) { link, ready in
+        let task = try await self.establish("follow \(source.name)", atEnd: close) { link, ready in
             defer { replica.interrupt() }
-            try await link.ask(message) { event, payload in
-                if event == "synced" {
-                    replica.complete()
-                    ready()
-                } else if event == "set" || event == "deleted" {
-                    let (key, value) = try decode(event, payload)
-                    replica.set(key, to: value)
+            let contact = link.contact
+            let receiver: ClientLink.Receiver = { event, payload in
+                try source.take(replica, event, payload, contact)
+                if event == "synced" { ready() }
+            }
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                defer { group.cancelAll() }
+                if allowStale, replica.state.read({ $0.revision == 0 }) {
+                    group.addTask { await self.serveIfUnsynced(replica, from: source, ready: ready) }
                 }
+                try await Self.watch(source.watch, on: link, receiver: receiver)
             }
         }
         return (replica, TaskOwner(task))
+    }
+
+    /// A node of release 0.4 refuses the request for lost instances.
+    private static func watch(_ message: ClientRequestMessage, on link: ClientLink, receiver: @escaping ClientLink.Receiver) async throws {
+        do throws(ClientFailure) {
+            try await link.ask(message, receiver: receiver)
+        } catch {
+            guard error.code == .badRequest, message.includesLost == true else { throw error }
+            var older = message
+            older.includesLost = nil
+            try await link.ask(older, receiver: receiver)
+        }
+    }
+
+    /// The watch of an unsynced node does not mark the end of what the node has, so a listing says which keys to wait for.
+    private func serveIfUnsynced<Key, Value>(_ replica: Replica<Key, Value>, from source: Source<Key, Value>, ready: () -> Void) async {
+        let synced = try? await self.ask(ClientRequestMessage(.waitSynced), for: SyncedAnswer.self, timeout: Self.syncPatience)
+        guard synced == nil else { return }
+        do {
+            let keys = try await source.keys()
+            // A key that was deleted meanwhile never arrives.
+            await Self.within(self.configuration.timeout / 2) {
+                for key in keys {
+                    await replica.state.wait { $0.isLive || $0.incoming[key] != nil }
+                }
+            }
+            try Task.checkCancellation()
+        } catch {
+            guard !Task.isCancelled else { return }
+            self.logger.warning("cannot list what an unsynced node has", metadata: ["following": "\(source.name)", "error": "\(error)"])
+            return
+        }
+        replica.serveProvisionally()
+        ready()
     }
 }

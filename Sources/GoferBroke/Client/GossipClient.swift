@@ -26,11 +26,13 @@ public final class GossipClient: Service {
         /// The credentials for a client port. Their files are read again for each connection. A socket needs none.
         public var security: SecurityOptions
         /// How long a call may take, including its wait for a connection.
+        ///
+        /// Until a node has answered, the calls that continue in the background, such as following and announcing, share one timeout.
         public var timeout: Duration
         /// After four intervals of silence, the client gives up on a connection, and the node withdraws the client's instances.
         public var heartbeatInterval = ClientHeartbeat.defaultInterval
         /// How long a withdrawal waits for callers to learn of it.
-        public var settleTime = Duration.seconds(1)
+        public var settleTime = Announcement.defaultSettleTime
 
         /// Makes a configuration.
         public init(node: String? = nil, security: SecurityOptions = SecurityOptions(), timeout: Duration = .seconds(5)) {
@@ -41,7 +43,7 @@ public final class GossipClient: Service {
     /// What ``close()`` must end first.
     struct Offers {
         /// By id.
-        var announcements: [String: Announcement] = [:]
+        var announcements: [String: ClientAnnouncement] = [:]
         var topics: [ObjectIdentifier: ServedTopic] = [:]
         var closing: Task<Void, Never>?
     }
@@ -70,7 +72,7 @@ public final class GossipClient: Service {
     }
 
     /// Whether it has a connection now.
-    public var isConnected: Bool { self.session.state.read { $0.link != nil && !$0.isClosed } }
+    public var isConnected: Bool { self.session.state.read { $0.link != nil } }
 
     /// Lasts until the client is closed. Graceful shutdown means ``close()``, and cancellation disconnects at once.
     public func run() async throws {
@@ -89,7 +91,7 @@ public final class GossipClient: Service {
     }
 
     /// The topics come second, because callers may find them through the instances.
-    private func end(_ announcements: [Announcement], _ topics: [ServedTopic]) async {
+    private func end(_ announcements: [ClientAnnouncement], _ topics: [ServedTopic]) async {
         await withDiscardingTaskGroup { group in
             for announcement in announcements { group.addTask { await announcement.withdraw() } }
         }

@@ -50,19 +50,22 @@ final class ClientLink: Sendable {
     let ended = Mailbox(Once<ClientFailure>())
     /// The requests that renew leases at each heartbeat.
     let renewals = Mutex(Set<ClientRequestMessage>())
+    let contact: NodeContact
     private let state = Mutex(State())
     private let pipeEnds: [Int32]
 
-    init(sendTimeout: Duration, connect: @escaping @Sendable () throws(ClientFailure) -> ClientConnection) throws(ClientFailure) {
+    init(heartbeatInterval: Duration, connect: @escaping @Sendable () throws(ClientFailure) -> ClientConnection) throws(ClientFailure) {
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0 else { throw ClientFailure(.noNode, "cannot create a pipe: \(String(cString: strerror(errno)))") }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         self.pipeEnds = ends
+        self.contact = NodeContact(heartbeatInterval: heartbeatInterval)
         DispatchQueue(label: "goferbroke.client").async {
             do throws(ClientFailure) {
                 let connection = try connect()
+                connection.onFrame = self.contact.note
                 self.opened.update { $0.set(.success(connection.node)) }
-                self.serve(connection, sendTimeout: sendTimeout)
+                self.serve(connection, sendTimeout: heartbeatInterval * 4)
             } catch {
                 self.opened.update { $0.set(.failure(error)) }
             }

@@ -20,18 +20,73 @@ package struct ReconnectBackoff: Sendable {
 final class ClientSession: Sendable {
     typealias Attempt<Value> = @Sendable (ClientLink) async throws -> Value
 
-    struct State {
-        var link: ClientLink?
-        /// Why there is no link.
-        var failure = ClientFailure(.noNode, "no node has answered yet")
-        var isClosed = false
+    enum State {
+        /// No node has accepted or refused this client yet.
+        case starting(ClientFailure)
+        case connected(ClientLink)
+        case reconnecting(ClientFailure)
+        /// Only an operator can help, so calls fail at once.
+        case refused(ClientFailure)
+        case closed
+
+        var link: ClientLink? {
+            if case .connected(let link) = self { link } else { nil }
+        }
+
+        var isClosed: Bool {
+            if case .closed = self { true } else { false }
+        }
+
+        var isWaitingForNode: Bool {
+            switch self {
+            case .starting, .reconnecting: true
+            case .connected, .refused, .closed: false
+            }
+        }
+
+        /// Why a call has found no link.
+        var failure: ClientFailure {
+            switch self {
+            case .starting(let failure), .reconnecting(let failure), .refused(let failure): failure
+            case .connected: ClientFailure(.noNode, "no node has answered in time")
+            case .closed: .closedClient
+            }
+        }
+
+        mutating func connect(_ link: ClientLink) {
+            if !self.isClosed { self = .connected(link) }
+        }
+
+        mutating func fail(_ failure: ClientFailure) {
+            switch self {
+            case .closed: break
+            case _ where !failure.isTransient: self = .refused(failure)
+            case .starting: self = .starting(failure)
+            case .connected, .reconnecting, .refused: self = .reconnecting(failure)
+            }
+        }
+    }
+
+    /// How far a call of `establish` has come.
+    private enum Setup {
+        /// With the last refusal, if that may pass.
+        case waiting(ClientFailure?)
+        case failed(ClientFailure)
+        /// The caller has its result, so failures are only logged.
+        case running
+
+        var isWaiting: Bool {
+            if case .waiting = self { true } else { false }
+        }
     }
 
     let configuration: GossipClient.Configuration
     let logger: Logger
-    let state = Observed(State())
+    let state = Observed(State.starting(ClientFailure(.noNode, "no node has answered yet")))
     /// They end when the client is closed.
     let tasks = SpawnedTasks()
+    /// Is set by the first call that waits while the session is starting.
+    private let startDeadline = Mutex<ContinuousClock.Instant?>(nil)
 
     init(_ configuration: GossipClient.Configuration, logger: Logger) {
         (self.configuration, self.logger) = (configuration, logger)
@@ -40,8 +95,8 @@ final class ClientSession: Sendable {
 
     func close() {
         self.state.update { state in
-            state.isClosed = true
-            state.link.take()?.disconnect()
+            state.link?.disconnect()
+            state = .closed
         }
         self.tasks.stop()
     }
@@ -58,14 +113,14 @@ final class ClientSession: Sendable {
                 if target == nil, !name.contains("/"), !name.contains(":") { target = name }
                 self.logger.log(level: logged == nil ? .debug : .info, "connected to the node", metadata: ["node": "\(name)"])
                 (logged, backoff) = (nil, ReconnectBackoff())
-                self.state.update { $0.link = link }
+                self.state.update { $0.connect(link) }
                 while !Task.isCancelled {
                     if let failure = await Self.within(self.configuration.heartbeatInterval, { await link.ended.next() }) { throw failure }
                     for message in link.renewals.withLock({ $0 }) { link.start(message) }
                 }
             } catch {
                 guard !self.state.read(\.isClosed) else { return }
-                self.state.update { ($0.link, $0.failure) = (nil, error) }
+                self.state.update { $0.fail(error) }
                 if logged != error.code { self.logger.warning("not connected to the node; trying again", metadata: ["error": "\(error)"]) }
                 logged = error.code
                 try? await Task.sleep(for: error.isTransient ? backoff.next() : ReconnectBackoff.slow)
@@ -75,7 +130,7 @@ final class ClientSession: Sendable {
 
     private func dial(_ target: String?) throws(ClientFailure) -> ClientLink {
         let options = self.configuration
-        return try ClientLink(sendTimeout: options.heartbeatInterval * 4) { () throws(ClientFailure) in
+        return try ClientLink(heartbeatInterval: options.heartbeatInterval) { () throws(ClientFailure) in
             let finder = DoorFinder(folders: SocketFolder.all()) { (door: String) throws(GoferBrokeError) in
                 let heartbeat = ClientHeartbeat(interval: options.heartbeatInterval)
                 return try ClientConnection(door: door, timeout: options.timeout, security: options.security, heartbeat: heartbeat)
@@ -86,9 +141,8 @@ final class ClientSession: Sendable {
 
     /// Waits for a connection, unless the node has refused this client.
     private func link() async throws(ClientFailure) -> ClientLink {
-        let state = await self.state.wait { $0.link != nil || $0.isClosed || !$0.failure.isTransient }
+        let state = await self.state.wait { !$0.isWaitingForNode }
         guard let state else { throw .cancelledTask }
-        guard !state.isClosed else { throw .closedClient }
         guard let link = state.link else { throw state.failure }
         return link
     }
@@ -122,7 +176,7 @@ final class ClientSession: Sendable {
             var current = self.state.read(\.link)
             if current == nil, waitsForNode { current = await Self.within(deadline - .now) { try? await self.link() } }
             guard let link = current else {
-                throw Task.isCancelled ? .cancelledTask : self.state.read { $0.isClosed ? .closedClient : $0.failure }
+                throw Task.isCancelled ? .cancelledTask : self.state.read(\.failure)
             }
             let result = await Self.within(deadline - .now + margin) { await self.result(of: attempt, on: link) }
             guard case .failure(let failure) = result else { return try result.get() }
@@ -241,31 +295,39 @@ final class ClientSession: Sendable {
         atEnd: @escaping @Sendable () -> Void = {},
         _ attempt: @escaping @Sendable (ClientLink, _ ready: @escaping @Sendable () -> Void) async throws -> Void
     ) async throws(GoferBrokeError) -> Task<Void, Never> {
-        let start = Observed<(isOver: Bool, failure: ClientFailure?)>((false, nil))
+        let setup = Observed(Setup.waiting(nil))
         let task = self.tasks.spawn {
             func givesUp(_ failure: ClientFailure) -> Bool {
-                start.update { start in
-                    guard !start.isOver else { return false }
-                    start = (!failure.isTransient, failure.code == .closed ? nil : failure)
-                    return start.isOver
+                setup.update { setup in
+                    guard setup.isWaiting else { return false }
+                    setup = failure.isTransient ? .waiting(failure.code == .closed ? nil : failure) : .failed(failure)
+                    return !setup.isWaiting
                 }
             }
-            await self.keep(operation, givesUp: givesUp) { link in try await attempt(link) { start.update { $0 = (true, nil) } } }
-            start.update { if !$0.isOver { $0 = (true, .closedClient) } }
+            await self.keep(operation, givesUp: givesUp) { link in try await attempt(link) { setup.update { $0 = .running } } }
+            setup.update { if $0.isWaiting { $0 = .failed(.closedClient) } }
             atEnd()
         }
-        await Self.within(self.configuration.timeout) { await start.wait { $0.isOver } }
-        let (isOver, failure) = start.update { start in
-            defer { start.isOver = true }
-            return start
-        }
-        if let failure = Task.isCancelled ? .cancelledTask : failure {
+        await Self.within(self.setupTimeout()) { await setup.wait { !$0.isWaiting } }
+        let outcome = setup.update { exchange(&$0, with: .running) }
+        switch Task.isCancelled ? .failed(.cancelledTask) : outcome {
+        case .failed(let failure), .waiting(let failure?):
             task.cancel()
             throw GoferBrokeError(failure, operation: operation)
-        }
-        if !isOver {
+        case .waiting(nil):
             self.logger.warning("no synced node has answered; continuing in the background", metadata: ["request": "\(operation)"])
+        case .running: break
         }
         return task
+    }
+
+    /// The calls of an application that starts without a node share one timeout.
+    private func setupTimeout() -> Duration {
+        guard case .starting = self.state.read({ $0 }) else { return self.configuration.timeout }
+        return self.startDeadline.withLock { stored in
+            let deadline = stored ?? .now + self.configuration.timeout
+            stored = deadline
+            return max(deadline - .now, .zero)
+        }
     }
 }

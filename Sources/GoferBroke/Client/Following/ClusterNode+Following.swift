@@ -18,30 +18,56 @@ extension ClusterNode {
 
     /// Follows the instances of a service. It waits at most `timeout` for the node to be synced.
     public func follow(service: String, timeout: Duration = .seconds(5)) async throws(GoferBrokeError) -> FollowedService {
-        try FollowedService.check(service)
-        let (runtime, catalog) = (try self.requireRuntime(for: "follow \(service)"), self.catalog)
-        let replica = Replica<InstanceKeyAnswer, ServiceInstance> { runtime.now }
-        let owner = try await self.feed(replica, named: service, on: runtime, timeout: timeout) {
-            for await instances in catalog.watch(service) {
-                replica.complete(with: Dictionary(instances.map { (InstanceKeyAnswer($0), $0) }) { $1 })
-            }
-        }
-        return FollowedService(service, replica: replica, owner: owner, seed: runtime.random())
+        try await self.follow(instancesOf: service, timeout: timeout)
     }
 
-    private func follow(_ group: DeltaLabel, key: DeltaLabel?, timeout: Duration) async throws(GoferBrokeError) -> FollowedGroup {
+    /// With `allowStale`, this begins with what the node has, instead of waiting for it to be synced. Such a copy is not current.
+    public func follow<Value: DeltaValue>(_ key: SharedKey<Value>, default standard: Value, allowStale: Bool)
+        async throws(GoferBrokeError) -> FollowedValue<Value>
+    {
+        FollowedValue(try await self.follow(key.group, key: key.key, allowStale: allowStale), default: standard)
+    }
+
+    /// As ``follow(_:default:allowStale:)``, for all shared values of a group.
+    public func follow(group: String, allowStale: Bool) async throws(GoferBrokeError) -> FollowedGroup {
+        try await self.follow(DeltaLabel(group), key: nil, allowStale: allowStale)
+    }
+
+    /// As ``follow(_:default:allowStale:)``, for the instances of a service.
+    public func follow(service: String, allowStale: Bool) async throws(GoferBrokeError) -> FollowedService {
+        try await self.follow(instancesOf: service, allowStale: allowStale)
+    }
+
+    private func follow(instancesOf service: String, timeout: Duration = .seconds(5), allowStale: Bool = false)
+        async throws(GoferBrokeError) -> FollowedService
+    {
+        try FollowedService.check(service)
+        let (runtime, catalog) = (try self.requireRuntime(for: "follow \(service)"), self.catalog)
+        let replica = ServiceReplica { runtime.now }
+        let owner = try await self.feed(replica, named: service, on: runtime, timeout: timeout, allowStale: allowStale) { publish in
+            for await instances in catalog.watch(service) {
+                publish(ServiceRecord.table(of: instances))
+            }
+        }
+        return FollowedService(service, replica: replica, owner: owner, seed: runtime.random(), catalog: catalog)
+    }
+
+    private func follow(_ group: DeltaLabel, key: DeltaLabel?, timeout: Duration = .seconds(5), allowStale: Bool = false)
+        async throws(GoferBrokeError) -> FollowedGroup
+    {
         try FollowedGroup.check(group)
         let runtime = try self.requireRuntime(for: "follow \(group)")
         let backend = try self.shared.node("follow \(group)")
         let replica = Replica<DeltaLabel, SharedEntry> { runtime.now }
-        let owner = try await self.feed(replica, named: group.description, on: runtime, timeout: timeout) {
+        let owner = try await self.feed(replica, named: group.description, on: runtime, timeout: timeout, allowStale: allowStale) {
+            publish in
             let watch = SharedWatch(group: group, key: key)
             watch.markSynced()
             var cursor = SharedCursor(feed: backend.subscribeShared(watch))
             while let step = await watch.next() {
                 switch cursor.take(step, of: watch) {
                 case .change(let change): replica.set(change.key, to: change.entry)
-                case .synced: replica.complete()
+                case .synced: publish(nil)
                 case .unchanged: continue
                 case .ended: return
                 }
@@ -50,22 +76,33 @@ extension ClusterNode {
         return FollowedGroup(group, replica: replica, owner: owner, logger: (self as? GossipNode)?.logger)
     }
 
-    /// Runs `body` once the node is synced, and waits for the first complete state.
+    /// Runs `body` once the node is synced, and with `allowStale` also until then. Waits for the first state.
+    ///
+    /// `body` publishes a whole state, or nil for the one that it has set in the replica.
     private func feed<Key, Value>(
         _ replica: Replica<Key, Value>,
         named name: String,
         on runtime: any NodeRuntime,
         timeout: Duration,
-        _ body: @escaping @Sendable () async -> Void
+        allowStale: Bool,
+        _ body: @escaping @Sendable (_ publish: @Sendable ([Key: Value]?) -> Void) async -> Void
     ) async throws(GoferBrokeError) -> TaskOwner {
         let catalog = self.catalog
         // This throws if the node has stopped, or has no catalog.
         _ = try catalog.instances(of: "-")
         let task = runtime.spawn {
+            if allowStale, !catalog.isSynced {
+                await withTaskGroup(of: Void.self) { group in
+                    group.addTask { await body { replica.serveProvisionally($0) } }
+                    _ = await runtime.poll { catalog.isSynced }
+                    group.cancelAll()
+                }
+                replica.interrupt()
+            }
             if await runtime.poll(until: { catalog.isSynced }) {
                 // As in `whenSynced`, the turn that has set the flag must end first.
                 try? await self.waitUntilSynced()
-                await body()
+                await body { replica.complete(with: $0) }
             }
             replica.interrupt(forGood: true)
         }

@@ -9,20 +9,28 @@ internal import Logging
 public final class FollowedGroup: Sendable {
     let replica: Replica<DeltaLabel, SharedEntry>
     let group: DeltaLabel
-    private let owner: TaskOwner
+    private let owner: TaskOwner?
     private let logger: Logger?
     /// The stamps of the values that were logged as unusable.
     private let logged = Mutex([DeltaLabel: UInt64]())
 
-    init(_ group: DeltaLabel, replica: Replica<DeltaLabel, SharedEntry>, owner: TaskOwner, logger: Logger?) {
+    init(_ group: DeltaLabel, replica: Replica<DeltaLabel, SharedEntry>, owner: TaskOwner?, logger: Logger?) {
         (self.group, self.replica, self.owner, self.logger) = (group, replica, owner, logger)
     }
 
     /// A snapshot of the values, by key.
     public var entries: [DeltaLabel: SharedEntry] { self.replica.state.read { $0.items } }
 
-    /// Zero while the node is connected and synced, and otherwise the time since then. It is `Int64.max` seconds before the first state.
+    /// Zero while a synced node has been heard within two heartbeat intervals, and otherwise the time since the last contact with one.
+    ///
+    /// It is `Int64.max` seconds until a synced node has answered.
     public var age: Duration { self.replica.age }
+
+    /// ``age`` in a form for JSON: nil until a synced node has answered.
+    public var ageSeconds: Double? { self.replica.ageSeconds }
+
+    /// Whether ``age`` is zero.
+    public var isCurrent: Bool { self.age == .zero }
 
     /// ``entries`` now and after each change, for one reader. A slow reader skips to the latest.
     public var changes: AsyncStream<[DeltaLabel: SharedEntry]> {
@@ -36,7 +44,7 @@ public final class FollowedGroup: Sendable {
 
     /// Stops following. The last state stays readable.
     public func close() {
-        self.owner.task.cancel()
+        self.owner?.task.cancel()
         self.replica.interrupt(forGood: true)
     }
 
@@ -83,6 +91,12 @@ public final class FollowedValue<Value: DeltaValue>: Sendable {
     /// As ``FollowedGroup/age``.
     public var age: Duration { self.group.age }
 
+    /// As ``FollowedGroup/ageSeconds``.
+    public var ageSeconds: Double? { self.group.ageSeconds }
+
+    /// Whether ``age`` is zero.
+    public var isCurrent: Bool { self.age == .zero }
+
     /// ``value`` now and after each change, for one reader. A slow reader skips to the latest.
     public var changes: AsyncStream<Value> {
         self.group.replica.changes({ self.value }, identity: { (try? $0.deltaBytes()) ?? [] })
@@ -98,30 +112,52 @@ public final class FollowedValue<Value: DeltaValue>: Sendable {
 ///
 /// Reads never wait. While the node is away, they give the last state.
 public final class FollowedService: Sendable {
-    let replica: Replica<InstanceKeyAnswer, ServiceInstance>
+    private struct Sorted {
+        var revision: UInt64 = 0
+        var records: [ServiceRecord] = []
+        var listed: [ServiceInstance] = []
+    }
+
+    let replica: ServiceReplica
     private let name: String
-    private let owner: TaskOwner
+    private let owner: TaskOwner?
     /// The state of a linear congruential generator, because the system's generator makes a system call.
     private let random: Mutex<UInt64>
-    private let sorted = Mutex<(revision: UInt64, instances: [ServiceInstance])>((0, []))
+    private let cache = Mutex(Sorted())
+    /// That of an embedded node, which keeps the fallbacks itself.
+    private let catalog: ServiceCatalog?
 
-    init(_ name: String, replica: Replica<InstanceKeyAnswer, ServiceInstance>, owner: TaskOwner, seed: UInt64) {
-        (self.name, self.replica, self.owner, self.random) = (name, replica, owner, Mutex(seed))
+    init(_ name: String, replica: ServiceReplica, owner: TaskOwner?, seed: UInt64, catalog: ServiceCatalog? = nil) {
+        self.name = name
+        self.replica = replica
+        self.owner = owner
+        self.random = Mutex(seed)
+        self.catalog = catalog
     }
 
     /// The instances, whatever their health, ordered by node and id.
-    public var instances: [ServiceInstance] {
-        self.sorted.withLock { sorted in
+    public var instances: [ServiceInstance] { self.sorted.listed }
+
+    private var sorted: Sorted {
+        self.cache.withLock { sorted in
             let state = self.replica.state.read { $0 }
-            if state.revision != sorted.revision {
-                sorted = (state.revision, state.items.values.sorted { ($0.service, $0.node, $0.id) < ($1.service, $1.node, $1.id) })
+            guard state.revision != sorted.revision else { return sorted }
+            let records = state.items.values.sorted {
+                ($0.instance.service, $0.instance.node, $0.instance.id) < ($1.instance.service, $1.instance.node, $1.instance.id)
             }
-            return sorted.instances
+            sorted = Sorted(revision: state.revision, records: records, listed: records.filter(\.isListed).map(\.instance))
+            return sorted
         }
     }
 
     /// As ``FollowedGroup/age``.
     public var age: Duration { self.replica.age }
+
+    /// As ``FollowedGroup/ageSeconds``.
+    public var ageSeconds: Double? { self.replica.ageSeconds }
+
+    /// Whether ``age`` is zero.
+    public var isCurrent: Bool { self.age == .zero }
 
     /// ``instances`` now and after each change, for one reader. A slow reader skips to the latest.
     public var changes: AsyncStream<[ServiceInstance]> { self.replica.changes({ self.instances }, identity: { $0 }) }
@@ -130,7 +166,19 @@ public final class FollowedService: Sendable {
     ///
     /// - Throws: ``GoferBrokeError``: `notFound`, or `notSynced` before the first complete state.
     public func pick() throws(GoferBrokeError) -> ServiceInstance {
-        guard self.replica.state.read({ $0.revision > 0 }) else {
+        try self.pick(tag: nil, fallback: .zero)
+    }
+
+    /// As ``pick()``, with options.
+    ///
+    /// - Parameters:
+    ///   - tag: Only instances with this tag count.
+    ///   - fallback: If none is offered, the result may be one that was lost with its node within this time, at most an hour. It has
+    ///     ``ServiceInstance/isFallback``, and is never one that was known to be failing, drained or withdrawn.
+    public func pick(tag: String? = nil, fallback: Duration = .zero) throws(GoferBrokeError) -> ServiceInstance {
+        let pick = try InstancePick(self.name, tag: tag, fallback: fallback)
+        let sorted = self.sorted
+        guard sorted.revision > 0 else {
             throw GoferBrokeError(
                 code: .notSynced,
                 operation: "pick an instance of \(self.name)",
@@ -141,23 +189,14 @@ public final class FollowedService: Sendable {
             state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
             return state
         }
-        return try Self.pick(self.name, from: self.instances, random: random)
+        if let instance = pick.choose(from: sorted.records, random: random, now: self.replica.now) { return instance }
+        guard fallback > .zero, let catalog = self.catalog, !self.replica.state.read(\.isClosed) else { throw pick.notFound }
+        return try catalog.pick(self.name, tag: pick.tag, fallback: fallback)
     }
 
     /// Stops following. The last state stays readable.
     public func close() {
-        self.owner.task.cancel()
+        self.owner?.task.cancel()
         self.replica.interrupt(forGood: true)
-    }
-
-    static func pick(_ name: String, from instances: [ServiceInstance], random: UInt64) throws(GoferBrokeError) -> ServiceInstance {
-        let hasNear = instances.contains { $0.health.isOffered && $0.flags.contains(.inOwnZone) }
-        let candidates = instances.lazy.filter { $0.health.isOffered && (!hasNear || $0.flags.contains(.inOwnZone)) }
-        var rest = random.multipliedFullWidth(by: candidates.reduce(0) { $0 + UInt64($1.currentWeight) }).high
-        for instance in candidates {
-            if rest < instance.currentWeight { return instance }
-            rest -= UInt64(instance.currentWeight)
-        }
-        throw GoferBrokeError(code: .notFound, operation: "pick an instance of \(name)", reason: "the service has no healthy instance")
     }
 }

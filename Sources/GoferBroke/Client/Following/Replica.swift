@@ -2,45 +2,103 @@
 // The copy in an application's memory behind a followed value, group or service.
 
 final class Replica<Key: Hashable & Sendable, Value: Sendable>: Sendable {
+    /// Where the items come from.
+    enum Phase {
+        case empty
+        /// From a node that is not synced. They follow its changes.
+        case provisional
+        /// They follow a synced node. One in the same process needs no contact.
+        case live(NodeContact?)
+        /// They stay as they are until a synced node replaces them.
+        case outdated(since: Duration)
+    }
+
     struct State {
+        var phase = Phase.empty
         var items: [Key: Value] = [:]
-        /// Grows with each change of `items`; 0 until the first complete state.
+        /// Grows with each change of `items`; 0 while the phase is `empty`.
         var revision: UInt64 = 0
-        /// The new copy that is being filled; nil while `items` is current.
-        var incoming: [Key: Value]? = [:]
-        var lostAt: Duration?
+        /// The new copy, which is filled until the phase is `live`.
+        var incoming: [Key: Value] = [:]
+        /// The keys of outdated items that the source of the new copy has deleted.
+        var deleted: Set<Key> = []
         var isClosed = false
+
+        var isLive: Bool {
+            if case .live = self.phase { true } else { false }
+        }
+
+        var wasSynced: Bool {
+            switch self.phase {
+            case .empty, .provisional: false
+            case .live, .outdated: true
+            }
+        }
     }
 
     let state = Observed(State())
-    private let now: @Sendable () -> Duration
+    let now: @Sendable () -> Duration
 
     init(now: @escaping @Sendable () -> Duration) {
         self.now = now
     }
 
-    var age: Duration {
-        let (isCurrent, lostAt) = self.state.read { ($0.incoming == nil, $0.lostAt) }
-        return isCurrent ? .zero : lostAt.map { max(self.now() - $0, .nanoseconds(1)) } ?? .seconds(Int64.max)
+    var age: Duration { self.knownAge ?? .seconds(Int64.max) }
+
+    var ageSeconds: Double? { self.knownAge.map { $0 / .seconds(1) } }
+
+    private var knownAge: Duration? {
+        switch self.state.read(\.phase) {
+        case .empty, .provisional: nil
+        case .live(let contact): contact?.silentSince.map { self.now() - $0 } ?? .zero
+        case .outdated(let since): max(self.now() - since, .nanoseconds(1))
+        }
     }
 
     func set(_ key: Key, to value: Value?) {
         self.state.update { state in
-            if state.incoming == nil {
+            guard !state.isClosed else { return }
+            if !state.isLive { state.incoming[key] = value }
+            switch state.phase {
+            case .empty: break
+            case .provisional, .live:
                 state.items[key] = value
                 state.revision += 1
-            } else {
-                state.incoming?[key] = value
+            case .outdated:
+                if value == nil, state.items[key] != nil { state.deleted.insert(key) }
             }
         }
     }
 
-    /// Swaps in the new copy, or the given one.
-    func complete(with given: [Key: Value]? = nil) {
+    /// Lets `body` remove items from the present copy and from the new one.
+    func trim(_ body: (inout [Key: Value]) -> Void) {
         self.state.update { state in
-            guard !state.isClosed, let items = given ?? state.incoming else { return }
-            (state.items, state.incoming) = (items, nil)
+            let count = state.items.count
+            body(&state.items)
+            body(&state.incoming)
+            if state.items.count != count { state.revision += 1 }
+        }
+    }
+
+    /// Serves the new copy, or the given one, although the node is not synced. A copy from a synced node is better, and stays.
+    func serveProvisionally(_ given: [Key: Value]? = nil) {
+        self.state.update { state in
+            guard !state.isClosed, !state.wasSynced else { return }
+            state.items = given ?? state.items.merging(state.incoming) { $1 }
+            state.phase = .provisional
             state.revision += 1
+        }
+    }
+
+    /// Swaps in the new copy, or the given one. `remainder` says what is kept of an item that the new source has not named.
+    func complete(with given: [Key: Value]? = nil, contact: NodeContact? = nil, remainder: (Value) -> Value? = { _ in nil }) {
+        self.state.update { state in
+            guard !state.isClosed, given != nil || !state.isLive else { return }
+            var items = given ?? state.incoming
+            for (key, value) in state.items where items[key] == nil && !state.deleted.contains(key) {
+                items[key] = remainder(value)
+            }
+            state = State(phase: .live(contact), items: items, revision: state.revision + 1)
         }
     }
 
@@ -48,13 +106,14 @@ final class Replica<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     func interrupt(forGood: Bool = false) {
         let now = self.now()
         self.state.update { state in
-            if state.incoming == nil { state.lostAt = now }
+            if case .live(let contact) = state.phase { state.phase = .outdated(since: contact?.silentSince ?? now) }
             state.incoming = [:]
+            state.deleted = []
             state.isClosed = state.isClosed || forGood
         }
     }
 
-    /// Returns whether there has been a complete state.
+    /// Returns whether there has been a complete or provisional state.
     func waitUntilComplete() async -> Bool {
         await self.state.wait { $0.revision > 0 || $0.isClosed }?.revision ?? 0 > 0
     }

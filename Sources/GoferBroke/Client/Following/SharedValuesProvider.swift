@@ -62,7 +62,7 @@ public struct SharedValuesProvider: ConfigProvider {
 
     /// Waits until the node is connected and synced, and then reads the value. Cancel the task to limit the wait.
     public func fetchValue(forKey key: AbsoluteConfigKey, type: ConfigType) async throws -> LookupResult {
-        guard let state = await self.group.replica.state.wait(until: { $0.incoming == nil || $0.isClosed }) else {
+        guard let state = await self.group.replica.state.wait(until: { $0.isLive || $0.isClosed }) else {
             throw CancellationError()
         }
         if state.isClosed { throw GoferBrokeError(code: .closed, operation: "fetch \(key.dotted)", reason: "the group is closed") }

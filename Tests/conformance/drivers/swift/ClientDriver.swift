@@ -7,12 +7,17 @@ import Logging
 actor ClientDriver {
     private typealias Topic = RequestKey<String, String>
 
-    private let client: GossipClient
+    private let discovery: any GossipDiscovery
+    private let allowStale: Bool
     private var announcement: Announcement?
     private var flag: FollowedValue<Bool>?
     private var group: FollowedGroup?
     private var service: FollowedService?
     private var isReleased = false
+
+    private var client: GossipClient {
+        get throws { try need(self.discovery as? GossipClient) }
+    }
 
     /// Reading the input blocks, which must not take a thread from the tasks.
     @MainActor
@@ -20,10 +25,20 @@ actor ClientDriver {
         let driver = try ClientDriver(settings: settings)
         say(["* ready"])
         answerCommands { try await driver.perform($0, $1) }
-        await driver.client.close()
+        await driver.close()
     }
 
     private init(settings: [String: String]) throws {
+        let logger = Logger(label: "driver") { _ in LogLines() }
+        self.allowStale = settings["Stale"] == "true"
+        if settings["StandIn"] == "true" {
+            self.discovery = FakeClient(logger: logger)
+        } else {
+            self.discovery = try GossipClient(configuration: Self.configuration(settings), logger: logger)
+        }
+    }
+
+    private static func configuration(_ settings: [String: String]) throws -> GossipClient.Configuration {
         var configuration = GossipClient.Configuration(node: settings["Node"])
         configuration.timeout = try milliseconds(need(settings["Timeout"]))
         configuration.heartbeatInterval = try milliseconds(need(settings["Heartbeat"]))
@@ -31,29 +46,38 @@ actor ClientDriver {
         if let ca = settings["CA"] {
             configuration.security.mode = .require
             configuration.security.ca = .file(ca)
-            configuration.security.certificate = try .file(need(settings["Cert"]))
-            configuration.security.key = try .file(need(settings["Key"]))
-            configuration.security.crl = try .file(need(settings["CRL"]))
+            configuration.security.certificate = settings["Cert"].map { .file($0) }
+            configuration.security.key = settings["Key"].map { .file($0) }
+            configuration.security.crl = settings["CRL"].map { .file($0) }
         }
-        self.client = try GossipClient(configuration: configuration, logger: Logger(label: "driver") { _ in LogLines() })
+        configuration.security.clientTokens = settings["TokenFile"].map { .file($0) }
+        return configuration
+    }
+
+    private func close() async {
+        (self.discovery as? FakeClient)?.close()
+        await (self.discovery as? GossipClient)?.close()
     }
 
     private func perform(_ verb: String, _ word: [String]) async throws -> [[String]] {
         switch verb {
-        case "announce": self.announcement = try await self.client.announce(word[0], port: parse(word[1]))
+        case "announce": self.announcement = try await self.discovery.announce(word[0], port: parse(word[1]))
+        case "announce-as":
+            self.announcement = try await self.discovery.announce(ServiceDefinition(word[0], port: parse(word[1]), id: word[2]))
+        case _ where verb.hasPrefix("stand-in-"): return try need(self.discovery as? FakeClient).perform(verb, word)
         case "report": try await need(self.announcement).report(.init(rawValue: word[0]), output: word[1])
         case "withdraw": try await need(self.announcement).withdraw()
         case "follow":
-            self.flag = try await self.client.follow(SharedKey<Bool>(word[0], word[1]), default: false)
-            self.group = try await self.client.follow(group: word[0])
-            self.service = try await self.client.follow(service: word[2])
+            self.flag = try await self.discovery.follow(SharedKey<Bool>(word[0], word[1]), default: false, allowStale: self.allowStale)
+            self.group = try await self.discovery.follow(group: word[0], allowStale: self.allowStale)
+            self.service = try await self.discovery.follow(service: word[2], allowStale: self.allowStale)
         case "read": return [[try await self.client.shared.value(of: SharedKey<String>(word[0], word[1])) ?? ""]]
         case "write": try await self.client.shared.set(SharedKey<String>(word[0], word[1]), to: word[2])
         case "call": return [[try await self.client.request(Topic(word[1]), word[2], to: word[0], timeout: .seconds(30))]]
         case "watch": self.watch(DeltaLabel(word[0]))
         case "serve": _ = try await self.client.serve(Topic(word[0])) { payload, _ in try await self.handle(payload) }
         case "release": self.isReleased = true
-        case "close": await self.client.close()
+        case "close": await self.close()
         default: return try self.readMemory(verb, word)
         }
         return []
@@ -65,6 +89,9 @@ actor ClientDriver {
         case ("followed", _): return [["\(flag.value)"], group.entries.keys.map { "\($0)" }, service.instances.map(\.id)]
         case ("ages", _): return [[flag.age, group.age, service.age].map { "\($0 / Duration.seconds(1))" }]
         case ("pick", _): return [[try service.pick().authority]]
+        case ("pick-with", let tag?):
+            let instance = try service.pick(tag: tag, fallback: milliseconds(word[1]))
+            return [[instance.authority, "\(instance.isFallback)"]]
         case ("convert", "bool"): return [["\(group.value(of: word[1], default: word[2] == "true"))"]]
         case ("convert", "int"): return [["\(group.value(of: word[1], default: try parse(word[2], as: Int.self)))"]]
         case ("convert", "float64"): return [["\(group.value(of: word[1], default: try parse(word[2], as: Double.self)))"]]
@@ -82,12 +109,12 @@ actor ClientDriver {
 
     private func watch(_ group: DeltaLabel) {
         Task {
-            for try await change in self.client.changes(group: group) {
+            for try await change in try self.client.changes(group: group) {
                 say(["* own", "\(change.key)", change.delta?.value(as: String.self) ?? "deleted"])
             }
         }
         Task {
-            for try await change in self.client.shared.changes(group: group) {
+            for try await change in try self.client.shared.changes(group: group) {
                 say(["* shared", "\(change.key)", change.entry?.value(as: String.self) ?? "deleted"])
             }
         }
@@ -97,6 +124,38 @@ actor ClientDriver {
         say(["* handling", payload])
         while payload == "hold", !self.isReleased { try await Task.sleep(for: .milliseconds(10)) }
         return payload
+    }
+}
+
+extension FakeClient {
+    fileprivate func perform(_ verb: String, _ word: [String]) throws -> [[String]] {
+        switch verb {
+        case "stand-in-set": try self.set(word)
+        case "stand-in-delete": try self.deleteShared(SharedKey<Bool>(word[0], word[1]))
+        case "stand-in-instances": try self.setInstances(of: word[0], to: word.dropFirst().map { try Self.parseInstance($0, of: word[0]) })
+        case "stand-in-announced": return self.announced.map { [$0.id, "\($0.port)", "\($0.health)"] }
+        default: throw BadCommand(word: verb)
+        }
+        return []
+    }
+
+    private func set(_ word: [String]) throws {
+        switch word[2] {
+        case "bool": try self.setShared(SharedKey(word[0], word[1]), to: word[3] == "true")
+        case "int": try self.setShared(SharedKey(word[0], word[1]), to: parse(word[3], as: Int.self))
+        case "float64": try self.setShared(SharedKey(word[0], word[1]), to: parse(word[3], as: Double.self))
+        case "string": try self.setShared(SharedKey(word[0], word[1]), to: text(fromHex: word[3]))
+        default: throw BadCommand(word: word[2])
+        }
+    }
+
+    private static func parseInstance(_ word: String, of service: String) throws -> ServiceInstance {
+        let part = word.split(separator: ":").map(String.init)
+        var instance = try ServiceInstance(service: service, node: "peer", host: "127.0.0.1", port: parse(part[0]))
+        instance.id = "\(service)-\(part[0])"
+        instance.health = .init(rawValue: part[1])
+        instance.tags = Array(part.dropFirst(2))
+        return instance
     }
 }
 

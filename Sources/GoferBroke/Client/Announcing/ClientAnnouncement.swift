@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// A service instance that lasts as long as the application.
+// An announcement that a client repeats on each connection.
 
+internal import GoferBrokeConfiguration
 internal import Logging
-public import ServiceLifecycle
 
 extension GossipClient {
     /// As ``announce(_:health:)``, for an instance at the node's address.
@@ -21,7 +21,7 @@ extension GossipClient {
     public func announce(_ definition: ServiceDefinition, health: ServiceInstance.Health? = nil) async throws(GoferBrokeError)
         -> Announcement
     {
-        let announcement = try Announcement(definition, client: self)
+        let announcement = try ClientAnnouncement(definition, client: self)
         if let health { try announcement.note(health, output: "") }
         let task: Task<Void, Never>
         do {
@@ -43,14 +43,11 @@ extension GossipClient {
             state.task?.cancel()
             state.withdrawal = state.withdrawal ?? Task {}
         }
-        return announcement
+        return Announcement(announcement)
     }
 }
 
-/// An instance that a client keeps announced. Releasing it changes nothing.
-///
-/// In a `ServiceGroup`, list it after your server. A graceful shutdown then withdraws it before the server stops.
-public final class Announcement: Service {
+final class ClientAnnouncement: AnnouncementBackend {
     fileprivate struct State {
         /// With the last report.
         var message = ClientRequestMessage(.announce)
@@ -86,30 +83,19 @@ public final class Announcement: Service {
         }
     }
 
-    /// The instance's id.
-    public let id: String
+    let id: String
     fileprivate let state: Mutex<State>
     private let client: GossipClient
 
     fileprivate init(_ definition: ServiceDefinition, client: GossipClient) throws(GoferBrokeError) {
-        try definition.validate()
-        guard definition.checks.isEmpty, definition.warningWeight == nil else {
-            let reason = "a client's instance cannot have checks or a warning weight; use timeToLive and report its health"
-            throw GoferBrokeError(code: .notSupported, operation: "announce \(definition.service)", reason: reason)
-        }
-        var instance = ClientInstance(service: definition.service, port: definition.port, id: definition.id, address: definition.address)
-        (instance.tags, instance.metadata, instance.weight) = (definition.tags, definition.metadata, definition.weight)
-        instance.ttlMilliseconds = definition.timeToLive.map { UInt32(clamping: $0.clampedMilliseconds) }
+        let instance = try ClientInstance(announcing: definition)
         var state = State()
         state.message.instance = instance
         state.message.leaseMilliseconds = UInt64(client.session.configuration.heartbeatInterval.wholeMilliseconds) * 4
         (self.id, self.state, self.client) = (instance.instanceID, Mutex(state), client)
     }
 
-    /// Reports `healthy`, `warning`, `starting` or `failing`, and renews the time to live. All members can read `output`.
-    ///
-    /// While the node is away, this returns at once, and the last report is sent after the reconnect.
-    public func report(_ health: ServiceInstance.Health, output: String = "") async throws(GoferBrokeError) {
+    func report(_ health: ServiceInstance.Health, output: String) async throws(GoferBrokeError) {
         try self.note(health, output: output)
         do {
             try await self.client.session.run(waitsForNode: false, repeats: { $0.code == .busy }, { try await self.sendReport(on: $0) })
@@ -118,10 +104,7 @@ public final class Announcement: Service {
         }
     }
 
-    /// Ends this client's hold. If that removes the instance, it returns after the settle time, when callers have turned away.
-    ///
-    /// It waits within the timeout for a node that is away, because a restarting node's instances stay offered.
-    public func withdraw() async {
+    func withdraw() async {
         let withdrawal = self.state.withLock { state in
             state.task?.cancel()
             state.withdrawal = state.withdrawal ?? self.client.session.tasks.spawn { await self.end() }
@@ -130,17 +113,15 @@ public final class Announcement: Service {
         await withdrawal?.value
     }
 
-    /// Waits for a graceful shutdown or cancellation, and then withdraws the instance.
-    public func run() async throws {
-        try? await gracefulShutdown()
-        await self.withdraw()
+    func nodeHost() async throws(GoferBrokeError) -> String? {
+        try await self.client.members().first(where: \.isSelf)?.address?.host
     }
 
     fileprivate func note(_ health: ServiceInstance.Health, output: String) throws(GoferBrokeError) {
         let operation = "report the health of \(self.id)"
         try health.checkAsReport(operation: operation)
         try self.state.withLock { state throws(GoferBrokeError) in
-            guard state.withdrawal == nil else { throw GoferBrokeError(code: .closed, operation: operation, reason: "it was withdrawn") }
+            guard state.withdrawal == nil else { throw self.withdrawnError }
             (state.message.health, state.message.output) = (health.rawValue, String(decoding: output.utf8.prefix(1_024), as: UTF8.self))
             state.reported = .now
         }

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+// A service instance that lasts as long as the application.
+
+public import ServiceLifecycle
+
+/// How a client, a node or the stand-in keeps one instance announced.
+protocol AnnouncementBackend: Sendable {
+    var id: String { get }
+    func report(_ health: ServiceInstance.Health, output: String) async throws(GoferBrokeError)
+    func withdraw() async
+    /// The host of an instance that has no address of its own.
+    func nodeHost() async throws(GoferBrokeError) -> String?
+}
+
+/// An instance that is kept announced. Releasing it changes nothing.
+///
+/// In a `ServiceGroup`, list it after your server. A graceful shutdown then withdraws it before the server stops.
+public final class Announcement: Service {
+    static let defaultSettleTime = Duration.seconds(1)
+
+    /// The instance's id.
+    public let id: String
+    let backend: any AnnouncementBackend
+
+    init(_ backend: some AnnouncementBackend) {
+        self.id = backend.id
+        self.backend = backend
+    }
+
+    /// Reports `healthy`, `warning`, `starting` or `failing`, and renews the time to live. All members can read `output`.
+    ///
+    /// While the node is away, this returns at once, and the last report is sent after the reconnect.
+    public func report(_ health: ServiceInstance.Health, output: String = "") async throws(GoferBrokeError) {
+        try health.checkAsReport(operation: "report the health of \(self.id)")
+        try await self.backend.report(health, output: output)
+    }
+
+    /// Ends this hold. If that removes the instance, it returns after the settle time, when callers have turned away.
+    ///
+    /// It waits within the timeout for a node that is away, because a restarting node's instances stay offered.
+    /// Cancelling the task shortens neither wait, except in a simulation.
+    public func withdraw() async {
+        await self.backend.withdraw()
+    }
+
+    /// Waits for a graceful shutdown or cancellation, and then withdraws the instance.
+    public func run() async throws {
+        try? await gracefulShutdown()
+        await self.withdraw()
+    }
+}
+
+extension AnnouncementBackend {
+    var withdrawnError: GoferBrokeError {
+        GoferBrokeError(code: .closed, operation: "report the health of \(self.id)", reason: "it was withdrawn")
+    }
+}
+
+extension ClientInstance {
+    /// Throws unless every ``GossipDiscovery`` can announce it.
+    init(announcing definition: ServiceDefinition, health: ServiceInstance.Health? = nil) throws(GoferBrokeError) {
+        let operation = "announce \(definition.service)"
+        try definition.validate()
+        try health?.checkAsReport(operation: operation)
+        guard definition.checks.isEmpty, definition.warningWeight == nil else {
+            let reason = "an announcement cannot have checks or a warning weight; use timeToLive and report its health"
+            throw GoferBrokeError(code: .notSupported, operation: operation, reason: reason)
+        }
+        self.init(service: definition.service, port: definition.port, id: definition.id, address: definition.address)
+        self.tags = definition.tags
+        self.metadata = definition.metadata
+        self.weight = definition.weight
+        self.ttlMilliseconds = definition.timeToLive.map { UInt32(clamping: $0.clampedMilliseconds) }
+    }
+}

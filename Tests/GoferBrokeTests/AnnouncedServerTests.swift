@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+// The service that announces a server.
+
+import Foundation
+import ServiceLifecycle
+import Testing
+
+@testable import GoferBroke
+
+/// Has a loopback port, which refuses connections until ``open()``.
+private final class TestServer: Service {
+    let port: UInt16
+    let stoppedAt = Mutex<ContinuousClock.Instant?>(nil)
+    private let descriptor: Int32
+
+    init() throws {
+        var hints = addrinfo()
+        hints.ai_protocol = Int32(IPPROTO_TCP)
+        var list: UnsafeMutablePointer<addrinfo>?
+        _ = getaddrinfo("127.0.0.1", "0", &hints, &list)
+        var address = try #require(list?.pointee)
+        defer { freeaddrinfo(list) }
+        let descriptor = socket(address.ai_family, address.ai_socktype, 0)
+        try #require(bind(descriptor, address.ai_addr, address.ai_addrlen) == 0)
+        _ = getsockname(descriptor, address.ai_addr, &address.ai_addrlen)
+        self.descriptor = descriptor
+        self.port = address.ai_addr.withMemoryRebound(to: sockaddr_in.self, capacity: 1) { UInt16(bigEndian: $0.pointee.sin_port) }
+    }
+
+    deinit { close(self.descriptor) }
+
+    func open() { #expect(listen(self.descriptor, 16) == 0) }
+
+    func run() async throws {
+        try await gracefulShutdown()
+        self.stoppedAt.withLock { $0 = .now }
+    }
+}
+
+@Suite(.timeLimit(.minutes(1))) struct AnnouncedServerTests {
+    private static let onlyLoopback = "the server listens only on loopback, but its instance has another address; listen on 0.0.0.0"
+
+    private let log = LogRecorder()
+    private let server: TestServer
+
+    init() throws {
+        self.server = try TestServer()
+    }
+
+    private func group(on discovery: some GossipDiscovery, address: String? = nil, id: String? = nil) -> ServiceGroup {
+        let definition = ServiceDefinition("cart", port: self.server.port, id: id, address: address)
+        return ServiceGroup(services: [discovery.announcing(self.server, as: definition, logger: self.log.logger())], logger: quietLogger())
+    }
+
+    @Test func itAnnouncesAnOpenPortAndSettlesBeforeTheServerStops() async throws {
+        try await ClientFixture.run(settleTime: .milliseconds(200)) { fixture, client in
+            let node = try await fixture.start()
+            try await client.waitUntilSynced()
+            let group = self.group(on: client)
+            async let life: Void = group.run()
+            try await Task.sleep(for: .milliseconds(200))
+            #expect(try node.catalog.instances().isEmpty)
+            self.server.open()
+            try await eventually("it is announced") { try node.catalog.instances().count == 1 }
+            let signalled = ContinuousClock.now
+            await group.triggerGracefulShutdown()
+            try await life
+            let stopped = try #require(self.server.stoppedAt.withLock { $0 })
+            #expect(stopped - signalled >= .milliseconds(200))
+            #expect(try node.catalog.instances().isEmpty)
+            #expect(self.log.with(Self.onlyLoopback).isEmpty)
+        }
+    }
+
+    @Test func aServerThatNeverListensCanBeShutDown() async throws {
+        let group = self.group(on: FakeClient())
+        async let life: Void = group.run()
+        try await Task.sleep(for: .milliseconds(100))
+        await group.triggerGracefulShutdown()
+        try await life
+    }
+
+    @Test func aServerOnLoopbackWithAnotherAddressIsReportedAndCancellingWithdrawsIt() async throws {
+        let gofer = FakeClient()
+        self.server.open()
+        let life = Task { try await self.group(on: gofer, address: "192.0.2.1").run() }
+        try await eventually("it is reported") { self.log.with(Self.onlyLoopback).count == 1 }
+        #expect(gofer.announced.count == 1)
+        life.cancel()
+        _ = await life.result
+        #expect(gofer.announced.isEmpty)
+    }
+
+    @Test func aRefusalShutsTheServerDown() async throws {
+        try await ClientFixture.run { fixture, client in
+            try await fixture.start().catalog.announce(ServiceDefinition("cart", port: 1, id: "taken"))
+            self.server.open()
+            await #expect(throws: GoferBrokeError.self) { try await self.group(on: client, id: "taken").run() }
+            #expect(self.server.stoppedAt.withLock { $0 } != nil)
+        }
+    }
+}
