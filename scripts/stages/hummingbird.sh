@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 build_hummingbird_recipe() {
-    local package=${root:?}/Tests/hummingbird
+    local package=${root:?}/Tests/swift-recipe
     local page=$root/Sources/GoferBroke/GoferBroke.docc/UsingAClient.md
     mkdir -p "$package/Sources" || return 1
     python3 -B "$root/Tests/integration/recipes.py" "$page" main.swift >"$package/Sources/main.swift" || return 1
