@@ -48,6 +48,11 @@ def as_pem(der):
     return f"-----BEGIN X509 CRL-----\n{textwrap.fill(base64.b64encode(der).decode(), 64)}\n-----END X509 CRL-----\n"
 
 
+def with_flipped_bit(der):
+    """The signature comes last."""
+    return der[:-1] + bytes([der[-1] ^ 1])
+
+
 def main():
     ca, namesake, foreign = Holder("root"), Holder("root"), Holder("foreign")
     middle = Holder("intermediate", ca, key=rsa.generate_private_key(65537, 2048))
@@ -73,6 +78,8 @@ def main():
         ("wrong-signature", "node", [ca.crl(signer=namesake)], "bad_list"),
         ("wrong-signature-in-second-list", "node", [ca.crl(), ca.crl(node, signer=namesake)], "bad_list"),
         ("truncated", "node", [ca.crl(node)[:-20]], "bad_list"),
+        ("wrong-signature-of-intermediate", "chained", [ca.crl(), with_flipped_bit(middle.crl(chained))], "bad_list"),
+        ("foreign-ca-with-intermediate", "chained", [foreign.crl()], "bad_list"),
     ]
     (FOLDER / "ca.crt").write_bytes(ca.pem)
     (FOLDER / "node.crt").write_bytes(node.pem)

@@ -161,6 +161,22 @@ static bool check_not_withdrawn(const search *s, STACK_OF(X509) * chain, gb_faul
     return true;
 }
 
+/* A damaged list would silently revoke nothing, and its CA may be known only from this chain. */
+static bool check_lists(const search *s, STACK_OF(X509) * chain, gb_fault *fault)
+{
+    for (int i = 1; i < sk_X509_num(chain); i++) {
+        X509 *ca = sk_X509_value(chain, i);
+        if (gb_revocation_is_forged(s->credentials, ca)) {
+            char name[GB_FAULT_NAME_SIZE];
+            gb_x509_describe_subject(ca, name, sizeof name);
+            return gb_fault_set(
+                fault, X509_V_ERR_CRL_SIGNATURE_FAILURE, "use that CA's current CRL",
+                "depends on a CA whose CRL has a wrong signature; that CA is %s", name);
+        }
+    }
+    return true;
+}
+
 static outcome refuse(search *s, const gb_fault *fault)
 {
     if (!s->has_fault) {
@@ -202,7 +218,7 @@ static outcome try_path(search *s)
     if (chain == NULL) {
         return has_correct_signatures(s) ? refuse(s, &fault) : OUTCOME_UNRELATED;
     }
-    bool is_valid = check_not_withdrawn(s, chain, &fault);
+    bool is_valid = check_not_withdrawn(s, chain, &fault) && check_lists(s, chain, &fault);
     if (is_valid && (s->best == NULL || expiry_of(chain) > expiry_of(s->best))) {
         sk_X509_pop_free(s->best, X509_free);
         s->best = chain;

@@ -261,6 +261,18 @@ bool gb_revocation_applies(const gb_credentials *credentials, X509 *certificate,
     return false;
 }
 
+bool gb_revocation_is_forged(const gb_credentials *credentials, X509 *ca)
+{
+    for (int i = 0; i < sk_X509_CRL_num(credentials->crls); i++) {
+        X509_CRL *crl = sk_X509_CRL_value(credentials->crls, i);
+        if (credentials->crl_origins[i].signer == NULL && names_key_of(crl, ca) &&
+            X509_CRL_verify(crl, X509_get0_pubkey(ca)) != 1) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void gb_revocation_format_serials(STACK_OF(X509) * chain, char *out, size_t capacity)
 {
     out[0] = '\0';

@@ -16,6 +16,9 @@ gb_err gb_revocation_load(gb_security *security, const gb_sources *sources, gb_e
 bool gb_revocation_applies(const gb_credentials *credentials, X509 *certificate,
                            const X509 *issuer);
 
+/* Whether a list names the key of `ca`, but has another signature. */
+bool gb_revocation_is_forged(const gb_credentials *credentials, X509 *ca);
+
 /* Writes "KEY:SERIAL,…" for the chain, which gb_security_is_revoked reads. KEY is the id of the
  * issuer's public key, because two CAs may share a name and serial numbers. */
 void gb_revocation_format_serials(STACK_OF(X509) * chain, char *out, size_t capacity);

@@ -69,6 +69,7 @@ const pki_certificate *pki_make(gb_test *t, pki_request request)
     add_extension(t, x509, NID_subject_alt_name, request.names);
     add_extension(t, x509, NID_ext_key_usage, request.purposes);
     add_extension(t, x509, NID_name_constraints, request.constraints);
+    add_extension(t, x509, NID_subject_key_identifier, request.key_id);
     expect_true(X509_sign(x509, issuer->key, EVP_sha256()) > 0);
 
     BIO *bio = BIO_new(BIO_s_mem());

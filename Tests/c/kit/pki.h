@@ -28,9 +28,10 @@ typedef struct pki_request {
     const char *purposes;          /* as in "serverAuth,clientAuth" */
     const char *constraints;       /* on names, as in "permitted;DNS:.svc" */
     bool is_ca;
-    long starts_in_s; /* default: an hour ago */
-    long ends_in_s;   /* default: in a day */
-    EVP_PKEY *key;    /* taken; default: a new P-256 key */
+    long starts_in_s;   /* default: an hour ago */
+    long ends_in_s;     /* default: in a day */
+    EVP_PKEY *key;      /* taken; default: a new P-256 key */
+    const char *key_id; /* in hex; NULL means none */
 } pki_request;
 
 /* Everything that these return lives until the process exits. */

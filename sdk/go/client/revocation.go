@@ -79,6 +79,11 @@ func (lists revocations) checkOrigins(signers, authorities []*x509.Certificate) 
 		return errors.New("no list in the CRL file is signed by a trusted CA; check the path")
 	}
 	for _, list := range unverified {
+		for _, ca := range signers {
+			if namesKeyOf(list, ca) {
+				return errNotSignedBy(ca)
+			}
+		}
 		issuer := nameKey(list.TBSCertList.Issuer)
 		for _, ca := range authorities {
 			var subject pkix.RDNSequence
@@ -86,12 +91,16 @@ func (lists revocations) checkOrigins(signers, authorities []*x509.Certificate) 
 				return fmt.Errorf("cannot read the name of the CA %q: %w", ca.Subject, err)
 			}
 			// The list of an earlier CA with the same name may stay beside the current one's.
-			if nameKey(subject) == issuer && (namesKeyOf(list, ca) || !hasValidList[issuer]) {
-				return fmt.Errorf("a list in the CRL file is not signed by the trusted CA %q; use that CA's current CRL", ca.Subject)
+			if nameKey(subject) == issuer && !hasValidList[issuer] {
+				return errNotSignedBy(ca)
 			}
 		}
 	}
 	return nil
+}
+
+func errNotSignedBy(ca *x509.Certificate) error {
+	return fmt.Errorf("a list in the CRL file is not signed by the trusted CA %q; use that CA's current CRL", ca.Subject)
 }
 
 func isSignedByAny(list *pkix.CertificateList, signers []*x509.Certificate) bool {

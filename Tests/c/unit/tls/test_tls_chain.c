@@ -4,6 +4,7 @@
 #ifndef GB_WITHOUT_TLS
 
 #include <errno.h>
+#include <openssl/pem.h>
 #include <time.h>
 
 #include "kit/pki.h"
@@ -273,6 +274,40 @@ GB_TEST(tls_chain, the_list_of_a_sibling_ca_is_enough)
     f.cas = pki_bundle(root, sibling);
     expect_uint(lists_of(t, f).list_count, 1);
     expect_uint(lists_of(t, f).unknown_count, 0);
+}
+
+/* An empty list with the name and key id of `ca`. */
+static const char *list_signed_by(gb_test *t, const pki_certificate *ca,
+                                  const pki_certificate *signer)
+{
+    X509_CRL *crl = X509_CRL_new();
+    AUTHORITY_KEYID *id = AUTHORITY_KEYID_new();
+    id->keyid = ASN1_OCTET_STRING_dup(X509_get0_subject_key_id(ca->x509));
+    expect_true(id->keyid != NULL);
+    expect_true(X509_CRL_set_version(crl, X509_CRL_VERSION_2));
+    expect_true(X509_CRL_set_issuer_name(crl, X509_get_subject_name(ca->x509)));
+    expect_true(X509_CRL_set1_lastUpdate(crl, X509_get0_notBefore(ca->x509)));
+    expect_true(X509_CRL_add1_ext_i2d(crl, NID_authority_key_identifier, id, 0, 0));
+    expect_true(X509_CRL_sign(crl, signer->key, EVP_sha256()) > 0);
+    BIO *bio = BIO_new(BIO_s_mem());
+    expect_true(PEM_write_bio_X509_CRL(bio, crl));
+    AUTHORITY_KEYID_free(id);
+    X509_CRL_free(crl);
+    return pki_take_text(t, bio);
+}
+
+GB_TEST(tls_chain, a_list_with_a_wrong_signature_refuses_the_peers_under_its_ca)
+{
+    const pki_certificate *root = pki_ca(t, "root");
+    const pki_certificate *issuing = pki_make(
+        t, (pki_request){.issuer = root, .name = "issuing", .is_ca = true, .key_id = "01"});
+    const pki_certificate *namesake = ca_under(t, root, "issuing");
+    files f = {.cas = root->pem, .own = leaf_of(t, root)};
+    f.crls = pki_join(t, pki_crl(t, root, NULL), list_signed_by(t, issuing, issuing));
+    expect_peer(f, "", leaf_of(t, issuing), issuing);
+    f.crls = pki_join(t, pki_crl(t, root, NULL), list_signed_by(t, issuing, root));
+    expect_peer(f, "CRL has a wrong signature", leaf_of(t, issuing), issuing);
+    expect_peer(f, "", leaf_of(t, namesake), namesake);
 }
 
 GB_TEST(tls_chain, a_chain_file_and_its_root_are_published_alike)

@@ -74104,11 +74104,14 @@ bool gb_revocation_applies(const gb_credentials *credentials, X509 *certificate,
                            const X509 *issuer);
 
 
+bool gb_revocation_is_forged(const gb_credentials *credentials, X509 *ca);
+
+
 
 void gb_revocation_format_serials(STACK_OF(X509) * chain, char *out, size_t capacity);
 
 #endif
-#line 24 "csrc/tls/revocation.h"
+#line 27 "csrc/tls/revocation.h"
 
 #line 13 "csrc/tls/chain.c"
 
@@ -74262,6 +74265,22 @@ static bool check_not_withdrawn__chain(const search__chain *s, STACK_OF(X509) * 
     return true;
 }
 
+
+static bool check_lists__chain(const search__chain *s, STACK_OF(X509) * chain, gb_fault *fault)
+{
+    for (int i = 1; i < sk_X509_num(chain); i++) {
+        X509 *ca = sk_X509_value(chain, i);
+        if (gb_revocation_is_forged(s->credentials, ca)) {
+            char name[GB_FAULT_NAME_SIZE];
+            gb_x509_describe_subject(ca, name, sizeof name);
+            return gb_fault_set(
+                fault, X509_V_ERR_CRL_SIGNATURE_FAILURE, "use that CA's current CRL",
+                "depends on a CA whose CRL has a wrong signature; that CA is %s", name);
+        }
+    }
+    return true;
+}
+
 static outcome__chain refuse__chain(search__chain *s, const gb_fault *fault)
 {
     if (!s->has_fault) {
@@ -74303,7 +74322,7 @@ static outcome__chain try_path__chain(search__chain *s)
     if (chain == NULL) {
         return has_correct_signatures__chain(s) ? refuse__chain(s, &fault) : OUTCOME_UNRELATED__chain;
     }
-    bool is_valid = check_not_withdrawn__chain(s, chain, &fault);
+    bool is_valid = check_not_withdrawn__chain(s, chain, &fault) && check_lists__chain(s, chain, &fault);
     if (is_valid && (s->best == NULL || expiry_of__chain(chain) > expiry_of__chain(s->best))) {
         sk_X509_pop_free(s->best, X509_free);
         s->best = chain;
@@ -74393,7 +74412,7 @@ X509 *gb_chain_first_to_expire(STACK_OF(X509) * chain, int first)
 }
 
 #endif
-#line 295 "csrc/tls/chain.c"
+#line 311 "csrc/tls/chain.c"
 #pragma pop_macro("PATHS_MAX")
 #pragma pop_macro("STEPS_MAX")
 #pragma GCC diagnostic pop
@@ -74854,11 +74873,14 @@ bool gb_revocation_applies(const gb_credentials *credentials, X509 *certificate,
                            const X509 *issuer);
 
 
+bool gb_revocation_is_forged(const gb_credentials *credentials, X509 *ca);
+
+
 
 void gb_revocation_format_serials(STACK_OF(X509) * chain, char *out, size_t capacity);
 
 #endif
-#line 24 "csrc/tls/revocation.h"
+#line 27 "csrc/tls/revocation.h"
 
 #line 19 "csrc/tls/credentials.c"
 #line 1 "csrc/tls/system_policy.h"
@@ -78358,11 +78380,14 @@ bool gb_revocation_applies(const gb_credentials *credentials, X509 *certificate,
                            const X509 *issuer);
 
 
+bool gb_revocation_is_forged(const gb_credentials *credentials, X509 *ca);
+
+
 
 void gb_revocation_format_serials(STACK_OF(X509) * chain, char *out, size_t capacity);
 
 #endif
-#line 24 "csrc/tls/revocation.h"
+#line 27 "csrc/tls/revocation.h"
 
 #line 6 "csrc/tls/revocation.c"
 
@@ -78830,6 +78855,18 @@ bool gb_revocation_applies(const gb_credentials *credentials, X509 *certificate,
     return false;
 }
 
+bool gb_revocation_is_forged(const gb_credentials *credentials, X509 *ca)
+{
+    for (int i = 0; i < sk_X509_CRL_num(credentials->crls); i++) {
+        X509_CRL *crl = sk_X509_CRL_value(credentials->crls, i);
+        if (credentials->crl_origins[i].signer == NULL && names_key_of__revocation(crl, ca) &&
+            X509_CRL_verify(crl, X509_get0_pubkey(ca)) != 1) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void gb_revocation_format_serials(STACK_OF(X509) * chain, char *out, size_t capacity)
 {
     out[0] = '\0';
@@ -78886,7 +78923,7 @@ bool gb_security_is_revoked(const gb_security *security, gb_slice serials)
 }
 
 #endif
-#line 320 "csrc/tls/revocation.c"
+#line 332 "csrc/tls/revocation.c"
 #pragma pop_macro("SERIAL_SIZE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push

@@ -39,6 +39,11 @@ class _List(NamedTuple):
             return _signatures.is_signed_by(self.der, ca.der)
         return None in (self.key_id, ca.key_id) or self.key_id == ca.key_id
 
+    def is_forged_for(self, ca: _Certificate) -> bool:
+        """Whether it names the CA's key, but has another signature."""
+        names_key = self.key_id is not None and self.key_id == ca.key_id
+        return names_key and _signatures.can_verify() and not _signatures.is_signed_by(self.der, ca.der)
+
 
 def _elements(der: bytes) -> list[tuple[int, bytes]]:
     """The tags and contents of consecutive DER elements. Raises ValueError."""
@@ -118,14 +123,17 @@ class Revocations:
         """A wrong file would silently revoke nothing."""
         signed = [each for each in self._lists if any(map(each.is_from, self._cas + chain[1:]))]
         for each in self._lists:
+            if each not in signed and any(map(each.is_forged_for, chain[1:])):
+                raise self._file.refusal("a CRL is not signed by the trusted CA whose key it names; use the current CA's CRL")
             namesakes = [ca for ca in self._cas if ca.subject == each.issuer]
             if each in signed or not namesakes:
                 continue
             is_forged = each.key_id is not None and any(ca.key_id == each.key_id for ca in namesakes)
             if is_forged or all(other.issuer != each.issuer for other in signed):
                 raise self._file.refusal("a CRL is not signed by the trusted CA of that name; use the current CA's CRL")
-        # With intermediate CAs, a list may be that of an unknown sibling.
-        if len(chain) <= 2 and not signed:
+        # With an intermediate CA in the CA file, a list may be that of an unknown sibling.
+        may_have_sibling = len(chain) > 2 and any(ca.issuer != ca.subject for ca in self._cas)
+        if not signed and not may_have_sibling:
             raise self._file.refusal("none of its CRLs is from a trusted CA; use the current CA's CRL")
 
 
