@@ -72,6 +72,25 @@ private final class TestServer: Service {
         }
     }
 
+    @Test func itSettlesAlthoughAnotherProcessHoldsTheInstance() async throws {
+        try await ClientFixture.run(settleTime: .milliseconds(200)) { fixture, client in
+            let node = try await fixture.start()
+            let group = self.group(on: client)
+            self.server.open()
+            async let life: Void = group.run()
+            try await eventually("it is announced") { try node.catalog.instances().count == 1 }
+            let other = try GossipClient(configuration: client.session.configuration, logger: quietLogger())
+            _ = try await other.announce(ServiceDefinition("cart", port: self.server.port), health: nil)
+            let signalled = ContinuousClock.now
+            await group.triggerGracefulShutdown()
+            try await life
+            let stopped = try #require(self.server.stoppedAt.withLock { $0 })
+            #expect(stopped - signalled >= .milliseconds(200))
+            #expect(try node.catalog.instances().count == 1)
+            await other.close()
+        }
+    }
+
     @Test func aServerThatNeverListensCanBeShutDown() async throws {
         let group = self.group(on: FakeClient())
         async let life: Void = group.run()

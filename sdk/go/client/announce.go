@@ -37,6 +37,7 @@ type Announcement struct {
 	ttl       time.Duration
 	announced time.Time
 	id        atomic.Value
+	wasSent   atomic.Bool   // a node may have the instance
 	accepted  chan struct{} // closed when it first reaches holdAccepted
 
 	// Twins are announcements of one client with the same key. The node counts only one hold for them.
@@ -211,6 +212,7 @@ func (a *Announcement) sendLatest(conn *Client) error {
 }
 
 func (a *Announcement) accept(conn *Client, id string) {
+	a.wasSent.Store(true) // A twin may have sent it.
 	a.holder = conn
 	a.id.Store(id)
 	if a.state == holdPending {
@@ -244,6 +246,7 @@ func (a *Announcement) send(ctx context.Context, conn *Client) error {
 			fields["health"], fields["output"] = catalog.Failing, "no report within the TTL"
 		}
 	}
+	a.wasSent.Store(true)
 	answer, err := ask[struct{ ID string }](ctx, conn, classPlain, "announce", fields)
 	if errors.Is(err, ErrBadRequest) {
 		// A node of release 0.4 refuses the ages.

@@ -14,6 +14,7 @@ import (
 	ossignal "os/signal"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
 )
@@ -46,7 +47,9 @@ func (c *Client) ListenAndServe(ctx context.Context, server *http.Server, defini
 
 // ServeListener runs the server and announces it. When the context ends, it withdraws the instance, keeps serving for
 // Options.SettleTime, closes the listener, and lets open requests finish within Options.ShutdownTimeout. It then
-// returns nil. It also stops if the server fails or the node refuses the instance, and returns that error.
+// returns nil. It also stops if the server fails or the node refuses the instance at the start, and returns that error.
+// With Options.Reconnect, a refusal after Options.WaitTimeout or after a reconnect goes to Options.Logger instead:
+// the server keeps running, and the client keeps trying.
 //
 // A definition.Port of 0 means the listener's port. The server uses TLS if its TLSConfig provides a certificate.
 // A listener on loopback is reported to Options.Logger if the instance has another address.
@@ -81,7 +84,12 @@ func (c *Client) ServeListener(ctx context.Context, server *http.Server, listene
 	}
 	announceErr := a.offerUntil(serving)
 	stop()
+	settled := time.Now().Add(c.options.SettleTime)
 	withdrawErr := a.Withdraw(serving)
+	if announceErr == nil && a.wasSent.Load() {
+		// Withdraw waits only in the last process that holds the instance, but callers reach the others too.
+		time.Sleep(time.Until(settled))
+	}
 	shutdownErr := c.shutDownHTTP(server)
 	for _, err := range []error{announceErr, <-served, shutdownErr} {
 		if err != nil && !errors.Is(err, http.ErrServerClosed) {

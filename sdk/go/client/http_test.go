@@ -69,6 +69,22 @@ func TestServerOutlastsItsInstance(t *testing.T) {
 	equal(t, len(logs), 0)
 }
 
+func TestServerSettlesAlthoughAnotherProcessHoldsItsInstance(t *testing.T) {
+	const settleTime = 200 * time.Millisecond
+	ctx, other, node := oneNode(t)
+	c := dial(t, node.socket, &Options{SettleTime: settleTime})
+	definition := catalog.Definition{Service: "cart", Port: 8000}
+	serving, stop := context.WithCancel(ctx)
+	defer stop()
+	served := inBackground(func() error { return c.ListenAndServe(serving, &http.Server{Addr: "127.0.0.1:0"}, definition) })
+	eventually(t, func() bool { return errorOf(other.Pick(ctx, "cart")) == nil })
+	check(t, errorOf(other.Announce(ctx, definition)))
+	stopped := time.Now()
+	stop()
+	check(t, <-served)
+	equal(t, time.Since(stopped) >= settleTime, true)
+}
+
 func TestLoopbackIsReportedAndAFailedServerIsWithdrawn(t *testing.T) {
 	ctx, admin, node := oneNode(t)
 	logs := make(logChannel, 8)

@@ -48,7 +48,11 @@ private struct Announcer: Service {
         // A shutdown does not interrupt this call: the node may have the instance already, and it must then settle.
         let announcement = try await self.discovery.announce(self.definition, health: nil)
         await cancelWhenGracefulShutdown { await self.checkAddress(of: announcement) }
-        try await announcement.run()
+        try? await gracefulShutdown()
+        let stopped = ContinuousClock.now
+        await announcement.withdraw()
+        // That call waits only in the last process that holds the instance, but callers reach the others too.
+        try? await Task.sleep(until: stopped + announcement.backend.settleTime, clock: .continuous)
     }
 
     private func validate() throws(GoferBrokeError) {

@@ -6,6 +6,8 @@ public import ServiceLifecycle
 /// How a client, a node or the stand-in keeps one instance announced.
 protocol AnnouncementBackend: Sendable {
     var id: String { get }
+    /// How long callers may still come, in real time, after the withdrawal has begun.
+    var settleTime: Duration { get }
     func report(_ health: ServiceInstance.Health, output: String) async throws(GoferBrokeError)
     func withdraw() async
     /// The host of an instance that has no address of its own.
@@ -51,6 +53,8 @@ public final class Announcement: Service {
 }
 
 extension AnnouncementBackend {
+    var settleTime: Duration { .zero }
+
     var withdrawnError: GoferBrokeError {
         GoferBrokeError(code: .closed, operation: "report the health of \(self.id)", reason: "it was withdrawn")
     }

@@ -95,6 +95,11 @@ final class ClientAnnouncement: AnnouncementBackend {
         (self.id, self.state, self.client) = (instance.instanceID, Mutex(state), client)
     }
 
+    var settleTime: Duration {
+        let wasSent = self.state.withLock { $0.wasSent }
+        return wasSent ? self.client.session.configuration.settleTime : .zero
+    }
+
     func report(_ health: ServiceInstance.Health, output: String) async throws(GoferBrokeError) {
         try self.note(health, output: output)
         do {

@@ -36,6 +36,11 @@ private struct NodeAnnouncement: AnnouncementBackend {
     let runtime: any NodeRuntime
     let phase = Observed(Phase.announced)
 
+    var settleTime: Duration {
+        guard self.node.catalog.backend is GossipNode else { return .zero }
+        return Announcement.defaultSettleTime
+    }
+
     func report(_ health: ServiceInstance.Health, output: String) async throws(GoferBrokeError) {
         guard self.phase.read({ $0 == .announced }) else { throw self.withdrawnError }
         try await self.node.catalog.report(health, of: self.id, check: self.check, output: output)
