@@ -3,9 +3,12 @@
 
 import asyncio
 import contextlib
+import os
+import signal
 import socket
 import subprocess
 import sys
+import time
 import unittest
 from unittest import mock
 
@@ -83,6 +86,38 @@ class WithNode(ClientTest):
         client = self.client(str(self.home / "absent.sock"), reconnect=True, timeout=3600)
         with running(AnnounceMiddleware(without_lifespan, "cart", self.bound_port(), client=client)):
             self.listener.listen()
+
+    def test_signal_handlers_of_the_event_loop_are_reported(self):
+        loop = self.enterContext(contextlib.closing(asyncio.new_event_loop()))
+        loop.add_signal_handler(signal.SIGTERM, loop.stop)
+        client = self.client(str(self.home / "absent.sock"), reconnect=True)
+        app = AnnounceMiddleware(without_lifespan, "cart", self.bound_port(), client=client)
+        with self.assertLogs("goferbroke", "ERROR") as logs, running(app):
+            self.assertIn("uvicorn 0.29", "".join(logs.output))
+
+    def announced_wrapper(self, script):
+        node = self.start()
+        lists = self.client(node.socket).watch_service("cart")
+        self.assertEqual(lists.get(PATIENCE), [])
+        arguments = ["--node", node.socket, "--settle-time", "0.3", "cart", str(self.bound_port()), "sh", "-c", script]
+        self.listener.listen()
+        command = [sys.executable, "-m", "goferbroke.servers", *arguments]
+        wrapper = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True))
+        self.addCleanup(wrapper.kill)
+        self.assertEqual(len(lists.get(PATIENCE)), 1)
+        return wrapper
+
+    def test_a_signal_to_the_group_of_the_wrapper_waits_for_the_withdrawal(self):
+        wrapper = self.announced_wrapper(f"exec sleep {2 * PATIENCE}")
+        signalled_at = time.monotonic()
+        os.killpg(wrapper.pid, signal.SIGTERM)
+        self.assertEqual(wrapper.wait(PATIENCE), 128 + signal.SIGTERM)
+        self.assertGreaterEqual(time.monotonic() - signalled_at, 0.3)
+
+    def test_a_killed_wrapper_leaves_neither_server_nor_worker(self):
+        wrapper = self.announced_wrapper(f"sleep {2 * PATIENCE} & wait")
+        wrapper.kill()
+        wrapper.communicate(timeout=PATIENCE)  # The output ends with the last process that has it.
 
     def test_the_wrapper_has_the_status_of_its_server(self):
         wrapper = [sys.executable, "-m", "goferbroke.servers", "--node", self.home / "absent.sock", "cart", str(self.bound_port())]

@@ -2,6 +2,8 @@
 """Runs a server and announces it. This is for uWSGI, whose master runs no Python code before it stops its workers."""
 
 import argparse
+import contextlib
+import os
 import signal
 import subprocess
 import sys
@@ -12,6 +14,32 @@ from ..client import Client
 from ._offer import STOP_SIGNALS, Offer, check_definition
 
 _PASSED_SIGNALS = (*STOP_SIGNALS, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
+# Its input ends when the wrapper dies, even of SIGKILL.
+_GUARD_SCRIPT = 'read group || exit; read nothing; kill -s KILL -- "-$group"'
+
+
+class _Server:
+    """Runs in its own session, so that a signal to the wrapper's group cannot bypass the withdrawal."""
+
+    def __init__(self, command: list[str]) -> None:
+        self._guard = subprocess.Popen(["/bin/sh", "-c", _GUARD_SCRIPT], stdin=subprocess.PIPE, bufsize=0, start_new_session=True)
+        assert self._guard.stdin is not None
+        self._process = subprocess.Popen(command, close_fds=False, start_new_session=True)
+        self._guard.stdin.write(b"%d\n" % self._process.pid)
+
+    def send_signal(self, number: int) -> None:
+        if number != signal.SIGINT:
+            self._process.send_signal(number)
+        elif self._process.returncode is None:
+            # As from a terminal: a shell script would not pass it on.
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(self._process.pid, number)
+
+    def wait(self) -> int:
+        status = self._process.wait()
+        with self._guard:
+            self._guard.kill()
+        return status
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -40,7 +68,7 @@ def main() -> int:
         check_definition(definition)
         client = Client(given.node, token_file=given.token_file, reconnect=True, settle_time=given.settle_time)
         offer = Offer(client, definition, lambda: definition.port)
-        server = subprocess.Popen(given.command, close_fds=False)
+        server = _Server(given.command)
     except (Error, OSError) as error:
         parser.error(str(error))
     for number in _PASSED_SIGNALS:

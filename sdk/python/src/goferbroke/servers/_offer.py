@@ -36,6 +36,12 @@ def check_definition(definition: ServiceDefinition) -> None:
         raise failure("GB_EINVAL", "a server's instance takes no ttl, because nothing reports its health; use Client.announce")
 
 
+def _belongs_to_event_loop(handler: object) -> bool:
+    """Whether add_signal_handler of asyncio or uvloop set it. The loop then learns of the signal whatever the handler does."""
+    is_from_asyncio = getattr(handler, "__module__", None) == "asyncio.unix_events"
+    return is_from_asyncio or isinstance(getattr(handler, "__self__", None), asyncio.AbstractEventLoop)
+
+
 class _Phase(enum.Enum):
     WAITING = enum.auto()  # No caller knows of the instance, so the server may stop at once.
     OFFERED = enum.auto()  # from just before the announcement until the end of the settle time
@@ -74,7 +80,14 @@ class Offer:
         if threading.current_thread() is not threading.main_thread():
             return  # Such a server handles no signals.
         for number in STOP_SIGNALS:
-            if callable(handler := signal.getsignal(number)):
+            handler = signal.getsignal(number)
+            if _belongs_to_event_loop(handler):
+                self._log_once(
+                    "the event loop handles the stop signal, so the port may close before the withdrawal; "
+                    "use uvicorn 0.29 or later, or python -m goferbroke.servers",
+                    f"signal={number.name}",
+                )
+            elif callable(handler):
                 self._delay(number, handler)
 
     def _delay(self, number: int, handler: Callable[[int, FrameType | None], object]) -> None:
