@@ -4,9 +4,26 @@ package client
 
 import (
 	"testing"
+	"time"
 
 	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
 )
+
+func TestStandInHasAFallbackUntilItIsReplaced(t *testing.T) {
+	standIn := NewStandIn()
+	defer standIn.Close()
+	prices, err := standIn.Client().FollowService(testContext(t), "prices")
+	check(t, err)
+	options := catalog.PickOptions{Fallback: time.Minute}
+	standIn.SetInstances("prices", catalog.Instance{Port: 1, IsFallback: true})
+	fails(t, errorOf(prices.Pick()), ErrNotFound)
+	i, err := prices.PickWith(options)
+	equal(t, []any{i.IsFallback, err}, []any{true, nil})
+	i, err = standIn.Client().PickWith(testContext(t), "prices", options)
+	equal(t, []any{i.IsFallback, err}, []any{true, nil})
+	standIn.SetInstances("prices")
+	fails(t, errorOf(prices.PickWith(options)), ErrNotFound)
+}
 
 // Tests/conformance compares following and announcing with a real node.
 func TestStandInAnswersOrRefusesPlainCalls(t *testing.T) {

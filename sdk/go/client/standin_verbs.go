@@ -121,10 +121,14 @@ func (s *StandIn) instances() map[standInTopic]request {
 		if i.Health == catalog.Warning {
 			i.Weight = i.WarningWeight
 		}
-		all[standInTopic{i.Service, mirror.Key(i)}] = request{
+		fields := request{
 			"service": i.Service, "node": i.Member, "id": i.ID, "address": i.Host, "port": i.Port, "health": i.Health,
 			"output": i.Output, "zone": i.Zone, "tags": i.Tags, "metadata": i.Metadata, "weight": i.Weight,
 		}
+		if i.IsFallback {
+			fields["lost_ms"] = 0
+		}
+		all[standInTopic{i.Service, mirror.Key(i)}] = fields
 	}
 	for _, list := range s.given {
 		for _, i := range list {
@@ -202,6 +206,7 @@ func (w *standInWatch) catchUp() {
 	for topic, fields := range w.sent {
 		if state[topic] == nil {
 			delete(w.sent, topic)
+			delete(fields, "lost_ms") // Otherwise the instance would stay a fallback.
 			w.send("deleted", fields)
 		}
 	}
