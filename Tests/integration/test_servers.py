@@ -198,6 +198,29 @@ class GunicornTests(RecipeCase):
     def test_threads_preloaded(self):
         self.check(command_of("gunicorn", "--threads 4 --preload"))
 
+    def test_sigterm_to_the_whole_group_fails_no_request_even_after_a_reload(self):
+        server = self.start(command_of("gunicorn", "--preload --workers 1"))
+        server.send(signal.SIGHUP)
+        server.expect("Worker exiting")
+        self.callers = Callers(self.carts)
+        self.addCleanup(self.callers.close)
+        self.expect("SIGHUP", "false", count=1)
+        self.callers.close()
+        os.killpg(server.popen.pid, signal.SIGTERM)
+        time.sleep(CALLER_LAG_SECONDS)
+        with connect(server.port) as connection:
+            connection.request("GET", "/")
+            self.assertIn("sale=false", answer_of(connection))
+        self.assertEqual(server.end(), 0)
+        self.assertEqual(server.text.count("Booting worker"), 2, server.text)
+
+    def test_ctrl_c_boots_no_further_worker(self):
+        self.place.file("cart.py", "app = print")
+        server = self.start(command_of("gunicorn", "--workers 1"))
+        os.killpg(server.popen.pid, signal.SIGINT)
+        self.assertEqual(server.end(), 0)
+        self.assertEqual(server.text.count("Booting worker"), 1, server.text)
+
     def test_an_application_that_fails_to_import_is_never_offered(self):
         self.place.file("cart.py", "import time\ntime.sleep(0.5)\nraise ValueError")
         server = self.launch(command_of("gunicorn", "--workers 1"))

@@ -15,7 +15,7 @@ from unittest import mock
 import goferbroke as gb
 from client_support import ClientTest
 from goferbroke.client import AsyncClient
-from goferbroke.servers import AnnounceMiddleware, _ports, gunicorn_hook
+from goferbroke.servers import AnnounceMiddleware, _offer, _ports, gunicorn_hook
 from goferbroke.testing import AsyncFakeClient, FakeClient
 from support import PATIENCE
 
@@ -101,7 +101,7 @@ class WithNode(ClientTest):
         self.assertEqual(lists.get(PATIENCE), [])
         arguments = ["--node", node.socket, "--settle-time", "0.3", "cart", str(self.bound_port()), "sh", "-c", script]
         self.listener.listen()
-        command = [sys.executable, "-m", "goferbroke.servers", *arguments]
+        command = [sys.executable, "-m", "goferbroke.servers", "--shared-port", *arguments]
         wrapper = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True))
         self.addCleanup(wrapper.kill)
         self.assertEqual(len(lists.get(PATIENCE)), 1)
@@ -118,6 +118,37 @@ class WithNode(ClientTest):
         wrapper = self.announced_wrapper(f"sleep {2 * PATIENCE} & wait")
         wrapper.kill()
         wrapper.communicate(timeout=PATIENCE)  # The output ends with the last process that has it.
+
+    def test_a_stop_waits_only_briefly_for_a_node_that_does_not_answer(self):
+        client = self.client(str(self.home / "absent.sock"), reconnect=True, timeout=3600)
+        definition = gb.ServiceDefinition("cart", self.bound_port(), address="127.0.0.1")
+        self.listener.listen()
+        self.enterContext(mock.patch.object(_offer, "_WITHDRAWAL_SECONDS", 0.05))
+        offer = _offer.Offer(client, definition, lambda: definition.port)
+        offer.start()
+        self.until(lambda: offer._phase.has_callers)
+        with self.assertLogs("goferbroke", "ERROR") as logs:
+            offer.stop()
+            offer.ended.wait(PATIENCE)
+        self.assertIn("no node confirmed the withdrawal", logs.output[0])
+
+    def test_a_server_that_fails_to_bind_does_not_announce_the_port_of_another_program(self):
+        client = self.client(self.start().socket)
+        lists = client.watch_service("cart")
+        self.assertEqual(lists.get(PATIENCE), [])
+        port = self.bound_port()
+        self.listener.listen()
+        self.enterContext(mock.patch("goferbroke.servers._asgi._BIND_SECONDS", PATIENCE))
+        with running(AnnounceMiddleware(without_lifespan, "cart", port, client=client)):
+            self.assertRaises(gb.TimedOutError, lists.get, 0.2)
+
+    def test_the_wrapper_refuses_a_taken_port_and_a_late_option(self):
+        wrapper = [sys.executable, "-m", "goferbroke.servers", "--node", self.home / "absent.sock", "cart", str(self.bound_port())]
+        self.listener.listen()
+        for command, advice in ((["true"], "already in use"), (["--tag", "v2", "true"], "put --tag before")):
+            result = subprocess.run([*wrapper, *command], capture_output=True, text=True, timeout=PATIENCE, check=False)
+            self.assertEqual(result.returncode, 2)
+            self.assertIn(advice, result.stderr)
 
     def test_the_wrapper_has_the_status_of_its_server(self):
         wrapper = [sys.executable, "-m", "goferbroke.servers", "--node", self.home / "absent.sock", "cart", str(self.bound_port())]

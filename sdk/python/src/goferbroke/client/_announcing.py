@@ -72,9 +72,12 @@ class AsyncAnnouncement:
 
     async def withdraw(self) -> None:
         """Ends this process's hold. If it was the last, this waits for `settle_time`, so that the callers learn of it first."""
+        await self._withdraw(self._client._settle_time)
+
+    async def _withdraw(self, settle_time: float) -> None:
         client = self._client
         if client._process().session is self._session and not client._is_closed:
-            await withdraw_all(client._waiter, self._session, [self._hold], time.monotonic() + client._timeout, client._settle_time)
+            await withdraw_all(client._waiter, self._session, [self._hold], time.monotonic() + client._timeout, settle_time)
         else:
             self._hold.withdraw_by = 0
 

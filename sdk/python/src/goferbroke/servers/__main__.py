@@ -12,6 +12,7 @@ from .._errors import Error
 from .._instances import ServiceDefinition
 from ..client import Client
 from ._offer import STOP_SIGNALS, Offer, check_definition
+from ._ports import is_taken
 
 _PASSED_SIGNALS = (*STOP_SIGNALS, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
 # Its input ends when the wrapper dies, even of SIGKILL.
@@ -52,6 +53,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--address", help="the instance's address; by default the node's")
     parser.add_argument("--tag", action="append", default=[], help="a tag of the instance; may be repeated")
     parser.add_argument("--settle-time", type=float, default=1, metavar="SECONDS", help="the wait after the withdrawal; by default 1")
+    parser.add_argument("--shared-port", action="store_true", help="allow a port that is already open, such as that of a proxy")
     parser.add_argument("service")
     parser.add_argument("port", type=int)
     parser.add_argument("command", nargs=argparse.REMAINDER, help="the server and its arguments")
@@ -63,9 +65,13 @@ def main() -> int:
     given = parser.parse_args()
     if not given.command:
         parser.error("give the server's command after the port")
+    if given.command[0].startswith("-"):
+        parser.error(f"put {given.command[0]} before the service's name; everything after the port is the server's command")
     try:
         definition = ServiceDefinition(given.service, given.port, address=given.address, tags=given.tag)
         check_definition(definition)
+        if not given.shared_port and is_taken(given.address, given.port):
+            parser.error(f"port {given.port} is already in use; stop the program that has it, or give --shared-port")
         client = Client(given.node, token_file=given.token_file, reconnect=True, settle_time=given.settle_time)
         offer = Offer(client, definition, lambda: definition.port)
         server = _Server(given.command)

@@ -10,11 +10,13 @@ from ..client import AsyncClient, Client
 from ..client._errors import log
 from ..testing import AsyncFakeClient, FakeClient
 from ._offer import Offer, check_definition
+from ._ports import is_taken
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 Application = Callable[[Message, Receive, Send], Awaitable[None]]
+_BIND_SECONDS = 0.5
 
 
 class AnnounceMiddleware:
@@ -50,7 +52,8 @@ class AnnounceMiddleware:
         else:
             offer = Offer(self._client, self._definition, lambda: self._definition.port)
             offer.delay_stop_signals()
-            offer.start()
+            # An open port belongs to another worker, or to another program. In that case uvicorn is about to fail.
+            offer.start(_BIND_SECONDS if is_taken(None, self._definition.port) else 0)
             try:
                 yield
             finally:

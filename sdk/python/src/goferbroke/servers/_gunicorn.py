@@ -10,6 +10,7 @@ from typing import Any
 from .._instances import ServiceDefinition, definition_of
 from ..client import Client
 from ._offer import Offer, check_definition
+from ._workers import GroupStop
 
 
 def gunicorn_hook(service: str | ServiceDefinition, port: int | None = None, *, client: Client | None = None) -> Callable[[Any], None]:
@@ -24,9 +25,17 @@ def gunicorn_hook(service: str | ServiceDefinition, port: int | None = None, *, 
         if not definition.port and _bound_port(server) is None:
             # gunicorn prints a RuntimeError without a traceback, and exits.
             raise RuntimeError(f"cannot announce {definition.service!r}: gunicorn has no TCP port; give gunicorn_hook the proxy's port")
-        has_booted = _watch_first_worker(server)
-        offer = Offer(client, definition, lambda: (definition.port or _bound_port(server)) if has_booted() else None)
-        offer.delay_stop_signals()
+        # The port opens before any worker has imported the application, which may be slow or fail.
+        booted = mmap.mmap(-1, 1)  # shared with the workers
+
+        def mark_booted(_: Any) -> None:
+            booted[0] = 1
+
+        offer = Offer(client, definition, lambda: (definition.port or _bound_port(server)) if booted[0] else None)
+        stop = GroupStop()
+        stop.delay_in_master(offer)
+        _after_worker_boot(server, stop.delay_in_worker)
+        _after_worker_boot(server, mark_booted)
         offer.start()
 
     return when_ready
@@ -40,16 +49,24 @@ def _bound_port(server: Any) -> int | None:
     return next((address[1] for address in addresses if isinstance(address, tuple) and address[1]), None)
 
 
-def _watch_first_worker(server: Any) -> Callable[[], bool]:
-    """The port opens before any worker has imported the application, which may be slow or fail."""
-    booted = mmap.mmap(-1, 1)  # shared with the workers
-    settings = server.cfg
-    users_hook = settings.post_worker_init
+def _after_worker_boot(server: Any, action: Callable[[Any], None]) -> None:
+    """Runs `action` in each worker, after the user's post_worker_init."""
+    earlier_setup = server.setup
 
-    def post_worker_init(worker: Any) -> None:
-        users_hook(worker)
-        booted[0] = 1
+    def add_hook() -> None:
+        earlier_hook = server.cfg.post_worker_init
 
-    settings.set("post_worker_init", post_worker_init)
-    # SIGHUP replaces the settings, and with them this hook.
-    return lambda: booted[0] == 1 or server.cfg is not settings
+        def post_worker_init(worker: Any) -> None:
+            earlier_hook(worker)
+            action(worker)
+
+        server.cfg.set("post_worker_init", post_worker_init)
+
+    def setup(app: Any) -> None:
+        earlier_settings = server.cfg
+        earlier_setup(app)
+        if server.cfg is not earlier_settings:  # SIGHUP replaces the settings, and with them the hook.
+            add_hook()
+
+    add_hook()
+    server.setup = setup

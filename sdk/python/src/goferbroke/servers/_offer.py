@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The life cycle that all servers share. It has a thread of its own, so that no server waits for the node."""
+"""The life cycle that all servers share. It has threads of its own, so that no server waits for the node."""
 
 import asyncio
 import dataclasses
@@ -8,7 +8,7 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from types import FrameType
 from typing import Any, TypeVar
 
@@ -27,6 +27,7 @@ STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _STARTING_TICK_SECONDS = 0.1
 _TICK_SECONDS = 1.0
 _CLOSED_PORT_WARNING_SECONDS = 10
+_WITHDRAWAL_SECONDS = 3  # A restarted node offers an instance for this long without its client.
 
 
 def check_definition(definition: ServiceDefinition) -> None:
@@ -44,8 +45,13 @@ def _belongs_to_event_loop(handler: object) -> bool:
 
 class _Phase(enum.Enum):
     WAITING = enum.auto()  # No caller knows of the instance, so the server may stop at once.
-    OFFERED = enum.auto()  # from just before the announcement until the end of the settle time
+    OFFERED = enum.auto()  # from just before the announcement until the withdrawal
+    SETTLING = enum.auto()
     ENDED = enum.auto()
+
+    @property
+    def has_callers(self) -> bool:
+        return self in (_Phase.OFFERED, _Phase.SETTLING)
 
 
 class Offer:
@@ -66,20 +72,22 @@ class Offer:
         self._stopping: Outcome[None] = Outcome("the server still runs")
         self.ended: Outcome[None] = Outcome("the instance is still offered")
 
-    def start(self) -> None:
-        start_native_thread(self._run_to_end)
+    def start(self, pause: float = 0) -> None:
+        """`pause` is the time before the first look at the port."""
+        start_native_thread(lambda: self._run_to_end(pause))
+        start_native_thread(self._limit_stop)
 
     def stop(self) -> bool:
         """Begins the withdrawal. Returns whether the server must keep answering until `ended`."""
         # _announce takes these two steps in the other order, so at least one side sees the other without a lock.
         self._stopping.succeed(None)
-        return self._phase is _Phase.OFFERED
+        return self._phase.has_callers
 
-    def delay_stop_signals(self) -> None:
-        """The server's handlers get SIGTERM and SIGINT only after the withdrawal. A second Ctrl-C passes at once."""
+    def delay_stop_signals(self, numbers: Iterable[signal.Signals] = STOP_SIGNALS) -> None:
+        """The server's handlers get these signals only after the withdrawal. A second Ctrl-C passes at once."""
         if threading.current_thread() is not threading.main_thread():
             return  # Such a server handles no signals.
-        for number in STOP_SIGNALS:
+        for number in numbers:
             handler = signal.getsignal(number)
             if _belongs_to_event_loop(handler):
                 self._log_once(
@@ -97,23 +105,31 @@ class Offer:
             is_impatient = number == signal.SIGINT and self._delayed_signal is not None
             if os.getpid() == owner and not is_impatient and self.stop():
                 self._delayed_signal = number
-                if self._phase is _Phase.OFFERED:  # Otherwise _end may have missed it.
+                if self._phase.has_callers:  # Otherwise _end may have missed it.
                     return
             self._delayed_signal = None
             handler(number, frame)
 
         signal.signal(number, on_signal)
 
-    # The offer's thread
+    # The offer's threads
 
-    def _run_to_end(self) -> None:
+    def _limit_stop(self) -> None:
+        """Lets the server stop even while the other thread still waits for the node."""
+        self._stopping.wait(None)
+        if not self.ended.ends_within(_WITHDRAWAL_SECONDS) and self._phase is _Phase.OFFERED:
+            self._log_once("no node confirmed the withdrawal; stopping without it", f"waited={_WITHDRAWAL_SECONDS}s")
+            self._end()
+
+    def _run_to_end(self, pause: float) -> None:
         try:
-            self._run()
+            self._run(pause)
         finally:
             self._end()
 
     def _end(self) -> None:
         self._phase = _Phase.ENDED
+        self._stopping.succeed(None)
         if (number := self._delayed_signal) is not None:
             os.kill(os.getpid(), number)
         self.ended.succeed(None)
@@ -126,8 +142,7 @@ class Offer:
             self._logged.add(message)
             log.error("%s service=%r %s", message, self._definition.service, details)
 
-    def _run(self) -> None:
-        pause = 0.0
+    def _run(self, pause: float) -> None:
         while not self._stopping.ends_within(pause):
             pause = _STARTING_TICK_SECONDS
             try:
@@ -173,7 +188,10 @@ class Offer:
             return
         while self._port() == port and not self._stopping.ends_within(_TICK_SECONDS):
             pass
+        self._finish(announcement._withdraw(settle_time=0))
+        if self._phase is _Phase.ENDED:
+            return
+        self._phase = _Phase.SETTLING
         # withdraw() waits only in the last worker. The others must wait too, because callers keep connections to them.
         settled_at = time.monotonic() + self._client._settle_time
-        self._finish(announcement.withdraw())
         run_blocking(sleep_until(BLOCKING, settled_at))

@@ -41,6 +41,11 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
+def is_taken(host: str | None, port: int) -> bool:
+    """Whether something already accepts connections on loopback, or at `host`."""
+    return probe(host, port) is not Reach.CLOSED
+
+
 def probe(host: str | None, port: int) -> Reach:
     """`host` is the instance's address, if that is known."""
     # Loopback comes first, so that a server which starts between two attempts is not taken for one that listens only there.
