@@ -31,7 +31,8 @@ import Testing
         self.web.replica.interrupt()
         try self.take("deleted", "deleted")
         try self.take("set", "drained", health: "draining")
-        try self.take("synced", "", #","gone":[{"node":"a","id":"gone"}]"#)
+        try self.take("synced")
+        try self.take("deleted", "gone")
         #expect(self.web.instances.map(\.id) == ["drained"])
         #expect(self.fallbacks(within: 60) == ["kept"])
         #expect(self.fallbacks(within: 0).isEmpty)
@@ -53,8 +54,10 @@ import Testing
         let instances = (0..<1_100).map { ServiceInstance(service: "web", node: "n\($0)", host: nil, port: 1) }
         self.web.replica.complete(with: ServiceRecord.table(of: instances))
         self.web.replica.interrupt()
+        let remembered = self.web.replica.remember()
         try self.take("synced")
         #expect(self.web.replica.state.read(\.items.count) == 1_024)
+        #expect(Set(self.web.replica.state.read(\.items).keys) == Set(remembered))
     }
 
     @Test func aCopyAgesAlthoughNoThreadReportsTheSilence() async throws {

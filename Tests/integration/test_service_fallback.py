@@ -12,7 +12,7 @@ WEB = "web.service.gofer"
 RECORD = "1 1 80 b.node.gofer."
 
 
-def first_state(node: Node, **fields: bool) -> list[dict]:
+def first_state(node: Node, **fields: object) -> list[dict]:
     with StreamClient(node.socket) as client:
         stream = client.send({"verb": "services_watch", **fields})
         items = [client.item(stream)]
@@ -38,7 +38,8 @@ class Fallback(Case):
     def test_a_watch_gets_lost_instances_only_if_it_asks(self) -> None:
         caller = self.place.found("a", "--dns", "0")
         provider = self.provide(caller)
-        self.assertEqual(first_state(caller, lost=True)[-1]["gone"], [{"node": "b", "id": "removed"}])
+        removed, unknown = ({"service": "web", "node": "b", "id": name} for name in ("removed", "unknown"))
+        self.assertEqual(first_state(caller, remembered=[removed, unknown])[2:], [{"event": "deleted", **removed}, {"event": "synced"}])
         self.crash(provider, caller)
         self.assertEqual([item["port"] for item in first_state(caller) if "lost_ms" in item], [80])
         self.assertEqual(dig(serving(caller), WEB).data, [])
@@ -54,7 +55,7 @@ class Fallback(Case):
             self.assertEqual(client.item(stream), {"event": "synced"})
             interrupt(provider)
             self.assertEqual(client.item(stream), {"event": "deleted", "service": "web", "node": "b"})
-        self.assertEqual(first_state(caller, lost=True), [{"event": "synced", "gone": [{"node": "b"}]}])
+        self.assertEqual(first_state(caller, lost=True, remembered=[unknown]), [{"event": "deleted", **unknown}, {"event": "synced"}])
 
     def test_dns_falls_back_for_each_name_without_an_offered_instance(self) -> None:
         caller = self.place.found("a", "--dns", "0", "--dns-fallback", "5m")

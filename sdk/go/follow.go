@@ -107,9 +107,12 @@ func (n *Node) FollowService(ctx context.Context, service string) (*follow.Servi
 			return chosen.Instance, nil
 		}
 		if options.Fallback > 0 {
-			return n.PickWith(service, options)
+			instance, err := n.PickWith(service, options)
+			if !n.allowsStale || !errors.Is(err, ErrNotSynced) {
+				return instance, err
+			}
 		}
-		return catalog.Instance{}, pickError(service, isSynced)
+		return catalog.Instance{}, pickError(service, isSynced || n.allowsStale)
 	}), nil
 }
 

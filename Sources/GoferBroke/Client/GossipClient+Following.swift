@@ -107,7 +107,8 @@ extension ClientSession {
     /// How to keep one kind of copy.
     private struct Source<Key: Hashable & Sendable, Value: Sendable> {
         let name: String
-        let watch: ClientRequestMessage
+        /// Makes the request for a new connection.
+        let watch: @Sendable (Replica<Key, Value>) -> ClientRequestMessage
         /// Applies an element of the watch.
         let take: @Sendable (Replica<Key, Value>, _ event: String, _ payload: [UInt8], NodeContact) throws -> Void
         /// Asks the node which keys it has now.
@@ -120,10 +121,12 @@ extension ClientSession {
     fileprivate func follow(_ group: DeltaLabel, key: DeltaLabel?, allowStale: Bool = false) async throws(GoferBrokeError) -> FollowedGroup
     {
         try FollowedGroup.check(group)
-        var watch = ClientRequestMessage(.sharedWatch, group: group, key: key)
-        watch.marksSynced = true
         let name = key.map { "\(group):\($0)" } ?? "\(group)"
-        let source = Source<DeltaLabel, SharedEntry>(name: name, watch: watch) { replica, event, payload, contact in
+        let source = Source<DeltaLabel, SharedEntry>(name: name) { _ in
+            var watch = ClientRequestMessage(.sharedWatch, group: group, key: key)
+            watch.marksSynced = true
+            return watch
+        } take: { replica, event, payload, contact in
             if event == "synced" {
                 replica.complete(contact: contact)
             } else if event == "set" || event == "deleted" {
@@ -155,16 +158,19 @@ extension ClientSession {
 
     fileprivate func follow(instancesOf service: String?, allowStale: Bool = false) async throws(GoferBrokeError) -> FollowedService {
         if let service { try FollowedService.check(service) }
-        var watch = ClientRequestMessage(.servicesWatch, name: service)
-        watch.includesLost = true
         let name = service ?? "services"
-        let source = Source<InstanceKeyAnswer, ServiceRecord>(name: name, watch: watch) { replica, event, payload, contact in
-            try replica.take(event: event, payload, contact: contact)
+        let source = Source<InstanceKeyAnswer, ServiceRecord>(name: name) { replica in
+            var watch = ClientRequestMessage(.servicesWatch, name: service)
+            watch.includesLost = true
+            watch.remembered = replica.remember()
+            return watch
+        } take: { replica, event, payload, contact in
+            try replica.take(event: event, payload, contact: contact, allowStale: allowStale)
         } keys: {
             try await self.list(ClientRequestMessage(.services, name: service), of: InstanceKeyAnswer.self)
         }
         let (replica, owner) = try await self.replicate(source, allowStale: allowStale)
-        return FollowedService(name, replica: replica, owner: owner, seed: .random(in: .min ... .max))
+        return FollowedService(name, replica: replica, owner: owner, seed: .random(in: .min ... .max), allowStale: allowStale)
     }
 
     private func replicate<Key, Value>(_ source: Source<Key, Value>, allowStale: Bool)
@@ -184,7 +190,7 @@ extension ClientSession {
                 if allowStale, replica.state.read({ $0.revision == 0 }) {
                     group.addTask { await self.serveIfUnsynced(replica, from: source, ready: ready) }
                 }
-                try await Self.watch(source.watch, on: link, receiver: receiver)
+                try await Self.watch(source.watch(replica), on: link, receiver: receiver)
             }
         }
         return (replica, TaskOwner(task))
@@ -198,6 +204,7 @@ extension ClientSession {
             guard error.code == .badRequest, message.includesLost == true else { throw error }
             var older = message
             older.includesLost = nil
+            older.remembered = nil
             try await link.ask(older, receiver: receiver)
         }
     }

@@ -120,17 +120,6 @@ package struct InstanceKeyAnswer: Codable, Sendable, Hashable {
     }
 }
 
-/// The body of the event `synced` in `services_watch`.
-package struct ServicesSyncedAnswer: Codable, Sendable {
-    /// An instance that was withdrawn or, without an id, a member that has left for good.
-    package struct Gone: Codable, Sendable, Hashable {
-        package var node: String
-        package var id: String?
-    }
-
-    package var gone: [Gone]?
-}
-
 extension ServiceInstance {
     /// The name in lower case. It throws if no service can have it, so that a typing error does not look like an empty service.
     package static func checkedName(_ name: String) throws(ClientFailure) -> String {

@@ -144,7 +144,7 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .request: return [("node", true), ("name", true), ("payload", false), ("bulk", false), ("timeout_ms", false)]
         case .query, .event: return [("name", true), ("payload", false), ("nodes", false), ("tags", false), ("timeout_ms", false)]
         case .services: return [("name", false), ("unverified", false)]
-        case .servicesWatch: return [("name", false), ("lost", false)]
+        case .servicesWatch: return [("name", false), ("lost", false), ("remembered", false)]
         case .userEvents: return [("name", false)]
         case .serve: return [("name", true)]
         case .serveUpdate: return [("name", true), ("lease_ms", false), ("drain", false)]
@@ -229,6 +229,8 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var unverified: Bool?
     /// Whether `services_watch` also sends what a pick needs to fall back.
     package var includesLost: Bool?
+    /// Instances from an earlier `services_watch`, whose end the node is to report even if it never had them.
+    package var remembered: [InstanceKeyAnswer]?
 
     /// Makes a request.
     package init(
@@ -322,6 +324,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.ageMilliseconds = try container.field("age_ms", "a number of milliseconds")
         self.reportAgeMilliseconds = try container.field("report_age_ms", "a number of milliseconds")
         self.includesLost = try container.field("lost", "true or false")
+        self.remembered = try container.field("remembered", "an array of objects with service, node and id")
         self.unverified = try container.field("unverified", "true or false")
         self.drain = try container.field("drain", "true or false")
         self.prefix = try container.field("prefix", "a string or {\"base64\": …}")
@@ -397,6 +400,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.ageMilliseconds, forKey: Field(stringValue: "age_ms"))
         try container.encodeIfPresent(self.reportAgeMilliseconds, forKey: Field(stringValue: "report_age_ms"))
         try container.encodeIfPresent(self.includesLost, forKey: Field(stringValue: "lost"))
+        try container.encodeIfPresent(self.remembered, forKey: Field(stringValue: "remembered"))
         try container.encodeIfPresent(self.unverified, forKey: Field(stringValue: "unverified"))
     }
 

@@ -10,17 +10,6 @@ extension GossipNode {
         self.handle.value(lane: .membership, group: "catalog", key: "restart", type: .string, from: self.name) != nil
     }
 
-    func whenSynced(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
-        let (runtime, owner) = (self.processRuntime, WeakNode(self))
-        return runtime.spawn {
-            while await runtime.poll(until: { owner.node?.catalog.isSynced == true }) {
-                // That flag is set in the middle of the loop's turn. This call ends after the turn has published the members.
-                if (try? await owner.node?.waitUntilSynced()) != nil { return await body() }
-                guard (try? await runtime.sleep(for: .milliseconds(50))) != nil else { return }
-            }
-        }
-    }
-
     /// One member's instances. It is much cheaper than filtering a list.
     package func instances(on member: String, where isWanted: @escaping (_ service: String, _ id: String) -> Bool = { _, _ in true })
         throws(GoferBrokeError) -> [ServiceInstance]

@@ -8,6 +8,7 @@ from applications import Application, ClientScenario, ask
 from client import StreamClient
 from members import Refusal
 from scenarios.clients import FOLLOW, set_flag
+from support import interrupt
 from tls_support import client_port
 
 LONG_MS = 600_000
@@ -75,6 +76,7 @@ class Starting(ClientScenario):
         self.assertEqual(pick(application), (1, False))
         application.do("withdraw")
         application.until(lambda: pick(application, fallback_ms=LONG_MS) is None, "sees the withdrawal")
+        self.assertRaisesRegex(Refusal, "no healthy instance", application.do, "pick")
         self.assertGreater(min(application.ages()), 0)
         self.peer.send(signal.SIGCONT)
         application.expect_followed(True, {"checkout"}, set())
@@ -93,6 +95,25 @@ class Starting(ClientScenario):
         age = max(application.ages())
         application.until(lambda: min(application.ages()) > age + 0.7, "still has an old state")
         self.assertEqual(application.followed(), complete)
+
+    def test_an_old_copy_follows_a_deployment_beside_a_cut_off_node(self) -> None:
+        self.start_pair()
+        offer(self.connect(self.peer), 1)
+        offer(self.connect(self.node), 8000)
+        application = self.application(Stale="true")
+        application.do(*FOLLOW)
+        application.expect_followed(False, set(), {"prices-1", "prices-8000"})
+        self.stop_node()
+        self.start_cut_off()
+        application.do("announce", "cart", 8000)
+        provider = self.connect(self.node)
+        offer(provider, 8000)
+        offer(provider, 8001)
+        provider.ask(verb="withdraw", id="prices-8000")
+        application.until(lambda: application.followed()[2] == {"prices-1", "prices-8001"}, "sees the deployment")
+        self.assertIsNone(pick(application, "t8000", LONG_MS))
+        self.assertEqual(pick(application, "t8001"), (8001, False))
+        self.assertGreater(min(application.ages()), 0)
 
 
 class FallingBack(ClientScenario):
@@ -155,6 +176,38 @@ class FallingBack(ClientScenario):
         self.start_node()
         application.expect_followed(False, set(), set())
         self.assertIsNone(pick(application, fallback_ms=LONG_MS))
+
+    def test_a_withdrawal_that_the_node_learns_after_its_sync_ends_a_fallback(self) -> None:
+        self.start_node()
+        remote = self.place.join("remote", self.node)
+        provider = self.connect(remote)
+        offer(provider, 1)
+        application = self.application()
+        application.do(*FOLLOW)
+        application.expect_followed(False, set(), {"prices-1"})
+        self.stop_node()
+        self.start_node()
+        application.expect_followed(False, set(), set())
+        provider.ask(verb="withdraw", id="prices-1")
+        self.assertEqual(pick(application, fallback_ms=LONG_MS), (1, True))
+        self.assert_exit(self.node.ask("join", remote.address), 0)
+        application.until(lambda: pick(application, fallback_ms=LONG_MS) is None, "sees the withdrawal")
+
+    def test_a_later_leave_ends_a_fallback_that_no_node_knows(self) -> None:
+        self.start_node()
+        remote = self.place.join("remote", self.node)
+        offer(self.connect(remote), 1)
+        application = self.application()
+        application.do(*FOLLOW)
+        application.expect_followed(False, set(), {"prices-1"})
+        self.stop_node()
+        interrupt(remote, signal.SIGKILL)
+        self.start_node()
+        remote = self.place.join("remote", self.node)
+        application.expect_followed(False, set(), set())
+        self.assertEqual(pick(application, fallback_ms=LONG_MS), (1, True))
+        interrupt(remote)
+        application.until(lambda: pick(application, fallback_ms=LONG_MS) is None, "sees the leave")
 
 
 class Replaying(ClientScenario):

@@ -77,7 +77,7 @@ type feedState int
 
 const (
 	feedCollecting feedState = iota // readers keep the old state until the new one is complete
-	feedPreviewing                  // there is no complete old state, so readers see the new one grow
+	feedPreviewing                  // readers see each element at once, on top of the old state
 	feedLive                        // the node is synced, and each element is a change
 )
 

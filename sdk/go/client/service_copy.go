@@ -26,11 +26,14 @@ type serviceCopy struct {
 // lossFields are what an element of services_watch says about lost instances.
 type lossFields struct {
 	LostMs *uint32 `json:"lost_ms"`
-	Gone   []goneInstance
 }
 
-// A goneInstance was withdrawn. Without an ID, it stands for all instances of a member that has left.
-type goneInstance struct{ Node, ID string }
+// An instanceKey names a remembered instance in the request of a watch.
+type instanceKey struct {
+	Service string `json:"service"`
+	Node    string `json:"node"`
+	ID      string `json:"id"`
+}
 
 func (s *serviceCopy) fill(conn *Client) error {
 	defer s.instances.MarkStale()
@@ -41,21 +44,52 @@ func (s *serviceCopy) fill(conn *Client) error {
 	f := newFeed(s.task, conn, s.instances)
 	if s.allowsStale {
 		f.allowStale("services", fields, decodeInstance)
+		// Even a complete old copy must follow a deployment beside an unsynced node.
+		f.state = feedPreviewing
 	}
-	named := map[string]bool{}
-	receive := func(item json.RawMessage) error { return s.receive(f, named, item) }
+	pending := s.possibleFallbacks()
+	keys := make([]instanceKey, 0, len(pending))
+	for _, loss := range pending {
+		keys = append(keys, instanceKey{loss.Service, loss.Member, loss.ID})
+	}
+	if len(keys) > 0 {
+		fields["remembered"] = keys
+	}
+	receive := func(item json.RawMessage) error { return s.receive(f, pending, item) }
 	fields["lost"] = true
 	err := conn.each(s.task.life, classMarked, "services_watch", fields, receive)
 	if errors.Is(err, ErrBadRequest) {
-		// A node of release 0.4 refuses the field.
+		// A node of release 0.4 refuses these fields.
 		delete(fields, "lost")
+		delete(fields, "remembered")
 		err = conn.each(s.task.life, classMarked, "services_watch", fields, receive)
 	}
 	return err
 }
 
-// receive collects in named the keys that the watch has mentioned before its sync.
-func (s *serviceCopy) receive(f *feed[mirror.Instance], named map[string]bool, item []byte) error {
+// possibleFallbacks returns what a new watch may carry over. It drops other losses, whose end the node would not report.
+func (s *serviceCopy) possibleFallbacks() mirror.Losses {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	possible := mirror.Losses{}
+	for key, loss := range s.lost {
+		possible[key] = loss
+	}
+	s.instances.Each(func(_ string, i *mirror.Instance) {
+		if i.Health.IsOffered() {
+			possible.Add(*i, 0)
+		}
+	})
+	for key := range s.lost {
+		if possible[key] == nil {
+			delete(s.lost, key)
+		}
+	}
+	return possible
+}
+
+// receive removes from pending the keys that the watch mentions.
+func (s *serviceCopy) receive(f *feed[mirror.Instance], pending mirror.Losses, item []byte) error {
 	e, err := decodeInstance(item)
 	if err != nil {
 		return err
@@ -68,7 +102,7 @@ func (s *serviceCopy) receive(f *feed[mirror.Instance], named map[string]bool, i
 	defer s.mu.Unlock()
 	switch {
 	case e.event == "synced" && f.state != feedLive:
-		s.carryOver(f.next, named, loss.Gone)
+		s.carryOver(f.next, pending)
 	case e.event != "set" && e.event != "deleted":
 		return nil
 	case loss.LostMs != nil:
@@ -78,27 +112,20 @@ func (s *serviceCopy) receive(f *feed[mirror.Instance], named map[string]bool, i
 	default:
 		delete(s.lost, e.key)
 	}
-	if f.state != feedLive {
-		named[e.key] = true
-	}
+	delete(pending, e.key)
 	f.apply(e)
 	return nil
 }
 
 // carryOver keeps as lost what the old state had and the node knows nothing about.
-func (s *serviceCopy) carryOver(next map[string]mirror.Instance, named map[string]bool, gone []goneInstance) {
+func (s *serviceCopy) carryOver(next map[string]mirror.Instance, pending mirror.Losses) {
 	s.instances.Each(func(key string, i *mirror.Instance) {
-		if !named[key] && i.Health.IsOffered() {
+		if pending[key] != nil && i.Health.IsOffered() {
 			s.lost.Add(*i, 0)
 		}
 	})
-	isGone := map[goneInstance]bool{}
-	for _, instance := range gone {
-		isGone[instance] = true
-	}
-	for key, loss := range s.lost {
-		hasEnded := isGone[goneInstance{loss.Member, loss.ID}] || isGone[goneInstance{Node: loss.Member}]
-		if next[key].Health.IsOffered() || hasEnded && !named[key] {
+	for key := range s.lost {
+		if next[key].Health.IsOffered() {
 			delete(s.lost, key)
 		}
 	}
@@ -114,7 +141,7 @@ func (s *serviceCopy) pick(options catalog.PickOptions) (catalog.Instance, error
 	switch {
 	case chosen != nil:
 		return chosen.Instance, nil
-	case s.instances.Age() == mirror.Never:
+	case s.instances.Age() == mirror.Never && !s.allowsStale:
 		return catalog.Instance{}, failure(ErrNotSynced, "no synced node has listed the service %q yet", s.name)
 	case options.Tag != "":
 		return catalog.Instance{}, failure(ErrNotFound, "the service %q has no healthy instance with the tag %q", s.name, options.Tag)

@@ -116,7 +116,7 @@ func (s *Service) Instances() []catalog.Instance {
 }
 
 // Pick returns an offered instance, chosen at random by weight, from the node's zone if that has one.
-// It fails with ErrNotFound of the client or node, or with its ErrNotSynced while Age is Never.
+// It fails with ErrNotFound of the client or node. Without AllowStale, it fails with ErrNotSynced while Age is Never.
 func (s *Service) Pick() (catalog.Instance, error) { return s.PickWith(catalog.PickOptions{}) }
 
 // PickWith is Pick with a tag, a fallback or both.

@@ -121,15 +121,17 @@ class Fallbacks(unittest.TestCase):
         self.send("set", "failing", "failing")
         self.send("synced")
         self.watch.interrupt()
-        self.watch.begin()
+        self.watch.begin(self.service)
         self.send("deleted", "deleted")
         self.send("set", "drained", "draining")
-        self.send("synced", gone=[{"node": "left"}, {"node": "withdrawn", "id": "s"}])
+        self.send("deleted", "withdrawn")
+        self.send("synced")
+        self.send("deleted", "left")
         self.assertEqual((self.picks(60), [each.member for each in self.service.instances]), ({"kept"}, ["drained"]))
         self.assertRaises(gb.NotFoundError, self.service.pick)
 
     def test_fallbacks_are_bounded_in_time_and_number(self):
-        self.watch.begin()
+        self.watch.begin(self.service)
         for number in range(1100):
             self.send("deleted", f"old-{number}", lost_ms=61_000)
         self.send("deleted", "new", lost_ms=0)

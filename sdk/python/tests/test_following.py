@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 import asyncio
 import math
+import time
 
 import goferbroke as gb
 from support import PATIENCE, NodeTest, options
@@ -45,5 +46,16 @@ class Following(NodeTest):
                 node.announce(gb.ServiceDefinition("web", 80))
                 self.assertEqual(await changes.get_async(PATIENCE), [web.pick()])
             self.assertEqual([each async for each in changes], [])
+
+        asyncio.run(main())
+
+    def test_a_copy_ages_while_the_event_loop_is_blocked(self):
+        async def main():
+            async with gb.AsyncNode("a", **options()) as node:
+                flag = await node.follow("g", "k", 0)
+                time.sleep(1.1)
+                self.assertGreater(flag.age, 1)
+                await asyncio.sleep(0.01)
+                self.assertEqual(flag.age, 0)
 
         asyncio.run(main())

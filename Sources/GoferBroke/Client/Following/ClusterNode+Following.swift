@@ -49,7 +49,7 @@ extension ClusterNode {
                 publish(ServiceRecord.table(of: instances))
             }
         }
-        return FollowedService(service, replica: replica, owner: owner, seed: runtime.random(), catalog: catalog)
+        return FollowedService(service, replica: replica, owner: owner, seed: runtime.random(), catalog: catalog, allowStale: allowStale)
     }
 
     private func follow(_ group: DeltaLabel, key: DeltaLabel?, timeout: Duration = .seconds(5), allowStale: Bool = false)
@@ -100,7 +100,7 @@ extension ClusterNode {
                 replica.interrupt()
             }
             if await runtime.poll(until: { catalog.isSynced }) {
-                // As in `whenSynced`, the turn that has set the flag must end first.
+                // That flag is set in the middle of the loop's turn. This call ends after the turn has published the members.
                 try? await self.waitUntilSynced()
                 await body { replica.complete(with: $0) }
             }

@@ -126,13 +126,16 @@ public final class FollowedService: Sendable {
     private let cache = Mutex(Sorted())
     /// That of an embedded node, which keeps the fallbacks itself.
     private let catalog: ServiceCatalog?
+    private let allowsStale: Bool
 
-    init(_ name: String, replica: ServiceReplica, owner: TaskOwner?, seed: UInt64, catalog: ServiceCatalog? = nil) {
+    init(_ name: String, replica: ServiceReplica, owner: TaskOwner?, seed: UInt64, catalog: ServiceCatalog? = nil, allowStale: Bool = false)
+    {
         self.name = name
         self.replica = replica
         self.owner = owner
         self.random = Mutex(seed)
         self.catalog = catalog
+        self.allowsStale = allowStale
     }
 
     /// The instances, whatever their health, ordered by node and id.
@@ -164,7 +167,7 @@ public final class FollowedService: Sendable {
 
     /// An offered instance, chosen at random by weight, from the node's zone if that has one.
     ///
-    /// - Throws: ``GoferBrokeError``: `notFound`, or `notSynced` before the first complete state.
+    /// - Throws: ``GoferBrokeError``: `notFound` or, without `allowStale`, `notSynced` before the first complete state.
     public func pick() throws(GoferBrokeError) -> ServiceInstance {
         try self.pick(tag: nil, fallback: .zero)
     }
@@ -178,7 +181,7 @@ public final class FollowedService: Sendable {
     public func pick(tag: String? = nil, fallback: Duration = .zero) throws(GoferBrokeError) -> ServiceInstance {
         let pick = try InstancePick(self.name, tag: tag, fallback: fallback)
         let sorted = self.sorted
-        guard sorted.revision > 0 else {
+        guard sorted.revision > 0 || self.allowsStale else {
             throw GoferBrokeError(
                 code: .notSynced,
                 operation: "pick an instance of \(self.name)",
@@ -191,7 +194,11 @@ public final class FollowedService: Sendable {
         }
         if let instance = pick.choose(from: sorted.records, random: random, now: self.replica.now) { return instance }
         guard fallback > .zero, let catalog = self.catalog, !self.replica.state.read(\.isClosed) else { throw pick.notFound }
-        return try catalog.pick(self.name, tag: pick.tag, fallback: fallback)
+        do throws(GoferBrokeError) {
+            return try catalog.pick(self.name, tag: pick.tag, fallback: fallback)
+        } catch {
+            throw self.allowsStale && error.code == .notSynced ? pick.notFound : error
+        }
     }
 
     /// Stops following. The last state stays readable.

@@ -9,7 +9,7 @@ final class Replica<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         case provisional
         /// They follow a synced node. One in the same process needs no contact.
         case live(NodeContact?)
-        /// They stay as they are until a synced node replaces them.
+        /// They stay until a synced node replaces them.
         case outdated(since: Duration)
     }
 
@@ -20,7 +20,7 @@ final class Replica<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var revision: UInt64 = 0
         /// The new copy, which is filled until the phase is `live`.
         var incoming: [Key: Value] = [:]
-        /// The keys of outdated items that the source of the new copy has deleted.
+        /// The keys of outdated items of which nothing may remain in the new copy.
         var deleted: Set<Key> = []
         var isClosed = false
 
@@ -55,17 +55,18 @@ final class Replica<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
-    func set(_ key: Key, to value: Value?) {
+    /// With `amendsOutdated`, readers of an outdated copy see the change at once.
+    func set(_ key: Key, to value: Value?, amendsOutdated: Bool = false) {
         self.state.update { state in
             guard !state.isClosed else { return }
             if !state.isLive { state.incoming[key] = value }
             switch state.phase {
             case .empty: break
-            case .provisional, .live:
+            case .outdated where !amendsOutdated:
+                if value == nil, state.items[key] != nil { state.deleted.insert(key) }
+            case .provisional, .live, .outdated:
                 state.items[key] = value
                 state.revision += 1
-            case .outdated:
-                if value == nil, state.items[key] != nil { state.deleted.insert(key) }
             }
         }
     }

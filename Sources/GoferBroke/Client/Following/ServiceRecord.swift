@@ -37,25 +37,30 @@ extension InstanceAnswer {
 }
 
 extension ServiceReplica {
+    /// The possible fallbacks, for the request of a new watch. The node cannot report the end of any others, so they are not carried over.
+    func remember() -> [InstanceKeyAnswer] {
+        let now = self.now()
+        let fallbacks = self.state.read { $0.items }.compactMapValues { $0.forgotten(at: now)?.lostAt }
+        let newestFirst = fallbacks.sorted { $0.value > $1.value }.map { $0.key }
+        self.state.update { $0.deleted.formUnion(newestFirst.dropFirst(ServiceRecord.unlistedCountMax)) }
+        return Array(newestFirst.prefix(ServiceRecord.unlistedCountMax))
+    }
+
     /// Applies an element of `services_watch`.
-    func take(event: String, _ payload: [UInt8], contact: NodeContact?) throws {
+    func take(event: String, _ payload: [UInt8], contact: NodeContact?, allowStale: Bool = false) throws {
         let now = self.now()
         switch event {
         case "set":
             let answer: InstanceAnswer = try ClientSession.decode(payload)
-            self.set(try ClientSession.decode(payload), to: answer.record(at: now))
+            self.set(try ClientSession.decode(payload), to: answer.record(at: now), amendsOutdated: allowStale)
         case "deleted":
             // Only the deletion of a lost instance has more fields than its key.
             let answer: InstanceAnswer? = try? ClientSession.decode(payload)
             let record = answer?.lostMilliseconds == nil ? nil : answer?.record(isListed: false, at: now)
-            self.set(try ClientSession.decode(payload), to: record)
+            self.set(try ClientSession.decode(payload), to: record, amendsOutdated: allowStale)
             if record != nil { self.dropOldFallbacks(at: now) }
         case "synced":
-            let gone = (try ClientSession.decode(payload) as ServicesSyncedAnswer).gone ?? []
-            self.complete(contact: contact) { record in
-                let isGone = gone.contains { $0.node == record.instance.node && ($0.id == nil || $0.id == record.instance.id) }
-                return isGone ? nil : record.forgotten(at: now)
-            }
+            self.complete(contact: contact) { $0.forgotten(at: now) }
             self.dropOldFallbacks(at: now)
         default: break
         }

@@ -14,9 +14,10 @@ package final class ServiceWatches: Sendable {
         private static let countMax = 1_024
 
         var isAll = true
+        var isWoken = false
         var names: Set<String> = []
 
-        var isEmpty: Bool { !self.isAll && self.names.isEmpty }
+        var isEmpty: Bool { !self.isAll && !self.isWoken && self.names.isEmpty }
 
         mutating func add(_ name: String?) {
             if let name, self.names.count < Self.countMax { self.names.insert(name) } else { self.isAll = true }
@@ -41,10 +42,17 @@ package final class ServiceWatches: Sendable {
 
         /// Nil when the node has stopped or the task is cancelled.
         package func next() async -> Change? { await self.mailbox.next() }
+
+        /// Makes ``next()`` return, with no service if none has changed.
+        func wake() {
+            self.mailbox.update { $0.isWoken = true }
+        }
     }
 
     /// By service; nil after ``finish()``.
     private let mailboxes = Mutex<[String?: [Mailbox<Pending>]]?>([:])
+
+    let endings = RecentEndings()
 
     package init() {}
 

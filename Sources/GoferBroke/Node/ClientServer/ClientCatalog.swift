@@ -20,11 +20,17 @@ extension ClientMessaging {
     /// What a watch has sent.
     private struct Sent {
         let includesLost: Bool
+        /// The instances that the client remembers and that no element has named yet.
+        var pending: Set<InstanceKeyAnswer>
         var byService: [String: [InstanceKeyAnswer: Revisions]] = [:]
     }
 
     /// How often a watch sends changes until the node is synced.
     private static let unsyncedInterval = Duration.milliseconds(500)
+    /// How often it looks for the end of a pending instance. That is not in the catalog, so its end causes no change.
+    private static let pendingInterval = Duration.milliseconds(250)
+    /// The longest service name, node name and id together are shorter.
+    private static let keySizeMax = 1_024
 
     /// Returns whether all instances were sent.
     func listServices(named name: String?, send: ClientSend) async throws(ClientFailure) -> Bool {
@@ -52,31 +58,36 @@ extension ClientMessaging {
     }
 
     /// Nothing is queued for a slow client: it gets the difference between what it has and the latest state.
-    func watchServices(_ message: ClientRequestMessage, access: ClientAccess, send: ClientSend) async throws(ClientFailure) {
+    func watchServices(_ message: ClientRequestMessage, send: ClientSend) async throws(ClientFailure) {
         let name = try message.name.map(ServiceInstance.checkedName)
         guard let feed = try self.node().catalog.changes(of: name), await feed.next() != nil else { return }
-        var sent = Sent(includesLost: message.includesLost == true)
+        var sent = Sent(includesLost: message.includesLost == true, pending: try Self.remembered(in: message, service: name))
         var listedRevision: UInt64?
         var isSynced = false
         while !Task.isCancelled {
             let revision = try self.node().revision(ofService: name)
             if revision != listedRevision, try await !self.update(&sent, service: name, send: send) { return }
             listedRevision = revision
+            guard try await self.endPending(&sent, maxAge: isSynced ? .zero : Self.pendingInterval, send: send) else { return }
             if isSynced { break }
             let node = try self.node()
             let outcome = await node.syncWait.outcome(within: Self.unsyncedInterval, on: node.processRuntime)
             guard outcome != .closed else { return }
             isSynced = outcome == .synced
         }
-        // A withdrawal does not name its service, so a token's rules cannot filter it.
-        let synced = sent.includesLost && access.seesCluster ? try await self.syncedWithGone() : ClientItem.synced
-        guard !Task.isCancelled, try await send(synced) else { return }
+        guard !Task.isCancelled, try await send(.synced) else { return }
+        let pendingUntil = ContinuousClock.now + ServiceRecord.lostTimeMax
+        let ticker = sent.pending.isEmpty ? nil : Self.keepWaking(feed)
+        defer { ticker?.cancel() }
         while let change = await feed.next() {
             var services = [name]
             if case .services(let changed) = change { services = changed.sorted() }
             for service in services {
                 guard try await self.update(&sent, service: service, send: send) else { return }
             }
+            guard try await self.endPending(&sent, maxAge: Self.pendingInterval, send: send) else { return }
+            if !sent.pending.isEmpty, ContinuousClock.now > pendingUntil { sent.pending = [] }
+            if sent.pending.isEmpty { ticker?.cancel() }
         }
     }
 
@@ -89,6 +100,7 @@ extension ClientMessaging {
             let key = InstanceKeyAnswer(entry.instance)
             let revisions = Revisions(listed: entry.listed?.revision, lost: sent.includesLost ? entry.lost?.instance.revision : nil)
             sent.byService[key.service, default: [:]][key] = revisions
+            sent.pending.remove(key)
             if former[key.service]?.removeValue(forKey: key) != revisions { changed.append(entry) }
         }
         for (index, entry) in changed.enumerated() {
@@ -104,14 +116,40 @@ extension ClientMessaging {
         return true
     }
 
-    private func syncedWithGone() async throws(ClientFailure) -> ClientItem {
-        let node = try self.node()
-        do throws(GoferBrokeError) {
-            let gone = try await node.goneInstances().map { ServicesSyncedAnswer.Gone(node: $0.node, id: $0.id) }
-            return ClientItem("synced", ServicesSyncedAnswer(gone: gone.isEmpty ? nil : gone))
-        } catch {
-            throw ClientFailure(error)
+    private static func remembered(in message: ClientRequestMessage, service: String?) throws(ClientFailure) -> Set<InstanceKeyAnswer> {
+        let given = message.remembered ?? []
+        guard given.count <= ServiceRecord.unlistedCountMax else {
+            throw ClientFailure(
+                .badRequest,
+                "expected at most \(ServiceRecord.unlistedCountMax) remembered instances, found \(given.count)"
+            )
         }
+        var keys: Set<InstanceKeyAnswer> = []
+        for var key in given where service == nil || key.service == service {
+            let size = [key.service, key.node, key.id ?? ""].reduce(0) { $0 + $1.utf8.count }
+            guard size <= Self.keySizeMax else { throw ClientFailure(.badRequest, "the names of a remembered instance are too long") }
+            if key.id == key.service { key.id = nil }
+            keys.insert(key)
+        }
+        return keys
+    }
+
+    private static func keepWaking(_ feed: ServiceWatches.Feed) -> Task<Void, Never> {
+        Task {
+            while (try? await Task.sleep(for: Self.pendingInterval)) != nil { feed.wake() }
+        }
+    }
+
+    /// Sends the deletion of each pending instance that is known to have ended. Returns false if the stream must end.
+    private func endPending(_ sent: inout Sent, maxAge: Duration, send: ClientSend) async throws(ClientFailure) -> Bool {
+        guard !sent.pending.isEmpty else { return true }
+        let node = try self.node()
+        let ended = try await node.serviceWatches.endings.ended(among: sent.pending, on: node, maxAge: maxAge)
+        sent.pending.subtract(ended)
+        for key in ended {
+            guard !Task.isCancelled, try await send(ClientItem("deleted", key)) else { return false }
+        }
+        return true
     }
 
     private func entries(of service: String?) throws(ClientFailure) -> [CatalogEntry] {

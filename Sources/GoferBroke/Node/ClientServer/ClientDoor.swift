@@ -487,21 +487,15 @@ package final class ClientDoor: Sendable {
     {
         let link = stream?.link ?? access.linkWithoutConnection
         guard access.filters(message) else {
-            return try await self.sendAllItems(message, to: stream, link: link, access: access, send: send)
+            return try await self.sendAllItems(message, to: stream, link: link, send: send)
         }
         // Without `stream`, the loop's thread cannot send changes past the filter.
-        return try await self.sendAllItems(message, to: nil, link: link, access: access) { item throws(ClientFailure) in
+        return try await self.sendAllItems(message, to: nil, link: link) { item throws(ClientFailure) in
             access.shows(item) ? try await send(item) : true
         }
     }
 
-    private func sendAllItems(
-        _ message: ClientRequestMessage,
-        to stream: ClientStream?,
-        link: UInt64,
-        access: ClientAccess,
-        send: ClientSend
-    )
+    private func sendAllItems(_ message: ClientRequestMessage, to stream: ClientStream?, link: UInt64, send: ClientSend)
         async throws(ClientFailure) -> Bool
     {
         guard let messaging = self.state.withLock({ $0.backend })?.clientMessaging else { return false }
@@ -511,7 +505,7 @@ package final class ClientDoor: Sendable {
         case .trace: return try await messaging.trace(message, send: send)
         case .services where message.unverified == true: return try await messaging.listUnverified(named: message.name, send: send)
         case .services: return try await messaging.listServices(named: message.name, send: send)
-        case .servicesWatch: try await messaging.watchServices(message, access: access, send: send)
+        case .servicesWatch: try await messaging.watchServices(message, send: send)
         case .userEvents: try await messaging.followUserEvents(named: message.name, send: send)
         case .serve: try await self.services.serve(message.name ?? "", link: link, on: messaging, send: send)
         default:

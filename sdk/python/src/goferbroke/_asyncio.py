@@ -5,18 +5,29 @@ import asyncio
 import contextlib
 import os
 import sys
+import time
 import weakref
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any
 
 from ._base import BaseNode
 from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SHARED_RECEIPT, SYNC, Call, Join, deadline_after, time_until
-from ._following import FollowedGroup, FollowedService, FollowedValue, V
+from ._following import Contact, FollowedGroup, FollowedService, FollowedValue, V
 from ._process import close_file, open_duplicate
 from ._serving import Job
 from ._threads import Flusher
 from ._types import Report, Request
 from ._values import Payload
+
+_PULSE_SECONDS = 0.25
+_BLOCKED_SECONDS = 1.0
+
+
+def _pulse(loop: asyncio.AbstractEventLoop, reference: weakref.ref[Contact]) -> None:
+    """Shows that the loop, which feeds the followed copies, still runs. It ends with the last of them."""
+    if (contact := reference()) is not None:
+        contact.heard_at = time.monotonic()
+        loop.call_later(_PULSE_SECONDS, _pulse, loop, reference)
 
 
 class _HandlerTask(asyncio.Task[Payload | None]):
@@ -48,6 +59,16 @@ class AsyncNode(BaseNode):
             raise RuntimeError("there is no running event loop; create an AsyncNode in a coroutine, or use Node") from None
         self._creator = asyncio.current_task()
         self._cancellations = self._creator.cancelling() if self._creator else 0
+        self._loop_contact: Callable[[], Contact | None] = lambda: None
+
+    def _contact_source(self) -> Callable[[], Contact]:
+        existing = self._loop_contact()
+        contact = existing or Contact(_BLOCKED_SECONDS)
+        if existing is None:
+            self._loop_contact = weakref.ref(contact)
+            with contextlib.suppress(RuntimeError):  # The loop is closed, so the copies age.
+                self._loop.call_soon_threadsafe(_pulse, self._loop, weakref.ref(contact))
+        return lambda: contact
 
     def _check_cancelled(self) -> None:
         # Under asyncio.run, the first Ctrl-C only cancels the main task.

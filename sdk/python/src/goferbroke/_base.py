@@ -16,7 +16,7 @@ from ._closing import Closer, Steps
 from ._errors import EAGAIN, ECLOSED, EREPLACED, ClosedError, Error, NotFoundError, NotSyncedError, UnknownMemberError, error_for
 from ._events import LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log, log_event, summary_of
 from ._feeding import Feed
-from ._following import Followed, FollowedShared
+from ._following import Contact, Followed, FollowedShared
 from ._instances import Health, Instance, ServiceDefinition, default_id, definition_of
 from ._monitoring import Problem, Severity, Statistics
 from ._native import Handle, shared_watch_bit, watch_bit
@@ -369,7 +369,7 @@ class BaseNode:
     def _following(self, followed: Followed[Any], allow_stale: bool) -> Iterator[Outcome[None]]:
         """The block waits for the first complete state, and its timeout is only logged."""
         followed._allows_stale = allow_stale
-        feed = Feed(self._handle, followed)
+        feed = Feed(self._handle, followed, self._contact_source())
         followed._unsubscribe, followed._check_blocking = feed.stop, self._check_blocking
         kind, bits = (Kind.SHARED, shared_watch_bit()) if isinstance(followed, FollowedShared) else (Kind.SERVICE, 0)
         feed.start(self._subscribe(kind, feed, bits))
@@ -377,6 +377,10 @@ class BaseNode:
             yield feed.ready
         except TimeoutError:
             followed._log_late()
+
+    def _contact_source(self) -> Callable[[], Contact]:
+        """Gives what vouches for a followed copy. The result must not keep the node alive."""
+        return Contact
 
     def _stream(self, kind: Kind, buffer: Buffer[T], bits: int = 0) -> Stream[T]:
         return Stream(buffer, self._subscribe(kind, buffer, bits), self._check_blocking)

@@ -19,9 +19,10 @@ _SYNC_CHECK_SECONDS = 0.05
 
 
 class Feed:
-    def __init__(self, handle: Handle, followed: Followed[Any]) -> None:
+    def __init__(self, handle: Handle, followed: Followed[Any], contact: Callable[[], Contact]) -> None:
         self.ready: Outcome[None] = Outcome("the node is not synced yet")
         self._handle, self._followed = handle, weakref.ref(followed)
+        self._synced_contact = contact
         self._lock = threading.RLock()
         self._is_synced = False
         self._polling_ended: Outcome[None] = Outcome("the node is not synced yet")
@@ -48,7 +49,7 @@ class Feed:
         return list_shared(self._handle, b"system", False)[1]  # The listing of any group says it.
 
     def _contact(self) -> Contact | None:
-        return Contact() if self._is_synced else None
+        return self._synced_contact() if self._is_synced else None
 
     def fail(self, error: Exception) -> None:
         self._polling_ended.succeed(None)

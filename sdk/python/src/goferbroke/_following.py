@@ -9,7 +9,7 @@ import os
 import random
 import time
 import weakref
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, Generic, NamedTuple, Self, TypeVar
 
 from ._codes import CODES
@@ -324,15 +324,20 @@ class FollowedService(Followed[list[Instance]]):
             raise
         return pick_among(self._name, self._items.copy().values(), tag, fallback)
 
-    def _fallbacks(self, gone: Container[tuple[str, str | None]]) -> dict[Any, Candidate]:
-        """What to keep of instances that a restarted node does not mention. `gone` has members and ids; None stands for all ids."""
+    def _remembered(self) -> list[tuple[str, str, str]]:
+        """The keys of the possible fallbacks, for the request of a new watch."""
+        newest_first = sorted(((each.lost_at, key) for key, each in self._fallbacks(self._items).items()), reverse=True)
+        return [key for _, key in newest_first[:_LOST_COUNT_MAX]]
+
+    def _fallbacks(self, keys: Iterable[Any]) -> dict[Any, Candidate]:
+        """What to keep of these instances if a restarted node does not mention them."""
+        now = time.monotonic()
         kept = {}
-        for key, each in self._items.items():
-            instance = each.instance
-            if (instance.member, instance.id) in gone or (instance.member, None) in gone:
-                continue
-            lost_at = time.monotonic() if instance.health.is_offered else each.lost_at
-            kept[key] = Candidate(dataclasses.replace(instance, health=Health.DEAD), each.is_same_zone, lost_at, is_listed=False)
+        for key in self._items.keys() & keys:
+            each = self._items[key]
+            lost_at = now if each.instance.health.is_offered else each.lost_at
+            if now - lost_at < _LOST_SECONDS_MAX:
+                kept[key] = Candidate(dataclasses.replace(each.instance, health=Health.DEAD), each.is_same_zone, lost_at, is_listed=False)
         return kept
 
     def _refresh(self) -> None:

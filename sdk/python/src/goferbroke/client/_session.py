@@ -112,7 +112,7 @@ class _Watching(enum.Enum):
     IDLE = enum.auto()
     """It has no stream."""
     FILLING = enum.auto()
-    """It collects a new copy until the node is synced. Readers see the old one."""
+    """It collects a new copy until the node is synced. Readers see the old one, which allow_stale amends for a service."""
     PREVIEWING = enum.auto()
     """As FILLING, but readers have nothing better, and see each element at once."""
     LIVE = enum.auto()
@@ -125,29 +125,36 @@ class _Watch(_Wish):
         self.stream_id = 0
         self.state = _Watching.IDLE
         self._fresh: dict[Any, Any] = {}  # the new copy, where None marks a deleted item of the old one
-        self.former_request: bytes | None = None  # for a node of release 0.4, which refuses `request`
+        self._remembered: list[tuple[str, str, str]] = []
+        self.is_node_old = False  # A node of release 0.4 refuses to send lost instances.
         self._convert: Callable[[Json], tuple[object, object]]
         if isinstance(followed, FollowedShared):
             fields = _messages.filters(followed._group, followed._key)
-            self.request = _messages.request("shared_watch", fields | {"mark_synced": True})
+            self._request = _messages.request("shared_watch", fields | {"mark_synced": True})
             self.listing = "shared_list" if followed._key is None else "shared_get", fields
             self._convert = _messages.keyed_value
         else:
-            self.request = _messages.request("services_watch", {"name": self.name, "lost": True})
-            self.former_request = _messages.request("services_watch", {"name": self.name})
+            self._request = _messages.request("services_watch", {"name": self.name})
             self.listing = "services", {"name": self.name}
             self._convert = _messages.keyed_candidate
-        self.next_request = self.request
 
     def on_refusal(self, error: Error) -> None:
-        if error.name == "GB_EINVAL" and self.former_request is not None and self.next_request is self.request:
-            self.next_request = self.former_request
+        if error.name == "GB_EINVAL" and isinstance(self.followed(), FollowedService) and not self.is_node_old:
+            self.is_node_old = True
         else:
             self.postpone(error)
 
-    def begin(self) -> None:
+    def begin(self, followed: Followed[Any]) -> bytes:
+        """Returns the request to send."""
         self.due = math.inf
         self.state = _Watching.FILLING
+        if not isinstance(followed, FollowedService):
+            return self._request
+        self._remembered = followed._remembered()
+        if self.is_node_old:
+            return self._request
+        keys = [dict(zip(("service", "node", "id"), key, strict=True)) for key in self._remembered]
+        return _messages.request("services_watch", {"name": self.name, "lost": True, "remembered": keys or None})
 
     def on_item(self, item: Json, contact: Contact) -> None:
         if (followed := self.followed()) is None:
@@ -156,15 +163,15 @@ class _Watch(_Wish):
             self._on_change(followed, *self._convert(item))
         elif item["event"] == "synced" and self.state is not _Watching.LIVE:
             if isinstance(followed, FollowedService):
-                gone = {(each["node"], each.get("id")) for each in item.get("gone", ())}
-                self._fresh = followed._fallbacks(gone) | self._fresh
+                self._fresh = followed._fallbacks(self._remembered) | self._fresh
             followed._replace(self._fresh, contact)
             self._fresh = {}
             self.state = _Watching.LIVE
             self.succeed(len(self.waiting))
 
     def _on_change(self, followed: Followed[Any], key: object, item: object) -> None:
-        if self.state is not _Watching.FILLING:
+        amends_old_copy = followed._allows_stale and isinstance(followed, FollowedService)
+        if self.state is not _Watching.FILLING or amends_old_copy:
             followed._put(key, item)
         if self.state is _Watching.LIVE:
             return
@@ -310,7 +317,7 @@ class NodeSession:
         self._streams.clear()
         for watch in self._watches.copy():
             watch.interrupt()
-            watch.next_request = watch.request  # The node may have been upgraded.
+            watch.is_node_old = False  # The node may have been upgraded.
             if not is_passing(error):
                 watch.fail(error)
         for hold in self.holds.copy():
@@ -409,8 +416,8 @@ class NodeSession:
             if self._streams.pop(watch.stream_id, None) is not None:
                 await connection.send(BLOCKING, _wire.CANCEL, b"{}", math.inf, watch.stream_id)
         elif watch.due <= time.monotonic():
-            watch.begin()
-            watch.stream_id = await connection.send(BLOCKING, _wire.REQUEST, watch.next_request, math.inf)
+            request = watch.begin(followed)
+            watch.stream_id = await connection.send(BLOCKING, _wire.REQUEST, request, math.inf)
             self._streams[watch.stream_id] = watch
             await self._receive(connection, 0)
             if followed._wants_partial:
