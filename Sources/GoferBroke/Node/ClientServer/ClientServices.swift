@@ -147,6 +147,8 @@ final class ClientServices: Sendable {
         }
         if let refusal { throw refusal }
         let outcome = await call.outcome.next()
+        // Before the client can learn of a cancellation, so that a late answer is refused.
+        self.state.withLock { $0.calls[number] = nil }
         outbox.update { content in
             content.openCount -= 1
             content.openBytes -= payload.count
