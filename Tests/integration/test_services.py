@@ -147,8 +147,8 @@ class RestartTests(ServiceCase):
             a = self.place.found("a", *arguments)
             self.assertEqual(health(a), {("api", "a"): (9000, "healthy"), ("web", "a"): (8000, "draining")})
         stored = (self.place.folder / "data/services").read_text()
-        owners = '"owners":[{"id":"api","owner":{"command":{}}}]'
-        self.assertEqual(stored, 'goferbroke-services 1\n{"added":{"api":9000},"drained":["web"],' + owners + ',"checksum":"3b9e96dda2306ee5"}\n')
+        ending = '"owners":[{"id":"api","owner":{"command":{}}}],"checksum":"3b9e96dda2306ee5"}\n'
+        self.assertEqual(stored, 'goferbroke-services 1\n{"added":{"api":9000},"drained":["web"],' + ending)
         interrupt(a)
         for text in ("goferbroke-services 2\n{}\n", stored.replace("9000", "9001"), stored[:-2], stored[:22]):
             self.place.file("data/services", text)

@@ -438,7 +438,7 @@ GB_TEST(catalog, one_own_instance_or_drain_is_found_by_its_exact_name)
     expect_ok(gb_catalog_find_own(e, TEXT("A"), describe, NULL));
     expect_ok(gb_catalog_find_own(e, TEXT("db"), describe, NULL));
     expect_str(listing, "a=h1:1 draining, db=h1:3 healthy");
-    for (uint8_t scope = GB_DRAIN_NODE; scope <= GB_DRAIN_NAMED; scope++) {
+    for (uint8_t scope = GB_DRAIN_NODE; scope <= (uint8_t)GB_DRAIN_NAMED; scope++) {
         gb_catalog_find_drain(e, scope, TEXT("a"), count_drain, &drains);
     }
     expect_uint(drains, 1);

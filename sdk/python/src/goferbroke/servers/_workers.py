@@ -36,7 +36,7 @@ class GroupStop:
         self._record_at_sigterm(_Master.WITHDRAWING)
 
     def _record_at_sigterm(self, state: _Master) -> None:
-        handler = signal.getsignal(signal.SIGTERM)
+        handler: Any = signal.getsignal(signal.SIGTERM)
         if not callable(handler):
             return
 
@@ -49,7 +49,7 @@ class GroupStop:
 
     def delay_in_worker(self, worker: Any) -> None:
         """The worker obeys SIGTERM after a short wait, unless the master has begun to withdraw by then."""
-        handler = signal.getsignal(signal.SIGTERM)
+        handler: Any = signal.getsignal(signal.SIGTERM)
         if not callable(handler):
             return  # uvicorn's worker sets its handler later.
         is_waiting = False
