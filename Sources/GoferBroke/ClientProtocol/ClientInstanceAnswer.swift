@@ -132,3 +132,9 @@ extension ServiceInstance {
 extension Equatable {
     fileprivate func unless(_ standard: Self) -> Self? { self == standard ? nil : self }
 }
+
+/// How long a follower remembers instances that the catalog no longer lists, and how many.
+enum LostInstances {
+    static let timeMax = Duration.seconds(3_600)
+    static let countMax = 1_024
+}

@@ -48,6 +48,7 @@ public final class GossipNode: Service {
     let syncWait: SyncWait
     let hub = Hub()
     package let serviceWatches = ServiceWatches()
+    let recentEndings = RecentEndings()
     let spawned = SpawnedTasks()
     let leaveHooks = LeaveHooks()
     let detector: DetectorBox

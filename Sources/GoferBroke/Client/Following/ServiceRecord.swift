@@ -4,9 +4,6 @@
 typealias ServiceReplica = Replica<InstanceKeyAnswer, ServiceRecord>
 
 struct ServiceRecord: Sendable {
-    static let lostTimeMax = Duration.seconds(3_600)
-    static let unlistedCountMax = 1_024
-
     var instance: ServiceInstance
     /// False once the catalog has dropped it. It is then kept only as a fallback.
     var isListed = true
@@ -14,7 +11,7 @@ struct ServiceRecord: Sendable {
     var lostAt: Duration?
 
     func isLost(within time: Duration, at now: Duration) -> Bool {
-        self.lostAt.map { now - $0 < min(time, Self.lostTimeMax) } ?? false
+        self.lostAt.map { now - $0 < min(time, LostInstances.timeMax) } ?? false
     }
 
     /// What remains of it when a new process of the node does not know it.
@@ -42,8 +39,8 @@ extension ServiceReplica {
         let now = self.now()
         let fallbacks = self.state.read { $0.items }.compactMapValues { $0.forgotten(at: now)?.lostAt }
         let newestFirst = fallbacks.sorted { $0.value > $1.value }.map { $0.key }
-        self.state.update { $0.deleted.formUnion(newestFirst.dropFirst(ServiceRecord.unlistedCountMax)) }
-        return Array(newestFirst.prefix(ServiceRecord.unlistedCountMax))
+        self.state.update { $0.deleted.formUnion(newestFirst.dropFirst(LostInstances.countMax)) }
+        return Array(newestFirst.prefix(LostInstances.countMax))
     }
 
     /// Applies an element of `services_watch`.
@@ -68,10 +65,10 @@ extension ServiceReplica {
 
     private func dropOldFallbacks(at now: Duration) {
         self.trim { records in
-            records = records.filter { $0.value.isListed || $0.value.isLost(within: ServiceRecord.lostTimeMax, at: now) }
-            guard records.count > ServiceRecord.unlistedCountMax else { return }
+            records = records.filter { $0.value.isListed || $0.value.isLost(within: LostInstances.timeMax, at: now) }
+            guard records.count > LostInstances.countMax else { return }
             let oldestFirst = records.filter { !$0.value.isListed }.sorted { $0.value.lostAt ?? now < $1.value.lostAt ?? now }
-            for (key, _) in oldestFirst.dropLast(ServiceRecord.unlistedCountMax) { records[key] = nil }
+            for (key, _) in oldestFirst.dropLast(LostInstances.countMax) { records[key] = nil }
         }
     }
 }

@@ -52,8 +52,6 @@ package final class ServiceWatches: Sendable {
     /// By service; nil after ``finish()``.
     private let mailboxes = Mutex<[String?: [Mailbox<Pending>]]?>([:])
 
-    let endings = RecentEndings()
-
     package init() {}
 
     func subscribe(to service: String?) -> Feed {

@@ -76,7 +76,7 @@ extension ClientMessaging {
             isSynced = outcome == .synced
         }
         guard !Task.isCancelled, try await send(.synced) else { return }
-        let pendingUntil = ContinuousClock.now + ServiceRecord.lostTimeMax
+        let pendingUntil = ContinuousClock.now + LostInstances.timeMax
         let ticker = sent.pending.isEmpty ? nil : Self.keepWaking(feed)
         defer { ticker?.cancel() }
         while let change = await feed.next() {
@@ -118,10 +118,10 @@ extension ClientMessaging {
 
     private static func remembered(in message: ClientRequestMessage, service: String?) throws(ClientFailure) -> Set<InstanceKeyAnswer> {
         let given = message.remembered ?? []
-        guard given.count <= ServiceRecord.unlistedCountMax else {
+        guard given.count <= LostInstances.countMax else {
             throw ClientFailure(
                 .badRequest,
-                "expected at most \(ServiceRecord.unlistedCountMax) remembered instances, found \(given.count)"
+                "expected at most \(LostInstances.countMax) remembered instances, found \(given.count)"
             )
         }
         var keys: Set<InstanceKeyAnswer> = []
@@ -144,7 +144,7 @@ extension ClientMessaging {
     private func endPending(_ sent: inout Sent, maxAge: Duration, send: ClientSend) async throws(ClientFailure) -> Bool {
         guard !sent.pending.isEmpty else { return true }
         let node = try self.node()
-        let ended = try await node.serviceWatches.endings.ended(among: sent.pending, on: node, maxAge: maxAge)
+        let ended = try await node.recentEndings.ended(among: sent.pending, on: node, maxAge: maxAge)
         sent.pending.subtract(ended)
         for key in ended {
             guard !Task.isCancelled, try await send(ClientItem("deleted", key)) else { return false }
