@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Who may change whose instance, also after a crash, and what survives in the journal of a large node."""
+"""The access rules for instances, also after a crash, and what survives in the journal of a large node."""
 
 import signal
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who may change whose instance. docs/SECURITY.md shows the same table.
+// The access rules for instances. docs/SECURITY.md shows the same table.
 
 /// Where an instance comes from.
 package enum InstanceOwner: Codable, Sendable, Hashable {
@@ -14,7 +14,7 @@ package enum InstanceOwner: Codable, Sendable, Hashable {
     case program
 }
 
-/// Who asks for a change. The configuration and the embedding program are the node itself, and may change everything.
+/// The sender of a request. The configuration and the embedding program are the node itself, and may change everything.
 enum InstanceRequester: Sendable {
     /// `gofer services`, `gofer tags`, or the Consul API without a scope.
     case administrator
