@@ -244,9 +244,10 @@ static bool beats(const gb_record *record, const gb_write *write, const gb_share
     return gb_shared_wins(entry, &stamped);
 }
 
-static gb_err note_loser(gb_engine *e, gb_write_id loser, gb_write_id winner)
+/* `is_overwrite`: this node has made the winner while it held the loser. */
+static gb_err note_loser(gb_engine *e, gb_write_id loser, gb_write_id winner, bool is_overwrite)
 {
-    if (gb_legacy_is_below_purge(loser) && !gb_values_is_own(e, winner)) {
+    if (gb_legacy_is_below_purge(loser) && !is_overwrite) {
         return GB_OK;
     }
     if (gb_values_is_own(e, loser) || gb_values_is_own(e, winner)) {
@@ -268,7 +269,7 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     bool has_rival = !gb_write_id_equal(rival, write->id);
     bool wins = *entry == NULL || beats(record, write, *entry);
     if (!wins) {
-        return has_rival ? note_loser(e, write->id, rival) : GB_OK;
+        return has_rival ? note_loser(e, write->id, rival, false) : GB_OK;
     }
     bool has_own_times = life.hides_at != gb_record_expires_us(record);
     gb_err err =
@@ -282,7 +283,7 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     if (has_rival && gb_values_is_own(e, rival) && !atomic_load(&e->shared.is_synced)) {
         (*entry)->has_lost_blind_write = true;
     }
-    return has_rival ? note_loser(e, rival, write->id) : GB_OK;
+    return has_rival ? note_loser(e, rival, write->id, gb_values_is_own(e, write->id)) : GB_OK;
 }
 
 static gb_err merge_bookkeeping(gb_engine *e, const gb_record *record, const gb_write *write,

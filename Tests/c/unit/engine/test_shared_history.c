@@ -600,6 +600,22 @@ GB_TEST(shared_history, a_write_of_release_0_4_below_a_purge_survives_a_backup_w
     world_close(w);
 }
 
+GB_TEST(shared_history, a_write_of_release_0_4_below_a_purge_survives_the_node_that_deleted)
+{
+    world *w = open_world(t, 2);
+    start(w, 0, 0, (start_options){0});
+    set(w, 0, "k", NULL);
+    const gb_write_id deletion = gb_values_of(engine(w, 0))->last_id;
+    directory recent = {.allocator = w->allocator};
+    add_purge(&recent, gb_values_wall_us(engine(w, 0)) + 1, (gb_write_id){OF_0_4, 9}, deletion, 0);
+    add_value(&recent, "k", (gb_write_id){OF_0_4 | UINT64_C(1) << 62, 1});
+    join(w, 1, 0, (start_options){.stored = &recent});
+    discard(&recent);
+    world_run(w, 60 * WORLD_S);
+    expect_everywhere(w, "k", "old");
+    world_close(w);
+}
+
 GB_TEST(shared_history, a_purge_replaces_many_purge_records)
 {
     world *w = open_world(t, 2);
