@@ -3,7 +3,6 @@
 #include "net/guard.h"
 
 #include "platform/alloc.h"
-#include "platform/hash.h"
 #include "runtime/loop/descriptors.h"
 #include "net/address.h"
 
@@ -127,6 +126,24 @@ static void source_of(const struct sockaddr_storage *peer, uint8_t source[16])
     memcpy(source, address, IN6_IS_ADDR_V4MAPPED(address) ? 16 : 8);
 }
 
+static bool has_same_source(const gb_guard *a, const gb_guard *b)
+{
+    return memcmp(a->source, b->source, sizeof a->source) == 0;
+}
+
+/* `step` is 1 before `guard` enters its list, and -1 after it has left. */
+static void count_siblings(gb_guard *guard, int step)
+{
+    GB_LIST_EACH(at, unauthenticated_of(guard->conn))
+    {
+        gb_guard *other = GB_CONTAINER_OF(at, gb_guard, unauthenticated);
+        if (has_same_source(guard, other)) {
+            other->sibling_count += (uint32_t)step;
+            guard->sibling_count += (uint32_t)step;
+        }
+    }
+}
+
 /* The connections that count against one limit. */
 typedef struct crowd {
     uint32_t count;
@@ -168,22 +185,20 @@ static void crowd_evict(const crowd *group, const char *which, uint32_t limit)
 }
 
 /* The connections of the source that has the most, so that a flood from a few addresses evicts only
- * its own. Sources that share a bucket count as one. */
+ * its own. */
 static crowd largest_crowd(const gb_list *list)
 {
-    uint16_t counts[UINT8_MAX + 1] = {0};
-    uint16_t most = 0;
+    uint32_t most = 0;
     GB_LIST_EACH(at, list)
     {
-        uint8_t bucket = GB_CONTAINER_OF(at, gb_guard, unauthenticated)->bucket;
-        counts[bucket]++;
-        most = counts[bucket] > most ? counts[bucket] : most;
+        uint32_t count = GB_CONTAINER_OF(at, gb_guard, unauthenticated)->sibling_count;
+        most = count > most ? count : most;
     }
     crowd largest = {0};
     GB_LIST_EACH(at, list)
     {
         gb_guard *guard = GB_CONTAINER_OF(at, gb_guard, unauthenticated);
-        if (counts[guard->bucket] == most) {
+        if (guard->sibling_count == most) {
             crowd_add(&largest, guard);
         }
     }
@@ -199,7 +214,7 @@ static void make_room_for(const gb_guard *newcomer)
     {
         gb_guard *guard = GB_CONTAINER_OF(at, gb_guard, unauthenticated);
         count++;
-        if (memcmp(guard->source, newcomer->source, sizeof guard->source) == 0) {
+        if (has_same_source(guard, newcomer)) {
             crowd_add(&same_source, guard);
         }
     }
@@ -238,10 +253,8 @@ bool gb_guard_accepted(gb_conn *conn, const struct sockaddr_storage *peer)
         return false;
     }
     source_of(peer, guard->source);
-    /* The set's address is a seed that peers do not know. */
-    guard->bucket = (uint8_t)gb_hash_bytes((uintptr_t)conn->set,
-                                           gb_slice_make(guard->source, sizeof guard->source));
     make_room_for(guard);
+    count_siblings(guard, 1);
     gb_list_push_back(unauthenticated_of(conn), &guard->unauthenticated);
     conn->set->unauthenticated_count++;
     gb_timer_set(&guard->timer, gb_now() + policy_of(guard)->handshake_timeout_us);
@@ -257,6 +270,8 @@ static void stop_counting(gb_guard *guard)
 {
     if (gb_guard_is_unauthenticated(guard)) {
         gb_list_remove(&guard->unauthenticated);
+        count_siblings(guard, -1);
+        GB_ASSERT(guard->sibling_count == 0);
         guard->conn->set->unauthenticated_count--;
     }
 }

@@ -37,8 +37,8 @@ typedef struct gb_guard {
     bool is_decided; /* its HELLO was accepted, or a refusal was reported */
     uint16_t port;
     char host[64];
-    uint8_t source[16]; /* what the limit per address counts */
-    uint8_t bucket;     /* a hash of it */
+    uint8_t source[16];     /* what the limit per address counts */
+    uint32_t sibling_count; /* the other unauthenticated connections of that source */
 
     /* What the peer claimed, to be checked again after a reload: a member's name or a token. */
     char *scope; /* the rules of a scoped token, owned; otherwise NULL */
