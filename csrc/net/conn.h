@@ -106,6 +106,7 @@ typedef struct gb_conn {
     bool has_output;     /* something was sent, or is to be */
     bool is_authorized;  /* its HELLO or WELCOME was accepted */
     uint8_t access;      /* the gb_access that it got then */
+    bool is_operator;    /* a `gofer` command with full access */
     bool is_member_link; /* counted in tls_link_count or plain_link_count */
     union {
         uv_handle_t handle;

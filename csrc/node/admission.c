@@ -138,12 +138,12 @@ static bool may_accept(void *user, gb_listener *listener)
                                             : may_accept_member(user, listener);
 }
 
-gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, bool is_operator, gb_ruling *out)
+gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, gb_ruling *out)
 {
     GB_ASSERT(conn->role == GB_ROLE_CLIENT);
     gb_listener *listener =
         conn->uv.handle.type == UV_TCP ? &node->client_door : &node->socket_door;
-    if (gb_event_queue_is_crowded(&node->events)) {
+    if (gb_event_queue_is_crowded(&node->events, conn->is_operator)) {
         (void)snprintf(out->text, sizeof out->text,
                        "the node's event queue is full; refusing new clients");
         report_crowded(node, listener, out->text);
@@ -155,7 +155,7 @@ gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, bool is_operator
         listener->is_crowded = false;
         return GB_OK;
     }
-    if (is_operator && count < limit + spare_places(listener)) {
+    if (conn->is_operator && count < limit + spare_places(listener)) {
         return GB_OK;
     }
     describe_client_limit(node, out->text, sizeof out->text);

@@ -10,6 +10,6 @@
 gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role);
 /* Decides whether there is room for a client whose credentials were accepted.
  * Errors: GB_EREJECTED_FULL, with the reason in `out`. */
-gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, bool is_operator, gb_ruling *out);
+gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, gb_ruling *out);
 
 #endif

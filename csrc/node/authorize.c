@@ -265,9 +265,9 @@ static gb_err authorize(void *user, const gb_greeting *claim, gb_ruling *out)
         gb_guard_authenticated(guard);
     }
     if (conn->role == GB_ROLE_CLIENT) {
-        bool is_operator = access == GB_ACCESS_READ_WRITE &&
-                           gb_slice_equal(claim->name, gb_slice_from_str(GB_BRIDGE_OPERATOR_NAME));
-        err = gb_node_admit_client(node, conn, is_operator, out);
+        conn->is_operator = access == GB_ACCESS_READ_WRITE &&
+                            gb_slice_equal(claim->name, gb_slice_from_str(GB_BRIDGE_OPERATOR_NAME));
+        err = gb_node_admit_client(node, conn, out);
         if (err != GB_OK) {
             return err;
         }

@@ -274,7 +274,6 @@ static gb_err node_copy_texts(gb_node *node, const gb_node_options *options)
         node->metrics.data_directory = copy_absolute(a, options->data_directory);
     }
     bool is_whole = node->name != NULL && node->cluster != NULL && node->listen_host != NULL &&
-
                     (options->data_directory == NULL || node->metrics.data_directory != NULL) &&
                     (options->client_socket == NULL || node->socket_path != NULL);
     return is_whole ? GB_OK : GB_ENOMEM;

@@ -379,6 +379,7 @@ static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *clo
         scoped.text = gb_node_client_scope(node, event->link);
         event = &scoped;
     }
+    bool is_operator = false;
     if (event->kind == GB_EVENT_CLIENT_CLOSED) {
         gb_node_forget_client(node, event->link);
     } else if (event->kind == GB_EVENT_CLIENT_REQUEST || event->kind == GB_EVENT_CLIENT_CANCEL) {
@@ -393,10 +394,12 @@ static void node_queue_event(gb_node *node, const gb_event *event, uint64_t *clo
             return;
         }
         client->queued_event_count++;
+        const gb_conn *conn = gb_conn_find(&node->net, event->link);
+        is_operator = conn != NULL && conn->is_operator;
     } else if (gb_node_offer_event(node, event, 0)) {
         return;
     }
-    if (!gb_event_queue_stage(&node->events, event)) {
+    if (!gb_event_queue_stage_from(&node->events, event, is_operator)) {
         *close_link = event->link; /* a client that nobody can serve now */
     }
 }

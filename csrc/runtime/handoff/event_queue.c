@@ -289,9 +289,9 @@ static bool queue_is_over(const gb_event_queue *queue, size_t factor)
            atomic_load(&queue->size) >= queue->size_max * factor;
 }
 
-bool gb_event_queue_is_crowded(const gb_event_queue *queue)
+bool gb_event_queue_is_crowded(const gb_event_queue *queue, bool is_operator)
 {
-    return queue_is_over(queue, 2);
+    return queue_is_over(queue, is_operator ? 3 : 2);
 }
 
 bool gb_event_queue_is_caught_up(const gb_event_queue *queue)
@@ -365,7 +365,7 @@ static bool stage_problem(gb_event_queue *queue, const gb_event *event)
     return queued != NULL;
 }
 
-bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
+bool gb_event_queue_stage_from(gb_event_queue *queue, const gb_event *event, bool is_operator)
 {
     bool is_exempt = is_last_word(event->kind) || event->kind == GB_EVENT_CLIENT_CLOSED;
     if (queue->spare == NULL) {
@@ -380,7 +380,7 @@ bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
         return stage_call(queue, backlog, event);
     }
     if (is_of_client(event->kind)) {
-        if (!is_exempt && queue_is_over(queue, 2)) {
+        if (!is_exempt && gb_event_queue_is_crowded(queue, is_operator)) {
             return false;
         }
     } else if (!is_exempt && (atomic_load(&queue->lag) != 0 || queue_is_over(queue, 1))) {

@@ -84,7 +84,11 @@ void gb_event_queue_deinit(gb_event_queue *queue);
  * false: a client's event found no room even so; the caller should close that client. Or a
  * GB_EVENT_CALL found none, and the caller should answer it. node.h has the bounds for calls.
  * Or a GB_EVENT_PROBLEM found none, and the caller should offer it again later. */
-bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event);
+bool gb_event_queue_stage_from(gb_event_queue *queue, const gb_event *event, bool is_operator);
+static inline bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
+{
+    return gb_event_queue_stage_from(queue, event, false);
+}
 /* Producer: let the consumer see what was staged. That somebody was heard wakes nobody: a detector
  * judges when it hears GB_EVENT_TICK, and has the rest before it then. */
 void gb_event_queue_publish(gb_event_queue *queue);
@@ -92,8 +96,8 @@ void gb_event_queue_publish(gb_event_queue *queue);
  * `was_behind`: not before. A consumer that took GB_EVENT_LAGGED too early for that is given
  * another one. */
 void gb_event_queue_settle(gb_event_queue *queue, bool was_behind, uint64_t time_us);
-/* Producer: so many events wait that clients should not be given more to ask. */
-bool gb_event_queue_is_crowded(const gb_event_queue *queue);
+/* Producer: no further request fits. Operators have room that other clients cannot fill. */
+bool gb_event_queue_is_crowded(const gb_event_queue *queue, bool is_operator);
 /* Producer: the consumer has taken every event about values and members, and none was dropped. */
 bool gb_event_queue_is_caught_up(const gb_event_queue *queue);
 

@@ -254,6 +254,52 @@ GB_TEST(client_door, a_node_that_closes_ends_its_clients)
     kit_close(&k);
 }
 
+/* The host reads no event meanwhile, so the node closes the client in the end. */
+static void fill_event_queue(gb_client *client)
+{
+    for (uint32_t id = 1; id <= 16; id++) {
+        (void)gb_client_send(client, GB_FRAME_CLIENT_REQUEST, id, gb_slice_from_str("?"),
+                             TIMEOUT_US);
+    }
+    gb_frame frame;
+    (void)gb_client_receive(client, TIMEOUT_US, &frame);
+    gb_client_close(client);
+}
+
+GB_TEST(client_door, clients_leave_room_in_the_event_queue_for_an_operator)
+{
+    kit k;
+    kit_open(&k, t);
+    char path[128];
+    (void)snprintf(path, sizeof path, "%s/a.sock", kit_directory(&k));
+    gb_node_options options = kit_options("a");
+    options.client_socket = path;
+    options.event_count_max = 4;
+    gb_node *node = kit_node(&k, &options);
+    gb_client *client = NULL;
+    expect_ok(gb_client_open(path, TIMEOUT_US, &client, NULL));
+    fill_event_queue(client);
+    gb_err_info info;
+    expect_err(gb_client_open(path, TIMEOUT_US, &client, &info), GB_EREJECTED_FULL);
+    expect_not_null(strstr(info.text, "event queue is full"));
+
+    expect_ok(
+        gb_bridge_open_client(path, GB_BRIDGE_OPERATOR_NAME, NULL, TIMEOUT_US, &client, NULL));
+    expect_ok(
+        gb_client_send(client, GB_FRAME_CLIENT_REQUEST, 99, gb_slice_from_str("info"), TIMEOUT_US));
+    fill_event_queue(client);
+    expect_err(
+        gb_bridge_open_client(path, GB_BRIDGE_OPERATOR_NAME, NULL, TIMEOUT_US, &client, NULL),
+        GB_EREJECTED_FULL);
+    for (bool has_arrived = false; !has_arrived;) {
+        const gb_event *event = kit_event(&k, node, GB_EVENT_CLIENT_REQUEST);
+        has_arrived = gb_slice_equal(event->payload, gb_slice_from_str("info"));
+        gb_event_release(node, event);
+    }
+    expect_ok(gb_node_close(node));
+    kit_close(&k);
+}
+
 GB_TEST(client_door, more_clients_than_allowed_are_turned_away)
 {
     kit k;
