@@ -8,11 +8,12 @@ import resource
 import socket
 import socketserver
 import ssl
+import subprocess
 import sys
 import threading
 
 import network
-from support import Case, interrupt, wait_until
+from support import GOFER, Case, interrupt, wait_until
 from tls_support import DAY, Authority
 
 PASSES = None
@@ -276,6 +277,34 @@ class ShortageTests(Checks):
             node.expect(f"check ran.*service={name} started=false")
         resource.prlimit(node.popen.pid, resource.RLIMIT_NOFILE, limits)
         self.await_results(node, dict.fromkeys(checks, PASSES))
+
+    def test_a_shell_that_cannot_fork_counts_as_not_started(self) -> None:
+        if sys.platform != "linux" or os.geteuid() != 0:
+            self.skipTest("it needs root on Linux")
+        # The limit counts all processes of a user, so no other test may have this one.
+        user = ["setpriv", f"--reuid={40_000 + os.getpid() % 20_000}"]
+        self.place.folder.chmod(0o711)
+        status = self.place.file("status", "0\n")
+        os.chmod(status, 0o644)
+        check = ("--service", "web=80", "--check", f"web=exec:exit $(cat {status})", *EAGER, "--log-level", "debug")
+        folder, name = os.path.split(GOFER)
+        node = self.place.found("a", *check, socket="off", within=["env", "-C", folder, *user], executable=f"./{name}")
+        node.expect("check ran.*passed=true")
+
+        def leave_room(count: int) -> None:
+            limit = len(os.listdir(f"/proc/{node.popen.pid}/task")) + count
+            subprocess.run([*user, "prlimit", f"--pid={node.popen.pid}", f"--nproc={limit}:"], check=True)
+
+        def has_failed_to_fork() -> bool:
+            # The node's threads count too, and they come and go.
+            leave_room(1)
+            return bool(node.find("check ran.*its shell cannot start.*started=false"))
+
+        wait_until(has_failed_to_fork, "a shell that cannot fork")
+        self.assertNotRegex(node.text, "passed=false.*started=true")
+        leave_room(20)
+        self.place.file("status", "2\n")
+        node.expect("check ran.*exited with status 2.*started=true")
 
 
 class CommandTests(Checks):

@@ -165,6 +165,20 @@ package struct ChildProcess: Sendable {
         return info.si_signo != 0 && Int(info.si_code) != Int(CLD_STOPPED)
     }
 
+    /// The status of a process that has exited by itself. It stays unreaped.
+    package var exitStatus: Int32? {
+        var info = siginfo_t()
+        guard waitid(P_PID, id_t(self.id), &info, WEXITED | WNOHANG | WNOWAIT) == 0 else { return nil }
+        guard Int(info.si_code) == Int(CLD_EXITED) else { return nil }
+        #if canImport(Glibc)
+            return info._sifields._sigchld.si_status
+        #elseif canImport(Musl)
+            return info.__si_fields.__si_common.__second.__sigchld.si_status
+        #else
+            return info.si_status
+        #endif
+    }
+
     /// Returns whether `step` was done before the deadline and before the task was cancelled. Polling occupies no thread.
     package static func poll(until deadline: ContinuousClock.Instant, _ step: () -> Progress) async -> Bool {
         var interval = self.pollIntervals.lowerBound
