@@ -191,6 +191,16 @@ gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_sta
 gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,
                               gb_err_info *info);
 
+/* Reads a data directory as gb_node_open does, but neither locks nor changes it.
+ * Errors: GB_ESTORE, GB_EACCES, GB_EIO, GB_ENOMEM. */
+gb_err gb_bridge_check_store(const char *path, const char *cluster, const char *name,
+                             gb_err_info *info);
+
+/* Binds an address as gb_node_open does, and releases it without listening. `out` gets the numeric
+ * host, also if it is in use. Errors: GB_EADDRINUSE, GB_EHOST, GB_EACCES, GB_EIO. */
+gb_err gb_bridge_check_bind(const char *host, uint16_t port, bool is_udp, char *out, size_t size,
+                            gb_err_info *info);
+
 /* The server's side of one HTTPS connection, without I/O. One thread at a time. */
 struct gb_tls_session;
 

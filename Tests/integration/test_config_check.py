@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """`gofer config check` fails for what stops a node, and the Debian package asks it before a restart."""
 
+import os
+import pathlib
+import socket
 import subprocess
+import sys
+import unittest
 
-from support import ROOT, Case
+from support import GOFER, ROOT, Answer, Case, interrupt
 
 TOKEN = "0123456789abcdef0123"
 # They stand in for systemd. The reload prints the drop-in that is in force, and has the status $1.
@@ -53,10 +58,94 @@ class CheckTests(Case):
     def test_a_command_line_is_checked_beside_its_node_and_with_the_environment(self) -> None:
         flags = ("--data-directory", str(self.place.folder / "data"), "--client-token-file", self.place.file("tokens", TOKEN))
         self.place.found("a", *flags)
-        check = ("config", "check", "--json", "--command-line", "node", "--name", "a", *flags)
+        check = ("config", "check", "--json", "--command-line", "node", "--name", "a", "--cluster", "test", *flags)
         self.assertRegex(self.place.gofer(*check).json["warnings"][0], r"no role.*\(line 1\)")
         self.place.environment["GOFERBROKE_TLS_MODE"] = "require"
         self.assertEqual(self.place.gofer(*check).code, 78)
+
+
+class MachineTests(Case):
+    def check(self, *flags: str) -> Answer:
+        node = ("node", "--name", "a", "--cluster", "test", "--node-port", "0")
+        return self.place.gofer("config", "check", "--json", "--command-line", *node, *flags)
+
+    def assert_refused(self, words: str, *flags: str) -> None:
+        answer = self.check(*flags)
+        self.assertEqual(answer.code, 78, answer)
+        self.assertIn(words, answer.error)
+
+    def assert_clean(self, *flags: str) -> None:
+        answer = self.check(*flags)
+        self.assert_exit(answer, 0)
+        self.assertEqual(answer.json["warnings"], [])
+
+    def test_an_address_that_cannot_be_bound(self) -> None:
+        # The resolver refuses so long a label without asking a server.
+        for host, words in (("203.0.113.9", "not available"), ("x" * 64 + ".invalid", "unknown host")):
+            self.assert_refused(words, "--cluster-network", "DYNAMIC", "--node-ip", host)
+            for flag in ("--http", "--consul-api", "--dns"):
+                self.assert_refused(words, flag, f"{host}:0")
+            self.assert_exit(self.place.gofer("config", "check", self.place.file("node.conf", f"Host = '{host}'")), 0)
+        self.assert_refused("both use", "--http", "localhost:7000", "--dns", "127.0.0.1:7000")
+
+    def test_an_address_outside_a_strict_network_type(self) -> None:
+        self.place.environment["GOFERBROKE_CLUSTER_STRICT_NETWORK_TYPE"] = "true"
+        self.assert_refused("StrictNetworkType", "--cluster-network", "PUBLIC", "--advertise", "10.0.0.1:7000")
+
+    @unittest.skipUnless(sys.platform == "linux" and os.geteuid() == 0, "dropping capabilities needs root on Linux")
+    def test_what_needs_a_capability(self) -> None:
+        (self.place.folder / "closed").mkdir(mode=0o500)
+        cases = [("--data-directory", str(self.place.folder / "closed/new/data"))]
+        if int(pathlib.Path("/proc/sys/net/ipv4/ip_unprivileged_port_start").read_text()) > 1:
+            cases += [(flag, "1") for flag in ("--node-port", "--client-port", "--http", "--consul-api", "--dns")]
+        for flags in cases:
+            self.assert_clean(*flags)
+            command = [GOFER, "config", "check", "--command-line", "node", "--node-port", "0", *flags]
+            check = self.place.run(["setpriv", "--bounding-set", "-net_bind_service,-dac_override", *command])
+            self.assertEqual(check.end(), 78)
+            self.assertIn("permission denied", check.text)
+
+    @unittest.skipUnless(sys.platform == "linux", "it needs /proc")
+    def test_a_port_may_be_held_only_by_the_running_node(self) -> None:
+        node = self.place.found("a", "--dns", "0")
+        dns = node.expect(r"node started.* dns=(\S+)")[1][1]
+        self.assert_clean("--client-socket", node.socket, "--node-port", str(node.port), "--dns", dns)
+        with socket.create_server(("127.0.0.1", 0)) as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
+            udp.bind(("127.0.0.1", 0))
+            for flag, other in (("--http", tcp), ("--dns", udp)):
+                flags = (flag, str(other.getsockname()[1]))
+                self.assert_refused("in use", "--client-socket", node.socket, *flags)
+                self.assertIn("in use", self.check(*flags).json["warnings"][0])
+        self.assertNotRegex(node.text, r"(?i)\bwarn")
+
+    def test_the_data_directory_is_judged_and_left_unchanged(self) -> None:
+        data = self.place.folder / "new/data"
+        flags = ("--data-directory", str(data))
+        self.assert_clean(*flags, "--client-socket", str(data.parent / "socket"))
+        self.assertFalse(data.parent.exists())
+        node = self.place.found("a", *flags)
+        self.assert_clean(*flags)
+        for flag in ("--name", "--cluster"):
+            self.assert_refused("belongs to node", *flags, flag, "other")
+        interrupt(node)
+        node.end()
+
+        # A start would cut this off.
+        (data / "journal").write_bytes((data / "journal").read_bytes() + b"torn")
+        before = {path: path.stat().st_mtime_ns for path in data.parent.rglob("*")}
+        self.assert_clean(*flags)
+        self.assertEqual({path: path.stat().st_mtime_ns for path in data.parent.rglob("*")}, before)
+        (data / "files").mkdir(exist_ok=True)
+        for name in ("files/format", "shared", "journal", "generation"):
+            (data / name).write_text("not what a node has written" * 4)
+            self.assert_refused(name, *flags)
+
+    def test_the_client_socket(self) -> None:
+        for path, words in ((self.place.file("plain", ""), "no socket"), ("./missing/socket", "cannot create")):
+            self.assert_refused(words, "--client-socket", path)
+        self.assertNotEqual(self.check("--client-socket", "./" + "x" * 120).code, 0)
+        self.place.file("run/goferbroke", "")
+        self.assert_refused("is not a folder")
 
 
 class PackageTests(Case):

@@ -5,6 +5,7 @@
 #include <goferbroke/message.h>
 #include <goferbroke/network.h>
 
+#include "platform/assert.h"
 #include "platform/err_info.h"
 #include "platform/limits.h"
 #include "runtime/loop/os.h"
@@ -210,27 +211,32 @@ bool gb_host_is_wildcard(const char *host)
 
 /* ---- Listening ------------------------------------------------------------------------------ */
 
-/* 0, or an errno; `*fd` is then closed. */
-static int listen_at(const struct addrinfo *address, int *out)
+/* 0, or an errno; `*fd` is then closed. Without `out`, it only tries to bind. */
+static int listen_at(const struct addrinfo *address, int type, int *out)
 {
-    int fd = gb_fd_socket(address->ai_family, SOCK_STREAM);
+    int fd = gb_fd_socket(address->ai_family, type);
     if (fd < 0) {
         return errno == EAFNOSUPPORT ? EADDRNOTAVAIL : errno;
     }
-    int on = 1;
+    int on = type == SOCK_STREAM;
     /* A restarted node gets its port back although old connections are still in TIME_WAIT. */
     (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    if (bind(fd, address->ai_addr, address->ai_addrlen) != 0 || listen(fd, LISTEN_BACKLOG) != 0) {
+    if (bind(fd, address->ai_addr, address->ai_addrlen) != 0 ||
+        (out != NULL && listen(fd, LISTEN_BACKLOG) != 0)) {
         int code = errno;
         (void)gb_fd_close(fd);
         return code;
     }
-    *out = fd;
+    if (out == NULL) {
+        (void)gb_fd_close(fd);
+    } else {
+        *out = fd;
+    }
     return 0;
 }
 
-gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_storage *bound,
-                     gb_err_info *info)
+static gb_err listen_on_host(const char *host, uint16_t port, int type, int *fd,
+                             struct sockaddr_storage *tried, gb_err_info *info)
 {
     char text[GB_ERROR_TEXT_MAX + 1];
     gb_address_text(host, port, text, sizeof text);
@@ -249,7 +255,8 @@ gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_s
         for (const struct addrinfo *at = found; at != NULL && code == EADDRNOTAVAIL;
              at = at->ai_next) {
             if (at->ai_family == families[i]) {
-                code = listen_at(at, fd);
+                memcpy(tried, at->ai_addr, at->ai_addrlen);
+                code = listen_at(at, type, fd);
             }
         }
     }
@@ -258,6 +265,23 @@ gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_s
         return gb_err_info_set(info, gb_err_from_errno(code), -code, "listen on %s: %s", text,
                                code == EADDRINUSE ? gb_strerror(GB_EADDRINUSE)
                                                   : uv_strerror(-code));
+    }
+    return GB_OK;
+}
+
+gb_err gb_bind_check(const char *host, uint16_t port, int type, struct sockaddr_storage *tried,
+                     gb_err_info *info)
+{
+    return listen_on_host(host, port, type, NULL, tried, info);
+}
+
+gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_storage *bound,
+                     gb_err_info *info)
+{
+    GB_ASSERT(fd != NULL);
+    gb_err err = listen_on_host(host, port, SOCK_STREAM, fd, bound, info);
+    if (err != GB_OK) {
+        return err;
     }
     memset(bound, 0, sizeof *bound);
     socklen_t size = sizeof *bound;

@@ -36,6 +36,9 @@ bool gb_host_is_wildcard(const char *host);
  * Errors: GB_EHOST, GB_EADDRINUSE, GB_EACCES, GB_EIO, with a sentence. */
 gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_storage *bound,
                      gb_err_info *info);
+/* As gb_listen_tcp for a socket of `type`, but it only binds and closes. */
+gb_err gb_bind_check(const char *host, uint16_t port, int type, struct sockaddr_storage *tried,
+                     gb_err_info *info);
 /* A bound and listening Unix socket, mode 0600, non-blocking. A socket on which nobody answers is
  * replaced. `device` and `inode` tell it from a later one.
  * Errors: GB_EINVAL (path too long), GB_EBUSY (somebody answers), GB_EADDRINUSE (another kind of

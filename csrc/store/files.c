@@ -90,6 +90,38 @@ gb_err gb_directory_open(gb_directory *directory, const char *path, gb_err_info 
     return GB_OK;
 }
 
+/* What make_directories would return for a path that is missing. */
+static int creation_error(const char *path)
+{
+    char part[PATH_MAX];
+    (void)snprintf(part, sizeof part, "%s%s", path[0] == '/' ? "/." : "./", path);
+    struct stat entry;
+    for (char *slash; lstat(part, &entry) != 0 && (slash = strrchr(part, '/')) != NULL;) {
+        *slash = '\0';
+    }
+    return faccessat(AT_FDCWD, part, W_OK | X_OK, AT_EACCESS) == 0 ? 0 : errno;
+}
+
+gb_err gb_directory_inspect(gb_directory *directory, const char *path, gb_err_info *info)
+{
+    *directory = (gb_directory){.fd = -1, .lock_fd = -1, .path = path};
+    directory->fd = gb_fd_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory->fd < 0 && errno == ENOENT) {
+        int code = creation_error(path);
+        return code == 0 ? GB_OK : directory_failed(directory, code, "cannot create it", info);
+    }
+    if (directory->fd < 0) {
+        return directory_failed(directory, errno, "cannot open it", info);
+    }
+    if (faccessat(directory->fd, ".", W_OK | X_OK, AT_EACCESS) != 0) {
+        return directory_failed(directory, errno, "cannot write to it", info);
+    }
+    if (faccessat(directory->fd, "lock", R_OK | W_OK, AT_EACCESS) != 0 && errno != ENOENT) {
+        return directory_failed(directory, errno, "cannot open the lock file", info);
+    }
+    return GB_OK;
+}
+
 void gb_directory_close(gb_directory *directory)
 {
     if (directory->lock_fd >= 0) {

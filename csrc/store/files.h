@@ -17,6 +17,8 @@ typedef struct gb_directory {
 /* Make it (mode 0700, parents too) where it is absent, and lock it.
  * Errors: GB_EBUSY, GB_EACCES, GB_ESTORE, GB_EIO. */
 gb_err gb_directory_open(gb_directory *directory, const char *path, gb_err_info *info);
+/* As gb_directory_open, but it creates and locks nothing. `fd` stays -1 if it could be created. */
+gb_err gb_directory_inspect(gb_directory *directory, const char *path, gb_err_info *info);
 void gb_directory_close(gb_directory *directory);
 
 /* All of a file, at most `buf->limit` bytes. `*is_there` false: no such file, and no error.

@@ -127,6 +127,8 @@ static inline uint64_t wall_ms(void)
 /* journal_open.c. Repairs what a crash has left, loads the journal, and opens it for appending.
  * Errors: GB_ESTORE, GB_EIO, GB_ENOMEM. */
 gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_info *info);
+/* Finds the same errors, but only reads. */
+gb_err gb_store_check_journal(gb_store *store, store_journal *journal, gb_err_info *info);
 /* Records that the directory has had this file, with a seal in it. A failure is ignored, because a
  * node must run on a full disk, and the next rewrite or start tries again. */
 void gb_store_mark(const gb_store *store, gb_journal_kind kind);

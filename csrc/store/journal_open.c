@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define CHECK_ATTEMPTS_MAX 3
+
 static const char *const marks[GB_JOURNAL_KIND_COUNT] = {
     [GB_JOURNAL_OWN] = "has-journal",
     [GB_JOURNAL_SHARED] = "has-shared",
@@ -134,6 +136,38 @@ static int open_for_appending(const gb_store *store, store_journal *journal)
         gb_store_mark(store, journal->kind);
     }
     return 0;
+}
+
+static gb_err check_once(gb_store *store, store_journal *journal, gb_err_info *info)
+{
+    /* The node will need the permission to write. */
+    int fd = gb_fd_open(store->directory.fd, gb_journal_name(journal->kind), O_RDWR | O_CLOEXEC);
+    if (fd < 0) {
+        return open_result(journal, errno == ENOENT ? 0 : -errno, info);
+    }
+    /* During a compaction the entries move, and a start repairs the file before it loads it. */
+    uint8_t header[GB_JOURNAL_HEADER_SIZE];
+    struct stat at;
+    gb_journal_gap gap;
+    if (fstat(fd, &at) == 0 && pread(fd, header, sizeof header, 0) == (ssize_t)sizeof header &&
+        gb_journal_decode_gap(header, (uint64_t)at.st_size, &gap)) {
+        (void)gb_fd_close(fd);
+        return GB_OK;
+    }
+    gb_err err = load(store, journal, fd, info);
+    gb_journal_content_deinit(store->allocator, &journal->loaded);
+    return err;
+}
+
+gb_err gb_store_check_journal(gb_store *store, store_journal *journal, gb_err_info *info)
+{
+    /* A write of the running node can look like damage, but only damage stays. */
+    gb_err err = GB_ESTORE;
+    for (int attempt = 0; attempt < CHECK_ATTEMPTS_MAX && err != GB_OK; attempt++) {
+        gb_err_info_clear(info);
+        err = check_once(store, journal, info);
+    }
+    return err;
 }
 
 gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_info *info)

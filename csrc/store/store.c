@@ -99,8 +99,26 @@ static gb_err store_load(gb_store *store, gb_err_info *info)
     return err;
 }
 
-gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_slice cluster,
-                     gb_slice name, gb_store **out, gb_err_info *info)
+static gb_err store_inspect(gb_store *store, gb_err_info *info)
+{
+    gb_err err = gb_directory_inspect(&store->directory, store->path, info);
+    if (err != GB_OK || store->directory.fd < 0) {
+        return err;
+    }
+    err = store_load_generation(store, info);
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT && err == GB_OK; kind++) {
+        err = gb_store_check_journal(store, &store->journals[kind], info);
+    }
+    if (err != GB_OK) {
+        gb_err_info_wrap(info, "data directory %.120s", store->path);
+    }
+    return err;
+}
+
+typedef gb_err store_reader(gb_store *store, gb_err_info *info);
+
+static gb_err store_create(const gb_allocator *allocator, const char *directory, gb_slice cluster,
+                           gb_slice name, store_reader *reader, gb_store **out, gb_err_info *info)
 {
     gb_store *store = gb_alloc_zeroed(allocator, sizeof *store);
     if (store == NULL) {
@@ -123,7 +141,7 @@ gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_sl
     if (store->path != NULL && store->cluster != NULL && store->name != NULL) {
         store->cluster_size = cluster.len;
         store->name_size = name.len;
-        err = store_load(store, info);
+        err = reader(store, info);
     }
     if (err != GB_OK) {
         if (err == GB_ENOMEM) {
@@ -134,6 +152,21 @@ gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_sl
     }
     *out = store;
     return GB_OK;
+}
+
+gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_slice cluster,
+                     gb_slice name, gb_store **out, gb_err_info *info)
+{
+    return store_create(allocator, directory, cluster, name, store_load, out, info);
+}
+
+gb_err gb_store_check(const char *directory, gb_slice cluster, gb_slice name, gb_err_info *info)
+{
+    gb_store *store = NULL;
+    gb_err err =
+        store_create(gb_allocator_default(), directory, cluster, name, store_inspect, &store, info);
+    gb_store_close(store);
+    return err;
 }
 
 void gb_store_close(gb_store *store)

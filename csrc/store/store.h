@@ -41,6 +41,8 @@ typedef enum gb_journal_loss {
 /* Errors: GB_EBUSY, GB_ESTORE, GB_EACCES, GB_EIO, GB_ENOMEM, with a sentence. */
 gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_slice cluster,
                      gb_slice name, gb_store **out, gb_err_info *info);
+/* Finds the errors of gb_store_open except GB_EBUSY. It neither locks nor changes anything. */
+gb_err gb_store_check(const char *directory, gb_slice cluster, gb_slice name, gb_err_info *info);
 /* NULL is allowed. */
 void gb_store_close(gb_store *store);
 

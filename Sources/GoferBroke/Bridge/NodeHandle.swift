@@ -362,6 +362,11 @@ final class NodeHandle: @unchecked Sendable {
         }
     }
 
+    /// Opens a node and closes it at once. It needs no pump, because it never joins.
+    static func tryOpening(_ options: NodeOptions) throws(GoferBrokeError) {
+        try NodeHandle(loop: LoopHandle(), options: options).finish()
+    }
+
     /// The pump has stopped: nobody uses the node any more.
     private func finish() {
         var info = gb_err_info()

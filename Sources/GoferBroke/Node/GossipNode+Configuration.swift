@@ -104,6 +104,11 @@ extension GossipNode {
             return try options.security.check(cluster: options.cluster, name: options.name)
         }
 
+        /// Throws what the core would refuse, including the data directory. It leaves a running node undisturbed.
+        package func tryOpening() throws(GoferBrokeError) {
+            try self.options().tryOpening()
+        }
+
         func options() throws(GoferBrokeError) -> NodeOptions {
             do {
                 try self.cluster.configuration.validate()

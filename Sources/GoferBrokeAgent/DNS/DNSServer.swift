@@ -32,7 +32,7 @@ package final class DNSServer: Sendable {
         func failure(_ code: GoferBrokeError.Code, _ reason: String) -> GoferBrokeError {
             GoferBrokeError(code: code, operation: "listen for DNS on \(subject)", reason: reason)
         }
-        if let reason = ldnsFailure { throw failure(.notSupported, "cannot load ldns (\(reason)); install the package libldns3") }
+        if let reason = NodeDNS.obstacle { throw failure(.notSupported, reason) }
         var wanted: [(address: DNSAddress, endpoint: Endpoint)] = []
         for endpoint in settings.endpoints {
             subject = endpoint.description

@@ -11,6 +11,9 @@ package struct NodeDNS: Sendable {
 
     package var addresses: [Endpoint] { self.server.addresses }
 
+    /// Why this machine cannot serve DNS at any address.
+    package static var obstacle: String? { ldnsFailure.map { "cannot load ldns (\($0)); install the package libldns3" } }
+
     /// Starts the server if it is configured. Shuts the node down if that fails.
     package static func start(on node: GossipNode) async throws(GoferBrokeError) -> NodeDNS? {
         let dns = node.nodeConfiguration.dns

@@ -130,6 +130,11 @@ struct FileFolder: Sendable {
         entries.filter { $0.record.state == .complete && $0.record.size > 0 && access(self.data($0.record.id), F_OK) != 0 }.map(\.name)
     }
 
+    /// Throws what would keep the folder from opening, and changes nothing.
+    func check() throws {
+        if try self.checkFormat() || self.hasStoredData { _ = try self.readIndex() }
+    }
+
     /// Returns false if there is no format file.
     private func checkFormat() throws -> Bool {
         guard let format = try Self.contents(of: "\(self.path)/format") else { return false }
@@ -312,5 +317,12 @@ struct FileFolder: Sendable {
         let isFull = error == .noSpace || error == .diskQuotaExceeded
         let reason = "\(path): \(error)" + (isFull ? "; free disk space or remove files" : "")
         return GoferBrokeError(code: isFull ? .diskFull : .inputOutput, operation: "", reason: reason, systemCode: error.rawValue)
+    }
+}
+
+extension FileStore {
+    /// Throws if a store could not open this directory. It only reads, so another store may be using it.
+    package static func check(directory: String) throws {
+        try FileFolder(path: directory).check()
     }
 }

@@ -4,6 +4,7 @@
 internal import GoferBroke
 internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
+internal import GoferBrokeKit
 
 #if canImport(Glibc)
     internal import Glibc
@@ -18,14 +19,23 @@ enum StartCheck {
     /// For all settings of a node on this machine.
     static func run(_ settings: NodeSettings) throws -> [String] {
         let node = settings.node.configuration
-        let security = try settings.configuration(folder: SocketFolder()).check()
+        let folder = SocketFolder()
+        let configuration = try settings.configuration(folder: folder)
+        let security = try configuration.check()
         try self.checkPorts(node)
         try self.checkHTTPS(node, security: security)
-        try self.checkDataDirectory(node.dataDirectory)
-        if case .path(let path) = node.clientSocket { try self.checkSocket(path, dataDirectory: node.dataDirectory) }
+        var socketPath = configuration.clientSocketPath
+        if case .automatic = node.clientSocket { try self.checkSocketFolder(folder) }
+        if case .path(let path) = node.clientSocket {
+            try self.checkSocket(path, dataDirectory: node.dataDirectory)
+            socketPath = path
+        }
+        let warnings = try self.checkListeners(node, socketPath: socketPath)
+        try configuration.tryOpening()
+        if !node.dataDirectory.isEmpty, node.files.quota > 0 { try FileStore.check(directory: node.dataDirectory + "/files") }
         try ConfiguredServices(node).validateFiles()
         _ = try NodeServices.Start(node)
-        return try SecurityOptions(node).tokenWarnings()
+        return try SecurityOptions(node).tokenWarnings() + warnings
     }
 
     /// For one file. What options or another machine may still supply is only a warning.
@@ -89,26 +99,28 @@ enum StartCheck {
         throw self.refusal("HTTPS needs a certificate; set TLS.CAFile, TLS.CertFile and TLS.KeyFile, or turn HTTPS off")
     }
 
-    /// The node creates a directory that is missing.
-    private static func checkDataDirectory(_ path: String) throws(GoferBrokeError) {
-        guard !path.isEmpty, access(path + "/", R_OK | W_OK | X_OK) != 0 else { return }
-        let code = errno
-        guard code != ENOENT else { return }
-        throw self.refusal("cannot use the data directory \(path.quoted): \(String(cString: strerror(code)).lowercased())")
+    private static func checkSocketFolder(_ folder: SocketFolder) throws(GoferBrokeError) {
+        if let problem = folder.problem() { throw self.refusal("the socket folder \(folder.path.quoted) \(problem)") }
+        if access(folder.path, F_OK) != 0 { try self.checkSocket(folder.path, dataDirectory: "") }
     }
 
     private static func checkSocket(_ path: String, dataDirectory: String) throws(GoferBrokeError) {
+        let sizeMax = MemoryLayout.size(ofValue: sockaddr_un().sun_path) - 1
+        guard path.utf8.count <= sizeMax else { throw self.refusal("the client socket \(path.quoted) is longer than \(sizeMax) bytes") }
         var status = stat()
         if lstat(path, &status) == 0, status.st_mode & S_IFMT != S_IFSOCK {
             throw self.refusal("the client socket \(path.quoted) exists, but is no socket")
         }
         let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
-        guard folder != dataDirectory + "/", access(folder, W_OK | X_OK) != 0 else { return }
-        let cause = String(cString: strerror(errno)).lowercased()
+        guard faccessat(AT_FDCWD, folder, W_OK | X_OK, AT_EACCESS) != 0 else { return }
+        let code = errno
+        // The node first creates its data directory, with the parents.
+        if code == ENOENT, (dataDirectory + "/").hasPrefix(folder) { return }
+        let cause = String(cString: strerror(code)).lowercased()
         throw self.refusal("cannot create the client socket in \(folder.quoted): \(cause)")
     }
 
-    private static func refusal(_ reason: String) -> GoferBrokeError {
+    static func refusal(_ reason: String) -> GoferBrokeError {
         GoferBrokeError(code: .configuration, operation: "start the node", reason: reason)
     }
 }
