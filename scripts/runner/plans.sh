@@ -20,7 +20,7 @@ readonly ci_plan=(
 readonly long_only_plan=(
     'swift-quick c-portable cross arm64 mixed-releases sdks-install swift-tsan planted file-spread backend-folder dns-load catalog-load
      service-recipes large-cluster thousand soak'
-    'consul shop hummingbird docs release-install package package-install deployment kubernetes'
+    'consul consul-migration shop hummingbird docs release-install package package-install deployment kubernetes'
 )
 readonly long_plan=(gofer "${default_plan[@]}" "${ci_plan[@]}" "${long_only_plan[@]}")
 readonly quick_plan=('format layers generated c-unit swift-quick')
@@ -101,6 +101,7 @@ needs large-cluster    gofer                    'python3 openssl'
 needs thousand         gofer                    python3
 needs soak             gofer                    "$namespace_packages bind9-dnsutils openssl"
 needs consul           gofer                    "$namespace_packages bind9-dnsutils openssl"
+needs consul-migration gofer                    "$namespace_packages bind9-dnsutils curl jq nginx-light"
 needs hummingbird      gofer                    python3
 needs shop             gofer                    "$namespace_packages golang-go pip:gunicorn"
 needs docs             swift-build              python3

@@ -18,10 +18,17 @@ install_consul_programs() {
     micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge "${consul_programs[@]}"
 }
 
-# Real Consul, Traefik and Prometheus, and 2,000 waiting queries. Only in a long run.
-stage_consul() {
+tests_with_consul_programs() {
     local folder=${c_scratch:?}/consul
     install_consul_programs "$folder" ||
         say "skipped: cannot install Consul, Traefik and Prometheus; put micromamba on the PATH, and check that it reaches conda-forge"
-    GB_CONSUL_PROGRAMS=$folder/bin integration_tests test_consul_answers test_consul_programs test_consul_load
+    GB_CONSUL_PROGRAMS=$folder/bin integration_tests "$@"
 }
+
+# Real Consul, Traefik and Prometheus, and 2,000 waiting queries. Only in a long run.
+stage_consul() {
+    tests_with_consul_programs test_consul_answers test_consul_programs test_consul_load
+}
+
+# The commands of docs/CONSUL-MIGRATION.md, from three Consul servers to three nodes and back. Only in a long run.
+stage_consul-migration() { tests_with_consul_programs test_consul_migration; }
