@@ -84,6 +84,22 @@ typedef void gb_lost_visitor(void *user, const gb_instance *instance, uint32_t l
 void gb_catalog_visit_lost(const gb_engine *e, gb_time_us now, gb_slice service,
                            gb_lost_visitor *visit, void *user);
 
+typedef struct gb_changed_instance {
+    gb_slice member;
+    gb_slice id;
+    const gb_instance *listed; /* as gb_catalog_list shows it, or NULL */
+    const gb_instance *lost;   /* as gb_catalog_visit_lost shows it, or NULL */
+    uint32_t lost_ms;
+} gb_changed_instance;
+
+/* The instance is lent for the call. */
+typedef void gb_changed_visitor(void *user, const gb_changed_instance *changed);
+/* Visits the instances of one service that have changed after `since`, a revision of that service
+ * or of the catalog. The order is by member and id. Returns the next `since`. If that is 0, none
+ * was visited, and the caller must list the service. Any thread, inside a read section. */
+uint64_t gb_catalog_visit_changed(const gb_engine *e, gb_time_us now, gb_slice service,
+                                  uint64_t since, gb_changed_visitor *visit, void *user);
+
 /* An empty `id` means the whole member. */
 typedef void gb_gone_visitor(void *user, gb_slice member, gb_slice id);
 /* Visits the members that have left for good, and the latest withdrawals of the others. It is for a

@@ -31,7 +31,7 @@ extension HandlerLedger {
     }
 
     fileprivate mutating func list(_ instances: [ServiceInstance], of service: String? = nil) {
-        self.post(self.differences(from: instances, of: service))
+        self.post(self.differences(from: instances, in: service.map { .service($0) } ?? .catalog))
     }
 
     /// Observes a member event, and then the catalog that the members' tags give.

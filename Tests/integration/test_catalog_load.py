@@ -12,6 +12,7 @@ from client import StreamClient
 from consul_support import OPEN_API, PASSING, api_of
 from dns_support import dig, serving
 from support import Case, wait_until
+from test_service_followers import FollowedNode
 
 PROCESSES = 16
 SERVICES = 625
@@ -50,6 +51,21 @@ class RegistrationTests(Case):
         for services in (1, 5000):
             few, many = self.register(500, services), self.register(5000, services)
             print(f"up to {services} services: {few:.2f} CPU s for 500 registrations, {many:.2f} for 5,000; ratio {many / few:.1f}")
+
+    def announce_followed(self, count: int) -> float:
+        followed = FollowedNode(self, f"n{count}")
+        expected = {("web", f"i{number}"): number + 1 for number in range(count)}
+        before = cpu_seconds(followed.node)
+        for (service, name), port in expected.items():
+            followed.announce(service, name, port)
+            # Waiting for the watch keeps changes from sharing one read.
+            followed.read_watch()
+        followed.wait_for(expected)
+        return cpu_seconds(followed.node) - before
+
+    def test_5000_registrations_with_a_watch_and_a_handler(self) -> None:
+        few, many = self.announce_followed(500), self.announce_followed(5000)
+        print(f"with a watch and a handler: {few:.2f} CPU s for 500 registrations, {many:.2f} for 5,000; ratio {many / few:.1f}")
 
 
 class CatalogLoadTests(Case):

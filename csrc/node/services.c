@@ -202,6 +202,16 @@ void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visi
     gb_epoch_exit(section);
 }
 
+uint64_t gb_bridge_visit_changed(gb_node *node, gb_slice service, uint64_t since,
+                                 gb_changed_visitor *visit, void *user)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    uint64_t revision =
+        gb_catalog_visit_changed(node->engine, gb_now(), service, since, visit, user);
+    gb_epoch_exit(section);
+    return revision;
+}
+
 static uint64_t random_for_pick(gb_node *node)
 {
     return gb_hash_combine(node->inspection.started_at, atomic_fetch_add(&node->pick_count, 1));

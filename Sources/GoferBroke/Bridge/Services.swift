@@ -258,6 +258,27 @@ extension NodeHandle {
         LostInstance.collect(service) { name, visit, user in _ = self.withCore { gb_bridge_visit_lost($0, name, visit, user) } }
     }
 
+    /// Nil if the core cannot name them, so that the service must be listed.
+    func changedInstances(of service: String, since: UInt64) -> (instances: [ChangedInstance], revision: UInt64)? {
+        let visit: @convention(c) (UnsafeMutableRawPointer?, UnsafePointer<gb_changed_instance>?) -> Void = { user, core in
+            guard let core = core?.pointee else { return }
+            var changed = ChangedInstance(node: core.member.text, id: core.id.text)
+            if let listed = core.listed { changed.listed = ServiceInstance(listed.pointee) }
+            if let lost = core.lost {
+                changed.lost = LostInstance(instance: ServiceInstance(lost.pointee), age: .milliseconds(core.lost_ms))
+            }
+            user?.assumingMemoryBound(to: [ChangedInstance].self).pointee.append(changed)
+        }
+        var name = service
+        var found: [ChangedInstance] = []
+        let revision: UInt64 = name.withUTF8 { name in
+            withUnsafeMutablePointer(to: &found) { found in
+                self.withCore { gb_bridge_visit_changed($0, gb_slice(name), since, visit, found) } ?? 0
+            }
+        }
+        return revision == 0 ? nil : (found, revision)
+    }
+
     /// Without an id, the member has left for good. Only for the event loop.
     func goneInstances() throws(GoferBrokeError) -> [(node: String, id: String?)] {
         typealias Found = [(node: String, id: String?)]

@@ -114,6 +114,12 @@ package struct InstanceKeyAnswer: Codable, Sendable, Hashable {
         (self.service, self.node, self.id) = (instance.service, instance.node, instance.id.unless(instance.service))
     }
 
+    init(_ changed: ChangedInstance, service: String) {
+        self.service = service
+        self.node = changed.node
+        self.id = changed.id.unless(service)
+    }
+
     /// Compares bytes, as the core does. Swift's strings would equate two spellings of an accent.
     package static func == (a: Self, b: Self) -> Bool {
         a.service == b.service && a.node.utf8.elementsEqual(b.node.utf8) && (a.id ?? "").utf8.elementsEqual((b.id ?? "").utf8)

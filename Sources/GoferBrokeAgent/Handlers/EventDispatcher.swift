@@ -95,21 +95,27 @@ actor EventDispatcher {
 
     // MARK: Service instances
 
-    /// Lists the watched services that change, until the node stops.
+    /// Reads the changes of the watched services, until the node stops.
     func followCatalog() async {
         guard self.ledger.backlogs.contains(where: \.services.isUsed), let changes = self.node.catalog.changes() else { return }
+        var reader = CatalogReader()
         while let change = await changes.next() {
             let start = ContinuousClock.now
             var services: [String?] = [nil]
             if case .services(let names) = change { services = names.filter(self.ledger.watches).sorted() }
             var records: [InstanceRecord] = []
             for service in services {
-                guard let instances = try? self.node.catalog.instances(of: service) else { continue }
-                records += self.ledger.differences(from: instances, of: service)
+                do throws(GoferBrokeError) {
+                    let (scope, entries) = try reader.read(service, on: self.node)
+                    records += self.ledger.differences(from: entries.compactMap(\.listed), in: scope)
+                } catch {
+                    // After a lack of memory, the next read of the service includes this change.
+                    if error.code == .closed { break }
+                }
             }
             let listingTime = start.duration(to: .now)
             if !records.isEmpty { await self.post(records) }
-            // The pause lets the changes of a large service share one listing.
+            // The pause lets a burst of changes share one read.
             if listingTime > Self.cheapListingTime { try? await Task.sleep(for: min(listingTime * 9, .seconds(1))) }
         }
     }

@@ -20,6 +20,8 @@ struct HandlerLedger {
     private var hasLagged = false
     /// The instances in ``state`` by service.
     private var instanceIDs: [String: Set<InstanceRecord.ID>] = [:]
+    /// The confirmed instances that are offered.
+    private var offeredIDs: [InstanceRecord.Siblings: Set<InstanceRecord.ID>] = [:]
     /// Whether the handlers have finished with the stored instances, so that only differences are reported.
     private let continuesRestart: Bool
 
@@ -207,9 +209,18 @@ extension HandlerLedger {
         return (record.status == .join) != (member.status < .dead)
     }
 
-    /// What to post for the catalog's list of one service, or of all. A stored instance that is missing may still arrive.
-    func differences(from instances: [ServiceInstance], of service: String?) -> [InstanceRecord] {
-        var missing = service.map { self.instanceIDs[$0] ?? [] } ?? Set(self.state.instances.keys)
+    private func ids(in scope: CatalogReader.Scope) -> Set<InstanceRecord.ID> {
+        switch scope {
+        case .catalog: return Set(self.state.instances.keys)
+        case .service(let service): return self.instanceIDs[service] ?? []
+        case .instances(let instances, let service):
+            return Set(instances.map { InstanceRecord.ID(member: Array($0.node.utf8), service: service, instance: Array($0.id.utf8)) })
+        }
+    }
+
+    /// What to post for a part of the catalog. A stored instance that is missing may still arrive.
+    func differences(from instances: [ServiceInstance], in scope: CatalogReader.Scope) -> [InstanceRecord] {
+        var missing = self.ids(in: scope)
         var records: [InstanceRecord] = []
         for instance in instances where self.watches(service: instance.service) {
             var record = InstanceRecord(instance)
@@ -224,26 +235,33 @@ extension HandlerLedger {
     }
 
     mutating func post(_ records: [InstanceRecord]) {
-        // By service, the members whose last line is not an offered instance.
-        var withdrawn: [String: Set<[UInt8]>] = [:]
+        // The siblings whose last line is not an offered instance.
+        var withdrawn: Set<InstanceRecord.Siblings> = []
         for record in records {
             let id = record.id
             let isRepeated = self.unconfirmed.remove(.instance(id)) != nil && (!self.continuesRestart || record.isGone)
             let old = self.state.instances.updateValue(record, forKey: id)
+            self.setOffered(record.isOffered, for: id)
             guard record != old || isRepeated else { continue }
             self.instanceIDs[id.service, default: []].insert(id)
             self.changed.insert(.instance(id))
             self.queue(record, isNew: old == nil)
             self.settle(.instance(id))
-            if record.isOffered { withdrawn[id.service]?.remove(id.member) } else { withdrawn[id.service, default: []].insert(id.member) }
+            if record.isOffered { withdrawn.remove(id.siblings) } else { withdrawn.insert(id.siblings) }
         }
         // A script that keeps one entry for each node must not lose a node that still offers the service.
-        for (service, var members) in withdrawn {
-            for id in self.instanceIDs[service] ?? [] where members.contains(id.member) && !self.unconfirmed.contains(.instance(id)) {
-                guard let sibling = self.state.instances[id], sibling.isOffered else { continue }
-                members.remove(id.member)
-                self.queue(sibling, isNew: false)
-            }
+        for siblings in withdrawn {
+            guard let id = self.offeredIDs[siblings]?.first, let sibling = self.state.instances[id] else { continue }
+            self.queue(sibling, isNew: false)
+        }
+    }
+
+    private mutating func setOffered(_ isOffered: Bool, for id: InstanceRecord.ID) {
+        if isOffered {
+            self.offeredIDs[id.siblings, default: []].insert(id)
+        } else {
+            self.offeredIDs[id.siblings]?.remove(id)
+            if self.offeredIDs[id.siblings]?.isEmpty == true { self.offeredIDs[id.siblings] = nil }
         }
     }
 

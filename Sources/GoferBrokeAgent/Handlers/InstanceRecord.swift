@@ -10,6 +10,14 @@ struct InstanceRecord: Sendable, Hashable, Codable {
         let member: [UInt8]
         let service: String
         let instance: [UInt8]
+
+        var siblings: Siblings { Siblings(member: self.member, service: self.service) }
+    }
+
+    /// Stands for one member's instances of one service.
+    struct Siblings: Sendable, Hashable {
+        let member: [UInt8]
+        let service: String
     }
 
     private static let goneHealth = "gone"

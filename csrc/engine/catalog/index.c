@@ -2,6 +2,7 @@
 /* index.c: see index.h. */
 #include "engine/catalog/index.h"
 
+#include "engine/catalog/change_log.h"
 #include "engine/core/effects.h"
 #include "platform/alloc.h"
 
@@ -63,12 +64,19 @@ gb_listed *gb_index_find(const gb_engine *e, const gb_table *by_id, gb_slice id)
     return NULL;
 }
 
-void gb_index_note_change(gb_catalog *c, gb_service *service)
+static void revise_service(gb_catalog *c, gb_service *service)
 {
     atomic_store(&service->revision, atomic_fetch_add(&c->revision, 1) + 1);
     if (!gb_list_node_is_linked(&service->changed)) {
         gb_list_push_back(&c->changed, &service->changed);
     }
+}
+
+void gb_index_note_change(gb_engine *e, const gb_listed *changed)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_change_log_add(e, changed, atomic_load(&c->revision) + 1);
+    revise_service(c, changed->service);
 }
 
 static bool reserve_one(gb_engine *e, gb_table *table, gb_table_hash_fn hash_of)
@@ -88,7 +96,7 @@ gb_service *gb_index_open_service(gb_engine *e, gb_slice name)
         (void)gb_service_name_read(name, &service->name);
         service->hash = gb_catalog_hash(e, gb_service_name_text(&service->name));
         gb_table_insert(&c->services, service->hash, service);
-        gb_index_note_change(c, service);
+        revise_service(c, service);
     }
     return service;
 }
@@ -102,7 +110,7 @@ static bool look_the_same(const gb_listed *a, const gb_listed *b)
 static void unlist(gb_engine *e, gb_listed *listed)
 {
     gb_table_remove(&listed->service->instances, listed->hash, listed);
-    gb_index_note_change(gb_catalog_of(e), listed->service);
+    gb_index_note_change(e, listed);
 }
 
 gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice service,
@@ -133,7 +141,7 @@ gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice serv
         gb_table_insert(&listed->service->instances, listed->hash, listed);
     }
     if (!is_same) {
-        gb_index_note_change(c, listed->service);
+        gb_index_note_change(e, listed);
     }
     if (old == NULL) {
         gb_table_insert(by_id, listed->id_hash, listed);
@@ -210,4 +218,5 @@ void gb_index_close(gb_engine *e)
         release_service(e->allocator, service);
     }
     gb_table_deinit(&c->services, e->allocator);
+    gb_change_log_close(e);
 }

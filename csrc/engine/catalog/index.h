@@ -51,7 +51,7 @@ gb_service *gb_index_service(const gb_engine *e, gb_slice name);
 /* For lost.c. A service without entries lasts until gb_index_report. NULL: no memory. */
 gb_service *gb_index_open_service(gb_engine *e, gb_slice name);
 /* Call it after the change, so that a reader with the new revision finds the new state. */
-void gb_index_note_change(gb_catalog *c, gb_service *service);
+void gb_index_note_change(gb_engine *e, const gb_listed *changed);
 /* These two take anything that begins with a gb_listed. */
 uint32_t gb_listed_hash(const void *item);
 void gb_listed_release(const gb_allocator *allocator, void *object);

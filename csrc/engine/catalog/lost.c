@@ -43,7 +43,7 @@ void gb_lost_remove(gb_engine *e, gb_lost *lost)
     gb_table_remove(&lost->listed.service->lost, lost->listed.hash, lost);
     gb_table_remove(&c->lost, lost->listed.hash, lost);
     gb_list_remove(&lost->node);
-    gb_index_note_change(c, lost->listed.service);
+    gb_index_note_change(e, &lost->listed);
     gb_map_retire(e->map, gb_listed_release, lost);
 }
 
@@ -71,7 +71,7 @@ static void add_lost(gb_engine *e, gb_slice name, gb_listed listed, gb_time_us e
     gb_list_push_back(&c->lost_list, &lost->node);
     gb_table_insert(&c->lost, listed.hash, lost);
     gb_table_insert(&service->lost, listed.hash, lost);
-    gb_index_note_change(c, service);
+    gb_index_note_change(e, &lost->listed);
     c->lost_sweep_at = earlier(c->lost_sweep_at, expires_at + LOST_SWEEP_DELAY);
     if (e->catalog.former_until < expires_at) {
         e->catalog.former_until = expires_at;

@@ -2,6 +2,7 @@
 /* reading.c: lists and picks instances, on any thread. */
 #include "engine/catalog/sources.h"
 
+#include "engine/catalog/change_log.h"
 #include "engine/catalog/lost.h"
 #include "platform/alloc.h"
 #include "platform/forms.h"
@@ -170,6 +171,114 @@ gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor
     }
     gb_free(e->allocator, (void *)f.items);
     return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+/* The present state of an instance that the change log names. */
+typedef struct changed_instance {
+    const gb_change_log_entry *entry;
+    const gb_listed *listed;
+    const gb_lost *lost;
+} changed_instance;
+
+typedef struct changed_instances {
+    changed_instance *items;
+    size_t count;
+    size_t capacity;
+} changed_instances;
+
+/* The items of the table begin with a gb_listed. */
+static const void *find_changed(const gb_table *table, const gb_change_log_entry *entry)
+{
+    gb_table_probe probe = gb_table_probe_start(table, entry->hash);
+    for (const gb_listed *listed; (listed = gb_table_probe_next(&probe)) != NULL;) {
+        if (gb_slice_equal(gb_record_key(listed->record), entry->id) &&
+            gb_slice_equal(gb_record_group(listed->origin), entry->member)) {
+            return listed;
+        }
+    }
+    return NULL;
+}
+
+static changed_instance read_changed(const gb_service *service, const gb_change_log_entry *entry)
+{
+    /* An instance can be lost or return between two reads. With three, one of them has it. */
+    const gb_lost *lost_before = find_changed(&service->lost, entry);
+    const gb_listed *listed = find_changed(&service->instances, entry);
+    const gb_lost *lost = find_changed(&service->lost, entry);
+    return (changed_instance){entry, listed, lost != NULL ? lost : lost_before};
+}
+
+/* False if the change log has a gap, or there is no memory. */
+static bool collect_changed(const gb_engine *e, const gb_service *service, uint64_t since,
+                            uint64_t revision, changed_instances *out)
+{
+    out->count = 0;
+    while (revision > since) {
+        const gb_change_log_entry *entry = gb_change_log_find(gb_catalog_of(e), revision);
+        if (entry == NULL) {
+            return false;
+        }
+        GB_ASSERT(entry->previous < revision && out->count < GB_CHANGE_LOG_LENGTH);
+        if (out->count == out->capacity) {
+            out->capacity = 2 * out->capacity + 16;
+            void *items =
+                gb_realloc_array(e->allocator, out->items, out->capacity, sizeof *out->items);
+            if (items == NULL) {
+                return false;
+            }
+            out->items = items;
+        }
+        out->items[out->count++] = read_changed(service, entry);
+        revision = entry->previous;
+    }
+    return true;
+}
+
+static int compare_changed(const void *left, const void *right)
+{
+    const gb_change_log_entry *a = ((const changed_instance *)left)->entry;
+    const gb_change_log_entry *b = ((const changed_instance *)right)->entry;
+    int order = gb_slice_compare(a->member, b->member);
+    return order != 0 ? order : gb_slice_compare(a->id, b->id);
+}
+
+static void show_changed(const changed_instance *changed, gb_time_us now, gb_changed_visitor *visit,
+                         void *user)
+{
+    gb_instance_form listed_form;
+    gb_instance_form lost_form;
+    gb_changed_instance shown = {.member = changed->entry->member, .id = changed->entry->id};
+    if (changed->listed != NULL) {
+        shown.listed = read_listed(changed->listed, &listed_form);
+    }
+    if (changed->lost != NULL && now < changed->lost->expires_at) {
+        shown.lost = read_listed(&changed->lost->listed, &lost_form);
+        shown.lost_ms = (uint32_t)(gb_lost_age(changed->lost, now) / ENGINE_MS);
+    }
+    visit(user, &shown);
+}
+
+uint64_t gb_catalog_visit_changed(const gb_engine *e, gb_time_us now, gb_slice service,
+                                  uint64_t since, gb_changed_visitor *visit, void *user)
+{
+    const gb_service *named = gb_index_service(e, service);
+    changed_instances changed = {0};
+    uint64_t revision = 0;
+    bool is_whole = named != NULL;
+    for (int i = 0; is_whole && i < WALKS_MAX && revision != named->revision; i++) {
+        revision = named->revision;
+        is_whole = collect_changed(e, named, since, revision, &changed);
+    }
+    if (is_whole && changed.count > 1) {
+        qsort(changed.items, changed.count, sizeof *changed.items, compare_changed);
+    }
+    for (size_t i = 0; is_whole && i < changed.count; i++) {
+        if (i == 0 || compare_changed(&changed.items[i - 1], &changed.items[i]) != 0) {
+            show_changed(&changed.items[i], now, visit, user);
+        }
+    }
+    gb_free(e->allocator, changed.items);
+    return is_whole ? revision : 0;
 }
 
 gb_err gb_catalog_find_own(const gb_engine *e, gb_slice id, gb_instance_visitor *visit, void *user)

@@ -17,6 +17,8 @@
 #define GB_CATALOG_RESTART "restart"     /* the grace in milliseconds */
 #define GB_CATALOG_COUNT "count"         /* the instances that the process had at its first link */
 
+#define GB_CHANGE_LOG_LENGTH 1024
+
 /* A service whose tag the catalog has written. */
 typedef struct gb_mirror {
     gb_service_name name;
@@ -32,6 +34,9 @@ typedef struct gb_catalog {
     gb_table services;
     _Atomic uint64_t revision;
     gb_list changed; /* services that await their event */
+    /* change_log.c */
+    _Atomic(struct gb_change_log_entry *)
+        change_log[GB_CHANGE_LOG_LENGTH]; /* a ring, by revision */
     /* lost.c */
     gb_table lost;     /* by member and id */
     gb_list lost_list; /* in the order of their arrival */

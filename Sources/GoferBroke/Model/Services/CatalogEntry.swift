@@ -8,6 +8,14 @@ package struct LostInstance: Sendable {
     package var age: Duration
 }
 
+/// The present state of an instance that has changed. One that has ended is neither listed nor lost.
+package struct ChangedInstance: Sendable {
+    package var node: String
+    package var id: String
+    var listed: ServiceInstance?
+    var lost: LostInstance?
+}
+
 package enum CatalogEntry: Sendable {
     /// Only an instance of a dead member can also be lost.
     case listed(ServiceInstance, lost: LostInstance?)

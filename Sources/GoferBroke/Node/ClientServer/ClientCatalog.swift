@@ -23,6 +23,23 @@ extension ClientMessaging {
         /// The instances that the client remembers and that no element has named yet.
         var pending: Set<InstanceKeyAnswer>
         var byService: [String: [InstanceKeyAnswer: Revisions]] = [:]
+        var reader = CatalogReader()
+
+        /// Removes and returns a part of `byService`.
+        mutating func take(_ scope: CatalogReader.Scope) -> [String: [InstanceKeyAnswer: Revisions]] {
+            var taken: [String: [InstanceKeyAnswer: Revisions]] = [:]
+            switch scope {
+            case .catalog: swap(&taken, &self.byService)
+            case .service(let service): taken[service] = self.byService.removeValue(forKey: service)
+            case .instances(let instances, let service):
+                for instance in instances {
+                    let key = InstanceKeyAnswer(instance, service: service)
+                    taken[service, default: [:]][key] = self.byService[service]?.removeValue(forKey: key)
+                }
+                if self.byService[service]?.isEmpty == true { self.byService[service] = nil }
+            }
+            return taken
+        }
     }
 
     /// How often a watch sends changes until the node is synced.
@@ -93,10 +110,10 @@ extension ClientMessaging {
 
     /// Sends what has changed in a service, or in all. Returns false if the stream must end.
     private func update(_ sent: inout Sent, service: String?, send: ClientSend) async throws(ClientFailure) -> Bool {
-        var former: [String: [InstanceKeyAnswer: Revisions]] = [:]
-        if let service { former[service] = sent.byService.removeValue(forKey: service) } else { swap(&former, &sent.byService) }
+        let (scope, entries) = try self.read(service, with: &sent.reader)
+        var former = sent.take(scope)
         var changed: [CatalogEntry] = []
-        for entry in try self.entries(of: service) where sent.includesLost || entry.listed != nil {
+        for entry in entries where sent.includesLost || entry.listed != nil {
             let key = InstanceKeyAnswer(entry.instance)
             let revisions = Revisions(listed: entry.listed?.revision, lost: sent.includesLost ? entry.lost?.instance.revision : nil)
             sent.byService[key.service, default: [:]][key] = revisions
@@ -150,6 +167,17 @@ extension ClientMessaging {
             guard !Task.isCancelled, try await send(ClientItem("deleted", key)) else { return false }
         }
         return true
+    }
+
+    private func read(_ service: String?, with reader: inout CatalogReader) throws(ClientFailure) -> (
+        scope: CatalogReader.Scope, entries: [CatalogEntry]
+    ) {
+        let node = try self.node()
+        do {
+            return try reader.read(service, on: node)
+        } catch {
+            throw ClientFailure(error)
+        }
     }
 
     private func entries(of service: String?) throws(ClientFailure) -> [CatalogEntry] {
