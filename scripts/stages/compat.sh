@@ -214,7 +214,8 @@ stage_mixed-releases() {
     integration_tests test_rolling_upgrade.{RollingUpgradeTests,MixedDNSTests} || status=1
     integration_tests test_doctor.MixedClusterTests test_tls_migration.CertificateTests \
         test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests test_confirmations.ReleasedTests \
-        test_service_readers.ReleasedNodeTests test_service_instances.ReleasedTests test_mixed_detection || status=1
+        test_service_readers.ReleasedNodeTests test_service_instances.ReleasedTests test_mixed_detection \
+        test_consul_registrations.Released || status=1
     build_asan && run_unit asan "test_node key_updates." || status=1
     return $status
 }
