@@ -45,6 +45,19 @@ struct ConsulRegistryTests {
         #expect(new.checks.first?.check.target == .ttl(milliseconds: 5_000))
     }
 
+    @Test func timesBeyondTheStoredFormat() throws {
+        let body = """
+            {"Name": "a", "Checks": [{"TTL": "8760h", "DeregisterCriticalServiceAfter": "8760h"},
+                                     {"TCP": ":1", "Interval": "24h", "Timeout": "1ms"}]}
+            """
+        let checks = try ConsulRegistry.NewService(Array(body.utf8)).checks.map(\.check)
+        #expect(checks[0].target == .ttl(milliseconds: .max))
+        #expect(checks[0].longTimeToLiveMilliseconds == 31_536_000_000)
+        #expect(checks[0].removalMilliseconds == nil)
+        #expect(checks[1].intervalMilliseconds == 3_600_000)
+        #expect(checks[1].timeoutMilliseconds == 50)
+    }
+
     @Test(arguments: [
         (#""Connect": {"SidecarService": {}}"#, "Connect"), (#""Prot": 1"#, "Prot"), (#""Port": 1.5"#, "Port"), (#""Tags": [1]"#, "Tags"),
         (#""Check": {"HTTP": "exec:true", "Interval": "1s"}"#, "HTTP"), (#""Check": {"TTL": 1e300}"#, "TTL"), (#""name": "b""#, "twice"),

@@ -197,22 +197,29 @@ class Targets(Checks, Isolated):
         # The route makes the network reachable in this namespace, although no interface has its addresses.
         for command in ("route add local 10.77.0.0/16 dev lo", "address add 10.78.0.1/32 dev lo"):
             subprocess.run(["ip", *command.split()], check=True)
-        port = self.serve("0.0.0.0").server_port
+        server = self.serve("0.0.0.0")
+        port = server.server_port
         files = self.place.file("hosts", "127.0.0.1 localhost app.test\n"), self.place.file("nsswitch.conf", "hosts: files\n")
         script = 'mount --bind "$0" /etc/hosts && mount --bind "$1" /etc/nsswitch.conf && shift && exec "$@"'
         within = ("unshare", "--mount", "sh", "-c", script, *files)
-        self.start("--consul-check-network", "10.77.1.0/24", within=within)
+        self.start("--consul-check-network", "10.77.1.0/24", "--log-level", "debug", within=within)
         for host in ("10.77.2.1", "[::ffff:10.77.2.1]"):
             self.assert_refused(probe(f"http://{host}:{port}/200"), "--consul-check-network")
             self.assert_refused({"TCP": f"{host}:{port}", "Interval": "1s"}, "--consul-check-network")
-        self.assert_refused(probe("http://missing.test/"), "missing.test")
+        self.assert_refused(probe(f"http://127.0.0.1:{port}@10.77.2.1:{port}/200"), "--consul-check-network")
         self.api.register("own", Check=probe(f"http://10.78.0.1:{port}/200"))
         self.api.register("named", Check=probe(f"http://app.test:{port}/200"))
         self.api.register("listed", Check={"TCP": f"10.77.1.1:{port}", "Interval": "1s"})
         becomes(self.checks, dict.fromkeys(("own", "named", "listed"), "passing"))
 
-        self.place.file("hosts", "127.0.0.1 localhost\n10.77.2.1 app.test\n")
+        self.api.register("late", Checks=[probe(f"http://inside.test:{port}/200"), probe(f"http://outside.test:{port}/201")])
+        self.await_output("late:1", "inside.test")
+        self.place.file("hosts", "127.0.0.1 localhost\n10.77.1.1 inside.test\n10.77.2.1 app.test outside.test\n")
         self.await_output("named", "--consul-check-network")
+        becomes(lambda: self.checks()["late:1"], "passing")
+        wait_until(lambda: self.node.find(r"check ran.*outside\.test.*--consul-check-network"), "the late address is refused")
+        self.assertNotIn("/201", [path for _, path, _ in server.requests])
+        self.api.put("agent/service/deregister/late")
         self.node.kill()
         self.start("--service", "db=1", "--check", f"db=tcp://10.77.2.1:{port}", within=within)
         self.await_output("listed", "--consul-check-network")

@@ -9,10 +9,12 @@ package import Logging
 /// A check that is ready to run. It has no thread, socket or process until it runs.
 package struct CheckProbe: Sendable {
     private enum Action {
-        case request(HTTPClient, method: String, path: String, headers: [String: [String]], server: Endpoint)
+        case request(HTTPClient, method: String, path: String, headers: [String: [String]], body: String, server: Endpoint)
         case connect(HTTPClient, server: Endpoint)
         case command(CheckCommand)
     }
+
+    static let addressRefusal = "it is not an address of this node; list its network with --consul-check-network"
 
     private let service: String
     private let action: Action
@@ -47,7 +49,8 @@ package struct CheckProbe: Sendable {
             let tls = usesTLS ? try Self.tls(settings) : nil
             let client = HTTPClient(host: host, port: Int(port), tls: tls, timeout: settings.timeout, networks: networks)
             let (method, headers) = (check.method ?? "GET", check.headers ?? [:])
-            self.action = .request(client, method: method, path: path, headers: headers, server: Endpoint(host: host, port: port))
+            let server = Endpoint(host: host, port: port)
+            self.action = .request(client, method: method, path: path, headers: headers, body: check.body ?? "", server: server)
         case .tcp(let host, let port):
             let client = HTTPClient(host: host, port: Int(port), timeout: settings.timeout, networks: networks)
             self.action = .connect(client, server: Endpoint(host: host, port: port))
@@ -79,8 +82,8 @@ package struct CheckProbe: Sendable {
 
     private func result() async -> CheckResult {
         switch self.action {
-        case .request(let client, let method, let path, let headers, let server):
-            switch await client.get(path, method: method, headers: headers) {
+        case .request(let client, let method, let path, let headers, let body, let server):
+            switch await client.get(path, method: method, headers: headers, body: body) {
             case .success(let response): self.result(of: response)
             case .failure(let failure): self.result(of: failure, server: server)
             }
@@ -121,6 +124,7 @@ package struct CheckProbe: Sendable {
         let cause =
             switch failure {
             case .cannotConnect(let reason), .shortage(let reason): "cannot connect to \(server): \(reason)"
+            case .addressNotAllowed: "cannot connect to \(server): \(Self.addressRefusal)"
             case .tls(let reason): "TLS with \(server) failed: \(reason)"
             case .timedOut: "\(server) did not answer within \(Quantity.text(self.timeout))"
             case .connectionLost: "\(server) closed the connection without an answer"

@@ -76,7 +76,7 @@ struct CheckSecrets: Sendable {
         return part.count >= self.wordSizeMin && !isName && IPNetwork(text) == nil
     }
 
-    private static func percentDecoded(_ text: String) -> [UInt8] {
+    static func percentDecoded(_ text: String) -> [UInt8] {
         var decoded: [UInt8] = []
         var rest = Array(text.utf8)[...]
         while let byte = rest.popFirst() {

@@ -36,7 +36,7 @@ struct ConsulHealth {
         ConsulHealth(
             node: node,
             id: "_node_maintenance",
-            name: "the node is drained",
+            name: "Node Maintenance Mode",
             status: .critical,
             kind: "maintenance",
             notes: reason
@@ -46,8 +46,8 @@ struct ConsulHealth {
     /// The node's own checks. Its instances decide, because they stay offered through an announced restart.
     static func checks(of node: ConsulNode, with instances: [ServiceInstance]) -> [ConsulHealth] {
         let isDead = instances.isEmpty ? node.status == .dead : instances.contains { $0.health == .dead }
-        var member = ConsulHealth(node: node.name, id: "serfHealth", name: "membership", status: isDead ? .critical : .passing)
-        member.output = isDead ? "the node is dead" : "the node is alive"
+        var member = ConsulHealth(node: node.name, id: "serfHealth", name: "Serf Health Status", status: isDead ? .critical : .passing)
+        member.output = isDead ? "Agent not live or unreachable" : "Agent alive and reachable"
         let drained = instances.filter { $0.flags.contains(.nodeDrained) }
         let reason = drained.first { !$0.flags.contains(.drained) }?.output ?? ""
         return drained.isEmpty ? [member] : [self.maintenance(ofNode: node.name, reason: reason), member]
@@ -69,14 +69,16 @@ struct ConsulHealth {
                 instance: instance
             )
         }
-        var checks = instance.checks.map {
-            check(instance.consulID(of: $0), $0.name.isEmpty ? $0.id : $0.name, $0.health, kind: $0.kind, output: $0.output)
+        var checks = instance.checks.enumerated().map { index, listed in
+            let name = listed.name.isEmpty ? listed.id : listed.name
+            let notes = instance.metadata[ServiceInstance.notesKey(ofCheckAt: index)] ?? ""
+            return check(instance.consulID(of: listed), name, listed.health, kind: listed.kind, notes: notes, output: listed.output)
         }
         if instance.flags.contains(.drained) {
             checks.append(
                 check(
                     "_service_maintenance:\(instance.id)",
-                    "the instance is drained",
+                    "Service Maintenance Mode",
                     .draining,
                     kind: "maintenance",
                     notes: instance.output
@@ -95,6 +97,15 @@ struct ConsulHealth {
 extension ServiceInstance {
     /// The metadata that keeps a name such as `Cart.API`. Consul allows no dot in these keys, so no client uses it.
     static let consulNameKey = "consul.name"
+    static let consulTagOverrideKey = "consul.tag-override"
+
+    /// Without the keys that stand for other fields.
+    private var consulMetadata: [String: String] {
+        self.metadata.filter { key, _ in
+            let isWholeField = key == Self.consulNameKey || key == Self.consulTagOverrideKey
+            return !isWholeField && !key.hasPrefix(ConsulTaggedAddress.keyPrefix) && !key.hasPrefix(Self.notesKeyPrefix)
+        }
+    }
 
     static func service(ofConsulName name: String) -> String { String(name.lowercased().map { $0 == "." ? "-" : $0 }) }
 
@@ -111,12 +122,15 @@ extension ServiceInstance {
     /// catalog/service has the same fields with a prefix, beside those of the node.
     func consulFields(prefix: String = "") -> [(String, ConsulJSON)] {
         let weights: ConsulJSON = ["Passing": ConsulJSON(number: self.weight), "Warning": ConsulJSON(number: self.warningWeight)]
-        let fields: [(String, ConsulJSON)] = [
+        let tagOverride = ConsulJSON(word: String(self.metadata[Self.consulTagOverrideKey] == "true"))
+        var fields: [(String, ConsulJSON)] = [
             ("ID", ConsulJSON(self.id)), (prefix.isEmpty ? "Service" : "Name", ConsulJSON(self.consulName)),
-            ("Tags", ConsulJSON(texts: self.tags)), ("Meta", ConsulJSON(pairs: self.metadata.filter { $0.key != Self.consulNameKey })),
+            ("Tags", ConsulJSON(texts: self.tags)), ("Meta", ConsulJSON(pairs: self.consulMetadata)),
             ("Port", ConsulJSON(number: self.port)),
-            ("Address", ConsulJSON(self.address ?? "")), ("Weights", weights), ("EnableTagOverride", ConsulJSON(word: "false")),
+            ("Address", ConsulJSON(self.address ?? "")), ("Weights", weights), ("EnableTagOverride", tagOverride),
         ]
+        let addresses = ConsulTaggedAddress.all(of: self).sorted { $0.key < $1.key }.map { ($0.key, $0.value.json) }
+        if !addresses.isEmpty { fields.append(("TaggedAddresses", ConsulJSON(fields: addresses))) }
         return fields.map { (prefix + $0, $1) }
     }
 

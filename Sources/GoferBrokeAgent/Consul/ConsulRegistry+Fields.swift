@@ -88,6 +88,10 @@ extension ConsulRegistry {
             try self.take(name, "a list") { try $0.list?.map { try Fields($0, named: "each of \(name)") } } ?? []
         }
 
+        mutating func objectsByKey(_ name: String) throws -> [String: Fields] {
+            try self.take(name, "an object") { try $0.object?.mapValues { try Fields($0, named: "each of \(name)") } } ?? [:]
+        }
+
         mutating func flag(_ name: String) throws -> Bool {
             try self.take(name, "true or false") { value -> Bool? in if case .flag(let flag) = value { flag } else { nil } } ?? false
         }
@@ -109,12 +113,13 @@ extension ConsulRegistry {
         }
 
         /// A number counts nanoseconds. Zero means that the field is not set.
-        mutating func milliseconds(_ name: String) throws -> UInt32? {
-            let count = try self.take(name, "a duration such as 10s, of at most 49 days") { value -> UInt32? in
-                if case .number(let number) = value { return number < 0 ? nil : UInt32(exactly: (number / 1e6).rounded(.up)) }
-                return value.text.flatMap(GoDuration.parse).flatMap { UInt32(exactly: ($0 / Duration.nanoseconds(1) / 1e6).rounded(.up)) }
+        mutating func milliseconds(_ name: String) throws -> UInt64? {
+            let time = try self.take(name, "a duration such as 10s, of at most 292 years") { value -> Duration? in
+                guard case .number(let number) = value else { return value.text.flatMap(GoDuration.parse) }
+                return number < 0 ? nil : Int64(exactly: number.rounded(.up)).map { .nanoseconds($0) }
             }
-            return count == 0 ? nil : count
+            guard let time, time > .zero else { return nil }
+            return UInt64((time / Duration.nanoseconds(1) / 1e6).rounded(.up))
         }
 
         /// Refuses the first unread field that asks for something.
@@ -132,10 +137,8 @@ extension ConsulRegistry {
             case "connect", "proxy", "proxydestination", "kind": "there is no service mesh"
             case "args", "script", "scriptargs", "dockercontainerid": "only the node's configuration can have a command as a check"
             case "grpc", "h2ping", "udp", "osservice", "aliasnode", "aliasservice", "tcpusetls": "use a TTL, HTTP or plain TCP check"
-            case "body": "a check sends no body"
             case "tlsservername": "the server name is the host of the check's URL"
-            case "enabletagoverride": "only an instance's own node can change its tags"
-            case "taggedaddresses", "socketpath", "ports": "an instance has one address and one port; put others into Meta"
+            case "socketpath", "ports": "an instance has one address and one port; put others into TaggedAddresses or Meta"
             case "namespace", "partition": "there is only the default one"
             default: nil
             }

@@ -45,7 +45,7 @@ struct ConsulRegistry: Sendable {
         do {
             try await self.change(.endMaintenance(InstanceID(String(id.dropFirst(Self.serviceMaintenancePrefix.count)))))
         } catch let error as GoferBrokeError where error.code == .notFound {
-            return
+            try await self.change(.removeCheck(id))
         }
     }
 
@@ -76,7 +76,6 @@ struct ConsulRegistry: Sendable {
         if let failure = await self.services.store() { throw failure }
     }
 
-    /// Each run of a check tests its addresses again. This is for a clear refusal.
     private func validate(_ checks: [ConsulCheck], of given: ServiceRegistration) async throws {
         var registration = given
         registration.checks = Array(Dictionary(checks.map { ($0.consulID, $0.check) }) { $1 }.values)
@@ -86,18 +85,28 @@ struct ConsulRegistry: Sendable {
             let settings = try await self.services.instances.read { $0.configured.settings }
             if !settings.tlsCAFile.isEmpty { _ = try CheckProbe.tls(settings) }
         }
-        for check in registration.checks {
-            switch check.target {
-            case .exec, .ttl: continue
-            case .http(let host, let port, _, _), .tcp(let host, let port):
-                let networks = self.services.node.nodeConfiguration.consul.checkNetworks
-                switch await HTTPClient(host: host, port: Int(port), timeout: Self.lookupTime, networks: networks).lookUp() {
-                case .success: continue
-                case .failure(.cannotConnect(let reason)): throw ClientFailure(.badRequest, "cannot check \(host.quoted): \(reason)")
-                case .failure(.shortage(let reason)): throw ClientFailure(.busy, "cannot look up \(host.quoted) now: \(reason)")
-                case .failure: throw ClientFailure(.cancelled, "the request was cancelled")
+        let targets = Set(registration.checks.map(\.target))
+        // The lookups run together, because each may take its whole time.
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for target in targets {
+                switch target {
+                case .exec, .ttl: continue
+                case .http(let host, let port, _, _), .tcp(let host, let port):
+                    group.addTask { try await self.refuseIfNotAllowed(host: host, port: port) }
                 }
             }
+            try await group.waitForAll()
+        }
+    }
+
+    /// This is only for a clear refusal. Each run of a check tests the addresses that it dials, so a host may resolve later.
+    private func refuseIfNotAllowed(host: String, port: UInt16) async throws {
+        let networks = self.services.node.nodeConfiguration.consul.checkNetworks
+        switch await HTTPClient(host: host, port: Int(port), timeout: Self.lookupTime, networks: networks).lookUp() {
+        case .success, .failure(.cannotConnect): return
+        case .failure(.addressNotAllowed): throw ClientFailure(.badRequest, "cannot check \(host.quoted): \(CheckProbe.addressRefusal)")
+        case .failure(.shortage(let reason)): throw ClientFailure(.busy, "cannot look up \(host.quoted) now: \(reason)")
+        case .failure: throw ClientFailure(.cancelled, "the request was cancelled")
         }
     }
 }

@@ -3,7 +3,7 @@
 
 extension ServiceRegistration.Check {
     static let options = ["interval", "timeout", "grace", "failures", "successes", "warn"]
-    private static let times: ClosedRange<UInt32> = 50...3_600_000
+    package static let times: ClosedRange<UInt32> = 50...3_600_000
     static let timesToLive: ClosedRange<UInt32> = 50...86_400_000
     private static let counts = 1...100
 
@@ -123,8 +123,8 @@ extension ServiceRegistration.Check {
         guard ["GET", "HEAD", "OPTIONS", "POST", "PUT", "PATCH", "DELETE"].contains(method ?? "GET") else {
             return "a check's method must be GET, HEAD, OPTIONS, POST, PUT, PATCH or DELETE"
         }
-        var size = 0
-        if case .http(_, _, let path, _) = target { size = path.utf8.count }
+        var size = body?.utf8.count ?? 0
+        if case .http(_, _, let path, _) = target { size += path.utf8.count }
         for (name, values) in headers ?? [:] {
             guard !name.isEmpty, name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }),
                 values.allSatisfy({ $0.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7F } })
@@ -134,7 +134,7 @@ extension ServiceRegistration.Check {
             }
             size += values.reduce(0) { $0 + name.utf8.count + $1.utf8.count }
         }
-        guard size <= 8_192 else { return "a check's URL and headers may have at most 8192 bytes" }
+        guard size <= 8_192 else { return "a check's URL, headers and body may have at most 8192 bytes" }
         guard [intervalMilliseconds, timeoutMilliseconds].compactMap({ $0 }).allSatisfy({ Self.times.contains($0) }) else {
             return "a check's interval and timeout must be from 50ms to 1h"
         }

@@ -9,6 +9,10 @@ package struct ServiceRegistration: Codable, Sendable, Hashable {
         /// Nil means the kind, with a number from the second check of that kind on.
         package var id: String?
         package var name: String?
+        /// For people. All members see it.
+        package var notes: String?
+        /// A TTL that `target` cannot hold. That has its greatest value then, which release 0.4 uses.
+        package var longTimeToLiveMilliseconds: UInt64?
         package var intervalMilliseconds: UInt32?
         package var timeoutMilliseconds: UInt32?
         package var graceMilliseconds: UInt32?
@@ -23,6 +27,7 @@ package struct ServiceRegistration: Codable, Sendable, Hashable {
         /// Nil means GET.
         package var method: String?
         package var headers: [String: [String]]?
+        package var body: String?
         package var verifiesTLS: Bool?
         /// The instance is removed when this check has not passed for so long.
         package var removalMilliseconds: UInt32?

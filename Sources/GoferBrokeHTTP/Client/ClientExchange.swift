@@ -100,9 +100,7 @@ final class ClientExchange: @unchecked Sendable {
     private func connect(to found: [SocketAddress], _ use: (@Sendable (any Channel) throws -> Void)?) {
         guard self.completion != nil else { return }
         let addresses = found.filter(self.client.mayConnect)
-        guard self.client.networks == nil || !addresses.isEmpty else {
-            return self.finish(.cannotConnect("it is not an address of this node; list its network with --consul-check-network"))
-        }
+        guard self.client.networks == nil || !addresses.isEmpty else { return self.finish(.addressNotAllowed) }
         guard let use else { return self.finish(nil) }
         self.timeoutFailure = .cannotConnect("timed out")
         let bootstrap = ClientBootstrap(group: self.loop).connectTimeout(TimeAmount(self.client.timeout))

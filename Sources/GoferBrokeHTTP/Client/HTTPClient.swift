@@ -13,6 +13,8 @@ package struct HTTPClient: Sendable {
     package enum Failure: Error, Sendable, Equatable {
         /// No connection was made. The reason is a fragment, such as "connection refused".
         case cannotConnect(String)
+        /// The host has addresses, but none in the networks that may be used.
+        case addressNotAllowed
         /// This machine lacks descriptors, memory or local ports, so nothing is known about the server.
         case shortage(String)
         /// The TLS handshake or a TLS record failed, with the reason.
@@ -72,7 +74,9 @@ package struct HTTPClient: Sendable {
     /// Gets `target`, which is a path with an optional query. Returns within the timeout, and at once if the task is cancelled.
     ///
     /// Any response with a status line counts. Of its headers, only `Location` is kept. The caller validates `method` and `headers`.
-    package func get(_ target: String, method: String = "GET", headers given: [String: [String]] = [:]) async -> Result<Response, Failure> {
+    package func get(_ target: String, method: String = "GET", headers given: [String: [String]] = [:], body: String = "") async -> Result<
+        Response, Failure
+    > {
         let name = self.host.contains(":") ? "[\(self.host.prefix { $0 != "%" })]" : self.host
         let authority = self.port == (self.tls == nil ? 80 : 443) ? name : "\(name):\(self.port)"
         var headers = Self.headers(authority: authority)
@@ -80,10 +84,10 @@ package struct HTTPClient: Sendable {
         let added = given.sorted { $0.key < $1.key }.flatMap { name, values in values.map { (name, $0) } }
         for (name, _) in added { headers.remove(name: name) }
         if self.networks != nil { headers.add(name: Self.clientCheckHeader, value: "1") }
-        if !["GET", "HEAD"].contains(method) { headers.add(name: "Content-Length", value: "0") }
+        if !body.isEmpty || !["GET", "HEAD"].contains(method) { headers.add(name: "Content-Length", value: String(body.utf8.count)) }
         headers.add(contentsOf: added)
         let head = HTTPRequestHead(version: .http1_1, method: HTTPMethod(rawValue: method), uri: Self.encoded(target), headers: headers)
-        return await self.run { $0.send(head, body: nil, isLenient: true) }
+        return await self.run { $0.send(head, body: body.isEmpty ? nil : ByteBuffer(string: body), isLenient: true) }
     }
 
     /// Opens a TCP connection and closes it again. Returns within the timeout, and at once if the task is cancelled.
@@ -110,7 +114,7 @@ package struct HTTPClient: Sendable {
     }
 
     /// Percent-encodes the bytes that RFC 3986 does not allow, because NIO would not send the request.
-    private static func encoded(_ target: String) -> String {
+    package static func encoded(_ target: String) -> String {
         target.utf8.map { byte -> String in
             if (0x21...0x7E).contains(byte), !#""<>\^`{|}"#.utf8.contains(byte) { return String(UnicodeScalar(byte)) }
             return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)

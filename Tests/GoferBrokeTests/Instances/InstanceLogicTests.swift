@@ -114,6 +114,30 @@ import Testing
         #expect(bench["w"]?.health == .draining)
     }
 
+    @Test func aTimeToLiveMayBeLongerThanTheCatalogCounts() throws {
+        let bench = try InstanceBench()
+        let day = Duration.seconds(86_400)
+        var check = ServiceRegistration.Check(.ttl(milliseconds: .max))
+        check.longTimeToLiveMilliseconds = 60 * 86_400_000
+        try bench.send(self.register("w", checks: [ConsulCheck(check, id: "c", health: .healthy)], as: self.administrator))
+        try bench.pass(day * 59)
+        #expect(bench["w"]?.health == .healthy)
+        try bench.send(.consul(.report(HealthReport(.warning, output: "slow"), check: "c"), self.administrator))
+        try bench.pass(day * 60 - .seconds(1))
+        #expect(bench["w"]?.health == .warning)
+        try bench.pass(.seconds(2))
+        #expect(bench["w"]?.health == .failing)
+        #expect(bench.timers.isEmpty)
+    }
+
+    @Test func theNextLogLineCountsTheSuppressedOnes() {
+        var budget = LogBudget()
+        let first = (0..<13).compactMap { budget.takeLine(now: .seconds($0)) }
+        let later = (60..<62).compactMap { budget.takeLine(now: .seconds($0)) }
+        #expect(first.count == 10)
+        #expect(later == [3, 0])
+    }
+
     @Test func noClientOfTheConsulAPIRedirectsAConfiguredCommand() throws {
         let bench = try InstanceBench(InstanceBench.configured(["Services": "web=80", "Checks": "web=exec:true"]))
         try bench.send(.command(.remove(names: ["web"])))

@@ -21,6 +21,8 @@ struct CheckState: Sendable {
 extension InstanceLogic {
     /// The catalog ends a TTL by itself, so the logic looks a little later.
     private static let expiryMargin = Duration.milliseconds(20)
+    /// Well below the catalog's longest TTL of 49 days.
+    private static let longRenewalPause = Duration.seconds(86_400)
     private static let worstFirst: [ServiceInstance.Health] = [.failing, .starting, .warning, .healthy]
 
     /// After a drain, an instance must pass its checks again.
@@ -140,11 +142,24 @@ extension InstanceLogic {
             var deadline: Duration?
             if isFailing, let limit = state.check.removalMilliseconds {
                 deadline = state.removesAt ?? self.now + .milliseconds(limit)
+            } else if !isFailing, let timeToLive = state.check.longTimeToLive {
+                deadline = min(state.renewedAt + timeToLive, self.now + Self.longRenewalPause)
             } else if !isFailing, let timeToLive = state.check.timeToLive {
                 deadline = state.renewedAt + timeToLive + Self.expiryMargin
             }
             self.registered[id]?.checks[index].removesAt = isFailing ? deadline : nil
             if let deadline { self.wake(id, by: deadline > self.now ? deadline : self.now + Self.retryPause) }
+        }
+    }
+
+    /// The catalog cannot count such a TTL, so the logic repeats the latest report until the time is over.
+    mutating func renewLongTimesToLive(of id: InstanceID) {
+        for state in self.registered[id]?.checks ?? [] {
+            guard let timeToLive = state.check.longTimeToLive else { continue }
+            guard let listed = self.listed[id]?.checks.first(where: { $0.id == state.id }) else { continue }
+            var report = HealthReport(listed.health, output: listed.output)
+            if state.renewedAt + timeToLive <= self.now { report = HealthReport(.failing, output: "no report within the TTL") }
+            self.attempt(on: id) { logic throws(GoferBrokeError) in try logic.publish(report, of: id, check: state.id) }
         }
     }
 

@@ -46,7 +46,9 @@ extension InstanceLogic {
         case .register(let registration, let checks, let replacesChecks):
             try self.register(registration, checks: checks, replacesChecks: replacesChecks, token: token)
         case .deregister(let id):
-            guard let instance = try self.find(id, token: token) else { return }
+            guard let instance = try self.find(id, token: token) else {
+                return self.effects.events.append(.nothingDeregistered(kind: "instance", id: id.text))
+            }
             try token.requester.require(.change, over: self.owner(of: id), id: id)
             try self.remove(instance, keeping: KeptDrains(consul: token.requester))
         case .addCheck(let check, let id):
@@ -127,7 +129,9 @@ extension InstanceLogic {
     }
 
     private mutating func removeCheck(_ consulID: String, token: ClientToken) throws(GoferBrokeError) {
-        guard let (id, check) = try self.findCheck(consulID, token: token) else { return }
+        guard let (id, check) = try self.findCheck(consulID, token: token) else {
+            return self.effects.events.append(.nothingDeregistered(kind: "check", id: consulID))
+        }
         guard let entry = self.registered[id], entry.givenWithCheckIDs.checks.contains(where: { $0.id == check.id }) else {
             throw .refusal(
                 .invalidArgument,

@@ -205,6 +205,7 @@ package struct InstanceLogic: Sendable {
         if self.held[id] != nil {
             self.expireLeases(of: id)
         } else if self.registered[id] != nil, self.phase == .running {
+            self.renewLongTimesToLive(of: id)
             self.observe(id)
             self.removeIfFailedTooLong(id)
         }

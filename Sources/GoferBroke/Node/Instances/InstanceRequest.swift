@@ -122,6 +122,7 @@ package struct InstanceEffects: Sendable {
         case leaseLapsed(InstanceID)
         case failedTooLong(InstanceID)
         case tokenRevoked(InstanceID)
+        case nothingDeregistered(kind: String, id: String)
         /// The catalog has refused a change for which no caller waits.
         case notPublished(InstanceID, GoferBrokeError)
     }

@@ -14,6 +14,8 @@ package final class InstanceRunner: Sendable {
         var timers: [InstanceID: Task<Void, Never>] = [:]
     }
 
+    private static let loggedIDSizeMax = 255
+
     private let handle: NodeHandle
     private let tasks: SpawnedTasks
     private let logger: Logger
@@ -22,6 +24,7 @@ package final class InstanceRunner: Sendable {
     /// A log handler is the application's code, so each caller writes the log after its turn on the loop.
     private let unlogged = Mutex<[InstanceEffects.Event]>([])
     private let logOrder = Mutex(())
+    private let deregistrationLines = Mutex(LogBudget())
 
     init(handle: NodeHandle, tasks: SpawnedTasks, logger: Logger) {
         self.handle = handle
@@ -113,6 +116,11 @@ package final class InstanceRunner: Sendable {
             self.logger.notice("service failed for its DeregisterCriticalServiceAfter", metadata: ["id": "\(id.text)"])
         case .tokenRevoked(let id):
             self.logger.warning("removed an instance or check that a revoked token had registered", metadata: ["id": "\(id.text)"])
+        case .nothingDeregistered(let kind, let id):
+            guard let suppressed = self.deregistrationLines.withLock({ $0.takeLine(now: Self.now) }) else { return }
+            var metadata: Logger.Metadata = [kind: .string(String(decoding: id.utf8.prefix(Self.loggedIDSizeMax), as: UTF8.self))]
+            if suppressed > 0 { metadata["suppressed"] = "\(suppressed)" }
+            self.logger.notice("a deregistration removed nothing; it must go to the node that took the registration", metadata: metadata)
         case .notPublished(let id, let error):
             self.handle.report(
                 Problem.Code(rawValue: "service_unpublished"),

@@ -32,6 +32,7 @@ extension ServiceRegistration {
         definition.weight = self.weight
         definition.warningWeight = self.warningWeight
         definition.hasNoPort = self.port == 0
+        var notes: [String?] = []
         let omitted = Set(self.sharingChecks.dropFirst())
         for (index, id) in self.checkIDs.enumerated() where !omitted.contains(index) {
             let given = self.checks[index]
@@ -39,7 +40,9 @@ extension ServiceRegistration {
             check.name = given.name ?? ""
             check.kind = given.target.kind
             definition.checks.append(check)
+            notes.append(given.notes)
         }
+        for case (let index, let text?) in notes.enumerated() { definition.addIfRoom(notes: text, ofCheckAt: index) }
         return definition
     }
 
@@ -55,8 +58,27 @@ extension ServiceRegistration {
     }
 }
 
+extension ServiceDefinition {
+    /// Notes must not cause a refusal, because release 0.4 accepted them at any size.
+    fileprivate mutating func addIfRoom(notes: String, ofCheckAt index: Int) {
+        var extended = self
+        extended.metadata[ServiceInstance.notesKey(ofCheckAt: index)] = notes
+        if case .success = Result(catching: { try extended.validate() }) { self = extended }
+    }
+}
+
+extension ServiceInstance {
+    /// A check's notes travel as metadata, which every release passes on.
+    package static let notesKeyPrefix = "consul.notes."
+
+    /// The check's id may be too long for a key.
+    package static func notesKey(ofCheckAt index: Int) -> String { self.notesKeyPrefix + String(index + 1) }
+}
+
 extension ServiceRegistration.Check {
-    /// Nil for a probe.
+    var longTimeToLive: Duration? { self.longTimeToLiveMilliseconds.map { .milliseconds($0) } }
+
+    /// As the catalog counts it. Nil for a probe.
     var timeToLive: Duration? {
         guard case .ttl(let milliseconds) = self.target else { return nil }
         return .milliseconds(milliseconds)
