@@ -57,6 +57,7 @@ def main():
     apart += ("test_kubernetes_api", "test_kubernetes_pods", "test_package_layouts")
     apart += ("test_consul", "test_consul_answers", "test_consul_load", "test_consul_migration", "test_consul_programs")
     apart += ("test_consul_registrations",)
+    apart += ("test_consul_wakes", "test_consul_watches")
     names = sys.argv[1:]
     if names[:1] == ["--except"]:
         apart, names = (*apart, *names[1:]), []

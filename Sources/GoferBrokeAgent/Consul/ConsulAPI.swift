@@ -54,9 +54,7 @@ package struct ConsulAPI: Sendable {
     private func run() async {
         async let members: Void = self.catalog.followMembers()
         async let services: Void = self.catalog.followServices()
-        await self.services.node.forEachSharedChange(group: self.keys.group) { [waiters = self.queries.waiters] key in
-            if let key { waiters.wake(key: key.bytes) } else { waiters.wakeAll() }
-        }
+        await self.keys.follow()
         _ = await (members, services)
     }
 
@@ -67,9 +65,11 @@ package struct ConsulAPI: Sendable {
             if let kind = ConsulCatalogRead.Kind(rawValue: endpoint) {
                 let parameters = try self.parameters(of: request, "GET", kind.parameters)
                 let read = try ConsulCatalogRead(kind, name: name, parameters, access: request.access)
-                return try await self.queries.answer(request, parameters, on: read.topic) { try self.catalog.answer(read) }
+                let view = self.catalog.historyView(for: read)
+                return try await self.queries.answer(request, parameters, on: read.topic, view: view) { try self.catalog.answer(read) }
             }
-            if let read = try await self.localRead(endpoint, name: name, access: request.access) {
+            if endpoint == "agent/service/" { return try await self.answer(request, instance: name) }
+            if let read = try await self.localRead(endpoint, access: request.access) {
                 try self.parameters(of: request, "GET")
                 return Response(json: try await ConsulQueries.whenSynced(read).bytes)
             }
@@ -120,8 +120,21 @@ package struct ConsulAPI: Sendable {
         return Response(json: Array("true".utf8))
     }
 
+    private func answer(_ request: Request, instance id: String) async throws -> Response {
+        try self.parameters(of: request, "GET")
+        let instance = try await self.services.instances.read { $0.instance(InstanceID(id)) }
+        guard let instance, request.access.shows(instance) else {
+            throw ClientFailure(.notFound, "this node has no instance with the id \(id.quoted)")
+        }
+        let fields = instance.consulFields()
+        let hash = StoredLine.digits(StoredLine.checksum(ConsulJSON(fields: fields).bytes))
+        var response = Response(json: ConsulJSON(fields: fields + [("ContentHash", ConsulJSON(hash))]).bytes)
+        response.headers = [("X-Consul-ContentHash", hash)]
+        return response
+    }
+
     /// The reads that describe this node and have no index. The function returns nil while it must wait for the sync.
-    private func localRead(_ endpoint: String, name: String, access: ClientAccess) async throws -> (() throws -> ConsulJSON?)? {
+    private func localRead(_ endpoint: String, access: ClientAccess) async throws -> (() throws -> ConsulJSON?)? {
         let node = self.services.node
         func own() throws -> [ServiceInstance] { try node.instances(on: node.name).filter(access.shows).sorted { $0.id < $1.id } }
         func leader() -> ConsulJSON? {
@@ -133,12 +146,6 @@ package struct ConsulAPI: Sendable {
         case "catalog/datacenters": return { ConsulJSON(texts: [self.datacenter]) }
         case "agent/self": return { self.catalog.currentNode(named: node.name).shown(to: access).agentJSON }
         case "agent/services": return { ConsulJSON(fields: try own().map { ($0.id, ConsulJSON(fields: $0.consulFields())) }) }
-        case "agent/service/":
-            let instance = try await self.services.instances.read { $0.instance(InstanceID(name)) }
-            return {
-                if let instance, access.shows(instance) { return ConsulJSON(fields: instance.consulFields()) }
-                throw ClientFailure(.notFound, "this node has no instance with the id \(name.quoted)")
-            }
         case "agent/checks":
             let rule = try await self.services.instances.read { $0.stored.rules[DrainRule.Target(.node)] }
             let drains = rule.map { [$0.inCatalog] } ?? []

@@ -3,6 +3,7 @@
 
 internal import GoferBroke
 internal import GoferBrokeHTTP
+internal import Logging
 
 final class ConsulCatalog: Sendable {
     private static let cacheSizeMax = 4 << 20
@@ -18,6 +19,7 @@ final class ConsulCatalog: Sendable {
     private let node: GossipNode
     private let datacenter: String
     private let waiters: ConsulWaiters
+    private let history = ConsulHistory()
     private let state = Mutex(State())
 
     init(node: GossipNode, datacenter: String, waiters: ConsulWaiters) {
@@ -37,7 +39,7 @@ final class ConsulCatalog: Sendable {
             // An instance can be listed before the event of its member has arrived.
             nodes[DeltaLabel(instance.node)] = known[DeltaLabel(instance.node)] ?? self.currentNode(named: instance.node)
         }
-        let answer = ConsulAnswer(json: read.json(nodes: nodes, instances: instances))
+        let answer = read.answer(nodes: nodes, instances: instances)
         // The service appeared during this read. Its revision is 0 again when it has gone, which would make this answer current.
         guard revisions.1 != 0 || instances.isEmpty else { return answer }
         let size = answer.response.body.count + read.size
@@ -47,6 +49,20 @@ final class ConsulCatalog: Sendable {
             state.cacheSize += size
         }
         return answer
+    }
+
+    /// Only the list of services needs one, because its watchers read the instances with separate requests.
+    func historyView(for read: ConsulCatalogRead) -> ConsulHistory.View? {
+        guard read.kind == .services else { return nil }
+        return ConsulHistory.View(history: self.history) { read.access.allows(.init(.readService, .init($0))) }
+    }
+
+    private func noteChange(of service: String) {
+        do {
+            try self.history.note(Array(service.utf8)) { ConsulCatalogRead.checksum(try self.node.catalog.instances(of: service)) }
+        } catch {
+            self.node.logger.debug("cannot read a changed service", metadata: ["service": "\(service)", "error": "\(error)"])
+        }
     }
 
     func currentNode(named name: String) -> ConsulNode {
@@ -59,6 +75,7 @@ final class ConsulCatalog: Sendable {
         let feed = self.node.catalog.changes()
         while let change = await feed?.next() {
             if case .services(let names) = change {
+                for name in names { self.noteChange(of: name) }
                 self.waiters.wake(names.map { .service($0) } + [.catalog])
             } else {
                 self.waiters.wakeAll()

@@ -29,7 +29,7 @@ struct ConsulCatalogRead: Hashable, Sendable {
 
     private typealias Row = (node: ConsulNode, instances: [ServiceInstance])
 
-    private let kind: Kind
+    let kind: Kind
     private let name: String
     private let tags: [String]
     private let nodeMetadata: [String]
@@ -67,8 +67,21 @@ struct ConsulCatalogRead: Hashable, Sendable {
         }
     }
 
-    func json(nodes: [DeltaLabel: ConsulNode], instances: [ServiceInstance]) -> ConsulJSON {
+    /// Covers what was registered, and where. As in Consul, health does not wake a watcher of the list of services.
+    static func checksum(_ instances: [ServiceInstance]) -> UInt64 {
+        let checksums = instances.map { instance in
+            let place = ConsulJSON(texts: [instance.node, instance.host ?? ""])
+            return StoredLine.checksum(ConsulJSON(fields: instance.consulFields()).bytes, after: StoredLine.checksum(place.bytes))
+        }
+        return ConsulAnswer.checksum(ofAll: checksums)
+    }
+
+    func answer(nodes: [DeltaLabel: ConsulNode], instances: [ServiceInstance]) -> ConsulAnswer {
         let rows = self.rows(nodes, instances)
+        return ConsulAnswer(json: self.json(rows), content: self.kind == .services ? Self.checksum(rows.flatMap(\.instances)) : nil)
+    }
+
+    private func json(_ rows: [Row]) -> ConsulJSON {
         func list(_ entries: (ConsulNode, ServiceInstance) -> [ConsulJSON]) -> ConsulJSON {
             ConsulJSON(list: rows.flatMap { row in row.instances.flatMap { entries(row.node, $0) } })
         }
@@ -77,13 +90,13 @@ struct ConsulCatalogRead: Hashable, Sendable {
         case .nodes: return ConsulJSON(list: rows.map(\.node.json))
         case .node:
             guard let row = rows.first else { return .null }
-            return ["Node": row.node.json, "Services": ConsulJSON(fields: row.instances.map { ($0.id, $0.consulJSON) })]
+            return ["Node": row.node.json, "Services": ConsulJSON(fields: row.instances.map { ($0.id, $0.withoutNodeDrain.consulJSON) })]
         case .services:
             let services = Dictionary(grouping: rows.flatMap(\.instances), by: \.consulName).sorted { $0.key < $1.key }
             return ConsulJSON(fields: services.map { ($0.key, ConsulJSON(texts: Set($0.value.flatMap(\.tags)).sorted())) })
         case .service:
             return list { node, instance in
-                let fields = node.fields(metadataName: "NodeMeta", modifyIndex: instance.consulModifyIndex)
+                let fields = node.fields(metadataName: "NodeMeta", modifyIndex: instance.withoutNodeDrain.consulModifyIndex)
                 let own = instance.consulFields(prefix: "Service") + ServiceInstance.consulMeshFields(prefix: "Service")
                 return [ConsulJSON(fields: fields + [("ServiceKind", "")] + own)]
             }
@@ -93,7 +106,7 @@ struct ConsulCatalogRead: Hashable, Sendable {
                 return [["Node": node.json, "Service": instance.consulJSON, "Checks": ConsulJSON(list: checks.map(\.json))]]
             }
         case .serviceChecks:
-            let byNode = rows.map { row in row.instances.flatMap { ConsulHealth.checks(of: $0) } }
+            let byNode = rows.map { row in row.instances.flatMap { ConsulHealth.checks(of: $0.withoutNodeDrain) } }
             return ConsulJSON(list: byNode.flatMap { checks in checks.sorted { $0.id < $1.id } }.map(\.json))
         case .nodeChecks, .state: return ConsulJSON(list: rows.flatMap(self.checks).map(\.json))
         }
@@ -118,6 +131,17 @@ struct ConsulCatalogRead: Hashable, Sendable {
             ConsulHealth.checks(of: row.node, with: row.instances)
             + row.instances.flatMap { ConsulHealth.checks(of: $0, atLeastOne: listsAll) }
         return all.filter { self.kind != .state || listsAll || $0.status.rawValue == self.name }.sorted { $0.id < $1.id }
+    }
+}
+
+extension ServiceInstance {
+    /// For answers that lack the node's checks, so that its maintenance does not wake their watchers.
+    fileprivate var withoutNodeDrain: ServiceInstance {
+        guard self.flags.contains(.nodeDrained) else { return self }
+        var instance = self
+        instance.flags.remove(.nodeDrained)
+        instance.health = .healthy
+        return instance
     }
 }
 

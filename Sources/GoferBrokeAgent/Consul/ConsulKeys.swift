@@ -18,19 +18,37 @@ struct ConsulKeys: Sendable {
     private static let flagsMark = [0xff] + Array("flags=".utf8)
 
     private let node: GossipNode
-    let group: DeltaLabel
+    private let group: DeltaLabel
     private let queries: ConsulQueries
     private let lists: ConsulKeyLists
+    private let history = ConsulHistory()
 
     init(node: GossipNode, group: DeltaLabel, queries: ConsulQueries) {
         (self.node, self.group, self.queries, self.lists) = (node, group, queries, ConsulKeyLists(waiters: queries.waiters))
+    }
+
+    /// Returns when the task is cancelled or the node stops.
+    func follow() async {
+        await self.node.forEachSharedChange(group: self.group) { key in
+            guard let key else { return self.queries.waiters.wakeAll() }
+            do {
+                try self.history.note(key.bytes) { try self.node.shared.entry(group: self.group, key: key).map(Self.checksum) }
+            } catch {
+                self.node.logger.debug("cannot read a changed consul key", metadata: ["error": "\(error)"])
+            }
+            self.queries.waiters.wake(key: key.bytes)
+        }
     }
 
     func get(_ key: [UInt8], _ request: HTTPApplication.Request, _ parameters: ConsulParameters) async throws -> HTTPApplication.Response {
         let (wantsNames, isRaw) = (try parameters.isSet("keys"), try parameters.isSet("raw"))
         let isPrefix = try wantsNames || parameters.isSet("recurse")
         try request.access.check(self.rule(.readValue, key, isPrefix: isPrefix), isFiltered: isPrefix)
-        return try await self.queries.answer(request, parameters, on: isPrefix ? .prefix(key) : .key(key)) {
+        let view = ConsulHistory.View(history: self.history) { changed in
+            guard isPrefix else { return changed == key }
+            return changed.starts(with: key) && request.access.allows(.init(.readValue, .init(self.group.bytes), keys: .init(changed)))
+        }
+        return try await self.queries.answer(request, parameters, on: isPrefix ? .prefix(key) : .key(key), view: view) {
             // Until then, a value from the data directory may be outdated.
             guard self.node.catalog.isSynced else { return nil }
             guard isPrefix else { return try self.values(of: [DeltaLabel(bytes: key)], isRaw: isRaw) }
@@ -45,16 +63,21 @@ struct ConsulKeys: Sendable {
         self.node.logger.trace("consul keys listed", metadata: ["count": "\(found.count)"])
         let keys = try found.filter { read.access.allows(try self.rule(.readValue, $0.bytes)) }.sorted()
         guard let separator = read.separator, !keys.isEmpty || read.prefix.isEmpty else { return try self.values(of: keys, isRaw: false) }
-        return ConsulAnswer(json: Self.names(keys, after: read.prefix.count, separator: separator))
+        // As in Consul, a new value wakes the watchers of the names too.
+        let checksums = try keys.compactMap { try self.node.shared.entry(group: self.group, key: $0).map(Self.checksum) }
+        let names = Self.names(keys, after: read.prefix.count, separator: separator)
+        return ConsulAnswer(json: names, content: StoredLine.checksum(names.bytes, after: ConsulAnswer.checksum(ofAll: checksums)))
     }
 
     private func values(of keys: [DeltaLabel], isRaw: Bool) throws -> ConsulAnswer {
         let entries = try keys.compactMap { try self.node.shared.entry(group: self.group, key: $0) }
         guard let first = entries.first else { return ConsulAnswer(.init(404)) }
-        if isRaw { return ConsulAnswer(.init(text: Self.content(of: first).value), stamp: first.stamp) }
-        return ConsulAnswer(json: ConsulJSON(list: entries.map(Self.json)), stamp: entries.map(\.stamp).max())
+        let content = ConsulAnswer.checksum(ofAll: entries.map(Self.checksum))
+        if isRaw { return ConsulAnswer(.init(text: Self.content(of: first).value), content: content, stamp: first.stamp) }
+        return ConsulAnswer(json: ConsulJSON(list: entries.map(Self.json)), content: content, stamp: entries.map(\.stamp).max())
     }
 
+    /// An unchanged value is written too, because it must win against an older write that this node has not seen yet.
     func put(_ key: [UInt8], value: [UInt8], flags: UInt64, access: ClientAccess) async throws {
         try access.check(self.rule(.writeValue, key))
         let bytes = flags != 0 || value.starts(with: Self.flagsMark) ? Self.flagsMark + Array("\(flags)\n".utf8) + value : value
@@ -99,13 +122,20 @@ struct ConsulKeys: Sendable {
         return (Array(entry.bytes[end...].dropFirst()), flags)
     }
 
+    /// It leaves out the stamp, so that a write that changes nothing wakes no query.
+    private static func checksum(_ entry: SharedEntry) -> UInt64 {
+        let (value, flags) = self.content(of: entry)
+        let header = Array("\(flags) \(entry.key.bytes.count) ".utf8) + entry.key.bytes
+        return StoredLine.checksum(value, after: StoredLine.checksum(header))
+    }
+
     private static func json(_ entry: SharedEntry) -> ConsulJSON {
         let (value, flags) = self.content(of: entry)
         return [
             "Key": ConsulJSON(String(decoding: entry.key.bytes, as: UTF8.self)),
             "Value": value.isEmpty ? .null : ConsulJSON(word: "\"\(Data(value).base64EncodedString())\""),
             "Flags": ConsulJSON(number: flags), "LockIndex": 0,
-            "CreateIndex": ConsulJSON(number: entry.stamp), "ModifyIndex": ConsulJSON(number: entry.stamp),
+            "CreateIndex": 1, "ModifyIndex": ConsulJSON(number: entry.stamp),
         ]
     }
 

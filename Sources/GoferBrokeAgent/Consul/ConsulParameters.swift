@@ -5,12 +5,13 @@ internal import GoferBroke
 internal import GoferBrokeConfiguration
 internal import GoferBrokeHTTP
 
-/// A parameter that the endpoint does not know is refused, because ignoring it could change what the request means.
+/// A read ignores a parameter that its endpoint does not know, as Consul does, unless Consul would select other data by it.
+/// A write refuses it, because ignoring it could change the wrong data.
 struct ConsulParameters {
     static let noConsensus = "that needs consensus, which a GoferBroke cluster does not have"
     static let noMesh = "GoferBroke has no service mesh"
 
-    private let all: [(name: String, value: String)]
+    private var all: [(name: String, value: String)]
     /// 0 if the client does not want to wait.
     private(set) var index: UInt64 = 0
     private(set) var wait = Duration.seconds(300)
@@ -26,11 +27,16 @@ struct ConsulParameters {
             case "cas", "acquire", "release": throw ConsulRegistry.unsupported("the parameter \(name)", Self.noConsensus)
             // Every read is local, so the consistency modes are all the same.
             case "token", "pretty", "stale", "max_stale", "consistent", "cached": break
-            case "index", "wait", "dc", "filter", "ns", "partition", "peer", "near", "segment", "hash", "wan":
+            // It only sorts an answer, and nodes have no network coordinates to sort by.
+            case "near": break
+            case "index", "wait", "dc", "filter", "ns", "partition", "peer", "sameness-group", "segment", "hash", "wan":
                 if !value.isEmpty { try self.read(name, value, datacenter: datacenter) }
+            case _ where request.method == "GET": break
             default: throw ClientFailure(.badRequest, "\(request.method) on this path does not take the parameter \(name.quoted)")
             }
         }
+        // A stray tag or passing must not filter the answer.
+        self.all.removeAll { !own.contains($0.name) }
     }
 
     private mutating func read(_ name: String, _ value: String, datacenter: String) throws(ClientFailure) {
@@ -46,7 +52,6 @@ struct ConsulParameters {
         case ("wan", "0"), ("wan", "false"): break
         case ("dc", _), ("peer", _), ("wan", _): throw refusal("the only datacenter is \(datacenter.quoted); see --consul-datacenter")
         case ("filter", _): throw refusal("there is no filter language; select by tag or node-meta, or filter in the client")
-        case ("near", _): throw refusal("nodes have no network coordinates")
         case ("hash", _): throw refusal("only catalog, health and key reads can wait")
         default: throw refusal("a cluster has no namespaces, partitions or segments")
         }

@@ -8,17 +8,25 @@ internal import Logging
 /// The result of a read, before it has an index.
 struct ConsulAnswer: Sendable {
     let response: HTTPApplication.Response
+    /// A query waits while this stays the same.
     let checksum: UInt64
     /// The greatest `ModifyIndex` of its keys, which some clients send as their index.
     let stamp: UInt64?
 
-    init(_ response: HTTPApplication.Response, stamp: UInt64? = nil) {
-        (self.response, self.stamp) = (response, stamp)
-        self.checksum = StoredLine.checksum(response.body, after: UInt64(response.status) &+ (stamp ?? 0) &* 1_000)
+    /// `content` is a checksum of what the query watches, if that is not the body.
+    init(_ response: HTTPApplication.Response, content: UInt64? = nil, stamp: UInt64? = nil) {
+        self.response = response
+        self.stamp = stamp
+        self.checksum = content ?? StoredLine.checksum(response.body, after: UInt64(response.status))
     }
 
-    init(json: ConsulJSON, stamp: UInt64? = nil) {
-        self.init(HTTPApplication.Response(json: json.bytes), stamp: stamp)
+    init(json: ConsulJSON, content: UInt64? = nil, stamp: UInt64? = nil) {
+        self.init(HTTPApplication.Response(json: json.bytes), content: content, stamp: stamp)
+    }
+
+    /// Combines checksums, whatever their order.
+    static func checksum(ofAll checksums: [UInt64]) -> UInt64 {
+        StoredLine.checksum(checksums.sorted().flatMap { withUnsafeBytes(of: $0.bigEndian) { Array($0) } })
     }
 }
 
@@ -29,6 +37,9 @@ final class ConsulQueries: Sendable {
     /// Longer than a first node waits for former members.
     private static let syncPatience = Duration.seconds(5)
     private static let pause = Duration.milliseconds(50)
+
+    /// An answer with the index that one client gets for it.
+    private typealias Reading = (answer: ConsulAnswer, index: UInt64)
 
     let waiters = ConsulWaiters()
     private let logger: Logger
@@ -50,12 +61,32 @@ final class ConsulQueries: Sendable {
         }
     }
 
+    static func step(after step: UInt64) -> UInt64 {
+        step < self.stepMax ? step + 1 : 1
+    }
+
     func answer(
         _ request: HTTPApplication.Request,
         _ parameters: ConsulParameters,
         on topic: ConsulWaiters.Topic,
+        view: ConsulHistory.View?,
         read: () throws -> ConsulAnswer?
     ) async throws -> HTTPApplication.Response {
+        func reading() throws -> Reading? {
+            let position = view?.history.position ?? 0
+            guard let answer = try read() else { return nil }
+            let hash = Self.hash(answer, path: request.path)
+            let oldStep = parameters.index >> 32
+            var step = hash == parameters.index & 0xffff_ffff ? oldStep : Self.step(after: oldStep)
+            if let view {
+                var id = Hasher()
+                id.combine(topic)
+                id.combine(request.access)
+                id.combine(answer.checksum)
+                step = max(step, view.history.leastStep(of: id.finalize(), readAt: position, offering: step, includes: view.includes))
+            }
+            return (answer, step << 32 | hash)
+        }
         if parameters.index != 0, let limitWait = request.limitWait {
             let count = self.changeCount(by: 1)
             defer { _ = self.changeCount(by: -1) }
@@ -65,11 +96,11 @@ final class ConsulQueries: Sendable {
             }
             // The jitter keeps clients that began together from returning together.
             limitWait(parameters.wait * Double.random(in: 1...1.0625))
-            if let changed = try await self.awaitChange(request.path, from: parameters.index, on: topic, read: read) {
-                return Self.response(changed, path: request.path, after: parameters.index)
+            if let changed = try await self.awaitChange(request.path, from: parameters.index, on: topic, read: reading) {
+                return Self.response(changed)
             }
         }
-        return Self.response(try await Self.whenSynced(read), path: request.path, after: parameters.index)
+        return Self.response(try await Self.whenSynced(reading))
     }
 
     private func changeCount(by change: Int) -> Int {
@@ -80,17 +111,17 @@ final class ConsulQueries: Sendable {
     }
 
     /// Nil means that the caller must read again. No answer is kept during the wait.
-    private func awaitChange(_ path: String, from index: UInt64, on topic: ConsulWaiters.Topic, read: () throws -> ConsulAnswer?)
-        async throws -> ConsulAnswer?
+    private func awaitChange(_ path: String, from index: UInt64, on topic: ConsulWaiters.Topic, read: () throws -> Reading?)
+        async throws -> Reading?
     {
-        var known: UInt64?
+        var known: (checksum: UInt64, index: UInt64)?
         while true {
             let ticket = self.waiters.ticket(for: topic)
             defer { self.waiters.release(ticket) }
             do {
-                let answer = try await Self.whenSynced(read)
-                if let known, known != answer.checksum { return answer }
-                if Self.hash(answer, path: path) == index & 0xffff_ffff || answer.stamp == index { known = answer.checksum }
+                let reading = try await Self.whenSynced(read)
+                if let known, known != (reading.answer.checksum, reading.index) { return reading }
+                if reading.index == index || reading.answer.stamp == index { known = (reading.answer.checksum, reading.index) }
             }
             guard known != nil else {
                 // Nodes can differ for long, as in a partition. A client that alternates between them must not spin.
@@ -108,11 +139,9 @@ final class ConsulQueries: Sendable {
         return max((checksum ^ checksum >> 32) & 0xffff_ffff, 1)
     }
 
-    private static func response(_ answer: ConsulAnswer, path: String, after old: UInt64) -> HTTPApplication.Response {
-        let (hash, step) = (self.hash(answer, path: path), old >> 32)
-        let index = hash == old & 0xffff_ffff ? old : (step < self.stepMax ? step + 1 : 1) << 32 | hash
-        var response = answer.response
-        response.headers = [("X-Consul-Index", String(index)), ("X-Consul-KnownLeader", "true"), ("X-Consul-LastContact", "0")]
+    private static func response(_ reading: Reading) -> HTTPApplication.Response {
+        var response = reading.answer.response
+        response.headers = [("X-Consul-Index", String(reading.index)), ("X-Consul-KnownLeader", "true"), ("X-Consul-LastContact", "0")]
         return response
     }
 }
