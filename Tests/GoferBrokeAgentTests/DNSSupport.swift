@@ -114,8 +114,8 @@ struct DNSFixture {
     let responder: DNSResponder
 
     /// Without members it is not synced.
-    init(_ members: [Member]?, addressCountMax: Int = 0) throws {
-        let index = DNSIndex(source: self.catalog, settings: NodeConfiguration.DNS(), serverAddress: nil)
+    init(_ members: [Member]?, addressCountMax: Int = 0, datacenter: String = "dc1") throws {
+        let index = DNSIndex(source: self.catalog, settings: NodeConfiguration.DNS(), datacenter: datacenter, serverAddress: nil)
         self.index = Mutex(try #require(index))
         self.responder = try #require(DNSResponder(index: self.index, addressCountMax: addressCountMax, seed: 1))
         if let members { self.replace(with: members) }

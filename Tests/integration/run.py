@@ -58,6 +58,7 @@ def main():
     apart += ("test_consul", "test_consul_answers", "test_consul_load", "test_consul_migration", "test_consul_programs")
     apart += ("test_consul_registrations",)
     apart += ("test_consul_wakes", "test_consul_watches")
+    apart += ("test_consul_dns", "test_consul_cluster")
     names = sys.argv[1:]
     if names[:1] == ["--except"]:
         apart, names = (*apart, *names[1:]), []

@@ -6,7 +6,7 @@ readonly consul_programs=(consul=1.7.3 traefik=3.7.1 prometheus=2.34.0)
 
 stage_consul-api() {
     local venv=${c_scratch:?}/py-consul
-    PATH=$venv/bin:$PATH integration_tests test_consul test_consul_watches.{WatchTests,PartitionTests} test_consul_registrations.Fields
+    PATH=$venv/bin:$PATH integration_tests test_consul_dns test_consul test_consul_watches.{WatchTests,PartitionTests} test_consul_registrations.Fields
 }
 
 # The PATH is not searched: the comparison is with one version of Consul, and Debian's Prometheus lacks Consul discovery.
@@ -27,7 +27,7 @@ tests_with_consul_programs() {
 
 # Real Consul, Traefik and Prometheus, and 2,000 waiting queries. Only in a long run.
 stage_consul() {
-    tests_with_consul_programs test_consul_answers test_consul_wakes test_consul_programs test_consul_load \
+    tests_with_consul_programs test_consul_answers test_consul_cluster test_consul_wakes test_consul_programs test_consul_load \
         test_consul_registrations.Compared
 }
 

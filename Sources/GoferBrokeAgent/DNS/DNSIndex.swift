@@ -39,6 +39,7 @@ struct DNSIndex: Sendable {
     private let serviceParent: DNSName
     private let nameServer: DNSName
     private let serverAddress: DNSAddress?
+    private let aliases: DNSAliases
     private var hosts: DNSHosts
     private var fixed: [DNSName: DNSRecords] = [:]
     private var cache: [DNSName: (service: String, revision: UInt64, records: DNSRecords)] = [:]
@@ -48,7 +49,7 @@ struct DNSIndex: Sendable {
     private var postponed: Set<String> = []
 
     /// `serverAddress` is that of `ns.DOMAIN`; nil means this node's. Nil if the domain is not a domain name.
-    init?(source: any DNSSource, settings: NodeConfiguration.DNS, serverAddress: DNSAddress?) {
+    init?(source: any DNSSource, settings: NodeConfiguration.DNS, datacenter: String, serverAddress: DNSAddress?) {
         guard let domain = DNSName().child(settings.domain.utf8), let node = domain.child("node".utf8),
             let address = domain.child("addr".utf8), let service = domain.child("service".utf8), let tcp = service.child("_tcp".utf8),
             let nameServer = domain.child("ns".utf8), let mailbox = domain.child("hostmaster".utf8),
@@ -57,6 +58,7 @@ struct DNSIndex: Sendable {
         (self.source, self.domain, self.timeToLive, self.authority) = (source, domain, UInt32(clamping: settings.timeToLive), authority)
         (self.serviceParent, self.nameServer, self.serverAddress) = (service, nameServer, serverAddress)
         self.fallback = settings.fallback
+        self.aliases = DNSAliases(datacenter: datacenter, domain: domain, serviceParent: service)
         self.hosts = DNSHosts(nodes: node, addresses: address, timeToLive: self.timeToLive)
         // RFC 8020: NXDOMAIN for these would deny every name below them.
         for name in [node, address, service, tcp] { self.fixed[name] = DNSRecords() }
@@ -115,6 +117,10 @@ struct DNSIndex: Sendable {
         let old = self.services[name]
         self.services[name] = service
         self.dropRecords(of: name)
+        // A service `_blue` with the tag `_web` takes the name `_web._blue.service` from the service `web`.
+        if name.hasPrefix("_"), let service {
+            for other in service.tags.compactMap(DNSAliases.text(ofUnderscored:)) { self.dropRecords(of: other) }
+        }
         self.changeHosts { $0.replace(old?.hosts ?? [], with: service?.hosts ?? [], of: name) }
     }
 
@@ -164,18 +170,25 @@ struct DNSIndex: Sendable {
             return cached.records
         }
         if let records = self.fixed[name] { return self.knowledge == .complete ? records : nil }
-        guard var labels = name.labels(before: self.serviceParent), var serviceName = labels.popLast() else {
+        if let canonical = self.aliases.canonicalName(of: name) { return self.records(of: canonical) }
+        guard var labels = name.labels(before: self.serviceParent), let last = labels.popLast() else {
             // The name may be an SRV target that another server has given out.
             for service in self.takePostponed() { self.refresh(service) }
             return self.hosts.records(of: name)
         }
-        let form: DNSService.NameForm = serviceName == "_tcp" ? .rfc2782 : .plain
-        if form == .rfc2782 {
-            guard let label = labels.popLast(), labels.isEmpty, label.hasPrefix("_") else { return nil }
-            serviceName = String(label.dropFirst())
-        }
-        self.refresh(serviceName)
         let tag = labels.isEmpty ? nil : labels.joined(separator: ".")
+        // The plain form is tried first, because the name of a service may begin with an underscore.
+        if last != "_tcp", let records = self.makeRecords(of: name, service: last, tag: tag, form: .plain) { return records }
+        guard let selector = DNSAliases.text(ofUnderscored: last), labels.count <= 1 else { return nil }
+        // RFC 8020: `_TAG.service` must exist if any service has the tag. It always exists, so that no query lists all services.
+        guard let first = labels.first else { return self.records(of: self.serviceParent) }
+        guard let service = DNSAliases.text(ofUnderscored: first) else { return nil }
+        return self.makeRecords(of: name, service: service, tag: selector == "tcp" ? nil : selector, form: .rfc2782)
+    }
+
+    private mutating func makeRecords(of name: DNSName, service serviceName: String, tag: String?, form: DNSService.NameForm) -> DNSRecords?
+    {
+        self.refresh(serviceName)
         guard let service = self.services[serviceName],
             let records = service.records(tag: tag, form: form, hosts: self.hosts, timeToLive: self.timeToLive)
         else { return nil }

@@ -64,6 +64,15 @@ struct DNSName: Sendable, Hashable {
         return labels
     }
 
+    /// This name's first labels in front of another parent. Nil if that would be too long.
+    func firstLabels(_ count: Int, below parent: DNSName) -> DNSName? {
+        var end = 0
+        for _ in 0..<count where end < self.bytes.count { end += 1 + Int(self.bytes[end]) }
+        var moved = parent
+        moved.bytes.insert(contentsOf: self.bytes[..<end], at: 0)
+        return moved.bytes.count <= Self.sizeMax ? moved : nil
+    }
+
     func hash(into hasher: inout Hasher) {
         // An array would hash each byte by itself.
         self.bytes.withUnsafeBytes { hasher.combine(bytes: $0) }

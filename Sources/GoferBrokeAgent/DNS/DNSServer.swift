@@ -45,7 +45,9 @@ package final class DNSServer: Sendable {
             wanted.append((address, Endpoint(host: host, port: endpoint.port)))
         }
         let server = (wanted.first { $0.address.scope != .loopback } ?? wanted.first)?.address
-        guard let names = DNSIndex(source: node, settings: settings, serverAddress: server?.isWildcard == true ? nil : server) else {
+        let serverAddress = server?.isWildcard == true ? nil : server
+        let datacenter = node.nodeConfiguration.consul.datacenter
+        guard let names = DNSIndex(source: node, settings: settings, datacenter: datacenter, serverAddress: serverAddress) else {
             throw failure(.configuration, "\(settings.domain) is not a domain name")
         }
         let index = Mutex(names)

@@ -8,7 +8,7 @@ struct DNSService: Sendable {
     enum NameForm {
         /// `[TAG.]NAME.service`
         case plain
-        /// `_NAME._tcp.service`, which has only SRV records. HAProxy asks for this one.
+        /// `_NAME._tcp.service` and `_NAME._TAG.service`, which have only SRV records. HAProxy asks for these.
         case rfc2782
     }
 
@@ -74,14 +74,16 @@ struct DNSService: Sendable {
         }
     }
 
+    var tags: [String] { Array(self.tagged.keys) }
+
     var hosts: Set<DNSHosts.Host> { Set(self.usable.lazy.map { $0.host }) }
 
     /// The answer for a name without a tag.
     private var untagged: [Instance] { self.offeredCount == 0 ? self.usable : Array(self.usable.prefix(self.offeredCount)) }
 
     /// HAProxy divides SRV weights by 256 and rounds up. A common factor makes up for that, and keeps the shares for other clients.
-    private var weightFactor: UInt16 {
-        let weights = self.untagged.map(\.weight)
+    private static func weightFactor(of instances: [Instance]) -> UInt16 {
+        let weights = instances.map(\.weight)
         guard let greatest = weights.max(), greatest != weights.min() else { return 1 }
         return min(256, UInt16.max / greatest)
     }
@@ -93,7 +95,7 @@ struct DNSService: Sendable {
             guard let places = self.tagged[tag] else { return nil }
             instances = places.map { self.usable[$0] }
         }
-        let factor = form == .rfc2782 ? self.weightFactor : 1
+        let factor = form == .rfc2782 ? Self.weightFactor(of: instances) : 1
         var addresses: [(DNSAddress, zone: String?)] = []
         var items: [DNSRecords.Item] = []
         var ports: [DNSName: Set<UInt16>] = [:]
