@@ -20,16 +20,14 @@ SEQUENCES, WRITES, READS_PER_WRITE = 200, 12, 3
 
 # Each pattern is searched in "ENDPOINT PLACE: ours VALUE, Consul's VALUE".
 ALLOWED = {
-    r"\.(Create|Modify)Index: ours \d|\.ContentHash:": "There is no common log to number the changes.",
+    r"\.(Create|Modify)Index: ours \d": "There is no common log to number the changes.",
+    r"\.ContentHash: ours '[0-9a-f]{16}', Consul's '[0-9a-f]+'": "Each program has its own hash function.",
     r"\.(Node)?ID: ours '[-0-9a-f]{36}'": "Consul draws a random node id.",
     r"^status/\w+ body(\.\*)?: ours '127.0.0.1:|^agent/members body\.\*\.Port: ours \d": "The two listen on different ports.",
     r"^agent/self body\.(DebugConfig|Coord|Stats|Member|Config\.(Revision|Server|Version))": "They describe the program itself.",
     r"^agent/members body\.\*\.Tags|Meta\.consul-network-segment:": "They describe Serf, Raft and network segments.",
     r"^agent/members headers": "This read can block only on a node.",
     r"^agent/check/\w+ status: ours 404, Consul's 500": "An unknown id is the client's mistake.",
-    r"(serfHealth\.(Name|Output)|_maintenance\S*\.Name): ours '\w": "Each program has its own words for its built-in checks.",
-    r"\.Notes: ours '', Consul's 'a note'": "The catalog has no notes for a check.",
-    r"TaggedAddresses: ours '\(absent\)', Consul's {'lan_ipv4': {": "An instance has one address, which Consul repeats here.",
     r"\.Meta: ours {}, Consul's None": "Consul gives empty metadata in both forms.",
 }
 
@@ -40,6 +38,7 @@ SERVICES = {"web": "web", "web-1": "web", "host:web:80": "web", "db": "db", "Car
 TAGS = ("blue", "green", "Canary", "rule=Host(`a.test`) && Path(\"/a, b\")")
 STATES = ("passing", "warning", "critical")
 NOTES = ("", "slow", "a \"b\", é")
+ADDRESSES = {"grpc": {"Address": "grpc://web.test:90", "Port": 90}, "wan_ipv4": {"address": "127.0.0.7"}, "Empty": {}}
 FIXED_READS = (
     "agent/self", "agent/members", "agent/services", "agent/checks", "status/leader", "status/peers", "catalog/datacenters",
     "catalog/nodes", "catalog/services", "catalog/node/n1", "catalog/node/none", "health/node/n1", "health/node/none",
@@ -72,17 +71,21 @@ class Calls:
         return self.pick(*list(self.consul.get("agent/services")) * 8, *SERVICES)
 
     def check(self):
-        return {"TTL": self.pick("1h", "1h30m", 3600 * 10**9)} | dict(self.some([("Status", self.pick(*STATES)), ("Notes", "a note")]))
+        optional = [("Status", self.pick(*STATES)), ("Notes", self.pick(*NOTES, "two\nlines")), ("DeregisterCriticalServiceAfter", "8760h")]
+        return {"TTL": self.pick("1h", "1h30m", 3600 * 10**9, "87600h")} | dict(self.some(optional))
 
     def register(self):
         identifier = self.pick(*SERVICES)
         optional = {
-            "Port": self.pick(0, 80, 65535), "Address": self.pick("", "127.0.0.9", "web.test"), "Tags": self.some(TAGS) or None,
+            "Port": self.pick(0, 80, 65535), "Address": self.pick("", "127.0.0.9", "::1", "web.test"), "Tags": self.some(TAGS) or None,
             "Meta": dict(self.some([("version", "1.2"), ("Owner", "a, b"), ("empty", "")])),
             "Weights": {"Passing": self.pick(1, 5), "Warning": self.pick(1, 2)},
+            "TaggedAddresses": dict(self.some(ADDRESSES.items())),
         }
         named = self.check() | {"CheckID": f"alive-{identifier}", "Name": "alive"}
         body = {"Name": SERVICES[identifier]} | dict(self.some(optional.items()))
+        # Consul's catalog ignores the new tags of such an instance, so it never has any.
+        body |= {"EnableTagOverride": self.pick(True, False), "Tags": None} if identifier == "db" else {}
         body |= {} if identifier == body["Name"] else {"ID": identifier}
         body |= self.pick({}, *({"Check": check} for check in (None, {}, self.check(), named)), {"Checks": [self.check(), self.check()]})
         body = self.pick(body, {name.lower(): value for name, value in body.items()})
@@ -154,6 +157,7 @@ def comparable(path, response):
     answer, endpoint = {"status": response.status}, endpoint_of(path)
     answer["headers"] = [int(response.headers.get("X-Consul-Index", 0)) > 0]
     answer["headers"] += [response.headers[name] for name in ("X-Consul-KnownLeader", "X-Consul-LastContact")]
+    answer["headers"] += ["X-Consul-ContentHash" in response.headers and response.status == 200]
     if response.status != 200:
         return answer | {"has_text": bool(response.bytes)}
     body = response.json if response.headers.get_content_type() == "application/json" else response.bytes

@@ -119,10 +119,11 @@ class Fields(Case):
         api.register("full", Meta=full, Check=PASSING | {"Notes": NOTES})
         api.register("long", Check=PASSING | {"Notes": "x" * 20_000})
         self.assertEqual(checks_of(api, "long", "Notes"), {"service:long": "x" * 4096})
-        for fields in (
+        refused: tuple[dict[str, Any], ...] = (
             {"Meta": full, "TaggedAddresses": ADDRESSES}, {"TaggedAddresses": {"a": "b"}}, {"TaggedAddresses": {"a": {"Prot": 1}}},
             {"Check": {"HTTP": f"http://127.0.0.1:{api.port}/", "Interval": "1s", "Body": "x" * 8193}},
-        ):
+        )
+        for fields in refused:
             self.assertIn(api.call(REGISTER, "PUT", {"Name": "x", **fields}).status, (400, 413), fields)
 
         hashes = []
