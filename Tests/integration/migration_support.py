@@ -126,7 +126,7 @@ class Clients:
         answer = summary(self.resolver.recv(4096))
         assert answer == (1, 0, 3), f"A over UDP: {answer}"
         with socket.create_connection(("127.0.0.1", 8600), PATIENCE) as connection:
-            connection.sendall(framed(query("web.service.consul", kind=33)))
+            connection.sendall(framed(query("web.service.dc1.consul", kind=33)))
             answer = summary(connection.recv(65536)[2:])
         assert answer == (1, 0, INSTANCE_COUNT), f"SRV over TCP: {answer}"
 

@@ -110,7 +110,8 @@ class MigrationCase(RecipeCase):
     def start_clients(self) -> None:
         API.put("acl/token", {"SecretID": APPLICATION_TOKEN})
         API.put(f"{ODD_KEY}?flags={2**64 - 1}", bytes(range(256)))
-        API.register("drained", Check=PASSING)
+        # Consul adds TaggedAddresses to an instance with an address.
+        API.register("drained", Address="10.77.0.9", Check=PASSING)
         API.put("agent/service/maintenance/drained?enable=true&reason=a%20repair")
         for host in self.each():
             eventually(lambda host=host: self.clients[host].register(self.clients[host].api))
