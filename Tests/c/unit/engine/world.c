@@ -12,6 +12,9 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Connections take turns at the bottleneck with so many bytes. */
+#define SEGMENT_SIZE 4096u
+
 typedef enum packet_kind {
     PACKET_BYTES,
     PACKET_CONNECT,
@@ -19,8 +22,18 @@ typedef enum packet_kind {
     PACKET_FAILED,
     PACKET_PUNCH_OVER, /* a failure, unless the punch has succeeded */
     PACKET_SENT,       /* to the sender: so many bytes have left */
+    PACKET_PASSED,     /* to the sender: its first segment has passed the bottleneck */
     PACKET_END
 } packet_kind;
+
+/* What waits for the bottleneck: bytes, or the end of the stream behind them. */
+typedef struct world_segment {
+    struct world_segment *next;
+    packet_kind kind;
+    uint8_t cause;
+    uint8_t *bytes;
+    size_t len;
+} world_segment;
 
 /* One end of a connection. */
 typedef struct world_end {
@@ -33,6 +46,8 @@ typedef struct world_end {
     gb_time_us last_at;    /* order of delivery */
     gb_time_us held_until; /* when what was held back for this end is looked at again */
     uint32_t held_count;   /* so many: what comes meanwhile waits behind them */
+    world_segment *first_segment;
+    world_segment *last_segment;
 } world_end;
 
 typedef struct world_connection {
@@ -131,8 +146,22 @@ world *world_open(gb_test *t, const world_options *options)
     return w;
 }
 
+static void drop_segments(world *w, world_end *end)
+{
+    while (end->first_segment != NULL) {
+        world_segment *segment = end->first_segment;
+        end->first_segment = segment->next;
+        gb_free(w->allocator, segment->bytes);
+        gb_free(w->allocator, segment);
+    }
+}
+
 void world_close(world *w)
 {
+    for (uint32_t i = 0; i < w->connection_count; i++) {
+        drop_segments(w, &w->connections[i].ends[0]);
+        drop_segments(w, &w->connections[i].ends[1]);
+    }
     for (uint32_t i = 0; i < node_capacity(&w->options); i++) {
         gb_engine_close(w->nodes[i].engine);
     }
@@ -181,6 +210,80 @@ static bool is_too_large(const world_node *node, size_t len)
     return node->send_size_max != 0 && len > node->send_size_max;
 }
 
+static bool crosses_bottleneck(const world *w, uint32_t connection)
+{
+    const world_end *ends = w->connections[connection].ends;
+    return w->options.bottleneck_rate > 0 &&
+           w->nodes[ends[0].node].is_far != w->nodes[ends[1].node].is_far;
+}
+
+/* Each end has at most one segment in the bottleneck, so all get an equal share. */
+static void bottleneck_enter(world *w, uint32_t connection, uint32_t side)
+{
+    const world_end *from = &w->connections[connection].ends[side];
+    gb_time_us *until = &w->bottleneck_busy_until[w->nodes[from->node].is_far];
+    *until = *until > w->now ? *until : w->now;
+    *until += from->first_segment->len * WORLD_S / w->options.bottleneck_rate;
+    packet_push(w,
+                (world_packet){
+                    .at = *until, .kind = PACKET_PASSED, .connection = connection, .side = side});
+}
+
+static void bottleneck_add(world *w, uint32_t connection, uint32_t side, world_segment segment)
+{
+    world_end *from = &w->connections[connection].ends[side];
+    world_segment *added = gb_alloc_copy(w->allocator, &segment, sizeof segment);
+    GB_ASSERT(added != NULL);
+    if (from->first_segment == NULL) {
+        from->first_segment = added;
+        bottleneck_enter(w, connection, side);
+    } else {
+        from->last_segment->next = added;
+    }
+    from->last_segment = added;
+}
+
+static void bottleneck_send(world *w, uint32_t connection, uint32_t side, gb_slice bytes)
+{
+    for (size_t at = 0; at < bytes.len; at += SEGMENT_SIZE) {
+        world_segment segment = {.kind = PACKET_BYTES};
+        segment.len = bytes.len - at < SEGMENT_SIZE ? bytes.len - at : SEGMENT_SIZE;
+        segment.bytes = gb_alloc_copy(w->allocator, bytes.base + at, segment.len);
+        bottleneck_add(w, connection, side, segment);
+    }
+}
+
+static void bottleneck_passed(world *w, uint32_t connection, uint32_t side)
+{
+    world_connection *c = &w->connections[connection];
+    world_end *from = &c->ends[side];
+    if (c->is_dead) {
+        drop_segments(w, from);
+        return;
+    }
+    world_segment *segment = from->first_segment;
+    from->first_segment = segment->next;
+    w->bottleneck_bytes += segment->len;
+    packet_push(w, (world_packet){.at = arrival(w, from, c->ends[1 - side].node, 0),
+                                  .kind = segment->kind,
+                                  .connection = connection,
+                                  .side = 1 - side,
+                                  .cause = segment->cause,
+                                  .bytes = segment->bytes,
+                                  .len = segment->len});
+    if (segment->kind == PACKET_BYTES) {
+        packet_push(w, (world_packet){.at = w->now,
+                                      .kind = PACKET_SENT,
+                                      .connection = connection,
+                                      .side = side,
+                                      .len = segment->len});
+    }
+    gb_free(w->allocator, segment);
+    if (from->first_segment != NULL) {
+        bottleneck_enter(w, connection, side);
+    }
+}
+
 static void connection_send(world *w, uint32_t connection, uint32_t to_side, packet_kind kind,
                             uint8_t cause, uint8_t *bytes, size_t len)
 {
@@ -189,6 +292,11 @@ static void connection_send(world *w, uint32_t connection, uint32_t to_side, pac
     if (from->is_blocked || is_too_large(&w->nodes[from->node], len) || is_too_large(to, len)) {
         from->is_blocked = true;
         gb_free(w->allocator, bytes);
+        return;
+    }
+    if (from->first_segment != NULL) {
+        GB_ASSERT(bytes == NULL);
+        bottleneck_add(w, connection, 1 - to_side, (world_segment){.kind = kind, .cause = cause});
         return;
     }
     packet_push(w, (world_packet){
@@ -327,6 +435,26 @@ static void node_note(world_node *node, const gb_event *event)
     }
 }
 
+static void node_send(world_node *node, uint32_t c, uint32_t side, gb_slice bytes)
+{
+    world *w = node->world;
+    if (w->options.on_send != NULL) {
+        w->options.on_send(node->index, w->connections[c].ends[1 - side].node, bytes,
+                           w->options.on_event_user);
+    }
+    if (crosses_bottleneck(w, c)) {
+        bottleneck_send(w, c, side, bytes);
+        return;
+    }
+    uint8_t *copy = gb_alloc_copy(w->allocator, bytes.base, bytes.len);
+    connection_send(w, c, 1 - side, PACKET_BYTES, 0, copy, bytes.len);
+    const world_end *end = &w->connections[c].ends[side];
+    gb_time_us left = end->busy_until > w->now ? end->busy_until : w->now;
+    packet_push(
+        w, (world_packet){
+               .at = left, .kind = PACKET_SENT, .connection = c, .side = side, .len = bytes.len});
+}
+
 static void node_effect(world_node *node, gb_effect *effect)
 {
     world *w = node->world;
@@ -335,18 +463,7 @@ static void node_effect(world_node *node, gb_effect *effect)
     switch (effect->kind) {
     case GB_EFFECT_SEND: {
         if (find_end(w, node, effect->link, &c, &side)) {
-            uint8_t *copy = gb_alloc_copy(w->allocator, effect->buffer.base, effect->buffer.len);
-            size_t len = effect->buffer.len;
-            if (w->options.on_send != NULL) {
-                w->options.on_send(node->index, w->connections[c].ends[1 - side].node,
-                                   gb_slice_make(copy, len), w->options.on_event_user);
-            }
-            connection_send(w, c, 1 - side, PACKET_BYTES, 0, copy, len);
-            const world_end *end = &w->connections[c].ends[side];
-            gb_time_us left = end->busy_until > w->now ? end->busy_until : w->now;
-            packet_push(
-                w, (world_packet){
-                       .at = left, .kind = PACKET_SENT, .connection = c, .side = side, .len = len});
+            node_send(node, c, side, gb_slice_make(effect->buffer.base, effect->buffer.len));
         }
         gb_engine_recycle(node->engine, &effect->buffer);
         return;
@@ -449,6 +566,10 @@ static void deliver(world *w, world_packet *packet)
 {
     world_connection *c = &w->connections[packet->connection];
     world_end *end = &c->ends[packet->side];
+    if (packet->kind == PACKET_PASSED) {
+        bottleneck_passed(w, packet->connection, packet->side);
+        return;
+    }
     if (c->is_dead || (packet->kind == PACKET_PUNCH_OVER && !c->is_punching)) {
         return;
     }
@@ -480,6 +601,7 @@ static void deliver(world *w, world_packet *packet)
         gb_engine_closed(node->engine, w->now, end->link, packet->cause, gb_slice_make(NULL, 0));
         break;
     case PACKET_CONNECT:
+    case PACKET_PASSED:
         break;
     }
     node_flush(node);
@@ -498,7 +620,7 @@ static bool is_held(world *w, const world_packet *packet)
     if (other->part != target->part) {
         return true;
     }
-    if (packet->kind == PACKET_CONNECT) {
+    if (packet->kind == PACKET_CONNECT || packet->kind == PACKET_PASSED) {
         return false;
     }
     if (target->is_frozen && target->engine != NULL) {
@@ -515,7 +637,7 @@ static void hold_back(world *w, world_packet *packet)
 {
     world_end *end = &w->connections[packet->connection].ends[packet->side];
     packet->at = w->now + 20 * WORLD_MS;
-    if (packet->kind != PACKET_SENT) {
+    if (packet->kind != PACKET_SENT && packet->kind != PACKET_PASSED) {
         packet->at = w->now < end->held_until ? end->held_until : packet->at;
         end->held_until = packet->at;
         end->held_count += packet->is_held ? 0 : 1;

@@ -37,6 +37,7 @@ typedef struct world_node {
     bool is_dying;         /* killed, its listener not yet closed: accepts and resets */
     uint8_t last_outcome;  /* of the last GB_EVENT_PROBE_RESULT */
     uint32_t part;         /* side of a partition: equal ones reach each other */
+    bool is_far;           /* it is behind the bottleneck; set it before the node starts */
     uint32_t lan;          /* 0: public; otherwise only nodes of the same LAN can dial it */
     bool has_random_ports; /* its router lets no hole punch succeed */
     bool is_relay_off;
@@ -69,6 +70,9 @@ typedef struct world_options {
     /* Added between two nodes, one way; NULL: nothing */
     uint64_t (*distance_us)(uint32_t a, uint32_t b);
     uint64_t byte_rate; /* bytes per second and connection direction; 0: unlimited */
+    /* Bytes per second and direction that all connections between far and other nodes share
+     * fairly; 0: there is no bottleneck. */
+    uint64_t bottleneck_rate;
     bool has_detector;
     bool has_traversal;
     uint32_t participant_count_max;
@@ -95,6 +99,8 @@ struct world {
     struct world_packet *packets; /* binary heap by (at, no) */
     uint32_t packet_count, packet_capacity;
     uint64_t packet_no;
+    gb_time_us bottleneck_busy_until[2]; /* by the sender's is_far */
+    uint64_t bottleneck_bytes;           /* that crossed it, both ways; a test may reset it */
     uint64_t lateness_us; /* every timer fires this late; a test may change it between runs */
 };
 
