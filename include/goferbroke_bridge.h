@@ -94,6 +94,8 @@ bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
 const char *gb_bridge_dial_reason(size_t reason);
 /* The engine's dials for that reason. Their sum is gb_engine_stats.dials. */
 uint64_t gb_bridge_dial_count(const gb_engine *engine, size_t reason);
+/* The bytes of updates that the engine received although it had them. */
+uint64_t gb_bridge_duplicate_bytes(const gb_engine *engine);
 
 #define GB_BRIDGE_IDENTITY_SIZE 64
 /* For a simulated data directory: writes the cluster ids to store, and returns their size. */

@@ -2,6 +2,7 @@
 /* lists.c: INDEX, I-HAVE, PULL, PULL-CANCEL and PRUNE: a count and entries. */
 #include "codec/fields.h"
 #include "codec/out.h"
+#include "codec/transfers.h"
 
 #define VARINT32_SIZE_MAX 5
 
@@ -104,13 +105,14 @@ static bool lane_list_has_version(uint8_t frame_type)
 
 static bool lane_list_has_floor(uint8_t frame_type)
 {
-    return frame_type == GB_FRAME_PULL;
+    return frame_type == GB_FRAME_PULL || frame_type == GB_FRAME_RESUME;
 }
 
 static bool lane_list_is_type(uint8_t frame_type)
 {
     return frame_type == GB_FRAME_I_HAVE || frame_type == GB_FRAME_PULL ||
-           frame_type == GB_FRAME_PULL_CANCEL;
+           frame_type == GB_FRAME_PULL_CANCEL || frame_type == GB_FRAME_PAUSED ||
+           frame_type == GB_FRAME_RESUME;
 }
 
 static bool lane_entry_is_valid(uint8_t frame_type, const gb_lane_entry *entry)

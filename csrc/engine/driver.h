@@ -124,6 +124,8 @@ bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice 
 void gb_engine_dial_reached(gb_engine *e, uint64_t id);
 /* The dials so far for a gb_dial_reason. */
 uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason);
+/* The bytes of updates that the node received although it had them. */
+uint64_t gb_engine_duplicate_bytes(const gb_engine *e);
 /* Publishes a trace mark; see gb_node_trace. Errors: as gb_engine_set_fact. */
 gb_err gb_engine_trace(gb_engine *engine, gb_time_us now, gb_slice mark);
 

@@ -35,6 +35,11 @@ uint32_t gb_engine_awaited_members(const gb_engine *e, uint32_t *alive)
     return e->sync.awaited_members;
 }
 
+uint64_t gb_engine_duplicate_bytes(const gb_engine *e)
+{
+    return e->inflows.duplicate_bytes;
+}
+
 uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason)
 {
     return reason < DIAL_REASON_COUNT ? e->dials_by_reason[reason] : 0;

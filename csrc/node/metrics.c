@@ -65,6 +65,7 @@ static gb_err run_refresh(gb_node *node, void *argument, gb_time_us now)
     for (size_t i = 0; i < DIAL_REASON_COUNT; i++) {
         scraper->readings.dials[i] = gb_bridge_dial_count(node->engine, i);
     }
+    scraper->readings.duplicate_bytes = gb_engine_duplicate_bytes(node->engine);
     read_peers(node, &scraper->readings);
     scraper->is_posted = false;
     scraper->refresh_count++;

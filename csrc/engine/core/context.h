@@ -85,6 +85,7 @@ typedef struct gb_pending_graft {
     uint32_t slot;
     bool was_late; /* it was put off once, because this node's timer fired late */
     bool follows_zones;
+    bool was_deferred; /* it has waited for a transfer, and other links may have announced since */
     uint64_t generation;
     uint64_t link;
     gb_time_us at;
@@ -306,6 +307,13 @@ struct gb_engine {
         bool is_computed;        /* settled, and trees are computed from the rings */
         bool is_calm;            /* computed, and quiet links omit I-HAVE */
     } tree;
+
+    /* replication/inflow.c, crossing.c, apply.c */
+    struct {
+        gb_time_us expire_at;      /* from then on no gb_inflow is recent; 0: there is none */
+        gb_time_us own_zone_until; /* the end of a joiner's wait for its zone; 0: not begun */
+        uint64_t duplicate_bytes;  /* of updates that this node had when it received them */
+    } inflows;
 
     /* overlay/rings.c, dial.c */
     struct {

@@ -127,6 +127,9 @@ typedef struct gb_link {
         uint8_t bulk_turn;                  /* lanes whose bulk goes before the small next time */
         uint64_t bulk_until[GB_LANE_COUNT]; /* version at which the first of them makes way; 0: its
                                                turn has not begun */
+        uint32_t user_turns; /* so many items of the user lane go before the system lane's next */
+        uint32_t
+            crossed_bytes; /* pulled from another zone without RESUME since the queues were empty */
     } sending;
 
     /* replication/flow.c */
@@ -197,8 +200,9 @@ typedef struct gb_link {
 
     /* replication/pull.c */
     struct {
-        uint32_t pull_count; /* outstanding pulls asked here */
-        gb_time_us pull_at;  /* last progress of them */
+        uint32_t pull_count;   /* outstanding pulls asked here */
+        gb_time_us pull_at;    /* last progress of them */
+        gb_time_us stalled_at; /* when they were last given up; 0: never */
     } pull;
 
     /* traversal/ */

@@ -185,6 +185,14 @@ uint64_t peer_departed(const gb_engine *e, const gb_peer *peer)
     return 1 + (e->now - peer->departed_at) / ENGINE_MS;
 }
 
+gb_pull_state *pull_state_at(gb_engine *e, gb_peer *peer, gb_lane lane)
+{
+    if (peer->pulls == NULL) {
+        peer->pulls = gb_alloc_zeroed(e->allocator, GB_LANE_COUNT * sizeof *peer->pulls);
+    }
+    return peer->pulls == NULL ? NULL : &peer->pulls[lane];
+}
+
 const gb_pull_state *pull_state(const gb_peer *peer, gb_lane lane)
 {
     static const gb_pull_state nothing; /* never written */

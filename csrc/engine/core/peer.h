@@ -13,7 +13,23 @@
 /* An incarnation that somebody else tells of lies at most so far above the one known. */
 #define ENGINE_INCARNATION_LEAP_MAX (UINT64_C(1) << 32)
 
+typedef enum gb_inflow_stage {
+    INFLOW_AT_END,      /* the sender had no more, but a relay may get more */
+    INFLOW_CONTINUES,   /* the sender has more, and is sending it */
+    INFLOW_INTERRUPTED, /* the sender has more, and has stopped */
+} gb_inflow_stage;
+
+/* The latest large frame that advanced a lane, pushed or pulled; see replication/inflow.c. */
+typedef struct gb_inflow {
+    uint64_t link; /* 0: there was none */
+    uint64_t from; /* the version at which it began */
+    gb_time_us at;
+    uint64_t patience_us; /* no other zone is asked for so long after `at` */
+    gb_inflow_stage stage;
+} gb_inflow;
+
 typedef struct gb_pull_state {
+    gb_inflow inflow;
     uint64_t link;            /* asked there and not yet complete; 0: nothing outstanding */
     uint64_t gap_link;        /* a push with a gap came there meanwhile; 0: none */
     gb_time_us refused_until; /* what came was over a bound of ours: not asked before */
@@ -25,10 +41,10 @@ typedef struct gb_peer {
     uint64_t generation;
     uint64_t instance; /* 0: not known yet */
     uint64_t incarnation;
-    gb_address *addresses;    /* where they are not those of its record: one allocation, slices
-                                 inside; see peer_addresses */
-    gb_pull_state *pulls;     /* GB_LANE_COUNT of them; NULL: nothing is asked or refused */
-    struct gb_link *link;     /* the open link that counts; NULL: none */
+    gb_address *addresses; /* where they are not those of its record: one allocation, slices
+                              inside; see peer_addresses */
+    gb_pull_state *pulls;  /* GB_LANE_COUNT of them; NULL: nothing is asked, refused or arriving */
+    struct gb_link *link;  /* the open link that counts; NULL: none */
     struct gb_link *dialling; /* a ring dial under way */
     gb_time_us dial_at;
     uint64_t parent_link; /* through which its news came last; 0: none */
@@ -120,6 +136,19 @@ uint64_t peer_departed(const gb_engine *e, const gb_peer *peer);
 void peer_free(gb_engine *e, gb_peer *peer);
 /* How things stand with a lane. */
 const gb_pull_state *pull_state(const gb_peer *peer, gb_lane lane);
+/* The same, to change; NULL without memory. */
+gb_pull_state *pull_state_at(gb_engine *e, gb_peer *peer, gb_lane lane);
+static inline bool inflow_is_recent(const gb_engine *e, const gb_inflow *inflow)
+{
+    return inflow->link != 0 && e->now < inflow->at + e->settings.pull_stall_us;
+}
+/* Whether the lane is being pulled, or the rest of a paused or pushed transfer is expected. */
+static inline bool lane_is_in_transfer(const gb_engine *e, const gb_peer *peer, gb_lane lane)
+{
+    const gb_pull_state *pull = pull_state(peer, lane);
+    return pull->link != 0 ||
+           (inflow_is_recent(e, &pull->inflow) && pull->inflow.stage != INFLOW_AT_END);
+}
 bool is_heard_of(const gb_participant *p);
 
 #endif

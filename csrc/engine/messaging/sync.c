@@ -63,7 +63,7 @@ static bool add_goals(gb_engine *e, gb_link *link)
 /* Classic Scuttlebutt mode has no pulls, so a transfer is over when no peer has stated more. */
 static bool is_arriving(const gb_engine *e, const gb_participant *p, gb_lane lane)
 {
-    if (pull_state(peer_at(e, p->slot), lane)->link != 0) {
+    if (lane_is_in_transfer(e, peer_at(e, p->slot), lane)) {
         return true;
     }
     GB_LIST_EACH(node, &e->table.links)

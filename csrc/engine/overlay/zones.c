@@ -52,6 +52,11 @@ static uint64_t zone_of(const gb_participant *p)
     return name.len == 0 ? NO_ZONE : gb_fnv1a(GB_FNV1A_BASIS, name);
 }
 
+bool gb_zones_differ(const gb_engine *e, const gb_peer *peer)
+{
+    return e->rings.has_seen_zone && zone_of(peer_participant(e, peer)) != zone_of(e->self);
+}
+
 static bool follows_zones(const gb_participant *p)
 {
     gb_node_record record;

@@ -47,6 +47,9 @@ static inline bool zones_separate(const gb_engine *e, const gb_peer *peer)
     return zones_are_current(e) && peer->slot < zones->slot_count &&
            zones->members[peer->slot].zone != zones->members[e->self->slot].zone;
 }
+/* Whether `peer` and this node have different tags `zone`. Unlike zones_separate, it also works
+ * while the members change, but it costs two look-ups. */
+bool gb_zones_differ(const gb_engine *e, const gb_peer *peer);
 /* The tag `key` of a member, or of this node, was set or deleted. */
 void zones_note_tag(gb_engine *e, const gb_peer *peer, gb_slice key);
 /* Rebuilds `rings.zones` when the members have settled. It runs before ring_tree_work in a flush.

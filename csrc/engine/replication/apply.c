@@ -10,8 +10,10 @@
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/replication/crossing.h"
 #include "engine/replication/graft.h"
 #include "engine/replication/handover.h"
+#include "engine/replication/inflow.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/trace.h"
@@ -24,6 +26,7 @@
 static void on_gap(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane)
 {
     e->stats.gaps++;
+    gb_inflow_interrupted(link, peer, lane);
     const gb_pull_state *pull = pull_state(peer, lane);
     if (pull->link != 0) {
         peer->pulls[lane].gap_link = link->id;
@@ -138,6 +141,42 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
     }
 }
 
+/* The bytes of a frame of `size` bytes that hold versions which this node has. */
+static size_t duplicate_size(const gb_participant *p, const gb_deltas *deltas, size_t size)
+{
+    uint64_t version = gb_map_version(p, (gb_lane)deltas->lane);
+    if (deltas->from >= version || deltas->entries.left == 0) {
+        return 0;
+    }
+    if (deltas->to <= version) {
+        return size;
+    }
+    size_t sum = 0;
+    gb_deltas rest = *deltas;
+    gb_delta delta;
+    while (gb_delta_next(&rest.entries, &delta) && delta.version <= version) {
+        sum += gb_delta_encoded_size(&delta);
+    }
+    return sum < size ? sum : size;
+}
+
+/* Of two transfers that take turns to advance a lane, the one that brings less is the second copy.
+ */
+static void note_transfer(gb_engine *e, gb_link *link, gb_peer *peer, const gb_deltas *deltas,
+                          size_t size, size_t duplicate)
+{
+    gb_lane lane = (gb_lane)deltas->lane;
+    if ((deltas->flags & GB_DELTAS_END) == 0 && lane_is_data(lane) && lane_is_pushed(e, lane)) {
+        /* Otherwise this node would send the sender what comes from elsewhere meanwhile. */
+        raise_known(e, link, peer->slot, lane, deltas->version);
+    }
+    if (duplicate <= size / 2 || pull_state(peer, lane)->inflow.link == link->id) {
+        gb_inflow_advanced(e, link, peer, deltas, size);
+    } else {
+        gb_crossing_overtaken(e, link, peer, deltas);
+    }
+}
+
 void push_deltas(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     gb_deltas deltas;
@@ -158,6 +197,8 @@ void push_deltas(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     }
     gb_lane lane = (gb_lane)deltas.lane;
+    size_t duplicate = duplicate_size(p, &deltas, frame->payload.len);
+    e->inflows.duplicate_bytes += duplicate;
     if (p->is_self) {
         on_own_lane(e, link, p, &deltas);
         return;
@@ -195,6 +236,10 @@ void push_deltas(gb_engine *e, gb_link *link, const gb_frame *frame)
         link_fail(e, link, err,
                   gb_strerror(err)); /* GB_ENOMEM, or an entry that no owner may have */
         return;
+    }
+    if (err != GB_EGAP &&
+        (!is_end || peer->pulls != NULL || frame->payload.len >= BULK_FRAME_SIZE)) {
+        note_transfer(e, link, peer, &deltas, frame->payload.len, duplicate);
     }
     if (is_end && pull_state(peer, lane)->link == link->id &&
         (deltas.flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0) {

@@ -13,7 +13,10 @@
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/overlay/zones.h"
 #include "engine/replication/digest_out.h"
+#include "engine/replication/graft.h"
+#include "engine/replication/inflow.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/scuttlebutt.h"
 #include "platform/alloc.h"
@@ -71,7 +74,8 @@ static bool is_under_way(const gb_know *know, const gb_participant *p, gb_lane l
 {
     uint8_t bit = GB_LANE_BIT(lane);
     bool is_resetting = (know->resetting & bit) != 0;
-    return (know->queued & (know->pulled | know->resetting) & bit) != 0 &&
+    return (know->queued & (lane_is_data(lane) ? know->known : know->pulled | know->resetting) &
+            bit) != 0 &&
            stated < (is_resetting ? gb_map_version(p, lane) : know_stated(know, lane));
 }
 
@@ -99,6 +103,19 @@ static void learn_entry(gb_engine *e, gb_link *link, const gb_participant *p,
             (void)know_state(e, link, know, (gb_lane)lane, gb_map_version(p, (gb_lane)lane));
         }
     }
+}
+
+/* Returns true if the lane is left to a transfer that is under way. */
+static bool defer_pull(gb_engine *e, const gb_link *link, gb_peer *peer, gb_lane lane)
+{
+    if (peer->pulls != NULL && gb_zones_differ(e, link->peer)) {
+        gb_inflow_note_slow(e, peer, lane);
+    }
+    if (!gb_inflow_defers(e, link, peer, lane)) {
+        return false;
+    }
+    push_graft_later(e, link, peer);
+    return true;
 }
 
 /* Walk the entries: what the peer knows, and what we lack (as pairs into `pulls`, pull.c's form).
@@ -130,7 +147,8 @@ static uint32_t learn_digest(gb_engine *e, gb_link *link, const gb_digest *diges
         }
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
             if (entry.version[lane] > gb_map_version(p, (gb_lane)lane) && pull_count < pull_max &&
-                pull_wanted(e, link, peer, (gb_lane)lane)) {
+                pull_wanted(e, link, peer, (gb_lane)lane) &&
+                !defer_pull(e, link, peer, (gb_lane)lane)) {
                 pulls[pull_count] = p->slot * GB_LANE_COUNT + lane;
                 pull_count++;
             }

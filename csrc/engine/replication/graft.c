@@ -8,14 +8,12 @@
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/zones.h"
+#include "engine/replication/inflow.h"
 #include "engine/replication/push.h"
 #include "engine/replication/ring_tree.h"
 #include "platform/alloc.h"
 #include "platform/planted.h"
 #include "state/map.h"
-
-/* An I-HAVE from another zone may overtake the tree, and a GRAFT there adds a crossing. */
-#define CROSSING_GRAFT_DELAY (50 * ENGINE_MS)
 
 /* Another round of pushes has been asked for: a duplicate is a reason again. */
 static void allow_prune(gb_link *link, uint32_t slot)
@@ -75,8 +73,8 @@ void push_graft_later(gb_engine *e, const gb_link *link, gb_peer *peer)
     peer->is_graft_pending = true;
 }
 
-static uint32_t fill_graft_entries(gb_engine *e, const uint32_t *slots, uint32_t count,
-                                   gb_digest_entry *entries)
+static uint32_t fill_graft_entries(gb_engine *e, const gb_link *link, const uint32_t *slots,
+                                   uint32_t count, gb_digest_entry *entries)
 {
     uint32_t filled = 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -87,12 +85,17 @@ static uint32_t fill_graft_entries(gb_engine *e, const uint32_t *slots, uint32_t
         gb_digest_entry *entry = &entries[filled];
         entry->index = slots[i];
         entry->lane_mask = 0;
-        const gb_peer *peer = peer_at(e, slots[i]);
+        gb_peer *peer = peer_at(e, slots[i]);
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
             entry->version[lane] = 0;
             /* A lane that is being pulled is fed by its source. */
-            if (lane_uses_trees(e, (gb_lane)lane) && peer != NULL &&
-                pull_state(peer, (gb_lane)lane)->link == 0) {
+            if (!lane_uses_trees(e, (gb_lane)lane) || peer == NULL ||
+                pull_state(peer, (gb_lane)lane)->link != 0) {
+                continue;
+            }
+            if (gb_inflow_defers(e, link, peer, (gb_lane)lane)) {
+                push_graft_later(e, link, peer);
+            } else {
                 entry->lane_mask |= GB_LANE_BIT(lane);
                 entry->version[lane] = gb_map_version(p, (gb_lane)lane);
             }
@@ -116,7 +119,7 @@ void push_send_graft(gb_engine *e, gb_link *link, const uint32_t *slots, uint32_
     }
     for (uint32_t at = 0; at < count; at += ENGINE_LIST_ENTRIES) {
         uint32_t part = count - at < ENGINE_LIST_ENTRIES ? count - at : ENGINE_LIST_ENTRIES;
-        uint32_t filled = fill_graft_entries(e, slots + at, part, entries);
+        uint32_t filled = fill_graft_entries(e, link, slots + at, part, entries);
         if (filled == 0) {
             continue;
         }

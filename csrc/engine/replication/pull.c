@@ -3,6 +3,7 @@
  * the first stalls or goes. */
 #include "engine/replication/pull.h"
 
+#include "codec/transfers.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
@@ -13,25 +14,19 @@
 #include "engine/replication/graft.h"
 #include "engine/replication/send_queue.h"
 #include "platform/alloc.h"
+#include "platform/assert.h"
 #include "state/map.h"
 
 /* Bytes that chatter may put off the judgement that a pull has stalled: so many times the stall. */
 #define ENGINE_STALL_PATIENCE 9u
-
-gb_pull_state *pull_state_at(gb_engine *e, gb_peer *peer, gb_lane lane)
-{
-    if (peer->pulls == NULL) {
-        peer->pulls = gb_alloc_zeroed(e->allocator, GB_LANE_COUNT * sizeof *peer->pulls);
-    }
-    return peer->pulls == NULL ? NULL : &peer->pulls[lane];
-}
 
 /* Nothing is asked or refused any more: the memory goes. */
 static void pulls_settle(gb_engine *e, gb_peer *peer)
 {
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         const gb_pull_state *pull = pull_state(peer, (gb_lane)lane);
-        if (pull->link != 0 || pull->gap_link != 0 || pull->refused_until > e->now) {
+        if (pull->link != 0 || pull->gap_link != 0 || pull->refused_until > e->now ||
+            inflow_is_recent(e, &pull->inflow)) {
             return;
         }
     }
@@ -59,7 +54,8 @@ static gb_lane_entry make_pull(const gb_participant *p, gb_lane lane)
     return entry;
 }
 
-void pull_send(gb_engine *e, gb_link *link, const uint32_t *pairs, uint32_t count)
+static void request(gb_engine *e, gb_link *link, uint8_t frame_type, const uint32_t *pairs,
+                    uint32_t count)
 {
     gb_lane_entry entries[ENGINE_LIST_ENTRIES];
     for (uint32_t at = 0; at < count;) {
@@ -90,17 +86,41 @@ void pull_send(gb_engine *e, gb_link *link, const uint32_t *pairs, uint32_t coun
             part++;
         }
         if (part > 0 &&
-            !link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PULL, entries, part))) {
+            !link_encoded(e, link, gb_lane_list_encode(&link->out, frame_type, entries, part))) {
             return;
         }
         e->stats.pulls_sent += part;
     }
 }
 
-void pull_serve(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
+void pull_send(gb_engine *e, gb_link *link, const uint32_t *pairs, uint32_t count)
+{
+    request(e, link, GB_FRAME_PULL, pairs, count);
+}
+
+void gb_pull_resume(gb_engine *e, gb_link *link, const gb_peer *peer, gb_lane lane)
+{
+    uint32_t pair = (uint32_t)peer->slot * GB_LANE_COUNT + lane;
+    bool may_pause = (link->features & GB_FEATURE_PAUSE) != 0;
+    request(e, link, may_pause ? GB_FRAME_RESUME : GB_FRAME_PULL, &pair, 1);
+}
+
+void gb_pull_release(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane)
+{
+    if (pull_state(peer, lane)->link != link->id) {
+        return;
+    }
+    GB_ASSERT(link->pull.pull_count > 0);
+    link->pull.pull_count--;
+    peer->pulls[lane].link = 0;
+    peer->pulls[lane].gap_link = 0;
+    pulls_settle(e, peer);
+}
+
+void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor *cursor)
 {
     gb_lane_entry entry;
-    while (gb_lane_list_next(GB_FRAME_PULL, cursor, &entry)) {
+    while (gb_lane_list_next(frame_type, cursor, &entry)) {
         gb_participant *p = know_participant(e, link, entry.index);
         gb_know *know = p == NULL ? NULL : know_at(e, link, p->slot);
         if (know == NULL) {
@@ -114,6 +134,7 @@ void pull_serve(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
             return;
         }
         know->resetting &= (uint8_t)~bit;
+        know->unpaused |= frame_type == GB_FRAME_RESUME ? bit : 0;
         (void)feed_enqueue(e, link, p, (gb_lane)entry.lane, true, entry.floor);
     }
 }
@@ -124,8 +145,13 @@ void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
     while (gb_lane_list_next(GB_FRAME_PULL_CANCEL, cursor, &entry)) {
         gb_participant *p = know_participant(e, link, entry.index);
         gb_know *know = p == NULL ? NULL : know_find(link, p->slot);
+        if (know != NULL && (know->unpaused & GB_LANE_BIT(entry.lane)) != 0) {
+            /* What is in flight may take the lead again, and then the peer has to resume. */
+            gb_feed_send_paused(e, link, p, (gb_lane)entry.lane);
+        }
         if (know != NULL) {
             /* Unknown from now on: its queued item finds no version to go on from. */
+            know->unpaused &= (uint8_t)~GB_LANE_BIT(entry.lane);
             know->known &= (uint8_t)~GB_LANE_BIT(entry.lane);
             know->resetting &= (uint8_t)~GB_LANE_BIT(entry.lane);
         }
@@ -249,8 +275,22 @@ static gb_time_us stalled_at(const gb_engine *e, const gb_link *link)
     return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
 }
 
+static void forget_inflows(gb_engine *e)
+{
+    e->inflows.expire_at = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
+        if (peer != NULL && peer->pulls != NULL) {
+            pulls_settle(e, peer);
+        }
+    }
+}
+
 gb_time_us pull_due(gb_engine *e)
 {
+    if (e->inflows.expire_at != 0 && e->now >= e->inflows.expire_at) {
+        forget_inflows(e);
+    }
     if (e->now < e->stall_at) {
         return e->stall_at;
     }
@@ -266,6 +306,7 @@ gb_time_us pull_due(gb_engine *e)
             continue;
         }
         /* Nothing came for too long: somebody else is asked, if there is somebody. */
+        link->pull.stalled_at = e->now;
         cancel_pulls(e, link);
         (void)release_pulls(e, link);
         link->pull.pull_count = 0;

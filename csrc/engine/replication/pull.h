@@ -8,13 +8,16 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 
-/* The same, to change; NULL without memory. */
-gb_pull_state *pull_state_at(gb_engine *e, gb_peer *peer, gb_lane lane);
 /* Ask the link's peer for a lane where nobody else is being asked; collected in `list`. */
 bool pull_wanted(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane);
 /* PULL these (slot, lane) pairs: `count` numbers slot * GB_LANE_COUNT + lane. */
 void pull_send(gb_engine *e, gb_link *link, const uint32_t *pairs, uint32_t count);
-void pull_serve(gb_engine *e, gb_link *link, gb_list_cursor *cursor);
+/* Pulls one lane, and asks the peer not to pause it. */
+void gb_pull_resume(gb_engine *e, gb_link *link, const gb_peer *peer, gb_lane lane);
+/* If the lane is being pulled over `link`, it is now free for other links. */
+void gb_pull_release(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane);
+/* Handles a PULL or RESUME frame. */
+void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor *cursor);
 void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor);
 void pull_finished(gb_engine *e, gb_peer *peer, gb_lane lane);
 /* Nothing more is awaited of this life. */

@@ -37,6 +37,13 @@ static bool lacks_much(const gb_link *link, const gb_participant *p, gb_lane lan
            gb_map_bytes_after(p, lane, known) > GB_CHUNK_SIZE / 2;
 }
 
+/* The transfer will include the change, and an I-HAVE would say that it has stopped. */
+static bool is_being_sent(const gb_link *link, const gb_participant *p, gb_lane lane)
+{
+    const gb_know *know = know_find(link, p->slot);
+    return know != NULL && (know->queued & know->unpaused & GB_LANE_BIT(lane)) != 0;
+}
+
 static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
                          uint64_t before)
 {
@@ -48,6 +55,9 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
     if (e->tree.is_calm && lane_is_data(lane) && is_known && !link->tree.wants_all &&
         know_plan_of(link, p->slot) == PLAN_QUIET && know_is_lazy(link, p->slot)) {
         link->delta_at = e->now; /* the hashes may differ for a moment, which needs no exchange */
+        return;
+    }
+    if (e->rings.has_seen_zone && is_being_sent(link, p, lane)) {
         return;
     }
     bool is_newcomer = lane == GB_LANE_MEMBERSHIP && before == 0; /* whom all wait for */

@@ -2,11 +2,14 @@
 /* send_queue.c: the queue of lanes that a link still has to send; the data stays in the map. */
 #include "engine/replication/send_queue.h"
 
+#include "codec/transfers.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/link_table.h"
 #include "engine/core/peer_versions.h"
+#include "engine/overlay/zones.h"
+#include "engine/replication/inflow.h"
 #include "engine/replication/push.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -14,6 +17,9 @@
 #include "state/map.h"
 
 #include <string.h>
+
+/* Of a large lane, so much crosses to another zone before the transfer pauses; see crossing.c. */
+#define SAMPLE_SIZE (2 * (size_t)BULK_FRAME_SIZE)
 
 /* ---- Queue
  * ---------------------------------------------------------------------------------------- */
@@ -121,10 +127,15 @@ bool feed_enqueue(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane 
 /* ---- Feeding
  * -------------------------------------------------------------------------------------- */
 
-/* Small before large within a lane, lanes in their order. */
+/* Small before large within a lane, lanes in their order. A backlog of shared values is no reason
+ * to hold up the user lane, so that gets a turn after each chunk. */
 static gb_feed_queue *next_queue(gb_link *link, gb_lane *lane)
 {
     for (uint8_t i = 0; i < GB_LANE_COUNT; i++) {
+        if (i == GB_LANE_SYSTEM && link->sending.user_turns > 0 &&
+            link->sending.feed[GB_LANE_USER].count > 0) {
+            continue;
+        }
         *lane = (gb_lane)i;
         bool is_bulk_turn = (link->sending.bulk_turn & GB_LANE_BIT(i)) != 0;
         if (link->sending.feed[i].count > 0 &&
@@ -166,6 +177,51 @@ void feed_drained(const gb_engine *e, gb_link *link, size_t byte_count)
     link->sending.drained_since = e->now;
 }
 
+typedef enum feed_step { FEED_CHUNK, FEED_SAMPLE_AND_PAUSE, FEED_PAUSE } feed_step;
+
+/* Bulk data enters another zone along the origin's tree, or after a RESUME. */
+static feed_step choose_step(const gb_engine *e, gb_link *link, gb_know *know,
+                             const gb_participant *p, gb_lane lane, uint64_t from)
+{
+    uint8_t bit = GB_LANE_BIT(lane);
+    if (!e->rings.has_seen_zone || !lane_is_data(lane) || !lane_is_pushed(e, lane) ||
+        (link->features & GB_FEATURE_PAUSE) == 0 ||
+        ((know->unpaused | know->resetting) & bit) != 0) {
+        return FEED_CHUNK;
+    }
+    bool is_pulled = (know->pulled & bit) != 0;
+    if (!is_pulled && know_plan_of(link, p->slot) == PLAN_FIXED) {
+        know->unpaused |= bit; /* the transfer outlasts a change of the tree */
+        return FEED_CHUNK;
+    }
+    if (!gb_zones_differ(e, link->peer)) {
+        return FEED_CHUNK;
+    }
+    bool is_reset = from < gb_map_floor(p, lane);
+    uint64_t size = gb_map_bytes_after(p, lane, is_reset ? 0 : from);
+    if (size >= GB_CHUNK_SIZE) {
+        /* A part of a reset is not relayed, so it is of no use as a sample. */
+        return is_reset ? FEED_PAUSE : FEED_SAMPLE_AND_PAUSE;
+    }
+    /* Many small lanes are bulk data too. */
+    if (is_pulled && link->sending.crossed_bytes >= GB_CHUNK_SIZE) {
+        return FEED_PAUSE;
+    }
+    link->sending.crossed_bytes += is_pulled ? (uint32_t)size : 0;
+    know->unpaused |= is_pulled ? bit : 0;
+    return FEED_CHUNK;
+}
+
+void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane)
+{
+    const gb_lane_entry entry = {
+        .index = p->slot, .lane = (uint8_t)lane, .version = gb_map_version(p, lane)};
+    GB_ASSERT((link->features & GB_FEATURE_PAUSE) != 0);
+    if (know_define(e, link, &entry.index, 1)) {
+        (void)link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PAUSED, &entry, 1));
+    }
+}
+
 /* Write one chunk. Returns true if the item is done with. */
 static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
 {
@@ -185,13 +241,20 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
         return true; /* learned elsewhere meanwhile */
     }
     if (!is_pulled && !is_resetting && lane_is_data(lane) && lane_is_pushed(e, lane) &&
-        !p->is_self && know_is_lazy(link, slot)) {
+        !p->is_self && know_is_lazy(link, slot) &&
+        ((know->unpaused & bit) == 0 || !gb_zones_differ(e, link->peer))) {
         push_tell_soon(e, link, slot, bit); /* pruned meanwhile: it has another source */
         return true;
     }
     if (!know_define(e, link, &slot, 1)) {
         return true;
     }
+    feed_step step = choose_step(e, link, know, p, lane, from);
+    if (step == FEED_PAUSE) {
+        gb_feed_send_paused(e, link, p, lane);
+        return true;
+    }
+    size_t size = step == FEED_CHUNK ? feed_chunk_size(link) : SAMPLE_SIZE;
     gb_selection selection = {
         .from = from,
         .now = e->now,
@@ -199,8 +262,7 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
         .flags =
             (uint8_t)((is_pulled ? GB_DELTAS_PULLED : 0) | (is_resetting ? GB_DELTAS_RESET : 0)),
     };
-    gb_err err =
-        gb_map_select(e->map, p, lane, slot, feed_chunk_size(link), &selection, &link->out);
+    gb_err err = gb_map_select(e->map, p, lane, slot, size, &selection, &link->out);
     if (!link_encoded(e, link, err)) {
         return true;
     }
@@ -210,6 +272,10 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
         return true;
     }
     bool is_end = (selection.flags & GB_DELTAS_END) != 0;
+    if (step == FEED_SAMPLE_AND_PAUSE && !is_end) {
+        gb_feed_send_paused(e, link, p, lane);
+        return true;
+    }
     if ((selection.flags & GB_DELTAS_RESET) != 0 && !is_end) {
         if (!is_resetting) {
             engine_hold_floors(e);
@@ -226,6 +292,7 @@ static void note_backlog(gb_engine *e, gb_link *link)
 {
     if (feed_is_empty(link)) {
         link->sending.backed_up_since = GB_NO_TIME;
+        link->sending.crossed_bytes = 0;
         return;
     }
     e->flow.has_backlog = true;
@@ -240,6 +307,7 @@ static void feed_forget(gb_link *link, gb_lane lane, uint32_t slot)
     if (know != NULL) {
         know->queued &= (uint8_t)~GB_LANE_BIT(lane);
         know->pulled &= (uint8_t)~GB_LANE_BIT(lane);
+        know->unpaused &= (uint8_t)~GB_LANE_BIT(lane);
     }
 }
 
@@ -269,6 +337,16 @@ static bool bulk_turn_is_over(const gb_engine *e, gb_link *link, gb_lane lane, u
     return sent >= link->sending.bulk_until[lane];
 }
 
+/* Each item that waits in the user lane's first queue gets one turn. */
+static void count_user_turns(gb_link *link, gb_lane served, bool is_done)
+{
+    if (served == GB_LANE_SYSTEM && !is_done) {
+        link->sending.user_turns = link->sending.feed[GB_LANE_USER].count;
+    } else if (served == GB_LANE_USER && link->sending.user_turns > 0) {
+        link->sending.user_turns--;
+    }
+}
+
 /* What fits no chunk makes way for others of its lane: one that grows faster than it is sent would
  * hold them up for ever. */
 void feed_link(gb_engine *e, gb_link *link)
@@ -280,6 +358,7 @@ void feed_link(gb_engine *e, gb_link *link)
         uint32_t slot = queue->items[queue->head];
         bool is_bulk = queue == &link->sending.feed_bulk[lane];
         bool is_done = feed_item(e, link, lane, slot);
+        count_user_turns(link, lane, is_done);
         if (is_bulk || is_done) {
             link->sending.bulk_turn &= (uint8_t)~GB_LANE_BIT(lane);
         } else {

@@ -11,6 +11,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/graft.h"
+#include "engine/replication/inflow.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/ring_tree.h"
@@ -120,6 +121,7 @@ void push_i_have(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
         if (entry.version <= gb_map_version(p, lane)) {
             continue;
         }
+        gb_inflow_interrupted(link, peer, lane);
         if (pull_wanted(e, link, peer, lane)) {
             push_graft_later(e, link, peer);
         } else if (pull_state(peer, lane)->link != 0) {
@@ -362,11 +364,33 @@ static bool is_behind(const gb_engine *e, const gb_link *link, const gb_peer *pe
         uint64_t known;
         if (pull_state(peer, (gb_lane)lane)->link == 0 &&
             know_version(link, p, (gb_lane)lane, &known) &&
-            known > gb_map_version(p, (gb_lane)lane)) {
+            known > gb_map_version(p, (gb_lane)lane) &&
+            !gb_inflow_defers(e, link, peer, (gb_lane)lane)) {
             return true;
         }
     }
     return false;
+}
+
+/* A link that is ahead in a lane, but is not asked yet because of a transfer; or NULL. */
+static gb_link *deferred_source(const gb_engine *e, const gb_peer *peer)
+{
+    if (peer->pulls == NULL && e->now >= e->inflows.own_zone_until) {
+        return NULL;
+    }
+    const gb_participant *p = peer_participant(e, peer);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        for (gb_lane lane = GB_LANE_SYSTEM; link_is_member(link) && lane < GB_LANE_COUNT; lane++) {
+            uint64_t known;
+            if (know_version(link, p, lane, &known) && known > gb_map_version(p, lane) &&
+                (pull_state(peer, lane)->link != 0 || gb_inflow_defers(e, link, peer, lane))) {
+                return link;
+            }
+        }
+    }
+    return NULL;
 }
 
 /* A link whose peer knows more. It prefers this node's zone, and then the link that announced. */
@@ -394,7 +418,7 @@ static gb_link *nearest_source(const gb_engine *e, const gb_pending_graft *graft
 /* The one who told of it, or where that link has gone, another one who knows. */
 static gb_link *graft_source(const gb_engine *e, const gb_pending_graft *graft, const gb_peer *peer)
 {
-    if (graft->follows_zones) {
+    if (graft->follows_zones || graft->was_deferred) {
         return nearest_source(e, graft, peer);
     }
     gb_link *link = link_find(e, graft->link);
@@ -425,6 +449,17 @@ static bool graft_is_too_soon(const gb_engine *e, gb_pending_graft *graft)
     return true;
 }
 
+/* The link for which a due GRAFT is scheduled again, or NULL. `source` could be asked now. */
+static gb_link *later_source(const gb_engine *e, const gb_pending_graft *graft, const gb_peer *peer,
+                             gb_link *source)
+{
+    if (source == NULL) {
+        return deferred_source(e, peer);
+    }
+    /* The later updates get their own time to come along the tree. */
+    return graft_is_met(e, graft, peer) ? source : NULL;
+}
+
 static gb_time_us grafts_due(gb_engine *e)
 {
     gb_time_us next = GB_NO_TIME;
@@ -445,16 +480,17 @@ static gb_time_us grafts_due(gb_engine *e)
             continue;
         }
         peer->is_graft_pending = false;
-        gb_link *link = peer->generation == graft.generation ? graft_source(e, &graft, peer) : NULL;
-        if (link == NULL) {
-            continue;
-        }
-        if (graft_is_met(e, &graft, peer)) {
-            /* The later updates get their own time to come along the tree. */
+        bool is_current = peer->generation == graft.generation;
+        gb_link *link = is_current ? graft_source(e, &graft, peer) : NULL;
+        gb_link *later = is_current ? later_source(e, &graft, peer, link) : NULL;
+        if (later != NULL) {
             peer->is_graft_pending = true;
-            e->tree.grafts[kept] = graft_make(e, link, peer);
+            e->tree.grafts[kept] = graft_make(e, later, peer);
+            e->tree.grafts[kept].was_deferred = link == NULL;
             next = earlier(next, e->tree.grafts[kept].at);
             kept++;
+        }
+        if (link == NULL || later != NULL) {
             continue;
         }
         if (count > 0 && (link != asked || count == ENGINE_LIST_ENTRIES)) {
@@ -465,11 +501,15 @@ static gb_time_us grafts_due(gb_engine *e)
         slots[count] = graft.slot;
         count++;
     }
+    e->tree.graft_count = kept;
     if (count > 0) {
         push_send_graft(e, asked, slots, count);
         ring_tree_note_fault(e);
     }
-    e->tree.graft_count = kept;
+    /* Sending may have deferred a lane. */
+    for (uint32_t i = kept; i < e->tree.graft_count; i++) {
+        next = earlier(next, e->tree.grafts[i].at);
+    }
     return next;
 }
 

@@ -2,6 +2,7 @@
 /* dispatch.c: dispatching the frames of a link by state, role and type. */
 #include "engine/session/dispatch.h"
 
+#include "codec/transfers.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
@@ -10,6 +11,7 @@
 #include "engine/membership/probe.h"
 #include "engine/messaging/messaging.h"
 #include "engine/replication/apply.h"
+#include "engine/replication/crossing.h"
 #include "engine/replication/exchange.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/tree.h"
@@ -96,7 +98,11 @@ static void receive_list(gb_engine *e, gb_link *link, const gb_frame *frame)
         push_i_have(e, link, &cursor);
         break;
     case GB_FRAME_PULL:
-        pull_serve(e, link, &cursor);
+    case GB_FRAME_RESUME:
+        pull_serve(e, link, frame->type, &cursor);
+        break;
+    case GB_FRAME_PAUSED:
+        gb_crossing_paused(e, link, &cursor);
         break;
     case GB_FRAME_PULL_CANCEL:
         pull_cancel(e, link, &cursor);
@@ -156,6 +162,14 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
     case GB_FRAME_PULL:
     case GB_FRAME_PULL_CANCEL:
         receive_list(e, link, frame);
+        return;
+    case GB_FRAME_PAUSED:
+    case GB_FRAME_RESUME:
+        if ((link->features & GB_FEATURE_PAUSE) != 0) {
+            receive_list(e, link, frame);
+        } else {
+            receive_unknown(e, link, frame);
+        }
         return;
     case GB_FRAME_PROBE:
         probe_requested(e, link, frame);

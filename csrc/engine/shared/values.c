@@ -416,7 +416,7 @@ bool gb_values_is_pulling(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && pull_state(peer, GB_LANE_SYSTEM)->link != 0) {
+        if (peer != NULL && lane_is_in_transfer(e, peer, GB_LANE_SYSTEM)) {
             return true;
         }
     }

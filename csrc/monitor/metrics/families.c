@@ -122,6 +122,8 @@ static void expose_gossip(gb_exposition *text, const gb_readings *r)
                       "Received updates that were new.");
     gb_expose_counter(text, "deltas_duplicate_total", s->deltas_duplicate,
                       "Received updates that were known already.");
+    gb_expose_counter(text, "duplicate_bytes_total", r->loop.duplicate_bytes,
+                      "Bytes of received updates that were known already.");
     gb_expose_counter(text, "gaps_total", s->gaps,
                       "Messages that arrived while earlier updates were missing.");
     gb_expose_counter(text, "prunes_total", s->prunes_sent,
@@ -175,6 +177,11 @@ const char *gb_bridge_dial_reason(size_t reason)
 uint64_t gb_bridge_dial_count(const gb_engine *engine, size_t reason)
 {
     return gb_engine_dial_count(engine, reason);
+}
+
+uint64_t gb_bridge_duplicate_bytes(const gb_engine *engine)
+{
+    return gb_engine_duplicate_bytes(engine);
 }
 
 static void expose_links(gb_exposition *text, const gb_readings *r)

@@ -28,6 +28,7 @@ typedef struct gb_loop_readings {
     gb_bridge_detector_work detector;
     gb_shared_stats shared;
     uint64_t dials[DIAL_REASON_COUNT];
+    uint64_t duplicate_bytes;
     size_t peer_count;
     gb_peer_reading peers[GB_HEALTH_LINKS_MAX];
 } gb_loop_readings;

@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* crossing.c: how the members of a zone settle which of them receives a bulk transfer.
+ *
+ * Outside the origin's tree, a sender in another zone sends only a sample of a large lane, and
+ * pauses (send_queue.c). The first sample to arrive spreads through the zone, so the others are
+ * duplicates. Only the node whose sample was new resumes its transfer. If two transfers run all the
+ * same, the one that falls behind is cancelled. */
+#include "engine/replication/crossing.h"
+
+#include "codec/transfers.h"
+#include "engine/core/context.h"
+#include "engine/core/name_index.h"
+#include "engine/core/peer_versions.h"
+#include "engine/overlay/rings.h"
+#include "engine/overlay/zones.h"
+#include "engine/replication/graft.h"
+#include "engine/replication/inflow.h"
+#include "engine/replication/pull.h"
+#include "engine/replication/send_queue.h"
+#include "platform/list.h"
+#include "state/map.h"
+
+/* A joiner has the links of its zone's rings soon after the members have settled. */
+#define OWN_ZONE_WAIT (2 * RING_SETTLE_TIME)
+
+/* The link to the member of this node's zone that is furthest ahead in the lane, or NULL. A
+ * member that has been silent since it let a pull stall does not count. */
+static gb_link *source_in_zone(const gb_engine *e, const gb_participant *p, gb_lane lane)
+{
+    gb_link *best = NULL;
+    uint64_t best_version = gb_map_version(p, lane);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        uint64_t known;
+        if (link_is_member(link) && know_version(link, p, lane, &known) && known > best_version &&
+            link->heard_at >= link->pull.stalled_at && !gb_zones_differ(e, link->peer)) {
+            best = link;
+            best_version = known;
+        }
+    }
+    return best;
+}
+
+static bool arrives_elsewhere(const gb_engine *e, const gb_link *link, const gb_peer *peer,
+                              gb_lane lane)
+{
+    const gb_link *source = gb_inflow_source(e, peer, lane);
+    return source != NULL && source != link;
+}
+
+/* Then the link's estimate is the position of that transfer, and must not skip ahead. */
+static bool is_in_transfer_on(const gb_link *link, const gb_peer *peer, gb_lane lane)
+{
+    const gb_know *know = know_find(link, peer->slot);
+    return know != NULL && (know->queued & GB_LANE_BIT(lane)) != 0;
+}
+
+/* This node becomes the zone's entry. The tree may have failed with the former one, so the sample
+ * goes to all neighbours in the zone, before they get their own. PRUNE removes the spare links. */
+static void spread_sample(gb_engine *e, const gb_link *paused, const gb_peer *peer, gb_lane lane)
+{
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    if (inflow->link != paused->id) {
+        return;
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        if (link_is_member(link) && !gb_zones_differ(e, link->peer) &&
+            !is_in_transfer_on(link, peer, lane)) {
+            know_set_lazy(e, link, peer->slot, false);
+            raise_known(e, link, peer->slot, lane, inflow->from); /* a peer with less sees a gap */
+            (void)feed_enqueue(e, link, peer_participant(e, peer), lane, false, 0);
+        }
+    }
+}
+
+static void choose_source(gb_engine *e, gb_link *paused, gb_peer *peer, gb_lane lane)
+{
+    if (arrives_elsewhere(e, paused, peer, lane)) {
+        gb_inflow_note_slow(e, peer, lane);
+        return;
+    }
+    gb_link *near = source_in_zone(e, peer_participant(e, peer), lane);
+    if (near != NULL) {
+        gb_pull_resume(e, near, peer, lane);
+    } else if (!gb_inflow_awaits_own_zone(e)) {
+        spread_sample(e, paused, peer, lane);
+        gb_pull_resume(e, paused, peer, lane);
+    }
+}
+
+void gb_crossing_paused(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
+{
+    if (!e->sync.is_synced && e->inflows.own_zone_until == 0) {
+        e->inflows.own_zone_until = e->now + OWN_ZONE_WAIT;
+    }
+    gb_lane_entry entry;
+    while (!link->is_doomed && gb_lane_list_next(GB_FRAME_PAUSED, cursor, &entry)) {
+        const gb_participant *p = know_participant(e, link, entry.index);
+        gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+        if (peer == NULL || p->is_self) {
+            continue;
+        }
+        gb_lane lane = (gb_lane)entry.lane;
+        raise_known(e, link, p->slot, lane, entry.version);
+        gb_inflow_interrupted(link, peer, lane);
+        gb_pull_release(e, link, peer, lane);
+        if (entry.version > gb_map_version(p, lane) && pull_wanted(e, link, peer, lane)) {
+            choose_source(e, link, peer, lane);
+        }
+        if (e->now >= pull_state(peer, lane)->refused_until) {
+            push_graft_later(e, link, peer);
+        }
+    }
+}
+
+void gb_crossing_overtaken(gb_engine *e, gb_link *link, gb_peer *peer, const gb_deltas *deltas)
+{
+    gb_lane lane = (gb_lane)deltas->lane;
+    if ((deltas->flags & (GB_DELTAS_END | GB_DELTAS_RESET)) != 0 ||
+        !arrives_elsewhere(e, link, peer, lane) || !gb_zones_differ(e, link->peer)) {
+        return;
+    }
+    const gb_lane_entry entry = {.index = peer->slot, .lane = deltas->lane};
+    if (know_define(e, link, &entry.index, 1) &&
+        link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, &entry, 1))) {
+        gb_pull_release(e, link, peer, lane);
+        push_graft_later(e, link, peer);
+    }
+}

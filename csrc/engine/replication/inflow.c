@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* inflow.c: whether a lane is arriving in bulk, so that asking for it would start a second copy.
+ *
+ * Only large frames count, so the repair of a stream of small updates never waits. All waits here
+ * only save bytes: a request that was deferred stays scheduled as a GRAFT. */
+#include "engine/replication/inflow.h"
+
+#include "engine/core/context.h"
+#include "engine/core/peer_versions.h"
+#include "engine/overlay/zones.h"
+#include "engine/replication/push.h"
+
+/* Inside a zone, a node waits no longer than an I-HAVE and its GRAFT take anyway. */
+#define NEAR_PATIENCE (30 * ENGINE_MS)
+/* Between zones, it waits so many times the longest pause between two chunks. */
+#define PAUSE_FACTOR 4u
+
+static bool is_any_link_ahead(const gb_engine *e, const gb_peer *peer, gb_lane lane)
+{
+    const gb_participant *p = peer_participant(e, peer);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        uint64_t known;
+        if (link_is_member(link) && know_version(link, p, lane, &known) &&
+            known > gb_map_version(p, lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* `is_behind`: more of the lane is known to exist. Otherwise the next pause may be the writer's. */
+static uint64_t next_patience(const gb_engine *e, const gb_inflow *inflow, bool is_behind)
+{
+    if (!is_behind) {
+        return 0;
+    }
+    if (inflow->patience_us == 0 || !inflow_is_recent(e, inflow)) {
+        return CROSSING_GRAFT_DELAY;
+    }
+    uint64_t patience = PAUSE_FACTOR * (e->now - inflow->at);
+    return patience > inflow->patience_us ? patience : inflow->patience_us;
+}
+
+void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const gb_deltas *deltas,
+                        size_t size)
+{
+    gb_lane lane = (gb_lane)deltas->lane;
+    bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
+    if (is_end && size < BULK_FRAME_SIZE) {
+        if (peer->pulls != NULL) {
+            peer->pulls[lane].inflow.stage = INFLOW_AT_END;
+        }
+        return;
+    }
+    if (!lane_is_data(lane) || !lane_is_pushed(e, lane)) {
+        return;
+    }
+    gb_pull_state *pull = pull_state_at(e, peer, lane);
+    if (pull == NULL) {
+        return; /* without memory, the lane may come twice */
+    }
+    gb_inflow *inflow = &pull->inflow;
+    inflow->patience_us = next_patience(e, inflow, !is_end || is_any_link_ahead(e, peer, lane));
+    inflow->link = link->id;
+    inflow->from = deltas->from;
+    inflow->at = e->now;
+    inflow->stage = is_end ? INFLOW_AT_END : INFLOW_CONTINUES;
+    e->inflows.expire_at = e->now + e->settings.pull_stall_us;
+}
+
+void gb_inflow_interrupted(const gb_link *link, gb_peer *peer, gb_lane lane)
+{
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    if (inflow->link == link->id && inflow->stage == INFLOW_CONTINUES) {
+        peer->pulls[lane].inflow.stage = INFLOW_INTERRUPTED;
+    }
+}
+
+void gb_inflow_note_slow(const gb_engine *e, gb_peer *peer, gb_lane lane)
+{
+    if (peer->pulls != NULL) {
+        peer->pulls[lane].inflow.patience_us = e->settings.pull_stall_us;
+    }
+}
+
+const gb_link *gb_inflow_source(const gb_engine *e, const gb_peer *peer, gb_lane lane)
+{
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    if (!inflow_is_recent(e, inflow) || inflow->stage == INFLOW_INTERRUPTED) {
+        return NULL;
+    }
+    const gb_link *source = link_find(e, inflow->link);
+    return source != NULL && link_is_member(source) ? source : NULL;
+}
+
+bool gb_inflow_awaits_own_zone(const gb_engine *e)
+{
+    if (e->sync.is_synced || e->now >= e->inflows.own_zone_until) {
+        return false;
+    }
+    bool has_member = false;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (peer == NULL || peer_is_self(e, peer) || !peer->has_record || !peer_is_live(peer) ||
+            gb_zones_differ(e, peer)) {
+            continue;
+        }
+        const gb_link *link = peer->link;
+        if (link != NULL && (link->exchange.was_exchanged || link->versions.is_agreed)) {
+            return false;
+        }
+        has_member = true;
+    }
+    return has_member || !e->join.is_joined;
+}
+
+bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane)
+{
+    if (!lane_is_data(lane)) {
+        return false;
+    }
+    if (e->now < e->inflows.own_zone_until && gb_zones_differ(e, link->peer) &&
+        gb_inflow_awaits_own_zone(e)) {
+        return true;
+    }
+    const gb_link *source = gb_inflow_source(e, peer, lane);
+    if (source == NULL) {
+        return false;
+    }
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    if (source == link) {
+        return inflow->stage == INFLOW_CONTINUES; /* it would repeat all that is in flight */
+    }
+    uint64_t pause = e->now - inflow->at;
+    return pause < NEAR_PATIENCE || (pause < inflow->patience_us && gb_zones_differ(e, link->peer));
+}

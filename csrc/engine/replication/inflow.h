@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* inflow.h: whether a lane is arriving in bulk, so that asking for it would start a second copy. */
+#ifndef GB_ENGINE_REPLICATION_INFLOW_H
+#define GB_ENGINE_REPLICATION_INFLOW_H
+
+#include <goferbroke/engine.h>
+
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+
+/* A relay marks each chunk as the end of what it has, so only the size shows a bulk transfer. */
+#define BULK_FRAME_SIZE 4096u
+/* An I-HAVE from another zone may overtake the tree, and a GRAFT there adds a crossing. */
+#define CROSSING_GRAFT_DELAY (50 * ENGINE_MS)
+
+/* A frame of `size` bytes has advanced the lane. */
+void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const gb_deltas *deltas,
+                        size_t size);
+/* The rest of the lane will not come over `link` unless this node asks for it. */
+void gb_inflow_interrupted(const gb_link *link, gb_peer *peer, gb_lane lane);
+/* The lane's transfer is slower than announcements from other zones, which is no failure. */
+void gb_inflow_note_slow(const gb_engine *e, gb_peer *peer, gb_lane lane);
+/* The link that is delivering the lane in bulk, or NULL. */
+const gb_link *gb_inflow_source(const gb_engine *e, const gb_peer *peer, gb_lane lane);
+/* Whether it is too early to ask `link` for the lane. */
+bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane);
+/* Whether this node is joining, and expects a link to a member of its zone soon. */
+bool gb_inflow_awaits_own_zone(const gb_engine *e);
+
+#endif
