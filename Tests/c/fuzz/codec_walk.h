@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "codec/calls.h"
+#include "codec/transfers.h"
 #include "goferbroke/message.h"
 #include "platform/assert.h"
 #include "platform/limits.h"
@@ -317,6 +318,8 @@ static inline gb_err walk_payload(uint8_t type, gb_slice payload, gb_out *out)
     case GB_FRAME_PULL:
     case GB_FRAME_PULL_CANCEL:
     case GB_FRAME_I_HAVE:
+    case GB_FRAME_PAUSED:
+    case GB_FRAME_RESUME:
         return walk_lane_list(type, payload, out);
     case GB_FRAME_PRUNE:
         return walk_prune(payload, out);

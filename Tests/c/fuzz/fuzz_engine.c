@@ -13,6 +13,7 @@
 #include <goferbroke/traversal.h>
 
 #include "codec/calls.h"
+#include "codec/transfers.h"
 #include "codec/traversal.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
@@ -151,7 +152,8 @@ static void make_hello(fuzz_state *s, uint8_t type, fuzz_bytes *b)
     uint8_t more = take_u8(b);
     hello.role = more % 16 == 15 ? GB_ROLE_BULK : hello.role;
     hello.features =
-        (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS) & ~(uint64_t)(more >> 6);
+        (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS | GB_FEATURE_PAUSE) &
+        ~(uint64_t)(more >> 6);
     hello.address_count = more % 3;
     for (uint8_t i = 0; i < hello.address_count; i++) {
         hello.addresses[i] = (gb_address){
@@ -287,7 +289,9 @@ static void make_digest(fuzz_state *s, fuzz_bytes *b)
 static void make_lists(fuzz_state *s, fuzz_bytes *b)
 {
     static const uint8_t types[] = {GB_FRAME_I_HAVE, GB_FRAME_PULL, GB_FRAME_PULL_CANCEL};
-    uint8_t kind = take_u8(b) % 5;
+    static const uint8_t bulk_types[] = {GB_FRAME_PAUSED, GB_FRAME_RESUME, GB_FRAME_PULL_CANCEL};
+    uint8_t choice = take_u8(b);
+    uint8_t kind = choice % 5;
     uint32_t count = 1 + take_u8(b) % 3u;
     uint32_t indexes[3];
     gb_digest_entry grafts[3];
@@ -309,7 +313,8 @@ static void make_lists(fuzz_state *s, fuzz_bytes *b)
     } else if (kind == 4) {
         (void)gb_graft_encode(&s->out, grafts, count);
     } else {
-        (void)gb_lane_list_encode(&s->out, types[kind], lanes, count);
+        (void)gb_lane_list_encode(&s->out, choice < 128 ? types[kind] : bulk_types[kind], lanes,
+                                  count);
     }
 }
 

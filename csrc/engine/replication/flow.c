@@ -24,6 +24,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer_versions.h"
 #include "engine/core/settings.h"
+#include "engine/overlay/zones.h"
 #include "engine/replication/digest_out.h"
 #include "platform/list.h"
 #include "state/map.h"
@@ -35,6 +36,9 @@
 #define FLOW_JUDGE_PAUSE UINT64_C(50000)
 /* So long with half of tau unused, and nothing waiting, ends pacing: in those pauses. */
 #define FLOW_CALM_COUNT 160u
+/* Over a long distance TCP needs about this long to reach its speed. A rate that is measured before
+ * that is far too low, and tau recovers slowly. */
+#define FLOW_CROSSING_GRACE (3 * ENGINE_S)
 
 /* A rate of `count` in `us`, bounded. */
 static uint64_t rate_of(uint64_t count, uint64_t us)
@@ -173,6 +177,10 @@ static link_verdict judge_link(const gb_engine *e, gb_link *link, uint64_t admit
     link->flow.flow_lag = lag;
     if (!is_full || lag == 0) {
         return LINK_IS_CALM;
+    }
+    if (!e->flow.is_on && e->now - link->sending.backed_up_since < FLOW_CROSSING_GRACE &&
+        gb_zones_differ(e, link->peer)) {
+        return LINK_CATCHES_UP;
     }
     /* Who lacks the news of this round alone keeps up, however long other data is on its way. */
     return lag >= lag_before && lag > admitted ? LINK_FALLS_BEHIND : LINK_CATCHES_UP;

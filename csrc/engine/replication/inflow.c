@@ -72,8 +72,7 @@ void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const 
 
 void gb_inflow_interrupted(const gb_link *link, gb_peer *peer, gb_lane lane)
 {
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    if (inflow->link == link->id && inflow->stage == INFLOW_CONTINUES) {
+    if (pull_state(peer, lane)->inflow.link == link->id) {
         peer->pulls[lane].inflow.stage = INFLOW_INTERRUPTED;
     }
 }
@@ -130,8 +129,8 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *pe
         return false;
     }
     const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    if (source == link) {
-        return inflow->stage == INFLOW_CONTINUES; /* it would repeat all that is in flight */
+    if (source == link && inflow->stage == INFLOW_CONTINUES) {
+        return true; /* it would repeat all that is in flight */
     }
     uint64_t pause = e->now - inflow->at;
     return pause < NEAR_PATIENCE || (pause < inflow->patience_us && gb_zones_differ(e, link->peer));

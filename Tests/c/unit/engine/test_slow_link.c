@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Bulk transfers between two zones whose connections share one slow link. */
+#include "shared_world.h"
+
+#include "codec/transfers.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+#include "engine/replication/pull.h"
+
+#define RATE 1250000u
+#define VALUE_SIZE 1000u
+#define KEY_COUNT 2000u
+#define TABLE_SIZE ((uint64_t)KEY_COUNT * VALUE_SIZE)
+#define COPY_TIME (TABLE_SIZE * WORLD_S / RATE)
+
+/* The odd nodes are in the far zone. */
+static uint64_t short_way(uint32_t a, uint32_t b)
+{
+    return a % 2 == b % 2 ? 0 : WORLD_MS;
+}
+
+static uint64_t long_way(uint32_t a, uint32_t b)
+{
+    return 100 * short_way(a, b);
+}
+
+static void start_in_zone(world *w, uint32_t index)
+{
+    w->nodes[index].is_far = index % 2 == 1;
+    start(w, index, 0, (start_options){.zone = w->nodes[index].is_far ? "far" : "near"});
+}
+
+/* The world has room for two more nodes. */
+static world *open_zones(gb_test *t, uint32_t count, uint64_t (*distance)(uint32_t, uint32_t))
+{
+    world *w = world_open(t, &(world_options){.node_count = count + 2,
+                                              .has_detector = true,
+                                              .distance_us = distance,
+                                              .bottleneck_rate = RATE});
+    for (uint32_t i = 0; i < count; i++) {
+        start_in_zone(w, i);
+    }
+    world_run(w, 12 * WORLD_S);
+    w->bottleneck_bytes = 0;
+    return w;
+}
+
+static void import(world *w, uint32_t writer, gb_lane lane, uint32_t count)
+{
+    gb_test *t = w->test;
+    char value[VALUE_SIZE + 1] = {0};
+    memset(value, 'x', VALUE_SIZE);
+    for (uint32_t i = 0; i < count; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "%u", (unsigned)i);
+        if (lane == GB_LANE_USER) {
+            world_set(w, writer, key, value);
+        } else {
+            expect_ok(try_set(w, writer, key, value, 0, NULL));
+        }
+        world_run(w, 20);
+    }
+}
+
+/* Whether the nodes that run have the same user lanes as node 0. */
+static bool has_spread(world *w, void *user)
+{
+    (void)user;
+    for (uint32_t owner = 0; owner < w->options.node_count; owner++) {
+        const gb_participant *first = world_participant(w, 0, owner);
+        uint64_t version = first == NULL ? 0 : gb_map_version(first, GB_LANE_USER);
+        for (uint32_t i = 1; version > 0 && i < w->options.node_count; i++) {
+            if (engine(w, i) == NULL || w->nodes[i].is_frozen) {
+                continue;
+            }
+            const gb_participant *p = world_participant(w, i, owner);
+            if (p == NULL || gb_map_version(p, GB_LANE_USER) != version) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* Closes the world. */
+static void expect_spread(world *w, uint64_t time_max, uint64_t bytes_max)
+{
+    gb_test *t = w->test;
+    expect_true(world_run_until(w, has_spread, NULL, time_max));
+    world_run(w, 2 * WORLD_S);
+    expect_true(w->bottleneck_bytes <= bytes_max);
+    world_check(w);
+    world_close(w);
+}
+
+/* The far node that gets the updates of node 0 from the near zone. */
+static uint32_t find_entry(world *w)
+{
+    gb_test *t = w->test;
+    world_set(w, 0, "probe", "x");
+    world_run(w, WORLD_S);
+    uint32_t entry = 0;
+    for (uint32_t i = 1; engine(w, i) != NULL; i += 2) {
+        const gb_engine *e = engine(w, i);
+        const gb_link *parent =
+            link_find(e, peer_at(e, world_participant(w, i, 0)->slot)->parent_link);
+        gb_slice name = peer_name(e, parent->peer);
+        entry = (name.base[name.len - 1] - '0') % 2 == 0 ? i : entry;
+    }
+    expect_true(entry != 0);
+    return entry;
+}
+
+GB_TEST(slow_link, an_import_crosses_once)
+{
+    for (uint32_t i = 0; i < 4; i++) {
+        world *w = open_zones(t, i < 2 ? 8 : 21, i % 2 == 0 ? short_way : long_way);
+        import(w, 0, GB_LANE_USER, KEY_COUNT);
+        expect_spread(w, COPY_TIME * 5 / 4, TABLE_SIZE * 5 / 4);
+    }
+}
+
+GB_TEST(slow_link, an_import_crosses_once_while_a_member_joins)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        world *w = open_zones(t, 21, i == 0 ? short_way : long_way);
+        start_in_zone(w, 21);
+        world_run(w, 500 * WORLD_MS);
+        import(w, 0, GB_LANE_USER, KEY_COUNT);
+        expect_spread(w, 2 * COPY_TIME, TABLE_SIZE * 8 / 5);
+    }
+}
+
+GB_TEST(slow_link, a_zone_that_was_cut_off_fetches_one_copy)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        world *w = open_zones(t, 12, i == 0 ? short_way : long_way);
+        for (uint32_t far = 1; far < 12; far += 2) {
+            w->nodes[far].part = 1;
+            for (uint32_t near = 0; near < 12; near += 2) {
+                (void)world_cut_link(w, near, far);
+            }
+        }
+        import(w, 0, GB_LANE_USER, KEY_COUNT);
+        for (uint32_t far = 1; far < 12; far += 2) {
+            w->nodes[far].part = 0;
+        }
+        expect_spread(w, 8 * WORLD_S, TABLE_SIZE * 8 / 5);
+    }
+}
+
+GB_TEST(slow_link, a_joiner_pulls_from_its_zone_although_its_seed_is_in_the_other)
+{
+    for (uint32_t writers = 1; writers <= 21; writers += 20) {
+        world *w = open_zones(t, 21, short_way);
+        for (uint32_t i = 0; i < writers; i++) {
+            import(w, i, GB_LANE_USER, KEY_COUNT / 2 / writers);
+        }
+        world_run(w, 5 * WORLD_S);
+        w->bottleneck_bytes = 0;
+        start_in_zone(w, 21);
+        expect_spread(w, COPY_TIME / 2, TABLE_SIZE / 8);
+    }
+}
+
+GB_TEST(slow_link, the_first_member_of_a_zone_does_not_wait_for_another)
+{
+    world *w = open_zones(t, 1, short_way);
+    import(w, 0, GB_LANE_USER, KEY_COUNT);
+    start_in_zone(w, 1);
+    expect_spread(w, COPY_TIME * 11 / 10, TABLE_SIZE * 11 / 10);
+}
+
+GB_TEST(slow_link, a_peer_without_the_feature_gets_no_pause)
+{
+    world *w = open_zones(t, 1, short_way);
+    import(w, 0, GB_LANE_USER, KEY_COUNT);
+    start_in_zone(w, 1);
+    engine(w, 1)->features &= ~GB_FEATURE_PAUSE;
+    expect_spread(w, COPY_TIME * 11 / 10, TABLE_SIZE * 11 / 10);
+}
+
+GB_TEST(slow_link, one_other_member_takes_over_from_a_failed_entry)
+{
+    enum { FROZEN_BEFORE, FROZEN_MIDWAY, KILLED_MIDWAY, FAILURE_COUNT };
+    for (int failure = 0; failure < FAILURE_COUNT; failure++) {
+        world *w = open_zones(t, 12, short_way);
+        uint32_t entry = find_entry(w);
+        w->nodes[entry].is_frozen = failure == FROZEN_BEFORE;
+        import(w, 0, GB_LANE_USER, KEY_COUNT);
+        world_run(w, COPY_TIME / 2);
+        if (failure == KILLED_MIDWAY) {
+            world_kill(w, entry);
+        } else {
+            w->nodes[entry].is_frozen = true;
+        }
+        expect_spread(w, COPY_TIME, TABLE_SIZE * 8 / 5);
+    }
+}
+
+GB_TEST(slow_link, a_finished_transfer_does_not_delay_the_repair_of_the_next_update)
+{
+    world *w = open_zones(t, 12, short_way);
+    uint32_t entry = find_entry(w);
+    import(w, 0, GB_LANE_USER, KEY_COUNT / 4);
+    expect_true(world_run_until(w, has_spread, NULL, 10 * COPY_TIME));
+    w->nodes[entry].is_frozen = true;
+    world_set(w, 0, "flag", "on");
+    expect_spread(w, 150 * WORLD_MS, TABLE_SIZE);
+}
+
+GB_TEST(slow_link, a_small_write_does_not_wait_for_a_backlog_of_shared_values)
+{
+    world *w = open_zones(t, 2, short_way);
+    import(w, 0, GB_LANE_SYSTEM, KEY_COUNT);
+    world_set(w, 0, "flag", "on");
+    expect_spread(w, COPY_TIME / 4, 3 * TABLE_SIZE);
+}
+
+GB_TEST(slow_link, only_a_lasting_overload_paces_the_writer)
+{
+    world *w = open_zones(t, 2, long_way);
+    const uint32_t batch = RATE / VALUE_SIZE / 20;
+    char value[VALUE_SIZE + 1] = {0};
+    memset(value, 'x', VALUE_SIZE);
+    gb_time_us begin = w->now;
+    for (uint32_t i = 0; !engine(w, 0)->flow.is_on; i++) {
+        expect_true(w->now < begin + 4 * WORLD_S);
+        char key[16];
+        (void)snprintf(key, sizeof key, "%u", (unsigned)i);
+        world_set(w, 0, key, value);
+        world_run(w, i % batch == 0 ? 30 * WORLD_MS : 0);
+    }
+    expect_true(w->now > begin + 2 * WORLD_S);
+    world_close(w);
+}
+
+GB_TEST(slow_link, bytes_that_come_twice_are_counted)
+{
+    world *w = open_zones(t, 2, long_way);
+    gb_engine *receiver = engine(w, 1);
+    uint64_t before = gb_engine_duplicate_bytes(receiver);
+    import(w, 0, GB_LANE_USER, 10);
+    /* The request crosses these ten values on the link. */
+    uint32_t slot = world_participant(w, 1, 0)->slot;
+    gb_pull_resume(receiver, peer_at(receiver, slot)->link, peer_at(receiver, slot), GB_LANE_USER);
+    world_flush(w, 1);
+    world_run(w, WORLD_S);
+    expect_uint((gb_engine_duplicate_bytes(receiver) - before) / VALUE_SIZE, 10);
+    world_close(w);
+}
