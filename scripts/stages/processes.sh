@@ -67,6 +67,9 @@ stage_networks() {
 # 256 MB to eight hosts on links of 100 Mbit/s. It measures time, so it runs alone, and only in a long run.
 stage_file-spread() { integration_tests test_file_spread; }
 
+# Imports and a cut between two zones that share a link of 10 Mbit/s. It measures time, so it runs alone, and only in a long run.
+stage_slow-link() { integration_tests test_slow_link; }
+
 # A handler keeps a folder of backends through a burst, a restart, a partition and a rolling restart. Only in a long run.
 stage_backend-folder() { integration_tests test_backend_folder; }
 
