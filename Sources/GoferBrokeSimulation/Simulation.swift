@@ -65,6 +65,8 @@ final class Simulation {
     var events = EventQueue()
     var payloads = PayloadPool()
     var paths: PathTable
+    /// Nil: the links between zones have no limit.
+    var bottleneck: ZoneBottleneck?
     var places: [NodePlace] = []
     var placeByHost: [String: Int32] = [:]
     var placeByName: [String: Int32] = [:]

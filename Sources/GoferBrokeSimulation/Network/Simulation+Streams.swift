@@ -46,8 +46,19 @@ extension Simulation {
         return place.uplinkFreeAt / 1_000
     }
 
+    /// When it has also passed the link between two zones. TCP lets a sender get no further ahead than that.
+    private func departure(_ size: Int, from: Int32, to: Int32) -> UInt64 {
+        let left = max(self.departure(size, from: from), self.now)
+        guard self.bottleneck != nil, self.paths.loss(from: from, to: to) < 1 else { return left }
+        let source = self.places[Int(from)].zone
+        let target = self.places[Int(to)].zone
+        return self.bottleneck?.pass(size, from: source, to: target, at: left) ?? left
+    }
+
     private func sendFast(_ piece: StreamPiece, _ number: Int32, _ side: Int, _ path: Path) {
-        let left = max(self.departure(Int(piece.size), from: self.connections[Int(number)].ends[side].node), self.now)
+        let from = self.connections[Int(number)].ends[side].node
+        let to = self.connections[Int(number)].ends[1 - side].node
+        let left = self.departure(Int(piece.size), from: from, to: to)
         let at = max(left + self.latency(path), self.connections[Int(number)].ends[side].stream.lastArrival)
         self.connections[Int(number)].ends[side].stream.lastArrival = at
         self.push(
@@ -282,7 +293,7 @@ extension Simulation {
         self.connections[Int(number)].ends[side].stream.outstanding[index].wasSentAgain = wasSent
         self.connections[Int(number)].ends[side].stream.outstanding[index].wasSent = true
         let size = Int(self.connections[Int(number)].ends[side].stream.outstanding[index].piece.size)
-        let left = max(self.departure(size, from: from), self.now)
+        let left = self.departure(size, from: from, to: to)
         self.connections[Int(number)].ends[side].stream.outstanding[index].sentAt = left
         let stream = self.connections[Int(number)].ends[side].stream
         let path = self.paths.path(from: from, to: to)

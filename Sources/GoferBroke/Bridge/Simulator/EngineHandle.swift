@@ -346,6 +346,11 @@ package final class EngineHandle {
         return NodeStatistics(stats)
     }
 
+    /// The bytes of updates that it received although it had them.
+    package var duplicateBytes: UInt64 {
+        gb_bridge_duplicate_bytes(self.engine)
+    }
+
     /// Attempted dials by their reason.
     package var dialCounts: [String: UInt64] {
         var counts: [String: UInt64] = [:]
