@@ -79,7 +79,7 @@ static void spread_sample(gb_engine *e, const gb_link *paused, const gb_peer *pe
 static void choose_source(gb_engine *e, gb_link *paused, gb_peer *peer, gb_lane lane)
 {
     if (arrives_elsewhere(e, paused, peer, lane)) {
-        gb_inflow_note_slow(e, peer, lane);
+        gb_inflow_allow_pause(peer, lane, e->settings.pull_stall_us);
         return;
     }
     gb_link *near = source_in_zone(e, peer_participant(e, peer), lane);

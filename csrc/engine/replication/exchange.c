@@ -10,6 +10,7 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
+#include "engine/core/link_table.h"
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
@@ -109,7 +110,8 @@ static void learn_entry(gb_engine *e, gb_link *link, const gb_participant *p,
 static bool defer_pull(gb_engine *e, const gb_link *link, gb_peer *peer, gb_lane lane)
 {
     if (peer->pulls != NULL && gb_zones_differ(e, link->peer)) {
-        gb_inflow_note_slow(e, peer, lane);
+        /* This node may not have timed the chunks, since it did not know that it was behind. */
+        gb_inflow_allow_pause(peer, lane, ENGINE_WINDOW_TIME);
     }
     if (!gb_inflow_defers(e, link, peer, lane)) {
         return false;

@@ -77,10 +77,10 @@ void gb_inflow_interrupted(const gb_link *link, gb_peer *peer, gb_lane lane)
     }
 }
 
-void gb_inflow_note_slow(const gb_engine *e, gb_peer *peer, gb_lane lane)
+void gb_inflow_allow_pause(gb_peer *peer, gb_lane lane, uint64_t pause_us)
 {
-    if (peer->pulls != NULL) {
-        peer->pulls[lane].inflow.patience_us = e->settings.pull_stall_us;
+    if (peer->pulls != NULL && peer->pulls[lane].inflow.patience_us < pause_us) {
+        peer->pulls[lane].inflow.patience_us = pause_us;
     }
 }
 

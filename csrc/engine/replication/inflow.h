@@ -18,8 +18,8 @@ void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const 
                         size_t size);
 /* The rest of the lane will not come over `link` unless this node asks for it. */
 void gb_inflow_interrupted(const gb_link *link, gb_peer *peer, gb_lane lane);
-/* The lane's transfer is slower than announcements from other zones, which is no failure. */
-void gb_inflow_note_slow(const gb_engine *e, gb_peer *peer, gb_lane lane);
+/* No other zone is asked for the lane while its transfer pauses for less than this. */
+void gb_inflow_allow_pause(gb_peer *peer, gb_lane lane, uint64_t pause_us);
 /* The link that is delivering the lane in bulk, or NULL. */
 const gb_link *gb_inflow_source(const gb_engine *e, const gb_peer *peer, gb_lane lane);
 /* Whether it is too early to ask `link` for the lane. */

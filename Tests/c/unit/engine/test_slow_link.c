@@ -249,3 +249,27 @@ GB_TEST(slow_link, bytes_that_come_twice_are_counted)
     expect_uint((gb_engine_duplicate_bytes(receiver) - before) / VALUE_SIZE, 10);
     world_close(w);
 }
+
+GB_TEST(slow_link, transfers_end_whatever_links_break_and_nodes_pause)
+{
+    const uint32_t count = 8;
+    world *w = open_zones(t, count, gb_rng_below(&t->rng, 2) == 0 ? short_way : long_way);
+    for (uint32_t step = 0; step < 24; step++) {
+        uint32_t node = (uint32_t)gb_rng_below(&t->rng, count);
+        if (step % 4 == 0) {
+            import(w, node, step % 8 == 0 ? GB_LANE_USER : GB_LANE_SYSTEM, KEY_COUNT / 4);
+        }
+        if (step == 10) {
+            start_in_zone(w, count + 1);
+        }
+        (void)world_cut_link(w, node, (uint32_t)gb_rng_below(&t->rng, count));
+        w->nodes[node].is_frozen = step % 3 == 0;
+        world_run(w, gb_rng_below(&t->rng, 300 * WORLD_MS));
+        w->nodes[node].is_frozen = false;
+    }
+    expect_true(world_run_until(w, world_is_converged, NULL, 20 * WORLD_S));
+    world_run(w, 2 * WORLD_S);
+    expect_true(engine(w, count + 1)->sync.is_synced);
+    world_check(w);
+    world_close(w);
+}
