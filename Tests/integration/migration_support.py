@@ -82,7 +82,7 @@ class Clients:
     def register(self, api: Api) -> None:
         checks: dict[str, Any] = {"ttl-program": {"TTL": "8s"}, "http-program": {"HTTP": "http://127.0.0.1:8004/", "Interval": "2s"}}
         for name, check in checks.items():
-            api.register("web", ID=name, Port=PORTS[name], Tags=TAGS, Meta={"version": "1"}, Check=check)
+            api.register("web", ID=name, Port=PORTS[name], Tags=TAGS, Meta={"version": "1"}, Check=check | {"Status": "passing"})
 
     def report(self) -> None:
         for name in ("ttl-program", "hcl-file"):

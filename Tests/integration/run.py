@@ -56,7 +56,7 @@ def main():
     apart += ("test_amalgamation", "test_deployment", "test_watchdog", "test_mixed_detection")
     apart += ("test_kubernetes_api", "test_kubernetes_pods", "test_package_layouts")
     apart += ("test_consul", "test_consul_answers", "test_consul_load", "test_consul_migration", "test_consul_programs")
-    apart += ("test_consul_registrations",)
+    apart += ("test_consul_registrations", "test_consul_migration_guards")
     apart += ("test_consul_wakes", "test_consul_watches")
     apart += ("test_consul_dns", "test_consul_cluster")
     names = sys.argv[1:]

@@ -163,12 +163,10 @@ class MigrationCase(RecipeCase):
             self.run_commands(block(f"{name}. "), host)
         self.assert_unharmed(f"step {name}")
 
-    def step_until_it_succeeds(self, name: str) -> None:
-        """The comparison covers all hosts, so each of them must get its turn before the first can succeed."""
-        for host in HOSTS:
-            with contextlib.suppress(AssertionError):
-                self.run_commands(block(f"{name}. "), host)
-        eventually(lambda: [self.run_commands(block(f"{name}. "), host) for host in HOSTS])
+    def step_until_it_succeeds(self, name: str, hosts: Iterable[int]) -> None:
+        """A comparison fails until the copied checks have run."""
+        for host in hosts:
+            eventually(lambda host=host: self.run_commands(block(f"{name}. "), host))
         self.assert_unharmed(f"step {name}")
 
     @property
@@ -217,8 +215,10 @@ class MigrationCase(RecipeCase):
         self.assertRaisesRegex(AssertionError, "the instances differ", self.step, "5")
         self.step("3")
         self.step("4", [1])
-        self.step_until_it_succeeds("5")
-        self.assertEqual([(self.folder(host) / "refused.log").read_text() for host in HOSTS], ["", "", ""])
+        self.step_until_it_succeeds("5", [1])
+        for host in HOSTS:
+            for line in (self.folder(host) / "refused.log").read_text().splitlines():
+                self.assertIn(" 404 PUT /v1/agent/check/pass/", line, "only the reports before step 3 are refused")
 
     def retire_consul(self) -> None:
         self.step("7")
@@ -247,12 +247,16 @@ class MigrationTests(MigrationCase):
 
         self.step("A")
         self.start_servers(8520)
-        # This is the restart of a program that Consul does not know.
+        # These are the restarts of the programs. Each check passes at once, as the readers expect every instance.
+        for host in self.each():
+            self.clients[host].register(self.clients[host].api)
+        API.register("drained", Address="10.77.0.9", Check=PASSING)
+        self.deploy("from-consul", 2)
         self.deploy("late", 3)
-        self.step_until_it_succeeds("B")
-        self.step("C", [2])
+        self.step("B")
+        self.run_commands(block("C. ").strip() + " --delete", 2)
         index = index_of(API.call("catalog/services"))
-        self.step("D", [1])
+        self.step_until_it_succeeds("D", [1])
         self.deploy("returning", 2)
         self.assertIn("returning", finish(API.watch("catalog/services", index)).json)
         self.step("D", [2, 3])
@@ -265,25 +269,3 @@ class MigrationTests(MigrationCase):
         self.assert_unharmed("the nodes have stopped")
         counts = {one.name: sum(other.count for other in self.repeaters if other.name == one.name) for one in self.repeaters}
         print(f"consul: a migration and the way back lost no key, and no client failed in these rounds: {counts}")
-
-    def test_undoing_the_switch_and_taking_the_ports(self) -> None:
-        self.prepare_switch()
-        API.put("kv/lock?cas=0", "1")
-        wait_until(lambda: "PUT /v1/kv/lock?cas=0" in (self.folder(1) / "refused.log").read_text(), "the refusal is logged")
-        for name in ("6", "D", "6"):
-            self.step(name)
-            self.assert_keys()
-        self.retire_consul()
-        self.stop("read_http", "read_dns", "write_keys")
-        reporters = [repeater for repeater in self.repeaters if repeater.name == "report"]
-        for host in self.each():
-            reporters[host - 1].stop()
-            interrupt(self.gofers[host], signal.SIGUSR2)
-            self.start_gofer(host, block("1. ").replace("8510", "8500").replace("8610", "8600"))
-            self.run_commands(block("8. "), host)
-            eventually(self.clients[host].read_http)
-            self.repeat(self.clients[host].report, 1)
-            self.clients[host].read_dns()
-        self.deploy("last", 2)
-        self.assert_keys()
-        self.assert_unharmed("step 8")

@@ -102,7 +102,7 @@ needs large-cluster    gofer                    'python3 openssl'
 needs thousand         gofer                    python3
 needs soak             gofer                    "$namespace_packages bind9-dnsutils openssl"
 needs consul           gofer                    "$namespace_packages bind9-dnsutils openssl"
-needs consul-migration gofer                    "$namespace_packages bind9-dnsutils curl jq nginx-light"
+needs consul-migration gofer                    "$namespace_packages bind9-dnsutils curl jq libnginx-mod-http-js nginx-light"
 needs hummingbird      gofer                    python3
 needs shop             gofer                    "$namespace_packages golang-go pip:gunicorn"
 needs docs             swift-build              python3

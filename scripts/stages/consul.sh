@@ -32,4 +32,4 @@ stage_consul() {
 }
 
 # The commands of docs/CONSUL-MIGRATION.md, from three Consul servers to three nodes and back. Only in a long run.
-stage_consul-migration() { tests_with_consul_programs test_consul_migration; }
+stage_consul-migration() { tests_with_consul_programs test_consul_migration_guards test_consul_migration; }
