@@ -108,6 +108,12 @@ class Fields(Case):
         api.put("agent/check/deregister/z")
         becomes(lambda: checks_of(reader, "orders", "Notes"), {"a": NOTES})
 
+    def test_what_only_resembles_these_fields_is_accepted_and_kept(self) -> None:
+        api = api_of(self.place.found("a", *OPEN_API))
+        meta = {"consul.address.x": "hi", "consul.notes.x": "hi"}
+        api.register("web", Meta=meta, TaggedAddresses={"lan": None}, Check=PASSING | {"Notes": 5})
+        self.assertEqual(api.get("agent/service/web")["Meta"], meta)
+
     def assert_orders(self, api: Api) -> None:
         becomes(lambda: checks_of(api, "orders", "Notes"), {"a": NOTES, "z": ""})
         service = api.get("health/service/orders")[0]["Service"]

@@ -70,6 +70,7 @@ class WatchTests(WatchCase):
         known = indexes(api)
         hidden = indexes(cart, (NAMES,))
         unrelated = indexes(api, ("kv/app/", "kv/other?keys"))
+        api.call(f"{KEY}?index={(2**21 - 2) << 32 | 1}")
         for _ in range(2):
             for value in "211":
                 api.put(KEY, value)

@@ -32,6 +32,7 @@ final class ConsulCatalog: Sendable {
         guard let known, self.node.catalog.isSynced else { return nil }
         let revisions = (nodesRevision, self.node.revision(ofService: read.service))
         if let cached, cached.revisions == revisions { return cached.answer }
+        if let service = read.service { self.noteState(of: service) }
         let instances = try read.instances(on: self.node)
         var nodes: [DeltaLabel: ConsulNode] = [:]
         if read.service == nil { nodes = read.access.seesCluster ? known : known.filter { $0.key == DeltaLabel(self.node.name) } }
@@ -57,7 +58,7 @@ final class ConsulCatalog: Sendable {
         return ConsulHistory.View(history: self.history) { read.access.allows(.init(.readService, .init($0))) }
     }
 
-    private func noteChange(of service: String) {
+    private func noteState(of service: String) {
         do {
             try self.history.note(Array(service.utf8)) { ConsulCatalogRead.checksum(try self.node.catalog.instances(of: service)) }
         } catch {
@@ -75,7 +76,7 @@ final class ConsulCatalog: Sendable {
         let feed = self.node.catalog.changes()
         while let change = await feed?.next() {
             if case .services(let names) = change {
-                for name in names { self.noteChange(of: name) }
+                for name in names { self.noteState(of: name) }
                 self.waiters.wake(names.map { .service($0) } + [.catalog])
             } else {
                 self.waiters.wakeAll()

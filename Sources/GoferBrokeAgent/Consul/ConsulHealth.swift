@@ -101,9 +101,10 @@ extension ServiceInstance {
 
     /// Without the keys that stand for other fields.
     private var consulMetadata: [String: String] {
-        self.metadata.filter { key, _ in
-            let isWholeField = key == Self.consulNameKey || key == Self.consulTagOverrideKey
-            return !isWholeField && !key.hasPrefix(ConsulTaggedAddress.keyPrefix) && !key.hasPrefix(Self.notesKeyPrefix)
+        self.metadata.filter { key, value in
+            if key.hasPrefix(ConsulTaggedAddress.keyPrefix) { return ConsulTaggedAddress.read(metadataValue: value) == nil }
+            if key.hasPrefix(Self.notesKeyPrefix) { return Int(key.dropFirst(Self.notesKeyPrefix.count)) == nil }
+            return key != Self.consulNameKey && (key, value) != (Self.consulTagOverrideKey, "true")
         }
     }
 

@@ -10,6 +10,7 @@ internal import GoferBroke
 final class ConsulHistory: Sendable {
     private static let sizeMax = 2 << 20
     private static let entrySize = 128
+    private static let spareStepCount: UInt64 = 1 << 16
     private static let idleTimeMax = Duration.seconds(60)
 
     /// The part of a history that a query depends on.
@@ -48,15 +49,13 @@ final class ConsulHistory: Sendable {
     /// Take it before reading an answer.
     var position: UInt64 { self.state.withLock { $0.position } }
 
-    /// Call it before waking the item's queries. `read` gives the checksum of the item, and runs only while the history is in use.
-    func note(_ item: [UInt8], read: () throws -> UInt64?) rethrows {
-        let isUsed = self.state.withLock { state in
+    /// Call it before waking the item's queries, and when a client reads the item, because reports of changes can be merged.
+    /// `read` gives the checksum of the item. It runs under the lock, which keeps the states in order, and only while the history is in use.
+    func note(_ item: [UInt8], read: () throws -> UInt64?) throws {
+        try self.state.withLock { state in
             if state.size > Self.sizeMax || ContinuousClock.now - state.lastRead > Self.idleTimeMax { state.clear() }
-            return !state.answers.isEmpty
-        }
-        guard isUsed else { return }
-        let checksum = try read()
-        self.state.withLock { state in
+            guard !state.answers.isEmpty else { return }
+            let checksum = try read()
             if let old = state.items[item] {
                 guard old.checksum != checksum else { return }
                 state.replacements.append((item, old.since))
@@ -80,7 +79,8 @@ final class ConsulHistory: Sendable {
                 answer.greatestStep = answer.leastStep
             }
             answer.examinedCount = state.replacements.count
-            answer.greatestStep = max(answer.greatestStep, step)
+            // Clients choose their steps, and one at the end of the range must not make the others' wrap around.
+            if step < ConsulQueries.stepMax - Self.spareStepCount { answer.greatestStep = max(answer.greatestStep, step) }
             if state.answers.updateValue(answer, forKey: id) == nil { state.size += Self.entrySize }
             return answer.leastStep
         }

@@ -31,12 +31,16 @@ struct ConsulKeys: Sendable {
     func follow() async {
         await self.node.forEachSharedChange(group: self.group) { key in
             guard let key else { return self.queries.waiters.wakeAll() }
-            do {
-                try self.history.note(key.bytes) { try self.node.shared.entry(group: self.group, key: key).map(Self.checksum) }
-            } catch {
-                self.node.logger.debug("cannot read a changed consul key", metadata: ["error": "\(error)"])
-            }
+            self.noteState(of: key)
             self.queries.waiters.wake(key: key.bytes)
+        }
+    }
+
+    private func noteState(of key: DeltaLabel) {
+        do {
+            try self.history.note(key.bytes) { try self.node.shared.entry(group: self.group, key: key).map(Self.checksum) }
+        } catch {
+            self.node.logger.debug("cannot read a changed consul key", metadata: ["error": "\(error)"])
         }
     }
 
@@ -44,6 +48,7 @@ struct ConsulKeys: Sendable {
         let (wantsNames, isRaw) = (try parameters.isSet("keys"), try parameters.isSet("raw"))
         let isPrefix = try wantsNames || parameters.isSet("recurse")
         try request.access.check(self.rule(.readValue, key, isPrefix: isPrefix), isFiltered: isPrefix)
+        if !isPrefix { self.noteState(of: DeltaLabel(bytes: key)) }
         let view = ConsulHistory.View(history: self.history) { changed in
             guard isPrefix else { return changed == key }
             return changed.starts(with: key) && request.access.allows(.init(.readValue, .init(self.group.bytes), keys: .init(changed)))

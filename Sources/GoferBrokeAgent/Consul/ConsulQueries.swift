@@ -33,7 +33,7 @@ struct ConsulAnswer: Sendable {
 /// The nodes have no common log. So the low 32 bits of an index are a hash of the path and the answer, and a query waits while they
 /// match. The 21 bits above count the client's steps, which makes its index grow and keeps it exact in JavaScript.
 final class ConsulQueries: Sendable {
-    private static let stepMax: UInt64 = (1 << 21) - 1
+    static let stepMax: UInt64 = (1 << 21) - 1
     /// Longer than a first node waits for former members.
     private static let syncPatience = Duration.seconds(5)
     private static let pause = Duration.milliseconds(50)

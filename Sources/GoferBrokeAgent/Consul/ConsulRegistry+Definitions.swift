@@ -80,7 +80,7 @@ extension ConsulRegistry {
         let (name, health) = (try fields.text("Name") ?? name, try health(ofStatus: fields.text("Status") ?? "critical"))
         // Programs ask for a few seconds and rely on Consul's minimum. Without it, one failed probe would remove them for good.
         let removal = try fields.milliseconds("DeregisterCriticalServiceAfter").map { max($0, 60_000) }
-        let notes = try fields.text("Notes")
+        let notes = try fields.textIgnoringOthers("Notes")
         var check = try Self.check(&fields)
         check.name = name
         check.notes = notes.map { String(decoding: $0.utf8.prefix(Self.notesSizeMax), as: UTF8.self) }

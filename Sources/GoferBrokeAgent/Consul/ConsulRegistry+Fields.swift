@@ -84,12 +84,22 @@ extension ConsulRegistry {
         mutating func texts(_ name: String) throws -> [String] { try self.take(name, "a list of strings") { $0.texts } ?? [] }
         mutating func object(_ name: String) throws -> Fields? { try self.take(name, "an object") { try Fields($0, named: name) } }
 
+        /// For a field that release 0.4 accepted with any type.
+        mutating func textIgnoringOthers(_ name: String) throws -> String? {
+            try self.take(name, "any value") { value -> String? in value.text ?? "" }.flatMap { $0.isEmpty ? nil : $0 }
+        }
+
         mutating func objects(_ name: String) throws -> [Fields] {
             try self.take(name, "a list") { try $0.list?.map { try Fields($0, named: "each of \(name)") } } ?? []
         }
 
         mutating func objectsByKey(_ name: String) throws -> [String: Fields] {
-            try self.take(name, "an object") { try $0.object?.mapValues { try Fields($0, named: "each of \(name)") } } ?? [:]
+            try self.take(name, "an object") { value in
+                try value.object?.compactMapValues { item -> Fields? in
+                    if case .null = item { return nil }
+                    return try Fields(item, named: "each of \(name)")
+                }
+            } ?? [:]
         }
 
         mutating func flag(_ name: String) throws -> Bool {

@@ -33,7 +33,7 @@ struct ConsulTaggedAddress {
         return parts.count == 4 && parts.allSatisfy { UInt8($0) != nil } ? ["lan_ipv4", "wan_ipv4"] : []
     }
 
-    private static func read(metadataValue text: String) -> ConsulTaggedAddress? {
+    static func read(metadataValue text: String) -> ConsulTaggedAddress? {
         guard let space = text.lastIndex(of: " "), let port = UInt16(text[space...].dropFirst()) else { return nil }
         return ConsulTaggedAddress(address: String(text[..<space]), port: port)
     }

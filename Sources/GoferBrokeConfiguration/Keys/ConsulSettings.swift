@@ -51,7 +51,7 @@ extension NodeConfiguration {
         .optionalPort("ConsulAPIPort", \.consul.port, .restart, "The port for a subset of Consul's HTTP API"),
         .host("ConsulAPIHost", \.consul.host, .restart, "The address that the Consul API listens on"),
         .boolean("ConsulAPITLS", \.consul.usesTLS, .restart, "Whether the Consul API serves only HTTPS, with the node's certificate"),
-        .name("ConsulDatacenter", \.consul.datacenter, bytes: 1...63, .restart, "The datacenter that the Consul API reports"),
+        .name("ConsulDatacenter", \.consul.datacenter, bytes: 1...63, .restart, "The datacenter in the Consul API and in DNS"),
         .name("ConsulKeyGroup", \.consul.group, bytes: 1...248, .restart, "The group of shared values that holds the Consul API's keys"),
         .boolean(
             "ConsulAnonymousWrites",

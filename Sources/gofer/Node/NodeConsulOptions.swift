@@ -9,7 +9,7 @@ struct NodeConsulOptions: ParsableArguments {
     @Flag(help: "Lets its clients write without a token. Only on loopback.") var consulAnonymousWrites = false
     @Option(help: ArgumentHelp("A network that their checks may reach besides this machine. Can be repeated.", valueName: "cidr"))
     var consulCheckNetwork: [String] = []
-    @Option(help: ArgumentHelp("The datacenter that it reports (default: dc1).", valueName: "name")) var consulDatacenter: String?
+    @Option(help: ArgumentHelp("The datacenter in the API and DNS (default: dc1).", valueName: "name")) var consulDatacenter: String?
     @Flag(help: "Serves only HTTPS on that port, with the node's certificate.") var consulTls = false
 
     func settings() throws(CommandFailure) -> [NodeServiceOptions.Setting] {
