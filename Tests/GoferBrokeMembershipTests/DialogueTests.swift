@@ -662,6 +662,29 @@ struct DialogueTests {
         #expect(d.detector.handle(input, now: d.now).contains(.tick(every: .milliseconds(100))))
     }
 
+    @Test("A crash that others prove between two ticks costs a bystander one early tick")
+    func ticksAfterProvedCrash() throws {
+        let others = (0..<40).map { "n\($0)" }
+        var d = Dialogue(others: others)
+        d.pass(.seconds(10), hearing: others)
+        let slot = try #require((1...40).first { !d.detector.isOursToWatch(Int32($0)) })
+        let target = d.detector.names[slot]
+        let survivors = others.filter { $0 != target }
+        d.say(.linkClosed(name: target, generation: 1, cause: .closedByUs))
+        d.pass(.seconds(20), hearing: survivors, answering: [target])
+        for name in survivors {
+            d.say(
+                .accusation(
+                    Accusation(accuser: name, accuserGeneration: 1, target: target, generation: 1, incarnation: 0, reason: .crashed)
+                )
+            )
+        }
+        #expect(d.detector.statistics.deaths == 1)
+        #expect(d.detector.tickPeriod == 100_000)
+        d.pass(.milliseconds(100), hearing: survivors)
+        #expect(d.detector.tickPeriod == 500_000)
+    }
+
     @Test(
         "A heartbeat that waited for the next slow tick is no pause of ours; a tick later than that is",
         arguments: [(510, 0), (1_500, 1)]

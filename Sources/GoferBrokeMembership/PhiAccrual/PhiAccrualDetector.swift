@@ -290,12 +290,16 @@ public struct PhiAccrualDetector: FailureDetector {
     /// Links may be silent for seconds before they say anything: until shortly before, a tick changes nothing. Whoever is to be
     /// watched without a link is looked at with each tick.
     private mutating func adaptTicks(after input: DetectorInput, now: DetectorTime) {
-        let isBusy =
-            !self.checked.isEmpty || !self.held.isEmpty || !self.suspects.isEmpty || !self.reached.isEmpty
+        let hasOwnWork =
+            !self.checked.isEmpty || !self.held.isEmpty || !self.reached.isEmpty
             || self.urgentQueue.count + self.bulkQueue.count > 0 || !self.toReconsider.isEmpty || now < self.holdUntil
             || self.health.value > 0
-        if isBusy {
+        let isBusy = hasOwnWork || !self.suspects.isEmpty
+        if hasOwnWork || (isBusy && input == .tick) {
             self.lastStir = now
+        } else if isBusy {
+            // Others may prove a crash before the next tick. That tick is then the only early one that this node needs.
+            self.lastStir = max(self.lastStir, now.advanced(by: self.timing.tickInterval / 2 - self.timing.heartbeatInterval))
         }
         let calmPeriod = self.timing.calmTickInterval
         let last = self.tickPeriod == calmPeriod ? self.lastTick ?? now : now
