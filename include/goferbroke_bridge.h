@@ -40,6 +40,12 @@ typedef void gb_bridge_job(void *user);
  * needs a caller that awaits it. Errors: GB_ECLOSED, GB_ENOMEM; the job then never runs. */
 gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
 
+/* gb_call.flags of a receipt: it also covers the keys in `payload`. Each is a group and a key, and
+ * each of those is a be16 size and its bytes. The call fails with GB_EAGAIN if it would have to
+ * wait for the first sync, and with GB_ETOO_OLD if a member has ignored the list. The host then
+ * needs one receipt for each key. */
+#define GB_BRIDGE_CALL_HAS_KEYS 0x01000000u
+
 /* As gb_node_serve with `false`, but it does not wait. Errors: GB_EFULL, GB_ENOMEM. */
 gb_err gb_bridge_stop_serving(gb_node *node, gb_slice topic);
 

@@ -51,6 +51,10 @@ ADMINISTRATION = {
     "forget": having(NEVER, node="n2"), "tags_set": having(NEVER, tags={"service.cart": "1"}),
     "tags_delete": having(NEVER, keys=["offline.cart"]),
 }
+CONFIRMATIONS = (
+    [{"groups": [{"group": "carts", "keys": ["eu-1"]}], "wait": "all"}],
+    [{"groups": [{"group": "carts", "keys": ["eu-1", "us-1"]}], "wait": "all"}],
+)
 # For each verb: the requests that RULES allow, and those that they forbid.
 VERBS = ADMINISTRATION | {
     "get": READS, "shared_get": READS, "list": LISTS, "shared_list": LISTS, "watch": LISTS, "shared_watch": LISTS,
@@ -59,6 +63,7 @@ VERBS = ADMINISTRATION | {
         [{"group": "carts", "prefix": "eu-"}],
         [{"group": "carts", "prefix": "eu"}, {"group": "carts", "all": True}, {"group": "flags", "all": True}],
     ),
+    "confirm": CONFIRMATIONS, "shared_confirm": CONFIRMATIONS,
     "sync": ALWAYS, "shared_sync": ALWAYS, "members": ALWAYS, "wait_synced": ALWAYS,
     "events": NEVER, "tags": NEVER, "info": NEVER, "explain": having(NEVER, node="n1"),
     "request": having(TOPICS, node="n1"), "query": TOPICS, "event": TOPICS, "serve": TOPICS, "serve_update": TOPICS,

@@ -101,7 +101,7 @@ class EarlyTests(SharedCase):
             self.assert_exit(node.ask(*kind, "delete", "g", "k", *wait), 1, "not confirmed", "has not joined")
             done = node.ask(*kind, "set", "--batch", *wait, data=batch(3))
             self.assertEqual(done.code, 1)
-            self.assertRegex(done.error, "(?s)line 1: .*has not joined.*3 lines failed")
+            self.assertRegex(done.error, "(?s)line 1: .*has not joined.*set 3 .*in effect, but not all were confirmed")
 
     def test_a_missed_count_has_a_receipt_before_the_join(self) -> None:
         _, node = self.launch_behind_frozen_seed()
@@ -114,7 +114,7 @@ class EarlyTests(SharedCase):
         done = node.ask("set", "--batch", "--wait", "all", "--timeout", "200ms", data=batch(200))
         cause, summary = done.error.splitlines()
         self.assertRegex(cause, "line 1: the change is in effect.*has not joined")
-        self.assertRegex(summary, "set 136 values.*64 lines failed")
+        self.assertRegex(summary, "set 200 values.*in effect, but not all were confirmed")
         self.assertEqual((done.code, count_of(node)), (1, 200))
 
     def test_the_members_are_selected_after_the_join(self) -> None:

@@ -2,10 +2,13 @@
 /* calls.c: requests, queries, user events and receipts, from the host's threads to the engine. */
 #include "node/calls.h"
 
+#include "engine/messaging/receipt_list.h"
 #include "node/commands.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/options.h"
+
+_Static_assert(GB_BRIDGE_CALL_HAS_KEYS == GB_CALL_HAS_KEYS, "the engine gets the flag as it is");
 
 /* ---- Threads of the host --------------------------------------------------------------------- */
 
@@ -31,7 +34,8 @@ static void clear_unused(gb_call *call)
 {
     const gb_slice none = {0};
     if (reported_kind(call) == GB_CALL_RECEIPT || call->kind == GB_CALL_SYNC) {
-        call->topic = call->payload = call->context = none;
+        call->topic = call->context = none;
+        call->payload = (call->flags & GB_BRIDGE_CALL_HAS_KEYS) != 0 ? call->payload : none;
     }
     if (reported_kind(call) != GB_CALL_RECEIPT) {
         call->group = call->key = none;

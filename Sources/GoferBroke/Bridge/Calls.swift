@@ -29,6 +29,8 @@ package struct Call: Sendable {
     package var needed: Int
     package var isBulk: Bool
     package var context: [UInt8] = []
+    /// Whether the payload lists further keys of a receipt.
+    private var hasKeys = false
 
     package init(
         _ kind: Kind,
@@ -52,6 +54,24 @@ package struct Call: Sendable {
         self.key = key
         self.needed = needed
         self.isBulk = isBulk
+    }
+
+    /// Makes a receipt cover these keys too. `GB_BRIDGE_CALL_HAS_KEYS` says when such a call fails.
+    mutating func cover(_ names: ArraySlice<SharedName>) throws(GoferBrokeError) {
+        self.hasKeys = true
+        for name in names {
+            try self.append(name.group.bytes)
+            try self.append(name.key.bytes)
+        }
+    }
+
+    private mutating func append(_ label: [UInt8]) throws(GoferBrokeError) {
+        guard let size = UInt16(exactly: label.count) else {
+            throw GoferBrokeError(code: .keySize, operation: self.operation, reason: "a group or key has \(label.count) bytes")
+        }
+        self.payload.append(UInt8(size >> 8))
+        self.payload.append(UInt8(size & 0xFF))
+        self.payload += label
     }
 
     /// What the call attempts, for errors.
@@ -80,6 +100,7 @@ package struct Call: Sendable {
         c.size = MemoryLayout<gb_call>.stride
         c.kind = UInt8(self.kind.c)
         c.flags = self.isBulk ? UInt32(GB_CALL_IS_BULK) : 0
+        if self.hasKeys { c.flags |= UInt32(GB_BRIDGE_CALL_HAS_KEYS) }
         c.timeout_us = self.timeout > .zero ? max(1, self.timeout.clampedMicroseconds) : 0
         c.topic = pool.slice(self.topic.slice)
         c.context = pool.slice(self.context)

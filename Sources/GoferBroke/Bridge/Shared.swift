@@ -179,6 +179,21 @@ extension NodeHandle {
         }
     }
 
+    /// The keys of a group that begin with `prefix`, the oldest write first; nil if the node is not synced.
+    func sharedKeysByAge(group: DeltaLabel, prefix: [UInt8]) throws(GoferBrokeError) -> [DeltaLabel]? {
+        var keys: [DeltaLabel] = []
+        var order: [(stamp: UInt64, index: Int)] = []
+        func add(_ view: gb_shared_value) {
+            guard UnsafeBufferPointer(start: view.key.base, count: view.key.len).starts(with: prefix) else { return }
+            order.append((view.stamp, keys.count))
+            keys.append(DeltaLabel(bytes: view.key.bytes))
+        }
+        let isSynced = try self.withNode("list shared values") { node in
+            collectShared(group: group, add) { gb_node_list_shared(node, $0, $1, $2) }.isSynced
+        }
+        return isSynced ? order.sorted { $0.stamp < $1.stamp }.map { keys[$0.index] } : nil
+    }
+
     /// Nil if the node is closed.
     func sharedNames(group: DeltaLabel?) -> [SharedName]? {
         self.withCore { node in collectShared(group: group, { SharedName($0) }) { gb_node_list_shared(node, $0, $1, $2) }.elements }

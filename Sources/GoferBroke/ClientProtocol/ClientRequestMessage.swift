@@ -89,6 +89,10 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case withdraw
     /// Report the health of an instance that the connection holds.
     case reportHealth = "report_health"
+    /// Wait until other members have the latest changes of many own values.
+    case confirm
+    /// The same for shared values.
+    case sharedConfirm = "shared_confirm"
 
     /// All but those that need a lasting connection.
     package static let overHTTP = Self.allCases.filter { ![.announce, .announceRenew, .withdraw, .reportHealth].contains($0) }
@@ -130,6 +134,7 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .sharedSet: return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false)] + change
         case .delete, .sharedDelete: return [("group", true), ("key", true)] + change
         case .sharedDeleteMany: return [("group", true), ("prefix", false), ("all", false)] + change
+        case .confirm, .sharedConfirm: return [("groups", true), ("wait", true), ("timeout_ms", false)]
         case .watch, .sharedWatch: return [("group", false), ("key", false), ("mark_synced", false)]
         case .sharedList: return [("group", false), ("key", false)]
         case .list: return [("node", false), ("group", false), ("key", false)]
@@ -151,6 +156,15 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .answer: return [("call", true), ("payload", false), ("code", false), ("message", false)]
         }
     }
+}
+
+/// Some keys of one group.
+package struct ClientKeyGroup: Codable, Sendable, Hashable {
+    /// The most keys in all groups of a request.
+    package static let keyCountMax = 32_768
+
+    package var group: ClientLabel
+    package var keys: [ClientLabel]
 }
 
 /// A request of a client. Made by the functions below; what comes from a client is checked whole.
@@ -231,6 +245,8 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var includesLost: Bool?
     /// Instances from an earlier `services_watch`, whose end the node is to report even if it never had them.
     package var remembered: [InstanceKeyAnswer]?
+    /// The keys to confirm.
+    package var groups: [ClientKeyGroup]?
 
     /// Makes a request.
     package init(
@@ -325,6 +341,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.reportAgeMilliseconds = try container.field("report_age_ms", "a number of milliseconds")
         self.includesLost = try container.field("lost", "true or false")
         self.remembered = try container.field("remembered", "an array of objects with service, node and id")
+        self.groups = try container.field("groups", "an array of objects with group and keys")
         self.unverified = try container.field("unverified", "true or false")
         self.drain = try container.field("drain", "true or false")
         self.prefix = try container.field("prefix", "a string or {\"base64\": …}")
@@ -401,6 +418,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.reportAgeMilliseconds, forKey: Field(stringValue: "report_age_ms"))
         try container.encodeIfPresent(self.includesLost, forKey: Field(stringValue: "lost"))
         try container.encodeIfPresent(self.remembered, forKey: Field(stringValue: "remembered"))
+        try container.encodeIfPresent(self.groups, forKey: Field(stringValue: "groups"))
         try container.encodeIfPresent(self.unverified, forKey: Field(stringValue: "unverified"))
     }
 

@@ -3,16 +3,32 @@
 
 internal import GoferBroke
 
-/// Each line gets its own receipt, because a member can receive writes in any order. One write to disk serves many lines.
+/// Members confirm each key, because they can receive writes in any order. One receipt, or one write to disk, serves many lines.
 struct BatchSender {
     private struct Answer: Decodable {
         var receipt: ReceiptAnswer
+    }
+
+    private enum Receipts {
+        /// There is no `--wait`, or it has failed. A silent member would cost the whole timeout again and again.
+        case unwanted
+        /// The first lines get one each. That waits for a node that is still joining, before it gets the other lines.
+        case forFirstLines
+        /// `--json` prints one with each line, and a node of release 0.4 or earlier has no other kind.
+        case forEachLine
+        case forManyLines
     }
 
     let session: NodeSession
     /// The fields that the next lines must have, as JSON text.
     private(set) var options: [String: String] = [:]
     private let wait: ClientWait?
+    private let confirmVerb: ClientVerb
+    private var waitOptions: [String: String] = [:]
+    private var receipts = Receipts.unwanted
+    private var unconfirmed = UnconfirmedKeys()
+    /// Why the node gave no receipt for some lines.
+    private var refusal: ClientFailure?
     private var syncRequest: ClientRequestMessage?
     /// For all lines so far.
     private var receipt: ReceiptAnswer?
@@ -22,9 +38,12 @@ struct BatchSender {
         let wait = try ChangeOptions.members(change.wait)
         var call = ClientRequestMessage(verb)
         self.wait = wait
+        self.confirmVerb = verb.isShared ? .sharedConfirm : .confirm
         self.session = try wait == nil ? client.session(defaultTimeout: .seconds(30)) : client.session(forCall: &call, margin: .seconds(30))
         if let timeout = call.timeoutMilliseconds { self.options = ["wait": #""all""#, "timeout_ms": "\(timeout)"] }
         if case .count(let count)? = wait { self.options["wait"] = "\(count)" }
+        self.waitOptions = self.options
+        if wait != nil { self.receipts = client.json ? .forEachLine : .forFirstLines }
         guard change.sync else { return }
         let request = ClientRequestMessage(verb.isShared ? .sharedSync : .sync)
         do {
@@ -39,23 +58,52 @@ struct BatchSender {
         }
     }
 
-    /// Returns the answers in the order of the requests. An answer may be a refusal.
-    mutating func send(_ requests: [[UInt8]]) throws(CommandFailure) -> [[UInt8]] {
-        let answers = try self.session.askAll(requests)
+    /// Returns the answers in the order of the lines. An answer may be a refusal.
+    mutating func send(_ lines: [BatchLine]) throws(CommandFailure) -> [[UInt8]] {
+        let answers = try self.session.askAll(lines.map(\.request))
         if let syncRequest { _ = try self.session.ask(syncRequest, [String: Bool].self) }
-        guard self.options["wait"] != nil else { return answers }
+        switch self.receipts {
+        case .unwanted: break
+        case .forFirstLines, .forEachLine: try self.readReceipts(in: answers)
+        case .forManyLines:
+            for (line, answer) in zip(lines, answers) where NodeSession.refusal(in: answer) == nil { self.unconfirmed.add(line) }
+            if self.unconfirmed.isDue { try self.confirm() }
+        }
+        return answers
+    }
+
+    var hasUnconfirmedLines: Bool { !self.unconfirmed.isEmpty }
+
+    /// Gets the receipt for the lines that have none yet.
+    mutating func confirm() throws(CommandFailure) {
+        guard self.hasUnconfirmedLines else { return }
+        let payload = try self.session.askUntimed(self.unconfirmed.request(self.confirmVerb, options: self.waitOptions))
+        self.unconfirmed = UnconfirmedKeys()
+        self.refusal = NodeSession.refusal(in: payload)
+        try self.readReceipts(in: [payload])
+    }
+
+    private mutating func readReceipts(in answers: [[UInt8]]) throws(CommandFailure) {
         for payload in answers where NodeSession.refusal(in: payload) == nil {
             let answer: Answer = try NodeSession.decode(payload)
             self.receipt = answer.receipt.combined(with: self.receipt)
         }
         // A node that cannot join or catch up answers with an error instead of a receipt.
         let hasTimedOut = answers.contains { NodeSession.refusal(in: $0)?.code == ClientFailure.Code.timedOut }
-        if hasTimedOut || self.receipt?.complete == false {
-            // The batch has failed already, and a silent member would cost the whole timeout again and again.
-            self.options["wait"] = nil
-            self.options["timeout_ms"] = nil
+        if hasTimedOut || self.refusal != nil || self.receipt?.complete == false {
+            self.receipts = .unwanted
+        } else if self.receipts == .forFirstLines, self.receipt != nil {
+            self.receipts = try self.canConfirmMany() ? .forManyLines : .forEachLine
         }
-        return answers
+        if self.receipts == .unwanted || self.receipts == .forManyLines {
+            for name in self.waitOptions.keys { self.options[name] = nil }
+        }
+    }
+
+    /// A node that knows the verb refuses an empty list with another code.
+    private func canConfirmMany() throws(CommandFailure) -> Bool {
+        let answers = try self.session.askAll([UnconfirmedKeys().request(self.confirmVerb, options: self.waitOptions)])
+        return answers.first.flatMap(NodeSession.refusal)?.code == ClientFailure.Code.badRequest
     }
 
     /// The members that have all lines, as text. It is empty without `--wait`.
@@ -66,6 +114,7 @@ struct BatchSender {
 
     /// Why `--wait` has failed, if it has.
     var shortfall: String? {
+        if let refusal { return "not all were confirmed: \(refusal.message)" }
         guard let wait, let receipt, !receipt.complete else { return nil }
         return ReceiptText.shortfall(ofMany: receipt, wait: wait)
     }

@@ -15,6 +15,8 @@ struct SetBatch {
     private var windowSize = 0
     private var setCount = 0
     private var failedCount = 0
+    /// Whether a line was set, but the node answered with an error instead of its receipt.
+    private var lacksReceipt = false
     private var forbiddenCount = 0
     /// The lines that failed with each of ``summarizedCodes``.
     private var repeats: [ClientFailure.Code: (first: Int, last: Int, count: Int)] = [:]
@@ -30,6 +32,8 @@ struct SetBatch {
     private static let windowSizeMax = 1 << 20
     /// How long the batch waits for the end of a listing, to see if it has a second owner. The input may never end.
     private static let lookAheadTime = Duration.seconds(2)
+    /// After such a pause in the input, the lines so far are confirmed.
+    private static let inputPause = Duration.milliseconds(50)
 
     init(sender: BatchSender, isShared: Bool, isJSON: Bool) {
         self.isShared = isShared
@@ -46,11 +50,14 @@ struct SetBatch {
         while let lines = try input.nextLines() {
             for index in lines.indices { try self.add(lines[index], before: lines[(index + 1)...], input) }
             try self.send()
+            if self.sender.hasUnconfirmedLines, !input.isReady(within: Self.inputPause) { try self.confirm() }
             self.wait(for: input)
         }
+        try self.confirm()
         let count = InfoText.count(self.setCount, self.isShared ? "shared value" : "value")
         var done = self.isShared ? "set \(count)" : "set \(count) on \(self.session.node.shown())"
         if let shortfall = self.sender.shortfall { done += "; \(shortfall)" }
+        if self.lacksReceipt, self.sender.shortfall == nil { done += "; the changes are in effect, but not all were confirmed" }
         if self.owners.hasSeveral, self.replacedCount > 0 {
             let replaced = "\(self.replacedCount) of them replaced the node's own values before a second owner appeared in the input"
             throw CommandFailure(.failed, .failed, "\(done); \(replaced)")
@@ -62,8 +69,19 @@ struct SetBatch {
             }
             throw CommandFailure(.failed, self.forbiddenCount > 0 ? .forbidden : .failed, done)
         }
+        guard !self.lacksReceipt else { throw CommandFailure(.failed, .failed, done) }
         guard self.sender.shortfall == nil else { throw CommandFailure(.failed, .notVisible, done) }
         if !self.isJSON { try Console.write(done + "\n" + self.sender.confirmation) }
+    }
+
+    private mutating func confirm() throws(CommandFailure) {
+        do {
+            try self.sender.confirm()
+        } catch {
+            var failure = error
+            failure.failure.message += "; \(InfoText.count(self.setCount, "line")) had been set, but not all were confirmed"
+            throw failure
+        }
     }
 
     private func wait(for input: LineReader) {
@@ -141,13 +159,21 @@ struct SetBatch {
         guard let first = self.window.first else { return }
         let answers: [[UInt8]]
         do {
-            answers = try self.sender.send(self.window.map(\.line.request))
+            answers = try self.sender.send(self.window.map(\.line))
         } catch {
-            throw Self.interrupted(error, atLine: first.number)
+            var failure = Self.interrupted(error, atLine: first.number)
+            if self.sender.hasUnconfirmedLines { failure.failure.message += "; not all earlier lines were confirmed" }
+            throw failure
         }
         var output = ""
         for (request, answer) in zip(self.window, answers) {
             if let failure = NodeSession.refusal(in: answer) {
+                if failure.message.hasPrefix(ClientFailure.unconfirmedChange) {
+                    if self.isJSON || !self.lacksReceipt { self.complain(of: failure, line: request.number) }
+                    self.lacksReceipt = true
+                    self.setCount += 1
+                    continue
+                }
                 if failure.code == .forbidden {
                     // Every line would fail in the same way.
                     if self.forbiddenCount == 0, self.setCount == 0, self.hasRole() { throw CommandFailure(failure) }
@@ -182,11 +208,15 @@ struct SetBatch {
     private mutating func report(_ failure: ClientFailure, line: Int) {
         self.failedCount += 1
         // A program that reads JSON may wait for the outcome of each line.
-        if !self.isJSON, failure.code == .timedOut || Self.summarizedCodes.contains(failure.code.rawValue) {
+        if !self.isJSON, Self.summarizedCodes.contains(failure.code.rawValue) {
             let earlier = self.repeats[failure.code]
             self.repeats[failure.code] = (earlier?.first ?? line, line, (earlier?.count ?? 0) + 1)
             if earlier != nil { return }
         }
+        self.complain(of: failure, line: line)
+    }
+
+    private func complain(of failure: ClientFailure, line: Int) {
         Console.complain(CommandFailure(.failed, failure.code, "line \(line): \(failure.message)").line(isJSON: self.isJSON))
     }
 }

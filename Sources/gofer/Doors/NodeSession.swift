@@ -96,6 +96,14 @@ struct NodeSession {
         return answers.compactMap { $0 }
     }
 
+    /// Sends an encoded request, and waits as long as the node answers heartbeats. The answer may be a refusal.
+    func askUntimed(_ request: [UInt8]) throws(CommandFailure) -> [UInt8] {
+        let requestID = try self.post(request)
+        while true {
+            if let frame = try self.receive(within: nil), frame.requestID == requestID, frame.isLast { return frame.payload }
+        }
+    }
+
     /// Sends an encoded request without waiting for its answer, and returns its id.
     func post(_ payload: [UInt8]) throws(CommandFailure) -> UInt32 {
         do {

@@ -52,6 +52,13 @@ final class LineReader {
     /// The descriptor that ``nextLines()`` would wait for; nil if it would not wait.
     var awaited: Int32? { self.hasEnded || !self.ahead.isEmpty ? nil : self.descriptor.rawValue }
 
+    /// Whether input, or its end, arrives within `time`.
+    func isReady(within time: Duration) -> Bool {
+        guard let awaited else { return true }
+        var wanted = pollfd(fd: awaited, events: Int16(POLLIN), revents: 0)
+        return poll(&wanted, 1, Int32(clamping: time.wholeMilliseconds)) > 0
+    }
+
     /// Waits for input, and returns the lines that it completes, which may be none. Returns nil after the end.
     func nextLines() throws(CommandFailure) -> [Line]? {
         defer { self.ahead = [] }

@@ -7,11 +7,9 @@
 #include "engine/messaging/channel.h"
 #include "engine/messaging/history.h"
 #include "engine/messaging/outbound.h"
-#include "engine/messaging/sync.h"
-#include "engine/shared/values.h"
+#include "engine/messaging/receipts.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
-#include "state/record.h"
 
 /* Calls that a node passes on at one time. Beyond that, their callers must use other paths. */
 #define ACTIVE_MAX (4u * GB_CALLS_MAX)
@@ -151,9 +149,16 @@ static void drop_branches(gb_engine *e, gb_inbound *in)
     in->open_count = 0;
 }
 
+static void drop_receipt_list(gb_engine *e, gb_inbound *in)
+{
+    blob_release(e, in->list);
+    in->list = NULL;
+}
+
 /* `in` may be gone afterwards. */
 static void retire(gb_engine *e, gb_inbound *in)
 {
+    drop_receipt_list(e, in);
     drop_branches(e, in);
     drop_held(e, in);
     gb_list_remove(&in->node);
@@ -204,45 +209,15 @@ static void conclude(gb_engine *e, gb_inbound *in, gb_err code, gb_slice payload
     if (in->is_running) {
         set_running(e, in, false);
     }
+    if (in->list != NULL && code == GB_OK) {
+        payload = gb_slice_from_str(RECEIPT_LIST_MARK);
+    }
+    drop_receipt_list(e, in);
     /* The node's own call never comes again. */
     history_keep_answer(e, in, code, in->parent == 0 ? gb_slice_make(NULL, 0) : payload);
     if (in->target != GB_ROUTE_NO_TARGET) {
         add_answer(e, in, (gb_answer_entry){in->target, code, payload});
     }
-}
-
-/* The lane's version is not enough: it can pass a version whose record was overwritten, before the
- * newer record arrives. */
-static bool has_receipt_key(const gb_engine *e, const gb_inbound *in)
-{
-    if (in->version >= GB_SHARED_RECEIPT_BIT) {
-        return gb_values_confirm(e, in->caller, in->instance, in->group, in->key, in->version);
-    }
-    const gb_participant *p = gb_map_find(e->map, in->caller);
-    const gb_record *record = p == NULL || p->generation != in->generation
-                                  ? NULL
-                                  : gb_map_get(p, GB_LANE_USER, in->group, in->key);
-    return record != NULL && record->version >= in->version && !gb_map_is_held(p, GB_LANE_USER);
-}
-
-/* GB_EAGAIN: not known yet. A payload asks whether the caller's write has won, which a node cannot
- * tell while it still expects the cluster's values. */
-static gb_err receipt_outcome(gb_engine *e, const gb_inbound *in, size_t payload_size)
-{
-    if (!has_receipt_key(e, in)) {
-        return GB_EAGAIN;
-    }
-    if (payload_size == 0 || in->version < GB_SHARED_RECEIPT_BIT) {
-        return GB_OK;
-    }
-    if (!gb_values_is_written_by(e, in->instance, in->group, in->key)) {
-        return GB_EHANDLER;
-    }
-    if (e->now >= e->sync.former_until && gb_sync_has_lanes(e, GB_LANE_SYSTEM)) {
-        return GB_OK;
-    }
-    messaging_wake_at(e, e->now + ENGINE_RETRY);
-    return GB_EAGAIN;
 }
 
 static void notify(gb_engine *e, const gb_inbound *in, const gb_call_message *message)
@@ -276,8 +251,15 @@ static gb_err deliver_reserved(gb_engine *e, gb_inbound *in, const gb_call_messa
 static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *message)
 {
     const gb_messaging *m = e->calls.state;
+    if (in->kind == GB_CALL_RECEIPT && gb_receipt_list_is_marked(message->tail)) {
+        in->list = blob_fits(e, message->tail.len) ? blob_make(e, message->tail) : NULL;
+        in->list_offset = RECEIPT_LIST_MARK_SIZE;
+        if (in->list == NULL) {
+            return GB_EOVERLOADED;
+        }
+    }
     if (in->kind == GB_CALL_RECEIPT) {
-        gb_err outcome = receipt_outcome(e, in, message->tail.len);
+        gb_err outcome = gb_receipt_outcome(e, in, message->tail.len);
         if (outcome != GB_EAGAIN) {
             return outcome;
         }
@@ -554,7 +536,7 @@ void inbound_work(gb_engine *e)
             continue;
         }
         if (in->is_running && in->kind == GB_CALL_RECEIPT) {
-            gb_err outcome = receipt_outcome(e, in, in->payload_size);
+            gb_err outcome = gb_receipt_outcome(e, in, in->payload_size);
             if (outcome != GB_EAGAIN) {
                 conclude(e, in, outcome, gb_slice_make(NULL, 0));
             }

@@ -44,6 +44,8 @@ typedef struct gb_inbound {
     gb_slice group; /* of a receipt, like the next two */
     gb_slice key;
     uint64_t version;
+    struct gb_blob *list; /* the further keys of a receipt, until it has an outcome */
+    size_t list_offset;   /* this node has the keys before it */
     uint8_t bytes[];
 } gb_inbound;
 

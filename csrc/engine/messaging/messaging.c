@@ -6,6 +6,7 @@
 #include "engine/messaging/history.h"
 #include "engine/messaging/inbound.h"
 #include "engine/messaging/outbound.h"
+#include "engine/messaging/receipt_list.h"
 #include "engine/messaging/sync.h"
 #include "engine/replication/send_queue.h"
 #include "engine/shared/values.h"
@@ -171,8 +172,10 @@ static gb_err copy_checked(const gb_call *given, gb_call *call, gb_err_info *inf
     if (err != GB_OK) {
         return err;
     }
+    bool is_receipt = call->kind == GB_CALL_RECEIPT || call->kind == GB_CALL_SHARED_RECEIPT;
+    uint32_t known_flags = GB_CALL_IS_BULK | (is_receipt ? GB_CALL_HAS_KEYS : 0);
     if (call->kind < GB_CALL_REQUEST || call->kind > GB_CALL_SHARED_RECEIPT ||
-        (call->flags & ~GB_CALL_IS_BULK) != 0) {
+        (call->flags & ~known_flags) != 0) {
         return gb_err_info_set(info, GB_EINVAL, 0, "call: unknown kind or flag");
     }
     if (call->timeout_us == 0 || call->timeout_us > GB_CALL_TIMEOUT_MAX_US) {

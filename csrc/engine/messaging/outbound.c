@@ -3,6 +3,7 @@
 
 #include "engine/core/effects.h"
 #include "engine/core/reserved.h"
+#include "engine/messaging/receipts.h"
 #include "engine/messaging/selection.h"
 #include "engine/messaging/sending.h"
 #include "engine/messaging/sync.h"
@@ -10,7 +11,6 @@
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/hash.h"
-#include "state/record.h"
 
 /* How often a call checks whether it still waits for a member that has left. */
 #define LEFT_LOOK_PAUSE (100 * ENGINE_MS)
@@ -107,6 +107,11 @@ static void close_target(gb_engine *e, gb_outbound *call, gb_target *target, gb_
         finish(e, call, GB_EAGAIN, gb_slice_from_str(LOST_WRITE_TEXT));
         return;
     }
+    /* Releases up to 0.4 ignore the list, and confirm only the key that the call itself names. */
+    if (call->has_list && code == GB_OK && !gb_receipt_list_is_marked(payload)) {
+        finish(e, call, GB_ETOO_OLD, gb_slice_make(NULL, 0));
+        return;
+    }
     target->is_open = false;
     call->open_count--;
     call->success_count += code == GB_OK ? 1 : 0;
@@ -171,24 +176,12 @@ void outbound_deinit(gb_engine *e)
 
 /* ---- Receipts -------------------------------------------------------------------------------- */
 
-/* The least version that includes the present change of a key; 0: it was never written. */
-static uint64_t receipt_version(const gb_engine *e, bool is_shared, gb_slice group, gb_slice key)
-{
-    if (is_shared) {
-        return gb_values_receipt_version(e, group, key);
-    }
-    if (gb_map_waiting_get(e->map, GB_LANE_USER, group, key) != NULL) {
-        return gb_map_version(e->self, GB_LANE_USER) + 1;
-    }
-    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, group, key);
-    return record == NULL ? 0 : record->version;
-}
-
 static void set_version(gb_engine *e, gb_outbound *call, uint64_t version)
 {
     GB_ASSERT(!call->is_paced);
     call->message.version = version;
-    call->is_paced = !call->is_shared && version > gb_map_version(e->self, GB_LANE_USER);
+    call->is_paced =
+        !call->is_shared && (call->has_list || version > gb_map_version(e->self, GB_LANE_USER));
     e->calls.state->paced_count += call->is_paced ? 1 : 0;
 }
 
@@ -233,7 +226,7 @@ static void start_early_receipt(gb_engine *e, gb_outbound *call)
         finish(e, call, GB_EAGAIN, gb_slice_from_str(LOST_WRITE_TEXT));
         return;
     }
-    uint64_t version = receipt_version(e, call->is_shared, message->topic, message->context);
+    uint64_t version = gb_receipt_version(e, call->is_shared, message->topic, message->context);
     gb_err err = version == 0 ? GB_ENOTFOUND : select_late(e, call);
     if (err != GB_OK) {
         finish(e, call, err, gb_slice_make(NULL, 0));
@@ -309,15 +302,19 @@ static gb_err obstacle(const gb_engine *e, const gb_outbound *call, const gb_tar
 static void learn_version(gb_engine *e, gb_outbound *call)
 {
     gb_call_message *message = &call->message;
-    if (gb_map_waiting_get(e->map, GB_LANE_USER, message->topic, message->context) != NULL) {
+    gb_receipt_key named = {message->version, message->topic, message->context};
+    gb_err err = gb_receipt_learn_version(e, &named);
+    if (err == GB_OK && call->has_list) {
+        err = gb_receipt_learn_list(e, call->payload, &call->list_offset);
+    }
+    if (err == GB_EAGAIN) {
         return;
     }
-    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, message->topic, message->context);
-    if (record == NULL || record->version < message->version) {
-        finish(e, call, GB_ENOTFOUND, gb_slice_make(NULL, 0));
+    if (err != GB_OK) {
+        finish(e, call, err, gb_slice_make(NULL, 0));
         return;
     }
-    message->version = record->version;
+    message->version = named.version;
     call->is_paced = false;
     call->look_at = e->now;
     e->calls.state->paced_count--;
@@ -419,6 +416,11 @@ void outbound_link_lost(gb_engine *e, const gb_link *link)
 
 /* ---- Starting -------------------------------------------------------------------------------- */
 
+static bool has_receipt_list(const gb_call *request)
+{
+    return request->kind == GB_CALL_RECEIPT && (request->flags & GB_CALL_HAS_KEYS) != 0;
+}
+
 static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_selection_list *list,
                               bool must_win)
 {
@@ -427,7 +429,8 @@ static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_sel
     gb_slice none = gb_slice_make(NULL, 0);
     gb_slice topic = is_receipt ? request->group : has_payload ? request->topic : none;
     gb_slice context = is_receipt ? request->key : has_payload ? request->context : none;
-    gb_slice tail = must_win ? gb_slice_from_str(MUST_WIN) : has_payload ? request->payload : none;
+    gb_slice given = has_payload || has_receipt_list(request) ? request->payload : none;
+    gb_slice tail = must_win ? gb_slice_from_str(MUST_WIN) : given;
     size_t targets_size = gb_selection_size(list);
     size_t size = sizeof(gb_outbound) + targets_size + topic.len + context.len;
     gb_outbound *call = gb_alloc_zeroed(e->allocator, size);
@@ -448,6 +451,8 @@ static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_sel
     call->message.context = slice_move(context, &at);
     call->message.tail = gb_slice_make(payload->bytes, payload->size);
     call->payload = payload;
+    call->has_list = has_receipt_list(request);
+    call->list_offset = RECEIPT_LIST_MARK_SIZE;
     call->started_at = e->now;
     call->deadline = e->now + request->timeout_us;
     call->needed = request->needed;
@@ -488,7 +493,8 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_s
 {
     gb_messaging *m = e->calls.state;
     bool is_receipt = request->kind == GB_CALL_RECEIPT;
-    uint64_t version = is_receipt ? receipt_version(e, is_shared, request->group, request->key) : 0;
+    uint64_t version =
+        is_receipt ? gb_receipt_version(e, is_shared, request->group, request->key) : 0;
     if (is_receipt && version == 0) {
         return GB_ENOTFOUND;
     }
@@ -500,6 +506,9 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_s
     bool is_lost = is_shared && gb_values_lost_blind_write(e, request->group, request->key);
     bool must_wait =
         is_lost || (is_receipt && is_early(e, gb_sync_stage_of(e), is_shared, request->needed));
+    if (must_wait && has_receipt_list(request)) {
+        return GB_EAGAIN;
+    }
     gb_outbound *call =
         must_wait ? call_make_early(e, request, is_shared) : call_make_selected(e, request);
     if (call == NULL) {
@@ -526,15 +535,32 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_s
     return GB_OK;
 }
 
+static gb_err start_with_any_list(gb_engine *e, uint64_t id, const gb_call *request, bool is_shared)
+{
+    if (!has_receipt_list(request)) {
+        return start(e, id, request, is_shared);
+    }
+    gb_buf list;
+    gb_buf_init(&list, e->allocator, GB_VALUE_SIZE_MAX);
+    gb_err err = gb_receipt_make_list(e, is_shared, request->payload, &list);
+    if (err == GB_OK) {
+        gb_call receipt = *request;
+        receipt.payload = gb_buf_slice(&list);
+        err = start(e, id, &receipt, is_shared);
+    }
+    gb_buf_deinit(&list);
+    return err;
+}
+
 gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
 {
     if (request->kind != GB_CALL_SHARED_RECEIPT) {
-        return start(e, id, request, false);
+        return start_with_any_list(e, id, request, false);
     }
     /* On the wire it is an ordinary receipt, so that members of release 0.2 forward it. */
     uint8_t group[GB_GROUP_SIZE_MAX];
     gb_call receipt = *request;
     receipt.kind = GB_CALL_RECEIPT;
     receipt.group = gb_shared_group(request->group, group);
-    return start(e, id, &receipt, true);
+    return start_with_any_list(e, id, &receipt, true);
 }

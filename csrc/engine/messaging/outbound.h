@@ -28,7 +28,9 @@ typedef struct gb_outbound {
     bool is_finished;
     bool is_shared; /* a receipt for a shared value */
     bool is_paced;  /* a receipt whose write has no version yet; message.version is the least one */
-    uint64_t epoch; /* e->calls.epoch when the targets were last looked at */
+    bool has_list;  /* a receipt for many keys */
+    size_t list_offset; /* while it is paced, the keys before this have their versions */
+    uint64_t epoch;     /* e->calls.epoch when the targets were last looked at */
     gb_time_us look_at; /* when they must be looked at in any case */
     uint32_t needed;
     uint32_t open_count;

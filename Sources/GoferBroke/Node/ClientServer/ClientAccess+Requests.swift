@@ -8,6 +8,7 @@ extension ClientAccess {
     private enum Need {
         case nothing
         case all(Rule)
+        case writingEach([ClientKeyGroup])
         /// The verb concerns only what the client has opened or written itself.
         case anyRule(ClientScope.Right)
         /// A stream that leaves out what the client may not see.
@@ -24,6 +25,7 @@ extension ClientAccess {
         case .list, .watch, .sharedList, .sharedWatch: return .filtered(Rule(.readValue, group, keys: key))
         case .set, .delete, .sharedSet, .sharedDelete: return .all(Rule(.writeValue, group, keys: key))
         case .sharedDeleteMany: return .all(Rule(.writeValue, group, keys: .init(message.prefix?.label.bytes ?? [], isPrefix: true)))
+        case .confirm, .sharedConfirm: return .writingEach(message.groups ?? [])
         case .sync, .sharedSync: return .anyRule(.writeValue)
         case .services, .servicesWatch: return .filtered(Rule(.readService, name))
         case .announce: return .all(Rule(.writeService, Self.names(message.instance?.service)))
@@ -58,6 +60,13 @@ extension ClientAccess {
         switch Self.need(of: message) {
         case .nothing: return
         case .all(let rule): if !scope.allows(allOf: rule) { throw Self.lacks(rule) }
+        case .writingEach(let groups):
+            for part in groups {
+                for key in part.keys {
+                    let rule = Rule(.writeValue, Self.names(part.group), keys: Self.names(key))
+                    if !scope.allows(allOf: rule) { throw Self.lacks(rule) }
+                }
+            }
         case .filtered(let rule): if !scope.allows(someOf: rule) { throw Self.lacks(rule) }
         case .anyRule(let right): if !scope.allows(someOf: Rule(right, .all)) { throw Self.lacks(Rule(right, .all)) }
         case .viewOfCluster where self.seesCluster: return

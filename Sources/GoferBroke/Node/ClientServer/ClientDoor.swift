@@ -325,7 +325,7 @@ package final class ClientDoor: Sendable {
             }
             return try ClientJSON.encode(try await backend.clientConfigure(key: key, text: text))
         case .watch, .events, .list, .monitor, .query, .userEvents, .serve, .survey, .trace, .request, .event, .waitSynced,
-            .sharedList, .sharedWatch, .services, .servicesWatch:
+            .sharedList, .sharedWatch, .services, .servicesWatch, .confirm, .sharedConfirm:
             throw ClientFailure(.badRequest, "\(message.verb.rawValue) is a stream or a call")
         }
     }
@@ -406,6 +406,7 @@ package final class ClientDoor: Sendable {
         let messaging = backend.clientMessaging
         let timeout = try message.callTimeout()
         guard let wait = message.wait else { return { () throws(ClientFailure) in try await messaging.call(message, timeout: timeout) } }
+        if message.groups != nil { return { () throws(ClientFailure) in try await messaging.confirm(message, wait: wait) } }
         let change = try await self.change(message, on: backend)
         guard change.receipt == nil else { return { () throws(ClientFailure) in change } }
         let (group, key) = try message.groupAndKey()

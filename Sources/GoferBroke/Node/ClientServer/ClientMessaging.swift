@@ -113,14 +113,15 @@ package struct ClientMessaging: Sendable {
         timeout: Duration
     ) async throws(ClientFailure) -> ReceiptAnswer {
         let node = try self.node()
-        var visibility = Visibility.all
-        if case .count(let count) = wait { visibility = .atLeast(Int(count)) }
+        let visibility = wait.visibility
         do throws(GoferBrokeError) {
             if verb.isShared {
                 return ReceiptAnswer(try await node.shared.receipt(group: group, key: key, visibleOn: visibility, timeout: timeout))
             }
             return ReceiptAnswer(try await node.receipt(group: group, key: key, visibleOn: visibility, timeout: timeout))
         } catch {
+            // These verbs have changed nothing, and may name a key that was never written.
+            if verb == .confirm || verb == .sharedConfirm { throw ClientFailure(error) }
             // The key was deleted while flow control still held back its first write, so no member has ever seen it.
             if error.code == .notFound, !verb.isShared {
                 guard verb == .delete else { throw ClientFailure(.notFound, "the key was deleted before any member received its value") }
@@ -128,7 +129,7 @@ package struct ClientMessaging: Sendable {
             }
             // The change has lost against another one, so it is not in effect.
             if error.code == .notSynced { throw ClientFailure(error) }
-            throw ClientFailure(ClientFailure.Code(error.code), "the change is in effect but is not confirmed: \(error.description)")
+            throw ClientFailure(ClientFailure.Code(error.code), "\(ClientFailure.unconfirmedChange): \(error.description)")
         }
     }
 

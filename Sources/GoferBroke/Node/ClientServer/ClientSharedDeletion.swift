@@ -2,7 +2,7 @@
 // How a node deletes the shared values of a group or of a key prefix.
 
 extension ClientMessaging {
-    /// Deletions are confirmed in rounds, because open calls are limited and a deletion that has been purged cannot be confirmed.
+    /// Deletions are confirmed in rounds, because a deletion that has been purged cannot be confirmed.
     private static let deletionsPerRound = 64
 
     /// Serves `shared_delete_many`.
@@ -22,16 +22,11 @@ extension ClientMessaging {
         var answer = SharedDeletionAnswer(group: ClientLabel(group))
         do throws(ClientFailure) {
             for start in stride(from: 0, to: keys.count, by: Self.deletionsPerRound) {
-                let round = keys[start...].prefix(Self.deletionsPerRound)
-                for key in round {
-                    _ = try await self.change(SharedWrite(SharedName(group: group, key: key), value: nil), sync: false)
-                    answer.deleted += 1
-                }
-                await Task.yield()
+                let round = keys[start...].prefix(Self.deletionsPerRound).map { SharedName(group: group, key: $0) }
+                try await self.delete(round, counting: &answer.deleted)
                 guard let wait = message.wait, answer.receipt?.complete != false else { continue }
-                for receipt in await self.receipts(group: group, keys: round, wait: wait, timeout: timeout) {
-                    answer.receipt = try receipt.get().combined(with: answer.receipt)
-                }
+                let receipt = try await self.receipt(of: round[...], Confirmation(verb: .sharedDelete, wait: wait, timeout: timeout))
+                answer.receipt = receipt.combined(with: answer.receipt)
                 // The remaining rounds do not wait, so no member will have confirmed every deletion.
                 if answer.receipt?.complete == false, answer.deleted < keys.count { answer.receipt?.confirmed = [] }
             }
@@ -42,36 +37,31 @@ extension ClientMessaging {
         return answer
     }
 
+    /// Summaries name deleted writes as ranges of ids. Deleting in the order of writing keeps those few, instead of one for each key.
     private func sharedKeys(group: DeltaLabel, prefix: [UInt8]) throws(ClientFailure) -> [DeltaLabel] {
         let node = try self.node()
         do {
-            if let keys = try node.sharedKeys(group: group, prefix: prefix) { return keys }
+            if let keys = try node.handle.sharedKeysByAge(group: group, prefix: prefix) { return keys }
         } catch {
             throw ClientFailure(error)
         }
         throw Self.notSynced(node.name, so: "it may not know all the keys, and nothing was deleted")
     }
 
-    /// Each key needs its own receipt, because shared writes can reach a member in any order.
-    private func receipts(
-        group: DeltaLabel,
-        keys: ArraySlice<DeltaLabel>,
-        wait: ClientWait,
-        timeout: Duration
-    ) async -> [Result<ReceiptAnswer, ClientFailure>] {
-        await withTaskGroup(of: Result<ReceiptAnswer, ClientFailure>.self) { tasks in
-            for key in keys {
-                tasks.addTask {
-                    do throws(ClientFailure) {
-                        return .success(try await self.receipt(of: .sharedDelete, group: group, key: key, wait: wait, timeout: timeout))
-                    } catch {
-                        return .failure(error)
-                    }
+    /// The deletions share one turn of the event loop, and so one frame to each member.
+    private func delete(_ names: [SharedName], counting total: inout Int) async throws(ClientFailure) {
+        let node = try self.node()
+        let deleted = Mutex(0)
+        defer { total += deleted.withLock { $0 } }
+        do throws(GoferBrokeError) {
+            try await node.changeOnLoop("delete shared values") { handle throws(GoferBrokeError) in
+                for name in names.dropFirst(deleted.withLock { $0 }) {
+                    try handle.writeShared(SharedWrite(name, value: nil))
+                    deleted.withLock { $0 += 1 }
                 }
             }
-            var results: [Result<ReceiptAnswer, ClientFailure>] = []
-            for await result in tasks { results.append(result) }
-            return results
+        } catch {
+            throw ClientFailure(error)
         }
     }
 }
