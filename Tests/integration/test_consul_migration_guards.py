@@ -94,6 +94,8 @@ class GuardTests(RecipeCase):
         wait_until(lambda: "502 PUT /v1/kv/app/missed" in log.read_text(), log.read_text)
         self.assertRegex(log.read_text(), r"PUT /v1/kv/app/lock\?cas&token .*\n.* 404 PUT /v1/agent/check/pass/service:early")
         self.assertNotRegex(log.read_text() + (self.home / "error.log").read_text(), f"{MANAGEMENT_TOKEN}|absent|denied")
+        MANAGER.register("early", Check=PASSING)
+        eventually(lambda: self.refuses("compare", "lacks these registrations"))
 
     def test_keys(self) -> None:
         self.start_server()
