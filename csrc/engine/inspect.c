@@ -179,7 +179,7 @@ static void check_link(const gb_engine *e, const gb_link *link)
         }
     }
     GB_ASSERT(pulls == link->pull.pull_count);
-    uint32_t queued = 0;
+    uint32_t queued = link->offers.waiting.count;
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         queued += link->sending.feed[lane].count + link->sending.feed_bulk[lane].count;
     }

@@ -69,6 +69,15 @@ static void selection_begin(const gb_lane_state *lane, gb_selection *selection)
     }
 }
 
+gb_record *gb_map_select_first(const gb_participant *participant, gb_lane lane,
+                               const gb_selection *selection)
+{
+    const gb_lane_state *state = gb_map_lane(participant, lane);
+    gb_selection chosen = *selection;
+    selection_begin(state, &chosen);
+    return gb_lane_after(state, chosen.from);
+}
+
 gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_lane lane,
                      uint32_t index, size_t size_max, gb_selection *selection, gb_out *out)
 {
@@ -83,6 +92,9 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     chosen.count = 0;
     while (record != NULL && (chosen.count_max == 0 || chosen.count < chosen.count_max)) {
         gb_delta delta = record_delta(record, selection->now);
+        if (chosen.edit != NULL && !chosen.edit(chosen.edit_user, record, &delta)) {
+            break;
+        }
         if (!gb_deltas_try_add(&writer, &delta)) {
             break;
         }

@@ -257,6 +257,10 @@ typedef struct gb_selection {
     uint32_t count_max; /* in: at most so many deltas; 0: as many as fit */
     uint32_t count;     /* out: deltas in it */
     gb_time_us now; /* in: times to live are told as what is left of them; 0: as they were set */
+    /* in, or NULL: may change each delta before it is written. false ends the message before it,
+     * which is not allowed for the first. */
+    bool (*edit)(void *user, const gb_record *record, gb_delta *delta);
+    void *edit_user;
 } gb_selection;
 
 /* Append one DELTAS frame of at most about `size_max` bytes to `out` with what follows
@@ -269,6 +273,9 @@ typedef struct gb_selection {
  * Errors: GB_ENOMEM: nothing was appended. */
 gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_lane lane,
                      uint32_t index, size_t size_max, gb_selection *selection, gb_out *out);
+/* The record with which that frame would begin, or NULL. */
+gb_record *gb_map_select_first(const gb_participant *participant, gb_lane lane,
+                               const gb_selection *selection);
 
 /* ---- Digests --------------------------------------------------------------------------------- */
 

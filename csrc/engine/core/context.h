@@ -390,6 +390,7 @@ struct gb_engine {
         void (*drop_observer)(void *user, gb_record *const *records, size_t count);
         void *drop_observer_user;
         gb_shared_limits own_limits;
+        const struct gb_offer_table *offer_table; /* NULL while `values` is */
     } shared;
 
     /* catalog/ */

@@ -7,6 +7,7 @@
 
 #include "engine/core/base.h"
 #include "engine/core/context.h"
+#include "engine/core/offer_list.h"
 #include "platform/list.h"
 
 #define ENGINE_ACTIVITY_PAUSE (200 * ENGINE_MS)
@@ -131,6 +132,15 @@ typedef struct gb_link {
         uint32_t
             crossed_bytes; /* pulled from another zone without RESUME since the queues were empty */
     } sending;
+
+    /* replication/offers.c, send_queue.c */
+    struct {
+        gb_offer_list sent;
+        gb_offer_list received;
+        gb_feed_queue
+            waiting; /* system lanes that wait for an answer, in the order of the offers */
+        bool was_last_useless; /* the peer had no value of the offer that it answered last */
+    } offers;
 
     /* replication/flow.c */
     struct {

@@ -159,6 +159,9 @@ void link_trim(gb_engine *e, gb_link *link)
 
 void feed_deinit(gb_engine *e, gb_link *link)
 {
+    gb_offer_list_deinit(&link->offers.sent, e->allocator);
+    gb_offer_list_deinit(&link->offers.received, e->allocator);
+    gb_free(e->allocator, link->offers.waiting.items);
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         gb_free(e->allocator, link->sending.feed[lane].items);
         gb_free(e->allocator, link->sending.feed_bulk[lane].items);

@@ -14,6 +14,7 @@
 #include "engine/replication/graft.h"
 #include "engine/replication/handover.h"
 #include "engine/replication/inflow.h"
+#include "engine/replication/offers.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/trace.h"
@@ -177,12 +178,18 @@ static void note_transfer(gb_engine *e, gb_link *link, gb_peer *peer, const gb_d
     }
 }
 
-void push_deltas(gb_engine *e, gb_link *link, const gb_frame *frame)
+/* `whole` is room for the frame without its references. */
+static void apply_frame(gb_engine *e, gb_link *link, const gb_frame *frame, gb_out *whole)
 {
     gb_deltas deltas;
     gb_err err = gb_deltas_decode(frame->payload, &deltas);
     if (err != GB_OK) {
         link_fail(e, link, err, "malformed DELTAS");
+        return;
+    }
+    err = link->offers.received.count > 0 ? gb_offers_expand(link, &deltas, whole) : GB_OK;
+    if (err != GB_OK) {
+        link_fail(e, link, err, "cannot resolve the references in DELTAS");
         return;
     }
     e->stats.deltas_received += deltas.entries.left;
@@ -197,8 +204,9 @@ void push_deltas(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     }
     gb_lane lane = (gb_lane)deltas.lane;
-    size_t duplicate = duplicate_size(p, &deltas, frame->payload.len);
-    e->inflows.duplicate_bytes += duplicate;
+    size_t size = whole->len > 0 ? whole->len - GB_FRAME_HEADER_SIZE : frame->payload.len;
+    size_t duplicate = duplicate_size(p, &deltas, size);
+    e->inflows.duplicate_bytes += (uint64_t)duplicate * frame->payload.len / size;
     if (p->is_self) {
         on_own_lane(e, link, p, &deltas);
         return;
@@ -237,12 +245,19 @@ void push_deltas(gb_engine *e, gb_link *link, const gb_frame *frame)
                   gb_strerror(err)); /* GB_ENOMEM, or an entry that no owner may have */
         return;
     }
-    if (err != GB_EGAP &&
-        (!is_end || peer->pulls != NULL || frame->payload.len >= BULK_FRAME_SIZE)) {
-        note_transfer(e, link, peer, &deltas, frame->payload.len, duplicate);
+    if (err != GB_EGAP && (!is_end || peer->pulls != NULL || size >= BULK_FRAME_SIZE)) {
+        note_transfer(e, link, peer, &deltas, size, duplicate);
     }
     if (is_end && pull_state(peer, lane)->link == link->id &&
         (deltas.flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0) {
         pull_finished(e, peer, lane);
     }
+}
+
+void push_deltas(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    gb_out whole;
+    gb_out_init(&whole, e->allocator);
+    apply_frame(e, link, frame, &whole);
+    gb_out_deinit(&whole);
 }

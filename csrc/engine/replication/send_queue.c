@@ -10,6 +10,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/inflow.h"
+#include "engine/replication/offers.h"
 #include "engine/replication/push.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -60,7 +61,7 @@ static void queue_pop(gb_engine *e, gb_feed_queue *queue)
     }
 }
 
-bool feed_is_empty(const gb_link *link)
+static bool has_nothing_ready(const gb_link *link)
 {
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         if (link->sending.feed[lane].count > 0 || link->sending.feed_bulk[lane].count > 0) {
@@ -68,6 +69,11 @@ bool feed_is_empty(const gb_link *link)
         }
     }
     return true;
+}
+
+bool feed_is_empty(const gb_link *link)
+{
+    return has_nothing_ready(link) && link->offers.waiting.count == 0;
 }
 
 static bool queue_is_resetting(const gb_link *link, const gb_feed_queue *queue, gb_lane lane)
@@ -89,7 +95,7 @@ bool feed_is_resetting(const gb_link *link)
             return true;
         }
     }
-    return false;
+    return queue_is_resetting(link, &link->offers.waiting, GB_LANE_SYSTEM);
 }
 
 bool feed_enqueue(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
@@ -222,7 +228,7 @@ void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, g
     }
 }
 
-/* Write one chunk. Returns true if the item is done with. */
+/* Write one chunk. Returns true if the item is done with, or waits for an OFFER-ACK. */
 static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
 {
     gb_participant *p = gb_map_at(e->map, slot);
@@ -262,7 +268,13 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
         .flags =
             (uint8_t)((is_pulled ? GB_DELTAS_PULLED : 0) | (is_resetting ? GB_DELTAS_RESET : 0)),
     };
-    gb_err err = gb_map_select(e->map, p, lane, slot, size, &selection, &link->out);
+    size_t span = step == FEED_CHUNK ? SIZE_MAX : size;
+    if (lane == GB_LANE_SYSTEM && gb_offers_ask(e, link, p, span, &selection)) {
+        return true;
+    }
+    gb_err err = lane == GB_LANE_SYSTEM
+                     ? gb_offers_select(e, link, p, size, &selection)
+                     : gb_map_select(e->map, p, lane, slot, size, &selection, &link->out);
     if (!link_encoded(e, link, err)) {
         return true;
     }
@@ -290,7 +302,7 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
 /* Since when is there no room for all that waits? */
 static void note_backlog(gb_engine *e, gb_link *link)
 {
-    if (feed_is_empty(link)) {
+    if (has_nothing_ready(link)) {
         link->sending.backed_up_since = GB_NO_TIME;
         link->sending.crossed_bytes = 0;
         return;
@@ -309,6 +321,46 @@ static void feed_forget(gb_link *link, gb_lane lane, uint32_t slot)
         know->pulled &= (uint8_t)~GB_LANE_BIT(lane);
         know->unpaused &= (uint8_t)~GB_LANE_BIT(lane);
     }
+}
+
+static void requeue_system_lane(gb_engine *e, gb_link *link, gb_feed_queue *queue, uint32_t slot)
+{
+    if (!queue_push(e, queue, slot)) {
+        link_doom(link, GB_CLOSE_BY_US);
+        feed_forget(link, GB_LANE_SYSTEM, slot);
+    }
+}
+
+/* A lane that waits for an answer still counts as queued, but holds up no other. */
+static void feed_set_aside(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
+{
+    if (lane != GB_LANE_SYSTEM) {
+        feed_forget(link, lane, slot);
+    } else if (gb_offers_is_waiting(link, slot)) {
+        requeue_system_lane(e, link, &link->offers.waiting, slot);
+    } else {
+        gb_offers_close(e, link, slot);
+        feed_forget(link, lane, slot);
+    }
+}
+
+void gb_feed_offer_answered(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    gb_feed_queue *waiting = &link->offers.waiting;
+    if (waiting->count == 0) {
+        link_fail(e, link, GB_EUNEXPECTED, "OFFER-ACK without an offer");
+        return;
+    }
+    uint32_t slot = waiting->items[waiting->head];
+    if (!gb_offers_take_answer(e, link, slot, frame->payload)) {
+        link_fail(e, link, GB_EMALFORMED, "malformed OFFER-ACK");
+        return;
+    }
+    queue_pop(e, waiting);
+    gb_feed_queue *queues =
+        link->offers.was_last_useless ? link->sending.feed_bulk : link->sending.feed;
+    requeue_system_lane(e, link, &queues[GB_LANE_SYSTEM], slot);
+    link_touch(link);
 }
 
 /* The first of the queue goes to its end. */
@@ -370,7 +422,7 @@ void feed_link(gb_engine *e, gb_link *link)
         }
         if (is_done) {
             queue_pop(e, queue);
-            feed_forget(link, lane, slot);
+            feed_set_aside(e, link, lane, slot);
         } else if (is_turn_over && queue->count > 1) {
             queue_rotate(e, link, queue, lane);
         }

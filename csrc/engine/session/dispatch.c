@@ -13,7 +13,9 @@
 #include "engine/replication/apply.h"
 #include "engine/replication/crossing.h"
 #include "engine/replication/exchange.h"
+#include "engine/replication/offers.h"
 #include "engine/replication/pull.h"
+#include "engine/replication/send_queue.h"
 #include "engine/replication/tree.h"
 #include "engine/session/handshake.h"
 #include "engine/session/heartbeat.h"
@@ -125,6 +127,17 @@ static void receive_traversal(gb_engine *e, gb_link *link, const gb_frame *frame
     }
 }
 
+static void receive_offer(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    if ((link->features & GB_FEATURE_OFFERS) == 0) {
+        receive_unknown(e, link, frame);
+    } else if (frame->type == GB_FRAME_OFFER) {
+        gb_offers_answer(e, link, frame);
+    } else {
+        gb_feed_offer_answered(e, link, frame);
+    }
+}
+
 static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     bool is_ping = frame->type == GB_FRAME_PING || frame->type == GB_FRAME_PONG;
@@ -149,6 +162,10 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     case GB_FRAME_DELTAS:
         push_deltas(e, link, frame);
+        return;
+    case GB_FRAME_OFFER:
+    case GB_FRAME_OFFER_ACK:
+        receive_offer(e, link, frame);
         return;
     case GB_FRAME_SYN:
     case GB_FRAME_SYN_ACK:

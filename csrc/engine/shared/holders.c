@@ -16,6 +16,16 @@
 /* The member whose turn it is may not know the entry, so each later one waits this much longer. */
 #define HOLDER_TURN ENGINE_S
 #define HOLDER_TURNS_MAX 30u
+/* An outage: one member in OUTAGE_SHARE, and at least OUTAGE_MEMBERS_MIN, failed in OUTAGE_ONSET.
+ */
+#define OUTAGE_SHARE 4u
+#define OUTAGE_MEMBERS_MIN 3u
+#define OUTAGE_ONSET (10 * ENGINE_S)
+#define OUTAGE_WAIT (HOLDER_TURNS_MAX * HOLDER_TURN)
+/* After a late copy, the next one may take as long again, up to this. */
+#define SLOW_GAP_MAX (5 * ENGINE_S)
+/* Late copies of other entries put off an entry's turns for at most this long. */
+#define SLOW_WAIT_MAX (600 * ENGINE_S)
 
 /* ---- Candidates ------------------------------------------------------------------------------ */
 
@@ -67,6 +77,18 @@ static void add_work(gb_shared_table *table, gb_shared_entry *entry, gb_time_us 
     table->changed_at = earlier(table->changed_at, at);
 }
 
+static bool is_outage_beginning(const gb_engine *e)
+{
+    uint32_t failed = e->members.member_counts[GB_STATUS_SUSPECT];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = peer_at(e, slot);
+        bool is_dead = peer != NULL && peer->status == GB_STATUS_DEAD;
+        failed += is_dead && e->now - peer->departed_at < OUTAGE_ONSET ? 1 : 0;
+    }
+    return failed >= OUTAGE_MEMBERS_MIN &&
+           failed * OUTAGE_SHARE >= failed + e->members.member_counts[GB_STATUS_ALIVE];
+}
+
 /* Most changes of members and links leave the candidates as they are. */
 static void follow_members(const gb_engine *e, gb_shared_table *table)
 {
@@ -88,6 +110,9 @@ static void follow_members(const gb_engine *e, gb_shared_table *table)
     }
     table->candidates_hash = hash;
     table->has_zones = zones.count == HOLDERS_WANTED;
+    if (table->rules->is_spread && e->now > table->outage_until && is_outage_beginning(e)) {
+        table->outage_until = e->now + OUTAGE_WAIT;
+    }
     gb_table_walk walk = gb_table_walk_start(&table->index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
         add_work(table, entry, e->now);
@@ -302,6 +327,27 @@ static uint32_t place_for(const gb_engine *e, const gb_shared_table *table,
     return place;
 }
 
+/* Call when other members have given an entry its holders. */
+static void note_lateness(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry)
+{
+    uint64_t waited = entry->short_since != GB_NO_TIME ? e->now - entry->short_since : 0;
+    gb_time_us until = e->now + earlier(waited, SLOW_GAP_MAX);
+    if (table->rules->is_spread && waited >= HOLDER_TURN / 2 && until > table->slow_until) {
+        table->slow_until = until;
+    }
+}
+
+/* While copies arrive late, a slow link explains a missing one, and more would only load that link.
+ * An entry without a live holder does not wait, because the earlier members may never get it. */
+static gb_time_us turns_begin_at(const gb_shared_table *table, const gb_shared_entry *entry,
+                                 const other_holders *others)
+{
+    if (others->count == 0 || table->slow_until < entry->short_since) {
+        return entry->short_since;
+    }
+    return earlier(table->slow_until, entry->short_since + SLOW_WAIT_MAX);
+}
+
 /* When this node has to publish an entry that lacks holders. The first candidates go at once. */
 static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
                           const gb_shared_entry *entry, uint64_t spread,
@@ -329,10 +375,10 @@ static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
     if (others->count >= HOLDERS_WANTED && (domain == 0 || domain == others->domains.first)) {
         return GB_NO_TIME; /* one more copy here would not help */
     }
-    return entry->short_since + (place - missing + 1) * HOLDER_TURN;
+    return turns_begin_at(table, entry, others) + (place - missing + 1) * HOLDER_TURN;
 }
 
-static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
+static gb_time_us act_on(gb_engine *e, gb_shared_table *table, gb_shared_entry *entry)
 {
     uint64_t spread = spread_of(table, entry);
     const gb_record *own = record_of(e->self, table, entry);
@@ -344,6 +390,9 @@ static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_e
     }
     bool has_enough = others.domains.count == HOLDERS_WANTED;
     gb_err err = GB_OK;
+    if (has_enough && !is_holder) {
+        note_lateness(e, table, entry);
+    }
     if (is_holder || has_enough) {
         entry->short_since = GB_NO_TIME;
         entry->has_own_copy_expired = false;
@@ -355,6 +404,12 @@ static gb_time_us act_on(gb_engine *e, const gb_shared_table *table, gb_shared_e
             err =
                 self_delete(e, table->rules->lane, gb_record_group(record), gb_record_key(record));
         }
+    } else if (e->now < table->outage_until && others.count > 0 &&
+               entry->copy_count > others.count) {
+        /* A live member and a departed one have copies. If a cut has separated them, each new copy
+         * would cross the link when it heals, and be withdrawn again. */
+        entry->short_since = GB_NO_TIME;
+        return table->outage_until;
     } else {
         entry->short_since = earlier(entry->short_since, e->now);
         gb_time_us at = turn_at(e, table, entry, spread, &others);

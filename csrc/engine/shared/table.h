@@ -59,8 +59,10 @@ typedef struct gb_shared_table {
     gb_time_us changed_at;
     gb_list waiting; /* entries that lack holders, and for which it is another member's turn */
     gb_time_us waiting_at;
+    gb_time_us slow_until;    /* copies are arriving late, and more are expected until then */
     uint64_t epoch;           /* gb_engine.calls.epoch when the members were last looked at */
     uint64_t candidates_hash; /* of the members that can hold entries, and their zones */
+    gb_time_us outage_until;  /* many members have failed at once, and may be back by then */
     bool is_alone;            /* this node is the only one */
     bool has_zones;           /* they are in at least two */
 } gb_shared_table;

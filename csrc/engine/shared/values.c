@@ -5,6 +5,7 @@
 #include <goferbroke/cluster_config.h>
 
 #include "engine/core/effects.h"
+#include "engine/core/offer_list.h"
 #include "engine/core/peer.h"
 #include "engine/core/watch.h"
 #include "engine/replication/admission.h"
@@ -12,6 +13,8 @@
 #include "engine/shared/holders.h"
 #include "engine/shared/legacy.h"
 #include "platform/alloc.h"
+#include "platform/bytes.h"
+#include "platform/crc32c.h"
 #include "platform/hash.h"
 
 static bool holds_shared(const gb_peer *peer)
@@ -28,8 +31,35 @@ static const gb_shared_rules rules = {
     .delay_us = 100 * ENGINE_MS,
 };
 
+/* The tombstone of an expired value has the id of that value, and a mark has no id of its own. */
+static gb_record *find_offerable(const gb_engine *e, gb_slice group, gb_slice key)
+{
+    const gb_shared_entry *entry = gb_shared_find(&gb_values_of(e)->table, group, key);
+    if (entry == NULL) {
+        return NULL;
+    }
+    gb_record *winner = gb_shared_record(entry);
+    const gb_write write = gb_write_view(winner);
+    return gb_write_is_value(&write) || write.type == GB_WRITE_SUMMARY ? winner : NULL;
+}
+
+/* The id identifies the write. The checksum is for a process that was cloned with its ids. */
+static void write_offer_tag(const gb_record *record, uint8_t tag[GB_OFFER_TAG_SIZE])
+{
+    const gb_write_id id = gb_write_view(record).id;
+    gb_slice bytes = gb_record_value(record);
+    gb_writer writer;
+    gb_writer_init(&writer, tag, GB_OFFER_TAG_SIZE);
+    gb_writer_be64(&writer, id.process);
+    gb_writer_be32(&writer, id.number);
+    gb_writer_be32(&writer, gb_crc32c(0, bytes.base, bytes.len));
+}
+
+static const gb_offer_table offer_table = {.find = find_offerable, .write_tag = write_offer_tag};
+
 void gb_engine_keep_shared(gb_engine *e)
 {
+    e->features |= GB_FEATURE_OFFERS;
     e->shared.is_kept = true;
     e->own.is_publish_due = true;
 }
@@ -91,6 +121,7 @@ gb_err gb_values_open(gb_engine *e)
         (gb_lifetimes){.due_at = GB_NO_TIME, .store_at = e->now + GB_LIFETIME_STORE_PAUSE};
     e->shared.is_used = true;
     atomic_store(&e->shared.values, v);
+    e->shared.offer_table = &offer_table;
     gb_map_exempt_system_lane(e->map);
     gb_values_follow_config(e);
     return GB_OK;
@@ -106,6 +137,7 @@ void gb_values_close(gb_engine *e)
         gb_purge_deinit(&v->plan);
         gb_free(e->allocator, v);
         atomic_store(&e->shared.values, NULL);
+        e->shared.offer_table = NULL;
         e->shared.is_kept = false;
     }
 }
