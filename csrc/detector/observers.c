@@ -36,6 +36,20 @@ static void sort_live_rings(gb_detector *d)
     }
 }
 
+void gb_fd_rings_drop(gb_detector *d, const gb_fd_member *m)
+{
+    if (d->are_rings_stale) {
+        return;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < d->live.count * GB_RING_COUNT; i++) {
+        if (d->live.places[i].member != m) {
+            d->live.places[kept++] = d->live.places[i];
+        }
+    }
+    d->live.count = kept / GB_RING_COUNT;
+}
+
 static bool contains(gb_fd_member *const *members, uint32_t count, const gb_fd_member *m)
 {
     for (uint32_t i = 0; i < count; i++) {

@@ -211,6 +211,8 @@ bool gb_fd_is_reported(const gb_fd_member *m);
 void gb_fd_observers_update(gb_detector *d);
 /* The neighbours of `m` among all live members. */
 gb_fd_group gb_fd_neighbours(gb_detector *d, const gb_fd_member *m);
+/* Takes a departed member off the live rings without sorting them again. */
+void gb_fd_rings_drop(gb_detector *d, const gb_fd_member *m);
 /* The members whose majority decides on `m`. Valid only in the tick that updated the component. */
 gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m);
 /* Fills d->helpers for the current check of `m`. */
