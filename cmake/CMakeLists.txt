@@ -300,4 +300,8 @@ if(GB_COSTS)
     add_executable(costs "${GB_ROOT}/Tests/c/costs/costs.c" "${GB_BENCH_DIR}/pair.c")
     target_include_directories(costs PRIVATE "${GB_BENCH_DIR}")
     target_link_libraries(costs PRIVATE gb_engine)
+
+    add_executable(news "${GB_ROOT}/Tests/c/costs/news.c" "${GB_ROOT}/Tests/c/unit/engine/world.c")
+    target_include_directories(news PRIVATE "${GB_ROOT}/Tests/c")
+    target_link_libraries(news PRIVATE gb_detector)
 endif()

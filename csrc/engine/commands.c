@@ -21,6 +21,7 @@
 #include "engine/membership/status.h"
 #include "engine/replication/admission.h"
 #include "engine/replication/flow.h"
+#include "engine/replication/gather.h"
 #include "engine/replication/trace.h"
 #include "engine/session/directory_guard.h"
 #include "engine/session/last_holder.h"
@@ -305,6 +306,22 @@ gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
     return e->is_stopped || e->is_leaving ? GB_ECLOSED : forget_request(e, name);
 }
 
+/* Whether the action suggests that links of this node may have gone silent. */
+static bool shows_trouble(const gb_engine *e, const gb_peer *peer, const gb_action *action)
+{
+    switch (action->kind) {
+    case GB_ACT_ALIVE:
+        return false;
+    case GB_ACT_PROBE:
+        return peer->is_diallable; /* the others are probed from time to time */
+    case GB_ACT_SUSPECT:
+    case GB_ACT_DEAD:
+        return !gb_gather_concerns(e, peer); /* the host of a crashed process still answers */
+    default:
+        return true;
+    }
+}
+
 void gb_engine_act(gb_engine *e, gb_time_us now, const gb_action *action)
 {
     engine_at(e, now);
@@ -329,8 +346,7 @@ void gb_engine_act(gb_engine *e, gb_time_us now, const gb_action *action)
     if (peer == NULL) {
         return;
     }
-    /* A member that never answered a dial is probed from time to time, which is no trouble. */
-    if (action->kind != GB_ACT_ALIVE && (action->kind != GB_ACT_PROBE || peer->is_diallable)) {
+    if (shows_trouble(e, peer, action)) {
         pace_alert(e);
     }
     switch (action->kind) {

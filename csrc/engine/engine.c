@@ -31,6 +31,7 @@
 #include "engine/overlay/zones.h"
 #include "engine/replication/admission.h"
 #include "engine/replication/flow.h"
+#include "engine/replication/gather.h"
 #include "engine/replication/handover.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
@@ -557,6 +558,7 @@ static void flush_work(gb_engine *e)
     gossip_round(e); /* tau may change with it, and with the next */
     gb_time_us at = flow_judge(e);
     at = earlier(at, admit_due(e));
+    at = earlier(at, gb_gather_due(e));
     at = earlier(at, push_due(e));
     at = earlier(at, pull_due(e));
     at = earlier(at, probe_due(e));

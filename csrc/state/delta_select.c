@@ -40,6 +40,11 @@ uint64_t gb_map_bytes_after(const gb_participant *participant, gb_lane lane, uin
     return size;
 }
 
+gb_record *gb_map_after(const gb_participant *participant, gb_lane lane, uint64_t from)
+{
+    return gb_lane_after(gb_map_lane(participant, lane), from);
+}
+
 uint32_t gb_map_count_after(const gb_participant *participant, gb_lane lane, uint64_t from,
                             uint32_t count_max)
 {

@@ -314,6 +314,8 @@ gb_record *gb_map_get(const gb_participant *participant, gb_lane lane, gb_slice 
                       gb_slice key);
 /* Oldest and newest record of a lane (the served one); walk with ->newer. Owner thread. */
 gb_record *gb_map_first(const gb_participant *participant, gb_lane lane);
+/* The oldest record with a version above `from`, or NULL. Owner thread. */
+gb_record *gb_map_after(const gb_participant *participant, gb_lane lane, uint64_t from);
 
 /* Any thread, inside a read section: the generation whose lane readers see. NULL: not known. */
 const gb_participant *gb_map_find_shown(const gb_map *map, gb_slice name, gb_lane lane);

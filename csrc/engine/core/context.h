@@ -92,6 +92,15 @@ typedef struct gb_pending_graft {
     uint64_t awaited[GB_LANE_COUNT]; /* with zones: the versions that `link` had announced */
 } gb_pending_graft;
 
+/* Room for the report of each observer, and for its verdict. */
+#define ENGINE_GATHERED_MAX 16u
+typedef enum gb_gather_state {
+    GATHER_IDLE,
+    GATHER_BEGUN, /* the next flush decides what to do with the reports */
+    GATHER_FORWARDING,
+    GATHER_COLLECTING,
+} gb_gather_state;
+
 /* Pacing of own changes: see flow.c. */
 typedef struct gb_flow {
     bool is_on; /* own changes are held to tau */
@@ -226,6 +235,7 @@ struct gb_engine {
         gb_time_us verdicts_at;    /* the first round from then on publishes them; 0: none wait */
         uint64_t renew_generation; /* our own must become this; 0: no */
         bool is_publish_due;       /* our node record changed, and there was no memory to say so */
+        bool has_spare_verdicts;   /* some were omitted, because another observer had one */
         bool is_introduced;        /* self_introduce has succeeded in this generation */
         gb_record **kept; /* own records of the former generation, not yet published anew */
         uint8_t *kept_lanes;
@@ -314,6 +324,24 @@ struct gb_engine {
         gb_time_us own_zone_until; /* the end of a joiner's wait for its zone; 0: not begun */
         uint64_t duplicate_bytes;  /* of updates that this node had when it received them */
     } inflows;
+
+    /* replication/news.c */
+    struct {
+        gb_time_us batch_at;    /* when the latest batch leaves, or has left */
+        gb_time_us previous_at; /* when the one before it left */
+        gb_time_us debt_until;
+    } news;
+
+    /* replication/gather.c. Members are given by slot. */
+    struct {
+        gb_gather_state state;
+        gb_time_us began_at; /* 0: never */
+        uint16_t crashed;
+        uint16_t next_hop;
+        uint16_t awaited; /* so many reports end the wait */
+        uint16_t count;
+        uint16_t reporters[ENGINE_GATHERED_MAX];
+    } gather;
 
     /* overlay/rings.c, dial.c */
     struct {

@@ -391,14 +391,22 @@ static bool i_have_push(gb_engine *e, gb_link *link, uint32_t slot)
 
 void push_tell_soon(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what)
 {
+    /* An I-HAVE does not wait for a batch. */
+    bool needs_time =
+        link->tree.i_have_count == 0 ||
+        (what != TOLD_BATCH && link->tree.i_have_at > e->now + 2 * ENGINE_I_HAVE_DELAY);
+    gb_time_us at = needs_time ? e->now + tell_delay(e, link, what) : link->tree.i_have_at;
+    gb_push_tell_by(e, link, slot, what, at);
+}
+
+void gb_push_tell_by(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what, gb_time_us at)
+{
     gb_know *know = know_at(e, link, slot);
     if (know == NULL) {
         return;
     }
-    /* An I-HAVE does not wait for a batch. */
-    if (link->tree.i_have_count == 0 ||
-        (what != TOLD_BATCH && link->tree.i_have_at > e->now + 2 * ENGINE_I_HAVE_DELAY)) {
-        link->tree.i_have_at = e->now + tell_delay(e, link, what);
+    if (link->tree.i_have_count == 0 || at < link->tree.i_have_at) {
+        link->tree.i_have_at = at;
         e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
         e->next_due = earlier(e->next_due, e->i_have_at); /* a flush may be what tells it */
     }

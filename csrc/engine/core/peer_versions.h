@@ -18,6 +18,8 @@
 #define TOLD_PRUNE GB_LANE_BIT(GB_LANE_COUNT)
 /* The membership lane itself is sent then, instead of an I-HAVE. */
 #define TOLD_BATCH GB_LANE_BIT(GB_LANE_COUNT + 1)
+/* The same for the system lane. */
+#define TOLD_FACTS GB_LANE_BIT(GB_LANE_COUNT + 2)
 
 /* What of a participant's lanes does not fit the short form. */
 typedef struct gb_know_wide {
@@ -67,6 +69,8 @@ typedef enum gb_plan {
 /* Say soon what we hold of a participant (`what`: lanes, by I-HAVE), or that we have its news from
  * elsewhere. */
 void push_tell_soon(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what);
+/* The same, no later than `at`. */
+void gb_push_tell_by(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what, gb_time_us at);
 /* The entry for a slot, made where there is none; NULL (and the link is doomed) without memory.
  * Lives until an agreement, or until the slot's life is over. */
 gb_know *know_at(gb_engine *e, gb_link *link, uint32_t slot);

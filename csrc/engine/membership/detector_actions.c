@@ -15,6 +15,7 @@
 #include "state/map.h"
 
 #define VERDICT_MESH_DELAY (50 * ENGINE_MS)
+#define VERDICT_SPARE_DELAY (500 * ENGINE_MS)
 #define VERDICT_OVERLOAD_DELAY (3 * ENGINE_S)
 #define ENGINE_TICK_MAX (60 * ENGINE_S)
 
@@ -42,28 +43,47 @@ static void publish_verdict(gb_engine *e, const gb_peer *peer)
 
 void gb_publish_due_verdicts(gb_engine *e)
 {
-    if (e->now < e->own.verdicts_at && e->rings.blind_count == 0) {
+    bool is_due = e->own.verdicts_at != 0 && e->now >= e->own.verdicts_at;
+    if (!is_due && e->rings.blind_count == 0) {
         return;
     }
     e->own.verdicts_at = 0;
+    e->own.has_spare_verdicts = !e->rings.is_mesh && e->rings.blind_count == 0;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->status == GB_STATUS_DEAD) {
+        if (peer != NULL && peer->status == GB_STATUS_DEAD &&
+            (peer->verdict_count == 0 || !e->own.has_spare_verdicts)) {
             publish_verdict(e, peer);
         }
     }
 }
 
+/* A verdict would compete with the accusations that other members still wait for. But members
+ * without a detector wait for the verdict itself, and so do detectors without suspicion. */
+static uint64_t verdict_delay(const gb_engine *e, const gb_peer *peer)
+{
+    if (e->rings.blind_count > 0 || peer->status == GB_STATUS_ALIVE) {
+        return 0;
+    }
+    if (e->rings.is_mesh) {
+        return VERDICT_MESH_DELAY;
+    }
+    if (overload_defers_work(e)) {
+        return VERDICT_OVERLOAD_DELAY;
+    }
+    /* One verdict is enough, and the collector's can travel with the crash reports. */
+    bool is_collector = e->rings.ring_before[0] == gb_ring_place(peer_name(e, peer), 0);
+    return is_collector || peer->accuser_count == 1 ? 0 : VERDICT_SPARE_DELAY;
+}
+
 void act_dead(gb_engine *e, gb_peer *peer)
 {
-    /* A verdict would compete with the accusations that other members still wait for. But members
-     * without a detector wait for the verdict itself, and so do detectors without suspicion. */
-    if (e->rings.blind_count > 0 || peer->status == GB_STATUS_ALIVE ||
-        !(e->rings.is_mesh || overload_defers_work(e))) {
+    uint64_t delay = verdict_delay(e, peer);
+    gb_accusation own;
+    if (delay == 0) {
         publish_verdict(e, peer);
-    } else if (e->own.verdicts_at == 0) {
-        e->own.verdicts_at =
-            e->now + (e->rings.is_mesh ? VERDICT_MESH_DELAY : VERDICT_OVERLOAD_DELAY);
+    } else if (e->own.verdicts_at == 0 && own_accusation(e, peer_name(e, peer), &own)) {
+        e->own.verdicts_at = e->now + delay;
     }
     if (peer->status == GB_STATUS_DEAD) {
         return; /* a link that it opened since stays: it must hear of this to refute it */

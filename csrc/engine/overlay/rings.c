@@ -305,6 +305,21 @@ static void want_judged_by_all(gb_engine *e)
     }
 }
 
+/* Two members can follow each other on different rings. Only the lesser name dials at once then. */
+static void choose_one_dialler(gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
+        for (uint32_t ring = 0; peer != NULL && peer->is_successor && ring < GB_RING_COUNT;
+             ring++) {
+            uint64_t place = place_of_hash(peer_participant(e, peer)->name_hash, ring);
+            if (place == e->rings.ring_before[ring]) {
+                peer->is_successor = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
+            }
+        }
+    }
+}
+
 void ring_update(gb_engine *e)
 {
     ring_note_change(e);
@@ -339,6 +354,7 @@ void ring_update(gb_engine *e)
                 want_ring(e, ring, true);
             }
         }
+        choose_one_dialler(e);
         if (e->has_detector && e->rings.blind_count > 0) {
             want_judged_by_all(e);
         }

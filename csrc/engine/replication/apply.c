@@ -19,6 +19,7 @@
 #include "engine/replication/push.h"
 #include "engine/replication/trace.h"
 #include "engine/replication/tree.h"
+#include "engine/replication/news.h"
 #include "state/map.h"
 
 /* Refused for a bound: asked for again after this. */
@@ -120,7 +121,8 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
         handover_progress(e, link, peer, deltas, result->version_before);
     }
     raise_known(e, link, p->slot, lane, deltas->to);
-    if ((deltas->flags & GB_DELTAS_PULLED) == 0) {
+    if ((deltas->flags & GB_DELTAS_PULLED) == 0 &&
+        gb_news_read(e, p, lane, result->version_before).kind == NEWS_NONE) {
         peer->parent_link = link->id;
         peer->news_ms = short_ms(e);
         link->is_parent = true;

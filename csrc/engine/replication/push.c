@@ -12,6 +12,8 @@
 #include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/replication/gather.h"
+#include "engine/replication/news.h"
 #include "engine/replication/ring_tree.h"
 #include "engine/replication/send_queue.h"
 #include "platform/limits.h"
@@ -72,9 +74,7 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
     /* The trees break when many nodes leave together, and a leaver may be gone before a GRAFT. */
     bool is_flooded = is_newcomer || (e->is_leaving && lane == GB_LANE_MEMBERSHIP &&
                                       !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED));
-    /* A joining node would get these before the member list, and take them for the whole cluster.
-     */
-    bool is_premature = is_newcomer && !link->exchange.was_exchanged && !link->versions.is_agreed;
+    bool is_premature = is_newcomer && link_awaits_members(link);
     if (!is_known || is_premature || (know_is_lazy(link, p->slot) && !is_flooded) ||
         (known < gb_map_floor(p, lane) && known > 0) || lacks_much(link, p, lane, known, before)) {
         push_tell_soon(e, link, p->slot, GB_LANE_BIT(lane));
@@ -86,6 +86,13 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
 void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before,
                   const gb_link *source)
 {
+    gb_news news = gb_news_read(e, p, lane, before);
+    if (news.kind != NEWS_NONE) {
+        if (news.crashed == NULL || !gb_gather_take(e, p, news.crashed)) {
+            gb_news_spread(e, p, news.kind);
+        }
+        return;
+    }
     if (!lane_is_pushed(e, lane)) {
         return;
     }

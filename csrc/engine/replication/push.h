@@ -24,6 +24,11 @@ static inline bool lane_is_pushed(const gb_engine *e, gb_lane lane)
     bool is_for_rounds = (engine_is_paper(e) || e->settings.is_push_disabled) && lane_is_data(lane);
     return lane_uses_trees(e, lane) && !is_for_rounds;
 }
+/* A joining node would get new members before the list, and take them for the whole cluster. */
+static inline bool link_awaits_members(const gb_link *link)
+{
+    return !link->exchange.was_exchanged && !link->versions.is_agreed;
+}
 /* A lane that was at version `before`, to all but where its news came from. */
 void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before,
                   const gb_link *source);

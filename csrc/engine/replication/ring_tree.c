@@ -40,8 +40,9 @@ static const uint16_t *neighbours_of(const gb_engine *e, uint16_t slot)
     return &e->rings.neighbours[slot * RING_DEGREE];
 }
 
-/* Breadth first, in the order of the rings. That order does not depend on a node's own slots. */
-static void search(const gb_engine *e, uint16_t origin, tree_place *places)
+/* Breadth first, in the order of the rings. That order does not depend on a node's own slots.
+ * No path leads through `avoided`, which may be RING_NONE. */
+static void search(const gb_engine *e, uint16_t origin, uint16_t avoided, tree_place *places)
 {
     uint32_t slots = e->rings.neighbour_slots;
     for (uint32_t slot = 0; slot < slots; slot++) {
@@ -56,7 +57,7 @@ static void search(const gb_engine *e, uint16_t origin, tree_place *places)
         uint16_t from = places[next].queued;
         for (size_t i = 0; i < RING_DEGREE; i++) {
             uint16_t to = neighbours_of(e, from)[i];
-            if (places[to].parent == RING_NONE) {
+            if (places[to].parent == RING_NONE && to != avoided) {
                 places[to].parent = from;
                 places[to].branch = from == origin ? to : places[from].branch;
                 places[from].is_relay = true;
@@ -91,16 +92,24 @@ static bool needs_plan(const gb_link *link, uint32_t slot)
 
 /* NULL if the members have just changed, if the origin is not a live member, or without memory. The
  * caller frees the result. */
-static tree_place *compute_tree(gb_engine *e, uint32_t origin)
+static tree_place *compute_tree(gb_engine *e, uint32_t origin, uint16_t avoided)
 {
     if (e->rings.is_ring_dirty || !ring_update_neighbours(e) || !is_on_table(e, origin)) {
         return NULL;
     }
     tree_place *places = gb_alloc_array(e->allocator, e->rings.neighbour_slots, sizeof *places);
     if (places != NULL) {
-        search(e, (uint16_t)origin, places);
+        search(e, (uint16_t)origin, avoided, places);
     }
     return places;
+}
+
+uint16_t gb_ring_next_hop(gb_engine *e, uint16_t goal, uint16_t avoided)
+{
+    tree_place *places = compute_tree(e, goal, avoided);
+    uint16_t next = places == NULL ? RING_NONE : places[e->self->slot].parent;
+    gb_free(e->allocator, places);
+    return next;
 }
 
 static gb_plan lazy_plan(const gb_link *link, bool is_backup)
@@ -158,7 +167,7 @@ void ring_tree_plan(gb_engine *e, uint32_t slot)
             know_plan(e, link, slot, false, PLAN_PLAIN);
             continue;
         }
-        places = places != NULL ? places : compute_tree(e, slot);
+        places = places != NULL ? places : compute_tree(e, slot, RING_NONE);
         if (places == NULL) {
             return;
         }

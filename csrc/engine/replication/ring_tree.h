@@ -14,6 +14,8 @@
  * done since the members last changed. Only while `tree.is_computed`. Without memory the links stay
  * as they are. */
 void ring_tree_plan(gb_engine *e, uint32_t slot);
+/* The slot of the neighbour on a shortest path to `goal` that omits `avoided`, or RING_NONE. */
+uint16_t gb_ring_next_hop(gb_engine *e, uint16_t goal, uint16_t avoided);
 /* A link to a neighbour has closed, or an update had to be requested. */
 void ring_tree_note_fault(gb_engine *e);
 /* A fault has ended at either end of the link. If the trees follow zones, the next update of each

@@ -12,6 +12,7 @@
 #include "engine/overlay/zones.h"
 #include "engine/replication/graft.h"
 #include "engine/replication/inflow.h"
+#include "engine/replication/news.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/ring_tree.h"
@@ -54,7 +55,8 @@ void on_duplicate(gb_engine *e, gb_link *link, const gb_participant *p, const gb
     e->stats.deltas_duplicate++;
     if ((deltas->flags & GB_DELTAS_PULLED) != 0 || deltas->to == deltas->from ||
         !lane_uses_trees(e, (gb_lane)deltas->lane) ||
-        (deltas->lane == GB_LANE_MEMBERSHIP && overload_defers_work(e))) {
+        (deltas->lane == GB_LANE_MEMBERSHIP && overload_defers_work(e)) ||
+        gb_news_read(e, p, (gb_lane)deltas->lane, deltas->from).kind != NEWS_NONE) {
         return;
     }
     uint32_t slot = p->slot;
@@ -306,12 +308,11 @@ static bool feeds_us(const gb_engine *e, const gb_link *link, uint32_t slot)
 }
 
 /* Returns false if the lane must be announced instead, because the peer's version is unknown. */
-static bool send_batched(gb_engine *e, gb_link *link, const gb_participant *p)
+static bool send_batched(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane)
 {
     uint64_t known;
-    return know_version(link, p, GB_LANE_MEMBERSHIP, &known) &&
-           (known >= gb_map_version(p, GB_LANE_MEMBERSHIP) ||
-            feed_enqueue(e, link, p, GB_LANE_MEMBERSHIP, false, 0));
+    return know_version(link, p, lane, &known) &&
+           (known >= gb_map_version(p, lane) || feed_enqueue(e, link, p, lane, false, 0));
 }
 
 static void send_told(gb_engine *e, gb_link *link)
@@ -330,8 +331,11 @@ static void send_told(gb_engine *e, gb_link *link)
             continue; /* its life is over */
         }
         know->told_soon = 0;
-        if ((what & TOLD_BATCH) != 0 && !send_batched(e, link, p)) {
+        if ((what & TOLD_BATCH) != 0 && !send_batched(e, link, p, GB_LANE_MEMBERSHIP)) {
             what |= GB_LANE_BIT(GB_LANE_MEMBERSHIP);
+        }
+        if ((what & TOLD_FACTS) != 0 && !lane_uses_trees(e, GB_LANE_SYSTEM)) {
+            (void)send_batched(e, link, p, GB_LANE_SYSTEM); /* or else an exchange brings them */
         }
         if ((what & TOLD_PRUNE) != 0 && !feeds_us(e, link, slot)) {
             all.pruned[all.prune_count] = slot;

@@ -231,7 +231,7 @@ void gossip_round(gb_engine *e)
         engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us);
     e->rounds.exchange_tokens = e->settings.exchanges_per_round;
     e->stats.rounds++;
-    if (e->own.verdicts_at != 0) {
+    if (e->own.verdicts_at != 0 || e->own.has_spare_verdicts) {
         gb_publish_due_verdicts(e);
     }
     engine_purge(e);

@@ -503,6 +503,8 @@ static void node_flush(world_node *node)
     if (node->engine == NULL || node->is_frozen) {
         return;
     }
+    node->wake_ups += node->awake_at != node->world->now ? 1 : 0;
+    node->awake_at = node->world->now;
     gb_engine_flush(node->engine, node->world->now);
     gb_effect effect;
     bool was_told = false;
@@ -664,9 +666,9 @@ void world_run(world *w, uint64_t us)
     for (uint32_t i = 0; i < w->options.node_count; i++) {
         note_deadline(&w->nodes[i]);
     }
+    world_node *who = NULL;
+    gb_time_us tick = next_deadline(w, &who);
     for (;;) {
-        world_node *who = NULL;
-        gb_time_us tick = next_deadline(w, &who);
         gb_time_us packet = w->packet_count == 0 ? UINT64_MAX : w->packets[0].at;
         gb_time_us next = tick < packet ? tick : packet;
         if (next > end) {
@@ -690,6 +692,7 @@ void world_run(world *w, uint64_t us)
             node_flush(who);
             GB_ASSERT(gb_engine_deadline(who->engine) > w->now); /* else it would spin */
         }
+        tick = next_deadline(w, &who);
     }
 }
 

@@ -57,6 +57,8 @@ typedef struct world_node {
     gb_cluster_ids stored_ids;       /* as if from a data directory */
     uint32_t recent_connections[32]; /* by link id modulo 32; saves searching in large worlds */
     uint64_t bytes_received;
+    uint32_t wake_ups;   /* the distinct times at which it has handled anything */
+    gb_time_us awake_at; /* the latest of them */
     uint32_t events[80]; /* what the host was told, by kind */
     int32_t last_code;
     char last_text[256];

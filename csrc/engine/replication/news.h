@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* news.h: spreading joins, leaves and accusations on rings (docs/ALGORITHM.md, section 4). */
+#ifndef GB_ENGINE_REPLICATION_NEWS_H
+#define GB_ENGINE_REPLICATION_NEWS_H
+
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+#include "state/map.h"
+
+/* Of several accusations in one update, the kind that is listed last counts. */
+typedef enum gb_news_kind {
+    NEWS_NONE,  /* an ordinary update, which takes its origin's tree */
+    NEWS_FACTS, /* a new member's first system facts */
+    NEWS_JOIN,
+    NEWS_LEAVE,
+    NEWS_FAILURE,   /* crash reports and verdicts */
+    NEWS_SUSPICION, /* any other accusation, or a retraction: links may have failed silently */
+    NEWS_ALARM,     /* the first suspicion of a member, which starts its timeout */
+} gb_news_kind;
+
+typedef struct gb_news {
+    gb_news_kind kind;
+    const gb_peer *crashed; /* the target, if the news is a single crash report; otherwise NULL */
+} gb_news;
+
+/* Classifies the records of a lane that follow version `before`. */
+gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before);
+/* Sends the news of `p` to the peers that lack it, now or with the next batch. */
+void gb_news_spread(gb_engine *e, const gb_participant *p, gb_news_kind kind);
+/* Whether so much news has come lately that batches wait for their turn. */
+bool gb_news_is_busy(const gb_engine *e);
+
+#endif
