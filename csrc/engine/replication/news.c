@@ -12,7 +12,6 @@
 #include "engine/core/peer_versions.h"
 #include "engine/replication/push.h"
 #include "engine/replication/send_queue.h"
-#include "platform/limits.h"
 #include "platform/list.h"
 
 /* Each batch adds this to a debt that passing time pays off. */
@@ -31,7 +30,6 @@
 #define TRUNK_LINKS_MIN 3u
 /* A host publishes its facts one by one. */
 #define OWN_FACTS_DELAY (20 * ENGINE_MS)
-#define FACTS_SIZE_MAX (2 * GB_KIB)
 
 static bool is_in_group(const gb_record *record, const char *group)
 {
@@ -79,7 +77,7 @@ static gb_news read_membership(const gb_engine *e, const gb_participant *p, uint
 
 gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before)
 {
-    if (e->rings.is_mesh || e->rings.zones != NULL || e->is_leaving) {
+    if (!gb_news_is_used(e)) {
         return (gb_news){.kind = NEWS_NONE};
     }
     if (lane == GB_LANE_MEMBERSHIP) {
@@ -87,7 +85,7 @@ gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, 
     }
     /* Without a push, every node would need an exchange for them. */
     bool are_facts = before == 0 && !lane_uses_trees(e, lane) && lane_is_pushed(e, GB_LANE_USER) &&
-                     gb_map_bytes_after(p, lane, 0) <= FACTS_SIZE_MAX;
+                     gb_map_bytes_after(p, lane, 0) <= NEWS_FIRST_SIZE_MAX;
     return (gb_news){.kind = are_facts ? NEWS_FACTS : NEWS_NONE};
 }
 

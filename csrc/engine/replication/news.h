@@ -6,7 +6,11 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
+#include "platform/limits.h"
 #include "state/map.h"
+
+/* A new member's lane of up to this size costs less as a duplicate than as I-HAVE and GRAFT. */
+#define NEWS_FIRST_SIZE_MAX (2 * GB_KIB)
 
 /* Of several accusations in one update, the kind that is listed last counts. */
 typedef enum gb_news_kind {
@@ -24,6 +28,11 @@ typedef struct gb_news {
     const gb_peer *crashed; /* the target, if the news is a single crash report; otherwise NULL */
 } gb_news;
 
+/* A mesh relays nothing, the trunk ignores zones, and a leaving node uses every link. */
+static inline bool gb_news_is_used(const gb_engine *e)
+{
+    return !e->rings.is_mesh && e->rings.zones == NULL && !e->is_leaving;
+}
 /* Classifies the records of a lane that follow version `before`. */
 gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before);
 /* Sends the news of `p` to the peers that lack it, now or with the next batch. */

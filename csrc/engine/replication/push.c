@@ -46,11 +46,27 @@ static bool is_being_sent(const gb_link *link, const gb_participant *p, gb_lane 
     return know != NULL && (know->queued & know->unpaused & GB_LANE_BIT(lane)) != 0;
 }
 
+/* A join spreads without the GRAFTs that would state the member's other lanes. Its first values are
+ * pushed all the same if they are small, and if the peer has been sent the member. */
+static bool follows_join(const gb_engine *e, const gb_link *link, const gb_participant *p,
+                         gb_lane lane)
+{
+    uint64_t membership;
+    return gb_news_is_used(e) && !link_awaits_members(link) &&
+           know_version(link, p, GB_LANE_MEMBERSHIP, &membership) &&
+           (membership > 0 || !gb_news_is_busy(e)) &&
+           gb_map_bytes_after(p, lane, 0) <= NEWS_FIRST_SIZE_MAX;
+}
+
 static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
                          uint64_t before)
 {
     uint64_t known;
     bool is_known = know_version(link, p, lane, &known);
+    if (!is_known && before == 0 && follows_join(e, link, p, lane)) {
+        raise_known(e, link, p->slot, lane, 0);
+        is_known = true;
+    }
     if (is_known && known >= gb_map_version(p, lane)) {
         return;
     }

@@ -79,11 +79,14 @@ static void declare_dead(world *w)
     (void)observers_act(w, GB_ACT_DEAD, 0, COUNT);
 }
 
-GB_TEST(news, a_join_and_its_facts_reach_all_without_waiting_for_an_i_have)
+GB_TEST(news, a_join_and_its_first_values_reach_all_without_waiting_for_an_i_have)
 {
     uint32_t sends = 0;
     world *w = open_rings(t, &sends);
     world_start(w, COUNT, 0);
+    expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_MS));
+    world_run(w, 100 * WORLD_MS);
+    world_set(w, COUNT, "k", "v");
     expect_true(world_run_until(w, world_is_converged, NULL, 10 * WORLD_MS));
     world_run(w, WORLD_S);
     static const char *const facts[] = {"host", "platform"};
