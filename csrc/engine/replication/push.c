@@ -118,7 +118,7 @@ void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t 
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
-        if (link != source && link_is_member(link)) {
+        if (link_is_member(link) && link != source) {
             push_on_link(e, link, p, lane, before);
         }
     }
