@@ -32,7 +32,7 @@ static void add_claim(gb_adoption *adoption, gb_shared_entry *entry, const gb_wr
 static void read_table(const gb_engine *e, gb_adoption *adoption, gb_buf *marked)
 {
     gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&adoption->held, write.id);

@@ -2,6 +2,7 @@
 /* floors.c: see floors.h. Keys with the same hash share the greater floor. */
 #include "engine/shared/floors.h"
 
+#include "engine/shared/radix_sort.h"
 #include "engine/shared/value_form.h"
 #include "platform/assert.h"
 
@@ -71,12 +72,25 @@ static int compare_floor_stamps(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+static uint64_t hash_of_floor(const void *item)
+{
+    return ((const key_floor *)item)->hash;
+}
+
+static uint64_t stamp_of_floor(const void *item)
+{
+    return ((const key_floor *)item)->stamp;
+}
+
 /* Sorts by hash, and keeps only the items that raise a floor. */
 static void compact_floors(gb_floors *floors)
 {
     key_floor *items = floor_items(floors);
     size_t kept = 0;
-    qsort(items, floor_count(floors), sizeof *items, compare_floor_hashes);
+    if (!gb_radix_sort(floors->keys.allocator, items, floor_count(floors), sizeof *items,
+                       hash_of_floor)) {
+        qsort(items, floor_count(floors), sizeof *items, compare_floor_hashes);
+    }
     for (size_t i = 0; i < floor_count(floors); i++) {
         if (kept > 0 && items[kept - 1].hash == items[i].hash) {
             items[kept - 1].stamp = gb_later_stamp(items[kept - 1].stamp, items[i].stamp);
@@ -95,7 +109,10 @@ void gb_floors_normalize(gb_floors *floors)
     compact_floors(floors);
     size_t count = floor_count(floors);
     if (count > GB_FLOORS_MAX) {
-        qsort(floor_items(floors), count, sizeof(key_floor), compare_floor_stamps);
+        if (!gb_radix_sort(floors->keys.allocator, floor_items(floors), count, sizeof(key_floor),
+                           stamp_of_floor)) {
+            qsort(floor_items(floors), count, sizeof(key_floor), compare_floor_stamps);
+        }
         floors->common = floor_items(floors)[count - GB_FLOORS_MAX - 1].stamp;
         compact_floors(floors);
     }

@@ -165,7 +165,7 @@ static void find_dropped(const gb_engine *e, review *r)
         return;
     }
     gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         gb_record *record = gb_shared_record(entry);
         const gb_write write = gb_write_view(record);
         if (gb_write_is_value(&write) && gb_record_is_visible(record, e->now) &&
@@ -219,7 +219,7 @@ static void count_revived(gb_engine *e, const review *r)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (gb_write_is_bookkeeping(&write) || gb_id_set_has(&r->obsolete, write.id)) {
             continue;
@@ -239,7 +239,7 @@ static void sweep(gb_engine *e, const review *r)
     h->waiting_count = 0;
     h->outdated_count = 0;
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (gb_history_excludes(e, &write)) {
             gb_values_remove(e, entry);

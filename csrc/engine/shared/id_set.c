@@ -2,6 +2,8 @@
 /* id_set.c: see id_set.h. */
 #include "engine/shared/id_set.h"
 
+#include "engine/shared/radix_sort.h"
+
 #include <stdlib.h>
 
 #define ID_SET_SIZE_MAX (1024 * GB_MIB)
@@ -64,6 +66,16 @@ static int compare_ranges(const void *a, const void *b)
     return (x->after > y->after) - (x->after < y->after);
 }
 
+static uint64_t id_range_after(const void *item)
+{
+    return ((const gb_id_range *)item)->after;
+}
+
+static uint64_t id_range_process(const void *item)
+{
+    return ((const gb_id_range *)item)->process;
+}
+
 bool gb_id_set_is_normalized(const gb_buf *set)
 {
     const gb_id_range *ranges = gb_id_set_ranges(set);
@@ -84,7 +96,10 @@ void gb_id_set_normalize(gb_buf *set)
     }
     gb_id_range *ranges = gb_id_set_ranges(set);
     size_t count = gb_id_set_count(set);
-    qsort(ranges, count, sizeof *ranges, compare_ranges);
+    if (!gb_radix_sort(set->allocator, ranges, count, sizeof *ranges, id_range_after) ||
+        !gb_radix_sort(set->allocator, ranges, count, sizeof *ranges, id_range_process)) {
+        qsort(ranges, count, sizeof *ranges, compare_ranges);
+    }
     size_t kept = 1;
     for (size_t i = 1; i < count; i++) {
         if (!extend_range(&ranges[kept - 1], ranges[i])) {

@@ -4,6 +4,7 @@
 
 #include "engine/shared/holders.h"
 #include "engine/shared/legacy.h"
+#include "engine/shared/radix_sort.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
 
@@ -53,6 +54,11 @@ static int compare_stamps(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+static uint64_t stamp_as_key(const void *item)
+{
+    return *(const uint64_t *)item;
+}
+
 /* `*end` gets the least stamp of the deletions that stay. They are half of the limit. */
 static gb_err find_purge_end(const gb_engine *e, uint64_t *end)
 {
@@ -63,13 +69,15 @@ static gb_err find_purge_end(const gb_engine *e, uint64_t *end)
     }
     size_t count = 0;
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (write.type == GB_VALUE_TOMBSTONE) {
             stamps[count++] = write.stamp;
         }
     }
-    qsort(stamps, count, sizeof *stamps, compare_stamps);
+    if (!gb_radix_sort(e->allocator, stamps, count, sizeof *stamps, stamp_as_key)) {
+        qsort(stamps, count, sizeof *stamps, compare_stamps);
+    }
     size_t kept = v->tombstone_limit / 2;
     *end = count > kept ? stamps[count - kept - 1] + 1 : 0;
     gb_free(e->allocator, stamps);
@@ -84,7 +92,7 @@ static void read_entries(const gb_engine *e, uint64_t end, gb_summary *full, gb_
     gb_id_set_init(&waiting, e->allocator);
     uint64_t waiting_weight = 0;
     gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_record *record = gb_shared_record(entry);
         const gb_write write = gb_write_view(record);
         if (write.type == GB_VALUE_TOMBSTONE && write.stamp < end) {

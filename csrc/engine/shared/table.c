@@ -6,6 +6,10 @@
 #include "platform/alloc.h"
 #include "platform/planted.h"
 
+/* How many slots before its turn a record is prefetched. Its entry is, twice as early. */
+#define WALK_PREFETCH_SLOTS 24u
+#define WALK_CACHE_LINE_SIZE 64u
+
 void gb_shared_init(gb_shared_table *table, const gb_engine *e, const gb_shared_rules *rules)
 {
     *table = (gb_shared_table){.allocator = e->allocator,
@@ -34,6 +38,32 @@ void gb_shared_deinit(gb_shared_table *table)
     gb_table_deinit(&table->index, table->allocator);
     gb_free(table->allocator, table->sorted);
     gb_free(table->allocator, table->spare);
+}
+
+/* NULL if the slot has none. */
+static const gb_shared_entry *entry_in_slot(gb_table_slots *slots, uint32_t index)
+{
+    uintptr_t word = atomic_load_explicit(&slots->items[index & slots->mask], memory_order_acquire);
+    return word == GB_TABLE_MARKER ? NULL : gb_table_unpack(word);
+}
+
+gb_shared_entry *gb_shared_walk_next(gb_table_walk *walk)
+{
+    uint32_t index = walk->index;
+    gb_shared_entry *next = gb_table_walk_next(walk);
+    for (; walk->slots != NULL && index < walk->index; index++) {
+        const gb_shared_entry *later = entry_in_slot(walk->slots, index + 2 * WALK_PREFETCH_SLOTS);
+        const gb_shared_entry *sooner = entry_in_slot(walk->slots, index + WALK_PREFETCH_SLOTS);
+        if (later != NULL) {
+            GB_PREFETCH(&later->record);
+        }
+        if (sooner != NULL) {
+            uintptr_t record = (uintptr_t)gb_shared_record(sooner);
+            GB_PREFETCH((const void *)record);
+            GB_PREFETCH((const void *)(record + WALK_CACHE_LINE_SIZE));
+        }
+    }
+    return next;
 }
 
 static gb_shared_entry *find(const gb_shared_table *table, uint32_t hash, gb_slice group,

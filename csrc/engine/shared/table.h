@@ -75,6 +75,9 @@ static inline gb_record *gb_shared_record(const gb_shared_entry *entry)
 {
     return atomic_load_explicit(&entry->record, memory_order_acquire);
 }
+/* As gb_table_walk_next, for a walk that reads each record. It prefetches the entries and records
+ * that follow, because a large table would cost several cache misses for each. */
+gb_shared_entry *gb_shared_walk_next(gb_table_walk *walk);
 /* Points into the entry's record. */
 static inline gb_stamped gb_shared_winner(const gb_shared_entry *entry)
 {

@@ -72,7 +72,7 @@ bool gb_engine_list_shared(const gb_engine *e, gb_time_us now, gb_slice group,
     bool is_synced = atomic_load(&e->shared.is_synced);
     const gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_record *record = gb_shared_record(entry);
         gb_shared_value value;
         gb_shared_view(record, now, &value);

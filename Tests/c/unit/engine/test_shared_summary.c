@@ -204,3 +204,23 @@ GB_TEST(shared_summary, floors_never_fall_and_the_greatest_are_exact)
     expect_true(floors.common > 0);
     gb_floors_deinit(&floors);
 }
+
+GB_TEST(shared_summary, a_large_set_is_normalized_from_any_order)
+{
+    enum { PROCESSES = 3, LAST = 2000, COUNT = PROCESSES * LAST, COPRIME_STEP = 1237 };
+    gb_buf set;
+    gb_id_set_init(&set, t->allocator);
+    for (uint32_t i = 0; i < COUNT; i++) {
+        uint32_t at = i * COPRIME_STEP % COUNT;
+        uint64_t process = GB_PROCESS_RECORDS_ALL + ((uint64_t)(at / LAST) << 39);
+        gb_id_set_add(&set, (gb_write_id){process, at % LAST + 1});
+    }
+    gb_id_set_normalize(&set);
+    expect_true(gb_id_set_is_normalized(&set));
+    expect_uint(gb_id_set_count(&set), PROCESSES);
+    for (uint32_t i = 0; i < PROCESSES; i++) {
+        expect_uint(gb_id_set_ranges(&set)[i].after, 0);
+        expect_uint(gb_id_set_ranges(&set)[i].last, LAST);
+    }
+    gb_buf_deinit(&set);
+}
