@@ -74,6 +74,7 @@ class Cluster:
     """What all products have in common. A subclass says how its nodes are started and what they tell."""
 
     name = ""
+    is_ours = False  # whether it gets the trials of Plan.for_ours
     has_state = True  # whether every node can hold a value of every other node
     packages: tuple[str, ...] = ()  # of Debian
     service = None  # which a package would start by itself
@@ -280,3 +281,13 @@ class Cluster:
     def listen(self, seconds):
         """Lets time pass."""
         self.seconds_until(lambda: None, lambda node: False, self.nodes, seconds)
+
+
+class PipedCluster(Cluster):
+    """A library in a small program, which reads requests from its input and prints what it hears."""
+
+    def connect(self, node):
+        return node.process.stdout
+
+    def request_descriptor(self, node: Node) -> int:
+        return node.process.stdin.fileno()

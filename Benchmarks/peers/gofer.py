@@ -19,6 +19,7 @@ def request(node: Node, **message: str) -> bytes:
 
 class Gofer(Cluster):
     name = "gofer"
+    is_ours = True
     ready = b"node listens"
     joined = rb"member joined .*member=(\S+)"
 

@@ -29,12 +29,17 @@ class Plan:
     cut_seconds: tuple[float, float] = (20, 30)  # random, so that cuts end at different points of a product's timers
     updates: tuple[int, float | None] = (100, 16)
     kills: tuple[int, float | None] = (3, 10)
-    joins: tuple[int, float | None] = (5, 10)
+    joins: tuple[int, float | None] = (10, 10)
     freezes: tuple[int, float | None] = (5, 32)
     cuts: tuple[int, float | None] = (3, 50)
-    writes: int = 3
+    writes: int = 10
     reads: int = 3
     read_seconds: int = 2
+    losses_min: int = 0  # kills, and freezes; further clusters are started until there are as many
+
+    def for_ours(self) -> "Plan":
+        """Our figures are quoted elsewhere, so they get at least ten trials, however long those take."""
+        return dataclasses.replace(self, joins=(10, None), cuts=(10, None), freezes=(self.freezes[0], None), losses_min=10)
 
 
 QUICK = Plan(1, 2, 3, (20, 21), (5, 5), (1, 1), (2, 5), (1, 1), (1, 1), 1, 1, 1)
@@ -116,6 +121,22 @@ def partition_phase(cluster: Cluster, samples: Samples, plan: Plan, start: Calla
         samples.healed.append(healing(cluster, values))
         if samples.healed[-1] == math.inf:
             return
+
+
+def repeat_losses(phase: str, new_cluster: Callable[[], Cluster], samples: Samples, plan: Plan) -> None:
+    """Repeats the kills or freezes of a phase in new clusters. One cluster would shrink further than those of the other products."""
+    if phase == "speed":
+        found, number, limits, seconds = samples.killed, signal.SIGKILL, plan.kills, plan.warm_seconds
+    elif phase == "idle":
+        found, number, limits, seconds = samples.frozen, signal.SIGSTOP, plan.freezes, plan.settle_seconds + plan.idle_seconds
+    else:
+        return
+    while len(found) < plan.losses_min:
+        with new_cluster() as cluster:
+            cluster.start()
+            cluster.connect_all()
+            cluster.listen(seconds)
+            lose_nodes(cluster, found, number, limits)
 
 
 def healing(cluster: Cluster, values: set[bytes]) -> float:

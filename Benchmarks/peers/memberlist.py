@@ -5,10 +5,10 @@ import os
 import pathlib
 import subprocess
 
-from cluster import Cluster, Node
+from cluster import Node, PipedCluster
 
 
-class Memberlist(Cluster):
+class Memberlist(PipedCluster):
     name = "memberlist"
     packages = ("golang-github-hashicorp-memberlist-dev", "golang")
     ready = b"joined"
@@ -24,12 +24,6 @@ class Memberlist(Cluster):
 
     def command(self, node):
         return [self.program, node.name, node.address, *([] if node is self.nodes[0] else [self.nodes[0].address])]
-
-    def connect(self, node):
-        return node.process.stdout
-
-    def request_descriptor(self, node: Node) -> int:
-        return node.process.stdin.fileno()
 
     def update_request(self, node: Node, text: str) -> bytes:
         return f"send {text}\n".encode()

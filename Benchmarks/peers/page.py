@@ -20,6 +20,8 @@ Lower is better, except for writes. The best figure of a row is bold.
 
 Versions: {versions}.
 
+- gofer, Serf and Redis are servers with a client socket. libgoferbroke (our C library), memberlist and Zenoh are libraries,
+  each in a small program that uses pipes. What this page says about gofer's protocol also holds for libgoferbroke.
 - All products use their default timers. For memberlist and Serf these are `DefaultLANConfig`.
 - Redis Cluster keeps a key on one shard and does not replicate user data to all nodes. So it has no figure for the late
   joiner and the partition.
@@ -39,7 +41,7 @@ encodes an update before the clock starts, and only searches the received bytes.
 | writes | pipelined writes | nothing | {busy[writes]} |
 | speed | update, killed process, late joiner, in this order | nothing, not even an idle cluster | {busy[speed]} |
 | idle | traffic, CPU, memory, then frozen process | the other products' clusters of the same size | {busy[idle]} |
-| partition | healed partition | both sizes of two products, each on its own schedule | {busy[partition]} |
+| partition | healed partition | both sizes of two or three products, each on its own schedule | {busy[partition]} |
 
 - **An update is heard by all others**: a random node is asked to spread an 11-byte text, and the time runs until the
   last other node has delivered it to its client. Only gofer also keeps this update as state.
@@ -72,7 +74,9 @@ encodes an update before the clock starts, and only searches the received bytes.
   `gofer bench client` and `redis-benchmark -t set -P 64 -c 1`. The first writes 1,000 keys and the second one key. The
   Redis server is not in cluster mode.
 
-Every product has the same time budget for a row, so a slow one gets fewer trials. With fewer than 100 trials, the p99 is
+gofer and libgoferbroke get at least ten trials for each time. For that, their kills and freezes are repeated in new
+clusters. The other products have a time budget for a row, so a slow one gets fewer trials.
+With fewer than 100 trials, the p99 is
 the longest time. These are the numbers of trials at {sizes} nodes:
 
 {trials}
