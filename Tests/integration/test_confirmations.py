@@ -4,8 +4,10 @@
 import json
 import os
 import signal
+import subprocess
 import unittest
 
+from client import Client
 from http_support import HTTP, READER, WRITER, fetch, token_arguments
 from support import GOFER, Node, wait_until
 from test_shared import SharedCase, lines_of
@@ -83,6 +85,33 @@ class BatchTests(SharedCase):
             self.assert_exit(node.ask(*kind, "delete", "g", "k2"), 0)
             (warning,) = node.ask(*kind, "set", "--batch", data=batch(100)).error.splitlines()
             self.assertIn("from int to string in 1 line, first in line 2; from bool to string in 97 lines, first in line 4", warning)
+
+
+class ManyKeysTests(SharedCase):
+    def test_one_receipt_covers_several_groups_and_binary_keys(self) -> None:
+        a, _ = self.place.cluster(2)
+        lines = batch(200) + batch(70, group='a "b"') + batch(1, key={"base64": "/wA="}) + batch(1, key="") + batch(9)
+        client = self.enterContext(Client(a.socket))
+        for kind in KINDS:
+            self.assertIn("confirmed by 1 member: n2", a.ask(*kind, "set", "--batch", "--wait", "all", data=lines).output)
+            verb = "_".join([*kind, "confirm"])
+            answer = client.ask(verb=verb, groups=[{"group": "g", "keys": ["k1", "k2"]}], wait=1)
+            self.assertEqual(answer["receipt"]["confirmed"], ["n2"])
+            for keys, code in ((["k1", "never set"], "not_found"), ([], "bad_request")):
+                self.assertEqual(client.ask(verb=verb, groups=[{"group": "g", "keys": keys}], wait="all")["error"]["code"], code)
+
+    def test_a_member_that_falls_silent_after_the_first_lines_fails_the_batch(self) -> None:
+        self.place.detect_only_crashes()
+        a, b = self.place.cluster(2)
+        self.assert_exit(a.ask("wait", "--synced"), 0)
+        words = [GOFER, "shared", "set", "--batch", "--wait", "all", "--timeout", "500ms", "--node", a.socket]
+        with subprocess.Popen(words, stdin=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as command:
+            command.stdin.write(batch(100))
+            wait_until(lambda: count_of(b, "shared") == 100, "the first lines have arrived")
+            b.send(signal.SIGSTOP)
+            _, error = command.communicate(batch(200, value="new"), timeout=60)
+        self.assertEqual(command.returncode, 1)
+        self.assertRegex(error.decode(), r"set 300 shared values.*n2 \(timed out\)")
 
 
 class EarlyTests(SharedCase):
@@ -209,6 +238,9 @@ class ReleasedTests(SharedCase):
         for kind in KINDS:
             self.assert_exit(old.ask(*kind, "set", "--batch", "--wait", "all", "--sync", data=batch(70, sync=False)), 0)
             self.assertEqual(count_of(new, *kind), 70)
+            done = new.ask(*kind, "set", "--batch", "--wait", "all", data=batch(200, value="new"))
+            self.assertIn("confirmed by 1 member: old", done.output)
+            self.assertEqual(old.ask(*kind, "list", "g", "--json").output.count('"value":"new"'), 200)
         self.assert_exit(old.ask("shared", "delete", "g", "--all"), 1, "older release")
         for node in (old, new):
             self.assertNotIn("notes", node.ask("doctor", "--json").json)

@@ -76,6 +76,9 @@ stage_backend-folder() { integration_tests test_backend_folder; }
 # The DNS server with 200 instances, and beside dnsmasq under dnsperf. It measures time, so it runs alone, and only in a long run.
 stage_dns-load() { integration_tests test_dns_load; }
 
+# Batches of 200,000 shared values against 20,000. It measures time, so it runs alone, and only in a long run.
+stage_shared-load() { Benchmarks/bulk "$(main_gofer)" shared --rounds 3; }
+
 # What 10,000 service instances cost. Only in a long run.
 stage_catalog-load() {
     local program=$c_scratch/catalog_spread
