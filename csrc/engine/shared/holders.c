@@ -11,6 +11,7 @@
 #include "engine/shared/lifetime.h"
 #include "platform/hash.h"
 #include "platform/planted.h"
+#include "state/lane.h"
 
 #define HOLDERS_WANTED 2u
 /* The member whose turn it is may not know the entry, so each later one waits this much longer. */
@@ -423,6 +424,17 @@ static gb_time_us act_on(gb_engine *e, gb_shared_table *table, gb_shared_entry *
     return err == GB_OK ? GB_NO_TIME : e->now + HOLDER_TURN;
 }
 
+/* In a large table, looking up this node's copy would miss the cache for each entry. */
+static void prefetch_next_copy(const gb_engine *e, const gb_shared_table *table, gb_list_node *node)
+{
+    const gb_lane_state *lane = gb_map_lane_there(e->self, table->rules->lane);
+    if (lane != NULL && node != gb_list_last(&table->changed)) {
+        const gb_shared_entry *next = GB_CONTAINER_OF(node->next, gb_shared_entry, in_work);
+        gb_table_prefetch(&lane->table, gb_shared_record(next)->hash);
+        GB_PREFETCH(next->in_work.next);
+    }
+}
+
 gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table)
 {
     /* A new link cannot wait; see turn_at. */
@@ -441,6 +453,7 @@ gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table)
         return earlier(table->changed_at, table->waiting_at);
     }
     for (gb_list_node *node; (node = gb_list_first(&table->changed)) != NULL;) {
+        prefetch_next_copy(e, table, node);
         gb_time_us at = act_on(e, table, GB_CONTAINER_OF(node, gb_shared_entry, in_work));
         gb_list_remove(node); /* only now, because what it publishes adds it again */
         if (at != GB_NO_TIME) {

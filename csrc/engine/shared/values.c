@@ -417,6 +417,14 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
 
 /* ---- Each flush ------------------------------------------------------------------------------ */
 
+static void prefetch_next_entry(const gb_shared_values *v, const gb_record *record)
+{
+    if (record->newer != NULL) {
+        gb_table_prefetch(&v->table.index, record->newer->hash);
+        GB_PREFETCH(record->newer->newer);
+    }
+}
+
 /* Merges all lanes again, and withdraws this node's copies of obsolete writes. */
 static void rescan(gb_engine *e)
 {
@@ -426,6 +434,7 @@ static void rescan(gb_engine *e)
         const gb_participant *p = gb_map_at(e->map, slot);
         const gb_record *first = p != NULL ? gb_map_first(p, GB_LANE_SYSTEM) : NULL;
         for (const gb_record *r = first; r != NULL; r = r->newer) {
+            prefetch_next_entry(v, r);
             if (gb_values_is_published(e, r)) {
                 gb_values_note(e, p, NULL, r);
             }
@@ -435,6 +444,7 @@ static void rescan(gb_engine *e)
     while (next != NULL && !v->needs_rescan) {
         gb_record *r = gb_record_ref(next);
         next = r->newer;
+        prefetch_next_entry(v, r);
         if (gb_values_is_published(e, r) && gb_shared_find_for(&v->table, r) == NULL &&
             gb_write_is_valid(r)) {
             gb_err err = self_delete(e, GB_LANE_SYSTEM, gb_record_group(r), gb_record_key(r));
