@@ -133,15 +133,10 @@ bool feed_enqueue(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane 
 /* ---- Feeding
  * -------------------------------------------------------------------------------------- */
 
-/* Small before large within a lane, lanes in their order. A backlog of shared values is no reason
- * to hold up the user lane, so that gets a turn after each chunk. */
+/* Small before large within a lane, lanes in their order. */
 static gb_feed_queue *next_queue(gb_link *link, gb_lane *lane)
 {
     for (uint8_t i = 0; i < GB_LANE_COUNT; i++) {
-        if (i == GB_LANE_SYSTEM && link->sending.user_turns > 0 &&
-            link->sending.feed[GB_LANE_USER].count > 0) {
-            continue;
-        }
         *lane = (gb_lane)i;
         bool is_bulk_turn = (link->sending.bulk_turn & GB_LANE_BIT(i)) != 0;
         if (link->sending.feed[i].count > 0 &&
@@ -389,7 +384,8 @@ static bool bulk_turn_is_over(const gb_engine *e, gb_link *link, gb_lane lane, u
     return sent >= link->sending.bulk_until[lane];
 }
 
-/* Each item that waits in the user lane's first queue gets one turn. */
+/* A backlog of shared values must not hold up the user lane. After each of its chunks, each item in
+ * the user lane's first queue gets one turn. */
 static void count_user_turns(gb_link *link, gb_lane served, bool is_done)
 {
     if (served == GB_LANE_SYSTEM && !is_done) {
@@ -407,6 +403,11 @@ void feed_link(gb_engine *e, gb_link *link)
     gb_feed_queue *queue;
     while (!link->is_doomed && (queue = next_queue(link, &lane)) != NULL &&
            feed_has_room(e, link, lane)) {
+        if (lane == GB_LANE_SYSTEM && link->sending.user_turns > 0 &&
+            link->sending.feed[GB_LANE_USER].count > 0) {
+            lane = GB_LANE_USER;
+            queue = &link->sending.feed[lane];
+        }
         uint32_t slot = queue->items[queue->head];
         bool is_bulk = queue == &link->sending.feed_bulk[lane];
         bool is_done = feed_item(e, link, lane, slot);
