@@ -173,7 +173,7 @@ static void note_transfer(gb_engine *e, gb_link *link, gb_peer *peer, const gb_d
         /* Otherwise this node would send the sender what comes from elsewhere meanwhile. */
         raise_known(e, link, peer->slot, lane, deltas->version);
     }
-    if (duplicate <= size / 2 || pull_state(peer, lane)->inflow.link == link->id) {
+    if (duplicate <= size / 2 || gb_inflow_source(e, peer, lane) == link) {
         gb_inflow_advanced(e, link, peer, deltas, size);
     } else {
         gb_crossing_overtaken(e, link, peer, deltas);

@@ -16,12 +16,17 @@
 #include "engine/replication/graft.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/pull.h"
+#include "engine/replication/push.h"
+#include "engine/replication/ring_tree.h"
 #include "engine/replication/send_queue.h"
+#include "engine/replication/tree.h"
 #include "platform/list.h"
 #include "state/map.h"
 
 /* A joiner has the links of its zone's rings soon after the members have settled. */
 #define OWN_ZONE_WAIT (2 * RING_SETTLE_TIME)
+/* A link that pushed so recently is still delivering. */
+#define RECENT_PUSH_MS 200u
 
 /* The link to the member of this node's zone that is furthest ahead in the lane, or NULL. A
  * member that has been silent since it let a pull stall does not count. */
@@ -82,6 +87,9 @@ static void choose_source(gb_engine *e, gb_link *paused, gb_peer *peer, gb_lane 
         gb_inflow_allow_pause(peer, lane, e->settings.pull_stall_us);
         return;
     }
+    if (e->rings.zones != NULL) {
+        ring_tree_note_fault(e); /* its end restores the tree, as after a GRAFT */
+    }
     gb_link *near = source_in_zone(e, peer_participant(e, peer), lane);
     if (near != NULL) {
         gb_pull_resume(e, near, peer, lane);
@@ -119,8 +127,15 @@ void gb_crossing_paused(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
 void gb_crossing_overtaken(gb_engine *e, gb_link *link, gb_peer *peer, const gb_deltas *deltas)
 {
     gb_lane lane = (gb_lane)deltas->lane;
-    if ((deltas->flags & (GB_DELTAS_END | GB_DELTAS_RESET)) != 0 ||
-        !arrives_elsewhere(e, link, peer, lane) || !gb_zones_differ(e, link->peer)) {
+    if ((deltas->flags & (GB_DELTAS_END | GB_DELTAS_RESET)) != 0 || !lane_is_data(lane) ||
+        !lane_is_pushed(e, lane) || !gb_zones_differ(e, link->peer)) {
+        return;
+    }
+    if (gb_inflow_source(e, peer, lane) == NULL && peer->parent_link != link->id &&
+        (uint16_t)(short_ms(e) - peer->news_ms) < RECENT_PUSH_MS) {
+        gb_inflow_assume_parent(e, peer, lane);
+    }
+    if (!arrives_elsewhere(e, link, peer, lane)) {
         return;
     }
     const gb_lane_entry entry = {.index = peer->slot, .lane = deltas->lane};

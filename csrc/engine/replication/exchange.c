@@ -19,6 +19,7 @@
 #include "engine/replication/graft.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/pull.h"
+#include "engine/replication/push.h"
 #include "engine/replication/scuttlebutt.h"
 #include "platform/alloc.h"
 #include "platform/limits.h"
@@ -80,6 +81,29 @@ static bool is_under_way(const gb_know *know, const gb_participant *p, gb_lane l
            stated < (is_resetting ? gb_map_version(p, lane) : know_stated(know, lane));
 }
 
+/* Whether the digest has probably crossed pushes on their way to another zone. Going back to its
+ * version would send them again, or stop the tree for a round trip. */
+static bool has_crossed_pushes(const gb_engine *e, const gb_link *link, const gb_know *know,
+                               const gb_participant *p, gb_lane lane, uint64_t stated)
+{
+    return zones_separate(e, link->peer) && know_plan_of(link, p->slot) == PLAN_FIXED &&
+           lane_is_data(lane) && lane_is_pushed(e, lane) &&
+           (link->exchange.was_exchanged || link->versions.is_agreed) &&
+           e->now < link->delta_at + e->settings.pull_stall_us &&
+           (know->known & GB_LANE_BIT(lane)) != 0 && stated < know_stated(know, lane);
+}
+
+/* This I-HAVE arrives behind the pushes, so the peer asks only for what it really lacks. */
+static void announce(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane)
+{
+    const gb_lane_entry entry = {
+        .index = p->slot, .lane = (uint8_t)lane, .version = gb_map_version(p, lane)};
+    if (know_define(e, link, &entry.index, 1) &&
+        link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_I_HAVE, &entry, 1))) {
+        e->stats.i_haves_sent++;
+    }
+}
+
 /* Take over what the peer states of one participant, lower or higher. */
 static void learn_entry(gb_engine *e, gb_link *link, const gb_participant *p,
                         const gb_digest_entry *entry, uint8_t lanes)
@@ -95,6 +119,11 @@ static void learn_entry(gb_engine *e, gb_link *link, const gb_participant *p,
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         bool is_stated = (lanes & GB_LANE_BIT(lane)) != 0;
         if (is_stated && is_under_way(know, p, (gb_lane)lane, entry->version[lane])) {
+            continue;
+        }
+        if (is_stated &&
+            has_crossed_pushes(e, link, know, p, (gb_lane)lane, entry->version[lane])) {
+            announce(e, link, p, (gb_lane)lane);
             continue;
         }
         if (is_stated && know_state(e, link, know, (gb_lane)lane, entry->version[lane])) {

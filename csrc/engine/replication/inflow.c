@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* inflow.c: whether a lane is arriving in bulk, so that asking for it would start a second copy.
  *
- * Only large frames count, so the repair of a stream of small updates never waits. All waits here
- * only save bytes: a request that was deferred stays scheduled as a GRAFT. */
+ * Only a large frame begins a transfer, so the repair of small updates does not wait. All waits
+ * here only save bytes: a request that was deferred stays scheduled as a GRAFT. */
 #include "engine/replication/inflow.h"
 
 #include "engine/core/context.h"
@@ -43,12 +43,28 @@ static uint64_t next_patience(const gb_engine *e, const gb_inflow *inflow, bool 
     return patience > inflow->patience_us ? patience : inflow->patience_us;
 }
 
+/* Whether small frames continue a transfer, as those of a paced writer do. */
+static bool is_catching_up(const gb_engine *e, const gb_peer *peer, gb_lane lane)
+{
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    return inflow_is_recent(e, inflow) && inflow->patience_us > 0;
+}
+
+void gb_inflow_assume_parent(gb_engine *e, gb_peer *peer, gb_lane lane)
+{
+    gb_pull_state *pull = pull_state_at(e, peer, lane);
+    if (pull != NULL) {
+        pull->inflow = (gb_inflow){.link = peer->parent_link, .at = e->now, .stage = INFLOW_AT_END};
+        e->inflows.expire_at = e->now + e->settings.pull_stall_us;
+    }
+}
+
 void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const gb_deltas *deltas,
                         size_t size)
 {
     gb_lane lane = (gb_lane)deltas->lane;
     bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
-    if (is_end && size < BULK_FRAME_SIZE) {
+    if (is_end && size < BULK_FRAME_SIZE && !is_catching_up(e, peer, lane)) {
         if (peer->pulls != NULL) {
             peer->pulls[lane].inflow.stage = INFLOW_AT_END;
         }

@@ -16,6 +16,8 @@
 /* A frame of `size` bytes has advanced the lane. */
 void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const gb_deltas *deltas,
                         size_t size);
+/* Small pushes have overtaken a large frame, so they count as a transfer from now on. */
+void gb_inflow_assume_parent(gb_engine *e, gb_peer *peer, gb_lane lane);
 /* The rest of the lane will not come over `link` unless this node asks for it. */
 void gb_inflow_interrupted(const gb_link *link, gb_peer *peer, gb_lane lane);
 /* No other zone is asked for the lane while its transfer pauses for less than this. */

@@ -134,7 +134,10 @@ void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor 
             return;
         }
         know->resetting &= (uint8_t)~bit;
-        know->unpaused |= frame_type == GB_FRAME_RESUME ? bit : 0;
+        if (frame_type == GB_FRAME_RESUME) {
+            know->unpaused |= bit;
+            know_set_lazy(e, link, p->slot, false);
+        }
         (void)feed_enqueue(e, link, p, (gb_lane)entry.lane, true, entry.floor);
     }
 }

@@ -218,6 +218,9 @@ void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, g
     const gb_lane_entry entry = {
         .index = p->slot, .lane = (uint8_t)lane, .version = gb_map_version(p, lane)};
     GB_ASSERT((link->features & GB_FEATURE_PAUSE) != 0);
+    if (know_plan_of(link, p->slot) != PLAN_FIXED) {
+        know_set_lazy(e, link, p->slot, true); /* it undoes the GRAFT */
+    }
     if (know_define(e, link, &entry.index, 1)) {
         (void)link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PAUSED, &entry, 1));
     }

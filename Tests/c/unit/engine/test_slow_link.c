@@ -120,6 +120,17 @@ GB_TEST(slow_link, an_import_crosses_once)
     }
 }
 
+GB_TEST(slow_link, an_import_that_is_slower_than_the_link_crosses_once)
+{
+    const uint32_t burst = 20;
+    world *w = open_zones(t, 21, long_way);
+    for (uint32_t written = 0; written < 2 * KEY_COUNT; written += burst) {
+        import(w, 0, GB_LANE_USER, burst);
+        world_run(w, 40 * WORLD_MS);
+    }
+    expect_spread(w, WORLD_S, 2 * TABLE_SIZE * 4 / 3);
+}
+
 GB_TEST(slow_link, an_import_crosses_once_while_a_member_joins)
 {
     for (uint32_t i = 0; i < 2; i++) {
