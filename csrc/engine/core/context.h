@@ -323,6 +323,9 @@ struct gb_engine {
         gb_time_us expire_at;      /* from then on no gb_inflow is recent; 0: there is none */
         gb_time_us own_zone_until; /* the end of a joiner's wait for its zone; 0: not begun */
         uint64_t duplicate_bytes;  /* of updates that this node had when it received them */
+        uint64_t wasted_bytes;     /* those of data lanes since `wasted_since` */
+        gb_time_us wasted_since;
+        gb_time_us patient_until; /* see gb_inflow_note_waste */
     } inflows;
 
     /* replication/news.c */

@@ -163,6 +163,14 @@ static size_t duplicate_size(const gb_participant *p, const gb_deltas *deltas, s
     return sum < size ? sum : size;
 }
 
+static void count_duplicate(gb_engine *e, gb_lane lane, size_t size)
+{
+    e->inflows.duplicate_bytes += size;
+    if (e->rings.zones != NULL && lane_is_data(lane)) {
+        gb_inflow_note_waste(e, size);
+    }
+}
+
 /* Of two transfers that take turns to advance a lane, the one that brings less is the second copy.
  */
 static void note_transfer(gb_engine *e, gb_link *link, gb_peer *peer, const gb_deltas *deltas,
@@ -208,7 +216,9 @@ static void apply_frame(gb_engine *e, gb_link *link, const gb_frame *frame, gb_o
     gb_lane lane = (gb_lane)deltas.lane;
     size_t size = whole->len > 0 ? whole->len - GB_FRAME_HEADER_SIZE : frame->payload.len;
     size_t duplicate = duplicate_size(p, &deltas, size);
-    e->inflows.duplicate_bytes += (uint64_t)duplicate * frame->payload.len / size;
+    if (duplicate > 0) {
+        count_duplicate(e, lane, (size_t)((uint64_t)duplicate * frame->payload.len / size));
+    }
     if (p->is_self) {
         on_own_lane(e, link, p, &deltas);
         return;

@@ -9,11 +9,15 @@
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/push.h"
+#include "engine/replication/tree.h"
 
 /* Inside a zone, a node waits no longer than an I-HAVE and its GRAFT take anyway. */
 #define NEAR_PATIENCE (30 * ENGINE_MS)
 /* Between zones, it waits so many times the longest pause between two chunks. */
 #define PAUSE_FACTOR 4u
+/* So many duplicate bytes within a second make a node patient, for so long. */
+#define WASTE_MAX 16384u
+#define PATIENT_TIME (10 * ENGINE_S)
 
 static bool is_any_link_ahead(const gb_engine *e, const gb_peer *peer, gb_lane lane)
 {
@@ -131,6 +135,27 @@ bool gb_inflow_awaits_own_zone(const gb_engine *e)
     return has_member || !e->join.is_joined;
 }
 
+void gb_inflow_note_waste(gb_engine *e, size_t size)
+{
+    if (e->now >= e->inflows.wasted_since + ENGINE_S) {
+        e->inflows.wasted_since = e->now;
+        e->inflows.wasted_bytes = 0;
+    }
+    e->inflows.wasted_bytes += size;
+    if (e->inflows.wasted_bytes >= WASTE_MAX) {
+        e->inflows.patient_until = e->now + PATIENT_TIME;
+    }
+}
+
+/* Whether the origin's latest update came recently, along its tree, and not over `link`. */
+static bool is_tree_delivering(const gb_engine *e, const gb_link *link, const gb_peer *peer)
+{
+    const gb_link *parent = link_find(e, peer->parent_link);
+    uint64_t pause = (uint16_t)(short_ms(e) - peer->news_ms) * ENGINE_MS;
+    return parent != NULL && parent != link && link_is_member(parent) &&
+           know_plan_of(parent, peer->slot) == PLAN_FIXED && pause < e->settings.pull_stall_us;
+}
+
 bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane)
 {
     if (!lane_is_data(lane)) {
@@ -138,6 +163,10 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *pe
     }
     if (e->now < e->inflows.own_zone_until && gb_zones_differ(e, link->peer) &&
         gb_inflow_awaits_own_zone(e)) {
+        return true;
+    }
+    if (e->now < e->inflows.patient_until && zones_separate(e, link->peer) &&
+        is_tree_delivering(e, link, peer)) {
         return true;
     }
     const gb_link *source = gb_inflow_source(e, peer, lane);

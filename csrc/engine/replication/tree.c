@@ -379,7 +379,8 @@ static bool is_behind(const gb_engine *e, const gb_link *link, const gb_peer *pe
 /* A link that is ahead in a lane, but is not asked yet because of a transfer; or NULL. */
 static gb_link *deferred_source(const gb_engine *e, const gb_peer *peer)
 {
-    if (peer->pulls == NULL && e->now >= e->inflows.own_zone_until) {
+    if (peer->pulls == NULL && e->now >= e->inflows.own_zone_until &&
+        e->now >= e->inflows.patient_until) {
         return NULL;
     }
     const gb_participant *p = peer_participant(e, peer);

@@ -131,6 +131,19 @@ GB_TEST(slow_link, an_import_that_is_slower_than_the_link_crosses_once)
     expect_spread(w, WORLD_S, 2 * TABLE_SIZE * 4 / 3);
 }
 
+GB_TEST(slow_link, a_busy_entry_is_not_bypassed_again_and_again)
+{
+    const uint32_t burst = 20;
+    world *w = open_zones(t, 12, long_way);
+    uint32_t entry = find_entry(w);
+    for (uint32_t round = 0; round < 2 * KEY_COUNT / burst; round++) {
+        w->nodes[entry].is_frozen = round % 10 < 4;
+        import(w, 0, GB_LANE_USER, burst);
+        world_run(w, 40 * WORLD_MS);
+    }
+    expect_spread(w, WORLD_S, 2 * TABLE_SIZE * 8 / 5);
+}
+
 GB_TEST(slow_link, an_import_crosses_once_while_a_member_joins)
 {
     for (uint32_t i = 0; i < 2; i++) {
