@@ -147,13 +147,13 @@ void gb_inflow_note_waste(gb_engine *e, size_t size)
     }
 }
 
-/* Whether the origin's latest update came recently, along its tree, and not over `link`. */
-static bool is_tree_delivering(const gb_engine *e, const gb_link *link, const gb_peer *peer)
+/* Whether the origin's latest update came recently, and not over `link`. */
+static bool is_parent_delivering(const gb_engine *e, const gb_link *link, const gb_peer *peer)
 {
     const gb_link *parent = link_find(e, peer->parent_link);
     uint64_t pause = (uint16_t)(short_ms(e) - peer->news_ms) * ENGINE_MS;
     return parent != NULL && parent != link && link_is_member(parent) &&
-           know_plan_of(parent, peer->slot) == PLAN_FIXED && pause < e->settings.pull_stall_us;
+           pause < e->settings.pull_stall_us;
 }
 
 bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane)
@@ -166,7 +166,7 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *pe
         return true;
     }
     if (e->now < e->inflows.patient_until && zones_separate(e, link->peer) &&
-        is_tree_delivering(e, link, peer)) {
+        is_parent_delivering(e, link, peer)) {
         return true;
     }
     const gb_link *source = gb_inflow_source(e, peer, lane);

@@ -23,7 +23,7 @@ void gb_inflow_interrupted(const gb_link *link, gb_peer *peer, gb_lane lane);
 /* No other zone is asked for the lane while its transfer pauses for less than this. */
 void gb_inflow_allow_pause(gb_peer *peer, gb_lane lane, uint64_t pause_us);
 /* `size` bytes of a data lane came twice. Many such bytes show that the trees are only late, as on
- * busy hosts. For a while, the node then asks no other zone for what a tree is still delivering. */
+ * busy hosts. For a while, the node then asks no other zone for what a link is still delivering. */
 void gb_inflow_note_waste(gb_engine *e, size_t size);
 /* The link that is delivering the lane in bulk, or NULL. */
 const gb_link *gb_inflow_source(const gb_engine *e, const gb_peer *peer, gb_lane lane);

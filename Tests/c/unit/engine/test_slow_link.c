@@ -131,13 +131,18 @@ GB_TEST(slow_link, an_import_that_is_slower_than_the_link_crosses_once)
     expect_spread(w, WORLD_S, 2 * TABLE_SIZE * 4 / 3);
 }
 
-GB_TEST(slow_link, a_busy_entry_is_not_bypassed_again_and_again)
+/* The tree's crossing stalls, as after a lost packet. */
+static uint64_t stalling_way(uint32_t a, uint32_t b)
+{
+    return long_way(a, b) * (a == 0 ? 3 : 1);
+}
+
+GB_TEST(slow_link, a_link_that_stalls_is_not_bypassed_again_and_again)
 {
     const uint32_t burst = 20;
-    world *w = open_zones(t, 12, long_way);
-    uint32_t entry = find_entry(w);
+    world *w = open_zones(t, 21, long_way);
     for (uint32_t round = 0; round < 2 * KEY_COUNT / burst; round++) {
-        w->nodes[entry].is_frozen = round % 10 < 4;
+        w->options.distance_us = round % 20 == 10 ? stalling_way : long_way;
         import(w, 0, GB_LANE_USER, burst);
         world_run(w, 40 * WORLD_MS);
     }
