@@ -661,6 +661,22 @@ typedef void gb_lost_visitor(void *user, const gb_instance *instance, uint32_t l
 void gb_catalog_visit_lost(const gb_engine *e, gb_time_us now, gb_slice service,
                            gb_lost_visitor *visit, void *user);
 
+typedef struct gb_changed_instance {
+    gb_slice member;
+    gb_slice id;
+    const gb_instance *listed;
+    const gb_instance *lost;
+    uint32_t lost_ms;
+} gb_changed_instance;
+
+
+typedef void gb_changed_visitor(void *user, const gb_changed_instance *changed);
+
+
+
+uint64_t gb_catalog_visit_changed(const gb_engine *e, gb_time_us now, gb_slice service,
+                                  uint64_t since, gb_changed_visitor *visit, void *user);
+
 
 typedef void gb_gone_visitor(void *user, gb_slice member, gb_slice id);
 
@@ -2178,6 +2194,10 @@ typedef struct gb_selection {
     uint32_t count_max;
     uint32_t count;
     gb_time_us now;
+
+
+    bool (*edit)(void *user, const gb_record *record, gb_delta *delta);
+    void *edit_user;
 } gb_selection;
 
 
@@ -2190,6 +2210,9 @@ typedef struct gb_selection {
 
 gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_lane lane,
                      uint32_t index, size_t size_max, gb_selection *selection, gb_out *out);
+
+gb_record *gb_map_select_first(const gb_participant *participant, gb_lane lane,
+                               const gb_selection *selection);
 
 
 
@@ -2228,6 +2251,8 @@ gb_record *gb_map_get(const gb_participant *participant, gb_lane lane, gb_slice 
                       gb_slice key);
 
 gb_record *gb_map_first(const gb_participant *participant, gb_lane lane);
+
+gb_record *gb_map_after(const gb_participant *participant, gb_lane lane, uint64_t from);
 
 
 const gb_participant *gb_map_find_shown(const gb_map *map, gb_slice name, gb_lane lane);
@@ -2357,11 +2382,21 @@ typedef struct gb_pending_graft {
     uint32_t slot;
     bool was_late;
     bool follows_zones;
+    bool was_deferred;
     uint64_t generation;
     uint64_t link;
     gb_time_us at;
     uint64_t awaited[GB_LANE_COUNT];
 } gb_pending_graft;
+
+
+#define ENGINE_GATHERED_MAX 16u
+typedef enum gb_gather_state {
+    GATHER_IDLE,
+    GATHER_BEGUN,
+    GATHER_FORWARDING,
+    GATHER_COLLECTING,
+} gb_gather_state;
 
 
 typedef struct gb_flow {
@@ -2497,6 +2532,7 @@ struct gb_engine {
         gb_time_us verdicts_at;
         uint64_t renew_generation;
         bool is_publish_due;
+        bool has_spare_verdicts;
         bool is_introduced;
         gb_record **kept;
         uint8_t *kept_lanes;
@@ -2581,6 +2617,34 @@ struct gb_engine {
 
 
     struct {
+        gb_time_us expire_at;
+        gb_time_us own_zone_until;
+        uint64_t duplicate_bytes;
+        uint64_t wasted_bytes;
+        gb_time_us wasted_since;
+        gb_time_us patient_until;
+    } inflows;
+
+
+    struct {
+        gb_time_us batch_at;
+        gb_time_us previous_at;
+        gb_time_us debt_until;
+    } news;
+
+
+    struct {
+        gb_gather_state state;
+        gb_time_us began_at;
+        uint16_t crashed;
+        uint16_t next_hop;
+        uint16_t awaited;
+        uint16_t count;
+        uint16_t reporters[ENGINE_GATHERED_MAX];
+    } gather;
+
+
+    struct {
         bool is_ring_dirty;
         bool is_mesh;
         uint32_t alive_count;
@@ -2654,6 +2718,7 @@ struct gb_engine {
         void (*drop_observer)(void *user, gb_record *const *records, size_t count);
         void *drop_observer_user;
         gb_shared_limits own_limits;
+        const struct gb_offer_table *offer_table;
     } shared;
 
 
@@ -2761,11 +2826,109 @@ static inline bool engine_is_paper(const gb_engine *e)
 }
 
 #endif
+#line 1 "csrc/codec/offers.h"
+
+
+#ifndef GB_CODEC_OFFERS_H
+#define GB_CODEC_OFFERS_H
+
+
+
+#define GB_FEATURE_OFFERS UINT64_C(0x400)
+#define GB_OFFER_COUNT_MAX 4096u
+#define GB_OFFER_TAG_SIZE 16u
+
+enum {
+    GB_FRAME_OFFER = 30,
+    GB_FRAME_OFFER_ACK = 31,
+};
+
+typedef struct gb_offer_entry {
+    gb_slice group;
+    gb_slice key;
+    uint8_t tag[GB_OFFER_TAG_SIZE];
+} gb_offer_entry;
+
+
+size_t gb_offer_entry_size(const gb_offer_entry *entry, gb_slice previous_group);
+
+gb_err gb_offer_encode(gb_out *out, uint32_t index, const gb_offer_entry *entries, uint32_t count);
+
+gb_err gb_offer_decode(gb_slice payload, uint32_t *index, gb_list_cursor *entries);
+
+bool gb_offer_next(gb_list_cursor *entries, gb_offer_entry *entry);
+
+
+static inline size_t gb_offer_ack_size(uint32_t count)
+{
+    return (count + 7) / 8;
+}
+
+gb_err gb_offer_ack_encode(gb_out *out, gb_slice bits);
+
+#endif
+#line 1 "csrc/engine/core/offer_list.h"
+
+
+#ifndef GB_ENGINE_CORE_OFFER_LIST_H
+#define GB_ENGINE_CORE_OFFER_LIST_H
+
+
+
+
+
+
+#define GB_OFFERS_OPEN_MAX 256u
+
+
+typedef struct gb_offer_table {
+
+    gb_record *(*find)(const gb_engine *e, gb_slice group, gb_slice key);
+
+    void (*write_tag)(const gb_record *record, uint8_t tag[GB_OFFER_TAG_SIZE]);
+} gb_offer_table;
+
+typedef enum gb_offer_state {
+    GB_OFFER_ASKED,
+    GB_OFFER_ANSWERED,
+    GB_OFFER_USED,
+} gb_offer_state;
+
+typedef struct gb_offer {
+    struct gb_offer *next;
+    uint32_t index;
+
+
+    gb_offer_state state;
+    uint64_t first_version;
+    uint64_t last_version;
+    uint32_t chase_count;
+
+    uint32_t count;
+    gb_record *records[];
+} gb_offer;
+
+typedef struct gb_offer_list {
+    gb_offer *first;
+    uint32_t count;
+} gb_offer_list;
+
+
+gb_offer *gb_offer_list_find(const gb_offer_list *list, uint32_t index);
+
+gb_offer *gb_offer_list_add(gb_offer_list *list, const gb_allocator *allocator, uint32_t index,
+                            uint32_t count);
+
+bool gb_offer_list_remove(gb_offer_list *list, const gb_allocator *allocator, uint32_t index);
+void gb_offer_list_deinit(gb_offer_list *list, const gb_allocator *allocator);
+
+#endif
 #line 1 "csrc/engine/core/link.h"
 
 
 #ifndef GB_ENGINE_CORE_LINK_H
 #define GB_ENGINE_CORE_LINK_H
+
 
 
 
@@ -2891,7 +3054,19 @@ typedef struct gb_link {
         uint8_t bulk_turn;
         uint64_t bulk_until[GB_LANE_COUNT];
 
+        uint32_t user_turns;
+        uint32_t
+            crossed_bytes;
     } sending;
+
+
+    struct {
+        gb_offer_list sent;
+        gb_offer_list received;
+        gb_feed_queue
+            waiting;
+        bool was_last_useless;
+    } offers;
 
 
     struct {
@@ -2963,6 +3138,7 @@ typedef struct gb_link {
     struct {
         uint32_t pull_count;
         gb_time_us pull_at;
+        gb_time_us stalled_at;
     } pull;
 
 
@@ -3115,7 +3291,23 @@ static inline uint32_t link_count_without_clients(const gb_engine *e)
 
 #define ENGINE_INCARNATION_LEAP_MAX (UINT64_C(1) << 32)
 
+typedef enum gb_inflow_stage {
+    INFLOW_AT_END,
+    INFLOW_CONTINUES,
+    INFLOW_INTERRUPTED,
+} gb_inflow_stage;
+
+
+typedef struct gb_inflow {
+    uint64_t link;
+    uint64_t from;
+    gb_time_us at;
+    uint64_t patience_us;
+    gb_inflow_stage stage;
+} gb_inflow;
+
 typedef struct gb_pull_state {
+    gb_inflow inflow;
     uint64_t link;
     uint64_t gap_link;
     gb_time_us refused_until;
@@ -3222,6 +3414,19 @@ uint64_t peer_departed(const gb_engine *e, const gb_peer__peer *peer);
 void peer_free(gb_engine *e, gb_peer__peer *peer);
 
 const gb_pull_state *pull_state(const gb_peer__peer *peer, gb_lane lane);
+
+gb_pull_state *pull_state_at(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
+static inline bool inflow_is_recent(const gb_engine *e, const gb_inflow *inflow)
+{
+    return inflow->link != 0 && e->now < inflow->at + e->settings.pull_stall_us;
+}
+
+static inline bool lane_is_in_transfer(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_pull_state *pull = pull_state(peer, lane);
+    return pull->link != 0 ||
+           (inflow_is_recent(e, &pull->inflow) && pull->inflow.stage != INFLOW_AT_END);
+}
 bool is_heard_of(const gb_participant *p);
 
 #endif
@@ -3390,6 +3595,8 @@ bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice 
 void gb_engine_dial_reached(gb_engine *e, uint64_t id);
 
 uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason);
+
+uint64_t gb_engine_duplicate_bytes(const gb_engine *e);
 
 gb_err gb_engine_trace(gb_engine *engine, gb_time_us now, gb_slice mark);
 
@@ -4288,8 +4495,10 @@ typedef struct gb_shared_table {
     gb_time_us changed_at;
     gb_list waiting;
     gb_time_us waiting_at;
+    gb_time_us slow_until;
     uint64_t epoch;
     uint64_t candidates_hash;
+    gb_time_us outage_until;
     bool is_alone;
     bool has_zones;
 } gb_shared_table;
@@ -4302,6 +4511,9 @@ static inline gb_record *gb_shared_record(const gb_shared_entry *entry)
 {
     return atomic_load_explicit(&entry->record, memory_order_acquire);
 }
+
+
+gb_shared_entry *gb_shared_walk_next(gb_table_walk *walk);
 
 static inline gb_stamped gb_shared_winner(const gb_shared_entry *entry)
 {
@@ -4710,6 +4922,12 @@ typedef void gb_bridge_job(void *user);
 gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
 
 
+
+
+
+#define GB_BRIDGE_CALL_HAS_KEYS 0x01000000u
+
+
 gb_err gb_bridge_stop_serving(gb_node *node, gb_slice topic);
 
 
@@ -4734,6 +4952,8 @@ gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, 
 gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
 gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user);
 
+uint64_t gb_bridge_visit_changed(gb_node *node, gb_slice service, uint64_t since,
+                                 gb_changed_visitor *visit, void *user);
 void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user);
 
 
@@ -4761,6 +4981,8 @@ bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
 const char *gb_bridge_dial_reason(size_t reason);
 
 uint64_t gb_bridge_dial_count(const gb_engine *engine, size_t reason);
+
+uint64_t gb_bridge_duplicate_bytes(const gb_engine *engine);
 
 #define GB_BRIDGE_IDENTITY_SIZE 64
 
@@ -4859,6 +5081,16 @@ gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_sta
 
 gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,
                               gb_err_info *info);
+
+
+
+gb_err gb_bridge_check_store(const char *path, const char *cluster, const char *name,
+                             gb_err_info *info);
+
+
+
+gb_err gb_bridge_check_bind(const char *host, uint16_t port, bool is_udp, char *out, size_t size,
+                            gb_err_info *info);
 
 
 struct gb_tls_session;
@@ -5669,6 +5901,7 @@ typedef struct gb_conn {
     bool has_output;
     bool is_authorized;
     uint8_t access;
+    bool is_operator;
     bool is_member_link;
     union {
         uv_handle_t handle;
@@ -6022,7 +6255,11 @@ void gb_event_queue_deinit(gb_event_queue *queue);
 
 
 
-bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event);
+bool gb_event_queue_stage_from(gb_event_queue *queue, const gb_event *event, bool is_operator);
+static inline bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
+{
+    return gb_event_queue_stage_from(queue, event, false);
+}
 
 
 void gb_event_queue_publish(gb_event_queue *queue);
@@ -6031,7 +6268,7 @@ void gb_event_queue_publish(gb_event_queue *queue);
 
 void gb_event_queue_settle(gb_event_queue *queue, bool was_behind, uint64_t time_us);
 
-bool gb_event_queue_is_crowded(const gb_event_queue *queue);
+bool gb_event_queue_is_crowded(const gb_event_queue *queue, bool is_operator);
 
 bool gb_event_queue_is_caught_up(const gb_event_queue *queue);
 
@@ -6600,6 +6837,8 @@ typedef enum gb_journal_loss {
 
 gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_slice cluster,
                      gb_slice name, gb_store **out, gb_err_info *info);
+
+gb_err gb_store_check(const char *directory, gb_slice cluster, gb_slice name, gb_err_info *info);
 
 void gb_store_close(gb_store *store);
 
@@ -7392,6 +7631,9 @@ bool gb_host_is_wildcard(const char *host);
 gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_storage *bound,
                      gb_err_info *info);
 
+gb_err gb_bind_check(const char *host, uint16_t port, int type, struct sockaddr_storage *tried,
+                     gb_err_info *info);
+
 
 
 
@@ -7814,6 +8056,22 @@ static inline uint8_t gb_heartbeat_take_skips(uint8_t frame_type, gb_slice *payl
 }
 
 #endif
+#line 1 "csrc/codec/transfers.h"
+
+
+#ifndef GB_CODEC_TRANSFERS_H
+#define GB_CODEC_TRANSFERS_H
+
+#include <stdint.h>
+
+#define GB_FEATURE_PAUSE UINT64_C(0x100)
+
+enum {
+    GB_FRAME_PAUSED = 26,
+    GB_FRAME_RESUME = 27,
+};
+
+#endif
 #line 1 "csrc/codec/traversal.h"
 
 
@@ -8139,6 +8397,8 @@ void gb_fd_observers_update(gb_detector *d);
 
 gb_fd_group gb_fd_neighbours(gb_detector *d, const gb_fd_member *m);
 
+void gb_fd_rings_drop(gb_detector *d, const gb_fd_member *m);
+
 gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m);
 
 void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m);
@@ -8262,6 +8522,8 @@ static inline bool gb_has_service_prefix(gb_slice key)
 #define GB_CATALOG_RESTART "restart"
 #define GB_CATALOG_COUNT "count"
 
+#define GB_CHANGE_LOG_LENGTH 1024
+
 
 typedef struct gb_mirror {
     gb_service_name name;
@@ -8277,6 +8539,9 @@ typedef struct gb_catalog {
     gb_table services;
     _Atomic uint64_t revision;
     gb_list changed;
+
+    _Atomic(struct gb_change_log_entry *)
+        change_log[GB_CHANGE_LOG_LENGTH];
 
     gb_table lost;
     gb_list lost_list;
@@ -8402,7 +8667,7 @@ gb_service *gb_index_service(const gb_engine *e, gb_slice name);
 
 gb_service *gb_index_open_service(gb_engine *e, gb_slice name);
 
-void gb_index_note_change(gb_catalog *c, gb_service *service);
+void gb_index_note_change(gb_engine *e, const gb_listed *changed);
 
 uint32_t gb_listed_hash(const void *item);
 void gb_listed_release(const gb_allocator *allocator, void *object);
@@ -8711,6 +8976,34 @@ gb_err admit_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
 gb_time_us admit_due(gb_engine *e);
 
 void admit_all(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/catalog/change_log.h"
+
+
+#ifndef GB_ENGINE_CATALOG_CHANGE_LOG_H
+#define GB_ENGINE_CATALOG_CHANGE_LOG_H
+
+
+
+
+#define GB_CHANGE_LOG_SERVICE_SIZE_MIN 16
+
+
+typedef struct gb_change_log_entry {
+    uint64_t revision;
+    uint64_t previous;
+    gb_slice member;
+    gb_slice id;
+    uint32_t hash;
+    uint8_t names[];
+} gb_change_log_entry;
+
+
+void gb_change_log_add(gb_engine *e, const gb_listed *changed, uint64_t revision);
+
+const gb_change_log_entry *gb_change_log_find(const gb_catalog *c, uint64_t revision);
+void gb_change_log_close(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/catalog/by_name.h"
@@ -9347,6 +9640,25 @@ void flow_moved(gb_engine *e, const gb_link__link *link, int64_t moved);
 void flow_link_lost(gb_engine *e, const gb_link__link *link);
 
 #endif
+#line 1 "csrc/engine/replication/gather.h"
+
+
+#ifndef GB_ENGINE_REPLICATION_GATHER_H
+#define GB_ENGINE_REPLICATION_GATHER_H
+
+
+
+
+
+
+
+bool gb_gather_take(gb_engine *e, const gb_participant *reporter, const gb_peer__peer *crashed);
+
+gb_time_us gb_gather_due(gb_engine *e);
+
+bool gb_gather_concerns(const gb_engine *e, const gb_peer__peer *peer);
+
+#endif
 #line 1 "csrc/engine/replication/trace.h"
 
 
@@ -9620,6 +9932,8 @@ void link_leave_state(gb_engine *e, gb_link__link *link);
 
 #define TOLD_BATCH GB_LANE_BIT(GB_LANE_COUNT + 1)
 
+#define TOLD_FACTS GB_LANE_BIT(GB_LANE_COUNT + 2)
+
 
 typedef struct gb_know_wide {
     uint64_t version[GB_LANE_COUNT];
@@ -9641,6 +9955,7 @@ typedef struct gb_know {
     uint8_t told_soon;
     uint8_t resetting;
     uint8_t pruned_in;
+    uint8_t unpaused;
     bool is_wide : 1;
     bool is_outdated : 1;
     bool is_apart : 1;
@@ -9667,6 +9982,8 @@ typedef enum gb_plan {
 
 
 void push_tell_soon(gb_engine *e, gb_link__link *link, uint32_t slot, uint8_t what);
+
+void gb_push_tell_by(gb_engine *e, gb_link__link *link, uint32_t slot, uint8_t what, gb_time_us at);
 
 
 gb_know *know_at(gb_engine *e, gb_link__link *link, uint32_t slot);
@@ -10239,6 +10556,9 @@ static inline bool zones_separate(const gb_engine *e, const gb_peer__peer *peer)
            zones->members[peer->slot].zone != zones->members[e->self->slot].zone;
 }
 
+
+bool gb_zones_differ(const gb_engine *e, const gb_peer__peer *peer);
+
 void zones_note_tag(gb_engine *e, const gb_peer__peer *peer, gb_slice key);
 
 
@@ -10286,12 +10606,15 @@ bool handover_is_ending(const gb_engine *e, const gb_peer__peer *peer);
 
 
 
-gb_pull_state *pull_state_at(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
-
 bool pull_wanted(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane);
 
 void pull_send(gb_engine *e, gb_link__link *link, const uint32_t *pairs, uint32_t count);
-void pull_serve(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
+
+void gb_pull_resume(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer, gb_lane lane);
+
+void gb_pull_release(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane);
+
+void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_cursor *cursor);
 void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
 void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
@@ -10329,6 +10652,11 @@ static inline bool lane_is_pushed(const gb_engine *e, gb_lane lane)
     return lane_uses_trees(e, lane) && !is_for_rounds;
 }
 
+static inline bool link_awaits_members(const gb_link__link *link)
+{
+    return !link->exchange.was_exchanged && !link->versions.is_agreed;
+}
+
 void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before,
                   const gb_link__link *source);
 
@@ -10350,6 +10678,8 @@ void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t 
 
 
 void ring_tree_plan(gb_engine *e, uint32_t slot);
+
+uint16_t gb_ring_next_hop(gb_engine *e, uint16_t goal, uint16_t avoided);
 
 void ring_tree_note_fault(gb_engine *e);
 
@@ -10377,6 +10707,10 @@ bool feed_enqueue(gb_engine *e, gb_link__link *link, const gb_participant *p, gb
                   bool is_pulled, uint64_t floor);
 
 void feed_link(gb_engine *e, gb_link__link *link);
+
+void gb_feed_send_paused(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane);
+
+void gb_feed_offer_answered(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 bool feed_is_empty(const gb_link__link *link);
 
 bool feed_is_resetting(const gb_link__link *link);
@@ -10819,6 +11153,8 @@ typedef struct gb_inbound {
     gb_slice group;
     gb_slice key;
     uint64_t version;
+    struct gb_blob *list;
+    size_t list_offset;
     uint8_t bytes[];
 } gb_inbound;
 
@@ -10936,6 +11272,8 @@ typedef struct gb_outbound {
     bool is_finished;
     bool is_shared;
     bool is_paced;
+    bool has_list;
+    size_t list_offset;
     uint64_t epoch;
     gb_time_us look_at;
     uint32_t needed;
@@ -10974,6 +11312,80 @@ void outbound_work(gb_engine *e);
 void outbound_free_finished(gb_engine *e);
 
 void outbound_stop(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/messaging/receipt_list.h"
+
+
+#ifndef GB_ENGINE_MESSAGING_RECEIPT_LIST_H
+#define GB_ENGINE_MESSAGING_RECEIPT_LIST_H
+
+
+
+
+
+#define GB_CALL_HAS_KEYS 0x01000000u
+
+
+#define RECEIPT_LIST_MARK "\2"
+#define RECEIPT_LIST_MARK_SIZE 1u
+
+typedef struct gb_receipt_key {
+    uint64_t version;
+    gb_slice group;
+    gb_slice key;
+} gb_receipt_key;
+
+static inline bool gb_receipt_list_is_marked(gb_slice payload)
+{
+    return payload.len > 0 && payload.base[0] == (uint8_t)RECEIPT_LIST_MARK[0];
+}
+
+
+static inline void gb_receipt_list_append(gb_buf *list, const gb_receipt_key *entry)
+{
+    gb_buf_append_be64(list, entry->version);
+    gb_buf_append_varint(list, entry->group.len);
+    gb_buf_append_slice(list, entry->group);
+    gb_buf_append_varint(list, entry->key.len);
+    gb_buf_append_slice(list, entry->key);
+}
+
+
+static inline size_t gb_receipt_list_read(gb_slice list, size_t offset, gb_receipt_key *entry)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, gb_slice_make(list.base + offset, list.len - offset));
+    entry->version = gb_reader_be64(&reader);
+    entry->group = gb_read_bytes(&reader, GB_GROUP_SIZE_MAX, GB_EMALFORMED);
+    entry->key = gb_read_bytes(&reader, GB_KEY_SIZE_MAX, GB_EMALFORMED);
+    return reader.err == GB_OK ? list.len - offset - gb_reader_remaining(&reader) : 0;
+}
+
+#endif
+#line 1 "csrc/engine/messaging/receipts.h"
+
+
+#ifndef GB_ENGINE_MESSAGING_RECEIPTS_H
+#define GB_ENGINE_MESSAGING_RECEIPTS_H
+
+
+
+
+
+
+uint64_t gb_receipt_version(const gb_engine *e, bool is_shared, gb_slice group, gb_slice key);
+
+
+gb_err gb_receipt_learn_version(const gb_engine *e, gb_receipt_key *entry);
+
+gb_err gb_receipt_learn_list(const gb_engine *e, gb_blob *list, size_t *offset);
+
+
+gb_err gb_receipt_make_list(const gb_engine *e, bool is_shared, gb_slice names, gb_buf *list);
+
+
+gb_err gb_receipt_outcome(gb_engine *e, gb_inbound *in, size_t payload_size);
 
 #endif
 #line 1 "csrc/engine/messaging/selection.h"
@@ -11130,6 +11542,23 @@ static inline void gb_sweep_set(gb_sweep *sweep, uint64_t key, gb_sweep_mark mar
 void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 
 #endif
+#line 1 "csrc/engine/replication/crossing.h"
+
+
+#ifndef GB_ENGINE_REPLICATION_CROSSING_H
+#define GB_ENGINE_REPLICATION_CROSSING_H
+
+
+
+
+
+
+
+void gb_crossing_paused(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
+
+void gb_crossing_overtaken(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, const gb_deltas *deltas);
+
+#endif
 #line 1 "csrc/engine/replication/graft.h"
 
 
@@ -11155,6 +11584,126 @@ gb_pending_graft graft_make(const gb_engine *e, const gb_link__link *link, const
 bool graft_is_met(const gb_engine *e, const gb_pending_graft *graft, const gb_peer__peer *peer);
 
 void push_send_graft(gb_engine *e, gb_link__link *link, const uint32_t *slots, uint32_t count);
+
+#endif
+#line 1 "csrc/engine/replication/inflow.h"
+
+
+#ifndef GB_ENGINE_REPLICATION_INFLOW_H
+#define GB_ENGINE_REPLICATION_INFLOW_H
+
+
+
+
+
+
+
+#define BULK_FRAME_SIZE 4096u
+
+#define CROSSING_GRAFT_DELAY (50 * ENGINE_MS)
+
+
+void gb_inflow_advanced(gb_engine *e, const gb_link__link *link, gb_peer__peer *peer, const gb_deltas *deltas,
+                        size_t size);
+
+void gb_inflow_assume_parent(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
+
+void gb_inflow_interrupted(const gb_link__link *link, gb_peer__peer *peer, gb_lane lane);
+
+void gb_inflow_allow_pause(gb_peer__peer *peer, gb_lane lane, uint64_t pause_us);
+
+
+void gb_inflow_note_waste(gb_engine *e, size_t size);
+
+const gb_link__link *gb_inflow_source(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
+
+bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane);
+
+bool gb_inflow_awaits_own_zone(const gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/replication/offers.h"
+
+
+
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_REPLICATION_OFFERS_H
+#define GB_ENGINE_REPLICATION_OFFERS_H
+
+
+
+
+
+
+
+
+bool gb_offers_ask(gb_engine *e, gb_link__link *link, const gb_participant *p, size_t span,
+                   const gb_selection *selection);
+bool gb_offers_is_waiting(const gb_link__link *link, uint32_t slot);
+
+bool gb_offers_take_answer(gb_engine *e, gb_link__link *link, uint32_t slot, gb_slice bits);
+
+gb_err gb_offers_select(gb_engine *e, gb_link__link *link, const gb_participant *p, size_t size_max,
+                        gb_selection *selection);
+
+void gb_offers_close(gb_engine *e, gb_link__link *link, uint32_t slot);
+
+
+
+void gb_offers_answer(gb_engine *e, gb_link__link *link, const gb_frame *frame);
+
+
+gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *whole);
+
+#endif
+#line 1 "csrc/engine/replication/news.h"
+
+
+#ifndef GB_ENGINE_REPLICATION_NEWS_H
+#define GB_ENGINE_REPLICATION_NEWS_H
+
+
+
+
+
+
+
+
+#define NEWS_FIRST_SIZE_MAX (2 * GB_KIB)
+
+
+typedef enum gb_news_kind {
+    NEWS_NONE,
+    NEWS_FACTS,
+    NEWS_JOIN,
+    NEWS_LEAVE,
+    NEWS_FAILURE,
+    NEWS_SUSPICION,
+    NEWS_ALARM,
+} gb_news_kind;
+
+typedef struct gb_news {
+    gb_news_kind kind;
+    const gb_peer__peer *crashed;
+} gb_news;
+
+
+static inline bool gb_news_is_used(const gb_engine *e)
+{
+    return !e->rings.is_mesh && e->rings.zones == NULL && !e->is_leaving;
+}
+
+gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before);
+
+void gb_news_spread(gb_engine *e, const gb_participant *p, gb_news_kind kind);
+
+bool gb_news_is_busy(const gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/replication/digest_out.h"
@@ -11504,6 +12053,65 @@ bool gb_holders_has_new_link(const gb_engine *e);
 uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table);
 
 #endif
+#line 1 "csrc/engine/shared/radix_sort.h"
+
+
+
+#ifndef GB_ENGINE_SHARED_RADIX_SORT_H
+#define GB_ENGINE_SHARED_RADIX_SORT_H
+
+
+
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+
+#define GB_RADIX_COUNT_MIN 1024u
+
+typedef uint64_t gb_radix_key(const void *item);
+
+
+static GB_ALWAYS_INLINE void gb_radix_pass(uint8_t *to, const uint8_t *from, size_t count,
+                                           size_t size, gb_radix_key *key, unsigned shift)
+{
+    size_t places[UINT8_MAX + 2] = {0};
+    for (size_t i = 0; i < count; i++) {
+        places[(uint8_t)(key(from + i * size) >> shift) + 1]++;
+    }
+    for (size_t digit = 1; digit <= UINT8_MAX; digit++) {
+        places[digit] += places[digit - 1];
+    }
+    for (size_t i = 0; i < count; i++) {
+        size_t place = places[(uint8_t)(key(from + i * size) >> shift)]++;
+        memcpy(to + place * size, from + i * size, size);
+    }
+}
+
+
+
+static GB_ALWAYS_INLINE bool gb_radix_sort(const gb_allocator *allocator, void *items, size_t count,
+                                           size_t size, gb_radix_key *key)
+{
+    uint8_t *spare = count < GB_RADIX_COUNT_MIN ? NULL : gb_alloc_array(allocator, count, size);
+    if (spare == NULL) {
+        return false;
+    }
+    uint64_t differing = 0;
+    for (size_t i = 1; i < count; i++) {
+        differing |= key(items) ^ key((const uint8_t *)items + i * size);
+    }
+    for (unsigned shift = 0; shift < 64; shift += 8) {
+        if ((uint8_t)(differing >> shift) != 0) {
+            gb_radix_pass(spare, items, count, size, key, shift);
+            memcpy(items, spare, count * size);
+        }
+    }
+    gb_free(allocator, spare);
+    return true;
+}
+
+#endif
 #line 1 "csrc/monitor/inspect/question.h"
 
 
@@ -11785,6 +12393,7 @@ typedef struct gb_loop_readings {
     gb_bridge_detector_work detector;
     gb_shared_stats shared;
     uint64_t dials[DIAL_REASON_COUNT];
+    uint64_t duplicate_bytes;
     size_t peer_count;
     gb_peer_reading peers[GB_HEALTH_LINKS_MAX];
 } gb_loop_readings;
@@ -11928,7 +12537,7 @@ typedef struct gb_guard {
     uint16_t port;
     char host[64];
     uint8_t source[16];
-    uint8_t bucket;
+    uint32_t sibling_count;
 
 
     char *scope;
@@ -12203,7 +12812,7 @@ gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32
 gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role);
 
 
-gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, bool is_operator, gb_ruling *out);
+gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, gb_ruling *out);
 
 #endif
 #line 1 "csrc/node/authorize.h"
@@ -13230,6 +13839,8 @@ typedef struct gb_directory {
 
 
 gb_err gb_directory_open(gb_directory *directory, const char *path, gb_err_info *info);
+
+gb_err gb_directory_inspect(gb_directory *directory, const char *path, gb_err_info *info);
 void gb_directory_close(gb_directory *directory);
 
 
@@ -13396,6 +14007,8 @@ static inline uint64_t wall_ms(void)
 
 
 gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_info *info);
+
+gb_err gb_store_check_journal(gb_store *store, store_journal *journal, gb_err_info *info);
 
 
 void gb_store_mark(const gb_store *store, gb_journal_kind kind);
@@ -17307,6 +17920,7 @@ gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
 
 
 
+
 #define VARINT32_SIZE_MAX 5
 
 _Static_assert(VARINT32_SIZE_MAX +
@@ -17408,13 +18022,14 @@ static bool lane_list_has_version__lists(uint8_t frame_type)
 
 static bool lane_list_has_floor__lists(uint8_t frame_type)
 {
-    return frame_type == GB_FRAME_PULL;
+    return frame_type == GB_FRAME_PULL || frame_type == GB_FRAME_RESUME;
 }
 
 static bool lane_list_is_type__lists(uint8_t frame_type)
 {
     return frame_type == GB_FRAME_I_HAVE || frame_type == GB_FRAME_PULL ||
-           frame_type == GB_FRAME_PULL_CANCEL;
+           frame_type == GB_FRAME_PULL_CANCEL || frame_type == GB_FRAME_PAUSED ||
+           frame_type == GB_FRAME_RESUME;
 }
 
 static bool lane_entry_is_valid__lists(uint8_t frame_type, const gb_lane_entry *entry)
@@ -17668,6 +18283,105 @@ gb_err gb_notice_decode(gb_slice payload, gb_notice *notice)
         .text = text,
     };
     return GB_OK;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/codec/offers.c"
+
+
+
+
+
+
+
+static gb_slice written_group__offers(const gb_offer_entry *entry, gb_slice previous_group)
+{
+    return gb_slice_equal(entry->group, previous_group) ? gb_slice_make(NULL, 0) : entry->group;
+}
+
+static gb_slice group_before__offers(const gb_offer_entry *entries, uint32_t position)
+{
+    return position > 0 ? entries[position - 1].group : gb_slice_make(NULL, 0);
+}
+
+size_t gb_offer_entry_size(const gb_offer_entry *entry, gb_slice previous_group)
+{
+    return gb_writer_slice_size(written_group__offers(entry, previous_group).len) +
+           gb_writer_slice_size(entry->key.len) + GB_OFFER_TAG_SIZE;
+}
+
+gb_err gb_offer_encode(gb_out *out, uint32_t index, const gb_offer_entry *entries, uint32_t count)
+{
+    GB_ASSERT(count <= GB_OFFER_COUNT_MAX);
+    size_t size = gb_varint_size(index) + gb_varint_size(count);
+    for (uint32_t i = 0; i < count; i++) {
+        size += gb_offer_entry_size(&entries[i], group_before__offers(entries, i));
+    }
+    gb_writer writer;
+    gb_err err = gb_out_frame_open(out, size, &writer);
+    if (err != GB_OK) {
+        return err;
+    }
+    gb_writer_varint(&writer, index);
+    gb_writer_varint(&writer, count);
+    for (uint32_t i = 0; i < count; i++) {
+        gb_writer_slice(&writer, written_group__offers(&entries[i], group_before__offers(entries, i)));
+        gb_writer_slice(&writer, entries[i].key);
+        gb_writer_bytes(&writer, gb_slice_make(entries[i].tag, GB_OFFER_TAG_SIZE));
+    }
+    gb_out_frame_close(out, &writer, size, GB_FRAME_OFFER, 0);
+    return GB_OK;
+}
+
+static void read_offer_entry__offers(gb_reader *reader, gb_offer_entry *entry)
+{
+    gb_slice group = gb_read_bytes(reader, GB_GROUP_SIZE_MAX, GB_EMALFORMED);
+    if (group.len > 0) {
+        entry->group = group;
+    }
+    entry->key = gb_read_bytes(reader, GB_KEY_SIZE_MAX, GB_EMALFORMED);
+    gb_slice tag = gb_reader_bytes(reader, GB_OFFER_TAG_SIZE);
+    gb_copy(entry->tag, tag.base, tag.len);
+    if (entry->group.len == 0) {
+        gb_reader_fail(reader, GB_EMALFORMED);
+    }
+}
+
+gb_err gb_offer_decode(gb_slice payload, uint32_t *index, gb_list_cursor *entries)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, payload);
+    *index = gb_read_index(&reader);
+    uint32_t count = gb_read_count(&reader, GB_OFFER_COUNT_MAX);
+    *entries = (gb_list_cursor){.left = count, .rest = gb_reader_rest(&reader)};
+    gb_offer_entry entry = {0};
+    for (uint32_t i = 0; i < count && reader.err == GB_OK; i++) {
+        read_offer_entry__offers(&reader, &entry);
+    }
+    return gb_reader_finish(&reader);
+}
+
+bool gb_offer_next(gb_list_cursor *entries, gb_offer_entry *entry)
+{
+    if (entries->left == 0) {
+        return false;
+    }
+    gb_reader reader;
+    gb_cursor_read(entries, &reader);
+    read_offer_entry__offers(&reader, entry);
+    gb_cursor_advance(entries, &reader);
+    return true;
+}
+
+gb_err gb_offer_ack_encode(gb_out *out, gb_slice bits)
+{
+    gb_writer writer;
+    gb_err err = gb_out_frame_open(out, bits.len, &writer);
+    if (err == GB_OK) {
+        gb_writer_bytes(&writer, bits);
+        gb_out_frame_close(out, &writer, bits.len, GB_FRAME_OFFER_ACK, 0);
+    }
+    return err;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -19050,6 +19764,20 @@ static void sort_live_rings__observers(gb_detector *d)
     }
 }
 
+void gb_fd_rings_drop(gb_detector *d, const gb_fd_member *m)
+{
+    if (d->are_rings_stale) {
+        return;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < d->live.count * GB_RING_COUNT; i++) {
+        if (d->live.places[i].member != m) {
+            d->live.places[kept++] = d->live.places[i];
+        }
+    }
+    d->live.count = kept / GB_RING_COUNT;
+}
+
 static bool contains__observers(gb_fd_member *const *members, uint32_t count, const gb_fd_member *m)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -19401,7 +20129,11 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, uint8_t status)
     m->backoff_us = 0;
     d->is_component_stale = true;
     if (was_live != gb_fd_is_live(m)) {
-        d->are_rings_stale = true;
+        if (was_live) {
+            gb_fd_rings_drop(d, m);
+        } else {
+            d->are_rings_stale = true;
+        }
         gb_fd_cancel_check(d, m);
     }
     gb_fd_owe(d, m, GB_FD_OWES_STATUS);
@@ -20361,6 +21093,60 @@ bool gb_catalog_take_mistakes(gb_engine *e, char *out, size_t capacity)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/engine/catalog/change_log.c"
+
+
+
+
+
+
+static void release_change_log_entry__change_log(const gb_allocator *allocator, void *entry)
+{
+    gb_free(allocator, entry);
+}
+
+void gb_change_log_add(gb_engine *e, const gb_listed *changed, uint64_t revision)
+{
+    const gb_service *service = changed->service;
+    GB_ASSERT(service->revision < revision);
+    if (service->instances.count + service->lost.count < GB_CHANGE_LOG_SERVICE_SIZE_MIN) {
+        return;
+    }
+    gb_slice member = gb_record_group(changed->origin);
+    gb_slice id = gb_record_key(changed->record);
+    gb_change_log_entry *entry = gb_alloc(e->allocator, sizeof *entry + member.len + id.len);
+    if (entry == NULL) {
+        return;
+    }
+    entry->revision = revision;
+    entry->previous = service->revision;
+    entry->member = (gb_slice){.base = entry->names, .len = member.len};
+    entry->id = (gb_slice){.base = entry->names + member.len, .len = id.len};
+    entry->hash = changed->hash;
+    memcpy(entry->names, member.base, member.len);
+    memcpy(entry->names + member.len, id.base, id.len);
+    gb_catalog *c = gb_catalog_of(e);
+    gb_change_log_entry *old =
+        atomic_exchange(&c->change_log[revision % GB_CHANGE_LOG_LENGTH], entry);
+    if (old != NULL) {
+        gb_map_retire(e->map, release_change_log_entry__change_log, old);
+    }
+}
+
+const gb_change_log_entry *gb_change_log_find(const gb_catalog *c, uint64_t revision)
+{
+    const gb_change_log_entry *entry = c->change_log[revision % GB_CHANGE_LOG_LENGTH];
+    return entry != NULL && entry->revision == revision ? entry : NULL;
+}
+
+void gb_change_log_close(gb_engine *e)
+{
+    for (size_t i = 0; i < GB_CHANGE_LOG_LENGTH; i++) {
+        gb_free(e->allocator, gb_catalog_of(e)->change_log[i]);
+    }
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/engine/catalog/drains.c"
 
 
@@ -20766,6 +21552,7 @@ void gb_catalog_visit_gone(const gb_engine *e, gb_gone_visitor *visit, void *use
 
 
 
+
 static uint32_t hash_of_service__index(const void *item)
 {
     return ((const gb_service *)item)->hash;
@@ -20824,12 +21611,19 @@ gb_listed *gb_index_find(const gb_engine *e, const gb_table *by_id, gb_slice id)
     return NULL;
 }
 
-void gb_index_note_change(gb_catalog *c, gb_service *service)
+static void revise_service__index(gb_catalog *c, gb_service *service)
 {
     atomic_store(&service->revision, atomic_fetch_add(&c->revision, 1) + 1);
     if (!gb_list_node_is_linked(&service->changed)) {
         gb_list_push_back(&c->changed, &service->changed);
     }
+}
+
+void gb_index_note_change(gb_engine *e, const gb_listed *changed)
+{
+    gb_catalog *c = gb_catalog_of(e);
+    gb_change_log_add(e, changed, atomic_load(&c->revision) + 1);
+    revise_service__index(c, changed->service);
 }
 
 static bool reserve_one__index(gb_engine *e, gb_table *table, gb_table_hash_fn hash_of)
@@ -20849,7 +21643,7 @@ gb_service *gb_index_open_service(gb_engine *e, gb_slice name)
         (void)gb_service_name_read(name, &service->name);
         service->hash = gb_catalog_hash(e, gb_service_name_text(&service->name));
         gb_table_insert(&c->services, service->hash, service);
-        gb_index_note_change(c, service);
+        revise_service__index(c, service);
     }
     return service;
 }
@@ -20863,7 +21657,7 @@ static bool look_the_same__index(const gb_listed *a, const gb_listed *b)
 static void unlist__index(gb_engine *e, gb_listed *listed)
 {
     gb_table_remove(&listed->service->instances, listed->hash, listed);
-    gb_index_note_change(gb_catalog_of(e), listed->service);
+    gb_index_note_change(e, listed);
 }
 
 gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice service,
@@ -20894,7 +21688,7 @@ gb_err gb_index_put(gb_engine *e, gb_table *by_id, gb_listed *old, gb_slice serv
         gb_table_insert(&listed->service->instances, listed->hash, listed);
     }
     if (!is_same) {
-        gb_index_note_change(c, listed->service);
+        gb_index_note_change(e, listed);
     }
     if (old == NULL) {
         gb_table_insert(by_id, listed->id_hash, listed);
@@ -20971,6 +21765,7 @@ void gb_index_close(gb_engine *e)
         release_service__index(e->allocator, service);
     }
     gb_table_deinit(&c->services, e->allocator);
+    gb_change_log_close(e);
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -21394,7 +22189,7 @@ void gb_lost_remove(gb_engine *e, gb_lost *lost)
     gb_table_remove(&lost->listed.service->lost, lost->listed.hash, lost);
     gb_table_remove(&c->lost, lost->listed.hash, lost);
     gb_list_remove(&lost->node);
-    gb_index_note_change(c, lost->listed.service);
+    gb_index_note_change(e, &lost->listed);
     gb_map_retire(e->map, gb_listed_release, lost);
 }
 
@@ -21422,7 +22217,7 @@ static void add_lost__lost(gb_engine *e, gb_slice name, gb_listed listed, gb_tim
     gb_list_push_back(&c->lost_list, &lost->node);
     gb_table_insert(&c->lost, listed.hash, lost);
     gb_table_insert(&service->lost, listed.hash, lost);
-    gb_index_note_change(c, service);
+    gb_index_note_change(e, &lost->listed);
     c->lost_sweep_at = earlier(c->lost_sweep_at, expires_at + LOST_SWEEP_DELAY);
     if (e->catalog.former_until < expires_at) {
         e->catalog.former_until = expires_at;
@@ -22555,6 +23350,7 @@ void gb_own_check(const gb_engine *e)
 
 
 
+
 #include <stdlib.h>
 
 
@@ -22719,6 +23515,114 @@ gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor
     }
     gb_free(e->allocator, (void *)f.items);
     return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+
+typedef struct changed_instance__reading {
+    const gb_change_log_entry *entry;
+    const gb_listed *listed;
+    const gb_lost *lost;
+} changed_instance__reading;
+
+typedef struct changed_instances__reading {
+    changed_instance__reading *items;
+    size_t count;
+    size_t capacity;
+} changed_instances__reading;
+
+
+static const void *find_changed__reading(const gb_table *table, const gb_change_log_entry *entry)
+{
+    gb_table_probe probe = gb_table_probe_start(table, entry->hash);
+    for (const gb_listed *listed; (listed = gb_table_probe_next(&probe)) != NULL;) {
+        if (gb_slice_equal(gb_record_key(listed->record), entry->id) &&
+            gb_slice_equal(gb_record_group(listed->origin), entry->member)) {
+            return listed;
+        }
+    }
+    return NULL;
+}
+
+static changed_instance__reading read_changed__reading(const gb_service *service, const gb_change_log_entry *entry)
+{
+
+    const gb_lost *lost_before = find_changed__reading(&service->lost, entry);
+    const gb_listed *listed = find_changed__reading(&service->instances, entry);
+    const gb_lost *lost = find_changed__reading(&service->lost, entry);
+    return (changed_instance__reading){entry, listed, lost != NULL ? lost : lost_before};
+}
+
+
+static bool collect_changed__reading(const gb_engine *e, const gb_service *service, uint64_t since,
+                            uint64_t revision, changed_instances__reading *out)
+{
+    out->count = 0;
+    while (revision > since) {
+        const gb_change_log_entry *entry = gb_change_log_find(gb_catalog_of(e), revision);
+        if (entry == NULL) {
+            return false;
+        }
+        GB_ASSERT(entry->previous < revision && out->count < GB_CHANGE_LOG_LENGTH);
+        if (out->count == out->capacity) {
+            out->capacity = 2 * out->capacity + 16;
+            void *items =
+                gb_realloc_array(e->allocator, out->items, out->capacity, sizeof *out->items);
+            if (items == NULL) {
+                return false;
+            }
+            out->items = items;
+        }
+        out->items[out->count++] = read_changed__reading(service, entry);
+        revision = entry->previous;
+    }
+    return true;
+}
+
+static int compare_changed__reading(const void *left, const void *right)
+{
+    const gb_change_log_entry *a = ((const changed_instance__reading *)left)->entry;
+    const gb_change_log_entry *b = ((const changed_instance__reading *)right)->entry;
+    int order = gb_slice_compare(a->member, b->member);
+    return order != 0 ? order : gb_slice_compare(a->id, b->id);
+}
+
+static void show_changed__reading(const changed_instance__reading *changed, gb_time_us now, gb_changed_visitor *visit,
+                         void *user)
+{
+    gb_instance_form listed_form;
+    gb_instance_form lost_form;
+    gb_changed_instance shown = {.member = changed->entry->member, .id = changed->entry->id};
+    if (changed->listed != NULL) {
+        shown.listed = read_listed__reading(changed->listed, &listed_form);
+    }
+    if (changed->lost != NULL && now < changed->lost->expires_at) {
+        shown.lost = read_listed__reading(&changed->lost->listed, &lost_form);
+        shown.lost_ms = (uint32_t)(gb_lost_age(changed->lost, now) / ENGINE_MS);
+    }
+    visit(user, &shown);
+}
+
+uint64_t gb_catalog_visit_changed(const gb_engine *e, gb_time_us now, gb_slice service,
+                                  uint64_t since, gb_changed_visitor *visit, void *user)
+{
+    const gb_service *named = gb_index_service(e, service);
+    changed_instances__reading changed = {0};
+    uint64_t revision = 0;
+    bool is_whole = named != NULL;
+    for (int i = 0; is_whole && i < WALKS_MAX && revision != named->revision; i++) {
+        revision = named->revision;
+        is_whole = collect_changed__reading(e, named, since, revision, &changed);
+    }
+    if (is_whole && changed.count > 1) {
+        qsort(changed.items, changed.count, sizeof *changed.items, compare_changed__reading);
+    }
+    for (size_t i = 0; is_whole && i < changed.count; i++) {
+        if (i == 0 || compare_changed__reading(&changed.items[i - 1], &changed.items[i]) != 0) {
+            show_changed__reading(&changed.items[i], now, visit, user);
+        }
+    }
+    gb_free(e->allocator, changed.items);
+    return is_whole ? revision : 0;
 }
 
 gb_err gb_catalog_find_own(const gb_engine *e, gb_slice id, gb_instance_visitor *visit, void *user)
@@ -23922,6 +24826,7 @@ void gb_catalog_sources_check(const gb_engine *e)
 
 
 
+
 void gb_engine_join(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
@@ -24195,6 +25100,22 @@ gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
     return e->is_stopped || e->is_leaving ? GB_ECLOSED : forget_request(e, name);
 }
 
+
+static bool shows_trouble__commands(const gb_engine *e, const gb_peer__peer *peer, const gb_action *action)
+{
+    switch (action->kind) {
+    case GB_ACT_ALIVE:
+        return false;
+    case GB_ACT_PROBE:
+        return peer->is_diallable;
+    case GB_ACT_SUSPECT:
+    case GB_ACT_DEAD:
+        return !gb_gather_concerns(e, peer);
+    default:
+        return true;
+    }
+}
+
 void gb_engine_act(gb_engine *e, gb_time_us now, const gb_action *action)
 {
     engine_at(e, now);
@@ -24219,8 +25140,7 @@ void gb_engine_act(gb_engine *e, gb_time_us now, const gb_action *action)
     if (peer == NULL) {
         return;
     }
-
-    if (action->kind != GB_ACT_ALIVE && (action->kind != GB_ACT_PROBE || peer->is_diallable)) {
+    if (shows_trouble__commands(e, peer, action)) {
         pace_alert(e);
     }
     switch (action->kind) {
@@ -25081,6 +26001,9 @@ void link_trim(gb_engine *e, gb_link__link *link)
 
 void feed_deinit(gb_engine *e, gb_link__link *link)
 {
+    gb_offer_list_deinit(&link->offers.sent, e->allocator);
+    gb_offer_list_deinit(&link->offers.received, e->allocator);
+    gb_free(e->allocator, link->offers.waiting.items);
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         gb_free(e->allocator, link->sending.feed[lane].items);
         gb_free(e->allocator, link->sending.feed_bulk[lane].items);
@@ -25238,6 +26161,65 @@ gb_participant *know_participant(const gb_engine *e, const gb_link__link *link, 
     }
     gb_participant *p = gb_map_at(e->map, loose->slot);
     return p != NULL && loose_means__name_index(loose, p) && !peer_at(e, p->slot)->awaits_refutation ? p : NULL;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/core/offer_list.c"
+
+
+
+
+
+
+
+gb_offer *gb_offer_list_find(const gb_offer_list *list, uint32_t index)
+{
+    gb_offer *offer = list->first;
+    while (offer != NULL && offer->index != index) {
+        offer = offer->next;
+    }
+    return offer;
+}
+
+gb_offer *gb_offer_list_add(gb_offer_list *list, const gb_allocator *allocator, uint32_t index,
+                            uint32_t count)
+{
+    GB_ASSERT(list->count < GB_OFFERS_OPEN_MAX && count <= GB_OFFER_COUNT_MAX);
+    gb_offer *offer = gb_alloc_zeroed(allocator, sizeof *offer + count * sizeof(gb_record *));
+    if (offer != NULL) {
+        offer->next = list->first;
+        offer->index = index;
+        offer->count = count;
+        list->first = offer;
+        list->count++;
+    }
+    return offer;
+}
+
+bool gb_offer_list_remove(gb_offer_list *list, const gb_allocator *allocator, uint32_t index)
+{
+    gb_offer **place = &list->first;
+    while (*place != NULL && (*place)->index != index) {
+        place = &(*place)->next;
+    }
+    gb_offer *offer = *place;
+    if (offer == NULL) {
+        return false;
+    }
+    *place = offer->next;
+    list->count--;
+    for (uint32_t i = 0; i < offer->count; i++) {
+        gb_record_release(allocator, offer->records[i]);
+    }
+    gb_free(allocator, offer);
+    return true;
+}
+
+void gb_offer_list_deinit(gb_offer_list *list, const gb_allocator *allocator)
+{
+    while (list->first != NULL) {
+        (void)gb_offer_list_remove(list, allocator, list->first->index);
+    }
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -25427,6 +26409,14 @@ uint64_t peer_departed(const gb_engine *e, const gb_peer__peer *peer)
         return 0;
     }
     return 1 + (e->now - peer->departed_at) / ENGINE_MS;
+}
+
+gb_pull_state *pull_state_at(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
+{
+    if (peer->pulls == NULL) {
+        peer->pulls = gb_alloc_zeroed(e->allocator, GB_LANE_COUNT * sizeof *peer->pulls);
+    }
+    return peer->pulls == NULL ? NULL : &peer->pulls[lane];
 }
 
 const gb_pull_state *pull_state(const gb_peer__peer *peer, gb_lane lane)
@@ -25832,14 +26822,22 @@ static bool i_have_push__peer_versions(gb_engine *e, gb_link__link *link, uint32
 
 void push_tell_soon(gb_engine *e, gb_link__link *link, uint32_t slot, uint8_t what)
 {
+
+    bool needs_time =
+        link->tree.i_have_count == 0 ||
+        (what != TOLD_BATCH && link->tree.i_have_at > e->now + 2 * ENGINE_I_HAVE_DELAY);
+    gb_time_us at = needs_time ? e->now + tell_delay__peer_versions(e, link, what) : link->tree.i_have_at;
+    gb_push_tell_by(e, link, slot, what, at);
+}
+
+void gb_push_tell_by(gb_engine *e, gb_link__link *link, uint32_t slot, uint8_t what, gb_time_us at)
+{
     gb_know *know = know_at(e, link, slot);
     if (know == NULL) {
         return;
     }
-
-    if (link->tree.i_have_count == 0 ||
-        (what != TOLD_BATCH && link->tree.i_have_at > e->now + 2 * ENGINE_I_HAVE_DELAY)) {
-        link->tree.i_have_at = e->now + tell_delay__peer_versions(e, link, what);
+    if (link->tree.i_have_count == 0 || at < link->tree.i_have_at) {
+        link->tree.i_have_at = at;
         e->i_have_at = earlier(e->i_have_at, link->tree.i_have_at);
         e->next_due = earlier(e->next_due, e->i_have_at);
     }
@@ -25994,6 +26992,8 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 #undef ENGINE_EFFECTS_KEPT
 #undef ENGINE_FLUSH_PASSES
 #line 1 "csrc/engine/engine.c"
+
+
 
 
 
@@ -26231,7 +27231,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->has_detector = options->has_detector;
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
-    e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS |
+    e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS | GB_FEATURE_PAUSE |
                   (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
     e->catalog.due_at = GB_NO_TIME;
@@ -26552,6 +27552,7 @@ static void flush_work__engine(gb_engine *e)
     gossip_round(e);
     gb_time_us at = flow_judge(e);
     at = earlier(at, admit_due(e));
+    at = earlier(at, gb_gather_due(e));
     at = earlier(at, push_due(e));
     at = earlier(at, pull_due(e));
     at = earlier(at, probe_due(e));
@@ -26754,6 +27755,11 @@ uint32_t gb_engine_awaited_members(const gb_engine *e, uint32_t *alive)
     return e->sync.awaited_members;
 }
 
+uint64_t gb_engine_duplicate_bytes(const gb_engine *e)
+{
+    return e->inflows.duplicate_bytes;
+}
+
 uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason)
 {
     return reason < DIAL_REASON_COUNT ? e->dials_by_reason[reason] : 0;
@@ -26893,7 +27899,7 @@ static void check_link__inspect(const gb_engine *e, const gb_link__link *link)
         }
     }
     GB_ASSERT(pulls == link->pull.pull_count);
-    uint32_t queued = 0;
+    uint32_t queued = link->offers.waiting.count;
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         queued += link->sending.feed[lane].count + link->sending.feed_bulk[lane].count;
     }
@@ -27451,9 +28457,11 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
 #pragma push_macro("ENGINE_TICK_MAX")
 #pragma push_macro("VERDICT_MESH_DELAY")
 #pragma push_macro("VERDICT_OVERLOAD_DELAY")
+#pragma push_macro("VERDICT_SPARE_DELAY")
 #undef ENGINE_TICK_MAX
 #undef VERDICT_MESH_DELAY
 #undef VERDICT_OVERLOAD_DELAY
+#undef VERDICT_SPARE_DELAY
 #line 1 "csrc/engine/membership/detector_actions.c"
 
 
@@ -27472,6 +28480,7 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
 
 
 #define VERDICT_MESH_DELAY (50 * ENGINE_MS)
+#define VERDICT_SPARE_DELAY (500 * ENGINE_MS)
 #define VERDICT_OVERLOAD_DELAY (3 * ENGINE_S)
 #define ENGINE_TICK_MAX (60 * ENGINE_S)
 
@@ -27499,28 +28508,47 @@ static void publish_verdict__detector_actions(gb_engine *e, const gb_peer__peer 
 
 void gb_publish_due_verdicts(gb_engine *e)
 {
-    if (e->now < e->own.verdicts_at && e->rings.blind_count == 0) {
+    bool is_due = e->own.verdicts_at != 0 && e->now >= e->own.verdicts_at;
+    if (!is_due && e->rings.blind_count == 0) {
         return;
     }
     e->own.verdicts_at = 0;
+    e->own.has_spare_verdicts = !e->rings.is_mesh && e->rings.blind_count == 0;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->status == GB_STATUS_DEAD) {
+        if (peer != NULL && peer->status == GB_STATUS_DEAD &&
+            (peer->verdict_count == 0 || !e->own.has_spare_verdicts)) {
             publish_verdict__detector_actions(e, peer);
         }
     }
 }
 
+
+
+static uint64_t verdict_delay__detector_actions(const gb_engine *e, const gb_peer__peer *peer)
+{
+    if (e->rings.blind_count > 0 || peer->status == GB_STATUS_ALIVE) {
+        return 0;
+    }
+    if (e->rings.is_mesh) {
+        return VERDICT_MESH_DELAY;
+    }
+    if (overload_defers_work(e)) {
+        return VERDICT_OVERLOAD_DELAY;
+    }
+
+    bool is_collector = e->rings.ring_before[0] == gb_ring_place(peer_name(e, peer), 0);
+    return is_collector || peer->accuser_count == 1 ? 0 : VERDICT_SPARE_DELAY;
+}
+
 void act_dead(gb_engine *e, gb_peer__peer *peer)
 {
-
-
-    if (e->rings.blind_count > 0 || peer->status == GB_STATUS_ALIVE ||
-        !(e->rings.is_mesh || overload_defers_work(e))) {
+    uint64_t delay = verdict_delay__detector_actions(e, peer);
+    gb_accusation own;
+    if (delay == 0) {
         publish_verdict__detector_actions(e, peer);
-    } else if (e->own.verdicts_at == 0) {
-        e->own.verdicts_at =
-            e->now + (e->rings.is_mesh ? VERDICT_MESH_DELAY : VERDICT_OVERLOAD_DELAY);
+    } else if (e->own.verdicts_at == 0 && own_accusation(e, peer_name(e, peer), &own)) {
+        e->own.verdicts_at = e->now + delay;
     }
     if (peer->status == GB_STATUS_DEAD) {
         return;
@@ -27561,6 +28589,7 @@ void act_tick(gb_engine *e, uint64_t interval_us)
 #pragma pop_macro("ENGINE_TICK_MAX")
 #pragma pop_macro("VERDICT_MESH_DELAY")
 #pragma pop_macro("VERDICT_OVERLOAD_DELAY")
+#pragma pop_macro("VERDICT_SPARE_DELAY")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/membership/forget.c"
@@ -30776,8 +31805,6 @@ void history_deinit(gb_engine *e)
 
 
 
-
-
 #define ACTIVE_MAX (4u * GB_CALLS_MAX)
 
 #define RESERVED_MAX 256u
@@ -30915,9 +31942,16 @@ static void drop_branches__inbound(gb_engine *e, gb_inbound *in)
     in->open_count = 0;
 }
 
+static void drop_receipt_list__inbound(gb_engine *e, gb_inbound *in)
+{
+    blob_release(e, in->list);
+    in->list = NULL;
+}
+
 
 static void retire__inbound(gb_engine *e, gb_inbound *in)
 {
+    drop_receipt_list__inbound(e, in);
     drop_branches__inbound(e, in);
     drop_held__inbound(e, in);
     gb_list_remove(&in->node);
@@ -30968,45 +32002,15 @@ static void conclude__inbound(gb_engine *e, gb_inbound *in, gb_err code, gb_slic
     if (in->is_running) {
         set_running__inbound(e, in, false);
     }
+    if (in->list != NULL && code == GB_OK) {
+        payload = gb_slice_from_str(RECEIPT_LIST_MARK);
+    }
+    drop_receipt_list__inbound(e, in);
 
     history_keep_answer(e, in, code, in->parent == 0 ? gb_slice_make(NULL, 0) : payload);
     if (in->target != GB_ROUTE_NO_TARGET) {
         add_answer__inbound(e, in, (gb_answer_entry){in->target, code, payload});
     }
-}
-
-
-
-static bool has_receipt_key__inbound(const gb_engine *e, const gb_inbound *in)
-{
-    if (in->version >= GB_SHARED_RECEIPT_BIT) {
-        return gb_values_confirm(e, in->caller, in->instance, in->group, in->key, in->version);
-    }
-    const gb_participant *p = gb_map_find(e->map, in->caller);
-    const gb_record *record = p == NULL || p->generation != in->generation
-                                  ? NULL
-                                  : gb_map_get(p, GB_LANE_USER, in->group, in->key);
-    return record != NULL && record->version >= in->version && !gb_map_is_held(p, GB_LANE_USER);
-}
-
-
-
-static gb_err receipt_outcome__inbound(gb_engine *e, const gb_inbound *in, size_t payload_size)
-{
-    if (!has_receipt_key__inbound(e, in)) {
-        return GB_EAGAIN;
-    }
-    if (payload_size == 0 || in->version < GB_SHARED_RECEIPT_BIT) {
-        return GB_OK;
-    }
-    if (!gb_values_is_written_by(e, in->instance, in->group, in->key)) {
-        return GB_EHANDLER;
-    }
-    if (e->now >= e->sync.former_until && gb_sync_has_lanes(e, GB_LANE_SYSTEM)) {
-        return GB_OK;
-    }
-    messaging_wake_at(e, e->now + ENGINE_RETRY);
-    return GB_EAGAIN;
 }
 
 static void notify__inbound(gb_engine *e, const gb_inbound *in, const gb_call_message *message)
@@ -31040,8 +32044,15 @@ static gb_err deliver_reserved__inbound(gb_engine *e, gb_inbound *in, const gb_c
 static gb_err deliver__inbound(gb_engine *e, gb_inbound *in, const gb_call_message *message)
 {
     const gb_messaging *m = e->calls.state;
+    if (in->kind == GB_CALL_RECEIPT && gb_receipt_list_is_marked(message->tail)) {
+        in->list = blob_fits(e, message->tail.len) ? blob_make(e, message->tail) : NULL;
+        in->list_offset = RECEIPT_LIST_MARK_SIZE;
+        if (in->list == NULL) {
+            return GB_EOVERLOADED;
+        }
+    }
     if (in->kind == GB_CALL_RECEIPT) {
-        gb_err outcome = receipt_outcome__inbound(e, in, message->tail.len);
+        gb_err outcome = gb_receipt_outcome(e, in, message->tail.len);
         if (outcome != GB_EAGAIN) {
             return outcome;
         }
@@ -31318,7 +32329,7 @@ void inbound_work(gb_engine *e)
             continue;
         }
         if (in->is_running && in->kind == GB_CALL_RECEIPT) {
-            gb_err outcome = receipt_outcome__inbound(e, in, in->payload_size);
+            gb_err outcome = gb_receipt_outcome(e, in, in->payload_size);
             if (outcome != GB_EAGAIN) {
                 conclude__inbound(e, in, outcome, gb_slice_make(NULL, 0));
             }
@@ -31350,6 +32361,7 @@ void inbound_deinit(gb_engine *e)
 #pragma push_macro("FILTER_TAGS_MAX")
 #undef FILTER_TAGS_MAX
 #line 1 "csrc/engine/messaging/messaging.c"
+
 
 
 
@@ -31523,8 +32535,10 @@ static gb_err copy_checked__messaging(const gb_call *given, gb_call *call, gb_er
     if (err != GB_OK) {
         return err;
     }
+    bool is_receipt = call->kind == GB_CALL_RECEIPT || call->kind == GB_CALL_SHARED_RECEIPT;
+    uint32_t known_flags = GB_CALL_IS_BULK | (is_receipt ? GB_CALL_HAS_KEYS : 0);
     if (call->kind < GB_CALL_REQUEST || call->kind > GB_CALL_SHARED_RECEIPT ||
-        (call->flags & ~GB_CALL_IS_BULK) != 0) {
+        (call->flags & ~known_flags) != 0) {
         return gb_err_info_set(info, GB_EINVAL, 0, "call: unknown kind or flag");
     }
     if (call->timeout_us == 0 || call->timeout_us > GB_CALL_TIMEOUT_MAX_US) {
@@ -31734,6 +32748,11 @@ static void close_target__outbound(gb_engine *e, gb_outbound *call, gb_target *t
         finish__outbound(e, call, GB_EAGAIN, gb_slice_from_str(LOST_WRITE_TEXT));
         return;
     }
+
+    if (call->has_list && code == GB_OK && !gb_receipt_list_is_marked(payload)) {
+        finish__outbound(e, call, GB_ETOO_OLD, gb_slice_make(NULL, 0));
+        return;
+    }
     target->is_open = false;
     call->open_count--;
     call->success_count += code == GB_OK ? 1 : 0;
@@ -31798,24 +32817,12 @@ void outbound_deinit(gb_engine *e)
 
 
 
-
-static uint64_t receipt_version__outbound(const gb_engine *e, bool is_shared, gb_slice group, gb_slice key)
-{
-    if (is_shared) {
-        return gb_values_receipt_version(e, group, key);
-    }
-    if (gb_map_waiting_get(e->map, GB_LANE_USER, group, key) != NULL) {
-        return gb_map_version(e->self, GB_LANE_USER) + 1;
-    }
-    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, group, key);
-    return record == NULL ? 0 : record->version;
-}
-
 static void set_version__outbound(gb_engine *e, gb_outbound *call, uint64_t version)
 {
     GB_ASSERT(!call->is_paced);
     call->message.version = version;
-    call->is_paced = !call->is_shared && version > gb_map_version(e->self, GB_LANE_USER);
+    call->is_paced =
+        !call->is_shared && (call->has_list || version > gb_map_version(e->self, GB_LANE_USER));
     e->calls.state->paced_count += call->is_paced ? 1 : 0;
 }
 
@@ -31860,7 +32867,7 @@ static void start_early_receipt__outbound(gb_engine *e, gb_outbound *call)
         finish__outbound(e, call, GB_EAGAIN, gb_slice_from_str(LOST_WRITE_TEXT));
         return;
     }
-    uint64_t version = receipt_version__outbound(e, call->is_shared, message->topic, message->context);
+    uint64_t version = gb_receipt_version(e, call->is_shared, message->topic, message->context);
     gb_err err = version == 0 ? GB_ENOTFOUND : select_late__outbound(e, call);
     if (err != GB_OK) {
         finish__outbound(e, call, err, gb_slice_make(NULL, 0));
@@ -31936,15 +32943,19 @@ static gb_err obstacle__outbound(const gb_engine *e, const gb_outbound *call, co
 static void learn_version__outbound(gb_engine *e, gb_outbound *call)
 {
     gb_call_message *message = &call->message;
-    if (gb_map_waiting_get(e->map, GB_LANE_USER, message->topic, message->context) != NULL) {
+    gb_receipt_key named = {message->version, message->topic, message->context};
+    gb_err err = gb_receipt_learn_version(e, &named);
+    if (err == GB_OK && call->has_list) {
+        err = gb_receipt_learn_list(e, call->payload, &call->list_offset);
+    }
+    if (err == GB_EAGAIN) {
         return;
     }
-    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, message->topic, message->context);
-    if (record == NULL || record->version < message->version) {
-        finish__outbound(e, call, GB_ENOTFOUND, gb_slice_make(NULL, 0));
+    if (err != GB_OK) {
+        finish__outbound(e, call, err, gb_slice_make(NULL, 0));
         return;
     }
-    message->version = record->version;
+    message->version = named.version;
     call->is_paced = false;
     call->look_at = e->now;
     e->calls.state->paced_count--;
@@ -32046,6 +33057,11 @@ void outbound_link_lost(gb_engine *e, const gb_link__link *link)
 
 
 
+static bool has_receipt_list__outbound(const gb_call *request)
+{
+    return request->kind == GB_CALL_RECEIPT && (request->flags & GB_CALL_HAS_KEYS) != 0;
+}
+
 static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, const gb_selection_list *list,
                               bool must_win)
 {
@@ -32054,7 +33070,8 @@ static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, co
     gb_slice none = gb_slice_make(NULL, 0);
     gb_slice topic = is_receipt ? request->group : has_payload ? request->topic : none;
     gb_slice context = is_receipt ? request->key : has_payload ? request->context : none;
-    gb_slice tail = must_win ? gb_slice_from_str(MUST_WIN) : has_payload ? request->payload : none;
+    gb_slice given = has_payload || has_receipt_list__outbound(request) ? request->payload : none;
+    gb_slice tail = must_win ? gb_slice_from_str(MUST_WIN) : given;
     size_t targets_size = gb_selection_size(list);
     size_t size = sizeof(gb_outbound) + targets_size + topic.len + context.len;
     gb_outbound *call = gb_alloc_zeroed(e->allocator, size);
@@ -32075,6 +33092,8 @@ static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, co
     call->message.context = slice_move(context, &at);
     call->message.tail = gb_slice_make(payload->bytes, payload->size);
     call->payload = payload;
+    call->has_list = has_receipt_list__outbound(request);
+    call->list_offset = RECEIPT_LIST_MARK_SIZE;
     call->started_at = e->now;
     call->deadline = e->now + request->timeout_us;
     call->needed = request->needed;
@@ -32115,7 +33134,8 @@ static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request,
 {
     gb_messaging *m = e->calls.state;
     bool is_receipt = request->kind == GB_CALL_RECEIPT;
-    uint64_t version = is_receipt ? receipt_version__outbound(e, is_shared, request->group, request->key) : 0;
+    uint64_t version =
+        is_receipt ? gb_receipt_version(e, is_shared, request->group, request->key) : 0;
     if (is_receipt && version == 0) {
         return GB_ENOTFOUND;
     }
@@ -32127,6 +33147,9 @@ static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request,
     bool is_lost = is_shared && gb_values_lost_blind_write(e, request->group, request->key);
     bool must_wait =
         is_lost || (is_receipt && is_early__outbound(e, gb_sync_stage_of(e), is_shared, request->needed));
+    if (must_wait && has_receipt_list__outbound(request)) {
+        return GB_EAGAIN;
+    }
     gb_outbound *call =
         must_wait ? call_make_early__outbound(e, request, is_shared) : call_make_selected__outbound(e, request);
     if (call == NULL) {
@@ -32153,21 +33176,178 @@ static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request,
     return GB_OK;
 }
 
+static gb_err start_with_any_list__outbound(gb_engine *e, uint64_t id, const gb_call *request, bool is_shared)
+{
+    if (!has_receipt_list__outbound(request)) {
+        return start__outbound(e, id, request, is_shared);
+    }
+    gb_buf list;
+    gb_buf_init(&list, e->allocator, GB_VALUE_SIZE_MAX);
+    gb_err err = gb_receipt_make_list(e, is_shared, request->payload, &list);
+    if (err == GB_OK) {
+        gb_call receipt = *request;
+        receipt.payload = gb_buf_slice(&list);
+        err = start__outbound(e, id, &receipt, is_shared);
+    }
+    gb_buf_deinit(&list);
+    return err;
+}
+
 gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
 {
     if (request->kind != GB_CALL_SHARED_RECEIPT) {
-        return start__outbound(e, id, request, false);
+        return start_with_any_list__outbound(e, id, request, false);
     }
 
     uint8_t group[GB_GROUP_SIZE_MAX];
     gb_call receipt = *request;
     receipt.kind = GB_CALL_RECEIPT;
     receipt.group = gb_shared_group(request->group, group);
-    return start__outbound(e, id, &receipt, true);
+    return start_with_any_list__outbound(e, id, &receipt, true);
 }
 #pragma pop_macro("LEFT_LOOK_PAUSE")
 #pragma pop_macro("LOST_WRITE_TEXT")
 #pragma pop_macro("MUST_WIN")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/messaging/receipts.c"
+
+
+
+
+
+
+
+
+
+
+
+
+uint64_t gb_receipt_version(const gb_engine *e, bool is_shared, gb_slice group, gb_slice key)
+{
+    if (is_shared) {
+        return gb_values_receipt_version(e, group, key);
+    }
+    if (gb_map_waiting_get(e->map, GB_LANE_USER, group, key) != NULL) {
+        return gb_map_version(e->self, GB_LANE_USER) + 1;
+    }
+    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, group, key);
+    return record == NULL ? 0 : record->version;
+}
+
+gb_err gb_receipt_learn_version(const gb_engine *e, gb_receipt_key *entry)
+{
+    if (gb_map_waiting_get(e->map, GB_LANE_USER, entry->group, entry->key) != NULL) {
+        return GB_EAGAIN;
+    }
+    const gb_record *record = gb_map_get(e->self, GB_LANE_USER, entry->group, entry->key);
+    if (record == NULL || record->version < entry->version) {
+        return GB_ENOTFOUND;
+    }
+    entry->version = record->version;
+    return GB_OK;
+}
+
+gb_err gb_receipt_learn_list(const gb_engine *e, gb_blob *list, size_t *offset)
+{
+    while (*offset < list->size) {
+        gb_receipt_key entry;
+        size_t size = gb_receipt_list_read(gb_slice_make(list->bytes, list->size), *offset, &entry);
+        GB_ASSERT(size > 0);
+        gb_err err = gb_receipt_learn_version(e, &entry);
+        if (err != GB_OK) {
+            return err;
+        }
+        gb_store_be64(list->bytes + *offset, entry.version);
+        *offset += size;
+    }
+    return GB_OK;
+}
+
+gb_err gb_receipt_make_list(const gb_engine *e, bool is_shared, gb_slice names, gb_buf *list)
+{
+    size_t group_size_max = is_shared ? GB_SHARED_GROUP_SIZE_MAX : GB_GROUP_SIZE_MAX;
+    gb_reader reader;
+    gb_reader_init(&reader, names);
+    gb_buf_append(list, RECEIPT_LIST_MARK, RECEIPT_LIST_MARK_SIZE);
+    while (gb_reader_remaining(&reader) > 0) {
+        gb_slice group = gb_reader_bytes(&reader, gb_reader_be16(&reader));
+        gb_slice key = gb_reader_bytes(&reader, gb_reader_be16(&reader));
+        if (reader.err != GB_OK || group.len == 0 || group.len > group_size_max ||
+            key.len > GB_KEY_SIZE_MAX) {
+            return GB_EINVAL;
+        }
+        uint8_t buffer[GB_GROUP_SIZE_MAX];
+        group = is_shared ? gb_shared_group(group, buffer) : group;
+        const gb_receipt_key entry = {gb_receipt_version(e, is_shared, group, key), group, key};
+        if (entry.version == 0) {
+            return GB_ENOTFOUND;
+        }
+        if (is_shared && gb_values_lost_blind_write(e, group, key)) {
+            return GB_EAGAIN;
+        }
+        gb_receipt_list_append(list, &entry);
+    }
+    return list->err;
+}
+
+
+
+
+
+static bool has_receipt_key__receipts(const gb_engine *e, const gb_inbound *in, const gb_receipt_key *entry)
+{
+    if (entry->version >= GB_SHARED_RECEIPT_BIT) {
+        return gb_values_confirm(e, in->caller, in->instance, entry->group, entry->key,
+                                 entry->version);
+    }
+    const gb_participant *p = gb_map_find(e->map, in->caller);
+    const gb_record *record = p == NULL || p->generation != in->generation
+                                  ? NULL
+                                  : gb_map_get(p, GB_LANE_USER, entry->group, entry->key);
+    return record != NULL && record->version >= entry->version && !gb_map_is_held(p, GB_LANE_USER);
+}
+
+
+static gb_err receipt_list_outcome__receipts(const gb_engine *e, gb_inbound *in)
+{
+    const gb_slice list = gb_slice_make(in->list->bytes, in->list->size);
+    while (in->list_offset < list.len) {
+        gb_receipt_key entry;
+        size_t size = gb_receipt_list_read(list, in->list_offset, &entry);
+        if (size == 0) {
+            return GB_EHANDLER;
+        }
+        if (!has_receipt_key__receipts(e, in, &entry)) {
+            return GB_EAGAIN;
+        }
+        in->list_offset += size;
+    }
+    return GB_OK;
+}
+
+
+
+gb_err gb_receipt_outcome(gb_engine *e, gb_inbound *in, size_t payload_size)
+{
+    if (!has_receipt_key__receipts(e, in, &(gb_receipt_key){in->version, in->group, in->key})) {
+        return GB_EAGAIN;
+    }
+    if (in->list != NULL) {
+        return receipt_list_outcome__receipts(e, in);
+    }
+    if (payload_size == 0 || in->version < GB_SHARED_RECEIPT_BIT) {
+        return GB_OK;
+    }
+    if (!gb_values_is_written_by(e, in->instance, in->group, in->key)) {
+        return GB_EHANDLER;
+    }
+    if (e->now >= e->sync.former_until && gb_sync_has_lanes(e, GB_LANE_SYSTEM)) {
+        return GB_OK;
+    }
+    messaging_wake_at(e, e->now + ENGINE_RETRY);
+    return GB_EAGAIN;
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/messaging/route.c"
@@ -32866,7 +34046,7 @@ static bool add_goals__sync(gb_engine *e, gb_link__link *link)
 
 static bool is_arriving__sync(const gb_engine *e, const gb_participant *p, gb_lane lane)
 {
-    if (pull_state(peer_at(e, p->slot), lane)->link != 0) {
+    if (lane_is_in_transfer(e, peer_at(e, p->slot), lane)) {
         return true;
     }
     GB_LIST_EACH(node, &e->table.links)
@@ -33930,6 +35110,21 @@ static void want_judged_by_all__rings(gb_engine *e)
     }
 }
 
+
+static void choose_one_dialler__rings(gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer__peer *peer = e->members.peers[slot];
+        for (uint32_t ring = 0; peer != NULL && peer->is_successor && ring < GB_RING_COUNT;
+             ring++) {
+            uint64_t place = place_of_hash__rings(peer_participant(e, peer)->name_hash, ring);
+            if (place == e->rings.ring_before[ring]) {
+                peer->is_successor = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
+            }
+        }
+    }
+}
+
 void ring_update(gb_engine *e)
 {
     ring_note_change(e);
@@ -33964,6 +35159,7 @@ void ring_update(gb_engine *e)
                 want_ring__rings(e, ring, true);
             }
         }
+        choose_one_dialler__rings(e);
         if (e->has_detector && e->rings.blind_count > 0) {
             want_judged_by_all__rings(e);
         }
@@ -34699,6 +35895,11 @@ static uint64_t zone_of__zones(const gb_participant *p)
     return name.len == 0 ? NO_ZONE : gb_fnv1a(GB_FNV1A_BASIS, name);
 }
 
+bool gb_zones_differ(const gb_engine *e, const gb_peer__peer *peer)
+{
+    return e->rings.has_seen_zone && zone_of__zones(peer_participant(e, peer)) != zone_of__zones(e->self);
+}
+
 static bool follows_zones__zones(const gb_participant *p)
 {
     gb_node_record record;
@@ -35092,11 +36293,16 @@ void admit_all(gb_engine *e)
 
 
 
+
+
+
+
 #define ENGINE_REFUSED_PAUSE (60 * ENGINE_S)
 
 static void on_gap__apply(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
 {
     e->stats.gaps++;
+    gb_inflow_interrupted(link, peer, lane);
     const gb_pull_state *pull = pull_state(peer, lane);
     if (pull->link != 0) {
         peer->pulls[lane].gap_link = link->id;
@@ -35189,7 +36395,8 @@ static void after_apply__apply(gb_engine *e, gb_link__link *link, gb_peer__peer 
         handover_progress(e, link, peer, deltas, result->version_before);
     }
     raise_known(e, link, p->slot, lane, deltas->to);
-    if ((deltas->flags & GB_DELTAS_PULLED) == 0) {
+    if ((deltas->flags & GB_DELTAS_PULLED) == 0 &&
+        gb_news_read(e, p, lane, result->version_before).kind == NEWS_NONE) {
         peer->parent_link = link->id;
         peer->news_ms = short_ms(e);
         link->is_parent = true;
@@ -35211,12 +36418,62 @@ static void after_apply__apply(gb_engine *e, gb_link__link *link, gb_peer__peer 
     }
 }
 
-void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+
+static size_t duplicate_size__apply(const gb_participant *p, const gb_deltas *deltas, size_t size)
+{
+    uint64_t version = gb_map_version(p, (gb_lane)deltas->lane);
+    if (deltas->from >= version || deltas->entries.left == 0) {
+        return 0;
+    }
+    if (deltas->to <= version) {
+        return size;
+    }
+    size_t sum = 0;
+    gb_deltas rest = *deltas;
+    gb_delta delta;
+    while (gb_delta_next(&rest.entries, &delta) && delta.version <= version) {
+        sum += gb_delta_encoded_size(&delta);
+    }
+    return sum < size ? sum : size;
+}
+
+static void count_duplicate__apply(gb_engine *e, gb_lane lane, size_t size)
+{
+    e->inflows.duplicate_bytes += size;
+    if (e->rings.zones != NULL && lane_is_data(lane)) {
+        gb_inflow_note_waste(e, size);
+    }
+}
+
+
+
+static void note_transfer__apply(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, const gb_deltas *deltas,
+                          size_t size, size_t duplicate)
+{
+    gb_lane lane = (gb_lane)deltas->lane;
+    if ((deltas->flags & GB_DELTAS_END) == 0 && lane_is_data(lane) && lane_is_pushed(e, lane)) {
+
+        raise_known(e, link, peer->slot, lane, deltas->version);
+    }
+    if (duplicate <= size / 2 || gb_inflow_source(e, peer, lane) == link) {
+        gb_inflow_advanced(e, link, peer, deltas, size);
+    } else {
+        gb_crossing_overtaken(e, link, peer, deltas);
+    }
+}
+
+
+static void apply_frame__apply(gb_engine *e, gb_link__link *link, const gb_frame *frame, gb_out *whole)
 {
     gb_deltas deltas;
     gb_err err = gb_deltas_decode(frame->payload, &deltas);
     if (err != GB_OK) {
         link_fail(e, link, err, "malformed DELTAS");
+        return;
+    }
+    err = link->offers.received.count > 0 ? gb_offers_expand(link, &deltas, whole) : GB_OK;
+    if (err != GB_OK) {
+        link_fail(e, link, err, "cannot resolve the references in DELTAS");
         return;
     }
     e->stats.deltas_received += deltas.entries.left;
@@ -35231,6 +36488,11 @@ void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame)
         return;
     }
     gb_lane lane = (gb_lane)deltas.lane;
+    size_t size = whole->len > 0 ? whole->len - GB_FRAME_HEADER_SIZE : frame->payload.len;
+    size_t duplicate = duplicate_size__apply(p, &deltas, size);
+    if (duplicate > 0) {
+        count_duplicate__apply(e, lane, (size_t)((uint64_t)duplicate * frame->payload.len / size));
+    }
     if (p->is_self) {
         on_own_lane__apply(e, link, p, &deltas);
         return;
@@ -35269,12 +36531,179 @@ void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame)
                   gb_strerror(err));
         return;
     }
+    if (err != GB_EGAP && (!is_end || peer->pulls != NULL || size >= BULK_FRAME_SIZE)) {
+        note_transfer__apply(e, link, peer, &deltas, size, duplicate);
+    }
     if (is_end && pull_state(peer, lane)->link == link->id &&
         (deltas.flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0) {
         pull_finished(e, peer, lane);
     }
 }
+
+void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
+    gb_out whole;
+    gb_out_init(&whole, e->allocator);
+    apply_frame__apply(e, link, frame, &whole);
+    gb_out_deinit(&whole);
+}
 #pragma pop_macro("ENGINE_REFUSED_PAUSE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("OWN_ZONE_WAIT")
+#pragma push_macro("RECENT_PUSH_MS")
+#undef OWN_ZONE_WAIT
+#undef RECENT_PUSH_MS
+#line 1 "csrc/engine/replication/crossing.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#define OWN_ZONE_WAIT (2 * RING_SETTLE_TIME)
+
+#define RECENT_PUSH_MS 200u
+
+
+
+static gb_link__link *source_in_zone__crossing(const gb_engine *e, const gb_participant *p, gb_lane lane)
+{
+    gb_link__link *best = NULL;
+    uint64_t best_version = gb_map_version(p, lane);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        uint64_t known;
+        if (link_is_member(link) && know_version(link, p, lane, &known) && known > best_version &&
+            link->heard_at >= link->pull.stalled_at && !gb_zones_differ(e, link->peer)) {
+            best = link;
+            best_version = known;
+        }
+    }
+    return best;
+}
+
+static bool arrives_elsewhere__crossing(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer,
+                              gb_lane lane)
+{
+    const gb_link__link *source = gb_inflow_source(e, peer, lane);
+    return source != NULL && source != link;
+}
+
+
+static bool is_in_transfer_on__crossing(const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_know *know = know_find(link, peer->slot);
+    return know != NULL && (know->queued & GB_LANE_BIT(lane)) != 0;
+}
+
+
+
+static void spread_sample__crossing(gb_engine *e, const gb_link__link *paused, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    if (inflow->link != paused->id) {
+        return;
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link_is_member(link) && !gb_zones_differ(e, link->peer) &&
+            !is_in_transfer_on__crossing(link, peer, lane)) {
+            know_set_lazy(e, link, peer->slot, false);
+            raise_known(e, link, peer->slot, lane, inflow->from);
+            (void)feed_enqueue(e, link, peer_participant(e, peer), lane, false, 0);
+        }
+    }
+}
+
+static void choose_source__crossing(gb_engine *e, gb_link__link *paused, gb_peer__peer *peer, gb_lane lane)
+{
+    if (arrives_elsewhere__crossing(e, paused, peer, lane)) {
+        gb_inflow_allow_pause(peer, lane, e->settings.pull_stall_us);
+        return;
+    }
+    if (e->rings.zones != NULL) {
+        ring_tree_note_fault(e);
+    }
+    gb_link__link *near = source_in_zone__crossing(e, peer_participant(e, peer), lane);
+    if (near != NULL) {
+        gb_pull_resume(e, near, peer, lane);
+    } else if (!gb_inflow_awaits_own_zone(e)) {
+        spread_sample__crossing(e, paused, peer, lane);
+        gb_pull_resume(e, paused, peer, lane);
+    }
+}
+
+void gb_crossing_paused(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
+{
+    if (!e->sync.is_synced && e->inflows.own_zone_until == 0) {
+        e->inflows.own_zone_until = e->now + OWN_ZONE_WAIT;
+    }
+    gb_lane_entry entry;
+    while (!link->is_doomed && gb_lane_list_next(GB_FRAME_PAUSED, cursor, &entry)) {
+        const gb_participant *p = know_participant(e, link, entry.index);
+        gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+        if (peer == NULL || p->is_self) {
+            continue;
+        }
+        gb_lane lane = (gb_lane)entry.lane;
+        raise_known(e, link, p->slot, lane, entry.version);
+        gb_inflow_interrupted(link, peer, lane);
+        gb_pull_release(e, link, peer, lane);
+        if (entry.version > gb_map_version(p, lane) && pull_wanted(e, link, peer, lane)) {
+            choose_source__crossing(e, link, peer, lane);
+        }
+        if (e->now >= pull_state(peer, lane)->refused_until) {
+            push_graft_later(e, link, peer);
+        }
+    }
+}
+
+void gb_crossing_overtaken(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, const gb_deltas *deltas)
+{
+    gb_lane lane = (gb_lane)deltas->lane;
+    if ((deltas->flags & (GB_DELTAS_END | GB_DELTAS_RESET)) != 0 || !lane_is_data(lane) ||
+        !lane_is_pushed(e, lane) || !gb_zones_differ(e, link->peer)) {
+        return;
+    }
+    if (gb_inflow_source(e, peer, lane) == NULL && peer->parent_link != link->id &&
+        (uint16_t)(short_ms(e) - peer->news_ms) < RECENT_PUSH_MS) {
+        gb_inflow_assume_parent(e, peer, lane);
+    }
+    if (!arrives_elsewhere__crossing(e, link, peer, lane)) {
+        return;
+    }
+    const gb_lane_entry entry = {.index = peer->slot, .lane = deltas->lane};
+    if (know_define(e, link, &entry.index, 1) &&
+        link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, &entry, 1))) {
+        gb_pull_release(e, link, peer, lane);
+        push_graft_later(e, link, peer);
+    }
+}
+#pragma pop_macro("OWN_ZONE_WAIT")
+#pragma pop_macro("RECENT_PUSH_MS")
 #pragma GCC diagnostic pop
 #endif
 #if !defined(GB_PART) || GB_PART == 2
@@ -35548,6 +36977,11 @@ void gossip_want_elsewhere(gb_engine *e, uint64_t except)
 
 
 
+
+
+
+
+
 #include <string.h>
 
 
@@ -35599,8 +37033,32 @@ static bool is_under_way__exchange(const gb_know *know, const gb_participant *p,
 {
     uint8_t bit = GB_LANE_BIT(lane);
     bool is_resetting = (know->resetting & bit) != 0;
-    return (know->queued & (know->pulled | know->resetting) & bit) != 0 &&
+    return (know->queued & (lane_is_data(lane) ? know->known : know->pulled | know->resetting) &
+            bit) != 0 &&
            stated < (is_resetting ? gb_map_version(p, lane) : know_stated(know, lane));
+}
+
+
+
+static bool has_crossed_pushes__exchange(const gb_engine *e, const gb_link__link *link, const gb_know *know,
+                               const gb_participant *p, gb_lane lane, uint64_t stated)
+{
+    return zones_separate(e, link->peer) && know_plan_of(link, p->slot) == PLAN_FIXED &&
+           lane_is_data(lane) && lane_is_pushed(e, lane) &&
+           (link->exchange.was_exchanged || link->versions.is_agreed) &&
+           e->now < link->delta_at + e->settings.pull_stall_us &&
+           (know->known & GB_LANE_BIT(lane)) != 0 && stated < know_stated(know, lane);
+}
+
+
+static void announce__exchange(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane)
+{
+    const gb_lane_entry entry = {
+        .index = p->slot, .lane = (uint8_t)lane, .version = gb_map_version(p, lane)};
+    if (know_define(e, link, &entry.index, 1) &&
+        link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_I_HAVE, &entry, 1))) {
+        e->stats.i_haves_sent++;
+    }
 }
 
 
@@ -35620,6 +37078,11 @@ static void learn_entry__exchange(gb_engine *e, gb_link__link *link, const gb_pa
         if (is_stated && is_under_way__exchange(know, p, (gb_lane)lane, entry->version[lane])) {
             continue;
         }
+        if (is_stated &&
+            has_crossed_pushes__exchange(e, link, know, p, (gb_lane)lane, entry->version[lane])) {
+            announce__exchange(e, link, p, (gb_lane)lane);
+            continue;
+        }
         if (is_stated && know_state(e, link, know, (gb_lane)lane, entry->version[lane])) {
             know->resetting &= (uint8_t)~GB_LANE_BIT(lane);
         } else if (!is_stated && (know->known & GB_LANE_BIT(lane)) == 0) {
@@ -35627,6 +37090,20 @@ static void learn_entry__exchange(gb_engine *e, gb_link__link *link, const gb_pa
             (void)know_state(e, link, know, (gb_lane)lane, gb_map_version(p, (gb_lane)lane));
         }
     }
+}
+
+
+static bool defer_pull__exchange(gb_engine *e, const gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
+{
+    if (peer->pulls != NULL && gb_zones_differ(e, link->peer)) {
+
+        gb_inflow_allow_pause(peer, lane, ENGINE_WINDOW_TIME);
+    }
+    if (!gb_inflow_defers(e, link, peer, lane)) {
+        return false;
+    }
+    push_graft_later(e, link, peer);
+    return true;
 }
 
 
@@ -35658,7 +37135,8 @@ static uint32_t learn_digest__exchange(gb_engine *e, gb_link__link *link, const 
         }
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
             if (entry.version[lane] > gb_map_version(p, (gb_lane)lane) && pull_count < pull_max &&
-                pull_wanted(e, link, peer, (gb_lane)lane)) {
+                pull_wanted(e, link, peer, (gb_lane)lane) &&
+                !defer_pull__exchange(e, link, peer, (gb_lane)lane)) {
                 pulls[pull_count] = p->slot * GB_LANE_COUNT + lane;
                 pull_count++;
             }
@@ -35857,12 +37335,15 @@ void gossip_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("FLOW_CALM_COUNT")
+#pragma push_macro("FLOW_CROSSING_GRACE")
 #pragma push_macro("FLOW_JUDGE_PAUSE")
 #pragma push_macro("FLOW_RATE_MIN")
 #undef FLOW_CALM_COUNT
+#undef FLOW_CROSSING_GRACE
 #undef FLOW_JUDGE_PAUSE
 #undef FLOW_RATE_MIN
 #line 1 "csrc/engine/replication/flow.c"
+
 
 
 
@@ -35900,6 +37381,9 @@ void gossip_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 #define FLOW_JUDGE_PAUSE UINT64_C(50000)
 
 #define FLOW_CALM_COUNT 160u
+
+
+#define FLOW_CROSSING_GRACE (3 * ENGINE_S)
 
 
 static uint64_t rate_of__flow(uint64_t count, uint64_t us)
@@ -36038,6 +37522,10 @@ static link_verdict__flow judge_link__flow(const gb_engine *e, gb_link__link *li
     link->flow.flow_lag = lag;
     if (!is_full || lag == 0) {
         return LINK_IS_CALM__flow;
+    }
+    if (!e->flow.is_on && e->now - link->sending.backed_up_since < FLOW_CROSSING_GRACE &&
+        gb_zones_differ(e, link->peer)) {
+        return LINK_CATCHES_UP__flow;
     }
 
     return lag >= lag_before && lag > admitted ? LINK_FALLS_BEHIND__flow : LINK_CATCHES_UP__flow;
@@ -36224,12 +37712,158 @@ void flow_link_lost(gb_engine *e, const gb_link__link *link)
     }
 }
 #pragma pop_macro("FLOW_CALM_COUNT")
+#pragma pop_macro("FLOW_CROSSING_GRACE")
 #pragma pop_macro("FLOW_JUDGE_PAUSE")
 #pragma pop_macro("FLOW_RATE_MIN")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("CROSSING_GRAFT_DELAY")
-#undef CROSSING_GRAFT_DELAY
+#pragma push_macro("GATHER_INTERVAL")
+#pragma push_macro("GATHER_TIME")
+#pragma push_macro("MAJORITY")
+#undef GATHER_INTERVAL
+#undef GATHER_TIME
+#undef MAJORITY
+#line 1 "csrc/engine/replication/gather.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#define GATHER_TIME (20 * ENGINE_MS)
+
+#define GATHER_INTERVAL (500 * ENGINE_MS)
+#define MAJORITY (RING_DEGREE / 2 + 1)
+
+static bool is_recent__gather(const gb_engine *e)
+{
+    return e->gather.began_at != 0 && e->now < e->gather.began_at + GATHER_INTERVAL;
+}
+
+bool gb_gather_concerns(const gb_engine *e, const gb_peer__peer *peer)
+{
+    return is_recent__gather(e) && e->gather.crashed == peer->slot;
+}
+
+static bool may_begin__gather(const gb_engine *e, const gb_peer__peer *crashed)
+{
+
+    return e->gather.state == GATHER_IDLE && !is_recent__gather(e) && !gb_news_is_busy(e) &&
+           ring_has(e, crashed) && e->has_detector && e->rings.blind_count == 0;
+}
+
+static void spread__gather(gb_engine *e)
+{
+    for (uint32_t i = 0; i < e->gather.count; i++) {
+        const gb_participant *reporter = gb_map_at(e->map, e->gather.reporters[i]);
+        if (reporter != NULL) {
+            gb_news_spread(e, reporter, NEWS_FAILURE);
+        }
+    }
+    e->gather.count = 0;
+    e->gather.state = GATHER_IDLE;
+}
+
+bool gb_gather_take(gb_engine *e, const gb_participant *reporter, const gb_peer__peer *crashed)
+{
+    if (may_begin__gather(e, crashed)) {
+        GB_ASSERT(e->gather.count == 0);
+        e->gather.state = GATHER_BEGUN;
+        e->gather.began_at = e->now;
+        e->gather.crashed = crashed->slot;
+        e->gather.awaited = MAJORITY;
+    }
+    if (e->gather.state == GATHER_IDLE || e->gather.crashed != crashed->slot ||
+        e->gather.count == ENGINE_GATHERED_MAX) {
+        spread__gather(e);
+        return false;
+    }
+    e->gather.reporters[e->gather.count++] = (uint16_t)reporter->slot;
+    return true;
+}
+
+static uint16_t count_distinct__gather(const uint16_t *observers)
+{
+    uint16_t count = 0;
+    for (size_t i = 0; i < RING_DEGREE; i++) {
+        size_t first = 0;
+        while (observers[first] != observers[i]) {
+            first++;
+        }
+        if (first == i) {
+            count++;
+        }
+    }
+    return count;
+}
+
+
+static void choose_role__gather(gb_engine *e, const gb_peer__peer *crashed)
+{
+    if (!ring_has(e, crashed) || !ring_update_neighbours(e)) {
+        return;
+    }
+    const uint16_t *observers = &e->rings.neighbours[crashed->slot * RING_DEGREE];
+    if (observers[0] == e->self->slot) {
+        e->gather.state = GATHER_COLLECTING;
+        e->gather.awaited = count_distinct__gather(observers);
+    } else {
+        e->gather.state = GATHER_FORWARDING;
+        e->gather.next_hop = gb_ring_next_hop(e, observers[0], crashed->slot);
+    }
+}
+
+
+static bool forward__gather(gb_engine *e)
+{
+    const gb_peer__peer *next = peer_at(e, e->gather.next_hop);
+    if (next == NULL || next->link == NULL || !link_is_member(next->link)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < e->gather.count; i++) {
+        const gb_participant *reporter = gb_map_at(e->map, e->gather.reporters[i]);
+        if (reporter != NULL) {
+            (void)feed_enqueue(e, next->link, reporter, GB_LANE_MEMBERSHIP, false, 0);
+        }
+    }
+    return true;
+}
+
+gb_time_us gb_gather_due(gb_engine *e)
+{
+    if (e->gather.state == GATHER_IDLE) {
+        return GB_NO_TIME;
+    }
+    gb_time_us until = e->gather.began_at + GATHER_TIME;
+    const gb_peer__peer *crashed = peer_at(e, e->gather.crashed);
+    if (e->now < until && !e->is_leaving && crashed != NULL &&
+        crashed->accuser_count < e->gather.awaited) {
+        if (e->gather.state == GATHER_BEGUN) {
+            choose_role__gather(e, crashed);
+        }
+        if (e->gather.state == GATHER_COLLECTING ||
+            (e->gather.state == GATHER_FORWARDING && forward__gather(e))) {
+            return until;
+        }
+    }
+    spread__gather(e);
+    return GB_NO_TIME;
+}
+#pragma pop_macro("GATHER_INTERVAL")
+#pragma pop_macro("GATHER_TIME")
+#pragma pop_macro("MAJORITY")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/graft.c"
 
 
@@ -36247,8 +37881,6 @@ void flow_link_lost(gb_engine *e, const gb_link__link *link)
 
 
 
-
-#define CROSSING_GRAFT_DELAY (50 * ENGINE_MS)
 
 
 static void allow_prune__graft(gb_link__link *link, uint32_t slot)
@@ -36308,8 +37940,8 @@ void push_graft_later(gb_engine *e, const gb_link__link *link, gb_peer__peer *pe
     peer->is_graft_pending = true;
 }
 
-static uint32_t fill_graft_entries__graft(gb_engine *e, const uint32_t *slots, uint32_t count,
-                                   gb_digest_entry *entries)
+static uint32_t fill_graft_entries__graft(gb_engine *e, const gb_link__link *link, const uint32_t *slots,
+                                   uint32_t count, gb_digest_entry *entries)
 {
     uint32_t filled = 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -36320,12 +37952,17 @@ static uint32_t fill_graft_entries__graft(gb_engine *e, const uint32_t *slots, u
         gb_digest_entry *entry = &entries[filled];
         entry->index = slots[i];
         entry->lane_mask = 0;
-        const gb_peer__peer *peer = peer_at(e, slots[i]);
+        gb_peer__peer *peer = peer_at(e, slots[i]);
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
             entry->version[lane] = 0;
 
-            if (lane_uses_trees(e, (gb_lane)lane) && peer != NULL &&
-                pull_state(peer, (gb_lane)lane)->link == 0) {
+            if (!lane_uses_trees(e, (gb_lane)lane) || peer == NULL ||
+                pull_state(peer, (gb_lane)lane)->link != 0) {
+                continue;
+            }
+            if (gb_inflow_defers(e, link, peer, (gb_lane)lane)) {
+                push_graft_later(e, link, peer);
+            } else {
                 entry->lane_mask |= GB_LANE_BIT(lane);
                 entry->version[lane] = gb_map_version(p, (gb_lane)lane);
             }
@@ -36349,7 +37986,7 @@ void push_send_graft(gb_engine *e, gb_link__link *link, const uint32_t *slots, u
     }
     for (uint32_t at = 0; at < count; at += ENGINE_LIST_ENTRIES) {
         uint32_t part = count - at < ENGINE_LIST_ENTRIES ? count - at : ENGINE_LIST_ENTRIES;
-        uint32_t filled = fill_graft_entries__graft(e, slots + at, part, entries);
+        uint32_t filled = fill_graft_entries__graft(e, link, slots + at, part, entries);
         if (filled == 0) {
             continue;
         }
@@ -36363,7 +38000,6 @@ void push_send_graft(gb_engine *e, gb_link__link *link, const uint32_t *slots, u
         }
     }
 }
-#pragma pop_macro("CROSSING_GRAFT_DELAY")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("HANDOVER_PATIENCE")
@@ -36482,6 +38118,817 @@ void handover_work(gb_engine *e)
 #pragma pop_macro("HANDOVER_TRANSFER_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("NEAR_PATIENCE")
+#pragma push_macro("PATIENT_TIME")
+#pragma push_macro("PAUSE_FACTOR")
+#pragma push_macro("WASTE_MAX")
+#undef NEAR_PATIENCE
+#undef PATIENT_TIME
+#undef PAUSE_FACTOR
+#undef WASTE_MAX
+#line 1 "csrc/engine/replication/inflow.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#define NEAR_PATIENCE (30 * ENGINE_MS)
+
+#define PAUSE_FACTOR 4u
+
+#define WASTE_MAX 16384u
+#define PATIENT_TIME (10 * ENGINE_S)
+
+static bool is_any_link_ahead__inflow(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_participant *p = peer_participant(e, peer);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        uint64_t known;
+        if (link_is_member(link) && know_version(link, p, lane, &known) &&
+            known > gb_map_version(p, lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+
+static uint64_t next_patience__inflow(const gb_engine *e, const gb_inflow *inflow, bool is_behind)
+{
+    if (!is_behind) {
+        return 0;
+    }
+    if (inflow->patience_us == 0 || !inflow_is_recent(e, inflow)) {
+        return CROSSING_GRAFT_DELAY;
+    }
+    uint64_t patience = PAUSE_FACTOR * (e->now - inflow->at);
+    return patience > inflow->patience_us ? patience : inflow->patience_us;
+}
+
+
+static bool is_catching_up__inflow(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    return inflow_is_recent(e, inflow) && inflow->patience_us > 0;
+}
+
+void gb_inflow_assume_parent(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
+{
+    gb_pull_state *pull = pull_state_at(e, peer, lane);
+    if (pull != NULL) {
+        pull->inflow = (gb_inflow){.link = peer->parent_link, .at = e->now, .stage = INFLOW_AT_END};
+        e->inflows.expire_at = e->now + e->settings.pull_stall_us;
+    }
+}
+
+void gb_inflow_advanced(gb_engine *e, const gb_link__link *link, gb_peer__peer *peer, const gb_deltas *deltas,
+                        size_t size)
+{
+    gb_lane lane = (gb_lane)deltas->lane;
+    bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
+    if (is_end && size < BULK_FRAME_SIZE && !is_catching_up__inflow(e, peer, lane)) {
+        if (peer->pulls != NULL) {
+            peer->pulls[lane].inflow.stage = INFLOW_AT_END;
+        }
+        return;
+    }
+    if (!lane_is_data(lane) || !lane_is_pushed(e, lane)) {
+        return;
+    }
+    gb_pull_state *pull = pull_state_at(e, peer, lane);
+    if (pull == NULL) {
+        return;
+    }
+    gb_inflow *inflow = &pull->inflow;
+    inflow->patience_us = next_patience__inflow(e, inflow, !is_end || is_any_link_ahead__inflow(e, peer, lane));
+    inflow->link = link->id;
+    inflow->from = deltas->from;
+    inflow->at = e->now;
+    inflow->stage = is_end ? INFLOW_AT_END : INFLOW_CONTINUES;
+    e->inflows.expire_at = e->now + e->settings.pull_stall_us;
+}
+
+void gb_inflow_interrupted(const gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
+{
+    if (pull_state(peer, lane)->inflow.link == link->id) {
+        peer->pulls[lane].inflow.stage = INFLOW_INTERRUPTED;
+    }
+}
+
+void gb_inflow_allow_pause(gb_peer__peer *peer, gb_lane lane, uint64_t pause_us)
+{
+    if (peer->pulls != NULL && peer->pulls[lane].inflow.patience_us < pause_us) {
+        peer->pulls[lane].inflow.patience_us = pause_us;
+    }
+}
+
+const gb_link__link *gb_inflow_source(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    if (!inflow_is_recent(e, inflow) || inflow->stage == INFLOW_INTERRUPTED) {
+        return NULL;
+    }
+    const gb_link__link *source = link_find(e, inflow->link);
+    return source != NULL && link_is_member(source) ? source : NULL;
+}
+
+bool gb_inflow_awaits_own_zone(const gb_engine *e)
+{
+    if (e->sync.is_synced || e->now >= e->inflows.own_zone_until) {
+        return false;
+    }
+    bool has_member = false;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = e->members.peers[slot];
+        if (peer == NULL || peer_is_self(e, peer) || !peer->has_record || !peer_is_live(peer) ||
+            gb_zones_differ(e, peer)) {
+            continue;
+        }
+        const gb_link__link *link = peer->link;
+        if (link != NULL && (link->exchange.was_exchanged || link->versions.is_agreed)) {
+            return false;
+        }
+        has_member = true;
+    }
+    return has_member || !e->join.is_joined;
+}
+
+void gb_inflow_note_waste(gb_engine *e, size_t size)
+{
+    if (e->now >= e->inflows.wasted_since + ENGINE_S) {
+        e->inflows.wasted_since = e->now;
+        e->inflows.wasted_bytes = 0;
+    }
+    e->inflows.wasted_bytes += size;
+    if (e->inflows.wasted_bytes >= WASTE_MAX) {
+        e->inflows.patient_until = e->now + PATIENT_TIME;
+    }
+}
+
+
+static bool is_parent_delivering__inflow(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer)
+{
+    const gb_link__link *parent = link_find(e, peer->parent_link);
+    uint64_t pause = (uint16_t)(short_ms(e) - peer->news_ms) * ENGINE_MS;
+    return parent != NULL && parent != link && link_is_member(parent) &&
+           pause < e->settings.pull_stall_us;
+}
+
+bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
+{
+    if (!lane_is_data(lane)) {
+        return false;
+    }
+    if (e->now < e->inflows.own_zone_until && gb_zones_differ(e, link->peer) &&
+        gb_inflow_awaits_own_zone(e)) {
+        return true;
+    }
+    if (e->now < e->inflows.patient_until && zones_separate(e, link->peer) &&
+        is_parent_delivering__inflow(e, link, peer)) {
+        return true;
+    }
+    const gb_link__link *source = gb_inflow_source(e, peer, lane);
+    if (source == NULL) {
+        return false;
+    }
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    if (source == link && inflow->stage == INFLOW_CONTINUES) {
+        return true;
+    }
+    uint64_t pause = e->now - inflow->at;
+    return pause < NEAR_PATIENCE || (pause < inflow->patience_us && gb_zones_differ(e, link->peer));
+}
+#pragma pop_macro("NEAR_PATIENCE")
+#pragma pop_macro("PATIENT_TIME")
+#pragma pop_macro("PAUSE_FACTOR")
+#pragma pop_macro("WASTE_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("ACCUSATION_PAUSE_MAX")
+#pragma push_macro("BATCH_DEBT")
+#pragma push_macro("EXCESS_MAX")
+#pragma push_macro("FACTS_PAUSE_MAX")
+#pragma push_macro("FREE_DEBT")
+#pragma push_macro("JOIN_PAUSE_MAX")
+#pragma push_macro("LINK_YOUTH")
+#pragma push_macro("OVERLOAD_PER_PAUSE")
+#pragma push_macro("OWN_FACTS_DELAY")
+#pragma push_macro("SPARE_DELAY")
+#pragma push_macro("TRUNK_LINKS_MIN")
+#undef ACCUSATION_PAUSE_MAX
+#undef BATCH_DEBT
+#undef EXCESS_MAX
+#undef FACTS_PAUSE_MAX
+#undef FREE_DEBT
+#undef JOIN_PAUSE_MAX
+#undef LINK_YOUTH
+#undef OVERLOAD_PER_PAUSE
+#undef OWN_FACTS_DELAY
+#undef SPARE_DELAY
+#undef TRUNK_LINKS_MIN
+#line 1 "csrc/engine/replication/news.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#define BATCH_DEBT (100 * ENGINE_MS)
+#define FREE_DEBT (3 * BATCH_DEBT)
+
+#define EXCESS_MAX (10 * BATCH_DEBT)
+#define ACCUSATION_PAUSE_MAX (40 * ENGINE_MS)
+#define JOIN_PAUSE_MAX (80 * ENGINE_MS)
+#define FACTS_PAUSE_MAX (200 * ENGINE_MS)
+
+#define OVERLOAD_PER_PAUSE 8u
+#define SPARE_DELAY (200 * ENGINE_MS)
+
+#define LINK_YOUTH ENGINE_S
+#define TRUNK_LINKS_MIN 3u
+
+#define OWN_FACTS_DELAY (20 * ENGINE_MS)
+
+static bool is_in_group__news(const gb_record *record, const char *group)
+{
+    return gb_slice_equal(gb_record_group(record), gb_slice_from_str(group));
+}
+
+static gb_news read_accusation__news(const gb_engine *e, const gb_record *record)
+{
+    gb_accusation accusation;
+    const gb_participant *p = gb_map_find(e->map, gb_record_key(record));
+    const gb_peer__peer *target = p == NULL || p->is_self ? NULL : peer_at(e, p->slot);
+    if (target == NULL || gb_record_is_tombstone(record) ||
+        gb_accusation_decode(gb_record_value(record), &accusation) != GB_OK) {
+        return (gb_news){.kind = NEWS_SUSPICION};
+    }
+    if (accusation.reason == GB_ACCUSE_CRASHED) {
+        return (gb_news){.kind = NEWS_FAILURE, .crashed = target};
+    }
+    if ((accusation.flags & GB_ACCUSE_VERDICT) != 0) {
+        return (gb_news){.kind = NEWS_FAILURE};
+    }
+    return (gb_news){.kind = target->accuser_count == 1 ? NEWS_ALARM : NEWS_SUSPICION};
+}
+
+static gb_news read_membership__news(const gb_engine *e, const gb_participant *p, uint64_t before)
+{
+    if (before == 0) {
+        return (gb_news){.kind = NEWS_JOIN};
+    }
+    gb_news news = {.kind = NEWS_NONE};
+    for (gb_record *r = gb_map_after(p, GB_LANE_MEMBERSHIP, before); r != NULL; r = r->newer) {
+        if (is_in_group__news(r, "node")) {
+
+            bool has_left = peer_at(e, p->slot)->status == GB_STATUS_LEFT;
+            return (gb_news){.kind = has_left ? NEWS_LEAVE : NEWS_NONE};
+        }
+        if (is_in_group__news(r, "accuse")) {
+            gb_news next = read_accusation__news(e, r);
+            news.crashed = news.kind == NEWS_NONE ? next.crashed : NULL;
+            news.kind = next.kind > news.kind ? next.kind : news.kind;
+        }
+    }
+    return news;
+}
+
+gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before)
+{
+    if (!gb_news_is_used(e)) {
+        return (gb_news){.kind = NEWS_NONE};
+    }
+    if (lane == GB_LANE_MEMBERSHIP) {
+        return read_membership__news(e, p, before);
+    }
+
+    bool are_facts = before == 0 && !lane_uses_trees(e, lane) && lane_is_pushed(e, GB_LANE_USER) &&
+                     gb_map_bytes_after(p, lane, 0) <= NEWS_FIRST_SIZE_MAX;
+    return (gb_news){.kind = are_facts ? NEWS_FACTS : NEWS_NONE};
+}
+
+static uint64_t time_until__news(const gb_engine *e, gb_time_us at)
+{
+    return at > e->now ? at - e->now : 0;
+}
+
+bool gb_news_is_busy(const gb_engine *e)
+{
+    return time_until__news(e, e->news.debt_until) > FREE_DEBT;
+}
+
+static uint64_t pause_before__news(const gb_engine *e, gb_news_kind kind)
+{
+    uint64_t excess = gb_news_is_busy(e) ? time_until__news(e, e->news.debt_until) - FREE_DEBT : 0;
+    uint64_t overload = time_until__news(e, e->overloaded_until) / OVERLOAD_PER_PAUSE;
+    switch (kind) {
+    case NEWS_FACTS:
+        return excess * FACTS_PAUSE_MAX / EXCESS_MAX + overload;
+    case NEWS_JOIN:
+        return excess * JOIN_PAUSE_MAX / EXCESS_MAX;
+    case NEWS_FAILURE:
+    case NEWS_SUSPICION:
+        return excess * ACCUSATION_PAUSE_MAX / EXCESS_MAX + overload;
+    case NEWS_ALARM:
+        return overload;
+    case NEWS_LEAVE:
+    case NEWS_NONE:
+        break;
+    }
+    return 0;
+}
+
+
+static gb_time_us enter_batch__news(gb_engine *e, gb_news_kind kind)
+{
+    if (e->news.batch_at < e->now) {
+        uint64_t debt = time_until__news(e, e->news.debt_until) + BATCH_DEBT;
+        e->news.debt_until = e->now + earlier(debt, FREE_DEBT + EXCESS_MAX);
+        e->news.previous_at = e->news.batch_at;
+        e->news.batch_at = GB_NO_TIME;
+    }
+    uint64_t wait = time_until__news(e, e->news.previous_at + pause_before__news(e, kind));
+    e->news.batch_at = earlier(e->news.batch_at, e->now + wait);
+    return e->news.batch_at;
+}
+
+static bool is_trunk_sound__news(const gb_engine *e)
+{
+    uint32_t count = 0;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        if (link_is_member(link) && link->peer->is_on_trunk && link->peer->accuser_count == 0) {
+            count++;
+        }
+    }
+    return count >= TRUNK_LINKS_MIN;
+}
+
+
+static bool is_spare__news(const gb_engine *e, const gb_link__link *link)
+{
+    const gb_peer__peer *peer = link->peer;
+    return peer->is_wanted && !peer->is_on_trunk && peer->accuser_count == 0 &&
+           !peer->is_behind_nat && !link->tree.wants_all &&
+           (link->features & GB_FEATURE_QUIET_LINKS) != 0 &&
+           e->now >= link->established_at + LINK_YOUTH;
+}
+
+
+
+static gb_time_us spare_time__news(const gb_engine *e, const gb_link__link *link, gb_news_kind kind)
+{
+    bool is_silent = kind == NEWS_SUSPICION || kind == NEWS_ALARM;
+    if (kind == NEWS_FACTS || (!is_silent && !gb_news_is_busy(e))) {
+        return GB_NO_TIME;
+    }
+
+    bool is_first = gb_slice_compare(engine_name(e), peer_name(e, link->peer)) < 0;
+    return e->now + (is_first ? SPARE_DELAY : 2 * SPARE_DELAY) + time_until__news(e, e->overloaded_until);
+}
+
+
+static bool offer__news(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane,
+                  gb_news_kind kind)
+{
+    uint64_t known;
+    bool is_known = know_version(link, p, lane, &known);
+    if (is_known && known >= gb_map_version(p, lane)) {
+        return false;
+    }
+    bool needs_reset = known > 0 && known < gb_map_floor(p, lane);
+    bool is_first = kind == NEWS_JOIN || kind == NEWS_FACTS;
+    bool is_premature = is_first && link_awaits_members(link);
+    if (is_first && !is_premature && !is_known) {
+
+        raise_known(e, link, p->slot, lane, 0);
+        is_known = true;
+    }
+    if (is_known && !needs_reset && !is_premature) {
+        return true;
+    }
+    if (kind != NEWS_FACTS) {
+        push_tell_soon(e, link, p->slot, GB_LANE_BIT(lane));
+    }
+    return false;
+}
+
+void gb_news_spread(gb_engine *e, const gb_participant *p, gb_news_kind kind)
+{
+    gb_lane lane = kind == NEWS_FACTS ? GB_LANE_SYSTEM : GB_LANE_MEMBERSHIP;
+    gb_time_us own_at = e->now + (kind == NEWS_FACTS ? OWN_FACTS_DELAY : 0);
+    gb_time_us batch_at = p->is_self ? own_at : enter_batch__news(e, kind);
+    bool has_spares = (!p->is_self || kind == NEWS_FAILURE) && is_trunk_sound__news(e);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (!link_is_member(link) || !offer__news(e, link, p, lane, kind)) {
+            continue;
+        }
+        gb_time_us at = has_spares && is_spare__news(e, link) ? spare_time__news(e, link, kind) : batch_at;
+        if (at == GB_NO_TIME) {
+            link->delta_at = e->now;
+        } else if (at == e->now) {
+            (void)feed_enqueue(e, link, p, lane, false, 0);
+        } else {
+            gb_push_tell_by(e, link, p->slot, kind == NEWS_FACTS ? TOLD_FACTS : TOLD_BATCH, at);
+        }
+    }
+}
+#pragma pop_macro("ACCUSATION_PAUSE_MAX")
+#pragma pop_macro("BATCH_DEBT")
+#pragma pop_macro("EXCESS_MAX")
+#pragma pop_macro("FACTS_PAUSE_MAX")
+#pragma pop_macro("FREE_DEBT")
+#pragma pop_macro("JOIN_PAUSE_MAX")
+#pragma pop_macro("LINK_YOUTH")
+#pragma pop_macro("OVERLOAD_PER_PAUSE")
+#pragma pop_macro("OWN_FACTS_DELAY")
+#pragma pop_macro("SPARE_DELAY")
+#pragma pop_macro("TRUNK_LINKS_MIN")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("EXPANDED_SIZE_MAX")
+#pragma push_macro("OFFERED_BYTES_MIN")
+#pragma push_macro("OFFERED_VALUE_SIZE_MIN")
+#pragma push_macro("OFFER_CHASES_MAX")
+#pragma push_macro("REFERENCE_SIZE")
+#undef EXPANDED_SIZE_MAX
+#undef OFFERED_BYTES_MIN
+#undef OFFERED_VALUE_SIZE_MIN
+#undef OFFER_CHASES_MAX
+#undef REFERENCE_SIZE
+#line 1 "csrc/engine/replication/offers.c"
+
+
+
+
+
+
+
+
+
+
+#define OFFERED_VALUE_SIZE_MIN 48u
+
+#define OFFERED_BYTES_MIN 2048u
+
+#define OFFER_CHASES_MAX 8u
+
+#define EXPANDED_SIZE_MAX (4 * GB_CHUNK_SIZE)
+#define REFERENCE_SIZE 2u
+
+static gb_record *winner_of_key__offers(const gb_engine *e, gb_slice group, gb_slice key)
+{
+    const gb_offer_table *table = e->shared.offer_table;
+    return table != NULL ? table->find(e, group, key) : NULL;
+}
+
+
+
+
+
+static bool peer_may_have__offers(const gb_link__link *link, const gb_selection *selection,
+                          const gb_record *record)
+{
+    if (record->value_size < OFFERED_VALUE_SIZE_MIN || record->type != GB_VALUE_BYTES) {
+        return false;
+    }
+    const gb_record *winner =
+        winner_of_key__offers(link->engine, gb_record_group(record), gb_record_key(record));
+    if (winner == record) {
+        return (selection->flags & GB_DELTAS_PULLED) != 0 && !link->offers.was_last_useless;
+    }
+    return winner != NULL && gb_slice_equal(gb_record_value(winner), gb_record_value(record));
+}
+
+static size_t content_size__offers(const gb_record *record)
+{
+    return (size_t)record->group_size + record->key_size + record->value_size;
+}
+
+
+static bool is_worth_offering__offers(const gb_link__link *link, const gb_selection *selection,
+                              const gb_record *first)
+{
+    size_t seen = 0;
+    size_t saved = 0;
+    for (const gb_record *r = first; r != NULL && seen < feed_chunk_size(link); r = r->newer) {
+        seen += content_size__offers(r);
+        saved += peer_may_have__offers(link, selection, r) ? r->value_size : 0;
+        if (saved >= OFFERED_BYTES_MIN) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint32_t count_in_span__offers(const gb_record *record, size_t span)
+{
+    uint32_t count = 0;
+    for (size_t seen = 0; record != NULL && seen < span && count < GB_OFFER_COUNT_MAX; count++) {
+        seen += content_size__offers(record);
+        record = record->newer;
+    }
+    return count;
+}
+
+
+static void fill_offer__offers(const gb_link__link *link, const gb_selection *selection, gb_record *record,
+                       gb_offer *offer, gb_offer_entry *entries)
+{
+    uint32_t count = 0;
+    size_t size = 0;
+    gb_slice group = gb_slice_make(NULL, 0);
+    offer->first_version = record->version;
+    for (uint32_t i = 0; record != NULL && i < offer->count && size < feed_chunk_size(link); i++) {
+        if (peer_may_have__offers(link, selection, record)) {
+            gb_offer_entry *entry = &entries[count];
+            entry->group = gb_record_group(record);
+            entry->key = gb_record_key(record);
+            link->engine->shared.offer_table->write_tag(record, entry->tag);
+            size += gb_offer_entry_size(entry, group);
+            group = entry->group;
+            offer->records[count++] = gb_record_ref(record);
+        }
+        offer->last_version = record->version;
+        record = record->newer;
+    }
+    offer->count = count;
+    bool must_end = (selection->flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0;
+    offer->chase_count += must_end && record == NULL ? 1 : 0;
+    if (offer->chase_count >= OFFER_CHASES_MAX) {
+        offer->last_version = UINT64_MAX;
+    }
+}
+
+
+static bool send_offer__offers(gb_engine *e, gb_link__link *link, const gb_participant *p, size_t span,
+                       const gb_selection *selection, gb_record *first)
+{
+    gb_offer_list *list = &link->offers.sent;
+    const gb_offer *former = gb_offer_list_find(list, p->slot);
+    uint32_t chase_count = former != NULL ? former->chase_count : 0;
+    (void)gb_offer_list_remove(list, e->allocator, p->slot);
+
+    uint32_t most = count_in_span__offers(first, span);
+    gb_offer *offer = gb_offer_list_add(list, e->allocator, p->slot, most);
+    gb_offer_entry *entries = gb_alloc_array(e->allocator, most, sizeof *entries);
+    gb_err err = GB_ENOMEM;
+    if (offer != NULL && entries != NULL) {
+        offer->chase_count = chase_count;
+        fill_offer__offers(link, selection, first, offer, entries);
+        err = gb_offer_encode(&link->out, p->slot, entries, offer->count);
+    }
+    gb_free(e->allocator, entries);
+    if (link_encoded(e, link, err) && offer != NULL && offer->count > 0) {
+        return true;
+    }
+    (void)gb_offer_list_remove(list, e->allocator, p->slot);
+    return false;
+}
+
+static bool offer_covers__offers(const gb_offer *offer, const gb_record *record)
+{
+    return record->version >= offer->first_version && record->version <= offer->last_version;
+}
+
+bool gb_offers_ask(gb_engine *e, gb_link__link *link, const gb_participant *p, size_t span,
+                   const gb_selection *selection)
+{
+
+    if ((link->features & GB_FEATURE_OFFERS) == 0 || e->is_leaving) {
+        return false;
+    }
+    gb_record *first = gb_map_select_first(p, GB_LANE_SYSTEM, selection);
+    const gb_offer *offer = gb_offer_list_find(&link->offers.sent, p->slot);
+    if (first == NULL || (offer == NULL && link->offers.sent.count == GB_OFFERS_OPEN_MAX)) {
+        return false;
+    }
+
+    if (offer != NULL && (offer->state == GB_OFFER_ANSWERED || offer_covers__offers(offer, first))) {
+        return false;
+    }
+    return is_worth_offering__offers(link, selection, first) &&
+           send_offer__offers(e, link, p, span, selection, first);
+}
+
+bool gb_offers_is_waiting(const gb_link__link *link, uint32_t slot)
+{
+    const gb_offer *offer = gb_offer_list_find(&link->offers.sent, slot);
+    return offer != NULL && offer->state == GB_OFFER_ASKED;
+}
+
+bool gb_offers_take_answer(gb_engine *e, gb_link__link *link, uint32_t slot, gb_slice bits)
+{
+    gb_offer *offer = gb_offer_list_find(&link->offers.sent, slot);
+    GB_ASSERT(offer != NULL && offer->state == GB_OFFER_ASKED);
+    if (bits.len != gb_offer_ack_size(offer->count)) {
+        return false;
+    }
+    link->offers.was_last_useless = true;
+    for (uint32_t i = 0; i < offer->count; i++) {
+        if ((bits.base[i / 8] >> i % 8 & 1) != 0) {
+            link->offers.was_last_useless = false;
+        } else {
+            gb_record_release(e->allocator, offer->records[i]);
+            offer->records[i] = NULL;
+        }
+    }
+    offer->state = GB_OFFER_ANSWERED;
+    return true;
+}
+
+void gb_offers_close(gb_engine *e, gb_link__link *link, uint32_t slot)
+{
+    if (gb_offer_list_remove(&link->offers.sent, e->allocator, slot) && !link->is_doomed) {
+        (void)link_encoded(e, link, gb_offer_encode(&link->out, slot, NULL, 0));
+    }
+}
+
+
+
+typedef struct referring_frame__offers {
+    const gb_offer *offer;
+    uint32_t position;
+    size_t expanded_size;
+    uint8_t reference[REFERENCE_SIZE];
+} referring_frame__offers;
+
+
+static bool seek_offered__offers(referring_frame__offers *frame, const gb_record *record)
+{
+    for (; frame->position < frame->offer->count; frame->position++) {
+        const gb_record *offered = frame->offer->records[frame->position];
+        if (offered != NULL && offered->version >= record->version) {
+            return offered == record;
+        }
+    }
+    return false;
+}
+
+static bool refer_to_offer__offers(void *user, const gb_record *record, gb_delta *delta)
+{
+    referring_frame__offers *frame = user;
+    bool is_first = frame->expanded_size == 0;
+    frame->expanded_size += gb_delta_encoded_size(delta);
+    if (!is_first &&
+        (frame->expanded_size > EXPANDED_SIZE_MAX || !offer_covers__offers(frame->offer, record))) {
+        return false;
+    }
+    if (seek_offered__offers(frame, record)) {
+        gb_store_be16(frame->reference, (uint16_t)frame->position);
+        delta->group = gb_slice_make(NULL, 0);
+        delta->key = gb_slice_make(NULL, 0);
+        delta->value = gb_slice_make(frame->reference, REFERENCE_SIZE);
+    }
+    return true;
+}
+
+gb_err gb_offers_select(gb_engine *e, gb_link__link *link, const gb_participant *p, size_t size_max,
+                        gb_selection *selection)
+{
+    gb_offer *offer = gb_offer_list_find(&link->offers.sent, p->slot);
+    referring_frame__offers frame = {.offer = offer};
+    if (offer != NULL) {
+        GB_ASSERT(offer->state != GB_OFFER_ASKED);
+        const gb_record *first = gb_map_select_first(p, GB_LANE_SYSTEM, selection);
+        if (offer->state == GB_OFFER_ANSWERED || (first != NULL && offer_covers__offers(offer, first))) {
+            selection->edit = refer_to_offer__offers;
+            selection->edit_user = &frame;
+        }
+        offer->state = GB_OFFER_USED;
+    }
+    gb_err err = gb_map_select(e->map, p, GB_LANE_SYSTEM, p->slot, size_max, selection, &link->out);
+    selection->edit = NULL;
+    selection->edit_user = NULL;
+    return err;
+}
+
+
+
+
+static gb_record *find_offered__offers(const gb_engine *e, const gb_offer_entry *entry)
+{
+    gb_record *winner = winner_of_key__offers(e, entry->group, entry->key);
+    if (winner == NULL) {
+        return NULL;
+    }
+    uint8_t tag[GB_OFFER_TAG_SIZE];
+    e->shared.offer_table->write_tag(winner, tag);
+    return memcmp(tag, entry->tag, sizeof tag) == 0 ? winner : NULL;
+}
+
+void gb_offers_answer(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
+    uint32_t index;
+    gb_list_cursor entries;
+    gb_err err = gb_offer_decode(frame->payload, &index, &entries);
+    if (err != GB_OK) {
+        link_fail(e, link, err, "malformed OFFER");
+        return;
+    }
+    gb_offer_list *list = &link->offers.received;
+    (void)gb_offer_list_remove(list, e->allocator, index);
+    if (entries.left == 0) {
+        return;
+    }
+    if (list->count == GB_OFFERS_OPEN_MAX) {
+        link_fail(e, link, GB_EFULL, "too many open offers");
+        return;
+    }
+    gb_offer *offer = gb_offer_list_add(list, e->allocator, index, entries.left);
+    if (offer == NULL) {
+        link_fail(e, link, GB_ENOMEM, "out of memory");
+        return;
+    }
+    uint8_t bits[GB_OFFER_COUNT_MAX / 8] = {0};
+    gb_offer_entry entry = {0};
+    for (uint32_t i = 0; gb_offer_next(&entries, &entry); i++) {
+        gb_record *record = find_offered__offers(e, &entry);
+        if (record != NULL) {
+            offer->records[i] = gb_record_ref(record);
+            bits[i / 8] |= (uint8_t)(1u << i % 8);
+        }
+    }
+    gb_slice answer = gb_slice_make(bits, gb_offer_ack_size(offer->count));
+    (void)link_encoded(e, link, gb_offer_ack_encode(&link->out, answer));
+}
+
+static bool resolve_reference__offers(const gb_offer *offer, gb_delta *delta)
+{
+    if (delta->type != GB_VALUE_BYTES || delta->key.len > 0 || delta->value.len != REFERENCE_SIZE) {
+        return false;
+    }
+    uint16_t position = gb_load_be16(delta->value.base);
+    const gb_record *record = position < offer->count ? offer->records[position] : NULL;
+    if (record == NULL) {
+        return false;
+    }
+    delta->group = gb_record_group(record);
+    delta->key = gb_record_key(record);
+    delta->value = gb_record_value(record);
+    return true;
+}
+
+gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *whole)
+{
+    const gb_offer *offer = gb_offer_list_find(&link->offers.received, deltas->index);
+    if (offer == NULL || deltas->lane != GB_LANE_SYSTEM) {
+        return GB_OK;
+    }
+    GB_ASSERT(whole->len == 0);
+    gb_deltas_writer writer;
+    gb_deltas_begin(&writer, whole, deltas->index, deltas->lane, deltas->from, deltas->floor,
+                    SIZE_MAX);
+    gb_list_cursor entries = deltas->entries;
+    for (gb_delta delta; gb_delta_next(&entries, &delta);) {
+        if (delta.group.len == 0 && !resolve_reference__offers(offer, &delta)) {
+            return GB_EMALFORMED;
+        }
+        if (!gb_deltas_try_add(&writer, &delta)) {
+            return writer.err == GB_ENOMEM ? GB_ENOMEM : GB_EMALFORMED;
+        }
+    }
+    uint8_t flags = deltas->flags & (uint8_t)~GB_DELTAS_END;
+    gb_err err = gb_deltas_end(&writer, deltas->to, deltas->version, flags);
+    if (err != GB_OK) {
+        return err;
+    }
+    return gb_deltas_decode(
+        gb_slice_make(whole->base + GB_FRAME_HEADER_SIZE, whole->len - GB_FRAME_HEADER_SIZE),
+        deltas);
+}
+#pragma pop_macro("EXPANDED_SIZE_MAX")
+#pragma pop_macro("OFFERED_BYTES_MIN")
+#pragma pop_macro("OFFERED_VALUE_SIZE_MIN")
+#pragma pop_macro("OFFER_CHASES_MAX")
+#pragma pop_macro("REFERENCE_SIZE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("ENGINE_STALL_PATIENCE")
 #undef ENGINE_STALL_PATIENCE
 #line 1 "csrc/engine/replication/pull.c"
@@ -36503,22 +38950,17 @@ void handover_work(gb_engine *e)
 
 
 
-#define ENGINE_STALL_PATIENCE 9u
 
-gb_pull_state *pull_state_at(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
-{
-    if (peer->pulls == NULL) {
-        peer->pulls = gb_alloc_zeroed(e->allocator, GB_LANE_COUNT * sizeof *peer->pulls);
-    }
-    return peer->pulls == NULL ? NULL : &peer->pulls[lane];
-}
+
+#define ENGINE_STALL_PATIENCE 9u
 
 
 static void pulls_settle__pull(gb_engine *e, gb_peer__peer *peer)
 {
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         const gb_pull_state *pull = pull_state(peer, (gb_lane)lane);
-        if (pull->link != 0 || pull->gap_link != 0 || pull->refused_until > e->now) {
+        if (pull->link != 0 || pull->gap_link != 0 || pull->refused_until > e->now ||
+            inflow_is_recent(e, &pull->inflow)) {
             return;
         }
     }
@@ -36546,7 +38988,8 @@ static gb_lane_entry make_pull__pull(const gb_participant *p, gb_lane lane)
     return entry;
 }
 
-void pull_send(gb_engine *e, gb_link__link *link, const uint32_t *pairs, uint32_t count)
+static void request__pull(gb_engine *e, gb_link__link *link, uint8_t frame_type, const uint32_t *pairs,
+                    uint32_t count)
 {
     gb_lane_entry entries[ENGINE_LIST_ENTRIES];
     for (uint32_t at = 0; at < count;) {
@@ -36577,17 +39020,41 @@ void pull_send(gb_engine *e, gb_link__link *link, const uint32_t *pairs, uint32_
             part++;
         }
         if (part > 0 &&
-            !link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PULL, entries, part))) {
+            !link_encoded(e, link, gb_lane_list_encode(&link->out, frame_type, entries, part))) {
             return;
         }
         e->stats.pulls_sent += part;
     }
 }
 
-void pull_serve(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
+void pull_send(gb_engine *e, gb_link__link *link, const uint32_t *pairs, uint32_t count)
+{
+    request__pull(e, link, GB_FRAME_PULL, pairs, count);
+}
+
+void gb_pull_resume(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
+{
+    uint32_t pair = (uint32_t)peer->slot * GB_LANE_COUNT + lane;
+    bool may_pause = (link->features & GB_FEATURE_PAUSE) != 0;
+    request__pull(e, link, may_pause ? GB_FRAME_RESUME : GB_FRAME_PULL, &pair, 1);
+}
+
+void gb_pull_release(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
+{
+    if (pull_state(peer, lane)->link != link->id) {
+        return;
+    }
+    GB_ASSERT(link->pull.pull_count > 0);
+    link->pull.pull_count--;
+    peer->pulls[lane].link = 0;
+    peer->pulls[lane].gap_link = 0;
+    pulls_settle__pull(e, peer);
+}
+
+void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_cursor *cursor)
 {
     gb_lane_entry entry;
-    while (gb_lane_list_next(GB_FRAME_PULL, cursor, &entry)) {
+    while (gb_lane_list_next(frame_type, cursor, &entry)) {
         gb_participant *p = know_participant(e, link, entry.index);
         gb_know *know = p == NULL ? NULL : know_at(e, link, p->slot);
         if (know == NULL) {
@@ -36601,6 +39068,10 @@ void pull_serve(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
             return;
         }
         know->resetting &= (uint8_t)~bit;
+        if (frame_type == GB_FRAME_RESUME) {
+            know->unpaused |= bit;
+            know_set_lazy(e, link, p->slot, false);
+        }
         (void)feed_enqueue(e, link, p, (gb_lane)entry.lane, true, entry.floor);
     }
 }
@@ -36611,8 +39082,13 @@ void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
     while (gb_lane_list_next(GB_FRAME_PULL_CANCEL, cursor, &entry)) {
         gb_participant *p = know_participant(e, link, entry.index);
         gb_know *know = p == NULL ? NULL : know_find(link, p->slot);
+        if (know != NULL && (know->unpaused & GB_LANE_BIT(entry.lane)) != 0) {
+
+            gb_feed_send_paused(e, link, p, (gb_lane)entry.lane);
+        }
         if (know != NULL) {
 
+            know->unpaused &= (uint8_t)~GB_LANE_BIT(entry.lane);
             know->known &= (uint8_t)~GB_LANE_BIT(entry.lane);
             know->resetting &= (uint8_t)~GB_LANE_BIT(entry.lane);
         }
@@ -36736,8 +39212,22 @@ static gb_time_us stalled_at__pull(const gb_engine *e, const gb_link__link *link
     return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
 }
 
+static void forget_inflows__pull(gb_engine *e)
+{
+    e->inflows.expire_at = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer__peer *peer = e->members.peers[slot];
+        if (peer != NULL && peer->pulls != NULL) {
+            pulls_settle__pull(e, peer);
+        }
+    }
+}
+
 gb_time_us pull_due(gb_engine *e)
 {
+    if (e->inflows.expire_at != 0 && e->now >= e->inflows.expire_at) {
+        forget_inflows__pull(e);
+    }
     if (e->now < e->stall_at) {
         return e->stall_at;
     }
@@ -36753,6 +39243,7 @@ gb_time_us pull_due(gb_engine *e)
             continue;
         }
 
+        link->pull.stalled_at = e->now;
         cancel_pulls__pull(e, link);
         (void)release_pulls__pull(e, link);
         link->pull.pull_count = 0;
@@ -36767,6 +39258,8 @@ gb_time_us pull_due(gb_engine *e)
 #pragma push_macro("WEIGHED_LAG_MAX")
 #undef WEIGHED_LAG_MAX
 #line 1 "csrc/engine/replication/push.c"
+
+
 
 
 
@@ -36806,17 +39299,43 @@ static bool lacks_much__push(const gb_link__link *link, const gb_participant *p,
            gb_map_bytes_after(p, lane, known) > GB_CHUNK_SIZE / 2;
 }
 
+
+static bool is_being_sent__push(const gb_link__link *link, const gb_participant *p, gb_lane lane)
+{
+    const gb_know *know = know_find(link, p->slot);
+    return know != NULL && (know->queued & know->unpaused & GB_LANE_BIT(lane)) != 0;
+}
+
+
+
+static bool follows_join__push(const gb_engine *e, const gb_link__link *link, const gb_participant *p,
+                         gb_lane lane)
+{
+    uint64_t membership;
+    return gb_news_is_used(e) && !link_awaits_members(link) &&
+           know_version(link, p, GB_LANE_MEMBERSHIP, &membership) &&
+           (membership > 0 || !gb_news_is_busy(e)) &&
+           gb_map_bytes_after(p, lane, 0) <= NEWS_FIRST_SIZE_MAX;
+}
+
 static void push_on_link__push(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane,
                          uint64_t before)
 {
     uint64_t known;
     bool is_known = know_version(link, p, lane, &known);
+    if (!is_known && before == 0 && follows_join__push(e, link, p, lane)) {
+        raise_known(e, link, p->slot, lane, 0);
+        is_known = true;
+    }
     if (is_known && known >= gb_map_version(p, lane)) {
         return;
     }
     if (e->tree.is_calm && lane_is_data(lane) && is_known && !link->tree.wants_all &&
         know_plan_of(link, p->slot) == PLAN_QUIET && know_is_lazy(link, p->slot)) {
         link->delta_at = e->now;
+        return;
+    }
+    if (e->rings.has_seen_zone && is_being_sent__push(link, p, lane)) {
         return;
     }
     bool is_newcomer = lane == GB_LANE_MEMBERSHIP && before == 0;
@@ -36831,9 +39350,7 @@ static void push_on_link__push(gb_engine *e, gb_link__link *link, const gb_parti
 
     bool is_flooded = is_newcomer || (e->is_leaving && lane == GB_LANE_MEMBERSHIP &&
                                       !GB_PLANTED(GB_PLANTED_LEAVE_SWALLOWED));
-
-
-    bool is_premature = is_newcomer && !link->exchange.was_exchanged && !link->versions.is_agreed;
+    bool is_premature = is_newcomer && link_awaits_members(link);
     if (!is_known || is_premature || (know_is_lazy(link, p->slot) && !is_flooded) ||
         (known < gb_map_floor(p, lane) && known > 0) || lacks_much__push(link, p, lane, known, before)) {
         push_tell_soon(e, link, p->slot, GB_LANE_BIT(lane));
@@ -36845,6 +39362,13 @@ static void push_on_link__push(gb_engine *e, gb_link__link *link, const gb_parti
 void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t before,
                   const gb_link__link *source)
 {
+    gb_news news = gb_news_read(e, p, lane, before);
+    if (news.kind != NEWS_NONE) {
+        if (news.crashed == NULL || !gb_gather_take(e, p, news.crashed)) {
+            gb_news_spread(e, p, news.kind);
+        }
+        return;
+    }
     if (!lane_is_pushed(e, lane)) {
         return;
     }
@@ -36854,7 +39378,7 @@ void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t 
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
-        if (link != source && link_is_member(link)) {
+        if (link_is_member(link) && link != source) {
             push_on_link__push(e, link, p, lane, before);
         }
     }
@@ -36916,7 +39440,8 @@ static const uint16_t *neighbours_of__ring_tree(const gb_engine *e, uint16_t slo
 }
 
 
-static void search__ring_tree(const gb_engine *e, uint16_t origin, tree_place__ring_tree *places)
+
+static void search__ring_tree(const gb_engine *e, uint16_t origin, uint16_t avoided, tree_place__ring_tree *places)
 {
     uint32_t slots = e->rings.neighbour_slots;
     for (uint32_t slot = 0; slot < slots; slot++) {
@@ -36931,7 +39456,7 @@ static void search__ring_tree(const gb_engine *e, uint16_t origin, tree_place__r
         uint16_t from = places[next].queued;
         for (size_t i = 0; i < RING_DEGREE; i++) {
             uint16_t to = neighbours_of__ring_tree(e, from)[i];
-            if (places[to].parent == RING_NONE) {
+            if (places[to].parent == RING_NONE && to != avoided) {
                 places[to].parent = from;
                 places[to].branch = from == origin ? to : places[from].branch;
                 places[from].is_relay = true;
@@ -36966,16 +39491,24 @@ static bool needs_plan__ring_tree(const gb_link__link *link, uint32_t slot)
 
 
 
-static tree_place__ring_tree *compute_tree__ring_tree(gb_engine *e, uint32_t origin)
+static tree_place__ring_tree *compute_tree__ring_tree(gb_engine *e, uint32_t origin, uint16_t avoided)
 {
     if (e->rings.is_ring_dirty || !ring_update_neighbours(e) || !is_on_table__ring_tree(e, origin)) {
         return NULL;
     }
     tree_place__ring_tree *places = gb_alloc_array(e->allocator, e->rings.neighbour_slots, sizeof *places);
     if (places != NULL) {
-        search__ring_tree(e, (uint16_t)origin, places);
+        search__ring_tree(e, (uint16_t)origin, avoided, places);
     }
     return places;
+}
+
+uint16_t gb_ring_next_hop(gb_engine *e, uint16_t goal, uint16_t avoided)
+{
+    tree_place__ring_tree *places = compute_tree__ring_tree(e, goal, avoided);
+    uint16_t next = places == NULL ? RING_NONE : places[e->self->slot].parent;
+    gb_free(e->allocator, places);
+    return next;
 }
 
 static gb_plan lazy_plan__ring_tree(const gb_link__link *link, bool is_backup)
@@ -37033,7 +39566,7 @@ void ring_tree_plan(gb_engine *e, uint32_t slot)
             know_plan(e, link, slot, false, PLAN_PLAIN);
             continue;
         }
-        places = places != NULL ? places : compute_tree__ring_tree(e, slot);
+        places = places != NULL ? places : compute_tree__ring_tree(e, slot, RING_NONE);
         if (places == NULL) {
             return;
         }
@@ -37457,6 +39990,8 @@ void paper_round(gb_engine *e)
 #pragma pop_macro("PAPER_COUNT_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("SAMPLE_SIZE")
+#undef SAMPLE_SIZE
 #line 1 "csrc/engine/replication/send_queue.c"
 
 
@@ -37473,7 +40008,14 @@ void paper_round(gb_engine *e)
 
 
 
+
+
+
+
 #include <string.h>
+
+
+#define SAMPLE_SIZE (2 * (size_t)BULK_FRAME_SIZE)
 
 
 
@@ -37514,7 +40056,7 @@ static void queue_pop__send_queue(gb_engine *e, gb_feed_queue *queue)
     }
 }
 
-bool feed_is_empty(const gb_link__link *link)
+static bool has_nothing_ready__send_queue(const gb_link__link *link)
 {
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         if (link->sending.feed[lane].count > 0 || link->sending.feed_bulk[lane].count > 0) {
@@ -37522,6 +40064,11 @@ bool feed_is_empty(const gb_link__link *link)
         }
     }
     return true;
+}
+
+bool feed_is_empty(const gb_link__link *link)
+{
+    return has_nothing_ready__send_queue(link) && link->offers.waiting.count == 0;
 }
 
 static bool queue_is_resetting__send_queue(const gb_link__link *link, const gb_feed_queue *queue, gb_lane lane)
@@ -37543,7 +40090,7 @@ bool feed_is_resetting(const gb_link__link *link)
             return true;
         }
     }
-    return false;
+    return queue_is_resetting__send_queue(link, &link->offers.waiting, GB_LANE_SYSTEM);
 }
 
 bool feed_enqueue(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane,
@@ -37626,6 +40173,54 @@ void feed_drained(const gb_engine *e, gb_link__link *link, size_t byte_count)
     link->sending.drained_since = e->now;
 }
 
+typedef enum feed_step__send_queue { FEED_CHUNK__send_queue, FEED_SAMPLE_AND_PAUSE__send_queue, FEED_PAUSE__send_queue } feed_step__send_queue;
+
+
+static feed_step__send_queue choose_step__send_queue(const gb_engine *e, gb_link__link *link, gb_know *know,
+                             const gb_participant *p, gb_lane lane, uint64_t from)
+{
+    uint8_t bit = GB_LANE_BIT(lane);
+    if (!e->rings.has_seen_zone || !lane_is_data(lane) || !lane_is_pushed(e, lane) ||
+        (link->features & GB_FEATURE_PAUSE) == 0 ||
+        ((know->unpaused | know->resetting) & bit) != 0) {
+        return FEED_CHUNK__send_queue;
+    }
+    bool is_pulled = (know->pulled & bit) != 0;
+    if (!is_pulled && know_plan_of(link, p->slot) == PLAN_FIXED) {
+        know->unpaused |= bit;
+        return FEED_CHUNK__send_queue;
+    }
+    if (!gb_zones_differ(e, link->peer)) {
+        return FEED_CHUNK__send_queue;
+    }
+    bool is_reset = from < gb_map_floor(p, lane);
+    uint64_t size = gb_map_bytes_after(p, lane, is_reset ? 0 : from);
+    if (size >= GB_CHUNK_SIZE) {
+
+        return is_reset ? FEED_PAUSE__send_queue : FEED_SAMPLE_AND_PAUSE__send_queue;
+    }
+
+    if (is_pulled && link->sending.crossed_bytes >= GB_CHUNK_SIZE) {
+        return FEED_PAUSE__send_queue;
+    }
+    link->sending.crossed_bytes += is_pulled ? (uint32_t)size : 0;
+    know->unpaused |= is_pulled ? bit : 0;
+    return FEED_CHUNK__send_queue;
+}
+
+void gb_feed_send_paused(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane)
+{
+    const gb_lane_entry entry = {
+        .index = p->slot, .lane = (uint8_t)lane, .version = gb_map_version(p, lane)};
+    GB_ASSERT((link->features & GB_FEATURE_PAUSE) != 0);
+    if (know_plan_of(link, p->slot) != PLAN_FIXED) {
+        know_set_lazy(e, link, p->slot, true);
+    }
+    if (know_define(e, link, &entry.index, 1)) {
+        (void)link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PAUSED, &entry, 1));
+    }
+}
+
 
 static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lane, uint32_t slot)
 {
@@ -37645,13 +40240,20 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
         return true;
     }
     if (!is_pulled && !is_resetting && lane_is_data(lane) && lane_is_pushed(e, lane) &&
-        !p->is_self && know_is_lazy(link, slot)) {
+        !p->is_self && know_is_lazy(link, slot) &&
+        ((know->unpaused & bit) == 0 || !gb_zones_differ(e, link->peer))) {
         push_tell_soon(e, link, slot, bit);
         return true;
     }
     if (!know_define(e, link, &slot, 1)) {
         return true;
     }
+    feed_step__send_queue step = choose_step__send_queue(e, link, know, p, lane, from);
+    if (step == FEED_PAUSE__send_queue) {
+        gb_feed_send_paused(e, link, p, lane);
+        return true;
+    }
+    size_t size = step == FEED_CHUNK__send_queue ? feed_chunk_size(link) : SAMPLE_SIZE;
     gb_selection selection = {
         .from = from,
         .now = e->now,
@@ -37659,8 +40261,13 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
         .flags =
             (uint8_t)((is_pulled ? GB_DELTAS_PULLED : 0) | (is_resetting ? GB_DELTAS_RESET : 0)),
     };
-    gb_err err =
-        gb_map_select(e->map, p, lane, slot, feed_chunk_size(link), &selection, &link->out);
+    size_t span = step == FEED_CHUNK__send_queue ? SIZE_MAX : size;
+    if (lane == GB_LANE_SYSTEM && gb_offers_ask(e, link, p, span, &selection)) {
+        return true;
+    }
+    gb_err err = lane == GB_LANE_SYSTEM
+                     ? gb_offers_select(e, link, p, size, &selection)
+                     : gb_map_select(e->map, p, lane, slot, size, &selection, &link->out);
     if (!link_encoded(e, link, err)) {
         return true;
     }
@@ -37670,6 +40277,10 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
         return true;
     }
     bool is_end = (selection.flags & GB_DELTAS_END) != 0;
+    if (step == FEED_SAMPLE_AND_PAUSE__send_queue && !is_end) {
+        gb_feed_send_paused(e, link, p, lane);
+        return true;
+    }
     if ((selection.flags & GB_DELTAS_RESET) != 0 && !is_end) {
         if (!is_resetting) {
             engine_hold_floors(e);
@@ -37684,8 +40295,9 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
 
 static void note_backlog__send_queue(gb_engine *e, gb_link__link *link)
 {
-    if (feed_is_empty(link)) {
+    if (has_nothing_ready__send_queue(link)) {
         link->sending.backed_up_since = GB_NO_TIME;
+        link->sending.crossed_bytes = 0;
         return;
     }
     e->flow.has_backlog = true;
@@ -37700,7 +40312,48 @@ static void feed_forget__send_queue(gb_link__link *link, gb_lane lane, uint32_t 
     if (know != NULL) {
         know->queued &= (uint8_t)~GB_LANE_BIT(lane);
         know->pulled &= (uint8_t)~GB_LANE_BIT(lane);
+        know->unpaused &= (uint8_t)~GB_LANE_BIT(lane);
     }
+}
+
+static void requeue_system_lane__send_queue(gb_engine *e, gb_link__link *link, gb_feed_queue *queue, uint32_t slot)
+{
+    if (!queue_push__send_queue(e, queue, slot)) {
+        link_doom(link, GB_CLOSE_BY_US);
+        feed_forget__send_queue(link, GB_LANE_SYSTEM, slot);
+    }
+}
+
+
+static void feed_set_aside__send_queue(gb_engine *e, gb_link__link *link, gb_lane lane, uint32_t slot)
+{
+    if (lane != GB_LANE_SYSTEM) {
+        feed_forget__send_queue(link, lane, slot);
+    } else if (gb_offers_is_waiting(link, slot)) {
+        requeue_system_lane__send_queue(e, link, &link->offers.waiting, slot);
+    } else {
+        gb_offers_close(e, link, slot);
+        feed_forget__send_queue(link, lane, slot);
+    }
+}
+
+void gb_feed_offer_answered(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
+    gb_feed_queue *waiting = &link->offers.waiting;
+    if (waiting->count == 0) {
+        link_fail(e, link, GB_EUNEXPECTED, "OFFER-ACK without an offer");
+        return;
+    }
+    uint32_t slot = waiting->items[waiting->head];
+    if (!gb_offers_take_answer(e, link, slot, frame->payload)) {
+        link_fail(e, link, GB_EMALFORMED, "malformed OFFER-ACK");
+        return;
+    }
+    queue_pop__send_queue(e, waiting);
+    gb_feed_queue *queues =
+        link->offers.was_last_useless ? link->sending.feed_bulk : link->sending.feed;
+    requeue_system_lane__send_queue(e, link, &queues[GB_LANE_SYSTEM], slot);
+    link_touch(link);
 }
 
 
@@ -37731,15 +40384,32 @@ static bool bulk_turn_is_over__send_queue(const gb_engine *e, gb_link__link *lin
 
 
 
+static void count_user_turns__send_queue(gb_link__link *link, gb_lane served, bool is_done)
+{
+    if (served == GB_LANE_SYSTEM && !is_done) {
+        link->sending.user_turns = link->sending.feed[GB_LANE_USER].count;
+    } else if (served == GB_LANE_USER && link->sending.user_turns > 0) {
+        link->sending.user_turns--;
+    }
+}
+
+
+
 void feed_link(gb_engine *e, gb_link__link *link)
 {
     gb_lane lane;
     gb_feed_queue *queue;
     while (!link->is_doomed && (queue = next_queue__send_queue(link, &lane)) != NULL &&
            feed_has_room(e, link, lane)) {
+        if (lane == GB_LANE_SYSTEM && link->sending.user_turns > 0 &&
+            link->sending.feed[GB_LANE_USER].count > 0) {
+            lane = GB_LANE_USER;
+            queue = &link->sending.feed[lane];
+        }
         uint32_t slot = queue->items[queue->head];
         bool is_bulk = queue == &link->sending.feed_bulk[lane];
         bool is_done = feed_item__send_queue(e, link, lane, slot);
+        count_user_turns__send_queue(link, lane, is_done);
         if (is_bulk || is_done) {
             link->sending.bulk_turn &= (uint8_t)~GB_LANE_BIT(lane);
         } else {
@@ -37751,7 +40421,7 @@ void feed_link(gb_engine *e, gb_link__link *link)
         }
         if (is_done) {
             queue_pop__send_queue(e, queue);
-            feed_forget__send_queue(link, lane, slot);
+            feed_set_aside__send_queue(e, link, lane, slot);
         } else if (is_turn_over && queue->count > 1) {
             queue_rotate__send_queue(e, link, queue, lane);
         }
@@ -37761,6 +40431,7 @@ void feed_link(gb_engine *e, gb_link__link *link)
     }
     note_backlog__send_queue(e, link);
 }
+#pragma pop_macro("SAMPLE_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/tombstones.c"
@@ -37864,6 +40535,8 @@ void trace_note(gb_engine *e, const gb_participant *p, uint64_t before, const gb
 
 
 
+
+
 #include <string.h>
 
 
@@ -37898,7 +40571,8 @@ void on_duplicate(gb_engine *e, gb_link__link *link, const gb_participant *p, co
     e->stats.deltas_duplicate++;
     if ((deltas->flags & GB_DELTAS_PULLED) != 0 || deltas->to == deltas->from ||
         !lane_uses_trees(e, (gb_lane)deltas->lane) ||
-        (deltas->lane == GB_LANE_MEMBERSHIP && overload_defers_work(e))) {
+        (deltas->lane == GB_LANE_MEMBERSHIP && overload_defers_work(e)) ||
+        gb_news_read(e, p, (gb_lane)deltas->lane, deltas->from).kind != NEWS_NONE) {
         return;
     }
     uint32_t slot = p->slot;
@@ -37965,6 +40639,7 @@ void push_i_have(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
         if (entry.version <= gb_map_version(p, lane)) {
             continue;
         }
+        gb_inflow_interrupted(link, peer, lane);
         if (pull_wanted(e, link, peer, lane)) {
             push_graft_later(e, link, peer);
         } else if (pull_state(peer, lane)->link != 0) {
@@ -38149,12 +40824,11 @@ static bool feeds_us__tree(const gb_engine *e, const gb_link__link *link, uint32
 }
 
 
-static bool send_batched__tree(gb_engine *e, gb_link__link *link, const gb_participant *p)
+static bool send_batched__tree(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane)
 {
     uint64_t known;
-    return know_version(link, p, GB_LANE_MEMBERSHIP, &known) &&
-           (known >= gb_map_version(p, GB_LANE_MEMBERSHIP) ||
-            feed_enqueue(e, link, p, GB_LANE_MEMBERSHIP, false, 0));
+    return know_version(link, p, lane, &known) &&
+           (known >= gb_map_version(p, lane) || feed_enqueue(e, link, p, lane, false, 0));
 }
 
 static void send_told__tree(gb_engine *e, gb_link__link *link)
@@ -38173,8 +40847,11 @@ static void send_told__tree(gb_engine *e, gb_link__link *link)
             continue;
         }
         know->told_soon = 0;
-        if ((what & TOLD_BATCH) != 0 && !send_batched__tree(e, link, p)) {
+        if ((what & TOLD_BATCH) != 0 && !send_batched__tree(e, link, p, GB_LANE_MEMBERSHIP)) {
             what |= GB_LANE_BIT(GB_LANE_MEMBERSHIP);
+        }
+        if ((what & TOLD_FACTS) != 0 && !lane_uses_trees(e, GB_LANE_SYSTEM)) {
+            (void)send_batched__tree(e, link, p, GB_LANE_SYSTEM);
         }
         if ((what & TOLD_PRUNE) != 0 && !feeds_us__tree(e, link, slot)) {
             all.pruned[all.prune_count] = slot;
@@ -38207,11 +40884,34 @@ static bool is_behind__tree(const gb_engine *e, const gb_link__link *link, const
         uint64_t known;
         if (pull_state(peer, (gb_lane)lane)->link == 0 &&
             know_version(link, p, (gb_lane)lane, &known) &&
-            known > gb_map_version(p, (gb_lane)lane)) {
+            known > gb_map_version(p, (gb_lane)lane) &&
+            !gb_inflow_defers(e, link, peer, (gb_lane)lane)) {
             return true;
         }
     }
     return false;
+}
+
+
+static gb_link__link *deferred_source__tree(const gb_engine *e, const gb_peer__peer *peer)
+{
+    if (peer->pulls == NULL && e->now >= e->inflows.own_zone_until &&
+        e->now >= e->inflows.patient_until) {
+        return NULL;
+    }
+    const gb_participant *p = peer_participant(e, peer);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        for (gb_lane lane = GB_LANE_SYSTEM; link_is_member(link) && lane < GB_LANE_COUNT; lane++) {
+            uint64_t known;
+            if (know_version(link, p, lane, &known) && known > gb_map_version(p, lane) &&
+                (pull_state(peer, lane)->link != 0 || gb_inflow_defers(e, link, peer, lane))) {
+                return link;
+            }
+        }
+    }
+    return NULL;
 }
 
 
@@ -38239,7 +40939,7 @@ static gb_link__link *nearest_source__tree(const gb_engine *e, const gb_pending_
 
 static gb_link__link *graft_source__tree(const gb_engine *e, const gb_pending_graft *graft, const gb_peer__peer *peer)
 {
-    if (graft->follows_zones) {
+    if (graft->follows_zones || graft->was_deferred) {
         return nearest_source__tree(e, graft, peer);
     }
     gb_link__link *link = link_find(e, graft->link);
@@ -38270,6 +40970,17 @@ static bool graft_is_too_soon__tree(const gb_engine *e, gb_pending_graft *graft)
     return true;
 }
 
+
+static gb_link__link *later_source__tree(const gb_engine *e, const gb_pending_graft *graft, const gb_peer__peer *peer,
+                             gb_link__link *source)
+{
+    if (source == NULL) {
+        return deferred_source__tree(e, peer);
+    }
+
+    return graft_is_met(e, graft, peer) ? source : NULL;
+}
+
 static gb_time_us grafts_due__tree(gb_engine *e)
 {
     gb_time_us next = GB_NO_TIME;
@@ -38290,16 +41001,17 @@ static gb_time_us grafts_due__tree(gb_engine *e)
             continue;
         }
         peer->is_graft_pending = false;
-        gb_link__link *link = peer->generation == graft.generation ? graft_source__tree(e, &graft, peer) : NULL;
-        if (link == NULL) {
-            continue;
-        }
-        if (graft_is_met(e, &graft, peer)) {
-
+        bool is_current = peer->generation == graft.generation;
+        gb_link__link *link = is_current ? graft_source__tree(e, &graft, peer) : NULL;
+        gb_link__link *later = is_current ? later_source__tree(e, &graft, peer, link) : NULL;
+        if (later != NULL) {
             peer->is_graft_pending = true;
-            e->tree.grafts[kept] = graft_make(e, link, peer);
+            e->tree.grafts[kept] = graft_make(e, later, peer);
+            e->tree.grafts[kept].was_deferred = link == NULL;
             next = earlier(next, e->tree.grafts[kept].at);
             kept++;
+        }
+        if (link == NULL || later != NULL) {
             continue;
         }
         if (count > 0 && (link != asked || count == ENGINE_LIST_ENTRIES)) {
@@ -38310,11 +41022,15 @@ static gb_time_us grafts_due__tree(gb_engine *e)
         slots[count] = graft.slot;
         count++;
     }
+    e->tree.graft_count = kept;
     if (count > 0) {
         push_send_graft(e, asked, slots, count);
         ring_tree_note_fault(e);
     }
-    e->tree.graft_count = kept;
+
+    for (uint32_t i = kept; i < e->tree.graft_count; i++) {
+        next = earlier(next, e->tree.grafts[i].at);
+    }
     return next;
 }
 
@@ -38850,6 +41566,10 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
 
 
 
+
+
+
+
 static void note_activity__dispatch(gb_engine *e, gb_link__link *link)
 {
     if (!e->has_detector || !link_activity_due(e, link)) {
@@ -38922,7 +41642,11 @@ static void receive_list__dispatch(gb_engine *e, gb_link__link *link, const gb_f
         push_i_have(e, link, &cursor);
         break;
     case GB_FRAME_PULL:
-        pull_serve(e, link, &cursor);
+    case GB_FRAME_RESUME:
+        pull_serve(e, link, frame->type, &cursor);
+        break;
+    case GB_FRAME_PAUSED:
+        gb_crossing_paused(e, link, &cursor);
         break;
     case GB_FRAME_PULL_CANCEL:
         pull_cancel(e, link, &cursor);
@@ -38942,6 +41666,17 @@ static void receive_traversal__dispatch(gb_engine *e, gb_link__link *link, const
         punch_frame(e, link, frame);
     } else {
         tunnel_frame(e, link, frame);
+    }
+}
+
+static void receive_offer__dispatch(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
+    if ((link->features & GB_FEATURE_OFFERS) == 0) {
+        receive_unknown__dispatch(e, link, frame);
+    } else if (frame->type == GB_FRAME_OFFER) {
+        gb_offers_answer(e, link, frame);
+    } else {
+        gb_feed_offer_answered(e, link, frame);
     }
 }
 
@@ -38970,6 +41705,10 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
     case GB_FRAME_DELTAS:
         push_deltas(e, link, frame);
         return;
+    case GB_FRAME_OFFER:
+    case GB_FRAME_OFFER_ACK:
+        receive_offer__dispatch(e, link, frame);
+        return;
     case GB_FRAME_SYN:
     case GB_FRAME_SYN_ACK:
     case GB_FRAME_ACK:
@@ -38982,6 +41721,14 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
     case GB_FRAME_PULL:
     case GB_FRAME_PULL_CANCEL:
         receive_list__dispatch(e, link, frame);
+        return;
+    case GB_FRAME_PAUSED:
+    case GB_FRAME_RESUME:
+        if ((link->features & GB_FEATURE_PAUSE) != 0) {
+            receive_list__dispatch(e, link, frame);
+        } else {
+            receive_unknown__dispatch(e, link, frame);
+        }
         return;
     case GB_FRAME_PROBE:
         probe_requested(e, link, frame);
@@ -41577,7 +44324,7 @@ void gossip_round(gb_engine *e)
         engine_after(e, e->settings.gossip_interval_us, e->settings.gossip_interval_us);
     e->rounds.exchange_tokens = e->settings.exchanges_per_round;
     e->stats.rounds++;
-    if (e->own.verdicts_at != 0) {
+    if (e->own.verdicts_at != 0 || e->own.has_spare_verdicts) {
         gb_publish_due_verdicts(e);
     }
     engine_purge(e);
@@ -41833,7 +44580,7 @@ static void add_claim__adoption(gb_adoption *adoption, gb_shared_entry *entry, c
 static void read_table__adoption(const gb_engine *e, gb_adoption *adoption, gb_buf *marked)
 {
     gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&adoption->held, write.id);
@@ -42936,6 +45683,7 @@ gb_time_us gb_departed_work(gb_engine *e)
 
 
 
+
 #include <stdlib.h>
 
 
@@ -43002,12 +45750,25 @@ static int compare_floor_stamps__floors(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+static uint64_t hash_of_floor__floors(const void *item)
+{
+    return ((const key_floor__floors *)item)->hash;
+}
+
+static uint64_t stamp_of_floor__floors(const void *item)
+{
+    return ((const key_floor__floors *)item)->stamp;
+}
+
 
 static void compact_floors__floors(gb_floors *floors)
 {
     key_floor__floors *items = floor_items__floors(floors);
     size_t kept = 0;
-    qsort(items, floor_count__floors(floors), sizeof *items, compare_floor_hashes__floors);
+    if (!gb_radix_sort(floors->keys.allocator, items, floor_count__floors(floors), sizeof *items,
+                       hash_of_floor__floors)) {
+        qsort(items, floor_count__floors(floors), sizeof *items, compare_floor_hashes__floors);
+    }
     for (size_t i = 0; i < floor_count__floors(floors); i++) {
         if (kept > 0 && items[kept - 1].hash == items[i].hash) {
             items[kept - 1].stamp = gb_later_stamp(items[kept - 1].stamp, items[i].stamp);
@@ -43026,7 +45787,10 @@ void gb_floors_normalize(gb_floors *floors)
     compact_floors__floors(floors);
     size_t count = floor_count__floors(floors);
     if (count > GB_FLOORS_MAX) {
-        qsort(floor_items__floors(floors), count, sizeof(key_floor__floors), compare_floor_stamps__floors);
+        if (!gb_radix_sort(floors->keys.allocator, floor_items__floors(floors), count, sizeof(key_floor__floors),
+                           stamp_of_floor__floors)) {
+            qsort(floor_items__floors(floors), count, sizeof(key_floor__floors), compare_floor_stamps__floors);
+        }
         floors->common = floor_items__floors(floors)[count - GB_FLOORS_MAX - 1].stamp;
         compact_floors__floors(floors);
     }
@@ -43281,7 +46045,7 @@ static void find_dropped__history(const gb_engine *e, review__history *r)
         return;
     }
     gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         gb_record *record = gb_shared_record(entry);
         const gb_write write = gb_write_view(record);
         if (gb_write_is_value(&write) && gb_record_is_visible(record, e->now) &&
@@ -43335,7 +46099,7 @@ static void count_revived__history(gb_engine *e, const review__history *r)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (gb_write_is_bookkeeping(&write) || gb_id_set_has(&r->obsolete, write.id)) {
             continue;
@@ -43355,7 +46119,7 @@ static void sweep__history(gb_engine *e, const review__history *r)
     h->waiting_count = 0;
     h->outdated_count = 0;
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (gb_history_excludes(e, &write)) {
             gb_values_remove(e, entry);
@@ -43422,10 +46186,23 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
 #pragma push_macro("HOLDERS_WANTED")
 #pragma push_macro("HOLDER_TURN")
 #pragma push_macro("HOLDER_TURNS_MAX")
+#pragma push_macro("OUTAGE_MEMBERS_MIN")
+#pragma push_macro("OUTAGE_ONSET")
+#pragma push_macro("OUTAGE_SHARE")
+#pragma push_macro("OUTAGE_WAIT")
+#pragma push_macro("SLOW_GAP_MAX")
+#pragma push_macro("SLOW_WAIT_MAX")
 #undef HOLDERS_WANTED
 #undef HOLDER_TURN
 #undef HOLDER_TURNS_MAX
+#undef OUTAGE_MEMBERS_MIN
+#undef OUTAGE_ONSET
+#undef OUTAGE_SHARE
+#undef OUTAGE_WAIT
+#undef SLOW_GAP_MAX
+#undef SLOW_WAIT_MAX
 #line 1 "csrc/engine/shared/holders.c"
+
 
 
 
@@ -43444,6 +46221,16 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
 
 #define HOLDER_TURN ENGINE_S
 #define HOLDER_TURNS_MAX 30u
+
+
+#define OUTAGE_SHARE 4u
+#define OUTAGE_MEMBERS_MIN 3u
+#define OUTAGE_ONSET (10 * ENGINE_S)
+#define OUTAGE_WAIT (HOLDER_TURNS_MAX * HOLDER_TURN)
+
+#define SLOW_GAP_MAX (5 * ENGINE_S)
+
+#define SLOW_WAIT_MAX (600 * ENGINE_S)
 
 
 
@@ -43495,6 +46282,18 @@ static void add_work__holders(gb_shared_table *table, gb_shared_entry *entry, gb
     table->changed_at = earlier(table->changed_at, at);
 }
 
+static bool is_outage_beginning__holders(const gb_engine *e)
+{
+    uint32_t failed = e->members.member_counts[GB_STATUS_SUSPECT];
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = peer_at(e, slot);
+        bool is_dead = peer != NULL && peer->status == GB_STATUS_DEAD;
+        failed += is_dead && e->now - peer->departed_at < OUTAGE_ONSET ? 1 : 0;
+    }
+    return failed >= OUTAGE_MEMBERS_MIN &&
+           failed * OUTAGE_SHARE >= failed + e->members.member_counts[GB_STATUS_ALIVE];
+}
+
 
 static void follow_members__holders(const gb_engine *e, gb_shared_table *table)
 {
@@ -43516,6 +46315,9 @@ static void follow_members__holders(const gb_engine *e, gb_shared_table *table)
     }
     table->candidates_hash = hash;
     table->has_zones = zones.count == HOLDERS_WANTED;
+    if (table->rules->is_spread && e->now > table->outage_until && is_outage_beginning__holders(e)) {
+        table->outage_until = e->now + OUTAGE_WAIT;
+    }
     gb_table_walk walk = gb_table_walk_start(&table->index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
         add_work__holders(table, entry, e->now);
@@ -43731,6 +46533,27 @@ static uint32_t place_for__holders(const gb_engine *e, const gb_shared_table *ta
 }
 
 
+static void note_lateness__holders(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry)
+{
+    uint64_t waited = entry->short_since != GB_NO_TIME ? e->now - entry->short_since : 0;
+    gb_time_us until = e->now + earlier(waited, SLOW_GAP_MAX);
+    if (table->rules->is_spread && waited >= HOLDER_TURN / 2 && until > table->slow_until) {
+        table->slow_until = until;
+    }
+}
+
+
+
+static gb_time_us turns_begin_at__holders(const gb_shared_table *table, const gb_shared_entry *entry,
+                                 const other_holders__holders *others)
+{
+    if (others->count == 0 || table->slow_until < entry->short_since) {
+        return entry->short_since;
+    }
+    return earlier(table->slow_until, entry->short_since + SLOW_WAIT_MAX);
+}
+
+
 static gb_time_us turn_at__holders(const gb_engine *e, const gb_shared_table *table,
                           const gb_shared_entry *entry, uint64_t spread,
                           const other_holders__holders *others)
@@ -43757,10 +46580,10 @@ static gb_time_us turn_at__holders(const gb_engine *e, const gb_shared_table *ta
     if (others->count >= HOLDERS_WANTED && (domain == 0 || domain == others->domains.first)) {
         return GB_NO_TIME;
     }
-    return entry->short_since + (place - missing + 1) * HOLDER_TURN;
+    return turns_begin_at__holders(table, entry, others) + (place - missing + 1) * HOLDER_TURN;
 }
 
-static gb_time_us act_on__holders(gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
+static gb_time_us act_on__holders(gb_engine *e, gb_shared_table *table, gb_shared_entry *entry)
 {
     uint64_t spread = spread_of__holders(table, entry);
     const gb_record *own = record_of__holders(e->self, table, entry);
@@ -43772,6 +46595,9 @@ static gb_time_us act_on__holders(gb_engine *e, const gb_shared_table *table, gb
     }
     bool has_enough = others.domains.count == HOLDERS_WANTED;
     gb_err err = GB_OK;
+    if (has_enough && !is_holder) {
+        note_lateness__holders(e, table, entry);
+    }
     if (is_holder || has_enough) {
         entry->short_since = GB_NO_TIME;
         entry->has_own_copy_expired = false;
@@ -43783,6 +46609,12 @@ static gb_time_us act_on__holders(gb_engine *e, const gb_shared_table *table, gb
             err =
                 self_delete(e, table->rules->lane, gb_record_group(record), gb_record_key(record));
         }
+    } else if (e->now < table->outage_until && others.count > 0 &&
+               entry->copy_count > others.count) {
+
+
+        entry->short_since = GB_NO_TIME;
+        return table->outage_until;
     } else {
         entry->short_since = earlier(entry->short_since, e->now);
         gb_time_us at = turn_at__holders(e, table, entry, spread, &others);
@@ -43794,6 +46626,17 @@ static gb_time_us act_on__holders(gb_engine *e, const gb_shared_table *table, gb
         err = has_room ? gb_holders_publish(e, table, entry) : GB_EKEYS;
     }
     return err == GB_OK ? GB_NO_TIME : e->now + HOLDER_TURN;
+}
+
+
+static void prefetch_next_copy__holders(const gb_engine *e, const gb_shared_table *table, gb_list_node *node)
+{
+    const gb_lane_state *lane = gb_map_lane_there(e->self, table->rules->lane);
+    if (lane != NULL && node != gb_list_last(&table->changed)) {
+        const gb_shared_entry *next = GB_CONTAINER_OF(node->next, gb_shared_entry, in_work);
+        gb_table_prefetch(&lane->table, gb_shared_record(next)->hash);
+        GB_PREFETCH(next->in_work.next);
+    }
 }
 
 gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table)
@@ -43814,6 +46657,7 @@ gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table)
         return earlier(table->changed_at, table->waiting_at);
     }
     for (gb_list_node *node; (node = gb_list_first(&table->changed)) != NULL;) {
+        prefetch_next_copy__holders(e, table, node);
         gb_time_us at = act_on__holders(e, table, GB_CONTAINER_OF(node, gb_shared_entry, in_work));
         gb_list_remove(node);
         if (at != GB_NO_TIME) {
@@ -43853,11 +46697,19 @@ void gb_holders_hand_over(gb_engine *e, gb_shared_table *table)
 #pragma pop_macro("HOLDERS_WANTED")
 #pragma pop_macro("HOLDER_TURN")
 #pragma pop_macro("HOLDER_TURNS_MAX")
+#pragma pop_macro("OUTAGE_MEMBERS_MIN")
+#pragma pop_macro("OUTAGE_ONSET")
+#pragma pop_macro("OUTAGE_SHARE")
+#pragma pop_macro("OUTAGE_WAIT")
+#pragma pop_macro("SLOW_GAP_MAX")
+#pragma pop_macro("SLOW_WAIT_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ID_SET_SIZE_MAX")
 #undef ID_SET_SIZE_MAX
 #line 1 "csrc/engine/shared/id_set.c"
+
+
 
 
 
@@ -43924,6 +46776,16 @@ static int compare_ranges__id_set(const void *a, const void *b)
     return (x->after > y->after) - (x->after < y->after);
 }
 
+static uint64_t id_range_after__id_set(const void *item)
+{
+    return ((const gb_id_range *)item)->after;
+}
+
+static uint64_t id_range_process__id_set(const void *item)
+{
+    return ((const gb_id_range *)item)->process;
+}
+
 bool gb_id_set_is_normalized(const gb_buf *set)
 {
     const gb_id_range *ranges = gb_id_set_ranges(set);
@@ -43944,7 +46806,10 @@ void gb_id_set_normalize(gb_buf *set)
     }
     gb_id_range *ranges = gb_id_set_ranges(set);
     size_t count = gb_id_set_count(set);
-    qsort(ranges, count, sizeof *ranges, compare_ranges__id_set);
+    if (!gb_radix_sort(set->allocator, ranges, count, sizeof *ranges, id_range_after__id_set) ||
+        !gb_radix_sort(set->allocator, ranges, count, sizeof *ranges, id_range_process__id_set)) {
+        qsort(ranges, count, sizeof *ranges, compare_ranges__id_set);
+    }
     size_t kept = 1;
     for (size_t i = 1; i < count; i++) {
         if (!extend_range__id_set(&ranges[kept - 1], ranges[i])) {
@@ -44481,6 +47346,7 @@ gb_time_us gb_lifetime_work(gb_engine *e)
 
 
 
+
 #include <stdlib.h>
 
 #define PURGE_TURNS_MAX 8u
@@ -44527,6 +47393,11 @@ static int compare_stamps__purge(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+static uint64_t stamp_as_key__purge(const void *item)
+{
+    return *(const uint64_t *)item;
+}
+
 
 static gb_err find_purge_end__purge(const gb_engine *e, uint64_t *end)
 {
@@ -44537,13 +47408,15 @@ static gb_err find_purge_end__purge(const gb_engine *e, uint64_t *end)
     }
     size_t count = 0;
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (write.type == GB_VALUE_TOMBSTONE) {
             stamps[count++] = write.stamp;
         }
     }
-    qsort(stamps, count, sizeof *stamps, compare_stamps__purge);
+    if (!gb_radix_sort(e->allocator, stamps, count, sizeof *stamps, stamp_as_key__purge)) {
+        qsort(stamps, count, sizeof *stamps, compare_stamps__purge);
+    }
     size_t kept = v->tombstone_limit / 2;
     *end = count > kept ? stamps[count - kept - 1] + 1 : 0;
     gb_free(e->allocator, stamps);
@@ -44558,7 +47431,7 @@ static void read_entries__purge(const gb_engine *e, uint64_t end, gb_summary *fu
     gb_id_set_init(&waiting, e->allocator);
     uint64_t waiting_weight = 0;
     gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_record *record = gb_shared_record(entry);
         const gb_write write = gb_write_view(record);
         if (write.type == GB_VALUE_TOMBSTONE && write.stamp < end) {
@@ -45339,6 +48212,10 @@ gb_err gb_support_settle(gb_adoption *adoption)
 #pragma pop_macro("LIST_SIZE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("WALK_CACHE_LINE_SIZE")
+#pragma push_macro("WALK_PREFETCH_SLOTS")
+#undef WALK_CACHE_LINE_SIZE
+#undef WALK_PREFETCH_SLOTS
 #line 1 "csrc/engine/shared/table.c"
 
 
@@ -45347,6 +48224,10 @@ gb_err gb_support_settle(gb_adoption *adoption)
 
 
 
+
+
+#define WALK_PREFETCH_SLOTS 24u
+#define WALK_CACHE_LINE_SIZE 64u
 
 void gb_shared_init(gb_shared_table *table, const gb_engine *e, const gb_shared_rules *rules)
 {
@@ -45376,6 +48257,32 @@ void gb_shared_deinit(gb_shared_table *table)
     gb_table_deinit(&table->index, table->allocator);
     gb_free(table->allocator, table->sorted);
     gb_free(table->allocator, table->spare);
+}
+
+
+static const gb_shared_entry *entry_in_slot__table(gb_table_slots *slots, uint32_t index)
+{
+    uintptr_t word = atomic_load_explicit(&slots->items[index & slots->mask], memory_order_acquire);
+    return word == GB_TABLE_MARKER ? NULL : gb_table_unpack(word);
+}
+
+gb_shared_entry *gb_shared_walk_next(gb_table_walk *walk)
+{
+    uint32_t index = walk->index;
+    gb_shared_entry *next = gb_table_walk_next(walk);
+    for (; walk->slots != NULL && index < walk->index; index++) {
+        const gb_shared_entry *later = entry_in_slot__table(walk->slots, index + 2 * WALK_PREFETCH_SLOTS);
+        const gb_shared_entry *sooner = entry_in_slot__table(walk->slots, index + WALK_PREFETCH_SLOTS);
+        if (later != NULL) {
+            GB_PREFETCH(&later->record);
+        }
+        if (sooner != NULL) {
+            uintptr_t record = (uintptr_t)gb_shared_record(sooner);
+            GB_PREFETCH((const void *)record);
+            GB_PREFETCH((const void *)(record + WALK_CACHE_LINE_SIZE));
+        }
+    }
+    return next;
 }
 
 static gb_shared_entry *find__table(const gb_shared_table *table, uint32_t hash, gb_slice group,
@@ -45499,7 +48406,11 @@ void gb_shared_remove(gb_shared_table *table, gb_shared_entry *entry)
     table->count--;
     gb_map_retire(table->map, release_entry__table, entry);
 }
+#pragma pop_macro("WALK_CACHE_LINE_SIZE")
+#pragma pop_macro("WALK_PREFETCH_SLOTS")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("NUMBER_DIGITS")
 #undef NUMBER_DIGITS
@@ -45646,6 +48557,9 @@ gb_slice gb_write_encode(const gb_write *write, uint8_t *buffer)
 
 
 
+
+
+
 static bool holds_shared__values(const gb_peer__peer *peer)
 {
     return peer->holds_shared;
@@ -45660,8 +48574,35 @@ static const gb_shared_rules rules__values = {
     .delay_us = 100 * ENGINE_MS,
 };
 
+
+static gb_record *find_offerable__values(const gb_engine *e, gb_slice group, gb_slice key)
+{
+    const gb_shared_entry *entry = gb_shared_find(&gb_values_of(e)->table, group, key);
+    if (entry == NULL) {
+        return NULL;
+    }
+    gb_record *winner = gb_shared_record(entry);
+    const gb_write write = gb_write_view(winner);
+    return gb_write_is_value(&write) || write.type == GB_WRITE_SUMMARY ? winner : NULL;
+}
+
+
+static void write_offer_tag__values(const gb_record *record, uint8_t tag[GB_OFFER_TAG_SIZE])
+{
+    const gb_write_id id = gb_write_view(record).id;
+    gb_slice bytes = gb_record_value(record);
+    gb_writer writer;
+    gb_writer_init(&writer, tag, GB_OFFER_TAG_SIZE);
+    gb_writer_be64(&writer, id.process);
+    gb_writer_be32(&writer, id.number);
+    gb_writer_be32(&writer, gb_crc32c(0, bytes.base, bytes.len));
+}
+
+static const gb_offer_table offer_table__values = {.find = find_offerable__values, .write_tag = write_offer_tag__values};
+
 void gb_engine_keep_shared(gb_engine *e)
 {
+    e->features |= GB_FEATURE_OFFERS;
     e->shared.is_kept = true;
     e->own.is_publish_due = true;
 }
@@ -45723,6 +48664,7 @@ gb_err gb_values_open(gb_engine *e)
         (gb_lifetimes){.due_at = GB_NO_TIME, .store_at = e->now + GB_LIFETIME_STORE_PAUSE};
     e->shared.is_used = true;
     atomic_store(&e->shared.values, v);
+    e->shared.offer_table = &offer_table__values;
     gb_map_exempt_system_lane(e->map);
     gb_values_follow_config(e);
     return GB_OK;
@@ -45738,6 +48680,7 @@ void gb_values_close(gb_engine *e)
         gb_purge_deinit(&v->plan);
         gb_free(e->allocator, v);
         atomic_store(&e->shared.values, NULL);
+        e->shared.offer_table = NULL;
         e->shared.is_kept = false;
     }
 }
@@ -45876,9 +48819,10 @@ static bool beats__values(const gb_record *record, const gb_write *write, const 
     return gb_shared_wins(entry, &stamped);
 }
 
-static gb_err note_loser__values(gb_engine *e, gb_write_id loser, gb_write_id winner)
+
+static gb_err note_loser__values(gb_engine *e, gb_write_id loser, gb_write_id winner, bool is_overwrite)
 {
-    if (gb_legacy_is_below_purge(loser) && !gb_values_is_own(e, winner)) {
+    if (gb_legacy_is_below_purge(loser) && !is_overwrite) {
         return GB_OK;
     }
     if (gb_values_is_own(e, loser) || gb_values_is_own(e, winner)) {
@@ -45900,7 +48844,7 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
     bool has_rival = !gb_write_id_equal(rival, write->id);
     bool wins = *entry == NULL || beats__values(record, write, *entry);
     if (!wins) {
-        return has_rival ? note_loser__values(e, write->id, rival) : GB_OK;
+        return has_rival ? note_loser__values(e, write->id, rival, false) : GB_OK;
     }
     bool has_own_times = life.hides_at != gb_record_expires_us(record);
     gb_err err =
@@ -45914,7 +48858,7 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
     if (has_rival && gb_values_is_own(e, rival) && !atomic_load(&e->shared.is_synced)) {
         (*entry)->has_lost_blind_write = true;
     }
-    return has_rival ? note_loser__values(e, rival, write->id) : GB_OK;
+    return has_rival ? note_loser__values(e, rival, write->id, gb_values_is_own(e, write->id)) : GB_OK;
 }
 
 static gb_err merge_bookkeeping__values(gb_engine *e, const gb_record *record, const gb_write *write,
@@ -46016,6 +48960,14 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
 
 
 
+static void prefetch_next_entry__values(const gb_shared_values *v, const gb_record *record)
+{
+    if (record->newer != NULL) {
+        gb_table_prefetch(&v->table.index, record->newer->hash);
+        GB_PREFETCH(record->newer->newer);
+    }
+}
+
 
 static void rescan__values(gb_engine *e)
 {
@@ -46025,6 +48977,7 @@ static void rescan__values(gb_engine *e)
         const gb_participant *p = gb_map_at(e->map, slot);
         const gb_record *first = p != NULL ? gb_map_first(p, GB_LANE_SYSTEM) : NULL;
         for (const gb_record *r = first; r != NULL; r = r->newer) {
+            prefetch_next_entry__values(v, r);
             if (gb_values_is_published(e, r)) {
                 gb_values_note(e, p, NULL, r);
             }
@@ -46034,6 +48987,7 @@ static void rescan__values(gb_engine *e)
     while (next != NULL && !v->needs_rescan) {
         gb_record *r = gb_record_ref(next);
         next = r->newer;
+        prefetch_next_entry__values(v, r);
         if (gb_values_is_published(e, r) && gb_shared_find_for(&v->table, r) == NULL &&
             gb_write_is_valid(r)) {
             gb_err err = self_delete(e, GB_LANE_SYSTEM, gb_record_group(r), gb_record_key(r));
@@ -46047,7 +49001,7 @@ bool gb_values_is_pulling(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && pull_state(peer, GB_LANE_SYSTEM)->link != 0) {
+        if (peer != NULL && lane_is_in_transfer(e, peer, GB_LANE_SYSTEM)) {
             return true;
         }
     }
@@ -46258,7 +49212,7 @@ bool gb_engine_list_shared(const gb_engine *e, gb_time_us now, gb_slice group,
     bool is_synced = atomic_load(&e->shared.is_synced);
     const gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
-    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_record *record = gb_shared_record(entry);
         gb_shared_value value;
         gb_shared_view(record, now, &value);
@@ -46361,8 +49315,6 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
     return (uint32_t)write.id.process == gb_values_process_tag(instance);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("FLOOR_FOLLOWED_MAX")
 #pragma push_macro("OWN_ENTRIES_MAX")
@@ -49799,6 +52751,8 @@ static void expose_gossip__families(gb_exposition *text, const gb_readings *r)
                       "Received updates that were new.");
     gb_expose_counter(text, "deltas_duplicate_total", s->deltas_duplicate,
                       "Received updates that were known already.");
+    gb_expose_counter(text, "duplicate_bytes_total", r->loop.duplicate_bytes,
+                      "Bytes of received updates that were known already.");
     gb_expose_counter(text, "gaps_total", s->gaps,
                       "Messages that arrived while earlier updates were missing.");
     gb_expose_counter(text, "prunes_total", s->prunes_sent,
@@ -49852,6 +52806,11 @@ const char *gb_bridge_dial_reason(size_t reason)
 uint64_t gb_bridge_dial_count(const gb_engine *engine, size_t reason)
 {
     return gb_engine_dial_count(engine, reason);
+}
+
+uint64_t gb_bridge_duplicate_bytes(const gb_engine *engine)
+{
+    return gb_engine_duplicate_bytes(engine);
 }
 
 static void expose_links__families(gb_exposition *text, const gb_readings *r)
@@ -51787,6 +54746,7 @@ void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, cons
 
 
 
+
 #include <errno.h>
 #include <fcntl.h>
 #include <netdb.h>
@@ -51988,26 +54948,31 @@ bool gb_host_is_wildcard(const char *host)
 
 
 
-static int listen_at__address(const struct addrinfo *address, int *out)
+static int listen_at__address(const struct addrinfo *address, int type, int *out)
 {
-    int fd = gb_fd_socket(address->ai_family, SOCK_STREAM);
+    int fd = gb_fd_socket(address->ai_family, type);
     if (fd < 0) {
         return errno == EAFNOSUPPORT ? EADDRNOTAVAIL : errno;
     }
-    int on = 1;
+    int on = type == SOCK_STREAM;
 
     (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    if (bind(fd, address->ai_addr, address->ai_addrlen) != 0 || listen(fd, LISTEN_BACKLOG) != 0) {
+    if (bind(fd, address->ai_addr, address->ai_addrlen) != 0 ||
+        (out != NULL && listen(fd, LISTEN_BACKLOG) != 0)) {
         int code = errno;
         (void)gb_fd_close(fd);
         return code;
     }
-    *out = fd;
+    if (out == NULL) {
+        (void)gb_fd_close(fd);
+    } else {
+        *out = fd;
+    }
     return 0;
 }
 
-gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_storage *bound,
-                     gb_err_info *info)
+static gb_err listen_on_host__address(const char *host, uint16_t port, int type, int *fd,
+                             struct sockaddr_storage *tried, gb_err_info *info)
 {
     char text[GB_ERROR_TEXT_MAX + 1];
     gb_address_text(host, port, text, sizeof text);
@@ -52026,7 +54991,8 @@ gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_s
         for (const struct addrinfo *at = found; at != NULL && code == EADDRNOTAVAIL;
              at = at->ai_next) {
             if (at->ai_family == families[i]) {
-                code = listen_at__address(at, fd);
+                memcpy(tried, at->ai_addr, at->ai_addrlen);
+                code = listen_at__address(at, type, fd);
             }
         }
     }
@@ -52035,6 +55001,23 @@ gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_s
         return gb_err_info_set(info, gb_err_from_errno(code), -code, "listen on %s: %s", text,
                                code == EADDRINUSE ? gb_strerror(GB_EADDRINUSE)
                                                   : uv_strerror(-code));
+    }
+    return GB_OK;
+}
+
+gb_err gb_bind_check(const char *host, uint16_t port, int type, struct sockaddr_storage *tried,
+                     gb_err_info *info)
+{
+    return listen_on_host__address(host, port, type, NULL, tried, info);
+}
+
+gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_storage *bound,
+                     gb_err_info *info)
+{
+    GB_ASSERT(fd != NULL);
+    gb_err err = listen_on_host__address(host, port, SOCK_STREAM, fd, bound, info);
+    if (err != GB_OK) {
+        return err;
     }
     memset(bound, 0, sizeof *bound);
     socklen_t size = sizeof *bound;
@@ -53729,7 +56712,6 @@ gb_protocol gb_first_bytes_add(gb_first_bytes *first, gb_slice more)
 
 
 
-
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
@@ -53850,6 +56832,24 @@ static void source_of__guard(const struct sockaddr_storage *peer, uint8_t source
     memcpy(source, address, IN6_IS_ADDR_V4MAPPED(address) ? 16 : 8);
 }
 
+static bool has_same_source__guard(const gb_guard *a, const gb_guard *b)
+{
+    return memcmp(a->source, b->source, sizeof a->source) == 0;
+}
+
+
+static void count_siblings__guard(gb_guard *guard, int step)
+{
+    GB_LIST_EACH(at, unauthenticated_of__guard(guard->conn))
+    {
+        gb_guard *other = GB_CONTAINER_OF(at, gb_guard, unauthenticated);
+        if (has_same_source__guard(guard, other)) {
+            other->sibling_count += (uint32_t)step;
+            guard->sibling_count += (uint32_t)step;
+        }
+    }
+}
+
 
 typedef struct crowd__guard {
     uint32_t count;
@@ -53894,19 +56894,17 @@ static void crowd_evict__guard(const crowd__guard *group, const char *which, uin
 
 static crowd__guard largest_crowd__guard(const gb_list *list)
 {
-    uint16_t counts[UINT8_MAX + 1] = {0};
-    uint16_t most = 0;
+    uint32_t most = 0;
     GB_LIST_EACH(at, list)
     {
-        uint8_t bucket = GB_CONTAINER_OF(at, gb_guard, unauthenticated)->bucket;
-        counts[bucket]++;
-        most = counts[bucket] > most ? counts[bucket] : most;
+        uint32_t count = GB_CONTAINER_OF(at, gb_guard, unauthenticated)->sibling_count;
+        most = count > most ? count : most;
     }
     crowd__guard largest = {0};
     GB_LIST_EACH(at, list)
     {
         gb_guard *guard = GB_CONTAINER_OF(at, gb_guard, unauthenticated);
-        if (counts[guard->bucket] == most) {
+        if (guard->sibling_count == most) {
             crowd_add__guard(&largest, guard);
         }
     }
@@ -53922,7 +56920,7 @@ static void make_room_for__guard(const gb_guard *newcomer)
     {
         gb_guard *guard = GB_CONTAINER_OF(at, gb_guard, unauthenticated);
         count++;
-        if (memcmp(guard->source, newcomer->source, sizeof guard->source) == 0) {
+        if (has_same_source__guard(guard, newcomer)) {
             crowd_add__guard(&same_source, guard);
         }
     }
@@ -53961,10 +56959,8 @@ bool gb_guard_accepted(gb_conn *conn, const struct sockaddr_storage *peer)
         return false;
     }
     source_of__guard(peer, guard->source);
-
-    guard->bucket = (uint8_t)gb_hash_bytes((uintptr_t)conn->set,
-                                           gb_slice_make(guard->source, sizeof guard->source));
     make_room_for__guard(guard);
+    count_siblings__guard(guard, 1);
     gb_list_push_back(unauthenticated_of__guard(conn), &guard->unauthenticated);
     conn->set->unauthenticated_count++;
     gb_timer_set(&guard->timer, gb_now() + policy_of__guard(guard)->handshake_timeout_us);
@@ -53980,6 +56976,8 @@ static void stop_counting__guard(gb_guard *guard)
 {
     if (gb_guard_is_unauthenticated(guard)) {
         gb_list_remove(&guard->unauthenticated);
+        count_siblings__guard(guard, -1);
+        GB_ASSERT(guard->sibling_count == 0);
         guard->conn->set->unauthenticated_count--;
     }
 }
@@ -56043,12 +59041,12 @@ static bool may_accept__admission(void *user, gb_listener *listener)
                                             : may_accept_member__admission(user, listener);
 }
 
-gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, bool is_operator, gb_ruling *out)
+gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, gb_ruling *out)
 {
     GB_ASSERT(conn->role == GB_ROLE_CLIENT);
     gb_listener *listener =
         conn->uv.handle.type == UV_TCP ? &node->client_door : &node->socket_door;
-    if (gb_event_queue_is_crowded(&node->events)) {
+    if (gb_event_queue_is_crowded(&node->events, conn->is_operator)) {
         (void)snprintf(out->text, sizeof out->text,
                        "the node's event queue is full; refusing new clients");
         report_crowded__admission(node, listener, out->text);
@@ -56060,7 +59058,7 @@ gb_err gb_node_admit_client(gb_node *node, const gb_conn *conn, bool is_operator
         listener->is_crowded = false;
         return GB_OK;
     }
-    if (is_operator && count < limit + spare_places__admission(listener)) {
+    if (conn->is_operator && count < limit + spare_places__admission(listener)) {
         return GB_OK;
     }
     describe_client_limit__admission(node, out->text, sizeof out->text);
@@ -56348,9 +59346,9 @@ static gb_err authorize__authorize(void *user, const gb_greeting *claim, gb_ruli
         gb_guard_authenticated(guard);
     }
     if (conn->role == GB_ROLE_CLIENT) {
-        bool is_operator = access == GB_ACCESS_READ_WRITE &&
-                           gb_slice_equal(claim->name, gb_slice_from_str(GB_BRIDGE_OPERATOR_NAME));
-        err = gb_node_admit_client(node, conn, is_operator, out);
+        conn->is_operator = access == GB_ACCESS_READ_WRITE &&
+                            gb_slice_equal(claim->name, gb_slice_from_str(GB_BRIDGE_OPERATOR_NAME));
+        err = gb_node_admit_client(node, conn, out);
         if (err != GB_OK) {
             return err;
         }
@@ -56410,6 +59408,9 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
 
 
 
+_Static_assert(GB_BRIDGE_CALL_HAS_KEYS == GB_CALL_HAS_KEYS, "the engine gets the flag as it is");
+
+
 
 
 static bool reserve_bytes__calls(_Atomic size_t *posted, size_t size)
@@ -56433,7 +59434,8 @@ static void clear_unused__calls(gb_call *call)
 {
     const gb_slice none = {0};
     if (reported_kind__calls(call) == GB_CALL_RECEIPT || call->kind == GB_CALL_SYNC) {
-        call->topic = call->payload = call->context = none;
+        call->topic = call->context = none;
+        call->payload = (call->flags & GB_BRIDGE_CALL_HAS_KEYS) != 0 ? call->payload : none;
     }
     if (reported_kind__calls(call) != GB_CALL_RECEIPT) {
         call->group = call->key = none;
@@ -56696,6 +59698,8 @@ void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now
     (void)atomic_fetch_sub(&node->calls.answer_bytes, command->as.answer.reserved);
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/client_answers.c"
 
@@ -57463,8 +60467,6 @@ gb_err gb_node_test_drop_link(gb_node *node, uint32_t position)
     return gb_command_post(node, command);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/conn_owner.c"
 
@@ -58389,6 +61391,7 @@ static gb_err run_refresh__metrics(gb_node *node, void *argument, gb_time_us now
     for (size_t i = 0; i < DIAL_REASON_COUNT; i++) {
         scraper->readings.dials[i] = gb_bridge_dial_count(node->engine, i);
     }
+    scraper->readings.duplicate_bytes = gb_engine_duplicate_bytes(node->engine);
     read_peers__metrics(node, &scraper->readings);
     scraper->is_posted = false;
     scraper->refresh_count++;
@@ -58949,7 +61952,6 @@ static gb_err node_copy_texts__open(gb_node *node, const gb_node_options *option
         node->metrics.data_directory = copy_absolute__open(a, options->data_directory);
     }
     bool is_whole = node->name != NULL && node->cluster != NULL && node->listen_host != NULL &&
-
                     (options->data_directory == NULL || node->metrics.data_directory != NULL) &&
                     (options->client_socket == NULL || node->socket_path != NULL);
     return is_whole ? GB_OK : GB_ENOMEM;
@@ -61409,6 +64411,16 @@ void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visi
     gb_epoch_exit(section);
 }
 
+uint64_t gb_bridge_visit_changed(gb_node *node, gb_slice service, uint64_t since,
+                                 gb_changed_visitor *visit, void *user)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    uint64_t revision =
+        gb_catalog_visit_changed(node->engine, gb_now(), service, since, visit, user);
+    gb_epoch_exit(section);
+    return revision;
+}
+
 static uint64_t random_for_pick__services(gb_node *node)
 {
     return gb_hash_combine(node->inspection.started_at, atomic_fetch_add(&node->pick_count, 1));
@@ -61592,6 +64604,32 @@ bool gb_node_restore_socket_folder(const gb_node *node)
 
     struct stat folder;
     return errno == EEXIST && stat(path, &folder) == 0 && folder.st_uid == geteuid();
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/node/start_check.c"
+
+
+
+
+
+
+
+gb_err gb_bridge_check_store(const char *path, const char *cluster, const char *name,
+                             gb_err_info *info)
+{
+    return gb_store_check(path, gb_slice_from_str(cluster), gb_slice_from_str(name), info);
+}
+
+gb_err gb_bridge_check_bind(const char *host, uint16_t port, bool is_udp, char *out, size_t size,
+                            gb_err_info *info)
+{
+    struct sockaddr_storage tried = {0};
+    gb_err err = gb_bind_check(host, port, is_udp ? SOCK_DGRAM : SOCK_STREAM, &tried, info);
+    if (err == GB_OK || err == GB_EADDRINUSE) {
+        gb_sockaddr_host(&tried, out, size, &port);
+    }
+    return err;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -62180,6 +65218,7 @@ static void node_queue_event__turn(gb_node *node, const gb_event *event, uint64_
         scoped.text = gb_node_client_scope(node, event->link);
         event = &scoped;
     }
+    bool is_operator = false;
     if (event->kind == GB_EVENT_CLIENT_CLOSED) {
         gb_node_forget_client(node, event->link);
     } else if (event->kind == GB_EVENT_CLIENT_REQUEST || event->kind == GB_EVENT_CLIENT_CANCEL) {
@@ -62194,10 +65233,12 @@ static void node_queue_event__turn(gb_node *node, const gb_event *event, uint64_
             return;
         }
         client->queued_event_count++;
+        const gb_conn *conn = gb_conn_find(&node->net, event->link);
+        is_operator = conn != NULL && conn->is_operator;
     } else if (gb_node_offer_event(node, event, 0)) {
         return;
     }
-    if (!gb_event_queue_stage(&node->events, event)) {
+    if (!gb_event_queue_stage_from(&node->events, event, is_operator)) {
         *close_link = event->link;
     }
 }
@@ -65041,9 +68082,9 @@ static bool queue_is_over__event_queue(const gb_event_queue *queue, size_t facto
            atomic_load(&queue->size) >= queue->size_max * factor;
 }
 
-bool gb_event_queue_is_crowded(const gb_event_queue *queue)
+bool gb_event_queue_is_crowded(const gb_event_queue *queue, bool is_operator)
 {
-    return queue_is_over__event_queue(queue, 2);
+    return queue_is_over__event_queue(queue, is_operator ? 3 : 2);
 }
 
 bool gb_event_queue_is_caught_up(const gb_event_queue *queue)
@@ -65117,7 +68158,7 @@ static bool stage_problem__event_queue(gb_event_queue *queue, const gb_event *ev
     return queued != NULL;
 }
 
-bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
+bool gb_event_queue_stage_from(gb_event_queue *queue, const gb_event *event, bool is_operator)
 {
     bool is_exempt = is_last_word__event_queue(event->kind) || event->kind == GB_EVENT_CLIENT_CLOSED;
     if (queue->spare == NULL) {
@@ -65132,7 +68173,7 @@ bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
         return stage_call__event_queue(queue, backlog, event);
     }
     if (is_of_client__event_queue(event->kind)) {
-        if (!is_exempt && queue_is_over__event_queue(queue, 2)) {
+        if (!is_exempt && gb_event_queue_is_crowded(queue, is_operator)) {
             return false;
         }
     } else if (!is_exempt && (atomic_load(&queue->lag) != 0 || queue_is_over__event_queue(queue, 1))) {
@@ -67793,6 +70834,11 @@ uint64_t gb_map_bytes_after(const gb_participant *participant, gb_lane lane, uin
     return size;
 }
 
+gb_record *gb_map_after(const gb_participant *participant, gb_lane lane, uint64_t from)
+{
+    return gb_lane_after(gb_map_lane(participant, lane), from);
+}
+
 uint32_t gb_map_count_after(const gb_participant *participant, gb_lane lane, uint64_t from,
                             uint32_t count_max)
 {
@@ -67822,6 +70868,15 @@ static void selection_begin__delta_select(const gb_lane_state *lane, gb_selectio
     }
 }
 
+gb_record *gb_map_select_first(const gb_participant *participant, gb_lane lane,
+                               const gb_selection *selection)
+{
+    const gb_lane_state *state = gb_map_lane(participant, lane);
+    gb_selection chosen = *selection;
+    selection_begin__delta_select(state, &chosen);
+    return gb_lane_after(state, chosen.from);
+}
+
 gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_lane lane,
                      uint32_t index, size_t size_max, gb_selection *selection, gb_out *out)
 {
@@ -67836,6 +70891,9 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     chosen.count = 0;
     while (record != NULL && (chosen.count_max == 0 || chosen.count < chosen.count_max)) {
         gb_delta delta = record_delta__delta_select(record, selection->now);
+        if (chosen.edit != NULL && !chosen.edit(chosen.edit_user, record, &delta)) {
+            break;
+        }
         if (!gb_deltas_try_add(&writer, &delta)) {
             break;
         }
@@ -68286,6 +71344,8 @@ void gb_former_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/grave.c"
 
@@ -68704,8 +71764,6 @@ void gb_lane_remember(gb_lane_state *lane, const gb_allocator *allocator, gb_rec
     extra->cursor_next = (uint8_t)((extra->cursor_next + 1) % GB_LANE_CURSOR_COUNT);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/map.c"
 
@@ -71329,6 +74387,38 @@ gb_err gb_directory_open(gb_directory *directory, const char *path, gb_err_info 
     return GB_OK;
 }
 
+
+static int creation_error__files(const char *path)
+{
+    char part[PATH_MAX];
+    (void)snprintf(part, sizeof part, "%s%s", path[0] == '/' ? "/." : "./", path);
+    struct stat entry;
+    for (char *slash; lstat(part, &entry) != 0 && (slash = strrchr(part, '/')) != NULL;) {
+        *slash = '\0';
+    }
+    return faccessat(AT_FDCWD, part, W_OK | X_OK, AT_EACCESS) == 0 ? 0 : errno;
+}
+
+gb_err gb_directory_inspect(gb_directory *directory, const char *path, gb_err_info *info)
+{
+    *directory = (gb_directory){.fd = -1, .lock_fd = -1, .path = path};
+    directory->fd = gb_fd_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory->fd < 0 && errno == ENOENT) {
+        int code = creation_error__files(path);
+        return code == 0 ? GB_OK : directory_failed__files(directory, code, "cannot create it", info);
+    }
+    if (directory->fd < 0) {
+        return directory_failed__files(directory, errno, "cannot open it", info);
+    }
+    if (faccessat(directory->fd, ".", W_OK | X_OK, AT_EACCESS) != 0) {
+        return directory_failed__files(directory, errno, "cannot write to it", info);
+    }
+    if (faccessat(directory->fd, "lock", R_OK | W_OK, AT_EACCESS) != 0 && errno != ENOENT) {
+        return directory_failed__files(directory, errno, "cannot open the lock file", info);
+    }
+    return GB_OK;
+}
+
 void gb_directory_close(gb_directory *directory)
 {
     if (directory->lock_fd >= 0) {
@@ -72893,6 +75983,8 @@ void gb_journal_content_deinit(const gb_allocator *allocator, gb_journal_content
 #pragma pop_macro("SEAL_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("CHECK_ATTEMPTS_MAX")
+#undef CHECK_ATTEMPTS_MAX
 #line 1 "csrc/store/journal_open.c"
 
 
@@ -72907,6 +75999,8 @@ void gb_journal_content_deinit(const gb_allocator *allocator, gb_journal_content
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#define CHECK_ATTEMPTS_MAX 3
 
 static const char *const marks__journal_open[GB_JOURNAL_KIND_COUNT] = {
     [GB_JOURNAL_OWN] = "has-journal",
@@ -73032,6 +76126,38 @@ static int open_for_appending__journal_open(const gb_store *store, store_journal
     return 0;
 }
 
+static gb_err check_once__journal_open(gb_store *store, store_journal *journal, gb_err_info *info)
+{
+
+    int fd = gb_fd_open(store->directory.fd, gb_journal_name(journal->kind), O_RDWR | O_CLOEXEC);
+    if (fd < 0) {
+        return open_result__journal_open(journal, errno == ENOENT ? 0 : -errno, info);
+    }
+
+    uint8_t header[GB_JOURNAL_HEADER_SIZE];
+    struct stat at;
+    gb_journal_gap gap;
+    if (fstat(fd, &at) == 0 && pread(fd, header, sizeof header, 0) == (ssize_t)sizeof header &&
+        gb_journal_decode_gap(header, (uint64_t)at.st_size, &gap)) {
+        (void)gb_fd_close(fd);
+        return GB_OK;
+    }
+    gb_err err = load__journal_open(store, journal, fd, info);
+    gb_journal_content_deinit(store->allocator, &journal->loaded);
+    return err;
+}
+
+gb_err gb_store_check_journal(gb_store *store, store_journal *journal, gb_err_info *info)
+{
+
+    gb_err err = GB_ESTORE;
+    for (int attempt = 0; attempt < CHECK_ATTEMPTS_MAX && err != GB_OK; attempt++) {
+        gb_err_info_clear(info);
+        err = check_once__journal_open(store, journal, info);
+    }
+    return err;
+}
+
 gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_info *info)
 {
     int status = recover__journal_open(store, journal);
@@ -73063,6 +76189,7 @@ gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_inf
     journal->is_behind = journal->is_damaged && !is_own;
     return open_result__journal_open(journal, open_for_appending__journal_open(store, journal), info);
 }
+#pragma pop_macro("CHECK_ATTEMPTS_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/store/snapshot.c"
@@ -73251,8 +76378,26 @@ static gb_err store_load__store(gb_store *store, gb_err_info *info)
     return err;
 }
 
-gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_slice cluster,
-                     gb_slice name, gb_store **out, gb_err_info *info)
+static gb_err store_inspect__store(gb_store *store, gb_err_info *info)
+{
+    gb_err err = gb_directory_inspect(&store->directory, store->path, info);
+    if (err != GB_OK || store->directory.fd < 0) {
+        return err;
+    }
+    err = store_load_generation__store(store, info);
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT && err == GB_OK; kind++) {
+        err = gb_store_check_journal(store, &store->journals[kind], info);
+    }
+    if (err != GB_OK) {
+        gb_err_info_wrap(info, "data directory %.120s", store->path);
+    }
+    return err;
+}
+
+typedef gb_err store_reader__store(gb_store *store, gb_err_info *info);
+
+static gb_err store_create__store(const gb_allocator *allocator, const char *directory, gb_slice cluster,
+                           gb_slice name, store_reader__store *reader, gb_store **out, gb_err_info *info)
 {
     gb_store *store = gb_alloc_zeroed(allocator, sizeof *store);
     if (store == NULL) {
@@ -73275,7 +76420,7 @@ gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_sl
     if (store->path != NULL && store->cluster != NULL && store->name != NULL) {
         store->cluster_size = cluster.len;
         store->name_size = name.len;
-        err = store_load__store(store, info);
+        err = reader(store, info);
     }
     if (err != GB_OK) {
         if (err == GB_ENOMEM) {
@@ -73286,6 +76431,21 @@ gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_sl
     }
     *out = store;
     return GB_OK;
+}
+
+gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_slice cluster,
+                     gb_slice name, gb_store **out, gb_err_info *info)
+{
+    return store_create__store(allocator, directory, cluster, name, store_load__store, out, info);
+}
+
+gb_err gb_store_check(const char *directory, gb_slice cluster, gb_slice name, gb_err_info *info)
+{
+    gb_store *store = NULL;
+    gb_err err =
+        store_create__store(gb_allocator_default(), directory, cluster, name, store_inspect__store, &store, info);
+    gb_store_close(store);
+    return err;
 }
 
 void gb_store_close(gb_store *store)
