@@ -30,6 +30,9 @@ typedef struct gb_inflow {
 
 typedef struct gb_pull_state {
     gb_inflow inflow;
+    uint64_t awaited_version; /* a transfer is open until the lane has reached it */
+    uint64_t awaited_link;    /* its peer has that version; 0: none */
+    gb_time_us flowing_until; /* a push advanced the lane recently; see gb_inflow_note_push */
     uint64_t link;            /* asked there and not yet complete; 0: nothing outstanding */
     uint64_t gap_link;        /* a push with a gap came there meanwhile; 0: none */
     gb_time_us refused_until; /* what came was over a bound of ours: not asked before */
@@ -142,13 +145,22 @@ static inline bool inflow_is_recent(const gb_engine *e, const gb_inflow *inflow)
 {
     return inflow->link != 0 && e->now < inflow->at + e->settings.pull_stall_us;
 }
-/* Whether the lane is being pulled, or the rest of a paused or pushed transfer is expected. */
+/* The link's peer has `version` of the lane, and a transfer up to it is unfinished or deferred.
+ * Without memory the link is doomed. */
+void gb_lane_await(gb_engine *e, struct gb_link *link, gb_peer *peer, gb_lane lane,
+                   uint64_t version);
+/* Whether the lane is below its awaited version, and the link that has it is still open. */
+bool gb_lane_is_awaited(const gb_engine *e, const gb_peer *peer, gb_lane lane);
+/* While this holds, a key that its owner has overwritten may be missing. */
 static inline bool lane_is_in_transfer(const gb_engine *e, const gb_peer *peer, gb_lane lane)
 {
-    const gb_pull_state *pull = pull_state(peer, lane);
-    return pull->link != 0 ||
-           (inflow_is_recent(e, &pull->inflow) && pull->inflow.stage != INFLOW_AT_END);
+    return peer->pulls != NULL &&
+           (peer->pulls[lane].link != 0 || gb_lane_is_awaited(e, peer, lane));
 }
+/* Whether a lane is pulled or awaited over the link, or its peer may be about to resume one. */
+bool gb_link_has_transfer(const gb_engine *e, const struct gb_link *link);
+/* Whether either end is leaving. It may hold the only copies, so nothing waits to save bytes. */
+bool gb_link_has_leaver(const gb_engine *e, const struct gb_link *link);
 bool is_heard_of(const gb_participant *p);
 
 #endif

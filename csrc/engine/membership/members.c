@@ -161,8 +161,8 @@ gb_peer *peer_learn(gb_engine *e, gb_slice name, uint64_t generation, uint64_t i
         }
         return peer;
     }
-    uint64_t grave_generation;
-    uint64_t grave_incarnation;
+    uint64_t grave_generation = 0;
+    uint64_t grave_incarnation = 0;
     bool is_buried = gb_map_grave(e->map, name, &grave_generation, &grave_incarnation);
     bool is_newer = generation > grave_generation ||
                     (generation == grave_generation && incarnation > grave_incarnation);

@@ -192,7 +192,7 @@ static gb_time_us drop_unwanted(gb_engine *e, gb_link *link, bool has_all_neighb
         link->unwanted_since = GB_NO_TIME;
         return GB_NO_TIME;
     }
-    if (link->pull.pull_count > 0 || link_is_kept(e, link)) {
+    if (gb_link_has_transfer(e, link) || link_is_kept(e, link)) {
         link->unwanted_since = GB_NO_TIME;
         return e->now + ENGINE_S; /* it is of use for now */
     }

@@ -58,6 +58,7 @@ static void on_refused(gb_engine *e, gb_peer *peer, gb_lane lane, gb_err err)
         gb_pull_state *pull = pull_state_at(e, peer, lane);
         if (pull != NULL) { /* without memory it comes, and is told, again */
             pull->refused_until = e->now + ENGINE_REFUSED_PAUSE;
+            pull->awaited_link = 0;
         }
         gb_event event = event_make(e, GB_EVENT_LIMIT);
         event.code = err;
@@ -126,6 +127,9 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
         peer->parent_link = link->id;
         peer->news_ms = short_ms(e);
         link->is_parent = true;
+        if (peer->pulls != NULL || e->now < e->inflows.patient_until) {
+            gb_inflow_note_push(e, peer, lane);
+        }
     }
     push_changed(e, p, lane, result->version_before, link);
     if (lane != GB_LANE_USER && e->now < e->catalog.former_until) {
@@ -180,6 +184,7 @@ static void note_transfer(gb_engine *e, gb_link *link, gb_peer *peer, const gb_d
     if ((deltas->flags & GB_DELTAS_END) == 0 && lane_is_data(lane) && lane_is_pushed(e, lane)) {
         /* Otherwise this node would send the sender what comes from elsewhere meanwhile. */
         raise_known(e, link, peer->slot, lane, deltas->version);
+        gb_lane_await(e, link, peer, lane, deltas->version);
     }
     if (duplicate <= size / 2 || gb_inflow_source(e, peer, lane) == link) {
         gb_inflow_advanced(e, link, peer, deltas, size);

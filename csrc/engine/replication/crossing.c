@@ -73,7 +73,7 @@ static void spread_sample(gb_engine *e, const gb_link *paused, const gb_peer *pe
     {
         gb_link *link = link_of(node);
         if (link_is_member(link) && !gb_zones_differ(e, link->peer) &&
-            !is_in_transfer_on(link, peer, lane)) {
+            !is_in_transfer_on(link, peer, lane) && !gb_link_has_leaver(e, link)) {
             know_set_lazy(e, link, peer->slot, false);
             raise_known(e, link, peer->slot, lane, inflow->from); /* a peer with less sees a gap */
             (void)feed_enqueue(e, link, peer_participant(e, peer), lane, false, 0);
@@ -113,6 +113,7 @@ void gb_crossing_paused(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
         }
         gb_lane lane = (gb_lane)entry.lane;
         raise_known(e, link, p->slot, lane, entry.version);
+        gb_lane_await(e, link, peer, lane, entry.version);
         gb_inflow_interrupted(link, peer, lane);
         gb_pull_release(e, link, peer, lane);
         if (entry.version > gb_map_version(p, lane) && pull_wanted(e, link, peer, lane)) {
@@ -128,7 +129,8 @@ void gb_crossing_overtaken(gb_engine *e, gb_link *link, gb_peer *peer, const gb_
 {
     gb_lane lane = (gb_lane)deltas->lane;
     if ((deltas->flags & (GB_DELTAS_END | GB_DELTAS_RESET)) != 0 || !lane_is_data(lane) ||
-        !lane_is_pushed(e, lane) || !gb_zones_differ(e, link->peer)) {
+        !lane_is_pushed(e, lane) || !gb_zones_differ(e, link->peer) ||
+        gb_link_has_leaver(e, link)) {
         return;
     }
     if (gb_inflow_source(e, peer, lane) == NULL && peer->parent_link != link->id &&

@@ -87,7 +87,7 @@ static bool has_crossed_pushes(const gb_engine *e, const gb_link *link, const gb
                                const gb_participant *p, gb_lane lane, uint64_t stated)
 {
     return zones_separate(e, link->peer) && know_plan_of(link, p->slot) == PLAN_FIXED &&
-           lane_is_data(lane) && lane_is_pushed(e, lane) &&
+           lane_is_data(lane) && lane_is_pushed(e, lane) && !gb_link_has_leaver(e, link) &&
            (link->exchange.was_exchanged || link->versions.is_agreed) &&
            e->now < link->delta_at + e->settings.pull_stall_us &&
            (know->known & GB_LANE_BIT(lane)) != 0 && stated < know_stated(know, lane);
@@ -136,7 +136,7 @@ static void learn_entry(gb_engine *e, gb_link *link, const gb_participant *p,
 }
 
 /* Returns true if the lane is left to a transfer that is under way. */
-static bool defer_pull(gb_engine *e, const gb_link *link, gb_peer *peer, gb_lane lane)
+static bool defer_pull(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane, uint64_t version)
 {
     if (peer->pulls != NULL && gb_zones_differ(e, link->peer)) {
         /* This node may not have timed the chunks, since it did not know that it was behind. */
@@ -144,6 +144,10 @@ static bool defer_pull(gb_engine *e, const gb_link *link, gb_peer *peer, gb_lane
     }
     if (!gb_inflow_defers(e, link, peer, lane)) {
         return false;
+    }
+    /* If each digest raised the version, a steady writer would keep the transfer open. */
+    if (!link->exchange.was_exchanged || !gb_lane_is_awaited(e, peer, lane)) {
+        gb_lane_await(e, link, peer, lane, version);
     }
     push_graft_later(e, link, peer);
     return true;
@@ -179,7 +183,7 @@ static uint32_t learn_digest(gb_engine *e, gb_link *link, const gb_digest *diges
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
             if (entry.version[lane] > gb_map_version(p, (gb_lane)lane) && pull_count < pull_max &&
                 pull_wanted(e, link, peer, (gb_lane)lane) &&
-                !defer_pull(e, link, peer, (gb_lane)lane)) {
+                !defer_pull(e, link, peer, (gb_lane)lane, entry.version[lane])) {
                 pulls[pull_count] = p->slot * GB_LANE_COUNT + lane;
                 pull_count++;
             }

@@ -9,7 +9,6 @@
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/push.h"
-#include "engine/replication/tree.h"
 
 /* Inside a zone, a node waits no longer than an I-HAVE and its GRAFT take anyway. */
 #define NEAR_PATIENCE (30 * ENGINE_MS)
@@ -147,13 +146,23 @@ void gb_inflow_note_waste(gb_engine *e, size_t size)
     }
 }
 
-/* Whether the origin's latest update came recently, and not over `link`. */
-static bool is_parent_delivering(const gb_engine *e, const gb_link *link, const gb_peer *peer)
+void gb_inflow_note_push(gb_engine *e, gb_peer *peer, gb_lane lane)
+{
+    bool may_defer = e->rings.zones != NULL && lane_is_data(lane);
+    gb_pull_state *pull = may_defer ? pull_state_at(e, peer, lane) : NULL;
+    if (pull != NULL) {
+        pull->flowing_until = e->now + e->settings.pull_stall_us;
+        e->inflows.expire_at = pull->flowing_until;
+    }
+}
+
+/* Whether the lane's latest update came recently, and not over `link`. */
+static bool is_parent_delivering(const gb_engine *e, const gb_link *link, const gb_peer *peer,
+                                 gb_lane lane)
 {
     const gb_link *parent = link_find(e, peer->parent_link);
-    uint64_t pause = (uint16_t)(short_ms(e) - peer->news_ms) * ENGINE_MS;
     return parent != NULL && parent != link && link_is_member(parent) &&
-           pause < e->settings.pull_stall_us;
+           e->now < pull_state(peer, lane)->flowing_until;
 }
 
 bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane)
@@ -161,21 +170,24 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *pe
     if (!lane_is_data(lane)) {
         return false;
     }
+    const gb_link *source = gb_inflow_source(e, peer, lane);
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    if (source != NULL && source == link && inflow->stage == INFLOW_CONTINUES) {
+        return true; /* it would repeat all that is in flight */
+    }
+    if (gb_link_has_leaver(e, link)) {
+        return false;
+    }
     if (e->now < e->inflows.own_zone_until && gb_zones_differ(e, link->peer) &&
         gb_inflow_awaits_own_zone(e)) {
         return true;
     }
     if (e->now < e->inflows.patient_until && zones_separate(e, link->peer) &&
-        is_parent_delivering(e, link, peer)) {
+        is_parent_delivering(e, link, peer, lane)) {
         return true;
     }
-    const gb_link *source = gb_inflow_source(e, peer, lane);
     if (source == NULL) {
         return false;
-    }
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    if (source == link && inflow->stage == INFLOW_CONTINUES) {
-        return true; /* it would repeat all that is in flight */
     }
     uint64_t pause = e->now - inflow->at;
     return pause < NEAR_PATIENCE || (pause < inflow->patience_us && gb_zones_differ(e, link->peer));

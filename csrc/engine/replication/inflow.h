@@ -25,6 +25,8 @@ void gb_inflow_allow_pause(gb_peer *peer, gb_lane lane, uint64_t pause_us);
 /* `size` bytes of a data lane came twice. Many such bytes show that the trees are only late, as on
  * busy hosts. For a while, the node then asks no other zone for what a link is still delivering. */
 void gb_inflow_note_waste(gb_engine *e, size_t size);
+/* A push has advanced the lane. A patient node waits only for such lanes. */
+void gb_inflow_note_push(gb_engine *e, gb_peer *peer, gb_lane lane);
 /* The link that is delivering the lane in bulk, or NULL. */
 const gb_link *gb_inflow_source(const gb_engine *e, const gb_peer *peer, gb_lane lane);
 /* Whether it is too early to ask `link` for the lane. */

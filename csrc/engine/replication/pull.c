@@ -26,7 +26,8 @@ static void pulls_settle(gb_engine *e, gb_peer *peer)
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         const gb_pull_state *pull = pull_state(peer, (gb_lane)lane);
         if (pull->link != 0 || pull->gap_link != 0 || pull->refused_until > e->now ||
-            inflow_is_recent(e, &pull->inflow)) {
+            inflow_is_recent(e, &pull->inflow) || pull->flowing_until > e->now ||
+            (pull->awaited_link != 0 && gb_lane_is_awaited(e, peer, (gb_lane)lane))) {
             return;
         }
     }
@@ -144,6 +145,9 @@ void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor 
 
 void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
 {
+    if (e->is_leaving) {
+        return; /* the leave would send the lane again, from its start */
+    }
     gb_lane_entry entry;
     while (gb_lane_list_next(GB_FRAME_PULL_CANCEL, cursor, &entry)) {
         gb_participant *p = know_participant(e, link, entry.index);
@@ -157,6 +161,31 @@ void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
             know->unpaused &= (uint8_t)~GB_LANE_BIT(entry.lane);
             know->known &= (uint8_t)~GB_LANE_BIT(entry.lane);
             know->resetting &= (uint8_t)~GB_LANE_BIT(entry.lane);
+        }
+    }
+}
+
+void gb_pull_from_leaver(gb_engine *e, gb_link *link)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer *peer = e->members.peers[slot];
+        if (peer == NULL || peer->status != GB_STATUS_LEFT || peer_is_self(e, peer)) {
+            continue;
+        }
+        const gb_participant *p = peer_participant(e, peer);
+        for (gb_lane lane = GB_LANE_SYSTEM; lane < GB_LANE_COUNT; lane++) {
+            uint64_t known;
+            if (!lane_is_data(lane) || !know_version(link, p, lane, &known) ||
+                known <= gb_map_version(p, lane)) {
+                continue;
+            }
+            gb_link *source = link_find(e, pull_state(peer, lane)->link);
+            if (source != NULL && source != link) {
+                gb_pull_release(e, source, peer, lane); /* that peer may have less */
+            }
+            if (pull_wanted(e, link, peer, lane)) {
+                gb_pull_resume(e, link, peer, lane);
+            }
         }
     }
 }

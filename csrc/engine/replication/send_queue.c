@@ -7,6 +7,7 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/link_table.h"
+#include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/inflow.h"
@@ -186,7 +187,7 @@ static feed_step choose_step(const gb_engine *e, gb_link *link, gb_know *know,
 {
     uint8_t bit = GB_LANE_BIT(lane);
     if (!e->rings.has_seen_zone || !lane_is_data(lane) || !lane_is_pushed(e, lane) ||
-        (link->features & GB_FEATURE_PAUSE) == 0 ||
+        (link->features & GB_FEATURE_PAUSE) == 0 || gb_link_has_leaver(e, link) ||
         ((know->unpaused | know->resetting) & bit) != 0) {
         return FEED_CHUNK;
     }
@@ -218,11 +219,22 @@ void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, g
     const gb_lane_entry entry = {
         .index = p->slot, .lane = (uint8_t)lane, .version = gb_map_version(p, lane)};
     GB_ASSERT((link->features & GB_FEATURE_PAUSE) != 0);
+    link->pull.resume_by = e->now + e->settings.pull_stall_us;
     if (know_plan_of(link, p->slot) != PLAN_FIXED) {
         know_set_lazy(e, link, p->slot, true); /* it undoes the GRAFT */
     }
     if (know_define(e, link, &entry.index, 1)) {
         (void)link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PAUSED, &entry, 1));
+    }
+}
+
+/* A PING that is on its way does not cover data that follows it, so the leave needs a new one. */
+static void outdate_leave_ping(const gb_engine *e, gb_link *link, const gb_participant *p,
+                               gb_lane lane)
+{
+    if (link->leave.ping != 0 && !link->leave.is_acknowledged && lane_is_data(lane) &&
+        (p->is_self || peer_at(e, p->slot)->status == GB_STATUS_LEFT)) {
+        link->leave.ping = 0;
     }
 }
 
@@ -278,6 +290,7 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
     }
     e->stats.deltas_sent += selection.count;
     link->delta_at = e->now;
+    outdate_leave_ping(e, link, p, lane);
     if (!know_state(e, link, know, lane, selection.to)) {
         return true;
     }

@@ -147,6 +147,9 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
     }
     switch (frame->type) {
     case GB_FRAME_PING:
+        if (link_is_member(link) && link->peer->status == GB_STATUS_LEFT) {
+            gb_pull_from_leaver(e, link);
+        }
         (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PONG, frame->request_id));
         if (e->is_leaving && link_is_member(link)) {
             leave_pinged(e, link);
@@ -154,6 +157,9 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     case GB_FRAME_PONG:
         link_pong(e, link, frame->request_id);
+        if (link->leave.ping != 0 && frame->request_id == link->leave.ping) {
+            gb_leave_answered(e, link);
+        }
         probe_pong(e, link, frame->request_id);
         return;
     case GB_FRAME_HEARTBEAT:

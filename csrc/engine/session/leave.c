@@ -162,6 +162,16 @@ void leave_feed(gb_engine *e, gb_link *link)
     (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, link->leave.ping));
 }
 
+void gb_leave_answered(gb_engine *e, gb_link *link)
+{
+    if (queue_leaves(e, link)) {
+        link->leave.ping = 0; /* leave_feed asks again, behind the rest */
+        return;
+    }
+    link->leave.is_acknowledged = true;
+    link->peer->has_acknowledged_leave = true;
+}
+
 /* A leaving peer may take the PONG for an acknowledgement: it may not have this node's leave yet,
  * or be of a release that does not look. So this node asks its neighbours again. */
 void leave_pinged(gb_engine *e, gb_link *link)

@@ -11,6 +11,8 @@
 void leave_reach_neighbours(gb_engine *e);
 /* Sends the leave on a member link, and asks for an acknowledgement behind it. */
 void leave_feed(gb_engine *e, gb_link *link);
+/* The PONG for link->leave.ping has arrived. */
+void gb_leave_answered(gb_engine *e, gb_link *link);
 /* This node has answered a PING on the link. */
 void leave_pinged(gb_engine *e, gb_link *link);
 /* Stops the engine if the leave is done. Otherwise it returns when to look again. */

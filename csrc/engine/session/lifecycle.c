@@ -277,10 +277,6 @@ void link_pong(gb_engine *e, gb_link *link, uint32_t request_id)
             }
         }
     }
-    if (link->leave.ping != 0 && request_id == link->leave.ping) {
-        link->leave.is_acknowledged = true;
-        link->peer->has_acknowledged_leave = true;
-    }
 }
 
 void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello *hello)

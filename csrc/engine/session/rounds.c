@@ -180,7 +180,7 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
         next = earlier(next, link->exchange.exchange_at + ENGINE_EXCHANGE_BOUND);
     }
     if (link->purpose == PURPOSE_VISIT && link->peer != NULL && !link->peer->is_wanted) {
-        bool is_done = link->exchange.was_exchanged && link->pull.pull_count == 0 &&
+        bool is_done = link->exchange.was_exchanged && !gb_link_has_transfer(e, link) &&
                        feed_is_empty(link) && link->queued == 0 && link->out.len == 0 &&
                        e->now >= link->opened_at + ENGINE_S;
         /* After a split a node that nobody can dial depends on whom it visits: until it has other

@@ -168,7 +168,7 @@ gb_time_us gb_departed_work(gb_engine *e)
         const gb_peer *peer = e->members.peers[slot];
         if (peer != NULL && !peer_is_live(peer) && !peer_is_self(e, peer)) {
             is_done =
-                pull_state(peer, GB_LANE_SYSTEM)->link == 0 && drop_copies(e, peer) && is_done;
+                !lane_is_in_transfer(e, peer, GB_LANE_SYSTEM) && drop_copies(e, peer) && is_done;
         }
     }
     d->look_at = is_done ? GB_NO_TIME : e->now + DROP_PAUSE;

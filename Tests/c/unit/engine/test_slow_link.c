@@ -5,6 +5,8 @@
 #include "codec/transfers.h"
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
+#include "engine/replication/inflow.h"
 #include "engine/replication/pull.h"
 
 #define RATE 1250000u
@@ -300,5 +302,138 @@ GB_TEST(slow_link, transfers_end_whatever_links_break_and_nodes_pause)
     world_run(w, 2 * WORLD_S);
     expect_true(engine(w, count + 1)->sync.is_synced);
     world_check(w);
+    world_close(w);
+}
+
+static gb_peer *peer_of(world *w, uint32_t index, uint32_t owner)
+{
+    return peer_at(engine(w, index), world_participant(w, index, owner)->slot);
+}
+
+static uint64_t user_version(world *w, uint32_t index, uint32_t owner)
+{
+    return gb_map_version(world_participant(w, index, owner), GB_LANE_USER);
+}
+
+/* Node 1 writes, and sends nothing yet. */
+static void write_unsent(world *w, uint32_t count)
+{
+    gb_test *t = w->test;
+    static const uint8_t value[VALUE_SIZE];
+    for (uint32_t i = 0; i < count; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "%u", (unsigned)i);
+        expect_ok(gb_engine_set(engine(w, 1), w->now, GB_LANE_USER, gb_slice_from_str("g"),
+                                gb_slice_from_str(key), GB_VALUE_BYTES,
+                                gb_slice_make(value, sizeof value), 0));
+    }
+}
+
+static bool has_left(world *w, void *user)
+{
+    (void)user;
+    return w->nodes[1].events[GB_EVENT_LEFT] > 0;
+}
+
+/* Node 1 leaves, and node 0 has its user lane by then. Closes the world. */
+static void expect_handover(world *w, uint64_t bytes_max)
+{
+    gb_test *t = w->test;
+    uint64_t version = user_version(w, 1, 1);
+    gb_engine_leave(engine(w, 1), w->now);
+    world_flush(w, 1);
+    expect_true(world_run_until(w, has_left, NULL, 10 * WORLD_S));
+    expect_uint(user_version(w, 0, 1), version);
+    expect_true(w->bottleneck_bytes <= bytes_max);
+    world_close(w);
+}
+
+/* Node 1 has a backlog for node 0, on a link that is outside its tree. */
+static world *open_backlog(gb_test *t)
+{
+    world *w = open_zones(t, 2, long_way);
+    write_unsent(w, KEY_COUNT / 2);
+    know_plan(engine(w, 1), peer_of(w, 1, 0)->link, engine(w, 1)->self->slot, false, PLAN_PLAIN);
+    return w;
+}
+
+GB_TEST(slow_link, a_leaver_sends_its_backlog_without_a_pause)
+{
+    expect_handover(open_backlog(t), TABLE_SIZE * 3 / 4);
+}
+
+GB_TEST(slow_link, a_leaver_sends_a_reset_without_a_pause)
+{
+    world *w = open_backlog(t);
+    gb_engine *e = engine(w, 1);
+    expect_ok(
+        gb_engine_delete(e, w->now, GB_LANE_USER, gb_slice_from_str("g"), gb_slice_from_str("0")));
+    (void)gb_map_purge(e->map, w->now + 2 * e->settings.tombstone_grace_us, KEY_COUNT);
+    expect_true(gb_map_floor(e->self, GB_LANE_USER) > 0);
+    expect_handover(w, TABLE_SIZE * 3 / 4);
+}
+
+GB_TEST(slow_link, a_leaver_does_not_start_again_after_a_cancel)
+{
+    world *w = open_backlog(t);
+    gb_engine_leave(engine(w, 1), w->now);
+    world_flush(w, 1);
+    world_run(w, 500 * WORLD_MS);
+    gb_link *link = peer_of(w, 0, 1)->link;
+    const gb_lane_entry entry = {.index = link->peer->slot, .lane = GB_LANE_USER};
+    expect_true(know_define(engine(w, 0), link, &entry.index, 1));
+    expect_true(link_encoded(engine(w, 0), link,
+                             gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, &entry, 1)));
+    world_flush(w, 0);
+    expect_handover(w, TABLE_SIZE * 3 / 4);
+}
+
+GB_TEST(slow_link, a_leave_is_not_acknowledged_across_a_gap)
+{
+    world *w = open_zones(t, 2, long_way);
+    write_unsent(w, 10);
+    raise_known(engine(w, 1), peer_of(w, 1, 0)->link, engine(w, 1)->self->slot, GB_LANE_USER, 5);
+    expect_handover(w, TABLE_SIZE);
+}
+
+GB_TEST(slow_link, a_transfer_that_stalls_stays_open)
+{
+    world *w = open_zones(t, 2, short_way);
+    engine(w, 0)->settings.pull_stall_us = 100 * WORLD_MS;
+    write_unsent(w, KEY_COUNT);
+    world_flush(w, 1);
+    world_run(w, 100 * WORLD_MS);
+    w->nodes[1].is_frozen = true;
+    world_run(w, 800 * WORLD_MS);
+    expect_true(lane_is_in_transfer(engine(w, 0), peer_of(w, 0, 1), GB_LANE_USER));
+    w->nodes[1].is_frozen = false;
+    world_run(w, 4 * COPY_TIME);
+    expect_true(!lane_is_in_transfer(engine(w, 0), peer_of(w, 0, 1), GB_LANE_USER));
+    world_close(w);
+}
+
+GB_TEST(slow_link, a_steady_writer_does_not_keep_a_joiner_from_syncing)
+{
+    world *w = open_zones(t, 5, long_way);
+    import(w, 0, GB_LANE_USER, KEY_COUNT / 4);
+    start_in_zone(w, 5);
+    for (uint32_t round = 0; !engine(w, 5)->sync.is_synced; round++) {
+        expect_true(round < 200);
+        import(w, 0, GB_LANE_USER, 10);
+        world_run(w, 40 * WORLD_MS);
+    }
+    world_close(w);
+}
+
+GB_TEST(slow_link, updates_of_one_lane_do_not_defer_another)
+{
+    world *w = open_zones(t, 4, short_way);
+    gb_engine *e = engine(w, 2);
+    gb_inflow_note_waste(e, TABLE_SIZE);
+    world_set(w, 0, "flag", "on");
+    world_run(w, 100 * WORLD_MS);
+    const gb_link *far = peer_of(w, 2, 1)->link;
+    expect_true(gb_inflow_defers(e, far, peer_of(w, 2, 0), GB_LANE_USER));
+    expect_true(!gb_inflow_defers(e, far, peer_of(w, 2, 0), GB_LANE_SYSTEM));
     world_close(w);
 }
