@@ -3136,6 +3136,8 @@ typedef struct gb_link {
 
 
     struct {
+        gb_time_us resume_by;
+        bool was_awaited;
         uint32_t pull_count;
         gb_time_us pull_at;
         gb_time_us stalled_at;
@@ -3308,6 +3310,9 @@ typedef struct gb_inflow {
 
 typedef struct gb_pull_state {
     gb_inflow inflow;
+    uint64_t awaited_version;
+    uint64_t awaited_link;
+    gb_time_us flowing_until;
     uint64_t link;
     uint64_t gap_link;
     gb_time_us refused_until;
@@ -3421,12 +3426,21 @@ static inline bool inflow_is_recent(const gb_engine *e, const gb_inflow *inflow)
     return inflow->link != 0 && e->now < inflow->at + e->settings.pull_stall_us;
 }
 
+
+void gb_lane_await(gb_engine *e, struct gb_link *link, gb_peer__peer *peer, gb_lane lane,
+                   uint64_t version);
+
+bool gb_lane_is_awaited(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
+
 static inline bool lane_is_in_transfer(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
 {
-    const gb_pull_state *pull = pull_state(peer, lane);
-    return pull->link != 0 ||
-           (inflow_is_recent(e, &pull->inflow) && pull->inflow.stage != INFLOW_AT_END);
+    return peer->pulls != NULL &&
+           (peer->pulls[lane].link != 0 || gb_lane_is_awaited(e, peer, lane));
 }
+
+bool gb_link_has_transfer(const gb_engine *e, const struct gb_link *link);
+
+bool gb_link_has_leaver(const gb_engine *e, const struct gb_link *link);
 bool is_heard_of(const gb_participant *p);
 
 #endif
@@ -10616,6 +10630,9 @@ void gb_pull_release(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_
 
 void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_cursor *cursor);
 void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
+
+
+void gb_pull_from_leaver(gb_engine *e, gb_link__link *link);
 void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
 void pull_forget(gb_engine *e, gb_peer__peer *peer);
@@ -10861,6 +10878,8 @@ void identity_merge(gb_engine *e, const gb_link__link *link, const gb_identity *
 void leave_reach_neighbours(gb_engine *e);
 
 void leave_feed(gb_engine *e, gb_link__link *link);
+
+void gb_leave_answered(gb_engine *e, gb_link__link *link);
 
 void leave_pinged(gb_engine *e, gb_link__link *link);
 
@@ -11614,6 +11633,8 @@ void gb_inflow_allow_pause(gb_peer__peer *peer, gb_lane lane, uint64_t pause_us)
 
 
 void gb_inflow_note_waste(gb_engine *e, size_t size);
+
+void gb_inflow_note_push(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
 const gb_link__link *gb_inflow_source(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
 
@@ -25331,8 +25352,6 @@ bool peer_adopt_addresses(gb_engine *e, gb_peer__peer *peer, const gb_record *be
     return is_changed;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_TICK_PHASES")
 #undef ENGINE_TICK_PHASES
@@ -25499,6 +25518,8 @@ void self_refute(gb_engine *e, uint64_t incarnation)
 }
 #pragma pop_macro("ENGINE_TICK_PHASES")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_STREAM_BYTES")
 #undef ENGINE_STREAM_BYTES
@@ -26239,6 +26260,7 @@ void gb_offer_list_deinit(gb_offer_list *list, const gb_allocator *allocator)
 
 
 
+
 #include <string.h>
 
 gb_slice peer_name(const gb_engine *e, const gb_peer__peer *peer)
@@ -26423,6 +26445,59 @@ const gb_pull_state *pull_state(const gb_peer__peer *peer, gb_lane lane)
 {
     static const gb_pull_state nothing;
     return peer->pulls == NULL ? &nothing : &peer->pulls[lane];
+}
+
+void gb_lane_await(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane, uint64_t version)
+{
+    const gb_pull_state *before = pull_state(peer, lane);
+    if (version <= gb_map_version(peer_participant(e, peer), lane) ||
+        e->now < before->refused_until ||
+        (version <= before->awaited_version && gb_lane_is_awaited(e, peer, lane))) {
+        return;
+    }
+    gb_pull_state *pull = pull_state_at(e, peer, lane);
+    if (pull == NULL) {
+        link_doom(link, GB_CLOSE_BY_US);
+        return;
+    }
+    pull->awaited_version = version;
+    pull->awaited_link = link->id;
+    link->pull.was_awaited = true;
+    e->inflows.expire_at = e->now + e->settings.pull_stall_us;
+}
+
+bool gb_lane_is_awaited(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_pull_state *pull = pull_state(peer, lane);
+    const gb_link__link *link = pull->awaited_link == 0 ? NULL : link_find(e, pull->awaited_link);
+    if (link == NULL || !link_is_member(link)) {
+        return false;
+    }
+    const gb_participant *p = peer_participant(e, peer);
+    uint64_t version = gb_map_version(p, lane);
+    uint64_t known;
+
+    bool is_withdrawn = know_version(link, p, lane, &known) && known <= version;
+    return version < pull->awaited_version && !is_withdrawn;
+}
+
+bool gb_link_has_transfer(const gb_engine *e, const gb_link__link *link)
+{
+    for (uint32_t slot = 0; link->pull.was_awaited && slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = e->members.peers[slot];
+        for (gb_lane lane = GB_LANE_SYSTEM; peer != NULL && lane < GB_LANE_COUNT; lane++) {
+            if (pull_state(peer, lane)->awaited_link == link->id &&
+                gb_lane_is_awaited(e, peer, lane)) {
+                return true;
+            }
+        }
+    }
+    return link->pull.pull_count > 0 || e->now < link->pull.resume_by;
+}
+
+bool gb_link_has_leaver(const gb_engine *e, const gb_link__link *link)
+{
+    return e->is_leaving || link->peer->status == GB_STATUS_LEFT;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -28925,8 +29000,8 @@ gb_peer__peer *peer_learn(gb_engine *e, gb_slice name, uint64_t generation, uint
         }
         return peer;
     }
-    uint64_t grave_generation;
-    uint64_t grave_incarnation;
+    uint64_t grave_generation = 0;
+    uint64_t grave_incarnation = 0;
     bool is_buried = gb_map_grave(e->map, name, &grave_generation, &grave_incarnation);
     bool is_newer = generation > grave_generation ||
                     (generation == grave_generation && incarnation > grave_incarnation);
@@ -34462,7 +34537,7 @@ static gb_time_us drop_unwanted__dial(gb_engine *e, gb_link__link *link, bool ha
         link->unwanted_since = GB_NO_TIME;
         return GB_NO_TIME;
     }
-    if (link->pull.pull_count > 0 || link_is_kept(e, link)) {
+    if (gb_link_has_transfer(e, link) || link_is_kept(e, link)) {
         link->unwanted_since = GB_NO_TIME;
         return e->now + ENGINE_S;
     }
@@ -36332,6 +36407,7 @@ static void on_refused__apply(gb_engine *e, gb_peer__peer *peer, gb_lane lane, g
         gb_pull_state *pull = pull_state_at(e, peer, lane);
         if (pull != NULL) {
             pull->refused_until = e->now + ENGINE_REFUSED_PAUSE;
+            pull->awaited_link = 0;
         }
         gb_event event = event_make(e, GB_EVENT_LIMIT);
         event.code = err;
@@ -36400,6 +36476,9 @@ static void after_apply__apply(gb_engine *e, gb_link__link *link, gb_peer__peer 
         peer->parent_link = link->id;
         peer->news_ms = short_ms(e);
         link->is_parent = true;
+        if (peer->pulls != NULL || e->now < e->inflows.patient_until) {
+            gb_inflow_note_push(e, peer, lane);
+        }
     }
     push_changed(e, p, lane, result->version_before, link);
     if (lane != GB_LANE_USER && e->now < e->catalog.former_until) {
@@ -36454,6 +36533,7 @@ static void note_transfer__apply(gb_engine *e, gb_link__link *link, gb_peer__pee
     if ((deltas->flags & GB_DELTAS_END) == 0 && lane_is_data(lane) && lane_is_pushed(e, lane)) {
 
         raise_known(e, link, peer->slot, lane, deltas->version);
+        gb_lane_await(e, link, peer, lane, deltas->version);
     }
     if (duplicate <= size / 2 || gb_inflow_source(e, peer, lane) == link) {
         gb_inflow_advanced(e, link, peer, deltas, size);
@@ -36630,7 +36710,7 @@ static void spread_sample__crossing(gb_engine *e, const gb_link__link *paused, c
     {
         gb_link__link *link = link_of(node);
         if (link_is_member(link) && !gb_zones_differ(e, link->peer) &&
-            !is_in_transfer_on__crossing(link, peer, lane)) {
+            !is_in_transfer_on__crossing(link, peer, lane) && !gb_link_has_leaver(e, link)) {
             know_set_lazy(e, link, peer->slot, false);
             raise_known(e, link, peer->slot, lane, inflow->from);
             (void)feed_enqueue(e, link, peer_participant(e, peer), lane, false, 0);
@@ -36670,6 +36750,7 @@ void gb_crossing_paused(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
         }
         gb_lane lane = (gb_lane)entry.lane;
         raise_known(e, link, p->slot, lane, entry.version);
+        gb_lane_await(e, link, peer, lane, entry.version);
         gb_inflow_interrupted(link, peer, lane);
         gb_pull_release(e, link, peer, lane);
         if (entry.version > gb_map_version(p, lane) && pull_wanted(e, link, peer, lane)) {
@@ -36685,7 +36766,8 @@ void gb_crossing_overtaken(gb_engine *e, gb_link__link *link, gb_peer__peer *pee
 {
     gb_lane lane = (gb_lane)deltas->lane;
     if ((deltas->flags & (GB_DELTAS_END | GB_DELTAS_RESET)) != 0 || !lane_is_data(lane) ||
-        !lane_is_pushed(e, lane) || !gb_zones_differ(e, link->peer)) {
+        !lane_is_pushed(e, lane) || !gb_zones_differ(e, link->peer) ||
+        gb_link_has_leaver(e, link)) {
         return;
     }
     if (gb_inflow_source(e, peer, lane) == NULL && peer->parent_link != link->id &&
@@ -37044,7 +37126,7 @@ static bool has_crossed_pushes__exchange(const gb_engine *e, const gb_link__link
                                const gb_participant *p, gb_lane lane, uint64_t stated)
 {
     return zones_separate(e, link->peer) && know_plan_of(link, p->slot) == PLAN_FIXED &&
-           lane_is_data(lane) && lane_is_pushed(e, lane) &&
+           lane_is_data(lane) && lane_is_pushed(e, lane) && !gb_link_has_leaver(e, link) &&
            (link->exchange.was_exchanged || link->versions.is_agreed) &&
            e->now < link->delta_at + e->settings.pull_stall_us &&
            (know->known & GB_LANE_BIT(lane)) != 0 && stated < know_stated(know, lane);
@@ -37093,7 +37175,7 @@ static void learn_entry__exchange(gb_engine *e, gb_link__link *link, const gb_pa
 }
 
 
-static bool defer_pull__exchange(gb_engine *e, const gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
+static bool defer_pull__exchange(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane, uint64_t version)
 {
     if (peer->pulls != NULL && gb_zones_differ(e, link->peer)) {
 
@@ -37101,6 +37183,10 @@ static bool defer_pull__exchange(gb_engine *e, const gb_link__link *link, gb_pee
     }
     if (!gb_inflow_defers(e, link, peer, lane)) {
         return false;
+    }
+
+    if (!link->exchange.was_exchanged || !gb_lane_is_awaited(e, peer, lane)) {
+        gb_lane_await(e, link, peer, lane, version);
     }
     push_graft_later(e, link, peer);
     return true;
@@ -37136,7 +37222,7 @@ static uint32_t learn_digest__exchange(gb_engine *e, gb_link__link *link, const 
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
             if (entry.version[lane] > gb_map_version(p, (gb_lane)lane) && pull_count < pull_max &&
                 pull_wanted(e, link, peer, (gb_lane)lane) &&
-                !defer_pull__exchange(e, link, peer, (gb_lane)lane)) {
+                !defer_pull__exchange(e, link, peer, (gb_lane)lane, entry.version[lane])) {
                 pulls[pull_count] = p->slot * GB_LANE_COUNT + lane;
                 pull_count++;
             }
@@ -38140,7 +38226,6 @@ void handover_work(gb_engine *e)
 
 
 
-
 #define NEAR_PATIENCE (30 * ENGINE_MS)
 
 #define PAUSE_FACTOR 4u
@@ -38276,13 +38361,23 @@ void gb_inflow_note_waste(gb_engine *e, size_t size)
     }
 }
 
+void gb_inflow_note_push(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
+{
+    bool may_defer = e->rings.zones != NULL && lane_is_data(lane);
+    gb_pull_state *pull = may_defer ? pull_state_at(e, peer, lane) : NULL;
+    if (pull != NULL) {
+        pull->flowing_until = e->now + e->settings.pull_stall_us;
+        e->inflows.expire_at = pull->flowing_until;
+    }
+}
 
-static bool is_parent_delivering__inflow(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer)
+
+static bool is_parent_delivering__inflow(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer,
+                                 gb_lane lane)
 {
     const gb_link__link *parent = link_find(e, peer->parent_link);
-    uint64_t pause = (uint16_t)(short_ms(e) - peer->news_ms) * ENGINE_MS;
     return parent != NULL && parent != link && link_is_member(parent) &&
-           pause < e->settings.pull_stall_us;
+           e->now < pull_state(peer, lane)->flowing_until;
 }
 
 bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
@@ -38290,21 +38385,24 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
     if (!lane_is_data(lane)) {
         return false;
     }
+    const gb_link__link *source = gb_inflow_source(e, peer, lane);
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    if (source != NULL && source == link && inflow->stage == INFLOW_CONTINUES) {
+        return true;
+    }
+    if (gb_link_has_leaver(e, link)) {
+        return false;
+    }
     if (e->now < e->inflows.own_zone_until && gb_zones_differ(e, link->peer) &&
         gb_inflow_awaits_own_zone(e)) {
         return true;
     }
     if (e->now < e->inflows.patient_until && zones_separate(e, link->peer) &&
-        is_parent_delivering__inflow(e, link, peer)) {
+        is_parent_delivering__inflow(e, link, peer, lane)) {
         return true;
     }
-    const gb_link__link *source = gb_inflow_source(e, peer, lane);
     if (source == NULL) {
         return false;
-    }
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    if (source == link && inflow->stage == INFLOW_CONTINUES) {
-        return true;
     }
     uint64_t pause = e->now - inflow->at;
     return pause < NEAR_PATIENCE || (pause < inflow->patience_us && gb_zones_differ(e, link->peer));
@@ -38960,7 +39058,8 @@ static void pulls_settle__pull(gb_engine *e, gb_peer__peer *peer)
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         const gb_pull_state *pull = pull_state(peer, (gb_lane)lane);
         if (pull->link != 0 || pull->gap_link != 0 || pull->refused_until > e->now ||
-            inflow_is_recent(e, &pull->inflow)) {
+            inflow_is_recent(e, &pull->inflow) || pull->flowing_until > e->now ||
+            (pull->awaited_link != 0 && gb_lane_is_awaited(e, peer, (gb_lane)lane))) {
             return;
         }
     }
@@ -39078,6 +39177,9 @@ void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_c
 
 void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
 {
+    if (e->is_leaving) {
+        return;
+    }
     gb_lane_entry entry;
     while (gb_lane_list_next(GB_FRAME_PULL_CANCEL, cursor, &entry)) {
         gb_participant *p = know_participant(e, link, entry.index);
@@ -39091,6 +39193,31 @@ void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
             know->unpaused &= (uint8_t)~GB_LANE_BIT(entry.lane);
             know->known &= (uint8_t)~GB_LANE_BIT(entry.lane);
             know->resetting &= (uint8_t)~GB_LANE_BIT(entry.lane);
+        }
+    }
+}
+
+void gb_pull_from_leaver(gb_engine *e, gb_link__link *link)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer__peer *peer = e->members.peers[slot];
+        if (peer == NULL || peer->status != GB_STATUS_LEFT || peer_is_self(e, peer)) {
+            continue;
+        }
+        const gb_participant *p = peer_participant(e, peer);
+        for (gb_lane lane = GB_LANE_SYSTEM; lane < GB_LANE_COUNT; lane++) {
+            uint64_t known;
+            if (!lane_is_data(lane) || !know_version(link, p, lane, &known) ||
+                known <= gb_map_version(p, lane)) {
+                continue;
+            }
+            gb_link__link *source = link_find(e, pull_state(peer, lane)->link);
+            if (source != NULL && source != link) {
+                gb_pull_release(e, source, peer, lane);
+            }
+            if (pull_wanted(e, link, peer, lane)) {
+                gb_pull_resume(e, link, peer, lane);
+            }
         }
     }
 }
@@ -40012,6 +40139,7 @@ void paper_round(gb_engine *e)
 
 
 
+
 #include <string.h>
 
 
@@ -40181,7 +40309,7 @@ static feed_step__send_queue choose_step__send_queue(const gb_engine *e, gb_link
 {
     uint8_t bit = GB_LANE_BIT(lane);
     if (!e->rings.has_seen_zone || !lane_is_data(lane) || !lane_is_pushed(e, lane) ||
-        (link->features & GB_FEATURE_PAUSE) == 0 ||
+        (link->features & GB_FEATURE_PAUSE) == 0 || gb_link_has_leaver(e, link) ||
         ((know->unpaused | know->resetting) & bit) != 0) {
         return FEED_CHUNK__send_queue;
     }
@@ -40213,11 +40341,22 @@ void gb_feed_send_paused(gb_engine *e, gb_link__link *link, const gb_participant
     const gb_lane_entry entry = {
         .index = p->slot, .lane = (uint8_t)lane, .version = gb_map_version(p, lane)};
     GB_ASSERT((link->features & GB_FEATURE_PAUSE) != 0);
+    link->pull.resume_by = e->now + e->settings.pull_stall_us;
     if (know_plan_of(link, p->slot) != PLAN_FIXED) {
         know_set_lazy(e, link, p->slot, true);
     }
     if (know_define(e, link, &entry.index, 1)) {
         (void)link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PAUSED, &entry, 1));
+    }
+}
+
+
+static void outdate_leave_ping__send_queue(const gb_engine *e, gb_link__link *link, const gb_participant *p,
+                               gb_lane lane)
+{
+    if (link->leave.ping != 0 && !link->leave.is_acknowledged && lane_is_data(lane) &&
+        (p->is_self || peer_at(e, p->slot)->status == GB_STATUS_LEFT)) {
+        link->leave.ping = 0;
     }
 }
 
@@ -40273,6 +40412,7 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
     }
     e->stats.deltas_sent += selection.count;
     link->delta_at = e->now;
+    outdate_leave_ping__send_queue(e, link, p, lane);
     if (!know_state(e, link, know, lane, selection.to)) {
         return true;
     }
@@ -41689,6 +41829,9 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
     }
     switch (frame->type) {
     case GB_FRAME_PING:
+        if (link_is_member(link) && link->peer->status == GB_STATUS_LEFT) {
+            gb_pull_from_leaver(e, link);
+        }
         (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PONG, frame->request_id));
         if (e->is_leaving && link_is_member(link)) {
             leave_pinged(e, link);
@@ -41696,6 +41839,9 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
         return;
     case GB_FRAME_PONG:
         link_pong(e, link, frame->request_id);
+        if (link->leave.ping != 0 && frame->request_id == link->leave.ping) {
+            gb_leave_answered(e, link);
+        }
         probe_pong(e, link, frame->request_id);
         return;
     case GB_FRAME_HEARTBEAT:
@@ -43464,6 +43610,16 @@ void leave_feed(gb_engine *e, gb_link__link *link)
     (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, link->leave.ping));
 }
 
+void gb_leave_answered(gb_engine *e, gb_link__link *link)
+{
+    if (queue_leaves__leave(e, link)) {
+        link->leave.ping = 0;
+        return;
+    }
+    link->leave.is_acknowledged = true;
+    link->peer->has_acknowledged_leave = true;
+}
+
 
 
 void leave_pinged(gb_engine *e, gb_link__link *link)
@@ -43890,10 +44046,6 @@ void link_pong(gb_engine *e, gb_link__link *link, uint32_t request_id)
             }
         }
     }
-    if (link->leave.ping != 0 && request_id == link->leave.ping) {
-        link->leave.is_acknowledged = true;
-        link->peer->has_acknowledged_leave = true;
-    }
 }
 
 void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, const gb_hello *hello)
@@ -44273,7 +44425,7 @@ static gb_time_us link_due__rounds(gb_engine *e, gb_link__link *link)
         next = earlier(next, link->exchange.exchange_at + ENGINE_EXCHANGE_BOUND);
     }
     if (link->purpose == PURPOSE_VISIT && link->peer != NULL && !link->peer->is_wanted) {
-        bool is_done = link->exchange.was_exchanged && link->pull.pull_count == 0 &&
+        bool is_done = link->exchange.was_exchanged && !gb_link_has_transfer(e, link) &&
                        feed_is_empty(link) && link->queued == 0 && link->out.len == 0 &&
                        e->now >= link->opened_at + ENGINE_S;
 
@@ -45661,7 +45813,7 @@ gb_time_us gb_departed_work(gb_engine *e)
         const gb_peer__peer *peer = e->members.peers[slot];
         if (peer != NULL && !peer_is_live(peer) && !peer_is_self(e, peer)) {
             is_done =
-                pull_state(peer, GB_LANE_SYSTEM)->link == 0 && drop_copies__departed(e, peer) && is_done;
+                !lane_is_in_transfer(e, peer, GB_LANE_SYSTEM) && drop_copies__departed(e, peer) && is_done;
         }
     }
     d->look_at = is_done ? GB_NO_TIME : e->now + DROP_PAUSE;
@@ -48211,6 +48363,8 @@ gb_err gb_support_settle(gb_adoption *adoption)
 }
 #pragma pop_macro("LIST_SIZE_MAX")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("WALK_CACHE_LINE_SIZE")
 #pragma push_macro("WALK_PREFETCH_SLOTS")
@@ -48409,8 +48563,6 @@ void gb_shared_remove(gb_shared_table *table, gb_shared_entry *entry)
 #pragma pop_macro("WALK_CACHE_LINE_SIZE")
 #pragma pop_macro("WALK_PREFETCH_SLOTS")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("NUMBER_DIGITS")
 #undef NUMBER_DIGITS
