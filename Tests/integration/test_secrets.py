@@ -33,7 +33,7 @@ class CheckTests(Checks):
         check = {"HTTP": f"{url}/d", "Interval": "1s", "Header": {"Authorization": [f"Bearer {SECRET}"]}}
         api.register("header", Check=check)
         with self.assertRaises(AssertionError):
-            api.register("refused", Check=check | {"HTTP": f"{url}/ {SECRET}"})
+            api.register("refused", Check=check | {"HTTP": f"{url}x/{SECRET}"})
         wait_until(lambda: "status 401" in str(api.get("agent/checks")), "the check has run")
         answers = [node.ask(*words, "--json").output for words in (["services"], ["members"], ["info"], ["config", "show"])]
         self.assertNotIn(SECRET, node.text + str(answers) + str(api.get("agent/checks")))
