@@ -44,8 +44,8 @@ class GuardTests(RecipeCase):
         eventually(lambda: self.assertTrue(api.get("health/node/n1")))
 
     def start_gofer(self, *flags: str, port: int = 8510) -> None:
-        doors = ("--consul-api", str(port), "--dns", str(port + 100), "--dns-domain", "consul", "--consul-anonymous-writes")
-        self.node = self.place.found("n1", *doors, "--data-directory", str(self.home / "gofer"), *flags)
+        options = ("--consul-api", str(port), "--dns", str(port + 100), "--dns-domain", "consul", "--consul-anonymous-writes")
+        self.node = self.place.found("n1", *options, "--data-directory", str(self.home / "gofer"), *flags)
         # Port 8500 is redirected until step 8 is done.
         if port == NODE.port:
             api_of(self.node)

@@ -28,7 +28,8 @@ struct UnconfirmedKeys {
 
     /// Takes a line that the node has accepted, which therefore has both fields.
     mutating func add(_ line: BatchLine) {
-        let (group, key) = (line["group"] ?? [], line["key"] ?? [])
+        let group = line["group"] ?? []
+        let key = line["key"] ?? []
         if self.isEmpty { self.firstAddedAt = .now }
         if group == self.lastGroup {
             self.text.append(UInt8(ascii: ","))

@@ -73,7 +73,9 @@ extension ClientMessaging {
     private func concurrentReceipts(of names: ArraySlice<SharedName>, _ wanted: Confirmation) async -> [Result<
         ReceiptAnswer, ClientFailure
     >] {
-        let (verb, wait, timeout) = (wanted.verb, wanted.wait, wanted.timeout)
+        let verb = wanted.verb
+        let wait = wanted.wait
+        let timeout = wanted.timeout
         return await withTaskGroup(of: Result<ReceiptAnswer, ClientFailure>.self) { tasks in
             for name in names {
                 tasks.addTask {
