@@ -88,6 +88,19 @@ class MachineTests(Case):
             self.assert_exit(self.place.gofer("config", "check", self.place.file("node.conf", f"Host = '{host}'")), 0)
         self.assert_refused("both use", "--http", "localhost:7000", "--dns", "127.0.0.1:7000")
 
+    @unittest.skipUnless(sys.platform == "linux" and os.geteuid() == 0, "mounting needs root on Linux")
+    def test_a_new_directory_on_a_full_disk(self) -> None:
+        disk = self.place.folder / "disk"
+        disk.mkdir()
+        script = 'mount -t tmpfs -o size=64k none "$0" && head -c 65536 /dev/zero >"$0/filler" && echo filled && exec "$@"'
+        check = ["config", "check", "--command-line", "node", "--node-ip", "127.0.0.1", "--node-port", "0"]
+        command = ["unshare", "--mount", "sh", "-c", script, str(disk), str(GOFER), *check, "--data-directory", f"{disk}/a/b"]
+        done = subprocess.run(command, env=self.place.environment, capture_output=True, text=True, timeout=60, check=False)
+        if "filled" not in done.stdout:
+            self.skipTest(f"cannot mount a tmpfs: {done.stderr}")
+        self.assertEqual(done.returncode, 78, done.stderr)
+        self.assertIn("is full", done.stderr)
+
     def test_an_address_outside_a_strict_network_type(self) -> None:
         self.place.environment["GOFERBROKE_CLUSTER_STRICT_NETWORK_TYPE"] = "true"
         self.assert_refused("StrictNetworkType", "--cluster-network", "PUBLIC", "--advertise", "10.0.0.1:7000")

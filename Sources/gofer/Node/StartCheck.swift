@@ -30,8 +30,9 @@ enum StartCheck {
             try self.checkSocket(path, dataDirectory: node.dataDirectory)
             socketPath = path
         }
-        let warnings = try self.checkListeners(node, socketPath: socketPath)
+        var warnings = try self.checkListeners(node, socketPath: socketPath)
         try configuration.tryOpening()
+        warnings += try self.checkFreeSpace(node.dataDirectory)
         if !node.dataDirectory.isEmpty, node.files.quota > 0 { try FileStore.check(directory: node.dataDirectory + "/files") }
         try ConfiguredServices(node).validateFiles()
         _ = try NodeServices.Start(node)
@@ -118,6 +119,24 @@ enum StartCheck {
         if code == ENOENT, (dataDirectory + "/").hasPrefix(folder) { return }
         let cause = String(cString: strerror(code)).lowercased()
         throw self.refusal("cannot create the client socket in \(folder.quoted): \(cause)")
+    }
+
+    /// A node can start on a full disk if it has a journal there, but it cannot create one.
+    private static func checkFreeSpace(_ directory: String) throws(GoferBrokeError) -> [String] {
+        guard !directory.isEmpty else { return [] }
+        var path = directory.hasPrefix("/") ? directory : "./" + directory
+        var disk = statvfs()
+        while statvfs(path + "/", &disk) != 0 {
+            guard let slash = path.lastIndex(of: "/") else { return ["cannot read the free space for \(directory.quoted)"] }
+            path = String(path[..<slash])
+        }
+        // Some file systems report no totals.
+        let lacksBlocks = disk.f_blocks > 0 && (geteuid() == 0 ? disk.f_bfree : disk.f_bavail) == 0
+        let lacksInodes = disk.f_files > 0 && disk.f_favail == 0
+        guard lacksBlocks || lacksInodes else { return [] }
+        let reason = "the disk of the data directory \(directory.quoted) is full"
+        guard access(directory + "/journal", F_OK) == 0 else { throw self.refusal(reason) }
+        return [reason]
     }
 
     static func refusal(_ reason: String) -> GoferBrokeError {
