@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the `console` blocks of the README, the guide and the security and deployment pages, each page in one shell.
+"""Runs the `console` blocks of the README, the guide and the pages on shared values, security and deployment, each page in one shell.
 
 A line that starts with "$ " is a command, "> " continues it, and other lines are its output. Every command must succeed.
 In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
@@ -108,6 +108,9 @@ class ManualTests(Case):
 
     def test_the_guide(self):
         self.run_page("docs/GUIDE.md")
+
+    def test_the_page_on_shared_values(self):
+        self.run_page("docs/SHARED-VALUES.md")
 
     def test_the_security_page(self):
         self.run_page("docs/SECURITY.md")
