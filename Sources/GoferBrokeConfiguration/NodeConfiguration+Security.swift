@@ -76,7 +76,11 @@ extension NodeConfiguration {
     }
 
     static let securitySettings: [Setting<NodeConfiguration>] = [
-        file("ClientTokenFile", \.clientTokenFile, "File with the tokens that the client port accepts, one `TOKEN [read-only]` per line"),
+        file(
+            "ClientTokenFile",
+            \.clientTokenFile,
+            "File with the tokens that the client port accepts, one `TOKEN ROLE` or `TOKEN RULE...` per line"
+        ),
         .name(
             "ClientSocketUsers",
             \.clientSocketUsers,

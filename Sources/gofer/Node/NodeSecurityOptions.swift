@@ -30,7 +30,7 @@ struct NodeSecurityOptions: ParsableArguments {
         )
     )
     var tlsIdentity: String?
-    @Option(name: .long, help: .file("Tokens for the client port, one `TOKEN [read-only]` per line."), completion: .file())
+    @Option(name: .long, help: .file("Tokens for the client port, one `TOKEN ROLE` or `TOKEN RULE...` per line."), completion: .file())
     var clientTokenFile: String?
     @Flag(name: .long, help: "Exit with 75 (retry later) instead of 78 while a credential file is missing or empty.")
     var lateCredentials = false
