@@ -153,10 +153,23 @@ extension GossipNode {
     /// All deltas of all participants that a filter matches, with all that events have told by now; nil where the node has stopped: that
     /// it finds none then does not mean that they are gone.
     func deltas(matching filter: ChangeFilter) async -> [Delta]? {
-        await self.waitForPicture()
+        await self.waitBeforeListing()
         await self.hub.settle()
         let found = self.deltas(of: self.handle.members().map(\.name), matching: filter)
         return self.hasStopped ? nil : found
+    }
+
+    /// Call it between the start of a watch and the listing of its values.
+    ///
+    /// A watch skips an own value without a version, and expects its event. The loop may be applying that value without an event,
+    /// because it began before the watch. After a job on the loop, such a value has its version.
+    func waitBeforeListing() async {
+        do {
+            try await self.handle.onLoop("watch") {}
+        } catch {
+            if error.code != .closed { self.logger.warning("a watch may miss an own value", metadata: ["error": "\(error)"]) }
+        }
+        await self.waitForPicture()
     }
 
     /// Deltas of some participants that a filter matches, to be told to consumers of changes.

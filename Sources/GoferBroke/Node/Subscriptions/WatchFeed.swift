@@ -161,7 +161,7 @@ final class WatchFeed: Sendable {
 
     /// Returns false, after a pause, if it must be repeated.
     func scan(_ node: WeakNode) async -> Bool {
-        await node.node?.waitForPicture()
+        await node.node?.waitBeforeListing()
         do throws(GoferBrokeError) {
             self.refreshKnownKeys()
             for member in self.handle.members() {
