@@ -23,7 +23,7 @@
 #define JOIN_PAUSE_MAX (80 * ENGINE_MS)
 #define FACTS_PAUSE_MAX (200 * ENGINE_MS)
 /* Accusations and facts also pause for this fraction of the overload that remains. */
-#define OVERLOAD_PER_PAUSE 8u
+#define OVERLOAD_PER_PAUSE 3u
 #define SPARE_DELAY (200 * ENGINE_MS)
 /* The peer of a younger link may still lack its trunk links. */
 #define LINK_YOUTH ENGINE_S
