@@ -40,6 +40,8 @@ make_corpora() {
     local name
     for name in $1; do mkdir -p "$corpora/$name"; done
     python3 Tests/c/fuzz/seed.py Tests/Vectors "$corpora/parser" "$corpora/messages"
+    # An offer in each direction, with its answer and a reference.
+    printf '\200R\001\000R\002\003\001R\002C\001R\001D' >"$corpora/engine/offers"
     printf '\001.\002.svc\ntest\na\na.test.svc' >"$corpora/identity/dns"
     printf '\001.svc\ntest\na\n*.svc' >"$corpora/identity/wildcard"
     printf '\003\002/\001\na.b\na b\ns://a.b/a%%20b' >"$corpora/identity/uri"

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "codec/calls.h"
+#include "codec/offers.h"
 #include "codec/transfers.h"
 #include "goferbroke/message.h"
 #include "platform/assert.h"
@@ -106,6 +107,29 @@ static inline gb_err walk_lane_list(uint8_t type, gb_slice payload, gb_out *out)
     }
     GB_ASSERT(!gb_lane_list_next(type, &cursor, &entries[count]));
     GB_ASSERT(gb_lane_list_encode(out, type, entries, count) == GB_OK);
+    free(entries);
+    return GB_OK;
+}
+
+/* A sender may spell out a repeated group, so the encoding can become shorter. */
+static inline gb_err walk_offer(gb_slice payload, gb_out *out)
+{
+    uint32_t index;
+    gb_list_cursor cursor;
+    gb_err err = gb_offer_decode(payload, &index, &cursor);
+    if (err != GB_OK) {
+        return err;
+    }
+    uint32_t count = cursor.left;
+    gb_offer_entry *entries = walk_array(count, sizeof *entries);
+    gb_offer_entry entry = {0};
+    for (uint32_t i = 0; i < count; i++) {
+        GB_ASSERT(gb_offer_next(&cursor, &entry));
+        GB_ASSERT(entry.group.len > 0);
+        entries[i] = entry;
+    }
+    GB_ASSERT(!gb_offer_next(&cursor, &entry));
+    GB_ASSERT(gb_offer_encode(out, index, entries, count) == GB_OK);
     free(entries);
     return GB_OK;
 }
@@ -321,6 +345,8 @@ static inline gb_err walk_payload(uint8_t type, gb_slice payload, gb_out *out)
     case GB_FRAME_PAUSED:
     case GB_FRAME_RESUME:
         return walk_lane_list(type, payload, out);
+    case GB_FRAME_OFFER:
+        return walk_offer(payload, out);
     case GB_FRAME_PRUNE:
         return walk_prune(payload, out);
     case GB_FRAME_GRAFT:
@@ -349,12 +375,13 @@ static inline gb_err walk_payload(uint8_t type, gb_slice payload, gb_out *out)
     }
 }
 
-/* Later versions may add to these: what was ignored is not encoded again. */
+/* Later versions may add to these: what was ignored is not encoded again. For OFFER, see
+ * walk_offer. */
 static inline bool walk_is_extensible(uint8_t type)
 {
     return type == GB_FRAME_HELLO || type == GB_FRAME_WELCOME || type == GB_FRAME_REJECT ||
            type == GB_FRAME_BYE || type == GB_FRAME_ERROR || type == WALK_NODE_RECORD ||
-           type == WALK_ACCUSATION;
+           type == WALK_ACCUSATION || type == GB_FRAME_OFFER;
 }
 
 static inline gb_slice walk_content(uint8_t type, const gb_out *out)

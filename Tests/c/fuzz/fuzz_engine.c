@@ -13,11 +13,13 @@
 #include <goferbroke/traversal.h>
 
 #include "codec/calls.h"
+#include "codec/offers.h"
 #include "codec/transfers.h"
 #include "codec/traversal.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
+#include "engine/shared/values.h"
 
 #define LINKS_MAX 8
 #define NAMES 6
@@ -151,9 +153,9 @@ static void make_hello(fuzz_state *s, uint8_t type, fuzz_bytes *b)
     hello.map_hash = take_u8(b);
     uint8_t more = take_u8(b);
     hello.role = more % 16 == 15 ? GB_ROLE_BULK : hello.role;
-    hello.features =
-        (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS | GB_FEATURE_PAUSE) &
-        ~(uint64_t)(more >> 6);
+    hello.features = (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS |
+                      GB_FEATURE_PAUSE | GB_FEATURE_OFFERS) &
+                     ~(uint64_t)(more >> 6);
     hello.address_count = more % 3;
     for (uint8_t i = 0; i < hello.address_count; i++) {
         hello.addresses[i] = (gb_address){
@@ -519,9 +521,87 @@ static void use_calls(fuzz_state *s, fuzz_bytes *b)
     }
 }
 
+/* ---- Offers ---------------------------------------------------------------------------------- */
+
+/* Most entries have the tag of the engine's own value, which no fuzzer would guess. */
+static void make_offer(fuzz_state *s, uint32_t index, fuzz_bytes *b)
+{
+    const gb_offer_table *table = s->engine->shared.offer_table;
+    gb_offer_entry entries[3];
+    uint32_t count = take_u8(b) % 4u;
+    for (uint32_t i = 0; i < count; i++) {
+        entries[i] = (gb_offer_entry){.group = gb_slice_from_str("shared/g"), .key = take_name(b)};
+        const gb_record *record =
+            table == NULL ? NULL : table->find(s->engine, entries[i].group, entries[i].key);
+        if (record != NULL && take_u8(b) < 192) {
+            table->write_tag(record, entries[i].tag);
+        }
+    }
+    (void)gb_offer_encode(&s->out, index, entries, count);
+}
+
+static void make_reference(fuzz_state *s, uint32_t index, fuzz_bytes *b)
+{
+    const uint8_t position[] = {0, take_u8(b) % 4};
+    uint64_t from = take_u8(b) % 4u;
+    const gb_delta delta = {
+        .version = from + 1, .type = GB_VALUE_BYTES, .value = {position, sizeof position}};
+    gb_deltas_writer w;
+    gb_deltas_begin(&w, &s->out, index, GB_LANE_SYSTEM, from, 0, GB_CHUNK_SIZE);
+    (void)gb_deltas_try_add(&w, &delta);
+    uint8_t flags = take_u8(b) & (GB_DELTAS_RESET | GB_DELTAS_PULLED);
+    (void)gb_deltas_end(&w, delta.version, delta.version + take_u8(b) % 2u, flags);
+}
+
+/* The engine offers a large shared value to a peer that pulls it. */
+static void provoke_offer(fuzz_state *s, uint32_t index, fuzz_bytes *b)
+{
+    static const uint8_t value[2048];
+    (void)gb_engine_set_shared(s->engine, s->now, gb_slice_from_str("g"), take_name(b),
+                               GB_VALUE_BYTES, gb_slice_make(value, sizeof value), 0, NULL);
+    const gb_index_entry name = {.index = index,
+                                 .name = gb_slice_from_str("victim"),
+                                 .generation = s->engine->self->generation};
+    const gb_lane_entry pull = {.index = index, .lane = GB_LANE_SYSTEM};
+    (void)gb_index_encode(&s->out, &name, 1);
+    (void)gb_lane_list_encode(&s->out, GB_FRAME_PULL, &pull, 1);
+}
+
+static void use_offers(fuzz_state *s, fuzz_bytes *b)
+{
+    uint8_t choice = take_u8(b);
+    uint32_t index = choice >> 6;
+    switch (choice % 6) {
+    case 0:
+        provoke_offer(s, index, b);
+        break;
+    case 1:
+        make_offer(s, index, b);
+        break;
+    case 2:
+        make_reference(s, index, b);
+        break;
+    case 3: {
+        uint8_t bits = take_u8(b);
+        (void)gb_offer_ack_encode(&s->out, gb_slice_make(&bits, 1));
+        break;
+    }
+    case 4:
+        raw_frame(s, GB_FRAME_OFFER, b);
+        break;
+    default:
+        raw_frame(s, GB_FRAME_OFFER_ACK, b);
+        break;
+    }
+}
+
 static void command(fuzz_state *s, uint8_t what, fuzz_bytes *b)
 {
-    switch (what % 26) {
+    switch (what % 28) {
+    case 26:
+    case 27:
+        use_offers(s, b);
+        break;
     case 23:
     case 24:
         make_message(s, b);
@@ -637,6 +717,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     gb_engine_enable_traversal(s.engine, (data[0] & 8) == 0);
     GB_ASSERT(gb_engine_serve(s.engine, gb_slice_from_str("g"), true) == GB_OK);
     GB_ASSERT(gb_engine_keep_config(s.engine) == GB_OK);
+    if ((data[0] & 64) == 0) {
+        gb_engine_keep_shared(s.engine);
+    }
     gb_engine_join(s.engine, s.now);
     fuzz_bytes hello = {data, 0};
     accept_link(&s, &hello);
