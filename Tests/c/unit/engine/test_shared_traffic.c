@@ -202,3 +202,45 @@ GB_TEST(shared_traffic, a_rolling_restart_does_not_send_the_table_again)
     expect_held_from(w, 0);
     world_close(w);
 }
+
+static uint32_t count_with_one_holder(world *w)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < KEYS; i++) {
+        count += __builtin_popcount(publishers(w, numbered(i))) == 1 ? 1 : 0;
+    }
+    return count;
+}
+
+GB_TEST(shared_traffic, late_copies_put_off_a_second_holder_for_ten_minutes_at_most)
+{
+    world *w = open_cluster(t, 3, 3);
+    set(w, 0, "first", "v");
+    w->nodes[2].is_frozen = true; /* it lets its turns pass */
+    gb_values_of(engine(w, 1))->table.slow_until = w->now + HOUR;
+    set_many(w, 0, KEYS, 1);
+    world_run(w, 590 * WORLD_S);
+    expect_true(count_with_one_holder(w) > 0);
+    world_run(w, 15 * WORLD_S);
+    expect_uint(count_with_one_holder(w), 0);
+    world_close(w);
+}
+
+GB_TEST(shared_traffic, a_further_failure_does_not_prolong_the_wait_for_an_outage)
+{
+    world *w = open_sites(t, WITH_ZONES, 1);
+    import(w);
+    cut(w);
+    for (uint32_t i = NODES / 2; i < NODES; i++) {
+        world_kill(w, i);
+    }
+    world_run(w, 8 * WORLD_S);
+    world_kill(w, 2);
+    act_on(w, 0, 2, GB_ACT_DEAD);
+    act_on(w, 1, 2, GB_ACT_DEAD);
+    world_run(w, 20 * WORLD_S);
+    expect_true(count_with_one_holder(w) > 0);
+    world_run(w, 4 * WORLD_S);
+    expect_held_from(w, 0);
+    world_close(w);
+}
