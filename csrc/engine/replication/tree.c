@@ -266,6 +266,9 @@ void push_link_lost(gb_engine *e, const gb_link *lost)
      * follow, and its next change would come along all links: two are asked, and if both are fed by
      * us an I-HAVE of somebody else shows it. */
     ask_all(e, lost, e->scratch, flowing);
+    if (zones_are_current(e) && !lost->peer->is_wanted) {
+        return; /* no tree has lost a link, so a GRAFT would only add crossings */
+    }
     memmove(e->scratch, e->scratch + e->scratch_capacity - quiet, quiet * sizeof *e->scratch);
     quiet = find_parents(e, lost, quiet);
     (void)find_parents(e, lost, quiet);

@@ -6,6 +6,7 @@
 #include "engine/membership/self.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/graft.h"
+#include "engine/replication/tree.h"
 #include "state/map.h"
 
 #include <stdio.h>
@@ -432,5 +433,38 @@ GB_TEST(zones, members_behind_nat_get_every_update)
         expect_true(zones_are_current(c.world->nodes[i].engine));
         (void)update(&c, i, 10 * WORLD_MS);
     }
+    cluster_close(&c);
+}
+
+/* A link of the node that is outside its rings, as that of a visit; or NULL. */
+static gb_link *spare_link(const gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (link_is_member(link_of(node)) && !link_of(node)->peer->is_wanted) {
+            return link_of(node);
+        }
+    }
+    return NULL;
+}
+
+GB_TEST(zones, the_end_of_a_spare_link_that_repaired_a_tree_adds_no_crossing)
+{
+    cluster c;
+    cluster_open(&c, t, (world_options){.node_count = 24}, 3);
+    (void)update(&c, 0, 10 * WORLD_MS);
+    world_run(c.world, CALM);
+    gb_engine *e = c.world->nodes[1].engine;
+    for (gb_time_us end = c.world->now + 600 * WORLD_S; spare_link(e) == NULL;) {
+        expect_true(c.world->now < end);
+        world_run(c.world, 100 * WORLD_MS);
+    }
+    gb_peer *writer = peer_at(e, world_participant(c.world, 1, 0)->slot);
+    writer->parent_link = spare_link(e)->id;
+    writer->news_ms = (uint16_t)(short_ms(e) - 2000);
+    spare_link(e)->is_parent = true;
+    world_run(c.world, 2 * WORLD_S);
+    expect_uint(update(&c, 0, 10 * WORLD_MS), 2);
+    expect_uint(c.copies, c.count - 1);
     cluster_close(&c);
 }
