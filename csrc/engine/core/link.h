@@ -213,6 +213,7 @@ typedef struct gb_link {
         gb_time_us resume_by;  /* the answer to the latest PAUSED is expected by then */
         bool was_awaited;      /* it has been the awaited_link of a lane */
         uint32_t pull_count;   /* outstanding pulls asked here */
+        uint32_t held_ping;    /* a leaver's PING that is answered when they end; 0: none */
         gb_time_us pull_at;    /* last progress of them */
         gb_time_us stalled_at; /* when they were last given up; 0: never */
     } pull;

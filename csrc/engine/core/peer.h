@@ -37,6 +37,7 @@ typedef struct gb_pull_state {
     uint64_t gap_link;        /* a push with a gap came there meanwhile; 0: none */
     gb_time_us refused_until; /* what came was over a bound of ours: not asked before */
     bool is_unasked;          /* `link` began a reset by itself, and may end it without a word */
+    uint8_t chase_count;      /* how often announcements have renewed `awaited_version` */
 } gb_pull_state;
 
 /* One for each participant: what few of them have stands apart. */

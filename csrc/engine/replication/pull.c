@@ -165,8 +165,9 @@ void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
     }
 }
 
-void gb_pull_from_leaver(gb_engine *e, gb_link *link)
+bool gb_pull_from_leaver(gb_engine *e, gb_link *link)
 {
+    bool is_pulling = false;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer *peer = e->members.peers[slot];
         if (peer == NULL || peer->status != GB_STATUS_LEFT || peer_is_self(e, peer)) {
@@ -186,8 +187,10 @@ void gb_pull_from_leaver(gb_engine *e, gb_link *link)
             if (pull_wanted(e, link, peer, lane)) {
                 gb_pull_resume(e, link, peer, lane);
             }
+            is_pulling = is_pulling || pull_state(peer, lane)->link == link->id;
         }
     }
+    return is_pulling;
 }
 
 void pull_finished(gb_engine *e, gb_peer *peer, gb_lane lane)

@@ -20,8 +20,9 @@ void gb_pull_release(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane);
 void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor *cursor);
 void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor);
 /* Pulls what the link's peer, which is leaving, has more of the members that left. It must precede
- * the PONG, which would otherwise acknowledge frames that were discarded for a gap. */
-void gb_pull_from_leaver(gb_engine *e, gb_link *link);
+ * the PONG, which would otherwise acknowledge frames that were discarded for a gap. Returns whether
+ * any such pull is open. */
+bool gb_pull_from_leaver(gb_engine *e, gb_link *link);
 void pull_finished(gb_engine *e, gb_peer *peer, gb_lane lane);
 /* Nothing more is awaited of this life. */
 void pull_forget(gb_engine *e, gb_peer *peer);

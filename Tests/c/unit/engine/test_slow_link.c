@@ -8,6 +8,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/pull.h"
+#include "platform/bytes.h"
 
 #define RATE 1250000u
 #define VALUE_SIZE 1000u
@@ -436,4 +437,85 @@ GB_TEST(slow_link, updates_of_one_lane_do_not_defer_another)
     expect_true(gb_inflow_defers(e, far, peer_of(w, 2, 0), GB_LANE_USER));
     expect_true(!gb_inflow_defers(e, far, peer_of(w, 2, 0), GB_LANE_SYSTEM));
     world_close(w);
+}
+
+/* One joiner relays to the other, and marks each chunk as the end of what it has. */
+GB_TEST(slow_link, a_joiner_behind_a_relay_is_not_synced_without_an_overwritten_key)
+{
+    for (uint32_t seconds = 2; seconds <= 6; seconds += 4) {
+        world *w = open_zones(t, 3, short_way);
+        leave(w, 1);
+        w->options.bottleneck_rate = TABLE_SIZE / 2 / (seconds + 3);
+        import(w, 0, GB_LANE_USER, KEY_COUNT / 2);
+        world_set(w, 0, "flag", "old");
+        start_in_zone(w, 1);
+        start_in_zone(w, 3);
+        world_run(w, seconds * WORLD_S);
+        import(w, 0, GB_LANE_USER, KEY_COUNT / 8);
+        world_set(w, 0, "flag", "new");
+        gb_time_us end = w->now + 20 * WORLD_S;
+        while (!engine(w, 1)->sync.is_synced || !engine(w, 3)->sync.is_synced) {
+            expect_true(w->now < end);
+            world_run(w, WORLD_MS);
+            for (uint32_t i = 1; i <= 3; i += 2) {
+                expect_true(!engine(w, i)->sync.is_synced || world_get(w, i, 0, "flag").len > 0);
+            }
+        }
+        world_close(w);
+    }
+}
+
+/* Release 0.4 may stop at the first PONG, so its sender must have all that node 1 has written. */
+static void check_pongs(uint32_t from, uint32_t to, gb_slice bytes, void *user)
+{
+    world *w = user;
+    gb_test *t = w->test;
+    for (size_t at = 0; to == 1 && at < bytes.len;) {
+        const uint8_t *header = bytes.base + at;
+        if (header[3] == GB_FRAME_PONG) {
+            expect_uint(user_version(w, from, 1), user_version(w, 1, 1));
+            expect_slice(get(w, from, "last"), TEXT("word"));
+        }
+        at += GB_FRAME_HEADER_SIZE + (gb_load_be32(header + 4) & 0xffffff);
+    }
+}
+
+GB_TEST(slow_link, a_leaver_without_pauses_and_offers_hands_over_its_last_values)
+{
+    enum { BACKLOG, PATIENT_PEERS, GAP, CASE_COUNT };
+    for (int kind = 0; kind < CASE_COUNT; kind++) {
+        world *w = world_open(t, &(world_options){.node_count = 5,
+                                                  .has_detector = true,
+                                                  .distance_us = long_way,
+                                                  .bottleneck_rate = RATE});
+        start_in_zone(w, 0);
+        start_in_zone(w, 1);
+        engine(w, 1)->features &= ~(GB_FEATURE_PAUSE | GB_FEATURE_OFFERS);
+        start_in_zone(w, 2);
+        start_in_zone(w, 4);
+        world_run(w, 12 * WORLD_S);
+        gb_engine *leaver = engine(w, 1);
+        import(w, 1, GB_LANE_SYSTEM, KEY_COUNT / 20);
+        expect_ok(try_set(w, 1, "last", "word", 0, NULL));
+        write_unsent(w, KEY_COUNT / 10);
+        for (uint32_t i = 0; i <= 4; i += 2) {
+            expect_uint(peer_of(w, i, 1)->link->features & GB_FEATURE_PAUSE, 0);
+            if (kind == PATIENT_PEERS) {
+                gb_inflow_note_waste(engine(w, i), TABLE_SIZE);
+            } else if (kind == GAP) {
+                raise_known(leaver, peer_of(w, 1, i)->link, leaver->self->slot, GB_LANE_USER,
+                            KEY_COUNT / 10 - 1);
+            }
+        }
+        w->options.on_send = check_pongs;
+        w->options.on_event_user = w;
+        gb_time_us begin = w->now;
+        leave(w, 1);
+        expect_true(w->now < begin + 2 * WORLD_S);
+        w->options.on_send = NULL;
+        world_run(w, WORLD_S);
+        expect_everywhere(w, "last", "word");
+        expect_uint(user_version(w, 0, 1), KEY_COUNT / 10);
+        expect_spread(w, WORLD_S, TABLE_SIZE);
+    }
 }
