@@ -112,7 +112,7 @@ static bool lane_list_is_type(uint8_t frame_type)
 {
     return frame_type == GB_FRAME_I_HAVE || frame_type == GB_FRAME_PULL ||
            frame_type == GB_FRAME_PULL_CANCEL || frame_type == GB_FRAME_PAUSED ||
-           frame_type == GB_FRAME_RESUME;
+           frame_type == GB_FRAME_PARTIAL || frame_type == GB_FRAME_RESUME;
 }
 
 static bool lane_entry_is_valid(uint8_t frame_type, const gb_lane_entry *entry)

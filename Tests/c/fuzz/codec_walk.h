@@ -343,6 +343,7 @@ static inline gb_err walk_payload(uint8_t type, gb_slice payload, gb_out *out)
     case GB_FRAME_PULL_CANCEL:
     case GB_FRAME_I_HAVE:
     case GB_FRAME_PAUSED:
+    case GB_FRAME_PARTIAL:
     case GB_FRAME_RESUME:
         return walk_lane_list(type, payload, out);
     case GB_FRAME_OFFER:

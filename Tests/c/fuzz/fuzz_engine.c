@@ -291,7 +291,7 @@ static void make_digest(fuzz_state *s, fuzz_bytes *b)
 static void make_lists(fuzz_state *s, fuzz_bytes *b)
 {
     static const uint8_t types[] = {GB_FRAME_I_HAVE, GB_FRAME_PULL, GB_FRAME_PULL_CANCEL};
-    static const uint8_t bulk_types[] = {GB_FRAME_PAUSED, GB_FRAME_RESUME, GB_FRAME_PULL_CANCEL};
+    static const uint8_t bulk_types[] = {GB_FRAME_PAUSED, GB_FRAME_RESUME, GB_FRAME_PARTIAL};
     uint8_t choice = take_u8(b);
     uint8_t kind = choice % 5;
     uint32_t count = 1 + take_u8(b) % 3u;
@@ -306,7 +306,7 @@ static void make_lists(fuzz_state *s, fuzz_bytes *b)
         } else {
             lanes[i] =
                 (gb_lane_entry){.index = take_u8(b) % 8u, .lane = take_u8(b) % GB_LANE_COUNT};
-            lanes[i].version = kind == 2 ? 0 : take_number(b);
+            lanes[i].version = kind == 2 && choice < 128 ? 0 : take_number(b);
             lanes[i].floor = kind == 1 ? take_number(b) : 0;
         }
     }

@@ -234,6 +234,11 @@ bool gb_lane_is_awaited(const gb_engine *e, const gb_peer *peer, gb_lane lane)
     return version < pull->awaited_version && !is_withdrawn;
 }
 
+bool gb_lane_is_partial(const gb_engine *e, const gb_peer *peer, gb_lane lane)
+{
+    return gb_map_version(peer_participant(e, peer), lane) < pull_state(peer, lane)->whole_version;
+}
+
 bool gb_link_has_transfer(const gb_engine *e, const gb_link *link)
 {
     for (uint32_t slot = 0; link->pull.was_awaited && slot < e->members.peer_count; slot++) {

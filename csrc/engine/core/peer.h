@@ -32,12 +32,12 @@ typedef struct gb_pull_state {
     gb_inflow inflow;
     uint64_t awaited_version; /* a transfer is open until the lane has reached it */
     uint64_t awaited_link;    /* its peer has that version; 0: none */
+    uint64_t whole_version;   /* below it the copy may lack keys; see replication/partial.h */
     gb_time_us flowing_until; /* a push advanced the lane recently; see gb_inflow_note_push */
     uint64_t link;            /* asked there and not yet complete; 0: nothing outstanding */
     uint64_t gap_link;        /* a push with a gap came there meanwhile; 0: none */
     gb_time_us refused_until; /* what came was over a bound of ours: not asked before */
     bool is_unasked;          /* `link` began a reset by itself, and may end it without a word */
-    uint8_t chase_count;      /* how often announcements have renewed `awaited_version` */
 } gb_pull_state;
 
 /* One for each participant: what few of them have stands apart. */
@@ -152,11 +152,15 @@ void gb_lane_await(gb_engine *e, struct gb_link *link, gb_peer *peer, gb_lane la
                    uint64_t version);
 /* Whether the lane is below its awaited version, and the link that has it is still open. */
 bool gb_lane_is_awaited(const gb_engine *e, const gb_peer *peer, gb_lane lane);
-/* While this holds, a key that its owner has overwritten may be missing. */
+/* Whether the copy may lack a key that its owner has overwritten. */
+bool gb_lane_is_partial(const gb_engine *e, const gb_peer *peer, gb_lane lane);
+/* While this holds, keys may be missing. A departed origin's partial lane may never become whole.
+ */
 static inline bool lane_is_in_transfer(const gb_engine *e, const gb_peer *peer, gb_lane lane)
 {
     return peer->pulls != NULL &&
-           (peer->pulls[lane].link != 0 || gb_lane_is_awaited(e, peer, lane));
+           (peer->pulls[lane].link != 0 || gb_lane_is_awaited(e, peer, lane) ||
+            (peer_is_live(peer) && gb_lane_is_partial(e, peer, lane)));
 }
 /* Whether a lane is pulled or awaited over the link, or its peer may be about to resume one. */
 bool gb_link_has_transfer(const gb_engine *e, const struct gb_link *link);

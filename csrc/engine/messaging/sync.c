@@ -60,17 +60,22 @@ static bool add_goals(gb_engine *e, gb_link *link)
     return true;
 }
 
-/* Classic Scuttlebutt mode has no pulls, so a transfer is over when no peer has stated more. */
+/* Classic Scuttlebutt mode has no pulls, so a transfer is over when no peer has stated more.
+ * The same holds for the partial lane of a departed origin. */
 static bool is_arriving(const gb_engine *e, const gb_participant *p, gb_lane lane)
 {
-    if (lane_is_in_transfer(e, peer_at(e, p->slot), lane)) {
+    const gb_peer *peer = peer_at(e, p->slot);
+    if (lane_is_in_transfer(e, peer, lane)) {
         return true;
+    }
+    if (!engine_is_paper(e) && !gb_lane_is_partial(e, peer, lane)) {
+        return false;
     }
     GB_LIST_EACH(node, &e->table.links)
     {
         uint64_t stated;
-        if (engine_is_paper(e) && link_is_member(link_of(node)) &&
-            know_version(link_of(node), p, lane, &stated) && stated > gb_map_version(p, lane)) {
+        if (link_is_member(link_of(node)) && know_version(link_of(node), p, lane, &stated) &&
+            stated > gb_map_version(p, lane)) {
             return true;
         }
     }

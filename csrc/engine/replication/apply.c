@@ -15,6 +15,7 @@
 #include "engine/replication/handover.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/offers.h"
+#include "engine/replication/partial.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/trace.h"
@@ -59,6 +60,7 @@ static void on_refused(gb_engine *e, gb_peer *peer, gb_lane lane, gb_err err)
         if (pull != NULL) { /* without memory it comes, and is told, again */
             pull->refused_until = e->now + ENGINE_REFUSED_PAUSE;
             pull->awaited_link = 0;
+            pull->whole_version = 0;
         }
         gb_event event = event_make(e, GB_EVENT_LIMIT);
         event.code = err;
@@ -185,6 +187,7 @@ static void note_transfer(gb_engine *e, gb_link *link, gb_peer *peer, const gb_d
         /* Otherwise this node would send the sender what comes from elsewhere meanwhile. */
         raise_known(e, link, peer->slot, lane, deltas->version);
         gb_lane_await(e, link, peer, lane, deltas->version);
+        gb_partial_until(e, link, peer, lane, deltas->version);
     }
     if (duplicate <= size / 2 || gb_inflow_source(e, peer, lane) == link) {
         gb_inflow_advanced(e, link, peer, deltas, size);

@@ -9,7 +9,6 @@
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/push.h"
-#include "engine/replication/ring_tree.h"
 
 /* Inside a zone, a node waits no longer than an I-HAVE and its GRAFT take anyway. */
 #define NEAR_PATIENCE (30 * ENGINE_MS)
@@ -18,8 +17,6 @@
 /* So many duplicate bytes within a second make a node patient, for so long. */
 #define WASTE_MAX 16384u
 #define PATIENT_TIME (10 * ENGINE_S)
-/* A joiner must get synced although announcements keep overtaking a steady writer's data. */
-#define SYNC_CHASES_MAX 8u
 
 static bool is_any_link_ahead(const gb_engine *e, const gb_peer *peer, gb_lane lane)
 {
@@ -65,30 +62,6 @@ void gb_inflow_assume_parent(gb_engine *e, gb_peer *peer, gb_lane lane)
     }
 }
 
-/* A relay in mid-transfer lacks the keys that were overwritten meanwhile, although its frames have
- * END. Only the announcements of other links show that, so a joiner awaits their versions too. */
-static void await_announced(gb_engine *e, gb_peer *peer, gb_lane lane)
-{
-    if (e->rings.zones != NULL) {
-        ring_tree_note_fault(e); /* so that quiet links announce too */
-    }
-    gb_pull_state *pull = &peer->pulls[lane];
-    if (pull->chase_count == SYNC_CHASES_MAX || gb_lane_is_awaited(e, peer, lane)) {
-        return;
-    }
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link *link = link_of(node);
-        uint64_t known;
-        if (link_is_member(link) && know_version(link, peer_participant(e, peer), lane, &known)) {
-            gb_lane_await(e, link, peer, lane, known);
-        }
-    }
-    if (gb_lane_is_awaited(e, peer, lane)) {
-        pull->chase_count++;
-    }
-}
-
 void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const gb_deltas *deltas,
                         size_t size)
 {
@@ -114,9 +87,6 @@ void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const 
     inflow->at = e->now;
     inflow->stage = is_end ? INFLOW_AT_END : INFLOW_CONTINUES;
     e->inflows.expire_at = e->now + e->settings.pull_stall_us;
-    if (!e->sync.is_synced && link->peer != peer) {
-        await_announced(e, peer, lane);
-    }
 }
 
 void gb_inflow_interrupted(const gb_link *link, gb_peer *peer, gb_lane lane)

@@ -27,6 +27,7 @@ static void pulls_settle(gb_engine *e, gb_peer *peer)
         const gb_pull_state *pull = pull_state(peer, (gb_lane)lane);
         if (pull->link != 0 || pull->gap_link != 0 || pull->refused_until > e->now ||
             inflow_is_recent(e, &pull->inflow) || pull->flowing_until > e->now ||
+            gb_lane_is_partial(e, peer, (gb_lane)lane) ||
             (pull->awaited_link != 0 && gb_lane_is_awaited(e, peer, (gb_lane)lane))) {
             return;
         }

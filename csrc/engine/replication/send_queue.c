@@ -12,6 +12,7 @@
 #include "engine/overlay/zones.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/offers.h"
+#include "engine/replication/partial.h"
 #include "engine/replication/push.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -280,6 +281,10 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
     };
     size_t span = step == FEED_CHUNK ? SIZE_MAX : size;
     if (lane == GB_LANE_SYSTEM && gb_offers_ask(e, link, p, span, &selection)) {
+        return true;
+    }
+    const gb_peer *origin = peer_at(e, slot);
+    if (origin != NULL && origin->pulls != NULL && !gb_partial_announce(e, link, origin, lane)) {
         return true;
     }
     gb_err err = lane == GB_LANE_SYSTEM

@@ -14,6 +14,7 @@
 #include "engine/replication/crossing.h"
 #include "engine/replication/exchange.h"
 #include "engine/replication/offers.h"
+#include "engine/replication/partial.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/send_queue.h"
 #include "engine/replication/tree.h"
@@ -105,6 +106,9 @@ static void receive_list(gb_engine *e, gb_link *link, const gb_frame *frame)
         break;
     case GB_FRAME_PAUSED:
         gb_crossing_paused(e, link, &cursor);
+        break;
+    case GB_FRAME_PARTIAL:
+        gb_partial_receive(e, link, &cursor);
         break;
     case GB_FRAME_PULL_CANCEL:
         pull_cancel(e, link, &cursor);
@@ -210,6 +214,7 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
         receive_list(e, link, frame);
         return;
     case GB_FRAME_PAUSED:
+    case GB_FRAME_PARTIAL:
     case GB_FRAME_RESUME:
         if ((link->features & GB_FEATURE_PAUSE) != 0) {
             receive_list(e, link, frame);

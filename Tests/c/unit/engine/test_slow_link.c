@@ -465,6 +465,40 @@ GB_TEST(slow_link, a_joiner_behind_a_relay_is_not_synced_without_an_overwritten_
     }
 }
 
+/* The key stays ahead of the transfer for many rounds. The origin then stops writing, or fails. */
+GB_TEST(slow_link, a_joiner_awaits_a_key_that_keeps_moving_until_its_origin_fails)
+{
+    for (int is_killed = 0; is_killed <= 1; is_killed++) {
+        world *w = open_zones(t, 3, short_way);
+        leave(w, 1);
+        w->options.bottleneck_rate = TABLE_SIZE / 20;
+        import(w, 0, GB_LANE_USER, KEY_COUNT / 8);
+        world_set(w, 0, "flag", "old");
+        start_in_zone(w, 1);
+        start_in_zone(w, 3);
+        for (int round = 0; round < 40; round++) {
+            import(w, 0, GB_LANE_USER, KEY_COUNT / 8);
+            world_set(w, 0, "flag", round % 2 == 0 ? "even" : "odd");
+            world_run(w, WORLD_S / 2);
+            for (uint32_t i = 1; i <= 3; i += 2) {
+                expect_true(!engine(w, i)->sync.is_synced || world_get(w, i, 0, "flag").len > 0);
+            }
+        }
+        if (is_killed) {
+            world_kill(w, 0);
+            world_kill(w, 2);
+            act_on(w, 1, 0, GB_ACT_DEAD);
+            act_on(w, 3, 0, GB_ACT_DEAD);
+        }
+        world_run(w, 30 * WORLD_S);
+        for (uint32_t i = 1; i <= 3; i += 2) {
+            expect_true(engine(w, i)->sync.is_synced);
+            expect_true(is_killed || world_get(w, i, 0, "flag").len > 0);
+        }
+        world_close(w);
+    }
+}
+
 /* Release 0.4 may stop at the first PONG, so its sender must have all that node 1 has written. */
 static void check_pongs(uint32_t from, uint32_t to, gb_slice bytes, void *user)
 {
