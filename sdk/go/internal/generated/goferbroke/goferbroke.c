@@ -3139,6 +3139,7 @@ typedef struct gb_link {
         gb_time_us resume_by;
         bool was_awaited;
         uint32_t pull_count;
+        uint32_t held_ping;
         gb_time_us pull_at;
         gb_time_us stalled_at;
     } pull;
@@ -3312,6 +3313,7 @@ typedef struct gb_pull_state {
     gb_inflow inflow;
     uint64_t awaited_version;
     uint64_t awaited_link;
+    uint64_t whole_version;
     gb_time_us flowing_until;
     uint64_t link;
     uint64_t gap_link;
@@ -3432,10 +3434,14 @@ void gb_lane_await(gb_engine *e, struct gb_link *link, gb_peer__peer *peer, gb_l
 
 bool gb_lane_is_awaited(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
 
+bool gb_lane_is_partial(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
+
+
 static inline bool lane_is_in_transfer(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
 {
     return peer->pulls != NULL &&
-           (peer->pulls[lane].link != 0 || gb_lane_is_awaited(e, peer, lane));
+           (peer->pulls[lane].link != 0 || gb_lane_is_awaited(e, peer, lane) ||
+            (peer_is_live(peer) && gb_lane_is_partial(e, peer, lane)));
 }
 
 bool gb_link_has_transfer(const gb_engine *e, const struct gb_link *link);
@@ -8083,6 +8089,7 @@ static inline uint8_t gb_heartbeat_take_skips(uint8_t frame_type, gb_slice *payl
 enum {
     GB_FRAME_PAUSED = 26,
     GB_FRAME_RESUME = 27,
+    GB_FRAME_PARTIAL = 28,
 };
 
 #endif
@@ -10632,7 +10639,8 @@ void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_c
 void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
 
 
-void gb_pull_from_leaver(gb_engine *e, gb_link__link *link);
+
+bool gb_pull_from_leaver(gb_engine *e, gb_link__link *link);
 void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
 void pull_forget(gb_engine *e, gb_peer__peer *peer);
@@ -11681,6 +11689,28 @@ void gb_offers_answer(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 
 
 gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *whole);
+
+#endif
+#line 1 "csrc/engine/replication/partial.h"
+
+
+
+
+
+#ifndef GB_ENGINE_REPLICATION_PARTIAL_H
+#define GB_ENGINE_REPLICATION_PARTIAL_H
+
+
+
+
+
+
+
+void gb_partial_until(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane, uint64_t version);
+
+
+bool gb_partial_announce(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer, gb_lane lane);
+void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
 
 #endif
 #line 1 "csrc/engine/replication/news.h"
@@ -18050,7 +18080,7 @@ static bool lane_list_is_type__lists(uint8_t frame_type)
 {
     return frame_type == GB_FRAME_I_HAVE || frame_type == GB_FRAME_PULL ||
            frame_type == GB_FRAME_PULL_CANCEL || frame_type == GB_FRAME_PAUSED ||
-           frame_type == GB_FRAME_RESUME;
+           frame_type == GB_FRAME_PARTIAL || frame_type == GB_FRAME_RESUME;
 }
 
 static bool lane_entry_is_valid__lists(uint8_t frame_type, const gb_lane_entry *entry)
@@ -26481,6 +26511,11 @@ bool gb_lane_is_awaited(const gb_engine *e, const gb_peer__peer *peer, gb_lane l
     return version < pull->awaited_version && !is_withdrawn;
 }
 
+bool gb_lane_is_partial(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    return gb_map_version(peer_participant(e, peer), lane) < pull_state(peer, lane)->whole_version;
+}
+
 bool gb_link_has_transfer(const gb_engine *e, const gb_link__link *link)
 {
     for (uint32_t slot = 0; link->pull.was_awaited && slot < e->members.peer_count; slot++) {
@@ -34119,16 +34154,21 @@ static bool add_goals__sync(gb_engine *e, gb_link__link *link)
 }
 
 
+
 static bool is_arriving__sync(const gb_engine *e, const gb_participant *p, gb_lane lane)
 {
-    if (lane_is_in_transfer(e, peer_at(e, p->slot), lane)) {
+    const gb_peer__peer *peer = peer_at(e, p->slot);
+    if (lane_is_in_transfer(e, peer, lane)) {
         return true;
+    }
+    if (!engine_is_paper(e) && !gb_lane_is_partial(e, peer, lane)) {
+        return false;
     }
     GB_LIST_EACH(node, &e->table.links)
     {
         uint64_t stated;
-        if (engine_is_paper(e) && link_is_member(link_of(node)) &&
-            know_version(link_of(node), p, lane, &stated) && stated > gb_map_version(p, lane)) {
+        if (link_is_member(link_of(node)) && know_version(link_of(node), p, lane, &stated) &&
+            stated > gb_map_version(p, lane)) {
             return true;
         }
     }
@@ -36372,6 +36412,7 @@ void admit_all(gb_engine *e)
 
 
 
+
 #define ENGINE_REFUSED_PAUSE (60 * ENGINE_S)
 
 static void on_gap__apply(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
@@ -36408,6 +36449,7 @@ static void on_refused__apply(gb_engine *e, gb_peer__peer *peer, gb_lane lane, g
         if (pull != NULL) {
             pull->refused_until = e->now + ENGINE_REFUSED_PAUSE;
             pull->awaited_link = 0;
+            pull->whole_version = 0;
         }
         gb_event event = event_make(e, GB_EVENT_LIMIT);
         event.code = err;
@@ -36534,6 +36576,7 @@ static void note_transfer__apply(gb_engine *e, gb_link__link *link, gb_peer__pee
 
         raise_known(e, link, peer->slot, lane, deltas->version);
         gb_lane_await(e, link, peer, lane, deltas->version);
+        gb_partial_until(e, link, peer, lane, deltas->version);
     }
     if (duplicate <= size / 2 || gb_inflow_source(e, peer, lane) == link) {
         gb_inflow_advanced(e, link, peer, deltas, size);
@@ -38461,7 +38504,7 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
 #define JOIN_PAUSE_MAX (80 * ENGINE_MS)
 #define FACTS_PAUSE_MAX (200 * ENGINE_MS)
 
-#define OVERLOAD_PER_PAUSE 8u
+#define OVERLOAD_PER_PAUSE 3u
 #define SPARE_DELAY (200 * ENGINE_MS)
 
 #define LINK_YOUTH ENGINE_S
@@ -39027,6 +39070,55 @@ gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *wh
 #pragma pop_macro("REFERENCE_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/engine/replication/partial.c"
+
+
+
+
+
+
+
+
+
+void gb_partial_until(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane, uint64_t version)
+{
+    const gb_pull_state *before = pull_state(peer, lane);
+    if (version <= before->whole_version || e->now < before->refused_until) {
+        return;
+    }
+    gb_pull_state *pull = pull_state_at(e, peer, lane);
+    if (pull == NULL) {
+        link_doom(link, GB_CLOSE_BY_US);
+        return;
+    }
+    pull->whole_version = version;
+    e->inflows.expire_at = e->now + e->settings.pull_stall_us;
+}
+
+bool gb_partial_announce(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
+{
+    if ((link->features & GB_FEATURE_PAUSE) == 0 || !gb_lane_is_partial(e, peer, lane)) {
+        return true;
+    }
+    const gb_lane_entry entry = {.index = peer->slot,
+                                 .lane = (uint8_t)lane,
+                                 .version = pull_state(peer, lane)->whole_version};
+    return link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PARTIAL, &entry, 1));
+}
+
+void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
+{
+    gb_lane_entry entry;
+    while (!link->is_doomed && gb_lane_list_next(GB_FRAME_PARTIAL, cursor, &entry)) {
+        const gb_participant *p = know_participant(e, link, entry.index);
+        gb_peer__peer *peer = p == NULL || p->is_self ? NULL : peer_at(e, p->slot);
+        if (peer != NULL) {
+            gb_partial_until(e, link, peer, (gb_lane)entry.lane, entry.version);
+        }
+    }
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("ENGINE_STALL_PATIENCE")
 #undef ENGINE_STALL_PATIENCE
 #line 1 "csrc/engine/replication/pull.c"
@@ -39059,6 +39151,7 @@ static void pulls_settle__pull(gb_engine *e, gb_peer__peer *peer)
         const gb_pull_state *pull = pull_state(peer, (gb_lane)lane);
         if (pull->link != 0 || pull->gap_link != 0 || pull->refused_until > e->now ||
             inflow_is_recent(e, &pull->inflow) || pull->flowing_until > e->now ||
+            gb_lane_is_partial(e, peer, (gb_lane)lane) ||
             (pull->awaited_link != 0 && gb_lane_is_awaited(e, peer, (gb_lane)lane))) {
             return;
         }
@@ -39197,8 +39290,9 @@ void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
     }
 }
 
-void gb_pull_from_leaver(gb_engine *e, gb_link__link *link)
+bool gb_pull_from_leaver(gb_engine *e, gb_link__link *link)
 {
+    bool is_pulling = false;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
         if (peer == NULL || peer->status != GB_STATUS_LEFT || peer_is_self(e, peer)) {
@@ -39218,8 +39312,10 @@ void gb_pull_from_leaver(gb_engine *e, gb_link__link *link)
             if (pull_wanted(e, link, peer, lane)) {
                 gb_pull_resume(e, link, peer, lane);
             }
+            is_pulling = is_pulling || pull_state(peer, lane)->link == link->id;
         }
     }
+    return is_pulling;
 }
 
 void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
@@ -40140,6 +40236,7 @@ void paper_round(gb_engine *e)
 
 
 
+
 #include <string.h>
 
 
@@ -40402,6 +40499,10 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
     };
     size_t span = step == FEED_CHUNK__send_queue ? SIZE_MAX : size;
     if (lane == GB_LANE_SYSTEM && gb_offers_ask(e, link, p, span, &selection)) {
+        return true;
+    }
+    const gb_peer__peer *origin = peer_at(e, slot);
+    if (origin != NULL && origin->pulls != NULL && !gb_partial_announce(e, link, origin, lane)) {
         return true;
     }
     gb_err err = lane == GB_LANE_SYSTEM
@@ -40922,6 +41023,9 @@ void push_link_lost(gb_engine *e, const gb_link__link *lost)
 
 
     ask_all__tree(e, lost, e->scratch, flowing);
+    if (zones_are_current(e) && !lost->peer->is_wanted) {
+        return;
+    }
     memmove(e->scratch, e->scratch + e->scratch_capacity - quiet, quiet * sizeof *e->scratch);
     quiet = find_parents__tree(e, lost, quiet);
     (void)find_parents__tree(e, lost, quiet);
@@ -41710,6 +41814,7 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
 
 
 
+
 static void note_activity__dispatch(gb_engine *e, gb_link__link *link)
 {
     if (!e->has_detector || !link_activity_due(e, link)) {
@@ -41788,6 +41893,9 @@ static void receive_list__dispatch(gb_engine *e, gb_link__link *link, const gb_f
     case GB_FRAME_PAUSED:
         gb_crossing_paused(e, link, &cursor);
         break;
+    case GB_FRAME_PARTIAL:
+        gb_partial_receive(e, link, &cursor);
+        break;
     case GB_FRAME_PULL_CANCEL:
         pull_cancel(e, link, &cursor);
         break;
@@ -41820,6 +41928,35 @@ static void receive_offer__dispatch(gb_engine *e, gb_link__link *link, const gb_
     }
 }
 
+static void answer_ping__dispatch(gb_engine *e, gb_link__link *link, uint32_t request_id)
+{
+    (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PONG, request_id));
+    if (e->is_leaving && link_is_member(link)) {
+        leave_pinged(e, link);
+    }
+}
+
+static void receive_ping__dispatch(gb_engine *e, gb_link__link *link, uint32_t request_id)
+{
+    bool is_leaver = link_is_member(link) && link->peer->status == GB_STATUS_LEFT;
+    bool is_pulling = is_leaver && gb_pull_from_leaver(e, link);
+
+    if (is_pulling && (link->features & GB_FEATURE_PAUSE) == 0) {
+        link->pull.held_ping = request_id;
+    } else {
+        answer_ping__dispatch(e, link, request_id);
+    }
+}
+
+static void receive_deltas__dispatch(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
+    push_deltas(e, link, frame);
+    if (link->pull.held_ping != 0 && link->pull.pull_count == 0 && link_is_member(link)) {
+        answer_ping__dispatch(e, link, link->pull.held_ping);
+        link->pull.held_ping = 0;
+    }
+}
+
 static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 {
     bool is_ping = frame->type == GB_FRAME_PING || frame->type == GB_FRAME_PONG;
@@ -41829,13 +41966,7 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
     }
     switch (frame->type) {
     case GB_FRAME_PING:
-        if (link_is_member(link) && link->peer->status == GB_STATUS_LEFT) {
-            gb_pull_from_leaver(e, link);
-        }
-        (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PONG, frame->request_id));
-        if (e->is_leaving && link_is_member(link)) {
-            leave_pinged(e, link);
-        }
+        receive_ping__dispatch(e, link, frame->request_id);
         return;
     case GB_FRAME_PONG:
         link_pong(e, link, frame->request_id);
@@ -41849,7 +41980,7 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
         gossip_heartbeat(e, link, frame);
         return;
     case GB_FRAME_DELTAS:
-        push_deltas(e, link, frame);
+        receive_deltas__dispatch(e, link, frame);
         return;
     case GB_FRAME_OFFER:
     case GB_FRAME_OFFER_ACK:
@@ -41869,6 +42000,7 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
         receive_list__dispatch(e, link, frame);
         return;
     case GB_FRAME_PAUSED:
+    case GB_FRAME_PARTIAL:
     case GB_FRAME_RESUME:
         if ((link->features & GB_FEATURE_PAUSE) != 0) {
             receive_list__dispatch(e, link, frame);
@@ -59548,6 +59680,8 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
     return err;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/calls.c"
 
@@ -59850,8 +59984,6 @@ void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now
     (void)atomic_fetch_sub(&node->calls.answer_bytes, command->as.answer.reserved);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/client_answers.c"
 
