@@ -105,7 +105,8 @@ static bool lane_list_has_version(uint8_t frame_type)
 
 static bool lane_list_has_floor(uint8_t frame_type)
 {
-    return frame_type == GB_FRAME_PULL || frame_type == GB_FRAME_RESUME;
+    return frame_type == GB_FRAME_PULL || frame_type == GB_FRAME_RESUME ||
+           frame_type == GB_FRAME_PAUSED;
 }
 
 static bool lane_list_is_type(uint8_t frame_type)

@@ -8,7 +8,7 @@
 #define GB_FEATURE_PAUSE UINT64_C(0x100)
 
 enum {
-    GB_FRAME_PAUSED = 26,  /* has the entries of I-HAVE */
+    GB_FRAME_PAUSED = 26,  /* has the entries of PULL; `floor` is the size of a withheld value */
     GB_FRAME_RESUME = 27,  /* has the entries of PULL */
     GB_FRAME_PARTIAL = 28, /* has the entries of I-HAVE */
 };

@@ -307,7 +307,7 @@ static void make_lists(fuzz_state *s, fuzz_bytes *b)
             lanes[i] =
                 (gb_lane_entry){.index = take_u8(b) % 8u, .lane = take_u8(b) % GB_LANE_COUNT};
             lanes[i].version = kind == 2 && choice < 128 ? 0 : take_number(b);
-            lanes[i].floor = kind == 1 ? take_number(b) : 0;
+            lanes[i].floor = kind == 1 || (kind == 0 && choice >= 128) ? take_number(b) : 0;
         }
     }
     if (kind == 3) {

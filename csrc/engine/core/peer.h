@@ -26,6 +26,8 @@ typedef struct gb_inflow {
     gb_time_us at;
     uint64_t patience_us; /* no other zone is asked for so long after `at` */
     gb_inflow_stage stage;
+    bool
+        was_partial; /* after that frame; the pause until the next one is then due to the network */
 } gb_inflow;
 
 typedef struct gb_pull_state {
@@ -33,6 +35,8 @@ typedef struct gb_pull_state {
     uint64_t awaited_version; /* a transfer is open until the lane has reached it */
     uint64_t awaited_link;    /* its peer has that version; 0: none */
     uint64_t whole_version;   /* below it the copy may lack keys; see replication/partial.h */
+    uint64_t large_after; /* a large value follows this version, and is expected along the tree */
+    gb_time_us large_by;  /* until then; 0: none was withheld */
     gb_time_us flowing_until; /* a push advanced the lane recently; see gb_inflow_note_push */
     uint64_t link;            /* asked there and not yet complete; 0: nothing outstanding */
     uint64_t gap_link;        /* a push with a gap came there meanwhile; 0: none */
@@ -144,7 +148,8 @@ const gb_pull_state *pull_state(const gb_peer *peer, gb_lane lane);
 gb_pull_state *pull_state_at(gb_engine *e, gb_peer *peer, gb_lane lane);
 static inline bool inflow_is_recent(const gb_engine *e, const gb_inflow *inflow)
 {
-    return inflow->link != 0 && e->now < inflow->at + e->settings.pull_stall_us;
+    uint64_t pause = e->now - inflow->at;
+    return inflow->link != 0 && (pause < e->settings.pull_stall_us || pause < inflow->patience_us);
 }
 /* The link's peer has `version` of the lane, and a transfer up to it is unfinished or deferred.
  * Without memory the link is doomed. */

@@ -93,7 +93,7 @@ static void choose_source(gb_engine *e, gb_link *paused, gb_peer *peer, gb_lane 
     gb_link *near = source_in_zone(e, peer_participant(e, peer), lane);
     if (near != NULL) {
         gb_pull_resume(e, near, peer, lane);
-    } else if (!gb_inflow_awaits_own_zone(e)) {
+    } else if (!gb_inflow_awaits_own_zone(e) && !gb_inflow_awaits_tree(e, paused, peer, lane)) {
         spread_sample(e, paused, peer, lane);
         gb_pull_resume(e, paused, peer, lane);
     }
@@ -117,6 +117,9 @@ void gb_crossing_paused(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
         gb_inflow_interrupted(link, peer, lane);
         gb_pull_release(e, link, peer, lane);
         if (entry.version > gb_map_version(p, lane) && pull_wanted(e, link, peer, lane)) {
+            if (entry.floor > 0) {
+                gb_inflow_expect_large(e, peer, lane, entry.floor);
+            }
             choose_source(e, link, peer, lane);
         }
         if (e->now >= pull_state(peer, lane)->refused_until) {

@@ -9,6 +9,8 @@
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/push.h"
+#include "engine/replication/ring_tree.h"
+#include "platform/rng.h"
 
 /* Inside a zone, a node waits no longer than an I-HAVE and its GRAFT take anyway. */
 #define NEAR_PATIENCE (30 * ENGINE_MS)
@@ -17,6 +19,8 @@
 /* So many duplicate bytes within a second make a node patient, for so long. */
 #define WASTE_MAX 16384u
 #define PATIENT_TIME (10 * ENGINE_S)
+/* A large value shows no progress until it is complete. It gets the time of 500 kbit/s. */
+#define LARGE_VALUE_US_PER_BYTE 16u
 
 static bool is_any_link_ahead(const gb_engine *e, const gb_peer *peer, gb_lane lane)
 {
@@ -33,17 +37,19 @@ static bool is_any_link_ahead(const gb_engine *e, const gb_peer *peer, gb_lane l
     return false;
 }
 
-/* `is_behind`: more of the lane is known to exist. Otherwise the next pause may be the writer's. */
-static uint64_t next_patience(const gb_engine *e, const gb_inflow *inflow, bool is_behind)
+static uint64_t next_patience(const gb_engine *e, const gb_peer *peer, gb_lane lane)
 {
-    if (!is_behind) {
-        return 0;
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    bool is_partial = gb_lane_is_partial(e, peer, lane);
+    if (!is_partial && !is_any_link_ahead(e, peer, lane)) {
+        return 0; /* the next pause may be the writer's */
     }
-    if (inflow->patience_us == 0 || !inflow_is_recent(e, inflow)) {
+    if (!inflow->was_partial && (inflow->patience_us == 0 || !inflow_is_recent(e, inflow))) {
         return CROSSING_GRAFT_DELAY;
     }
     uint64_t patience = PAUSE_FACTOR * (e->now - inflow->at);
-    return patience > inflow->patience_us ? patience : inflow->patience_us;
+    uint64_t most = is_partial ? e->settings.link_timeout_us : e->settings.pull_stall_us;
+    return earlier(patience > inflow->patience_us ? patience : inflow->patience_us, most);
 }
 
 /* Whether small frames continue a transfer, as those of a paced writer do. */
@@ -81,7 +87,8 @@ void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const 
         return; /* without memory, the lane may come twice */
     }
     gb_inflow *inflow = &pull->inflow;
-    inflow->patience_us = next_patience(e, inflow, !is_end || is_any_link_ahead(e, peer, lane));
+    inflow->patience_us = next_patience(e, peer, lane);
+    inflow->was_partial = gb_lane_is_partial(e, peer, lane);
     inflow->link = link->id;
     inflow->from = deltas->from;
     inflow->at = e->now;
@@ -111,6 +118,39 @@ const gb_link *gb_inflow_source(const gb_engine *e, const gb_peer *peer, gb_lane
     }
     const gb_link *source = link_find(e, inflow->link);
     return source != NULL && link_is_member(source) ? source : NULL;
+}
+
+void gb_inflow_expect_large(gb_engine *e, gb_peer *peer, gb_lane lane, uint64_t size)
+{
+    gb_pull_state *pull = zones_are_current(e) ? pull_state_at(e, peer, lane) : NULL;
+    if (pull == NULL) {
+        return;
+    }
+    ring_tree_plan(e, peer->slot);
+    uint64_t version = gb_map_version(peer_participant(e, peer), lane);
+    if (pull->large_by == 0 || pull->large_after != version) {
+        uint64_t time = earlier(size, GB_VALUE_SIZE_MAX) * LARGE_VALUE_US_PER_BYTE;
+        time = earlier(time, e->settings.link_timeout_us);
+        pull->large_after = version;
+        /* If the tree has failed, the members of a zone should not all resume at once. */
+        pull->large_by = e->now + time + gb_rng_below(&e->rng, 1 + time / 2);
+    }
+}
+
+bool gb_inflow_awaits_tree(const gb_engine *e, const gb_link *link, const gb_peer *peer,
+                           gb_lane lane)
+{
+    const gb_pull_state *pull = pull_state(peer, lane);
+    if (e->now >= pull->large_by ||
+        pull->large_after != gb_map_version(peer_participant(e, peer), lane)) {
+        return false;
+    }
+    /* A joiner is not in the trees yet, and a departed origin has none. */
+    if (!e->sync.is_synced || !peer_is_live(peer) || !zones_are_current(e)) {
+        return false;
+    }
+    gb_plan plan = know_plan_of(link, peer->slot);
+    return plan != PLAN_FIXED && plan != PLAN_NONE && gb_zones_differ(e, link->peer);
 }
 
 bool gb_inflow_awaits_own_zone(const gb_engine *e)
@@ -177,6 +217,9 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *pe
     }
     if (gb_link_has_leaver(e, link)) {
         return false;
+    }
+    if (gb_inflow_awaits_tree(e, link, peer, lane)) {
+        return true;
     }
     if (e->now < e->inflows.own_zone_until && gb_zones_differ(e, link->peer) &&
         gb_inflow_awaits_own_zone(e)) {

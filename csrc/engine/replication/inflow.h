@@ -27,6 +27,11 @@ void gb_inflow_allow_pause(gb_peer *peer, gb_lane lane, uint64_t pause_us);
 void gb_inflow_note_waste(gb_engine *e, size_t size);
 /* A push has advanced the lane. A patient node waits only for such lanes. */
 void gb_inflow_note_push(gb_engine *e, gb_peer *peer, gb_lane lane);
+/* A peer in another zone has withheld the lane's next value, which has `size` bytes. */
+void gb_inflow_expect_large(gb_engine *e, gb_peer *peer, gb_lane lane, uint64_t size);
+/* Whether the origin's tree still has time to bring that value, so `link` is not asked for it. */
+bool gb_inflow_awaits_tree(const gb_engine *e, const gb_link *link, const gb_peer *peer,
+                           gb_lane lane);
 /* The link that is delivering the lane in bulk, or NULL. */
 const gb_link *gb_inflow_source(const gb_engine *e, const gb_peer *peer, gb_lane lane);
 /* Whether it is too early to ask `link` for the lane. */

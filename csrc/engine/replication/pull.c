@@ -155,7 +155,7 @@ void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
         gb_know *know = p == NULL ? NULL : know_find(link, p->slot);
         if (know != NULL && (know->unpaused & GB_LANE_BIT(entry.lane)) != 0) {
             /* What is in flight may take the lead again, and then the peer has to resume. */
-            gb_feed_send_paused(e, link, p, (gb_lane)entry.lane);
+            gb_feed_send_paused(e, link, p, (gb_lane)entry.lane, 0);
         }
         if (know != NULL) {
             /* Unknown from now on: its queued item finds no version to go on from. */

@@ -23,6 +23,8 @@
 
 /* Of a large lane, so much crosses to another zone before the transfer pauses; see crossing.c. */
 #define SAMPLE_SIZE (2 * (size_t)BULK_FRAME_SIZE)
+/* A larger value is no sample, because every link between the zones might carry it. */
+#define SAMPLE_VALUE_MAX (2 * SAMPLE_SIZE)
 
 /* ---- Queue
  * ---------------------------------------------------------------------------------------- */
@@ -180,7 +182,13 @@ void feed_drained(const gb_engine *e, gb_link *link, size_t byte_count)
     link->sending.drained_since = e->now;
 }
 
-typedef enum feed_step { FEED_CHUNK, FEED_SAMPLE_AND_PAUSE, FEED_PAUSE } feed_step;
+typedef enum feed_step { FEED_CHUNK, FEED_SAMPLE_AND_PAUSE, FEED_PAUSE, FEED_WITHHOLD } feed_step;
+
+static size_t next_value_size(const gb_participant *p, gb_lane lane, uint64_t from)
+{
+    const gb_record *next = gb_map_after(p, lane, from);
+    return next == NULL ? 0 : gb_record_value(next).len;
+}
 
 /* Bulk data enters another zone along the origin's tree, or after a RESUME. */
 static feed_step choose_step(const gb_engine *e, gb_link *link, gb_know *know,
@@ -201,6 +209,9 @@ static feed_step choose_step(const gb_engine *e, gb_link *link, gb_know *know,
         return FEED_CHUNK;
     }
     bool is_reset = from < gb_map_floor(p, lane);
+    if (!is_reset && zones_are_current(e) && next_value_size(p, lane, from) > SAMPLE_VALUE_MAX) {
+        return FEED_WITHHOLD;
+    }
     uint64_t size = gb_map_bytes_after(p, lane, is_reset ? 0 : from);
     if (size >= GB_CHUNK_SIZE) {
         /* A part of a reset is not relayed, so it is of no use as a sample. */
@@ -215,10 +226,13 @@ static feed_step choose_step(const gb_engine *e, gb_link *link, gb_know *know,
     return FEED_CHUNK;
 }
 
-void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane)
+void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
+                         size_t withheld_size)
 {
-    const gb_lane_entry entry = {
-        .index = p->slot, .lane = (uint8_t)lane, .version = gb_map_version(p, lane)};
+    const gb_lane_entry entry = {.index = p->slot,
+                                 .lane = (uint8_t)lane,
+                                 .version = gb_map_version(p, lane),
+                                 .floor = withheld_size};
     GB_ASSERT((link->features & GB_FEATURE_PAUSE) != 0);
     link->pull.resume_by = e->now + e->settings.pull_stall_us;
     if (know_plan_of(link, p->slot) != PLAN_FIXED) {
@@ -267,8 +281,9 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
         return true;
     }
     feed_step step = choose_step(e, link, know, p, lane, from);
-    if (step == FEED_PAUSE) {
-        gb_feed_send_paused(e, link, p, lane);
+    if (step == FEED_PAUSE || step == FEED_WITHHOLD) {
+        size_t withheld_size = step == FEED_WITHHOLD ? next_value_size(p, lane, from) : 0;
+        gb_feed_send_paused(e, link, p, lane, withheld_size);
         return true;
     }
     size_t size = step == FEED_CHUNK ? feed_chunk_size(link) : SAMPLE_SIZE;
@@ -301,7 +316,7 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
     }
     bool is_end = (selection.flags & GB_DELTAS_END) != 0;
     if (step == FEED_SAMPLE_AND_PAUSE && !is_end) {
-        gb_feed_send_paused(e, link, p, lane);
+        gb_feed_send_paused(e, link, p, lane, 0);
         return true;
     }
     if ((selection.flags & GB_DELTAS_RESET) != 0 && !is_end) {

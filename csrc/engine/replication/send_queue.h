@@ -15,7 +15,8 @@ bool feed_enqueue(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane 
 /* Write as much as the link may take now. */
 void feed_link(gb_engine *e, gb_link *link);
 /* Says that no more of the lane follows without a request. The link must have GB_FEATURE_PAUSE. */
-void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane);
+void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
+                         size_t withheld_size);
 /* Handles OFFER-ACK: the lane that has waited longest returns to the feed. */
 void gb_feed_offer_answered(gb_engine *e, gb_link *link, const gb_frame *frame);
 bool feed_is_empty(const gb_link *link);

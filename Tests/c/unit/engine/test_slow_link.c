@@ -553,3 +553,53 @@ GB_TEST(slow_link, a_leaver_without_pauses_and_offers_hands_over_its_last_values
         expect_spread(w, WORLD_S, TABLE_SIZE);
     }
 }
+
+static void import_values_of(world *w, uint32_t size, uint64_t pause_us)
+{
+    static char value[TABLE_SIZE + 1];
+    memset(value, 'x', size);
+    value[size] = '\0';
+    for (uint32_t number = 0; number < TABLE_SIZE / size; number++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "%u", (unsigned)number);
+        world_set(w, 0, key, value);
+        world_run(w, pause_us);
+    }
+}
+
+GB_TEST(slow_link, slower_links_and_larger_values_add_no_copy)
+{
+    static const struct {
+        uint64_t rate;
+        uint32_t value_size;
+    } cases[] = {{RATE / 20, 1000}, {RATE / 80, 1000},   {RATE / 10, 50000},
+                 {RATE, 500000},    {RATE / 10, 500000}, {RATE, 2000000}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        for (int is_paced = 0; is_paced <= 1; is_paced++) {
+            world *w = open_zones(t, 8, is_paced ? long_way : short_way);
+            w->options.bottleneck_rate = cases[i].rate;
+            import_values_of(w, cases[i].value_size, is_paced ? cases[i].value_size : 20);
+            expect_spread(w, TABLE_SIZE * WORLD_S / cases[i].rate * 3 / 2, TABLE_SIZE * 3 / 2);
+        }
+    }
+}
+
+GB_TEST(slow_link, larger_values_arrive_without_their_tree)
+{
+    enum { ENTRY_IS_FROZEN, ENTRY_IS_KILLED, JOINER, CASE_COUNT };
+    for (int kind = 0; kind < CASE_COUNT; kind++) {
+        world *w = open_zones(t, kind == JOINER ? 1 : 8, short_way);
+        if (kind == ENTRY_IS_FROZEN) {
+            w->nodes[find_entry(w)].is_frozen = true;
+        } else if (kind == ENTRY_IS_KILLED) {
+            world_kill(w, find_entry(w));
+        }
+        import_values_of(w, 100000, 20);
+        if (kind == JOINER) {
+            start_in_zone(w, 1);
+        }
+        /* At worst, the waits of the three other far nodes end together. */
+        uint64_t copies = kind == ENTRY_IS_FROZEN ? 3 : 1;
+        expect_spread(w, 3 * WORLD_S + copies * COPY_TIME, (copies + 1) * TABLE_SIZE);
+    }
+}
