@@ -3307,6 +3307,8 @@ typedef struct gb_inflow {
     gb_time_us at;
     uint64_t patience_us;
     gb_inflow_stage stage;
+    bool
+        was_partial;
 } gb_inflow;
 
 typedef struct gb_pull_state {
@@ -3314,6 +3316,8 @@ typedef struct gb_pull_state {
     uint64_t awaited_version;
     uint64_t awaited_link;
     uint64_t whole_version;
+    uint64_t large_after;
+    gb_time_us large_by;
     gb_time_us flowing_until;
     uint64_t link;
     uint64_t gap_link;
@@ -3425,7 +3429,8 @@ const gb_pull_state *pull_state(const gb_peer__peer *peer, gb_lane lane);
 gb_pull_state *pull_state_at(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 static inline bool inflow_is_recent(const gb_engine *e, const gb_inflow *inflow)
 {
-    return inflow->link != 0 && e->now < inflow->at + e->settings.pull_stall_us;
+    uint64_t pause = e->now - inflow->at;
+    return inflow->link != 0 && (pause < e->settings.pull_stall_us || pause < inflow->patience_us);
 }
 
 
@@ -10733,7 +10738,8 @@ bool feed_enqueue(gb_engine *e, gb_link__link *link, const gb_participant *p, gb
 
 void feed_link(gb_engine *e, gb_link__link *link);
 
-void gb_feed_send_paused(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane);
+void gb_feed_send_paused(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane,
+                         size_t withheld_size);
 
 void gb_feed_offer_answered(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 bool feed_is_empty(const gb_link__link *link);
@@ -11643,6 +11649,11 @@ void gb_inflow_allow_pause(gb_peer__peer *peer, gb_lane lane, uint64_t pause_us)
 void gb_inflow_note_waste(gb_engine *e, size_t size);
 
 void gb_inflow_note_push(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
+
+void gb_inflow_expect_large(gb_engine *e, gb_peer__peer *peer, gb_lane lane, uint64_t size);
+
+bool gb_inflow_awaits_tree(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer,
+                           gb_lane lane);
 
 const gb_link__link *gb_inflow_source(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
 
@@ -18073,7 +18084,8 @@ static bool lane_list_has_version__lists(uint8_t frame_type)
 
 static bool lane_list_has_floor__lists(uint8_t frame_type)
 {
-    return frame_type == GB_FRAME_PULL || frame_type == GB_FRAME_RESUME;
+    return frame_type == GB_FRAME_PULL || frame_type == GB_FRAME_RESUME ||
+           frame_type == GB_FRAME_PAUSED;
 }
 
 static bool lane_list_is_type__lists(uint8_t frame_type)
@@ -36773,7 +36785,7 @@ static void choose_source__crossing(gb_engine *e, gb_link__link *paused, gb_peer
     gb_link__link *near = source_in_zone__crossing(e, peer_participant(e, peer), lane);
     if (near != NULL) {
         gb_pull_resume(e, near, peer, lane);
-    } else if (!gb_inflow_awaits_own_zone(e)) {
+    } else if (!gb_inflow_awaits_own_zone(e) && !gb_inflow_awaits_tree(e, paused, peer, lane)) {
         spread_sample__crossing(e, paused, peer, lane);
         gb_pull_resume(e, paused, peer, lane);
     }
@@ -36797,6 +36809,9 @@ void gb_crossing_paused(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
         gb_inflow_interrupted(link, peer, lane);
         gb_pull_release(e, link, peer, lane);
         if (entry.version > gb_map_version(p, lane) && pull_wanted(e, link, peer, lane)) {
+            if (entry.floor > 0) {
+                gb_inflow_expect_large(e, peer, lane, entry.floor);
+            }
             choose_source__crossing(e, link, peer, lane);
         }
         if (e->now >= pull_state(peer, lane)->refused_until) {
@@ -38247,15 +38262,19 @@ void handover_work(gb_engine *e)
 #pragma pop_macro("HANDOVER_TRANSFER_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("LARGE_VALUE_US_PER_BYTE")
 #pragma push_macro("NEAR_PATIENCE")
 #pragma push_macro("PATIENT_TIME")
 #pragma push_macro("PAUSE_FACTOR")
 #pragma push_macro("WASTE_MAX")
+#undef LARGE_VALUE_US_PER_BYTE
 #undef NEAR_PATIENCE
 #undef PATIENT_TIME
 #undef PAUSE_FACTOR
 #undef WASTE_MAX
 #line 1 "csrc/engine/replication/inflow.c"
+
+
 
 
 
@@ -38276,6 +38295,8 @@ void handover_work(gb_engine *e)
 #define WASTE_MAX 16384u
 #define PATIENT_TIME (10 * ENGINE_S)
 
+#define LARGE_VALUE_US_PER_BYTE 16u
+
 static bool is_any_link_ahead__inflow(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
 {
     const gb_participant *p = peer_participant(e, peer);
@@ -38291,17 +38312,19 @@ static bool is_any_link_ahead__inflow(const gb_engine *e, const gb_peer__peer *p
     return false;
 }
 
-
-static uint64_t next_patience__inflow(const gb_engine *e, const gb_inflow *inflow, bool is_behind)
+static uint64_t next_patience__inflow(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
 {
-    if (!is_behind) {
+    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    bool is_partial = gb_lane_is_partial(e, peer, lane);
+    if (!is_partial && !is_any_link_ahead__inflow(e, peer, lane)) {
         return 0;
     }
-    if (inflow->patience_us == 0 || !inflow_is_recent(e, inflow)) {
+    if (!inflow->was_partial && (inflow->patience_us == 0 || !inflow_is_recent(e, inflow))) {
         return CROSSING_GRAFT_DELAY;
     }
     uint64_t patience = PAUSE_FACTOR * (e->now - inflow->at);
-    return patience > inflow->patience_us ? patience : inflow->patience_us;
+    uint64_t most = is_partial ? e->settings.link_timeout_us : e->settings.pull_stall_us;
+    return earlier(patience > inflow->patience_us ? patience : inflow->patience_us, most);
 }
 
 
@@ -38339,7 +38362,8 @@ void gb_inflow_advanced(gb_engine *e, const gb_link__link *link, gb_peer__peer *
         return;
     }
     gb_inflow *inflow = &pull->inflow;
-    inflow->patience_us = next_patience__inflow(e, inflow, !is_end || is_any_link_ahead__inflow(e, peer, lane));
+    inflow->patience_us = next_patience__inflow(e, peer, lane);
+    inflow->was_partial = gb_lane_is_partial(e, peer, lane);
     inflow->link = link->id;
     inflow->from = deltas->from;
     inflow->at = e->now;
@@ -38369,6 +38393,39 @@ const gb_link__link *gb_inflow_source(const gb_engine *e, const gb_peer__peer *p
     }
     const gb_link__link *source = link_find(e, inflow->link);
     return source != NULL && link_is_member(source) ? source : NULL;
+}
+
+void gb_inflow_expect_large(gb_engine *e, gb_peer__peer *peer, gb_lane lane, uint64_t size)
+{
+    gb_pull_state *pull = zones_are_current(e) ? pull_state_at(e, peer, lane) : NULL;
+    if (pull == NULL) {
+        return;
+    }
+    ring_tree_plan(e, peer->slot);
+    uint64_t version = gb_map_version(peer_participant(e, peer), lane);
+    if (pull->large_by == 0 || pull->large_after != version) {
+        uint64_t time = earlier(size, GB_VALUE_SIZE_MAX) * LARGE_VALUE_US_PER_BYTE;
+        time = earlier(time, e->settings.link_timeout_us);
+        pull->large_after = version;
+
+        pull->large_by = e->now + time + gb_rng_below(&e->rng, 1 + time / 2);
+    }
+}
+
+bool gb_inflow_awaits_tree(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer,
+                           gb_lane lane)
+{
+    const gb_pull_state *pull = pull_state(peer, lane);
+    if (e->now >= pull->large_by ||
+        pull->large_after != gb_map_version(peer_participant(e, peer), lane)) {
+        return false;
+    }
+
+    if (!e->sync.is_synced || !peer_is_live(peer) || !zones_are_current(e)) {
+        return false;
+    }
+    gb_plan plan = know_plan_of(link, peer->slot);
+    return plan != PLAN_FIXED && plan != PLAN_NONE && gb_zones_differ(e, link->peer);
 }
 
 bool gb_inflow_awaits_own_zone(const gb_engine *e)
@@ -38436,6 +38493,9 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
     if (gb_link_has_leaver(e, link)) {
         return false;
     }
+    if (gb_inflow_awaits_tree(e, link, peer, lane)) {
+        return true;
+    }
     if (e->now < e->inflows.own_zone_until && gb_zones_differ(e, link->peer) &&
         gb_inflow_awaits_own_zone(e)) {
         return true;
@@ -38450,6 +38510,7 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
     uint64_t pause = e->now - inflow->at;
     return pause < NEAR_PATIENCE || (pause < inflow->patience_us && gb_zones_differ(e, link->peer));
 }
+#pragma pop_macro("LARGE_VALUE_US_PER_BYTE")
 #pragma pop_macro("NEAR_PATIENCE")
 #pragma pop_macro("PATIENT_TIME")
 #pragma pop_macro("PAUSE_FACTOR")
@@ -39279,7 +39340,7 @@ void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
         gb_know *know = p == NULL ? NULL : know_find(link, p->slot);
         if (know != NULL && (know->unpaused & GB_LANE_BIT(entry.lane)) != 0) {
 
-            gb_feed_send_paused(e, link, p, (gb_lane)entry.lane);
+            gb_feed_send_paused(e, link, p, (gb_lane)entry.lane, 0);
         }
         if (know != NULL) {
 
@@ -40214,7 +40275,9 @@ void paper_round(gb_engine *e)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("SAMPLE_SIZE")
+#pragma push_macro("SAMPLE_VALUE_MAX")
 #undef SAMPLE_SIZE
+#undef SAMPLE_VALUE_MAX
 #line 1 "csrc/engine/replication/send_queue.c"
 
 
@@ -40241,6 +40304,8 @@ void paper_round(gb_engine *e)
 
 
 #define SAMPLE_SIZE (2 * (size_t)BULK_FRAME_SIZE)
+
+#define SAMPLE_VALUE_MAX (2 * SAMPLE_SIZE)
 
 
 
@@ -40398,7 +40463,13 @@ void feed_drained(const gb_engine *e, gb_link__link *link, size_t byte_count)
     link->sending.drained_since = e->now;
 }
 
-typedef enum feed_step__send_queue { FEED_CHUNK__send_queue, FEED_SAMPLE_AND_PAUSE__send_queue, FEED_PAUSE__send_queue } feed_step__send_queue;
+typedef enum feed_step__send_queue { FEED_CHUNK__send_queue, FEED_SAMPLE_AND_PAUSE__send_queue, FEED_PAUSE__send_queue, FEED_WITHHOLD__send_queue } feed_step__send_queue;
+
+static size_t next_value_size__send_queue(const gb_participant *p, gb_lane lane, uint64_t from)
+{
+    const gb_record *next = gb_map_after(p, lane, from);
+    return next == NULL ? 0 : gb_record_value(next).len;
+}
 
 
 static feed_step__send_queue choose_step__send_queue(const gb_engine *e, gb_link__link *link, gb_know *know,
@@ -40419,6 +40490,9 @@ static feed_step__send_queue choose_step__send_queue(const gb_engine *e, gb_link
         return FEED_CHUNK__send_queue;
     }
     bool is_reset = from < gb_map_floor(p, lane);
+    if (!is_reset && zones_are_current(e) && next_value_size__send_queue(p, lane, from) > SAMPLE_VALUE_MAX) {
+        return FEED_WITHHOLD__send_queue;
+    }
     uint64_t size = gb_map_bytes_after(p, lane, is_reset ? 0 : from);
     if (size >= GB_CHUNK_SIZE) {
 
@@ -40433,10 +40507,13 @@ static feed_step__send_queue choose_step__send_queue(const gb_engine *e, gb_link
     return FEED_CHUNK__send_queue;
 }
 
-void gb_feed_send_paused(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane)
+void gb_feed_send_paused(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane,
+                         size_t withheld_size)
 {
-    const gb_lane_entry entry = {
-        .index = p->slot, .lane = (uint8_t)lane, .version = gb_map_version(p, lane)};
+    const gb_lane_entry entry = {.index = p->slot,
+                                 .lane = (uint8_t)lane,
+                                 .version = gb_map_version(p, lane),
+                                 .floor = withheld_size};
     GB_ASSERT((link->features & GB_FEATURE_PAUSE) != 0);
     link->pull.resume_by = e->now + e->settings.pull_stall_us;
     if (know_plan_of(link, p->slot) != PLAN_FIXED) {
@@ -40485,8 +40562,9 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
         return true;
     }
     feed_step__send_queue step = choose_step__send_queue(e, link, know, p, lane, from);
-    if (step == FEED_PAUSE__send_queue) {
-        gb_feed_send_paused(e, link, p, lane);
+    if (step == FEED_PAUSE__send_queue || step == FEED_WITHHOLD__send_queue) {
+        size_t withheld_size = step == FEED_WITHHOLD__send_queue ? next_value_size__send_queue(p, lane, from) : 0;
+        gb_feed_send_paused(e, link, p, lane, withheld_size);
         return true;
     }
     size_t size = step == FEED_CHUNK__send_queue ? feed_chunk_size(link) : SAMPLE_SIZE;
@@ -40519,7 +40597,7 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
     }
     bool is_end = (selection.flags & GB_DELTAS_END) != 0;
     if (step == FEED_SAMPLE_AND_PAUSE__send_queue && !is_end) {
-        gb_feed_send_paused(e, link, p, lane);
+        gb_feed_send_paused(e, link, p, lane, 0);
         return true;
     }
     if ((selection.flags & GB_DELTAS_RESET) != 0 && !is_end) {
@@ -40673,6 +40751,7 @@ void feed_link(gb_engine *e, gb_link__link *link)
     note_backlog__send_queue(e, link);
 }
 #pragma pop_macro("SAMPLE_SIZE")
+#pragma pop_macro("SAMPLE_VALUE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/tombstones.c"
