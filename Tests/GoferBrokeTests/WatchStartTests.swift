@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A watch that begins while the event loop applies an own value.
 
+import GoferBroke
 import Testing
-
-@testable import GoferBroke
 
 @Suite struct WatchStartTests {
     @Test func aWatchGetsTheValueThatWasSetJustBefore() async throws {

@@ -2,6 +2,7 @@
 // Setting, deleting and reading deltas.
 
 internal import GoferBrokeConfiguration
+internal import Logging
 
 extension GossipNode {
     // MARK: Setting
