@@ -11,6 +11,8 @@
 #define GB_FEATURE_CLUSTER_ID UINT64_C(0x8)
 /* The node may omit I-HAVE on a link, except between an empty GRAFT and an empty PRUNE. */
 #define GB_FEATURE_QUIET_LINKS UINT64_C(0x40)
+/* INDEX can carry a notice that a member's generation is below that of its tombstone. */
+#define GB_FEATURE_OUTDATED UINT64_C(0x200)
 
 #define GB_IDENTITY_FORMER_SIZE_MAX 512u
 

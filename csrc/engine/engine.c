@@ -238,7 +238,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS | GB_FEATURE_PAUSE |
-                  (e->has_detector ? GB_FEATURE_SKIP : 0);
+                  GB_FEATURE_OUTDATED | (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
     e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);

@@ -13,6 +13,7 @@
 #include <goferbroke/traversal.h>
 
 #include "codec/calls.h"
+#include "codec/hello.h"
 #include "codec/offers.h"
 #include "codec/transfers.h"
 #include "codec/traversal.h"
@@ -154,7 +155,7 @@ static void make_hello(fuzz_state *s, uint8_t type, fuzz_bytes *b)
     uint8_t more = take_u8(b);
     hello.role = more % 16 == 15 ? GB_ROLE_BULK : hello.role;
     hello.features = (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS |
-                      GB_FEATURE_PAUSE | GB_FEATURE_OFFERS) &
+                      GB_FEATURE_PAUSE | GB_FEATURE_OUTDATED | GB_FEATURE_OFFERS) &
                      ~(uint64_t)(more >> 6);
     hello.address_count = more % 3;
     for (uint8_t i = 0; i < hello.address_count; i++) {

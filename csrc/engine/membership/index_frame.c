@@ -2,6 +2,7 @@
 /* index_frame.c: handling a received INDEX frame. */
 #include "engine/membership/index_frame.h"
 
+#include "codec/hello.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
@@ -14,6 +15,9 @@
 #include "platform/hash.h"
 #include "state/map.h"
 
+/* The departure age that marks an entry as a notice for the named member alone. */
+#define OUTDATED_DEPARTED (FORGET_DEPARTED - 1)
+
 /* Somebody holds a life of ours that we are not: see engine_settle. */
 static void note_conflict(gb_engine *e, const gb_link *link, uint64_t generation)
 {
@@ -22,6 +26,26 @@ static void note_conflict(gb_engine *e, const gb_link *link, uint64_t generation
         e->own.conflict_generation = generation;
         e->own.conflict_link = link->id;
         e->own.conflict_retry_at = e->now;
+    }
+}
+
+/* After its clock was set back, a process can run with a generation below that of its tombstone. A
+ * REJECT would tell it, but it may be unable to dial any node that has the tombstone. */
+static void send_outdated(gb_engine *e, gb_link *link, gb_slice name, uint64_t generation)
+{
+    if (link_is_member(link) && (link->features & GB_FEATURE_OUTDATED) != 0) {
+        const gb_index_entry notice = {
+            .name = name, .generation = generation, .departed = OUTDATED_DEPARTED};
+        forget_send_entry(e, link, notice);
+    }
+}
+
+static void forward_outdated(gb_engine *e, const gb_index_entry *notice)
+{
+    const gb_participant *p = gb_map_find(e->map, notice->name);
+    const gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    if (peer != NULL && peer->link != NULL && peer->generation < notice->generation) {
+        send_outdated(e, peer->link, notice->name, notice->generation);
     }
 }
 
@@ -43,6 +67,8 @@ static void tell_grave(gb_engine *e, gb_link *link, const gb_index_entry *held)
     forget_send_entry(e, link, grave);
     if (held->departed == 0 && generation == held->generation) {
         act_accuse_buried(e, held->name, generation, incarnation);
+    } else if (held->departed == 0) {
+        send_outdated(e, link, held->name, generation);
     }
 }
 
@@ -72,6 +98,10 @@ void know_index(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
         if (gb_slice_equal(entry.name, engine_name(e)) && entry.generation > e->self->generation) {
             note_conflict(e, link, entry.generation);
             rx_set_loose(e, link, loose);
+            continue;
+        }
+        if (entry.departed == OUTDATED_DEPARTED) {
+            forward_outdated(e, &entry);
             continue;
         }
         if (peer_is_over(e, &entry)) {

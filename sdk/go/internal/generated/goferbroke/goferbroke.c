@@ -7478,6 +7478,8 @@ gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now);
 
 #define GB_FEATURE_QUIET_LINKS UINT64_C(0x40)
 
+#define GB_FEATURE_OUTDATED UINT64_C(0x200)
+
 #define GB_IDENTITY_FORMER_SIZE_MAX 512u
 
 
@@ -27354,7 +27356,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS | GB_FEATURE_PAUSE |
-                  (e->has_detector ? GB_FEATURE_SKIP : 0);
+                  GB_FEATURE_OUTDATED | (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
     e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
@@ -28773,6 +28775,8 @@ void forget_send_entry(gb_engine *e, gb_link__link *link, gb_index_entry entry)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("OUTDATED_DEPARTED")
+#undef OUTDATED_DEPARTED
 #line 1 "csrc/engine/membership/index_frame.c"
 
 
@@ -28791,6 +28795,10 @@ void forget_send_entry(gb_engine *e, gb_link__link *link, gb_index_entry entry)
 
 
 
+
+#define OUTDATED_DEPARTED (FORGET_DEPARTED - 1)
+
+
 static void note_conflict__index_frame(gb_engine *e, const gb_link__link *link, uint64_t generation)
 {
     if (generation > e->own.conflict_generation && generation <= ENGINE_LIFE_MAX &&
@@ -28798,6 +28806,26 @@ static void note_conflict__index_frame(gb_engine *e, const gb_link__link *link, 
         e->own.conflict_generation = generation;
         e->own.conflict_link = link->id;
         e->own.conflict_retry_at = e->now;
+    }
+}
+
+
+
+static void send_outdated__index_frame(gb_engine *e, gb_link__link *link, gb_slice name, uint64_t generation)
+{
+    if (link_is_member(link) && (link->features & GB_FEATURE_OUTDATED) != 0) {
+        const gb_index_entry notice = {
+            .name = name, .generation = generation, .departed = OUTDATED_DEPARTED};
+        forget_send_entry(e, link, notice);
+    }
+}
+
+static void forward_outdated__index_frame(gb_engine *e, const gb_index_entry *notice)
+{
+    const gb_participant *p = gb_map_find(e->map, notice->name);
+    const gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    if (peer != NULL && peer->link != NULL && peer->generation < notice->generation) {
+        send_outdated__index_frame(e, peer->link, notice->name, notice->generation);
     }
 }
 
@@ -28819,6 +28847,8 @@ static void tell_grave__index_frame(gb_engine *e, gb_link__link *link, const gb_
     forget_send_entry(e, link, grave);
     if (held->departed == 0 && generation == held->generation) {
         act_accuse_buried(e, held->name, generation, incarnation);
+    } else if (held->departed == 0) {
+        send_outdated__index_frame(e, link, held->name, generation);
     }
 }
 
@@ -28848,6 +28878,10 @@ void know_index(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
         if (gb_slice_equal(entry.name, engine_name(e)) && entry.generation > e->self->generation) {
             note_conflict__index_frame(e, link, entry.generation);
             rx_set_loose(e, link, loose);
+            continue;
+        }
+        if (entry.departed == OUTDATED_DEPARTED) {
+            forward_outdated__index_frame(e, &entry);
             continue;
         }
         if (peer_is_over(e, &entry)) {
@@ -28881,6 +28915,7 @@ void know_index(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
         }
     }
 }
+#pragma pop_macro("OUTDATED_DEPARTED")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/membership/members.c"
