@@ -204,6 +204,9 @@ static void self_result(gb_engine *e, uint64_t generation, uint8_t outcome, bool
     if (!is_answer || generation != e->own.conflict_generation) {
         return; /* engine_settle asks again */
     }
+    if (generation < e->self->generation) {
+        return; /* a REJECT was faster, so the newer generation may be this node's own */
+    }
     if (outcome == GB_PROBE_ANSWERED || outcome == GB_PROBE_NEWER_GENERATION) {
         gb_event event = event_make(e, GB_EVENT_REPLACED);
         event.text = gb_slice_from_str("a newer process with the same name has joined the cluster");

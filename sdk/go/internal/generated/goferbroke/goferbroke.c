@@ -29448,6 +29448,9 @@ static void self_result__probe(gb_engine *e, uint64_t generation, uint8_t outcom
     if (!is_answer || generation != e->own.conflict_generation) {
         return;
     }
+    if (generation < e->self->generation) {
+        return;
+    }
     if (outcome == GB_PROBE_ANSWERED || outcome == GB_PROBE_NEWER_GENERATION) {
         gb_event event = event_make(e, GB_EVENT_REPLACED);
         event.text = gb_slice_from_str("a newer process with the same name has joined the cluster");
