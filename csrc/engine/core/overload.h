@@ -11,6 +11,7 @@
 /* Overload is assumed to last this many times the excess lateness, up to the maximum. */
 #define ENGINE_OVERLOAD_FACTOR 32u
 #define ENGINE_OVERLOAD_MAX (2 * ENGINE_S)
+#define ENGINE_OVERLOAD_PATIENCE (15 * ENGINE_S)
 
 /* A timer that was due at `due` is handled now. */
 static inline void overload_note_timer(gb_engine *e, gb_time_us due)
@@ -27,6 +28,20 @@ static inline void overload_note_timer(gb_engine *e, gb_time_us due)
 static inline bool overload_defers_work(const gb_engine *e)
 {
     return e->now < e->overloaded_until && !e->rings.is_mesh && !e->is_leaving;
+}
+
+/* When to give up on an answer that is due at `due`. It may be waiting in this node's own socket,
+ * and asking again would add to the overload. */
+static inline gb_time_us overload_extend(gb_engine *e, gb_time_us due)
+{
+    if (e->now < due) {
+        return due;
+    }
+    if (e->has_detector) {
+        overload_note_timer(e, e->tick_at + e->tick_us); /* a flush can precede the late tick */
+    }
+    return overload_defers_work(e) ? earlier(e->overloaded_until, due + ENGINE_OVERLOAD_PATIENCE)
+                                   : due;
 }
 
 #endif

@@ -8,6 +8,7 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/name_index.h"
+#include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/replication/digest_out.h"
@@ -336,7 +337,7 @@ gb_time_us pull_due(gb_engine *e)
         if (!link_is_member(link) || link->pull.pull_count == 0) {
             continue;
         }
-        gb_time_us until = stalled_at(e, link);
+        gb_time_us until = overload_extend(e, stalled_at(e, link));
         if (e->now < until) {
             e->stall_at = earlier(e->stall_at, until);
             continue;

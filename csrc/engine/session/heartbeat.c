@@ -36,7 +36,8 @@ static void compare_hashes(gb_engine *e, gb_link *link)
                     e->now >= link->delta_at + 200 * ENGINE_MS;
     /* Under overload updates are on their way for longer, and an exchange would repeat them. */
     uint32_t count = link->heartbeat.mismatch_count;
-    if (overload_defers_work(e) ? count % 4 == 0 : is_quiet || count >= 2) {
+    uint32_t period = e->now < link->delta_at + 2 * ENGINE_OVERLOAD_MAX ? 16 : 4;
+    if (overload_defers_work(e) ? count % period == 0 : is_quiet || count >= 2) {
         gossip_want(e, link);
     }
 }

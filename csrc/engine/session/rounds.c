@@ -7,6 +7,7 @@
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
 #include "engine/core/link_table.h"
+#include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/detector_actions.h"
@@ -171,13 +172,14 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
     if (link->duplicate_ping != 0) {
         next = earlier(next, link->duplicate_at + ENGINE_DUPLICATE_BOUND);
     }
-    if (link->exchange.exchange_no != 0 &&
-        e->now >= link->exchange.exchange_at + ENGINE_EXCHANGE_BOUND) {
-        link->exchange.exchange_no = 0;
-        gossip_want(e, link);
-    }
     if (link->exchange.exchange_no != 0) {
-        next = earlier(next, link->exchange.exchange_at + ENGINE_EXCHANGE_BOUND);
+        gb_time_us until = overload_extend(e, link->exchange.exchange_at + ENGINE_EXCHANGE_BOUND);
+        if (e->now >= until) {
+            link->exchange.exchange_no = 0;
+            gossip_want(e, link);
+        } else {
+            next = earlier(next, until);
+        }
     }
     if (link->purpose == PURPOSE_VISIT && link->peer != NULL && !link->peer->is_wanted) {
         bool is_done = link->exchange.was_exchanged && !gb_link_has_transfer(e, link) &&

@@ -7,6 +7,8 @@
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/membership/own_accusations.h"
+#include "engine/replication/digest_out.h"
+#include "engine/replication/pull.h"
 
 #define COUNT 24u /* enough for rings; two further nodes can join */
 
@@ -287,5 +289,30 @@ GB_TEST(overload, a_joiner_does_not_take_another_joiner_for_the_whole_cluster)
     w->nodes[0].is_frozen = false;
     world_run(w, WORLD_S);
     expect_true(world_is_converged(w, NULL));
+    world_close(w);
+}
+
+GB_TEST(overload, a_late_answer_is_not_requested_again_until_the_overload_ends)
+{
+    world *w = open_rings(t, 150 * WORLD_MS, NULL);
+    gb_engine *e = w->nodes[0].engine;
+    uint32_t slow = 1;
+    while (!peer_of(w, 0, slow)->is_wanted) {
+        slow++;
+    }
+    gb_link *link = peer_of(w, 0, slow)->link;
+    w->nodes[slow].is_frozen = true;
+    gb_pull_resume(e, link, link->peer, GB_LANE_USER);
+    gossip_begin(e, link);
+    uint32_t exchange = link->exchange.exchange_no;
+    expect_true(exchange != 0);
+    world_flush(w, 0);
+    world_run(w, ENGINE_EXCHANGE_BOUND + WORLD_S);
+    expect_uint(link->pull.pull_count, 1);
+    expect_uint(link->exchange.exchange_no, exchange);
+    w->lateness_us = 0;
+    world_run(w, ENGINE_OVERLOAD_MAX + WORLD_S / 2);
+    expect_uint(link->pull.pull_count, 0);
+    expect_true(link->exchange.exchange_no != exchange);
     world_close(w);
 }
