@@ -22,7 +22,7 @@
 #define ACCUSATION_PAUSE_MAX (40 * ENGINE_MS)
 #define JOIN_PAUSE_MAX (80 * ENGINE_MS)
 #define FACTS_PAUSE_MAX (200 * ENGINE_MS)
-/* Accusations and facts also pause for this fraction of the overload that remains. */
+/* Facts also pause for this fraction of the overload that remains. */
 #define OVERLOAD_PER_PAUSE 3u
 #define SPARE_DELAY (200 * ENGINE_MS)
 /* The peer of a younger link may still lack its trunk links. */
@@ -110,9 +110,8 @@ static uint64_t pause_before(const gb_engine *e, gb_news_kind kind)
         return excess * JOIN_PAUSE_MAX / EXCESS_MAX;
     case NEWS_FAILURE:
     case NEWS_SUSPICION:
-        return excess * ACCUSATION_PAUSE_MAX / EXCESS_MAX + overload;
+        return excess * ACCUSATION_PAUSE_MAX / EXCESS_MAX;
     case NEWS_ALARM:
-        return overload;
     case NEWS_LEAVE: /* the next relay may be about to leave too */
     case NEWS_NONE:
         break;
@@ -202,10 +201,16 @@ void gb_news_spread(gb_engine *e, const gb_participant *p, gb_news_kind kind)
     gb_time_us own_at = e->now + (kind == NEWS_FACTS ? OWN_FACTS_DELAY : 0);
     gb_time_us batch_at = p->is_self ? own_at : enter_batch(e, kind);
     bool has_spares = (!p->is_self || kind == NEWS_FAILURE) && is_trunk_sound(e);
+    /* Under overload each hop waits for the CPU, and the trunk's paths are almost twice as long. */
+    bool takes_all_links = kind >= NEWS_FAILURE && !p->is_self && overload_defers_work(e);
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (!link_is_member(link) || !offer(e, link, p, lane, kind)) {
+            continue;
+        }
+        if (takes_all_links) {
+            push_tell_soon(e, link, p->slot, TOLD_BATCH);
             continue;
         }
         gb_time_us at = has_spares && is_spare(e, link) ? spare_time(e, link, kind) : batch_at;

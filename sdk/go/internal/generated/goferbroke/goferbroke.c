@@ -10148,6 +10148,7 @@ void rx_set_loose(gb_engine *e, gb_link__link *link, gb_loose_index loose);
 
 #define ENGINE_OVERLOAD_FACTOR 32u
 #define ENGINE_OVERLOAD_MAX (2 * ENGINE_S)
+#define ENGINE_OVERLOAD_PATIENCE (15 * ENGINE_S)
 
 
 static inline void overload_note_timer(gb_engine *e, gb_time_us due)
@@ -10164,6 +10165,20 @@ static inline void overload_note_timer(gb_engine *e, gb_time_us due)
 static inline bool overload_defers_work(const gb_engine *e)
 {
     return e->now < e->overloaded_until && !e->rings.is_mesh && !e->is_leaving;
+}
+
+
+
+static inline gb_time_us overload_extend(gb_engine *e, gb_time_us due)
+{
+    if (e->now < due) {
+        return due;
+    }
+    if (e->has_detector) {
+        overload_note_timer(e, e->tick_at + e->tick_us);
+    }
+    return overload_defers_work(e) ? earlier(e->overloaded_until, due + ENGINE_OVERLOAD_PATIENCE)
+                                   : due;
 }
 
 #endif
@@ -38690,9 +38705,8 @@ static uint64_t pause_before__news(const gb_engine *e, gb_news_kind kind)
         return excess * JOIN_PAUSE_MAX / EXCESS_MAX;
     case NEWS_FAILURE:
     case NEWS_SUSPICION:
-        return excess * ACCUSATION_PAUSE_MAX / EXCESS_MAX + overload;
+        return excess * ACCUSATION_PAUSE_MAX / EXCESS_MAX;
     case NEWS_ALARM:
-        return overload;
     case NEWS_LEAVE:
     case NEWS_NONE:
         break;
@@ -38782,10 +38796,16 @@ void gb_news_spread(gb_engine *e, const gb_participant *p, gb_news_kind kind)
     gb_time_us own_at = e->now + (kind == NEWS_FACTS ? OWN_FACTS_DELAY : 0);
     gb_time_us batch_at = p->is_self ? own_at : enter_batch__news(e, kind);
     bool has_spares = (!p->is_self || kind == NEWS_FAILURE) && is_trunk_sound__news(e);
+
+    bool takes_all_links = kind >= NEWS_FAILURE && !p->is_self && overload_defers_work(e);
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
         if (!link_is_member(link) || !offer__news(e, link, p, lane, kind)) {
+            continue;
+        }
+        if (takes_all_links) {
+            push_tell_soon(e, link, p->slot, TOLD_BATCH);
             continue;
         }
         gb_time_us at = has_spares && is_spare__news(e, link) ? spare_time__news(e, link, kind) : batch_at;
@@ -39241,6 +39261,7 @@ void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
 
 
 
+
 #define ENGINE_STALL_PATIENCE 9u
 
 
@@ -39559,7 +39580,7 @@ gb_time_us pull_due(gb_engine *e)
         if (!link_is_member(link) || link->pull.pull_count == 0) {
             continue;
         }
-        gb_time_us until = stalled_at__pull(e, link);
+        gb_time_us until = overload_extend(e, stalled_at__pull(e, link));
         if (e->now < until) {
             e->stall_at = earlier(e->stall_at, until);
             continue;
@@ -43075,7 +43096,8 @@ static void compare_hashes__heartbeat(gb_engine *e, gb_link__link *link)
                     e->now >= link->delta_at + 200 * ENGINE_MS;
 
     uint32_t count = link->heartbeat.mismatch_count;
-    if (overload_defers_work(e) ? count % 4 == 0 : is_quiet || count >= 2) {
+    uint32_t period = e->now < link->delta_at + 2 * ENGINE_OVERLOAD_MAX ? 16 : 4;
+    if (overload_defers_work(e) ? count % period == 0 : is_quiet || count >= 2) {
         gossip_want(e, link);
     }
 }
@@ -44521,6 +44543,7 @@ uint8_t pace_offer(const gb_engine *e, const gb_link__link *link)
 
 
 
+
 #define ENGINE_VISIT_MAX (5 * ENGINE_S)
 
 
@@ -44665,13 +44688,14 @@ static gb_time_us link_due__rounds(gb_engine *e, gb_link__link *link)
     if (link->duplicate_ping != 0) {
         next = earlier(next, link->duplicate_at + ENGINE_DUPLICATE_BOUND);
     }
-    if (link->exchange.exchange_no != 0 &&
-        e->now >= link->exchange.exchange_at + ENGINE_EXCHANGE_BOUND) {
-        link->exchange.exchange_no = 0;
-        gossip_want(e, link);
-    }
     if (link->exchange.exchange_no != 0) {
-        next = earlier(next, link->exchange.exchange_at + ENGINE_EXCHANGE_BOUND);
+        gb_time_us until = overload_extend(e, link->exchange.exchange_at + ENGINE_EXCHANGE_BOUND);
+        if (e->now >= until) {
+            link->exchange.exchange_no = 0;
+            gossip_want(e, link);
+        } else {
+            next = earlier(next, until);
+        }
     }
     if (link->purpose == PURPOSE_VISIT && link->peer != NULL && !link->peer->is_wanted) {
         bool is_done = link->exchange.was_exchanged && !gb_link_has_transfer(e, link) &&
