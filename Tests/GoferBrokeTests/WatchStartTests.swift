@@ -9,7 +9,7 @@ import Testing
         try await withCluster(of: 1) { cluster in
             let node = cluster.nodes[0]
             for number in 0..<500 {
-                let key = DeltaKey<Int64>(DeltaLabel("group-\(number)"), "key")
+                let key = DeltaKey<Int64>(group: DeltaLabel("group-\(number)"), key: "key")
                 try await node.set(key, to: Int64(number))
                 let first = try await within("the value \(number)") { () -> Int64? in
                     for await change in node.changes(of: key) { return change.value }
