@@ -419,10 +419,12 @@ struct DialogueTests {
         #expect(d.status("b") == .suspect && d.detector.member("b", at: d.now)?.accusers == ["c", "d"])
         // Two of four judges are no majority; with the third the suspicion time is over, but the accused may not know of it yet.
         d.accuse("b", by: "e")
-        // It answers our last look, and has the longest suspicion time from then on.
-        let soon = d.pass(.milliseconds(5_900), hearing: ["b", "c", "d", "e"], answering: ["b"])
+        // It answers the final probe, so it lives while it is heard, and for the longest suspicion time after that.
+        let heard = d.pass(.seconds(21), hearing: ["b", "c", "d", "e"], answering: ["b"])
+        #expect(heard.allSatisfy { !isDeath($0) })
+        let soon = d.pass(.milliseconds(5_900), hearing: ["c", "d", "e"])
         #expect(soon.allSatisfy { !isDeath($0) })
-        let end = d.pass(.milliseconds(1_700), hearing: ["b", "c", "d", "e"], answering: ["b"])
+        let end = d.pass(.milliseconds(200), hearing: ["c", "d", "e"])
         #expect(end.contains(.declareDead(target: "b", generation: 1, incarnation: 0, reason: .majority)))
     }
 

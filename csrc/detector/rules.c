@@ -332,6 +332,17 @@ static bool needs_final_probe(const gb_detector *d, const gb_fd_member *m,
            trusted * 2 <= observers->count;
 }
 
+/* An observer that does not report the member probably reaches it. The refutation may have only
+ * that path, and takes long if heartbeats are late or other suspicions prove false. */
+static bool is_disputed(const gb_detector *d, const gb_fd_member *m, const gb_fd_group *observers)
+{
+    bool is_network_unreliable = d->now < d->lenient_until || d->now < d->unsettled_until;
+    if (!is_network_unreliable || votes(d, m, observers, 0) == observers->count) {
+        return false;
+    }
+    return !trusts_crashes(d) || votes(d, m, observers, GB_ACCUSE_CRASHED) == 0;
+}
+
 /* The majority rule. A final probe counts only if it ends after the timeout. */
 static void judge_suspect(gb_detector *d, gb_fd_member *m)
 {
@@ -342,7 +353,8 @@ static void judge_suspect(gb_detector *d, gb_fd_member *m)
         return;
     }
     m->majority_at = m->majority_at != 0 ? m->majority_at : d->now;
-    gb_time_us due = larger(m->suspect_at + suspicion_time(d, reports, observers.count),
+    uint32_t counted = is_disputed(d, m, &observers) ? 1 : reports;
+    gb_time_us due = larger(m->suspect_at + suspicion_time(d, counted, observers.count),
                             m->majority_at + refutation_time(d));
     if ((is_heard(m) && !m->is_assumed) || m->check == GB_FD_CHECK_FINAL) {
         return;

@@ -70,15 +70,17 @@ extension PhiAccrualDetector {
             isOthersWord
             && (self.isSudden(accusing, judges, since: self.details[detail].suspectSince) || isHeardHere
                 || self.isUnsettled(accusing, judges, now: now) || majoritySince < self.outdatedBefore)
-        // It was told of its accusers when it first answered, and has the longest time from then on to refute them.
-        let reprieve = self.reprieve(of: slot, since: majoritySince, isLooking: needsLook)
+        let hasAnswered = self.reprieve(of: slot, since: majoritySince, isLooking: needsLook) != nil
         // Who accuses looks again after a second, through others too, and may take its word back.
         let least = self.timing.suspicionMinimum * 3 / 4
         let standing = max(least, min(Self.refutationTrips * self.trips.slowest, self.timing.suspicionMaximum))
-        let needed = self.stretched(self.suspicionTime(accusing: accusing.count, judges: judges.count))
+        // An observer that does not accuse probably reaches the member, and the refutation may have only that path.
+        let isDisputed = accusing.count < judges.count && !hasCrashReport && self.isNetworkUnreliable(now: now)
+        let needed = self.stretched(self.suspicionTime(accusing: isDisputed ? 1 : accusing.count, judges: judges.count))
         var due = max(self.details[detail].suspectSince.advanced(by: needed), majoritySince.advanced(by: standing))
-        if let reprieve {
-            due = max(due, reprieve.advanced(by: self.timing.suspicionMaximum))
+        if hasAnswered {
+            // Its refutation can be stuck behind lost packets, so each sign of life starts the longest timeout again.
+            due = max(due, self.details[detail].heardAt.advanced(by: self.timing.suspicionMaximum))
         } else if needsLook, !self.hasLookedInVain(slot, since: majoritySince, due: due, now: now) {
             return
         }
@@ -109,6 +111,13 @@ extension PhiAccrualDetector {
     private func isUnsettled(_ accusing: [StandingAccusation], _ judges: [Int32], now: DetectorTime) -> Bool {
         let trusted = accusing.count { self.records[Int($0.accuser)].status == .alive }
         guard trusted * 2 > judges.count, let last = self.lastReprieve else { return trusted * 2 <= judges.count }
+        return now.micros(since: last) < self.timing.suspicionMaximum
+    }
+
+    /// Whether a heartbeat was late, or a suspicion proved false, a short time ago.
+    private func isNetworkUnreliable(now: DetectorTime) -> Bool {
+        if now < self.lenientUntil { return true }
+        guard let last = self.lastReprieve else { return false }
         return now.micros(since: last) < self.timing.suspicionMaximum
     }
 

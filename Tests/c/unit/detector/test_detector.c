@@ -314,6 +314,25 @@ GB_TEST(detector, half_of_the_observers_are_no_majority)
     gb_detector_close(r.d);
 }
 
+GB_TEST(detector, after_a_false_suspicion_only_all_observers_shorten_the_timeout)
+{
+    for (uint32_t last = 3; last <= 4; last++) {
+        rig r;
+        rig_open(&r, t, 5);
+        report(&r, 2, 3, GB_ACCUSE_SILENT);
+        peer *p = freeze(&r, last);
+        update(&r, 3, 1, 1);
+        run(&r, 2500 * MS);
+        uint8_t status = last == 4 ? GB_STATUS_DEAD : GB_STATUS_SUSPECT;
+        expect_uint(p->status, status);
+        run(&r, 7 * S);
+        expect_uint(p->status, status);
+        run(&r, S);
+        expect_uint(p->status, GB_STATUS_DEAD);
+        gb_detector_close(r.d);
+    }
+}
+
 GB_TEST(detector, a_member_that_a_helper_reaches_is_not_reported)
 {
     rig r;

@@ -20500,6 +20500,17 @@ static bool needs_final_probe__rules(const gb_detector *d, const gb_fd_member *m
 }
 
 
+
+static bool is_disputed__rules(const gb_detector *d, const gb_fd_member *m, const gb_fd_group *observers)
+{
+    bool is_network_unreliable = d->now < d->lenient_until || d->now < d->unsettled_until;
+    if (!is_network_unreliable || votes__rules(d, m, observers, 0) == observers->count) {
+        return false;
+    }
+    return !trusts_crashes__rules(d) || votes__rules(d, m, observers, GB_ACCUSE_CRASHED) == 0;
+}
+
+
 static void judge_suspect__rules(gb_detector *d, gb_fd_member *m)
 {
     gb_fd_group observers = gb_fd_observers(d, m);
@@ -20509,7 +20520,8 @@ static void judge_suspect__rules(gb_detector *d, gb_fd_member *m)
         return;
     }
     m->majority_at = m->majority_at != 0 ? m->majority_at : d->now;
-    gb_time_us due = larger(m->suspect_at + suspicion_time__rules(d, reports, observers.count),
+    uint32_t counted = is_disputed__rules(d, m, &observers) ? 1 : reports;
+    gb_time_us due = larger(m->suspect_at + suspicion_time__rules(d, counted, observers.count),
                             m->majority_at + refutation_time__rules(d));
     if ((is_heard__rules(m) && !m->is_assumed) || m->check == GB_FD_CHECK_FINAL) {
         return;
@@ -48455,6 +48467,8 @@ void gb_summary_decode(gb_slice bytes, gb_summary *out)
 }
 #pragma pop_macro("RUN_STATE_BITS")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("LIST_SIZE_MAX")
 #undef LIST_SIZE_MAX
@@ -48636,8 +48650,6 @@ gb_err gb_support_settle(gb_adoption *adoption)
 }
 #pragma pop_macro("LIST_SIZE_MAX")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("WALK_CACHE_LINE_SIZE")
 #pragma push_macro("WALK_PREFETCH_SLOTS")
