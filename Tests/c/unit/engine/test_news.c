@@ -156,19 +156,36 @@ GB_TEST(news, one_verdict_is_enough_until_a_member_has_no_detector)
     world_close(w);
 }
 
-GB_TEST(news, a_suspicion_reaches_a_node_whose_trunk_neighbours_are_all_frozen)
+static void freeze_trunk_of_a_bystander(world *w)
 {
-    uint32_t sends = 0;
-    world *w = open_rings(t, &sends);
     uint32_t cut_off = VICTIM + 1;
     while (peer_of(w, VICTIM, cut_off)->is_wanted) {
         cut_off++;
     }
     for (uint32_t i = 0; i < COUNT; i++) {
-        w->nodes[i].is_frozen = i == VICTIM || peer_of(w, cut_off, i)->is_on_trunk;
+        w->nodes[i].is_frozen = peer_of(w, cut_off, i)->is_on_trunk;
     }
+}
+
+GB_TEST(news, a_suspicion_reaches_a_node_whose_trunk_neighbours_are_all_frozen)
+{
+    uint32_t sends = 0;
+    world *w = open_rings(t, &sends);
+    freeze_trunk_of_a_bystander(w);
+    w->nodes[VICTIM].is_frozen = true;
     (void)observers_act(w, GB_ACT_ACCUSE, GB_ACCUSE_SILENT, 1);
     world_run(w, 450 * WORLD_MS);
     expect_everywhere(w, 1, 0);
+    world_close(w);
+}
+
+GB_TEST(news, a_crash_reaches_a_node_whose_trunk_neighbours_are_all_frozen)
+{
+    uint32_t sends = 0;
+    world *w = open_rings(t, &sends);
+    freeze_trunk_of_a_bystander(w);
+    uint32_t reports = report_crash(w, COUNT);
+    world_run(w, 5 * WORLD_S); /* the next heartbeat on a spare link, and one exchange */
+    expect_everywhere(w, reports, 0);
     world_close(w);
 }

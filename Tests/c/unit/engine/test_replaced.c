@@ -4,6 +4,7 @@
 
 #include "engine/core/peer.h"
 #include "engine/membership/members.h"
+#include "engine/membership/probe.h"
 
 GB_TEST(replaced, a_member_that_lacks_the_new_address_does_not_give_the_name_back)
 {
@@ -25,5 +26,24 @@ GB_TEST(replaced, a_member_that_lacks_the_new_address_does_not_give_the_name_bac
     expect_uint(w->nodes[2].events[GB_EVENT_GENERATION], 0);
     expect_uint(w->nodes[2].events[GB_EVENT_REPLACED], 1);
     expect_uint(w->nodes[3].events[GB_EVENT_REPLACED], 0);
+    world_close(w);
+}
+
+GB_TEST(replaced, a_node_does_not_take_its_own_new_generation_for_a_replacement)
+{
+    world *w = world_open(t, &(world_options){.node_count = 2, .has_detector = true});
+    world_start(w, 0, 0);
+    world_start_with(w, 1, "node-1", 5000, (const uint32_t[]){0}, 1);
+    world_run(w, 2 * WORLD_S);
+    /* The node asked about a generation, and has overtaken it before the answer arrives. */
+    gb_engine *e = w->nodes[1].engine;
+    uint64_t overtaken = e->self->generation - 1;
+    e->own.conflict_generation = overtaken;
+    gb_link *link = peer_at(e, world_participant(w, 1, 0)->slot)->link;
+    probe_ask(e, PROBE_SELF, link, engine_name(e), overtaken);
+    world_flush(w, 1);
+    world_run(w, 2 * WORLD_S);
+    expect_uint(w->nodes[1].events[GB_EVENT_REPLACED], 0);
+    expect_true(world_is_converged(w, NULL));
     world_close(w);
 }
