@@ -20,6 +20,7 @@
 #include "engine/replication/send_queue.h"
 #include "engine/session/last_holder.h"
 #include "engine/session/lifecycle.h"
+#include "engine/shared/values.h"
 #include "platform/list.h"
 #include "platform/planted.h"
 
@@ -299,6 +300,7 @@ gb_time_us leave_check(gb_engine *e)
     if (next != GB_NO_TIME && e->now < e->leave_deadline) {
         return next;
     }
+    gb_values_publish_history(e); /* more writes may have arrived since the hand-over */
     gb_event event = event_make(e, GB_EVENT_LEFT);
     event.count = acknowledged;
     /* A program that stops its whole cluster in order must get no error, unless it opts in. */

@@ -519,11 +519,23 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     return earlier(at, v->history.review_at);
 }
 
-void gb_values_hand_over(gb_engine *e)
+static bool can_publish(const gb_engine *e)
 {
-    if (gb_values_of(e) != NULL && e->own.kept == NULL) {
+    return gb_values_of(e) != NULL && e->own.kept == NULL;
+}
+
+void gb_values_publish_history(gb_engine *e)
+{
+    if (can_publish(e)) {
         gb_report_publish(e);
         gb_purge_hand_over(e);
+    }
+}
+
+void gb_values_hand_over(gb_engine *e)
+{
+    gb_values_publish_history(e);
+    if (can_publish(e)) {
         gb_holders_hand_over(e, &gb_values_of(e)->table);
     }
 }

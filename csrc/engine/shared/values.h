@@ -135,6 +135,9 @@ void gb_values_follow_config(gb_engine *e);
 /* Each limit applies while the cluster configuration has no entry for it. */
 void gb_values_set_limits(gb_engine *e, const gb_shared_limits *limits);
 void gb_values_hand_over(gb_engine *e);
+/* Makes the table's summaries name all that this node knows to be obsolete. A data directory keeps
+ * only the table, and a summary is useless there if a write that it needs was replaced unnamed. */
+void gb_values_publish_history(gb_engine *e);
 /* One of GB_LIMIT_…, by the cluster configuration, else `own` unless it is 0, else its default. */
 uint64_t gb_values_limit(const gb_engine *e, const char *key, uint32_t own);
 /* A record that is in no lane. Errors: GB_ENOMEM. */

@@ -4853,6 +4853,9 @@ void gb_values_follow_config(gb_engine *e);
 void gb_values_set_limits(gb_engine *e, const gb_shared_limits *limits);
 void gb_values_hand_over(gb_engine *e);
 
+
+void gb_values_publish_history(gb_engine *e);
+
 uint64_t gb_values_limit(const gb_engine *e, const char *key, uint32_t own);
 
 gb_err gb_values_open_record(const gb_engine *e, const gb_delta *delta, gb_record **out);
@@ -43755,6 +43758,7 @@ bool gb_last_holder_loses_data(const gb_engine *e)
 
 
 
+
 #define LEAVE_DIAL_PATIENCE (250 * ENGINE_MS)
 
 #define LEAVE_ANSWER_PATIENCE ENGINE_S
@@ -44030,6 +44034,7 @@ gb_time_us leave_check(gb_engine *e)
     if (next != GB_NO_TIME && e->now < e->leave_deadline) {
         return next;
     }
+    gb_values_publish_history(e);
     gb_event event = event_make(e, GB_EVENT_LEFT);
     event.count = acknowledged;
 
@@ -49499,11 +49504,23 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     return earlier(at, v->history.review_at);
 }
 
-void gb_values_hand_over(gb_engine *e)
+static bool can_publish__values(const gb_engine *e)
 {
-    if (gb_values_of(e) != NULL && e->own.kept == NULL) {
+    return gb_values_of(e) != NULL && e->own.kept == NULL;
+}
+
+void gb_values_publish_history(gb_engine *e)
+{
+    if (can_publish__values(e)) {
         gb_report_publish(e);
         gb_purge_hand_over(e);
+    }
+}
+
+void gb_values_hand_over(gb_engine *e)
+{
+    gb_values_publish_history(e);
+    if (can_publish__values(e)) {
         gb_holders_hand_over(e, &gb_values_of(e)->table);
     }
 }
