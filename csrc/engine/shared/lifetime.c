@@ -116,7 +116,11 @@ bool gb_lifetime_is_short(const gb_engine *e, const gb_shared_entry *entry,
                           const gb_participant *publisher, const gb_record *copy)
 {
     const gb_lifetime life = gb_lifetime_of_copy(publisher, copy);
-    gb_time_us hides_at = earlier(gb_lifetime_of(entry).hides_at, life.ends_at);
+    const gb_lifetime held = gb_lifetime_of(entry);
+    /* A member with a slow clock may show the value until the copy's end, and would not count the
+     * copy. So a publisher that has learned the exact time holds itself to that standard. */
+    bool is_strict = publisher->is_self && held.hides_at == held.ends_at;
+    gb_time_us hides_at = is_strict ? life.ends_at : earlier(held.hides_at, life.ends_at);
     return hides_at > e->now && hides_at > life.hides_at + 2 * TRANSIT_ALLOWANCE;
 }
 
