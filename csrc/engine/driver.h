@@ -122,6 +122,8 @@ bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice 
 /* The peer's host has accepted a dialled connection, and TLS is still to come. If a reserved dial
  * runs out of time after this, its GB_EVENT_DIAL_RESULT has the cause GB_CLOSE_TIMED_OUT. */
 void gb_engine_dial_reached(gb_engine *e, uint64_t id);
+/* The end of the latest time in which this node was short of CPU; 0: it never was. */
+gb_time_us gb_engine_overloaded_until(const gb_engine *e);
 /* The dials so far for a gb_dial_reason. */
 uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason);
 /* The bytes of updates that the node received although it had them. */

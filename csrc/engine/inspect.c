@@ -40,6 +40,11 @@ uint64_t gb_engine_duplicate_bytes(const gb_engine *e)
     return e->inflows.duplicate_bytes;
 }
 
+gb_time_us gb_engine_overloaded_until(const gb_engine *e)
+{
+    return e->overloaded_until;
+}
+
 uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason)
 {
     return reason < DIAL_REASON_COUNT ? e->dials_by_reason[reason] : 0;

@@ -212,7 +212,7 @@ static bool are_answers_prompt(const gb_inspection *check)
     return has_answer;
 }
 
-void gb_check_note_dial(gb_inspection *check, const gb_event *result)
+void gb_check_note_dial(const gb_inspector *inspector, gb_inspection *check, const gb_event *result)
 {
     gb_test_dial *dial = find_open(check, result->name, result->generation);
     if (dial == NULL) {
@@ -226,10 +226,13 @@ void gb_check_note_dial(gb_inspection *check, const gb_event *result)
     if (dial->text_size > 0) {
         memcpy(dial->text, result->text.base, dial->text_size);
     }
-    /* In a large cluster the check's own handshakes can make a member slow. A dial that connected
-     * and then ran out of time shows a fault only if the other members answered promptly. */
-    bool is_slow = result->cause == GB_CLOSE_TIMED_OUT && !dial->is_tls_refusal &&
-                   check->question.expected_count > LISTED_MAX && !are_answers_prompt(check);
+    /* In a large cluster or on a busy host, the check's own handshakes can make a member slow. A
+     * dial that connected and then ran out of time shows a fault only if the other members answered
+     * promptly. */
+    bool may_be_loaded = check->question.expected_count > LISTED_MAX ||
+                         gb_engine_overloaded_until(inspector->engine) > check->begun_at;
+    bool is_slow = result->cause == GB_CLOSE_TIMED_OUT && !dial->is_tls_refusal && may_be_loaded &&
+                   !are_answers_prompt(check);
     /* One lost packet or a short pause must not look like a firewall. */
     bool is_retried = !is_slow && dial->may_retry && dial->outcome == GB_PROBE_UNREACHABLE &&
                       !dial->is_tls_refusal;

@@ -37,7 +37,8 @@ gb_state_version gb_check_version(const gb_inspector *inspector, gb_slice name);
 gb_err gb_check_begin(const gb_inspector *inspector, gb_inspection *check);
 /* Returns true if the check is complete. Otherwise it sets `due_at`. */
 bool gb_check_advance(const gb_inspector *inspector, gb_inspection *check, gb_time_us now);
-void gb_check_note_dial(gb_inspection *check, const gb_event *result);
+void gb_check_note_dial(const gb_inspector *inspector, gb_inspection *check,
+                        const gb_event *result);
 /* Writes the field "check". */
 void gb_check_write(const gb_inspector *inspector, const gb_inspection *check, gb_json_writer *w,
                     gb_time_us now);

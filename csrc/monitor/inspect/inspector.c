@@ -139,7 +139,7 @@ static void pass_on(gb_inspector *inspector, const gb_event *event, gb_time_us n
 {
     for (gb_inspection *at = inspector->inspections; at != NULL; at = at->next) {
         if (event->kind == GB_EVENT_DIAL_RESULT) {
-            gb_check_note_dial(at, event);
+            gb_check_note_dial(inspector, at, event);
         } else if (event->kind == GB_EVENT_CALL_DONE && event->call == at->hop.call) {
             gb_hop_note_answer(inspector, at, event, now);
         }

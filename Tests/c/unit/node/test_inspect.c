@@ -2,6 +2,8 @@
 /* test_inspect.c: nodes answer gofer.inspect without their hosts. */
 #include "kit/kit.h"
 
+#include "engine/core/context.h"
+#include "node/commands.h"
 #include "node/node.h"
 
 #include <netinet/in.h>
@@ -136,7 +138,14 @@ GB_TEST(inspect, a_check_compares_views_and_dials)
     pair_close(&p);
 }
 
-GB_TEST(inspect, in_a_large_cluster_a_hanging_dial_is_reported_only_beside_prompt_ones)
+static gb_err overload(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)argument;
+    node->engine->overloaded_until = now + 2 * ENGINE_S;
+    return GB_OK;
+}
+
+GB_TEST(inspect, under_load_a_hanging_dial_is_reported_only_beside_prompt_ones)
 {
     /* b advertises a port that accepts connections and never answers. */
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -158,6 +167,10 @@ GB_TEST(inspect, in_a_large_cluster_a_hanging_dial_is_reported_only_beside_promp
                        i == 0 ? ",\"version\":{\"generation\":1}" : "", i == 15 ? "]}" : "");
     }
     expect_ok(ask(&p, "a", question));
+    expect_part(&p, "\"dials\":[],\"skipped\":1");
+    /* The same in a small cluster whose node is short of CPU. */
+    expect_ok(gb_command_run(p.a, overload, NULL));
+    expect_ok(ask(&p, "a", "{\"expected\":[{\"name\":\"b\",\"version\":{\"generation\":1}}]}"));
     expect_part(&p, "\"dials\":[],\"skipped\":1");
     /* "n00" answers at once. */
     gb_node_options prompt = kit_options("n00");

@@ -3619,6 +3619,8 @@ bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice 
 
 void gb_engine_dial_reached(gb_engine *e, uint64_t id);
 
+gb_time_us gb_engine_overloaded_until(const gb_engine *e);
+
 uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason);
 
 uint64_t gb_engine_duplicate_bytes(const gb_engine *e);
@@ -12287,7 +12289,8 @@ gb_state_version gb_check_version(const gb_inspector *inspector, gb_slice name);
 gb_err gb_check_begin(const gb_inspector *inspector, gb_inspection *check);
 
 bool gb_check_advance(const gb_inspector *inspector, gb_inspection *check, gb_time_us now);
-void gb_check_note_dial(gb_inspection *check, const gb_event *result);
+void gb_check_note_dial(const gb_inspector *inspector, gb_inspection *check,
+                        const gb_event *result);
 
 void gb_check_write(const gb_inspector *inspector, const gb_inspection *check, gb_json_writer *w,
                     gb_time_us now);
@@ -27912,6 +27915,11 @@ uint32_t gb_engine_awaited_members(const gb_engine *e, uint32_t *alive)
 uint64_t gb_engine_duplicate_bytes(const gb_engine *e)
 {
     return e->inflows.duplicate_bytes;
+}
+
+gb_time_us gb_engine_overloaded_until(const gb_engine *e)
+{
+    return e->overloaded_until;
 }
 
 uint64_t gb_engine_dial_count(const gb_engine *e, size_t reason)
@@ -51599,7 +51607,7 @@ static bool are_answers_prompt__check(const gb_inspection *check)
     return has_answer;
 }
 
-void gb_check_note_dial(gb_inspection *check, const gb_event *result)
+void gb_check_note_dial(const gb_inspector *inspector, gb_inspection *check, const gb_event *result)
 {
     gb_test_dial__check *dial = find_open__check(check, result->name, result->generation);
     if (dial == NULL) {
@@ -51615,8 +51623,11 @@ void gb_check_note_dial(gb_inspection *check, const gb_event *result)
     }
 
 
-    bool is_slow = result->cause == GB_CLOSE_TIMED_OUT && !dial->is_tls_refusal &&
-                   check->question.expected_count > LISTED_MAX && !are_answers_prompt__check(check);
+
+    bool may_be_loaded = check->question.expected_count > LISTED_MAX ||
+                         gb_engine_overloaded_until(inspector->engine) > check->begun_at;
+    bool is_slow = result->cause == GB_CLOSE_TIMED_OUT && !dial->is_tls_refusal && may_be_loaded &&
+                   !are_answers_prompt__check(check);
 
     bool is_retried = !is_slow && dial->may_retry && dial->outcome == GB_PROBE_UNREACHABLE &&
                       !dial->is_tls_refusal;
@@ -52135,7 +52146,7 @@ static void pass_on__inspector(gb_inspector *inspector, const gb_event *event, g
 {
     for (gb_inspection *at = inspector->inspections; at != NULL; at = at->next) {
         if (event->kind == GB_EVENT_DIAL_RESULT) {
-            gb_check_note_dial(at, event);
+            gb_check_note_dial(inspector, at, event);
         } else if (event->kind == GB_EVENT_CALL_DONE && event->call == at->hop.call) {
             gb_hop_note_answer(inspector, at, event, now);
         }
