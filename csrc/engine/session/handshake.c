@@ -383,7 +383,9 @@ void handshake_answered(gb_engine *e, gb_link *link)
     const gb_hello *hello = link->handshake.held;
     const gb_peer *known = namesake_of(e, hello);
     if (known != NULL && !is_same_life(known, hello) && hello->generation <= known->generation) {
-        goodbye_older_life(e, link, known); /* another took the name meanwhile */
+        /* With a higher generation it would end the other process. Its next dial waits for a probe
+         * of that process instead. */
+        link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "another process has just taken this name");
         return;
     }
     gb_peer *peer = peer_learn(e, hello->name, hello->generation, 0, true);

@@ -42723,7 +42723,9 @@ void handshake_answered(gb_engine *e, gb_link__link *link)
     const gb_hello *hello = link->handshake.held;
     const gb_peer__peer *known = namesake_of__handshake(e, hello);
     if (known != NULL && !is_same_life__handshake(known, hello) && hello->generation <= known->generation) {
-        goodbye_older_life__handshake(e, link, known);
+
+
+        link_bye(e, link, GB_CLOSE_BY_US, GB_OK, "another process has just taken this name");
         return;
     }
     gb_peer__peer *peer = peer_learn(e, hello->name, hello->generation, 0, true);
