@@ -5,7 +5,7 @@
 
 FROM swift:6.3-bookworm AS build
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends libc-ares-dev libldns-dev libmimalloc-dev libssl-dev libuv1-dev pkg-config python3 valgrind
+    && apt-get install -y --no-install-recommends libc-ares-dev libldns-dev libmimalloc-dev libssl-dev libuv1-dev pkg-config
 WORKDIR /src
 COPY . .
 # The commit that `gofer version` prints. The build context has no .git.
