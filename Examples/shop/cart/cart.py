@@ -14,6 +14,9 @@ http = build_opener(ProxyHandler({}))
 
 
 def application(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
+    if environ.get("PATH_INFO") == "/health":
+        start_response("204 No Content", [])
+        return []
     with http.open(f"http://{prices.pick(fallback=300).host_port}/", timeout=10) as response:
         price = response.read()
     start_response("200 OK", [("Content-Type", "text/plain")])

@@ -10,6 +10,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
@@ -20,7 +21,8 @@ func main() {
 	ctx := context.Background()
 	gofer := must(client.Dial(ctx, "", &client.Options{Reconnect: true, AllowStale: true}))
 	defer gofer.Close()
-	server := &http.Server{Addr: "127.0.0.1:0", Handler: pages(ctx, gofer), ReadHeaderTimeout: 10 * time.Second}
+	address := net.JoinHostPort(setting("SHOP_HOST", "127.0.0.1"), setting("SHOP_PORT", "0"))
+	server := &http.Server{Addr: address, Handler: pages(ctx, gofer), ReadHeaderTimeout: 10 * time.Second}
 	if err := gofer.ListenAndServe(ctx, server, catalog.Definition{Service: "storefront"}); err != nil {
 		log.Fatal(err)
 	}
@@ -58,6 +60,13 @@ func fetch(url string) ([]byte, error) {
 		return nil, fmt.Errorf("%s answered %s", url, response.Status)
 	}
 	return io.ReadAll(response.Body)
+}
+
+func setting(name, fallback string) string {
+	if value, isSet := os.LookupEnv(name); isSet {
+		return value
+	}
+	return fallback
 }
 
 func must[T any](value T, err error) T {

@@ -6,7 +6,7 @@ import NIOHTTP1
 import NIOPosix
 import ServiceLifecycle
 
-/// Listens on a free loopback port, and answers one request on each connection.
+/// Answers one request on each connection. Port 0 means a free port.
 struct WebServer: Service {
     private typealias Connection = NIOAsyncChannel<HTTPServerRequestPart, HTTPPart<HTTPResponseHead, IOData>>
 
@@ -15,9 +15,9 @@ struct WebServer: Service {
 
     var port: UInt16 { UInt16(self.listener.channel.localAddress?.port ?? 0) }
 
-    init(page: @escaping @Sendable (_ port: UInt16) async throws -> String) async throws {
+    init(host: String = "127.0.0.1", port: Int = 0, page: @escaping @Sendable (_ port: UInt16) async throws -> String) async throws {
         self.page = page
-        self.listener = try await ServerBootstrap(group: .singletonMultiThreadedEventLoopGroup).bind(host: "127.0.0.1", port: 0) {
+        self.listener = try await ServerBootstrap(group: .singletonMultiThreadedEventLoopGroup).bind(host: host, port: port) {
             channel in
             channel.eventLoop.makeCompletedFuture {
                 try channel.pipeline.syncOperations.configureHTTPServerPipeline()
