@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A Debian machine in QEMU, with systemd and Docker and without a network card. Tests run commands in it over a serial port.
+"""A Debian machine in QEMU, with systemd and Docker and without a way out. Tests run commands in it over a serial port.
 
 Its disk is made once, in .build-bare, and no run changes it. The CPU is emulated, so tests must not judge speed.
 """
@@ -22,6 +22,7 @@ from bare_debian import CACHE, BareDebian, output
 
 DOCKERFILE = CACHE.parent / "deploy/container/Dockerfile"
 PACKAGES = "linux-image-cloud-amd64 zstd systemd-sysv dbus apparmor docker.io iproute2 procps curl bind9-dnsutils nginx-light"
+PACKAGES += " containernetworking-plugins"
 # With random addresses, QEMU translates a program again at each start, which takes three times as long. The TSC is its cheapest clock.
 KERNEL_OPTIONS = "root=/dev/vda rw console=ttyS0 quiet mitigations=off no_timer_check norandmaps tsc=reliable"
 FILES = {
@@ -47,8 +48,8 @@ done
 """
 
 
-def last_stage() -> str:
-    return "FROM " + DOCKERFILE.read_text().rpartition("\nFROM ")[2]
+def last_stage(dockerfile: pathlib.Path = DOCKERFILE) -> str:
+    return "FROM " + dockerfile.read_text().rpartition("\nFROM ")[2]
 
 
 def machine_folder() -> pathlib.Path:
@@ -83,9 +84,19 @@ def machine_folder() -> pathlib.Path:
 
 
 class Guest:
-    """A running machine. `files` appear under their keys in /job, where the commands run."""
+    """A running machine. `files` appear under their keys in /job, where the commands run.
 
-    def __init__(self, add_cleanup: Callable[..., object], files: dict[str, pathlib.Path]) -> None:
+    It has a network card only with `tap`, the descriptor of a TAP device. The systemd units in `masked` do not start.
+    """
+
+    def __init__(
+        self,
+        add_cleanup: Callable[..., object],
+        files: dict[str, pathlib.Path],
+        memory: str = "3G",
+        tap: int | None = None,
+        masked: tuple[str, ...] = (),
+    ) -> None:
         if platform.machine() != "x86_64":
             raise unittest.SkipTest("the emulated machine needs packages that were built on x86_64")
         machine = machine_folder()
@@ -99,13 +110,15 @@ class Guest:
         self.console.touch()
         ours, theirs = socket.socketpair()
         with ours, theirs:
-            command = ["qemu-system-x86_64", "-nodefaults", "-accel", "tcg", "-smp", "2", "-m", "3G", "-nic", "none", "-display", "none"]
+            command = ["qemu-system-x86_64", "-nodefaults", "-accel", "tcg", "-smp", "2", "-m", memory, "-display", "none"]
+            command += ["-nic", "none" if tap is None else f"tap,fd={tap},model=virtio-net-pci"]
             command += ["-kernel", f"{machine}/vmlinuz", "-initrd", f"{machine}/initrd.img", "-device", "virtio-rng-pci"]
-            command += ["-append", KERNEL_OPTIONS, "-snapshot"]
+            command += ["-append", KERNEL_OPTIONS + "".join(f" systemd.mask={unit}" for unit in masked), "-snapshot"]
             for disk in (machine / "disk", folder / "job.tar"):
                 command += ["-drive", f"file={disk},format=raw,if=virtio"]
             command += ["-serial", f"file:{self.console}", "-chardev", f"socket,id=port,fd={theirs.fileno()}", "-serial", "chardev:port"]
-            qemu = subprocess.Popen(command, stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()])
+            descriptors = [theirs.fileno()] if tap is None else [theirs.fileno(), tap]
+            qemu = subprocess.Popen(command, stdin=subprocess.DEVNULL, pass_fds=descriptors)
             ours.settimeout(450)
             self.port = ours.makefile("rwb")
         for cleanup in (self.port.close, qemu.wait, qemu.kill):

@@ -139,7 +139,9 @@ class Pod:
 
     def _environment(self, container):
         fields = {"metadata.name": self.name, "metadata.namespace": self.cluster.namespace, "status.podIP": self.address}
-        return {v["name"]: v["value"] if "value" in v else fields[v["valueFrom"]["fieldRef"]["fieldPath"]] for v in container["env"]}
+        # The only ConfigMap is optional, and absent here.
+        variables = [v for v in container["env"] if "configMapKeyRef" not in v.get("valueFrom", {})]
+        return {v["name"]: v["value"] if "value" in v else fields[v["valueFrom"]["fieldRef"]["fieldPath"]] for v in variables}
 
     def _gofer(self, container, arguments):
         """The command that runs gofer as the container's user and with only its environment."""

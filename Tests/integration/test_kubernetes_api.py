@@ -1,16 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """A real kube-apiserver validates deploy/kubernetes. It runs with etcd in a network namespace, and no pod runs."""
 
-import secrets
-import shutil
-import subprocess
-import time
+import shlex
 import unittest
 
-import network
 import pods
 import yaml
-from support import PATIENCE, Place, wait_until
+from control_plane import ControlPlane
+from support import wait_until
 
 STRICT = ("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors")
 
@@ -35,47 +32,13 @@ def stand_in(kind):
 class APIServer(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        missing = [program for program in ("kube-apiserver", "kubectl", "etcd") if not shutil.which(program)]
-        cls.obstacle = f"{', '.join(missing)} not found on the PATH" if missing else network.obstacle()
-        if cls.obstacle:
-            return
-        hosts = network.Network(1)
-        cls.addClassCleanup(hosts.close)
-        cls.place = Place()
-        cls.addClassCleanup(cls.place.close)
-        cls.inside = hosts.inside(1)
-        folder, token = cls.place.folder, secrets.token_hex(16)
-        key = folder / "accounts.key"
-        subprocess.run(["openssl", "genrsa", "-out", key, "2048"], check=True, capture_output=True)
-        cls.place.run([*cls.inside, "etcd", f"--data-dir={folder}/etcd"])
-        server = cls.place.run([
-            *cls.inside, "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1",
-            f"--advertise-address={hosts.address(1)}", "--endpoint-reconciler-type=none", f"--cert-dir={folder}/certificates",
-            "--service-cluster-ip-range=10.96.0.0/24", "--service-account-issuer=https://kubernetes.invalid",
-            f"--service-account-key-file={key}", f"--service-account-signing-key-file={key}",
-            "--token-auth-file=" + cls.place.file("tokens", f"{token},admin,admin,system:masters\n"),
-        ])
-        cls.options = [
-            "--kubeconfig=" + cls.place.file("kubeconfig", ""), f"--cache-dir={folder}/cache", "--server=https://127.0.0.1:6443",
-            f"--certificate-authority={folder}/certificates/apiserver.crt", f"--token={token}",
-        ]
-
-        def is_ready():
-            assert server.is_running, server.text[-4000:]
-            return cls.kubectl("get", "--raw=/readyz").returncode == 0 or time.sleep(1)
-
-        wait_until(is_ready, lambda: f"the API server is ready:\n{server.text[-4000:]}", 8 * PATIENCE)
+        cls.control = ControlPlane(cls.addClassCleanup)
         # A dry run does not create the namespace, and its labels set the security level.
         cls.kubectl("apply", "-f", pods.MANIFESTS / "base/namespace.yaml").check_returncode()
 
-    def setUp(self):
-        if self.obstacle:
-            self.skipTest(f"no API server has checked the Kubernetes manifests: {self.obstacle}")
-
     @classmethod
     def kubectl(cls, *arguments, objects=()):
-        command = [*cls.inside, "kubectl", *cls.options, *arguments]
-        return subprocess.run(command, input=yaml.safe_dump_all(objects), capture_output=True, text=True, timeout=4 * PATIENCE, check=False)
+        return cls.control.attempt(shlex.join(["kubectl", *map(str, arguments)]), yaml.safe_dump_all(objects))
 
     def succeed(self, *arguments, **options):
         done = self.kubectl(*arguments, **options)
@@ -95,8 +58,9 @@ class APIServer(unittest.TestCase):
 
     def test_the_shared_key_overlay_is_accepted(self):
         self.assert_accepted("overlays/shared-key", 4)
-        key = self.place.file("cluster.key", "key")
-        self.succeed("-n", "gofer", "create", "secret", "generic", "gofer-key", f"--from-file={key}", "--dry-run=server")
+
+    def test_the_shop_is_accepted(self):
+        self.assert_accepted("shop", 10)
 
     def test_the_sidecar_example_is_accepted(self):
         self.assert_accepted("sidecar", 5)

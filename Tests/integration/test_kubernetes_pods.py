@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the containers of deploy/kubernetes in network namespaces. See pods.py for what stands in for Kubernetes."""
+"""Cases that the real cluster cannot produce: late or differing DNS answers, other kinds of addresses, and cert-manager's Secrets.
+
+See pods.py for what stands in for Kubernetes.
+"""
 
 import shutil
 import signal
@@ -59,10 +62,9 @@ class PodCase(Case):
         self.assertEqual(answer.code, 0, answer)
         return answer.json
 
-    def assert_one_cluster(self, group, left=()):
+    def assert_one_cluster(self, group):
         """Each pod is ready and sees exactly these members, and no node that ever ran has logged a death."""
         expected = {pod.name: ("alive", f"{pod.url_host}:8081") for pod in group}
-        expected |= {pod.name: ("left", f"{pod.url_host}:8081") for pod in left}
 
         def view(pod):
             return {member["name"]: (member["status"], member["address"]) for member in self.ask(pod, "members")["members"]}
@@ -83,24 +85,6 @@ class PodCase(Case):
 
 
 class StatefulSet(PodCase):
-    def test_five_pods_start_at_once_restart_at_new_addresses_and_scale_to_three(self):
-        group = self.form(5)
-        for pod in group:
-            self.ask(pod, "set", "pods", "first-address", pod.address)
-        values = {pod.name: pod.address for pod in group}
-        for index in reversed(range(5)):
-            self.replace(group, index)
-            # A ready pod already holds the values of the others, and its own from its volume.
-            listed = group[index].gofer("list", "pods").output
-            for name, address in values.items():
-                self.assertRegex(listed, rf"{name}\s.*{address}\b")
-        self.assert_one_cluster(group)
-        self.delete(*group[3:])
-        self.cluster.publish(group[:3])
-        self.assert_one_cluster(group[:3], left=group[3:])
-        self.assertIn("gofer-2", group[0].gofer("members").output)
-        self.assertEqual([problem["code"] for problem in self.ask(group[0], "info")["problems"]], ["gossip_not_encrypted"])
-
     def test_pods_are_live_but_not_ready_until_their_dns_records_appear(self):
         group = self.create(5)
         self.start(group)
@@ -123,27 +107,6 @@ class StatefulSet(PodCase):
                 pod.wait_for("readinessProbe")
         self.cluster.publish(group)
         self.assert_one_cluster(group)
-
-    def test_all_pods_restart_at_once_while_dns_has_their_old_addresses(self):
-        self.delete(*self.form(3))
-        group = self.create(3)
-        self.start(group)
-        for pod in group:
-            pod.node.expect("no_seed_answers")
-        self.cluster.publish(group)
-        self.assert_one_cluster(group)
-
-    def test_the_application_beside_a_sidecar_sees_the_values_of_the_cluster(self):
-        (seed,) = self.create(1)
-        self.cluster.publish([seed])
-        self.start([seed])
-        seed.wait_for("readinessProbe")
-        web = self.cluster.create(pods.read("sidecar/deployment.yaml"), "web-5d9c7-x2k4q")
-        self.start([web])
-        application = web.start("application")
-        self.ask(seed, "set", "limits", "rate", "4711")
-        application.expect("rate.*4711")
-        self.assert_one_cluster([seed, web])
 
 
 class Addresses(PodCase):
@@ -232,18 +195,6 @@ class Overlays(PodCase):
         self.openssl("req", "-x509", "-config", "/dev/null", "-key", f"{name}.key", "-out", f"{name}.crt", *options)
         files = {"ca.crt": f"{signer or name}.crt", "tls.crt": f"{name}.crt", "tls.key": f"{name}.key"}
         return {key: (self.place.folder / file).read_bytes() for key, file in files.items()}
-
-    def test_a_shared_key_is_used_and_rotated_without_a_restart(self):
-        self.use("shared-key")
-        old, new = (self.place.gofer("keygen").bytes for _ in range(2))
-        self.cluster.secrets["gofer-key"] = {"cluster.key": old}
-        group = self.form(3)
-        for keys in (old + new, new + old, new):
-            self.swap(group, "gofer-key", {"cluster.key": keys})
-        # The new pod has only the new key.
-        self.replace(group, 2)
-        self.assert_one_cluster(group)
-        self.assert_secure(group, "shared-key")
 
     def test_certificates_as_from_cert_manager_are_accepted_and_renewed_without_a_restart(self):
         objects = self.use("cert-manager")

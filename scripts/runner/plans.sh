@@ -111,7 +111,8 @@ needs release-install  gofer                    "$core_packages $namespace_packa
 needs package          ''                       'python3 bind9-dnsutils iproute2 lintian man-db openssl'
 needs package-install  ''                       'python3 debootstrap iproute2'
 needs deployment       ''                       'python3 debootstrap e2fsprogs qemu-system-x86 systemd'
-needs kubernetes       gofer                    "$namespace_packages dnsmasq-base openssl python3-yaml"
+needs kubernetes       ''                       "$namespace_packages bind9-dnsutils buildah debootstrap dnsmasq-base e2fsprogs gcc golang-go openssl
+                                                 python3-yaml qemu-system-x86"
 
 # stages_in STEP…: prints one on each line.
 stages_in() { tr -s ' |' '\n' <<<"$*" | grep -vE '^(idle|@.*|)$'; }

@@ -1,26 +1,36 @@
 # SPDX-License-Identifier: Apache-2.0
-# The kubernetes stage of scripts/test long: an API server validates deploy/kubernetes, and its containers run in network namespaces.
+# The kubernetes stage of scripts/test long: deploy/kubernetes and the steps of docs/DEPLOYMENT.md on a real cluster.
+# PACKAGED_GOFER may name an executable from scripts/package, which saves its build.
 # shellcheck shell=bash
 
 readonly kubernetes_version=1.34.3
 
-# Puts kube-apiserver, kubectl and etcd on the PATH, if they are there or micromamba can install them.
+# Puts Kubernetes' programs, etcd and CoreDNS on the PATH, if they are there or micromamba can install them.
 find_kubernetes() {
     local folder=${root:?}/.build-kubernetes
-    ! hash kube-apiserver kubectl etcd 2>/dev/null || return 0
-    if [ ! -x "$folder/bin/kube-apiserver" ]; then
+    ! hash kube-apiserver kubelet kubectl etcd coredns 2>/dev/null || return 0
+    if [ ! -x "$folder/bin/coredns" ]; then
         command -v micromamba >/dev/null || return 1
-        say "installing Kubernetes $kubernetes_version and etcd from conda-forge into $folder"
+        say "installing Kubernetes $kubernetes_version, etcd and CoreDNS from conda-forge into $folder"
         micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge \
-            "kubernetes-server=$kubernetes_version" "kubernetes-client=$kubernetes_version" etcd || return 1
+            "kubernetes-server=$kubernetes_version" "kubernetes-client=$kubernetes_version" etcd coredns || return 1
     fi
     PATH=$folder/bin:$PATH
 }
 
 stage_kubernetes() {
-    local python=python3
+    local python=python3 status=0
+    local -x GOFER PRICES STOREFRONT=${c_scratch:?}/storefront
+    PRICES=$(plain_path Prices)
     # Only Debian's Python sees python3-yaml, and another one may come first on the PATH.
     "$python" -c 'import yaml' 2>/dev/null || python=/usr/bin/python3
-    find_kubernetes || say "skipped: cannot install Kubernetes; put micromamba, or kube-apiserver, kubectl and etcd, on the PATH"
-    run_suite integration 1800 test_kubernetes_api test_kubernetes_pods
+    find_kubernetes || die "cannot install Kubernetes; put micromamba on the PATH, or else Kubernetes' programs, etcd and coredns"
+    # The image has no Swift runtime, so it needs the executable that is shipped.
+    GOFER=${PACKAGED_GOFER:-$(scripts/package --build-only)} || return 1
+    build_dependent_package Examples/shop/prices --product Prices || return 1
+    (cd Examples/shop/storefront && CGO_ENABLED=0 go build -buildvcs=false -o "$STOREFRONT") || return 1
+    run_suite integration 600 test_kubernetes_api test_kubernetes_pods || status=1
+    run_suite integration 1800 test_kubernetes_operations || status=1
+    run_suite integration 1800 test_kubernetes_shop || status=1
+    return $status
 }

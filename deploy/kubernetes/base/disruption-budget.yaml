@@ -7,6 +7,8 @@ metadata:
     app.kubernetes.io/name: gofer
 spec:
   maxUnavailable: 1
+  # Otherwise two unready pods would block every drain.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: gofer

@@ -93,9 +93,10 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 3
           # There is no CPU limit, because a throttled node sends its heartbeats late.
+          # The memory covers a full table of shared values; docs/DEPLOYMENT.md has the figures for smaller ones.
           resources:
-            requests: {cpu: 50m, memory: 128Mi}
-            limits: {memory: 512Mi}
+            requests: {cpu: 50m, memory: 512Mi}
+            limits: {memory: 768Mi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -12,6 +12,9 @@ spec:
             - {name: GOFERBROKE_TLS_CA_FILE, value: /etc/gofer/tls/ca.crt}
             - {name: GOFERBROKE_TLS_CERT_FILE, value: /etc/gofer/tls/tls.crt}
             - {name: GOFERBROKE_TLS_KEY_FILE, value: /etc/gofer/tls/tls.key}
+            # This ConfigMap exists only while a running cluster turns encryption on.
+            - name: GOFERBROKE_TLS_MODE
+              valueFrom: {configMapKeyRef: {name: gofer-tls-mode, key: mode, optional: true}}
           volumeMounts:
             # Do not use subPath, because Kubernetes never updates such a file.
             - {name: tls, mountPath: /etc/gofer/tls, readOnly: true}
