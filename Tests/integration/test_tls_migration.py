@@ -4,9 +4,11 @@
 If RELEASED_GOFER names the `gofer` executable of release 0.1, the plain cluster consists of released nodes.
 """
 
+import contextlib
 import itertools
 import json
 import os
+import pathlib
 import signal
 import threading
 import time
@@ -20,6 +22,7 @@ from tls_support import (
 
 RELEASED_GOFER = os.environ.get("RELEASED_GOFER", "")
 NAMES = ("n1", "n2", "n3", "n4", "n5")
+ESTABLISHED = "01"
 WRITE_INTERVAL = 0.05
 # An unreachable member is declared dead after about 5 s, so the cluster is watched for longer than that after the last step.
 AFTERMATH_SECONDS = 7
@@ -87,6 +90,20 @@ class RollingCase(TLSCase):
         wait_until(lambda: is_in_force(security(node)), lambda: f"{name} applies the change: {security(node)}\n{node.text}")
         self.settle()
 
+    def connections(self):
+        """The TCP connections that the nodes have accepted, each as its two addresses."""
+        ports = {node.port for node in self.nodes.values()}
+        rows = [line.split() for table in pathlib.Path("/proc/net").glob("tcp*") for line in table.read_text().splitlines()[1:]]
+        return {(local, remote) for _, local, remote, state, *_ in rows if state == ESTABLISHED and int(local[-4:], 16) in ports}
+
+    @contextlib.contextmanager
+    def replacing_links(self):
+        """The step in the block must replace all links, or the next step would close them all at once."""
+        former = self.connections()
+        self.assertTrue(former)
+        yield
+        wait_until(lambda: not former & self.connections(), "all links use the new credentials")
+
     def settle(self):
         """Waits until every node has taken several more writes, and values flow between all nodes."""
         for name, count in [(name, len(writer.acknowledged)) for name, writer in self.writers.items()]:
@@ -145,14 +162,16 @@ class CertificateTests(RollingCase):
             for name in NAMES:
                 self.set_mode(name, mode)
                 self.reload(name, lambda status, m=mode: status["mode"] == m and (m == "prefer" or status["plain_links"] == 0))
+            wait_until(lambda: not any(security(node)["plain_links"] for node in self.nodes.values()), "all links use TLS")
 
     def rotate_to(self, new_ca):
         for name in NAMES:
             self.trust(name, self.ca, new_ca)
             self.reload(name, lambda status: len(status["trusted"]) == 2)
-        for name in NAMES:
-            new_ca.issue(name, names=[f"URI:gofer://test/{name}"]).copy(self.folder, name)
-            self.reload(name, lambda status: status["own"] == status["trusted"][1])
+        with self.replacing_links():
+            for name in NAMES:
+                new_ca.issue(name, names=[f"URI:gofer://test/{name}"]).copy(self.folder, name)
+                self.reload(name, lambda status: status["own"] == status["trusted"][1])
         for name in NAMES:
             self.trust(name, new_ca)
             self.reload(name, lambda status: len(status["trusted"]) == 1)
@@ -175,16 +194,21 @@ class CertificateTests(RollingCase):
 
 
 class SharedKeyTests(RollingCase):
+    def use_keys(self, *keys):
+        ids = [key.id for key in keys]
+        for name in NAMES:
+            replace(self.folder / f"{name}.keys", *(key.line for key in keys))
+            self.reload(name, lambda status: status["trusted"] == ids and status["own"] == ids[0])
+
     def test_rotation_of_the_shared_key(self):
         old, new = SharedKey(), SharedKey()
         for name in NAMES:
             self.configure(name, ClusterKeyFile=replace(self.folder / f"{name}.keys", old.line))
         self.start()
-        for keys in ([old, new], [new, old], [new]):
-            ids = [key.id for key in keys]
-            for name in NAMES:
-                replace(self.folder / f"{name}.keys", *(key.line for key in keys))
-                self.reload(name, lambda status, i=ids: status["trusted"] == i and status["own"] == i[0])
+        self.use_keys(old, new)
+        with self.replacing_links():
+            self.use_keys(new, old)
+        self.use_keys(new)
         self.finish("rotation of the shared key")
         self.assert_no_refusals()
         for node in self.nodes.values():

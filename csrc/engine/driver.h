@@ -122,6 +122,10 @@ bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice 
 /* The peer's host has accepted a dialled connection, and TLS is still to come. If a reserved dial
  * runs out of time after this, its GB_EVENT_DIAL_RESULT has the cause GB_CLOSE_TIMED_OUT. */
 void gb_engine_dial_reached(gb_engine *e, uint64_t id);
+/* This node has new credentials, so its present links are outdated. They are replaced one at a
+ * time, and each stays open until its replacement is. Otherwise all would end together when the
+ * former credentials are removed or expire, which on a busy host causes false deaths. */
+void gb_engine_renew_links(gb_engine *e);
 /* The end of the latest time in which this node was short of CPU; 0: it never was. */
 gb_time_us gb_engine_overloaded_until(const gb_engine *e);
 /* The dials so far for a gb_dial_reason. */

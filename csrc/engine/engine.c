@@ -433,6 +433,15 @@ void gb_engine_dial_reached(gb_engine *e, uint64_t id)
     }
 }
 
+void gb_engine_renew_links(gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        link_of(node)->dial.is_outdated = true;
+    }
+    e->rings.dial_check_at = e->now;
+}
+
 void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, gb_slice text)
 {
     engine_at(e, now);

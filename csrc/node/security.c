@@ -100,6 +100,20 @@ static void close_forbidden(gb_node *node)
     }
 }
 
+static bool dials_with_tls(const gb_security *security)
+{
+    uint32_t mode = security->status.mode;
+    return mode == GB_TLS_MODE_PREFER || mode == GB_TLS_MODE_REQUIRE;
+}
+
+/* Whether a dial would now present another key or certificate chain, or the first one. */
+static bool has_new_proof(const gb_security *before, const gb_security *now)
+{
+    bool is_same = strcmp(before->status.own_id, now->status.own_id) == 0 &&
+                   strcmp(before->serials, now->serials) == 0;
+    return dials_with_tls(now) && !(dials_with_tls(before) && is_same);
+}
+
 void gb_node_apply_security(gb_node *node)
 {
     if (!atomic_exchange(&node->security.has_changed, false)) {
@@ -108,6 +122,9 @@ void gb_node_apply_security(gb_node *node)
     gb_reloader_state state;
     gb_reloader_read(node->security.reloader, &state);
     bool is_new = state.security != node->net.security;
+    if (has_new_proof(node->net.security, state.security)) {
+        gb_engine_renew_links(node->engine);
+    }
     gb_node_end_token_problems(node, state.security);
     gb_security_release(node->net.security);
     node->net.security = state.security;

@@ -96,6 +96,7 @@ typedef struct gb_link {
         uint64_t expected_generation;
         uint32_t seed_index; /* PURPOSE_SEED */
         bool owes_dial_back; /* see traversal/reachability.h */
+        bool is_outdated;    /* see gb_engine_renew_links */
         uint64_t probe_no;   /* PURPOSE_PROBE */
         char *dial_host;
         uint16_t dial_port;

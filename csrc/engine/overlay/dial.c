@@ -259,6 +259,40 @@ static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
     return next;
 }
 
+/* Any other outdated link ends soon, or leads to a member that this node cannot dial. */
+static bool needs_renewal(const gb_engine *e, const gb_link *link)
+{
+    if (!link->dial.is_outdated || !link_is_member(link) || link->nat.route != LINK_DIRECT) {
+        return false;
+    }
+    bool is_lasting = link->peer->is_wanted || link_is_kept(e, link);
+    return is_lasting && link->peer->link == link && link->peer->is_diallable;
+}
+
+/* Dials the replacement of one outdated link. The end of that dial causes the next call. */
+static gb_time_us renew_next_link(gb_engine *e)
+{
+    gb_peer *next = NULL;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        if (!needs_renewal(e, link)) {
+            continue;
+        }
+        if (link->peer->dialling != NULL) {
+            return GB_NO_TIME;
+        }
+        if (next == NULL || link->peer->dial_at < next->dial_at) {
+            next = link->peer;
+        }
+    }
+    if (next == NULL || e->is_leaving) {
+        return GB_NO_TIME;
+    }
+    bool has_dialled = next->dial_at <= e->now && ring_dial(e, next, DIAL_FOR_RING);
+    return has_dialled ? GB_NO_TIME : next->dial_at;
+}
+
 gb_time_us ring_due(gb_engine *e)
 {
     if (!(e->join.is_joining || e->join.is_joined)) {
@@ -269,6 +303,7 @@ gb_time_us ring_due(gb_engine *e)
     }
     bool has_all_neighbours;
     gb_time_us next = dial_wanted(e, &has_all_neighbours);
+    next = earlier(next, renew_next_link(e));
     ENGINE_EACH_LINK(e, link)
     {
         gb_time_us at = earlier(race_due(e, link), drop_unwanted(e, link, has_all_neighbours));

@@ -343,6 +343,9 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
             event.generation = peer->generation;
             effect_notify(e, &event);
         }
+    } else if (old->dial.is_outdated && !link->dial.is_outdated && is_direct) {
+        /* The other end may prefer the old link, so there is no time for a PING. */
+        link_bye(e, old, GB_CLOSE_REPLACED, GB_OK, "new credentials");
     } else {
         resolve_duplicate(e, link, old);
     }

@@ -3022,6 +3022,7 @@ typedef struct gb_link {
         uint64_t expected_generation;
         uint32_t seed_index;
         bool owes_dial_back;
+        bool is_outdated;
         uint64_t probe_no;
         char *dial_host;
         uint16_t dial_port;
@@ -3618,6 +3619,10 @@ bool gb_engine_dial_refused(gb_engine *e, uint64_t id, uint8_t reason, gb_slice 
 
 
 void gb_engine_dial_reached(gb_engine *e, uint64_t id);
+
+
+
+void gb_engine_renew_links(gb_engine *e);
 
 gb_time_us gb_engine_overloaded_until(const gb_engine *e);
 
@@ -27584,6 +27589,15 @@ void gb_engine_dial_reached(gb_engine *e, uint64_t id)
     }
 }
 
+void gb_engine_renew_links(gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        link_of(node)->dial.is_outdated = true;
+    }
+    e->rings.dial_check_at = e->now;
+}
+
 void gb_engine_closed(gb_engine *e, gb_time_us now, uint64_t id, uint8_t cause, gb_slice text)
 {
     engine_at(e, now);
@@ -34732,6 +34746,40 @@ static gb_time_us dial_wanted__dial(gb_engine *e, bool *has_all_neighbours)
     return next;
 }
 
+
+static bool needs_renewal__dial(const gb_engine *e, const gb_link__link *link)
+{
+    if (!link->dial.is_outdated || !link_is_member(link) || link->nat.route != LINK_DIRECT) {
+        return false;
+    }
+    bool is_lasting = link->peer->is_wanted || link_is_kept(e, link);
+    return is_lasting && link->peer->link == link && link->peer->is_diallable;
+}
+
+
+static gb_time_us renew_next_link__dial(gb_engine *e)
+{
+    gb_peer__peer *next = NULL;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        if (!needs_renewal__dial(e, link)) {
+            continue;
+        }
+        if (link->peer->dialling != NULL) {
+            return GB_NO_TIME;
+        }
+        if (next == NULL || link->peer->dial_at < next->dial_at) {
+            next = link->peer;
+        }
+    }
+    if (next == NULL || e->is_leaving) {
+        return GB_NO_TIME;
+    }
+    bool has_dialled = next->dial_at <= e->now && ring_dial(e, next, DIAL_FOR_RING);
+    return has_dialled ? GB_NO_TIME : next->dial_at;
+}
+
 gb_time_us ring_due(gb_engine *e)
 {
     if (!(e->join.is_joining || e->join.is_joined)) {
@@ -34742,6 +34790,7 @@ gb_time_us ring_due(gb_engine *e)
     }
     bool has_all_neighbours;
     gb_time_us next = dial_wanted__dial(e, &has_all_neighbours);
+    next = earlier(next, renew_next_link__dial(e));
     ENGINE_EACH_LINK(e, link)
     {
         gb_time_us at = earlier(race_due__dial(e, link), drop_unwanted__dial(e, link, has_all_neighbours));
@@ -44410,6 +44459,9 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
             event.generation = peer->generation;
             effect_notify(e, &event);
         }
+    } else if (old->dial.is_outdated && !link->dial.is_outdated && is_direct) {
+
+        link_bye(e, old, GB_CLOSE_REPLACED, GB_OK, "new credentials");
     } else {
         resolve_duplicate__lifecycle(e, link, old);
     }
@@ -64349,6 +64401,20 @@ static void close_forbidden__security(gb_node *node)
     }
 }
 
+static bool dials_with_tls__security(const gb_security *security)
+{
+    uint32_t mode = security->status.mode;
+    return mode == GB_TLS_MODE_PREFER || mode == GB_TLS_MODE_REQUIRE;
+}
+
+
+static bool has_new_proof__security(const gb_security *before, const gb_security *now)
+{
+    bool is_same = strcmp(before->status.own_id, now->status.own_id) == 0 &&
+                   strcmp(before->serials, now->serials) == 0;
+    return dials_with_tls__security(now) && !(dials_with_tls__security(before) && is_same);
+}
+
 void gb_node_apply_security(gb_node *node)
 {
     if (!atomic_exchange(&node->security.has_changed, false)) {
@@ -64357,6 +64423,9 @@ void gb_node_apply_security(gb_node *node)
     gb_reloader_state state;
     gb_reloader_read(node->security.reloader, &state);
     bool is_new = state.security != node->net.security;
+    if (has_new_proof__security(node->net.security, state.security)) {
+        gb_engine_renew_links(node->engine);
+    }
     gb_node_end_token_problems(node, state.security);
     gb_security_release(node->net.security);
     node->net.security = state.security;
