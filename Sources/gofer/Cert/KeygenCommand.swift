@@ -41,7 +41,8 @@ struct KeygenCommand: ParsableCommand {
         try self.output.write(
             [("file", .text(path))],
             text: """
-                Wrote a new key to \(path.shown()). Copy it to every node, and start each with:
+                Wrote a new key to \(path.shown()). If it is a client's token, add it to the nodes' token file, with its role or rules.
+                If it is the cluster's key, copy it to every node, and start each with:
 
                   \(CertificateNames.commandLine(CertificateNames.option("--cluster-key-file", path)))
 
