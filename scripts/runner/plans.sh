@@ -20,7 +20,7 @@ readonly ci_plan=(
 readonly long_only_plan=(
     'swift-quick c-portable cross arm64 mixed-releases sdks-install swift-tsan planted file-spread backend-folder dns-load catalog-load
      shared-load slow-link service-recipes large-cluster thousand soak'
-    'consul consul-migration shop hummingbird docs release-install package package-install deployment kubernetes'
+    'consul consul-migration shop hummingbird docs release-install package package-install deployment kubernetes kubernetes-shop'
 )
 readonly long_plan=(gofer "${default_plan[@]}" "${ci_plan[@]}" "${long_only_plan[@]}")
 readonly quick_plan=('format layers generated c-unit swift-quick')
@@ -113,6 +113,7 @@ needs package-install  ''                       'python3 debootstrap iproute2'
 needs deployment       ''                       'python3 debootstrap e2fsprogs qemu-system-x86 systemd'
 needs kubernetes       ''                       "$namespace_packages bind9-dnsutils buildah debootstrap dnsmasq-base e2fsprogs gcc golang-go openssl
                                                  python3-yaml qemu-system-x86"
+needs kubernetes-shop  ''                       "${packages_of[kubernetes]}"
 
 # stages_in STEP…: prints one on each line.
 stages_in() { tr -s ' |' '\n' <<<"$*" | grep -vE '^(idle|@.*|)$'; }

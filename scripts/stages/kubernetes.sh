@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The kubernetes stage of scripts/test long: deploy/kubernetes and the steps of docs/DEPLOYMENT.md on a real cluster.
+# The Kubernetes stages of scripts/test long: deploy/kubernetes and the steps of docs/DEPLOYMENT.md on a real cluster.
 # PACKAGED_GOFER may name an executable from scripts/package, which saves its build.
 # shellcheck shell=bash
 
@@ -18,8 +18,9 @@ find_kubernetes() {
     PATH=$folder/bin:$PATH
 }
 
-stage_kubernetes() {
-    local python=python3 status=0
+# kubernetes_tests MODULE…
+kubernetes_tests() {
+    local python=python3
     local -x GOFER PRICES STOREFRONT=${c_scratch:?}/storefront
     PRICES=$(plain_path Prices)
     # Only Debian's Python sees python3-yaml, and another one may come first on the PATH.
@@ -29,8 +30,9 @@ stage_kubernetes() {
     GOFER=${PACKAGED_GOFER:-$(scripts/package --build-only)} || return 1
     build_dependent_package Examples/shop/prices --product Prices || return 1
     (cd Examples/shop/storefront && CGO_ENABLED=0 go build -buildvcs=false -o "$STOREFRONT") || return 1
-    run_suite integration 600 test_kubernetes_api test_kubernetes_pods || status=1
-    run_suite integration 1800 test_kubernetes_operations || status=1
-    run_suite integration 1800 test_kubernetes_shop || status=1
-    return $status
+    run_suite integration 1800 "$@"
 }
+
+stage_kubernetes() { kubernetes_tests test_kubernetes_api test_kubernetes_pods test_kubernetes_operations; }
+
+stage_kubernetes-shop() { kubernetes_tests test_kubernetes_shop; }
