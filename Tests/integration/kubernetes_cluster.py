@@ -55,14 +55,18 @@ def volume(number):
     return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": f"local-{number}"}, "spec": spec}
 
 
+def image_names():
+    """The end of a kustomization, as the manual shows it."""
+    [images] = manual("Kubernetes", "yaml")
+    return images.replace("YOUR-REGISTRY", container_images.REGISTRY).replace("YOUR-TAG", "test")
+
+
 def copy_manifests(folder):
     """Copies deploy/kubernetes, and adapts only the images and the probes' timeouts."""
     shutil.copytree(ROOT / "deploy/kubernetes", folder, dirs_exist_ok=True)
-    [images] = manual("Kubernetes", "yaml")
-    images = images.replace("YOUR-REGISTRY", container_images.REGISTRY).replace("YOUR-TAG", "test")
     for path in folder.rglob("*.yaml"):
         text = re.sub(r"timeoutSeconds: (\d+)", lambda found: f"timeoutSeconds: {4 * int(found[1])}", path.read_text())
-        path.write_text(text + images if "kind: Kustomization" in text else text)
+        path.write_text(text + image_names() if "kind: Kustomization" in text else text)
 
 
 @contextlib.contextmanager
@@ -153,6 +157,9 @@ class ClusterCase(unittest.TestCase):
         """The names that any node has logged as dead, including the nodes of deleted pods."""
         lines = self.on_worker("cp -rln /var/log/pods /logs; grep -rh -e 'member died' -e 'member joined' /logs")
         self.assertIn("member joined", lines)
+        # The logs end with the machine, so this is all that explains a failure.
+        for line in sorted(re.findall(r".*member died.*", lines))[:40]:
+            print(f"     {line}", flush=True)
         return set(re.findall(r"member died.* member=([\w-]+)", lines))
 
     def findings(self):

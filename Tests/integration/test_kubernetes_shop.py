@@ -11,7 +11,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from kubernetes_cluster import KUBECTL, ClusterCase, manual
+from kubernetes_cluster import KUBECTL, ClusterCase, image_names, manual
 from support import wait_until
 
 POD_COUNT = 10
@@ -72,6 +72,13 @@ class Shop(ClusterCase):
         cart = f"{KUBECTL} exec deployment/cart -c cart --"
         self.sh(f"{cart} sh -c 'id -u; ls /etc/gofer'", "10002\n.*No such file", status=2)
 
+    def test_1_the_kustomization_for_an_application_has_only_its_deployment(self):
+        folder = "deploy/kubernetes/own"
+        [own] = manual("Your own application", "yaml")
+        self.sh(f"mkdir {folder}; cp {folder}/../shop/cart.yaml {folder}/app.yaml")
+        self.sh(f"cat >{folder}/kustomization.yaml", text=own + image_names())
+        self.sh(f"kubectl diff -k {folder}; kubectl apply -k {folder} -o name", r"\Adeployment.apps/cart\n\Z")
+
     def test_2_a_pod_without_a_node_uses_its_token_and_dns(self):
         read, edit, resolve = manual("Pods without a node")
         [stanza] = manual("Pods without a node", "text")
@@ -128,6 +135,13 @@ class Shop(ClusterCase):
             wait_until(lambda: certificate() != first, "the certificate is renewed", 240)
             self.soon(f"{CONSOLE} gofer shared set notes renewed true")
 
+    def test_5_tokens_can_be_added(self):
+        function = manual("Rotating the Secrets")[0]
+        self.sh(f"namespace=default\n{function}{manual('Adding a token')[0]}")
+        token = r"kubectl get secret notes -o jsonpath='{.data.notes\.token}' | base64 -d"
+        self.sh(f"{token} | {KUBECTL} exec -i deployment/console -- sh -c 'umask 077; cat >/dev/shm/token'")
+        self.soon(f"{CONSOLE} gofer shared set notes added true --token-file /dev/shm/token")
+
     def test_6_a_rollout_of_the_stateful_set_loses_no_request_and_no_lookup(self):
         with self.always(self.page, "tea costs"), self.always(self.lookup, r"(10\.244\.0\.\d+\n){2}"):
             self.roll("statefulset/gofer")
@@ -152,3 +166,9 @@ class Shop(ClusterCase):
                 peak = int(self.on_worker(f"cat {self.control_group(pod, container['name'])}/memory.peak")) / 2**20
                 print(f"     {name}, {container['name']}: {peak:.0f} MiB", flush=True)
                 self.assertLess(peak, int(container["resources"]["requests"]["memory"].removesuffix("Mi")))
+
+    def test_9_removing_the_shop_keeps_the_cluster(self):
+        self.sh(manual("Removing the shop")[0])
+        self.wait_for_pods(3)
+        self.gofer("shared get flags sale", pattern="false")
+        self.assertEqual(self.deaths(), set())

@@ -30,7 +30,7 @@ spec:
           image: goferbroke.invalid/gofer:0.4.0
           command: [sleep, infinity]
           env:
-            - {name: GOFER_NODE, value: "gofer-clients:7081"}
+            - {name: GOFER_NODE, value: "gofer-clients.gofer.svc:7081"}
             - {name: GOFER_TOKEN_FILE, value: /etc/gofer/client/console.token}
             - {name: GOFER_TLS_CA, value: /etc/gofer/client/ca.crt}
           resources:
