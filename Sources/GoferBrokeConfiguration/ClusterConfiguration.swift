@@ -318,7 +318,7 @@ public struct ClusterConfiguration: KeyedConfiguration {
             .milliseconds(10)...(.seconds(3_600)),
             bareMilliseconds: true,
             .live,
-            "Time that a node has to refute if only one node suspects it; SuspicionTime applies if that is longer"
+            "Longest time that a suspected node has to refute, as with one accuser; SuspicionTime applies if that is longer"
         ),
         .boolean(
             "Cluster.FastCrashDetection",
