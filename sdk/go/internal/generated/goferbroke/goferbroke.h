@@ -2872,9 +2872,9 @@ GB_EXTERN bool gb_node_is_revoked(gb_node *node, gb_slice status);
 
 
 #define GB_VERSION_MAJOR 0
-#define GB_VERSION_MINOR 4
+#define GB_VERSION_MINOR 5
 #define GB_VERSION_PATCH 0
-#define GB_VERSION_STRING "0.4.0"
+#define GB_VERSION_STRING "0.5.0"
 
 
 #define GB_VERSION_NUMBER ((GB_VERSION_MAJOR << 16) | (GB_VERSION_MINOR << 8) | GB_VERSION_PATCH)
