@@ -81,6 +81,24 @@ class ContentTests(Case):
         with self.assertRaisesRegex(AssertionError, r"lib/new needs .*DT_RELR.*GLIBC_2\.36"):
             output(check, folder)
 
+    def test_a_need_for_a_newer_gcc_or_openssl_is_refused(self) -> None:
+        check = ROOT / "scripts/link/check-glibc"
+        library = self.place.folder / "libsystem.so"
+        library_source = self.place.file("system.c", "int used(void) { return 0; }\n")
+        program_source = self.place.file("program.c", "int used(void);\nint main(void) { return used(); }\n")
+
+        def check_program_that_needs(version):
+            versions = self.place.file("versions", version + " { used; };")
+            output("gcc", "-shared", f"-Wl,--version-script={versions}", "-o", library, library_source)
+            output("gcc", "-o", self.place.folder / "program", program_source, library)
+            output(check, self.place.folder)
+
+        for version in ("GCC_4.2.0", "GCC_11.0", "OPENSSL_3.0.0"):
+            check_program_that_needs(version)
+        for version in ("GCC_12.0.0", "OPENSSL_3.0.3", "OPENSSL_3.2.0"):
+            with self.assertRaisesRegex(AssertionError, f"program needs .*: {version}"):
+                check_program_that_needs(version)
+
     def test_gofer_brings_ca_certificates(self) -> None:
         self.assertIn("ca-certificates", output("dpkg-deb", "--field", shipped("gofer_*.deb"), "Depends"))
 
