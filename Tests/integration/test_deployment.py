@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Debian package in dist/ under real systemd, and the files of deploy/container under real Docker, in an emulated machine.
 
-RELEASED_DEB names the package of release 0.3.
+RELEASE_0_3_DEB and RELEASE_0_4_DEB name the packages of those releases.
 """
 
 import ipaddress
@@ -76,7 +76,7 @@ class SystemdTests(GuestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.boot({"released.deb": pathlib.Path(os.environ["RELEASED_DEB"])})
+        cls.boot({f"0.{minor}.deb": pathlib.Path(os.environ[f"RELEASE_0_{minor}_DEB"]) for minor in (3, 4)})
 
     def setUp(self) -> None:
         self.sh("""
@@ -132,8 +132,8 @@ class SystemdTests(GuestCase):
         self.sh("dpkg --install today.deb; systemctl start gofer")
         self.assert_values_are_kept()
 
-    def start_release(self) -> str:
-        self.sh("dpkg --purge gofer; groupdel gofer-clients; dpkg --install released.deb")
+    def start_release_0_3(self) -> str:
+        self.sh("dpkg --purge gofer; groupdel gofer-clients; dpkg --install 0.3.deb")
         self.start(WEB)
         self.append("/etc/gofer/node.conf", RESTART_GRACE)
         self.start_peer()
@@ -150,13 +150,13 @@ class SystemdTests(GuestCase):
         self.sh("gofer services add worker=7000 --ttl 5m; gofer services report worker; systemctl restart gofer")
         self.sh("gofer wait --service worker --own")
 
-    def test_an_upgrade_from_the_release_lets_the_old_node_leave(self) -> None:
-        old = self.start_release()
+    def test_an_upgrade_from_0_3_lets_the_old_node_leave(self) -> None:
+        old = self.start_release_0_3()
         self.sh("dpkg --install today.deb")
         self.assert_upgraded(old)
 
     def test_the_old_node_also_leaves_if_a_policy_postpones_the_restart(self) -> None:
-        old = self.start_release()
+        old = self.start_release_0_3()
         self.append("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n")
         self.sh("chmod +x /usr/sbin/policy-rc.d; dpkg --install today.deb")
         self.assertEqual(self.unit("InvocationID"), old)
@@ -172,7 +172,9 @@ class SystemdTests(GuestCase):
         self.assertEqual((self.unit("ActiveState"), self.unit("MainPID")), ("active", old))
         self.assertIn("kill -HUP", self.unit("ExecReload"))
 
-    def test_no_request_fails_during_an_upgrade_or_a_restart(self) -> None:
+    def test_no_request_fails_during_an_upgrade_from_0_4_or_a_restart(self) -> None:
+        self.sh("dpkg --purge gofer; dpkg --install 0.4.deb")
+        self.sh("gofer version", r"\b0\.4\.0\b")
         self.start(WEB + RESTART_GRACE)
         self.sh("gofer wait --service web")
         self.start_peer()
@@ -184,6 +186,8 @@ class SystemdTests(GuestCase):
             old = self.unit("MainPID")
             self.sh(f"{command}; {wait}")
             self.assertNotEqual(self.unit("MainPID"), old)
+            self.sh(f"cmp /proc/{self.unit('MainPID')}/exe today/usr/bin/gofer")
+            self.assert_values_are_kept()
             self.wait_for_web()
         self.sh("sort -u /run/test/requests", "^ok$")
         # The events also show a gap that is shorter than a request.

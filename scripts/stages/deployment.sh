@@ -13,25 +13,26 @@ find_compose() {
     micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge docker-compose
 }
 
-# Prints the path of the Debian package of release 0.3, which that release's own script builds once.
+# released_deb VERSION: prints the path of that release's Debian package, which its own script builds once.
 released_deb() {
-    local version=0.3
+    local version=$1
     local released=${releases:?}/$version
     if [ ! -f "$released/source/dist/SHA256SUMS" ]; then
-        has_history || die "the commit of release $version is missing; fetch the whole history, or set RELEASED_DEB"
+        has_history || die "the commit of release $version is missing; fetch the whole history, or set RELEASE_${version/./_}_DEB"
         unpack_release || return 1
-        # The unpacked sources have no git, and that release does not link without a commit.
+        # The unpacked sources have no git, and release 0.3 does not link without a commit.
         GOFERBROKE_COMMIT=${release_commits[$version]:?} GOFERBROKE_WARNINGS_AS_ERRORS=0 "$released/source/scripts/package" >&2 || return 1
     fi
     say "$released"/source/dist/gofer_*.deb
 }
 
 stage_deployment() {
-    local old unpacked=$root/.build-package/unpacked
+    local unpacked=$root/.build-package/unpacked
     find_compose || die "cannot install Docker Compose; put docker-compose or micromamba on the PATH"
     has_passed package || scripts/package || return 1
-    old=${RELEASED_DEB:-$(released_deb)} || return 1
+    RELEASE_0_3_DEB=${RELEASE_0_3_DEB:-$(released_deb 0.3)} || return 1
+    RELEASE_0_4_DEB=${RELEASE_0_4_DEB:-$(released_deb 0.4)} || return 1
+    export RELEASE_0_3_DEB RELEASE_0_4_DEB
     mkdir -p "$unpacked" && dpkg-deb --extract dist/gofer_*.deb "$unpacked" || return 1
-    GOFER=$unpacked/usr/bin/gofer RELEASED_DEB=$old \
-        run_suite integration 3600 test_deployment test_watchdog test_systemd_files
+    GOFER=$unpacked/usr/bin/gofer run_suite integration 3600 test_deployment test_watchdog test_systemd_files
 }
