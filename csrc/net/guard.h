@@ -25,7 +25,7 @@ typedef struct gb_guard {
     gb_conn *conn;
     gb_guard_phase phase;
     gb_list_node unauthenticated; /* in set->unauthenticated[], oldest first */
-    gb_list_node handshaking;     /* in loop->handshaking: has bytes for the handshake */
+    gb_list_node handshaking;     /* in loop->handshaking or ->starting: has a step to run */
     gb_timer timer;               /* the handshake's limit, then the peer certificate's expiry */
     gb_tls_session *session;
     gb_first_bytes first;
@@ -95,6 +95,8 @@ bool gb_guard_defer_end(gb_guard *guard, int status);
 void gb_guard_send(gb_guard *guard, gb_out *buffer);
 /* Queues close_notify, if the connection uses TLS. */
 void gb_guard_shutdown(gb_guard *guard);
+/* Removes the `handshaking` node of the guard whose step is next. NULL if none waits. */
+gb_list_node *gb_guard_take_step(gb_loop *loop);
 /* Runs waiting handshake steps, for a bounded share of the loop's turn. */
 void gb_guard_run_handshakes(gb_loop *loop);
 

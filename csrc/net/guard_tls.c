@@ -9,6 +9,8 @@
 /* Handshakes of all nodes of a loop stop after this much of a turn, so that heartbeats and data are
  * served between them. A step that has begun is finished. */
 #define HANDSHAKES_PER_TURN_US 2000
+/* Twice the further steps that one dial causes, counting both ends. */
+#define STEPS_PER_START 6
 
 static void refuse(gb_guard *guard, const gb_tls_failure *failure)
 {
@@ -139,13 +141,28 @@ static void step_handshake(gb_guard *guard)
     (void)gb_conn_flush(conn);
 }
 
+/* Handshakes that have begun go first. If busy nodes began more than they finish, all would time
+ * out and begin again. New dials keep a share, so that a flood of connections cannot stop them. */
+gb_list_node *gb_guard_take_step(gb_loop *loop)
+{
+    if (gb_list_is_empty(&loop->starting)) {
+        return gb_list_pop_front(&loop->handshaking);
+    }
+    if (!gb_list_is_empty(&loop->handshaking) && loop->overtaken < STEPS_PER_START) {
+        loop->overtaken++;
+        return gb_list_pop_front(&loop->handshaking);
+    }
+    loop->overtaken = 0;
+    return gb_list_pop_front(&loop->starting);
+}
+
 void gb_guard_run_handshakes(gb_loop *loop)
 {
-    if (gb_list_is_empty(&loop->handshaking)) {
+    if (gb_list_is_empty(&loop->handshaking) && gb_list_is_empty(&loop->starting)) {
         return;
     }
     gb_time_us until = gb_now() + HANDSHAKES_PER_TURN_US;
-    for (gb_list_node *node; (node = gb_list_pop_front(&loop->handshaking)) != NULL;) {
+    for (gb_list_node *node; (node = gb_guard_take_step(loop)) != NULL;) {
         gb_guard *guard = GB_CONTAINER_OF(node, gb_guard, handshaking);
         if (guard->conn->state == GB_CONN_OPEN) {
             step_handshake(guard);
@@ -194,7 +211,7 @@ static bool open_session(gb_guard *guard, gb_tls_side side)
 void gb_guard_start_tls(gb_guard *guard)
 {
     if (open_session(guard, GB_TLS_DIAL_MEMBER)) {
-        schedule_handshake(guard);
+        gb_list_push_front(&guard->conn->loop->starting, &guard->handshaking);
     }
 }
 

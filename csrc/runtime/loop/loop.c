@@ -61,7 +61,7 @@ static void loop_arm(gb_loop *loop)
         wanted = first->key / 1000 + (first->key % 1000 != 0 ? 1 : 0);
     }
     if (!gb_list_is_empty(&loop->dirty) || !gb_list_is_empty(&loop->resuming) ||
-        !gb_list_is_empty(&loop->handshaking)) {
+        !gb_list_is_empty(&loop->handshaking) || !gb_list_is_empty(&loop->starting)) {
         wanted = 0;
     }
     /* libuv's clock stops during a suspend, so its timer only gets a delay, never a deadline. After
@@ -269,6 +269,7 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     gb_list_init(&loop->dirty);
     gb_list_init(&loop->resuming);
     gb_list_init(&loop->handshaking);
+    gb_list_init(&loop->starting);
     gb_list_init(&loop->names);
     gb_list_init(&loop->names_due);
     (void)pthread_mutex_init(&loop->mutex, NULL);

@@ -57,6 +57,8 @@ struct gb_loop {
     gb_list dirty;       /* nodes with work */
     gb_list resuming;    /* connections that may read again in the next turn */
     gb_list handshaking; /* TLS handshakes that wait for their share of a turn */
+    gb_list starting;    /* dials that wait to begin their TLS handshake, newest first */
+    uint32_t overtaken;  /* steps of `handshaking` since the last of those began */
     gb_list names;       /* that were asked for; dns.c */
     uint32_t name_count;
     gb_list names_due; /* of them, those to be looked up */

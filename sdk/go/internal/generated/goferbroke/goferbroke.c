@@ -5715,6 +5715,8 @@ struct gb_loop {
     gb_list dirty;
     gb_list resuming;
     gb_list handshaking;
+    gb_list starting;
+    uint32_t overtaken;
     gb_list names;
     uint32_t name_count;
     gb_list names_due;
@@ -12684,6 +12686,8 @@ bool gb_guard_defer_end(gb_guard *guard, int status);
 void gb_guard_send(gb_guard *guard, gb_out *buffer);
 
 void gb_guard_shutdown(gb_guard *guard);
+
+gb_list_node *gb_guard_take_step(gb_loop *loop);
 
 void gb_guard_run_handshakes(gb_loop *loop);
 
@@ -57530,7 +57534,9 @@ void gb_guard_free(gb_guard *guard)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("HANDSHAKES_PER_TURN_US")
+#pragma push_macro("STEPS_PER_START")
 #undef HANDSHAKES_PER_TURN_US
+#undef STEPS_PER_START
 #line 1 "csrc/net/guard_tls.c"
 
 
@@ -57543,6 +57549,8 @@ void gb_guard_free(gb_guard *guard)
 
 
 #define HANDSHAKES_PER_TURN_US 2000
+
+#define STEPS_PER_START 6
 
 static void refuse__guard_tls(gb_guard *guard, const gb_tls_failure *failure)
 {
@@ -57673,13 +57681,28 @@ static void step_handshake__guard_tls(gb_guard *guard)
     (void)gb_conn_flush(conn);
 }
 
+
+
+gb_list_node *gb_guard_take_step(gb_loop *loop)
+{
+    if (gb_list_is_empty(&loop->starting)) {
+        return gb_list_pop_front(&loop->handshaking);
+    }
+    if (!gb_list_is_empty(&loop->handshaking) && loop->overtaken < STEPS_PER_START) {
+        loop->overtaken++;
+        return gb_list_pop_front(&loop->handshaking);
+    }
+    loop->overtaken = 0;
+    return gb_list_pop_front(&loop->starting);
+}
+
 void gb_guard_run_handshakes(gb_loop *loop)
 {
-    if (gb_list_is_empty(&loop->handshaking)) {
+    if (gb_list_is_empty(&loop->handshaking) && gb_list_is_empty(&loop->starting)) {
         return;
     }
     gb_time_us until = gb_now() + HANDSHAKES_PER_TURN_US;
-    for (gb_list_node *node; (node = gb_list_pop_front(&loop->handshaking)) != NULL;) {
+    for (gb_list_node *node; (node = gb_guard_take_step(loop)) != NULL;) {
         gb_guard *guard = GB_CONTAINER_OF(node, gb_guard, handshaking);
         if (guard->conn->state == GB_CONN_OPEN) {
             step_handshake__guard_tls(guard);
@@ -57728,7 +57751,7 @@ static bool open_session__guard_tls(gb_guard *guard, gb_tls_side side)
 void gb_guard_start_tls(gb_guard *guard)
 {
     if (open_session__guard_tls(guard, GB_TLS_DIAL_MEMBER)) {
-        schedule_handshake__guard_tls(guard);
+        gb_list_push_front(&guard->conn->loop->starting, &guard->handshaking);
     }
 }
 
@@ -57816,6 +57839,7 @@ void gb_guard_received(gb_guard *guard, gb_slice bytes)
     }
 }
 #pragma pop_macro("HANDSHAKES_PER_TURN_US")
+#pragma pop_macro("STEPS_PER_START")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/net/interfaces.c"
@@ -69914,7 +69938,7 @@ static void loop_arm__loop(gb_loop *loop)
         wanted = first->key / 1000 + (first->key % 1000 != 0 ? 1 : 0);
     }
     if (!gb_list_is_empty(&loop->dirty) || !gb_list_is_empty(&loop->resuming) ||
-        !gb_list_is_empty(&loop->handshaking)) {
+        !gb_list_is_empty(&loop->handshaking) || !gb_list_is_empty(&loop->starting)) {
         wanted = 0;
     }
 
@@ -70122,6 +70146,7 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     gb_list_init(&loop->dirty);
     gb_list_init(&loop->resuming);
     gb_list_init(&loop->handshaking);
+    gb_list_init(&loop->starting);
     gb_list_init(&loop->names);
     gb_list_init(&loop->names_due);
     (void)pthread_mutex_init(&loop->mutex, NULL);
