@@ -83,6 +83,15 @@ class DamagedStateTests(Case):
 
         self.run_seeds("services", check)
 
+    def test_a_failed_read_does_not_advise_deleting_the_services(self):
+        # Permissions would not stop root.
+        (self.directory / "services").unlink()
+        (self.directory / "services").mkdir()
+        node = self.start()
+        self.assertGreater(node.end(), 0, node.text)
+        self.assertIn("check the file's owner", node.text)
+        self.assertNotIn("delete", node.text)
+
     def test_a_node_starts_and_reports_its_damaged_handler_state(self):
         def check(node, may_be_silent):
             self.assert_works(node)

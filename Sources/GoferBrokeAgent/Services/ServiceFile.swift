@@ -81,13 +81,14 @@ struct ServiceFile: Sendable {
         do {
             return try LocalConfigurationFileSystem().contents(of: path, limit: self.sizeMax)
         } catch {
-            throw self.damaged(path, cause: " (\(error))")
+            // The file may be intact, so this must not advise deleting it.
+            throw ClientFailure(.dataDirectory, "cannot read \(path.quoted) (\(error)); check the file's owner and mode, and the disk")
         }
     }
 
-    private static func damaged(_ path: String, cause: String = "") -> ClientFailure {
+    private static func damaged(_ path: String) -> ClientFailure {
         let advice = "delete it to start without the services that were added or drained at run time"
-        return ClientFailure(.dataDirectory, "\(path.quoted) is unreadable, damaged or of a newer release\(cause); \(advice)")
+        return ClientFailure(.dataDirectory, "\(path.quoted) is unreadable, damaged or of a newer release; \(advice)")
     }
 
     private static func header(_ version: Int) -> [UInt8] { Array("goferbroke-services \(version)\n".utf8) }
