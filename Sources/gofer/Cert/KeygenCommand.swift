@@ -42,7 +42,8 @@ struct KeygenCommand: ParsableCommand {
             [("file", .text(path))],
             text: """
                 Wrote a new key to \(path.shown()). If it is a client's token, add it to the nodes' token file, with its role or rules.
-                If it is the cluster's key, copy it to every node, and start each with:
+                If it is the cluster's key, copy it to every node. A running cluster must move to TLS in steps, from TLS.Mode = accept.
+                In a new cluster, start each node with:
 
                   \(CertificateNames.commandLine(CertificateNames.option("--cluster-key-file", path)))
 
