@@ -29,6 +29,12 @@ SECTIONS {
     }
 } INSERT AFTER .eh_frame;
 
+/* These need no room in the file: buffers that the Swift runtime fills at the start, and hashes that only the compiler reads. */
+SECTIONS {
+    swift5_backtrace (NOLOAD) : { *(swift5_backtrace) }
+    /DISCARD/ : { *(.swift_modhash) }
+} INSERT AFTER .bss;
+
 /* For old_glibc.c. It cannot use _DYNAMIC, because patchelf moves that section. */
 HIDDEN(packed_relocations = ADDR(.relr.dyn));
 HIDDEN(packed_relocations_end = ADDR(.relr.dyn) + SIZEOF(.relr.dyn));
