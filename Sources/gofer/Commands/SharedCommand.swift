@@ -19,7 +19,7 @@ struct SharedCommand: ParsableCommand {
 
               gofer shared set flags checkout true --type bool
               gofer shared get flags checkout
-              gofer shared list --json > backup.jsonl
+              gofer shared list --json > backup.new && mv backup.new backup.jsonl
               gofer shared set --batch < backup.jsonl
             """,
         subcommands: [Assign.self, Get.self, Delete.self, List.self, Watch.self]
@@ -186,7 +186,7 @@ struct SharedCommand: ParsableCommand {
 
                   gofer shared list
                   gofer shared list flags
-                  gofer shared list --json > backup.jsonl
+                  gofer shared list --json > backup.new && mv backup.new backup.jsonl
                 """
         )
 
