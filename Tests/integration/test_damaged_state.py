@@ -92,6 +92,21 @@ class DamagedStateTests(Case):
         self.assertIn("check the file's owner", node.text)
         self.assertNotIn("delete", node.text)
 
+    def test_a_failed_lookup_is_not_taken_for_a_missing_file(self):
+        def start_with_loop(name):
+            # Like a fault of the disk, a link to itself fails with another error than ENOENT.
+            (self.directory / name).unlink(missing_ok=True)
+            (self.directory / name).symlink_to(name)
+            return self.start()
+
+        node = start_with_loop("handlers")
+        node.expect("/handlers cannot be read")
+        self.assert_works(node)
+        for name in ("services.journal", "services"):
+            node = start_with_loop(name)
+            self.assertGreater(node.end(), 0, node.text)
+            self.assertRegex(node.text, f'cannot read ".*/{name}"')
+
     def test_a_node_starts_and_reports_its_damaged_handler_state(self):
         def check(node, may_be_silent):
             self.assert_works(node)

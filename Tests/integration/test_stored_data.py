@@ -105,6 +105,17 @@ class MissingFileTests(StoredCase):
         self.assert_exit(node.ask("file", "put", str(saved), "--name", "model"), 0)
         self.assert_has_file(node)
 
+    def test_a_failed_listing_during_a_rebuild_costs_no_content(self):
+        (self.files / "index").unlink()
+        (self.directory / "journal").unlink()
+        failing = ["strace", "-D", "-f", "-o", os.devnull, "-P", str(self.files), "-e", "inject=getdents64:error=EIO"]
+        node = self.place.launch("a", "--node-port", "0", "--seed", "127.0.0.1:1", "--data-directory", str(self.directory), within=failing)
+        wait_until(lambda: (self.files / "index").exists() or not node.is_running, "it rebuilds the index or refuses")
+        node.kill()
+        self.start()
+        self.assertEqual([path.read_bytes() == self.content for path in self.files.glob("*.data.unlisted")], [True])
+        self.assertIn("files: Input/output error", node.text)
+
     def test_an_unfinished_rewrite_replaces_a_missing_journal(self):
         (self.directory / "journal").rename(self.directory / "journal.new")
         node = self.start()

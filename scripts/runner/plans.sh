@@ -70,7 +70,7 @@ needs c-install        c-build                  ninja-build
 needs fuzz             fuzz-build               python3
 needs simulate         gofer                    ''
 needs costs            gofer                    "$core_packages ninja-build valgrind"
-needs integration      gofer                    "$namespace_packages bind9-dnsutils gcc haproxy openssl serf"
+needs integration      gofer                    "$namespace_packages bind9-dnsutils gcc haproxy openssl serf strace"
 needs tls              gofer                    "$namespace_packages openssl"
 needs tls-load         gofer                    "$namespace_packages openssl"
 needs hosts            gofer                    "$namespace_packages"

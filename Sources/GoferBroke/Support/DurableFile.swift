@@ -11,8 +11,14 @@ package import SystemPackage
     internal import Darwin
 #endif
 
-/// Every function throws `Errno`.
+/// The errors are of type `Errno`.
 package enum DurableFile {
+    /// True only if the file certainly does not exist. After another error, such as one of the disk, it may still hold data.
+    package static func isMissing(_ path: String) -> Bool {
+        var status = stat()
+        return stat(path, &status) != 0 && (errno == ENOENT || errno == ENOTDIR)
+    }
+
     /// After a crash or a failure, the file has either its old or its new contents.
     package static func replace(_ name: String, in directory: String, with bytes: [UInt8]) throws {
         let path = directory + "/" + name
@@ -25,7 +31,7 @@ package enum DurableFile {
     /// A power failure does not bring the file back. It need not exist.
     package static func remove(_ name: String, in directory: String) throws {
         let path = directory + "/" + name
-        guard access(path, F_OK) == 0 else { return }
+        guard !self.isMissing(path) else { return }
         guard unlink(path) == 0 else { throw Errno(rawValue: errno) }
         let folder = try FileDescriptor.open(directory, .readOnly, options: .closeOnExec)
         try folder.closeAfter { try self.sync(folder.rawValue) }

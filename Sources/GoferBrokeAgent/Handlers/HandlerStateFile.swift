@@ -49,9 +49,9 @@ struct HandlerStateFile: Sendable {
     var path: String { self.directory + "/handlers" }
 
     func read() -> Contents {
-        guard access(self.path, F_OK) == 0 else {
+        guard !DurableFile.isMissing(self.path) else {
             // The core writes that file once it has met another member.
-            return Contents(state: access(self.directory + "/addresses", F_OK) == 0 ? HandlerState() : nil)
+            return Contents(state: DurableFile.isMissing(self.directory + "/addresses") ? nil : HandlerState())
         }
         guard let data = FileManager.default.contents(atPath: self.path) else {
             return Contents(state: HandlerState(), fault: "\(self.path) cannot be read")

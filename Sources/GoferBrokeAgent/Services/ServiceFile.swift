@@ -52,6 +52,8 @@ struct ServiceFile: Sendable {
     /// A node does not start with a file that it cannot read, because it might offer a drained service.
     init(directory: String) throws(ClientFailure) {
         self.directory = directory
+        // The node refuses such a directory when it opens, with an error that names the directory.
+        guard !Self.isInaccessible(directory) else { return }
         let path = directory + "/services"
         guard let bytes = try Self.read(path) else { return }
         guard let read: ServiceChanges = Self.decode(bytes, after: Self.header(1)) ?? Self.decode(bytes, after: Self.header(2)),
@@ -76,8 +78,13 @@ struct ServiceFile: Sendable {
         guard ServiceChanges(self.contents).isValid else { throw Self.damaged(self.journalPath) }
     }
 
+    private static func isInaccessible(_ directory: String) -> Bool {
+        var status = stat()
+        return stat(directory + "/.", &status) != 0 && [EACCES, ELOOP, ENAMETOOLONG].contains(errno)
+    }
+
     private static func read(_ path: String) throws(ClientFailure) -> [UInt8]? {
-        guard access(path, F_OK) == 0 else { return nil }
+        guard !DurableFile.isMissing(path) else { return nil }
         do {
             return try LocalConfigurationFileSystem().contents(of: path, limit: self.sizeMax)
         } catch {

@@ -49,6 +49,8 @@ struct FileIndex: Sendable {
     var isRebuilt = false
     /// The names that were complete on this node, and whose content is missing. It is not stored.
     var lost: [DeltaLabel] = []
+    /// Whether the folder has content that has lost its name. It is not stored.
+    var hasUnlistedContent = false
 }
 
 /// Runs blocking work outside Swift's cooperative thread pool. It has no thread while it is idle.
@@ -79,22 +81,24 @@ struct FileFolder: Sendable {
     func data(_ id: FileDigest) -> String { "\(self.path)/\(id.hex).data" }
     func manifest(_ id: FileDigest) -> String { "\(self.path)/\(id.hex).manifest" }
 
-    var hasIndex: Bool { access("\(self.path)/index", F_OK) == 0 }
+    var hasIndex: Bool { !DurableFile.isMissing("\(self.path)/index") }
 
     /// The paths of the files with content that has lost its name.
-    var unlisted: [String] { self.files().filter { $0.hasSuffix(".data\(Self.unlistedSuffix)") }.sorted().map { "\(self.path)/\($0)" } }
+    func unlisted() throws -> [String] {
+        try self.files().filter { $0.hasSuffix(".data\(Self.unlistedSuffix)") }.sorted().map { "\(self.path)/\($0)" }
+    }
 
     /// Reads the index and deletes leftovers. `fallback` replaces a missing index, and completes one that was restored from an
     /// older backup. It creates nothing for an unused store.
     func open(fallback: () -> FileIndex = { FileIndex() }) throws -> FileIndex {
         let published = fallback()
-        guard try self.checkFormat() || self.hasStoredData else { return FileIndex(lost: self.lost(among: published.entries)) }
+        guard try self.checkFormat() || self.hasStoredData() else { return FileIndex(lost: self.lost(among: published.entries)) }
         let stored = try self.readIndex()
         var index = stored ?? published
         let isTrusted = stored != nil && !self.addNewer(published, to: &index)
         index.lost = self.lost(among: index.entries)
         let kept = Set(index.entries.flatMap(\.contentIDs).map(\.hex))
-        let files = self.files()
+        let files = try self.files()
         for file in files where Self.isUnfinished(file) {
             unlink("\(self.path)/\(file)")
         }
@@ -110,6 +114,7 @@ struct FileFolder: Sendable {
             try? self.write(index)
             index.isRebuilt = !index.entries.isEmpty
         }
+        index.hasUnlistedContent = try !self.unlisted().isEmpty
         return index
     }
 
@@ -118,7 +123,7 @@ struct FileFolder: Sendable {
         let known = Dictionary(index.entries.map { ($0.name, $0.record) }) { _, last in last }
         let newer = published.entries.filter { entry in
             let isNewer = known[entry.name].map { $0.revision < entry.record.revision } ?? true
-            return isNewer && entry.record.isHeld && access(self.data(entry.record.id), F_OK) == 0
+            return isNewer && entry.record.isHeld && !DurableFile.isMissing(self.data(entry.record.id))
         }
         let names = Set(newer.map(\.name))
         index.entries = index.entries.filter { !names.contains($0.name) } + newer
@@ -127,12 +132,12 @@ struct FileFolder: Sendable {
     }
 
     private func lost(among entries: [FileEntry]) -> [DeltaLabel] {
-        entries.filter { $0.record.state == .complete && $0.record.size > 0 && access(self.data($0.record.id), F_OK) != 0 }.map(\.name)
+        entries.filter { $0.record.state == .complete && $0.record.size > 0 && DurableFile.isMissing(self.data($0.record.id)) }.map(\.name)
     }
 
     /// Throws what would keep the folder from opening, and changes nothing.
     func check() throws {
-        if try self.checkFormat() || self.hasStoredData { _ = try self.readIndex() }
+        if try self.checkFormat() || self.hasStoredData() { _ = try self.readIndex() }
     }
 
     /// Returns false if there is no format file.
@@ -150,8 +155,9 @@ struct FileFolder: Sendable {
     }
 
     /// Tells a store that has lost its format file from a folder of something else.
-    private var hasStoredData: Bool {
-        self.files().contains { Self.isContent($0) || Self.isContent($0, suffix: Self.unlistedSuffix) } || (try? self.readIndex()) != nil
+    private func hasStoredData() throws -> Bool {
+        try self.files().contains { Self.isContent($0) || Self.isContent($0, suffix: Self.unlistedSuffix) }
+            || (try? self.readIndex()) != nil
     }
 
     private static func isContent(_ file: String, suffix: String = "") -> Bool {
@@ -166,10 +172,10 @@ struct FileFolder: Sendable {
 
     /// Creates the folder and its format file if they do not exist.
     func prepare() throws {
-        guard access("\(self.path)/format", F_OK) != 0 else { return }
+        guard DurableFile.isMissing("\(self.path)/format") else { return }
         guard mkdir(self.path, 0o700) == 0 || errno == EEXIST else { throw Self.failure(Errno(rawValue: errno), self.path) }
         // The store replaces and deletes files, so it does not move into a folder of something else.
-        guard self.files().allSatisfy(Self.isUnfinished) || self.hasStoredData else {
+        guard try self.files().allSatisfy(Self.isUnfinished) || self.hasStoredData() else {
             throw GoferBrokeError(file: .dataDirectory, "\(self.path) is not empty and is not a file store; move its contents away")
         }
         try self.replace("\(self.path)/format", with: Array("\(Self.formatPrefix)1\n".utf8))
@@ -219,11 +225,19 @@ struct FileFolder: Sendable {
         return GoferBrokeError(file: .dataDirectory, "\(self.path)/\(file) is damaged; \(advice)")
     }
 
-    private func files() -> [String] {
-        guard let folder = opendir(self.path) else { return [] }
+    /// A partial list is an error: content that a rebuild overlooked would count as a leftover at the next start.
+    private func files() throws -> [String] {
+        guard !DurableFile.isMissing("\(self.path)/.") else { return [] }
+        guard let folder = opendir(self.path) else { throw Self.failure(Errno(rawValue: errno), self.path) }
         defer { closedir(folder) }
+        func next() throws -> UnsafeMutablePointer<dirent>? {
+            errno = 0
+            let entry = readdir(folder)
+            guard entry != nil || errno == 0 else { throw Self.failure(Errno(rawValue: errno), self.path) }
+            return entry
+        }
         var names: [String] = []
-        while let entry = readdir(folder) {
+        while let entry = try next() {
             // An entry can be shorter than its type, so the name is read in place.
             let name = UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0)
             names.append(String(cString: name.assumingMemoryBound(to: CChar.self)))
@@ -278,7 +292,7 @@ struct FileFolder: Sendable {
 
     /// Nil if the file does not exist. None of the store's own files is longer than the 4 MiB that this reads.
     static func contents(of path: String) throws -> [UInt8]? {
-        guard access(path, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR) else { return nil }
+        guard !DurableFile.isMissing(path) else { return nil }
         return try self.read(path, 0..<min(self.size(of: path), 4 << 20))
     }
 

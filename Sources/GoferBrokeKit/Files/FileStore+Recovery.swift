@@ -18,7 +18,7 @@ extension FileStore {
     }
 
     func reportRecovery(of index: FileIndex) {
-        guard self.folder.unlisted.isEmpty else {
+        guard !index.hasUnlistedContent else {
             self.tasks.spawn { await self.reportUnlistedContent() }
             return
         }
@@ -43,7 +43,7 @@ extension FileStore {
 
     /// Keeps the problem open until the operator has dealt with the files.
     private func reportUnlistedContent() async {
-        while let paths = try? await self.disk.run({ self.folder.unlisted }), let first = paths.first {
+        while let paths = try? await self.disk.run({ try self.folder.unlisted() }), let first = paths.first {
             self.runtime.report(
                 .fileDamaged,
                 message: "the index of the file store was rebuilt, and some content has lost its name",
