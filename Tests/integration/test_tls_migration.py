@@ -12,6 +12,7 @@ import pathlib
 import signal
 import threading
 import time
+import unittest
 
 from client import WELCOME, Client
 from support import GOFER, interrupt, wait_until
@@ -21,6 +22,7 @@ from tls_support import (
 )
 
 RELEASED_GOFER = os.environ.get("RELEASED_GOFER", "")
+RELEASE_0_4_GOFER = os.environ.get("RELEASE_0_4_GOFER", "")
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 ESTABLISHED = "01"
 WRITE_INTERVAL = 0.05
@@ -193,13 +195,15 @@ class CertificateTests(RollingCase):
             self.assertEqual(send_over_tls(node, new), WELCOME)
 
 
-class SharedKeyTests(RollingCase):
+class SharedKeyCase(RollingCase):
     def use_keys(self, *keys):
         ids = [key.id for key in keys]
         for name in NAMES:
             replace(self.folder / f"{name}.keys", *(key.line for key in keys))
             self.reload(name, lambda status: status["trusted"] == ids and status["own"] == ids[0])
 
+
+class SharedKeyTests(SharedKeyCase):
     def test_rotation_of_the_shared_key(self):
         old, new = SharedKey(), SharedKey()
         for name in NAMES:
@@ -211,6 +215,25 @@ class SharedKeyTests(RollingCase):
         self.use_keys(new)
         self.finish("rotation of the shared key")
         self.assert_no_refusals()
+        for node in self.nodes.values():
+            self.assertIsNone(send_over_tls(node, old.openssl_flags))
+            self.assertEqual(send_over_tls(node, new.openssl_flags), WELCOME)
+
+
+@unittest.skipUnless(RELEASE_0_4_GOFER, "RELEASE_0_4_GOFER does not name the gofer of release 0.4")
+class ReleasedKeyTests(SharedKeyCase):
+    def test_rotation_in_the_middle_of_an_upgrade(self):
+        old, new = SharedKey(), SharedKey()
+        for name in NAMES:
+            self.configure(name, ClusterKeyFile=replace(self.folder / f"{name}.keys", old.line))
+        self.start(os.path.abspath(RELEASE_0_4_GOFER))
+        for name in NAMES[::2]:
+            self.restart(name)
+            self.settle()
+        self.use_keys(old, new)
+        self.use_keys(new, old)
+        self.use_keys(new)
+        self.finish("rotation of the shared key beside release 0.4")
         for node in self.nodes.values():
             self.assertIsNone(send_over_tls(node, old.openssl_flags))
             self.assertEqual(send_over_tls(node, new.openssl_flags), WELCOME)

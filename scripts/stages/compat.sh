@@ -212,7 +212,7 @@ stage_mixed-releases() {
     integration_tests test_rolling_upgrade.SharedValuesFrom03Tests || status=1
     integration_tests test_rolling_upgrade.SharedValuesFrom04Tests || status=1
     integration_tests test_rolling_upgrade.{RollingUpgradeTests,MixedDNSTests} || status=1
-    integration_tests test_doctor.MixedClusterTests test_tls_migration.CertificateTests \
+    integration_tests test_doctor.MixedClusterTests test_tls_migration.{CertificateTests,ReleasedKeyTests} \
         test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests test_confirmations.ReleasedTests \
         test_service_readers.ReleasedNodeTests test_service_instances.ReleasedTests test_mixed_detection \
         test_consul_registrations.Released || status=1
