@@ -116,6 +116,15 @@ class MissingFileTests(StoredCase):
         self.assertEqual([path.read_bytes() == self.content for path in self.files.glob("*.data.unlisted")], [True])
         self.assertIn("files: Input/output error", node.text)
 
+    def test_a_failed_read_of_a_lone_index_does_not_make_the_store_new(self):
+        for path in self.files.iterdir():
+            if path.name != "index":
+                path.unlink()
+        failing = ["strace", "-D", "-f", "-o", os.devnull, "-P", str(self.files / "index"), "-e", "inject=pread64:error=EIO"]
+        node = self.place.launch("a", "--node-port", "0", "--seed", "127.0.0.1:1", "--data-directory", str(self.directory), within=failing)
+        self.assertEqual(node.end(), 1)
+        self.assertIn("index: Input/output error", node.text)
+
     def test_an_unfinished_rewrite_replaces_a_missing_journal(self):
         (self.directory / "journal").rename(self.directory / "journal.new")
         node = self.start()

@@ -156,8 +156,13 @@ struct FileFolder: Sendable {
 
     /// Tells a store that has lost its format file from a folder of something else.
     private func hasStoredData() throws -> Bool {
-        try self.files().contains { Self.isContent($0) || Self.isContent($0, suffix: Self.unlistedSuffix) }
-            || (try? self.readIndex()) != nil
+        if try self.files().contains(where: { Self.isContent($0) || Self.isContent($0, suffix: Self.unlistedSuffix) }) { return true }
+        do {
+            return try self.readIndex() != nil
+        } catch let error as GoferBrokeError where error.code != .inputOutput || error.systemCode == EACCES {
+            // Another program's file of that name has another format or owner.
+            return false
+        }
     }
 
     private static func isContent(_ file: String, suffix: String = "") -> Bool {
