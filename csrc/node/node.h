@@ -207,6 +207,7 @@ typedef struct gb_problem_checks {
     bool has_seed_failed;
     bool has_joined;
     bool are_addresses_due;
+    bool were_keys_near_limit;
     gb_time_us members_at;
     gb_time_us members_from_us; /* the earliest time for the next check */
     gb_time_us pacing_at;

@@ -182,6 +182,20 @@ static void check_members(gb_node *node, gb_time_us now)
     checks->members_at = node->is_members_dirty ? checks->members_from_us : UINT64_MAX;
 }
 
+/* ---- Own values ------------------------------------------------------------------------------ */
+
+/* Each turn calls it, so it takes no lock while the keys are far from their limit. */
+static void check_own_keys(gb_node *node)
+{
+    uint32_t count = gb_map_own_key_count(node->map);
+    uint32_t limit = atomic_load(&node->key_count_max);
+    if (node->checks.were_keys_near_limit || gb_is_near_limit(count, limit)) {
+        node->checks.were_keys_near_limit =
+            gb_check_use(&node->problems, GB_PROBLEM_KEYS_NEAR_LIMIT, count, limit,
+                         "keys; Cluster.MaxKeysPerParticipant");
+    }
+}
+
 /* ---- Shared values --------------------------------------------------------------------------- */
 
 static void check_shared(gb_node *node, gb_time_us now)
@@ -198,9 +212,13 @@ static void check_shared(gb_node *node, gb_time_us now)
     bool has_doubts =
         gb_check_shared_doubts(&node->problems, doubts.outdated_count, doubts.clock_error_us);
     bool is_floor_ahead = gb_check_shared_floor(&node->problems, doubts.floor_lead_us);
-    checks->shared_at = gb_check_shared(&node->problems, &stats) || has_doubts || is_floor_ahead
-                            ? checks->shared_from_us
-                            : UINT64_MAX;
+    const gb_shared_room room = gb_shared_read_room(node->engine);
+    bool lacks_room =
+        gb_check_shared_room(&node->problems, room.entry_count, room.published_count, room.limit);
+    checks->shared_at =
+        gb_check_shared(&node->problems, &stats) || has_doubts || is_floor_ahead || lacks_room
+            ? checks->shared_from_us
+            : UINT64_MAX;
 }
 
 void gb_node_note_shared(gb_node *node)
@@ -316,6 +334,7 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     if (now >= checks->dates_from_us) {
         check_dates(node, false);
     }
+    check_own_keys(node);
     if (now >= checks->shared_from_us) {
         check_shared(node, now);
     }

@@ -78,8 +78,10 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let tooFewMembers = Self(rawValue: "too_few_members")
         /// A member's latest write of a shared value is dated more than 5 minutes ahead of this node's clock.
         public static let sharedClockSkew = Self(rawValue: "shared_clock_skew")
-        /// The shared values have reached 90% of `Cluster.MaxSharedKeys` or `Cluster.MaxSharedSize`.
+        /// The shared values have reached 90% of `Cluster.MaxSharedKeys`, `Cluster.MaxSharedSize` or a limit on new keys.
         public static let sharedNearLimit = Self(rawValue: "shared_near_limit")
+        /// This node's own keys, including recently deleted ones, have reached 90% of `Cluster.MaxKeysPerParticipant`.
+        public static let keysNearLimit = Self(rawValue: "keys_near_limit")
         /// A tag of this node looks like a service, but describes no instance.
         public static let serviceTagInvalid = Self(rawValue: "service_tag_invalid")
         /// The node keeps shared values that were deleted or replaced, because writes that it needs to remove them have not arrived.

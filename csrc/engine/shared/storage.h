@@ -43,4 +43,13 @@ typedef struct gb_shared_doubts {
 } gb_shared_doubts;
 gb_shared_doubts gb_shared_take_doubts(gb_engine *e);
 
+/* The node refuses new keys while either count is at `limit`, which no setting changes. */
+typedef struct gb_shared_room {
+    uint32_t entry_count; /* values, and deletions that are not purged yet */
+    /* Keys in this node's lane, including those that it withdrew within Cluster.TombstoneGrace. */
+    uint32_t published_count;
+    uint32_t limit;
+} gb_shared_room;
+gb_shared_room gb_shared_read_room(const gb_engine *e);
+
 #endif

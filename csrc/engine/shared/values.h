@@ -35,6 +35,9 @@
 
 /* All entries. Each must fit into a summary, and into the lane of a lone holder. */
 #define GB_SHARED_ENTRIES_MAX 750000u
+/* A node refuses its own writes of new keys at this many entries, and at this many keys in its
+ * lane. That leaves room for what other members write meanwhile. */
+#define GB_SHARED_OWN_ENTRIES_MAX (GB_SHARED_ENTRIES_MAX - 50000u)
 /* The clock follows the stamps of others only this far ahead, so a wrong clock does not spread. */
 #define GB_SHARED_CLOCK_LEAD_MAX (300 * ENGINE_S)
 /* In the version of a receipt on the wire: the other bits are a stamp. */

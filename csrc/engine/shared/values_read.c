@@ -2,6 +2,7 @@
 /* values_read.c: reads shared values. All but the statistics also work on other threads, inside a
  * read section of the map. */
 #include "engine/core/peer.h"
+#include "engine/shared/storage.h"
 #include "engine/shared/values.h"
 #include "platform/options.h"
 
@@ -122,6 +123,16 @@ gb_err gb_engine_read_shared(const gb_engine *e, gb_shared_stats *out)
     }
     memcpy(out, &stats, GB_SIZE_THROUGH(gb_shared_stats, is_synced));
     return GB_OK;
+}
+
+gb_shared_room gb_shared_read_room(const gb_engine *e)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    return (gb_shared_room){
+        .entry_count = v != NULL ? v->table.count : 0,
+        .published_count = gb_map_own_system_key_count(e->map),
+        .limit = GB_SHARED_OWN_ENTRIES_MAX,
+    };
 }
 
 /* ---- Receipts -------------------------------------------------------------------------------- */

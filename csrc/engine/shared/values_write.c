@@ -8,8 +8,6 @@
 
 #include <inttypes.h>
 
-/* Leaves room in the table for what other members write meanwhile. */
-#define OWN_ENTRIES_MAX (GB_SHARED_ENTRIES_MAX - 50000u)
 /* No clock reaches this. A faulty member must not use up the stamps of all keys. */
 #define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
 #define SMALL_VALUE_SIZE 256u
@@ -139,21 +137,23 @@ static gb_err check_limits(const gb_shared_values *v, const gb_write *held, size
     if (is_new && gb_write_is_value(write) && v->key_count >= v->key_limit) {
         return gb_err_info_set(info, GB_EKEYS, 0,
                                "the cluster has %" PRIu64
-                               " shared values, and the limit is %" PRIu64 " (" GB_LIMIT_KEYS ")",
+                               " shared values, and the limit is %" PRIu64 " (" GB_LIMIT_KEYS
+                               "); delete some, or raise the limit",
                                v->key_count, v->key_limit);
     }
     if (added > freed && v->bytes - freed + added > v->bytes_limit) {
         return gb_err_info_set(info, GB_EKEYS, 0,
                                "the shared values would have %" PRIu64
-                               " bytes, but the limit is %" PRIu64 " (" GB_LIMIT_SIZE ")",
+                               " bytes, but the limit is %" PRIu64 " (" GB_LIMIT_SIZE
+                               "); delete some, or raise the limit",
                                v->bytes - freed + added, v->bytes_limit);
     }
-    if (held == NULL && v->table.count >= OWN_ENTRIES_MAX) {
+    if (held == NULL && v->table.count >= GB_SHARED_OWN_ENTRIES_MAX) {
         return gb_err_info_set(
             info, GB_EKEYS, 0,
-            "the limit of %u shared values and deletions is reached; deletions "
-            "are purged some seconds after the node has caught up with its cluster",
-            OWN_ENTRIES_MAX);
+            "the limit of %u shared values and deletions is reached; deletions are purged some "
+            "seconds after the node has caught up with its cluster, so try again then",
+            GB_SHARED_OWN_ENTRIES_MAX);
     }
     return GB_OK;
 }
@@ -191,11 +191,14 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
     }
     const gb_write *held = entry != NULL ? &winner : NULL;
     gb_err err = check_limits(v, held, group.len + key.len, write, info);
-    if (err == GB_OK && held == NULL && gb_map_own_system_key_count(e->map) >= OWN_ENTRIES_MAX) {
-        err = gb_err_info_set(info, GB_EKEYS, 0,
-                              "this node has published %u shared keys within "
-                              "Cluster.TombstoneGrace, which is the limit",
-                              OWN_ENTRIES_MAX);
+    if (err == GB_OK && held == NULL &&
+        gb_map_own_system_key_count(e->map) >= GB_SHARED_OWN_ENTRIES_MAX) {
+        err = gb_err_info_set(
+            info, GB_EKEYS, 0,
+            "this node has published %u shared keys within Cluster.TombstoneGrace, which is the "
+            "limit; deleted and expired keys count, so reuse keys, or lower that setting with "
+            "gofer config set",
+            GB_SHARED_OWN_ENTRIES_MAX);
     }
     if (err != GB_OK) {
         v->refused++;
@@ -214,10 +217,11 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
     }
     if (err == GB_EKEYS) {
         v->refused++;
-        return gb_err_info_set(info, err, 0,
-                               "this node publishes %d keys, which is the limit; that includes "
-                               "those withdrawn within Cluster.TombstoneGrace",
-                               GB_KEYS_PER_PARTICIPANT_MAX);
+        return gb_err_info_set(
+            info, err, 0,
+            "this node publishes %d keys, which is the limit; that includes "
+            "those withdrawn within Cluster.TombstoneGrace, so reuse keys, or lower that setting",
+            GB_KEYS_PER_PARTICIPANT_MAX);
     }
     v->writes += err == GB_OK ? 1 : 0;
     return err == GB_OK ? err : gb_err_info_set(info, err, 0, "%s", gb_strerror(err));

@@ -25,6 +25,10 @@ void gb_check_seed_failure(gb_problems *problems, gb_seed_causes *causes, const 
                            bool is_default);
 /* For GB_EVENT_LIMIT, which also carries I/O errors. */
 void gb_check_limit(gb_problems *problems, const gb_event *event);
+/* Warns before a limit refuses something. `what` follows "USED of LIMIT" in the detail, and
+ * distinguishes the limits of one code. Returns gb_is_near_limit. */
+bool gb_check_use(gb_problems *problems, gb_problem_id id, uint64_t used, uint64_t limit,
+                  const char *what);
 /* For GB_EVENT_LINK_STALLED. */
 void gb_check_stall(gb_problems *problems, const gb_event *event);
 /* `result` is that of the latest write to the data directory. */
@@ -33,6 +37,16 @@ void gb_check_storage(gb_problems *problems, const gb_err_info *result);
 void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t awaited);
 /* Call once a second while gb_is_held_back. */
 void gb_check_pacing(gb_problems *problems, const gb_engine_stats *stats);
+
+/* They differ, so that a use that hovers around one of them is one problem. */
+#define GB_NEAR_LIMIT_BEGIN_PERCENT 90
+#define GB_NEAR_LIMIT_END_PERCENT 85
+
+/* Whether a problem of gb_check_use may exist. */
+static inline bool gb_is_near_limit(uint64_t used, uint64_t limit)
+{
+    return used * 100 >= limit * GB_NEAR_LIMIT_END_PERCENT;
+}
 
 static inline bool gb_is_held_back(const gb_engine_stats *stats)
 {
@@ -44,6 +58,9 @@ static inline bool gb_is_held_back(const gb_engine_stats *stats)
 /* Returns whether a problem may exist. Time alone can end it, so the check must then be repeated.
  */
 bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
+/* The same for the fields of gb_shared_room. */
+bool gb_check_shared_room(gb_problems *problems, uint32_t entry_count, uint32_t published_count,
+                          uint32_t limit);
 /* The same for the fields of gb_shared_doubts. */
 bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
                             uint64_t clock_error_us);

@@ -169,6 +169,32 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .message = "the shared values are near a limit, beyond which writes are refused",
             .advice = "delete shared values, or raise the limit in the cluster configuration",
         },
+    [GB_PROBLEM_SHARED_NEAR_RATE_LIMIT] =
+        {
+            .code = "shared_near_limit",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node has published so many shared keys recently that it is near a "
+                       "limit, beyond which it refuses new keys",
+            .advice = "reuse keys, or lower Cluster.TombstoneGrace with gofer config set; deleted "
+                      "and expired keys count for that long",
+        },
+    [GB_PROBLEM_SHARED_NEAR_ENTRY_LIMIT] =
+        {
+            .code = "shared_near_limit",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the shared values and their deletions are near a limit, beyond which this "
+                       "node refuses new keys",
+            .advice = "check that this node is synced, because it purges no deletions before; "
+                      "otherwise reuse keys, or lower Cluster.MaxSharedTombstones",
+        },
+    [GB_PROBLEM_KEYS_NEAR_LIMIT] =
+        {
+            .code = "keys_near_limit",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node's own keys are near a limit, beyond which it refuses new keys",
+            .advice = "use fewer keys and reuse them, or lower Cluster.TombstoneGrace with gofer "
+                      "config set; deleted and expired keys count for that long",
+        },
     /* Some refusals are repeated only once a minute, so a shorter quiet time would flap. */
     [GB_PROBLEM_LIMIT_REACHED] =
         {

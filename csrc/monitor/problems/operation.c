@@ -57,6 +57,21 @@ void gb_check_limit(gb_problems *problems, const gb_event *event)
     gb_problems_observe(problems, GB_PROBLEM_LIMIT_REACHED, gb_err_name(event->code), detail);
 }
 
+bool gb_check_use(gb_problems *problems, gb_problem_id id, uint64_t used, uint64_t limit,
+                  const char *what)
+{
+    if (!gb_is_near_limit(used, limit)) {
+        gb_problems_resolve(problems, id, what);
+        return false;
+    }
+    if (used * 100 >= limit * GB_NEAR_LIMIT_BEGIN_PERCENT) {
+        char detail[128];
+        (void)snprintf(detail, sizeof detail, "%" PRIu64 " of %" PRIu64 " %s", used, limit, what);
+        gb_problems_observe(problems, id, what, detail);
+    }
+    return true;
+}
+
 void gb_check_stall(gb_problems *problems, const gb_event *event)
 {
     char member[GB_NAME_SIZE_MAX + 1];

@@ -6,26 +6,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* They differ, so that a use that hovers around one of them is one problem. */
-#define BEGIN_PERCENT 90
-#define END_PERCENT 85
-
-static bool check_limit(gb_problems *problems, const char *setting, uint64_t used, uint64_t limit,
-                        const char *unit)
-{
-    if (used * 100 < limit * END_PERCENT) {
-        gb_problems_resolve(problems, GB_PROBLEM_SHARED_NEAR_LIMIT, setting);
-        return false;
-    }
-    if (used * 100 >= limit * BEGIN_PERCENT) {
-        char detail[128];
-        (void)snprintf(detail, sizeof detail, "%" PRIu64 " of %" PRIu64 " %s; %s", used, limit,
-                       unit, setting);
-        gb_problems_observe(problems, GB_PROBLEM_SHARED_NEAR_LIMIT, setting, detail);
-    }
-    return true;
-}
-
 static bool check_clock(gb_problems *problems, const gb_shared_stats *stats)
 {
     if (stats->clock_lead_us == 0) {
@@ -42,11 +22,22 @@ static bool check_clock(gb_problems *problems, const gb_shared_stats *stats)
 
 bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats)
 {
-    bool has_many = check_limit(problems, "Cluster.MaxSharedKeys", stats->key_count,
-                                stats->key_count_max, "keys");
-    bool is_large =
-        check_limit(problems, "Cluster.MaxSharedSize", stats->bytes, stats->bytes_max, "bytes");
+    bool has_many = gb_check_use(problems, GB_PROBLEM_SHARED_NEAR_LIMIT, stats->key_count,
+                                 stats->key_count_max, "keys; Cluster.MaxSharedKeys");
+    bool is_large = gb_check_use(problems, GB_PROBLEM_SHARED_NEAR_LIMIT, stats->bytes,
+                                 stats->bytes_max, "bytes; Cluster.MaxSharedSize");
     return check_clock(problems, stats) || has_many || is_large;
+}
+
+bool gb_check_shared_room(gb_problems *problems, uint32_t entry_count, uint32_t published_count,
+                          uint32_t limit)
+{
+    bool has_many_entries = gb_check_use(problems, GB_PROBLEM_SHARED_NEAR_ENTRY_LIMIT, entry_count,
+                                         limit, "values and deletions");
+    bool has_published_many =
+        gb_check_use(problems, GB_PROBLEM_SHARED_NEAR_RATE_LIMIT, published_count, limit,
+                     "keys within Cluster.TombstoneGrace");
+    return has_many_entries || has_published_many;
 }
 
 static const char *values_noun(uint64_t count)

@@ -2,6 +2,8 @@
 /* Shared values: their order, holders, limits and purges. */
 #include "shared_world.h"
 
+#include "engine/shared/storage.h"
+
 /* ---- Order ----------------------------------------------------------------------------------- */
 
 GB_TEST(shared_values, a_write_is_pushed_and_reported_once)
@@ -212,6 +214,31 @@ GB_TEST(shared_values, a_refusal_names_its_limit)
     set(w, 1, "a", NULL);
     set(w, 1, "c", "v");
     expect_true(stats(w, 0).key_count == 2 && stats(w, 0).bytes == 6 && stats(w, 1).refused == 2);
+    world_close(w);
+}
+
+GB_TEST(shared_values, purged_keys_use_room_on_each_holder_until_the_grace_is_lowered)
+{
+    world *w = open_cluster(t, 2, 2);
+    configure(w, 0, "Cluster.MaxSharedTombstones", "2");
+    for (uint32_t k = 0; k < 100; k++) {
+        set(w, 0, numbered(k), "v");
+    }
+    world_run(w, WORLD_S);
+    expect_true(gb_shared_read_room(engine(w, 1)).entry_count >= 100);
+    for (uint32_t k = 0; k < 100; k++) {
+        set(w, 0, numbered(k), NULL);
+    }
+    world_run(w, 60 * WORLD_S);
+    for (uint32_t i = 0; i < 2; i++) {
+        const gb_shared_room room = gb_shared_read_room(engine(w, i));
+        expect_true(room.entry_count < 20 && room.published_count >= 100);
+    }
+    configure(w, 0, "Cluster.TombstoneGrace", "10s");
+    world_run(w, 2 * WORLD_S);
+    for (uint32_t i = 0; i < 2; i++) {
+        expect_true(gb_shared_read_room(engine(w, i)).published_count < 20);
+    }
     world_close(w);
 }
 

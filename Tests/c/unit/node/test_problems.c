@@ -134,6 +134,23 @@ GB_TEST(conditions, shared_values_near_a_limit_are_one_problem_while_they_hover)
     gb_problems_deinit(&p);
 }
 
+GB_TEST(conditions, each_limit_on_new_shared_keys_is_a_problem_of_its_own)
+{
+    gb_problems p;
+    open_virtual(t, &p);
+    expect_false(gb_check_shared_room(&p, 849, 849, 1000));
+    expect_true(gb_check_shared_room(&p, 0, 900, 1000));
+    expect_at(t, &p, 1, "shared_near_limit", "(900 of 1000 keys within Cluster.TombstoneGrace)");
+    expect_true(gb_check_shared_room(&p, 1000, 850, 1000));
+    expect_at(t, &p, 2, "shared_near_limit shared_near_limit",
+              "(1000 of 1000 values and deletions)");
+    expect_true(gb_check_shared_room(&p, 1000, 849, 1000));
+    expect_at(t, &p, 3, "shared_near_limit", "values and deletions");
+    expect_false(gb_check_shared_room(&p, 0, 0, 1000));
+    expect_at(t, &p, 4, "", "");
+    gb_problems_deinit(&p);
+}
+
 GB_TEST(conditions, a_floor_that_is_ahead_is_a_problem_until_the_clock_reaches_it)
 {
     gb_problems p;
@@ -485,6 +502,30 @@ GB_TEST(problems, a_node_checks_addresses_only_against_a_type_that_the_cluster_h
     expect_ok(gb_node_close(c));
     expect_ok(gb_node_close(b));
     expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
+GB_TEST(problems, deleted_keys_near_the_key_limit_are_a_problem_until_their_grace_has_passed)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node_options options = kit_options("a");
+    options.settings.key_count_max = 128;
+    options.settings.tombstone_grace_us = SECOND;
+    gb_node *node = kit_node(&k, &options);
+    expect_ok(gb_node_join(node));
+    char keys[116][8];
+    for (int i = 0; i < 116; i++) {
+        (void)snprintf(keys[i], sizeof keys[i], "%d", i);
+        expect_ok(kit_set(node, keys[i], "v"));
+    }
+    expect_event(&k, node, "keys_near_limit", 0);
+    for (int i = 0; i < 116; i++) {
+        expect_ok(gb_node_delete(node, GB_LANE_USER, gb_slice_from_str("test"),
+                                 gb_slice_from_str(keys[i])));
+    }
+    expect_event(&k, node, "keys_near_limit", GB_PROBLEM_HAS_ENDED);
+    expect_ok(gb_node_close(node));
     kit_close(&k);
 }
 
