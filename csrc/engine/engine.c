@@ -584,8 +584,7 @@ static void flush_work(gb_engine *e)
         traversal_work(e);
     }
     if (!e->sync.is_synced) {
-        (void)sync_check(e);
-        at = e->now < e->sync.former_until ? earlier(at, e->sync.former_until) : at;
+        at = earlier(at, gb_sync_work(e));
     }
     if (e->calls.state != NULL) {
         messaging_work(e);

@@ -147,6 +147,15 @@ typedef enum gb_values_met {
     VALUES_MET_LATER,
 } gb_values_met;
 
+/* How close a joining node was to its first sync when it last looked; see messaging/sync.c. */
+typedef struct gb_sync_progress {
+    gb_time_us look_at; /* 0: the node is not catching up */
+    gb_time_us advanced_at;
+    uint64_t reached; /* the greatest sum of the versions that count towards the goals */
+    uint64_t lag;     /* versions and writes that peers have, and this node lacks */
+    size_t arrived;   /* bytes of the largest unfinished frame */
+} gb_sync_progress;
+
 struct gb_engine {
     const gb_allocator *allocator;
     gb_time_us now;
@@ -403,7 +412,10 @@ struct gb_engine {
         uint32_t awaited_members;   /* MinimumMembers; 0 once so many were alive together */
         struct gb_sync_goal *goals; /* by slot */
         uint32_t goal_count;
-        uint32_t goals_met; /* all slots below it */
+        uint32_t goals_met;  /* all slots below it */
+        uint32_t pass_count; /* how often the goals were raised for peers without an inventory */
+        gb_time_us due_at;   /* of the next check, if no event causes one */
+        gb_sync_progress progress;
     } sync;
 
     /* shared/config.c. NULL: the engine only relays the cluster configuration. */

@@ -8,6 +8,7 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/offer_list.h"
+#include "platform/buf.h"
 #include "platform/list.h"
 
 #define ENGINE_ACTIVITY_PAUSE (200 * ENGINE_MS)
@@ -45,6 +46,21 @@ typedef struct gb_feed_queue {
     uint32_t count;
     uint32_t capacity;
 } gb_feed_queue;
+
+/* How far a joining node has compared its table with a peer's; see shared/inventory.h. */
+typedef enum gb_inventory_state {
+    INVENTORY_UNASKED,
+    INVENTORY_ASKED,
+    INVENTORY_LISTED, /* the peer has writes that this node lacks */
+    INVENTORY_MET,
+} gb_inventory_state;
+
+typedef struct gb_link_inventory {
+    gb_inventory_state state;
+    uint32_t doublings; /* of the pause before the next question */
+    gb_time_us ask_at;
+    gb_buf missing; /* an id set */
+} gb_link_inventory;
 
 typedef struct gb_know_page gb_know_page; /* core/peer_versions.h */
 
@@ -249,6 +265,8 @@ typedef struct gb_link {
         bool is_gossip_first;
         bool has_sync_goals;
     } messages;
+
+    gb_link_inventory inventory; /* shared/inventory.c */
 
     /* session/leave.c */
     struct {

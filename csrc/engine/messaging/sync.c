@@ -1,15 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/messaging/sync.h"
 
+#include "codec/inventory.h"
 #include "engine/catalog/catalog.h"
 #include "engine/core/peer_versions.h"
 #include "engine/replication/handover.h"
 #include "engine/shared/completeness.h"
 #include "engine/shared/config.h"
+#include "engine/shared/inventory.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
+#include "platform/limits.h"
 
 #include <stdio.h>
+
+/* Without an inventory, the goals are raised at most so often. Steady writes use up all passes. */
+#define PASSES_MAX 8u
+#define PROGRESS_LOOK_PAUSE ENGINE_S
 
 /* The versions of a participant that some linked member had. They are fixed once for each link, so
  * that a cluster that keeps writing cannot keep the node from catching up. */
@@ -136,6 +143,50 @@ static bool has_met_goals(gb_engine *e)
     return are_known && e->sync.goals_met == e->sync.goal_count;
 }
 
+/* A restart moves a member's keys into a new lane, for which there may be no goal. */
+static bool awaits_restarted_lane(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->sync.goal_count; slot++) {
+        const gb_peer *peer = peer_at(e, slot);
+        uint64_t generation = e->sync.goals[slot].generation;
+        if (peer == NULL || generation == 0 || !peer_is_live(peer)) {
+            continue;
+        }
+        const gb_participant *p = peer_participant(e, peer);
+        if (!gb_handover_has_restored(p) ||
+            (p->generation != generation && is_arriving(e, p, GB_LANE_USER))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_peer_without_inventory(const gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        if (link_is_member(link) && link->peer->holds_shared &&
+            (link->features & GB_FEATURE_INVENTORY) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Releases up to 0.5 have no inventory. A key that has moved meanwhile is in a lane that they have
+ * announced since, so the node takes their versions again, until it meets them at once. */
+static bool has_followed_moves(gb_engine *e)
+{
+    if (!e->shared.is_used || e->sync.pass_count == PASSES_MAX || !has_peer_without_inventory(e)) {
+        return true;
+    }
+    sync_reset(e);
+    bool is_met_at_once = has_met_goals(e);
+    e->sync.pass_count += is_met_at_once ? 0 : 1;
+    return is_met_at_once;
+}
+
 bool gb_sync_has_lanes(gb_engine *e, gb_lane last)
 {
     if (e->sync.is_synced) {
@@ -217,11 +268,14 @@ static bool has_caught_up(gb_engine *e)
     if (e->config != NULL && !gb_cluster_config_is_complete(e)) {
         return false;
     }
-    if (awaits_neighbour(e) || awaits_member(e)) {
+    if (awaits_neighbour(e) || awaits_member(e) || awaits_restarted_lane(e)) {
         return false;
     }
-    return !e->shared.is_kept ||
-           (!gb_completeness_awaits_member(e) && gb_values_finish_sync(e) == GB_OK);
+    if (!e->shared.is_kept) {
+        return true;
+    }
+    return !gb_completeness_awaits_member(e) && gb_inventory_is_complete(e, &e->sync.due_at) &&
+           has_followed_moves(e) && gb_values_finish_sync(e) == GB_OK;
 }
 
 bool sync_check(gb_engine *e)
@@ -232,6 +286,7 @@ bool sync_check(gb_engine *e)
     if (e->catalog.is_dirty) {
         gb_catalog_work(e); /* a synced node must list what it has received */
     }
+    e->sync.due_at = GB_NO_TIME;
     bool is_caught_up = has_caught_up(e);
     atomic_store_explicit(&e->shared.is_synced, is_caught_up, memory_order_release);
     if (!is_caught_up) {
@@ -244,6 +299,100 @@ bool sync_check(gb_engine *e)
         sync_reset(e);
     }
     return true;
+}
+
+/* ---- Progress -------------------------------------------------------------------------------- */
+
+static uint64_t greatest_stated(const gb_engine *e, const gb_participant *p, gb_lane lane)
+{
+    uint64_t greatest = 0;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        uint64_t stated;
+        if (link_is_member(link_of(node)) && know_version(link_of(node), p, lane, &stated) &&
+            stated > greatest) {
+            greatest = stated;
+        }
+    }
+    return greatest;
+}
+
+static void measure_lane(const gb_engine *e, const gb_participant *p, gb_lane lane,
+                         gb_sync_progress *out)
+{
+    uint64_t goal = e->sync.goals[p->slot].version[lane];
+    uint64_t version = gb_map_version(p, lane);
+    uint64_t staged_floor;
+    /* A reset can start again, so only `reached` counts it. */
+    bool is_staged = gb_map_staged(p, lane, &version, &staged_floor);
+    out->reached += earlier(version, goal);
+    if (!is_staged && is_arriving(e, p, lane)) {
+        uint64_t stated = greatest_stated(e, p, lane);
+        out->lag += stated - earlier(stated, version);
+    }
+}
+
+static gb_sync_progress measure(const gb_engine *e)
+{
+    gb_sync_progress now = {.lag = gb_inventory_missing_count(e)};
+    for (uint32_t slot = 0; slot < e->sync.goal_count; slot++) {
+        const gb_participant *p = gb_map_at(e->map, slot);
+        for (gb_lane lane = 0; p != NULL && !p->is_self && lane < GB_LANE_COUNT; lane++) {
+            measure_lane(e, p, lane, &now);
+        }
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        size_t size = link_is_member(link) ? gb_parser_pending_size(link->parser) : 0;
+        now.arrived = size > now.arrived ? size : now.arrived;
+    }
+    return now;
+}
+
+static bool waits_by_choice(const gb_engine *e)
+{
+    return !e->join.is_joined || e->sync.awaited_members > 0 || e->now < e->sync.former_until;
+}
+
+/* Versions beyond the goals count only while the lag shrinks, or steady writes would hide a stall.
+ */
+static void note_progress(gb_engine *e, bool is_caught_up)
+{
+    gb_sync_progress *last = &e->sync.progress;
+    if (is_caught_up || waits_by_choice(e)) {
+        *last = (gb_sync_progress){0};
+        return;
+    }
+    if (last->look_at == 0) {
+        *last = (gb_sync_progress){.look_at = e->now + PROGRESS_LOOK_PAUSE, .advanced_at = e->now};
+    }
+    if (e->now < last->look_at) {
+        return;
+    }
+    gb_sync_progress now = measure(e);
+    bool is_large_value_arriving = now.arrived > GB_CHUNK_SIZE && now.arrived > last->arrived;
+    bool has_advanced =
+        now.reached > last->reached || now.lag < last->lag || is_large_value_arriving;
+    now.reached = now.reached > last->reached ? now.reached : last->reached;
+    now.advanced_at = has_advanced ? e->now : last->advanced_at;
+    now.look_at = e->now + PROGRESS_LOOK_PAUSE;
+    *last = now;
+}
+
+gb_time_us gb_sync_progress_at(const gb_engine *e)
+{
+    return e->sync.is_synced || e->sync.progress.look_at == 0 ? GB_NO_TIME
+                                                              : e->sync.progress.advanced_at;
+}
+
+/* ---- The stage ------------------------------------------------------------------------------- */
+
+gb_time_us gb_sync_work(gb_engine *e)
+{
+    note_progress(e, sync_check(e));
+    return e->now < e->sync.former_until ? earlier(e->sync.due_at, e->sync.former_until)
+                                         : e->sync.due_at;
 }
 
 gb_sync_stage gb_sync_stage_of(gb_engine *e)

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sync.h: whether this node has caught up with the members that it is linked to. It compares the
- * map with what exchanges have said about those members, so it works with any release. */
+/* sync.h: whether this node has caught up with the members that it is linked to.
+ *
+ * A synced node has a value or a later deletion for each key that those members had when it began.
+ * An own key stays in its owner's lane, so the versions that the peers state in their first
+ * exchange decide. A shared key moves between lanes, so the tables are compared afterwards
+ * (shared/inventory.h). */
 #ifndef GB_ENGINE_MESSAGING_SYNC_H
 #define GB_ENGINE_MESSAGING_SYNC_H
 
@@ -17,9 +21,13 @@ typedef enum gb_sync_stage {
 } gb_sync_stage;
 
 gb_sync_stage gb_sync_stage_of(gb_engine *e);
-/* Each flush calls it until e->sync.is_synced is set. Once it is true for a node that has met
- * another member, it stays true. */
+/* Once it is true for a node that has met another member, it stays true. */
 bool sync_check(gb_engine *e);
+/* Each flush calls it until e->sync.is_synced is set. Returns when to call it again. */
+gb_time_us gb_sync_work(gb_engine *e);
+/* When the node last came closer to its first sync. GB_NO_TIME if it is synced, has not joined, or
+ * waits only for MinimumMembers or for former members. */
+gb_time_us gb_sync_progress_at(const gb_engine *e);
 /* Says what a node that is not synced waits for. The result may point into `text`. */
 gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE]);
 /* The part of sync_check that concerns the lanes up to `last`, which arrive first. */

@@ -42,11 +42,15 @@ static uint64_t restored_version(const gb_participant *p)
     return gb_reader_be64(&reader);
 }
 
+bool gb_handover_has_restored(const gb_participant *p)
+{
+    return gb_map_version(p, GB_LANE_USER) >= restored_version(p);
+}
+
 bool handover_is_ending(const gb_engine *e, const gb_peer *peer)
 {
     const gb_participant *p = peer_participant(e, peer);
-    return peer->has_record && gb_map_is_held(p, GB_LANE_USER) &&
-           gb_map_version(p, GB_LANE_USER) >= restored_version(p);
+    return peer->has_record && gb_map_is_held(p, GB_LANE_USER) && gb_handover_has_restored(p);
 }
 
 /* `is_complete`: no key is on its way any more. Returns false if readers have to wait. */

@@ -21,5 +21,7 @@ void handover_progress(gb_engine *e, const gb_link *link, gb_peer *peer, const g
 void handover_work(gb_engine *e);
 /* Whether the restored values have all arrived, and readers will see them within moments. */
 bool handover_is_ending(const gb_engine *e, const gb_peer *peer);
+/* Whether the user lane has reached the version that its process had before its first link. */
+bool gb_handover_has_restored(const gb_participant *p);
 
 #endif

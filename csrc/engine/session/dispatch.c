@@ -2,6 +2,7 @@
 /* dispatch.c: dispatching the frames of a link by state, role and type. */
 #include "engine/session/dispatch.h"
 
+#include "codec/inventory.h"
 #include "codec/transfers.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
@@ -22,6 +23,7 @@
 #include "engine/session/heartbeat.h"
 #include "engine/session/leave.h"
 #include "engine/session/lifecycle.h"
+#include "engine/shared/inventory.h"
 #include "engine/traversal/punch.h"
 #include "engine/traversal/reachability.h"
 #include "engine/traversal/tunnel.h"
@@ -199,6 +201,14 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
     case GB_FRAME_OFFER:
     case GB_FRAME_OFFER_ACK:
         receive_offer(e, link, frame);
+        return;
+    case GB_FRAME_SEEN:
+    case GB_FRAME_INVENTORY:
+        if ((link->features & GB_FEATURE_INVENTORY) != 0) {
+            gb_inventory_receive(e, link, frame);
+        } else {
+            receive_unknown(e, link, frame);
+        }
         return;
     case GB_FRAME_SYN:
     case GB_FRAME_SYN_ACK:

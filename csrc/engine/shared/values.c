@@ -4,6 +4,7 @@
 
 #include <goferbroke/cluster_config.h>
 
+#include "codec/inventory.h"
 #include "engine/core/effects.h"
 #include "engine/core/offer_list.h"
 #include "engine/core/peer.h"
@@ -59,7 +60,7 @@ static const gb_offer_table offer_table = {.find = find_offerable, .write_tag = 
 
 void gb_engine_keep_shared(gb_engine *e)
 {
-    e->features |= GB_FEATURE_OFFERS;
+    e->features |= GB_FEATURE_OFFERS | GB_FEATURE_INVENTORY;
     e->shared.is_kept = true;
     e->own.is_publish_due = true;
 }

@@ -10,6 +10,7 @@
  *   lifetime.c      the expiry of restored values
  *   departed.c      drops the copies of departed members
  *   completeness.c  whether the cluster has this node's restored values
+ *   inventory.c     whether a joining node has its peers' values
  *
  * These let deletions be forgotten:
  *
@@ -63,6 +64,7 @@ typedef struct gb_shared_values {
     gb_history history;
     gb_report report;
     gb_purge_plan plan;
+    gb_time_us compare_at; /* inventory.c: the earliest time for the next comparison */
 
     uint64_t key_count;
     uint64_t bytes;

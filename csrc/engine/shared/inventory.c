@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* inventory.c: see inventory.h. */
+#include "engine/shared/inventory.h"
+
+#include "codec/inventory.h"
+#include "engine/shared/legacy.h"
+#include "engine/shared/values.h"
+#include "platform/assert.h"
+
+/* A comparison walks the table, so the pause between two grows with it. */
+#define COMPARE_PAUSE (5 * ENGINE_MS)
+#define COMPARE_PAUSE_US_PER_ENTRY UINT64_C(5)
+/* A listed write may be replaced on the peer and never arrive, so the node asks again. The pause
+ * doubles, because under steady writes each list needs some time to be met. */
+#define ASK_PAUSE ENGINE_S
+#define ASK_DOUBLINGS_MAX 5u
+/* Release 0.3 does not report what it replaces. A key that it rewrites all the time would always
+ * be missing, so its recent writes are not listed. */
+#define UNREPORTED_AGE_MS 60000u
+
+/* Returns false if the link has failed. */
+static bool send_summary(gb_engine *e, gb_link *link, uint8_t type, const gb_summary *summary)
+{
+    gb_buf bytes;
+    gb_buf_init(&bytes, e->allocator, GB_FRAME_PAYLOAD_MAX);
+    gb_err err = gb_summary_error(summary);
+    if (err == GB_OK) {
+        gb_summary_encode(summary, &bytes);
+        err = bytes.err;
+    }
+    if (err == GB_OK) {
+        err = gb_inventory_encode(&link->out, type, gb_buf_slice(&bytes));
+    }
+    gb_buf_deinit(&bytes);
+    return link_encoded(e, link, err);
+}
+
+/* ---- The peer -------------------------------------------------------------------------------- */
+
+static bool is_listed(const gb_engine *e, const gb_write *write)
+{
+    bool is_recent = write->written_ms + UNREPORTED_AGE_MS > gb_values_wall_us(e) / 1000;
+    return !gb_write_is_bookkeeping(write) && !(is_recent && gb_legacy_is_from_0_3(write->id));
+}
+
+static void answer(gb_engine *e, gb_link *link, const gb_buf *seen)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    gb_summary list;
+    gb_summary_init(&list, GB_SUMMARY_REPORT, e->allocator);
+    gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (is_listed(e, &write) && !gb_id_set_has(seen, write.id)) {
+            gb_id_set_add(&list.needed, write.id);
+        }
+    }
+    gb_summary_normalize(&list);
+    (void)send_summary(e, link, GB_FRAME_INVENTORY, &list);
+    gb_summary_deinit(&list);
+}
+
+/* ---- The joining node ------------------------------------------------------------------------ */
+
+static void take_list(gb_engine *e, gb_link *link, gb_buf *listed)
+{
+    gb_link_inventory *inventory = &link->inventory;
+    if (inventory->state != INVENTORY_ASKED) {
+        e->stats.frames_ignored++;
+        return;
+    }
+    gb_id_set_move(&inventory->missing, listed);
+    inventory->state = inventory->missing.len == 0 ? INVENTORY_MET : INVENTORY_LISTED;
+    inventory->ask_at = e->now + (ASK_PAUSE << inventory->doublings);
+    inventory->doublings += inventory->doublings < ASK_DOUBLINGS_MAX ? 1 : 0;
+}
+
+void gb_inventory_receive(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    gb_summary summary;
+    gb_summary_init(&summary, GB_SUMMARY_REPORT, e->allocator);
+    if (!gb_summary_read_head(frame->payload, &summary)) {
+        link_fail(e, link, GB_EMALFORMED, "malformed SEEN or INVENTORY");
+        return;
+    }
+    gb_summary_decode(frame->payload, &summary);
+    if (gb_summary_error(&summary) != GB_OK) {
+        link_fail(e, link, GB_ENOMEM, "out of memory");
+    } else if (frame->type == GB_FRAME_SEEN) {
+        answer(e, link, &summary.obsolete);
+    } else {
+        take_list(e, link, &summary.needed);
+    }
+    gb_summary_deinit(&summary);
+}
+
+/* Adds the writes that are in the table or obsolete. For release 0.4, a mark must do. */
+static void add_seen(gb_engine *e, gb_buf *seen)
+{
+    gb_shared_values *v = gb_values_of(e);
+    if (v->history.review_at != GB_NO_TIME) {
+        (void)gb_values_review(e); /* without memory, the next comparison repeats it */
+    }
+    gb_id_set_add_all(seen, &v->history.obsolete);
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (!gb_write_is_bookkeeping(&write)) {
+            gb_id_set_add(seen, write.id);
+        } else if (gb_legacy_only_marks(&write)) {
+            gb_legacy_add_marked(&write, seen);
+        }
+    }
+    gb_id_set_normalize(seen);
+}
+
+static bool is_awaited(const gb_link *link)
+{
+    return link_is_member(link) && (link->features & GB_FEATURE_INVENTORY) != 0 &&
+           link->inventory.state != INVENTORY_MET;
+}
+
+static void compare_with(gb_engine *e, gb_link *link, const gb_summary *seen)
+{
+    gb_link_inventory *inventory = &link->inventory;
+    if (inventory->state == INVENTORY_UNASKED) {
+        gb_id_set_init(&inventory->missing, e->allocator);
+    } else if (inventory->state == INVENTORY_LISTED) {
+        gb_id_set_subtract(&inventory->missing, &seen->obsolete);
+        if (inventory->missing.err != GB_OK) {
+            link_fail(e, link, GB_ENOMEM, "out of memory");
+            return;
+        }
+        if (inventory->missing.len == 0) {
+            gb_id_set_clear(&inventory->missing);
+            inventory->state = INVENTORY_MET;
+            return;
+        }
+    }
+    if (inventory->state != INVENTORY_ASKED && e->now >= inventory->ask_at &&
+        send_summary(e, link, GB_FRAME_SEEN, seen)) {
+        inventory->state = INVENTORY_ASKED;
+    }
+}
+
+static void compare_with_all(gb_engine *e)
+{
+    gb_summary seen;
+    gb_summary_init(&seen, GB_SUMMARY_REPORT, e->allocator);
+    add_seen(e, &seen.obsolete);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (seen.obsolete.err == GB_OK && is_awaited(link_of(node))) {
+            compare_with(e, link_of(node), &seen);
+        }
+    }
+    gb_summary_deinit(&seen);
+}
+
+/* Whether some peer is awaited, apart from those in the state `except`. */
+static bool awaits_peer(const gb_engine *e, gb_inventory_state except)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (is_awaited(link_of(node)) && link_of(node)->inventory.state != except) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at)
+{
+    gb_shared_values *v = gb_values_of(e);
+    *due_at = GB_NO_TIME;
+    /* A member with a table has a flag in its lane, which opens this node's table. A full table
+     * takes no further write. */
+    if (v == NULL || v->table.count == GB_SHARED_ENTRIES_MAX) {
+        return v != NULL || !e->shared.is_used;
+    }
+    if (e->now >= v->compare_at && awaits_peer(e, INVENTORY_ASKED)) {
+        v->compare_at = e->now + COMPARE_PAUSE + v->table.count * COMPARE_PAUSE_US_PER_ENTRY;
+        compare_with_all(e);
+    }
+    if (awaits_peer(e, INVENTORY_ASKED)) {
+        GB_ASSERT(v->compare_at > e->now);
+        *due_at = v->compare_at;
+    }
+    return !awaits_peer(e, INVENTORY_MET);
+}
+
+uint64_t gb_inventory_missing_count(const gb_engine *e)
+{
+    uint64_t count = 0;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_buf *missing = &link_of(node)->inventory.missing;
+        for (size_t i = 0; i < gb_id_set_count(missing); i++) {
+            count += gb_id_set_ranges(missing)[i].last - gb_id_set_ranges(missing)[i].after;
+        }
+    }
+    return count;
+}
