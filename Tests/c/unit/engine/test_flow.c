@@ -519,3 +519,53 @@ GB_TEST(flow, a_link_that_goes_takes_its_request_with_it)
     expect_true(flow_ask(e, link_of(e->table.links.head.next), &load));
     world_close(w);
 }
+
+static world *start_paced_pair(gb_test *t, uint64_t rate)
+{
+    world *w = start_pair(t);
+    w->nodes[0].engine->flow.tau = rate * FLOW_ONE;
+    world_flush(w, 0);
+    return w;
+}
+
+static void set_keys(world *w, uint32_t count)
+{
+    gb_test *t = w->test;
+    for (uint32_t i = 0; i < count; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "k%u", i);
+        expect_ok(set_value(w, 0, key, i));
+    }
+}
+
+GB_TEST(flow, a_small_burst_of_a_paced_writer_does_not_wait)
+{
+    world *w = start_paced_pair(t, 1000);
+    world_run(w, 100 * WORLD_MS);
+    set_keys(w, 40);
+    expect_true(stats_of(w, 0).is_pacing);
+    expect_uint(stats_of(w, 0).pending_count, 0);
+    world_close(w);
+}
+
+GB_TEST(flow, a_high_rate_does_not_wake_the_writer_for_each_change)
+{
+    world *w = start_paced_pair(t, 20000);
+    set_keys(w, 2000);
+    w->nodes[0].wake_ups = 0;
+    world_flush(w, 0);
+    world_run(w, 40 * WORLD_MS);
+    expect_true(stats_of(w, 0).pending_count > 0);
+    expect_true(w->nodes[0].wake_ups < 200);
+    world_close(w);
+}
+
+GB_TEST(flow, pacing_ends_after_8_seconds_without_need)
+{
+    world *w = start_paced_pair(t, 10);
+    world_run(w, 7 * WORLD_S);
+    expect_true(stats_of(w, 0).is_pacing);
+    world_run(w, 2 * WORLD_S);
+    expect_false(stats_of(w, 0).is_pacing);
+    world_close(w);
+}

@@ -387,3 +387,28 @@ GB_TEST(handover, it_needs_a_second_copy_of_the_values_only_until_it_ends)
     expect_true(counted.bytes - empty <= values + GB_CHUNK_SIZE);
     world_close(w);
 }
+
+/* The writer is faster than its link, so no frame says that the lane is complete. */
+GB_TEST(handover, it_ends_after_a_minute_although_the_transfer_never_does)
+{
+    reader seen[READER_NODES_MAX] = {0};
+    world_options options = {.node_count = 2};
+    options.settings.is_flow_disabled = true;
+    world *w = open_cluster(t, options, seen);
+    leave(w);
+    w->options.byte_rate = 50000;
+    start_owner(w, 1, KEY_COUNT);
+    put(w, 1, "rewritten");
+    uint32_t next = KEY_COUNT;
+    for (uint32_t second = 0; second < 65; second++) {
+        expect_true(second > 55 || reader_finds(w, 0, "k0", NULL));
+        for (uint32_t i = 0; i < 600; i++) {
+            put(w, next++, VALUE);
+        }
+        put(w, 1, VALUE); /* this key stays ahead of the transfer */
+        world_flush(w, 1);
+        world_run(w, WORLD_S);
+    }
+    expect_false(reader_finds(w, 0, "k0", NULL));
+    world_close(w);
+}

@@ -189,3 +189,108 @@ GB_TEST(news, a_crash_reaches_a_node_whose_trunk_neighbours_are_all_frozen)
     expect_everywhere(w, reports, 0);
     world_close(w);
 }
+
+static void publish_fact(world *w, uint32_t index)
+{
+    gb_test *t = w->test;
+    gb_slice text = gb_slice_from_str("host");
+    expect_ok(gb_engine_set(w->nodes[index].engine, w->now, GB_LANE_SYSTEM, text, text,
+                            GB_VALUE_STRING, text, 0));
+    world_flush(w, index);
+}
+
+/* The sends for the first facts of all members, which publish them `pause_us` apart. */
+static uint32_t sends_for_facts(gb_test *t, uint64_t lateness_us, uint64_t pause_us)
+{
+    uint32_t sends = 0;
+    world *w = open_rings(t, &sends);
+    w->lateness_us = lateness_us;
+    world_run(w, WORLD_S);
+    sends = 0;
+    for (uint32_t i = 0; i < COUNT; i++) {
+        publish_fact(w, i);
+        world_run(w, pause_us);
+    }
+    expect_true(world_run_until(w, world_is_converged, NULL, 20 * WORLD_S));
+    world_close(w);
+    return sends;
+}
+
+GB_TEST(news, a_burst_of_facts_spreads_in_batches)
+{
+    expect_true(sends_for_facts(t, 0, 10 * WORLD_MS) < 80 * COUNT);
+}
+
+GB_TEST(news, facts_spread_in_fewer_batches_under_overload)
+{
+    expect_true(sends_for_facts(t, 50 * WORLD_MS, 100 * WORLD_MS) < 100 * COUNT);
+}
+
+static void count_bystander_send(uint32_t from, uint32_t to, gb_slice bytes, void *user)
+{
+    if (from > 0 && from < COUNT && to > 0 && to < COUNT) {
+        count_send(from, to, bytes, user);
+    }
+}
+
+GB_TEST(news, a_burst_of_joins_spreads_in_batches)
+{
+    uint32_t sends = 0;
+    world *w = world_open(t, &(world_options){.node_count = 2 * COUNT,
+                                              .has_detector = true,
+                                              .on_send = count_bystander_send,
+                                              .on_event_user = &sends});
+    for (uint32_t i = 0; i < COUNT; i++) {
+        world_start(w, i, 0);
+    }
+    world_run(w, 9050 * WORLD_MS);
+    sends = 0;
+    for (uint32_t i = COUNT; i < 2 * COUNT; i++) {
+        world_start(w, i, 0);
+        world_run(w, 10 * WORLD_MS);
+    }
+    expect_true(world_run_until(w, world_is_converged, NULL, 5 * WORLD_S));
+    expect_true(sends < 85 * COUNT);
+    world_close(w);
+}
+
+GB_TEST(news, a_burst_of_suspicions_spreads_in_batches)
+{
+    const uint32_t frozen_count = 4;
+    uint32_t sends = 0;
+    world *w = open_rings(t, &sends);
+    for (uint32_t target = 0; target < frozen_count; target++) {
+        w->nodes[target].is_frozen = true;
+    }
+    for (uint32_t i = frozen_count; i < COUNT; i++) {
+        for (uint32_t target = 0; target < frozen_count; target++) {
+            if (peer_of(w, i, target)->is_wanted) {
+                watcher_act(&w->nodes[i], GB_ACT_ACCUSE, w->nodes[target].name, GB_ACCUSE_SILENT);
+                world_flush(w, i);
+                world_run(w, 2 * WORLD_MS);
+            }
+        }
+    }
+    world_run(w, 100 * WORLD_MS);
+    expect_true(sends < 60 * COUNT);
+    world_close(w);
+}
+
+GB_TEST(news, a_gathered_crash_causes_no_extra_heartbeats)
+{
+    uint32_t sends = 0;
+    world *w = open_rings(t, &sends);
+    world_run(w, 40 * WORLD_S); /* healthy links now skip heartbeats */
+    (void)report_crash(w, COUNT);
+    world_run(w, 5 * WORLD_MS);
+    sends = 0;
+    for (uint32_t i = 0; i < COUNT; i++) {
+        if (is_running(w, i)) {
+            watcher_act(&w->nodes[i], GB_ACT_DEAD, w->nodes[VICTIM].name, 0);
+            world_flush(w, i);
+        }
+    }
+    world_run(w, 6 * WORLD_S);
+    expect_true(sends < 42 * COUNT);
+    world_close(w);
+}

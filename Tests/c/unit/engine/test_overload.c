@@ -270,6 +270,7 @@ GB_TEST(overload, a_joiner_asks_a_slow_seed_only_once)
     world_run(w, WORLD_MS);
     uint64_t pulls = w->nodes[COUNT].engine->stats.pulls_sent;
     world_run(w, 7 * WORLD_S);
+    expect_true(peer_of(w, COUNT, 0)->link->pull.pull_count > 0);
     w->nodes[0].is_frozen = false;
     world_run(w, WORLD_S);
     expect_uint(world_live_members(w, COUNT), COUNT + 1);

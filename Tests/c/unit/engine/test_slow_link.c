@@ -6,6 +6,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/replication/digest_out.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/pull.h"
 #include "platform/bytes.h"
@@ -602,4 +603,159 @@ GB_TEST(slow_link, larger_values_arrive_without_their_tree)
         uint64_t copies = kind == ENTRY_IS_FROZEN ? 3 : 1;
         expect_spread(w, 3 * WORLD_S + copies * COPY_TIME, (copies + 1) * TABLE_SIZE);
     }
+}
+
+/* Only node 1 is in the joiner's zone, so their link has to wait for the zone's rings. */
+GB_TEST(slow_link, a_joiner_waits_for_a_link_into_its_zone)
+{
+    const uint32_t count = 30;
+    world *w = world_open(
+        t,
+        &(world_options){.node_count = count + 2, .has_detector = true, .bottleneck_rate = RATE});
+    for (uint32_t i = 0; i < count; i++) {
+        w->nodes[i].is_far = i == 1;
+        start(w, i, 0, (start_options){.zone = i == 1 ? "far" : "near"});
+    }
+    world_run(w, 5 * WORLD_S);
+    import(w, 0, GB_LANE_USER, KEY_COUNT / 2);
+    world_run(w, 5 * WORLD_S);
+    w->bottleneck_bytes = 0;
+    start_in_zone(w, count + 1);
+    expect_spread(w, 3 * WORLD_S, TABLE_SIZE / 8);
+}
+
+GB_TEST(slow_link, a_digest_that_crosses_pushes_does_not_set_their_sender_back)
+{
+    world *w = open_zones(t, 8, long_way);
+    uint32_t entry = find_entry(w);
+    gb_engine *receiver = engine(w, entry);
+    gb_link *crossing = link_find(receiver, peer_of(w, entry, 0)->parent_link);
+    for (uint32_t round = 0; round < 100; round++) {
+        import(w, 0, GB_LANE_USER, 20);
+        if (round % 20 == 10) {
+            crossing->exchange.needs_fingerprints = true; /* so the digest names every lane */
+            gossip_begin(receiver, crossing);
+            world_flush(w, entry);
+        }
+        world_run(w, 40 * WORLD_MS);
+    }
+    expect_true(gb_engine_duplicate_bytes(receiver) < 10 * VALUE_SIZE);
+    world_close(w);
+}
+
+static void count_cancels(uint32_t from, uint32_t to, gb_slice bytes, void *user)
+{
+    (void)from;
+    (void)to;
+    for (size_t at = 0; at < bytes.len;) {
+        const uint8_t *header = bytes.base + at;
+        *(uint32_t *)user += header[3] == GB_FRAME_PULL_CANCEL ? 1 : 0;
+        at += GB_FRAME_HEADER_SIZE + (gb_load_be32(header + 4) & 0xffffff);
+    }
+}
+
+/* Node 2 gets a small push from node 0. Node 1 then sends the same value as part of a transfer. */
+GB_TEST(slow_link, small_pushes_that_overtake_a_second_transfer_end_it)
+{
+    static const uint8_t value[VALUE_SIZE];
+    uint32_t cancels = 0;
+    world *w = open_zones(t, 4, short_way);
+    import(w, 0, GB_LANE_USER, 1);
+    world_run(w, 100 * WORLD_MS);
+    w->options.on_send = count_cancels;
+    w->options.on_event_user = &cancels;
+    gb_link *link = peer_of(w, 1, 2)->link;
+    const uint32_t origin = peer_of(w, 1, 0)->slot;
+    const gb_delta delta = {.version = 1,
+                            .type = GB_VALUE_BYTES,
+                            .group = GROUP,
+                            .key = TEXT("0"),
+                            .value = gb_slice_make(value, sizeof value)};
+    expect_true(know_define(engine(w, 1), link, &origin, 1));
+    gb_deltas_writer writer;
+    gb_deltas_begin(&writer, &link->out, origin, GB_LANE_USER, 0, 0, GB_CHUNK_SIZE);
+    expect_true(gb_deltas_try_add(&writer, &delta));
+    expect_true(link_encoded(engine(w, 1), link, gb_deltas_end(&writer, 1, 2, 0)));
+    world_flush(w, 1);
+    world_run(w, 10 * WORLD_MS);
+    expect_uint(cancels, 1);
+    world_close(w);
+}
+
+GB_TEST(slow_link, a_sample_that_was_not_needed_is_not_requested_again)
+{
+    world *w = open_zones(t, 8, short_way);
+    w->options.bottleneck_rate = RATE / 5;
+    start_in_zone(w, 9);
+    world_run(w, 500 * WORLD_MS);
+    import(w, 0, GB_LANE_USER, KEY_COUNT / 4);
+    expect_spread(w, 3 * COPY_TIME, TABLE_SIZE * 2 / 5);
+}
+
+GB_TEST(slow_link, the_first_chunk_defers_requests_to_another_zone)
+{
+    world *w = open_zones(t, 4, long_way);
+    uint32_t entry = find_entry(w);
+    uint64_t version = user_version(w, entry, 0);
+    static char value[4 * BULK_FRAME_SIZE];
+    memset(value, 'x', sizeof value - 1);
+    for (char key[] = "a"; key[0] <= 'z'; key[0]++) {
+        expect_ok(gb_engine_set(engine(w, 0), w->now, GB_LANE_USER, GROUP, TEXT(key),
+                                GB_VALUE_STRING, TEXT(value), 0));
+    }
+    world_flush(w, 0);
+    while (user_version(w, entry, 0) == version) {
+        world_run(w, WORLD_MS);
+    }
+    gb_engine *e = engine(w, entry);
+    const gb_peer *origin = peer_of(w, entry, 0);
+    const gb_link *other =
+        origin->link->id == origin->parent_link ? peer_of(w, entry, 2)->link : origin->link;
+    e->now += 40 * WORLD_MS;
+    expect_true(gb_inflow_defers(e, other, origin, GB_LANE_USER));
+    e->now += 20 * WORLD_MS;
+    expect_false(gb_inflow_defers(e, other, origin, GB_LANE_USER));
+    world_close(w);
+}
+
+/* The tree has failed, so one of the three other far nodes has to resume. */
+GB_TEST(slow_link, the_waits_for_a_large_value_end_at_different_times)
+{
+    const uint32_t runs = 4;
+    uint64_t bytes = 0;
+    for (uint32_t run = 0; run < runs; run++) {
+        world *w = open_zones(t, 8, short_way);
+        w->nodes[find_entry(w)].is_frozen = true;
+        import_values_of(w, 100000, 20);
+        expect_true(world_run_until(w, has_spread, NULL, 10 * WORLD_S));
+        bytes += w->bottleneck_bytes;
+        world_close(w);
+    }
+    expect_true(bytes < runs * TABLE_SIZE * 11 / 4);
+}
+
+static uint64_t uneven_way(uint32_t a, uint32_t b)
+{
+    return (7 * (a + b) + a * b) % 5 * 8 * WORLD_MS;
+}
+
+GB_TEST(slow_link, an_import_without_zones_reaches_each_node_about_once)
+{
+    const uint32_t count = 24;
+    world *w = world_open(t, &(world_options){.node_count = count,
+                                              .has_detector = true,
+                                              .byte_rate = 10 * RATE,
+                                              .distance_us = uneven_way});
+    for (uint32_t i = 0; i < count; i++) {
+        start(w, i, 0, (start_options){0});
+    }
+    world_run(w, 9 * WORLD_S);
+    import(w, 0, GB_LANE_USER, KEY_COUNT);
+    world_run(w, 3 * WORLD_S);
+    uint64_t duplicate_bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        duplicate_bytes += gb_engine_duplicate_bytes(engine(w, i));
+    }
+    expect_true(duplicate_bytes < count * TABLE_SIZE / 6);
+    expect_spread(w, WORLD_S, 0);
 }

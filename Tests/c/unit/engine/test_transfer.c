@@ -299,3 +299,51 @@ GB_TEST(transfer, a_reset_that_others_overtook_keeps_no_news_away)
     expect_asks_for_news(&f);
     foe_close(&f);
 }
+
+GB_TEST(transfer, a_refused_lane_is_not_requested_for_a_minute)
+{
+    gb_engine_options options = {.settings = {.link_timeout_us = 600 * WORLD_S}};
+    foe f;
+    foe_open(t, &f, &options);
+    greet(&f, "relay", 1);
+    define(&f, 1, "relay", 1);
+    tell_node_record(&f, 1, &(gb_node_record){.instance = 77});
+    for (uint32_t i = 0; i <= GB_CONFIG_KEYS_MAX; i++) {
+        tell_delta(&f, 1, GB_LANE_CONFIG, i, i + 1, "g", gb_slice_make((uint8_t *)&i, sizeof i),
+                   (gb_slice){NULL, 0});
+    }
+    say(&f);
+    expect_uint(f.events[GB_EVENT_LIMIT], 1);
+    const gb_lane_entry news = {.index = 1, .lane = GB_LANE_CONFIG, .version = UINT32_MAX};
+    for (uint32_t grafts = 0; grafts <= 1; grafts++) {
+        wait(&f, 40 * WORLD_S);
+        expect_ok(gb_lane_list_encode(&f.out, GB_FRAME_I_HAVE, &news, 1));
+        say(&f);
+        wait(&f, 50 * WORLD_MS);
+        expect_uint(f.frames[GB_FRAME_GRAFT], grafts);
+    }
+    foe_close(&f);
+}
+
+GB_TEST(transfer, a_sender_that_has_more_is_not_asked_again)
+{
+    foe f;
+    foe_open(t, &f, NULL);
+    greet(&f, "relay", 1);
+    define(&f, 1, "owner", 1);
+    tell_piece(&f, 0, 7, 0, 0);
+    uint64_t sender = f.link;
+    greet(&f, "other", 1);
+    define(&f, 1, "owner", 1);
+    const gb_lane_entry news = {.index = 1, .lane = GB_LANE_USER, .version = 14};
+    expect_ok(gb_lane_list_encode(&f.out, GB_FRAME_I_HAVE, &news, 1));
+    say(&f);
+    /* The GRAFT for that I-HAVE now needs another link. */
+    link_doom(link_find(f.engine, f.link), GB_CLOSE_BY_US);
+    f.link = sender;
+    wait(&f, 900 * WORLD_MS);
+    expect_uint(f.frames[GB_FRAME_GRAFT], 0);
+    wait(&f, 200 * WORLD_MS);
+    expect_uint(f.frames[GB_FRAME_GRAFT], 1);
+    foe_close(&f);
+}
