@@ -227,7 +227,6 @@ typedef struct gb_link {
 
     /* replication/pull.c */
     struct {
-        gb_time_us resume_by;  /* the answer to the latest PAUSED is expected by then */
         bool was_awaited;      /* it has been the awaited_link of a lane */
         uint32_t pull_count;   /* outstanding pulls asked here */
         uint32_t held_ping;    /* a leaver's PING that is answered when they end; 0: none */

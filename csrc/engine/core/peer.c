@@ -250,7 +250,7 @@ bool gb_link_has_transfer(const gb_engine *e, const gb_link *link)
             }
         }
     }
-    return link->pull.pull_count > 0 || e->now < link->pull.resume_by;
+    return link->pull.pull_count > 0;
 }
 
 bool gb_link_has_leaver(const gb_engine *e, const gb_link *link)

@@ -167,7 +167,7 @@ static inline bool lane_is_in_transfer(const gb_engine *e, const gb_peer *peer, 
            (peer->pulls[lane].link != 0 || gb_lane_is_awaited(e, peer, lane) ||
             (peer_is_live(peer) && gb_lane_is_partial(e, peer, lane)));
 }
-/* Whether a lane is pulled or awaited over the link, or its peer may be about to resume one. */
+/* Whether a lane is pulled or awaited over the link. */
 bool gb_link_has_transfer(const gb_engine *e, const struct gb_link *link);
 /* Whether either end is leaving. It may hold the only copies, so nothing waits to save bytes. */
 bool gb_link_has_leaver(const gb_engine *e, const struct gb_link *link);

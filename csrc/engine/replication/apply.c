@@ -35,22 +35,9 @@ static void on_gap(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane)
         peer->pulls[lane].gap_link = link->id;
         return;
     }
-    if (e->now < pull->refused_until) {
-        return;
+    if (e->now >= pull->refused_until) {
+        push_graft_later(e, link, peer); /* one GRAFT answers all frames that are behind the gap */
     }
-    gb_know *know = know_at(e, link, peer->slot);
-    gb_know_wide *wide = know == NULL ? NULL : know_widen(e, link, know);
-    if (wide == NULL) {
-        return;
-    }
-    if (wide->gap_asked != 0 && e->now < wide->gap_asked + ENGINE_GAP_PAUSE) {
-        /* The answer may be on its way, or this may be another gap: whoever is still behind then
-         * asks. */
-        push_graft_later(e, link, peer);
-        return;
-    }
-    wide->gap_asked = e->now;
-    push_send_graft(e, link, &(uint32_t){peer->slot}, 1);
 }
 
 static void on_refused(gb_engine *e, gb_peer *peer, gb_lane lane, gb_err err)

@@ -10,7 +10,6 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
-#include "engine/core/link_table.h"
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
@@ -138,10 +137,6 @@ static void learn_entry(gb_engine *e, gb_link *link, const gb_participant *p,
 /* Returns true if the lane is left to a transfer that is under way. */
 static bool defer_pull(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane, uint64_t version)
 {
-    if (peer->pulls != NULL && gb_zones_differ(e, link->peer)) {
-        /* This node may not have timed the chunks, since it did not know that it was behind. */
-        gb_inflow_allow_pause(peer, lane, ENGINE_WINDOW_TIME);
-    }
     if (!gb_inflow_defers(e, link, peer, lane)) {
         return false;
     }

@@ -52,13 +52,6 @@ static uint64_t next_patience(const gb_engine *e, const gb_peer *peer, gb_lane l
     return earlier(patience > inflow->patience_us ? patience : inflow->patience_us, most);
 }
 
-/* Whether small frames continue a transfer, as those of a paced writer do. */
-static bool is_catching_up(const gb_engine *e, const gb_peer *peer, gb_lane lane)
-{
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    return inflow_is_recent(e, inflow) && inflow->patience_us > 0;
-}
-
 void gb_inflow_assume_parent(gb_engine *e, gb_peer *peer, gb_lane lane)
 {
     gb_pull_state *pull = pull_state_at(e, peer, lane);
@@ -73,7 +66,7 @@ void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const 
 {
     gb_lane lane = (gb_lane)deltas->lane;
     bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
-    if (is_end && size < BULK_FRAME_SIZE && !is_catching_up(e, peer, lane)) {
+    if (is_end && size < BULK_FRAME_SIZE) {
         if (peer->pulls != NULL) {
             peer->pulls[lane].inflow.stage = INFLOW_AT_END;
         }

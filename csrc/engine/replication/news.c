@@ -25,8 +25,6 @@
 /* Facts also pause for this fraction of the overload that remains. */
 #define OVERLOAD_PER_PAUSE 3u
 #define SPARE_DELAY (200 * ENGINE_MS)
-/* The peer of a younger link may still lack its trunk links. */
-#define LINK_YOUTH ENGINE_S
 #define TRUNK_LINKS_MIN 3u
 /* A host publishes its facts one by one. */
 #define OWN_FACTS_DELAY (20 * ENGINE_MS)
@@ -147,13 +145,12 @@ static bool is_trunk_sound(const gb_engine *e)
 }
 
 /* Whether the peer can be expected to get news over its own trunk links. */
-static bool is_spare(const gb_engine *e, const gb_link *link)
+static bool is_spare(const gb_link *link)
 {
     const gb_peer *peer = link->peer;
     return peer->is_wanted && !peer->is_on_trunk && peer->accuser_count == 0 &&
            !peer->is_behind_nat && !link->tree.wants_all &&
-           (link->features & GB_FEATURE_QUIET_LINKS) != 0 &&
-           e->now >= link->established_at + LINK_YOUTH;
+           (link->features & GB_FEATURE_QUIET_LINKS) != 0;
 }
 
 /* GB_NO_TIME: the spare carries nothing, because nothing suggests that several links have failed.
@@ -213,7 +210,7 @@ void gb_news_spread(gb_engine *e, const gb_participant *p, gb_news_kind kind)
             push_tell_soon(e, link, p->slot, TOLD_BATCH);
             continue;
         }
-        gb_time_us at = has_spares && is_spare(e, link) ? spare_time(e, link, kind) : batch_at;
+        gb_time_us at = has_spares && is_spare(link) ? spare_time(e, link, kind) : batch_at;
         if (at == GB_NO_TIME) {
             link->delta_at = e->now; /* a brief difference of the hashes needs no exchange */
         } else if (at == e->now) {

@@ -234,7 +234,6 @@ void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, g
                                  .version = gb_map_version(p, lane),
                                  .floor = withheld_size};
     GB_ASSERT((link->features & GB_FEATURE_PAUSE) != 0);
-    link->pull.resume_by = e->now + e->settings.pull_stall_us;
     if (know_plan_of(link, p->slot) != PLAN_FIXED) {
         know_set_lazy(e, link, p->slot, true); /* it undoes the GRAFT */
     }

@@ -159,3 +159,110 @@ GB_TEST(trees, what_waits_for_a_peer_that_has_another_source_is_told_and_not_sen
     expect_uint(f.frames[GB_FRAME_I_HAVE], 1);
     foe_close(&f);
 }
+
+GB_TEST(trees, an_i_have_that_overtakes_the_push_causes_no_graft)
+{
+    foe f;
+    foe_open(t, &f, NULL);
+    greet(&f, "parent", 1);
+    uint64_t parent = f.link;
+    define(&f, 3, "origin", 1);
+    tell_news(&f, 1);
+    greet(&f, "backup", 1);
+    define(&f, 3, "origin", 1);
+    tell_i_have(&f, 2);
+    wait(&f, 5 * WORLD_MS);
+    tell_delta(&f, 3, GB_LANE_USER, 1, 2, "g", gb_slice_from_str("k"), gb_slice_from_str("v"));
+    say_on(&f, parent);
+    wait(&f, 50 * WORLD_MS);
+    expect_uint(f.frames[GB_FRAME_GRAFT], 0);
+    foe_close(&f);
+}
+
+GB_TEST(trees, the_origin_is_not_pruned_for_a_relay_that_was_slightly_faster)
+{
+    foe f;
+    foe_open(t, &f, NULL);
+    greet(&f, "relay", 1);
+    define(&f, 3, "origin", 1);
+    tell_news(&f, 1);
+    wait(&f, 2 * WORLD_MS);
+    greet(&f, "origin", 1);
+    define(&f, 3, "origin", 1);
+    tell_news(&f, 1);
+    wait(&f, 50 * WORLD_MS);
+    expect_uint(f.frames[GB_FRAME_PRUNE], 0);
+    foe_close(&f);
+}
+
+static uint64_t grafts_after_losing_the_parent(gb_test *t, uint64_t silence_us)
+{
+    foe f;
+    foe_open(t, &f, NULL);
+    static const char *const names[] = {"a", "b", "c", "d", "parent"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        greet(&f, names[i], 1);
+    }
+    define(&f, 3, "origin", 1);
+    tell_news(&f, 1);
+    wait(&f, silence_us);
+    uint64_t before = f.engine->stats.grafts_sent;
+    link_doom(link_find(f.engine, f.link), GB_CLOSE_BY_US);
+    drain(&f);
+    uint64_t count = f.engine->stats.grafts_sent - before;
+    foe_close(&f);
+    return count;
+}
+
+GB_TEST(trees, all_links_replace_the_parent_of_an_active_origin)
+{
+    expect_uint(grafts_after_losing_the_parent(t, 100 * WORLD_MS), 4);
+    expect_uint(grafts_after_losing_the_parent(t, 1500 * WORLD_MS), 2);
+}
+
+GB_TEST(trees, pushes_behind_a_gap_cause_one_graft)
+{
+    foe f;
+    foe_open(t, &f, NULL);
+    greet(&f, "relay", 1);
+    define(&f, 3, "origin", 1);
+    for (uint64_t version = 2; version < 20; version++) {
+        tell_news(&f, version);
+    }
+    wait(&f, 50 * WORLD_MS);
+    expect_uint(f.frames[GB_FRAME_GRAFT], 1);
+    foe_close(&f);
+}
+
+static uint64_t i_haves_for_an_update(world *w, const char *value)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < NODES; i++) {
+        count -= w->nodes[i].engine->stats.i_haves_sent;
+    }
+    world_set(w, 0, "k", value);
+    world_run(w, 100 * WORLD_MS);
+    for (uint32_t i = 0; i < NODES; i++) {
+        count += w->nodes[i].engine->stats.i_haves_sent;
+    }
+    return count;
+}
+
+/* The nodes do not all switch to the new trees at the same moment. */
+GB_TEST(trees, quiet_links_announce_after_a_change_of_members)
+{
+    world *w = world_open(t, &(world_options){.node_count = NODES + 1, .has_detector = true});
+    for (uint32_t i = 0; i < NODES; i++) {
+        world_start(w, i, 0);
+    }
+    world_run(w, 9 * WORLD_S);
+    world_set(w, 0, "k", "first");
+    world_start(w, NODES, 0);
+    world_run(w, 2 * WORLD_S);
+    uint64_t soon = i_haves_for_an_update(w, "soon");
+    world_run(w, 5 * WORLD_S);
+    uint64_t later = i_haves_for_an_update(w, "later");
+    expect_true(soon > 2 * NODES);
+    expect_true(later <= NODES);
+    world_close(w);
+}
