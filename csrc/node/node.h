@@ -210,6 +210,8 @@ typedef struct gb_problem_checks {
     bool were_keys_near_limit;
     gb_time_us members_at;
     gb_time_us members_from_us; /* the earliest time for the next check */
+    gb_time_us sync_at;
+    gb_time_us sync_progress_at; /* gb_sync_progress_at in the latest check */
     gb_time_us pacing_at;
     gb_time_us shared_at;
     gb_time_us shared_from_us; /* from then on, any turn checks; UINT64_MAX: no shared value yet */

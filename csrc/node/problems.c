@@ -4,6 +4,7 @@
 #include "node/problems.h"
 
 #include "engine/driver.h"
+#include "engine/messaging/sync.h"
 #include "engine/shared/storage.h"
 #include "net/address.h"
 #include "node/commands.h"
@@ -182,6 +183,18 @@ static void check_members(gb_node *node, gb_time_us now)
     checks->members_at = node->is_members_dirty ? checks->members_from_us : UINT64_MAX;
 }
 
+static void check_sync(gb_node *node, gb_time_us now)
+{
+    gb_problem_checks *checks = &node->checks;
+    gb_time_us progress_at = gb_sync_progress_at(node->engine);
+    if (progress_at != checks->sync_progress_at || now >= checks->sync_at) {
+        char text[SYNC_TEXT_SIZE];
+        checks->sync_progress_at = progress_at;
+        checks->sync_at =
+            gb_check_sync(&node->problems, now, progress_at, sync_explain(node->engine, text));
+    }
+}
+
 /* ---- Own values ------------------------------------------------------------------------------ */
 
 /* Each turn calls it, so it takes no lock while the keys are far from their limit. */
@@ -253,6 +266,8 @@ static void end_foreign_directory(gb_node *node, const gb_event *event)
 void gb_node_start_checks(gb_node *node)
 {
     node->checks.members_at = UINT64_MAX;
+    node->checks.sync_at = UINT64_MAX;
+    node->checks.sync_progress_at = GB_NO_TIME;
     node->checks.pacing_at = UINT64_MAX;
     node->checks.shared_at = UINT64_MAX;
     node->checks.shared_from_us = UINT64_MAX;
@@ -334,6 +349,7 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     if (now >= checks->dates_from_us) {
         check_dates(node, false);
     }
+    check_sync(node, now);
     check_own_keys(node);
     if (now >= checks->shared_from_us) {
         check_shared(node, now);
@@ -351,7 +367,8 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
 gb_time_us gb_node_checks_deadline(const gb_node *node)
 {
     const gb_problem_checks *checks = &node->checks;
-    return earlier(earlier(earlier(checks->members_at, checks->pacing_at), checks->shared_at),
+    gb_time_us joining_at = earlier(checks->members_at, checks->sync_at);
+    return earlier(earlier(earlier(joining_at, checks->pacing_at), checks->shared_at),
                    earlier(checks->dates_at, atomic_load(&node->problems.due_at)));
 }
 

@@ -48,6 +48,15 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
                       "lower MinimumMembers",
             .delay_us = SECONDS(10),
         },
+    [GB_PROBLEM_SYNC_STALLED] =
+        {
+            .code = "sync_stalled",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node has joined but is not synced, and its sync makes no progress",
+            .advice =
+                "keep the other members running; look for a slow link or a hung member with "
+                "gofer doctor, and raise Cluster.TombstoneGrace if a join takes longer than that",
+        },
     [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
         {
             .code = "foreign_data_directory",

@@ -12,6 +12,10 @@
 /* The arguments of "%.*s". */
 #define SHOWN(slice) (int)(slice).len, (slice).len > 0 ? (const char *)(slice).base : ""
 
+#define SYNC_STALL_US UINT64_C(30000000)
+/* How often the detail of a stalled sync is brought up to date. */
+#define SYNC_DETAIL_PAUSE_US UINT64_C(5000000)
+
 static void note_cause(uint64_t *cause, uint64_t seed, bool applies)
 {
     if (applies || *cause == seed) {
@@ -96,6 +100,21 @@ void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t await
     (void)snprintf(detail, sizeof detail, "%" PRIu32 " of %" PRIu32 " members are alive", alive,
                    awaited);
     gb_problems_set(problems, GB_PROBLEM_TOO_FEW_MEMBERS, "", alive < awaited ? detail : NULL);
+}
+
+gb_time_us gb_check_sync(gb_problems *problems, gb_time_us now, gb_time_us progress_at,
+                         gb_slice awaited)
+{
+    gb_time_us stalls_at = progress_at == UINT64_MAX ? UINT64_MAX : progress_at + SYNC_STALL_US;
+    if (now < stalls_at) {
+        gb_problems_resolve(problems, GB_PROBLEM_SYNC_STALLED, "");
+        return stalls_at;
+    }
+    char detail[256];
+    (void)snprintf(detail, sizeof detail, "for %" PRIu64 " s; %.*s", (now - progress_at) / 1000000,
+                   SHOWN(awaited));
+    gb_problems_observe(problems, GB_PROBLEM_SYNC_STALLED, "", detail);
+    return now + SYNC_DETAIL_PAUSE_US;
 }
 
 void gb_check_pacing(gb_problems *problems, const gb_engine_stats *stats)

@@ -116,6 +116,26 @@ GB_TEST(conditions, too_few_members_is_a_problem_after_10_seconds)
     gb_problems_deinit(&p);
 }
 
+GB_TEST(conditions, a_sync_is_a_problem_only_after_30_seconds_without_progress)
+{
+    gb_problems p;
+    open_virtual(t, &p);
+    gb_slice awaited = gb_slice_from_str("why");
+    expect_uint(gb_check_sync(&p, 100 * SECOND, UINT64_MAX, awaited), UINT64_MAX);
+    expect_uint(gb_check_sync(&p, 129 * SECOND, 100 * SECOND, awaited), 130 * SECOND);
+    expect_uint(gb_check_sync(&p, 130 * SECOND, 129 * SECOND, awaited), 159 * SECOND);
+    expect_at(t, &p, 158, "", "");
+    expect_true(gb_check_sync(&p, 159 * SECOND, 129 * SECOND, awaited) > 159 * SECOND);
+    expect_at(t, &p, 159, "sync_stalled", "(for 30 s; why)");
+    expect_uint(gb_check_sync(&p, 160 * SECOND, 160 * SECOND, awaited), 190 * SECOND);
+    expect_at(t, &p, 160, "", "");
+    (void)gb_check_sync(&p, 190 * SECOND, 160 * SECOND, awaited);
+    expect_at(t, &p, 190, "sync_stalled", "");
+    expect_uint(gb_check_sync(&p, 191 * SECOND, UINT64_MAX, awaited), UINT64_MAX);
+    expect_at(t, &p, 191, "", "");
+    gb_problems_deinit(&p);
+}
+
 GB_TEST(conditions, shared_values_near_a_limit_are_one_problem_while_they_hover)
 {
     gb_problems p;
