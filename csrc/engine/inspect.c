@@ -11,6 +11,7 @@
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/membership/accusations.h"
 #include "engine/messaging/state.h"
 #include "engine/overlay/rings.h"
@@ -180,7 +181,7 @@ static void check_link(const gb_engine *e, const gb_link *link)
     uint32_t pulls = 0;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         for (uint8_t lane = 0; e->members.peers[slot] != NULL && lane < GB_LANE_COUNT; lane++) {
-            pulls += pull_state(e->members.peers[slot], (gb_lane)lane)->link == link->id ? 1 : 0;
+            pulls += gb_transfer_source(e->members.peers[slot], (gb_lane)lane) == link->id ? 1 : 0;
         }
     }
     GB_ASSERT(pulls == link->pull.pull_count);
@@ -270,6 +271,7 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(peer->slot == slot && peer->generation == p->generation);
         GB_ASSERT(peer->link == NULL || peer->link->peer == peer);
         peer_check_accusers(e, peer);
+        gb_transfer_check(e, peer);
         GB_ASSERT(gb_list_node_is_linked(&peer->accuser_node) == (peer->accuse_count > 0));
         GB_ASSERT(peer->dialling == NULL || peer->dialling->dial.expected_slot == slot);
         gb_node_record memory;

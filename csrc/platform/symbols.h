@@ -286,12 +286,9 @@
 #define pull_cancel gb_internal_pull_cancel
 #define pull_due gb_internal_pull_due
 #define pull_finished gb_internal_pull_finished
-#define pull_forget gb_internal_pull_forget
 #define pull_link_lost gb_internal_pull_link_lost
 #define pull_send gb_internal_pull_send
 #define pull_serve gb_internal_pull_serve
-#define pull_state gb_internal_pull_state
-#define pull_state_at gb_internal_pull_state_at
 #define pull_wanted gb_internal_pull_wanted
 #define punch_due gb_internal_punch_due
 #define punch_frame gb_internal_punch_frame

@@ -327,9 +327,9 @@ struct gb_engine {
         bool is_calm;            /* computed, and quiet links omit I-HAVE */
     } tree;
 
-    /* replication/inflow.c, crossing.c, apply.c */
+    /* core/transfer.c, replication/inflow.c, crossing.c, apply.c */
     struct {
-        gb_time_us expire_at;      /* from then on no gb_inflow is recent; 0: there is none */
+        gb_time_us sweep_at;       /* when gb_transfer_sweep is due; 0: never */
         gb_time_us own_zone_until; /* the end of a joiner's wait for its zone; 0: not begun */
         uint64_t duplicate_bytes;  /* of updates that this node had when it received them */
         uint64_t wasted_bytes;     /* those of data lanes since `wasted_since` */

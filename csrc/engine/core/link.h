@@ -225,9 +225,9 @@ typedef struct gb_link {
         uint32_t exchange_pulls;
     } exchange;
 
-    /* replication/pull.c */
+    /* core/transfer.c, replication/pull.c */
     struct {
-        bool was_awaited;      /* it has been the awaited_link of a lane */
+        bool had_goal;         /* a transfer has waited for a version of its peer */
         uint32_t pull_count;   /* outstanding pulls asked here */
         uint32_t held_ping;    /* a leaver's PING that is answered when they end; 0: none */
         gb_time_us pull_at;    /* last progress of them */

@@ -37,7 +37,7 @@ void peer_free(gb_engine *e, gb_peer *peer)
 {
     gb_list_remove(&peer->accuser_node);
     gb_free(e->allocator, peer->addresses);
-    gb_free(e->allocator, peer->pulls);
+    gb_free(e->allocator, peer->transfers);
     gb_free(e->allocator, peer);
 }
 
@@ -184,73 +184,6 @@ uint64_t peer_departed(const gb_engine *e, const gb_peer *peer)
         return 0;
     }
     return 1 + (e->now - peer->departed_at) / ENGINE_MS;
-}
-
-gb_pull_state *pull_state_at(gb_engine *e, gb_peer *peer, gb_lane lane)
-{
-    if (peer->pulls == NULL) {
-        peer->pulls = gb_alloc_zeroed(e->allocator, GB_LANE_COUNT * sizeof *peer->pulls);
-    }
-    return peer->pulls == NULL ? NULL : &peer->pulls[lane];
-}
-
-const gb_pull_state *pull_state(const gb_peer *peer, gb_lane lane)
-{
-    static const gb_pull_state nothing; /* never written */
-    return peer->pulls == NULL ? &nothing : &peer->pulls[lane];
-}
-
-void gb_lane_await(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane, uint64_t version)
-{
-    const gb_pull_state *before = pull_state(peer, lane);
-    if (version <= gb_map_version(peer_participant(e, peer), lane) ||
-        e->now < before->refused_until ||
-        (version <= before->awaited_version && gb_lane_is_awaited(e, peer, lane))) {
-        return;
-    }
-    gb_pull_state *pull = pull_state_at(e, peer, lane);
-    if (pull == NULL) {
-        link_doom(link, GB_CLOSE_BY_US);
-        return;
-    }
-    pull->awaited_version = version;
-    pull->awaited_link = link->id;
-    link->pull.was_awaited = true;
-    e->inflows.expire_at = e->now + e->settings.pull_stall_us;
-}
-
-bool gb_lane_is_awaited(const gb_engine *e, const gb_peer *peer, gb_lane lane)
-{
-    const gb_pull_state *pull = pull_state(peer, lane);
-    const gb_link *link = pull->awaited_link == 0 ? NULL : link_find(e, pull->awaited_link);
-    if (link == NULL || !link_is_member(link)) {
-        return false;
-    }
-    const gb_participant *p = peer_participant(e, peer);
-    uint64_t version = gb_map_version(p, lane);
-    uint64_t known;
-    /* A peer that has forgotten the origin says so in its next digest. */
-    bool is_withdrawn = know_version(link, p, lane, &known) && known <= version;
-    return version < pull->awaited_version && !is_withdrawn;
-}
-
-bool gb_lane_is_partial(const gb_engine *e, const gb_peer *peer, gb_lane lane)
-{
-    return gb_map_version(peer_participant(e, peer), lane) < pull_state(peer, lane)->whole_version;
-}
-
-bool gb_link_has_transfer(const gb_engine *e, const gb_link *link)
-{
-    for (uint32_t slot = 0; link->pull.was_awaited && slot < e->members.peer_count; slot++) {
-        const gb_peer *peer = e->members.peers[slot];
-        for (gb_lane lane = GB_LANE_SYSTEM; peer != NULL && lane < GB_LANE_COUNT; lane++) {
-            if (pull_state(peer, lane)->awaited_link == link->id &&
-                gb_lane_is_awaited(e, peer, lane)) {
-                return true;
-            }
-        }
-    }
-    return link->pull.pull_count > 0;
 }
 
 bool gb_link_has_leaver(const gb_engine *e, const gb_link *link)

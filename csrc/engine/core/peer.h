@@ -13,47 +13,16 @@
 /* An incarnation that somebody else tells of lies at most so far above the one known. */
 #define ENGINE_INCARNATION_LEAP_MAX (UINT64_C(1) << 32)
 
-typedef enum gb_inflow_stage {
-    INFLOW_AT_END,      /* the sender had no more, but a relay may get more */
-    INFLOW_CONTINUES,   /* the sender has more, and is sending it */
-    INFLOW_INTERRUPTED, /* the sender has more, and has stopped */
-} gb_inflow_stage;
-
-/* The latest large frame that advanced a lane, pushed or pulled; see replication/inflow.c. */
-typedef struct gb_inflow {
-    uint64_t link; /* 0: there was none */
-    uint64_t from; /* the version at which it began */
-    gb_time_us at;
-    uint64_t patience_us; /* no other zone is asked for so long after `at` */
-    gb_inflow_stage stage;
-    bool
-        was_partial; /* after that frame; the pause until the next one is then due to the network */
-} gb_inflow;
-
-typedef struct gb_pull_state {
-    gb_inflow inflow;
-    uint64_t awaited_version; /* a transfer is open until the lane has reached it */
-    uint64_t awaited_link;    /* its peer has that version; 0: none */
-    uint64_t whole_version;   /* below it the copy may lack keys; see replication/partial.h */
-    uint64_t large_after; /* a large value follows this version, and is expected along the tree */
-    gb_time_us large_by;  /* until then; 0: none was withheld */
-    gb_time_us flowing_until; /* a push advanced the lane recently; see gb_inflow_note_push */
-    uint64_t link;            /* asked there and not yet complete; 0: nothing outstanding */
-    uint64_t gap_link;        /* a push with a gap came there meanwhile; 0: none */
-    gb_time_us refused_until; /* what came was over a bound of ours: not asked before */
-    bool is_unasked;          /* `link` began a reset by itself, and may end it without a word */
-} gb_pull_state;
-
 /* One for each participant: what few of them have stands apart. */
 typedef struct gb_peer {
     uint64_t generation;
     uint64_t instance; /* 0: not known yet */
     uint64_t incarnation;
-    gb_address *addresses; /* where they are not those of its record: one allocation, slices
-                              inside; see peer_addresses */
-    gb_pull_state *pulls;  /* GB_LANE_COUNT of them; NULL: nothing is asked, refused or arriving */
-    struct gb_link *link;  /* the open link that counts; NULL: none */
-    struct gb_link *dialling; /* a ring dial under way */
+    gb_address *addresses;         /* where they are not those of its record: one allocation, slices
+                                      inside; see peer_addresses */
+    struct gb_transfer *transfers; /* one for each lane, or NULL; see core/transfer.h */
+    struct gb_link *link;          /* the open link that counts; NULL: none */
+    struct gb_link *dialling;      /* a ring dial under way */
     gb_time_us dial_at;
     uint64_t parent_link; /* through which its news came last; 0: none */
     gb_time_us known_since;
@@ -142,33 +111,6 @@ void peer_fill_member(const gb_engine *e, const gb_peer *peer, const gb_member *
  * same time, whenever they learned of it. */
 uint64_t peer_departed(const gb_engine *e, const gb_peer *peer);
 void peer_free(gb_engine *e, gb_peer *peer);
-/* How things stand with a lane. */
-const gb_pull_state *pull_state(const gb_peer *peer, gb_lane lane);
-/* The same, to change; NULL without memory. */
-gb_pull_state *pull_state_at(gb_engine *e, gb_peer *peer, gb_lane lane);
-static inline bool inflow_is_recent(const gb_engine *e, const gb_inflow *inflow)
-{
-    uint64_t pause = e->now - inflow->at;
-    return inflow->link != 0 && (pause < e->settings.pull_stall_us || pause < inflow->patience_us);
-}
-/* The link's peer has `version` of the lane, and a transfer up to it is unfinished or deferred.
- * Without memory the link is doomed. */
-void gb_lane_await(gb_engine *e, struct gb_link *link, gb_peer *peer, gb_lane lane,
-                   uint64_t version);
-/* Whether the lane is below its awaited version, and the link that has it is still open. */
-bool gb_lane_is_awaited(const gb_engine *e, const gb_peer *peer, gb_lane lane);
-/* Whether the copy may lack a key that its owner has overwritten. */
-bool gb_lane_is_partial(const gb_engine *e, const gb_peer *peer, gb_lane lane);
-/* While this holds, keys may be missing. A departed origin's partial lane may never become whole.
- */
-static inline bool lane_is_in_transfer(const gb_engine *e, const gb_peer *peer, gb_lane lane)
-{
-    return peer->pulls != NULL &&
-           (peer->pulls[lane].link != 0 || gb_lane_is_awaited(e, peer, lane) ||
-            (peer_is_live(peer) && gb_lane_is_partial(e, peer, lane)));
-}
-/* Whether a lane is pulled or awaited over the link. */
-bool gb_link_has_transfer(const gb_engine *e, const struct gb_link *link);
 /* Whether either end is leaving. It may hold the only copies, so nothing waits to save bytes. */
 bool gb_link_has_leaver(const gb_engine *e, const struct gb_link *link);
 bool is_heard_of(const gb_participant *p);

@@ -10,11 +10,11 @@
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/accusations.h"
 #include "engine/membership/retention.h"
 #include "engine/membership/status.h"
-#include "engine/replication/pull.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/list.h"
@@ -22,7 +22,7 @@
 
 static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
 {
-    pull_forget(e, peer);
+    gb_transfer_forget(e, peer);
     peer->accuse_count = 0;
     gb_list_remove(&peer->accuser_node);
     peer->generation = generation;

@@ -10,6 +10,7 @@
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/accusations.h"
 #include "engine/membership/forget.h"
@@ -18,7 +19,6 @@
 #include "engine/membership/status.h"
 #include "engine/membership/verdicts.h"
 #include "engine/overlay/dial.h"
-#include "engine/replication/pull.h"
 #include "platform/assert.h"
 #include "platform/planted.h"
 #include "state/map.h"
@@ -41,7 +41,7 @@ static void peer_remove(gb_engine *e, gb_peer *peer)
     gb_participant *p = peer_participant(e, peer);
     GB_ASSERT(p != NULL);
     peer_unsay_accusations(e, peer);
-    pull_forget(e, peer);
+    gb_transfer_forget(e, peer);
     know_forget_slot(e, peer->slot);
     know_life_ends(e, p);
     e->rings.is_ring_dirty = e->rings.is_ring_dirty || (peer->is_announced && peer_is_live(peer));

@@ -4,6 +4,7 @@
 #include "codec/inventory.h"
 #include "engine/catalog/catalog.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/replication/handover.h"
 #include "engine/shared/completeness.h"
 #include "engine/shared/config.h"
@@ -72,7 +73,7 @@ static bool add_goals(gb_engine *e, gb_link *link)
 static bool is_arriving(const gb_engine *e, const gb_participant *p, gb_lane lane)
 {
     const gb_peer *peer = peer_at(e, p->slot);
-    if (lane_is_in_transfer(e, peer, lane)) {
+    if (gb_lane_is_in_transfer(e, peer, lane)) {
         return true;
     }
     if (!engine_is_paper(e) && !gb_lane_is_partial(e, peer, lane)) {
@@ -228,7 +229,7 @@ static bool awaits_member(const gb_engine *e)
         if (peer == NULL || !peer->is_announced || !peer_is_live(peer) || peer_is_self(e, peer)) {
             continue;
         }
-        if (pull_state(peer, GB_LANE_MEMBERSHIP)->link != 0 || handover_is_ending(e, peer) ||
+        if (lane_is_pulled(peer, GB_LANE_MEMBERSHIP) || handover_is_ending(e, peer) ||
             (!peer->has_record && is_record_offered(e, peer))) {
             return true;
         }

@@ -9,6 +9,7 @@
 #include "engine/core/link.h"
 #include "engine/core/link_table.h"
 #include "engine/core/peer.h"
+#include "engine/core/transfer.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/revive.h"
 #include "engine/overlay/sweep.h"
@@ -332,7 +333,7 @@ static bool is_pulling_membership(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && pull_state(peer, GB_LANE_MEMBERSHIP)->link != 0) {
+        if (peer != NULL && lane_is_pulled(peer, GB_LANE_MEMBERSHIP)) {
             return true;
         }
     }

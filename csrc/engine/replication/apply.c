@@ -10,12 +10,12 @@
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/replication/crossing.h"
 #include "engine/replication/graft.h"
 #include "engine/replication/handover.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/offers.h"
-#include "engine/replication/partial.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/trace.h"
@@ -23,64 +23,41 @@
 #include "engine/replication/news.h"
 #include "state/map.h"
 
-/* Refused for a bound: asked for again after this. */
-#define ENGINE_REFUSED_PAUSE (60 * ENGINE_S)
-
 static void on_gap(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane)
 {
     e->stats.gaps++;
-    gb_inflow_interrupted(link, peer, lane);
-    const gb_pull_state *pull = pull_state(peer, lane);
-    if (pull->link != 0) {
-        peer->pulls[lane].gap_link = link->id;
-        return;
-    }
-    if (e->now >= pull->refused_until) {
+    gb_transfer_on_offer(link, peer, lane);
+    if (gb_transfer_may_pull(e, peer, lane)) {
         push_graft_later(e, link, peer); /* one GRAFT answers all frames that are behind the gap */
     }
 }
 
 static void on_refused(gb_engine *e, gb_peer *peer, gb_lane lane, gb_err err)
 {
-    if (e->now >= pull_state(peer, lane)->refused_until) {
-        gb_pull_state *pull = pull_state_at(e, peer, lane);
-        if (pull != NULL) { /* without memory it comes, and is told, again */
-            pull->refused_until = e->now + ENGINE_REFUSED_PAUSE;
-            pull->awaited_link = 0;
-            pull->whole_version = 0;
-        }
-        gb_event event = event_make(e, GB_EVENT_LIMIT);
-        event.code = err;
-        event.name = peer_name(e, peer);
-        event.text = gb_slice_from_str(gb_strerror(err));
-        effect_notify(e, &event);
+    if (gb_transfer_state_of(e, peer, lane) == TRANSFER_REFUSED) {
+        return;
     }
-    pull_finished(e, peer, lane);
+    if (lane_is_pulled(peer, lane)) {
+        pull_finished(e, peer, lane);
+    }
+    gb_transfer_on_refused(e, peer, lane);
+    gb_event event = event_make(e, GB_EVENT_LIMIT);
+    event.code = err;
+    event.name = peer_name(e, peer);
+    event.text = gb_slice_from_str(gb_strerror(err));
+    effect_notify(e, &event);
 }
 
 /* A reset that nobody asked for is taken like a pull from that link, so that no second one starts;
  * but for one that brings nothing, whose sender may stop in the middle once it knows. */
 static bool takes_reset(gb_engine *e, gb_link *link, gb_peer *peer, const gb_deltas *deltas)
 {
-    uint64_t asked = pull_state(peer, (gb_lane)deltas->lane)->link;
-    if ((deltas->flags & GB_DELTAS_RESET) == 0 || asked == link->id ||
-        deltas->version <= gb_map_version(peer_participant(e, peer), (gb_lane)deltas->lane)) {
+    gb_lane lane = (gb_lane)deltas->lane;
+    if ((deltas->flags & GB_DELTAS_RESET) == 0 ||
+        deltas->version <= gb_map_version(peer_participant(e, peer), lane)) {
         return true;
     }
-    if (asked != 0) {
-        return false;
-    }
-    gb_pull_state *pull = pull_state_at(e, peer, (gb_lane)deltas->lane);
-    if (pull == NULL) {
-        link_doom(link, GB_CLOSE_BY_US);
-        return false;
-    }
-    pull->link = link->id;
-    pull->is_unasked = true;
-    link->pull.pull_count++;
-    link->pull.pull_at = e->now;
-    e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
-    return true;
+    return gb_transfer_on_reset(e, link, peer, lane);
 }
 
 static void on_own_lane(gb_engine *e, gb_link *link, const gb_participant *p,
@@ -116,8 +93,9 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
         peer->parent_link = link->id;
         peer->news_ms = short_ms(e);
         link->is_parent = true;
-        if (peer->pulls != NULL || e->now < e->inflows.patient_until) {
-            gb_inflow_note_push(e, peer, lane);
+        bool may_defer = transfer_is_tracked(peer) || e->now < e->inflows.patient_until;
+        if (may_defer && e->rings.zones != NULL && lane_is_data(lane)) {
+            gb_transfer_note_push(e, peer, lane);
         }
     }
     push_changed(e, p, lane, result->version_before, link);
@@ -128,10 +106,9 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
         /* A mark that comes with a member's first record is an old one. */
         trace_note(e, p, result->version_before, link, (deltas->flags & GB_DELTAS_PULLED) != 0);
     }
-    const gb_pull_state *pull = pull_state(peer, lane);
     uint64_t staged_version;
     uint64_t staged_floor;
-    if (pull->link != 0 && pull->is_unasked &&
+    if (lane_is_pulled(peer, lane) && gb_transfer_state_of(e, peer, lane) == TRANSFER_RESETTING &&
         !gb_map_staged(p, lane, &staged_version, &staged_floor)) {
         pull_finished(e, peer, lane); /* the reset is done, or was overtaken */
     }
@@ -173,14 +150,19 @@ static void note_transfer(gb_engine *e, gb_link *link, gb_peer *peer, const gb_d
     if ((deltas->flags & GB_DELTAS_END) == 0 && lane_is_data(lane) && lane_is_pushed(e, lane)) {
         /* Otherwise this node would send the sender what comes from elsewhere meanwhile. */
         raise_known(e, link, peer->slot, lane, deltas->version);
-        gb_lane_await(e, link, peer, lane, deltas->version);
-        gb_partial_until(e, link, peer, lane, deltas->version);
+        gb_transfer_on_goal(e, link, peer, lane, deltas->version);
+        gb_transfer_on_partial(e, link, peer, lane, deltas->version);
     }
-    if (duplicate <= size / 2 || gb_inflow_source(e, peer, lane) == link) {
+    if (duplicate <= size / 2 || gb_transfer_sender(e, peer, lane) == link) {
         gb_inflow_advanced(e, link, peer, deltas, size);
     } else {
         gb_crossing_overtaken(e, link, peer, deltas);
     }
+}
+
+static bool is_source(const gb_link *link, const gb_peer *peer, gb_lane lane)
+{
+    return transfer_is_tracked(peer) && gb_transfer_source(peer, lane) == link->id;
 }
 
 /* `whole` is room for the frame without its references. */
@@ -229,7 +211,7 @@ static void apply_frame(gb_engine *e, gb_link *link, const gb_frame *frame, gb_o
     bool is_end = (deltas.flags & GB_DELTAS_END) != 0;
     switch (err) {
     case GB_OK:
-        if (pull_state(peer, lane)->link == link->id) {
+        if (is_source(link, peer, lane)) {
             link->pull.pull_at = e->now; /* by nothing less is the next source put off */
         }
         after_apply(e, link, peer, p, &deltas, &result);
@@ -252,10 +234,10 @@ static void apply_frame(gb_engine *e, gb_link *link, const gb_frame *frame, gb_o
                   gb_strerror(err)); /* GB_ENOMEM, or an entry that no owner may have */
         return;
     }
-    if (err != GB_EGAP && (!is_end || peer->pulls != NULL || size >= BULK_FRAME_SIZE)) {
+    if (err != GB_EGAP && (!is_end || transfer_is_tracked(peer) || size >= BULK_FRAME_SIZE)) {
         note_transfer(e, link, peer, &deltas, size, duplicate);
     }
-    if (is_end && pull_state(peer, lane)->link == link->id &&
+    if (is_end && is_source(link, peer, lane) &&
         (deltas.flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0) {
         pull_finished(e, peer, lane);
     }

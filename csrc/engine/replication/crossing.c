@@ -11,6 +11,7 @@
 #include "engine/core/context.h"
 #include "engine/core/name_index.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/overlay/rings.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/graft.h"
@@ -50,7 +51,7 @@ static gb_link *source_in_zone(const gb_engine *e, const gb_participant *p, gb_l
 static bool arrives_elsewhere(const gb_engine *e, const gb_link *link, const gb_peer *peer,
                               gb_lane lane)
 {
-    const gb_link *source = gb_inflow_source(e, peer, lane);
+    const gb_link *source = gb_transfer_sender(e, peer, lane);
     return source != NULL && source != link;
 }
 
@@ -63,28 +64,26 @@ static bool is_in_transfer_on(const gb_link *link, const gb_peer *peer, gb_lane 
 
 /* This node becomes the zone's entry. The tree may have failed with the former one, so the sample
  * goes to all neighbours in the zone, before they get their own. PRUNE removes the spare links. */
-static void spread_sample(gb_engine *e, const gb_link *paused, const gb_peer *peer, gb_lane lane)
+static void spread_sample(gb_engine *e, const gb_peer *peer, gb_lane lane, uint64_t from)
 {
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    if (inflow->link != paused->id) {
-        return;
-    }
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link_is_member(link) && !gb_zones_differ(e, link->peer) &&
             !is_in_transfer_on(link, peer, lane) && !gb_link_has_leaver(e, link)) {
             know_set_lazy(e, link, peer->slot, false);
-            raise_known(e, link, peer->slot, lane, inflow->from); /* a peer with less sees a gap */
+            raise_known(e, link, peer->slot, lane, from); /* a peer with less sees a gap */
             (void)feed_enqueue(e, link, peer_participant(e, peer), lane, false, 0);
         }
     }
 }
 
-static void choose_source(gb_engine *e, gb_link *paused, gb_peer *peer, gb_lane lane)
+/* `latest` is the chunk that came last before the PAUSED. */
+static void choose_source(gb_engine *e, gb_link *paused, gb_peer *peer, gb_lane lane,
+                          const gb_chunk *latest)
 {
     if (arrives_elsewhere(e, paused, peer, lane)) {
-        gb_inflow_allow_pause(peer, lane, e->settings.pull_stall_us);
+        gb_transfer_extend_patience(peer, lane, e->settings.pull_stall_us);
         return;
     }
     if (e->rings.zones != NULL) {
@@ -94,7 +93,9 @@ static void choose_source(gb_engine *e, gb_link *paused, gb_peer *peer, gb_lane 
     if (near != NULL) {
         gb_pull_resume(e, near, peer, lane);
     } else if (!gb_inflow_awaits_own_zone(e) && !gb_inflow_awaits_tree(e, paused, peer, lane)) {
-        spread_sample(e, paused, peer, lane);
+        if (latest->link == paused->id) {
+            spread_sample(e, peer, lane, latest->from);
+        }
         gb_pull_resume(e, paused, peer, lane);
     }
 }
@@ -113,16 +114,16 @@ void gb_crossing_paused(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
         }
         gb_lane lane = (gb_lane)entry.lane;
         raise_known(e, link, p->slot, lane, entry.version);
-        gb_lane_await(e, link, peer, lane, entry.version);
-        gb_inflow_interrupted(link, peer, lane);
-        gb_pull_release(e, link, peer, lane);
+        const gb_chunk latest = gb_transfer_arrivals(peer, lane)->chunk;
+        gb_transfer_on_paused(e, link, peer, lane, entry.version);
         if (entry.version > gb_map_version(p, lane) && pull_wanted(e, link, peer, lane)) {
-            if (entry.floor > 0) {
-                gb_inflow_expect_large(e, peer, lane, entry.floor);
+            uint64_t withheld_size = gb_paused_withheld_size(&entry);
+            if (withheld_size > 0) {
+                gb_inflow_expect_large(e, peer, lane, withheld_size);
             }
-            choose_source(e, link, peer, lane);
+            choose_source(e, link, peer, lane, &latest);
         }
-        if (e->now >= pull_state(peer, lane)->refused_until) {
+        if (gb_transfer_state_of(e, peer, lane) != TRANSFER_REFUSED) {
             push_graft_later(e, link, peer);
         }
     }
@@ -136,9 +137,11 @@ void gb_crossing_overtaken(gb_engine *e, gb_link *link, gb_peer *peer, const gb_
         gb_link_has_leaver(e, link)) {
         return;
     }
-    if (gb_inflow_source(e, peer, lane) == NULL && peer->parent_link != link->id &&
+    if (gb_transfer_sender(e, peer, lane) == NULL && peer->parent_link != link->id &&
         (uint16_t)(short_ms(e) - peer->news_ms) < RECENT_PUSH_MS) {
-        gb_inflow_assume_parent(e, peer, lane);
+        /* Small pushes have overtaken a large frame, so they count as a transfer from now on. */
+        const gb_chunk pushes = {.link = peer->parent_link, .at = e->now};
+        gb_transfer_on_chunk(e, peer, lane, &pushes, false);
     }
     if (!arrives_elsewhere(e, link, peer, lane)) {
         return;
@@ -146,7 +149,9 @@ void gb_crossing_overtaken(gb_engine *e, gb_link *link, gb_peer *peer, const gb_
     const gb_lane_entry entry = {.index = peer->slot, .lane = deltas->lane};
     if (know_define(e, link, &entry.index, 1) &&
         link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, &entry, 1))) {
-        gb_pull_release(e, link, peer, lane);
+        if (gb_transfer_source(peer, lane) == link->id) {
+            (void)gb_transfer_on_pull_ended(e, peer, lane);
+        }
         push_graft_later(e, link, peer);
     }
 }

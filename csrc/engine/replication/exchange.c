@@ -13,6 +13,7 @@
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/digest_out.h"
 #include "engine/replication/graft.h"
@@ -141,8 +142,8 @@ static bool defer_pull(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane,
         return false;
     }
     /* If each digest raised the version, a steady writer would keep the transfer open. */
-    if (!link->exchange.was_exchanged || !gb_lane_is_awaited(e, peer, lane)) {
-        gb_lane_await(e, link, peer, lane, version);
+    if (!link->exchange.was_exchanged || gb_transfer_state_of(e, peer, lane) == TRANSFER_IDLE) {
+        gb_transfer_on_goal(e, link, peer, lane, version);
     }
     push_graft_later(e, link, peer);
     return true;

@@ -7,6 +7,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/push.h"
@@ -81,7 +82,7 @@ static uint32_t fill_graft_entries(gb_engine *e, const gb_link *link, const uint
             entry->version[lane] = 0;
             /* A lane that is being pulled is fed by its source. */
             if (!lane_uses_trees(e, (gb_lane)lane) || peer == NULL ||
-                pull_state(peer, (gb_lane)lane)->link != 0) {
+                lane_is_pulled(peer, (gb_lane)lane)) {
                 continue;
             }
             if (gb_inflow_defers(e, link, peer, (gb_lane)lane)) {

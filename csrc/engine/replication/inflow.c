@@ -7,6 +7,7 @@
 
 #include "engine/core/context.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/push.h"
 #include "engine/replication/ring_tree.h"
@@ -39,26 +40,18 @@ static bool is_any_link_ahead(const gb_engine *e, const gb_peer *peer, gb_lane l
 
 static uint64_t next_patience(const gb_engine *e, const gb_peer *peer, gb_lane lane)
 {
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    const gb_chunk *previous = &gb_transfer_arrivals(peer, lane)->chunk;
     bool is_partial = gb_lane_is_partial(e, peer, lane);
     if (!is_partial && !is_any_link_ahead(e, peer, lane)) {
         return 0; /* the next pause may be the writer's */
     }
-    if (!inflow->was_partial && (inflow->patience_us == 0 || !inflow_is_recent(e, inflow))) {
+    if (!previous->was_partial &&
+        (previous->patience_us == 0 || !gb_chunk_is_recent(e, previous))) {
         return CROSSING_GRAFT_DELAY;
     }
-    uint64_t patience = PAUSE_FACTOR * (e->now - inflow->at);
+    uint64_t patience = PAUSE_FACTOR * (e->now - previous->at);
     uint64_t most = is_partial ? e->settings.link_timeout_us : e->settings.pull_stall_us;
-    return earlier(patience > inflow->patience_us ? patience : inflow->patience_us, most);
-}
-
-void gb_inflow_assume_parent(gb_engine *e, gb_peer *peer, gb_lane lane)
-{
-    gb_pull_state *pull = pull_state_at(e, peer, lane);
-    if (pull != NULL) {
-        pull->inflow = (gb_inflow){.link = peer->parent_link, .at = e->now, .stage = INFLOW_AT_END};
-        e->inflows.expire_at = e->now + e->settings.pull_stall_us;
-    }
+    return earlier(patience > previous->patience_us ? patience : previous->patience_us, most);
 }
 
 void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const gb_deltas *deltas,
@@ -67,75 +60,45 @@ void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const 
     gb_lane lane = (gb_lane)deltas->lane;
     bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
     if (is_end && size < BULK_FRAME_SIZE) {
-        if (peer->pulls != NULL) {
-            peer->pulls[lane].inflow.stage = INFLOW_AT_END;
-        }
-        return;
-    }
-    if (!lane_is_data(lane) || !lane_is_pushed(e, lane)) {
-        return;
-    }
-    gb_pull_state *pull = pull_state_at(e, peer, lane);
-    if (pull == NULL) {
-        return; /* without memory, the lane may come twice */
-    }
-    gb_inflow *inflow = &pull->inflow;
-    inflow->patience_us = next_patience(e, peer, lane);
-    inflow->was_partial = gb_lane_is_partial(e, peer, lane);
-    inflow->link = link->id;
-    inflow->from = deltas->from;
-    inflow->at = e->now;
-    inflow->stage = is_end ? INFLOW_AT_END : INFLOW_CONTINUES;
-    e->inflows.expire_at = e->now + e->settings.pull_stall_us;
-}
-
-void gb_inflow_interrupted(const gb_link *link, gb_peer *peer, gb_lane lane)
-{
-    if (pull_state(peer, lane)->inflow.link == link->id) {
-        peer->pulls[lane].inflow.stage = INFLOW_INTERRUPTED;
+        gb_transfer_on_small_update(peer, lane);
+    } else if (lane_is_data(lane) && lane_is_pushed(e, lane)) {
+        const gb_chunk chunk = {.link = link->id,
+                                .from = deltas->from,
+                                .at = e->now,
+                                .patience_us = next_patience(e, peer, lane),
+                                .was_partial = gb_lane_is_partial(e, peer, lane)};
+        gb_transfer_on_chunk(e, peer, lane, &chunk, !is_end);
     }
 }
 
-void gb_inflow_allow_pause(gb_peer *peer, gb_lane lane, uint64_t pause_us)
+/* Whether the lane's next value has been withheld before. */
+static bool is_next_withheld(const gb_engine *e, const gb_peer *peer, gb_lane lane)
 {
-    if (peer->pulls != NULL && peer->pulls[lane].inflow.patience_us < pause_us) {
-        peer->pulls[lane].inflow.patience_us = pause_us;
-    }
-}
-
-const gb_link *gb_inflow_source(const gb_engine *e, const gb_peer *peer, gb_lane lane)
-{
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    if (!inflow_is_recent(e, inflow) || inflow->stage == INFLOW_INTERRUPTED) {
-        return NULL;
-    }
-    const gb_link *source = link_find(e, inflow->link);
-    return source != NULL && link_is_member(source) ? source : NULL;
+    const gb_arrivals *arrivals = gb_transfer_arrivals(peer, lane);
+    return arrivals->withheld_until != 0 &&
+           arrivals->withheld_after == gb_map_version(peer_participant(e, peer), lane);
 }
 
 void gb_inflow_expect_large(gb_engine *e, gb_peer *peer, gb_lane lane, uint64_t size)
 {
-    gb_pull_state *pull = zones_are_current(e) ? pull_state_at(e, peer, lane) : NULL;
-    if (pull == NULL) {
+    if (!zones_are_current(e)) {
         return;
     }
     ring_tree_plan(e, peer->slot);
-    uint64_t version = gb_map_version(peer_participant(e, peer), lane);
-    if (pull->large_by == 0 || pull->large_after != version) {
+    if (!is_next_withheld(e, peer, lane)) {
         uint64_t time = earlier(size, GB_VALUE_SIZE_MAX) * LARGE_VALUE_US_PER_BYTE;
         time = earlier(time, e->settings.link_timeout_us);
-        pull->large_after = version;
         /* If the tree has failed, the members of a zone should not all resume at once. */
-        pull->large_by = e->now + time + gb_rng_below(&e->rng, 1 + time / 2);
+        time += gb_rng_below(&e->rng, 1 + time / 2);
+        gb_transfer_note_withheld(e, peer, lane, e->now + time);
     }
 }
 
 bool gb_inflow_awaits_tree(const gb_engine *e, const gb_link *link, const gb_peer *peer,
                            gb_lane lane)
 {
-    const gb_pull_state *pull = pull_state(peer, lane);
-    if (e->now >= pull->large_by ||
-        pull->large_after != gb_map_version(peer_participant(e, peer), lane)) {
+    if (e->now >= gb_transfer_arrivals(peer, lane)->withheld_until ||
+        !is_next_withheld(e, peer, lane)) {
         return false;
     }
     /* A joiner is not in the trees yet, and a departed origin has none. */
@@ -179,23 +142,13 @@ void gb_inflow_note_waste(gb_engine *e, size_t size)
     }
 }
 
-void gb_inflow_note_push(gb_engine *e, gb_peer *peer, gb_lane lane)
-{
-    bool may_defer = e->rings.zones != NULL && lane_is_data(lane);
-    gb_pull_state *pull = may_defer ? pull_state_at(e, peer, lane) : NULL;
-    if (pull != NULL) {
-        pull->flowing_until = e->now + e->settings.pull_stall_us;
-        e->inflows.expire_at = pull->flowing_until;
-    }
-}
-
 /* Whether the lane's latest update came recently, and not over `link`. */
 static bool is_parent_delivering(const gb_engine *e, const gb_link *link, const gb_peer *peer,
                                  gb_lane lane)
 {
     const gb_link *parent = link_find(e, peer->parent_link);
     return parent != NULL && parent != link && link_is_member(parent) &&
-           e->now < pull_state(peer, lane)->flowing_until;
+           e->now < gb_transfer_arrivals(peer, lane)->flowing_until;
 }
 
 bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane)
@@ -203,9 +156,8 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *pe
     if (!lane_is_data(lane)) {
         return false;
     }
-    const gb_link *source = gb_inflow_source(e, peer, lane);
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    if (source != NULL && source == link && inflow->stage == INFLOW_CONTINUES) {
+    const gb_link *sender = gb_transfer_sender(e, peer, lane);
+    if (sender == link && gb_transfer_state_of(e, peer, lane) == TRANSFER_RECEIVING) {
         return true; /* it would repeat all that is in flight */
     }
     if (gb_link_has_leaver(e, link)) {
@@ -222,9 +174,10 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *pe
         is_parent_delivering(e, link, peer, lane)) {
         return true;
     }
-    if (source == NULL) {
+    if (sender == NULL) {
         return false;
     }
-    uint64_t pause = e->now - inflow->at;
-    return pause < NEAR_PATIENCE || (pause < inflow->patience_us && gb_zones_differ(e, link->peer));
+    const gb_chunk *chunk = &gb_transfer_arrivals(peer, lane)->chunk;
+    uint64_t pause = e->now - chunk->at;
+    return pause < NEAR_PATIENCE || (pause < chunk->patience_us && gb_zones_differ(e, link->peer));
 }

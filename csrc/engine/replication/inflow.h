@@ -16,24 +16,14 @@
 /* A frame of `size` bytes has advanced the lane. */
 void gb_inflow_advanced(gb_engine *e, const gb_link *link, gb_peer *peer, const gb_deltas *deltas,
                         size_t size);
-/* Small pushes have overtaken a large frame, so they count as a transfer from now on. */
-void gb_inflow_assume_parent(gb_engine *e, gb_peer *peer, gb_lane lane);
-/* The rest of the lane will not come over `link` unless this node asks for it. */
-void gb_inflow_interrupted(const gb_link *link, gb_peer *peer, gb_lane lane);
-/* No other zone is asked for the lane while its transfer pauses for less than this. */
-void gb_inflow_allow_pause(gb_peer *peer, gb_lane lane, uint64_t pause_us);
 /* `size` bytes of a data lane came twice. Many such bytes show that the trees are only late, as on
  * busy hosts. For a while, the node then asks no other zone for what a link is still delivering. */
 void gb_inflow_note_waste(gb_engine *e, size_t size);
-/* A push has advanced the lane. A patient node waits only for such lanes. */
-void gb_inflow_note_push(gb_engine *e, gb_peer *peer, gb_lane lane);
 /* A peer in another zone has withheld the lane's next value, which has `size` bytes. */
 void gb_inflow_expect_large(gb_engine *e, gb_peer *peer, gb_lane lane, uint64_t size);
 /* Whether the origin's tree still has time to bring that value, so `link` is not asked for it. */
 bool gb_inflow_awaits_tree(const gb_engine *e, const gb_link *link, const gb_peer *peer,
                            gb_lane lane);
-/* The link that is delivering the lane in bulk, or NULL. */
-const gb_link *gb_inflow_source(const gb_engine *e, const gb_peer *peer, gb_lane lane);
 /* Whether it is too early to ask `link` for the lane. */
 bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane);
 /* Whether this node is joining, and expects a link to a member of its zone soon. */

@@ -5,22 +5,8 @@
 #include "codec/transfers.h"
 #include "engine/core/name_index.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "state/map.h"
-
-void gb_partial_until(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane, uint64_t version)
-{
-    const gb_pull_state *before = pull_state(peer, lane);
-    if (version <= before->whole_version || e->now < before->refused_until) {
-        return;
-    }
-    gb_pull_state *pull = pull_state_at(e, peer, lane);
-    if (pull == NULL) {
-        link_doom(link, GB_CLOSE_BY_US);
-        return;
-    }
-    pull->whole_version = version;
-    e->inflows.expire_at = e->now + e->settings.pull_stall_us;
-}
 
 bool gb_partial_announce(gb_engine *e, gb_link *link, const gb_peer *peer, gb_lane lane)
 {
@@ -29,7 +15,7 @@ bool gb_partial_announce(gb_engine *e, gb_link *link, const gb_peer *peer, gb_la
     }
     const gb_lane_entry entry = {.index = peer->slot,
                                  .lane = (uint8_t)lane,
-                                 .version = pull_state(peer, lane)->whole_version};
+                                 .version = gb_transfer_whole_version(peer, lane)};
     return link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PARTIAL, &entry, 1));
 }
 
@@ -40,7 +26,7 @@ void gb_partial_receive(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
         const gb_participant *p = know_participant(e, link, entry.index);
         gb_peer *peer = p == NULL || p->is_self ? NULL : peer_at(e, p->slot);
         if (peer != NULL) {
-            gb_partial_until(e, link, peer, (gb_lane)entry.lane, entry.version);
+            gb_transfer_on_partial(e, link, peer, (gb_lane)entry.lane, entry.version);
         }
     }
 }

@@ -10,9 +10,6 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 
-/* What comes over `link` may lack keys until the lane has reached `version`. Without memory the
- * link is doomed. */
-void gb_partial_until(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane, uint64_t version);
 /* Sends PARTIAL if this node's copy is partial. Call it before each DELTAS, when the link knows
  * the participant's index. Returns false if the link has failed. */
 bool gb_partial_announce(gb_engine *e, gb_link *link, const gb_peer *peer, gb_lane lane);

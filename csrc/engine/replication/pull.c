@@ -11,39 +11,21 @@
 #include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/replication/digest_out.h"
 #include "engine/replication/graft.h"
 #include "engine/replication/send_queue.h"
-#include "platform/alloc.h"
-#include "platform/assert.h"
 #include "state/map.h"
 
 /* Bytes that chatter may put off the judgement that a pull has stalled: so many times the stall. */
 #define ENGINE_STALL_PATIENCE 9u
-
-/* Nothing is asked or refused any more: the memory goes. */
-static void pulls_settle(gb_engine *e, gb_peer *peer)
-{
-    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        const gb_pull_state *pull = pull_state(peer, (gb_lane)lane);
-        if (pull->link != 0 || pull->gap_link != 0 || pull->refused_until > e->now ||
-            inflow_is_recent(e, &pull->inflow) || pull->flowing_until > e->now ||
-            gb_lane_is_partial(e, peer, (gb_lane)lane) ||
-            (pull->awaited_link != 0 && gb_lane_is_awaited(e, peer, (gb_lane)lane))) {
-            return;
-        }
-    }
-    gb_free(e->allocator, peer->pulls);
-    peer->pulls = NULL;
-}
 
 bool pull_wanted(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane)
 {
     if (engine_is_paper(e) && lane_is_data(lane) && (link->features & GB_FEATURE_LOAD) != 0) {
         return false; /* rounds bring it */
     }
-    const gb_pull_state *pull = pull_state(peer, lane);
-    return pull->link == 0 && e->now >= pull->refused_until;
+    return gb_transfer_may_pull(e, peer, lane);
 }
 
 /* What to state: the half-received reset where there is one, else what is served. */
@@ -68,23 +50,12 @@ static void request(gb_engine *e, gb_link *link, uint8_t frame_type, const uint3
             gb_lane lane = (gb_lane)(pairs[at] % GB_LANE_COUNT);
             const gb_participant *p = gb_map_at(e->map, slot);
             gb_peer *peer = peer_at(e, slot);
-            if (p == NULL || peer == NULL || pull_state(peer, lane)->link != 0) {
+            if (p == NULL || peer == NULL || !gb_transfer_may_pull(e, peer, lane)) {
                 continue;
             }
-            gb_pull_state *pull = pull_state_at(e, peer, lane);
-            if (pull == NULL) {
-                link_doom(link, GB_CLOSE_BY_US);
+            if (!know_define(e, link, &slot, 1) || !gb_transfer_on_pull(e, link, peer, lane)) {
                 return;
             }
-            if (!know_define(e, link, &slot, 1)) {
-                return;
-            }
-            pull->link = link->id;
-            pull->gap_link = 0;
-            pull->is_unasked = false;
-            link->pull.pull_count++;
-            link->pull.pull_at = e->now;
-            e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
             entries[part] = make_pull(p, lane);
             part++;
         }
@@ -106,18 +77,6 @@ void gb_pull_resume(gb_engine *e, gb_link *link, const gb_peer *peer, gb_lane la
     uint32_t pair = (uint32_t)peer->slot * GB_LANE_COUNT + lane;
     bool may_pause = (link->features & GB_FEATURE_PAUSE) != 0;
     request(e, link, may_pause ? GB_FRAME_RESUME : GB_FRAME_PULL, &pair, 1);
-}
-
-void gb_pull_release(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane)
-{
-    if (pull_state(peer, lane)->link != link->id) {
-        return;
-    }
-    GB_ASSERT(link->pull.pull_count > 0);
-    link->pull.pull_count--;
-    peer->pulls[lane].link = 0;
-    peer->pulls[lane].gap_link = 0;
-    pulls_settle(e, peer);
 }
 
 void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor *cursor)
@@ -182,14 +141,13 @@ bool gb_pull_from_leaver(gb_engine *e, gb_link *link)
                 known <= gb_map_version(p, lane)) {
                 continue;
             }
-            gb_link *source = link_find(e, pull_state(peer, lane)->link);
-            if (source != NULL && source != link) {
-                gb_pull_release(e, source, peer, lane); /* that peer may have less */
+            if (lane_is_pulled(peer, lane) && gb_transfer_source(peer, lane) != link->id) {
+                (void)gb_transfer_on_pull_ended(e, peer, lane); /* that source may have less */
             }
             if (pull_wanted(e, link, peer, lane)) {
                 gb_pull_resume(e, link, peer, lane);
             }
-            is_pulling = is_pulling || pull_state(peer, lane)->link == link->id;
+            is_pulling = is_pulling || gb_transfer_source(peer, lane) == link->id;
         }
     }
     return is_pulling;
@@ -197,36 +155,12 @@ bool gb_pull_from_leaver(gb_engine *e, gb_link *link)
 
 void pull_finished(gb_engine *e, gb_peer *peer, gb_lane lane)
 {
-    if (peer->pulls == NULL) {
-        return;
-    }
-    gb_pull_state *pull = &peer->pulls[lane];
-    gb_link *source = link_find(e, pull->link);
-    if (source != NULL && source->pull.pull_count > 0) {
-        source->pull.pull_count--;
-    }
-    uint64_t gap_link = pull->gap_link;
-    pull->link = 0;
-    pull->gap_link = 0;
-    pulls_settle(e, peer);
+    uint64_t next_source = gb_transfer_on_pull_ended(e, peer, lane);
     /* Pushes that came with a gap meanwhile were not kept: their sender believes we have them. */
-    gb_link *link = gap_link == 0 ? NULL : link_find(e, gap_link);
+    gb_link *link = next_source == 0 ? NULL : link_find(e, next_source);
     if (link != NULL && link_is_member(link)) {
         push_send_graft(e, link, &(uint32_t){peer->slot}, 1);
     }
-}
-
-void pull_forget(gb_engine *e, gb_peer *peer)
-{
-    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        uint64_t asked = pull_state(peer, (gb_lane)lane)->link;
-        gb_link *source = asked == 0 ? NULL : link_find(e, asked);
-        if (source != NULL && source->pull.pull_count > 0) {
-            source->pull.pull_count--;
-        }
-    }
-    gb_free(e->allocator, peer->pulls);
-    peer->pulls = NULL;
 }
 
 /* News that were asked for, not a lane that is received anew? */
@@ -237,35 +171,33 @@ static bool is_asked_for_news(const gb_participant *p, gb_lane lane)
     return gb_map_version(p, lane) > 0 && !gb_map_staged(p, lane, &version, &floor);
 }
 
-static bool release_pulls(gb_engine *e, const gb_link *link)
+static void release_pulls(gb_engine *e, const gb_link *link)
 {
-    bool had_any = false;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer *peer = e->members.peers[slot];
-        if (peer == NULL || peer->pulls == NULL) {
+        if (peer == NULL || !transfer_is_tracked(peer)) {
             continue;
         }
-        for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-            if (peer->pulls[lane].link == link->id) {
-                peer->pulls[lane].link = 0;
-                had_any = true;
-                /* Others may have told of the same, and will not do so again. */
-                if (!link_is_member(link) &&
-                    is_asked_for_news(peer_participant(e, peer), (gb_lane)lane)) {
-                    push_graft_later(e, link, peer);
-                }
+        for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+            if (gb_transfer_source(peer, lane) != link->id) {
+                continue;
+            }
+            (void)gb_transfer_on_pull_ended(e, peer, lane);
+            /* Others may have told of the same, and will not do so again. */
+            if (!link_is_member(link) && is_asked_for_news(peer_participant(e, peer), lane)) {
+                push_graft_later(e, link, peer);
             }
         }
-        pulls_settle(e, peer);
     }
-    return had_any;
 }
 
 void pull_link_lost(gb_engine *e, gb_link *link)
 {
-    bool had_any = link->pull.pull_count > 0 && release_pulls(e, link);
-    link->pull.pull_count = 0;
-    if (had_any && !e->is_stopped) {
+    if (link->pull.pull_count == 0) {
+        return;
+    }
+    release_pulls(e, link);
+    if (!e->is_stopped) {
         gossip_want_elsewhere(e, link->id);
     }
 }
@@ -288,7 +220,7 @@ static void cancel_pulls(gb_engine *e, gb_link *link)
             continue;
         }
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-            if (pull_state(peer, (gb_lane)lane)->link == link->id) {
+            if (gb_transfer_source(peer, (gb_lane)lane) == link->id) {
                 entries[count] = (gb_lane_entry){.index = slot, .lane = lane};
                 count++;
             }
@@ -312,21 +244,10 @@ static gb_time_us stalled_at(const gb_engine *e, const gb_link *link)
     return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
 }
 
-static void forget_inflows(gb_engine *e)
-{
-    e->inflows.expire_at = 0;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->pulls != NULL) {
-            pulls_settle(e, peer);
-        }
-    }
-}
-
 gb_time_us pull_due(gb_engine *e)
 {
-    if (e->inflows.expire_at != 0 && e->now >= e->inflows.expire_at) {
-        forget_inflows(e);
+    if (e->inflows.sweep_at != 0 && e->now >= e->inflows.sweep_at) {
+        gb_transfer_sweep(e);
     }
     if (e->now < e->stall_at) {
         return e->stall_at;
@@ -345,8 +266,7 @@ gb_time_us pull_due(gb_engine *e)
         /* Nothing came for too long: somebody else is asked, if there is somebody. */
         link->pull.stalled_at = e->now;
         cancel_pulls(e, link);
-        (void)release_pulls(e, link);
-        link->pull.pull_count = 0;
+        release_pulls(e, link);
         gossip_want(e, link);
         gossip_want_elsewhere(e, link->id);
     }

@@ -14,8 +14,6 @@ bool pull_wanted(const gb_engine *e, const gb_link *link, const gb_peer *peer, g
 void pull_send(gb_engine *e, gb_link *link, const uint32_t *pairs, uint32_t count);
 /* Pulls one lane, and asks the peer not to pause it. */
 void gb_pull_resume(gb_engine *e, gb_link *link, const gb_peer *peer, gb_lane lane);
-/* If the lane is being pulled over `link`, it is now free for other links. */
-void gb_pull_release(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane);
 /* Handles a PULL or RESUME frame. */
 void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor *cursor);
 void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor);
@@ -23,9 +21,8 @@ void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor);
  * the PONG, which would otherwise acknowledge frames that were discarded for a gap. Returns whether
  * any such pull is open. */
 bool gb_pull_from_leaver(gb_engine *e, gb_link *link);
+/* Ends the pull of the lane, and asks a peer that has offered more meanwhile. */
 void pull_finished(gb_engine *e, gb_peer *peer, gb_lane lane);
-/* Nothing more is awaited of this life. */
-void pull_forget(gb_engine *e, gb_peer *peer);
 /* The link is gone: its pulls are free for others. */
 void pull_link_lost(gb_engine *e, gb_link *link);
 gb_time_us pull_due(gb_engine *e);

@@ -9,6 +9,7 @@
 #include "engine/core/link_table.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/offers.h"
@@ -229,10 +230,8 @@ static feed_step choose_step(const gb_engine *e, gb_link *link, gb_know *know,
 void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
                          size_t withheld_size)
 {
-    const gb_lane_entry entry = {.index = p->slot,
-                                 .lane = (uint8_t)lane,
-                                 .version = gb_map_version(p, lane),
-                                 .floor = withheld_size};
+    const gb_lane_entry entry =
+        gb_paused_entry(p->slot, (uint8_t)lane, gb_map_version(p, lane), withheld_size);
     GB_ASSERT((link->features & GB_FEATURE_PAUSE) != 0);
     if (know_plan_of(link, p->slot) != PLAN_FIXED) {
         know_set_lazy(e, link, p->slot, true); /* it undoes the GRAFT */
@@ -298,7 +297,8 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
         return true;
     }
     const gb_peer *origin = peer_at(e, slot);
-    if (origin != NULL && origin->pulls != NULL && !gb_partial_announce(e, link, origin, lane)) {
+    if (origin != NULL && transfer_is_tracked(origin) &&
+        !gb_partial_announce(e, link, origin, lane)) {
         return true;
     }
     gb_err err = lane == GB_LANE_SYSTEM

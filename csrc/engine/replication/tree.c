@@ -9,6 +9,7 @@
 #include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/overlay/zones.h"
 #include "engine/replication/graft.h"
 #include "engine/replication/inflow.h"
@@ -111,12 +112,9 @@ void push_i_have(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
         if (entry.version <= gb_map_version(p, lane)) {
             continue;
         }
-        gb_inflow_interrupted(link, peer, lane);
+        gb_transfer_on_offer(link, peer, lane);
         if (pull_wanted(e, link, peer, lane)) {
             push_graft_later(e, link, peer);
-        } else if (pull_state(peer, lane)->link != 0) {
-            /* What is asked for may end before that, and nobody says it again. */
-            peer->pulls[lane].gap_link = link->id;
         }
     }
 }
@@ -357,8 +355,7 @@ static bool is_behind(const gb_engine *e, const gb_link *link, const gb_peer *pe
     const gb_participant *p = peer_participant(e, peer);
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         uint64_t known;
-        if (pull_state(peer, (gb_lane)lane)->link == 0 &&
-            know_version(link, p, (gb_lane)lane, &known) &&
+        if (!lane_is_pulled(peer, (gb_lane)lane) && know_version(link, p, (gb_lane)lane, &known) &&
             known > gb_map_version(p, (gb_lane)lane) &&
             !gb_inflow_defers(e, link, peer, (gb_lane)lane)) {
             return true;
@@ -370,7 +367,7 @@ static bool is_behind(const gb_engine *e, const gb_link *link, const gb_peer *pe
 /* A link that is ahead in a lane, but is not asked yet because of a transfer; or NULL. */
 static gb_link *deferred_source(const gb_engine *e, const gb_peer *peer)
 {
-    if (peer->pulls == NULL && e->now >= e->inflows.own_zone_until &&
+    if (!transfer_is_tracked(peer) && e->now >= e->inflows.own_zone_until &&
         e->now >= e->inflows.patient_until) {
         return NULL;
     }
@@ -381,7 +378,7 @@ static gb_link *deferred_source(const gb_engine *e, const gb_peer *peer)
         for (gb_lane lane = GB_LANE_SYSTEM; link_is_member(link) && lane < GB_LANE_COUNT; lane++) {
             uint64_t known;
             if (know_version(link, p, lane, &known) && known > gb_map_version(p, lane) &&
-                (pull_state(peer, lane)->link != 0 || gb_inflow_defers(e, link, peer, lane))) {
+                (lane_is_pulled(peer, lane) || gb_inflow_defers(e, link, peer, lane))) {
                 return link;
             }
         }

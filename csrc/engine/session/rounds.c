@@ -9,6 +9,7 @@
 #include "engine/core/link_table.h"
 #include "engine/core/overload.h"
 #include "engine/core/peer.h"
+#include "engine/core/transfer.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/detector_actions.h"
 #include "engine/overlay/dial.h"

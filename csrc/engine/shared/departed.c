@@ -3,6 +3,7 @@
 #include "engine/shared/departed.h"
 
 #include "engine/core/peer.h"
+#include "engine/core/transfer.h"
 #include "engine/replication/admission.h"
 #include "engine/shared/holders.h"
 #include "engine/shared/values.h"
@@ -168,7 +169,7 @@ gb_time_us gb_departed_work(gb_engine *e)
         const gb_peer *peer = e->members.peers[slot];
         if (peer != NULL && !peer_is_live(peer) && !peer_is_self(e, peer)) {
             is_done =
-                !lane_is_in_transfer(e, peer, GB_LANE_SYSTEM) && drop_copies(e, peer) && is_done;
+                !gb_lane_is_in_transfer(e, peer, GB_LANE_SYSTEM) && drop_copies(e, peer) && is_done;
         }
     }
     d->look_at = is_done ? GB_NO_TIME : e->now + DROP_PAUSE;

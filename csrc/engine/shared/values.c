@@ -8,6 +8,7 @@
 #include "engine/core/effects.h"
 #include "engine/core/offer_list.h"
 #include "engine/core/peer.h"
+#include "engine/core/transfer.h"
 #include "engine/core/watch.h"
 #include "engine/replication/admission.h"
 #include "engine/shared/config_keys.h"
@@ -459,7 +460,7 @@ bool gb_values_is_pulling(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && lane_is_in_transfer(e, peer, GB_LANE_SYSTEM)) {
+        if (peer != NULL && gb_lane_is_in_transfer(e, peer, GB_LANE_SYSTEM)) {
             return true;
         }
     }

@@ -5,6 +5,7 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
+#include "engine/core/transfer.h"
 #include "platform/alloc.h"
 
 #include <stdio.h>
@@ -411,9 +412,9 @@ static uint32_t pulls_from(const world *w, uint32_t node, uint32_t source)
     uint32_t count = 0;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        for (uint32_t lane = 0; peer != NULL && peer->pulls != NULL && lane < GB_LANE_COUNT;
+        for (uint32_t lane = 0; peer != NULL && transfer_is_tracked(peer) && lane < GB_LANE_COUNT;
              lane++) {
-            const gb_link *link = link_find(e, peer->pulls[lane].link);
+            const gb_link *link = link_find(e, gb_transfer_source(peer, (gb_lane)lane));
             bool is_there = link != NULL && link->peer != NULL;
             gb_slice name = gb_slice_from_str(w->nodes[source].name);
             count += is_there && gb_slice_equal(peer_name(e, link->peer), name) ? 1 : 0;

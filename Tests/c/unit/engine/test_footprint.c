@@ -7,6 +7,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 
 static world *start_quiet(gb_test *t, uint32_t count, const gb_allocator *allocator)
 {
@@ -40,7 +41,7 @@ static bool is_at_rest(world *w, void *user)
         }
         for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
             const gb_peer *peer = e->members.peers[slot];
-            if (peer != NULL && (peer->pulls != NULL || peer->addresses != NULL)) {
+            if (peer != NULL && (transfer_is_tracked(peer) || peer->addresses != NULL)) {
                 return false;
             }
         }

@@ -6,6 +6,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
 #include "engine/replication/digest_out.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/pull.h"
@@ -407,10 +408,10 @@ GB_TEST(slow_link, a_transfer_that_stalls_stays_open)
     world_run(w, 100 * WORLD_MS);
     w->nodes[1].is_frozen = true;
     world_run(w, 800 * WORLD_MS);
-    expect_true(lane_is_in_transfer(engine(w, 0), peer_of(w, 0, 1), GB_LANE_USER));
+    expect_true(gb_lane_is_in_transfer(engine(w, 0), peer_of(w, 0, 1), GB_LANE_USER));
     w->nodes[1].is_frozen = false;
     world_run(w, 4 * COPY_TIME);
-    expect_true(!lane_is_in_transfer(engine(w, 0), peer_of(w, 0, 1), GB_LANE_USER));
+    expect_true(!gb_lane_is_in_transfer(engine(w, 0), peer_of(w, 0, 1), GB_LANE_USER));
     world_close(w);
 }
 
