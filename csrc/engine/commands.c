@@ -401,3 +401,10 @@ gb_err gb_engine_advertise(gb_engine *e, gb_time_us now, const gb_address *addre
     e->own.is_publish_due = true; /* engine_settle tells it */
     return GB_OK;
 }
+
+bool gb_engine_take_rewrite(gb_engine *e)
+{
+    bool is_outdated = e->continuity.is_store_outdated;
+    e->continuity.is_store_outdated = false;
+    return is_outdated;
+}

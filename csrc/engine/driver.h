@@ -31,6 +31,9 @@ void gb_engine_restore_identity(gb_engine *engine, const gb_cluster_ids *ids,
 /* If a connection was refused since the last call because of another cluster's data directory,
  * gives the peer's name or host. */
 bool gb_engine_take_foreign_peer(gb_engine *engine, char out[GB_NAME_SIZE_MAX + 1]);
+/* Whether the engine has changed own or shared values since the last call in a way that no observer
+ * reports, as after a revert. A data directory must then be written again. */
+bool gb_engine_take_rewrite(gb_engine *engine);
 /* See gb_node_join_stored. */
 void gb_engine_join_stored(gb_engine *engine, gb_time_us now, const gb_address *stored,
                            uint32_t count);

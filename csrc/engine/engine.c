@@ -39,6 +39,7 @@
 #include "engine/replication/send_queue.h"
 #include "engine/replication/tombstones.h"
 #include "engine/replication/tree.h"
+#include "engine/session/continuity.h"
 #include "engine/session/dispatch.h"
 #include "engine/session/handshake.h"
 #include "engine/session/identity.h"
@@ -234,6 +235,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->nat.due_at = GB_NO_TIME;
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
+    e->continuity.generation = options->generation;
     e->has_detector = options->has_detector;
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
@@ -574,6 +576,7 @@ static void flush_work(gb_engine *e)
     at = earlier(at, gossip_due(e));
     join_check(e);
     at = earlier(at, join_due(e));
+    at = earlier(at, gb_continuity_work(e));
     if (e->config != NULL) {
         at = earlier(at, config_due(e));
     }
@@ -589,6 +592,7 @@ static void flush_work(gb_engine *e)
     if (e->calls.state != NULL) {
         messaging_work(e);
     }
+    at = earlier(at, gb_continuity_confirm(e));
     if (e->is_leaving) {
         leave_reach_neighbours(e);
     }

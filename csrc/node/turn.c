@@ -594,6 +594,12 @@ void gb_node_flush(gb_loop_task *task)
         gb_node_publish_members(node, now);
     }
     gb_node_advance_joins(node, now);
+    if (gb_engine_take_rewrite(node->engine)) {
+        gb_node_count_keys(node);
+        if (node->store != NULL) {
+            gb_store_rewrite(node->store);
+        }
+    }
     if (node->store != NULL) {
         gb_node_store_identity(node); /* with the first shared value, in case of a crash */
     }

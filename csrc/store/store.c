@@ -435,6 +435,16 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
     store_schedule(store, GB_JOURNAL_SYNC_MS);
 }
 
+void gb_store_rewrite(gb_store *store)
+{
+    store_journal *own = &store->journals[GB_JOURNAL_OWN];
+    store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
+    own->should_rewrite = true;
+    own->change_count++;
+    shared->should_rewrite = shared->should_rewrite || shared->fd >= 0;
+    store_schedule(store, GB_JOURNAL_SYNC_MS);
+}
+
 void gb_store_save_dropped(gb_store *store, gb_record *const *records, size_t count)
 {
     gb_time_us now = gb_now();

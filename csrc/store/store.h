@@ -88,6 +88,8 @@ bool gb_store_is_running(const gb_store *store);
 void gb_store_changed(gb_store *store, const gb_record *record);
 /* The engine has a new winner among the shared values. After a purge the file is rewritten. */
 void gb_store_shared_changed(gb_store *store, const gb_record *record);
+/* Writes both journals again from the engine, which has changed values without reporting them. */
+void gb_store_rewrite(gb_store *store);
 /* Saves copies of these shared values, before any later change reaches `shared`. If that fails, the
  * changes are written all the same, because they may be what frees a full disk. */
 void gb_store_save_dropped(gb_store *store, gb_record *const *records, size_t count);

@@ -17,8 +17,10 @@
 #include "codec/cluster_ids.h"
 #include "engine/core/authorizer.h"
 #include "engine/core/base.h"
+#include "engine/core/continuity_state.h"
 #include "engine/core/dial_reason.h"
 #include "engine/core/shared_limits.h"
+#include "platform/hash.h"
 #include "platform/list.h"
 #include "platform/rng.h"
 #include "state/map.h"
@@ -251,6 +253,8 @@ struct gb_engine {
         size_t kept_count;
         size_t kept_at;
     } own;
+
+    gb_continuity continuity; /* session/continuity.c */
 
     /* overlay/seeds.c, revive.c */
     struct {
@@ -534,6 +538,12 @@ static inline void engine_look_at_tree(gb_engine *e, gb_time_us at)
 {
     e->tree.look_at = earlier(e->tree.look_at, at);
     e->next_due = earlier(e->next_due, at);
+}
+/* A number that depends on the microseconds of both clocks. Unlike `rng`, it differs between two
+ * processes that run from one snapshot. */
+static inline uint64_t gb_engine_moment(const gb_engine *e)
+{
+    return gb_hash_mix(e->now + gb_hash_mix(e->shared.clock_offset));
 }
 static inline bool engine_is_paper(const gb_engine *e)
 {

@@ -265,7 +265,8 @@ typedef struct gb_link {
         bool has_sync_goals;
     } messages;
 
-    gb_link_inventory inventory; /* shared/inventory.c */
+    gb_link_continuity continuity; /* session/continuity.c, replication/own_copy.c */
+    gb_link_inventory inventory;   /* shared/inventory.c */
 
     /* session/leave.c */
     struct {

@@ -44,7 +44,8 @@ typedef struct gb_peer {
     bool has_acknowledged_leave : 1;
     bool was_dialled_to_leave : 1;
     bool is_passed_over : 1; /* it cannot be reached, so the next member takes its place */
-    uint16_t slot;
+    uint16_t slot : 15;
+    bool is_unsampled : 1;       /* since the latest break; see session/continuity.c */
     uint16_t accuser_count : 15; /* standing accusations against this life */
     bool is_unconfirmed : 1;     /* known only from before a long absence; see retention.c */
     uint16_t verdict_count : 15; /* those accusations with GB_ACCUSE_VERDICT */

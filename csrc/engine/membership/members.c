@@ -69,7 +69,7 @@ static gb_peer *peer_add(gb_engine *e, gb_participant *p)
     if (peer == NULL) {
         return NULL;
     }
-    peer->slot = (uint16_t)p->slot;
+    peer->slot = p->slot & 0x7fffu;
     e->members.peers[p->slot] = peer;
     know_forget_slot(e, p->slot);
     peer_begin_life(e, peer, p->generation);

@@ -20,6 +20,20 @@
     "the write was made before the node was synced, and may have lost against an earlier one; "    \
     "write it again"
 
+/* Members remember calls by their numbers, which a process that has gone back in time would use
+ * again. So each step is random. */
+#define NUMBER_STEP_MAX (UINT64_C(1) << 16)
+/* A member refuses numbers below those that it has forgotten, which another timeline may have used
+ * up. So the numbers leap after such a refusal, at most once a second. */
+#define NUMBER_LEAP (UINT64_C(1) << 36)
+
+static uint64_t next_number(gb_engine *e)
+{
+    gb_messaging *m = e->calls.state;
+    m->number += 1 + gb_hash_mix(m->number + gb_engine_moment(e)) % NUMBER_STEP_MAX;
+    return m->number;
+}
+
 static bool has_number(void *user, const void *item, const void *key)
 {
     (void)user;
@@ -112,6 +126,10 @@ static void close_target(gb_engine *e, gb_outbound *call, gb_target *target, gb_
         finish(e, call, GB_ETOO_OLD, gb_slice_make(NULL, 0));
         return;
     }
+    if (code == GB_EANSWER_LOST && e->now >= e->calls.state->leapt_at + ENGINE_S) {
+        e->calls.state->leapt_at = e->now;
+        e->calls.state->number += NUMBER_LEAP;
+    }
     target->is_open = false;
     call->open_count--;
     call->success_count += code == GB_OK ? 1 : 0;
@@ -180,6 +198,7 @@ static void set_version(gb_engine *e, gb_outbound *call, uint64_t version)
 {
     GB_ASSERT(!call->is_paced);
     call->message.version = version;
+    call->edition = e->continuity.edition;
     call->is_paced =
         !call->is_shared && (call->has_list || version > gb_map_version(e->self, GB_LANE_USER));
     e->calls.state->paced_count += call->is_paced ? 1 : 0;
@@ -253,6 +272,42 @@ static void advance_early_receipt(gb_engine *e, gb_outbound *call, gb_sync_stage
     } else {
         messaging_wake_at(e, call->deadline);
     }
+}
+
+/* After a revert, a member may have another write with the receipt's version or a greater stamp. */
+static bool must_wait_for_timeline(const gb_engine *e, const gb_outbound *call)
+{
+    const gb_continuity *c = &e->continuity;
+    return call->message.kind == GB_CALL_RECEIPT && !e->is_leaving &&
+           (c->is_in_doubt ||
+            (call->is_shared && c->timeline == TIMELINE_RECOVERING && e->rings.alive_count > 0));
+}
+
+/* Members remember the versions under the call's number, so it gets a new one. */
+static void read_versions_again(gb_engine *e, gb_outbound *call)
+{
+    gb_messaging *m = e->calls.state;
+    gb_call_message *message = &call->message;
+    uint64_t version = gb_receipt_version(e, call->is_shared, message->topic, message->context);
+    gb_err err = version == 0 ? GB_ENOTFOUND : GB_OK;
+    if (err == GB_OK && call->has_list) {
+        err = gb_receipt_renew_list(e, call->is_shared, call->payload);
+    }
+    if (err == GB_OK) {
+        (void)gb_hash_map_remove(&m->calls, gb_hash_mix(message->number), &message->number);
+        message->number = next_number(e);
+        err = gb_hash_map_insert(&m->calls, gb_hash_mix(message->number), call);
+    }
+    if (err != GB_OK) {
+        finish(e, call, err, gb_slice_make(NULL, 0));
+        return;
+    }
+    m->paced_count -= call->is_paced ? 1 : 0;
+    call->is_paced = false;
+    call->is_broken = true;
+    call->list_offset = RECEIPT_LIST_MARK_SIZE;
+    message->generation = e->self->generation;
+    set_version(e, call, version);
 }
 
 /* ---- Progress -------------------------------------------------------------------------------- */
@@ -337,11 +392,13 @@ static void look_at_targets(gb_engine *e, gb_outbound *call)
             pause = LEFT_LOOK_PAUSE;
         }
     }
-    if (!call->is_finished && !call->is_paced) {
+    bool is_held = must_wait_for_timeline(e, call);
+    if (!call->is_finished && !call->is_paced && !is_held) {
         sending_advance(e, call);
     }
     call->epoch = e->calls.epoch;
-    call->look_at = earlier(earlier(call->deadline, call->retry_at), e->now + pause);
+    call->look_at = earlier(call->deadline, e->now + pause);
+    call->look_at = is_held ? call->look_at : earlier(call->look_at, call->retry_at);
 }
 
 static void advance(gb_engine *e, gb_outbound *call)
@@ -358,7 +415,11 @@ static void advance(gb_engine *e, gb_outbound *call)
         }
         call->look_at = call->deadline;
     } else {
-        if (call->is_paced) {
+        if (call->message.kind == GB_CALL_RECEIPT && call->edition != e->continuity.edition &&
+            e->own.kept == NULL) {
+            read_versions_again(e, call);
+        }
+        if (!call->is_finished && call->is_paced) {
             learn_version(e, call);
         }
         if (!call->is_finished &&
@@ -445,7 +506,7 @@ static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_sel
     call->message.type = GB_MESSAGE_CALL;
     call->message.kind = request->kind;
     call->message.instance = e->instance;
-    call->message.number = ++e->calls.state->number;
+    call->message.number = next_number(e);
     call->message.generation = e->self->generation;
     call->message.topic = slice_move(topic, &at);
     call->message.context = slice_move(context, &at);

@@ -51,6 +51,22 @@ gb_err gb_receipt_learn_list(const gb_engine *e, gb_blob *list, size_t *offset)
     return GB_OK;
 }
 
+gb_err gb_receipt_renew_list(const gb_engine *e, bool is_shared, gb_blob *list)
+{
+    for (size_t offset = RECEIPT_LIST_MARK_SIZE; offset < list->size;) {
+        gb_receipt_key entry;
+        size_t size = gb_receipt_list_read(gb_slice_make(list->bytes, list->size), offset, &entry);
+        GB_ASSERT(size > 0);
+        uint64_t version = gb_receipt_version(e, is_shared, entry.group, entry.key);
+        if (version == 0) {
+            return GB_ENOTFOUND;
+        }
+        gb_store_be64(list->bytes + offset, version);
+        offset += size;
+    }
+    return GB_OK;
+}
+
 gb_err gb_receipt_make_list(const gb_engine *e, bool is_shared, gb_slice names, gb_buf *list)
 {
     size_t group_size_max = is_shared ? GB_SHARED_GROUP_SIZE_MAX : GB_GROUP_SIZE_MAX;

@@ -20,5 +20,7 @@ gb_err gb_receipt_make_list(const gb_engine *e, bool is_shared, gb_slice names, 
 
 /* GB_EAGAIN: not known yet. `payload_size` is that of the call. */
 gb_err gb_receipt_outcome(gb_engine *e, gb_inbound *in, size_t payload_size);
+/* Gives each key of a list its present version. Errors: GB_ENOTFOUND. */
+gb_err gb_receipt_renew_list(const gb_engine *e, bool is_shared, gb_blob *list);
 
 #endif

@@ -36,7 +36,8 @@ typedef struct gb_messaging {
     gb_hash_map calls; /* by number */
     gb_list open;
     gb_list finished; /* freed by the next flush, since a call may end while it is being routed */
-    uint64_t number;
+    uint64_t number;  /* of the latest own call */
+    gb_time_us leapt_at; /* when it last leapt; see outbound.c */
     uint64_t reroutes;
     uint32_t sync_count;
     uint32_t reserved_open_count; /* of `calls`, the driver's own */

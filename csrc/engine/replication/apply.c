@@ -16,6 +16,7 @@
 #include "engine/replication/handover.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/offers.h"
+#include "engine/replication/own_copy.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/trace.h"
@@ -63,13 +64,14 @@ static bool takes_reset(gb_engine *e, gb_link *link, gb_peer *peer, const gb_del
 static void on_own_lane(gb_engine *e, gb_link *link, const gb_participant *p,
                         const gb_deltas *deltas)
 {
-    if (deltas->to > gb_map_version(p, (gb_lane)deltas->lane)) {
-        /* A restored snapshot: the cluster knows later versions of this very generation. */
-        engine_want_generation(e, e->self->generation + 1);
-        return;
-    }
     raise_known(e, link, p->slot, (gb_lane)deltas->lane, deltas->to);
-    on_duplicate(e, link, p, deltas);
+    if ((link->continuity.compared_lanes & GB_LANE_BIT(deltas->lane)) != 0) {
+        gb_own_copy_compare(e, link, deltas);
+    } else if (deltas->to > gb_map_version(p, (gb_lane)deltas->lane)) {
+        gb_own_copy_is_ahead(e, link);
+    } else {
+        on_duplicate(e, link, p, deltas);
+    }
 }
 
 static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participant *p,

@@ -18,6 +18,7 @@
 #include "engine/replication/digest_out.h"
 #include "engine/replication/graft.h"
 #include "engine/replication/inflow.h"
+#include "engine/replication/own_copy.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/scuttlebutt.h"
@@ -171,7 +172,7 @@ static uint32_t learn_digest(gb_engine *e, gb_link *link, const gb_digest *diges
         if (p->is_self) {
             for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
                 if (entry.version[lane] > gb_map_version(p, (gb_lane)lane)) {
-                    engine_want_generation(e, e->self->generation + 1);
+                    gb_own_copy_is_ahead(e, link);
                 }
             }
             continue;

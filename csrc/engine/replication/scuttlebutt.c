@@ -19,6 +19,7 @@
 #include "engine/overlay/dial.h"
 #include "engine/replication/digest_out.h"
 #include "engine/replication/flow.h"
+#include "engine/replication/own_copy.h"
 #include "engine/replication/send_queue.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -62,7 +63,8 @@ static uint32_t list_items(gb_engine *e, gb_link *link, gb_lane lane, paper_item
             continue;
         }
         uint32_t available = gb_map_count_after(p, lane, known, PAPER_COUNT_MAX);
-        if (known < gb_map_floor(p, lane) || available == 0) {
+        if (known < gb_map_floor(p, lane) || available == 0 ||
+            (p->is_self && gb_own_copy_holds(e, link, lane))) {
             (void)feed_enqueue(e, link, p, lane, true, 0);
             continue;
         }

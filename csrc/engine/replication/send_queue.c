@@ -13,6 +13,7 @@
 #include "engine/overlay/zones.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/offers.h"
+#include "engine/replication/own_copy.h"
 #include "engine/replication/partial.h"
 #include "engine/replication/push.h"
 #include "platform/alloc.h"
@@ -268,6 +269,11 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
     bool is_pulled = (know->pulled & bit) != 0;
     if (!is_pulled && !is_resetting && from >= gb_map_version(p, lane)) {
         return true; /* learned elsewhere meanwhile */
+    }
+    if (p->is_self && gb_own_copy_holds(e, link, lane)) {
+        link->continuity.held_lanes |= bit;
+        link->continuity.held_pulls |= is_pulled ? bit : 0;
+        return true;
     }
     if (!is_pulled && !is_resetting && lane_is_data(lane) && lane_is_pushed(e, lane) &&
         !p->is_self && know_is_lazy(link, slot) &&

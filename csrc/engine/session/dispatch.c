@@ -19,6 +19,7 @@
 #include "engine/replication/pull.h"
 #include "engine/replication/send_queue.h"
 #include "engine/replication/tree.h"
+#include "engine/session/continuity.h"
 #include "engine/session/handshake.h"
 #include "engine/session/heartbeat.h"
 #include "engine/session/leave.h"
@@ -186,6 +187,7 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     case GB_FRAME_PONG:
         link_pong(e, link, frame->request_id);
+        gb_continuity_pong(e, link, frame->request_id);
         if (link->leave.ping != 0 && frame->request_id == link->leave.ping) {
             gb_leave_answered(e, link);
         }

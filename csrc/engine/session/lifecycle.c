@@ -25,6 +25,7 @@
 #include "engine/replication/pull.h"
 #include "engine/replication/scuttlebutt.h"
 #include "engine/replication/tree.h"
+#include "engine/session/continuity.h"
 #include "engine/session/pace.h"
 #include "engine/session/stalls.h"
 #include "engine/traversal/reachability.h"
@@ -186,6 +187,7 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
         effect_notify(e, &event);
     }
     if (link->peer != NULL) {
+        gb_continuity_link_lost(e, link);
         push_link_lost(e, link);
         pull_link_lost(e, link);
         link_detach_peer(e, link, cause);
@@ -295,6 +297,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     link->peer = peer;
     link->instance = hello->instance;
     link->features = hello->features & e->features;
+    gb_continuity_link_opened(e, link);
     link->heartbeat.peer_hash = hello->map_hash;
     e->join.has_met_cluster =
         e->join.has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;

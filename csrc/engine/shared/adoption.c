@@ -5,6 +5,7 @@
 #include "engine/shared/legacy.h"
 #include "engine/shared/support.h"
 #include "engine/shared/values.h"
+#include "platform/alloc.h"
 #include "platform/planted.h"
 
 static bool is_purge_record(const gb_claim *claim)
@@ -29,13 +30,47 @@ static void add_claim(gb_adoption *adoption, gb_shared_entry *entry, const gb_wr
     }
 }
 
+static void find_repeated(const gb_engine *e, gb_adoption *adoption)
+{
+    const gb_shared_table *table = &gb_values_of(e)->table;
+    gb_write_id *ids = gb_alloc_array(e->allocator, table->count, sizeof *ids);
+    if (ids == NULL) {
+        adoption->repeated.err = GB_ENOMEM;
+        return;
+    }
+    size_t count = 0;
+    gb_table_walk walk = gb_table_walk_start(&table->index);
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (!gb_write_is_bookkeeping(&write) || write.type == GB_WRITE_SUMMARY) {
+            ids[count++] = write.id;
+        }
+    }
+    gb_id_set_find_repeated(&adoption->repeated, ids, count);
+    gb_free(e->allocator, ids);
+}
+
+/* `held_count` is the number of values and deletions. */
+static bool has_repeated(const gb_adoption *adoption, uint64_t held_count)
+{
+    for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
+        const gb_write write = gb_write_view(gb_shared_record(gb_adoption_at(adoption, i)->entry));
+        if (write.type == GB_WRITE_SUMMARY && gb_id_set_has(&adoption->held, write.id)) {
+            return true;
+        }
+    }
+    return gb_id_set_size(&adoption->held) < held_count;
+}
+
 static void read_table(const gb_engine *e, gb_adoption *adoption, gb_buf *marked)
 {
+    uint64_t held_count = 0;
     gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
     for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&adoption->held, write.id);
+            held_count++;
         } else if (gb_legacy_only_marks(&write)) {
             gb_legacy_add_marked(&write, marked);
         } else {
@@ -44,6 +79,9 @@ static void read_table(const gb_engine *e, gb_adoption *adoption, gb_buf *marked
     }
     gb_id_set_normalize(&adoption->held);
     gb_id_set_normalize(marked);
+    if (has_repeated(adoption, held_count)) {
+        find_repeated(e, adoption);
+    }
 }
 
 /* Assumes that the claim is adopted, and notes what that relies on. */
@@ -67,9 +105,11 @@ gb_err gb_adoption_open(const gb_engine *e, const gb_buf *obsolete, gb_review_mo
     gb_buf marked;
     gb_id_set_init(&marked, e->allocator);
     gb_id_set_init(&out->held, e->allocator);
+    gb_id_set_init(&out->repeated, e->allocator);
     gb_buf_init(&out->claims, e->allocator, GB_SHARED_ENTRIES_MAX * sizeof(gb_claim));
     read_table(e, out, &marked);
     gb_err err = out->held.err != GB_OK ? out->held.err : out->claims.err;
+    err = err != GB_OK ? err : out->repeated.err;
     for (size_t i = 0; i < gb_adoption_count(out) && err == GB_OK; i++) {
         gb_claim *claim = gb_adoption_at(out, i);
         bool is_too_early = moment == GB_REVIEW_CATCHING_UP && is_purge_record(claim);
@@ -93,4 +133,5 @@ void gb_adoption_close(gb_adoption *adoption)
     }
     gb_buf_deinit(&adoption->claims);
     gb_buf_deinit(&adoption->held);
+    gb_buf_deinit(&adoption->repeated);
 }

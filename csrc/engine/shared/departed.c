@@ -71,9 +71,10 @@ static gb_err put_mark(gb_engine *e, const gb_participant *p, uint32_t version)
 
 static bool is_shared_record(const gb_record *record)
 {
+    gb_slice group = gb_slice_from_str(GB_GROUP_SHARED);
     return gb_is_shared_group(gb_record_group(record)) &&
-           !gb_record_has_key(record, gb_slice_from_str(GB_GROUP_SHARED),
-                              gb_slice_from_str(REPUBLISHES_FLAG));
+           !gb_record_has_key(record, group, gb_slice_from_str(REPUBLISHES_FLAG)) &&
+           !gb_record_has_key(record, group, gb_slice_from_str(ENGINE_MARKER_KEY));
 }
 
 /* The entry whose winner this record carries, or NULL. */

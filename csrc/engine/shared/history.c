@@ -45,11 +45,58 @@ gb_err gb_history_raise_floors(gb_engine *e, const gb_write *summary)
     return err;
 }
 
-bool gb_history_excludes(const gb_engine *e, const gb_write *write)
+bool gb_history_names(const gb_engine *e, const gb_write *write)
 {
     const gb_buf *obsolete = &gb_values_of(e)->history.obsolete;
     return write->type == GB_WRITE_MARK ? gb_legacy_is_mark_in(write, obsolete)
                                         : gb_id_set_has(obsolete, write->id);
+}
+
+bool gb_history_was_purged(const gb_engine *e, const gb_record *record, const gb_write *write)
+{
+    const gb_floors *floors = &gb_values_of(e)->history.floors;
+    return write->stamp <= floors->common ||
+           write->stamp <= gb_floors_get(floors, gb_record_group(record), gb_record_key(record));
+}
+
+bool gb_history_excludes(const gb_engine *e, const gb_record *record, const gb_write *write)
+{
+    return gb_history_names(e, write) &&
+           (gb_write_is_bookkeeping(write) || gb_history_was_purged(e, record, write));
+}
+
+/* Returns owned. */
+static gb_buf copy_without(const gb_buf *set, const gb_buf *ids)
+{
+    gb_buf copy;
+    gb_id_set_init(&copy, set->allocator);
+    gb_id_set_add_all(&copy, set);
+    gb_id_set_normalize(&copy);
+    gb_id_set_subtract(&copy, ids);
+    return copy;
+}
+
+gb_err gb_history_forget(gb_engine *e, const gb_buf *ids)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_history *h = &v->history;
+    gb_buf rest = copy_without(&h->obsolete, ids);
+    gb_buf losers = copy_without(&h->losers, ids);
+    if (rest.err != GB_OK || losers.err != GB_OK) {
+        gb_buf_deinit(&rest);
+        gb_buf_deinit(&losers);
+        return GB_ENOMEM;
+    }
+    gb_id_set_move(&h->obsolete, &rest);
+    gb_id_set_move(&h->losers, &losers);
+    gb_id_set_clear(&h->unshared);
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        entry->is_adopted = false;
+    }
+    v->needs_rescan = true;
+    h->review_at = e->now;
+    return GB_OK;
 }
 
 void gb_history_review_later(gb_engine *e)
@@ -169,7 +216,7 @@ static void find_dropped(const gb_engine *e, review *r)
         gb_record *record = gb_shared_record(entry);
         const gb_write write = gb_write_view(record);
         if (gb_write_is_value(&write) && gb_record_is_visible(record, e->now) &&
-            gb_id_set_has(&r->obsolete, write.id)) {
+            gb_id_set_has(&r->obsolete, write.id) && gb_history_was_purged(e, record, &write)) {
             gb_buf_append(&r->dropped, (const void *)&record, sizeof(gb_record *));
         }
     }
@@ -241,8 +288,12 @@ static void sweep(gb_engine *e, const review *r)
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (gb_history_excludes(e, &write)) {
+        bool is_named = gb_history_names(e, &write);
+        if (is_named && gb_history_excludes(e, gb_shared_record(entry), &write)) {
             gb_values_remove(e, entry);
+        } else if (is_named || (!gb_write_is_bookkeeping(&write) &&
+                                gb_id_set_has(&r->adoption.repeated, write.id))) {
+            gb_reissue_note_repeated(e, entry);
         } else if (gb_write_is_value(&write)) {
             h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
         } else if (gb_write_is_bookkeeping(&write) && !gb_legacy_only_marks(&write)) {

@@ -9,6 +9,10 @@
  *   - It loses against another write in this table.
  *   - A summary names it, and this node has the writes that the summary needs (adoption.h).
  *
+ * An id alone does not remove or refuse a write, because two writes may have the same (reissue.h).
+ * By the invariant, an obsolete write that no entry beats was deleted, and the purge of that
+ * deletion has raised its key's floor. So the node also requires that floor.
+ *
  * Tests/model checks these rules, and docs/ALGORITHM.md section 17 explains them. */
 #ifndef GB_ENGINE_SHARED_HISTORY_H
 #define GB_ENGINE_SHARED_HISTORY_H
@@ -46,8 +50,15 @@ void gb_history_deinit(gb_history *history);
 
 /* Call before a valid full summary or purge record enters the table. Errors: GB_ENOMEM. */
 gb_err gb_history_raise_floors(gb_engine *e, const gb_write *summary);
-/* Whether a valid write must stay out of the table. */
-bool gb_history_excludes(const gb_engine *e, const gb_write *write);
+/* Whether the id of a valid write is obsolete. */
+bool gb_history_names(const gb_engine *e, const gb_write *write);
+/* Whether a purged deletion of the record's key may have beaten its write. */
+bool gb_history_was_purged(const gb_engine *e, const gb_record *record, const gb_write *write);
+/* Whether the valid write of a record must stay out of the table. */
+bool gb_history_excludes(const gb_engine *e, const gb_record *record, const gb_write *write);
+/* These ids are no longer obsolete, unless a summary in the table says so.
+ * Errors (nothing changed): GB_ENOMEM. */
+gb_err gb_history_forget(gb_engine *e, const gb_buf *ids);
 /* Call when a write has lost against the entry of its key. Errors: GB_ENOMEM. */
 gb_err gb_history_add_loser(gb_engine *e, gb_write_id id);
 /* Plans a review. It walks the table, so the pause before it grows with the table. */

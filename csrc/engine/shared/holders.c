@@ -360,8 +360,10 @@ static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
     if (GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD)) {
         return others->count > 0 ? GB_NO_TIME : entry->short_since + (place + 1) * HOLDER_TURN;
     }
-    /* Nobody would get the copy now, and after an outage each member would send the whole table. */
-    if (table->rules->is_spread && entry->copy_count > 0 && gb_holders_is_cut_off(e)) {
+    /* Nobody would get the copy now, and after an outage each member would send the whole table.
+     * An outdated copy of its own is replaced all the same. */
+    if (table->rules->is_spread && entry->copy_count > 0 && gb_holders_is_cut_off(e) &&
+        record_of(e->self, table, entry) == NULL) {
         return e->now + HOLDER_TURNS_MAX * HOLDER_TURN;
     }
     /* Perhaps no other member has the value, and the one that it replaced is still shown there. */

@@ -109,6 +109,33 @@ void gb_id_set_normalize(gb_buf *set)
     gb_buf_truncate(set, kept * sizeof *ranges);
 }
 
+static int compare_ids(const void *a, const void *b)
+{
+    const gb_write_id *x = a;
+    const gb_write_id *y = b;
+    return compare_ranges(&(gb_id_range){.process = x->process, .after = x->number},
+                          &(gb_id_range){.process = y->process, .after = y->number});
+}
+
+void gb_id_set_find_repeated(gb_buf *set, gb_write_id *ids, size_t count)
+{
+    qsort(ids, count, sizeof *ids, compare_ids);
+    for (size_t i = 1; i < count; i++) {
+        if (gb_write_id_equal(ids[i - 1], ids[i])) {
+            gb_id_set_add(set, ids[i]);
+        }
+    }
+}
+
+uint64_t gb_id_set_size(const gb_buf *set)
+{
+    uint64_t size = 0;
+    for (size_t i = 0; i < gb_id_set_count(set); i++) {
+        size += gb_id_set_ranges(set)[i].last - gb_id_set_ranges(set)[i].after;
+    }
+    return size;
+}
+
 /* The position of the first range with an id above this number of this process. */
 static size_t position_after(const gb_buf *set, uint64_t process, uint32_t number)
 {

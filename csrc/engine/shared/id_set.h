@@ -31,12 +31,16 @@ static inline void gb_id_set_add(gb_buf *set, gb_write_id id)
 void gb_id_set_add_all(gb_buf *set, const gb_buf *other);
 /* Sorts the ranges, and joins those that touch. */
 void gb_id_set_normalize(gb_buf *set);
+/* Sets `set`, which is empty, to the ids that an array has more than once. Sorts the array. */
+void gb_id_set_find_repeated(gb_buf *set, gb_write_id *ids, size_t count);
 /* Takes the ids of `other` out of `set`, which stays normalized. Also takes over the error. */
 void gb_id_set_subtract(gb_buf *set, const gb_buf *other);
 
 bool gb_id_set_has(const gb_buf *set, gb_write_id id);
 bool gb_id_set_has_all(const gb_buf *set, const gb_buf *other);
 bool gb_id_set_has_any(const gb_buf *set, const gb_buf *other);
+/* The number of ids. */
+uint64_t gb_id_set_size(const gb_buf *set);
 /* The greatest number of a process; 0: the set has none. */
 uint32_t gb_id_set_last(const gb_buf *set, uint64_t process);
 bool gb_id_set_is_normalized(const gb_buf *set);

@@ -186,7 +186,8 @@ bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at)
         GB_ASSERT(v->compare_at > e->now);
         *due_at = v->compare_at;
     }
-    return !awaits_peer(e, INVENTORY_MET);
+    /* A link that has failed on the way does not count as met. */
+    return !awaits_peer(e, INVENTORY_MET) && !e->table.has_doomed;
 }
 
 uint64_t gb_inventory_missing_count(const gb_engine *e)
@@ -194,10 +195,7 @@ uint64_t gb_inventory_missing_count(const gb_engine *e)
     uint64_t count = 0;
     GB_LIST_EACH(node, &e->table.links)
     {
-        const gb_buf *missing = &link_of(node)->inventory.missing;
-        for (size_t i = 0; i < gb_id_set_count(missing); i++) {
-            count += gb_id_set_ranges(missing)[i].last - gb_id_set_ranges(missing)[i].after;
-        }
+        count += gb_id_set_size(&link_of(node)->inventory.missing);
     }
     return count;
 }

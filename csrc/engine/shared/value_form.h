@@ -31,7 +31,7 @@ enum {
 
 /* Identifies a write. */
 typedef struct gb_write_id {
-    uint64_t process; /* its high half has the flag and the time of the first write */
+    uint64_t process; /* its high half has the flag and about the time of the first write */
     uint32_t number;  /* counts the writes of the process, from 1 */
 } gb_write_id;
 

@@ -119,6 +119,7 @@ gb_err gb_values_open(gb_engine *e)
     gb_history_init(&v->history, e->allocator);
     gb_report_init(&v->report, e->allocator);
     gb_purge_init(&v->plan, e->allocator);
+    gb_reissue_init(&v->reissue, e->allocator);
     v->lifetimes =
         (gb_lifetimes){.due_at = GB_NO_TIME, .store_at = e->now + GB_LIFETIME_STORE_PAUSE};
     e->shared.is_used = true;
@@ -137,6 +138,7 @@ void gb_values_close(gb_engine *e)
         gb_history_deinit(&v->history);
         gb_report_deinit(&v->report);
         gb_purge_deinit(&v->plan);
+        gb_reissue_deinit(&v->reissue);
         gb_free(e->allocator, v);
         atomic_store(&e->shared.values, NULL);
         e->shared.offer_table = NULL;
@@ -172,22 +174,33 @@ void gb_values_count(gb_shared_values *v, const gb_record *record, int sign)
     (void)count_write(v, record, sign);
 }
 
+/* A write that was reissued differs only in its id. */
+static bool is_same_write(const gb_record *a, const gb_record *b)
+{
+    const gb_write x = gb_write_view(a);
+    const gb_write y = gb_write_view(b);
+    return x.stamp == y.stamp && x.type == y.type && gb_slice_equal(x.writer, y.writer) &&
+           gb_slice_equal(x.value, y.value);
+}
+
 /* Either may be NULL. */
 static void on_change(gb_engine *e, gb_record *before, const gb_record *after)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_record *former_value = before != NULL && count_write(v, before, -1) ? before : NULL;
     const gb_record *value = after != NULL && count_write(v, after, 1) ? after : NULL;
-    /* A value whose times have changed is not reported, unless readers have missed it meanwhile. */
-    bool is_visible =
-        value != NULL && former_value != NULL
-            ? !gb_slice_equal(gb_record_value(value), gb_record_value(former_value)) ||
-                  !gb_record_is_visible(former_value, e->now)
-            : value != former_value;
     if (after != NULL) {
         gb_values_store(e, after);
     }
-    if (!is_visible || v->is_restoring || (watched_bits(e) & gb_shared_watch_bit()) == 0) {
+    if (v->is_restoring || (watched_bits(e) & gb_shared_watch_bit()) == 0) {
+        return;
+    }
+    /* A value whose times have changed is not reported, unless readers have missed it meanwhile. */
+    bool is_visible =
+        value != NULL && former_value != NULL
+            ? !is_same_write(value, former_value) || !gb_record_is_visible(former_value, e->now)
+            : value != former_value;
+    if (!is_visible) {
         return;
     }
     if (e->output.effect_count >= GB_EVENTS_MAX) {
@@ -294,7 +307,8 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
                           gb_lifetime life, gb_shared_entry **entry)
 {
     advance_clock(e, write->stamp);
-    if (gb_history_excludes(e, write)) {
+    bool is_obsolete = gb_history_names(e, write);
+    if (is_obsolete && gb_history_was_purged(e, record, write)) {
         return GB_OK;
     }
     /* A value and the deletion that its expiry makes have the same id. */
@@ -303,7 +317,11 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     bool has_rival = !gb_write_id_equal(rival, write->id);
     bool wins = *entry == NULL || beats(record, write, *entry);
     if (!wins) {
-        return has_rival ? note_loser(e, write->id, rival, false) : GB_OK;
+        return has_rival && !is_obsolete ? note_loser(e, write->id, rival, false) : GB_OK;
+    }
+    if (*entry != NULL && gb_values_is_own(e, write->id) &&
+        gb_reissue_overtakes(e, *entry, record)) {
+        return GB_OK;
     }
     bool has_own_times = life.hides_at != gb_record_expires_us(record);
     gb_err err =
@@ -311,7 +329,7 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     if (err != GB_OK) {
         return err;
     }
-    if (gb_values_of(e)->history.waiting_count > 0) {
+    if (is_obsolete || gb_values_of(e)->history.waiting_count > 0) {
         gb_history_review_later(e);
     }
     if (has_rival && gb_values_is_own(e, rival) && !atomic_load(&e->shared.is_synced)) {
@@ -332,7 +350,7 @@ static gb_err merge_bookkeeping(gb_engine *e, const gb_record *record, const gb_
     if (!is_valid) {
         return GB_EMALFORMED;
     }
-    if (gb_history_excludes(e, write) || (*entry != NULL && !beats(record, write, *entry))) {
+    if (gb_history_names(e, write) || (*entry != NULL && !beats(record, write, *entry))) {
         return GB_OK;
     }
     if (head.kind == GB_SUMMARY_FULL && gb_history_raise_floors(e, write) != GB_OK) {
@@ -469,6 +487,12 @@ bool gb_values_is_pulling(const gb_engine *e)
 
 gb_err gb_values_review(gb_engine *e)
 {
+    const gb_continuity *c = &e->continuity;
+    if ((c->is_in_doubt || c->is_reissuing) && c->has_unconfirmed_ids && !e->is_leaving) {
+        gb_values_of(e)->history.review_at = GB_NO_TIME;
+        gb_history_review_later(e);
+        return GB_EAGAIN;
+    }
     bool is_caught_up = gb_values_of(e)->has_lanes && !gb_values_is_pulling(e);
     return gb_history_review(e, is_caught_up ? GB_REVIEW_CAUGHT_UP : GB_REVIEW_CATCHING_UP);
 }
@@ -485,7 +509,7 @@ gb_err gb_values_finish_sync(gb_engine *e)
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
 {
     /* During a change of generation, the former lane is still being published again. */
-    if (gb_values_open(e) != GB_OK || e->own.kept != NULL) {
+    if (gb_values_open(e) != GB_OK || e->own.kept != NULL || e->continuity.is_reissuing) {
         return e->now + ENGINE_RETRY;
     }
     gb_shared_values *v = gb_values_of(e);
@@ -502,12 +526,16 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         (void)gb_values_review(e); /* it is planned again */
     }
     gb_time_us at = has_lanes ? gb_purge_work(e) : GB_NO_TIME;
+    if (v->reissue.has_marked_entries && gb_reissue_marked(e) != GB_OK) {
+        return e->now + ENGINE_RETRY;
+    }
     if (v->needs_rescan) {
         rescan(e);
     }
     if (v->needs_rescan) {
         return e->now + ENGINE_RETRY;
     }
+    gb_report_publish(e); /* a reissue or a rescan may have added to it */
     at = earlier(at, gb_lifetime_work(e));
     /* Until then it would publish what other members hold. */
     if (has_lanes) {

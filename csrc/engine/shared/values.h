@@ -21,6 +21,7 @@
  *   support.c       which of them count together
  *   report.c        the summary of this node's own writes
  *   purge.c         the summary of all that this node knows
+ *   reissue.c       keeps the ids of writes unique
  *   legacy.c        the records of releases 0.3 and 0.4 */
 #ifndef GB_ENGINE_SHARED_VALUES_H
 #define GB_ENGINE_SHARED_VALUES_H
@@ -31,6 +32,7 @@
 #include "engine/shared/history.h"
 #include "engine/shared/lifetime.h"
 #include "engine/shared/purge.h"
+#include "engine/shared/reissue.h"
 #include "engine/shared/report.h"
 #include "engine/shared/table.h"
 
@@ -64,6 +66,7 @@ typedef struct gb_shared_values {
     gb_history history;
     gb_report report;
     gb_purge_plan plan;
+    gb_reissue reissue;
     gb_time_us compare_at; /* inventory.c: the earliest time for the next comparison */
 
     uint64_t key_count;
@@ -134,7 +137,8 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes);
 gb_err gb_values_finish_sync(gb_engine *e);
 /* Whether some system lane is known to be incomplete here. */
 bool gb_values_is_pulling(const gb_engine *e);
-/* gb_history_review, for the present moment. */
+/* gb_history_review, for the present moment. Errors: also GB_EAGAIN, while the node's own ids may
+ * be those of another timeline. */
 gb_err gb_values_review(gb_engine *e);
 void gb_values_follow_config(gb_engine *e);
 /* Each limit applies while the cluster configuration has no entry for it. */
@@ -171,6 +175,12 @@ void gb_values_report_drops(const gb_engine *e, gb_record *const *records, size_
 
 /* values_write.c */
 gb_write_id gb_values_next_id(const gb_engine *e);
+/* Whether a new process id of this node can be greater than that one. */
+bool gb_values_can_outrank(const gb_engine *e, uint64_t process);
+/* Publishes a write with the next id in this node's lane, from where it is merged. `group` is that
+ * of the delta. Errors: as gb_engine_set. */
+gb_err gb_values_publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
+                         uint32_t ttl_ms);
 /* Publishes a normalized summary with the next id, under the key of `first_id`.
  * Errors: GB_ETOOBIG, and those of gb_engine_set. */
 gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id first_id);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* values_write.c: this node's writes of shared values. */
 #include "engine/replication/admission.h"
+#include "engine/shared/legacy.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
@@ -11,6 +12,11 @@
 /* No clock reaches this. A faulty member must not use up the stamps of all keys. */
 #define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
 #define SMALL_VALUE_SIZE 256u
+/* Bits 32 to 61 of a process id are its epoch, which is roughly the time of its first write. */
+#define EPOCH_US (4 * ENGINE_S)
+#define EPOCH_MAX ((UINT64_C(1) << 30) - 1)
+#define EPOCH_SPREAD (UINT64_C(1) << 14)
+#define EPOCH_LEAD_MAX (UINT64_C(1) << 26)
 
 gb_err gb_values_set_flag(gb_engine *e, const char *group_name, const char *name, bool is_set)
 {
@@ -28,22 +34,47 @@ bool gb_values_has_flag(const gb_participant *member, const char *group_name, co
     return record != NULL && !gb_record_is_tombstone(record);
 }
 
-gb_write_id gb_values_next_id(const gb_engine *e)
+static uint64_t epoch_of(uint64_t process)
 {
-    gb_write_id last = gb_values_of(e)->last_id;
-    if (last.number == 0) {
-        uint64_t second = earlier(gb_values_wall_us(e) / ENGINE_S, UINT32_MAX);
-        uint64_t high = GB_PROCESS_RECORDS_ALL | second / 4 << 32;
-        return (gb_write_id){high | gb_values_process_tag(e->instance), 1};
-    }
-    return last.number < UINT32_MAX ? (gb_write_id){last.process, last.number + 1}
-                                    : (gb_write_id){last.process + (UINT64_C(1) << 32), 1};
+    return process >> 32 & EPOCH_MAX;
 }
 
-/* Publishes a write in this node's lane, from where it is merged. */
-static gb_err publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
-                      uint32_t ttl_ms)
+static uint64_t present_epoch(const gb_engine *e)
 {
+    return earlier(gb_values_wall_us(e) / EPOCH_US, EPOCH_MAX - 2 * EPOCH_LEAD_MAX);
+}
+
+bool gb_values_can_outrank(const gb_engine *e, uint64_t process)
+{
+    return !gb_legacy_is_below_purge((gb_write_id){process, 0}) &&
+           epoch_of(process) < present_epoch(e) + EPOCH_LEAD_MAX;
+}
+
+/* Processes that run from one snapshot have the same tag, and may have the same time. So the epoch
+ * is raised at random. After thousands of changes the steps get small, to leave room. */
+static uint64_t next_process(const gb_engine *e)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    uint64_t least = gb_later_stamp(epoch_of(v->last_id.process), epoch_of(v->reissue.outranked));
+    uint64_t spread = least < present_epoch(e) + EPOCH_LEAD_MAX ? EPOCH_SPREAD : 16;
+    uint64_t epoch = gb_later_stamp(least, present_epoch(e)) + 1 + gb_engine_moment(e) % spread;
+    return GB_PROCESS_RECORDS_ALL | (epoch & EPOCH_MAX) << 32 | gb_values_process_tag(e->instance);
+}
+
+gb_write_id gb_values_next_id(const gb_engine *e)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    return v->reissue.needs_process || v->last_id.number == UINT32_MAX
+               ? (gb_write_id){next_process(e), 1}
+               : (gb_write_id){v->last_id.process, v->last_id.number + 1};
+}
+
+gb_err gb_values_publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
+                         uint32_t ttl_ms)
+{
+    if (gb_reissue_reserve(e) != GB_OK) {
+        return GB_ENOMEM;
+    }
     uint8_t small[GB_WRITE_HEADER_SIZE_MAX + SMALL_VALUE_SIZE];
     uint8_t *large = write->value.len > SMALL_VALUE_SIZE
                          ? gb_alloc(e->allocator, GB_WRITE_HEADER_SIZE_MAX + write->value.len)
@@ -58,6 +89,7 @@ static gb_err publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write
     }
     if (err == GB_OK) {
         gb_values_of(e)->last_id = write->id;
+        gb_reissue_note_write(e, write->id);
     }
     gb_free(e->allocator, large);
     return err;
@@ -82,7 +114,7 @@ gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write
     gb_err err = bytes.err;
     if (err == GB_OK) {
         gb_slice group = gb_slice_from_str(GB_GROUP_SHARED);
-        err = publish(e, group, gb_write_own_key(&first, key), &write, 0);
+        err = gb_values_publish(e, group, gb_write_own_key(&first, key), &write, 0);
     }
     gb_buf_deinit(&bytes);
     return err;
@@ -211,7 +243,7 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
     if (write->stamp > GB_STAMP_MAX) {
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
-    err = publish(e, full_group, key, write, ttl_ms);
+    err = gb_values_publish(e, full_group, key, write, ttl_ms);
     if (err == GB_OK && entry != NULL) {
         entry->has_lost_blind_write = false;
     }

@@ -227,9 +227,12 @@ GB_TEST(hostile, whoever_knows_more_of_us_than_we_do_makes_us_go_on_under_a_grea
     set_own(&f, "k", 3);
     greet(&f, "evil", 1);
     define(&f, 0, "victim", 5);
-    tell_delta(&f, 0, GB_LANE_USER, 0, UINT64_MAX, "g", gb_slice_from_str("k"),
-               gb_slice_from_str("v"));
-    say(&f);
+    /* The second frame answers the node's pull of its own lane. */
+    for (int i = 0; i < 2; i++) {
+        tell_delta(&f, 0, GB_LANE_USER, 0, UINT64_MAX, "g", gb_slice_from_str("k"),
+                   gb_slice_from_str("v"));
+        say(&f);
+    }
     expect_uint(f.events[GB_EVENT_GENERATION], 1);
     expect_true(f.is_closed);
     const gb_participant *self = gb_map_find(gb_engine_map(f.engine), gb_slice_from_str("victim"));

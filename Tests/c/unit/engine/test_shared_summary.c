@@ -147,6 +147,7 @@ GB_TEST(shared_summary, the_largest_group_that_supports_itself_is_adopted)
         uint64_t missing[CLAIMS];
         gb_adoption adoption;
         gb_id_set_init(&adoption.held, t->allocator);
+        gb_id_set_init(&adoption.repeated, t->allocator);
         gb_buf_init(&adoption.claims, t->allocator, CLAIMS * sizeof(gb_claim));
         for (uint32_t i = 0; i < CLAIMS; i++) {
             gb_claim claim = {.state = GB_CLAIM_ADOPTED_NOW};

@@ -508,7 +508,9 @@ static void check_pongs(uint32_t from, uint32_t to, gb_slice bytes, void *user)
     gb_test *t = w->test;
     for (size_t at = 0; to == 1 && at < bytes.len;) {
         const uint8_t *header = bytes.base + at;
-        if (header[3] == GB_FRAME_PONG) {
+        /* That release sends no PING to confirm its writes. */
+        if (header[3] == GB_FRAME_PONG &&
+            gb_load_be32(header + 8) != peer_of(w, 1, from)->link->continuity.ping) {
             expect_uint(user_version(w, from, 1), user_version(w, 1, 1));
             expect_slice(get(w, from, "last"), TEXT("word"));
         }

@@ -5,6 +5,7 @@
 #include <goferbroke/messaging.h>
 #include <goferbroke/traversal.h>
 
+#include "engine/core/context.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/limits.h"
@@ -732,8 +733,9 @@ gb_err world_try_start(world *w, uint32_t index, const char *name, uint64_t gene
     }
     gb_engine_options options = {
         .size = sizeof options,
-        .allocator =
-            w->options.engine_allocator != NULL ? w->options.engine_allocator : w->allocator,
+        .allocator = node->allocator != NULL               ? node->allocator
+                     : w->options.engine_allocator != NULL ? w->options.engine_allocator
+                                                           : w->allocator,
         .cluster = gb_slice_from_str(w->options.cluster != NULL ? w->options.cluster : "test"),
         .name = gb_slice_from_str(node->name),
         .generation = node->generation,
@@ -788,12 +790,8 @@ void world_start(world *w, uint32_t index, uint64_t generation)
     world_start_with(w, index, name, generation, &seed, 1);
 }
 
-void world_kill(world *w, uint32_t index)
+static void reset_connections(world *w, uint32_t index)
 {
-    world_node *node = &w->nodes[index];
-    gb_engine_close(node->engine);
-    node->engine = NULL;
-    note_deadline(node);
     for (uint32_t i = 0; i < w->connection_count; i++) {
         for (uint32_t s = 0; s < 2; s++) {
             world_end *end = &w->connections[i].ends[s];
@@ -802,6 +800,25 @@ void world_kill(world *w, uint32_t index)
                 connection_send(w, i, 1 - s, PACKET_END, GB_CLOSE_RESET, NULL, 0);
             }
         }
+    }
+}
+
+void world_kill(world *w, uint32_t index)
+{
+    world_node *node = &w->nodes[index];
+    gb_engine_close(node->engine);
+    node->engine = NULL;
+    note_deadline(node);
+    reset_connections(w, index);
+}
+
+void world_revert(world *w, uint32_t index, bool is_silent)
+{
+    world_node *node = &w->nodes[index];
+    reset_connections(w, index);
+    node->life++;
+    for (uint64_t link = 1; !is_silent && link <= node->engine->table.link_no; link++) {
+        gb_engine_closed(node->engine, w->now, link, GB_CLOSE_RESET, gb_slice_make(NULL, 0));
     }
 }
 

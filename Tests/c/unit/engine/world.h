@@ -48,6 +48,7 @@ typedef struct world_node {
     bool is_alias_dns;   /* the alias resolves to that node's address; else it is a load balancer */
     uint32_t dial_count; /* of its address, by any node and in any of its lives */
     /* For its next start: */
+    const gb_allocator *allocator;   /* NULL: that of the options */
     uint8_t scope;                   /* of its address; 0: GB_SCOPE_LOCAL */
     uint8_t strict_scope;            /* see gb_engine_set_strict_scope */
     bool is_join_deferred;           /* gb_engine_join is not called */
@@ -122,6 +123,10 @@ gb_err world_try_start(world *w, uint32_t index, const char *name, uint64_t gene
 void world_flush(world *w, uint32_t index);
 /* SIGKILL: its connections are reset, its port refuses. */
 void world_kill(world *w, uint32_t index);
+/* Call when the node's memory was set back. Its connections are reset at the other ends, and with
+ * `is_silent` it never learns of that. The engine may have links that the world has closed since,
+ * which it keeps until their timeout. */
+void world_revert(world *w, uint32_t index, bool is_silent);
 /* Close the connection behind a link of a node, as a broken network would;
  * false: no such. */
 bool world_cut_link(world *w, uint32_t index, uint32_t other);

@@ -1,0 +1,484 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A process goes back in time. Its monotonic clock jumps ahead here, and its wall clock goes back.
+ */
+#include "machine.h"
+#include "shared_world.h"
+
+#include "codec/inventory.h"
+#include "engine/core/link.h"
+
+#define VM 2u
+#define LOST_COUNT 200u
+
+typedef struct lab {
+    world *world;
+    machine machine;
+    gb_time_us saved_at;
+    uint64_t generation;
+    uint64_t call_id;
+    bool is_done;
+    gb_err code;
+    char answer[32];
+    uint32_t run_count; /* of node 0's handler, which answers with it */
+} lab;
+
+static void on_event(world_node *node, const gb_event *event, void *user)
+{
+    lab *l = user;
+    if (event->kind == GB_EVENT_CALL) {
+        l->run_count++;
+        (void)gb_engine_answer(node->engine, node->world->now, event->call, GB_OK,
+                               TEXT(numbered(l->run_count)));
+    } else if (event->kind == GB_EVENT_CALL_DONE && event->call == l->call_id) {
+        l->is_done = true;
+        l->code = (gb_err)event->code;
+        (void)snprintf(l->answer, sizeof l->answer, "%.*s", (int)event->payload.len,
+                       event->payload.len > 0 ? (const char *)event->payload.base : "");
+    }
+}
+
+static void save_machine(lab *l)
+{
+    machine_save(&l->machine);
+    l->saved_at = l->world->now;
+    l->generation = engine(l->world, VM)->self->generation;
+}
+
+static world *open_lab(lab *l, gb_test *t, uint64_t missing_features)
+{
+    *l = (lab){0};
+    machine_init(&l->machine);
+    world *w = world_open(
+        t, &(world_options){
+               .node_count = 4, .has_detector = true, .on_event = on_event, .on_event_user = l});
+    l->world = w;
+    w->nodes[VM].allocator = &l->machine.allocator;
+    for (uint32_t i = 0; i <= VM; i++) {
+        start(w, i, 0, (start_options){0});
+        engine(w, i)->features &= i == VM ? UINT64_MAX : ~missing_features;
+    }
+    expect_ok(gb_engine_serve(engine(w, 0), TEXT("count"), true));
+    world_run(w, 2 * WORLD_S);
+    set(w, VM, "sale", "on");
+    world_set(w, VM, "kept", "before");
+    world_set(w, VM, "deleted", "before");
+    world_run(w, 3 * WORLD_S);
+    save_machine(l);
+    return w;
+}
+
+static void close_lab(lab *l)
+{
+    world_check(l->world);
+    world_close(l->world);
+    machine_deinit(&l->machine);
+}
+
+/* Writes that follow before the world runs are made before the node has noticed anything. */
+static void revert(lab *l, bool is_silent)
+{
+    world *w = l->world;
+    machine_restore(&l->machine);
+    w->nodes[VM].is_frozen = false;
+    gb_engine_set_clock(engine(w, VM), w->now, EPOCH + l->saved_at + 1);
+    world_revert(w, VM, is_silent);
+}
+
+static void write_now(world *w, const char *key, const char *value)
+{
+    gb_test *t = w->test;
+    expect_ok(try_set(w, VM, key, value, 0, NULL));
+}
+
+static void write_lost_timeline(world *w)
+{
+    for (uint32_t i = 0; i < LOST_COUNT; i++) {
+        write_now(w, numbered(i), "confirmed");
+    }
+    for (uint32_t i = 0; i < 100; i++) {
+        set(w, VM, "status", numbered(i));
+    }
+    world_run(w, 3 * WORLD_S);
+}
+
+static void rewrite_heartbeat(world *w, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        write_now(w, "heartbeat", i + 1 < count ? "early" : "last");
+    }
+}
+
+/* The common floor passes all stamps so far, so only unique ids protect the values. */
+static void raise_common_floor(world *w)
+{
+    for (uint32_t i = 0; i < VM; i++) {
+        gb_values_of(engine(w, i))->history.floors.common = EPOCH + w->now;
+    }
+}
+
+/* The others declare the machine dead, and drop its copies. */
+static void stop_machine(world *w)
+{
+    w->nodes[VM].is_frozen = true;
+    world_revert(w, VM, true);
+    world_run(w, 10 * WORLD_MS);
+    for (uint32_t i = 0; i < VM; i++) {
+        const gb_action action = {.kind = GB_ACT_DEAD,
+                                  .name = TEXT(w->nodes[VM].name),
+                                  .generation = engine(w, VM)->self->generation};
+        gb_engine_act(engine(w, i), w->now, &action);
+        world_flush(w, i);
+    }
+    world_run(w, 6 * WORLD_S);
+}
+
+static void expect_lost_timeline(world *w)
+{
+    for (uint32_t i = 0; i < LOST_COUNT; i++) {
+        expect_everywhere(w, numbered(i), "confirmed");
+    }
+}
+
+GB_TEST(revert, no_value_is_removed_whenever_and_however_much_the_node_writes)
+{
+    for (uint32_t variant = 0; variant < 32; variant++) {
+        bool is_silent = (variant & 1) != 0;
+        bool is_dead = (variant & 2) != 0;
+        bool writes_at_once = (variant & 4) != 0;
+        uint32_t count = (variant & 8) != 0 ? 2000 : 60;
+        lab l;
+        world *w = open_lab(&l, t, (variant & 16) != 0 ? GB_FEATURE_INVENTORY : 0);
+        write_lost_timeline(w);
+        raise_common_floor(w);
+        if (is_dead) {
+            stop_machine(w);
+        }
+        revert(&l, is_silent);
+        world_run(w, writes_at_once ? 0 : 30 * WORLD_S);
+        rewrite_heartbeat(w, count);
+        write_now(w, "sale", "off");
+        world_run(w, 60 * WORLD_S);
+        expect_lost_timeline(w);
+        expect_everywhere(w, "heartbeat", "last");
+        expect_everywhere(w, "sale", "off");
+        close_lab(&l);
+    }
+}
+
+GB_TEST(revert, nor_after_the_others_have_forgotten_the_node)
+{
+    for (int is_silent = 0; is_silent <= 1; is_silent++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        write_lost_timeline(w);
+        raise_common_floor(w);
+        stop_machine(w);
+        forget(w, 0, VM);
+        revert(&l, true);
+        rewrite_heartbeat(w, 60);
+        world_revert(w, VM, is_silent);
+        world_run(w, 60 * WORLD_S);
+        rewrite_heartbeat(w, 600);
+        world_run(w, 30 * WORLD_S);
+        expect_lost_timeline(w);
+        expect_everywhere(w, "heartbeat", "last");
+        close_lab(&l);
+    }
+}
+
+/* Only the marker is left of the other timeline's lane, which is shorter than this one. */
+GB_TEST(revert, the_marker_shows_a_revert_after_the_copies_were_dropped)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    write_lost_timeline(w);
+    raise_common_floor(w);
+    stop_machine(w);
+    revert(&l, true);
+    rewrite_heartbeat(w, 2000);
+    world_run(w, 60 * WORLD_S);
+    expect_uint(engine(w, VM)->self->generation, l.generation + 1);
+    expect_lost_timeline(w);
+    close_lab(&l);
+}
+
+GB_TEST(revert, a_second_revert_to_the_same_snapshot_removes_nothing)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    for (int round = 0; round < 2; round++) {
+        revert(&l, false);
+        world_run(w, 30 * WORLD_S);
+        if (round == 0) {
+            write_lost_timeline(w);
+            raise_common_floor(w);
+        }
+    }
+    rewrite_heartbeat(w, 600);
+    world_run(w, 30 * WORLD_S);
+    expect_lost_timeline(w);
+    expect_everywhere(w, "heartbeat", "last");
+    close_lab(&l);
+}
+
+GB_TEST(revert, a_later_write_beats_the_abandoned_timeline_although_the_clock_went_back)
+{
+    for (int is_silent = 0; is_silent <= 1; is_silent++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        world_run(w, 100 * WORLD_S);
+        set(w, VM, "sale", "abandoned");
+        set(w, VM, "banner", NULL);
+        set(w, VM, "other", "abandoned");
+        world_run(w, 3 * WORLD_S);
+        revert(&l, is_silent);
+        write_now(w, "sale", "off");
+        write_now(w, "banner", "later");
+        world_run(w, 40 * WORLD_S);
+        expect_everywhere(w, "sale", "off");
+        expect_everywhere(w, "banner", "later");
+        expect_everywhere(w, "other", "abandoned");
+        close_lab(&l);
+    }
+}
+
+GB_TEST(revert, a_write_from_before_the_snapshot_does_not_return)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    set(w, VM, "sale", "first");
+    set(w, VM, "sale", "second");
+    world_run(w, 150 * WORLD_MS);
+    save_machine(&l);
+    set(w, VM, "sale", "third");
+    world_run(w, 3 * WORLD_S);
+    revert(&l, false);
+    world_run(w, 30 * WORLD_S);
+    expect_everywhere(w, "sale", "third");
+    close_lab(&l);
+}
+
+/* ---- Own values ------------------------------------------------------------------------------ */
+
+static void expect_own(world *w, const char *key, const char *value)
+{
+    gb_test *t = w->test;
+    for (uint32_t i = 0; i <= VM; i++) {
+        expect_slice(world_get(w, i, VM, key), TEXT(value));
+    }
+}
+
+static void write_own(world *w, uint32_t first, uint32_t count)
+{
+    for (uint32_t i = first; i < first + count; i++) {
+        world_set(w, VM, numbered(i), "own");
+    }
+}
+
+GB_TEST(revert, own_values_of_both_timelines_stay)
+{
+    /* Fewer writes than were lost, as many, and more. */
+    static const uint32_t counts[] = {0, 10, LOST_COUNT + 1, 5000};
+    for (uint32_t variant = 0; variant < 8; variant++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        write_own(w, 0, LOST_COUNT);
+        world_set(w, VM, "both", "abandoned");
+        expect_ok(
+            gb_engine_delete(engine(w, VM), w->now, GB_LANE_USER, TEXT("g"), TEXT("deleted")));
+        world_flush(w, VM);
+        world_run(w, WORLD_S);
+        revert(&l, variant % 2 == 1);
+        write_own(w, 10000, counts[variant / 2]);
+        world_set(w, VM, "both", "later");
+        world_run(w, 40 * WORLD_S);
+        for (uint32_t i = 0; i < LOST_COUNT; i++) {
+            expect_own(w, numbered(i), "own");
+        }
+        for (uint32_t i = 0; i < counts[variant / 2]; i++) {
+            expect_own(w, numbered(10000 + i), "own");
+        }
+        expect_own(w, "kept", "before");
+        expect_own(w, "deleted", "");
+        expect_own(w, "both", "later");
+        expect_true(gb_engine_take_rewrite(engine(w, VM)));
+        close_lab(&l);
+    }
+}
+
+GB_TEST(revert, a_member_that_was_cut_off_shows_the_revert_later)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    w->nodes[1].part = 1;
+    (void)world_cut_link(w, 1, 0);
+    (void)world_cut_link(w, 1, VM);
+    write_own(w, 0, 5);
+    world_run(w, WORLD_S);
+    w->nodes[VM].part = 1;
+    revert(&l, false);
+    write_own(w, 10000, 50);
+    world_run(w, 30 * WORLD_S);
+    expect_uint(engine(w, VM)->self->generation, l.generation);
+    w->nodes[0].part = 1;
+    world_run(w, 40 * WORLD_S);
+    expect_own(w, numbered(0), "own");
+    expect_own(w, numbered(10000), "own");
+    close_lab(&l);
+}
+
+GB_TEST(revert, a_cut_under_writes_is_no_revert)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    for (uint32_t round = 0; round < 6; round++) {
+        for (uint32_t i = 0; i < 300; i++) {
+            write_now(w, numbered(i % 70), i % 9 == 0 ? NULL : "value");
+            world_set(w, VM, numbered(i % 70), numbered(i));
+            world_run(w, 300);
+            w->nodes[VM].part = i >= 150;
+        }
+        if (round % 2 == 1) {
+            stop_machine(w);
+            w->nodes[VM].is_frozen = false;
+        }
+        world_run(w, 20 * WORLD_S);
+        w->nodes[VM].part = 0;
+        world_run(w, 30 * WORLD_S);
+    }
+    expect_uint(engine(w, VM)->self->generation, l.generation);
+    expect_uint(gb_map_hash(engine(w, VM)->map), gb_map_hash(engine(w, 0)->map));
+    close_lab(&l);
+}
+
+/* ---- Calls ----------------------------------------------------------------------------------- */
+
+static void start_call(lab *l, gb_call call)
+{
+    gb_test *t = l->world->test;
+    call.size = sizeof call;
+    call.timeout_us = 40 * WORLD_S;
+    l->is_done = false;
+    expect_ok(gb_engine_call(engine(l->world, VM), l->world->now, ++l->call_id, &call));
+    world_flush(l->world, VM);
+}
+
+/* Returns at the moment at which the call ends. */
+static gb_err finish_call(lab *l)
+{
+    while (!l->is_done) {
+        world_run(l->world, 100);
+    }
+    return l->code;
+}
+
+static gb_err request(lab *l)
+{
+    start_call(l, (gb_call){.kind = GB_CALL_REQUEST, .to = TEXT("n00"), .topic = TEXT("count")});
+    return finish_call(l);
+}
+
+GB_TEST(revert, a_request_does_not_get_the_answer_of_the_abandoned_timeline)
+{
+    lab l;
+    open_lab(&l, t, 0);
+    for (int i = 0; i < 3; i++) {
+        expect_ok(request(&l));
+    }
+    revert(&l, false);
+    expect_ok(request(&l));
+    expect_slice(TEXT(l.answer), TEXT("k4"));
+    close_lab(&l);
+}
+
+GB_TEST(revert, calls_pass_the_numbers_that_a_member_has_forgotten)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    for (int i = 0; i < 4400; i++) {
+        start_call(&l,
+                   (gb_call){.kind = GB_CALL_REQUEST, .to = TEXT("n00"), .topic = TEXT("count")});
+        if (i == 200) {
+            (void)world_cut_link(w, VM, 0); /* only a call that came twice raises the floor */
+        }
+        expect_ok(finish_call(&l));
+    }
+    revert(&l, false);
+    world_run(w, 5 * WORLD_S);
+    expect_err(request(&l), GB_EANSWER_LOST);
+    expect_ok(request(&l));
+    close_lab(&l);
+}
+
+GB_TEST(revert, a_receipt_confirms_the_later_write)
+{
+    for (uint32_t variant = 0; variant < 4; variant++) {
+        bool is_shared = (variant & 1) != 0;
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        world_run(w, 100 * WORLD_S);
+        for (int i = 0; i < 5; i++) {
+            set(w, VM, "sale", "abandoned");
+            world_set(w, VM, "sale", "abandoned");
+        }
+        world_run(w, 3 * WORLD_S);
+        revert(&l, (variant & 2) != 0);
+        write_now(w, "sale", "off");
+        world_set(w, VM, "sale", "off");
+        start_call(&l, (gb_call){.kind = is_shared ? GB_CALL_SHARED_RECEIPT : GB_CALL_RECEIPT,
+                                 .group = GROUP,
+                                 .key = TEXT("sale")});
+        expect_ok(finish_call(&l));
+        if (is_shared) {
+            expect_everywhere(w, "sale", "off");
+        } else {
+            expect_own(w, "sale", "off");
+        }
+        close_lab(&l);
+    }
+}
+
+/* ---- The second defence ---------------------------------------------------------------------- */
+
+/* As if the node had noticed nothing. */
+static void repeat_ids(world *w, gb_write_id last)
+{
+    gb_values_of(engine(w, VM))->last_id = last;
+}
+
+GB_TEST(revert, an_id_alone_removes_no_value)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    const gb_write_id last = gb_values_of(engine(w, VM))->last_id;
+    write_lost_timeline(w);
+    repeat_ids(w, last);
+    rewrite_heartbeat(w, 90);
+    write_now(w, "sale", "off");
+    world_run(w, 30 * WORLD_S);
+    /* The values have new ids by now, so a high floor does them no harm. */
+    raise_common_floor(w);
+    force_purge(w, 0);
+    join(w, 3, 0, (start_options){0});
+    expect_lost_timeline(w);
+    expect_everywhere(w, "heartbeat", "last");
+    expect_everywhere(w, "sale", "off");
+    close_lab(&l);
+}
+
+GB_TEST(revert, two_values_with_one_id_get_new_ones)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    const gb_write_id last = gb_values_of(engine(w, VM))->last_id;
+    set(w, VM, "one", "value");
+    repeat_ids(w, last);
+    set(w, VM, "two", "value");
+    set(w, 0, "sale", "off");
+    world_run(w, 10 * WORLD_S);
+    raise_common_floor(w);
+    set(w, 0, "two", "replaced");
+    world_run(w, 30 * WORLD_S);
+    expect_everywhere(w, "one", "value");
+    close_lab(&l);
+}

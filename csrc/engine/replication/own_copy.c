@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* own_copy.c: see own_copy.h. */
+#include "engine/replication/own_copy.h"
+
+#include <goferbroke/shared.h>
+
+#include "codec/inventory.h"
+#include "codec/transfers.h"
+#include "engine/core/peer.h"
+#include "engine/core/peer_versions.h"
+#include "engine/replication/admission.h"
+#include "engine/replication/send_queue.h"
+#include "platform/assert.h"
+
+uint64_t gb_own_copy_version(const gb_engine *e, const gb_link *link, gb_lane lane)
+{
+    uint64_t version;
+    return know_version(link, e->self, lane, &version) ? version : gb_map_version(e->self, lane);
+}
+
+void gb_own_copy_is_ahead(gb_engine *e, gb_link *link)
+{
+    e->continuity.timeline = TIMELINE_FORKED;
+    e->continuity.has_open_checks = true;
+    e->continuity.is_in_doubt = true;
+    if (link->continuity.check != CHECK_COMPARING) {
+        link->continuity.check = CHECK_OPEN;
+    }
+}
+
+/* ---- Asking ---------------------------------------------------------------------------------- */
+
+static void send_entry(gb_engine *e, gb_link *link, uint8_t frame_type, gb_lane_entry entry)
+{
+    entry.index = e->self->slot;
+    if (know_define(e, link, &entry.index, 1)) {
+        (void)link_encoded(e, link, gb_lane_list_encode(&link->out, frame_type, &entry, 1));
+    }
+}
+
+static void pull_rest(gb_engine *e, gb_link *link, gb_lane lane)
+{
+    /* Between zones, the peer would pause a PULL. RESUME also makes the link eager. */
+    bool may_pause =
+        e->rings.has_seen_zone && lane_is_data(lane) && (link->features & GB_FEATURE_PAUSE) != 0;
+    /* The floor keeps the peer from sending the whole lane. */
+    const gb_lane_entry entry = {.lane = (uint8_t)lane,
+                                 .version = link->continuity.compared_to[lane],
+                                 .floor = gb_own_copy_version(e, link, lane)};
+    send_entry(e, link, may_pause ? GB_FRAME_RESUME : GB_FRAME_PULL, entry);
+    if (may_pause) {
+        push_tell_soon(e, link, e->self->slot, TOLD_PRUNE);
+    }
+}
+
+void gb_own_copy_request(gb_engine *e, gb_link *link)
+{
+    gb_link_continuity *c = &link->continuity;
+    bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
+    GB_ASSERT(c->compared_lanes == 0);
+    link->peer->is_unsampled = false;
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+        c->compared_to[lane] = e->continuity.before_break[lane];
+        if (gb_own_copy_version(e, link, lane) > c->compared_to[lane] &&
+            (lane == GB_LANE_USER || !is_forked)) {
+            c->compared_lanes |= GB_LANE_BIT(lane);
+            pull_rest(e, link, lane);
+        }
+    }
+    c->check = c->compared_lanes != 0 ? CHECK_COMPARING : CHECK_COMPARED;
+    c->until = e->now + e->settings.link_timeout_us;
+}
+
+/* ---- Comparing ------------------------------------------------------------------------------- */
+
+static bool is_marker(gb_lane lane, const gb_delta *delta)
+{
+    return lane == GB_LANE_SYSTEM &&
+           gb_slice_equal(delta->group, gb_slice_from_str(GB_GROUP_SHARED)) &&
+           gb_slice_equal(delta->key, gb_slice_from_str(ENGINE_MARKER_KEY));
+}
+
+static bool is_same(const gb_record *own, const gb_delta *delta)
+{
+    return own != NULL && own->version == delta->version && own->type == delta->type &&
+           gb_slice_equal(gb_record_value(own), delta->value);
+}
+
+/* Whether this process may have made the change, and has replaced it since. */
+static bool is_superseded(const gb_engine *e, gb_lane lane, const gb_record *own,
+                          const gb_delta *delta)
+{
+    /* The node replaces only a marker that is confirmed. */
+    if (is_marker(lane, delta) && delta->version > e->continuity.confirmed[lane]) {
+        return false;
+    }
+    return (own != NULL ? own->version : gb_map_floor(e->self, lane)) > delta->version;
+}
+
+/* Below its floor, a peer has purged tombstones, and may have dropped copies of shared values. */
+static bool must_be_there(const gb_deltas *deltas, const gb_record *own)
+{
+    return own->version > deltas->floor ||
+           (deltas->lane != GB_LANE_SYSTEM && !gb_record_is_tombstone(own));
+}
+
+/* Whether the frame has a change that this process has not made, or lacks one that it has. */
+static bool differs(const gb_engine *e, const gb_deltas *deltas, uint64_t after)
+{
+    gb_lane lane = (gb_lane)deltas->lane;
+    uint64_t expected_count = 0;
+    for (const gb_record *own = gb_map_after(e->self, lane, after);
+         own != NULL && own->version <= deltas->to; own = own->newer) {
+        expected_count += must_be_there(deltas, own) ? 1 : 0;
+    }
+    gb_list_cursor entries = deltas->entries;
+    for (gb_delta delta; gb_delta_next(&entries, &delta);) {
+        const gb_record *own = gb_map_get(e->self, lane, delta.group, delta.key);
+        if (delta.version <= after) {
+            continue;
+        }
+        if (is_same(own, &delta)) {
+            expected_count -= must_be_there(deltas, own) ? 1 : 0;
+        } else if (!is_superseded(e, lane, own, &delta)) {
+            return true;
+        }
+    }
+    return expected_count > 0 || deltas->to > gb_map_version(e->self, lane);
+}
+
+static gb_err adopt_value(gb_engine *e, const gb_delta *delta)
+{
+    const gb_record *own = gb_map_get(e->self, GB_LANE_USER, delta->group, delta->key);
+    uint64_t before_break = e->continuity.before_break[GB_LANE_USER];
+    bool is_changed_here =
+        (own != NULL && own->version > before_break) ||
+        gb_map_waiting_get(e->map, GB_LANE_USER, delta->group, delta->key) != NULL;
+    if (delta->version <= before_break || is_changed_here) {
+        return GB_OK;
+    }
+    e->continuity.is_store_outdated = true;
+    return delta->type == GB_VALUE_TOMBSTONE
+               ? self_delete(e, GB_LANE_USER, delta->group, delta->key)
+               : self_set(e, GB_LANE_USER, delta->group, delta->key, delta->type, delta->value,
+                          (uint32_t)earlier(delta->ttl_ms, UINT32_MAX));
+}
+
+/* Both timelines kept the configured limits, but together they may exceed them. */
+static void adopt_values(gb_engine *e, gb_link *link, const gb_deltas *deltas)
+{
+    uint64_t grace_us = e->settings.tombstone_grace_us;
+    gb_map_set_limits(e->map, GB_KEYS_PER_PARTICIPANT_MAX, GB_VALUE_SIZE_MAX, grace_us);
+    gb_list_cursor entries = deltas->entries;
+    for (gb_delta delta; !link->is_doomed && gb_delta_next(&entries, &delta);) {
+        if (adopt_value(e, &delta) == GB_ENOMEM) {
+            link_doom(link, GB_CLOSE_BY_US);
+        }
+    }
+    gb_map_set_limits(e->map, e->settings.key_count_max, e->settings.value_size_max, grace_us);
+}
+
+static void end_lane(gb_link *link, gb_lane lane)
+{
+    gb_link_continuity *c = &link->continuity;
+    c->compared_lanes &= (uint8_t)~GB_LANE_BIT(lane);
+    c->check = c->compared_lanes != 0 ? CHECK_COMPARING : CHECK_COMPARED;
+}
+
+void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas)
+{
+    gb_link_continuity *c = &link->continuity;
+    gb_lane lane = (gb_lane)deltas->lane;
+    bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
+    GB_ASSERT(c->check == CHECK_COMPARING && (c->compared_lanes & GB_LANE_BIT(lane)) != 0);
+    c->until = e->now + e->settings.link_timeout_us;
+    /* A digest or an I-HAVE of this node makes the peer skip what it believes this node has. */
+    if (deltas->from > c->compared_to[lane]) {
+        if (is_end && (deltas->flags & GB_DELTAS_PULLED) != 0) {
+            pull_rest(e, link, lane);
+        }
+        return;
+    }
+    if (differs(e, deltas, c->compared_to[lane])) {
+        e->continuity.timeline = TIMELINE_FORKED;
+    }
+    /* Releases up to 0.5 drop the marker with the copies of a dead member. */
+    if (lane == GB_LANE_SYSTEM && deltas->floor > c->compared_to[lane] &&
+        (link->features & GB_FEATURE_INVENTORY) == 0) {
+        c->is_inconclusive = true;
+    }
+    bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
+    if (is_forked && lane == GB_LANE_USER) {
+        adopt_values(e, link, deltas);
+    }
+    c->compared_to[lane] = deltas->to > c->compared_to[lane] ? deltas->to : c->compared_to[lane];
+    if (is_end) {
+        end_lane(link, lane);
+    } else if (is_forked ? lane != GB_LANE_USER : c->is_sample) {
+        send_entry(e, link, GB_FRAME_PULL_CANCEL, (gb_lane_entry){.lane = (uint8_t)lane});
+        end_lane(link, lane);
+    }
+}
+
+/* ---- Holding --------------------------------------------------------------------------------- */
+
+bool gb_own_copy_holds(const gb_engine *e, const gb_link *link, gb_lane lane)
+{
+    const gb_continuity *own = &e->continuity;
+    const gb_link_continuity *c = &link->continuity;
+    if (e->is_leaving) {
+        return false; /* this may be the only copy */
+    }
+    if ((c->compared_lanes & GB_LANE_BIT(lane)) != 0) {
+        return true;
+    }
+    bool is_checked = c->check == CHECK_COMPARED || c->check == CHECK_VOUCHED;
+    bool may_repeat_ids = !is_checked || own->timeline == TIMELINE_FORKED || own->is_reissuing;
+    return lane == GB_LANE_SYSTEM && may_repeat_ids && own->has_unconfirmed_ids;
+}
+
+void gb_own_copy_release(gb_engine *e, gb_link *link)
+{
+    gb_link_continuity *c = &link->continuity;
+    for (gb_lane lane = 0; c->held_lanes != 0 && lane < GB_LANE_COUNT; lane++) {
+        uint8_t bit = GB_LANE_BIT(lane);
+        if ((c->held_lanes & bit) == 0 || !link_is_member(link) ||
+            gb_own_copy_holds(e, link, lane)) {
+            continue;
+        }
+        const gb_know *know = know_find(link, e->self->slot);
+        uint64_t floor = know != NULL && know->is_wide ? know->as.wide->pull_floor[lane] : 0;
+        (void)feed_enqueue(e, link, e->self, lane, (c->held_pulls & bit) != 0, floor);
+        c->held_lanes &= (uint8_t)~bit;
+        c->held_pulls &= (uint8_t)~bit;
+    }
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* own_copy.h: compares a peer's copy of this node's lanes with the lanes themselves, for
+ * session/continuity.h. Equal versions prove nothing, because another timeline has used them too.
+ *
+ * The node pulls its own lanes, so peers of any release can answer. */
+#ifndef GB_ENGINE_REPLICATION_OWN_COPY_H
+#define GB_ENGINE_REPLICATION_OWN_COPY_H
+
+#include "engine/core/link.h"
+
+/* The version of an own lane at the link's peer. One that it has not stated is this node's. */
+uint64_t gb_own_copy_version(const gb_engine *e, const gb_link *link, gb_lane lane);
+/* Asks for what the peer has beyond the versions before the break. The link's check becomes
+ * CHECK_COMPARING, or CHECK_COMPARED if there is nothing. */
+void gb_own_copy_request(gb_engine *e, gb_link *link);
+/* Takes DELTAS of a lane that is being compared. A difference sets TIMELINE_FORKED. The node adopts
+ * the other timeline's user values, except for the keys that it has changed itself. */
+void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas);
+/* The peer has stated a version of an own lane that this process has not reached. */
+void gb_own_copy_is_ahead(gb_engine *e, gb_link *link);
+
+/* Whether an own lane must not be sent on the link yet. */
+bool gb_own_copy_holds(const gb_engine *e, const gb_link *link, gb_lane lane);
+/* Returns the lanes that were held, and may now be sent, to the link's feed. */
+void gb_own_copy_release(gb_engine *e, gb_link *link);
+
+#endif

@@ -1,0 +1,329 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* reissue.c: see reissue.h. */
+#include "engine/shared/reissue.h"
+
+#include "engine/replication/admission.h"
+#include "engine/shared/values.h"
+#include "platform/assert.h"
+#include "platform/bytes.h"
+
+#define MARKER_PAUSE ENGINE_S
+
+static gb_reissue *reissue_of(const gb_engine *e)
+{
+    return gb_values_of(e) != NULL ? &gb_values_of(e)->reissue : NULL;
+}
+
+void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator)
+{
+    *reissue = (gb_reissue){.needs_process = true};
+    gb_id_set_init(&reissue->unconfirmed, allocator);
+}
+
+void gb_reissue_deinit(gb_reissue *reissue)
+{
+    gb_buf_deinit(&reissue->unconfirmed);
+}
+
+void gb_reissue_change_process(gb_engine *e)
+{
+    if (reissue_of(e) != NULL) {
+        reissue_of(e)->needs_process = true;
+    }
+}
+
+/* ---- Unconfirmed writes ---------------------------------------------------------------------- */
+
+/* Whether one of the first `count` ranges, which may be in any order, has the id. */
+static bool lists(const gb_buf *ranges, size_t count, gb_write_id id)
+{
+    for (size_t i = 0; i < count; i++) {
+        const gb_id_range range = gb_id_set_ranges(ranges)[i];
+        if (range.process == id.process && id.number > range.after && id.number <= range.last) {
+            return true;
+        }
+    }
+    return false;
+}
+
+gb_err gb_reissue_reserve(gb_engine *e)
+{
+    gb_buf *unconfirmed = &reissue_of(e)->unconfirmed;
+    gb_err err = gb_buf_reserve(unconfirmed, sizeof(gb_id_range));
+    unconfirmed->err = GB_OK;
+    return err == GB_OK ? GB_OK : GB_ENOMEM;
+}
+
+void gb_reissue_note_write(gb_engine *e, gb_write_id id)
+{
+    gb_reissue *r = reissue_of(e);
+    r->needs_process = false;
+    if (r->is_copying) {
+        return;
+    }
+    gb_id_set_add(&r->unconfirmed, id);
+    GB_ASSERT(r->unconfirmed.err == GB_OK);
+    r->is_marker_due = true;
+    e->continuity.has_unconfirmed_ids = true;
+}
+
+gb_time_us gb_reissue_mark(gb_engine *e)
+{
+    gb_reissue *r = reissue_of(e);
+    /* A peer's unconfirmed marker must then be the one that this process has. */
+    if (r == NULL || !r->is_marker_due || e->own.kept != NULL ||
+        r->marker_version > e->continuity.confirmed[GB_LANE_SYSTEM]) {
+        return GB_NO_TIME;
+    }
+    if (r->marker_version != 0 && e->now < r->marked_at + MARKER_PAUSE) {
+        return r->marked_at + MARKER_PAUSE;
+    }
+    uint8_t bytes[sizeof(uint64_t)];
+    gb_store_be64(bytes, gb_engine_moment(e));
+    if (self_set(e, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_SHARED),
+                 gb_slice_from_str(ENGINE_MARKER_KEY), GB_VALUE_BYTES,
+                 gb_slice_make(bytes, sizeof bytes), 0) != GB_OK) {
+        return e->now + MARKER_PAUSE;
+    }
+    r->is_marker_due = false;
+    r->marker_version = gb_map_version(e->self, GB_LANE_SYSTEM);
+    r->marked_at = e->now;
+    return GB_NO_TIME;
+}
+
+/* While the abandoned timeline's writes arrive, the unconfirmed ids tell which writes are later. */
+static bool may_confirm_ids(const gb_engine *e)
+{
+    return e->continuity.timeline == TIMELINE_STEADY && !e->continuity.is_reissuing;
+}
+
+bool gb_reissue_is_unconfirmed(const gb_engine *e)
+{
+    const gb_reissue *r = reissue_of(e);
+    return r != NULL && ((r->unconfirmed.len > 0 && may_confirm_ids(e)) ||
+                         r->marker_version > e->continuity.confirmed[GB_LANE_SYSTEM]);
+}
+
+void gb_reissue_ask(gb_engine *e)
+{
+    gb_reissue *r = reissue_of(e);
+    if (r == NULL) {
+        return;
+    }
+    size_t count = gb_id_set_count(&r->unconfirmed);
+    const gb_id_range *last = count > 0 ? &gb_id_set_ranges(&r->unconfirmed)[count - 1] : NULL;
+    r->asked = last != NULL ? (gb_write_id){last->process, last->last} : (gb_write_id){0};
+}
+
+void gb_reissue_confirm(gb_engine *e)
+{
+    gb_reissue *r = reissue_of(e);
+    if (r == NULL || !may_confirm_ids(e) ||
+        !lists(&r->unconfirmed, gb_id_set_count(&r->unconfirmed), r->asked)) {
+        return;
+    }
+    gb_id_range *first = gb_id_set_ranges(&r->unconfirmed);
+    while (first->process != r->asked.process || first->last < r->asked.number) {
+        gb_buf_consume(&r->unconfirmed, sizeof *first);
+    }
+    first->after = r->asked.number;
+    if (first->after == first->last) {
+        gb_buf_consume(&r->unconfirmed, sizeof *first);
+    }
+    r->confirmed_process = r->asked.process;
+    e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
+}
+
+/* ---- Publishing a write again ---------------------------------------------------------------- */
+
+/* With the same stamp, the greater process wins. Errors: as gb_engine_set. */
+static gb_err publish_again(gb_engine *e, const gb_shared_entry *entry, uint64_t stamp)
+{
+    gb_record *record = gb_record_ref(gb_shared_record(entry));
+    gb_write write = gb_write_view(record);
+    write.stamp = stamp;
+    write.id = gb_values_next_id(e);
+    gb_err err = gb_values_publish(e, gb_record_group(record), gb_record_key(record), &write,
+                                   gb_record_ttl_left_ms(record, e->now));
+    gb_record_release(e->allocator, record);
+    return err;
+}
+
+/* ---- After a revert -------------------------------------------------------------------------- */
+
+void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
+{
+    gb_reissue *r = reissue_of(e);
+    if (r == NULL) {
+        return;
+    }
+    r->needs_process = true;
+    r->asked = (gb_write_id){0};
+    r->known_count = gb_id_set_count(&r->unconfirmed);
+    if (scope == GB_REISSUE_ALL) {
+        r->doubted_count = r->known_count;
+        /* The versions begin again, and the new generation's first PONG confirms the marker. */
+        r->marker_version = r->marker_version != 0 ? 1 : 0;
+    } else if (r->known_count > 0 && r->doubted_count == 0 &&
+               gb_id_set_ranges(&r->unconfirmed)[0].process == r->confirmed_process) {
+        r->doubted_count = 1;
+    }
+    e->continuity.is_reissuing = r->doubted_count > 0;
+}
+
+/* Takes a doubted id out of the own lane. Any own summary may name one. */
+static gb_err replace_record(gb_engine *e, gb_record *own)
+{
+    gb_shared_values *v = gb_values_of(e);
+    const gb_reissue *r = &v->reissue;
+    const gb_write write = gb_write_view(own);
+    bool is_summary = write.type == GB_WRITE_SUMMARY;
+    if (!lists(&r->unconfirmed, is_summary ? r->known_count : r->doubted_count, write.id)) {
+        return GB_OK;
+    }
+    gb_shared_entry *entry = gb_shared_find_for(&v->table, own);
+    bool is_winner = entry != NULL &&
+                     gb_write_id_equal(gb_write_view(gb_shared_record(entry)).id, write.id) &&
+                     gb_shared_winner(entry).stamp == write.stamp;
+    if (is_winner && entry->copy_count > 0) {
+        return GB_OK; /* other members have this very write, so it precedes any snapshot */
+    }
+    if (is_winner && !is_summary) {
+        return publish_again(e, entry, write.stamp);
+    }
+    gb_err err = self_delete(e, GB_LANE_SYSTEM, gb_record_group(own), gb_record_key(own));
+    if (err == GB_OK && is_winner) {
+        gb_values_remove(e, entry);
+    }
+    return err;
+}
+
+static gb_err replace_records(gb_engine *e)
+{
+    uint64_t until = gb_map_version(e->self, GB_LANE_SYSTEM);
+    gb_record *next = gb_map_first(e->self, GB_LANE_SYSTEM);
+    gb_err err = GB_OK;
+    while (next != NULL && next->version <= until && err != GB_ENOMEM) {
+        gb_record *own = gb_record_ref(next);
+        next = own->newer;
+        if (!gb_record_is_tombstone(own) && gb_is_shared_group(gb_record_group(own)) &&
+            gb_write_is_valid(own)) {
+            err = replace_record(e, own);
+        }
+        gb_record_release(e->allocator, own);
+    }
+    return err == GB_ENOMEM ? err : GB_OK;
+}
+
+gb_err gb_reissue_unconfirmed(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_reissue *r = &v->reissue;
+    GB_ASSERT(r->doubted_count > 0 && r->doubted_count <= gb_id_set_count(&r->unconfirmed));
+    if (e->own.kept != NULL || replace_records(e) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    gb_buf doubted;
+    gb_id_set_init(&doubted, e->allocator);
+    gb_buf_append(&doubted, r->unconfirmed.base, r->doubted_count * sizeof(gb_id_range));
+    gb_id_set_normalize(&doubted);
+    gb_err err = gb_history_forget(e, &doubted);
+    gb_buf_deinit(&doubted);
+    if (err != GB_OK) {
+        return err;
+    }
+    gb_report_restart(&v->report);
+    gb_buf_consume(&r->unconfirmed, r->doubted_count * sizeof(gb_id_range));
+    r->doubted_count = 0;
+    e->continuity.is_reissuing = false;
+    e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
+    e->continuity.is_store_outdated = true;
+    return GB_OK;
+}
+
+/* ---- Marked entries -------------------------------------------------------------------------- */
+
+static void mark(gb_engine *e, gb_shared_entry *entry, gb_entry_reissue reason)
+{
+    entry->reissue = (uint8_t)reason;
+    reissue_of(e)->has_marked_entries = true;
+    gb_values_of(e)->needs_rescan = true;
+}
+
+bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record)
+{
+    gb_reissue *r = reissue_of(e);
+    const gb_record *own =
+        gb_map_get(e->self, GB_LANE_SYSTEM, gb_record_group(record), gb_record_key(record));
+    if (own == record || e->is_leaving ||
+        (own != NULL && gb_slice_equal(gb_record_value(own), gb_record_value(record)))) {
+        return false;
+    }
+    const gb_write held = gb_write_view(gb_shared_record(entry));
+    uint64_t stamp = gb_write_view(record).stamp;
+    /* Before the node has noticed the revert, its later writes have reached no other member. */
+    bool may_be_later = entry->copy_count == 0 || e->continuity.timeline == TIMELINE_RECOVERING;
+    if (stamp <= held.stamp || stamp >= GB_STAMP_MAX || !may_be_later ||
+        !lists(&r->unconfirmed, gb_id_set_count(&r->unconfirmed), held.id)) {
+        return false;
+    }
+    r->overtaken_until = gb_later_stamp(r->overtaken_until, stamp);
+    mark(e, entry, ENTRY_OVERTAKEN);
+    return true;
+}
+
+void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry)
+{
+    /* A copy would lose the two times of a restored value, so other members must make it. */
+    if (entry->reissue == ENTRY_NO_REISSUE && entry->ends_at == 0 &&
+        gb_values_can_outrank(e, gb_write_view(gb_shared_record(entry)).id.process)) {
+        gb_reissue *r = reissue_of(e);
+        r->outranked =
+            gb_later_stamp(r->outranked, gb_write_view(gb_shared_record(entry)).id.process);
+        mark(e, entry, ENTRY_REPEATED);
+    }
+}
+
+static gb_err reissue_all(gb_engine *e, gb_entry_reissue reason)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        if (entry->reissue != reason) {
+            continue;
+        }
+        uint64_t stamp = reason == ENTRY_OVERTAKEN ? v->reissue.overtaken_until + 1
+                                                   : gb_shared_winner(entry).stamp;
+        if (publish_again(e, entry, stamp) == GB_ENOMEM) {
+            return GB_ENOMEM;
+        }
+        entry->reissue = ENTRY_NO_REISSUE;
+    }
+    return GB_OK;
+}
+
+gb_err gb_reissue_marked(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_reissue *r = &v->reissue;
+    /* Each write reserves an entry, which must not grow the index during the walk. */
+    if (gb_shared_reserve(&v->table) == GB_ENOMEM || reissue_all(e, ENTRY_OVERTAKEN) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    r->overtaken_until = 0;
+    if (r->outranked != 0) {
+        /* These are not this node's writes, so they get a process of their own, and are not listed
+         * as unconfirmed. */
+        r->needs_process = true;
+        r->is_copying = true;
+        gb_err err = reissue_all(e, ENTRY_REPEATED);
+        r->is_copying = false;
+        r->needs_process = true;
+        if (err != GB_OK) {
+            return err;
+        }
+        r->outranked = 0;
+    }
+    r->has_marked_entries = false;
+    return GB_OK;
+}
