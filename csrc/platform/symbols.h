@@ -63,7 +63,6 @@
 #define engine_copy_addresses gb_internal_engine_copy_addresses
 #define engine_fill_hello gb_internal_engine_fill_hello
 #define engine_fill_settings gb_internal_engine_fill_settings
-#define engine_hold_floors gb_internal_engine_hold_floors
 #define engine_is_cut_off gb_internal_engine_is_cut_off
 #define engine_is_own_address gb_internal_engine_is_own_address
 #define engine_name gb_internal_engine_name

@@ -117,14 +117,6 @@ gb_err engine_reserve_slots(gb_engine *e, uint32_t slot_end)
     return GB_OK;
 }
 
-void engine_hold_floors(gb_engine *e)
-{
-    if (e->tombstones.floors_held_since == GB_NO_TIME) {
-        e->tombstones.floors_held_since = e->now;
-        gb_map_hold_floors(e->map, true);
-    }
-}
-
 gb_time_us engine_next_tick(const gb_engine *e, gb_time_us now)
 {
     uint64_t grid = e->tick_us / ENGINE_TICK_PHASES;

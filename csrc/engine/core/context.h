@@ -468,6 +468,7 @@ struct gb_engine {
     struct {
         gb_time_us purge_at;
         gb_time_us floors_held_since; /* GB_NO_TIME: floors rise as they should */
+        gb_time_us reset_sent_at;     /* of the latest chunk of a reset that lacked END */
     } tombstones;
 
     /* membership/verdicts.c */
@@ -515,8 +516,6 @@ gb_slice engine_name(const gb_engine *e);
 gb_err engine_reserve_slots(gb_engine *e, uint32_t slot_end);
 /* Copies addresses into one allocation. */
 gb_address *engine_copy_addresses(const gb_engine *e, const gb_address *addresses, uint8_t count);
-/* A reset begins to leave in pieces: what were purged between them would be missing in it. */
-void engine_hold_floors(gb_engine *e);
 bool engine_is_own_address(const gb_engine *e, gb_slice host, uint16_t port);
 /* Our own generation must become `generation`, as far as that is possible. */
 void engine_want_generation(gb_engine *e, uint64_t generation);

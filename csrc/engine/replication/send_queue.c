@@ -16,6 +16,7 @@
 #include "engine/replication/own_copy.h"
 #include "engine/replication/partial.h"
 #include "engine/replication/push.h"
+#include "engine/replication/tombstones.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/limits.h"
@@ -325,12 +326,14 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
         return true;
     }
     if ((selection.flags & GB_DELTAS_RESET) != 0 && !is_end) {
-        if (!is_resetting) {
-            engine_hold_floors(e);
-        }
         know->resetting |= bit;
     } else {
         know->resetting &= (uint8_t)~bit;
+    }
+    /* A pull that continues a reset is answered without the flag RESET. */
+    bool may_be_staged = (know->resetting & bit) != 0 || (is_pulled && gb_map_floor(p, lane) > 0);
+    if (may_be_staged && !is_end) {
+        gb_tombstones_note_reset(e);
     }
     return is_end;
 }

@@ -9,5 +9,8 @@
 
 /* Purge tombstones whose time is over: with each round, and soon again where there were many. */
 void engine_purge(gb_engine *e);
+/* A chunk of a reset was sent, and more follow. A purge would make the receiver start again, so the
+ * floors are held. */
+void gb_tombstones_note_reset(gb_engine *e);
 
 #endif

@@ -134,7 +134,7 @@ GB_TEST(transfer, a_receiver_that_stands_still_does_not_stop_purging)
     w->nodes[1].is_frozen = true;
     world_run(w, 3 * WORLD_S);
     expect_true(gb_map_floor(world_participant(w, 0, 0), GB_LANE_USER) < deleted);
-    world_run(w, 4 * WORLD_S);
+    world_run(w, 29 * WORLD_S);
     expect_uint(gb_map_floor(world_participant(w, 0, 0), GB_LANE_USER), deleted);
     world_close(w);
 }
