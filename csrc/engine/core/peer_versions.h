@@ -38,6 +38,7 @@ typedef struct gb_know {
     uint8_t pulled;    /* those of them that a PULL asked for */
     uint8_t told_soon; /* lanes to be told by the next I-HAVE; whether a PRUNE goes with it */
     uint8_t resetting; /* lanes in the middle of a reset */
+    uint8_t pruned_in; /* when a PRUNE was sent last, as prune_is_due has it; 0: never */
     uint8_t unpaused;  /* queued lanes that are sent to their end, across zones too */
     bool is_wide : 1;
     bool is_outdated : 1; /* the peer named an older life: the next digest says so */

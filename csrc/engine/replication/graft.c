@@ -16,6 +16,15 @@
 #include "platform/planted.h"
 #include "state/map.h"
 
+/* Another round of pushes has been asked for: a duplicate is a reason again. */
+static void allow_prune(gb_link *link, uint32_t slot)
+{
+    gb_know *know = know_find(link, slot);
+    if (know != NULL) {
+        know->pruned_in = 0;
+    }
+}
+
 gb_pending_graft graft_make(const gb_engine *e, const gb_link *link, const gb_peer *peer)
 {
     uint64_t delay = zones_separate(e, link->peer) ? CROSSING_GRAFT_DELAY : ENGINE_GRAFT_DELAY;
@@ -121,6 +130,7 @@ void push_send_graft(gb_engine *e, gb_link *link, const uint32_t *slots, uint32_
         e->stats.grafts_sent++;
         for (uint32_t i = 0; i < filled; i++) {
             know_set_lazy(e, link, entries[i].index, false);
+            allow_prune(link, entries[i].index);
         }
     }
 }

@@ -31,6 +31,15 @@
 /* Whose last news are not older than that are about to have more. */
 #define ENGINE_FLOWING_MS 1000u
 
+/* Once a second at most: what was under way meanwhile is no reason to say it again. */
+static bool prune_is_due(const gb_engine *e, gb_know *know)
+{
+    uint8_t second = (uint8_t)(e->now / ENGINE_S % UINT8_MAX + 1);
+    bool is_due = know->pruned_in != second;
+    know->pruned_in = second;
+    return is_due;
+}
+
 /* Nobody is nearer than the owner itself, unless its path is a slow one. */
 static bool is_near_owner(const gb_engine *e, const gb_link *link, const gb_peer *peer)
 {
@@ -74,7 +83,10 @@ void on_duplicate(gb_engine *e, gb_link *link, const gb_participant *p, const gb
     }
     /* That we are lazy already says nothing of the other end: each begins as it sees the rings.
      * With the next I-HAVE, so that it holds up no news that is on its way. */
-    push_tell_soon(e, link, slot, TOLD_PRUNE);
+    gb_know *know = know_at(e, link, slot);
+    if (know != NULL && prune_is_due(e, know)) {
+        push_tell_soon(e, link, slot, TOLD_PRUNE);
+    }
 }
 
 /* ---- PRUNE, I-HAVE, GRAFT

@@ -266,3 +266,21 @@ GB_TEST(trees, quiet_links_announce_after_a_change_of_members)
     expect_true(later <= NODES);
     world_close(w);
 }
+
+/* A late PRUNE could undo a repair that its receiver has made meanwhile. */
+GB_TEST(trees, duplicates_that_were_in_flight_cause_no_second_prune)
+{
+    foe f;
+    foe_open(t, &f, NULL);
+    greet(&f, "swift", 1);
+    define(&f, 3, "origin", 1);
+    tell_news(&f, 1);
+    greet(&f, "late", 1);
+    define(&f, 3, "origin", 1);
+    for (int i = 0; i < 5; i++) {
+        tell_news(&f, 1);
+        wait(&f, 50 * WORLD_MS);
+    }
+    expect_uint(f.frames[GB_FRAME_PRUNE], 1);
+    foe_close(&f);
+}
