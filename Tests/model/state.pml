@@ -2,6 +2,7 @@
 /* state.pml: the bounds, records and nodes that both sets of rules use. README.md lists the flags.
  *
  * Spin 6.5.2 silently drops a ~ from the argument of an inline. Pass such an expression in a variable. */
+#include "common.pml"
 
 #ifndef NODES
 #define NODES 3
@@ -30,7 +31,6 @@
  *   one bit for each write    a note: the report that follows the write, or the mark of release 0.4 that names it
  *   SUMMARIES bits            full summaries
  * A higher bit is a greater rank. A new write takes any free place that the rules allow, so every skew of the clocks is tried. */
-#define BIT(index) (1 << (index))
 #define FIRST_NOTE (2 * WRITES)
 #define FIRST_FULL (3 * WRITES)
 #define RECORDS (3 * WRITES + SUMMARIES)
@@ -121,15 +121,6 @@ inline print_records(set)
 #define CONVERGES 8
 #define STAYS_DELETED 16
 #define FREES_TOMBSTONES 32
-#ifndef CHECKED
-#define CHECKED 63
-#endif
-#ifdef TRACE
-#define CHECK(property, condition) \
-    if :: (CHECKED & property) && !(condition) -> printf("violated: "); printf(#property); printf("\n"); assert(false) :: else fi
-#else
-#define CHECK(property, condition) assert(!(CHECKED & property) || (condition))
-#endif
 
 /* ---- Changes of a table, with what the properties must remember of them ---- */
 inline put(n, record)
