@@ -260,15 +260,19 @@ inline forget_what_cannot_matter()
         held = held | nodes[a].table;
         if
         :: IDS(made) == ALL_WRITES ->
+#ifndef READS_FLOORS
             nodes[a].floors = ALL_WRITES;
+#endif
             nodes[a].had = 0;
             nodes[a].own_report = 0
         :: else
         fi
     }
+#ifndef READS_FLOORS
     for (a : FIRST_FULL .. RECORDS - 1) {
         SUMMARY(a).floors = (IDS(made) == ALL_WRITES -> 0 : SUMMARY(a).floors)
     }
+#endif
 #if !defined(LATE_COPIES) && !defined(OLD_DIRECTORIES) && !defined(IS_NEXT_IN_LANE)
     held = held | ALL_WRITES;
     made = made & held;
@@ -278,6 +282,7 @@ inline forget_what_cannot_matter()
     for (a : FIRST_NOTE .. RECORDS - 1) {
         SUMMARY(a).obsolete = (held & BIT(a) -> SUMMARY(a).obsolete & held : 0);
         SUMMARY(a).relies_on = (held & BIT(a) -> SUMMARY(a).relies_on : 0);
+        SUMMARY(a).floors = (held & BIT(a) -> SUMMARY(a).floors : 0);
         SUMMARY(a).follows = (held & BIT(a) -> SUMMARY(a).follows & held : 0)
     }
 #endif

@@ -16,10 +16,18 @@ hidden int candidates, covered, blocked, named;
 
 /* ---- R1, merge: an obsolete write is refused; otherwise the greater rank wins, and the loser is obsolete ---- */
 
+/* An id alone excludes no write: the floor of its key must have reached its stamp. With COMMON_FLOOR, every floor has. */
+#ifdef COMMON_FLOOR
+#define EXCLUDED(n) nodes[n].obsolete
+#else
+#define EXCLUDED(n) (nodes[n].obsolete & (nodes[n].floors | ~ALL_WRITES))
+#define READS_FLOORS
+#endif
+
 #ifdef WITHOUT_REFUSAL
 #define REFUSED(n) (nodes[n].obsolete & ~ALL_WRITES)
 #else
-#define REFUSED(n) nodes[n].obsolete
+#define REFUSED(n) EXCLUDED(n)
 #endif
 
 inline merge_write(n, record)
@@ -33,7 +41,11 @@ inline merge_write(n, record)
         :: else -> loser = record
         fi;
         /* A value that meets the tombstone of its own expiry has not lost against another write. */
+#ifdef WITHOUT_EXPIRY_EXCEPTION
+        loser = IDS(loser);
+#else
         loser = IDS(loser) & ~IDS(nodes[n].table);
+#endif
         note_beaten(n, loser);
 #ifndef WITHOUT_LOSERS
         nodes[n].obsolete = nodes[n].obsolete | loser
@@ -79,7 +91,9 @@ inline report(n, index, replaced_entry)
         if
         :: BIT(i) == nodes[n].own_report ->
             SUMMARY(NOTE_OF(index)).obsolete = SUMMARY(i).obsolete | BIT(i);
+#ifndef WITHOUT_EARLIER_L
             SUMMARY(NOTE_OF(index)).relies_on = SUMMARY(i).relies_on & ~IDS(replaced_entry);
+#endif
             SUMMARY(NOTE_OF(index)).follows = SUMMARY(i).follows | BIT(i)
         :: else
         fi
@@ -174,9 +188,9 @@ inline adopt(n)
 inline drop(n)
 {
 #ifdef WITHOUT_DROP
-    nodes[n].table = nodes[n].table & ~(nodes[n].obsolete & ~VALUES);
+    nodes[n].table = nodes[n].table & ~(EXCLUDED(n) & ~VALUES);
 #else
-    nodes[n].table = nodes[n].table & ~nodes[n].obsolete;
+    nodes[n].table = nodes[n].table & ~EXCLUDED(n);
 #endif
     nodes[n].adopted = nodes[n].adopted & nodes[n].table;
     nodes[n].own_report = nodes[n].own_report & nodes[n].table
@@ -205,6 +219,9 @@ inline publish_full_summary(n)
 inline purge(n, latest)
 {
     found = nodes[n].table & TOMBSTONES & UP_TO(latest);
+#ifdef WITHOUT_ONLY_SEEN_IDS
+    nodes[n].obsolete = nodes[n].obsolete | IDS(made & UP_TO(latest) & ~nodes[n].table);
+#endif
     note_beaten(n, found);
     nodes[n].floors = nodes[n].floors | UP_TO(found & KEY(0)) & KEY(0) | UP_TO(found & KEY(1)) & KEY(1);
 #ifdef WITHOUT_PURGED_IDS
