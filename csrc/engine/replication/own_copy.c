@@ -94,7 +94,8 @@ static bool is_superseded(const gb_engine *e, gb_lane lane, const gb_record *own
     if (is_marker(lane, delta) && delta->version > e->continuity.confirmed[lane]) {
         return false;
     }
-    return (own != NULL ? own->version : gb_map_floor(e->self, lane)) > delta->version;
+    return own != NULL ? own->version > delta->version
+                       : gb_map_floor(e->self, lane) >= delta->version;
 }
 
 /* Below its floor, a peer has purged tombstones, and may have dropped copies of shared values. */
@@ -214,8 +215,14 @@ bool gb_own_copy_holds(const gb_engine *e, const gb_link *link, gb_lane lane)
         return true;
     }
     bool is_checked = c->check == CHECK_COMPARED || c->check == CHECK_VOUCHED;
-    bool may_repeat_ids = !is_checked || own->timeline == TIMELINE_FORKED || own->is_reissuing;
-    return lane == GB_LANE_SYSTEM && may_repeat_ids && own->has_unconfirmed_ids;
+    bool is_in_doubt = !is_checked || own->timeline == TIMELINE_FORKED;
+    if (lane == GB_LANE_SYSTEM) {
+        return (is_in_doubt || own->is_reissuing) && own->has_unconfirmed_ids;
+    }
+    /* The peer would skip the versions that it has from the other timeline, and so break the order
+     * of writes. A round of classic Scuttlebutt mode cannot wait for the check. */
+    return lane == GB_LANE_USER && is_in_doubt && !engine_is_paper(e) &&
+           gb_map_version(e->self, lane) > own->confirmed[lane];
 }
 
 void gb_own_copy_release(gb_engine *e, gb_link *link)

@@ -53,8 +53,25 @@ void gb_continuity_link_opened(gb_engine *e, gb_link *link)
     e->continuity.is_in_doubt = true;
 }
 
-void gb_continuity_link_lost(gb_engine *e, const gb_link *link)
+/* A check has no result, so the node protects its ids as if it had gone back in time. */
+static void assume_revert(gb_engine *e)
 {
+    if (e->continuity.timeline == TIMELINE_STEADY) {
+        e->continuity.timeline = TIMELINE_RECOVERING;
+    }
+    e->continuity.has_open_checks = true;
+    gb_reissue_begin(e, GB_REISSUE_SENT);
+}
+
+void gb_continuity_link_lost(gb_engine *e, const gb_link *link, uint8_t cause)
+{
+    /* The link may have brought the other timeline's summaries, and its end lifts the doubt. */
+    bool was_in_doubt = link->continuity.check == CHECK_COMPARING ||
+                        (link->continuity.check == CHECK_OPEN && !link_awaits_members(link));
+    if (was_in_doubt && !is_vouched_for(e, link) && cause != GB_CLOSE_REPLACED &&
+        cause != GB_CLOSE_BYE && e->continuity.confirmed_at != 0) {
+        assume_revert(e);
+    }
     /* What the node writes alone can be in no other table, and keeps its ids. */
     if (link->continuity.check != CHECK_OPEN && find_witness(e, link) == NULL) {
         gb_reissue_change_process(e);
@@ -163,15 +180,6 @@ static void note_break(gb_engine *e, gb_link *link)
     /* The peer has forgotten this node, or never knew it. */
     link->continuity.is_inconclusive =
         c->confirmed_at != 0 && gb_own_copy_version(e, link, GB_LANE_SYSTEM) == 0;
-}
-
-/* The peer's copy shows nothing, so the node protects the ids as if it had gone back in time. */
-static void assume_revert(gb_engine *e)
-{
-    if (e->continuity.timeline == TIMELINE_STEADY) {
-        e->continuity.timeline = TIMELINE_RECOVERING;
-    }
-    gb_reissue_begin(e, GB_REISSUE_SENT);
 }
 
 static bool is_peer_ahead(const gb_engine *e, const gb_link *link)

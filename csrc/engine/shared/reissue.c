@@ -8,6 +8,9 @@
 #include "platform/bytes.h"
 
 #define MARKER_PAUSE ENGINE_S
+/* A node without links gets no confirmation, so its writes may precede the snapshot by any time.
+ * Only those from so shortly before it noticed the revert count as later ones. */
+#define LATER_WRITE_AGE_S 30
 
 static gb_reissue *reissue_of(const gb_engine *e)
 {
@@ -137,8 +140,9 @@ void gb_reissue_confirm(gb_engine *e)
 /* ---- Publishing a write again ---------------------------------------------------------------- */
 
 /* With the same stamp, the greater process wins. Errors: as gb_engine_set. */
-static gb_err publish_again(gb_engine *e, const gb_shared_entry *entry, uint64_t stamp)
+static gb_err publish_again(gb_engine *e, gb_shared_entry *entry, uint64_t stamp)
 {
+    uint16_t written_s = entry->written_s;
     gb_record *record = gb_record_ref(gb_shared_record(entry));
     gb_write write = gb_write_view(record);
     write.stamp = stamp;
@@ -146,6 +150,7 @@ static gb_err publish_again(gb_engine *e, const gb_shared_entry *entry, uint64_t
     gb_err err = gb_values_publish(e, gb_record_group(record), gb_record_key(record), &write,
                                    gb_record_ttl_left_ms(record, e->now));
     gb_record_release(e->allocator, record);
+    entry->written_s = written_s;
     return err;
 }
 
@@ -159,6 +164,7 @@ void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
     }
     r->needs_process = true;
     r->asked = (gb_write_id){0};
+    r->began_at = e->now;
     r->known_count = gb_id_set_count(&r->unconfirmed);
     if (scope == GB_REISSUE_ALL) {
         r->doubted_count = r->known_count;
@@ -250,21 +256,36 @@ static void mark(gb_engine *e, gb_shared_entry *entry, gb_entry_reissue reason)
     gb_values_of(e)->needs_rescan = true;
 }
 
-bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record)
+/* Whether the entry is a write that this process may have made after a revert. */
+static bool may_be_later(const gb_engine *e, const gb_shared_entry *entry)
+{
+    const gb_reissue *r = reissue_of(e);
+    bool has_noticed = e->continuity.timeline == TIMELINE_RECOVERING;
+    uint16_t noticed_s = gb_reissue_second(has_noticed ? r->began_at : e->now);
+    /* Before the node has noticed the revert, its later writes have reached no other member. */
+    return entry->written_s != 0 && (has_noticed || entry->copy_count == 0) &&
+           (int16_t)(uint16_t)(noticed_s - entry->written_s) <= LATER_WRITE_AGE_S &&
+           lists(&r->unconfirmed, gb_id_set_count(&r->unconfirmed),
+                 gb_write_view(gb_shared_record(entry)).id);
+}
+
+bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
+                          const gb_write *write)
 {
     gb_reissue *r = reissue_of(e);
-    const gb_record *own =
-        gb_map_get(e->self, GB_LANE_SYSTEM, gb_record_group(record), gb_record_key(record));
-    if (own == record || e->is_leaving ||
-        (own != NULL && gb_slice_equal(gb_record_value(own), gb_record_value(record)))) {
+    uint64_t stamp = write->stamp;
+    /* The other timeline may have restarted. Before the sync, the usual rule for stamps holds. */
+    bool is_former = gb_values_is_own(e, write->id) ||
+                     (e->sync.is_synced && gb_slice_equal(write->writer, engine_name(e)));
+    if (!is_former || e->is_leaving) {
         return false;
     }
-    const gb_write held = gb_write_view(gb_shared_record(entry));
-    uint64_t stamp = gb_write_view(record).stamp;
-    /* Before the node has noticed the revert, its later writes have reached no other member. */
-    bool may_be_later = entry->copy_count == 0 || e->continuity.timeline == TIMELINE_RECOVERING;
-    if (stamp <= held.stamp || stamp >= GB_STAMP_MAX || !may_be_later ||
-        !lists(&r->unconfirmed, gb_id_set_count(&r->unconfirmed), held.id)) {
+    const gb_record *own =
+        gb_map_get(e->self, GB_LANE_SYSTEM, gb_record_group(record), gb_record_key(record));
+    bool is_own_write = own == record || (own != NULL && gb_slice_equal(gb_record_value(own),
+                                                                        gb_record_value(record)));
+    if (is_own_write || stamp <= gb_shared_winner(entry).stamp || stamp >= GB_STAMP_MAX ||
+        !may_be_later(e, entry)) {
         return false;
     }
     r->overtaken_until = gb_later_stamp(r->overtaken_until, stamp);

@@ -26,6 +26,8 @@ typedef struct gb_reissue {
     size_t doubted_count; /* whose writes get new ids */
     size_t known_count;   /* whose summaries may name those */
 
+    gb_time_us began_at; /* of the latest gb_reissue_begin */
+
     bool has_marked_entries;
     bool is_copying;          /* the node is publishing the entries with ENTRY_REPEATED */
     uint64_t overtaken_until; /* the greatest stamp that ENTRY_OVERTAKEN must exceed */
@@ -40,6 +42,12 @@ typedef enum gb_reissue_scope {
     GB_REISSUE_SENT, /* not those that the node made under a new process id, after its last link */
     GB_REISSUE_ALL,
 } gb_reissue_scope;
+
+/* A short clock for gb_shared_entry.written_s, which is never 0. */
+static inline uint16_t gb_reissue_second(gb_time_us at)
+{
+    return (uint16_t)(at / ENGINE_S | 1);
+}
 
 void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator);
 void gb_reissue_deinit(gb_reissue *reissue);
@@ -70,7 +78,8 @@ gb_err gb_reissue_unconfirmed(gb_engine *e);
 
 /* Whether `record`, which would beat the entry, is from an abandoned timeline of this process and
  * the entry is a later write. The entry is then marked, and stays. */
-bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record);
+bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
+                          const gb_write *write);
 /* Marks an entry whose id another write has too. */
 void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry);
 /* Reissues the marked entries. Errors (call it again): GB_ENOMEM. */

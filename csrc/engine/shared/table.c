@@ -167,6 +167,7 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
         (*entry)->has_more_copies = false;
         (*entry)->is_adopted = false;
         (*entry)->reissue = ENTRY_NO_REISSUE;
+        (*entry)->written_s = 0;
         (*entry)->ends_at = 0;
     }
     if (before == NULL) {

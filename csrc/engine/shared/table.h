@@ -39,6 +39,7 @@ typedef struct gb_shared_entry {
     bool is_adopted;           /* for a summary (adoption.h); cleared when the winner changes */
     bool has_lost_blind_write; /* see gb_values_lost_blind_write */
     uint8_t reissue;           /* gb_entry_reissue; cleared when the winner changes */
+    uint16_t written_s;        /* gb_reissue_second of a write of this process; 0 for any other */
     gb_time_us ends_at;        /* see lifetime.h; 0: when the record expires */
 } gb_shared_entry;
 

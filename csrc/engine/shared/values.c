@@ -319,8 +319,8 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     if (!wins) {
         return has_rival && !is_obsolete ? note_loser(e, write->id, rival, false) : GB_OK;
     }
-    if (*entry != NULL && gb_values_is_own(e, write->id) &&
-        gb_reissue_overtakes(e, *entry, record)) {
+    if (*entry != NULL && (*entry)->written_s != 0 &&
+        gb_reissue_overtakes(e, *entry, record, write)) {
         return GB_OK;
     }
     bool has_own_times = life.hides_at != gb_record_expires_us(record);

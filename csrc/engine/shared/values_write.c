@@ -244,8 +244,10 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
     err = gb_values_publish(e, full_group, key, write, ttl_ms);
+    entry = entry != NULL ? entry : gb_shared_find(&v->table, full_group, key);
     if (err == GB_OK && entry != NULL) {
         entry->has_lost_blind_write = false;
+        entry->written_s = gb_reissue_second(e->now);
     }
     if (err == GB_EKEYS) {
         v->refused++;

@@ -242,6 +242,84 @@ GB_TEST(revert, a_later_write_beats_the_abandoned_timeline_although_the_clock_we
     }
 }
 
+GB_TEST(revert, so_it_does_if_that_timeline_has_restarted)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    gb_engine *saved = engine(w, VM);
+    world_run(w, 100 * WORLD_S);
+    world_kill(w, VM);
+    w->nodes[VM].allocator = NULL;
+    join(w, VM, 0, (start_options){0});
+    set(w, VM, "sale", "abandoned");
+    world_run(w, 3 * WORLD_S);
+    world_kill(w, VM);
+    w->nodes[VM].engine = saved;
+    revert(&l, false);
+    write_now(w, "sale", "off");
+    world_run(w, 40 * WORLD_S);
+    expect_everywhere(w, "sale", "off");
+    close_lab(&l);
+}
+
+GB_TEST(revert, an_old_write_that_nobody_could_confirm_beats_nothing)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    w->nodes[VM].part = 1;
+    world_run(w, 20 * WORLD_S);
+    write_now(w, "sale", "old");
+    world_run(w, 40 * WORLD_S);
+    expect_ok(try_set(w, VM, "session", "old", 1000, NULL));
+    world_run(w, 2 * WORLD_S);
+    save_machine(&l);
+    w->nodes[VM].part = 0;
+    write_now(w, "sale", "confirmed");
+    write_now(w, "session", "confirmed");
+    world_run(w, 20 * WORLD_S);
+    expect_everywhere(w, "sale", "confirmed");
+    revert(&l, false);
+    world_run(w, 40 * WORLD_S);
+    expect_everywhere(w, "sale", "confirmed");
+    expect_everywhere(w, "session", "confirmed");
+    close_lab(&l);
+}
+
+static bool has_full_summary(world *w, void *user)
+{
+    (void)user;
+    return gb_values_of(engine(w, VM))->history.floors.keys.len > 0;
+}
+
+/* The later write has an id that the abandoned timeline has made obsolete. */
+GB_TEST(revert, a_summary_that_arrives_before_the_check_removes_nothing)
+{
+    for (int is_cut = 0; is_cut <= 1; is_cut++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        rewrite_heartbeat(w, 3);
+        force_purge(w, 0);
+        revert(&l, true);
+        write_now(w, "sale", "off");
+        for (uint32_t i = 0; i < 1000; i++) {
+            write_now(w, "counter", numbered(i));
+        }
+        gb_values_of(engine(w, VM))->history.floors.common = EPOCH + w->now;
+        expect_true(world_run_until(w, has_full_summary, NULL, 30 * WORLD_S));
+        expect_uint(engine(w, VM)->self->generation, l.generation);
+        if (is_cut) {
+            w->nodes[VM].part = 1;
+            (void)world_cut_link(w, VM, 0);
+            (void)world_cut_link(w, VM, 1);
+            world_run(w, 30 * WORLD_S);
+            w->nodes[VM].part = 0;
+        }
+        world_run(w, 40 * WORLD_S);
+        expect_everywhere(w, "sale", "off");
+        close_lab(&l);
+    }
+}
+
 GB_TEST(revert, a_write_from_before_the_snapshot_does_not_return)
 {
     lab l;
@@ -348,6 +426,46 @@ GB_TEST(revert, a_cut_under_writes_is_no_revert)
     }
     expect_uint(engine(w, VM)->self->generation, l.generation);
     expect_uint(gb_map_hash(engine(w, VM)->map), gb_map_hash(engine(w, 0)->map));
+    close_lab(&l);
+}
+
+GB_TEST(revert, a_deletion_that_only_the_owner_has_purged_is_no_revert)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    gb_engine_settings settings = w->options.settings;
+    settings.tombstone_grace_us = WORLD_S;
+    gb_engine_configure(engine(w, VM), w->now, &settings);
+    world_set(w, VM, "kept", "again");
+    world_run(w, WORLD_MS);
+    /* It arrives, but the next PING is not due before the cut. */
+    expect_ok(gb_engine_delete(engine(w, VM), w->now, GB_LANE_USER, GROUP, TEXT("deleted")));
+    world_flush(w, VM);
+    world_run(w, WORLD_MS);
+    w->nodes[VM].part = 1;
+    world_run(w, 20 * WORLD_S);
+    expect_uint(gb_map_floor(engine(w, VM)->self, GB_LANE_USER), 4);
+    w->nodes[VM].part = 0;
+    world_run(w, 30 * WORLD_S);
+    expect_uint(engine(w, VM)->self->generation, l.generation);
+    close_lab(&l);
+}
+
+GB_TEST(revert, no_member_sees_a_later_write_without_those_before_it)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    write_own(w, 0, 1);
+    world_run(w, WORLD_S);
+    revert(&l, true);
+    world_set(w, VM, "item", "later");
+    for (uint32_t round = 0; round < 30000; round++) {
+        world_set(w, VM, "pointer", "item");
+        world_run(w, WORLD_MS);
+        expect_true(!world_has(w, 0, VM, "pointer", "item") ||
+                    world_has(w, 0, VM, "item", "later"));
+    }
+    expect_own(w, "item", "later");
     close_lab(&l);
 }
 
