@@ -22,9 +22,11 @@ from test_packages import shipped
 COMPOSE_FILE = ROOT / "deploy/container/compose.yaml"
 IMAGE = re.search(r"image: (\S+)", COMPOSE_FILE.read_text())[1]
 # Emulation makes every program slow, so the time limits are wide.
-NODE_SETTINGS = "CheckTimeout = 30s\nCheckInterval = 5s\nLeaveTimeout = 20s\nIsSeed = true\n"
+NODE_SETTINGS = "CheckTimeout = 30s\nCheckInterval = 5s\nIsSeed = true\n"
 # Release 0.3 does not know this setting.
 RESTART_GRACE = "RestartGrace = 2m\n"
+# The packaged node.conf has changed since the earlier releases, so dpkg would ask whether to keep the edited one.
+UPGRADE = "dpkg --force-confold --install today.deb"
 CLUSTER_SETTINGS = "Name = shop\nCluster.SuspicionTime = 20s\nSeedServers = [ 127.0.0.1:8081, 127.0.0.1:8082 ]\n"
 WEB = 'Services = ["web=80"]\nChecks = ["web=http://127.0.0.1:80/"]\n'
 # Each request finds the web server through the peer's DNS.
@@ -83,13 +85,15 @@ class SystemdTests(GuestCase):
             systemctl stop requests peer gofer || true
             rm -rf /etc/systemd/system/{gofer.service.d,*/gofer.service} /usr/sbin/policy-rc.d /var/lib/gofer/* /run/test
             mkdir /run/test
-            if cmp {today,}/usr/bin/gofer; then systemctl daemon-reload; else dpkg --install today.deb; fi
+            if cmp {today,}/usr/bin/gofer; then systemctl daemon-reload; else dpkg --force-confold --install today.deb; fi
             rm -r /etc/gofer
             cp -r today/etc/gofer /etc
             systemctl start nginx""")
 
     def configure(self, settings: str) -> None:
         self.append("/etc/gofer/node.conf", NODE_SETTINGS + settings)
+        # The files of earlier releases lack this line, and a key must not appear twice.
+        self.sh("grep -q ^LeaveTimeout /etc/gofer/node.conf || echo 'LeaveTimeout = 20s' >>/etc/gofer/node.conf")
         self.append("/etc/gofer/cluster.conf", CLUSTER_SETTINGS)
 
     def start(self, settings: str = "") -> None:
@@ -152,13 +156,13 @@ class SystemdTests(GuestCase):
 
     def test_an_upgrade_from_0_3_lets_the_old_node_leave(self) -> None:
         old = self.start_release_0_3()
-        self.sh("dpkg --install today.deb")
+        self.sh(UPGRADE)
         self.assert_upgraded(old)
 
     def test_the_old_node_also_leaves_if_a_policy_postpones_the_restart(self) -> None:
         old = self.start_release_0_3()
         self.append("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n")
-        self.sh("chmod +x /usr/sbin/policy-rc.d; dpkg --install today.deb")
+        self.sh(f"chmod +x /usr/sbin/policy-rc.d; {UPGRADE}")
         self.assertEqual(self.unit("InvocationID"), old)
         self.sh("systemctl restart gofer")
         self.assert_upgraded(old)
@@ -182,7 +186,7 @@ class SystemdTests(GuestCase):
         self.sh(": >/run/test/events; systemd-run --collect --unit requests bash /run/test/load")
         self.soon("grep -q ok /run/test/requests")
         restart, wait = documented("docs/SERVICES.md", r"^systemctl restart gofer\n[^\n]+").splitlines()
-        for command in ("dpkg --install today.deb", restart):
+        for command in (UPGRADE, restart):
             old = self.unit("MainPID")
             self.sh(f"{command}; {wait}")
             self.assertNotEqual(self.unit("MainPID"), old)

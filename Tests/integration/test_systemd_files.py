@@ -38,6 +38,15 @@ class ConfigurationTests(Case):
         self.assertEqual((unit["Restart"], unit["StartLimitIntervalSec"]), ("on-failure", "0"))
         self.assertIn("time-sync.target", unit["After"].split())
 
+    def test_the_unit_lets_the_longest_leave_end(self):
+        """The hooks and the handover can each take LeaveTimeout, and the node allows itself a few seconds more."""
+        shown = self.check((FOLDER / "node.conf").read_text(), (FOLDER / "cluster.conf").read_text())
+        self.assertRegex(shown, r"LeaveTimeout\W+20s")
+        unit = (FOLDER / "gofer.service").read_text()
+        self.assertGreaterEqual(int(re.search(r"(?m)^TimeoutStopSec=(\d+)s$", unit)[1]), 2 * 20 + 10)
+        # The variable would override the user's node.conf.
+        self.assertNotIn("GOFERBROKE_LEAVE_TIMEOUT", unit)
+
     def test_the_examples_are_valid(self):
         shown = self.check(*(re.sub(r"(?m)^#(?=\S)", "", (FOLDER / name).read_text()) for name in ("node.conf", "cluster.conf")))
         for pattern in (r"\bHost\W+10\.0\.0\.7", r"ClusterNetworkType\W+PRIVATE", r"HTTPPort\W+9081"):

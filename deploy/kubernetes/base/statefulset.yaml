@@ -20,8 +20,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Keep this above LeaveTimeout, which is 5s by default.
-      terminationGracePeriodSeconds: 30
+      # This must cover a preStop pause and the node's leave, which can take twice its LeaveTimeout.
+      terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -72,6 +72,8 @@ spec:
             - {name: GOFER_NODE, value: /run/gofer/gofer.sock}
             # A cluster that was started as PRIVATE keeps that type in a rolling update. With this, its nodes accept any address too.
             - {name: GOFERBROKE_NETWORK_TYPE, value: DYNAMIC}
+            # Time to send a backlog of changes before the node stops. The default is 5s.
+            - {name: GOFERBROKE_LEAVE_TIMEOUT, value: 20s}
             # Files share the volume with the node's values. The default quota is larger than the volume.
             - {name: GOFERBROKE_FILE_QUOTA, value: 512MiB}
           ports:

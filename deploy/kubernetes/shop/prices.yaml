@@ -22,8 +22,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # This must cover the application's shutdown, and then the node's LeaveTimeout.
-      terminationGracePeriodSeconds: 60
+      # This must cover the application's shutdown, and then the node's leave, which can take twice its LeaveTimeout.
+      terminationGracePeriodSeconds: 90
       securityContext:
         runAsNonRoot: true
         runAsUser: 10003

@@ -18,8 +18,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # This must cover the application's shutdown and then the node's LeaveTimeout.
-      terminationGracePeriodSeconds: 30
+      # This must cover the application's shutdown and then the node's leave, which can take twice its LeaveTimeout.
+      terminationGracePeriodSeconds: 60
       # Both containers run as the same user, because only that user may open the node's socket.
       securityContext:
         runAsNonRoot: true
@@ -51,6 +51,8 @@ spec:
             - {name: GOFER_NODE, value: /run/gofer/gofer.sock}
             # A cluster that was started as PRIVATE keeps that type in a rolling update. With this, its nodes accept any address too.
             - {name: GOFERBROKE_NETWORK_TYPE, value: DYNAMIC}
+            # Time to send a backlog of changes before the node stops. The default is 5s.
+            - {name: GOFERBROKE_LEAVE_TIMEOUT, value: 20s}
           ports:
             - {name: gossip, containerPort: 8081}
             - {name: gofer-http, containerPort: 9081}

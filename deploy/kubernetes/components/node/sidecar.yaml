@@ -37,6 +37,8 @@ spec:
               valueFrom: {configMapKeyRef: {name: gofer-tls-mode, key: mode, optional: true}}
             # A cluster that was started as PRIVATE keeps that type. With this, the node accepts any address too.
             - {name: GOFERBROKE_NETWORK_TYPE, value: DYNAMIC}
+            # Time to send a backlog of changes before the node stops. The default is 5s.
+            - {name: GOFERBROKE_LEAVE_TIMEOUT, value: 20s}
           ports:
             - {name: gossip, containerPort: 8081}
             - {name: gofer-http, containerPort: 9081}
