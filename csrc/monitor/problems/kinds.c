@@ -131,8 +131,10 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "many purged deletions are dated in the future, so clocks do not decide "
                        "between concurrent shared writes",
-            .advice = "synchronize the clocks; until this ends, let a new node sync before it "
-                      "writes, or ask for a receipt",
+            .advice = "correct the clock that was ahead; this still lasts until those dates, "
+                      "unless you export "
+                      "the shared values into a new cluster; meanwhile, let a new node sync "
+                      "before it writes, or ask for a receipt",
         },
     [GB_PROBLEM_STORED_EXPIRY_EARLY] =
         {
