@@ -2,7 +2,7 @@
 """Upgrades nodes in turn, under writes.
 
 UPGRADE_FROM_GOFER names a `gofer` of release 0.2 (commit 6a68d4a), and SHARED_VALUES_GOFER one of release 0.3 (commit 5a3caa1).
-RELEASE_0_4_GOFER names one of release 0.4 (commit 764f594).
+RELEASE_0_4_GOFER names one of release 0.4 (commit 764f594), and RELEASE_0_5_GOFER one of release 0.5 (commit ca7ab86).
 """
 
 import contextlib
@@ -18,11 +18,12 @@ from client import Client
 from dns_support import dig, serving
 from http_support import HTTP, fetch
 from rolling import RollingCase
-from support import GOFER, Case, interrupt, wait_until
+from support import GOFER, PATIENCE, Case, interrupt, wait_until
 
 UPGRADE_FROM_GOFER = os.environ.get("UPGRADE_FROM_GOFER", "")
 SHARED_VALUES_GOFER = os.environ.get("SHARED_VALUES_GOFER", "")
 RELEASE_0_4_GOFER = os.environ.get("RELEASE_0_4_GOFER", "")
+RELEASE_0_5_GOFER = os.environ.get("RELEASE_0_5_GOFER", "")
 HOUR_MS = 3_600_000
 TOMBSTONES_MAX = 8
 LOAD_KEYS = 500
@@ -56,16 +57,12 @@ class RollingUpgradeTests(RollingCase):
         self.upgrade(reversed(NAMES))
 
 
-class SharedValueUpgrade:
-    """The first member by name purges first, so the order of the upgrade decides which release purges in the mixed cluster."""
-
-    names = NAMES[:3]
+class PurgingCluster:
+    """Nodes with a low limit of tombstones. Those that `stored` names have data directories."""
 
     def setUp(self):
         super().setUp()
-        self.nodes, self.stored, self.round = {}, (), 0
-        # (value, whether it has a TTL) by key.
-        self.expected = {}
+        self.nodes, self.stored = {}, ()
 
     def start(self, name, executable):
         arguments = [*HTTP, "--data-directory", str(self.place.folder / name)] if name in self.stored else [*HTTP]
@@ -84,6 +81,22 @@ class SharedValueUpgrade:
         node = self.nodes.pop(name)
         self.assertEqual(interrupt(node, signal.SIGTERM), 0, node.text)
 
+    def purged_until(self):
+        pattern = r"^goferbroke_shared_purged_until_timestamp_seconds\S* (\S+)"
+        return [float(re.search(pattern, fetch(node, "/metrics").text, re.MULTILINE)[1]) for node in self.nodes.values()]
+
+
+class SharedValueUpgrade(PurgingCluster):
+    """The first member by name purges first, so the order of the upgrade decides which release purges in the mixed cluster."""
+
+    names = NAMES[:3]
+
+    def setUp(self):
+        super().setUp()
+        self.round = 0
+        # (value, whether it has a TTL) by key.
+        self.expected = {}
+
     def differences(self, node):
         answer = node.ask("shared", "list", "--json")
         self.assert_exit(answer, 0)
@@ -96,10 +109,6 @@ class SharedValueUpgrade:
             return {name: found for name, node in self.nodes.items() if (found := self.differences(node))}
 
         wait_until(lambda: not wrong(), lambda: f"every node has exactly the expected values: {wrong()}")
-
-    def purged_until(self):
-        pattern = r"^goferbroke_shared_purged_until_timestamp_seconds\S* (\S+)"
-        return [float(re.search(pattern, fetch(node, "/metrics").text, re.MULTILINE)[1]) for node in self.nodes.values()]
 
     def write_and_purge(self):
         """Each node adds values, and replaces and deletes some of the previous writer's."""
@@ -222,6 +231,125 @@ class SharedValuesFrom03Tests(SharedValueUpgrade, Case):
 @unittest.skipUnless(RELEASE_0_4_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
 class SharedValuesFrom04Tests(SharedValueUpgrade, Case):
     released = os.path.abspath(RELEASE_0_4_GOFER)
+
+
+@unittest.skipUnless(RELEASE_0_5_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class SharedValuesFrom05Tests(SharedValueUpgrade, Case):
+    released = os.path.abspath(RELEASE_0_5_GOFER)
+
+
+class ConfirmedWriter:
+    """Adds, rewrites and deletes own and shared values through one node. Another member must confirm each change."""
+
+    def __init__(self, name):
+        self.name, self.count = name, 0
+        # The confirmed values by key. The name is the group, so no two writers share a key.
+        self.values = {}
+        # The keys that never change again.
+        self.lasting = {}
+        self.is_done = threading.Event()
+
+    def start(self, pool, node):
+        self.is_done.clear()
+        self.running = pool.submit(self.run, node.socket)
+
+    def stop(self):
+        self.is_done.set()
+        self.running.result()
+
+    def run(self, path):
+        with Client(path, timeout=2 * PATIENCE) as client:
+            while not self.is_done.wait(0.01) and self.count < LOAD_WRITES_MAX:
+                self.step(client)
+                self.count += 1
+
+    def step(self, client):
+        value = str(self.count)
+        if self.count % 4 == 0:
+            self.change(client, f"lasting/{value}", value)
+            self.lasting[f"lasting/{value}"] = value
+        elif self.count % 4 == 1:
+            self.change(client, f"rewritten/{self.count % 7}", value)
+        elif self.count % 4 == 2:
+            self.change(client, f"brief/{self.count // 4 % 20}", value)
+        elif (key := f"brief/{(self.count // 4 - 5) % 20}") in self.values:
+            self.change(client, key, None)
+
+    def change(self, client, key, value):
+        verb, fields = ("delete", {}) if value is None else ("set", {"value": value})
+        for prefix in ("", "shared_"):
+            answer = client.ask(verb=prefix + verb, group=self.name, key=key, wait=1, timeout_ms=int(PATIENCE * 1000), **fields)
+            assert answer.get("receipt", {}).get("complete"), (self.name, prefix + verb, key, answer)
+        if value is None:
+            del self.values[key]
+        else:
+            self.values[key] = value
+
+
+@unittest.skipUnless(RELEASE_0_5_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class ConfirmedWritesFrom05Tests(PurgingCluster, Case):
+    """All running nodes write throughout the upgrade, so each leave and each sync meets changes and purges on their way."""
+
+    names = NAMES[:4]
+
+    def setUp(self):
+        super().setUp()
+        self.stored = self.names
+        self.writers = {name: ConfirmedWriter(name) for name in self.names}
+        self.pool = self.enterContext(ThreadPoolExecutor(len(self.names)))
+        for writer in self.writers.values():
+            self.addCleanup(writer.is_done.set)
+
+    def keep_writing(self):
+        """Returns when each running node has made 40 more changes."""
+        goals = {self.writers[name]: self.writers[name].count + 40 for name in self.nodes}
+        wait_until(lambda: all(writer.count >= goal or writer.running.done() for writer, goal in goals.items()), "all nodes write")
+        for writer, goal in goals.items():
+            self.assertGreaterEqual(writer.count, goal, writer.running.done() and writer.running.exception())
+
+    def listed(self, node, *command):
+        answer = node.ask(*command, "--json")
+        self.assert_exit(answer, 0)
+        lines = map(json.loads, answer.output.splitlines())
+        return {(line["group"], line["key"], line["value"]) for line in lines if line["group"] in self.names}
+
+    def upgrade(self, order, erases_shared):
+        for name in self.names:
+            self.start(name, os.path.abspath(RELEASE_0_5_GOFER))
+        for name, writer in self.writers.items():
+            writer.start(self.pool, self.nodes[name])
+        self.keep_writing()
+        before = max(self.purged_until())
+
+        for name in order:
+            self.writers[name].stop()
+            self.stop(name)
+            if erases_shared:
+                for file in ("shared", "has-shared"):
+                    (self.place.folder / name / file).unlink()
+            self.keep_writing()
+            lasting = {(writer.name, *item) for writer in self.writers.values() for item in writer.lasting.copy().items()}
+            self.start(name, GOFER)
+            self.assertEqual(lasting - self.listed(self.nodes[name], "shared", "list"), set(), f"{name} is synced without these")
+            self.writers[name].start(self.pool, self.nodes[name])
+            self.keep_writing()
+
+        wait_until(lambda: min(self.purged_until()) > before, lambda: f"every node has a purge after {before}: {self.purged_until()}")
+        for writer in self.writers.values():
+            writer.stop()
+        expected = {(writer.name, *item) for writer in self.writers.values() for item in writer.values.items()}
+
+        def wrong():
+            asked = ((node, words) for node in self.nodes.values() for words in (("list",), ("shared", "list")))
+            return {(node.name, *words): sorted(found)[:10] for node, words in asked if (found := self.listed(node, *words) ^ expected)}
+
+        wait_until(lambda: not wrong(), lambda: f"every node has exactly the confirmed values: {wrong()}")
+
+    def test_every_value_is_kept_with_the_data_directories(self):
+        self.upgrade(self.names, erases_shared=False)
+
+    def test_every_value_is_kept_if_each_node_must_fetch_the_shared_values_again(self):
+        self.upgrade(reversed(self.names), erases_shared=True)
 
 
 @unittest.skipUnless(SHARED_VALUES_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
