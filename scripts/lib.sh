@@ -180,8 +180,13 @@ need_py_consul() { need_pip_package "$c_scratch/py-consul" py-consul 1.8.0; }
 need_scikit_build_core() { need_pip_package "$c_scratch/sdks/venv" scikit-build-core 1.2.1; }
 need_web_servers() {
     local -x PIP_COMPILE=0 # The tests import few of the modules.
-    need_pip_packages "$c_scratch/web-servers" gunicorn==27.0.1 gevent==26.9.0 pyuwsgi==2.0.31 uvicorn==0.58.0 \
-        flask==3.1.3 fastapi==0.170.7 starlette==1.11.2 packaging==26.2
+    mkdir -p "$c_scratch"
+    # Stages in two lanes call this.
+    {
+        flock 9
+        need_pip_packages "$c_scratch/web-servers" gunicorn==27.0.1 gevent==26.9.0 pyuwsgi==2.0.31 uvicorn==0.58.0 \
+            flask==3.1.3 fastapi==0.170.7 starlette==1.11.2 packaging==26.2
+    } 9>"$c_scratch/web-servers.lock"
 }
 need_zig() { need_pip_package "$c_scratch/zig" ziglang 0.13.0; }
 

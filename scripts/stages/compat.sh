@@ -6,7 +6,8 @@
 # Set by scripts/lib.sh.
 : "${root:?}" "${c_scratch:?}"
 
-declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a [0.3]=5a3caa1 [0.4]=764f594)
+declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a [0.3]=5a3caa1 [0.4]=764f594 [0.5]=ca7ab86)
+readonly latest_release=0.5
 # The sources and builds of each release. They never change, so they are made once.
 readonly releases=$root/.build-releases
 readonly compat_scratch=$c_scratch/compat
@@ -35,12 +36,16 @@ unpack_release() {
     mkdir -p "$released/source" && git archive "${release_commits[$version]}" | tar -x -C "$released/source" && touch "$released/unpacked"
 }
 
+# The ABI of the latest release includes those of the earlier ones, so only a long run builds them all. A test needs the node of 0.1.
+needs_library() { [ "${is_long:?}" = yes ] || [ "$version" = "$latest_release" ] || [ "$version" = 0.1 ]; }
+
 build_release() {
     local sources=("$released/source/Examples/c/node.c")
     [ "$version" != 0.1 ] || sources+=("$released/source/Examples/c/detector.c")
-    [ ! -e "$released/complete" ] || return 0
+    unpack_release || return 1
+    needs_library && [ ! -e "$released/complete" ] || return 0
     # Without optimisation, which would double the time and does not change the ABI.
-    unpack_release && install_library "$released/source" "$released/build" "$released/installed" -DCMAKE_BUILD_TYPE=Debug || return 1
+    install_library "$released/source" "$released/build" "$released/installed" -DCMAKE_BUILD_TYPE=Debug || return 1
     # Linked statically, so that the node cannot pick up today's library by accident.
     gcc -std=c11 -I "$released/installed/include" "${sources[@]}" \
         "$(library_folder "$released/installed")/libgoferbroke.a" -luv -lcares -lssl -lcrypto -pthread -o "$released/node" &&
@@ -67,9 +72,9 @@ prints() {
     [ "$status" = 0 ] && [ "${output##*$'\n'}" = "$line" ]
 }
 
-# run_c_program PREFIX: builds against the headers and library in PREFIX, then runs with today's library.
+# run_c_program HEADERS LIBRARY: builds against the headers and the library in these prefixes, then runs with today's library.
 run_c_program() {
-    gcc -Wall -Wextra -Werror -I "$1/include" "Tests/Compatibility/$version/c/compat.c" -L "$(library_folder "$1")" -lgoferbroke \
+    gcc -Wall -Wextra -Werror -I "$1/include" "Tests/Compatibility/$version/c/compat.c" -L "$(library_folder "$2")" -lgoferbroke \
         -o "$compat_scratch/compat" &&
         prints "$(last_line)" env LD_LIBRARY_PATH="$(library_folder "$today")" "$compat_scratch/compat"
 }
@@ -102,14 +107,14 @@ print_constants() {
     {
         printf '#include <goferbroke/goferbroke.h>\n#include <stdio.h>\nint main(void) {\n'
         sed -nE 's/^ +(GB_\w+) = .*/\1/p; s/^ +X\((GB_\w+),.*/\1/p; s/^#define (GB_\w+) .*0x.*/\1/p' \
-            "$released"/installed/include/goferbroke/*.h | sed 's/.*/printf("& %lld\\n", (long long)&);/'
+            "$released"/source/include/goferbroke/*.h | sed 's/.*/printf("& %lld\\n", (long long)&);/'
         printf '}\n'
     } | gcc -x c -I "$1/include" -o "$compat_scratch/constants" - && "$compat_scratch/constants"
 }
 
 # abidiff does not see macros, or anonymous enums that are stored in integer fields.
 compare_constants() {
-    print_constants "$released/installed" >"$compat_scratch/constants-released" &&
+    print_constants "$released/source" >"$compat_scratch/constants-released" &&
         grep -q '^GB_ACT_DEAD ' "$compat_scratch/constants-released" &&
         print_constants "$today" >"$compat_scratch/constants-today" &&
         diff "$compat_scratch"/constants-{released,today}
@@ -128,7 +133,15 @@ run_go_program() {
         (use_sdk_library && CC=gcc go_in "$folder" build -race -buildvcs=false -o program && prints ok "$folder/program")
 }
 
-run_python_program() { (use_sdk_library && prints ok "${sdk_scratch:?}/venv/bin/python" "Tests/Compatibility/$version/python/compat.py"); }
+# The program of 0.5 starts gunicorn and uvicorn. It borrows those of the servers stage, which saves an installation.
+run_python_program() (
+    if [ "$version" = 0.5 ]; then
+        need_web_servers
+        PYTHONPATH=$("$c_scratch/web-servers/bin/python" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
+        export PYTHONPATH
+    fi
+    use_sdk_library && prints ok "${sdk_scratch:?}/venv/bin/python" "Tests/Compatibility/$version/python/compat.py"
+)
 
 in_own_network() { unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$@"; }
 
@@ -144,22 +157,25 @@ check_data_directory() {
 }
 
 check_release() {
-    local version=$1 released=$releases/$1 status=0
+    local version=$1 released=$releases/$1 linked=$today status=0
     if has_history; then
         build_release || return 1
-        check "$version: C program built with the released headers" run_c_program "$released/installed" || status=1
-        check "$version: ABI of the shared library" compare_abi || status=1
+        if needs_library; then
+            linked=$released/installed
+            check "$version: ABI of the shared library" compare_abi || status=1
+        fi
+        check "$version: C program built with the released headers" run_c_program "$released/source" "$linked" || status=1
         check "$version: values of the public constants" compare_constants || status=1
     else
         say "skipped: the released C binary and the ABI comparison need commit ${release_commits[$version]}, which this checkout lacks"
         counted 0 0 3
     fi
-    check "$version: C program built with today's headers" run_c_program "$today" || status=1
+    check "$version: C program built with today's headers" run_c_program "$today" "$today" || status=1
     check "$version: Swift program" run_swift_program "Tests/Compatibility/$version/swift" Compat "$(last_line)" || status=1
     [ "$version" != 0.1 ] || return $status
     check "$version: Go program" run_go_program || status=1
     check "$version: Python program" run_python_program || status=1
-    if [ "$version" = 0.4 ] && ! in_own_network true 2>/dev/null; then
+    if [[ $version != 0.[23] ]] && ! in_own_network true 2>/dev/null; then
         say "skipped: the data directory of $version has fixed ports, so its check needs a network namespace"
         counted 0 0 1
         return $status
@@ -185,6 +201,7 @@ stage_compat() {
     rm -rf "$compat_scratch"
     cmake --install "$c_scratch/user" --prefix "$today" && git_works || return 1
 
+    check_release 0.5 || status=1
     check_release 0.4 || status=1
     check_release 0.3 || status=1
     check_release 0.2 || status=1
@@ -207,10 +224,11 @@ stage_mixed-releases() {
         build_released_gofer || return 1
     done
     export RELEASED_GOFER=$releases/0.1/gofer UPGRADE_FROM_GOFER=$releases/0.2/gofer SHARED_VALUES_GOFER=$releases/0.3/gofer
-    export RELEASE_0_4_GOFER=$releases/0.4/gofer
+    export RELEASE_0_4_GOFER=$releases/0.4/gofer RELEASE_0_5_GOFER=$releases/0.5/gofer
     # Each of these waits for dozens of purges, so it gets a time limit of its own.
     integration_tests test_rolling_upgrade.SharedValuesFrom03Tests || status=1
     integration_tests test_rolling_upgrade.SharedValuesFrom04Tests || status=1
+    integration_tests test_rolling_upgrade.{SharedValuesFrom05Tests,ConfirmedWritesFrom05Tests} || status=1
     integration_tests test_rolling_upgrade.{RollingUpgradeTests,MixedDNSTests} || status=1
     integration_tests test_doctor.MixedClusterTests test_tls_migration.{CertificateTests,ReleasedKeyTests} \
         test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests test_confirmations.ReleasedTests \
