@@ -220,6 +220,22 @@ GB_TEST(hostile, versions_at_the_end_of_their_range_do_no_harm)
     foe_close(&f);
 }
 
+GB_TEST(hostile, a_peer_that_withholds_the_own_lane_only_delays_the_greater_generation)
+{
+    foe f;
+    foe_open(t, &f, NULL);
+    greet(&f, "evil", 1);
+    define(&f, 0, "victim", 5);
+    tell_delta(&f, 0, GB_LANE_USER, 0, 9, "g", gb_slice_from_str("k"), gb_slice_from_str("v"));
+    for (int second = 0; second < 17 && !f.is_closed; second++) {
+        expect_ok(gb_empty_encode(&f.out, GB_FRAME_PING, 1));
+        say(&f);
+        wait(&f, WORLD_S);
+    }
+    expect_uint(f.events[GB_EVENT_GENERATION], 1);
+    foe_close(&f);
+}
+
 GB_TEST(hostile, whoever_knows_more_of_us_than_we_do_makes_us_go_on_under_a_greater_generation)
 {
     foe f;

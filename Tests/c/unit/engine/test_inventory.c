@@ -185,3 +185,52 @@ GB_TEST(inventory, a_join_that_stands_still_shows_no_progress_under_steady_write
     expect_true(gb_sync_progress_at(engine(w, JOINER)) == advanced_at);
     world_close(w);
 }
+
+/* Puts a write into a member's table that no lane has, and that its holders do not see. */
+static gb_shared_entry *plant(world *w, uint32_t index, uint64_t process, uint32_t number)
+{
+    gb_test *t = w->test;
+    gb_engine *e = engine(w, index);
+    uint8_t bytes[GB_WRITE_HEADER_SIZE_MAX];
+    const gb_write write = {.stamp = EPOCH + w->now,
+                            .writer = TEXT("gone"),
+                            .type = GB_VALUE_TOMBSTONE,
+                            .id = {process, number},
+                            .written_ms = (EPOCH + w->now) / 1000};
+    const gb_delta delta = {.type = GB_VALUE_BYTES,
+                            .group = TEXT("shared/g"),
+                            .key = TEXT("planted"),
+                            .value = gb_write_encode(&write, bytes)};
+    gb_record *record = NULL;
+    gb_shared_entry *entry = NULL;
+    expect_ok(gb_values_open_record(e, &delta, &record));
+    expect_ok(gb_values_put(e, &entry, record));
+    gb_record_release(e->allocator, record);
+    return entry;
+}
+
+/* Node 0 lists the planted write, and then replaces it without a report. */
+static void join_beside_planted_write(world *w, uint64_t process, bool *was_synced_before)
+{
+    start(w, JOINER, 0, (start_options){0});
+    world_run(w, 500 * WORLD_MS);
+    gb_shared_entry *entry = plant(w, 0, process, 1);
+    world_run(w, 5 * WORLD_S);
+    *was_synced_before = is_joiner_synced(w, NULL);
+    gb_values_remove(engine(w, 0), entry);
+    run_until_synced(w, 10 * WORLD_S);
+}
+
+GB_TEST(inventory, a_joiner_waits_for_a_listed_write_until_its_peer_no_longer_has_it)
+{
+    /* A recent write of release 0.3 is not listed. */
+    static const uint64_t processes[] = {GB_PROCESS_RECORDS_ALL | 7, UINT64_C(1) << 62 | 7};
+    for (uint32_t i = 0; i < 2; i++) {
+        world *w = open_holders(t, 0);
+        bool was_synced_before;
+        w->options.bottleneck_rate = 8 * RATE;
+        join_beside_planted_write(w, processes[i], &was_synced_before);
+        expect_true(was_synced_before == (i == 1));
+        world_close(w);
+    }
+}

@@ -6,6 +6,7 @@
 
 #include "codec/inventory.h"
 #include "engine/core/link.h"
+#include "engine/core/peer.h"
 
 #define VM 2u
 #define LOST_COUNT 200u
@@ -19,7 +20,8 @@ typedef struct lab {
     bool is_done;
     gb_err code;
     char answer[32];
-    uint32_t run_count; /* of node 0's handler, which answers with it */
+    uint32_t ping_count; /* of the machine */
+    uint32_t run_count;  /* of node 0's handler, which answers with it */
 } lab;
 
 static void on_event(world_node *node, const gb_event *event, void *user)
@@ -37,6 +39,16 @@ static void on_event(world_node *node, const gb_event *event, void *user)
     }
 }
 
+static void on_send(uint32_t from, uint32_t to, gb_slice bytes, void *user)
+{
+    lab *l = user;
+    (void)to;
+    for (size_t at = 0; from == VM && at < bytes.len;) {
+        l->ping_count += bytes.base[at + 3] == GB_FRAME_PING ? 1 : 0;
+        at += GB_FRAME_HEADER_SIZE + (gb_load_be32(bytes.base + at + 4) & 0xffffff);
+    }
+}
+
 static void save_machine(lab *l)
 {
     machine_save(&l->machine);
@@ -48,9 +60,11 @@ static world *open_lab(lab *l, gb_test *t, uint64_t missing_features)
 {
     *l = (lab){0};
     machine_init(&l->machine);
-    world *w = world_open(
-        t, &(world_options){
-               .node_count = 4, .has_detector = true, .on_event = on_event, .on_event_user = l});
+    world *w = world_open(t, &(world_options){.node_count = 4,
+                                              .has_detector = true,
+                                              .on_event = on_event,
+                                              .on_send = on_send,
+                                              .on_event_user = l});
     l->world = w;
     w->nodes[VM].allocator = &l->machine.allocator;
     for (uint32_t i = 0; i <= VM; i++) {
@@ -81,6 +95,8 @@ static void revert(lab *l, bool is_silent)
     machine_restore(&l->machine);
     w->nodes[VM].is_frozen = false;
     gb_engine_set_clock(engine(w, VM), w->now, EPOCH + l->saved_at + 1);
+    gb_values_of(engine(w, VM))->history.floors.common =
+        gb_values_of(engine(w, 0))->history.floors.common;
     world_revert(w, VM, is_silent);
 }
 
@@ -111,7 +127,7 @@ static void rewrite_heartbeat(world *w, uint32_t count)
 /* The common floor passes all stamps so far, so only unique ids protect the values. */
 static void raise_common_floor(world *w)
 {
-    for (uint32_t i = 0; i < VM; i++) {
+    for (uint32_t i = 0; i <= VM; i++) {
         gb_values_of(engine(w, i))->history.floors.common = EPOCH + w->now;
     }
 }
@@ -186,19 +202,65 @@ GB_TEST(revert, nor_after_the_others_have_forgotten_the_node)
     }
 }
 
-/* Only the marker is left of the other timeline's lane, which is shorter than this one. */
-GB_TEST(revert, the_marker_shows_a_revert_after_the_copies_were_dropped)
+static bool is_any_record(const gb_record *record)
+{
+    (void)record;
+    return true;
+}
+
+static bool is_not_marker(const gb_record *record)
+{
+    return !gb_slice_equal(gb_record_key(record), TEXT(ENGINE_MARKER_KEY));
+}
+
+/* The copies are dropped, and the other timeline's lane is shorter than this one. */
+GB_TEST(revert, nor_if_only_the_marker_or_nothing_is_left_of_the_other_lane)
+{
+    for (int is_released = 0; is_released <= 1; is_released++) {
+        lab l;
+        world *w = open_lab(&l, t, is_released ? GB_FEATURE_INVENTORY : 0);
+        for (uint32_t i = 0; i < LOST_COUNT; i++) {
+            write_now(w, numbered(i), "confirmed");
+        }
+        world_run(w, 3 * WORLD_S);
+        raise_common_floor(w);
+        stop_machine(w);
+        for (uint32_t i = 0; i < VM; i++) {
+            gb_map_drop_records(engine(w, i)->map, world_participant(w, i, VM), GB_LANE_SYSTEM,
+                                is_released ? is_any_record : is_not_marker);
+        }
+        revert(&l, true);
+        /* Without a flush, so that this timeline's marker has the greater version. */
+        for (uint32_t i = 0; i < 2000; i++) {
+            expect_ok(gb_engine_set_shared(engine(w, VM), w->now, GROUP, TEXT("heartbeat"),
+                                           GB_VALUE_STRING, TEXT("early"), 0, NULL));
+        }
+        world_flush(w, VM);
+        world_run(w, 60 * WORLD_S);
+        expect_uint(engine(w, VM)->self->generation, l.generation + (is_released ? 0 : 1));
+        expect_lost_timeline(w);
+        close_lab(&l);
+    }
+}
+
+GB_TEST(revert, nor_if_the_node_writes_beside_a_member_that_lacks_the_other_timeline)
 {
     lab l;
     world *w = open_lab(&l, t, 0);
+    w->nodes[1].part = 1;
+    (void)world_cut_link(w, 1, 0);
+    (void)world_cut_link(w, 1, VM);
     write_lost_timeline(w);
     raise_common_floor(w);
-    stop_machine(w);
+    w->nodes[VM].part = 1;
     revert(&l, true);
-    rewrite_heartbeat(w, 2000);
-    world_run(w, 60 * WORLD_S);
-    expect_uint(engine(w, VM)->self->generation, l.generation + 1);
+    world_run(w, 10 * WORLD_S);
+    rewrite_heartbeat(w, 600);
+    world_run(w, 10 * WORLD_S);
+    w->nodes[0].part = 1;
+    world_run(w, 40 * WORLD_S);
     expect_lost_timeline(w);
+    expect_everywhere(w, "heartbeat", "last");
     close_lab(&l);
 }
 
@@ -288,7 +350,16 @@ GB_TEST(revert, an_old_write_that_nobody_could_confirm_beats_nothing)
 static bool has_full_summary(world *w, void *user)
 {
     (void)user;
-    return gb_values_of(engine(w, VM))->history.floors.keys.len > 0;
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(engine(w, VM))->table.index);
+    for (const gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        gb_summary head;
+        if (write.type == GB_WRITE_SUMMARY && gb_summary_read_head(write.value, &head) &&
+            head.kind == GB_SUMMARY_FULL) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* The later write has an id that the abandoned timeline has made obsolete. */
@@ -300,6 +371,12 @@ GB_TEST(revert, a_summary_that_arrives_before_the_check_removes_nothing)
         rewrite_heartbeat(w, 3);
         force_purge(w, 0);
         revert(&l, true);
+        /* The old link to node 1 seems alive, so the check waits for it. */
+        w->nodes[1].is_frozen = true;
+        GB_LIST_EACH(node, &engine(w, VM)->table.links)
+        {
+            link_of(node)->heard_at = w->now;
+        }
         write_now(w, "sale", "off");
         for (uint32_t i = 0; i < 1000; i++) {
             write_now(w, "counter", numbered(i));
@@ -314,6 +391,10 @@ GB_TEST(revert, a_summary_that_arrives_before_the_check_removes_nothing)
             world_run(w, 30 * WORLD_S);
             w->nodes[VM].part = 0;
         }
+        w->nodes[1].is_frozen = false;
+        w->nodes[1].part = 2;
+        world_run(w, 5 * WORLD_S);
+        w->nodes[1].part = 0;
         world_run(w, 40 * WORLD_S);
         expect_everywhere(w, "sale", "off");
         close_lab(&l);
@@ -382,6 +463,30 @@ GB_TEST(revert, own_values_of_both_timelines_stay)
         expect_true(gb_engine_take_rewrite(engine(w, VM)));
         close_lab(&l);
     }
+}
+
+/* The node's digests and announcements cross the transfer, and make the peer skip ahead. */
+GB_TEST(revert, all_own_values_stay_although_they_take_long_to_arrive)
+{
+    static char value[1001];
+    memset(value, 'x', sizeof value - 1);
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    for (uint32_t i = 0; i < 1000; i++) {
+        world_set(w, VM, numbered(i), value);
+    }
+    world_run(w, WORLD_S);
+    w->options.byte_rate = 100000;
+    revert(&l, false);
+    write_own(w, 10000, 1100);
+    for (uint32_t round = 0; round < 600; round++) {
+        world_set(w, VM, "load", numbered(round));
+        world_run(w, 100 * WORLD_MS);
+    }
+    for (uint32_t i = 0; i < 1000; i++) {
+        expect_own(w, numbered(i), value);
+    }
+    close_lab(&l);
 }
 
 GB_TEST(revert, a_member_that_was_cut_off_shows_the_revert_later)
@@ -466,6 +571,65 @@ GB_TEST(revert, no_member_sees_a_later_write_without_those_before_it)
                     world_has(w, 0, VM, "item", "later"));
     }
     expect_own(w, "item", "later");
+    close_lab(&l);
+}
+
+/* ---- Without a revert ------------------------------------------------------------------------ */
+
+static gb_write_id id_of(world *w, uint32_t index, const char *key)
+{
+    const gb_shared_table *table = &gb_values_of(engine(w, index))->table;
+    return gb_write_view(gb_shared_record(gb_shared_find(table, TEXT("shared/g"), TEXT(key)))).id;
+}
+
+/* A backup may have the first id, which no later purge would name. */
+GB_TEST(revert, what_the_last_member_writes_keeps_its_id_when_a_new_one_joins)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    leave(w, 0);
+    leave(w, 1);
+    world_run(w, WORLD_S);
+    set(w, VM, "alone", "value");
+    const gb_write_id id = id_of(w, VM, "alone");
+    join(w, 3, VM, (start_options){0});
+    expect_true(gb_write_id_equal(id_of(w, 3, "alone"), id));
+    close_lab(&l);
+}
+
+GB_TEST(revert, a_frozen_member_does_not_make_a_new_link_a_break)
+{
+    for (uint32_t frozen = 0; frozen < VM; frozen++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        w->nodes[frozen].is_frozen = true;
+        start(w, 3, VM, (start_options){0});
+        world_run(w, WORLD_S);
+        const gb_peer *joiner = peer_at(engine(w, VM), world_participant(w, VM, 3)->slot);
+        expect_uint(joiner->link->continuity.check, CHECK_VOUCHED);
+        close_lab(&l);
+    }
+}
+
+GB_TEST(revert, steady_writes_cost_ten_pings_and_one_marker_a_second)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    const gb_reissue *reissue = &gb_values_of(engine(w, VM))->reissue;
+    uint32_t marker_count = 0;
+    l.ping_count = 0;
+    for (uint32_t i = 0; i < 3000; i++) {
+        uint64_t version = reissue->marker_version;
+        write_now(w, "counter", numbered(i));
+        world_run(w, WORLD_MS);
+        marker_count += reissue->marker_version != version ? 1 : 0;
+    }
+    expect_true(l.ping_count >= 29 && l.ping_count <= 31);
+    expect_true(marker_count >= 3 && marker_count <= 4);
+    world_run(w, 2 * WORLD_S);
+    l.ping_count = 0;
+    world_run(w, 10 * WORLD_S);
+    expect_uint(l.ping_count, 0);
     close_lab(&l);
 }
 
