@@ -2,7 +2,9 @@
 /* Large lanes on their way to somebody who has nothing, while time passes and things change. */
 #include "foe.h"
 
+#include "codec/transfers.h"
 #include "engine/core/link_table.h"
+#include "engine/core/transfer.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -345,5 +347,42 @@ GB_TEST(transfer, a_sender_that_has_more_is_not_asked_again)
     expect_uint(f.frames[GB_FRAME_GRAFT], 0);
     wait(&f, 200 * WORLD_MS);
     expect_uint(f.frames[GB_FRAME_GRAFT], 1);
+    foe_close(&f);
+}
+
+static void expect_state(foe *f, gb_transfer_state state, bool is_in_transfer)
+{
+    gb_test *t = f->t;
+    const gb_engine *e = f->engine;
+    const gb_peer *owner = peer_at(e, gb_map_find(e->map, gb_slice_from_str("owner"))->slot);
+    expect_uint(gb_transfer_state_of(e, owner, GB_LANE_USER), state);
+    expect_true(gb_lane_is_in_transfer(e, owner, GB_LANE_USER) == is_in_transfer);
+}
+
+GB_TEST(transfer, its_states_follow_the_frames)
+{
+    foe f;
+    foe_open(t, &f, NULL);
+    accept_link(&f);
+    gb_hello hello = hello_of("relay", 1);
+    hello.features |= GB_FEATURE_PAUSE;
+    expect_ok(gb_hello_encode(&f.out, GB_FRAME_HELLO, 0, &hello));
+    define(&f, 1, "owner", 1);
+    tell_piece(&f, 0, 2, 0, 0);
+    expect_state(&f, TRANSFER_RECEIVING, true);
+    const gb_lane_entry offer = {.index = 1, .lane = GB_LANE_USER, .version = 14};
+    expect_ok(gb_lane_list_encode(&f.out, GB_FRAME_I_HAVE, &offer, 1));
+    say(&f);
+    expect_state(&f, TRANSFER_AWAITING, true);
+    tell_piece(&f, 0, 4, 12, GB_DELTAS_RESET);
+    expect_state(&f, TRANSFER_RESETTING, true);
+    const gb_lane_entry paused = gb_paused_entry(1, GB_LANE_USER, 14, 0);
+    expect_ok(gb_lane_list_encode(&f.out, GB_FRAME_PAUSED, &paused, 1));
+    say(&f);
+    expect_state(&f, TRANSFER_PULLING, true);
+    wait(&f, 1100 * WORLD_MS); /* the pull stalls */
+    expect_state(&f, TRANSFER_AWAITING, true);
+    tell_piece(&f, 4, 14, 12, 0);
+    expect_state(&f, TRANSFER_IDLE, false);
     foe_close(&f);
 }
