@@ -220,7 +220,7 @@ static void plan_sweep(gb_engine *e)
 
 static void free_if_unused(gb_engine *e, gb_peer *peer)
 {
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         const gb_arrivals *arrivals = gb_transfer_arrivals(peer, lane);
         if (gb_transfer_state_of(e, peer, lane) != TRANSFER_IDLE ||
             gb_lane_is_partial(e, peer, lane) || gb_chunk_is_recent(e, &arrivals->chunk) ||
@@ -421,7 +421,7 @@ void gb_transfer_extend_patience(gb_peer *peer, gb_lane lane, uint64_t patience_
 
 void gb_transfer_forget(gb_engine *e, gb_peer *peer)
 {
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         if (lane_is_pulled(peer, lane)) {
             release_source(e, &peer->transfers[lane]);
         }
@@ -468,7 +468,7 @@ void gb_transfer_check(const gb_engine *e, const gb_peer *peer)
         return;
     }
     GB_ASSERT(!peer_is_self(e, peer));
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         check_lane(e, &peer->transfers[lane], lane);
     }
 }

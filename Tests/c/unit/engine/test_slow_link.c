@@ -642,7 +642,7 @@ GB_TEST(slow_link, a_digest_that_crosses_pushes_does_not_set_their_sender_back)
         }
         world_run(w, 40 * WORLD_MS);
     }
-    expect_true(gb_engine_duplicate_bytes(receiver) < 50 * VALUE_SIZE);
+    expect_true(gb_engine_duplicate_bytes(receiver) < TABLE_SIZE / 40);
     world_close(w);
 }
 
@@ -742,7 +742,7 @@ GB_TEST(slow_link, the_waits_for_a_large_value_end_at_different_times)
 
 static uint64_t uneven_way(uint32_t a, uint32_t b)
 {
-    return (7 * (a + b) + a * b) % 5 * 8 * WORLD_MS;
+    return (7 * (a + b) + a * b) % 5 * (8 * WORLD_MS);
 }
 
 GB_TEST(slow_link, an_import_without_zones_reaches_each_node_about_once)
@@ -750,7 +750,7 @@ GB_TEST(slow_link, an_import_without_zones_reaches_each_node_about_once)
     const uint32_t count = 24;
     world *w = world_open(t, &(world_options){.node_count = count,
                                               .has_detector = true,
-                                              .byte_rate = 10 * RATE,
+                                              .byte_rate = UINT64_C(10) * RATE,
                                               .distance_us = uneven_way});
     for (uint32_t i = 0; i < count; i++) {
         start(w, i, 0, (start_options){0});
