@@ -80,7 +80,7 @@ static bool is_unsettled(const gb_engine *e)
         e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
-    return e->table.has_doomed || e->catalog.is_dirty ||
+    return e->table.has_doomed || e->catalog.is_dirty || e->continuity.is_dirty ||
            (e->config != NULL && e->config->is_dirty) ||
            (e->shared.is_used && gb_values_are_dirty(e));
 }

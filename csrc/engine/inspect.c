@@ -16,6 +16,7 @@
 #include "engine/messaging/state.h"
 #include "engine/overlay/rings.h"
 #include "engine/replication/flow.h"
+#include "engine/session/continuity.h"
 #include "engine/shared/values.h"
 #include "platform/assert.h"
 #include "platform/hash.h"
@@ -228,6 +229,7 @@ void gb_engine_check(const gb_engine *e)
 {
     gb_map_check(e->map);
     gb_values_check(e);
+    gb_continuity_check(e);
     gb_catalog_check(e);
     check_link_lists(e);
     uint32_t client_links = 0;

@@ -14,6 +14,7 @@
 
 #include "codec/calls.h"
 #include "codec/hello.h"
+#include "codec/inventory.h"
 #include "codec/offers.h"
 #include "codec/transfers.h"
 #include "codec/traversal.h"
@@ -154,9 +155,10 @@ static void make_hello(fuzz_state *s, uint8_t type, fuzz_bytes *b)
     hello.map_hash = take_u8(b);
     uint8_t more = take_u8(b);
     hello.role = more % 16 == 15 ? GB_ROLE_BULK : hello.role;
-    hello.features = (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS |
-                      GB_FEATURE_PAUSE | GB_FEATURE_OUTDATED | GB_FEATURE_OFFERS) &
-                     ~(uint64_t)(more >> 6);
+    hello.features =
+        (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS | GB_FEATURE_PAUSE |
+         GB_FEATURE_OUTDATED | GB_FEATURE_OFFERS | GB_FEATURE_INVENTORY) &
+        ~(uint64_t)(more >> 6);
     hello.address_count = more % 3;
     for (uint8_t i = 0; i < hello.address_count; i++) {
         hello.addresses[i] = (gb_address){
@@ -572,7 +574,7 @@ static void use_offers(fuzz_state *s, fuzz_bytes *b)
 {
     uint8_t choice = take_u8(b);
     uint32_t index = choice >> 6;
-    switch (choice % 6) {
+    switch (choice % 8) {
     case 0:
         provoke_offer(s, index, b);
         break;
@@ -589,6 +591,12 @@ static void use_offers(fuzz_state *s, fuzz_bytes *b)
     }
     case 4:
         raw_frame(s, GB_FRAME_OFFER, b);
+        break;
+    case 5:
+        raw_frame(s, GB_FRAME_SEEN, b);
+        break;
+    case 6:
+        raw_frame(s, GB_FRAME_INVENTORY, b);
         break;
     default:
         raw_frame(s, GB_FRAME_OFFER_ACK, b);

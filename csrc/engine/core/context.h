@@ -153,9 +153,10 @@ typedef enum gb_values_met {
 typedef struct gb_sync_progress {
     gb_time_us look_at; /* 0: the node is not catching up */
     gb_time_us advanced_at;
-    uint64_t reached; /* the greatest sum of the versions that count towards the goals */
-    uint64_t lag;     /* versions and writes that peers have, and this node lacks */
-    size_t arrived;   /* bytes of the largest unfinished frame */
+    uint64_t reached;  /* the greatest sum of the versions that count towards the goals */
+    uint64_t lag;      /* versions and writes that peers have, and this node lacks */
+    size_t arrived;    /* bytes of the largest unfinished frame */
+    uint64_t link_sum; /* of the ids of the links to members */
 } gb_sync_progress;
 
 struct gb_engine {

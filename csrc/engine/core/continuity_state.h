@@ -23,7 +23,7 @@ typedef struct gb_link_continuity {
     bool is_sample;         /* one frame of each lane is enough, unless it differs */
     bool is_inconclusive;   /* the peer may have dropped what would show a difference */
     uint32_t ping;          /* the latest confirming PING that was sent on it */
-    gb_time_us until;       /* the end of the wait in this state */
+    gb_time_us until;       /* when a comparison has stalled */
     uint64_t compared_to[GB_LANE_COUNT];
 } gb_link_continuity;
 
@@ -46,6 +46,7 @@ typedef struct gb_continuity {
     gb_time_us asked_at;
 
     bool has_open_checks;     /* some link's check may be unfinished */
+    bool is_dirty;            /* a check that has waited in this flush may be able to go on */
     bool is_in_doubt;         /* the process may have gone back in time, or has */
     bool has_unconfirmed_ids; /* see shared/reissue.h */
     bool is_reissuing;

@@ -346,6 +346,7 @@ static gb_sync_progress measure(const gb_engine *e)
     {
         const gb_link *link = link_of(node);
         size_t size = link_is_member(link) ? gb_parser_pending_size(link->parser) : 0;
+        now.link_sum += link_is_member(link) ? link->id : 0;
         now.arrived = size > now.arrived ? size : now.arrived;
     }
     return now;
@@ -373,8 +374,9 @@ static void note_progress(gb_engine *e, bool is_caught_up)
     }
     gb_sync_progress now = measure(e);
     bool is_large_value_arriving = now.arrived > GB_CHUNK_SIZE && now.arrived > last->arrived;
-    bool has_advanced =
-        now.reached > last->reached || now.lag < last->lag || is_large_value_arriving;
+    /* The lag also shrinks when a link closes. */
+    bool has_gained = now.lag < last->lag && now.link_sum == last->link_sum;
+    bool has_advanced = now.reached > last->reached || has_gained || is_large_value_arriving;
     now.reached = now.reached > last->reached ? now.reached : last->reached;
     now.advanced_at = has_advanced ? e->now : last->advanced_at;
     now.look_at = e->now + PROGRESS_LOOK_PAUSE;

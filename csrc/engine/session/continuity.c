@@ -9,6 +9,7 @@
 #include "engine/replication/push.h"
 #include "engine/shared/reissue.h"
 #include "engine/shared/values.h"
+#include "platform/assert.h"
 
 #include <string.h>
 
@@ -17,8 +18,10 @@
 #define CONFIRM_PAUSE (100 * ENGINE_MS)
 /* The first PING takes one link. After this, all others get it too. */
 #define REPEAT_PAUSE (500 * ENGINE_MS)
-/* A break that is none only costs a comparison. */
+/* A needless break costs a comparison and a process id, and may cost a reissue. Own values that are
+ * held do not wait that long. */
 #define VOUCH_PATIENCE (2 * ENGINE_S)
+#define VOUCH_PATIENCE_WITH_VALUES (250 * ENGINE_MS)
 
 static bool is_checked(const gb_link *link)
 {
@@ -48,7 +51,7 @@ static bool is_vouched_for(const gb_engine *e, const gb_link *link)
 
 void gb_continuity_link_opened(gb_engine *e, gb_link *link)
 {
-    link->continuity = (gb_link_continuity){.check = CHECK_OPEN, .until = e->now + VOUCH_PATIENCE};
+    link->continuity = (gb_link_continuity){.check = CHECK_OPEN};
     e->continuity.has_open_checks = true;
     e->continuity.is_in_doubt = true;
 }
@@ -72,6 +75,7 @@ void gb_continuity_link_lost(gb_engine *e, const gb_link *link, uint8_t cause)
         cause != GB_CLOSE_BYE && e->continuity.confirmed_at != 0) {
         assume_revert(e);
     }
+    e->continuity.is_dirty = e->continuity.has_open_checks;
     /* What the node writes alone can be in no other table, and keeps its ids. */
     if (link->continuity.check != CHECK_OPEN && find_witness(e, link) == NULL) {
         gb_reissue_change_process(e);
@@ -197,6 +201,7 @@ static gb_time_us advance_open(gb_engine *e, gb_link *link)
 {
     gb_continuity *c = &e->continuity;
     if (is_peer_ahead(e, link)) {
+        c->is_dirty = c->is_dirty || c->timeline != TIMELINE_FORKED;
         c->timeline = TIMELINE_FORKED;
     } else if (link_awaits_members(link)) {
         return GB_NO_TIME;
@@ -211,7 +216,9 @@ static gb_time_us advance_open(gb_engine *e, gb_link *link)
         }
         return GB_NO_TIME;
     }
-    gb_time_us until = overload_extend(e, link->continuity.until);
+    uint64_t patience =
+        gb_own_copy_holds(e, link, GB_LANE_USER) ? VOUCH_PATIENCE_WITH_VALUES : VOUCH_PATIENCE;
+    gb_time_us until = overload_extend(e, link->established_at + patience);
     if (is_steady && e->now < until && find_witness(e, link) != NULL) {
         return until;
     }
@@ -341,6 +348,7 @@ gb_time_us gb_continuity_work(gb_engine *e)
     if (c->generation != e->self->generation) {
         follow_generation(e);
     }
+    c->is_dirty = false;
     if (!c->has_open_checks) {
         return GB_NO_TIME;
     }
@@ -354,4 +362,26 @@ gb_time_us gb_continuity_work(gb_engine *e)
         gb_own_copy_release(e, link_of(node));
     }
     return due_at;
+}
+
+void gb_continuity_check(const gb_engine *e)
+{
+    const gb_continuity *c = &e->continuity;
+    bool is_current = c->generation == e->self->generation;
+    for (gb_lane lane = 0; is_current && lane < GB_LANE_COUNT; lane++) {
+        GB_ASSERT(c->before_break[lane] <= c->confirmed[lane]);
+        GB_ASSERT(c->confirmed[lane] <= gb_map_version(e->self, lane));
+    }
+    GB_ASSERT(c->has_open_checks || (c->timeline == TIMELINE_STEADY && !c->is_in_doubt));
+    GB_ASSERT(!c->is_reissuing || c->has_unconfirmed_ids);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        const gb_link_continuity *own = &link->continuity;
+        GB_ASSERT((own->check == CHECK_COMPARING) == (own->compared_lanes != 0));
+        GB_ASSERT((own->held_pulls & ~own->held_lanes) == 0);
+        /* Otherwise nothing would finish the check, or send the held lanes. */
+        GB_ASSERT(!link_is_member(link) || c->has_open_checks ||
+                  (is_checked(link) && own->held_lanes == 0));
+    }
 }

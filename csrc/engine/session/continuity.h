@@ -20,5 +20,7 @@ void gb_continuity_pong(gb_engine *e, const gb_link *link, uint32_t request_id);
 gb_time_us gb_continuity_work(gb_engine *e);
 /* Call after the flush's last own write. Returns when it is next due. */
 gb_time_us gb_continuity_confirm(gb_engine *e);
+/* Asserts the invariants. */
+void gb_continuity_check(const gb_engine *e);
 
 #endif

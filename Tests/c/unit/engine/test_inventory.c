@@ -234,3 +234,17 @@ GB_TEST(inventory, a_joiner_waits_for_a_listed_write_until_its_peer_no_longer_ha
         world_close(w);
     }
 }
+
+GB_TEST(inventory, a_link_that_closes_is_no_progress)
+{
+    world *w = open_holders(t, 0);
+    begin_join(w);
+    for (uint32_t i = 0; i < JOINER; i++) {
+        w->nodes[i].is_frozen = true;
+    }
+    world_run(w, 6 * WORLD_S);
+    gb_time_us advanced_at = gb_sync_progress_at(engine(w, JOINER));
+    world_run(w, 30 * WORLD_S);
+    expect_true(gb_sync_progress_at(engine(w, JOINER)) == advanced_at);
+    world_close(w);
+}

@@ -611,6 +611,18 @@ GB_TEST(revert, a_frozen_member_does_not_make_a_new_link_a_break)
     }
 }
 
+GB_TEST(revert, silent_old_links_hold_up_an_own_value_for_a_quarter_of_a_second)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    w->nodes[1].is_frozen = true;
+    (void)world_cut_link(w, VM, 0);
+    world_set(w, VM, "kept", "again");
+    world_run(w, 300 * WORLD_MS);
+    expect_true(world_has(w, 0, VM, "kept", "again"));
+    close_lab(&l);
+}
+
 GB_TEST(revert, steady_writes_cost_ten_pings_and_one_marker_a_second)
 {
     lab l;

@@ -554,7 +554,7 @@ GB_TEST(slow_link, a_leaver_without_pauses_and_offers_hands_over_its_last_values
         world_run(w, WORLD_S);
         expect_everywhere(w, "last", "word");
         expect_uint(user_version(w, 0, 1), KEY_COUNT / 10);
-        expect_spread(w, WORLD_S, TABLE_SIZE * 11 / 10);
+        expect_spread(w, WORLD_S, TABLE_SIZE);
     }
 }
 
@@ -583,7 +583,7 @@ GB_TEST(slow_link, slower_links_and_larger_values_add_no_copy)
             world *w = open_zones(t, 8, is_paced ? long_way : short_way);
             w->options.bottleneck_rate = cases[i].rate;
             import_values_of(w, cases[i].value_size, is_paced ? cases[i].value_size : 20);
-            expect_spread(w, TABLE_SIZE * WORLD_S / cases[i].rate * 3 / 2, TABLE_SIZE * 8 / 5);
+            expect_spread(w, TABLE_SIZE * WORLD_S / cases[i].rate * 3 / 2, TABLE_SIZE * 3 / 2);
         }
     }
 }
