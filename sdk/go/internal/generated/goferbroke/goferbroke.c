@@ -1067,7 +1067,6 @@ _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a li
 #define engine_copy_addresses gb_internal_engine_copy_addresses
 #define engine_fill_hello gb_internal_engine_fill_hello
 #define engine_fill_settings gb_internal_engine_fill_settings
-#define engine_hold_floors gb_internal_engine_hold_floors
 #define engine_is_cut_off gb_internal_engine_is_cut_off
 #define engine_is_own_address gb_internal_engine_is_own_address
 #define engine_name gb_internal_engine_name
@@ -1290,12 +1289,9 @@ _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a li
 #define pull_cancel gb_internal_pull_cancel
 #define pull_due gb_internal_pull_due
 #define pull_finished gb_internal_pull_finished
-#define pull_forget gb_internal_pull_forget
 #define pull_link_lost gb_internal_pull_link_lost
 #define pull_send gb_internal_pull_send
 #define pull_serve gb_internal_pull_serve
-#define pull_state gb_internal_pull_state
-#define pull_state_at gb_internal_pull_state_at
 #define pull_wanted gb_internal_pull_wanted
 #define punch_due gb_internal_punch_due
 #define punch_frame gb_internal_punch_frame
@@ -1435,6 +1431,64 @@ static inline bool lane_is_data(gb_lane lane)
 }
 
 #endif
+#line 1 "csrc/engine/core/continuity_state.h"
+
+
+#ifndef GB_ENGINE_CORE_CONTINUITY_STATE_H
+#define GB_ENGINE_CORE_CONTINUITY_STATE_H
+
+
+
+
+#define ENGINE_MARKER_KEY "timeline"
+
+typedef enum gb_link_check {
+    CHECK_OPEN,
+    CHECK_COMPARING,
+    CHECK_COMPARED,
+    CHECK_VOUCHED,
+} gb_link_check;
+
+typedef struct gb_link_continuity {
+    gb_link_check check;
+    uint8_t compared_lanes;
+    uint8_t held_lanes;
+    uint8_t held_pulls;
+    bool is_sample;
+    bool is_inconclusive;
+    uint32_t ping;
+    gb_time_us until;
+    uint64_t compared_to[GB_LANE_COUNT];
+} gb_link_continuity;
+
+typedef enum gb_timeline {
+    TIMELINE_STEADY,
+    TIMELINE_FORKED,
+    TIMELINE_RECOVERING,
+} gb_timeline;
+
+typedef struct gb_continuity {
+    gb_timeline timeline;
+    uint64_t generation;
+
+    uint64_t confirmed[GB_LANE_COUNT];
+    gb_time_us confirmed_at;
+    uint64_t before_break[GB_LANE_COUNT];
+
+    uint32_t ping;
+    uint64_t asked[GB_LANE_COUNT];
+    gb_time_us asked_at;
+
+    bool has_open_checks;
+    bool is_dirty;
+    bool is_in_doubt;
+    bool has_unconfirmed_ids;
+    bool is_reissuing;
+    bool is_store_outdated;
+    uint32_t edition;
+} gb_continuity;
+
+#endif
 #line 1 "csrc/engine/core/dial_reason.h"
 
 
@@ -1457,6 +1511,52 @@ typedef enum gb_dial_reason {
     DIAL_FOR_TRAVERSAL,
     DIAL_REASON_COUNT,
 } gb_dial_reason;
+
+#endif
+#line 1 "csrc/platform/hash.h"
+
+
+#ifndef GB_PLATFORM_HASH_H
+#define GB_PLATFORM_HASH_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+
+
+#define GB_FNV1A_BASIS UINT64_C(0xcbf29ce484222325)
+#define GB_FNV1A_PRIME UINT64_C(0x00000100000001b3)
+
+
+
+
+static inline uint64_t gb_fnv1a(uint64_t hash, gb_slice bytes)
+{
+    for (size_t i = 0; i < bytes.len; i++) {
+        hash = (hash ^ bytes.base[i]) * GB_FNV1A_PRIME;
+    }
+    return hash;
+}
+
+
+
+static inline uint64_t gb_hash_mix(uint64_t value)
+{
+    value = (value ^ (value >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    value = (value ^ (value >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return value ^ (value >> 31);
+}
+
+
+static inline uint64_t gb_hash_combine(uint64_t a, uint64_t b)
+{
+    return gb_hash_mix(a + UINT64_C(0x9e3779b97f4a7c15) + gb_hash_mix(b));
+}
+
+
+
+
+uint64_t gb_hash_bytes(uint64_t seed, gb_slice bytes);
 
 #endif
 #line 1 "csrc/platform/list.h"
@@ -2322,6 +2422,8 @@ void gb_map_check(const gb_map *map);
 
 
 
+
+
 #define ENGINE_EVENT_BYTES 64u
 #define ENGINE_EVENTS_KEPT 4u
 #define ENGINE_BUFFERS_KEPT 16u
@@ -2444,6 +2546,16 @@ typedef enum gb_values_met {
     VALUES_MET_LATER,
 } gb_values_met;
 
+
+typedef struct gb_sync_progress {
+    gb_time_us look_at;
+    gb_time_us advanced_at;
+    uint64_t reached;
+    uint64_t lag;
+    size_t arrived;
+    uint64_t link_sum;
+} gb_sync_progress;
+
 struct gb_engine {
     const gb_allocator *allocator;
     gb_time_us now;
@@ -2540,6 +2652,8 @@ struct gb_engine {
         size_t kept_at;
     } own;
 
+    gb_continuity continuity;
+
 
     struct {
         bool is_joining;
@@ -2617,7 +2731,7 @@ struct gb_engine {
 
 
     struct {
-        gb_time_us expire_at;
+        gb_time_us sweep_at;
         gb_time_us own_zone_until;
         uint64_t duplicate_bytes;
         uint64_t wasted_bytes;
@@ -2701,6 +2815,9 @@ struct gb_engine {
         struct gb_sync_goal *goals;
         uint32_t goal_count;
         uint32_t goals_met;
+        uint32_t pass_count;
+        gb_time_us due_at;
+        gb_sync_progress progress;
     } sync;
 
 
@@ -2749,6 +2866,7 @@ struct gb_engine {
     struct {
         gb_time_us purge_at;
         gb_time_us floors_held_since;
+        gb_time_us reset_sent_at;
     } tombstones;
 
 
@@ -2796,8 +2914,6 @@ gb_slice engine_name(const gb_engine *e);
 gb_err engine_reserve_slots(gb_engine *e, uint32_t slot_end);
 
 gb_address *engine_copy_addresses(const gb_engine *e, const gb_address *addresses, uint8_t count);
-
-void engine_hold_floors(gb_engine *e);
 bool engine_is_own_address(const gb_engine *e, gb_slice host, uint16_t port);
 
 void engine_want_generation(gb_engine *e, uint64_t generation);
@@ -2819,6 +2935,12 @@ static inline void engine_look_at_tree(gb_engine *e, gb_time_us at)
 {
     e->tree.look_at = earlier(e->tree.look_at, at);
     e->next_due = earlier(e->next_due, at);
+}
+
+
+static inline uint64_t gb_engine_moment(const gb_engine *e)
+{
+    return gb_hash_mix(e->now + gb_hash_mix(e->shared.clock_offset));
 }
 static inline bool engine_is_paper(const gb_engine *e)
 {
@@ -2923,11 +3045,78 @@ bool gb_offer_list_remove(gb_offer_list *list, const gb_allocator *allocator, ui
 void gb_offer_list_deinit(gb_offer_list *list, const gb_allocator *allocator);
 
 #endif
+#line 1 "csrc/platform/buf.h"
+
+
+#ifndef GB_PLATFORM_BUF_H
+#define GB_PLATFORM_BUF_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+
+
+
+
+
+
+
+
+
+typedef struct gb_buf {
+    const gb_allocator *allocator;
+    uint8_t *base;
+    size_t len;
+    size_t capacity;
+    size_t limit;
+    gb_err err;
+} gb_buf;
+
+
+void gb_buf_init(gb_buf *buf, const gb_allocator *allocator, size_t limit);
+
+
+void gb_buf_deinit(gb_buf *buf);
+
+
+
+
+
+gb_err gb_buf_reserve(gb_buf *buf, size_t extra);
+
+
+
+uint8_t *gb_buf_extend(gb_buf *buf, size_t count);
+
+
+void gb_buf_append(gb_buf *buf, const void *bytes, size_t len);
+
+void gb_buf_append_slice(gb_buf *buf, gb_slice slice);
+void gb_buf_append_u8(gb_buf *buf, uint8_t value);
+void gb_buf_append_be16(gb_buf *buf, uint16_t value);
+void gb_buf_append_be32(gb_buf *buf, uint32_t value);
+void gb_buf_append_be64(gb_buf *buf, uint64_t value);
+void gb_buf_append_varint(gb_buf *buf, uint64_t value);
+
+
+void gb_buf_truncate(gb_buf *buf, size_t len);
+
+
+void gb_buf_consume(gb_buf *buf, size_t count);
+
+
+static inline gb_slice gb_buf_slice(const gb_buf *buf)
+{
+    return gb_slice_make(buf->base, buf->len);
+}
+
+#endif
 #line 1 "csrc/engine/core/link.h"
 
 
 #ifndef GB_ENGINE_CORE_LINK_H
 #define GB_ENGINE_CORE_LINK_H
+
 
 
 
@@ -2971,6 +3160,21 @@ typedef struct gb_feed_queue {
     uint32_t count;
     uint32_t capacity;
 } gb_feed_queue;
+
+
+typedef enum gb_inventory_state {
+    INVENTORY_UNASKED,
+    INVENTORY_ASKED,
+    INVENTORY_LISTED,
+    INVENTORY_MET,
+} gb_inventory_state;
+
+typedef struct gb_link_inventory {
+    gb_inventory_state state;
+    uint32_t doublings;
+    gb_time_us ask_at;
+    gb_buf missing;
+} gb_link_inventory;
 
 typedef struct gb_know_page gb_know_page;
 
@@ -3137,8 +3341,7 @@ typedef struct gb_link {
 
 
     struct {
-        gb_time_us resume_by;
-        bool was_awaited;
+        bool had_goal;
         uint32_t pull_count;
         uint32_t held_ping;
         gb_time_us pull_at;
@@ -3175,6 +3378,9 @@ typedef struct gb_link {
         bool is_gossip_first;
         bool has_sync_goals;
     } messages;
+
+    gb_link_continuity continuity;
+    gb_link_inventory inventory;
 
 
     struct {
@@ -3295,37 +3501,6 @@ static inline uint32_t link_count_without_clients(const gb_engine *e)
 
 #define ENGINE_INCARNATION_LEAP_MAX (UINT64_C(1) << 32)
 
-typedef enum gb_inflow_stage {
-    INFLOW_AT_END,
-    INFLOW_CONTINUES,
-    INFLOW_INTERRUPTED,
-} gb_inflow_stage;
-
-
-typedef struct gb_inflow {
-    uint64_t link;
-    uint64_t from;
-    gb_time_us at;
-    uint64_t patience_us;
-    gb_inflow_stage stage;
-    bool
-        was_partial;
-} gb_inflow;
-
-typedef struct gb_pull_state {
-    gb_inflow inflow;
-    uint64_t awaited_version;
-    uint64_t awaited_link;
-    uint64_t whole_version;
-    uint64_t large_after;
-    gb_time_us large_by;
-    gb_time_us flowing_until;
-    uint64_t link;
-    uint64_t gap_link;
-    gb_time_us refused_until;
-    bool is_unasked;
-} gb_pull_state;
-
 
 typedef struct gb_peer {
     uint64_t generation;
@@ -3333,7 +3508,7 @@ typedef struct gb_peer {
     uint64_t incarnation;
     gb_address *addresses;
 
-    gb_pull_state *pulls;
+    struct gb_transfer *transfers;
     struct gb_link *link;
     struct gb_link *dialling;
     gb_time_us dial_at;
@@ -3357,7 +3532,8 @@ typedef struct gb_peer {
     bool has_acknowledged_leave : 1;
     bool was_dialled_to_leave : 1;
     bool is_passed_over : 1;
-    uint16_t slot;
+    uint16_t slot : 15;
+    bool is_unsampled : 1;
     uint16_t accuser_count : 15;
     bool is_unconfirmed : 1;
     uint16_t verdict_count : 15;
@@ -3424,33 +3600,6 @@ void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, const gb_me
 
 uint64_t peer_departed(const gb_engine *e, const gb_peer__peer *peer);
 void peer_free(gb_engine *e, gb_peer__peer *peer);
-
-const gb_pull_state *pull_state(const gb_peer__peer *peer, gb_lane lane);
-
-gb_pull_state *pull_state_at(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
-static inline bool inflow_is_recent(const gb_engine *e, const gb_inflow *inflow)
-{
-    uint64_t pause = e->now - inflow->at;
-    return inflow->link != 0 && (pause < e->settings.pull_stall_us || pause < inflow->patience_us);
-}
-
-
-void gb_lane_await(gb_engine *e, struct gb_link *link, gb_peer__peer *peer, gb_lane lane,
-                   uint64_t version);
-
-bool gb_lane_is_awaited(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
-
-bool gb_lane_is_partial(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
-
-
-static inline bool lane_is_in_transfer(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
-{
-    return peer->pulls != NULL &&
-           (peer->pulls[lane].link != 0 || gb_lane_is_awaited(e, peer, lane) ||
-            (peer_is_live(peer) && gb_lane_is_partial(e, peer, lane)));
-}
-
-bool gb_link_has_transfer(const gb_engine *e, const struct gb_link *link);
 
 bool gb_link_has_leaver(const gb_engine *e, const struct gb_link *link);
 bool is_heard_of(const gb_participant *p);
@@ -3528,6 +3677,9 @@ void gb_engine_restore_identity(gb_engine *engine, const gb_cluster_ids *ids,
 
 
 bool gb_engine_take_foreign_peer(gb_engine *engine, char out[GB_NAME_SIZE_MAX + 1]);
+
+
+bool gb_engine_take_rewrite(gb_engine *engine);
 
 void gb_engine_join_stored(gb_engine *engine, gb_time_us now, const gb_address *stored,
                            uint32_t count);
@@ -3706,72 +3858,6 @@ void gb_departed_announce(gb_engine *e);
 void gb_departed_note(gb_engine *e);
 
 gb_time_us gb_departed_work(gb_engine *e);
-
-#endif
-#line 1 "csrc/platform/buf.h"
-
-
-#ifndef GB_PLATFORM_BUF_H
-#define GB_PLATFORM_BUF_H
-
-#include <stddef.h>
-#include <stdint.h>
-
-
-
-
-
-
-
-
-
-
-typedef struct gb_buf {
-    const gb_allocator *allocator;
-    uint8_t *base;
-    size_t len;
-    size_t capacity;
-    size_t limit;
-    gb_err err;
-} gb_buf;
-
-
-void gb_buf_init(gb_buf *buf, const gb_allocator *allocator, size_t limit);
-
-
-void gb_buf_deinit(gb_buf *buf);
-
-
-
-
-
-gb_err gb_buf_reserve(gb_buf *buf, size_t extra);
-
-
-
-uint8_t *gb_buf_extend(gb_buf *buf, size_t count);
-
-
-void gb_buf_append(gb_buf *buf, const void *bytes, size_t len);
-
-void gb_buf_append_slice(gb_buf *buf, gb_slice slice);
-void gb_buf_append_u8(gb_buf *buf, uint8_t value);
-void gb_buf_append_be16(gb_buf *buf, uint16_t value);
-void gb_buf_append_be32(gb_buf *buf, uint32_t value);
-void gb_buf_append_be64(gb_buf *buf, uint64_t value);
-void gb_buf_append_varint(gb_buf *buf, uint64_t value);
-
-
-void gb_buf_truncate(gb_buf *buf, size_t len);
-
-
-void gb_buf_consume(gb_buf *buf, size_t count);
-
-
-static inline gb_slice gb_buf_slice(const gb_buf *buf)
-{
-    return gb_slice_make(buf->base, buf->len);
-}
 
 #endif
 #line 1 "csrc/platform/varint.h"
@@ -4212,52 +4298,6 @@ gb_slice gb_stamped_encode(const gb_stamped *stamped, uint8_t *buffer);
 int gb_stamped_compare(const gb_stamped *a, const gb_stamped *b);
 
 #endif
-#line 1 "csrc/platform/hash.h"
-
-
-#ifndef GB_PLATFORM_HASH_H
-#define GB_PLATFORM_HASH_H
-
-#include <stddef.h>
-#include <stdint.h>
-
-
-
-#define GB_FNV1A_BASIS UINT64_C(0xcbf29ce484222325)
-#define GB_FNV1A_PRIME UINT64_C(0x00000100000001b3)
-
-
-
-
-static inline uint64_t gb_fnv1a(uint64_t hash, gb_slice bytes)
-{
-    for (size_t i = 0; i < bytes.len; i++) {
-        hash = (hash ^ bytes.base[i]) * GB_FNV1A_PRIME;
-    }
-    return hash;
-}
-
-
-
-static inline uint64_t gb_hash_mix(uint64_t value)
-{
-    value = (value ^ (value >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    value = (value ^ (value >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return value ^ (value >> 31);
-}
-
-
-static inline uint64_t gb_hash_combine(uint64_t a, uint64_t b)
-{
-    return gb_hash_mix(a + UINT64_C(0x9e3779b97f4a7c15) + gb_hash_mix(b));
-}
-
-
-
-
-uint64_t gb_hash_bytes(uint64_t seed, gb_slice bytes);
-
-#endif
 #line 1 "csrc/engine/shared/value_form.h"
 
 
@@ -4384,11 +4424,15 @@ void gb_id_set_add_all(gb_buf *set, const gb_buf *other);
 
 void gb_id_set_normalize(gb_buf *set);
 
+void gb_id_set_find_repeated(gb_buf *set, gb_write_id *ids, size_t count);
+
 void gb_id_set_subtract(gb_buf *set, const gb_buf *other);
 
 bool gb_id_set_has(const gb_buf *set, gb_write_id id);
 bool gb_id_set_has_all(const gb_buf *set, const gb_buf *other);
 bool gb_id_set_has_any(const gb_buf *set, const gb_buf *other);
+
+uint64_t gb_id_set_size(const gb_buf *set);
 
 uint32_t gb_id_set_last(const gb_buf *set, uint64_t process);
 bool gb_id_set_is_normalized(const gb_buf *set);
@@ -4404,6 +4448,10 @@ static inline gb_id_range *gb_id_set_ranges(const gb_buf *set)
 
 #endif
 #line 1 "csrc/engine/shared/history.h"
+
+
+
+
 
 
 
@@ -4453,7 +4501,14 @@ void gb_history_deinit(gb_history *history);
 
 gb_err gb_history_raise_floors(gb_engine *e, const gb_write *summary);
 
-bool gb_history_excludes(const gb_engine *e, const gb_write *write);
+bool gb_history_names(const gb_engine *e, const gb_write *write);
+
+bool gb_history_was_purged(const gb_engine *e, const gb_record *record, const gb_write *write);
+
+bool gb_history_excludes(const gb_engine *e, const gb_record *record, const gb_write *write);
+
+
+gb_err gb_history_forget(gb_engine *e, const gb_buf *ids);
 
 gb_err gb_history_add_loser(gb_engine *e, gb_write_id id);
 
@@ -4485,6 +4540,13 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment);
 
 #define GB_SHARED_COPIES_NOTED 4u
 
+
+typedef enum gb_entry_reissue {
+    ENTRY_NO_REISSUE,
+    ENTRY_OVERTAKEN,
+    ENTRY_REPEATED
+} gb_entry_reissue;
+
 typedef struct gb_shared_entry {
     _Atomic(gb_record *) record;
 
@@ -4499,6 +4561,8 @@ typedef struct gb_shared_entry {
 
     bool is_adopted;
     bool has_lost_blind_write;
+    uint8_t reissue;
+    uint16_t written_s;
     gb_time_us ends_at;
 } gb_shared_entry;
 
@@ -4652,6 +4716,95 @@ gb_time_us gb_purge_work(gb_engine *e);
 void gb_purge_hand_over(gb_engine *e);
 
 #endif
+#line 1 "csrc/engine/shared/reissue.h"
+
+
+
+
+
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_REISSUE_H
+#define GB_ENGINE_SHARED_REISSUE_H
+
+
+
+
+typedef struct gb_reissue {
+    gb_buf unconfirmed;
+    gb_write_id asked;
+    uint64_t confirmed_process;
+    bool needs_process;
+
+
+    size_t doubted_count;
+    size_t known_count;
+
+    gb_time_us began_at;
+
+    bool has_marked_entries;
+    bool is_copying;
+    uint64_t overtaken_until;
+    uint64_t outranked;
+
+    bool is_marker_due;
+    uint64_t marker_version;
+    gb_time_us marked_at;
+} gb_reissue;
+
+typedef enum gb_reissue_scope {
+    GB_REISSUE_SENT,
+    GB_REISSUE_ALL,
+} gb_reissue_scope;
+
+
+static inline uint16_t gb_reissue_second(gb_time_us at)
+{
+    return (uint16_t)(at / ENGINE_S | 1);
+}
+
+void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator);
+void gb_reissue_deinit(gb_reissue *reissue);
+
+
+gb_err gb_reissue_reserve(gb_engine *e);
+void gb_reissue_note_write(gb_engine *e, gb_write_id id);
+
+
+
+
+void gb_reissue_change_process(gb_engine *e);
+
+
+
+
+gb_time_us gb_reissue_mark(gb_engine *e);
+
+bool gb_reissue_is_unconfirmed(const gb_engine *e);
+
+void gb_reissue_ask(gb_engine *e);
+void gb_reissue_confirm(gb_engine *e);
+
+
+void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope);
+
+gb_err gb_reissue_unconfirmed(gb_engine *e);
+
+
+
+bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
+                          const gb_write *write);
+
+void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry);
+
+gb_err gb_reissue_marked(gb_engine *e);
+
+#endif
 #line 1 "csrc/engine/shared/summary.h"
 
 
@@ -4745,6 +4898,8 @@ void gb_report_publish(gb_engine *e);
 
 
 
+
+
 #ifndef GB_ENGINE_SHARED_VALUES_H
 #define GB_ENGINE_SHARED_VALUES_H
 
@@ -4758,7 +4913,11 @@ void gb_report_publish(gb_engine *e);
 
 
 
+
 #define GB_SHARED_ENTRIES_MAX 750000u
+
+
+#define GB_SHARED_OWN_ENTRIES_MAX (GB_SHARED_ENTRIES_MAX - 50000u)
 
 #define GB_SHARED_CLOCK_LEAD_MAX (300 * ENGINE_S)
 
@@ -4784,6 +4943,8 @@ typedef struct gb_shared_values {
     gb_history history;
     gb_report report;
     gb_purge_plan plan;
+    gb_reissue reissue;
+    gb_time_us compare_at;
 
     uint64_t key_count;
     uint64_t bytes;
@@ -4854,6 +5015,7 @@ gb_err gb_values_finish_sync(gb_engine *e);
 
 bool gb_values_is_pulling(const gb_engine *e);
 
+
 gb_err gb_values_review(gb_engine *e);
 void gb_values_follow_config(gb_engine *e);
 
@@ -4890,6 +5052,12 @@ void gb_values_report_drops(const gb_engine *e, gb_record *const *records, size_
 
 
 gb_write_id gb_values_next_id(const gb_engine *e);
+
+bool gb_values_can_outrank(const gb_engine *e, uint64_t process);
+
+
+gb_err gb_values_publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
+                         uint32_t ttl_ms);
 
 
 gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write_id first_id);
@@ -6359,6 +6527,8 @@ typedef enum gb_problem_id {
     GB_PROBLEM_CLIENT_TOKEN_WITH_COMMENT_MARK,
     GB_PROBLEM_SHARED_VALUES_DROPPED,
     GB_PROBLEM_SHARED_VALUES_REVIVED,
+    GB_PROBLEM_KEYS_NEAR_LIMIT,
+    GB_PROBLEM_SYNC_STALLED,
     GB_PROBLEM_CODE_COUNT,
 
     GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
@@ -6368,6 +6538,8 @@ typedef enum gb_problem_id {
     GB_PROBLEM_ADDRESS_WILDCARD,
     GB_PROBLEM_STORED_FILE_IGNORED,
     GB_PROBLEM_SHARED_FILE_LOST,
+    GB_PROBLEM_SHARED_NEAR_RATE_LIMIT,
+    GB_PROBLEM_SHARED_NEAR_ENTRY_LIMIT,
     GB_PROBLEM_KIND_COUNT,
 } gb_problem_id;
 
@@ -6600,13 +6772,31 @@ void gb_check_seed_failure(gb_problems *problems, gb_seed_causes *causes, const 
 
 void gb_check_limit(gb_problems *problems, const gb_event *event);
 
+
+bool gb_check_use(gb_problems *problems, gb_problem_id id, uint64_t used, uint64_t limit,
+                  const char *what);
+
 void gb_check_stall(gb_problems *problems, const gb_event *event);
 
 void gb_check_storage(gb_problems *problems, const gb_err_info *result);
 
 void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t awaited);
 
+
+gb_time_us gb_check_sync(gb_problems *problems, gb_time_us now, gb_time_us progress_at,
+                         gb_slice awaited);
+
 void gb_check_pacing(gb_problems *problems, const gb_engine_stats *stats);
+
+
+#define GB_NEAR_LIMIT_BEGIN_PERCENT 90
+#define GB_NEAR_LIMIT_END_PERCENT 85
+
+
+static inline bool gb_is_near_limit(uint64_t used, uint64_t limit)
+{
+    return used * 100 >= limit * GB_NEAR_LIMIT_END_PERCENT;
+}
 
 static inline bool gb_is_held_back(const gb_engine_stats *stats)
 {
@@ -6618,6 +6808,9 @@ static inline bool gb_is_held_back(const gb_engine_stats *stats)
 
 
 bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
+
+bool gb_check_shared_room(gb_problems *problems, uint32_t entry_count, uint32_t published_count,
+                          uint32_t limit);
 
 bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
                             uint64_t clock_error_us);
@@ -6921,6 +7114,8 @@ bool gb_store_is_running(const gb_store *store);
 void gb_store_changed(gb_store *store, const gb_record *record);
 
 void gb_store_shared_changed(gb_store *store, const gb_record *record);
+
+void gb_store_rewrite(gb_store *store);
 
 
 void gb_store_save_dropped(gb_store *store, gb_record *const *records, size_t count);
@@ -7273,8 +7468,11 @@ typedef struct gb_problem_checks {
     bool has_seed_failed;
     bool has_joined;
     bool are_addresses_due;
+    bool were_keys_near_limit;
     gb_time_us members_at;
     gb_time_us members_from_us;
+    gb_time_us sync_at;
+    gb_time_us sync_progress_at;
     gb_time_us pacing_at;
     gb_time_us shared_at;
     gb_time_us shared_from_us;
@@ -8095,11 +8293,32 @@ static inline uint8_t gb_heartbeat_take_skips(uint8_t frame_type, gb_slice *payl
 }
 
 #endif
+#line 1 "csrc/codec/inventory.h"
+
+
+#ifndef GB_CODEC_INVENTORY_H
+#define GB_CODEC_INVENTORY_H
+
+
+
+#define GB_FEATURE_INVENTORY UINT64_C(0x800)
+
+enum {
+    GB_FRAME_SEEN = 32,
+    GB_FRAME_INVENTORY = 33,
+};
+
+
+gb_err gb_inventory_encode(gb_out *out, uint8_t type, gb_slice summary);
+
+#endif
 #line 1 "csrc/codec/transfers.h"
 
 
 #ifndef GB_CODEC_TRANSFERS_H
 #define GB_CODEC_TRANSFERS_H
+
+
 
 #include <stdint.h>
 
@@ -8110,6 +8329,20 @@ enum {
     GB_FRAME_RESUME = 27,
     GB_FRAME_PARTIAL = 28,
 };
+
+
+
+static inline gb_lane_entry gb_paused_entry(uint32_t index, uint8_t lane, uint64_t version,
+                                            uint64_t withheld_size)
+{
+    return (gb_lane_entry){
+        .index = index, .lane = lane, .version = version, .floor = withheld_size};
+}
+
+static inline uint64_t gb_paused_withheld_size(const gb_lane_entry *entry)
+{
+    return entry->floor;
+}
 
 #endif
 #line 1 "csrc/codec/traversal.h"
@@ -9922,6 +10155,15 @@ typedef struct gb_shared_doubts {
 } gb_shared_doubts;
 gb_shared_doubts gb_shared_take_doubts(gb_engine *e);
 
+
+typedef struct gb_shared_room {
+    uint32_t entry_count;
+
+    uint32_t published_count;
+    uint32_t limit;
+} gb_shared_room;
+gb_shared_room gb_shared_read_room(const gb_engine *e);
+
 #endif
 #line 1 "csrc/engine/core/link_table.h"
 
@@ -9964,8 +10206,6 @@ void link_leave_state(gb_engine *e, gb_link__link *link);
 
 
 
-#define ENGINE_GAP_PAUSE (100 * ENGINE_MS)
-
 #define ENGINE_KNOW_PAGE 32u
 
 #define TOLD_PRUNE GB_LANE_BIT(GB_LANE_COUNT)
@@ -9978,7 +10218,6 @@ void link_leave_state(gb_engine *e, gb_link__link *link);
 typedef struct gb_know_wide {
     uint64_t version[GB_LANE_COUNT];
     uint64_t pull_floor[GB_LANE_COUNT];
-    gb_time_us gap_asked;
 } gb_know_wide;
 
 
@@ -10194,6 +10433,118 @@ static inline gb_time_us overload_extend(gb_engine *e, gb_time_us due)
 }
 
 #endif
+#line 1 "csrc/engine/core/transfer.h"
+
+
+
+
+
+#ifndef GB_ENGINE_CORE_TRANSFER_H
+#define GB_ENGINE_CORE_TRANSFER_H
+
+
+
+
+
+
+typedef enum gb_transfer_state {
+    TRANSFER_IDLE,
+    TRANSFER_AWAITING,
+    TRANSFER_RECEIVING,
+    TRANSFER_PULLING,
+    TRANSFER_RESETTING,
+    TRANSFER_REFUSED,
+} gb_transfer_state;
+
+
+typedef struct gb_chunk {
+    uint64_t link;
+    uint64_t from;
+    gb_time_us at;
+    uint64_t patience_us;
+    bool was_partial;
+} gb_chunk;
+
+
+
+typedef struct gb_arrivals {
+    gb_chunk chunk;
+    gb_time_us flowing_until;
+    uint64_t withheld_after;
+    gb_time_us withheld_until;
+} gb_arrivals;
+
+
+
+
+static inline bool transfer_is_tracked(const gb_peer__peer *peer)
+{
+    return peer->transfers != NULL;
+}
+gb_transfer_state gb_transfer_state_of(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
+
+uint64_t gb_transfer_source(const gb_peer__peer *peer, gb_lane lane);
+static inline bool lane_is_pulled(const gb_peer__peer *peer, gb_lane lane)
+{
+    return transfer_is_tracked(peer) && gb_transfer_source(peer, lane) != 0;
+}
+
+bool gb_transfer_may_pull(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
+
+uint64_t gb_transfer_whole_version(const gb_peer__peer *peer, gb_lane lane);
+bool gb_lane_is_partial(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
+
+
+bool gb_lane_is_in_transfer(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
+
+bool gb_link_has_transfer(const gb_engine *e, const gb_link *link);
+const gb_arrivals *gb_transfer_arrivals(const gb_peer__peer *peer, gb_lane lane);
+bool gb_chunk_is_recent(const gb_engine *e, const gb_chunk *chunk);
+
+const gb_link *gb_transfer_sender(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
+
+
+
+
+
+bool gb_transfer_on_pull(gb_engine *e, gb_link *link, gb_peer__peer *peer, gb_lane lane);
+
+
+bool gb_transfer_on_reset(gb_engine *e, gb_link *link, gb_peer__peer *peer, gb_lane lane);
+
+
+uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
+
+void gb_transfer_on_goal(gb_engine *e, gb_link *link, gb_peer__peer *peer, gb_lane lane,
+                         uint64_t version);
+
+void gb_transfer_on_partial(gb_engine *e, gb_link *link, gb_peer__peer *peer, gb_lane lane,
+                            uint64_t version);
+
+void gb_transfer_on_chunk(gb_engine *e, gb_peer__peer *peer, gb_lane lane, const gb_chunk *chunk,
+                          bool has_more);
+
+void gb_transfer_on_small_update(gb_peer__peer *peer, gb_lane lane);
+
+void gb_transfer_on_offer(const gb_link *link, gb_peer__peer *peer, gb_lane lane);
+
+void gb_transfer_on_paused(gb_engine *e, gb_link *link, gb_peer__peer *peer, gb_lane lane,
+                           uint64_t version);
+
+void gb_transfer_on_refused(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
+
+
+void gb_transfer_note_push(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
+void gb_transfer_note_withheld(gb_engine *e, gb_peer__peer *peer, gb_lane lane, gb_time_us until);
+void gb_transfer_extend_patience(gb_peer__peer *peer, gb_lane lane, uint64_t patience_us);
+
+
+void gb_transfer_forget(gb_engine *e, gb_peer__peer *peer);
+
+void gb_transfer_sweep(gb_engine *e);
+void gb_transfer_check(const gb_engine *e, const gb_peer__peer *peer);
+
+#endif
 #line 1 "csrc/engine/core/watch.h"
 
 
@@ -10353,6 +10704,7 @@ typedef struct gb_messaging {
     gb_list open;
     gb_list finished;
     uint64_t number;
+    gb_time_us leapt_at;
     uint64_t reroutes;
     uint32_t sync_count;
     uint32_t reserved_open_count;
@@ -10435,6 +10787,10 @@ static inline gb_slice slice_move(gb_slice slice, uint8_t **at)
 
 
 
+
+
+
+
 #ifndef GB_ENGINE_MESSAGING_SYNC_H
 #define GB_ENGINE_MESSAGING_SYNC_H
 
@@ -10452,8 +10808,12 @@ typedef enum gb_sync_stage {
 
 gb_sync_stage gb_sync_stage_of(gb_engine *e);
 
-
 bool sync_check(gb_engine *e);
+
+gb_time_us gb_sync_work(gb_engine *e);
+
+
+gb_time_us gb_sync_progress_at(const gb_engine *e);
 
 gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE]);
 
@@ -10648,6 +11008,8 @@ void handover_work(gb_engine *e);
 
 bool handover_is_ending(const gb_engine *e, const gb_peer__peer *peer);
 
+bool gb_handover_has_restored(const gb_participant *p);
+
 #endif
 #line 1 "csrc/engine/replication/pull.h"
 
@@ -10667,17 +11029,14 @@ void pull_send(gb_engine *e, gb_link__link *link, const uint32_t *pairs, uint32_
 
 void gb_pull_resume(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer, gb_lane lane);
 
-void gb_pull_release(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane);
-
 void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_cursor *cursor);
 void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
 
 
 
 bool gb_pull_from_leaver(gb_engine *e, gb_link__link *link);
-void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
-void pull_forget(gb_engine *e, gb_peer__peer *peer);
+void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
 void pull_link_lost(gb_engine *e, gb_link__link *link);
 gb_time_us pull_due(gb_engine *e);
@@ -10797,6 +11156,9 @@ static inline size_t feed_chunk_size(const gb_link__link *link)
 
 void engine_purge(gb_engine *e);
 
+
+void gb_tombstones_note_reset(gb_engine *e);
+
 #endif
 #line 1 "csrc/engine/replication/tree.h"
 
@@ -10824,6 +11186,33 @@ static inline uint16_t short_ms(const gb_engine *e)
     return (uint16_t)(e->now / ENGINE_MS);
 }
 void on_duplicate(gb_engine *e, gb_link__link *link, const gb_participant *p, const gb_deltas *deltas);
+
+#endif
+#line 1 "csrc/engine/session/continuity.h"
+
+
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_SESSION_CONTINUITY_H
+#define GB_ENGINE_SESSION_CONTINUITY_H
+
+
+
+void gb_continuity_link_opened(gb_engine *e, gb_link__link *link);
+
+void gb_continuity_link_lost(gb_engine *e, const gb_link__link *link, uint8_t cause);
+void gb_continuity_pong(gb_engine *e, const gb_link__link *link, uint32_t request_id);
+
+gb_time_us gb_continuity_work(gb_engine *e);
+
+gb_time_us gb_continuity_confirm(gb_engine *e);
+
+void gb_continuity_check(const gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/session/dispatch.h"
@@ -11336,6 +11725,7 @@ typedef struct gb_outbound {
     bool is_paced;
     bool has_list;
     size_t list_offset;
+    uint32_t edition;
     uint64_t epoch;
     gb_time_us look_at;
     uint32_t needed;
@@ -11449,6 +11839,8 @@ gb_err gb_receipt_make_list(const gb_engine *e, bool is_shared, gb_slice names, 
 
 gb_err gb_receipt_outcome(gb_engine *e, gb_inbound *in, size_t payload_size);
 
+gb_err gb_receipt_renew_list(const gb_engine *e, bool is_shared, gb_blob *list);
+
 #endif
 #line 1 "csrc/engine/messaging/selection.h"
 
@@ -11525,6 +11917,28 @@ bool zone_tree_search(gb_engine *e, uint32_t origin, gb_zone_tree *out);
 
 void zone_tree_choose_backups(const gb_engine *e, gb_zone_tree *tree);
 void zone_tree_free(const gb_engine *e, gb_zone_tree *tree);
+
+#endif
+#line 1 "csrc/engine/shared/inventory.h"
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_INVENTORY_H
+#define GB_ENGINE_SHARED_INVENTORY_H
+
+
+
+
+
+bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at);
+
+uint64_t gb_inventory_missing_count(const gb_engine *e);
+
+void gb_inventory_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 
 #endif
 #line 1 "csrc/engine/overlay/sweep.h"
@@ -11668,23 +12082,13 @@ void push_send_graft(gb_engine *e, gb_link__link *link, const uint32_t *slots, u
 void gb_inflow_advanced(gb_engine *e, const gb_link__link *link, gb_peer__peer *peer, const gb_deltas *deltas,
                         size_t size);
 
-void gb_inflow_assume_parent(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
-
-void gb_inflow_interrupted(const gb_link__link *link, gb_peer__peer *peer, gb_lane lane);
-
-void gb_inflow_allow_pause(gb_peer__peer *peer, gb_lane lane, uint64_t pause_us);
-
 
 void gb_inflow_note_waste(gb_engine *e, size_t size);
-
-void gb_inflow_note_push(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
 void gb_inflow_expect_large(gb_engine *e, gb_peer__peer *peer, gb_lane lane, uint64_t size);
 
 bool gb_inflow_awaits_tree(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer,
                            gb_lane lane);
-
-const gb_link__link *gb_inflow_source(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
 
 bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane);
 
@@ -11731,26 +12135,32 @@ void gb_offers_answer(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *whole);
 
 #endif
-#line 1 "csrc/engine/replication/partial.h"
+#line 1 "csrc/engine/replication/own_copy.h"
 
 
 
 
 
-#ifndef GB_ENGINE_REPLICATION_PARTIAL_H
-#define GB_ENGINE_REPLICATION_PARTIAL_H
+#ifndef GB_ENGINE_REPLICATION_OWN_COPY_H
+#define GB_ENGINE_REPLICATION_OWN_COPY_H
 
 
 
 
+uint64_t gb_own_copy_version(const gb_engine *e, const gb_link__link *link, gb_lane lane);
 
 
+void gb_own_copy_request(gb_engine *e, gb_link__link *link);
 
-void gb_partial_until(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane, uint64_t version);
+
+void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *deltas);
+
+void gb_own_copy_is_ahead(gb_engine *e, gb_link__link *link);
 
 
-bool gb_partial_announce(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer, gb_lane lane);
-void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
+bool gb_own_copy_holds(const gb_engine *e, const gb_link__link *link, gb_lane lane);
+
+void gb_own_copy_release(gb_engine *e, gb_link__link *link);
 
 #endif
 #line 1 "csrc/engine/replication/news.h"
@@ -11868,6 +12278,25 @@ void paper_round(gb_engine *e);
 void paper_begin(gb_engine *e, gb_link__link *link);
 
 void paper_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame, const gb_digest *digest);
+
+#endif
+#line 1 "csrc/engine/replication/partial.h"
+
+
+
+
+
+#ifndef GB_ENGINE_REPLICATION_PARTIAL_H
+#define GB_ENGINE_REPLICATION_PARTIAL_H
+
+
+
+
+
+
+
+bool gb_partial_announce(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer, gb_lane lane);
+void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
 
 #endif
 #line 1 "csrc/engine/session/bulk.h"
@@ -12000,6 +12429,7 @@ typedef struct gb_claim__adoption {
 
 typedef struct gb_adoption {
     gb_buf held;
+    gb_buf repeated;
     gb_buf claims;
 } gb_adoption;
 
@@ -18004,6 +18434,27 @@ gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
 #pragma pop_macro("IDENTITY_TENTATIVE")
 #pragma pop_macro("IDENTITY_TO_KNOWN_SEED")
 #pragma pop_macro("IDENTITY_TO_SEED")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/codec/inventory.c"
+
+
+
+
+
+
+
+gb_err gb_inventory_encode(gb_out *out, uint8_t type, gb_slice summary)
+{
+    GB_ASSERT(type == GB_FRAME_SEEN || type == GB_FRAME_INVENTORY);
+    gb_writer writer;
+    gb_err err = gb_out_frame_open(out, summary.len, &writer);
+    if (err == GB_OK) {
+        gb_writer_bytes(&writer, summary);
+        gb_out_frame_close(out, &writer, summary.len, type, 0);
+    }
+    return err;
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("VARINT32_SIZE_MAX")
@@ -25302,6 +25753,13 @@ gb_err gb_engine_advertise(gb_engine *e, gb_time_us now, const gb_address *addre
     e->own.is_publish_due = true;
     return GB_OK;
 }
+
+bool gb_engine_take_rewrite(gb_engine *e)
+{
+    bool is_outdated = e->continuity.is_store_outdated;
+    e->continuity.is_store_outdated = false;
+    return is_outdated;
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/addresses.c"
@@ -25561,14 +26019,6 @@ gb_err engine_reserve_slots(gb_engine *e, uint32_t slot_end)
     return GB_OK;
 }
 
-void engine_hold_floors(gb_engine *e)
-{
-    if (e->tombstones.floors_held_since == GB_NO_TIME) {
-        e->tombstones.floors_held_since = e->now;
-        gb_map_hold_floors(e->map, true);
-    }
-}
-
 gb_time_us engine_next_tick(const gb_engine *e, gb_time_us now)
 {
     uint64_t grid = e->tick_us / ENGINE_TICK_PHASES;
@@ -25604,8 +26054,6 @@ void self_refute(gb_engine *e, uint64_t incarnation)
 }
 #pragma pop_macro("ENGINE_TICK_PHASES")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_STREAM_BYTES")
 #undef ENGINE_STREAM_BYTES
@@ -25945,6 +26393,8 @@ gb_slice link_observed_host(const gb_link__link *link)
     return is_valid ? host : gb_slice_from_str("");
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link_table.c"
 
@@ -26083,6 +26533,7 @@ void link_free(gb_engine *e, gb_link__link *link)
     feed_deinit(e, link);
     gb_free(e->allocator, link->tree.i_have_slots);
     know_deinit(e, link);
+    gb_free(e->allocator, link->inventory.missing.base);
     gb_free(e->allocator, link->handshake.held);
     gb_free(e->allocator, link->handshake.held_bytes);
     gb_free(e->allocator, link->handshake.remote_host);
@@ -26370,7 +26821,7 @@ void peer_free(gb_engine *e, gb_peer__peer *peer)
 {
     gb_list_remove(&peer->accuser_node);
     gb_free(e->allocator, peer->addresses);
-    gb_free(e->allocator, peer->pulls);
+    gb_free(e->allocator, peer->transfers);
     gb_free(e->allocator, peer);
 }
 
@@ -26517,73 +26968,6 @@ uint64_t peer_departed(const gb_engine *e, const gb_peer__peer *peer)
         return 0;
     }
     return 1 + (e->now - peer->departed_at) / ENGINE_MS;
-}
-
-gb_pull_state *pull_state_at(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
-{
-    if (peer->pulls == NULL) {
-        peer->pulls = gb_alloc_zeroed(e->allocator, GB_LANE_COUNT * sizeof *peer->pulls);
-    }
-    return peer->pulls == NULL ? NULL : &peer->pulls[lane];
-}
-
-const gb_pull_state *pull_state(const gb_peer__peer *peer, gb_lane lane)
-{
-    static const gb_pull_state nothing;
-    return peer->pulls == NULL ? &nothing : &peer->pulls[lane];
-}
-
-void gb_lane_await(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane, uint64_t version)
-{
-    const gb_pull_state *before = pull_state(peer, lane);
-    if (version <= gb_map_version(peer_participant(e, peer), lane) ||
-        e->now < before->refused_until ||
-        (version <= before->awaited_version && gb_lane_is_awaited(e, peer, lane))) {
-        return;
-    }
-    gb_pull_state *pull = pull_state_at(e, peer, lane);
-    if (pull == NULL) {
-        link_doom(link, GB_CLOSE_BY_US);
-        return;
-    }
-    pull->awaited_version = version;
-    pull->awaited_link = link->id;
-    link->pull.was_awaited = true;
-    e->inflows.expire_at = e->now + e->settings.pull_stall_us;
-}
-
-bool gb_lane_is_awaited(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
-{
-    const gb_pull_state *pull = pull_state(peer, lane);
-    const gb_link__link *link = pull->awaited_link == 0 ? NULL : link_find(e, pull->awaited_link);
-    if (link == NULL || !link_is_member(link)) {
-        return false;
-    }
-    const gb_participant *p = peer_participant(e, peer);
-    uint64_t version = gb_map_version(p, lane);
-    uint64_t known;
-
-    bool is_withdrawn = know_version(link, p, lane, &known) && known <= version;
-    return version < pull->awaited_version && !is_withdrawn;
-}
-
-bool gb_lane_is_partial(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
-{
-    return gb_map_version(peer_participant(e, peer), lane) < pull_state(peer, lane)->whole_version;
-}
-
-bool gb_link_has_transfer(const gb_engine *e, const gb_link__link *link)
-{
-    for (uint32_t slot = 0; link->pull.was_awaited && slot < e->members.peer_count; slot++) {
-        const gb_peer__peer *peer = e->members.peers[slot];
-        for (gb_lane lane = GB_LANE_SYSTEM; peer != NULL && lane < GB_LANE_COUNT; lane++) {
-            if (pull_state(peer, lane)->awaited_link == link->id &&
-                gb_lane_is_awaited(e, peer, lane)) {
-                return true;
-            }
-        }
-    }
-    return link->pull.pull_count > 0 || e->now < link->pull.resume_by;
 }
 
 bool gb_link_has_leaver(const gb_engine *e, const gb_link__link *link)
@@ -26807,12 +27191,10 @@ void know_before_change(gb_engine *e, const gb_participant *p)
 }
 
 
-static bool entry_is_idle__peer_versions(const gb_engine *e, const gb_know *know)
+static bool entry_is_idle__peer_versions(const gb_know *know)
 {
-    bool is_asked = know->is_wide && know->as.wide->gap_asked != 0 &&
-                    e->now < know->as.wide->gap_asked + ENGINE_GAP_PAUSE;
     return (know->queued | know->pulled | know->told_soon | know->resetting) == 0 &&
-           !know->is_outdated && !is_asked;
+           !know->is_outdated;
 }
 
 
@@ -26824,7 +27206,7 @@ static void forget_stated__peer_versions(gb_engine *e, gb_link__link *link)
         for (uint32_t k = 0; page->entries != NULL && k < ENGINE_KNOW_PAGE; k++) {
             gb_know *know = &page->entries[k];
             know->is_apart = false;
-            if (entry_is_idle__peer_versions(e, know)) {
+            if (entry_is_idle__peer_versions(know)) {
                 entry_clear__peer_versions(e, know);
             } else {
                 is_used = true;
@@ -27133,6 +27515,486 @@ void engine_fill_settings(gb_engine_settings *s)
 #pragma pop_macro("ENGINE_VALUE_SIZE_MIN")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("REFUSED_PAUSE")
+#undef REFUSED_PAUSE
+#line 1 "csrc/engine/core/transfer.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#define REFUSED_PAUSE (60 * ENGINE_S)
+
+typedef struct gb_transfer {
+    gb_transfer_state state;
+
+    struct {
+        uint64_t version;
+        uint64_t link;
+    } goal;
+
+    struct {
+        uint64_t source;
+        uint64_t next_source;
+    } pull;
+    gb_time_us refused_until;
+    uint64_t whole_version;
+    gb_arrivals arrivals;
+} gb_transfer__transfer;
+
+static const gb_transfer__transfer *transfer_of__transfer(const gb_peer__peer *peer, gb_lane lane)
+{
+    static const gb_transfer__transfer idle = {.state = TRANSFER_IDLE};
+    return peer->transfers == NULL ? &idle : &peer->transfers[lane];
+}
+
+static uint64_t version_of__transfer(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    return gb_map_version(peer_participant(e, peer), lane);
+}
+
+static const gb_link__link *member_link__transfer(const gb_engine *e, uint64_t id)
+{
+    const gb_link__link *link = id == 0 ? NULL : link_find(e, id);
+    return link != NULL && link_is_member(link) ? link : NULL;
+}
+
+
+
+static bool has_source__transfer(gb_transfer_state state)
+{
+    return state == TRANSFER_PULLING || state == TRANSFER_RESETTING;
+}
+
+static bool may_follow__transfer(gb_transfer_state from, gb_transfer_state to)
+{
+    switch (to) {
+    case TRANSFER_IDLE:
+        return true;
+    case TRANSFER_AWAITING:
+        return from != TRANSFER_REFUSED;
+    case TRANSFER_RECEIVING:
+        return from == TRANSFER_AWAITING || from == TRANSFER_RECEIVING;
+    case TRANSFER_PULLING:
+    case TRANSFER_RESETTING:
+    case TRANSFER_REFUSED:
+        return !has_source__transfer(from) && from != TRANSFER_REFUSED;
+    }
+    return false;
+}
+
+
+static void enter__transfer(gb_transfer__transfer *transfer, gb_transfer_state state)
+{
+    GB_ASSERT(may_follow__transfer(transfer->state, state));
+    transfer->state = state;
+    transfer->pull.source = 0;
+    transfer->pull.next_source = 0;
+    transfer->refused_until = 0;
+    if (state == TRANSFER_IDLE || state == TRANSFER_REFUSED) {
+        transfer->goal.version = 0;
+        transfer->goal.link = 0;
+    }
+}
+
+
+static bool is_goal_open__transfer(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_transfer__transfer *transfer = transfer_of__transfer(peer, lane);
+    const gb_link__link *link = member_link__transfer(e, transfer->goal.link);
+    if (link == NULL) {
+        return false;
+    }
+    uint64_t version = version_of__transfer(e, peer, lane);
+    uint64_t known;
+
+    bool is_withdrawn =
+        know_version(link, peer_participant(e, peer), lane, &known) && known <= version;
+    return version < transfer->goal.version && !is_withdrawn;
+}
+
+gb_transfer_state gb_transfer_state_of(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_transfer__transfer *transfer = transfer_of__transfer(peer, lane);
+    switch (transfer->state) {
+    case TRANSFER_AWAITING:
+        return is_goal_open__transfer(e, peer, lane) ? TRANSFER_AWAITING : TRANSFER_IDLE;
+    case TRANSFER_RECEIVING:
+        if (!is_goal_open__transfer(e, peer, lane)) {
+            return TRANSFER_IDLE;
+        }
+        return gb_transfer_sender(e, peer, lane) != NULL ? TRANSFER_RECEIVING : TRANSFER_AWAITING;
+    case TRANSFER_REFUSED:
+        return e->now < transfer->refused_until ? TRANSFER_REFUSED : TRANSFER_IDLE;
+    case TRANSFER_IDLE:
+    case TRANSFER_PULLING:
+    case TRANSFER_RESETTING:
+        break;
+    }
+    return transfer->state;
+}
+
+
+
+uint64_t gb_transfer_source(const gb_peer__peer *peer, gb_lane lane)
+{
+    return transfer_of__transfer(peer, lane)->pull.source;
+}
+
+bool gb_transfer_may_pull(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    return may_follow__transfer(gb_transfer_state_of(e, peer, lane), TRANSFER_PULLING);
+}
+
+uint64_t gb_transfer_whole_version(const gb_peer__peer *peer, gb_lane lane)
+{
+    return transfer_of__transfer(peer, lane)->whole_version;
+}
+
+bool gb_lane_is_partial(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    return version_of__transfer(e, peer, lane) < gb_transfer_whole_version(peer, lane);
+}
+
+bool gb_lane_is_in_transfer(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    if (!transfer_is_tracked(peer)) {
+        return false;
+    }
+    gb_transfer_state state = gb_transfer_state_of(e, peer, lane);
+    bool is_open = state != TRANSFER_IDLE && state != TRANSFER_REFUSED;
+    return is_open || (peer_is_live(peer) && gb_lane_is_partial(e, peer, lane));
+}
+
+bool gb_link_has_transfer(const gb_engine *e, const gb_link__link *link)
+{
+    for (uint32_t slot = 0; link->pull.had_goal && slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = e->members.peers[slot];
+        for (gb_lane lane = GB_LANE_SYSTEM; peer != NULL && lane < GB_LANE_COUNT; lane++) {
+            if (transfer_of__transfer(peer, lane)->goal.link == link->id && is_goal_open__transfer(e, peer, lane)) {
+                return true;
+            }
+        }
+    }
+    return link->pull.pull_count > 0;
+}
+
+const gb_arrivals *gb_transfer_arrivals(const gb_peer__peer *peer, gb_lane lane)
+{
+    return &transfer_of__transfer(peer, lane)->arrivals;
+}
+
+bool gb_chunk_is_recent(const gb_engine *e, const gb_chunk *chunk)
+{
+    uint64_t pause = e->now - chunk->at;
+    return chunk->at != 0 && (pause < e->settings.pull_stall_us || pause < chunk->patience_us);
+}
+
+const gb_link__link *gb_transfer_sender(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_chunk *chunk = &gb_transfer_arrivals(peer, lane)->chunk;
+    return gb_chunk_is_recent(e, chunk) ? member_link__transfer(e, chunk->link) : NULL;
+}
+
+
+
+
+static gb_transfer__transfer *track__transfer(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
+{
+    if (peer->transfers == NULL) {
+        peer->transfers = gb_alloc_zeroed(e->allocator, GB_LANE_COUNT * sizeof *peer->transfers);
+    }
+    if (peer->transfers == NULL) {
+        return NULL;
+    }
+    gb_transfer__transfer *transfer = &peer->transfers[lane];
+    gb_transfer_state state = gb_transfer_state_of(e, peer, lane);
+    if (state != transfer->state) {
+        enter__transfer(transfer, state);
+    }
+    return transfer;
+}
+
+static gb_transfer__transfer *track_or_doom__transfer(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
+{
+    gb_transfer__transfer *transfer = track__transfer(e, peer, lane);
+    if (transfer == NULL) {
+        link_doom(link, GB_CLOSE_BY_US);
+    }
+    return transfer;
+}
+
+static void plan_sweep__transfer(gb_engine *e)
+{
+    e->inflows.sweep_at = e->now + e->settings.pull_stall_us;
+}
+
+static void free_if_unused__transfer(gb_engine *e, gb_peer__peer *peer)
+{
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
+        const gb_arrivals *arrivals = gb_transfer_arrivals(peer, lane);
+        if (gb_transfer_state_of(e, peer, lane) != TRANSFER_IDLE ||
+            gb_lane_is_partial(e, peer, lane) || gb_chunk_is_recent(e, &arrivals->chunk) ||
+            e->now < arrivals->flowing_until) {
+            return;
+        }
+    }
+    gb_free(e->allocator, peer->transfers);
+    peer->transfers = NULL;
+}
+
+void gb_transfer_sweep(gb_engine *e)
+{
+    e->inflows.sweep_at = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer__peer *peer = e->members.peers[slot];
+        if (peer != NULL && transfer_is_tracked(peer)) {
+            free_if_unused__transfer(e, peer);
+        }
+    }
+}
+
+
+
+static bool take_source__transfer(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane,
+                        gb_transfer_state state)
+{
+    gb_transfer__transfer *transfer = track_or_doom__transfer(e, link, peer, lane);
+    if (transfer == NULL) {
+        return false;
+    }
+    enter__transfer(transfer, state);
+    transfer->pull.source = link->id;
+    link->pull.pull_count++;
+    link->pull.pull_at = e->now;
+    e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
+    return true;
+}
+
+static void release_source__transfer(gb_engine *e, const gb_transfer__transfer *transfer)
+{
+    gb_link__link *source = link_find(e, transfer->pull.source);
+    if (source != NULL) {
+        GB_ASSERT(source->pull.pull_count > 0);
+        source->pull.pull_count--;
+    }
+}
+
+bool gb_transfer_on_pull(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
+{
+    return take_source__transfer(e, link, peer, lane, TRANSFER_PULLING);
+}
+
+bool gb_transfer_on_reset(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
+{
+    gb_transfer_state state = gb_transfer_state_of(e, peer, lane);
+    if (has_source__transfer(state)) {
+        return gb_transfer_source(peer, lane) == link->id;
+    }
+
+    return state == TRANSFER_REFUSED || take_source__transfer(e, link, peer, lane, TRANSFER_RESETTING);
+}
+
+uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
+{
+    GB_ASSERT(lane_is_pulled(peer, lane));
+    gb_transfer__transfer *transfer = &peer->transfers[lane];
+    uint64_t next_source = transfer->pull.next_source;
+    release_source__transfer(e, transfer);
+    enter__transfer(transfer, is_goal_open__transfer(e, peer, lane) ? TRANSFER_AWAITING : TRANSFER_IDLE);
+    free_if_unused__transfer(e, peer);
+    return next_source;
+}
+
+void gb_transfer_on_goal(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane, uint64_t version)
+{
+    bool is_covered =
+        version <= transfer_of__transfer(peer, lane)->goal.version && is_goal_open__transfer(e, peer, lane);
+    if (is_covered || version <= version_of__transfer(e, peer, lane)) {
+        return;
+    }
+    gb_transfer__transfer *transfer = track_or_doom__transfer(e, link, peer, lane);
+    if (transfer == NULL || transfer->state == TRANSFER_REFUSED) {
+        return;
+    }
+    if (transfer->state == TRANSFER_IDLE) {
+        enter__transfer(transfer, TRANSFER_AWAITING);
+    }
+    transfer->goal.version = version;
+    transfer->goal.link = link->id;
+    link->pull.had_goal = true;
+    plan_sweep__transfer(e);
+}
+
+void gb_transfer_on_partial(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane,
+                            uint64_t version)
+{
+    if (version <= gb_transfer_whole_version(peer, lane)) {
+        return;
+    }
+    gb_transfer__transfer *transfer = track_or_doom__transfer(e, link, peer, lane);
+    if (transfer != NULL && transfer->state != TRANSFER_REFUSED) {
+        transfer->whole_version = version;
+        plan_sweep__transfer(e);
+    }
+}
+
+void gb_transfer_on_chunk(gb_engine *e, gb_peer__peer *peer, gb_lane lane, const gb_chunk *chunk,
+                          bool has_more)
+{
+    gb_transfer__transfer *transfer = track__transfer(e, peer, lane);
+    if (transfer == NULL) {
+        return;
+    }
+    transfer->arrivals.chunk = *chunk;
+    if (transfer->state == TRANSFER_AWAITING || transfer->state == TRANSFER_RECEIVING) {
+        enter__transfer(transfer, has_more ? TRANSFER_RECEIVING : TRANSFER_AWAITING);
+    }
+    plan_sweep__transfer(e);
+}
+
+static void stop_receiving__transfer(gb_peer__peer *peer, gb_lane lane)
+{
+    if (transfer_of__transfer(peer, lane)->state == TRANSFER_RECEIVING) {
+        enter__transfer(&peer->transfers[lane], TRANSFER_AWAITING);
+    }
+}
+
+void gb_transfer_on_small_update(gb_peer__peer *peer, gb_lane lane)
+{
+    stop_receiving__transfer(peer, lane);
+}
+
+
+static void interrupt__transfer(const gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
+{
+    if (transfer_of__transfer(peer, lane)->arrivals.chunk.link == link->id) {
+        stop_receiving__transfer(peer, lane);
+        peer->transfers[lane].arrivals.chunk.link = 0;
+    }
+}
+
+void gb_transfer_on_offer(const gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
+{
+    interrupt__transfer(link, peer, lane);
+    if (lane_is_pulled(peer, lane)) {
+
+        peer->transfers[lane].pull.next_source = link->id;
+    }
+}
+
+void gb_transfer_on_paused(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane,
+                           uint64_t version)
+{
+    gb_transfer_on_goal(e, link, peer, lane, version);
+    interrupt__transfer(link, peer, lane);
+    if (gb_transfer_source(peer, lane) == link->id) {
+        (void)gb_transfer_on_pull_ended(e, peer, lane);
+    }
+}
+
+void gb_transfer_on_refused(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
+{
+    gb_transfer__transfer *transfer = track__transfer(e, peer, lane);
+    if (transfer == NULL) {
+        return;
+    }
+    enter__transfer(transfer, TRANSFER_REFUSED);
+    transfer->refused_until = e->now + REFUSED_PAUSE;
+    transfer->whole_version = 0;
+}
+
+void gb_transfer_note_push(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
+{
+    gb_transfer__transfer *transfer = track__transfer(e, peer, lane);
+    if (transfer != NULL) {
+        transfer->arrivals.flowing_until = e->now + e->settings.pull_stall_us;
+        plan_sweep__transfer(e);
+    }
+}
+
+void gb_transfer_note_withheld(gb_engine *e, gb_peer__peer *peer, gb_lane lane, gb_time_us until)
+{
+    gb_transfer__transfer *transfer = track__transfer(e, peer, lane);
+    if (transfer != NULL) {
+        transfer->arrivals.withheld_after = version_of__transfer(e, peer, lane);
+        transfer->arrivals.withheld_until = until;
+    }
+}
+
+void gb_transfer_extend_patience(gb_peer__peer *peer, gb_lane lane, uint64_t patience_us)
+{
+    if (transfer_is_tracked(peer) &&
+        peer->transfers[lane].arrivals.chunk.patience_us < patience_us) {
+        peer->transfers[lane].arrivals.chunk.patience_us = patience_us;
+    }
+}
+
+void gb_transfer_forget(gb_engine *e, gb_peer__peer *peer)
+{
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
+        if (lane_is_pulled(peer, lane)) {
+            release_source__transfer(e, &peer->transfers[lane]);
+        }
+    }
+    gb_free(e->allocator, peer->transfers);
+    peer->transfers = NULL;
+}
+
+
+
+static void check_lane__transfer(const gb_engine *e, const gb_transfer__transfer *transfer, gb_lane lane)
+{
+    bool has_goal = transfer->goal.link != 0;
+    const gb_link__link *goal_link = has_goal ? link_find(e, transfer->goal.link) : NULL;
+    GB_ASSERT(has_goal == (transfer->goal.version != 0));
+    GB_ASSERT(goal_link == NULL || goal_link->pull.had_goal);
+    GB_ASSERT(has_source__transfer(transfer->state) == (transfer->pull.source != 0));
+    GB_ASSERT(has_source__transfer(transfer->state) || transfer->pull.next_source == 0);
+    GB_ASSERT((transfer->state == TRANSFER_REFUSED) == (transfer->refused_until != 0));
+    switch (transfer->state) {
+    case TRANSFER_IDLE:
+        GB_ASSERT(!has_goal);
+        break;
+    case TRANSFER_AWAITING:
+        GB_ASSERT(has_goal);
+        break;
+    case TRANSFER_RECEIVING:
+        GB_ASSERT(has_goal && transfer->arrivals.chunk.link != 0 && lane_is_data(lane));
+        break;
+    case TRANSFER_PULLING:
+    case TRANSFER_RESETTING:
+
+        GB_ASSERT(link_find(e, transfer->pull.source) != NULL && e->stall_at != GB_NO_TIME);
+        break;
+    case TRANSFER_REFUSED:
+        GB_ASSERT(!has_goal && transfer->whole_version == 0);
+        break;
+    }
+}
+
+void gb_transfer_check(const gb_engine *e, const gb_peer__peer *peer)
+{
+    if (!transfer_is_tracked(peer)) {
+        return;
+    }
+    GB_ASSERT(!peer_is_self(e, peer));
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
+        check_lane__transfer(e, &peer->transfers[lane], lane);
+    }
+}
+#pragma pop_macro("REFUSED_PAUSE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/engine/core/watch.c"
 
 
@@ -27223,6 +28085,7 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 
 
 
+
 #include <string.h>
 
 
@@ -27239,7 +28102,7 @@ static bool is_unsettled__engine(const gb_engine *e)
         e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
-    return e->table.has_doomed || e->catalog.is_dirty ||
+    return e->table.has_doomed || e->catalog.is_dirty || e->continuity.is_dirty ||
            (e->config != NULL && e->config->is_dirty) ||
            (e->shared.is_used && gb_values_are_dirty(e));
 }
@@ -27394,6 +28257,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->nat.due_at = GB_NO_TIME;
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
+    e->continuity.generation = options->generation;
     e->has_detector = options->has_detector;
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
@@ -27734,6 +28598,7 @@ static void flush_work__engine(gb_engine *e)
     at = earlier(at, gossip_due(e));
     join_check(e);
     at = earlier(at, join_due(e));
+    at = earlier(at, gb_continuity_work(e));
     if (e->config != NULL) {
         at = earlier(at, config_due__engine(e));
     }
@@ -27744,12 +28609,12 @@ static void flush_work__engine(gb_engine *e)
         traversal_work(e);
     }
     if (!e->sync.is_synced) {
-        (void)sync_check(e);
-        at = e->now < e->sync.former_until ? earlier(at, e->sync.former_until) : at;
+        at = earlier(at, gb_sync_work(e));
     }
     if (e->calls.state != NULL) {
         messaging_work(e);
     }
+    at = earlier(at, gb_continuity_confirm(e));
     if (e->is_leaving) {
         leave_reach_neighbours(e);
     }
@@ -27893,6 +28758,8 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/inspect.c"
+
+
 
 
 
@@ -28075,7 +28942,7 @@ static void check_link__inspect(const gb_engine *e, const gb_link__link *link)
     uint32_t pulls = 0;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         for (uint8_t lane = 0; e->members.peers[slot] != NULL && lane < GB_LANE_COUNT; lane++) {
-            pulls += pull_state(e->members.peers[slot], (gb_lane)lane)->link == link->id ? 1 : 0;
+            pulls += gb_transfer_source(e->members.peers[slot], (gb_lane)lane) == link->id ? 1 : 0;
         }
     }
     GB_ASSERT(pulls == link->pull.pull_count);
@@ -28122,6 +28989,7 @@ void gb_engine_check(const gb_engine *e)
 {
     gb_map_check(e->map);
     gb_values_check(e);
+    gb_continuity_check(e);
     gb_catalog_check(e);
     check_link_lists__inspect(e);
     uint32_t client_links = 0;
@@ -28165,6 +29033,7 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(peer->slot == slot && peer->generation == p->generation);
         GB_ASSERT(peer->link == NULL || peer->link->peer == peer);
         peer_check_accusers(e, peer);
+        gb_transfer_check(e, peer);
         GB_ASSERT(gb_list_node_is_linked(&peer->accuser_node) == (peer->accuse_count > 0));
         GB_ASSERT(peer->dialling == NULL || peer->dialling->dial.expected_slot == slot);
         gb_node_record memory;
@@ -28999,7 +29868,7 @@ void know_index(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
 
 static void peer_begin_life__members(gb_engine *e, gb_peer__peer *peer, uint64_t generation)
 {
-    pull_forget(e, peer);
+    gb_transfer_forget(e, peer);
     peer->accuse_count = 0;
     gb_list_remove(&peer->accuser_node);
     peer->generation = generation;
@@ -29046,7 +29915,7 @@ static gb_peer__peer *peer_add__members(gb_engine *e, gb_participant *p)
     if (peer == NULL) {
         return NULL;
     }
-    peer->slot = (uint16_t)p->slot;
+    peer->slot = p->slot & 0x7fffu;
     e->members.peers[p->slot] = peer;
     know_forget_slot(e, p->slot);
     peer_begin_life__members(e, peer, p->generation);
@@ -30512,7 +31381,7 @@ static void peer_remove__retention(gb_engine *e, gb_peer__peer *peer)
     gb_participant *p = peer_participant(e, peer);
     GB_ASSERT(p != NULL);
     peer_unsay_accusations(e, peer);
-    pull_forget(e, peer);
+    gb_transfer_forget(e, peer);
     know_forget_slot(e, peer->slot);
     know_life_ends(e, p);
     e->rings.is_ring_dirty = e->rings.is_ring_dirty || (peer->is_announced && peer_is_live(peer));
@@ -32851,9 +33720,13 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
 #pragma push_macro("LEFT_LOOK_PAUSE")
 #pragma push_macro("LOST_WRITE_TEXT")
 #pragma push_macro("MUST_WIN")
+#pragma push_macro("NUMBER_LEAP")
+#pragma push_macro("NUMBER_STEP_MAX")
 #undef LEFT_LOOK_PAUSE
 #undef LOST_WRITE_TEXT
 #undef MUST_WIN
+#undef NUMBER_LEAP
+#undef NUMBER_STEP_MAX
 #line 1 "csrc/engine/messaging/outbound.c"
 
 
@@ -32876,6 +33749,20 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
 #define LOST_WRITE_TEXT                                                                            \
     "the write was made before the node was synced, and may have lost against an earlier one; "    \
     "write it again"
+
+
+
+#define NUMBER_STEP_MAX (UINT64_C(1) << 16)
+
+
+#define NUMBER_LEAP (UINT64_C(1) << 36)
+
+static uint64_t next_number__outbound(gb_engine *e)
+{
+    gb_messaging *m = e->calls.state;
+    m->number += 1 + gb_hash_mix(m->number + gb_engine_moment(e)) % NUMBER_STEP_MAX;
+    return m->number;
+}
 
 static bool has_number__outbound(void *user, const void *item, const void *key)
 {
@@ -32969,6 +33856,10 @@ static void close_target__outbound(gb_engine *e, gb_outbound *call, gb_target *t
         finish__outbound(e, call, GB_ETOO_OLD, gb_slice_make(NULL, 0));
         return;
     }
+    if (code == GB_EANSWER_LOST && e->now >= e->calls.state->leapt_at + ENGINE_S) {
+        e->calls.state->leapt_at = e->now;
+        e->calls.state->number += NUMBER_LEAP;
+    }
     target->is_open = false;
     call->open_count--;
     call->success_count += code == GB_OK ? 1 : 0;
@@ -33037,6 +33928,7 @@ static void set_version__outbound(gb_engine *e, gb_outbound *call, uint64_t vers
 {
     GB_ASSERT(!call->is_paced);
     call->message.version = version;
+    call->edition = e->continuity.edition;
     call->is_paced =
         !call->is_shared && (call->has_list || version > gb_map_version(e->self, GB_LANE_USER));
     e->calls.state->paced_count += call->is_paced ? 1 : 0;
@@ -33110,6 +34002,42 @@ static void advance_early_receipt__outbound(gb_engine *e, gb_outbound *call, gb_
     } else {
         messaging_wake_at(e, call->deadline);
     }
+}
+
+
+static bool must_wait_for_timeline__outbound(const gb_engine *e, const gb_outbound *call)
+{
+    const gb_continuity *c = &e->continuity;
+    return call->message.kind == GB_CALL_RECEIPT && !e->is_leaving &&
+           (c->is_in_doubt ||
+            (call->is_shared && c->timeline == TIMELINE_RECOVERING && e->rings.alive_count > 0));
+}
+
+
+static void read_versions_again__outbound(gb_engine *e, gb_outbound *call)
+{
+    gb_messaging *m = e->calls.state;
+    gb_call_message *message = &call->message;
+    uint64_t version = gb_receipt_version(e, call->is_shared, message->topic, message->context);
+    gb_err err = version == 0 ? GB_ENOTFOUND : GB_OK;
+    if (err == GB_OK && call->has_list) {
+        err = gb_receipt_renew_list(e, call->is_shared, call->payload);
+    }
+    if (err == GB_OK) {
+        (void)gb_hash_map_remove(&m->calls, gb_hash_mix(message->number), &message->number);
+        message->number = next_number__outbound(e);
+        err = gb_hash_map_insert(&m->calls, gb_hash_mix(message->number), call);
+    }
+    if (err != GB_OK) {
+        finish__outbound(e, call, err, gb_slice_make(NULL, 0));
+        return;
+    }
+    m->paced_count -= call->is_paced ? 1 : 0;
+    call->is_paced = false;
+    call->is_broken = true;
+    call->list_offset = RECEIPT_LIST_MARK_SIZE;
+    message->generation = e->self->generation;
+    set_version__outbound(e, call, version);
 }
 
 
@@ -33194,11 +34122,13 @@ static void look_at_targets__outbound(gb_engine *e, gb_outbound *call)
             pause = LEFT_LOOK_PAUSE;
         }
     }
-    if (!call->is_finished && !call->is_paced) {
+    bool is_held = must_wait_for_timeline__outbound(e, call);
+    if (!call->is_finished && !call->is_paced && !is_held) {
         sending_advance(e, call);
     }
     call->epoch = e->calls.epoch;
-    call->look_at = earlier(earlier(call->deadline, call->retry_at), e->now + pause);
+    call->look_at = earlier(call->deadline, e->now + pause);
+    call->look_at = is_held ? call->look_at : earlier(call->look_at, call->retry_at);
 }
 
 static void advance__outbound(gb_engine *e, gb_outbound *call)
@@ -33215,7 +34145,11 @@ static void advance__outbound(gb_engine *e, gb_outbound *call)
         }
         call->look_at = call->deadline;
     } else {
-        if (call->is_paced) {
+        if (call->message.kind == GB_CALL_RECEIPT && call->edition != e->continuity.edition &&
+            e->own.kept == NULL) {
+            read_versions_again__outbound(e, call);
+        }
+        if (!call->is_finished && call->is_paced) {
             learn_version__outbound(e, call);
         }
         if (!call->is_finished &&
@@ -33302,7 +34236,7 @@ static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, co
     call->message.type = GB_MESSAGE_CALL;
     call->message.kind = request->kind;
     call->message.instance = e->instance;
-    call->message.number = ++e->calls.state->number;
+    call->message.number = next_number__outbound(e);
     call->message.generation = e->self->generation;
     call->message.topic = slice_move(topic, &at);
     call->message.context = slice_move(context, &at);
@@ -33424,6 +34358,8 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
 #pragma pop_macro("LEFT_LOOK_PAUSE")
 #pragma pop_macro("LOST_WRITE_TEXT")
 #pragma pop_macro("MUST_WIN")
+#pragma pop_macro("NUMBER_LEAP")
+#pragma pop_macro("NUMBER_STEP_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/messaging/receipts.c"
@@ -33476,6 +34412,22 @@ gb_err gb_receipt_learn_list(const gb_engine *e, gb_blob *list, size_t *offset)
         }
         gb_store_be64(list->bytes + *offset, entry.version);
         *offset += size;
+    }
+    return GB_OK;
+}
+
+gb_err gb_receipt_renew_list(const gb_engine *e, bool is_shared, gb_blob *list)
+{
+    for (size_t offset = RECEIPT_LIST_MARK_SIZE; offset < list->size;) {
+        gb_receipt_key entry;
+        size_t size = gb_receipt_list_read(gb_slice_make(list->bytes, list->size), offset, &entry);
+        GB_ASSERT(size > 0);
+        uint64_t version = gb_receipt_version(e, is_shared, entry.group, entry.key);
+        if (version == 0) {
+            return GB_ENOTFOUND;
+        }
+        gb_store_be64(list->bytes + offset, version);
+        offset += size;
     }
     return GB_OK;
 }
@@ -34196,6 +35148,10 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 #pragma pop_macro("RETRY_PAUSE_MIN")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("PASSES_MAX")
+#pragma push_macro("PROGRESS_LOOK_PAUSE")
+#undef PASSES_MAX
+#undef PROGRESS_LOOK_PAUSE
 #line 1 "csrc/engine/messaging/sync.c"
 
 
@@ -34208,7 +35164,15 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 
 
 
+
+
+
+
 #include <stdio.h>
+
+
+#define PASSES_MAX 8u
+#define PROGRESS_LOOK_PAUSE ENGINE_S
 
 
 
@@ -34264,7 +35228,7 @@ static bool add_goals__sync(gb_engine *e, gb_link__link *link)
 static bool is_arriving__sync(const gb_engine *e, const gb_participant *p, gb_lane lane)
 {
     const gb_peer__peer *peer = peer_at(e, p->slot);
-    if (lane_is_in_transfer(e, peer, lane)) {
+    if (gb_lane_is_in_transfer(e, peer, lane)) {
         return true;
     }
     if (!engine_is_paper(e) && !gb_lane_is_partial(e, peer, lane)) {
@@ -34335,6 +35299,50 @@ static bool has_met_goals__sync(gb_engine *e)
     return are_known && e->sync.goals_met == e->sync.goal_count;
 }
 
+
+static bool awaits_restarted_lane__sync(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->sync.goal_count; slot++) {
+        const gb_peer__peer *peer = peer_at(e, slot);
+        uint64_t generation = e->sync.goals[slot].generation;
+        if (peer == NULL || generation == 0 || !peer_is_live(peer)) {
+            continue;
+        }
+        const gb_participant *p = peer_participant(e, peer);
+        if (!gb_handover_has_restored(p) ||
+            (p->generation != generation && is_arriving__sync(e, p, GB_LANE_USER))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_peer_without_inventory__sync(const gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        if (link_is_member(link) && link->peer->holds_shared &&
+            (link->features & GB_FEATURE_INVENTORY) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+
+
+static bool has_followed_moves__sync(gb_engine *e)
+{
+    if (!e->shared.is_used || e->sync.pass_count == PASSES_MAX || !has_peer_without_inventory__sync(e)) {
+        return true;
+    }
+    sync_reset(e);
+    bool is_met_at_once = has_met_goals__sync(e);
+    e->sync.pass_count += is_met_at_once ? 0 : 1;
+    return is_met_at_once;
+}
+
 bool gb_sync_has_lanes(gb_engine *e, gb_lane last)
 {
     if (e->sync.is_synced) {
@@ -34376,7 +35384,7 @@ static bool awaits_member__sync(const gb_engine *e)
         if (peer == NULL || !peer->is_announced || !peer_is_live(peer) || peer_is_self(e, peer)) {
             continue;
         }
-        if (pull_state(peer, GB_LANE_MEMBERSHIP)->link != 0 || handover_is_ending(e, peer) ||
+        if (lane_is_pulled(peer, GB_LANE_MEMBERSHIP) || handover_is_ending(e, peer) ||
             (!peer->has_record && is_record_offered__sync(e, peer))) {
             return true;
         }
@@ -34416,11 +35424,14 @@ static bool has_caught_up__sync(gb_engine *e)
     if (e->config != NULL && !gb_cluster_config_is_complete(e)) {
         return false;
     }
-    if (awaits_neighbour__sync(e) || awaits_member__sync(e)) {
+    if (awaits_neighbour__sync(e) || awaits_member__sync(e) || awaits_restarted_lane__sync(e)) {
         return false;
     }
-    return !e->shared.is_kept ||
-           (!gb_completeness_awaits_member(e) && gb_values_finish_sync(e) == GB_OK);
+    if (!e->shared.is_kept) {
+        return true;
+    }
+    return !gb_completeness_awaits_member(e) && gb_inventory_is_complete(e, &e->sync.due_at) &&
+           has_followed_moves__sync(e) && gb_values_finish_sync(e) == GB_OK;
 }
 
 bool sync_check(gb_engine *e)
@@ -34431,6 +35442,7 @@ bool sync_check(gb_engine *e)
     if (e->catalog.is_dirty) {
         gb_catalog_work(e);
     }
+    e->sync.due_at = GB_NO_TIME;
     bool is_caught_up = has_caught_up__sync(e);
     atomic_store_explicit(&e->shared.is_synced, is_caught_up, memory_order_release);
     if (!is_caught_up) {
@@ -34443,6 +35455,102 @@ bool sync_check(gb_engine *e)
         sync_reset(e);
     }
     return true;
+}
+
+
+
+static uint64_t greatest_stated__sync(const gb_engine *e, const gb_participant *p, gb_lane lane)
+{
+    uint64_t greatest = 0;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        uint64_t stated;
+        if (link_is_member(link_of(node)) && know_version(link_of(node), p, lane, &stated) &&
+            stated > greatest) {
+            greatest = stated;
+        }
+    }
+    return greatest;
+}
+
+static void measure_lane__sync(const gb_engine *e, const gb_participant *p, gb_lane lane,
+                         gb_sync_progress *out)
+{
+    uint64_t goal = e->sync.goals[p->slot].version[lane];
+    uint64_t version = gb_map_version(p, lane);
+    uint64_t staged_floor;
+
+    bool is_staged = gb_map_staged(p, lane, &version, &staged_floor);
+    out->reached += earlier(version, goal);
+    if (!is_staged && is_arriving__sync(e, p, lane)) {
+        uint64_t stated = greatest_stated__sync(e, p, lane);
+        out->lag += stated - earlier(stated, version);
+    }
+}
+
+static gb_sync_progress measure__sync(const gb_engine *e)
+{
+    gb_sync_progress now = {.lag = gb_inventory_missing_count(e)};
+    for (uint32_t slot = 0; slot < e->sync.goal_count; slot++) {
+        const gb_participant *p = gb_map_at(e->map, slot);
+        for (gb_lane lane = 0; p != NULL && !p->is_self && lane < GB_LANE_COUNT; lane++) {
+            measure_lane__sync(e, p, lane, &now);
+        }
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        size_t size = link_is_member(link) ? gb_parser_pending_size(link->parser) : 0;
+        now.link_sum += link_is_member(link) ? link->id : 0;
+        now.arrived = size > now.arrived ? size : now.arrived;
+    }
+    return now;
+}
+
+static bool waits_by_choice__sync(const gb_engine *e)
+{
+    return !e->join.is_joined || e->sync.awaited_members > 0 || e->now < e->sync.former_until;
+}
+
+
+
+static void note_progress__sync(gb_engine *e, bool is_caught_up)
+{
+    gb_sync_progress *last = &e->sync.progress;
+    if (is_caught_up || waits_by_choice__sync(e)) {
+        *last = (gb_sync_progress){0};
+        return;
+    }
+    if (last->look_at == 0) {
+        *last = (gb_sync_progress){.look_at = e->now + PROGRESS_LOOK_PAUSE, .advanced_at = e->now};
+    }
+    if (e->now < last->look_at) {
+        return;
+    }
+    gb_sync_progress now = measure__sync(e);
+    bool is_large_value_arriving = now.arrived > GB_CHUNK_SIZE && now.arrived > last->arrived;
+
+    bool has_gained = now.lag < last->lag && now.link_sum == last->link_sum;
+    bool has_advanced = now.reached > last->reached || has_gained || is_large_value_arriving;
+    now.reached = now.reached > last->reached ? now.reached : last->reached;
+    now.advanced_at = has_advanced ? e->now : last->advanced_at;
+    now.look_at = e->now + PROGRESS_LOOK_PAUSE;
+    *last = now;
+}
+
+gb_time_us gb_sync_progress_at(const gb_engine *e)
+{
+    return e->sync.is_synced || e->sync.progress.look_at == 0 ? GB_NO_TIME
+                                                              : e->sync.progress.advanced_at;
+}
+
+
+
+gb_time_us gb_sync_work(gb_engine *e)
+{
+    note_progress__sync(e, sync_check(e));
+    return e->now < e->sync.former_until ? earlier(e->sync.due_at, e->sync.former_until)
+                                         : e->sync.due_at;
 }
 
 gb_sync_stage gb_sync_stage_of(gb_engine *e)
@@ -34476,6 +35584,8 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
                    (unsigned)count_alive__sync(e), (unsigned)e->sync.awaited_members);
     return gb_slice_from_str(text);
 }
+#pragma pop_macro("PASSES_MAX")
+#pragma pop_macro("PROGRESS_LOOK_PAUSE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_DIAL_STAGGER")
@@ -34489,6 +35599,7 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
 #undef ENGINE_SETTLED_LINKS
 #undef ENGINE_UNWANTED_GRACE
 #line 1 "csrc/engine/overlay/dial.c"
+
 
 
 
@@ -35540,6 +36651,7 @@ void ring_check(const gb_engine *e)
 
 
 
+
 #define ENGINE_FOUNDING_TIME ENGINE_S
 
 #define ENGINE_FORMER_MEMBER_WAIT (2800 * ENGINE_MS)
@@ -35854,7 +36966,7 @@ static bool is_pulling_membership__seeds(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && pull_state(peer, GB_LANE_MEMBERSHIP)->link != 0) {
+        if (peer != NULL && lane_is_pulled(peer, GB_LANE_MEMBERSHIP)) {
             return true;
         }
     }
@@ -36525,8 +37637,6 @@ void admit_all(gb_engine *e)
 #pragma pop_macro("FLOW_PAUSE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("ENGINE_REFUSED_PAUSE")
-#undef ENGINE_REFUSED_PAUSE
 #line 1 "csrc/engine/replication/apply.c"
 
 
@@ -36554,88 +37664,54 @@ void admit_all(gb_engine *e)
 
 
 
-#define ENGINE_REFUSED_PAUSE (60 * ENGINE_S)
-
 static void on_gap__apply(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
 {
     e->stats.gaps++;
-    gb_inflow_interrupted(link, peer, lane);
-    const gb_pull_state *pull = pull_state(peer, lane);
-    if (pull->link != 0) {
-        peer->pulls[lane].gap_link = link->id;
-        return;
-    }
-    if (e->now < pull->refused_until) {
-        return;
-    }
-    gb_know *know = know_at(e, link, peer->slot);
-    gb_know_wide *wide = know == NULL ? NULL : know_widen(e, link, know);
-    if (wide == NULL) {
-        return;
-    }
-    if (wide->gap_asked != 0 && e->now < wide->gap_asked + ENGINE_GAP_PAUSE) {
-
-
+    gb_transfer_on_offer(link, peer, lane);
+    if (gb_transfer_may_pull(e, peer, lane)) {
         push_graft_later(e, link, peer);
-        return;
     }
-    wide->gap_asked = e->now;
-    push_send_graft(e, link, &(uint32_t){peer->slot}, 1);
 }
 
 static void on_refused__apply(gb_engine *e, gb_peer__peer *peer, gb_lane lane, gb_err err)
 {
-    if (e->now >= pull_state(peer, lane)->refused_until) {
-        gb_pull_state *pull = pull_state_at(e, peer, lane);
-        if (pull != NULL) {
-            pull->refused_until = e->now + ENGINE_REFUSED_PAUSE;
-            pull->awaited_link = 0;
-            pull->whole_version = 0;
-        }
-        gb_event event = event_make(e, GB_EVENT_LIMIT);
-        event.code = err;
-        event.name = peer_name(e, peer);
-        event.text = gb_slice_from_str(gb_strerror(err));
-        effect_notify(e, &event);
+    if (gb_transfer_state_of(e, peer, lane) == TRANSFER_REFUSED) {
+        return;
     }
-    pull_finished(e, peer, lane);
+    if (lane_is_pulled(peer, lane)) {
+        pull_finished(e, peer, lane);
+    }
+    gb_transfer_on_refused(e, peer, lane);
+    gb_event event = event_make(e, GB_EVENT_LIMIT);
+    event.code = err;
+    event.name = peer_name(e, peer);
+    event.text = gb_slice_from_str(gb_strerror(err));
+    effect_notify(e, &event);
 }
 
 
 
 static bool takes_reset__apply(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, const gb_deltas *deltas)
 {
-    uint64_t asked = pull_state(peer, (gb_lane)deltas->lane)->link;
-    if ((deltas->flags & GB_DELTAS_RESET) == 0 || asked == link->id ||
-        deltas->version <= gb_map_version(peer_participant(e, peer), (gb_lane)deltas->lane)) {
+    gb_lane lane = (gb_lane)deltas->lane;
+    if ((deltas->flags & GB_DELTAS_RESET) == 0 ||
+        deltas->version <= gb_map_version(peer_participant(e, peer), lane)) {
         return true;
     }
-    if (asked != 0) {
-        return false;
-    }
-    gb_pull_state *pull = pull_state_at(e, peer, (gb_lane)deltas->lane);
-    if (pull == NULL) {
-        link_doom(link, GB_CLOSE_BY_US);
-        return false;
-    }
-    pull->link = link->id;
-    pull->is_unasked = true;
-    link->pull.pull_count++;
-    link->pull.pull_at = e->now;
-    e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
-    return true;
+    return gb_transfer_on_reset(e, link, peer, lane);
 }
 
 static void on_own_lane__apply(gb_engine *e, gb_link__link *link, const gb_participant *p,
                         const gb_deltas *deltas)
 {
-    if (deltas->to > gb_map_version(p, (gb_lane)deltas->lane)) {
-
-        engine_want_generation(e, e->self->generation + 1);
-        return;
-    }
     raise_known(e, link, p->slot, (gb_lane)deltas->lane, deltas->to);
-    on_duplicate(e, link, p, deltas);
+    if ((link->continuity.compared_lanes & GB_LANE_BIT(deltas->lane)) != 0) {
+        gb_own_copy_compare(e, link, deltas);
+    } else if (deltas->to > gb_map_version(p, (gb_lane)deltas->lane)) {
+        gb_own_copy_is_ahead(e, link);
+    } else {
+        on_duplicate(e, link, p, deltas);
+    }
 }
 
 static void after_apply__apply(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_participant *p,
@@ -36659,8 +37735,9 @@ static void after_apply__apply(gb_engine *e, gb_link__link *link, gb_peer__peer 
         peer->parent_link = link->id;
         peer->news_ms = short_ms(e);
         link->is_parent = true;
-        if (peer->pulls != NULL || e->now < e->inflows.patient_until) {
-            gb_inflow_note_push(e, peer, lane);
+        bool may_defer = transfer_is_tracked(peer) || e->now < e->inflows.patient_until;
+        if (may_defer && e->rings.zones != NULL && lane_is_data(lane)) {
+            gb_transfer_note_push(e, peer, lane);
         }
     }
     push_changed(e, p, lane, result->version_before, link);
@@ -36671,10 +37748,9 @@ static void after_apply__apply(gb_engine *e, gb_link__link *link, gb_peer__peer 
 
         trace_note(e, p, result->version_before, link, (deltas->flags & GB_DELTAS_PULLED) != 0);
     }
-    const gb_pull_state *pull = pull_state(peer, lane);
     uint64_t staged_version;
     uint64_t staged_floor;
-    if (pull->link != 0 && pull->is_unasked &&
+    if (lane_is_pulled(peer, lane) && gb_transfer_state_of(e, peer, lane) == TRANSFER_RESETTING &&
         !gb_map_staged(p, lane, &staged_version, &staged_floor)) {
         pull_finished(e, peer, lane);
     }
@@ -36716,14 +37792,19 @@ static void note_transfer__apply(gb_engine *e, gb_link__link *link, gb_peer__pee
     if ((deltas->flags & GB_DELTAS_END) == 0 && lane_is_data(lane) && lane_is_pushed(e, lane)) {
 
         raise_known(e, link, peer->slot, lane, deltas->version);
-        gb_lane_await(e, link, peer, lane, deltas->version);
-        gb_partial_until(e, link, peer, lane, deltas->version);
+        gb_transfer_on_goal(e, link, peer, lane, deltas->version);
+        gb_transfer_on_partial(e, link, peer, lane, deltas->version);
     }
-    if (duplicate <= size / 2 || gb_inflow_source(e, peer, lane) == link) {
+    if (duplicate <= size / 2 || gb_transfer_sender(e, peer, lane) == link) {
         gb_inflow_advanced(e, link, peer, deltas, size);
     } else {
         gb_crossing_overtaken(e, link, peer, deltas);
     }
+}
+
+static bool is_source__apply(const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
+{
+    return transfer_is_tracked(peer) && gb_transfer_source(peer, lane) == link->id;
 }
 
 
@@ -36772,7 +37853,7 @@ static void apply_frame__apply(gb_engine *e, gb_link__link *link, const gb_frame
     bool is_end = (deltas.flags & GB_DELTAS_END) != 0;
     switch (err) {
     case GB_OK:
-        if (pull_state(peer, lane)->link == link->id) {
+        if (is_source__apply(link, peer, lane)) {
             link->pull.pull_at = e->now;
         }
         after_apply__apply(e, link, peer, p, &deltas, &result);
@@ -36795,10 +37876,10 @@ static void apply_frame__apply(gb_engine *e, gb_link__link *link, const gb_frame
                   gb_strerror(err));
         return;
     }
-    if (err != GB_EGAP && (!is_end || peer->pulls != NULL || size >= BULK_FRAME_SIZE)) {
+    if (err != GB_EGAP && (!is_end || transfer_is_tracked(peer) || size >= BULK_FRAME_SIZE)) {
         note_transfer__apply(e, link, peer, &deltas, size, duplicate);
     }
-    if (is_end && pull_state(peer, lane)->link == link->id &&
+    if (is_end && is_source__apply(link, peer, lane) &&
         (deltas.flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0) {
         pull_finished(e, peer, lane);
     }
@@ -36811,7 +37892,6 @@ void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame)
     apply_frame__apply(e, link, frame, &whole);
     gb_out_deinit(&whole);
 }
-#pragma pop_macro("ENGINE_REFUSED_PAUSE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("OWN_ZONE_WAIT")
@@ -36819,6 +37899,7 @@ void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 #undef OWN_ZONE_WAIT
 #undef RECENT_PUSH_MS
 #line 1 "csrc/engine/replication/crossing.c"
+
 
 
 
@@ -36871,7 +37952,7 @@ static gb_link__link *source_in_zone__crossing(const gb_engine *e, const gb_part
 static bool arrives_elsewhere__crossing(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer,
                               gb_lane lane)
 {
-    const gb_link__link *source = gb_inflow_source(e, peer, lane);
+    const gb_link__link *source = gb_transfer_sender(e, peer, lane);
     return source != NULL && source != link;
 }
 
@@ -36884,28 +37965,26 @@ static bool is_in_transfer_on__crossing(const gb_link__link *link, const gb_peer
 
 
 
-static void spread_sample__crossing(gb_engine *e, const gb_link__link *paused, const gb_peer__peer *peer, gb_lane lane)
+static void spread_sample__crossing(gb_engine *e, const gb_peer__peer *peer, gb_lane lane, uint64_t from)
 {
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    if (inflow->link != paused->id) {
-        return;
-    }
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
         if (link_is_member(link) && !gb_zones_differ(e, link->peer) &&
             !is_in_transfer_on__crossing(link, peer, lane) && !gb_link_has_leaver(e, link)) {
             know_set_lazy(e, link, peer->slot, false);
-            raise_known(e, link, peer->slot, lane, inflow->from);
+            raise_known(e, link, peer->slot, lane, from);
             (void)feed_enqueue(e, link, peer_participant(e, peer), lane, false, 0);
         }
     }
 }
 
-static void choose_source__crossing(gb_engine *e, gb_link__link *paused, gb_peer__peer *peer, gb_lane lane)
+
+static void choose_source__crossing(gb_engine *e, gb_link__link *paused, gb_peer__peer *peer, gb_lane lane,
+                          const gb_chunk *latest)
 {
     if (arrives_elsewhere__crossing(e, paused, peer, lane)) {
-        gb_inflow_allow_pause(peer, lane, e->settings.pull_stall_us);
+        gb_transfer_extend_patience(peer, lane, e->settings.pull_stall_us);
         return;
     }
     if (e->rings.zones != NULL) {
@@ -36915,7 +37994,9 @@ static void choose_source__crossing(gb_engine *e, gb_link__link *paused, gb_peer
     if (near != NULL) {
         gb_pull_resume(e, near, peer, lane);
     } else if (!gb_inflow_awaits_own_zone(e) && !gb_inflow_awaits_tree(e, paused, peer, lane)) {
-        spread_sample__crossing(e, paused, peer, lane);
+        if (latest->link == paused->id) {
+            spread_sample__crossing(e, peer, lane, latest->from);
+        }
         gb_pull_resume(e, paused, peer, lane);
     }
 }
@@ -36934,16 +38015,16 @@ void gb_crossing_paused(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
         }
         gb_lane lane = (gb_lane)entry.lane;
         raise_known(e, link, p->slot, lane, entry.version);
-        gb_lane_await(e, link, peer, lane, entry.version);
-        gb_inflow_interrupted(link, peer, lane);
-        gb_pull_release(e, link, peer, lane);
+        const gb_chunk latest = gb_transfer_arrivals(peer, lane)->chunk;
+        gb_transfer_on_paused(e, link, peer, lane, entry.version);
         if (entry.version > gb_map_version(p, lane) && pull_wanted(e, link, peer, lane)) {
-            if (entry.floor > 0) {
-                gb_inflow_expect_large(e, peer, lane, entry.floor);
+            uint64_t withheld_size = gb_paused_withheld_size(&entry);
+            if (withheld_size > 0) {
+                gb_inflow_expect_large(e, peer, lane, withheld_size);
             }
-            choose_source__crossing(e, link, peer, lane);
+            choose_source__crossing(e, link, peer, lane, &latest);
         }
-        if (e->now >= pull_state(peer, lane)->refused_until) {
+        if (gb_transfer_state_of(e, peer, lane) != TRANSFER_REFUSED) {
             push_graft_later(e, link, peer);
         }
     }
@@ -36957,9 +38038,11 @@ void gb_crossing_overtaken(gb_engine *e, gb_link__link *link, gb_peer__peer *pee
         gb_link_has_leaver(e, link)) {
         return;
     }
-    if (gb_inflow_source(e, peer, lane) == NULL && peer->parent_link != link->id &&
+    if (gb_transfer_sender(e, peer, lane) == NULL && peer->parent_link != link->id &&
         (uint16_t)(short_ms(e) - peer->news_ms) < RECENT_PUSH_MS) {
-        gb_inflow_assume_parent(e, peer, lane);
+
+        const gb_chunk pushes = {.link = peer->parent_link, .at = e->now};
+        gb_transfer_on_chunk(e, peer, lane, &pushes, false);
     }
     if (!arrives_elsewhere__crossing(e, link, peer, lane)) {
         return;
@@ -36967,15 +38050,15 @@ void gb_crossing_overtaken(gb_engine *e, gb_link__link *link, gb_peer__peer *pee
     const gb_lane_entry entry = {.index = peer->slot, .lane = deltas->lane};
     if (know_define(e, link, &entry.index, 1) &&
         link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PULL_CANCEL, &entry, 1))) {
-        gb_pull_release(e, link, peer, lane);
+        if (gb_transfer_source(peer, lane) == link->id) {
+            (void)gb_transfer_on_pull_ended(e, peer, lane);
+        }
         push_graft_later(e, link, peer);
     }
 }
 #pragma pop_macro("OWN_ZONE_WAIT")
 #pragma pop_macro("RECENT_PUSH_MS")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_BUCKET_LOAD")
 #undef ENGINE_BUCKET_LOAD
@@ -37222,8 +38305,11 @@ void gossip_want_elsewhere(gb_engine *e, uint64_t except)
 }
 #pragma pop_macro("ENGINE_BUCKET_LOAD")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/exchange.c"
+
 
 
 
@@ -37364,16 +38450,12 @@ static void learn_entry__exchange(gb_engine *e, gb_link__link *link, const gb_pa
 
 static bool defer_pull__exchange(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane, uint64_t version)
 {
-    if (peer->pulls != NULL && gb_zones_differ(e, link->peer)) {
-
-        gb_inflow_allow_pause(peer, lane, ENGINE_WINDOW_TIME);
-    }
     if (!gb_inflow_defers(e, link, peer, lane)) {
         return false;
     }
 
-    if (!link->exchange.was_exchanged || !gb_lane_is_awaited(e, peer, lane)) {
-        gb_lane_await(e, link, peer, lane, version);
+    if (!link->exchange.was_exchanged || gb_transfer_state_of(e, peer, lane) == TRANSFER_IDLE) {
+        gb_transfer_on_goal(e, link, peer, lane, version);
     }
     push_graft_later(e, link, peer);
     return true;
@@ -37401,7 +38483,7 @@ static uint32_t learn_digest__exchange(gb_engine *e, gb_link__link *link, const 
         if (p->is_self) {
             for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
                 if (entry.version[lane] > gb_map_version(p, (gb_lane)lane)) {
-                    engine_want_generation(e, e->self->generation + 1);
+                    gb_own_copy_is_ahead(e, link);
                 }
             }
             continue;
@@ -38156,6 +39238,7 @@ gb_time_us gb_gather_due(gb_engine *e)
 
 
 
+
 static void allow_prune__graft(gb_link__link *link, uint32_t slot)
 {
     gb_know *know = know_find(link, slot);
@@ -38230,7 +39313,7 @@ static uint32_t fill_graft_entries__graft(gb_engine *e, const gb_link__link *lin
             entry->version[lane] = 0;
 
             if (!lane_uses_trees(e, (gb_lane)lane) || peer == NULL ||
-                pull_state(peer, (gb_lane)lane)->link != 0) {
+                lane_is_pulled(peer, (gb_lane)lane)) {
                 continue;
             }
             if (gb_inflow_defers(e, link, peer, (gb_lane)lane)) {
@@ -38324,11 +39407,15 @@ static uint64_t restored_version__handover(const gb_participant *p)
     return gb_reader_be64(&reader);
 }
 
+bool gb_handover_has_restored(const gb_participant *p)
+{
+    return gb_map_version(p, GB_LANE_USER) >= restored_version__handover(p);
+}
+
 bool handover_is_ending(const gb_engine *e, const gb_peer__peer *peer)
 {
     const gb_participant *p = peer_participant(e, peer);
-    return peer->has_record && gb_map_is_held(p, GB_LANE_USER) &&
-           gb_map_version(p, GB_LANE_USER) >= restored_version__handover(p);
+    return peer->has_record && gb_map_is_held(p, GB_LANE_USER) && gb_handover_has_restored(p);
 }
 
 
@@ -38417,6 +39504,7 @@ void handover_work(gb_engine *e)
 
 
 
+
 #define NEAR_PATIENCE (30 * ENGINE_MS)
 
 #define PAUSE_FACTOR 4u
@@ -38443,33 +39531,18 @@ static bool is_any_link_ahead__inflow(const gb_engine *e, const gb_peer__peer *p
 
 static uint64_t next_patience__inflow(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
 {
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
+    const gb_chunk *previous = &gb_transfer_arrivals(peer, lane)->chunk;
     bool is_partial = gb_lane_is_partial(e, peer, lane);
     if (!is_partial && !is_any_link_ahead__inflow(e, peer, lane)) {
         return 0;
     }
-    if (!inflow->was_partial && (inflow->patience_us == 0 || !inflow_is_recent(e, inflow))) {
+    if (!previous->was_partial &&
+        (previous->patience_us == 0 || !gb_chunk_is_recent(e, previous))) {
         return CROSSING_GRAFT_DELAY;
     }
-    uint64_t patience = PAUSE_FACTOR * (e->now - inflow->at);
+    uint64_t patience = PAUSE_FACTOR * (e->now - previous->at);
     uint64_t most = is_partial ? e->settings.link_timeout_us : e->settings.pull_stall_us;
-    return earlier(patience > inflow->patience_us ? patience : inflow->patience_us, most);
-}
-
-
-static bool is_catching_up__inflow(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
-{
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    return inflow_is_recent(e, inflow) && inflow->patience_us > 0;
-}
-
-void gb_inflow_assume_parent(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
-{
-    gb_pull_state *pull = pull_state_at(e, peer, lane);
-    if (pull != NULL) {
-        pull->inflow = (gb_inflow){.link = peer->parent_link, .at = e->now, .stage = INFLOW_AT_END};
-        e->inflows.expire_at = e->now + e->settings.pull_stall_us;
-    }
+    return earlier(patience > previous->patience_us ? patience : previous->patience_us, most);
 }
 
 void gb_inflow_advanced(gb_engine *e, const gb_link__link *link, gb_peer__peer *peer, const gb_deltas *deltas,
@@ -38477,76 +39550,46 @@ void gb_inflow_advanced(gb_engine *e, const gb_link__link *link, gb_peer__peer *
 {
     gb_lane lane = (gb_lane)deltas->lane;
     bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
-    if (is_end && size < BULK_FRAME_SIZE && !is_catching_up__inflow(e, peer, lane)) {
-        if (peer->pulls != NULL) {
-            peer->pulls[lane].inflow.stage = INFLOW_AT_END;
-        }
-        return;
-    }
-    if (!lane_is_data(lane) || !lane_is_pushed(e, lane)) {
-        return;
-    }
-    gb_pull_state *pull = pull_state_at(e, peer, lane);
-    if (pull == NULL) {
-        return;
-    }
-    gb_inflow *inflow = &pull->inflow;
-    inflow->patience_us = next_patience__inflow(e, peer, lane);
-    inflow->was_partial = gb_lane_is_partial(e, peer, lane);
-    inflow->link = link->id;
-    inflow->from = deltas->from;
-    inflow->at = e->now;
-    inflow->stage = is_end ? INFLOW_AT_END : INFLOW_CONTINUES;
-    e->inflows.expire_at = e->now + e->settings.pull_stall_us;
-}
-
-void gb_inflow_interrupted(const gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
-{
-    if (pull_state(peer, lane)->inflow.link == link->id) {
-        peer->pulls[lane].inflow.stage = INFLOW_INTERRUPTED;
+    if (is_end && size < BULK_FRAME_SIZE) {
+        gb_transfer_on_small_update(peer, lane);
+    } else if (lane_is_data(lane) && lane_is_pushed(e, lane)) {
+        const gb_chunk chunk = {.link = link->id,
+                                .from = deltas->from,
+                                .at = e->now,
+                                .patience_us = next_patience__inflow(e, peer, lane),
+                                .was_partial = gb_lane_is_partial(e, peer, lane)};
+        gb_transfer_on_chunk(e, peer, lane, &chunk, !is_end);
     }
 }
 
-void gb_inflow_allow_pause(gb_peer__peer *peer, gb_lane lane, uint64_t pause_us)
-{
-    if (peer->pulls != NULL && peer->pulls[lane].inflow.patience_us < pause_us) {
-        peer->pulls[lane].inflow.patience_us = pause_us;
-    }
-}
 
-const gb_link__link *gb_inflow_source(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+static bool is_next_withheld__inflow(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
 {
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    if (!inflow_is_recent(e, inflow) || inflow->stage == INFLOW_INTERRUPTED) {
-        return NULL;
-    }
-    const gb_link__link *source = link_find(e, inflow->link);
-    return source != NULL && link_is_member(source) ? source : NULL;
+    const gb_arrivals *arrivals = gb_transfer_arrivals(peer, lane);
+    return arrivals->withheld_until != 0 &&
+           arrivals->withheld_after == gb_map_version(peer_participant(e, peer), lane);
 }
 
 void gb_inflow_expect_large(gb_engine *e, gb_peer__peer *peer, gb_lane lane, uint64_t size)
 {
-    gb_pull_state *pull = zones_are_current(e) ? pull_state_at(e, peer, lane) : NULL;
-    if (pull == NULL) {
+    if (!zones_are_current(e)) {
         return;
     }
     ring_tree_plan(e, peer->slot);
-    uint64_t version = gb_map_version(peer_participant(e, peer), lane);
-    if (pull->large_by == 0 || pull->large_after != version) {
+    if (!is_next_withheld__inflow(e, peer, lane)) {
         uint64_t time = earlier(size, GB_VALUE_SIZE_MAX) * LARGE_VALUE_US_PER_BYTE;
         time = earlier(time, e->settings.link_timeout_us);
-        pull->large_after = version;
 
-        pull->large_by = e->now + time + gb_rng_below(&e->rng, 1 + time / 2);
+        time += gb_rng_below(&e->rng, 1 + time / 2);
+        gb_transfer_note_withheld(e, peer, lane, e->now + time);
     }
 }
 
 bool gb_inflow_awaits_tree(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer,
                            gb_lane lane)
 {
-    const gb_pull_state *pull = pull_state(peer, lane);
-    if (e->now >= pull->large_by ||
-        pull->large_after != gb_map_version(peer_participant(e, peer), lane)) {
+    if (e->now >= gb_transfer_arrivals(peer, lane)->withheld_until ||
+        !is_next_withheld__inflow(e, peer, lane)) {
         return false;
     }
 
@@ -38590,23 +39633,13 @@ void gb_inflow_note_waste(gb_engine *e, size_t size)
     }
 }
 
-void gb_inflow_note_push(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
-{
-    bool may_defer = e->rings.zones != NULL && lane_is_data(lane);
-    gb_pull_state *pull = may_defer ? pull_state_at(e, peer, lane) : NULL;
-    if (pull != NULL) {
-        pull->flowing_until = e->now + e->settings.pull_stall_us;
-        e->inflows.expire_at = pull->flowing_until;
-    }
-}
-
 
 static bool is_parent_delivering__inflow(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer,
                                  gb_lane lane)
 {
     const gb_link__link *parent = link_find(e, peer->parent_link);
     return parent != NULL && parent != link && link_is_member(parent) &&
-           e->now < pull_state(peer, lane)->flowing_until;
+           e->now < gb_transfer_arrivals(peer, lane)->flowing_until;
 }
 
 bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
@@ -38614,9 +39647,8 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
     if (!lane_is_data(lane)) {
         return false;
     }
-    const gb_link__link *source = gb_inflow_source(e, peer, lane);
-    const gb_inflow *inflow = &pull_state(peer, lane)->inflow;
-    if (source != NULL && source == link && inflow->stage == INFLOW_CONTINUES) {
+    const gb_link__link *sender = gb_transfer_sender(e, peer, lane);
+    if (sender == link && gb_transfer_state_of(e, peer, lane) == TRANSFER_RECEIVING) {
         return true;
     }
     if (gb_link_has_leaver(e, link)) {
@@ -38633,11 +39665,12 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
         is_parent_delivering__inflow(e, link, peer, lane)) {
         return true;
     }
-    if (source == NULL) {
+    if (sender == NULL) {
         return false;
     }
-    uint64_t pause = e->now - inflow->at;
-    return pause < NEAR_PATIENCE || (pause < inflow->patience_us && gb_zones_differ(e, link->peer));
+    const gb_chunk *chunk = &gb_transfer_arrivals(peer, lane)->chunk;
+    uint64_t pause = e->now - chunk->at;
+    return pause < NEAR_PATIENCE || (pause < chunk->patience_us && gb_zones_differ(e, link->peer));
 }
 #pragma pop_macro("LARGE_VALUE_US_PER_BYTE")
 #pragma pop_macro("NEAR_PATIENCE")
@@ -38652,7 +39685,6 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
 #pragma push_macro("FACTS_PAUSE_MAX")
 #pragma push_macro("FREE_DEBT")
 #pragma push_macro("JOIN_PAUSE_MAX")
-#pragma push_macro("LINK_YOUTH")
 #pragma push_macro("OVERLOAD_PER_PAUSE")
 #pragma push_macro("OWN_FACTS_DELAY")
 #pragma push_macro("SPARE_DELAY")
@@ -38663,7 +39695,6 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
 #undef FACTS_PAUSE_MAX
 #undef FREE_DEBT
 #undef JOIN_PAUSE_MAX
-#undef LINK_YOUTH
 #undef OVERLOAD_PER_PAUSE
 #undef OWN_FACTS_DELAY
 #undef SPARE_DELAY
@@ -38696,8 +39727,6 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
 
 #define OVERLOAD_PER_PAUSE 3u
 #define SPARE_DELAY (200 * ENGINE_MS)
-
-#define LINK_YOUTH ENGINE_S
 #define TRUNK_LINKS_MIN 3u
 
 #define OWN_FACTS_DELAY (20 * ENGINE_MS)
@@ -38818,13 +39847,12 @@ static bool is_trunk_sound__news(const gb_engine *e)
 }
 
 
-static bool is_spare__news(const gb_engine *e, const gb_link__link *link)
+static bool is_spare__news(const gb_link__link *link)
 {
     const gb_peer__peer *peer = link->peer;
     return peer->is_wanted && !peer->is_on_trunk && peer->accuser_count == 0 &&
            !peer->is_behind_nat && !link->tree.wants_all &&
-           (link->features & GB_FEATURE_QUIET_LINKS) != 0 &&
-           e->now >= link->established_at + LINK_YOUTH;
+           (link->features & GB_FEATURE_QUIET_LINKS) != 0;
 }
 
 
@@ -38884,7 +39912,7 @@ void gb_news_spread(gb_engine *e, const gb_participant *p, gb_news_kind kind)
             push_tell_soon(e, link, p->slot, TOLD_BATCH);
             continue;
         }
-        gb_time_us at = has_spares && is_spare__news(e, link) ? spare_time__news(e, link, kind) : batch_at;
+        gb_time_us at = has_spares && is_spare__news(link) ? spare_time__news(e, link, kind) : batch_at;
         if (at == GB_NO_TIME) {
             link->delta_at = e->now;
         } else if (at == e->now) {
@@ -38900,7 +39928,6 @@ void gb_news_spread(gb_engine *e, const gb_participant *p, gb_news_kind kind)
 #pragma pop_macro("FACTS_PAUSE_MAX")
 #pragma pop_macro("FREE_DEBT")
 #pragma pop_macro("JOIN_PAUSE_MAX")
-#pragma pop_macro("LINK_YOUTH")
 #pragma pop_macro("OVERLOAD_PER_PAUSE")
 #pragma pop_macro("OWN_FACTS_DELAY")
 #pragma pop_macro("SPARE_DELAY")
@@ -39265,6 +40292,252 @@ gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *wh
 #pragma pop_macro("REFERENCE_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/engine/replication/own_copy.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+uint64_t gb_own_copy_version(const gb_engine *e, const gb_link__link *link, gb_lane lane)
+{
+    uint64_t version;
+    return know_version(link, e->self, lane, &version) ? version : gb_map_version(e->self, lane);
+}
+
+void gb_own_copy_is_ahead(gb_engine *e, gb_link__link *link)
+{
+    e->continuity.timeline = TIMELINE_FORKED;
+    e->continuity.has_open_checks = true;
+    e->continuity.is_in_doubt = true;
+    if (link->continuity.check != CHECK_COMPARING) {
+        link->continuity.check = CHECK_OPEN;
+    }
+}
+
+
+
+static void send_entry__own_copy(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_lane_entry entry)
+{
+    entry.index = e->self->slot;
+    if (know_define(e, link, &entry.index, 1)) {
+        (void)link_encoded(e, link, gb_lane_list_encode(&link->out, frame_type, &entry, 1));
+    }
+}
+
+static void pull_rest__own_copy(gb_engine *e, gb_link__link *link, gb_lane lane)
+{
+
+    bool may_pause =
+        e->rings.has_seen_zone && lane_is_data(lane) && (link->features & GB_FEATURE_PAUSE) != 0;
+
+    const gb_lane_entry entry = {.lane = (uint8_t)lane,
+                                 .version = link->continuity.compared_to[lane],
+                                 .floor = gb_own_copy_version(e, link, lane)};
+    send_entry__own_copy(e, link, may_pause ? GB_FRAME_RESUME : GB_FRAME_PULL, entry);
+    if (may_pause) {
+        push_tell_soon(e, link, e->self->slot, TOLD_PRUNE);
+    }
+}
+
+void gb_own_copy_request(gb_engine *e, gb_link__link *link)
+{
+    gb_link_continuity *c = &link->continuity;
+    bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
+    GB_ASSERT(c->compared_lanes == 0);
+    link->peer->is_unsampled = false;
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+        c->compared_to[lane] = e->continuity.before_break[lane];
+        if (gb_own_copy_version(e, link, lane) > c->compared_to[lane] &&
+            (lane == GB_LANE_USER || !is_forked)) {
+            c->compared_lanes |= GB_LANE_BIT(lane);
+            pull_rest__own_copy(e, link, lane);
+        }
+    }
+    c->check = c->compared_lanes != 0 ? CHECK_COMPARING : CHECK_COMPARED;
+    c->until = e->now + e->settings.link_timeout_us;
+}
+
+
+
+static bool is_marker__own_copy(gb_lane lane, const gb_delta *delta)
+{
+    return lane == GB_LANE_SYSTEM &&
+           gb_slice_equal(delta->group, gb_slice_from_str(GB_GROUP_SHARED)) &&
+           gb_slice_equal(delta->key, gb_slice_from_str(ENGINE_MARKER_KEY));
+}
+
+static bool is_same__own_copy(const gb_record *own, const gb_delta *delta)
+{
+    return own != NULL && own->version == delta->version && own->type == delta->type &&
+           gb_slice_equal(gb_record_value(own), delta->value);
+}
+
+
+static bool is_superseded__own_copy(const gb_engine *e, gb_lane lane, const gb_record *own,
+                          const gb_delta *delta)
+{
+
+    if (is_marker__own_copy(lane, delta) && delta->version > e->continuity.confirmed[lane]) {
+        return false;
+    }
+    return own != NULL ? own->version > delta->version
+                       : gb_map_floor(e->self, lane) >= delta->version;
+}
+
+
+static bool must_be_there__own_copy(const gb_deltas *deltas, const gb_record *own)
+{
+    return own->version > deltas->floor ||
+           (deltas->lane != GB_LANE_SYSTEM && !gb_record_is_tombstone(own));
+}
+
+
+static bool differs__own_copy(const gb_engine *e, const gb_deltas *deltas, uint64_t after)
+{
+    gb_lane lane = (gb_lane)deltas->lane;
+    uint64_t expected_count = 0;
+    for (const gb_record *own = gb_map_after(e->self, lane, after);
+         own != NULL && own->version <= deltas->to; own = own->newer) {
+        expected_count += must_be_there__own_copy(deltas, own) ? 1 : 0;
+    }
+    gb_list_cursor entries = deltas->entries;
+    for (gb_delta delta; gb_delta_next(&entries, &delta);) {
+        const gb_record *own = gb_map_get(e->self, lane, delta.group, delta.key);
+        if (delta.version <= after) {
+            continue;
+        }
+        if (is_same__own_copy(own, &delta)) {
+            expected_count -= must_be_there__own_copy(deltas, own) ? 1 : 0;
+        } else if (!is_superseded__own_copy(e, lane, own, &delta)) {
+            return true;
+        }
+    }
+    return expected_count > 0 || deltas->to > gb_map_version(e->self, lane);
+}
+
+static gb_err adopt_value__own_copy(gb_engine *e, const gb_delta *delta)
+{
+    const gb_record *own = gb_map_get(e->self, GB_LANE_USER, delta->group, delta->key);
+    uint64_t before_break = e->continuity.before_break[GB_LANE_USER];
+    bool is_changed_here =
+        (own != NULL && own->version > before_break) ||
+        gb_map_waiting_get(e->map, GB_LANE_USER, delta->group, delta->key) != NULL;
+    if (delta->version <= before_break || is_changed_here) {
+        return GB_OK;
+    }
+    e->continuity.is_store_outdated = true;
+    return delta->type == GB_VALUE_TOMBSTONE
+               ? self_delete(e, GB_LANE_USER, delta->group, delta->key)
+               : self_set(e, GB_LANE_USER, delta->group, delta->key, delta->type, delta->value,
+                          (uint32_t)earlier(delta->ttl_ms, UINT32_MAX));
+}
+
+
+static void adopt_values__own_copy(gb_engine *e, gb_link__link *link, const gb_deltas *deltas)
+{
+    uint64_t grace_us = e->settings.tombstone_grace_us;
+    gb_map_set_limits(e->map, GB_KEYS_PER_PARTICIPANT_MAX, GB_VALUE_SIZE_MAX, grace_us);
+    gb_list_cursor entries = deltas->entries;
+    for (gb_delta delta; !link->is_doomed && gb_delta_next(&entries, &delta);) {
+        if (adopt_value__own_copy(e, &delta) == GB_ENOMEM) {
+            link_doom(link, GB_CLOSE_BY_US);
+        }
+    }
+    gb_map_set_limits(e->map, e->settings.key_count_max, e->settings.value_size_max, grace_us);
+}
+
+static void end_lane__own_copy(gb_link__link *link, gb_lane lane)
+{
+    gb_link_continuity *c = &link->continuity;
+    c->compared_lanes &= (uint8_t)~GB_LANE_BIT(lane);
+    c->check = c->compared_lanes != 0 ? CHECK_COMPARING : CHECK_COMPARED;
+}
+
+void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *deltas)
+{
+    gb_link_continuity *c = &link->continuity;
+    gb_lane lane = (gb_lane)deltas->lane;
+    bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
+    GB_ASSERT(c->check == CHECK_COMPARING && (c->compared_lanes & GB_LANE_BIT(lane)) != 0);
+    c->until = e->now + e->settings.link_timeout_us;
+
+    if (deltas->from > c->compared_to[lane]) {
+        if (is_end && (deltas->flags & GB_DELTAS_PULLED) != 0) {
+            pull_rest__own_copy(e, link, lane);
+        }
+        return;
+    }
+    if (differs__own_copy(e, deltas, c->compared_to[lane])) {
+        e->continuity.timeline = TIMELINE_FORKED;
+    }
+
+    if (lane == GB_LANE_SYSTEM && deltas->floor > c->compared_to[lane] &&
+        (link->features & GB_FEATURE_INVENTORY) == 0) {
+        c->is_inconclusive = true;
+    }
+    bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
+    if (is_forked && lane == GB_LANE_USER) {
+        adopt_values__own_copy(e, link, deltas);
+    }
+    c->compared_to[lane] = deltas->to > c->compared_to[lane] ? deltas->to : c->compared_to[lane];
+    if (is_end) {
+        end_lane__own_copy(link, lane);
+    } else if (is_forked ? lane != GB_LANE_USER : c->is_sample) {
+        send_entry__own_copy(e, link, GB_FRAME_PULL_CANCEL, (gb_lane_entry){.lane = (uint8_t)lane});
+        end_lane__own_copy(link, lane);
+    }
+}
+
+
+
+bool gb_own_copy_holds(const gb_engine *e, const gb_link__link *link, gb_lane lane)
+{
+    const gb_continuity *own = &e->continuity;
+    const gb_link_continuity *c = &link->continuity;
+    if (e->is_leaving) {
+        return false;
+    }
+    if ((c->compared_lanes & GB_LANE_BIT(lane)) != 0) {
+        return true;
+    }
+    bool is_checked = c->check == CHECK_COMPARED || c->check == CHECK_VOUCHED;
+    bool is_in_doubt = !is_checked || own->timeline == TIMELINE_FORKED;
+    if (lane == GB_LANE_SYSTEM) {
+        return (is_in_doubt || own->is_reissuing) && own->has_unconfirmed_ids;
+    }
+
+
+    return lane == GB_LANE_USER && is_in_doubt && !engine_is_paper(e) &&
+           gb_map_version(e->self, lane) > own->confirmed[lane];
+}
+
+void gb_own_copy_release(gb_engine *e, gb_link__link *link)
+{
+    gb_link_continuity *c = &link->continuity;
+    for (gb_lane lane = 0; c->held_lanes != 0 && lane < GB_LANE_COUNT; lane++) {
+        uint8_t bit = GB_LANE_BIT(lane);
+        if ((c->held_lanes & bit) == 0 || !link_is_member(link) ||
+            gb_own_copy_holds(e, link, lane)) {
+            continue;
+        }
+        const gb_know *know = know_find(link, e->self->slot);
+        uint64_t floor = know != NULL && know->is_wide ? know->as.wide->pull_floor[lane] : 0;
+        (void)feed_enqueue(e, link, e->self, lane, (c->held_pulls & bit) != 0, floor);
+        c->held_lanes &= (uint8_t)~bit;
+        c->held_pulls &= (uint8_t)~bit;
+    }
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/partial.c"
 
 
@@ -39275,20 +40548,6 @@ gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *wh
 
 
 
-void gb_partial_until(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane, uint64_t version)
-{
-    const gb_pull_state *before = pull_state(peer, lane);
-    if (version <= before->whole_version || e->now < before->refused_until) {
-        return;
-    }
-    gb_pull_state *pull = pull_state_at(e, peer, lane);
-    if (pull == NULL) {
-        link_doom(link, GB_CLOSE_BY_US);
-        return;
-    }
-    pull->whole_version = version;
-    e->inflows.expire_at = e->now + e->settings.pull_stall_us;
-}
 
 bool gb_partial_announce(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
 {
@@ -39297,7 +40556,7 @@ bool gb_partial_announce(gb_engine *e, gb_link__link *link, const gb_peer__peer 
     }
     const gb_lane_entry entry = {.index = peer->slot,
                                  .lane = (uint8_t)lane,
-                                 .version = pull_state(peer, lane)->whole_version};
+                                 .version = gb_transfer_whole_version(peer, lane)};
     return link_encoded(e, link, gb_lane_list_encode(&link->out, GB_FRAME_PARTIAL, &entry, 1));
 }
 
@@ -39308,7 +40567,7 @@ void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
         const gb_participant *p = know_participant(e, link, entry.index);
         gb_peer__peer *peer = p == NULL || p->is_self ? NULL : peer_at(e, p->slot);
         if (peer != NULL) {
-            gb_partial_until(e, link, peer, (gb_lane)entry.lane, entry.version);
+            gb_transfer_on_partial(e, link, peer, (gb_lane)entry.lane, entry.version);
         }
     }
 }
@@ -39337,32 +40596,14 @@ void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
 
 
 
-
 #define ENGINE_STALL_PATIENCE 9u
-
-
-static void pulls_settle__pull(gb_engine *e, gb_peer__peer *peer)
-{
-    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        const gb_pull_state *pull = pull_state(peer, (gb_lane)lane);
-        if (pull->link != 0 || pull->gap_link != 0 || pull->refused_until > e->now ||
-            inflow_is_recent(e, &pull->inflow) || pull->flowing_until > e->now ||
-            gb_lane_is_partial(e, peer, (gb_lane)lane) ||
-            (pull->awaited_link != 0 && gb_lane_is_awaited(e, peer, (gb_lane)lane))) {
-            return;
-        }
-    }
-    gb_free(e->allocator, peer->pulls);
-    peer->pulls = NULL;
-}
 
 bool pull_wanted(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
 {
     if (engine_is_paper(e) && lane_is_data(lane) && (link->features & GB_FEATURE_LOAD) != 0) {
         return false;
     }
-    const gb_pull_state *pull = pull_state(peer, lane);
-    return pull->link == 0 && e->now >= pull->refused_until;
+    return gb_transfer_may_pull(e, peer, lane);
 }
 
 
@@ -39387,23 +40628,12 @@ static void request__pull(gb_engine *e, gb_link__link *link, uint8_t frame_type,
             gb_lane lane = (gb_lane)(pairs[at] % GB_LANE_COUNT);
             const gb_participant *p = gb_map_at(e->map, slot);
             gb_peer__peer *peer = peer_at(e, slot);
-            if (p == NULL || peer == NULL || pull_state(peer, lane)->link != 0) {
+            if (p == NULL || peer == NULL || !gb_transfer_may_pull(e, peer, lane)) {
                 continue;
             }
-            gb_pull_state *pull = pull_state_at(e, peer, lane);
-            if (pull == NULL) {
-                link_doom(link, GB_CLOSE_BY_US);
+            if (!know_define(e, link, &slot, 1) || !gb_transfer_on_pull(e, link, peer, lane)) {
                 return;
             }
-            if (!know_define(e, link, &slot, 1)) {
-                return;
-            }
-            pull->link = link->id;
-            pull->gap_link = 0;
-            pull->is_unasked = false;
-            link->pull.pull_count++;
-            link->pull.pull_at = e->now;
-            e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
             entries[part] = make_pull__pull(p, lane);
             part++;
         }
@@ -39425,18 +40655,6 @@ void gb_pull_resume(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer
     uint32_t pair = (uint32_t)peer->slot * GB_LANE_COUNT + lane;
     bool may_pause = (link->features & GB_FEATURE_PAUSE) != 0;
     request__pull(e, link, may_pause ? GB_FRAME_RESUME : GB_FRAME_PULL, &pair, 1);
-}
-
-void gb_pull_release(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
-{
-    if (pull_state(peer, lane)->link != link->id) {
-        return;
-    }
-    GB_ASSERT(link->pull.pull_count > 0);
-    link->pull.pull_count--;
-    peer->pulls[lane].link = 0;
-    peer->pulls[lane].gap_link = 0;
-    pulls_settle__pull(e, peer);
 }
 
 void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_cursor *cursor)
@@ -39501,14 +40719,13 @@ bool gb_pull_from_leaver(gb_engine *e, gb_link__link *link)
                 known <= gb_map_version(p, lane)) {
                 continue;
             }
-            gb_link__link *source = link_find(e, pull_state(peer, lane)->link);
-            if (source != NULL && source != link) {
-                gb_pull_release(e, source, peer, lane);
+            if (lane_is_pulled(peer, lane) && gb_transfer_source(peer, lane) != link->id) {
+                (void)gb_transfer_on_pull_ended(e, peer, lane);
             }
             if (pull_wanted(e, link, peer, lane)) {
                 gb_pull_resume(e, link, peer, lane);
             }
-            is_pulling = is_pulling || pull_state(peer, lane)->link == link->id;
+            is_pulling = is_pulling || gb_transfer_source(peer, lane) == link->id;
         }
     }
     return is_pulling;
@@ -39516,36 +40733,12 @@ bool gb_pull_from_leaver(gb_engine *e, gb_link__link *link)
 
 void pull_finished(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
 {
-    if (peer->pulls == NULL) {
-        return;
-    }
-    gb_pull_state *pull = &peer->pulls[lane];
-    gb_link__link *source = link_find(e, pull->link);
-    if (source != NULL && source->pull.pull_count > 0) {
-        source->pull.pull_count--;
-    }
-    uint64_t gap_link = pull->gap_link;
-    pull->link = 0;
-    pull->gap_link = 0;
-    pulls_settle__pull(e, peer);
+    uint64_t next_source = gb_transfer_on_pull_ended(e, peer, lane);
 
-    gb_link__link *link = gap_link == 0 ? NULL : link_find(e, gap_link);
+    gb_link__link *link = next_source == 0 ? NULL : link_find(e, next_source);
     if (link != NULL && link_is_member(link)) {
         push_send_graft(e, link, &(uint32_t){peer->slot}, 1);
     }
-}
-
-void pull_forget(gb_engine *e, gb_peer__peer *peer)
-{
-    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        uint64_t asked = pull_state(peer, (gb_lane)lane)->link;
-        gb_link__link *source = asked == 0 ? NULL : link_find(e, asked);
-        if (source != NULL && source->pull.pull_count > 0) {
-            source->pull.pull_count--;
-        }
-    }
-    gb_free(e->allocator, peer->pulls);
-    peer->pulls = NULL;
 }
 
 
@@ -39556,35 +40749,33 @@ static bool is_asked_for_news__pull(const gb_participant *p, gb_lane lane)
     return gb_map_version(p, lane) > 0 && !gb_map_staged(p, lane, &version, &floor);
 }
 
-static bool release_pulls__pull(gb_engine *e, const gb_link__link *link)
+static void release_pulls__pull(gb_engine *e, const gb_link__link *link)
 {
-    bool had_any = false;
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
-        if (peer == NULL || peer->pulls == NULL) {
+        if (peer == NULL || !transfer_is_tracked(peer)) {
             continue;
         }
-        for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-            if (peer->pulls[lane].link == link->id) {
-                peer->pulls[lane].link = 0;
-                had_any = true;
+        for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+            if (gb_transfer_source(peer, lane) != link->id) {
+                continue;
+            }
+            (void)gb_transfer_on_pull_ended(e, peer, lane);
 
-                if (!link_is_member(link) &&
-                    is_asked_for_news__pull(peer_participant(e, peer), (gb_lane)lane)) {
-                    push_graft_later(e, link, peer);
-                }
+            if (!link_is_member(link) && is_asked_for_news__pull(peer_participant(e, peer), lane)) {
+                push_graft_later(e, link, peer);
             }
         }
-        pulls_settle__pull(e, peer);
     }
-    return had_any;
 }
 
 void pull_link_lost(gb_engine *e, gb_link__link *link)
 {
-    bool had_any = link->pull.pull_count > 0 && release_pulls__pull(e, link);
-    link->pull.pull_count = 0;
-    if (had_any && !e->is_stopped) {
+    if (link->pull.pull_count == 0) {
+        return;
+    }
+    release_pulls__pull(e, link);
+    if (!e->is_stopped) {
         gossip_want_elsewhere(e, link->id);
     }
 }
@@ -39607,7 +40798,7 @@ static void cancel_pulls__pull(gb_engine *e, gb_link__link *link)
             continue;
         }
         for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-            if (pull_state(peer, (gb_lane)lane)->link == link->id) {
+            if (gb_transfer_source(peer, (gb_lane)lane) == link->id) {
                 entries[count] = (gb_lane_entry){.index = slot, .lane = lane};
                 count++;
             }
@@ -39631,21 +40822,10 @@ static gb_time_us stalled_at__pull(const gb_engine *e, const gb_link__link *link
     return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
 }
 
-static void forget_inflows__pull(gb_engine *e)
-{
-    e->inflows.expire_at = 0;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->pulls != NULL) {
-            pulls_settle__pull(e, peer);
-        }
-    }
-}
-
 gb_time_us pull_due(gb_engine *e)
 {
-    if (e->inflows.expire_at != 0 && e->now >= e->inflows.expire_at) {
-        forget_inflows__pull(e);
+    if (e->inflows.sweep_at != 0 && e->now >= e->inflows.sweep_at) {
+        gb_transfer_sweep(e);
     }
     if (e->now < e->stall_at) {
         return e->stall_at;
@@ -39664,8 +40844,7 @@ gb_time_us pull_due(gb_engine *e)
 
         link->pull.stalled_at = e->now;
         cancel_pulls__pull(e, link);
-        (void)release_pulls__pull(e, link);
-        link->pull.pull_count = 0;
+        release_pulls__pull(e, link);
         gossip_want(e, link);
         gossip_want_elsewhere(e, link->id);
     }
@@ -40131,6 +41310,7 @@ void ring_tree_work(gb_engine *e)
 
 
 
+
 #include <stdlib.h>
 
 
@@ -40168,7 +41348,8 @@ static uint32_t list_items__scuttlebutt(gb_engine *e, gb_link__link *link, gb_la
             continue;
         }
         uint32_t available = gb_map_count_after(p, lane, known, PAPER_COUNT_MAX);
-        if (known < gb_map_floor(p, lane) || available == 0) {
+        if (known < gb_map_floor(p, lane) || available == 0 ||
+            (p->is_self && gb_own_copy_holds(e, link, lane))) {
             (void)feed_enqueue(e, link, p, lane, true, 0);
             continue;
         }
@@ -40435,6 +41616,9 @@ void paper_round(gb_engine *e)
 
 
 
+
+
+
 #include <string.h>
 
 
@@ -40645,12 +41829,9 @@ static feed_step__send_queue choose_step__send_queue(const gb_engine *e, gb_link
 void gb_feed_send_paused(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane,
                          size_t withheld_size)
 {
-    const gb_lane_entry entry = {.index = p->slot,
-                                 .lane = (uint8_t)lane,
-                                 .version = gb_map_version(p, lane),
-                                 .floor = withheld_size};
+    const gb_lane_entry entry =
+        gb_paused_entry(p->slot, (uint8_t)lane, gb_map_version(p, lane), withheld_size);
     GB_ASSERT((link->features & GB_FEATURE_PAUSE) != 0);
-    link->pull.resume_by = e->now + e->settings.pull_stall_us;
     if (know_plan_of(link, p->slot) != PLAN_FIXED) {
         know_set_lazy(e, link, p->slot, true);
     }
@@ -40687,6 +41868,11 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
     if (!is_pulled && !is_resetting && from >= gb_map_version(p, lane)) {
         return true;
     }
+    if (p->is_self && gb_own_copy_holds(e, link, lane)) {
+        link->continuity.held_lanes |= bit;
+        link->continuity.held_pulls |= is_pulled ? bit : 0;
+        return true;
+    }
     if (!is_pulled && !is_resetting && lane_is_data(lane) && lane_is_pushed(e, lane) &&
         !p->is_self && know_is_lazy(link, slot) &&
         ((know->unpaused & bit) == 0 || !gb_zones_differ(e, link->peer))) {
@@ -40715,7 +41901,8 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
         return true;
     }
     const gb_peer__peer *origin = peer_at(e, slot);
-    if (origin != NULL && origin->pulls != NULL && !gb_partial_announce(e, link, origin, lane)) {
+    if (origin != NULL && transfer_is_tracked(origin) &&
+        !gb_partial_announce(e, link, origin, lane)) {
         return true;
     }
     gb_err err = lane == GB_LANE_SYSTEM
@@ -40736,12 +41923,14 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
         return true;
     }
     if ((selection.flags & GB_DELTAS_RESET) != 0 && !is_end) {
-        if (!is_resetting) {
-            engine_hold_floors(e);
-        }
         know->resetting |= bit;
     } else {
         know->resetting &= (uint8_t)~bit;
+    }
+
+    bool may_be_staged = (know->resetting & bit) != 0 || (is_pulled && gb_map_floor(p, lane) > 0);
+    if (may_be_staged && !is_end) {
+        gb_tombstones_note_reset(e);
     }
     return is_end;
 }
@@ -40889,6 +42078,12 @@ void feed_link(gb_engine *e, gb_link__link *link)
 #pragma pop_macro("SAMPLE_VALUE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("HOLD_AFTER_CHUNK")
+#pragma push_macro("HOLD_MAX")
+#pragma push_macro("PURGE_BATCH")
+#undef HOLD_AFTER_CHUNK
+#undef HOLD_MAX
+#undef PURGE_BATCH
 #line 1 "csrc/engine/replication/tombstones.c"
 
 
@@ -40903,10 +42098,27 @@ void feed_link(gb_engine *e, gb_link__link *link)
 
 
 
-static bool floors_are_held__tombstones(const gb_engine *e)
+#define HOLD_AFTER_CHUNK (30 * ENGINE_S)
+
+#define HOLD_MAX (3600 * ENGINE_S)
+#define PURGE_BATCH 10000u
+
+void gb_tombstones_note_reset(gb_engine *e)
 {
-    if (e->tombstones.floors_held_since == GB_NO_TIME ||
-        e->now - e->tombstones.floors_held_since >= e->settings.tombstone_grace_us) {
+    e->tombstones.reset_sent_at = e->now;
+    if (e->tombstones.floors_held_since == GB_NO_TIME) {
+        e->tombstones.floors_held_since = e->now;
+        gb_map_hold_floors(e->map, true);
+    }
+}
+
+static bool is_reset_making_progress__tombstones(const gb_engine *e)
+{
+    uint64_t pause = e->now - e->tombstones.reset_sent_at;
+    if (pause < HOLD_AFTER_CHUNK) {
+        return true;
+    }
+    if (pause >= e->settings.tombstone_grace_us) {
         return false;
     }
     GB_LIST_EACH(node, &e->table.links)
@@ -40920,16 +42132,24 @@ static bool floors_are_held__tombstones(const gb_engine *e)
 
 void engine_purge(gb_engine *e)
 {
-    if (floors_are_held__tombstones(e)) {
-        e->tombstones.purge_at = GB_NO_TIME;
-        return;
+    uint32_t count_max = PURGE_BATCH;
+    if (e->tombstones.floors_held_since != GB_NO_TIME && is_reset_making_progress__tombstones(e)) {
+        uint64_t held = e->now - e->tombstones.floors_held_since;
+        if (held < HOLD_MAX || held < e->settings.tombstone_grace_us) {
+            e->tombstones.purge_at = GB_NO_TIME;
+            return;
+        }
+        count_max = UINT32_MAX;
     }
     e->tombstones.floors_held_since = GB_NO_TIME;
     gb_map_hold_floors(e->map, false);
-    gb_time_us next = gb_map_purge(e->map, e->now, 10000);
+    gb_time_us next = gb_map_purge(e->map, e->now, count_max);
     e->tombstones.purge_at =
         next <= e->now ? e->now + ENGINE_MS : GB_NO_TIME;
 }
+#pragma pop_macro("HOLD_AFTER_CHUNK")
+#pragma pop_macro("HOLD_MAX")
+#pragma pop_macro("PURGE_BATCH")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/trace.c"
@@ -40969,6 +42189,7 @@ void trace_note(gb_engine *e, const gb_participant *p, uint64_t before, const gb
 #undef ENGINE_GRAFT_LATE_MAX
 #undef ENGINE_OWNER_LATE_MS
 #line 1 "csrc/engine/replication/tree.c"
+
 
 
 
@@ -41094,12 +42315,9 @@ void push_i_have(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
         if (entry.version <= gb_map_version(p, lane)) {
             continue;
         }
-        gb_inflow_interrupted(link, peer, lane);
+        gb_transfer_on_offer(link, peer, lane);
         if (pull_wanted(e, link, peer, lane)) {
             push_graft_later(e, link, peer);
-        } else if (pull_state(peer, lane)->link != 0) {
-
-            peer->pulls[lane].gap_link = link->id;
         }
     }
 }
@@ -41340,8 +42558,7 @@ static bool is_behind__tree(const gb_engine *e, const gb_link__link *link, const
     const gb_participant *p = peer_participant(e, peer);
     for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
         uint64_t known;
-        if (pull_state(peer, (gb_lane)lane)->link == 0 &&
-            know_version(link, p, (gb_lane)lane, &known) &&
+        if (!lane_is_pulled(peer, (gb_lane)lane) && know_version(link, p, (gb_lane)lane, &known) &&
             known > gb_map_version(p, (gb_lane)lane) &&
             !gb_inflow_defers(e, link, peer, (gb_lane)lane)) {
             return true;
@@ -41353,7 +42570,7 @@ static bool is_behind__tree(const gb_engine *e, const gb_link__link *link, const
 
 static gb_link__link *deferred_source__tree(const gb_engine *e, const gb_peer__peer *peer)
 {
-    if (peer->pulls == NULL && e->now >= e->inflows.own_zone_until &&
+    if (!transfer_is_tracked(peer) && e->now >= e->inflows.own_zone_until &&
         e->now >= e->inflows.patient_until) {
         return NULL;
     }
@@ -41364,7 +42581,7 @@ static gb_link__link *deferred_source__tree(const gb_engine *e, const gb_peer__p
         for (gb_lane lane = GB_LANE_SYSTEM; link_is_member(link) && lane < GB_LANE_COUNT; lane++) {
             uint64_t known;
             if (know_version(link, p, lane, &known) && known > gb_map_version(p, lane) &&
-                (pull_state(peer, lane)->link != 0 || gb_inflow_defers(e, link, peer, lane))) {
+                (lane_is_pulled(peer, lane) || gb_inflow_defers(e, link, peer, lane))) {
                 return link;
             }
         }
@@ -41766,6 +42983,408 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("CONFIRM_PAUSE")
+#pragma push_macro("REPEAT_PAUSE")
+#pragma push_macro("VOUCH_PATIENCE")
+#pragma push_macro("VOUCH_PATIENCE_WITH_VALUES")
+#undef CONFIRM_PAUSE
+#undef REPEAT_PAUSE
+#undef VOUCH_PATIENCE
+#undef VOUCH_PATIENCE_WITH_VALUES
+#line 1 "csrc/engine/session/continuity.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+#include <string.h>
+
+
+
+#define CONFIRM_PAUSE (100 * ENGINE_MS)
+
+#define REPEAT_PAUSE (500 * ENGINE_MS)
+
+
+#define VOUCH_PATIENCE (2 * ENGINE_S)
+#define VOUCH_PATIENCE_WITH_VALUES (250 * ENGINE_MS)
+
+static bool is_checked__continuity(const gb_link__link *link)
+{
+    gb_link_check check = link->continuity.check;
+    return link_is_member(link) && (check == CHECK_COMPARED || check == CHECK_VOUCHED);
+}
+
+
+static gb_link__link *find_witness__continuity(const gb_engine *e, const gb_link__link *except)
+{
+    gb_link__link *best = NULL;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link != except && is_checked__continuity(link) &&
+            (best == NULL || link->heard_at > best->heard_at)) {
+            best = link;
+        }
+    }
+    return best;
+}
+
+static bool is_vouched_for__continuity(const gb_engine *e, const gb_link__link *link)
+{
+    return link->established_at <= e->continuity.confirmed_at && e->continuity.confirmed_at != 0;
+}
+
+void gb_continuity_link_opened(gb_engine *e, gb_link__link *link)
+{
+    link->continuity = (gb_link_continuity){.check = CHECK_OPEN};
+    e->continuity.has_open_checks = true;
+    e->continuity.is_in_doubt = true;
+}
+
+
+static void assume_revert__continuity(gb_engine *e)
+{
+    if (e->continuity.timeline == TIMELINE_STEADY) {
+        e->continuity.timeline = TIMELINE_RECOVERING;
+    }
+    e->continuity.has_open_checks = true;
+    gb_reissue_begin(e, GB_REISSUE_SENT);
+}
+
+void gb_continuity_link_lost(gb_engine *e, const gb_link__link *link, uint8_t cause)
+{
+
+    bool was_in_doubt = link->continuity.check == CHECK_COMPARING ||
+                        (link->continuity.check == CHECK_OPEN && !link_awaits_members(link));
+    if (was_in_doubt && !is_vouched_for__continuity(e, link) && cause != GB_CLOSE_REPLACED &&
+        cause != GB_CLOSE_BYE && e->continuity.confirmed_at != 0) {
+        assume_revert__continuity(e);
+    }
+    e->continuity.is_dirty = e->continuity.has_open_checks;
+
+    if (link->continuity.check != CHECK_OPEN && find_witness__continuity(e, link) == NULL) {
+        gb_reissue_change_process(e);
+    }
+}
+
+
+
+void gb_continuity_pong(gb_engine *e, const gb_link__link *link, uint32_t request_id)
+{
+    gb_continuity *c = &e->continuity;
+    if (c->ping == 0 || request_id != c->ping || c->timeline == TIMELINE_FORKED ||
+        c->generation != e->self->generation || !is_checked__continuity(link)) {
+        return;
+    }
+    c->ping = 0;
+    c->confirmed_at = c->asked_at;
+    memcpy(c->confirmed, c->asked, sizeof c->confirmed);
+    gb_reissue_confirm(e);
+}
+
+static bool awaits_voucher__continuity(const gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        if (link_is_member(link) && link->continuity.check == CHECK_OPEN &&
+            !is_vouched_for__continuity(e, link)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void send_ping__continuity(gb_engine *e, gb_link__link *link)
+{
+    link->continuity.ping = e->continuity.ping;
+    (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, e->continuity.ping));
+}
+
+static gb_time_us repeat_ping__continuity(gb_engine *e)
+{
+    gb_continuity *c = &e->continuity;
+    if (e->now >= c->asked_at + REPEAT_PAUSE) {
+        GB_LIST_EACH(node, &e->table.links)
+        {
+
+            gb_link__link *link = link_of(node);
+            if (is_checked__continuity(link) && link->continuity.ping != c->ping) {
+                send_ping__continuity(e, link);
+            }
+        }
+        return GB_NO_TIME;
+    }
+    return c->asked_at + REPEAT_PAUSE;
+}
+
+gb_time_us gb_continuity_confirm(gb_engine *e)
+{
+    gb_continuity *c = &e->continuity;
+    if (e->is_leaving || c->timeline == TIMELINE_FORKED || c->generation != e->self->generation) {
+        return GB_NO_TIME;
+    }
+    gb_time_us mark_at = e->shared.is_used ? gb_reissue_mark(e) : GB_NO_TIME;
+    if (c->ping != 0) {
+        return earlier(mark_at, repeat_ping__continuity(e));
+    }
+    bool has_writes = gb_map_version(e->self, GB_LANE_USER) > c->confirmed[GB_LANE_USER] ||
+                      (e->shared.is_used && gb_reissue_is_unconfirmed(e));
+    bool is_urgent = c->has_open_checks && awaits_voucher__continuity(e);
+    if (!is_urgent && !has_writes) {
+        return mark_at;
+    }
+    if (!is_urgent && e->now < c->asked_at + CONFIRM_PAUSE) {
+        return earlier(mark_at, c->asked_at + CONFIRM_PAUSE);
+    }
+    gb_link__link *witness = find_witness__continuity(e, NULL);
+    if (witness == NULL) {
+        return mark_at;
+    }
+    c->ping = engine_request_no(e);
+    c->asked_at = e->now;
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+        c->asked[lane] = gb_map_version(e->self, lane);
+    }
+    gb_reissue_ask(e);
+    send_ping__continuity(e, witness);
+    return earlier(mark_at, e->now + REPEAT_PAUSE);
+}
+
+
+
+
+
+static void note_break__continuity(gb_engine *e, gb_link__link *link)
+{
+    gb_continuity *c = &e->continuity;
+    gb_reissue_change_process(e);
+    memcpy(c->before_break, c->confirmed, sizeof c->before_break);
+    for (uint32_t slot = 0; c->confirmed_at != 0 && slot < e->members.peer_count; slot++) {
+        gb_peer__peer *peer = e->members.peers[slot];
+        if (peer != NULL && (peer->link == NULL || peer->link->continuity.check == CHECK_OPEN)) {
+            peer->is_unsampled = true;
+        }
+    }
+
+    link->continuity.is_inconclusive =
+        c->confirmed_at != 0 && gb_own_copy_version(e, link, GB_LANE_SYSTEM) == 0;
+}
+
+static bool is_peer_ahead__continuity(const gb_engine *e, const gb_link__link *link)
+{
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+        if (gb_own_copy_version(e, link, lane) > gb_map_version(e->self, lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+
+static gb_time_us advance_open__continuity(gb_engine *e, gb_link__link *link)
+{
+    gb_continuity *c = &e->continuity;
+    if (is_peer_ahead__continuity(e, link)) {
+        c->is_dirty = c->is_dirty || c->timeline != TIMELINE_FORKED;
+        c->timeline = TIMELINE_FORKED;
+    } else if (link_awaits_members(link)) {
+        return GB_NO_TIME;
+    }
+    bool is_steady = c->timeline != TIMELINE_FORKED;
+    if (is_steady && is_vouched_for__continuity(e, link)) {
+        link->continuity.check = CHECK_VOUCHED;
+        if (link->peer->is_unsampled && link->peer->is_wanted &&
+            c->before_break[GB_LANE_MEMBERSHIP] > 0) {
+            link->continuity.is_sample = true;
+            gb_own_copy_request(e, link);
+        }
+        return GB_NO_TIME;
+    }
+    uint64_t patience =
+        gb_own_copy_holds(e, link, GB_LANE_USER) ? VOUCH_PATIENCE_WITH_VALUES : VOUCH_PATIENCE;
+    gb_time_us until = overload_extend(e, link->established_at + patience);
+    if (is_steady && e->now < until && find_witness__continuity(e, link) != NULL) {
+        return until;
+    }
+    note_break__continuity(e, link);
+    gb_own_copy_request(e, link);
+    return GB_NO_TIME;
+}
+
+static gb_time_us advance_comparing__continuity(gb_engine *e, gb_link__link *link)
+{
+    if (e->now < link->continuity.until) {
+        return link->continuity.until;
+    }
+
+    if (e->continuity.timeline == TIMELINE_FORKED) {
+        link->continuity.compared_lanes = 0;
+        link->continuity.check = CHECK_COMPARED;
+    } else {
+        link_doom(link, GB_CLOSE_TIMED_OUT);
+    }
+    return GB_NO_TIME;
+}
+
+
+
+
+
+static void advance_fork__continuity(gb_engine *e)
+{
+    bool has_adopted = false;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        gb_link_check check = link->continuity.check;
+        if (!link_is_member(link)) {
+            continue;
+        }
+        if ((link->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) != 0) {
+            return;
+        }
+        has_adopted = has_adopted || check == CHECK_COMPARING || check == CHECK_COMPARED;
+    }
+    gb_link__link *other = has_adopted ? NULL : find_witness__continuity(e, NULL);
+    if (other != NULL) {
+        gb_own_copy_request(e, other);
+        has_adopted = (other->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) == 0;
+    }
+    if (has_adopted) {
+        engine_want_generation(e, e->self->generation + 1);
+    }
+}
+
+
+static void follow_generation__continuity(gb_engine *e)
+{
+    gb_continuity *c = &e->continuity;
+    *c = (gb_continuity){.timeline = TIMELINE_RECOVERING,
+                         .generation = e->self->generation,
+                         .has_open_checks = true,
+                         .has_unconfirmed_ids = c->has_unconfirmed_ids,
+                         .is_store_outdated = c->is_store_outdated,
+                         .edition = c->edition + 1};
+    gb_reissue_begin(e, GB_REISSUE_ALL);
+    engine_look_at_calls(e);
+}
+
+static void end_recovery__continuity(gb_engine *e)
+{
+    e->continuity.timeline = TIMELINE_STEADY;
+    e->continuity.edition++;
+    engine_look_at_calls(e);
+}
+
+static gb_time_us check_links__continuity(gb_engine *e)
+{
+    gb_continuity *c = &e->continuity;
+    gb_time_us due_at = GB_NO_TIME;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link_is_member(link) && link->continuity.check == CHECK_OPEN) {
+            due_at = earlier(due_at, advance_open__continuity(e, link));
+        }
+        if (link_is_member(link) && link->continuity.check == CHECK_COMPARING) {
+            due_at = earlier(due_at, advance_comparing__continuity(e, link));
+        }
+        if (link->continuity.is_inconclusive && !link->continuity.is_sample) {
+            link->continuity.is_inconclusive = false;
+            assume_revert__continuity(e);
+        }
+    }
+    if (c->timeline == TIMELINE_FORKED) {
+        advance_fork__continuity(e);
+    }
+    return due_at;
+}
+
+
+static void take_stock__continuity(gb_engine *e)
+{
+    gb_continuity *c = &e->continuity;
+    bool has_open_checks = false;
+    bool is_in_doubt = c->timeline == TIMELINE_FORKED;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link_is_member(link) && !is_checked__continuity(link)) {
+            has_open_checks = true;
+            is_in_doubt = is_in_doubt || link->continuity.check == CHECK_COMPARING ||
+                          !is_vouched_for__continuity(e, link);
+        }
+    }
+    if (c->timeline == TIMELINE_RECOVERING && !has_open_checks && find_witness__continuity(e, NULL) != NULL &&
+        !gb_values_is_pulling(e)) {
+        end_recovery__continuity(e);
+    }
+    if (c->is_in_doubt && !is_in_doubt) {
+        engine_look_at_calls(e);
+    }
+    c->is_in_doubt = is_in_doubt;
+    c->has_open_checks = has_open_checks || c->timeline != TIMELINE_STEADY || c->is_reissuing;
+}
+
+gb_time_us gb_continuity_work(gb_engine *e)
+{
+    gb_continuity *c = &e->continuity;
+    if (c->generation != e->self->generation) {
+        follow_generation__continuity(e);
+    }
+    c->is_dirty = false;
+    if (!c->has_open_checks) {
+        return GB_NO_TIME;
+    }
+    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : check_links__continuity(e);
+    if (c->is_reissuing && gb_reissue_unconfirmed(e) != GB_OK) {
+        due_at = earlier(due_at, e->now + ENGINE_RETRY);
+    }
+    take_stock__continuity(e);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_own_copy_release(e, link_of(node));
+    }
+    return due_at;
+}
+
+void gb_continuity_check(const gb_engine *e)
+{
+    const gb_continuity *c = &e->continuity;
+    bool is_current = c->generation == e->self->generation;
+    for (gb_lane lane = 0; is_current && lane < GB_LANE_COUNT; lane++) {
+        GB_ASSERT(c->before_break[lane] <= c->confirmed[lane]);
+        GB_ASSERT(c->confirmed[lane] <= gb_map_version(e->self, lane));
+    }
+    GB_ASSERT(c->has_open_checks || (c->timeline == TIMELINE_STEADY && !c->is_in_doubt));
+    GB_ASSERT(!c->is_reissuing || c->has_unconfirmed_ids);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        const gb_link_continuity *own = &link->continuity;
+        GB_ASSERT((own->check == CHECK_COMPARING) == (own->compared_lanes != 0));
+        GB_ASSERT((own->held_pulls & ~own->held_lanes) == 0);
+
+        GB_ASSERT(!link_is_member(link) || c->has_open_checks ||
+                  (is_checked__continuity(link) && own->held_lanes == 0));
+    }
+}
+#pragma pop_macro("CONFIRM_PAUSE")
+#pragma pop_macro("REPEAT_PAUSE")
+#pragma pop_macro("VOUCH_PATIENCE")
+#pragma pop_macro("VOUCH_PATIENCE_WITH_VALUES")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("FORMER_CLUSTER_WAIT")
 #pragma push_macro("FORMER_VALUES_WAIT")
 #undef FORMER_CLUSTER_WAIT
@@ -42029,6 +43648,9 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
 
 
 
+
+
+
 static void note_activity__dispatch(gb_engine *e, gb_link__link *link)
 {
     if (!e->has_detector || !link_activity_due(e, link)) {
@@ -42184,6 +43806,7 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
         return;
     case GB_FRAME_PONG:
         link_pong(e, link, frame->request_id);
+        gb_continuity_pong(e, link, frame->request_id);
         if (link->leave.ping != 0 && frame->request_id == link->leave.ping) {
             gb_leave_answered(e, link);
         }
@@ -42199,6 +43822,14 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
     case GB_FRAME_OFFER:
     case GB_FRAME_OFFER_ACK:
         receive_offer__dispatch(e, link, frame);
+        return;
+    case GB_FRAME_SEEN:
+    case GB_FRAME_INVENTORY:
+        if ((link->features & GB_FEATURE_INVENTORY) != 0) {
+            gb_inventory_receive(e, link, frame);
+        } else {
+            receive_unknown__dispatch(e, link, frame);
+        }
         return;
     case GB_FRAME_SYN:
     case GB_FRAME_SYN_ACK:
@@ -44157,6 +45788,7 @@ gb_time_us leave_check(gb_engine *e)
 
 
 
+
 #define ENGINE_STABLE_AGE ENGINE_S
 
 static void end_at_stop__lifecycle(gb_engine *e, gb_link__link *link)
@@ -44306,6 +45938,7 @@ void link_close(gb_engine *e, gb_link__link *link, uint8_t cause)
         effect_notify(e, &event);
     }
     if (link->peer != NULL) {
+        gb_continuity_link_lost(e, link, cause);
         push_link_lost(e, link);
         pull_link_lost(e, link);
         link_detach_peer__lifecycle(e, link, cause);
@@ -44415,6 +46048,7 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     link->peer = peer;
     link->instance = hello->instance;
     link->features = hello->features & e->features;
+    gb_continuity_link_opened(e, link);
     link->heartbeat.peer_hash = hello->map_hash;
     e->join.has_met_cluster =
         e->join.has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;
@@ -44597,6 +46231,7 @@ uint8_t pace_offer(const gb_engine *e, const gb_link__link *link)
 #undef ENGINE_LOTS_MAX
 #undef ENGINE_VISIT_MAX
 #line 1 "csrc/engine/session/rounds.c"
+
 
 
 
@@ -45063,6 +46698,7 @@ void stalls_link_opened(gb_engine *e, const gb_peer__peer *peer)
 
 
 
+
 static bool is_purge_record__adoption(const gb_claim__adoption *claim)
 {
     return gb_write_view(gb_shared_record(claim->entry)).type == GB_WRITE_PURGE;
@@ -45085,13 +46721,47 @@ static void add_claim__adoption(gb_adoption *adoption, gb_shared_entry *entry, c
     }
 }
 
+static void find_repeated__adoption(const gb_engine *e, gb_adoption *adoption)
+{
+    const gb_shared_table *table = &gb_values_of(e)->table;
+    gb_write_id *ids = gb_alloc_array(e->allocator, table->count, sizeof *ids);
+    if (ids == NULL) {
+        adoption->repeated.err = GB_ENOMEM;
+        return;
+    }
+    size_t count = 0;
+    gb_table_walk walk = gb_table_walk_start(&table->index);
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (!gb_write_is_bookkeeping(&write) || write.type == GB_WRITE_SUMMARY) {
+            ids[count++] = write.id;
+        }
+    }
+    gb_id_set_find_repeated(&adoption->repeated, ids, count);
+    gb_free(e->allocator, ids);
+}
+
+
+static bool has_repeated__adoption(const gb_adoption *adoption, uint64_t held_count)
+{
+    for (size_t i = 0; i < gb_adoption_count(adoption); i++) {
+        const gb_write write = gb_write_view(gb_shared_record(gb_adoption_at(adoption, i)->entry));
+        if (write.type == GB_WRITE_SUMMARY && gb_id_set_has(&adoption->held, write.id)) {
+            return true;
+        }
+    }
+    return gb_id_set_size(&adoption->held) < held_count;
+}
+
 static void read_table__adoption(const gb_engine *e, gb_adoption *adoption, gb_buf *marked)
 {
+    uint64_t held_count = 0;
     gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
     for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
         if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&adoption->held, write.id);
+            held_count++;
         } else if (gb_legacy_only_marks(&write)) {
             gb_legacy_add_marked(&write, marked);
         } else {
@@ -45100,6 +46770,9 @@ static void read_table__adoption(const gb_engine *e, gb_adoption *adoption, gb_b
     }
     gb_id_set_normalize(&adoption->held);
     gb_id_set_normalize(marked);
+    if (has_repeated__adoption(adoption, held_count)) {
+        find_repeated__adoption(e, adoption);
+    }
 }
 
 
@@ -45123,9 +46796,11 @@ gb_err gb_adoption_open(const gb_engine *e, const gb_buf *obsolete, gb_review_mo
     gb_buf marked;
     gb_id_set_init(&marked, e->allocator);
     gb_id_set_init(&out->held, e->allocator);
+    gb_id_set_init(&out->repeated, e->allocator);
     gb_buf_init(&out->claims, e->allocator, GB_SHARED_ENTRIES_MAX * sizeof(gb_claim__adoption));
     read_table__adoption(e, out, &marked);
     gb_err err = out->held.err != GB_OK ? out->held.err : out->claims.err;
+    err = err != GB_OK ? err : out->repeated.err;
     for (size_t i = 0; i < gb_adoption_count(out) && err == GB_OK; i++) {
         gb_claim__adoption *claim = gb_adoption_at(out, i);
         bool is_too_early = moment == GB_REVIEW_CATCHING_UP && is_purge_record__adoption(claim);
@@ -45149,6 +46824,7 @@ void gb_adoption_close(gb_adoption *adoption)
     }
     gb_buf_deinit(&adoption->claims);
     gb_buf_deinit(&adoption->held);
+    gb_buf_deinit(&adoption->repeated);
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -46009,6 +47685,7 @@ void gb_engine_read_settings(const gb_engine *e, gb_engine_settings *out)
 
 
 
+
 #define REPUBLISHES_FLAG "republishes"
 
 
@@ -46071,9 +47748,10 @@ static gb_err put_mark__departed(gb_engine *e, const gb_participant *p, uint32_t
 
 static bool is_shared_record__departed(const gb_record *record)
 {
+    gb_slice group = gb_slice_from_str(GB_GROUP_SHARED);
     return gb_is_shared_group(gb_record_group(record)) &&
-           !gb_record_has_key(record, gb_slice_from_str(GB_GROUP_SHARED),
-                              gb_slice_from_str(REPUBLISHES_FLAG));
+           !gb_record_has_key(record, group, gb_slice_from_str(REPUBLISHES_FLAG)) &&
+           !gb_record_has_key(record, group, gb_slice_from_str(ENGINE_MARKER_KEY));
 }
 
 
@@ -46169,7 +47847,7 @@ gb_time_us gb_departed_work(gb_engine *e)
         const gb_peer__peer *peer = e->members.peers[slot];
         if (peer != NULL && !peer_is_live(peer) && !peer_is_self(e, peer)) {
             is_done =
-                !lane_is_in_transfer(e, peer, GB_LANE_SYSTEM) && drop_copies__departed(e, peer) && is_done;
+                !gb_lane_is_in_transfer(e, peer, GB_LANE_SYSTEM) && drop_copies__departed(e, peer) && is_done;
         }
     }
     d->look_at = is_done ? GB_NO_TIME : e->now + DROP_PAUSE;
@@ -46433,11 +48111,58 @@ gb_err gb_history_raise_floors(gb_engine *e, const gb_write *summary)
     return err;
 }
 
-bool gb_history_excludes(const gb_engine *e, const gb_write *write)
+bool gb_history_names(const gb_engine *e, const gb_write *write)
 {
     const gb_buf *obsolete = &gb_values_of(e)->history.obsolete;
     return write->type == GB_WRITE_MARK ? gb_legacy_is_mark_in(write, obsolete)
                                         : gb_id_set_has(obsolete, write->id);
+}
+
+bool gb_history_was_purged(const gb_engine *e, const gb_record *record, const gb_write *write)
+{
+    const gb_floors *floors = &gb_values_of(e)->history.floors;
+    return write->stamp <= floors->common ||
+           write->stamp <= gb_floors_get(floors, gb_record_group(record), gb_record_key(record));
+}
+
+bool gb_history_excludes(const gb_engine *e, const gb_record *record, const gb_write *write)
+{
+    return gb_history_names(e, write) &&
+           (gb_write_is_bookkeeping(write) || gb_history_was_purged(e, record, write));
+}
+
+
+static gb_buf copy_without__history(const gb_buf *set, const gb_buf *ids)
+{
+    gb_buf copy;
+    gb_id_set_init(&copy, set->allocator);
+    gb_id_set_add_all(&copy, set);
+    gb_id_set_normalize(&copy);
+    gb_id_set_subtract(&copy, ids);
+    return copy;
+}
+
+gb_err gb_history_forget(gb_engine *e, const gb_buf *ids)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_history *h = &v->history;
+    gb_buf rest = copy_without__history(&h->obsolete, ids);
+    gb_buf losers = copy_without__history(&h->losers, ids);
+    if (rest.err != GB_OK || losers.err != GB_OK) {
+        gb_buf_deinit(&rest);
+        gb_buf_deinit(&losers);
+        return GB_ENOMEM;
+    }
+    gb_id_set_move(&h->obsolete, &rest);
+    gb_id_set_move(&h->losers, &losers);
+    gb_id_set_clear(&h->unshared);
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        entry->is_adopted = false;
+    }
+    v->needs_rescan = true;
+    h->review_at = e->now;
+    return GB_OK;
 }
 
 void gb_history_review_later(gb_engine *e)
@@ -46557,7 +48282,7 @@ static void find_dropped__history(const gb_engine *e, review__history *r)
         gb_record *record = gb_shared_record(entry);
         const gb_write write = gb_write_view(record);
         if (gb_write_is_value(&write) && gb_record_is_visible(record, e->now) &&
-            gb_id_set_has(&r->obsolete, write.id)) {
+            gb_id_set_has(&r->obsolete, write.id) && gb_history_was_purged(e, record, &write)) {
             gb_buf_append(&r->dropped, (const void *)&record, sizeof(gb_record *));
         }
     }
@@ -46629,8 +48354,12 @@ static void sweep__history(gb_engine *e, const review__history *r)
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         const gb_write write = gb_write_view(gb_shared_record(entry));
-        if (gb_history_excludes(e, &write)) {
+        bool is_named = gb_history_names(e, &write);
+        if (is_named && gb_history_excludes(e, gb_shared_record(entry), &write)) {
             gb_values_remove(e, entry);
+        } else if (is_named || (!gb_write_is_bookkeeping(&write) &&
+                                gb_id_set_has(&r->adoption.repeated, write.id))) {
+            gb_reissue_note_repeated(e, entry);
         } else if (gb_write_is_value(&write)) {
             h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
         } else if (gb_write_is_bookkeeping(&write) && !gb_legacy_only_marks(&write)) {
@@ -47073,7 +48802,9 @@ static gb_time_us turn_at__holders(const gb_engine *e, const gb_shared_table *ta
         return others->count > 0 ? GB_NO_TIME : entry->short_since + (place + 1) * HOLDER_TURN;
     }
 
-    if (table->rules->is_spread && entry->copy_count > 0 && gb_holders_is_cut_off(e)) {
+
+    if (table->rules->is_spread && entry->copy_count > 0 && gb_holders_is_cut_off(e) &&
+        record_of__holders(e->self, table, entry) == NULL) {
         return e->now + HOLDER_TURNS_MAX * HOLDER_TURN;
     }
 
@@ -47327,6 +49058,33 @@ void gb_id_set_normalize(gb_buf *set)
     gb_buf_truncate(set, kept * sizeof *ranges);
 }
 
+static int compare_ids__id_set(const void *a, const void *b)
+{
+    const gb_write_id *x = a;
+    const gb_write_id *y = b;
+    return compare_ranges__id_set(&(gb_id_range){.process = x->process, .after = x->number},
+                          &(gb_id_range){.process = y->process, .after = y->number});
+}
+
+void gb_id_set_find_repeated(gb_buf *set, gb_write_id *ids, size_t count)
+{
+    qsort(ids, count, sizeof *ids, compare_ids__id_set);
+    for (size_t i = 1; i < count; i++) {
+        if (gb_write_id_equal(ids[i - 1], ids[i])) {
+            gb_id_set_add(set, ids[i]);
+        }
+    }
+}
+
+uint64_t gb_id_set_size(const gb_buf *set)
+{
+    uint64_t size = 0;
+    for (size_t i = 0; i < gb_id_set_count(set); i++) {
+        size += gb_id_set_ranges(set)[i].last - gb_id_set_ranges(set)[i].after;
+    }
+    return size;
+}
+
 
 static size_t position_after__id_set(const gb_buf *set, uint64_t process, uint32_t number)
 {
@@ -47407,6 +49165,225 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
     return range != NULL && range->process == process ? range->last : 0;
 }
 #pragma pop_macro("ID_SET_SIZE_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("ASK_DOUBLINGS_MAX")
+#pragma push_macro("ASK_PAUSE")
+#pragma push_macro("COMPARE_PAUSE")
+#pragma push_macro("COMPARE_PAUSE_US_PER_ENTRY")
+#pragma push_macro("UNREPORTED_AGE_MS")
+#undef ASK_DOUBLINGS_MAX
+#undef ASK_PAUSE
+#undef COMPARE_PAUSE
+#undef COMPARE_PAUSE_US_PER_ENTRY
+#undef UNREPORTED_AGE_MS
+#line 1 "csrc/engine/shared/inventory.c"
+
+
+
+
+
+
+
+
+
+
+#define COMPARE_PAUSE (5 * ENGINE_MS)
+#define COMPARE_PAUSE_US_PER_ENTRY UINT64_C(5)
+
+
+#define ASK_PAUSE ENGINE_S
+#define ASK_DOUBLINGS_MAX 5u
+
+
+#define UNREPORTED_AGE_MS 60000u
+
+
+static bool send_summary__inventory(gb_engine *e, gb_link__link *link, uint8_t type, const gb_summary *summary)
+{
+    gb_buf bytes;
+    gb_buf_init(&bytes, e->allocator, GB_FRAME_PAYLOAD_MAX);
+    gb_err err = gb_summary_error(summary);
+    if (err == GB_OK) {
+        gb_summary_encode(summary, &bytes);
+        err = bytes.err;
+    }
+    if (err == GB_OK) {
+        err = gb_inventory_encode(&link->out, type, gb_buf_slice(&bytes));
+    }
+    gb_buf_deinit(&bytes);
+    return link_encoded(e, link, err);
+}
+
+
+
+static bool is_listed__inventory(const gb_engine *e, const gb_write *write)
+{
+    bool is_recent = write->written_ms + UNREPORTED_AGE_MS > gb_values_wall_us(e) / 1000;
+    return !gb_write_is_bookkeeping(write) && !(is_recent && gb_legacy_is_from_0_3(write->id));
+}
+
+static void answer__inventory(gb_engine *e, gb_link__link *link, const gb_buf *seen)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    gb_summary list;
+    gb_summary_init(&list, GB_SUMMARY_REPORT, e->allocator);
+    gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (is_listed__inventory(e, &write) && !gb_id_set_has(seen, write.id)) {
+            gb_id_set_add(&list.needed, write.id);
+        }
+    }
+    gb_summary_normalize(&list);
+    (void)send_summary__inventory(e, link, GB_FRAME_INVENTORY, &list);
+    gb_summary_deinit(&list);
+}
+
+
+
+static void take_list__inventory(gb_engine *e, gb_link__link *link, gb_buf *listed)
+{
+    gb_link_inventory *inventory = &link->inventory;
+    if (inventory->state != INVENTORY_ASKED) {
+        e->stats.frames_ignored++;
+        return;
+    }
+    gb_id_set_move(&inventory->missing, listed);
+    inventory->state = inventory->missing.len == 0 ? INVENTORY_MET : INVENTORY_LISTED;
+    inventory->ask_at = e->now + (ASK_PAUSE << inventory->doublings);
+    inventory->doublings += inventory->doublings < ASK_DOUBLINGS_MAX ? 1 : 0;
+}
+
+void gb_inventory_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
+    gb_summary summary;
+    gb_summary_init(&summary, GB_SUMMARY_REPORT, e->allocator);
+    if (!gb_summary_read_head(frame->payload, &summary)) {
+        link_fail(e, link, GB_EMALFORMED, "malformed SEEN or INVENTORY");
+        return;
+    }
+    gb_summary_decode(frame->payload, &summary);
+    if (gb_summary_error(&summary) != GB_OK) {
+        link_fail(e, link, GB_ENOMEM, "out of memory");
+    } else if (frame->type == GB_FRAME_SEEN) {
+        answer__inventory(e, link, &summary.obsolete);
+    } else {
+        take_list__inventory(e, link, &summary.needed);
+    }
+    gb_summary_deinit(&summary);
+}
+
+
+static void add_seen__inventory(gb_engine *e, gb_buf *seen)
+{
+    gb_shared_values *v = gb_values_of(e);
+    if (v->history.review_at != GB_NO_TIME) {
+        (void)gb_values_review(e);
+    }
+    gb_id_set_add_all(seen, &v->history.obsolete);
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
+        const gb_write write = gb_write_view(gb_shared_record(entry));
+        if (!gb_write_is_bookkeeping(&write)) {
+            gb_id_set_add(seen, write.id);
+        } else if (gb_legacy_only_marks(&write)) {
+            gb_legacy_add_marked(&write, seen);
+        }
+    }
+    gb_id_set_normalize(seen);
+}
+
+static bool is_awaited__inventory(const gb_link__link *link)
+{
+    return link_is_member(link) && (link->features & GB_FEATURE_INVENTORY) != 0 &&
+           link->inventory.state != INVENTORY_MET;
+}
+
+static void compare_with__inventory(gb_engine *e, gb_link__link *link, const gb_summary *seen)
+{
+    gb_link_inventory *inventory = &link->inventory;
+    if (inventory->state == INVENTORY_UNASKED) {
+        gb_id_set_init(&inventory->missing, e->allocator);
+    } else if (inventory->state == INVENTORY_LISTED) {
+        gb_id_set_subtract(&inventory->missing, &seen->obsolete);
+        if (inventory->missing.err != GB_OK) {
+            link_fail(e, link, GB_ENOMEM, "out of memory");
+            return;
+        }
+        if (inventory->missing.len == 0) {
+            gb_id_set_clear(&inventory->missing);
+            inventory->state = INVENTORY_MET;
+            return;
+        }
+    }
+    if (inventory->state != INVENTORY_ASKED && e->now >= inventory->ask_at &&
+        send_summary__inventory(e, link, GB_FRAME_SEEN, seen)) {
+        inventory->state = INVENTORY_ASKED;
+    }
+}
+
+static void compare_with_all__inventory(gb_engine *e)
+{
+    gb_summary seen;
+    gb_summary_init(&seen, GB_SUMMARY_REPORT, e->allocator);
+    add_seen__inventory(e, &seen.obsolete);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (seen.obsolete.err == GB_OK && is_awaited__inventory(link_of(node))) {
+            compare_with__inventory(e, link_of(node), &seen);
+        }
+    }
+    gb_summary_deinit(&seen);
+}
+
+
+static bool awaits_peer__inventory(const gb_engine *e, gb_inventory_state except)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (is_awaited__inventory(link_of(node)) && link_of(node)->inventory.state != except) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at)
+{
+    gb_shared_values *v = gb_values_of(e);
+    *due_at = GB_NO_TIME;
+
+
+    if (v == NULL || v->table.count == GB_SHARED_ENTRIES_MAX) {
+        return v != NULL || !e->shared.is_used;
+    }
+    if (e->now >= v->compare_at && awaits_peer__inventory(e, INVENTORY_ASKED)) {
+        v->compare_at = e->now + COMPARE_PAUSE + v->table.count * COMPARE_PAUSE_US_PER_ENTRY;
+        compare_with_all__inventory(e);
+    }
+    if (awaits_peer__inventory(e, INVENTORY_ASKED)) {
+        GB_ASSERT(v->compare_at > e->now);
+        *due_at = v->compare_at;
+    }
+
+    return !awaits_peer__inventory(e, INVENTORY_MET) && !e->table.has_doomed;
+}
+
+uint64_t gb_inventory_missing_count(const gb_engine *e)
+{
+    uint64_t count = 0;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        count += gb_id_set_size(&link_of(node)->inventory.missing);
+    }
+    return count;
+}
+#pragma pop_macro("ASK_DOUBLINGS_MAX")
+#pragma pop_macro("ASK_PAUSE")
+#pragma pop_macro("COMPARE_PAUSE")
+#pragma pop_macro("COMPARE_PAUSE_US_PER_ENTRY")
+#pragma pop_macro("UNREPORTED_AGE_MS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("FIRST_TIME_PROCESS")
@@ -48076,6 +50053,367 @@ void gb_purge_hand_over(gb_engine *e)
 #pragma pop_macro("WAITING_KEPT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("LATER_WRITE_AGE_S")
+#pragma push_macro("MARKER_PAUSE")
+#undef LATER_WRITE_AGE_S
+#undef MARKER_PAUSE
+#line 1 "csrc/engine/shared/reissue.c"
+
+
+
+
+
+
+
+
+
+#define MARKER_PAUSE ENGINE_S
+
+
+#define LATER_WRITE_AGE_S 30
+
+static gb_reissue *reissue_of__reissue(const gb_engine *e)
+{
+    return gb_values_of(e) != NULL ? &gb_values_of(e)->reissue : NULL;
+}
+
+void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator)
+{
+    *reissue = (gb_reissue){.needs_process = true};
+    gb_id_set_init(&reissue->unconfirmed, allocator);
+}
+
+void gb_reissue_deinit(gb_reissue *reissue)
+{
+    gb_buf_deinit(&reissue->unconfirmed);
+}
+
+void gb_reissue_change_process(gb_engine *e)
+{
+    if (reissue_of__reissue(e) != NULL) {
+        reissue_of__reissue(e)->needs_process = true;
+    }
+}
+
+
+
+
+static bool lists__reissue(const gb_buf *ranges, size_t count, gb_write_id id)
+{
+    for (size_t i = 0; i < count; i++) {
+        const gb_id_range range = gb_id_set_ranges(ranges)[i];
+        if (range.process == id.process && id.number > range.after && id.number <= range.last) {
+            return true;
+        }
+    }
+    return false;
+}
+
+gb_err gb_reissue_reserve(gb_engine *e)
+{
+    gb_buf *unconfirmed = &reissue_of__reissue(e)->unconfirmed;
+    gb_err err = gb_buf_reserve(unconfirmed, sizeof(gb_id_range));
+    unconfirmed->err = GB_OK;
+    return err == GB_OK ? GB_OK : GB_ENOMEM;
+}
+
+void gb_reissue_note_write(gb_engine *e, gb_write_id id)
+{
+    gb_reissue *r = reissue_of__reissue(e);
+    r->needs_process = false;
+    if (r->is_copying) {
+        return;
+    }
+    gb_id_set_add(&r->unconfirmed, id);
+    GB_ASSERT(r->unconfirmed.err == GB_OK);
+    r->is_marker_due = true;
+    e->continuity.has_unconfirmed_ids = true;
+}
+
+gb_time_us gb_reissue_mark(gb_engine *e)
+{
+    gb_reissue *r = reissue_of__reissue(e);
+
+    if (r == NULL || !r->is_marker_due || e->own.kept != NULL ||
+        r->marker_version > e->continuity.confirmed[GB_LANE_SYSTEM]) {
+        return GB_NO_TIME;
+    }
+    if (r->marker_version != 0 && e->now < r->marked_at + MARKER_PAUSE) {
+        return r->marked_at + MARKER_PAUSE;
+    }
+    uint8_t bytes[sizeof(uint64_t)];
+    gb_store_be64(bytes, gb_engine_moment(e));
+    if (self_set(e, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_SHARED),
+                 gb_slice_from_str(ENGINE_MARKER_KEY), GB_VALUE_BYTES,
+                 gb_slice_make(bytes, sizeof bytes), 0) != GB_OK) {
+        return e->now + MARKER_PAUSE;
+    }
+    r->is_marker_due = false;
+    r->marker_version = gb_map_version(e->self, GB_LANE_SYSTEM);
+    r->marked_at = e->now;
+    return GB_NO_TIME;
+}
+
+
+static bool may_confirm_ids__reissue(const gb_engine *e)
+{
+    return e->continuity.timeline == TIMELINE_STEADY && !e->continuity.is_reissuing;
+}
+
+bool gb_reissue_is_unconfirmed(const gb_engine *e)
+{
+    const gb_reissue *r = reissue_of__reissue(e);
+    return r != NULL && ((r->unconfirmed.len > 0 && may_confirm_ids__reissue(e)) ||
+                         r->marker_version > e->continuity.confirmed[GB_LANE_SYSTEM]);
+}
+
+void gb_reissue_ask(gb_engine *e)
+{
+    gb_reissue *r = reissue_of__reissue(e);
+    if (r == NULL) {
+        return;
+    }
+    size_t count = gb_id_set_count(&r->unconfirmed);
+    const gb_id_range *last = count > 0 ? &gb_id_set_ranges(&r->unconfirmed)[count - 1] : NULL;
+    r->asked = last != NULL ? (gb_write_id){last->process, last->last} : (gb_write_id){0};
+}
+
+void gb_reissue_confirm(gb_engine *e)
+{
+    gb_reissue *r = reissue_of__reissue(e);
+    if (r == NULL || !may_confirm_ids__reissue(e) ||
+        !lists__reissue(&r->unconfirmed, gb_id_set_count(&r->unconfirmed), r->asked)) {
+        return;
+    }
+    gb_id_range *first = gb_id_set_ranges(&r->unconfirmed);
+    while (first->process != r->asked.process || first->last < r->asked.number) {
+        gb_buf_consume(&r->unconfirmed, sizeof *first);
+    }
+    first->after = r->asked.number;
+    if (first->after == first->last) {
+        gb_buf_consume(&r->unconfirmed, sizeof *first);
+    }
+    r->confirmed_process = r->asked.process;
+    e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
+}
+
+
+
+
+static gb_err publish_again__reissue(gb_engine *e, gb_shared_entry *entry, uint64_t stamp)
+{
+    uint16_t written_s = entry->written_s;
+    gb_record *record = gb_record_ref(gb_shared_record(entry));
+    gb_write write = gb_write_view(record);
+    write.stamp = stamp;
+    write.id = gb_values_next_id(e);
+    gb_err err = gb_values_publish(e, gb_record_group(record), gb_record_key(record), &write,
+                                   gb_record_ttl_left_ms(record, e->now));
+    gb_record_release(e->allocator, record);
+    entry->written_s = written_s;
+    return err;
+}
+
+
+
+void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
+{
+    gb_reissue *r = reissue_of__reissue(e);
+    if (r == NULL) {
+        return;
+    }
+    r->needs_process = true;
+    r->asked = (gb_write_id){0};
+    r->began_at = e->now;
+    r->known_count = gb_id_set_count(&r->unconfirmed);
+    if (scope == GB_REISSUE_ALL) {
+        r->doubted_count = r->known_count;
+
+        r->marker_version = r->marker_version != 0 ? 1 : 0;
+    } else if (r->known_count > 0 && r->doubted_count == 0 &&
+               gb_id_set_ranges(&r->unconfirmed)[0].process == r->confirmed_process) {
+        r->doubted_count = 1;
+    }
+    e->continuity.is_reissuing = r->doubted_count > 0;
+}
+
+
+static gb_err replace_record__reissue(gb_engine *e, gb_record *own)
+{
+    gb_shared_values *v = gb_values_of(e);
+    const gb_reissue *r = &v->reissue;
+    const gb_write write = gb_write_view(own);
+    bool is_summary = write.type == GB_WRITE_SUMMARY;
+    if (!lists__reissue(&r->unconfirmed, is_summary ? r->known_count : r->doubted_count, write.id)) {
+        return GB_OK;
+    }
+    gb_shared_entry *entry = gb_shared_find_for(&v->table, own);
+    bool is_winner = entry != NULL &&
+                     gb_write_id_equal(gb_write_view(gb_shared_record(entry)).id, write.id) &&
+                     gb_shared_winner(entry).stamp == write.stamp;
+    if (is_winner && entry->copy_count > 0) {
+        return GB_OK;
+    }
+    if (is_winner && !is_summary) {
+        return publish_again__reissue(e, entry, write.stamp);
+    }
+    gb_err err = self_delete(e, GB_LANE_SYSTEM, gb_record_group(own), gb_record_key(own));
+    if (err == GB_OK && is_winner) {
+        gb_values_remove(e, entry);
+    }
+    return err;
+}
+
+static gb_err replace_records__reissue(gb_engine *e)
+{
+    uint64_t until = gb_map_version(e->self, GB_LANE_SYSTEM);
+    gb_record *next = gb_map_first(e->self, GB_LANE_SYSTEM);
+    gb_err err = GB_OK;
+    while (next != NULL && next->version <= until && err != GB_ENOMEM) {
+        gb_record *own = gb_record_ref(next);
+        next = own->newer;
+        if (!gb_record_is_tombstone(own) && gb_is_shared_group(gb_record_group(own)) &&
+            gb_write_is_valid(own)) {
+            err = replace_record__reissue(e, own);
+        }
+        gb_record_release(e->allocator, own);
+    }
+    return err == GB_ENOMEM ? err : GB_OK;
+}
+
+gb_err gb_reissue_unconfirmed(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_reissue *r = &v->reissue;
+    GB_ASSERT(r->doubted_count > 0 && r->doubted_count <= gb_id_set_count(&r->unconfirmed));
+    if (e->own.kept != NULL || replace_records__reissue(e) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    gb_buf doubted;
+    gb_id_set_init(&doubted, e->allocator);
+    gb_buf_append(&doubted, r->unconfirmed.base, r->doubted_count * sizeof(gb_id_range));
+    gb_id_set_normalize(&doubted);
+    gb_err err = gb_history_forget(e, &doubted);
+    gb_buf_deinit(&doubted);
+    if (err != GB_OK) {
+        return err;
+    }
+    gb_report_restart(&v->report);
+    gb_buf_consume(&r->unconfirmed, r->doubted_count * sizeof(gb_id_range));
+    r->doubted_count = 0;
+    e->continuity.is_reissuing = false;
+    e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
+    e->continuity.is_store_outdated = true;
+    return GB_OK;
+}
+
+
+
+static void mark__reissue(gb_engine *e, gb_shared_entry *entry, gb_entry_reissue reason)
+{
+    entry->reissue = (uint8_t)reason;
+    reissue_of__reissue(e)->has_marked_entries = true;
+    gb_values_of(e)->needs_rescan = true;
+}
+
+
+static bool may_be_later__reissue(const gb_engine *e, const gb_shared_entry *entry)
+{
+    const gb_reissue *r = reissue_of__reissue(e);
+    bool has_noticed = e->continuity.timeline == TIMELINE_RECOVERING;
+    uint16_t noticed_s = gb_reissue_second(has_noticed ? r->began_at : e->now);
+
+    return entry->written_s != 0 && (has_noticed || entry->copy_count == 0) &&
+           (int16_t)(uint16_t)(noticed_s - entry->written_s) <= LATER_WRITE_AGE_S &&
+           lists__reissue(&r->unconfirmed, gb_id_set_count(&r->unconfirmed),
+                 gb_write_view(gb_shared_record(entry)).id);
+}
+
+bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
+                          const gb_write *write)
+{
+    gb_reissue *r = reissue_of__reissue(e);
+    uint64_t stamp = write->stamp;
+
+    bool is_former = gb_values_is_own(e, write->id) ||
+                     (e->sync.is_synced && gb_slice_equal(write->writer, engine_name(e)));
+    if (!is_former || e->is_leaving) {
+        return false;
+    }
+    const gb_record *own =
+        gb_map_get(e->self, GB_LANE_SYSTEM, gb_record_group(record), gb_record_key(record));
+    bool is_own_write = own == record || (own != NULL && gb_slice_equal(gb_record_value(own),
+                                                                        gb_record_value(record)));
+    if (is_own_write || stamp <= gb_shared_winner(entry).stamp || stamp >= GB_STAMP_MAX ||
+        !may_be_later__reissue(e, entry)) {
+        return false;
+    }
+    r->overtaken_until = gb_later_stamp(r->overtaken_until, stamp);
+    mark__reissue(e, entry, ENTRY_OVERTAKEN);
+    return true;
+}
+
+void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry)
+{
+
+    if (entry->reissue == ENTRY_NO_REISSUE && entry->ends_at == 0 &&
+        gb_values_can_outrank(e, gb_write_view(gb_shared_record(entry)).id.process)) {
+        gb_reissue *r = reissue_of__reissue(e);
+        r->outranked =
+            gb_later_stamp(r->outranked, gb_write_view(gb_shared_record(entry)).id.process);
+        mark__reissue(e, entry, ENTRY_REPEATED);
+    }
+}
+
+static gb_err reissue_all__reissue(gb_engine *e, gb_entry_reissue reason)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+        if (entry->reissue != reason) {
+            continue;
+        }
+        uint64_t stamp = reason == ENTRY_OVERTAKEN ? v->reissue.overtaken_until + 1
+                                                   : gb_shared_winner(entry).stamp;
+        if (publish_again__reissue(e, entry, stamp) == GB_ENOMEM) {
+            return GB_ENOMEM;
+        }
+        entry->reissue = ENTRY_NO_REISSUE;
+    }
+    return GB_OK;
+}
+
+gb_err gb_reissue_marked(gb_engine *e)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_reissue *r = &v->reissue;
+
+    if (gb_shared_reserve(&v->table) == GB_ENOMEM || reissue_all__reissue(e, ENTRY_OVERTAKEN) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    r->overtaken_until = 0;
+    if (r->outranked != 0) {
+
+
+        r->needs_process = true;
+        r->is_copying = true;
+        gb_err err = reissue_all__reissue(e, ENTRY_REPEATED);
+        r->is_copying = false;
+        r->needs_process = true;
+        if (err != GB_OK) {
+            return err;
+        }
+        r->outranked = 0;
+    }
+    r->has_marked_entries = false;
+    return GB_OK;
+}
+#pragma pop_macro("LATER_WRITE_AGE_S")
+#pragma pop_macro("MARKER_PAUSE")
+#pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
+#pragma GCC diagnostic push
 #pragma push_macro("REPORT_RANGES_MAX")
 #undef REPORT_RANGES_MAX
 #line 1 "csrc/engine/shared/report.c"
@@ -48542,8 +50880,6 @@ void gb_summary_decode(gb_slice bytes, gb_summary *out)
 }
 #pragma pop_macro("RUN_STATE_BITS")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("LIST_SIZE_MAX")
 #undef LIST_SIZE_MAX
@@ -48899,6 +51235,8 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
         (*entry)->copy_count = 0;
         (*entry)->has_more_copies = false;
         (*entry)->is_adopted = false;
+        (*entry)->reissue = ENTRY_NO_REISSUE;
+        (*entry)->written_s = 0;
         (*entry)->ends_at = 0;
     }
     if (before == NULL) {
@@ -49072,6 +51410,8 @@ gb_slice gb_write_encode(const gb_write *write, uint8_t *buffer)
 
 
 
+
+
 static bool holds_shared__values(const gb_peer__peer *peer)
 {
     return peer->holds_shared;
@@ -49114,7 +51454,7 @@ static const gb_offer_table offer_table__values = {.find = find_offerable__value
 
 void gb_engine_keep_shared(gb_engine *e)
 {
-    e->features |= GB_FEATURE_OFFERS;
+    e->features |= GB_FEATURE_OFFERS | GB_FEATURE_INVENTORY;
     e->shared.is_kept = true;
     e->own.is_publish_due = true;
 }
@@ -49172,6 +51512,7 @@ gb_err gb_values_open(gb_engine *e)
     gb_history_init(&v->history, e->allocator);
     gb_report_init(&v->report, e->allocator);
     gb_purge_init(&v->plan, e->allocator);
+    gb_reissue_init(&v->reissue, e->allocator);
     v->lifetimes =
         (gb_lifetimes){.due_at = GB_NO_TIME, .store_at = e->now + GB_LIFETIME_STORE_PAUSE};
     e->shared.is_used = true;
@@ -49190,6 +51531,7 @@ void gb_values_close(gb_engine *e)
         gb_history_deinit(&v->history);
         gb_report_deinit(&v->report);
         gb_purge_deinit(&v->plan);
+        gb_reissue_deinit(&v->reissue);
         gb_free(e->allocator, v);
         atomic_store(&e->shared.values, NULL);
         e->shared.offer_table = NULL;
@@ -49226,21 +51568,32 @@ void gb_values_count(gb_shared_values *v, const gb_record *record, int sign)
 }
 
 
+static bool is_same_write__values(const gb_record *a, const gb_record *b)
+{
+    const gb_write x = gb_write_view(a);
+    const gb_write y = gb_write_view(b);
+    return x.stamp == y.stamp && x.type == y.type && gb_slice_equal(x.writer, y.writer) &&
+           gb_slice_equal(x.value, y.value);
+}
+
+
 static void on_change__values(gb_engine *e, gb_record *before, const gb_record *after)
 {
     gb_shared_values *v = gb_values_of(e);
     gb_record *former_value = before != NULL && count_write__values(v, before, -1) ? before : NULL;
     const gb_record *value = after != NULL && count_write__values(v, after, 1) ? after : NULL;
-
-    bool is_visible =
-        value != NULL && former_value != NULL
-            ? !gb_slice_equal(gb_record_value(value), gb_record_value(former_value)) ||
-                  !gb_record_is_visible(former_value, e->now)
-            : value != former_value;
     if (after != NULL) {
         gb_values_store(e, after);
     }
-    if (!is_visible || v->is_restoring || (watched_bits(e) & gb_shared_watch_bit()) == 0) {
+    if (v->is_restoring || (watched_bits(e) & gb_shared_watch_bit()) == 0) {
+        return;
+    }
+
+    bool is_visible =
+        value != NULL && former_value != NULL
+            ? !is_same_write__values(value, former_value) || !gb_record_is_visible(former_value, e->now)
+            : value != former_value;
+    if (!is_visible) {
         return;
     }
     if (e->output.effect_count >= GB_EVENTS_MAX) {
@@ -49347,7 +51700,8 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
                           gb_lifetime life, gb_shared_entry **entry)
 {
     advance_clock__values(e, write->stamp);
-    if (gb_history_excludes(e, write)) {
+    bool is_obsolete = gb_history_names(e, write);
+    if (is_obsolete && gb_history_was_purged(e, record, write)) {
         return GB_OK;
     }
 
@@ -49356,7 +51710,11 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
     bool has_rival = !gb_write_id_equal(rival, write->id);
     bool wins = *entry == NULL || beats__values(record, write, *entry);
     if (!wins) {
-        return has_rival ? note_loser__values(e, write->id, rival, false) : GB_OK;
+        return has_rival && !is_obsolete ? note_loser__values(e, write->id, rival, false) : GB_OK;
+    }
+    if (*entry != NULL && (*entry)->written_s != 0 &&
+        gb_reissue_overtakes(e, *entry, record, write)) {
+        return GB_OK;
     }
     bool has_own_times = life.hides_at != gb_record_expires_us(record);
     gb_err err =
@@ -49364,7 +51722,7 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
     if (err != GB_OK) {
         return err;
     }
-    if (gb_values_of(e)->history.waiting_count > 0) {
+    if (is_obsolete || gb_values_of(e)->history.waiting_count > 0) {
         gb_history_review_later(e);
     }
     if (has_rival && gb_values_is_own(e, rival) && !atomic_load(&e->shared.is_synced)) {
@@ -49385,7 +51743,7 @@ static gb_err merge_bookkeeping__values(gb_engine *e, const gb_record *record, c
     if (!is_valid) {
         return GB_EMALFORMED;
     }
-    if (gb_history_excludes(e, write) || (*entry != NULL && !beats__values(record, write, *entry))) {
+    if (gb_history_names(e, write) || (*entry != NULL && !beats__values(record, write, *entry))) {
         return GB_OK;
     }
     if (head.kind == GB_SUMMARY_FULL && gb_history_raise_floors(e, write) != GB_OK) {
@@ -49513,7 +51871,7 @@ bool gb_values_is_pulling(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && lane_is_in_transfer(e, peer, GB_LANE_SYSTEM)) {
+        if (peer != NULL && gb_lane_is_in_transfer(e, peer, GB_LANE_SYSTEM)) {
             return true;
         }
     }
@@ -49522,6 +51880,12 @@ bool gb_values_is_pulling(const gb_engine *e)
 
 gb_err gb_values_review(gb_engine *e)
 {
+    const gb_continuity *c = &e->continuity;
+    if ((c->is_in_doubt || c->is_reissuing) && c->has_unconfirmed_ids && !e->is_leaving) {
+        gb_values_of(e)->history.review_at = GB_NO_TIME;
+        gb_history_review_later(e);
+        return GB_EAGAIN;
+    }
     bool is_caught_up = gb_values_of(e)->has_lanes && !gb_values_is_pulling(e);
     return gb_history_review(e, is_caught_up ? GB_REVIEW_CAUGHT_UP : GB_REVIEW_CATCHING_UP);
 }
@@ -49538,7 +51902,7 @@ gb_err gb_values_finish_sync(gb_engine *e)
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
 {
 
-    if (gb_values_open(e) != GB_OK || e->own.kept != NULL) {
+    if (gb_values_open(e) != GB_OK || e->own.kept != NULL || e->continuity.is_reissuing) {
         return e->now + ENGINE_RETRY;
     }
     gb_shared_values *v = gb_values_of(e);
@@ -49555,12 +51919,16 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         (void)gb_values_review(e);
     }
     gb_time_us at = has_lanes ? gb_purge_work(e) : GB_NO_TIME;
+    if (v->reissue.has_marked_entries && gb_reissue_marked(e) != GB_OK) {
+        return e->now + ENGINE_RETRY;
+    }
     if (v->needs_rescan) {
         rescan__values(e);
     }
     if (v->needs_rescan) {
         return e->now + ENGINE_RETRY;
     }
+    gb_report_publish(e);
     at = earlier(at, gb_lifetime_work(e));
 
     if (has_lanes) {
@@ -49613,7 +51981,7 @@ static void check_entries__values_check(const gb_engine *e, const gb_shared_valu
         GB_ASSERT(gb_shared_find_for(&v->table, record) == entry);
         GB_ASSERT(entry->copy_count <= GB_SHARED_COPIES_NOTED);
         GB_ASSERT(!entry->is_adopted || gb_write_is_bookkeeping(&write));
-        GB_ASSERT(!gb_history_excludes(e, &write));
+        GB_ASSERT(!gb_history_excludes(e, record, &write) || v->history.review_at != GB_NO_TIME);
         gb_values_count(&counted, record, 1);
     }
     GB_ASSERT(count == v->table.count && count <= GB_SHARED_ENTRIES_MAX);
@@ -49662,6 +52030,7 @@ void gb_values_check(const gb_engine *e)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/shared/values_read.c"
+
 
 
 
@@ -49788,6 +52157,16 @@ gb_err gb_engine_read_shared(const gb_engine *e, gb_shared_stats *out)
     return GB_OK;
 }
 
+gb_shared_room gb_shared_read_room(const gb_engine *e)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    return (gb_shared_room){
+        .entry_count = v != NULL ? v->table.count : 0,
+        .published_count = gb_map_own_system_key_count(e->map),
+        .limit = GB_SHARED_OWN_ENTRIES_MAX,
+    };
+}
+
 
 
 uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice key)
@@ -49840,13 +52219,20 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("EPOCH_LEAD_MAX")
+#pragma push_macro("EPOCH_MAX")
+#pragma push_macro("EPOCH_SPREAD")
+#pragma push_macro("EPOCH_US")
 #pragma push_macro("FLOOR_FOLLOWED_MAX")
-#pragma push_macro("OWN_ENTRIES_MAX")
 #pragma push_macro("SMALL_VALUE_SIZE")
+#undef EPOCH_LEAD_MAX
+#undef EPOCH_MAX
+#undef EPOCH_SPREAD
+#undef EPOCH_US
 #undef FLOOR_FOLLOWED_MAX
-#undef OWN_ENTRIES_MAX
 #undef SMALL_VALUE_SIZE
 #line 1 "csrc/engine/shared/values_write.c"
+
 
 
 
@@ -49858,10 +52244,13 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
 #include <inttypes.h>
 
 
-#define OWN_ENTRIES_MAX (GB_SHARED_ENTRIES_MAX - 50000u)
-
 #define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
 #define SMALL_VALUE_SIZE 256u
+
+#define EPOCH_US (4 * ENGINE_S)
+#define EPOCH_MAX ((UINT64_C(1) << 30) - 1)
+#define EPOCH_SPREAD (UINT64_C(1) << 14)
+#define EPOCH_LEAD_MAX (UINT64_C(1) << 26)
 
 gb_err gb_values_set_flag(gb_engine *e, const char *group_name, const char *name, bool is_set)
 {
@@ -49879,22 +52268,47 @@ bool gb_values_has_flag(const gb_participant *member, const char *group_name, co
     return record != NULL && !gb_record_is_tombstone(record);
 }
 
-gb_write_id gb_values_next_id(const gb_engine *e)
+static uint64_t epoch_of__values_write(uint64_t process)
 {
-    gb_write_id last = gb_values_of(e)->last_id;
-    if (last.number == 0) {
-        uint64_t second = earlier(gb_values_wall_us(e) / ENGINE_S, UINT32_MAX);
-        uint64_t high = GB_PROCESS_RECORDS_ALL | second / 4 << 32;
-        return (gb_write_id){high | gb_values_process_tag(e->instance), 1};
-    }
-    return last.number < UINT32_MAX ? (gb_write_id){last.process, last.number + 1}
-                                    : (gb_write_id){last.process + (UINT64_C(1) << 32), 1};
+    return process >> 32 & EPOCH_MAX;
+}
+
+static uint64_t present_epoch__values_write(const gb_engine *e)
+{
+    return earlier(gb_values_wall_us(e) / EPOCH_US, EPOCH_MAX - 2 * EPOCH_LEAD_MAX);
+}
+
+bool gb_values_can_outrank(const gb_engine *e, uint64_t process)
+{
+    return !gb_legacy_is_below_purge((gb_write_id){process, 0}) &&
+           epoch_of__values_write(process) < present_epoch__values_write(e) + EPOCH_LEAD_MAX;
 }
 
 
-static gb_err publish__values_write(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
-                      uint32_t ttl_ms)
+
+static uint64_t next_process__values_write(const gb_engine *e)
 {
+    const gb_shared_values *v = gb_values_of(e);
+    uint64_t least = gb_later_stamp(epoch_of__values_write(v->last_id.process), epoch_of__values_write(v->reissue.outranked));
+    uint64_t spread = least < present_epoch__values_write(e) + EPOCH_LEAD_MAX ? EPOCH_SPREAD : 16;
+    uint64_t epoch = gb_later_stamp(least, present_epoch__values_write(e)) + 1 + gb_engine_moment(e) % spread;
+    return GB_PROCESS_RECORDS_ALL | (epoch & EPOCH_MAX) << 32 | gb_values_process_tag(e->instance);
+}
+
+gb_write_id gb_values_next_id(const gb_engine *e)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    return v->reissue.needs_process || v->last_id.number == UINT32_MAX
+               ? (gb_write_id){next_process__values_write(e), 1}
+               : (gb_write_id){v->last_id.process, v->last_id.number + 1};
+}
+
+gb_err gb_values_publish(gb_engine *e, gb_slice group, gb_slice key, const gb_write *write,
+                         uint32_t ttl_ms)
+{
+    if (gb_reissue_reserve(e) != GB_OK) {
+        return GB_ENOMEM;
+    }
     uint8_t small[GB_WRITE_HEADER_SIZE_MAX + SMALL_VALUE_SIZE];
     uint8_t *large = write->value.len > SMALL_VALUE_SIZE
                          ? gb_alloc(e->allocator, GB_WRITE_HEADER_SIZE_MAX + write->value.len)
@@ -49909,6 +52323,7 @@ static gb_err publish__values_write(gb_engine *e, gb_slice group, gb_slice key, 
     }
     if (err == GB_OK) {
         gb_values_of(e)->last_id = write->id;
+        gb_reissue_note_write(e, write->id);
     }
     gb_free(e->allocator, large);
     return err;
@@ -49933,7 +52348,7 @@ gb_err gb_values_write_summary(gb_engine *e, const gb_summary *summary, gb_write
     gb_err err = bytes.err;
     if (err == GB_OK) {
         gb_slice group = gb_slice_from_str(GB_GROUP_SHARED);
-        err = publish__values_write(e, group, gb_write_own_key(&first, key), &write, 0);
+        err = gb_values_publish(e, group, gb_write_own_key(&first, key), &write, 0);
     }
     gb_buf_deinit(&bytes);
     return err;
@@ -49988,21 +52403,23 @@ static gb_err check_limits__values_write(const gb_shared_values *v, const gb_wri
     if (is_new && gb_write_is_value(write) && v->key_count >= v->key_limit) {
         return gb_err_info_set(info, GB_EKEYS, 0,
                                "the cluster has %" PRIu64
-                               " shared values, and the limit is %" PRIu64 " (" GB_LIMIT_KEYS ")",
+                               " shared values, and the limit is %" PRIu64 " (" GB_LIMIT_KEYS
+                               "); delete some, or raise the limit",
                                v->key_count, v->key_limit);
     }
     if (added > freed && v->bytes - freed + added > v->bytes_limit) {
         return gb_err_info_set(info, GB_EKEYS, 0,
                                "the shared values would have %" PRIu64
-                               " bytes, but the limit is %" PRIu64 " (" GB_LIMIT_SIZE ")",
+                               " bytes, but the limit is %" PRIu64 " (" GB_LIMIT_SIZE
+                               "); delete some, or raise the limit",
                                v->bytes - freed + added, v->bytes_limit);
     }
-    if (held == NULL && v->table.count >= OWN_ENTRIES_MAX) {
+    if (held == NULL && v->table.count >= GB_SHARED_OWN_ENTRIES_MAX) {
         return gb_err_info_set(
             info, GB_EKEYS, 0,
-            "the limit of %u shared values and deletions is reached; deletions "
-            "are purged some seconds after the node has caught up with its cluster",
-            OWN_ENTRIES_MAX);
+            "the limit of %u shared values and deletions is reached; deletions are purged some "
+            "seconds after the node has caught up with its cluster, so try again then",
+            GB_SHARED_OWN_ENTRIES_MAX);
     }
     return GB_OK;
 }
@@ -50040,11 +52457,14 @@ static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice
     }
     const gb_write *held = entry != NULL ? &winner : NULL;
     gb_err err = check_limits__values_write(v, held, group.len + key.len, write, info);
-    if (err == GB_OK && held == NULL && gb_map_own_system_key_count(e->map) >= OWN_ENTRIES_MAX) {
-        err = gb_err_info_set(info, GB_EKEYS, 0,
-                              "this node has published %u shared keys within "
-                              "Cluster.TombstoneGrace, which is the limit",
-                              OWN_ENTRIES_MAX);
+    if (err == GB_OK && held == NULL &&
+        gb_map_own_system_key_count(e->map) >= GB_SHARED_OWN_ENTRIES_MAX) {
+        err = gb_err_info_set(
+            info, GB_EKEYS, 0,
+            "this node has published %u shared keys within Cluster.TombstoneGrace, which is the "
+            "limit; deleted and expired keys count, so reuse keys, or lower that setting with "
+            "gofer config set",
+            GB_SHARED_OWN_ENTRIES_MAX);
     }
     if (err != GB_OK) {
         v->refused++;
@@ -50057,16 +52477,19 @@ static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice
     if (write->stamp > GB_STAMP_MAX) {
         return gb_err_info_set(info, GB_EINVAL, 0, "a member has used the greatest stamp");
     }
-    err = publish__values_write(e, full_group, key, write, ttl_ms);
+    err = gb_values_publish(e, full_group, key, write, ttl_ms);
+    entry = entry != NULL ? entry : gb_shared_find(&v->table, full_group, key);
     if (err == GB_OK && entry != NULL) {
         entry->has_lost_blind_write = false;
+        entry->written_s = gb_reissue_second(e->now);
     }
     if (err == GB_EKEYS) {
         v->refused++;
-        return gb_err_info_set(info, err, 0,
-                               "this node publishes %d keys, which is the limit; that includes "
-                               "those withdrawn within Cluster.TombstoneGrace",
-                               GB_KEYS_PER_PARTICIPANT_MAX);
+        return gb_err_info_set(
+            info, err, 0,
+            "this node publishes %d keys, which is the limit; that includes "
+            "those withdrawn within Cluster.TombstoneGrace, so reuse keys, or lower that setting",
+            GB_KEYS_PER_PARTICIPANT_MAX);
     }
     v->writes += err == GB_OK ? 1 : 0;
     return err == GB_OK ? err : gb_err_info_set(info, err, 0, "%s", gb_strerror(err));
@@ -50112,8 +52535,11 @@ gb_err gb_engine_delete_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_
 {
     return write_shared__values_write(e, now, group, key, GB_VALUE_TOMBSTONE, gb_slice_make(NULL, 0), 0, info);
 }
+#pragma pop_macro("EPOCH_LEAD_MAX")
+#pragma pop_macro("EPOCH_MAX")
+#pragma pop_macro("EPOCH_SPREAD")
+#pragma pop_macro("EPOCH_US")
 #pragma pop_macro("FLOOR_FOLLOWED_MAX")
-#pragma pop_macro("OWN_ENTRIES_MAX")
 #pragma pop_macro("SMALL_VALUE_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -53907,6 +56333,15 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
                       "lower MinimumMembers",
             .delay_us = SECONDS(10),
         },
+    [GB_PROBLEM_SYNC_STALLED] =
+        {
+            .code = "sync_stalled",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node has joined but is not synced, and its sync makes no progress",
+            .advice =
+                "keep the other members running; look for a slow link or a hung member with "
+                "gofer doctor, and raise Cluster.TombstoneGrace if a join takes longer than that",
+        },
     [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
         {
             .code = "foreign_data_directory",
@@ -53981,8 +56416,10 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "many purged deletions are dated in the future, so clocks do not decide "
                        "between concurrent shared writes",
-            .advice = "synchronize the clocks; until this ends, let a new node sync before it "
-                      "writes, or ask for a receipt",
+            .advice = "correct the clock that was ahead; this still lasts until those dates, "
+                      "unless you export "
+                      "the shared values into a new cluster; meanwhile, let a new node sync "
+                      "before it writes, or ask for a receipt",
         },
     [GB_PROBLEM_STORED_EXPIRY_EARLY] =
         {
@@ -54027,6 +56464,32 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "the shared values are near a limit, beyond which writes are refused",
             .advice = "delete shared values, or raise the limit in the cluster configuration",
+        },
+    [GB_PROBLEM_SHARED_NEAR_RATE_LIMIT] =
+        {
+            .code = "shared_near_limit",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node has published so many shared keys recently that it is near a "
+                       "limit, beyond which it refuses new keys",
+            .advice = "reuse keys, or lower Cluster.TombstoneGrace with gofer config set; deleted "
+                      "and expired keys count for that long",
+        },
+    [GB_PROBLEM_SHARED_NEAR_ENTRY_LIMIT] =
+        {
+            .code = "shared_near_limit",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the shared values and their deletions are near a limit, beyond which this "
+                       "node refuses new keys",
+            .advice = "check that this node is synced, because it purges no deletions before; "
+                      "otherwise reuse keys, or lower Cluster.MaxSharedTombstones",
+        },
+    [GB_PROBLEM_KEYS_NEAR_LIMIT] =
+        {
+            .code = "keys_near_limit",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node's own keys are near a limit, beyond which it refuses new keys",
+            .advice = "use fewer keys and reuse them, or lower Cluster.TombstoneGrace with gofer "
+                      "config set; deleted and expired keys count for that long",
         },
 
     [GB_PROBLEM_LIMIT_REACHED] =
@@ -54729,7 +57192,11 @@ void gb_check_member_addresses(gb_problems *problems, const gb_member *members, 
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("SHOWN")
+#pragma push_macro("SYNC_DETAIL_PAUSE_US")
+#pragma push_macro("SYNC_STALL_US")
 #undef SHOWN
+#undef SYNC_DETAIL_PAUSE_US
+#undef SYNC_STALL_US
 #line 1 "csrc/monitor/problems/operation.c"
 
 
@@ -54744,6 +57211,10 @@ void gb_check_member_addresses(gb_problems *problems, const gb_member *members, 
 
 
 #define SHOWN(slice) (int)(slice).len, (slice).len > 0 ? (const char *)(slice).base : ""
+
+#define SYNC_STALL_US UINT64_C(30000000)
+
+#define SYNC_DETAIL_PAUSE_US UINT64_C(5000000)
 
 static void note_cause__operation(uint64_t *cause, uint64_t seed, bool applies)
 {
@@ -54790,6 +57261,21 @@ void gb_check_limit(gb_problems *problems, const gb_event *event)
     gb_problems_observe(problems, GB_PROBLEM_LIMIT_REACHED, gb_err_name(event->code), detail);
 }
 
+bool gb_check_use(gb_problems *problems, gb_problem_id id, uint64_t used, uint64_t limit,
+                  const char *what)
+{
+    if (!gb_is_near_limit(used, limit)) {
+        gb_problems_resolve(problems, id, what);
+        return false;
+    }
+    if (used * 100 >= limit * GB_NEAR_LIMIT_BEGIN_PERCENT) {
+        char detail[128];
+        (void)snprintf(detail, sizeof detail, "%" PRIu64 " of %" PRIu64 " %s", used, limit, what);
+        gb_problems_observe(problems, id, what, detail);
+    }
+    return true;
+}
+
 void gb_check_stall(gb_problems *problems, const gb_event *event)
 {
     char member[GB_NAME_SIZE_MAX + 1];
@@ -54816,6 +57302,21 @@ void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t await
     gb_problems_set(problems, GB_PROBLEM_TOO_FEW_MEMBERS, "", alive < awaited ? detail : NULL);
 }
 
+gb_time_us gb_check_sync(gb_problems *problems, gb_time_us now, gb_time_us progress_at,
+                         gb_slice awaited)
+{
+    gb_time_us stalls_at = progress_at == UINT64_MAX ? UINT64_MAX : progress_at + SYNC_STALL_US;
+    if (now < stalls_at) {
+        gb_problems_resolve(problems, GB_PROBLEM_SYNC_STALLED, "");
+        return stalls_at;
+    }
+    char detail[256];
+    (void)snprintf(detail, sizeof detail, "for %" PRIu64 " s; %.*s", (now - progress_at) / 1000000,
+                   SHOWN(awaited));
+    gb_problems_observe(problems, GB_PROBLEM_SYNC_STALLED, "", detail);
+    return now + SYNC_DETAIL_PAUSE_US;
+}
+
 void gb_check_pacing(gb_problems *problems, const gb_engine_stats *stats)
 {
     if (gb_is_held_back(stats)) {
@@ -54827,6 +57328,8 @@ void gb_check_pacing(gb_problems *problems, const gb_engine_stats *stats)
     }
 }
 #pragma pop_macro("SHOWN")
+#pragma pop_macro("SYNC_DETAIL_PAUSE_US")
+#pragma pop_macro("SYNC_STALL_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("RETRY_PAUSE_US")
@@ -55127,10 +57630,6 @@ int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *st
 #pragma pop_macro("LIST_GRACE_MAX_SECONDS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("BEGIN_PERCENT")
-#pragma push_macro("END_PERCENT")
-#undef BEGIN_PERCENT
-#undef END_PERCENT
 #line 1 "csrc/monitor/problems/shared.c"
 
 
@@ -55139,26 +57638,6 @@ int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *st
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-
-
-#define BEGIN_PERCENT 90
-#define END_PERCENT 85
-
-static bool check_limit__shared(gb_problems *problems, const char *setting, uint64_t used, uint64_t limit,
-                        const char *unit)
-{
-    if (used * 100 < limit * END_PERCENT) {
-        gb_problems_resolve(problems, GB_PROBLEM_SHARED_NEAR_LIMIT, setting);
-        return false;
-    }
-    if (used * 100 >= limit * BEGIN_PERCENT) {
-        char detail[128];
-        (void)snprintf(detail, sizeof detail, "%" PRIu64 " of %" PRIu64 " %s; %s", used, limit,
-                       unit, setting);
-        gb_problems_observe(problems, GB_PROBLEM_SHARED_NEAR_LIMIT, setting, detail);
-    }
-    return true;
-}
 
 static bool check_clock__shared(gb_problems *problems, const gb_shared_stats *stats)
 {
@@ -55176,11 +57655,22 @@ static bool check_clock__shared(gb_problems *problems, const gb_shared_stats *st
 
 bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats)
 {
-    bool has_many = check_limit__shared(problems, "Cluster.MaxSharedKeys", stats->key_count,
-                                stats->key_count_max, "keys");
-    bool is_large =
-        check_limit__shared(problems, "Cluster.MaxSharedSize", stats->bytes, stats->bytes_max, "bytes");
+    bool has_many = gb_check_use(problems, GB_PROBLEM_SHARED_NEAR_LIMIT, stats->key_count,
+                                 stats->key_count_max, "keys; Cluster.MaxSharedKeys");
+    bool is_large = gb_check_use(problems, GB_PROBLEM_SHARED_NEAR_LIMIT, stats->bytes,
+                                 stats->bytes_max, "bytes; Cluster.MaxSharedSize");
     return check_clock__shared(problems, stats) || has_many || is_large;
+}
+
+bool gb_check_shared_room(gb_problems *problems, uint32_t entry_count, uint32_t published_count,
+                          uint32_t limit)
+{
+    bool has_many_entries = gb_check_use(problems, GB_PROBLEM_SHARED_NEAR_ENTRY_LIMIT, entry_count,
+                                         limit, "values and deletions");
+    bool has_published_many =
+        gb_check_use(problems, GB_PROBLEM_SHARED_NEAR_RATE_LIMIT, published_count, limit,
+                     "keys within Cluster.TombstoneGrace");
+    return has_many_entries || has_published_many;
 }
 
 static const char *values_noun__shared(uint64_t count)
@@ -55250,8 +57740,6 @@ void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, cons
     describe_saving__shared(report, directory, detail + used, sizeof detail - used);
     gb_problems_note(problems, GB_PROBLEM_SHARED_VALUES_DROPPED, detail);
 }
-#pragma pop_macro("BEGIN_PERCENT")
-#pragma pop_macro("END_PERCENT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("KNOCK_TIMEOUT_MS")
@@ -59446,6 +61934,8 @@ bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *add
 }
 #pragma pop_macro("OWN_PAUSE_US")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/admission.c"
 
@@ -59943,8 +62433,6 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
     return err;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/calls.c"
 
@@ -63126,6 +65614,7 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now)
 
 
 
+
 #include <stdio.h>
 #include <string.h>
 
@@ -63298,6 +65787,32 @@ static void check_members__problems(gb_node *node, gb_time_us now)
     checks->members_at = node->is_members_dirty ? checks->members_from_us : UINT64_MAX;
 }
 
+static void check_sync__problems(gb_node *node, gb_time_us now)
+{
+    gb_problem_checks *checks = &node->checks;
+    gb_time_us progress_at = gb_sync_progress_at(node->engine);
+    if (progress_at != checks->sync_progress_at || now >= checks->sync_at) {
+        char text[SYNC_TEXT_SIZE];
+        checks->sync_progress_at = progress_at;
+        checks->sync_at =
+            gb_check_sync(&node->problems, now, progress_at, sync_explain(node->engine, text));
+    }
+}
+
+
+
+
+static void check_own_keys__problems(gb_node *node)
+{
+    uint32_t count = gb_map_own_key_count(node->map);
+    uint32_t limit = atomic_load(&node->key_count_max);
+    if (node->checks.were_keys_near_limit || gb_is_near_limit(count, limit)) {
+        node->checks.were_keys_near_limit =
+            gb_check_use(&node->problems, GB_PROBLEM_KEYS_NEAR_LIMIT, count, limit,
+                         "keys; Cluster.MaxKeysPerParticipant");
+    }
+}
+
 
 
 static void check_shared__problems(gb_node *node, gb_time_us now)
@@ -63314,9 +65829,13 @@ static void check_shared__problems(gb_node *node, gb_time_us now)
     bool has_doubts =
         gb_check_shared_doubts(&node->problems, doubts.outdated_count, doubts.clock_error_us);
     bool is_floor_ahead = gb_check_shared_floor(&node->problems, doubts.floor_lead_us);
-    checks->shared_at = gb_check_shared(&node->problems, &stats) || has_doubts || is_floor_ahead
-                            ? checks->shared_from_us
-                            : UINT64_MAX;
+    const gb_shared_room room = gb_shared_read_room(node->engine);
+    bool lacks_room =
+        gb_check_shared_room(&node->problems, room.entry_count, room.published_count, room.limit);
+    checks->shared_at =
+        gb_check_shared(&node->problems, &stats) || has_doubts || is_floor_ahead || lacks_room
+            ? checks->shared_from_us
+            : UINT64_MAX;
 }
 
 void gb_node_note_shared(gb_node *node)
@@ -63351,6 +65870,8 @@ static void end_foreign_directory__problems(gb_node *node, const gb_event *event
 void gb_node_start_checks(gb_node *node)
 {
     node->checks.members_at = UINT64_MAX;
+    node->checks.sync_at = UINT64_MAX;
+    node->checks.sync_progress_at = GB_NO_TIME;
     node->checks.pacing_at = UINT64_MAX;
     node->checks.shared_at = UINT64_MAX;
     node->checks.shared_from_us = UINT64_MAX;
@@ -63432,6 +65953,8 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     if (now >= checks->dates_from_us) {
         check_dates__problems(node, false);
     }
+    check_sync__problems(node, now);
+    check_own_keys__problems(node);
     if (now >= checks->shared_from_us) {
         check_shared__problems(node, now);
     }
@@ -63448,7 +65971,8 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
 gb_time_us gb_node_checks_deadline(const gb_node *node)
 {
     const gb_problem_checks *checks = &node->checks;
-    return earlier(earlier(earlier(checks->members_at, checks->pacing_at), checks->shared_at),
+    gb_time_us joining_at = earlier(checks->members_at, checks->sync_at);
+    return earlier(earlier(earlier(joining_at, checks->pacing_at), checks->shared_at),
                    earlier(checks->dates_at, atomic_load(&node->problems.due_at)));
 }
 
@@ -65997,6 +68521,12 @@ void gb_node_flush(gb_loop_task *task)
         gb_node_publish_members(node, now);
     }
     gb_node_advance_joins(node, now);
+    if (gb_engine_take_rewrite(node->engine)) {
+        gb_node_count_keys(node);
+        if (node->store != NULL) {
+            gb_store_rewrite(node->store);
+        }
+    }
     if (node->store != NULL) {
         gb_node_store_identity(node);
     }
@@ -71590,6 +74120,8 @@ void gb_map_fingerprints(const gb_map *map, uint8_t bits, uint64_t *out)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/expiry.c"
 
@@ -71909,8 +74441,6 @@ void gb_former_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/grave.c"
 
@@ -77276,6 +79806,16 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
         journal->should_rewrite = true;
     }
     journal->change_count++;
+    store_schedule__store(store, GB_JOURNAL_SYNC_MS);
+}
+
+void gb_store_rewrite(gb_store *store)
+{
+    store_journal *own = &store->journals[GB_JOURNAL_OWN];
+    store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
+    own->should_rewrite = true;
+    own->change_count++;
+    shared->should_rewrite = shared->should_rewrite || shared->fd >= 0;
     store_schedule__store(store, GB_JOURNAL_SYNC_MS);
 }
 
