@@ -101,6 +101,10 @@ struct ShardHandoff {
     var greatestEpoch: UInt64 = 0
     var view: UInt64 = 0
     var isMember = false
+    /// That of this node. Nil until the members were first observed.
+    private var generation: UInt64?
+    /// The members that were listed as dead or left when they were last observed.
+    private var departed: Set<Peer> = []
 
     init(options: Shards.Options, node: String) {
         self.options = options
@@ -146,6 +150,7 @@ struct ShardHandoff {
         // A generation is a start time, so epochs keep growing when all members restart and forget them.
         let generation = live.map(\.generation).max() ?? 0
         self.greatestEpoch = max(self.greatestEpoch, min(generation, 1 << 51) << Self.ownerBits)
+        self.noteDeparted(Set(members.filter { $0.status >= .dead && !$0.isSelf }.map(Peer.init)))
         if peers != self.peers { self.replacePeers(with: peers, members, now: now) }
         self.unlisted.removeAll { peer, time in
             let hasEnded = members.contains {
@@ -158,6 +163,23 @@ struct ShardHandoff {
             if tag != nil, self.records[peer]?.tag == nil { self.records[peer]?.needsGreeting = true }
             self.records[peer]?.tag = tag
         }
+        if let own = members.first(where: \.isSelf) { self.noteGeneration(own.generation, now: now) }
+    }
+
+    /// A member that came and went unseen may have owned this node's shards. That happens when a process resumes from a snapshot.
+    private mutating func noteDeparted(_ departed: Set<Peer>) {
+        let hasMissedMember = departed.contains { !self.departed.contains($0) && self.records[$0] == nil }
+        self.departed = departed
+        guard hasMissedMember, !self.ledger.holdsNothing else { return }
+        for peer in self.peers where self.records[peer]?.tag != nil {
+            self.records[peer]?.needsGreeting = true
+        }
+    }
+
+    /// A node takes a new generation when it finds that it has resumed from a snapshot. Its clock does not show the time that it missed.
+    private mutating func noteGeneration(_ generation: UInt64, now: Duration) {
+        if let former = self.generation, former != generation { self.notePause(now: now) }
+        self.generation = generation
     }
 
     private mutating func replacePeers(with peers: [Peer], _ members: [Member], now: Duration) {
