@@ -28,6 +28,8 @@ struct SimulationOptions: Sendable {
     var usesTraversal = false
     /// What is compared with the truth.
     var checks = CheckLevel.everybody
+    /// Whether a node may take a new generation only for a cause that the simulator knows of.
+    var checksRenewals = false
     /// Where the built-in detector replaces `PhiAccrualDetector`. In a mixed cluster that is every second node.
     var detectors = DetectorMix.swift
     var makeDetector: @Sendable (String, UInt64, DetectorSettings, UInt64) -> any FailureDetector = {
@@ -397,7 +399,8 @@ final class Simulation {
         guard let engine = place.engine, !place.isFrozen else { return }
         let deadline = engine.deadline
         guard deadline != .max else { return }
-        let at = max(deadline > place.clockAhead ? deadline - place.clockAhead : 0, self.now + (deadline <= place.clock(self.now) ? 1 : 0))
+        let local = place.clock(self.now)
+        let at = self.now + (deadline > local ? deadline - local : 1)
         if at < place.timerAt {
             place.timerAt = at
             self.push(.timer, at: at, subject: place.slot, guardNumber: place.life)

@@ -97,6 +97,17 @@ import Testing
             case .clock:
                 self.simulation.places[0].timeOfDayAhead = -3_600_000
                 try self.write("other", at: 0)
+            case .sync:
+                let place = self.simulation.places[3]
+                self.clusterOperator.start(place, keepsData: false, isMoved: false)
+                try self.process(3).sources = [SharedSource(process: try self.process(0), values: [Self.unbeatable(like: first)])]
+                self.simulation.run(for: .seconds(2))
+            case .revert:
+                let process = try self.process(1)
+                process.timelines = SharedTimelines(lastSavedNumber: first.number, former: [])
+                try self.write(at: 1)
+                process.allowGreaterStamp(for: Self.unbeatable(like: self.checker.writes[1]))
+                self.checker.checkCalm()
             case .purge:
                 self.checker.tombstoneLimit = 2
                 for key: DeltaLabel in ["a", "b", "c"] {
@@ -220,6 +231,26 @@ import Testing
         #expect(scenario.run().fingerprint == outcome.fingerprint)
     }
 
+    @Test(arguments: ["", "silent clock-back", "down 20s forgotten"]) func aProcessGoesBackInTime(_ circumstances: String) throws {
+        let scenario = try FaultScenario(
+            """
+            seed 2
+            nodes 3
+            built-in-detector 2
+            founders 3
+            checks
+            shared tombstones 100
+            revert 2 at 5s after 2s lost 20 blind 30 \(circumstances)
+            30s calm
+            """
+        )
+        let outcome = scenario.run()
+        #expect(outcome.violations == [])
+        #expect(outcome.operations["seeds_with_a_revert"] == 1)
+        #expect(outcome.operations["seeds_with_checked_later_writes"] == 1)
+        #expect(scenario.run().fingerprint == outcome.fingerprint)
+    }
+
     @Test func aPrintedScenarioIsReadBack() throws {
         for seed in UInt64(1)...30 {
             for scenario in [FaultScenario.randomWithSharedValues(seed: seed), .randomWithSickNodes(seed: seed)] {
@@ -230,6 +261,7 @@ import Testing
 
     @Test(arguments: [
         "shared tombstones 1", "shared released 3", "shared write-every 0.001s", "shared backups 2", "shared table 0 9", "shared fast",
+        "revert 1 at 1s",
     ])
     func aWrongLineIsRefused(_ line: String) {
         #expect(throws: FaultScenarioError.self) { try FaultScenario("seed 1\nnodes 3\nfounders 3\n\(line)\n0s calm") }

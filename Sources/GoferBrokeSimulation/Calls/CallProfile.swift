@@ -47,7 +47,8 @@ struct CallProfile: Sendable, Hashable {
 
 extension FaultScenario {
     /// A random cluster of 3 to 28 nodes with random faults, whose nodes make requests, queries, user events, receipts and ordered
-    /// writes. Some clusters have nodes that are too old for calls, and some are behind NAT routers.
+    /// writes. Some clusters have nodes that are too old for calls, and some are behind NAT routers. In some, a process goes
+    /// back in time.
     public static func randomWithCalls(seed: UInt64) -> FaultScenario {
         var random = SimulationRandom(seed: seed ^ 0xca11_5ca1_15ca_115c)
         let hasNAT = random.chance(0.2)
@@ -64,6 +65,10 @@ extension FaultScenario {
         // Writes are paced only on a slow network or in classic Scuttlebutt mode, and both are rare in the ordinary swarm.
         if !scenario.isPaperMode, scenario.nodes <= 12, random.chance(0.3) {
             scenario.bandwidth = 400_000 << random.below(3)
+        }
+        if !hasNAT, seed % 4 == 2 {
+            let old = scenario.calls.oldNodes.map(\.node)
+            scenario.addRandomReverts(of: (0..<scenario.nodes).filter { !old.contains($0) }, burstSize: 12)
         }
         return scenario
     }

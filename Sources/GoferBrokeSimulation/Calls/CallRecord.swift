@@ -34,7 +34,7 @@ final class CallRecord {
     let id: UInt64
     let kind: Call.Kind
     let caller: NodePlace
-    let callerLife: UInt32
+    private var callerLife: UInt32
     let timeout: Duration
     /// By the caller's clock.
     var deadline: UInt64 = 0
@@ -57,6 +57,9 @@ final class CallRecord {
     /// The members whose handler ran, or that got the event.
     private(set) var reached: Set<String> = []
     var answers: [String: CallReply] = [:]
+    /// The members that it reached in a timeline that they have left since, and what they answered there.
+    private var formerlyReached: Set<String> = []
+    private var formerAnswers: [String: CallReply] = [:]
     private(set) var outcomes: [String: MemberOutcome] = [:]
     var isCancelled = false
     var isDone = false
@@ -76,6 +79,29 @@ final class CallRecord {
 
     var successCount: Int {
         self.outcomes.values.count { $0 == .ok }
+    }
+
+    /// The caller has resumed from a snapshot in which this call was open, with these outcomes.
+    func reopen(with outcomes: [String: MemberOutcome]) {
+        self.callerLife = self.caller.life
+        self.outcomes = outcomes
+        self.isCancelled = false
+        self.isDone = false
+    }
+
+    /// The member has resumed from a snapshot that was taken before the call reached it, so it may run the call again.
+    func undoDelivery(at member: String) {
+        guard self.reached.remove(member) != nil else { return }
+        self.formerlyReached.insert(member)
+        self.formerAnswers[member] = self.answers.removeValue(forKey: member)
+    }
+
+    private static func isAnswer(_ result: Result<[UInt8], GoferBrokeError>, _ reply: CallReply?) -> Bool {
+        switch (reply, result) {
+        case (.value(let given)?, .success(let got)): return given == got
+        case (.failed(let message)?, .failure(let error)): return error.reason.hasSuffix(message)
+        default: return false
+        }
     }
 
     func noteDelivery(at member: String, from sender: String, topic: String, payload: [UInt8]) -> String? {
@@ -100,12 +126,11 @@ final class CallRecord {
         guard outcome == .ok || outcome == .handlerFailed else { return nil }
         switch self.kind {
         case .request, .query:
-            switch (self.answers[member], result) {
-            case (.value(let given)?, .success(let got)) where given == got: return nil
-            case (.failed(let message)?, .failure(let error)) where error.reason.hasSuffix(message): return nil
-            default: return "got an answer that \(member) did not give"
-            }
-        case .event: return self.reached.contains(member) ? nil : "was acknowledged by \(member), but not delivered there"
+            let wasGiven = Self.isAnswer(result, self.answers[member]) || Self.isAnswer(result, self.formerAnswers[member])
+            return wasGiven ? nil : "got an answer that \(member) did not give"
+        case .event:
+            let wasDelivered = self.reached.contains(member) || self.formerlyReached.contains(member)
+            return wasDelivered ? nil : "was acknowledged by \(member), but not delivered there"
         case .receipt, .sharedReceipt, .sync: return nil
         }
     }

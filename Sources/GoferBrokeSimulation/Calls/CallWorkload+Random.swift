@@ -26,6 +26,10 @@ extension CallWorkload {
     private func act() {
         let callers = self.simulation.running.filter { !$0.isFrozen && !$0.isLeaving && !self.profile.isTooOld($0) }
         guard !self.isCalm, let place = self.random.pick(callers) else { return }
+        self.act(at: place)
+    }
+
+    func act(at place: NodePlace) {
         switch self.random.below(20) {
         case 0..<6: self.request(from: place)
         case 6..<10: self.broadcast(.query, from: place)

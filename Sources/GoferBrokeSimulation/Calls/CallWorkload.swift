@@ -136,7 +136,9 @@ final class CallWorkload {
     private func checkDeadline(of call: CallRecord, after pause: Duration) {
         self.simulation.schedule(after: pause) { _ in
             guard call.isOpen else { return }
-            if call.caller.isFrozen || call.caller.isWorkDue {
+            // A revert turns the caller's clock back.
+            let isDue = call.caller.clock(self.simulation.now) > call.deadline
+            if call.caller.isFrozen || call.caller.isWorkDue || !isDue {
                 self.checkDeadline(of: call, after: .milliseconds(100))
             } else {
                 self.report("is open after its deadline", of: call, as: .lag)
@@ -309,6 +311,34 @@ final class CallWorkload {
         self.counts.count(.orderedReads)
         if let problem = self.writes.checkOrder(number, of: news.participant, at: place) {
             self.simulation.violate(.write, at: place, problem)
+        }
+    }
+}
+
+extension CallWorkload: RevertibleWorkload {
+    func saveRecords(of place: NodePlace) -> () -> Void {
+        let open = self.calls.filter { $0.caller === place && $0.isOpen }.map { (call: $0, outcomes: $0.outcomes) }
+        let delivered = Set(self.calls.filter { $0.reached.contains(place.name) }.map(\.id))
+        let sync = self.syncs[place.name]
+        let reroutes = self.countedReroutes[place.name]
+        return {
+            for (call, outcomes) in open {
+                call.reopen(with: outcomes)
+                self.checkDeadline(of: call, after: call.timeout + .milliseconds(1))
+            }
+            for call in self.calls where !delivered.contains(call.id) {
+                call.undoDelivery(at: place.name)
+            }
+            self.syncs[place.name] = sync
+            self.countedReroutes[place.name] = reroutes
+            // Either timeline's value of a key may stay, so only the later writes are checked.
+            self.writes.dropWrites(of: place.name)
+        }
+    }
+
+    func makeBurst(of count: Int, at place: NodePlace) {
+        for _ in 0..<count where place.isRunning && !self.profile.isTooOld(place) {
+            self.act(at: place)
         }
     }
 }

@@ -35,8 +35,9 @@ struct SyncWatch {
             // The values of a member end when it is forgotten or restarts.
             guard peer.engine?.member(owner.name)?.generation == owner.generation, peer.forgotten[owner.name] == nil,
                 place.forgotten[owner.name] == nil, engine.member(owner.name)?.generation ?? 0 <= owner.generation,
-                let truth = simulation.history.life(of: owner.name, generation: owner.generation)?.lanes[Int(DeltaLane.user.rawValue)]
+                let life = simulation.history.life(of: owner.name, generation: owner.generation), !life.isForked
             else { continue }
+            let truth = life.lanes[Int(DeltaLane.user.rawValue)]
             // A joiner that hears of the tombstone first forgets the member without an event.
             let isForgotten = simulation.places.contains { $0.forgotten[owner.name]?.generation == owner.generation }
             if isForgotten, engine.member(owner.name) == nil { continue }

@@ -75,6 +75,8 @@ struct LaneHistory {
 struct LifeHistory {
     let generation: UInt64
     var lanes: [LaneHistory] = Array(repeating: LaneHistory(), count: 4)
+    /// Its process went back in time, so a version can stand for two different deeds.
+    var isForked = false
 }
 
 /// All lives of all owners.
@@ -127,6 +129,14 @@ struct History {
         guard let owner = self.index[known.name], let place = self.lives[owner].lastIndex(where: { $0.generation == known.generation })
         else { return }
         self.lives[owner][place].lanes[Int(lane.rawValue)].missedInBetween.formUnion(missing)
+    }
+
+    /// The owner has resumed from a snapshot of that generation. It may also take the generations again that followed it.
+    mutating func noteFork(of name: String, atGeneration generation: UInt64) {
+        guard let owner = self.index[name], let first = self.lives[owner].lastIndex(where: { $0.generation == generation }) else { return }
+        for place in self.lives[owner].indices[first...] {
+            self.lives[owner][place].isForked = true
+        }
     }
 
     func life(of name: String, generation: UInt64) -> LifeHistory? {

@@ -79,6 +79,8 @@ extension Simulation {
             }
             return
         }
+        // `RevertRun` compares the copies with the owner's values in the calm.
+        guard !life.isForked else { return }
         for lane in DeltaLane.allCases {
             let number = Int(lane.rawValue)
             guard known.versions[number] != old?.versions[number] ?? 0 || known.floors[number] != old?.floors[number] ?? 0 else {

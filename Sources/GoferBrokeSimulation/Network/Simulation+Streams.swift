@@ -46,12 +46,15 @@ extension Simulation {
         return place.uplinkFreeAt / 1_000
     }
 
-    /// When it has also passed the link between two zones. TCP lets a sender get no further ahead than that.
+    /// When it has also passed the narrow link of the receiver, or that between two zones.
+    /// TCP lets a sender get no further ahead than that.
     private func departure(_ size: Int, from: Int32, to: Int32) -> UInt64 {
         let left = max(self.departure(size, from: from), self.now)
-        guard self.bottleneck != nil, self.paths.loss(from: from, to: to) < 1 else { return left }
+        let receiver = self.places[Int(to)]
+        guard self.bottleneck != nil || receiver.downlink != nil, self.paths.loss(from: from, to: to) < 1 else { return left }
+        if let passed = receiver.downlink?.pass(size, from: nil, to: receiver.name, at: left) { return passed }
         let source = self.places[Int(from)].zone
-        let target = self.places[Int(to)].zone
+        let target = receiver.zone
         return self.bottleneck?.pass(size, from: source, to: target, at: left) ?? left
     }
 

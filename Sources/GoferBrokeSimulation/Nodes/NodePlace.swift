@@ -53,6 +53,8 @@ final class NodePlace {
     var lastDarkLife: UInt32 = 0
     var generation: UInt64 = 0
     var links: [UInt64: LinkPlace] = [:]
+    /// The links of a snapshot that will be reset when the resumed process uses them, with the slot of the other end.
+    var staleLinks: [UInt64: Int32] = [:]
     var startedAt: UInt64 = 0
     var hasDetector = true
     /// A node of the C library: it runs the built-in detector instead of `detector` and `logic`.
@@ -72,6 +74,8 @@ final class NodePlace {
 
     // What survives a life.
     var keptGeneration: UInt64 = 0
+    /// The greatest generation of its processes that have ended.
+    var endedGeneration: UInt64 = 0
     var keptDeltas: [Delta] = []
     var keptAddresses: [Endpoint] = []
 
@@ -83,6 +87,11 @@ final class NodePlace {
     /// What its clock is ahead of the simulation's: monotonic, and the time of day that generations come from.
     var clockAhead: UInt64 = 0
     var timeOfDayAhead: Int64 = 0
+    /// How far reverts have turned its monotonic clock back.
+    var clockBehind: UInt64 = 0
+    /// Whether its processes can be saved in a snapshot.
+    var canBeReverted = false
+    var wasReverted = false
     /// Nobody can dial it.
     var isBehindNAT = false
     /// Some such hosts say that nobody is there, the others say nothing: both kinds are met.
@@ -96,6 +105,8 @@ final class NodePlace {
     var turnCost: UInt64 = 0
     var busyUntil: UInt64 = 0
     var uplinkFreeAt: UInt64 = 0
+    /// A narrow link that everything sent to this host must pass.
+    var downlink: ZoneBottleneck?
     var inbox = Deque<NodeInput>()
     var isWorkDue = false
 
@@ -144,7 +155,7 @@ final class NodePlace {
     }
 
     func clock(_ now: UInt64) -> UInt64 {
-        now + self.clockAhead
+        now + self.clockAhead - self.clockBehind
     }
 
     /// The detector is told, in the order of events; actions come back.

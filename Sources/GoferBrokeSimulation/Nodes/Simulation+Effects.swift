@@ -10,6 +10,9 @@ extension Simulation: EngineDriver {
         guard let place = self.current, let at = place.links[link], self.isUsed(at.connection, at.use) else {
             // The other end is gone, and the engine will hear of it: the bytes are dropped with the link.
             self.current?.dirtyLinks.append((link, bytes.count))
+            if let place = self.current, let peer = place.staleLinks.removeValue(forKey: link) {
+                self.resetStaleLink(link, of: place, peer: peer)
+            }
             return
         }
         let piece = StreamPiece(kind: .bytes, payload: self.payloads.add(bytes), size: Int32(bytes.count))
@@ -82,6 +85,7 @@ extension Simulation {
             place.isJoined = true
             self.tell { "\(place.name) joined \(memberCount) members" }
         case .generation(let generation):
+            self.checkRenewal(of: place)
             place.generation = generation
             place.keptGeneration = max(place.keptGeneration, generation)
             self.tell { "\(place.name) continues as generation \(generation)" }

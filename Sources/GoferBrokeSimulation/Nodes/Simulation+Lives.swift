@@ -130,6 +130,7 @@ extension Simulation {
             settings: EngineSettings(self.options.cluster, leaveTimeout: Self.leaveTimeout)
         )
         options.hasDetector = start.hasDetector
+        options.allowsSnapshots = place.canBeReverted
         options.builtInDetector = place.isBuiltIn ? DetectorSettings(self.options.cluster) : nil
         options.addresses = [place.endpoint]
         options.seeds = start.seeds.map { self.places[Int($0)].endpoint }
@@ -213,6 +214,7 @@ extension Simulation {
         guard let engine = place.engine else { return }
         place.keptDeltas = engine.ownDeltas(lane: .user, name: place.name)
         place.keptGeneration = max(place.keptGeneration, place.generation)
+        place.endedGeneration = max(place.endedGeneration, place.generation)
         if self.options.areAddressesKept {
             let others = engine.members.filter { !$0.isSelf && $0.status < .dead }.compactMap(\.address)
             // Who was alone keeps what an earlier life knew.
@@ -231,6 +233,7 @@ extension Simulation {
             self.close(link, of: place, as: kind)
         }
         place.links = [:]
+        place.staleLinks = [:]
         place.engine = nil
         place.liveViews.finish()
         place.shared.endProcess()

@@ -173,6 +173,13 @@ final class Application {
         if !start.keepsData { self.ledger.removeAll(of: place.name) }
     }
 
+    /// The process has resumed from a snapshot.
+    func noteResumption(of place: NodePlace, isSynced: Bool) {
+        let process = ApplicationProcess(place)
+        process.isSynced = isSynced
+        self.processes[place.name, default: []].append(process)
+    }
+
     private func handle(_ event: NodeEvent, at place: NodePlace) {
         guard let process = self.process(at: place), process.isRunning else { return }
         switch event {

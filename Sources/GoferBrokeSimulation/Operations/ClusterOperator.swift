@@ -110,6 +110,14 @@ final class ClusterOperator {
             for place in members {
                 self.shared?.eraseFromTable(at: place)
             }
+        case .slowJoin:
+            for place in newcomers {
+                self.joinSlowly(place)
+            }
+        case .awaitSync:
+            for place in members {
+                self.awaitSync(of: place, within: operation.time)
+            }
         case .forget:
             for place in members where !place.isFrozen && !place.isLeaving {
                 self.simulation.forgetDepartedMembers(at: place)
@@ -170,6 +178,18 @@ final class ClusterOperator {
             self.fleet.append(place)
         }
         self.waitForSync(of: places)
+    }
+
+    private func joinSlowly(_ place: NodePlace) {
+        if let bandwidth = self.scenario.shared?.joinBandwidth, bandwidth > 0 {
+            place.downlink = ZoneBottleneck(bytesPerSecond: UInt64(bandwidth))
+        }
+        // A joiner begins with the lanes of its seed, and those of a later member are still empty.
+        let members = self.fleet.filter(\.isRunning)
+        let later = members.filter { Int($0.slot) >= self.scenario.operations.founders }
+        let seeds = self.random.sample(1, of: !later.isEmpty && self.random.chance(0.85) ? later : members)
+        self.start(place, seeds: seeds, keepsData: false, isMoved: false)
+        self.fleet.append(place)
     }
 
     private func remove(_ places: [NodePlace], over time: Duration) {

@@ -36,6 +36,10 @@ struct ClusterOperation: Sendable, Hashable {
         case rewrite
         /// The nodes delete enough keys of that table for a purge.
         case erase
+        /// New nodes start behind a narrow link, each with one member as its seed. The next operation does not wait for them.
+        case slowJoin = "slow-join"
+        /// The operator waits until the nodes are synced. Without faults, each must be within `time`.
+        case awaitSync = "await-sync"
     }
 
     var pause = Duration.zero

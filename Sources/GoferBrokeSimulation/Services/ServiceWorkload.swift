@@ -216,6 +216,8 @@ extension FaultScenario {
         scenario.serviceInterval = random.time(in: .milliseconds(50) ... .milliseconds(800))
         // Those checks expect that tags never change.
         scenario.operations.checks = []
+        // The hosts of the instances cannot be saved in a snapshot.
+        scenario.reverts = []
         return scenario
     }
 }

@@ -84,6 +84,7 @@ extension SharedChecker {
             }
         }
         for process in running {
+            if let text = self.ineffectiveWrite(of: process) { return (.revert, process, text) }
             let listed = process.place.engine.map { self.list(at: process, $0) } ?? []
             guard listed.count != process.shownCount || listed.contains(where: { process[$0.keyIndex].shown !== $0 }) else { continue }
             return (.watch, process, "a list differs from a watcher's copy")
@@ -98,7 +99,7 @@ extension SharedChecker {
     }
 
     private func entries(_ table: [StoredShared], at process: SharedProcess) -> [Entry] {
-        table.compactMap { SharedRecord(group: $0.group, value: $0.value) }.compactMap { self.entry($0, at: process) }
+        table.compactMap { SharedRecord($0) }.compactMap { self.entry($0, at: process) }
     }
 
     private func text(_ entry: Entry) -> String {

@@ -29,13 +29,17 @@ enum SharedCheck: String, Sendable, CaseIterable {
     case cost
     /// A wrong clock does not reach the stamps of other keys.
     case clock
+    /// A process that becomes synced has what its linked members had when it started, and a slow join ends.
+    case sync
+    /// The writes of a process that went back in time beat its former timeline, and nothing else that they would not have beaten.
+    case revert
 
     static let prefix = "shared "
 
     var kind: Violation.Kind {
         switch self {
         case .convergence, .copies, .purge, .cost: return .disagreement
-        case .loss, .receipt, .watch, .causality, .clock: return .write
+        case .loss, .receipt, .watch, .causality, .clock, .sync, .revert: return .write
         case .undeletion: return .resurrection
         case .order: return .monotony
         }
@@ -66,7 +70,6 @@ final class SharedChecker {
     /// By name, oldest first. Processes that play a released version are not among them.
     var processes: [String: [SharedProcess]] = [:]
     private var keyIndices: [DeltaLabel: Int] = [:]
-    private var byOrigin: [SharedRecord.Origin: SharedWriteFacts] = [:]
     private var seedCounts: Set<String> = []
     private var totals: [String: Int] = [:]
     /// By exemption, the writes that it was made for.
@@ -133,21 +136,22 @@ final class SharedChecker {
             self.report(.loss, at: process, "a write within the limits was refused: \(error)")
             return nil
         }
-        guard let copy = engine.delta(lane: .system, group: SharedRecord.group, key: key, from: process.place.name),
-            let record = SharedRecord(group: copy.group.bytes, value: copy.bytes), self.byOrigin[record.origin] == nil
+        guard let record = engine.sharedCopy(of: key, from: process.place.name),
+            size == nil ? record.isTombstone : record.number == UInt64(number)
         else {
             self.report(.causality, at: process, "does not publish its own write \(number) of \(key)")
             return nil
         }
         let write = SharedWriteFacts(number: number, key: key, keyIndex: self.index(of: key), rank: record.rank, isDeletion: size == nil)
         write.earliestEnd = timeToLive.map { self.earliestEnd(after: $0.positiveMicros) }
+        write.madeAt = self.simulation.now
         write.replaced = process[write.keyIndex].entry
         self.simulation.tell { "\(process.place.name) makes \(write)\(timeToLive.map { ", for \($0.text)" } ?? "")" }
         self.count(write.isDeletion ? "deletions" : timeToLive == nil ? "sets" : "sets_with_ttl")
         self.checkStamp(of: write, at: process)
         self.writes.append(write)
         self.keys[write.keyIndex].writes.append(write)
-        self.byOrigin[record.origin] = write
+        process.allowGreaterStamp(for: write)
         process.hold(write)
         return write
     }
@@ -184,8 +188,56 @@ final class SharedChecker {
 
     /// Nil, after a report, if no node made that write.
     func write(of record: SharedRecord, at process: SharedProcess) -> SharedWriteFacts? {
-        let write = self.byOrigin[record.origin]
-        if write == nil { self.report(.order, at: process, "has a write by \(record.rank.writer) that no node made") }
+        let rank = record.rank
+        let found =
+            record.isTombstone
+            ? self.write(endedBy: record) : self.write(numbered: record.number, key: record.key, stamp: rank.stamp, writer: rank.writer)
+        guard let found else {
+            self.report(.order, at: process, "has a write of \(record.key) by \(rank.writer) (stamp \(rank.stamp)) that no node made")
+            return nil
+        }
+        if found.rank.process != rank.process { found.hasChangedID = true }
+        return found
+    }
+
+    /// An id does not identify a write: it can change, and a process that went back in time may issue it again.
+    private func write(numbered number: UInt64, key: DeltaLabel, stamp: UInt64, writer: DeltaLabel) -> SharedWriteFacts? {
+        let index = Int(clamping: number) - 1
+        guard self.writes.indices.contains(index), case let write = self.writes[index], write.key == key, write.rank.writer == writer
+        else { return nil }
+        return write.rank.stamp == stamp ? write : self.repetition(of: write, stamp: stamp)
+    }
+
+    /// A tombstone has no value, and two processes or timelines of one name can choose the same stamp.
+    private func write(endedBy tombstone: SharedRecord) -> SharedWriteFacts? {
+        guard let index = self.keyIndices[tombstone.key] else { return nil }
+        let rank = tombstone.rank
+        let tied = self.keys[index].writes.filter { $0.rank.stamp == rank.stamp && $0.rank.writer == rank.writer }
+        let exact = tied.filter { $0.rank == rank }
+        if let write = exact.last(where: \.canEnd) ?? tied.last(where: \.canEnd) ?? exact.last ?? tied.last { return write }
+        let original = self.keys[index].writes.last { $0.mayGetGreaterStamp && $0.canEnd && $0.rank.writer == rank.writer }
+        return original.flatMap { self.repetition(of: $0, stamp: rank.stamp) }
+    }
+
+    /// The same write with a greater stamp, which is entered into the ledger when it is first seen. Nil if it must not exist.
+    private func repetition(of original: SharedWriteFacts, stamp: UInt64) -> SharedWriteFacts? {
+        guard original.mayGetGreaterStamp, stamp > original.rank.stamp else { return nil }
+        let index = original.keyIndex
+        if let known = self.keys[index].writes.last(where: { $0.original === original && $0.rank.stamp == stamp }) { return known }
+        let rank = SharedRank(stamp: stamp, writer: original.rank.writer, process: original.rank.process)
+        let write = SharedWriteFacts(
+            number: self.writes.count + 1,
+            key: original.key,
+            keyIndex: index,
+            rank: rank,
+            isDeletion: original.isDeletion
+        )
+        write.original = original
+        write.earliestEnd = original.earliestEnd
+        self.writes.append(write)
+        self.keys[index].writes.append(write)
+        self.count("writes_with_a_greater_stamp")
+        self.simulation.tell { "\(rank.writer) has published \(write)" }
         return write
     }
 
@@ -193,8 +245,7 @@ final class SharedChecker {
     func noteRestore(of directory: SharedDirectory, at process: SharedProcess) {
         let age = directory.age(at: self.simulation.wallClock(of: process.place))
         for stored in directory.records {
-            guard let record = SharedRecord(group: stored.group, value: stored.value), let write = self.write(of: record, at: process)
-            else { continue }
+            guard let record = SharedRecord(stored), let write = self.write(of: record, at: process) else { continue }
             process.hold(write)
             guard stored.timeToLive > 0 else { continue }
             let end = self.earliestEnd(after: (stored.timeToLive - min(stored.timeToLive, age)) * 1_000)
@@ -204,9 +255,10 @@ final class SharedChecker {
 
     /// Learns what no event tells: the tombstones, and the writes that lost as they arrived. Call it after ``observe(_:_:)``.
     func inspect(_ table: [StoredShared], of process: SharedProcess, _ engine: EngineHandle) {
+        var winners: Set<Int> = []
         for stored in table {
-            guard let record = SharedRecord(group: stored.group, value: stored.value), let write = self.write(of: record, at: process)
-            else { continue }
+            guard let record = SharedRecord(stored), let write = self.write(of: record, at: process) else { continue }
+            winners.insert(write.number)
             process.hold(write)
             if stored.timeToLive > 0, stored.longestTimeToLive <= stored.timeToLive { process.timed.insert(write.number) }
             guard record.isTombstone, !write.isDeletion else { continue }
@@ -215,9 +267,8 @@ final class SharedChecker {
             if self.firstDeletion(from: write) == nil { self.report(.loss, at: process, "\(write) has expired early") }
         }
         guard table.count <= Self.smallTableSize else { return }
-        let winners = Set(table.compactMap { SharedRecord(group: $0.group, value: $0.value)?.origin })
-        for copy in engine.members.flatMap({ engine.sharedCopies(of: $0.name) }) where !winners.contains(copy.origin) {
-            if let write = self.byOrigin[copy.origin] { process.lost.insert(write.number) }
+        for copy in engine.members.flatMap({ engine.sharedCopies(of: $0.name) }) {
+            if let write = self.write(of: copy, at: process), !winners.contains(write.number) { process.lost.insert(write.number) }
         }
     }
 
@@ -225,12 +276,14 @@ final class SharedChecker {
 
     /// Reads a process as an application can between any two turns.
     func observe(_ process: SharedProcess, _ engine: EngineHandle) {
+        let wasSynced = process.statistics.isSynced
         do {
             process.statistics = try engine.sharedStatistics()
         } catch {
             return self.report(.watch, at: process, "has no statistics: \(error)")
         }
         if !process.isWatching { self.startWatching(process, engine) }
+        self.findRepeatedWrites(of: process, engine)
         if !process.changes.isEmpty {
             let changes = process.changes
             process.changes = []
@@ -245,6 +298,7 @@ final class SharedChecker {
         if process.statistics.keyCount != process.shownCount {
             self.report(.watch, at: process, "counts \(process.statistics.keyCount) values, but a watcher has \(process.shownCount)")
         }
+        if process.statistics.isSynced, !wasSynced { self.checkSync(of: process, engine) }
     }
 
     private func startWatching(_ process: SharedProcess, _ engine: EngineHandle) {
@@ -264,11 +318,15 @@ final class SharedChecker {
     }
 
     private func write(of entry: SharedEntry, at process: SharedProcess) -> SharedWriteFacts? {
-        let number = Int(clamping: entry.bytes.leadingNumber)
-        guard self.writes.indices.contains(number - 1), case let write = self.writes[number - 1], write.key == entry.key,
-            write.rank.stamp == entry.stamp, write.rank.writer.bytes.elementsEqual(entry.writer.utf8)
+        guard
+            let write = self.write(
+                numbered: entry.bytes.leadingNumber,
+                key: entry.key,
+                stamp: entry.stamp,
+                writer: DeltaLabel(entry.writer)
+            )
         else {
-            self.report(.order, at: process, "shows a value of \(entry.key) that no node wrote")
+            self.report(.order, at: process, "shows a value of \(entry.key) with a stamp or writer that no node gave it")
             return nil
         }
         return write

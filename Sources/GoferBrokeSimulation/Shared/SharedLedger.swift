@@ -17,6 +17,14 @@ final class SharedWriteFacts: CustomStringConvertible {
     var earliestStoredEnd: UInt64?
     /// The write that it replaced in its writer's table.
     var replaced: SharedWriteFacts?
+    /// By the simulation's clock.
+    var madeAt: UInt64 = 0
+    /// It was published again with the id of another process, so its order among the writes with its stamp and writer is not known.
+    var hasChangedID = false
+    /// Its process went back in time, and may publish it again with a greater stamp.
+    var mayGetGreaterStamp = false
+    /// The write that this one repeats with a greater stamp. Both have the value of the original.
+    var original: SharedWriteFacts?
 
     init(number: Int, key: DeltaLabel, keyIndex: Int, rank: SharedRank, isDeletion: Bool) {
         self.number = number
@@ -32,11 +40,19 @@ final class SharedWriteFacts: CustomStringConvertible {
     }
 
     func beats(_ other: SharedWriteFacts?) -> Bool {
-        other.map { $0 !== self && self.rank > $0.rank } ?? true
+        guard let other else { return true }
+        let isTie = self.rank.stamp == other.rank.stamp && self.rank.writer == other.rank.writer
+        if isTie, self.hasChangedID || other.hasChangedID { return false }
+        return other !== self && self.rank > other.rank
     }
 
+    /// Whether a table can have it as a tombstone although no node has dropped it.
+    var canEnd: Bool { self.isDeletion || self.earliestEnd != nil }
+
     var description: String {
-        "\(self.isDeletion ? "deletion" : "write") \(self.number) of \(self.key) by \(self.rank.writer) (stamp \(self.rank.stamp))"
+        let kind = self.isDeletion ? "deletion" : "write"
+        let repetition = self.original.map { ", repeating \($0.number)" } ?? ""
+        return "\(kind) \(self.number) of \(self.key) by \(self.rank.writer) (stamp \(self.rank.stamp)\(repetition))"
     }
 }
 
@@ -78,11 +94,29 @@ final class SharedProcess {
     var changes: [SharedChange] = []
     /// After its last turn.
     var statistics = SharedStatistics()
+    /// What it must have when it is synced.
+    var sources: [SharedSource] = []
+    /// Nil unless it has resumed from a snapshot.
+    var timelines: SharedTimelines?
 
     init(_ place: NodePlace) {
         self.place = place
         self.life = place.life
         self.generations = [place.generation]
+    }
+
+    /// The same state, in the present life of its place.
+    convenience init(copying other: SharedProcess) {
+        self.init(other.place)
+        self.generations = other.generations
+        self.keys = other.keys
+        self.shownCount = other.shownCount
+        self.lost = other.lost
+        self.overruled = other.overruled
+        self.timed = other.timed
+        self.isWatching = other.isWatching
+        self.statistics = other.statistics
+        self.sources = other.sources
     }
 
     var isRunning: Bool { self.place.isRunning && self.place.life == self.life }
@@ -103,6 +137,13 @@ final class SharedProcess {
         if let former { self.lost.insert(former.number) }
         self[write.keyIndex].entry = write
         self.raiseFloor(to: write)
+    }
+
+    /// Does nothing unless the process has resumed from a snapshot.
+    func allowGreaterStamp(for write: SharedWriteFacts) {
+        guard self.timelines != nil else { return }
+        write.mayGetGreaterStamp = true
+        self.timelines?.repeatable[write.keyIndex] = write
     }
 
     func raiseFloor(to write: SharedWriteFacts) {

@@ -24,6 +24,8 @@ struct SharedProfile: Sendable, Hashable {
     /// The keys that a `rewrite` operation sets, and the bytes of each value.
     var tableKeys = 0
     var tableValueSize = 0
+    /// The bytes per second that reach a node of a `slow-join` operation, until the calm. Zero means no limit.
+    var joinBandwidth = 0
 
     func zone(of node: Int) -> String? {
         self.zoneCount == 0 || node % 7 == 6 ? nil : "zone-\(node % self.zoneCount)"
@@ -36,6 +38,7 @@ struct SharedProfile: Sendable, Hashable {
         ]
         words += self.released.map { "released \($0)" } + self.upgraded.map { "upgraded \($0)" }
         if self.tableKeys > 0 { words.append("table \(self.tableKeys) \(self.tableValueSize)") }
+        if self.joinBandwidth > 0 { words.append("join-bandwidth \(self.joinBandwidth)") }
         return words.joined(separator: " ")
     }
 }
@@ -65,6 +68,9 @@ extension SharedProfile {
                 }
                 self.tableKeys = count
                 self.tableValueSize = size
+            case "join-bandwidth":
+                guard let bandwidth = words.natural() else { return nil }
+                self.joinBandwidth = bandwidth
             case "released", "upgraded":
                 guard let node = words.natural() else { return nil }
                 if word == "released" { self.released.append(node) } else { self.upgraded.append(node) }
@@ -77,9 +83,12 @@ extension SharedProfile {
 extension FaultScenario {
     /// A cluster with random operations, and in about half of the seeds random faults, whose nodes all write shared values.
     ///
-    /// Unless `isSmall` is set, every third seed has a large table instead.
+    /// Unless `isSmall` is set, every third seed has a large table instead, and half of those a slow join. In another third, a
+    /// process goes back in time.
     package static func randomWithSharedValues(seed: UInt64, isSmall: Bool = false) -> FaultScenario {
-        if !isSmall, seed.isMultiple(of: 3) { return Self.randomWithLargeTable(seed: seed) }
+        if !isSmall, seed.isMultiple(of: 3) {
+            return seed.isMultiple(of: 2) ? Self.randomWithLargeTable(seed: seed) : Self.randomWithSlowJoin(seed: seed)
+        }
         var random = SimulationRandom(seed: seed ^ 0x5a2e_d5a2_ed5a_2ed5)
         var scenario = Self.randomWithOperations(seed: seed, isSmall: random.chance(0.7) || isSmall)
         // The checks of ordinary values and tags have a swarm of their own.
@@ -104,7 +113,20 @@ extension FaultScenario {
         }
         scenario.shared = profile
         scenario.addOperationsForSharedValues(&random)
+        if !isSmall, seed % 3 == 1 { scenario.addRevertsForSharedValues(&random) }
         return scenario
+    }
+
+    /// Some checks of a revert need a process that is not restarted afterwards, or a run without other faults.
+    private mutating func addRevertsForSharedValues(_ random: inout SimulationRandom) {
+        if random.chance(0.6) { self.operations.operations = [] }
+        if random.chance(0.3) {
+            self.steps = []
+            self.calmAt = .zero
+            self.forgetInterval = .zero
+        }
+        let released = self.shared.map { $0.released + $0.upgraded } ?? []
+        self.addRandomReverts(of: (0..<self.operations.founders).filter { !released.contains($0) }, burstSize: 40)
     }
 
     private mutating func addOperationsForSharedValues(_ random: inout SimulationRandom) {

@@ -51,12 +51,17 @@ final class SharedReceipts {
             guard error.code == .peerTooOld, self.releasedGenerations[outcome.member]?.contains(outcome.generation) != true else { return }
             return self.checker.report(.receipt, at: writer, "reports \(outcome.member)@\(outcome.generation) as too old, which it is not")
         }
-        guard let member = self.checker.processes[outcome.member]?.last(where: { $0.generations.contains(outcome.generation) }) else {
+        let candidates = self.checker.processes[outcome.member]?.filter { $0.generations.contains(outcome.generation) } ?? []
+        guard var member = candidates.last else {
             return self.checker.report(.receipt, at: writer, "\(outcome.member) confirmed \(write), but keeps no shared values")
         }
         // The writer can answer itself before the events of its turn have been read.
         if member === writer, let engine = writer.place.engine { self.checker.observe(writer, engine) }
         self.checker.count("checked_receipts")
+        // The confirmation can come from the former timeline of a member that has gone back in time since.
+        if member.timelines != nil, member !== writer, write.beats(member[write.keyIndex].floor), let former = candidates.dropLast().last {
+            if self.checker.shortfall(from: write, at: former) == nil { member = former }
+        }
         if let text = self.checker.shortfall(from: write, at: member) {
             self.checker.report(.receipt, at: member, "\(text), which it confirmed")
         }

@@ -17,36 +17,39 @@ struct SharedRank: Hashable, Comparable {
 
 /// A user's write in an engine's table or in a lane. The engine's own records stay opaque.
 struct SharedRecord {
-    /// The number of a write within the process that made it.
-    struct Origin: Hashable {
-        let process: UInt64
-        let number: UInt64
-    }
-
     /// The group of the deltas that carry the workload's writes.
     static let group = DeltaLabel("shared/\(SharedChecker.group)")
     /// The group of the deltas in which engines tell each other which writes are obsolete.
     static let summaryGroup: DeltaLabel = "shared"
 
-    let origin: Origin
+    let key: DeltaLabel
+    let rank: SharedRank
     /// A deletion, or a value that has expired.
     let isTombstone: Bool
-    private let value: [UInt8]
+    /// The number that the value begins with. It means nothing in a tombstone.
+    let number: UInt64
 
     /// Nil if it is not such a delta.
-    init?(group: [UInt8], value: [UInt8]) {
+    init?(group: [UInt8], key: [UInt8], value: [UInt8]) {
         guard group == Self.group.bytes, value.count > 10 else { return nil }
         let typeAt = 10 + Int(value[9])
-        guard value.count > typeAt + 9, let last = value[(typeAt + 9)...].firstIndex(where: { $0 < 0x80 }) else { return nil }
-        let number = value[(typeAt + 9)...last].reversed().reduce(UInt64(0)) { $0 << 7 | UInt64($1 & 0x7f) }
-        self.origin = Origin(process: Self.bigEndian(value, at: typeAt + 1), number: number)
+        // The id's number and the time of the write are varints.
+        guard value.count > typeAt + 9, let idEnd = value[(typeAt + 9)...].firstIndex(where: { $0 < 0x80 }),
+            let headerEnd = value[(idEnd + 1)...].firstIndex(where: { $0 < 0x80 })
+        else { return nil }
+        let writer = DeltaLabel(bytes: Array(value[10..<typeAt]))
+        self.key = DeltaLabel(bytes: key)
+        self.rank = SharedRank(stamp: Self.bigEndian(value, at: 1), writer: writer, process: Self.bigEndian(value, at: typeAt + 1))
         self.isTombstone = value[typeAt] == 255
-        self.value = value
+        self.number = value[(headerEnd + 1)...].prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 
-    var rank: SharedRank {
-        let writer = DeltaLabel(bytes: Array(self.value[10..<10 + Int(self.value[9])]))
-        return SharedRank(stamp: Self.bigEndian(self.value, at: 1), writer: writer, process: self.origin.process)
+    init?(_ stored: StoredShared) {
+        self.init(group: stored.group, key: stored.key, value: stored.value)
+    }
+
+    init?(_ delta: Delta) {
+        self.init(group: delta.group.bytes, key: delta.key.bytes, value: delta.bytes)
     }
 
     private static func bigEndian(_ bytes: [UInt8], at start: Int) -> UInt64 {
@@ -57,7 +60,11 @@ struct SharedRecord {
 extension EngineHandle {
     /// The writes that a member publishes, as far as this engine knows.
     func sharedCopies(of member: String) -> [SharedRecord] {
-        (self.deltas(of: member, lane: .system) ?? []).compactMap { SharedRecord(group: $0.group.bytes, value: $0.bytes) }
+        (self.deltas(of: member, lane: .system) ?? []).compactMap { SharedRecord($0) }
+    }
+
+    func sharedCopy(of key: DeltaLabel, from member: String) -> SharedRecord? {
+        self.delta(lane: .system, group: SharedRecord.group, key: key, from: member).flatMap { SharedRecord($0) }
     }
 
     /// The group of the summaries also has a flag, which stays in the lane of a departed member.

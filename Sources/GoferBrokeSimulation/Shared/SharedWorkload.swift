@@ -7,7 +7,7 @@ internal import GoferBrokeMembership
 /// It adds itself to the simulation's `onStart`, `onEvent` and `onTurn`, and takes over `onSharedSave`.
 final class SharedWorkload {
     /// A state of a directory.
-    private struct Backup {
+    struct Backup {
         var directory: SharedDirectory
         /// What its process knew to be overruled, if it left without a fault.
         var overruled: Set<Int> = []
@@ -32,7 +32,7 @@ final class SharedWorkload {
     /// It starts empty once the others have settled.
     private let joiner: NodePlace
     /// By name: states that the directory has had, oldest first.
-    private var backups: [String: [Backup]] = [:]
+    var backups: [String: [Backup]] = [:]
 
     /// Call it after the places were added and the operator was made, and before any node starts.
     init(_ simulation: Simulation, scenario: FaultScenario, profile: SharedProfile) {
@@ -40,9 +40,10 @@ final class SharedWorkload {
         self.simulation = simulation
         self.profile = profile
         self.checker = SharedChecker(simulation)
-        self.hasFaults = !scenario.steps.isEmpty
+        self.hasFaults = !scenario.steps.isEmpty || !scenario.reverts.isEmpty
         self.hasSickNodes = kinds.contains(.sick)
-        self.isHandoverCertain = scenario.steps.isEmpty && !scenario.isHarsh && kinds.isDisjoint(with: [.sick, .crash, .crashLoop, .fail])
+        self.isHandoverCertain =
+            !self.hasFaults && !scenario.isHarsh && kinds.isDisjoint(with: [.sick, .crash, .crashLoop, .fail, .slowJoin])
         self.receipts = SharedReceipts(self.checker, isFaultless: self.isHandoverCertain)
         self.random = SimulationRandom(seed: scenario.seed ^ 0x5a2e_d10a_d5a2_ed10)
         self.joiner = simulation.addPlace(FaultScenario.name(of: scenario.nodes))
@@ -137,6 +138,7 @@ final class SharedWorkload {
         process.overruled = backups.last?.overruled ?? []
         self.checker.noteRestore(of: place.shared.directory, at: process)
         self.checker.processes[place.name, default: []].append(process)
+        self.checker.noteSources(of: process)
         engine.onSharedChange = { [unowned process] in process.changes.append($0) }
         place.shared.isWatched = true
         place.watch()
@@ -215,7 +217,7 @@ final class SharedWorkload {
     }
 
     /// A few keys are written all the time. The others are written so rarely that their deletions last until a purge.
-    private func writeRandomly(_ given: DeltaLabel? = nil, at process: SharedProcess) {
+    func writeRandomly(_ given: DeltaLabel? = nil, at process: SharedProcess) {
         var key = DeltaLabel("k\(self.random.below(self.random.chance(0.3) ? 3 : 40))")
         var size: Int? = self.random.chance(0.03) ? 20_000 : 16
         var timeToLive: Duration?
@@ -226,7 +228,12 @@ final class SharedWorkload {
         case 9..<12 where self.hasSickNodes: timeToLive = .seconds(3_000)
         default: break
         }
-        guard let write = self.checker.write(given ?? key, size: size, timeToLive: timeToLive, at: process) else { return }
+        self.write(given ?? key, size: size, timeToLive: timeToLive, at: process)
+    }
+
+    /// Half of the writes ask for a receipt. Without a size it is a deletion.
+    func write(_ key: DeltaLabel, size: Int?, timeToLive: Duration? = nil, at process: SharedProcess) {
+        guard let write = self.checker.write(key, size: size, timeToLive: timeToLive, at: process) else { return }
         if self.random.chance(0.5) { self.receipts.ask(for: write, at: process) }
         self.simulation.settle(process.place)
     }

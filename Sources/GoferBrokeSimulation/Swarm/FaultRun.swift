@@ -88,6 +88,8 @@ extension FaultScenario {
         simulation.forgetMembers(every: self.forgetInterval, for: self.calmAt)
         let workload = self.calls.interval > .zero ? CallWorkload(simulation, profile: self.calls) : nil
         workload?.addLoad(for: self)
+        let workloads: [(any RevertibleWorkload)?] = [clusterOperator?.application, shared, workload]
+        let reverts = self.reverts.map { RevertRun($0, in: simulation, scenario: self, workloads: workloads.compactMap { $0 }) }
         if let clusterOperator { clusterOperator.run() } else { simulation.run(for: self.calmAt) }
         workload?.isCalm = true
         shared?.isWriting = false
@@ -98,6 +100,9 @@ extension FaultScenario {
             simulation.beginCalm(seedsAll: self.isUnnamed && shared != nil)
             let begin = simulation.now
             let isAgreed = simulation.run(within: Self.calmBound, step: .milliseconds(250)) { simulation.isAgreed() }
+            for revert in reverts where isAgreed {
+                revert.checkCalm()
+            }
             if isAgreed, let host {
                 calm = .microseconds(Int64(simulation.now - begin))
                 host.checkCalm()
@@ -139,7 +144,10 @@ extension FaultScenario {
             }
         }
         let counts = clusterOperator?.application.counts ?? [:]
-        let totals = host?.counts(adding: counts) ?? shared?.counts(adding: counts) ?? counts
+        var totals = host?.counts(adding: counts) ?? shared?.counts(adding: counts) ?? counts
+        for note in reverts.flatMap(\.notes) {
+            totals["seeds_with_\(note)"] = 1
+        }
         return FaultOutcome(
             violations: simulation.violations,
             calm: calm,
@@ -174,6 +182,7 @@ extension FaultScenario {
         options.cluster.gossipMode = self.isPaperMode ? .paper : .push
         options.cluster.gossipInterval = self.isPushOn && !self.isPaperMode ? .seconds(1) : .milliseconds(200)
         options.bandwidth = UInt64(self.bandwidth)
+        options.checksRenewals = true
         options.usesTraversal = self.nat.usesTraversal
         options.cluster.isFastCrashDetectionOn = self.isFastCrashDetectionOn
         if self.isUnnamed { options.cluster.name = ClusterConfiguration().name }
@@ -274,6 +283,7 @@ extension Simulation {
     func endFaults() {
         self.changePaths { $0.heal() }
         for place in self.places {
+            place.downlink = nil
             if place.turnCost > 0 {
                 self.setTurnCost(.zero, of: place)
             }

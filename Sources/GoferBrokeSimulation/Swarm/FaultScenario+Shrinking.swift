@@ -30,7 +30,7 @@ extension FaultScenario {
         let check = String(violation.text.prefix { $0 != ":" })
         let isNamed =
             ApplicationCheck(rawValue: check) != nil
-            || [SwarmHost.checkPrefix, SharedCheck.prefix, ServiceChecker.prefix].contains(where: check.hasPrefix)
+            || [SwarmHost.checkPrefix, SharedCheck.prefix, ServiceChecker.prefix, RevertRun.checkPrefix].contains(where: check.hasPrefix)
         return "\(violation.kind) \(isNamed ? check : "")"
     }
 
@@ -48,6 +48,15 @@ extension FaultScenario {
         for range in Self.cuts(of: self.steps.count) {
             add { $0.steps.removeSubrange(range) }
         }
+        for index in self.reverts.indices {
+            add { $0.reverts.remove(at: index) }
+            for circumstance in Revert.Circumstance.allCases {
+                add { $0.reverts[index].circumstances.remove(circumstance) }
+            }
+            add { $0.reverts[index].lostWrites /= 2 }
+            add { $0.reverts[index].blindWrites /= 2 }
+        }
+        add { $0.shared?.writeInterval = .zero }
         add { $0.operations.writeInterval = .zero }
         add { $0.operations.values = [:] }
         add { $0.withBuiltInDetector = [] }

@@ -63,6 +63,8 @@ public struct FaultScenario: Sendable, Hashable {
     var shared: SharedProfile?
     /// The mean time between changes of service instances. Zero means that there are no instances.
     var serviceInterval = Duration.zero
+    /// At most one for each node.
+    var reverts: [Revert] = []
 
     /// Whether the settings can delay any message for seconds, or make nodes forget members.
     var isHarsh: Bool {
@@ -100,6 +102,7 @@ extension FaultScenario: CustomStringConvertible {
         if let shards = self.shards { lines.append(shards.settingLine) }
         if let shared = self.shared { lines.append(shared.settingLine) }
         if self.serviceInterval > .zero { lines.append("services-every \(self.serviceInterval.text)") }
+        lines += self.reverts.map(\.settingLine)
         var losses = self.nat.tableLosses[...]
         func printLosses(before time: Duration?) {
             while let loss = losses.first, time.map({ loss.time < $0 }) ?? true {
@@ -150,8 +153,19 @@ extension FaultScenario: CustomStringConvertible {
         guard self.zones == ZoneLayout() || self.operations.isEmpty else {
             throw FaultScenarioError(line: 0, text: "a scenario cannot have both operations and zones")
         }
+        try self.checkReverts()
         guard self.nodesNamed.allSatisfy({ (0..<self.nodes).contains($0) }) else {
             throw FaultScenarioError(line: 0, text: "a node is named that is not among the \(self.nodes)")
+        }
+    }
+
+    private func checkReverts() throws(FaultScenarioError) {
+        guard !self.reverts.isEmpty else { return }
+        guard self.operations.isEmpty || self.operations.checks.isEmpty, self.shards == nil, self.serviceInterval == .zero else {
+            throw FaultScenarioError(line: 0, text: "a scenario with a revert cannot have shards, services or the checks of operations")
+        }
+        guard Set(self.reverts.map(\.node)).count == self.reverts.count, self.reverts.allSatisfy({ $0.resumesAt < self.calmAt }) else {
+            throw FaultScenarioError(line: 0, text: "a node can be reverted only once, and must resume before the calm")
         }
     }
 
@@ -210,6 +224,10 @@ extension FaultScenario: CustomStringConvertible {
         case "shared":
             self.shared = SharedProfile(&words)
             return self.shared != nil
+        case "revert":
+            guard let revert = Revert(&words) else { return false }
+            self.reverts.append(revert)
+            return true
         case "zones", "zone-distance", "zone-change": return self.zones.take(setting: setting, &words)
         case "router": return self.nat.takeRouter(&words)
         case "without-relay":
@@ -236,7 +254,7 @@ extension FaultScenario: CustomStringConvertible {
 
     private var nodesNamed: [Int] {
         let inSettings: [Int] = self.behindNAT + self.withoutDetector + self.withBuiltInDetector + self.nat.nodesNamed
-        let inProfiles: [Int] = (self.shared.map { $0.released + $0.upgraded } ?? []) + self.zones.nodesNamed
+        let inProfiles: [Int] = (self.shared.map { $0.released + $0.upgraded } ?? []) + self.zones.nodesNamed + self.reverts.map(\.node)
         return inSettings + inProfiles + self.operations.nodesNamed + self.calls.oldNodes.map(\.node)
             + self.steps.flatMap { $0.fault.nodes }
     }

@@ -7,8 +7,10 @@ internal import GoferBrokeMembership
 /// Owns a `gb_detector`.
 final class BuiltInDetector {
     private let detector: OpaquePointer
+    /// It must outlive the detector. Nil means `malloc`.
+    private let memory: EngineMemory?
 
-    init(_ settings: DetectorSettings, engineSettings: EngineSettings) throws(GoferBrokeError) {
+    init(_ settings: DetectorSettings, engineSettings: EngineSettings, memory: EngineMemory?) throws(GoferBrokeError) {
         let operation = "open the built-in detector"
         var options = gb_detector_options()
         options.size = MemoryLayout<gb_detector_options>.stride
@@ -23,10 +25,11 @@ final class BuiltInDetector {
         var c = engineSettings.c
         var info = gb_err_info()
         var detector: OpaquePointer?
-        let err = gb_detector_open(&options, &c, nil, &detector, &info)
+        let err = gb_detector_open(&options, &c, memory?.allocator, &detector, &info)
         try GoferBrokeError.check(err, info, operation)
         guard let detector else { throw GoferBrokeError(GB_EBROKEN, operation: operation) }
         self.detector = detector
+        self.memory = memory
     }
 
     deinit {

@@ -24,6 +24,8 @@ package struct EngineOptions: Sendable {
     /// 0: the core's default.
     package var participantCountMax: UInt32 = 0
     package var settings: EngineSettings
+    /// Whether ``EngineHandle/takeSnapshot()`` may be called. It makes each allocation slower.
+    package var allowsSnapshots = false
 
     package init(
         cluster: String,
@@ -93,6 +95,8 @@ package struct KnownRecord: Sendable {
 package final class EngineHandle {
     let engine: OpaquePointer
     private let builtInDetector: BuiltInDetector?
+    /// Nil unless the options allow snapshots.
+    private let memory: EngineMemory?
     /// Receives a description of each action of the built-in detector.
     package var traceDetector: ((String) -> Void)?
     /// Receives each `GB_EVENT_SHARED` as a program of the C library reads it. It must not call the engine.
@@ -101,8 +105,10 @@ package final class EngineHandle {
     /// - Throws: ``GoferBrokeError``, with the engine's sentence.
     package init(_ options: EngineOptions, now: UInt64) throws(GoferBrokeError) {
         let operation = "open engine \(options.name)"
+        let memory = options.allowsSnapshots ? EngineMemory() : nil
+        self.memory = memory
         if let settings = options.builtInDetector {
-            self.builtInDetector = try BuiltInDetector(settings, engineSettings: options.settings)
+            self.builtInDetector = try BuiltInDetector(settings, engineSettings: options.settings, memory: memory)
         } else {
             self.builtInDetector = nil
         }
@@ -116,6 +122,7 @@ package final class EngineHandle {
         c.generation = options.generation
         c.instance = options.instance
         c.seed = options.seed
+        c.allocator = UnsafePointer(memory?.allocator)
         c.has_detector = options.hasDetector
         c.join_flags = GB_JOIN_LATE_RESTARTS
         c.participant_count_max = options.participantCountMax
@@ -138,6 +145,19 @@ package final class EngineHandle {
 
     deinit {
         gb_engine_close(self.engine)
+    }
+
+    // MARK: Snapshots
+
+    /// Saves all state of the engine and of its built-in detector, in place of an earlier snapshot.
+    package func takeSnapshot() {
+        precondition(self.memory != nil, "the engine was opened without allowsSnapshots")
+        self.memory?.takeSnapshot()
+    }
+
+    /// Goes back to the snapshot. The engine is not told.
+    package func revertToSnapshot() {
+        self.memory?.revert()
     }
 
     // MARK: Events in
