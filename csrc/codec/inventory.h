@@ -12,7 +12,8 @@ enum {
     GB_FRAME_INVENTORY = 33,
 };
 
-/* `type` is one of the two. Errors: GB_ETOOBIG, GB_ENOMEM. */
-gb_err gb_inventory_encode(gb_out *out, uint8_t type, gb_slice summary);
+/* `type` is one of the two. INVENTORY has the request id of its SEEN. Errors: GB_ETOOBIG,
+ * GB_ENOMEM. */
+gb_err gb_inventory_encode(gb_out *out, uint8_t type, uint32_t request_id, gb_slice summary);
 
 #endif

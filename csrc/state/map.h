@@ -145,6 +145,9 @@ uint32_t gb_map_count_after(const gb_participant *participant, gb_lane lane, uin
  */
 gb_err gb_map_set(gb_map *map, gb_participant *self, gb_lane lane, gb_slice group, gb_slice key,
                   uint8_t type, gb_slice value, uint32_t ttl_ms, gb_time_us now);
+/* Writes a tombstone for an own key that has no record. Errors: as gb_map_set. */
+gb_err gb_map_delete_absent(gb_map *map, gb_lane lane, gb_slice group, gb_slice key,
+                            gb_time_us now);
 /* Errors: GB_ENOTFOUND (no such key, or deleted already), GB_ENOMEM: nothing changed. */
 gb_err gb_map_delete(gb_map *map, gb_participant *self, gb_lane lane, gb_slice group, gb_slice key,
                      gb_time_us now);

@@ -57,7 +57,8 @@ gb_err gb_record_open_with(const gb_allocator *allocator, const gb_delta *delta,
     record->version = delta->version;
     record->hash = 0;
     atomic_init(&record->refs, 1);
-    record->value_size = (uint32_t)delta->value.len & INT32_MAX;
+    record->value_size = (uint32_t)delta->value.len & INT32_MAX / 2;
+    record->is_expiry = 0;
     record->has_ttl = life_size > 0;
     record->key_size = (uint16_t)delta->key.len;
     record->group_size = (uint8_t)delta->group.len;

@@ -23,8 +23,9 @@ typedef struct gb_record {
     uint64_t version;
     uint32_t hash; /* of group and key */
     _Atomic uint32_t refs;
-    uint32_t value_size : 31;
-    uint32_t has_ttl : 1; /* a gb_record_life stands before the group */
+    uint32_t value_size : 30;
+    uint32_t is_expiry : 1; /* an own tombstone that the end of a TTL has made */
+    uint32_t has_ttl : 1;   /* a gb_record_life stands before the group */
     uint16_t key_size;
     uint8_t group_size;
     uint8_t type; /* gb_value_type or GB_VALUE_TOMBSTONE */

@@ -103,6 +103,23 @@ gb_err gb_map_set(gb_map *map, gb_participant *self, gb_lane lane, gb_slice grou
     return GB_OK;
 }
 
+static gb_err write_tombstone(gb_map *map, gb_lane_state *state, uint32_t hash, gb_slice group,
+                              gb_slice key, bool is_expiry, gb_time_us now)
+{
+    gb_delta delta = {
+        .version = state->version + 1, .type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
+    gb_record *record;
+    gb_err err = gb_record_open_with(map->options.allocator, &delta, sizeof(gb_tombstone), &record);
+    if (err != GB_OK) {
+        return err;
+    }
+    record->hash = hash;
+    record->is_expiry = is_expiry;
+    gb_record_tombstone(record)->since_us = now;
+    write_publish(map, state, record);
+    return GB_OK;
+}
+
 gb_err gb_map_delete(gb_map *map, gb_participant *self, gb_lane lane, gb_slice group, gb_slice key,
                      gb_time_us now)
 {
@@ -114,20 +131,23 @@ gb_err gb_map_delete(gb_map *map, gb_participant *self, gb_lane lane, gb_slice g
         return GB_ENOTFOUND;
     }
     gb_err err = gb_map_reserve(map, state, 0, true);
-    if (err != GB_OK) {
-        return err;
+    return err != GB_OK ? err : write_tombstone(map, state, hash, group, key, false, now);
+}
+
+gb_err gb_map_delete_absent(gb_map *map, gb_lane lane, gb_slice group, gb_slice key, gb_time_us now)
+{
+    uint32_t hash = gb_lane_key_hash(map->options.hash_seed, group, key);
+    GB_ASSERT(gb_lane_find(gb_map_lane(map->self, lane), hash, group, key) == NULL);
+    gb_lane_state *state = NULL;
+    gb_err err =
+        gb_map_set_check(map, lane, group, key, GB_VALUE_BYTES, gb_slice_make(NULL, 0), true);
+    if (err == GB_OK) {
+        err = gb_map_lane_open(map, map->self, lane, &state);
     }
-    gb_delta delta = {
-        .version = state->version + 1, .type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
-    gb_record *record;
-    err = gb_record_open_with(map->options.allocator, &delta, sizeof(gb_tombstone), &record);
-    if (err != GB_OK) {
-        return err;
+    if (err == GB_OK) {
+        err = gb_map_reserve(map, state, 1, true);
     }
-    record->hash = hash;
-    gb_record_tombstone(record)->since_us = now;
-    write_publish(map, state, record);
-    return GB_OK;
+    return err != GB_OK ? err : write_tombstone(map, state, hash, group, key, false, now);
 }
 
 /* The lane whose next timer is the earliest, GB_LANE_COUNT if there is none. */
@@ -157,8 +177,12 @@ gb_time_us gb_map_expire(gb_map *map, gb_time_us now, uint32_t count_max, uint8_
             return node->key;
         }
         const gb_record *record = GB_CONTAINER_OF(node, gb_expiry, node)->record;
-        gb_err err = gb_map_delete(map, map->self, lane, gb_record_group(record),
-                                   gb_record_key(record), now);
+        gb_lane_state *state = gb_map_lane_there(map->self, lane);
+        gb_err err = gb_map_reserve(map, state, 0, true);
+        if (err == GB_OK) {
+            err = write_tombstone(map, state, record->hash, gb_record_group(record),
+                                  gb_record_key(record), true, now);
+        }
         if (err != GB_OK) {
             GB_ASSERT(err == GB_ENOMEM);
             return now + EXPIRE_RETRY_US;

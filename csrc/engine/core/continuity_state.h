@@ -15,13 +15,16 @@ typedef enum gb_link_check {
     CHECK_VOUCHED,
 } gb_link_check;
 
+/* In `compared_lanes`: the peer was asked for its writes with this node's ids. */
+#define COMPARED_IDS GB_LANE_BIT(GB_LANE_COUNT)
+
 typedef struct gb_link_continuity {
     gb_link_check check;
     uint8_t compared_lanes; /* whose comparison is under way */
     uint8_t held_lanes;     /* own lanes that were to be sent, and wait for the check */
     uint8_t held_pulls;     /* those of them that the peer has pulled */
     bool is_sample;         /* one frame of each lane is enough, unless it differs */
-    bool is_inconclusive;   /* the peer may have dropped what would show a difference */
+    bool is_inconclusive;   /* the peer may have ids of another timeline, and cannot show it */
     uint32_t ping;          /* the latest confirming PING that was sent on it */
     gb_time_us until;       /* when a comparison has stalled */
     uint64_t compared_to[GB_LANE_COUNT];
@@ -44,6 +47,16 @@ typedef struct gb_continuity {
     uint32_t ping; /* the request id of the unanswered PING; 0: none */
     uint64_t asked[GB_LANE_COUNT];
     gb_time_us asked_at;
+
+    /* A link that closed during its check may have brought summaries. None is reviewed until
+     * another link is checked, or until this time. */
+    gb_time_us unchecked_until;
+
+    /* TIMELINE_FORKED: versions of the other timeline's user lane. */
+    uint64_t adopted_to;          /* how far the links that closed during the adoption had come */
+    uint64_t adopt_until;         /* how much their peers had */
+    uint64_t finished_at_version; /* the greatest at which an adoption has ended */
+    gb_time_us adopt_by;          /* the end of the wait for another link */
 
     bool has_open_checks;     /* some link's check may be unfinished */
     bool is_dirty;            /* a check that has waited in this flush may be able to go on */

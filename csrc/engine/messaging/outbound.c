@@ -288,7 +288,8 @@ static void read_versions_again(gb_engine *e, gb_outbound *call)
 {
     gb_messaging *m = e->calls.state;
     gb_call_message *message = &call->message;
-    uint64_t version = gb_receipt_version(e, call->is_shared, message->topic, message->context);
+    uint64_t version =
+        gb_receipt_renew_version(e, call->is_shared, message->topic, message->context);
     gb_err err = version == 0 ? GB_ENOTFOUND : GB_OK;
     if (err == GB_OK && call->has_list) {
         err = gb_receipt_renew_list(e, call->is_shared, call->payload);

@@ -4,6 +4,7 @@
 
 #include "engine/core/reserved.h"
 #include "engine/messaging/sync.h"
+#include "engine/replication/admission.h"
 #include "engine/shared/values.h"
 #include "platform/assert.h"
 #include "state/record.h"
@@ -51,13 +52,23 @@ gb_err gb_receipt_learn_list(const gb_engine *e, gb_blob *list, size_t *offset)
     return GB_OK;
 }
 
-gb_err gb_receipt_renew_list(const gb_engine *e, bool is_shared, gb_blob *list)
+uint64_t gb_receipt_renew_version(gb_engine *e, bool is_shared, gb_slice group, gb_slice key)
+{
+    uint64_t version = gb_receipt_version(e, is_shared, group, key);
+    /* A new generation keeps no tombstones, and a member confirms a deletion only by one. */
+    if (version == 0 && !is_shared && gb_self_delete_absent(e, group, key) == GB_OK) {
+        version = gb_receipt_version(e, is_shared, group, key);
+    }
+    return version;
+}
+
+gb_err gb_receipt_renew_list(gb_engine *e, bool is_shared, gb_blob *list)
 {
     for (size_t offset = RECEIPT_LIST_MARK_SIZE; offset < list->size;) {
         gb_receipt_key entry;
         size_t size = gb_receipt_list_read(gb_slice_make(list->bytes, list->size), offset, &entry);
         GB_ASSERT(size > 0);
-        uint64_t version = gb_receipt_version(e, is_shared, entry.group, entry.key);
+        uint64_t version = gb_receipt_renew_version(e, is_shared, entry.group, entry.key);
         if (version == 0) {
             return GB_ENOTFOUND;
         }

@@ -20,7 +20,9 @@ gb_err gb_receipt_make_list(const gb_engine *e, bool is_shared, gb_slice names, 
 
 /* GB_EAGAIN: not known yet. `payload_size` is that of the call. */
 gb_err gb_receipt_outcome(gb_engine *e, gb_inbound *in, size_t payload_size);
-/* Gives each key of a list its present version. Errors: GB_ENOTFOUND. */
-gb_err gb_receipt_renew_list(const gb_engine *e, bool is_shared, gb_blob *list);
+/* As gb_receipt_version, for a key that had a version before the node took a new generation. */
+uint64_t gb_receipt_renew_version(gb_engine *e, bool is_shared, gb_slice group, gb_slice key);
+/* The same for each key of a list. Errors: GB_ENOTFOUND. */
+gb_err gb_receipt_renew_list(gb_engine *e, bool is_shared, gb_blob *list);
 
 #endif

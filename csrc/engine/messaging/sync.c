@@ -8,6 +8,7 @@
 #include "engine/replication/handover.h"
 #include "engine/shared/completeness.h"
 #include "engine/shared/config.h"
+#include "engine/shared/holders.h"
 #include "engine/shared/inventory.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
@@ -167,8 +168,7 @@ static bool has_peer_without_inventory(const gb_engine *e)
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
-        if (link_is_member(link) && link->peer->holds_shared &&
-            (link->features & GB_FEATURE_INVENTORY) == 0) {
+        if (link_is_member(link) && (link->features & GB_FEATURE_INVENTORY) == 0) {
             return true;
         }
     }
@@ -294,8 +294,10 @@ bool sync_check(gb_engine *e)
         return false;
     }
     /* A node that has always been alone may be a restarted seed. When its cluster finds it, it has
-     * to catch up like any other new member. */
-    if (e->join.has_met_member) {
+     * to catch up like any other new member. So does one that has lost its peers during the join,
+     * since they may only be cut off. */
+    bool has_lost_peers = e->sync.goals == NULL && gb_holders_misses_member(e);
+    if (e->join.has_met_member && !has_lost_peers) {
         e->sync.is_synced = true;
         sync_reset(e);
     }

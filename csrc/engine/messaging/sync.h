@@ -21,7 +21,8 @@ typedef enum gb_sync_stage {
 } gb_sync_stage;
 
 gb_sync_stage gb_sync_stage_of(gb_engine *e);
-/* Once it is true for a node that has met another member, it stays true. */
+/* Once it is true for a node that has caught up with another member, or whose members have all
+ * left, it stays true. */
 bool sync_check(gb_engine *e);
 /* Each flush calls it until e->sync.is_synced is set. Returns when to call it again. */
 gb_time_us gb_sync_work(gb_engine *e);

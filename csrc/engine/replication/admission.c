@@ -49,6 +49,16 @@ gb_err self_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key)
     return err;
 }
 
+gb_err gb_self_delete_absent(gb_engine *e, gb_slice group, gb_slice key)
+{
+    know_before_change(e, e->self);
+    gb_err err = gb_map_delete_absent(e->map, GB_LANE_USER, group, key, e->now);
+    if (err == GB_OK) {
+        push_own(e, GB_LANE_USER);
+    }
+    return err;
+}
+
 /* What waits when pacing ends is admitted at the greatest rate there is, not in one go. */
 static uint64_t admitted_rate(const gb_engine *e)
 {

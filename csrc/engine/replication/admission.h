@@ -21,5 +21,7 @@ gb_err admit_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
 gb_time_us admit_due(gb_engine *e);
 /* Admit all that waits. */
 void admit_all(gb_engine *e);
+/* Publishes a tombstone for a user key that has no record. Errors: as gb_engine_set. */
+gb_err gb_self_delete_absent(gb_engine *e, gb_slice group, gb_slice key);
 
 #endif

@@ -61,6 +61,9 @@ void gb_own_copy_request(gb_engine *e, gb_link *link)
     link->peer->is_unsampled = false;
     for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         c->compared_to[lane] = e->continuity.before_break[lane];
+        if (lane == GB_LANE_USER && e->continuity.adopted_to > c->compared_to[lane]) {
+            c->compared_to[lane] = e->continuity.adopted_to;
+        }
         if (gb_own_copy_version(e, link, lane) > c->compared_to[lane] &&
             (lane == GB_LANE_USER || !is_forked)) {
             c->compared_lanes |= GB_LANE_BIT(lane);
@@ -134,7 +137,7 @@ static gb_err adopt_value(gb_engine *e, const gb_delta *delta)
     const gb_record *own = gb_map_get(e->self, GB_LANE_USER, delta->group, delta->key);
     uint64_t before_break = e->continuity.before_break[GB_LANE_USER];
     bool is_changed_here =
-        (own != NULL && own->version > before_break) ||
+        (own != NULL && own->version > before_break && !own->is_expiry) ||
         gb_map_waiting_get(e->map, GB_LANE_USER, delta->group, delta->key) != NULL;
     if (delta->version <= before_break || is_changed_here) {
         return GB_OK;
@@ -160,10 +163,11 @@ static void adopt_values(gb_engine *e, gb_link *link, const gb_deltas *deltas)
     gb_map_set_limits(e->map, e->settings.key_count_max, e->settings.value_size_max, grace_us);
 }
 
-static void end_lane(gb_link *link, gb_lane lane)
+void gb_own_copy_end(gb_link *link, uint8_t bit)
 {
     gb_link_continuity *c = &link->continuity;
-    c->compared_lanes &= (uint8_t)~GB_LANE_BIT(lane);
+    GB_ASSERT((c->compared_lanes & bit) != 0);
+    c->compared_lanes &= (uint8_t)~bit;
     c->check = c->compared_lanes != 0 ? CHECK_COMPARING : CHECK_COMPARED;
 }
 
@@ -192,13 +196,19 @@ void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas)
     bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
     if (is_forked && lane == GB_LANE_USER) {
         adopt_values(e, link, deltas);
+        if (link->is_doomed) {
+            return;
+        }
+        if (is_end && deltas->to > e->continuity.finished_at_version) {
+            e->continuity.finished_at_version = deltas->to;
+        }
     }
     c->compared_to[lane] = deltas->to > c->compared_to[lane] ? deltas->to : c->compared_to[lane];
     if (is_end) {
-        end_lane(link, lane);
+        gb_own_copy_end(link, GB_LANE_BIT(lane));
     } else if (is_forked ? lane != GB_LANE_USER : c->is_sample) {
         send_entry(e, link, GB_FRAME_PULL_CANCEL, (gb_lane_entry){.lane = (uint8_t)lane});
-        end_lane(link, lane);
+        gb_own_copy_end(link, GB_LANE_BIT(lane));
     }
 }
 

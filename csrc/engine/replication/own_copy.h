@@ -16,6 +16,8 @@ void gb_own_copy_request(gb_engine *e, gb_link *link);
 /* Takes DELTAS of a lane that is being compared. A difference sets TIMELINE_FORKED. The node adopts
  * the other timeline's user values, except for the keys that it has changed itself. */
 void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas);
+/* One of the link's `compared_lanes` is done. */
+void gb_own_copy_end(gb_link *link, uint8_t bit);
 /* The peer has stated a version of an own lane that this process has not reached. */
 void gb_own_copy_is_ahead(gb_engine *e, gb_link *link);
 

@@ -2,11 +2,13 @@
 /* continuity.c: see continuity.h. */
 #include "engine/session/continuity.h"
 
+#include "codec/inventory.h"
 #include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/replication/own_copy.h"
 #include "engine/replication/push.h"
+#include "engine/shared/inventory.h"
 #include "engine/shared/reissue.h"
 #include "engine/shared/values.h"
 #include "platform/assert.h"
@@ -22,6 +24,11 @@
  * held do not wait that long. */
 #define VOUCH_PATIENCE (2 * ENGINE_S)
 #define VOUCH_PATIENCE_WITH_VALUES (250 * ENGINE_MS)
+
+/* A node that is alone for good must review its table again some time. */
+#define UNCHECKED_TIME (600 * ENGINE_S)
+/* After a broken adoption, the new generation waits so long for another link. */
+#define ADOPTION_PATIENCE (60 * ENGINE_S)
 
 static bool is_checked(const gb_link *link)
 {
@@ -66,14 +73,32 @@ static void assume_revert(gb_engine *e)
     gb_reissue_begin(e, GB_REISSUE_SENT);
 }
 
-void gb_continuity_link_lost(gb_engine *e, const gb_link *link, uint8_t cause)
+static void note_broken_adoption(gb_engine *e, const gb_link *link)
 {
-    /* The link may have brought the other timeline's summaries, and its end lifts the doubt. */
-    bool was_in_doubt = link->continuity.check == CHECK_COMPARING ||
-                        (link->continuity.check == CHECK_OPEN && !link_awaits_members(link));
-    if (was_in_doubt && !is_vouched_for(e, link) && cause != GB_CLOSE_REPLACED &&
-        cause != GB_CLOSE_BYE && e->continuity.confirmed_at != 0) {
-        assume_revert(e);
+    gb_continuity *c = &e->continuity;
+    bool is_adopting = (link->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) != 0;
+    uint64_t version = gb_own_copy_version(e, link, GB_LANE_USER);
+    if (is_adopting && version > c->adopt_until) {
+        c->adopt_until = version;
+    }
+    if (is_adopting && link->continuity.compared_to[GB_LANE_USER] > c->adopted_to) {
+        c->adopted_to = link->continuity.compared_to[GB_LANE_USER];
+    }
+    if (is_adopting) {
+        c->adopt_by = e->now + ADOPTION_PATIENCE;
+    }
+}
+
+void gb_continuity_link_lost(gb_engine *e, const gb_link *link)
+{
+    gb_link_check check = link->continuity.check;
+    bool has_brought_data =
+        check == CHECK_COMPARING || (check == CHECK_OPEN && !link_awaits_members(link));
+    if (has_brought_data && !is_vouched_for(e, link)) {
+        e->continuity.unchecked_until = e->now + UNCHECKED_TIME;
+    }
+    if (e->continuity.timeline == TIMELINE_FORKED) {
+        note_broken_adoption(e, link);
     }
     e->continuity.is_dirty = e->continuity.has_open_checks;
     /* What the node writes alone can be in no other table, and keeps its ids. */
@@ -92,6 +117,7 @@ void gb_continuity_pong(gb_engine *e, const gb_link *link, uint32_t request_id)
         return;
     }
     c->ping = 0;
+    c->unchecked_until = 0;
     c->confirmed_at = c->asked_at;
     memcpy(c->confirmed, c->asked, sizeof c->confirmed);
     gb_reissue_confirm(e);
@@ -170,7 +196,7 @@ gb_time_us gb_continuity_confirm(gb_engine *e)
 
 /* The first members that the node meets may lack the other timeline's changes. So each of the
  * others is sampled when it next becomes a neighbour. */
-static void note_break(gb_engine *e, gb_link *link)
+static void note_break(gb_engine *e)
 {
     gb_continuity *c = &e->continuity;
     gb_reissue_change_process(e);
@@ -181,9 +207,22 @@ static void note_break(gb_engine *e, gb_link *link)
             peer->is_unsampled = true;
         }
     }
-    /* The peer has forgotten this node, or never knew it. */
-    link->continuity.is_inconclusive =
-        c->confirmed_at != 0 && gb_own_copy_version(e, link, GB_LANE_SYSTEM) == 0;
+}
+
+/* A peer that has forgotten this node has no copy of its lanes, but may have its shared values. A
+ * new member looks the same, so the node asks whether the peer's table has ids in doubt. */
+static void ask_for_ids(gb_engine *e, gb_link *link)
+{
+    if (gb_own_copy_version(e, link, GB_LANE_SYSTEM) > 0 || !gb_reissue_has_sent_ids(e)) {
+        return;
+    }
+    if ((link->features & GB_FEATURE_INVENTORY) == 0) {
+        link->continuity.is_inconclusive = link->peer->holds_shared || !link->peer->has_record;
+        return;
+    }
+    gb_inventory_ask_for_ids(e, link);
+    link->continuity.compared_lanes |= COMPARED_IDS;
+    link->continuity.check = CHECK_COMPARING;
 }
 
 static bool is_peer_ahead(const gb_engine *e, const gb_link *link)
@@ -222,8 +261,9 @@ static gb_time_us advance_open(gb_engine *e, gb_link *link)
     if (is_steady && e->now < until && find_witness(e, link) != NULL) {
         return until;
     }
-    note_break(e, link);
+    note_break(e);
     gb_own_copy_request(e, link);
+    ask_for_ids(e, link);
     return GB_NO_TIME;
 }
 
@@ -246,29 +286,22 @@ static gb_time_us advance_comparing(gb_engine *e, gb_link *link)
 
 /* The new generation replaces the user lane everywhere, so it first takes the other timeline's
  * values from some peer. */
-static void advance_fork(gb_engine *e)
+static gb_time_us advance_fork(gb_engine *e)
 {
-    bool has_adopted = false;
+    const gb_continuity *c = &e->continuity;
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
-        gb_link_check check = link->continuity.check;
-        if (!link_is_member(link)) {
-            continue;
+        if (link_is_member(link) &&
+            (link->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) != 0) {
+            return GB_NO_TIME;
         }
-        if ((link->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) != 0) {
-            return;
-        }
-        has_adopted = has_adopted || check == CHECK_COMPARING || check == CHECK_COMPARED;
     }
-    gb_link *other = has_adopted ? NULL : find_witness(e, NULL);
-    if (other != NULL) {
-        gb_own_copy_request(e, other);
-        has_adopted = (other->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) == 0;
+    if (c->adopt_until > c->finished_at_version && e->now < c->adopt_by) {
+        return c->adopt_by;
     }
-    if (has_adopted) {
-        engine_want_generation(e, e->self->generation + 1);
-    }
+    engine_want_generation(e, e->self->generation + 1);
+    return GB_NO_TIME;
 }
 
 /* Any new generation may follow a revert: the other timeline may have restarted. */
@@ -311,7 +344,7 @@ static gb_time_us check_links(gb_engine *e)
         }
     }
     if (c->timeline == TIMELINE_FORKED) {
-        advance_fork(e);
+        due_at = earlier(due_at, advance_fork(e));
     }
     return due_at;
 }

@@ -14,7 +14,7 @@
 
 void gb_continuity_link_opened(gb_engine *e, gb_link *link);
 /* Call while the link still has its peer. */
-void gb_continuity_link_lost(gb_engine *e, const gb_link *link, uint8_t cause);
+void gb_continuity_link_lost(gb_engine *e, const gb_link *link);
 void gb_continuity_pong(gb_engine *e, const gb_link *link, uint32_t request_id);
 /* Call in each flush, before shared values and calls do their work. Returns when it is next due. */
 gb_time_us gb_continuity_work(gb_engine *e);

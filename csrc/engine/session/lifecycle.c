@@ -187,7 +187,7 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
         effect_notify(e, &event);
     }
     if (link->peer != NULL) {
-        gb_continuity_link_lost(e, link, cause);
+        gb_continuity_link_lost(e, link);
         push_link_lost(e, link);
         pull_link_lost(e, link);
         link_detach_peer(e, link, cause);

@@ -3,6 +3,7 @@
 #include "engine/shared/inventory.h"
 
 #include "codec/inventory.h"
+#include "engine/replication/own_copy.h"
 #include "engine/shared/legacy.h"
 #include "engine/shared/values.h"
 #include "platform/assert.h"
@@ -18,8 +19,12 @@
  * be missing, so its recent writes are not listed. */
 #define UNREPORTED_AGE_MS 60000u
 
+/* The request ids of SEEN. */
+enum { ASKED_FOR_SYNC, ASKED_FOR_IDS };
+
 /* Returns false if the link has failed. */
-static bool send_summary(gb_engine *e, gb_link *link, uint8_t type, const gb_summary *summary)
+static bool send_summary(gb_engine *e, gb_link *link, uint8_t type, uint32_t request_id,
+                         const gb_summary *summary)
 {
     gb_buf bytes;
     gb_buf_init(&bytes, e->allocator, GB_FRAME_PAYLOAD_MAX);
@@ -29,7 +34,7 @@ static bool send_summary(gb_engine *e, gb_link *link, uint8_t type, const gb_sum
         err = bytes.err;
     }
     if (err == GB_OK) {
-        err = gb_inventory_encode(&link->out, type, gb_buf_slice(&bytes));
+        err = gb_inventory_encode(&link->out, type, request_id, gb_buf_slice(&bytes));
     }
     gb_buf_deinit(&bytes);
     return link_encoded(e, link, err);
@@ -43,7 +48,7 @@ static bool is_listed(const gb_engine *e, const gb_write *write)
     return !gb_write_is_bookkeeping(write) && !(is_recent && gb_legacy_is_from_0_3(write->id));
 }
 
-static void answer(gb_engine *e, gb_link *link, const gb_buf *seen)
+static void answer(gb_engine *e, gb_link *link, uint32_t request_id, const gb_buf *seen)
 {
     const gb_shared_values *v = gb_values_of(e);
     gb_summary list;
@@ -56,8 +61,33 @@ static void answer(gb_engine *e, gb_link *link, const gb_buf *seen)
         }
     }
     gb_summary_normalize(&list);
-    (void)send_summary(e, link, GB_FRAME_INVENTORY, &list);
+    (void)send_summary(e, link, GB_FRAME_INVENTORY, request_id, &list);
     gb_summary_deinit(&list);
+}
+
+/* ---- A node that may have gone back in time -------------------------------------------------- */
+
+void gb_inventory_ask_for_ids(gb_engine *e, gb_link *link)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    gb_summary seen;
+    gb_summary_init(&seen, GB_SUMMARY_REPORT, e->allocator);
+    /* The peer's whole table is a short list unless many of its keys were rewritten. */
+    gb_id_set_add_range(&seen.obsolete, (gb_id_range){v->reissue.confirmed.process, 0,
+                                                      v->reissue.confirmed.number});
+    (void)send_summary(e, link, GB_FRAME_SEEN, ASKED_FOR_IDS, &seen);
+    gb_summary_deinit(&seen);
+}
+
+static void take_ids(gb_engine *e, gb_link *link, const gb_buf *listed)
+{
+    if ((link->continuity.compared_lanes & COMPARED_IDS) == 0) {
+        e->stats.frames_ignored++;
+        return;
+    }
+    const gb_write_id confirmed = gb_values_of(e)->reissue.confirmed;
+    link->continuity.is_inconclusive = gb_id_set_last(listed, confirmed.process) > confirmed.number;
+    gb_own_copy_end(link, COMPARED_IDS);
 }
 
 /* ---- The joining node ------------------------------------------------------------------------ */
@@ -87,7 +117,9 @@ void gb_inventory_receive(gb_engine *e, gb_link *link, const gb_frame *frame)
     if (gb_summary_error(&summary) != GB_OK) {
         link_fail(e, link, GB_ENOMEM, "out of memory");
     } else if (frame->type == GB_FRAME_SEEN) {
-        answer(e, link, &summary.obsolete);
+        answer(e, link, frame->request_id, &summary.obsolete);
+    } else if (frame->request_id == ASKED_FOR_IDS) {
+        take_ids(e, link, &summary.needed);
     } else {
         take_list(e, link, &summary.needed);
     }
@@ -138,7 +170,7 @@ static void compare_with(gb_engine *e, gb_link *link, const gb_summary *seen)
         }
     }
     if (inventory->state != INVENTORY_ASKED && e->now >= inventory->ask_at &&
-        send_summary(e, link, GB_FRAME_SEEN, seen)) {
+        send_summary(e, link, GB_FRAME_SEEN, ASKED_FOR_SYNC, seen)) {
         inventory->state = INVENTORY_ASKED;
     }
 }

@@ -133,7 +133,7 @@ void gb_reissue_confirm(gb_engine *e)
     if (first->after == first->last) {
         gb_buf_consume(&r->unconfirmed, sizeof *first);
     }
-    r->confirmed_process = r->asked.process;
+    r->confirmed = r->asked;
     e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
 }
 
@@ -156,6 +156,13 @@ static gb_err publish_again(gb_engine *e, gb_shared_entry *entry, uint64_t stamp
 
 /* ---- After a revert -------------------------------------------------------------------------- */
 
+bool gb_reissue_has_sent_ids(const gb_engine *e)
+{
+    const gb_reissue *r = reissue_of(e);
+    return r != NULL && r->unconfirmed.len > 0 &&
+           gb_id_set_ranges(&r->unconfirmed)[0].process == r->confirmed.process;
+}
+
 void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
 {
     gb_reissue *r = reissue_of(e);
@@ -170,8 +177,7 @@ void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
         r->doubted_count = r->known_count;
         /* The versions begin again, and the new generation's first PONG confirms the marker. */
         r->marker_version = r->marker_version != 0 ? 1 : 0;
-    } else if (r->known_count > 0 && r->doubted_count == 0 &&
-               gb_id_set_ranges(&r->unconfirmed)[0].process == r->confirmed_process) {
+    } else if (r->doubted_count == 0 && gb_reissue_has_sent_ids(e)) {
         r->doubted_count = 1;
     }
     e->continuity.is_reissuing = r->doubted_count > 0;
@@ -247,14 +253,7 @@ gb_err gb_reissue_unconfirmed(gb_engine *e)
     return GB_OK;
 }
 
-/* ---- Marked entries -------------------------------------------------------------------------- */
-
-static void mark(gb_engine *e, gb_shared_entry *entry, gb_entry_reissue reason)
-{
-    entry->reissue = (uint8_t)reason;
-    reissue_of(e)->has_marked_entries = true;
-    gb_values_of(e)->needs_rescan = true;
-}
+/* ---- Later writes ---------------------------------------------------------------------------- */
 
 /* Whether the entry is a write that this process may have made after a revert. */
 static bool may_be_later(const gb_engine *e, const gb_shared_entry *entry)
@@ -288,37 +287,46 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
         !may_be_later(e, entry)) {
         return false;
     }
-    r->overtaken_until = gb_later_stamp(r->overtaken_until, stamp);
-    mark(e, entry, ENTRY_OVERTAKEN);
+    r->rival_stamp = stamp;
+    gb_values_of(e)->needs_rescan = true;
     return true;
 }
 
+gb_err gb_reissue_above_rival(gb_engine *e, const gb_record *rival)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_shared_entry *entry = gb_shared_find_for(&v->table, rival);
+    GB_ASSERT(entry != NULL && v->reissue.rival_stamp != 0);
+    gb_err err = publish_again(e, entry, v->reissue.rival_stamp + 1);
+    if (err != GB_OK && err != GB_ENOMEM) {
+        entry->written_s = 0; /* a limit refuses the write, so the rival wins */
+    }
+    return err == GB_ENOMEM ? err : GB_OK;
+}
+
+/* ---- Repeated ids ---------------------------------------------------------------------------- */
+
 void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry)
 {
+    gb_reissue *r = reissue_of(e);
+    uint64_t process = gb_write_view(gb_shared_record(entry)).id.process;
     /* A copy would lose the two times of a restored value, so other members must make it. */
-    if (entry->reissue == ENTRY_NO_REISSUE && entry->ends_at == 0 &&
-        gb_values_can_outrank(e, gb_write_view(gb_shared_record(entry)).id.process)) {
-        gb_reissue *r = reissue_of(e);
-        r->outranked =
-            gb_later_stamp(r->outranked, gb_write_view(gb_shared_record(entry)).id.process);
-        mark(e, entry, ENTRY_REPEATED);
+    if (entry->ends_at == 0 && process != 0 && gb_values_can_outrank(e, process)) {
+        entry->has_repeated_id = true;
+        r->outranked = gb_later_stamp(r->outranked, process);
+        gb_values_of(e)->needs_rescan = true; /* which keeps the flush going */
     }
 }
 
-static gb_err reissue_all(gb_engine *e, gb_entry_reissue reason)
+static gb_err copy_marked(gb_engine *e)
 {
-    gb_shared_values *v = gb_values_of(e);
-    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        if (entry->reissue != reason) {
-            continue;
-        }
-        uint64_t stamp = reason == ENTRY_OVERTAKEN ? v->reissue.overtaken_until + 1
-                                                   : gb_shared_winner(entry).stamp;
-        if (publish_again(e, entry, stamp) == GB_ENOMEM) {
+        if (entry->has_repeated_id &&
+            publish_again(e, entry, gb_shared_winner(entry).stamp) == GB_ENOMEM) {
             return GB_ENOMEM;
         }
-        entry->reissue = ENTRY_NO_REISSUE;
+        entry->has_repeated_id = false;
     }
     return GB_OK;
 }
@@ -328,23 +336,16 @@ gb_err gb_reissue_marked(gb_engine *e)
     gb_shared_values *v = gb_values_of(e);
     gb_reissue *r = &v->reissue;
     /* Each write reserves an entry, which must not grow the index during the walk. */
-    if (gb_shared_reserve(&v->table) == GB_ENOMEM || reissue_all(e, ENTRY_OVERTAKEN) != GB_OK) {
+    if (gb_shared_reserve(&v->table) == GB_ENOMEM) {
         return GB_ENOMEM;
     }
-    r->overtaken_until = 0;
-    if (r->outranked != 0) {
-        /* These are not this node's writes, so they get a process of their own, and are not listed
-         * as unconfirmed. */
-        r->needs_process = true;
-        r->is_copying = true;
-        gb_err err = reissue_all(e, ENTRY_REPEATED);
-        r->is_copying = false;
-        r->needs_process = true;
-        if (err != GB_OK) {
-            return err;
-        }
-        r->outranked = 0;
-    }
-    r->has_marked_entries = false;
-    return GB_OK;
+    /* These are not this node's writes, so they get a process of their own, and are not listed as
+     * unconfirmed. */
+    r->needs_process = true;
+    r->is_copying = true;
+    gb_err err = copy_marked(e);
+    r->is_copying = false;
+    r->needs_process = true;
+    r->outranked = err == GB_OK ? 0 : r->outranked;
+    return err;
 }

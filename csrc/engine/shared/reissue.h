@@ -17,10 +17,10 @@
 #include "engine/shared/table.h"
 
 typedef struct gb_reissue {
-    gb_buf unconfirmed;         /* own ids in the order of their use; not normalized */
-    gb_write_id asked;          /* the last of them when the open PING was sent; number 0: none */
-    uint64_t confirmed_process; /* of the last id that was confirmed */
-    bool needs_process;         /* the next write gets a new process id */
+    gb_buf unconfirmed;    /* own ids in the order of their use; not normalized */
+    gb_write_id asked;     /* the last of them when the open PING was sent; number 0: none */
+    gb_write_id confirmed; /* the last id that was confirmed */
+    bool needs_process;    /* the next write gets a new process id */
 
     /* While e->continuity.is_reissuing: numbers of ranges at the front of `unconfirmed`. */
     size_t doubted_count; /* whose writes get new ids */
@@ -28,10 +28,10 @@ typedef struct gb_reissue {
 
     gb_time_us began_at; /* of the latest gb_reissue_begin */
 
-    bool has_marked_entries;
-    bool is_copying;          /* the node is publishing the entries with ENTRY_REPEATED */
-    uint64_t overtaken_until; /* the greatest stamp that ENTRY_OVERTAKEN must exceed */
-    uint64_t outranked;       /* the greatest process that ENTRY_REPEATED must exceed; 0: none */
+    uint64_t rival_stamp; /* of the write that gb_reissue_overtakes has last kept out; 0: none */
+
+    bool is_copying;    /* the node is publishing the entries with repeated ids */
+    uint64_t outranked; /* the greatest process of those entries; 0: there are none */
 
     bool is_marker_due;      /* there are writes after the marker */
     uint64_t marker_version; /* 0: there is none */
@@ -71,15 +71,19 @@ bool gb_reissue_is_unconfirmed(const gb_engine *e);
 void gb_reissue_ask(gb_engine *e);
 void gb_reissue_confirm(gb_engine *e);
 
+/* Whether GB_REISSUE_SENT would have any writes. */
+bool gb_reissue_has_sent_ids(const gb_engine *e);
 /* Sets e->continuity.is_reissuing if there are unconfirmed writes. */
 void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope);
 /* Reissues them, and clears that flag. Errors (call it again): GB_ENOMEM. */
 gb_err gb_reissue_unconfirmed(gb_engine *e);
 
 /* Whether `record`, which would beat the entry, is from an abandoned timeline of this process and
- * the entry is a later write. The entry is then marked, and stays. */
+ * the entry is a later write. The entry then stays, and the next rescan finds the record again. */
 bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
                           const gb_write *write);
+/* In a rescan, right after that: gives the entry a stamp above the record's. Errors: GB_ENOMEM. */
+gb_err gb_reissue_above_rival(gb_engine *e, const gb_record *rival);
 /* Marks an entry whose id another write has too. */
 void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry);
 /* Reissues the marked entries. Errors (call it again): GB_ENOMEM. */

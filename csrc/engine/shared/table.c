@@ -166,7 +166,7 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
         (*entry)->copy_count = 0;
         (*entry)->has_more_copies = false;
         (*entry)->is_adopted = false;
-        (*entry)->reissue = ENTRY_NO_REISSUE;
+        (*entry)->has_repeated_id = false;
         (*entry)->written_s = 0;
         (*entry)->ends_at = 0;
     }

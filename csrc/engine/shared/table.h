@@ -17,13 +17,6 @@
 
 #define GB_SHARED_COPIES_NOTED 4u
 
-/* Why an entry's write must be published again under a new id; see reissue.h. */
-typedef enum gb_entry_reissue {
-    ENTRY_NO_REISSUE,
-    ENTRY_OVERTAKEN,
-    ENTRY_REPEATED
-} gb_entry_reissue;
-
 typedef struct gb_shared_entry {
     _Atomic(gb_record *) record; /* referenced: the first delta that carried the winner */
 
@@ -38,7 +31,7 @@ typedef struct gb_shared_entry {
     /* Only for shared values. */
     bool is_adopted;           /* for a summary (adoption.h); cleared when the winner changes */
     bool has_lost_blind_write; /* see gb_values_lost_blind_write */
-    uint8_t reissue;           /* gb_entry_reissue; cleared when the winner changes */
+    bool has_repeated_id;      /* see gb_reissue_note_repeated */
     uint16_t written_s;        /* gb_reissue_second of a write of this process; 0 for any other */
     gb_time_us ends_at;        /* see lifetime.h; 0: when the record expires */
 } gb_shared_entry;

@@ -445,6 +445,18 @@ static void prefetch_next_entry(const gb_shared_values *v, const gb_record *reco
     }
 }
 
+static void merge_again(gb_engine *e, const gb_participant *publisher, const gb_record *record)
+{
+    gb_shared_values *v = gb_values_of(e);
+    bool needed_rescan = v->needs_rescan;
+    v->reissue.rival_stamp = 0;
+    gb_values_note(e, publisher, NULL, record);
+    if (v->reissue.rival_stamp != 0 && gb_reissue_above_rival(e, record) == GB_OK) {
+        v->needs_rescan = needed_rescan;
+        gb_values_note(e, publisher, NULL, record); /* now it loses */
+    }
+}
+
 /* Merges all lanes again, and withdraws this node's copies of obsolete writes. */
 static void rescan(gb_engine *e)
 {
@@ -456,7 +468,7 @@ static void rescan(gb_engine *e)
         for (const gb_record *r = first; r != NULL; r = r->newer) {
             prefetch_next_entry(v, r);
             if (gb_values_is_published(e, r)) {
-                gb_values_note(e, p, NULL, r);
+                merge_again(e, p, r);
             }
         }
     }
@@ -485,10 +497,17 @@ bool gb_values_is_pulling(const gb_engine *e)
     return false;
 }
 
-gb_err gb_values_review(gb_engine *e)
+/* A summary of an abandoned timeline would be applied to this one's writes. */
+static bool must_defer_review(const gb_engine *e)
 {
     const gb_continuity *c = &e->continuity;
-    if ((c->is_in_doubt || c->is_reissuing) && c->has_unconfirmed_ids && !e->is_leaving) {
+    bool is_unchecked = c->is_in_doubt || c->is_reissuing || e->now < c->unchecked_until;
+    return is_unchecked && c->has_unconfirmed_ids && !e->is_leaving;
+}
+
+gb_err gb_values_review(gb_engine *e)
+{
+    if (must_defer_review(e)) {
         gb_values_of(e)->history.review_at = GB_NO_TIME;
         gb_history_review_later(e);
         return GB_EAGAIN;
@@ -503,7 +522,9 @@ gb_err gb_values_finish_sync(gb_engine *e)
     if (v == NULL || v->history.review_at == GB_NO_TIME || atomic_load(&e->shared.is_synced)) {
         return GB_OK;
     }
-    return gb_history_review(e, GB_REVIEW_CAUGHT_UP);
+    return must_defer_review(e) && e->rings.alive_count > 0
+               ? GB_EAGAIN
+               : gb_history_review(e, GB_REVIEW_CAUGHT_UP);
 }
 
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
@@ -526,7 +547,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         (void)gb_values_review(e); /* it is planned again */
     }
     gb_time_us at = has_lanes ? gb_purge_work(e) : GB_NO_TIME;
-    if (v->reissue.has_marked_entries && gb_reissue_marked(e) != GB_OK) {
+    if (v->reissue.outranked != 0 && gb_reissue_marked(e) != GB_OK) {
         return e->now + ENGINE_RETRY;
     }
     if (v->needs_rescan) {

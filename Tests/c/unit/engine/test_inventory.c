@@ -248,3 +248,17 @@ GB_TEST(inventory, a_link_that_closes_is_no_progress)
     expect_true(gb_sync_progress_at(engine(w, JOINER)) == advanced_at);
     world_close(w);
 }
+
+GB_TEST(inventory, a_joiner_that_was_cut_off_catches_up_again)
+{
+    world *w = open_holders(t, 0);
+    begin_join(w);
+    w->nodes[JOINER].part = 1;
+    separate_parts(w);
+    world_run(w, 5 * WORLD_S);
+    expect_false(is_joiner_synced(w, NULL));
+    w->nodes[JOINER].part = 0;
+    run_until_synced(w, 60 * WORLD_S);
+    expect_all_keys(w);
+    world_close(w);
+}

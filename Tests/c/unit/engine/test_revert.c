@@ -489,6 +489,71 @@ GB_TEST(revert, all_own_values_stay_although_they_take_long_to_arrive)
     close_lab(&l);
 }
 
+GB_TEST(revert, all_own_values_stay_although_their_link_breaks)
+{
+    static char value[1001];
+    memset(value, 'x', sizeof value - 1);
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    for (uint32_t i = 0; i < 1000; i++) {
+        world_set(w, VM, numbered(i), value);
+    }
+    world_run(w, WORLD_S);
+    w->options.byte_rate = 100000;
+    w->nodes[0].part = 2;
+    revert(&l, true);
+    for (uint32_t i = 100; i < 1000; i += 300) {
+        for (gb_time_us end = w->now + 60 * WORLD_S; world_get(w, VM, VM, numbered(i)).len == 0;) {
+            expect_true(w->now < end);
+            world_run(w, 10 * WORLD_MS);
+        }
+        expect_true(world_cut_link(w, VM, 1));
+    }
+    w->nodes[0].part = 0;
+    world_run(w, 120 * WORLD_S);
+    for (uint32_t i = 0; i < 1000; i++) {
+        expect_own(w, numbered(i), value);
+    }
+    close_lab(&l);
+}
+
+GB_TEST(revert, the_new_generation_does_not_wait_for_ever_for_a_peer_that_crashed)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    w->nodes[0].part = 2;
+    (void)world_cut_link(w, 0, VM);
+    (void)world_cut_link(w, 0, 1);
+    write_own(w, 0, 20000);
+    world_run(w, WORLD_S);
+    w->options.byte_rate = 100000;
+    revert(&l, false);
+    world_run(w, WORLD_S);
+    expect_uint(engine(w, VM)->continuity.timeline, TIMELINE_FORKED);
+    world_kill(w, 1);
+    w->nodes[0].part = 0;
+    world_run(w, 70 * WORLD_S);
+    expect_uint(engine(w, VM)->self->generation, l.generation + 1);
+    close_lab(&l);
+}
+
+GB_TEST(revert, the_expiry_of_an_old_own_value_does_not_remove_its_successor)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    expect_ok(gb_engine_set(engine(w, VM), w->now, GB_LANE_USER, GROUP, TEXT("state"),
+                            GB_VALUE_STRING, TEXT("starting"), 10000));
+    world_flush(w, VM);
+    world_run(w, WORLD_S);
+    save_machine(&l);
+    world_set(w, VM, "state", "ready");
+    world_run(w, 20 * WORLD_S);
+    revert(&l, false);
+    world_run(w, 30 * WORLD_S);
+    expect_own(w, "state", "ready");
+    close_lab(&l);
+}
+
 GB_TEST(revert, a_member_that_was_cut_off_shows_the_revert_later)
 {
     lab l;
@@ -594,6 +659,28 @@ GB_TEST(revert, what_the_last_member_writes_keeps_its_id_when_a_new_one_joins)
     const gb_write_id id = id_of(w, VM, "alone");
     join(w, 3, VM, (start_options){0});
     expect_true(gb_write_id_equal(id_of(w, 3, "alone"), id));
+    close_lab(&l);
+}
+
+GB_TEST(revert, a_new_member_on_the_cut_off_side_brings_back_no_deleted_value)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    write_now(w, "other", "value");
+    world_run(w, 5 * WORLD_MS);
+    write_now(w, "lock", "held"); /* it arrives, but the cut comes before the next PING */
+    world_run(w, 5 * WORLD_MS);
+    w->nodes[VM].part = 1;
+    separate_parts(w);
+    world_run(w, 20 * WORLD_S);
+    set(w, 0, "lock", NULL);
+    force_purge(w, 0);
+    w->nodes[3].part = 1;
+    join(w, 3, VM, (start_options){0});
+    w->nodes[3].part = 0;
+    w->nodes[VM].part = 0;
+    world_run(w, 90 * WORLD_S);
+    expect_everywhere(w, "lock", "not set");
     close_lab(&l);
 }
 
@@ -730,6 +817,20 @@ GB_TEST(revert, a_receipt_confirms_the_later_write)
         }
         close_lab(&l);
     }
+}
+
+GB_TEST(revert, a_receipt_confirms_a_later_deletion)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    write_own(w, 0, 5);
+    world_run(w, WORLD_S);
+    revert(&l, false);
+    expect_ok(gb_engine_delete(engine(w, VM), w->now, GB_LANE_USER, GROUP, TEXT("deleted")));
+    start_call(&l, (gb_call){.kind = GB_CALL_RECEIPT, .group = GROUP, .key = TEXT("deleted")});
+    expect_ok(finish_call(&l));
+    expect_own(w, "deleted", "");
+    close_lab(&l);
 }
 
 /* ---- The second defence ---------------------------------------------------------------------- */
