@@ -210,10 +210,12 @@ void know_before_change(gb_engine *e, const gb_participant *p)
 }
 
 /* Nothing but what an agreement says, too? */
-static bool entry_is_idle(const gb_know *know)
+static bool entry_is_idle(const gb_engine *e, const gb_know *know)
 {
+    bool is_asked = know->is_wide && know->as.wide->gap_asked != 0 &&
+                    e->now < know->as.wide->gap_asked + ENGINE_GAP_PAUSE;
     return (know->queued | know->pulled | know->told_soon | know->resetting) == 0 &&
-           !know->is_outdated;
+           !know->is_outdated && !is_asked;
 }
 
 /* Everything is known there as here: entries with nothing else to say go. */
@@ -225,7 +227,7 @@ static void forget_stated(gb_engine *e, gb_link *link)
         for (uint32_t k = 0; page->entries != NULL && k < ENGINE_KNOW_PAGE; k++) {
             gb_know *know = &page->entries[k];
             know->is_apart = false;
-            if (entry_is_idle(know)) {
+            if (entry_is_idle(e, know)) {
                 entry_clear(e, know);
             } else {
                 is_used = true;

@@ -10,6 +10,8 @@
 #include "engine/core/link.h"
 #include "state/map.h"
 
+/* A gap is asked about once per this time and participant: answers are under way meanwhile. */
+#define ENGINE_GAP_PAUSE (100 * ENGINE_MS)
 /* What links know lies in pages of so many participants: one bit each in a word. */
 #define ENGINE_KNOW_PAGE 32u
 /* In gb_know.told_soon, beside the bits of lanes. */
@@ -23,6 +25,7 @@
 typedef struct gb_know_wide {
     uint64_t version[GB_LANE_COUNT];
     uint64_t pull_floor[GB_LANE_COUNT]; /* stated by a PULL; of lanes in `pulled` */
+    gb_time_us gap_asked;
 } gb_know_wide;
 
 /* What the peer of a link knows of one participant, as far as we can tell and as far as no
@@ -85,7 +88,7 @@ static inline uint64_t know_stated(const gb_know *know, gb_lane lane)
 }
 /* State the version of a lane. false (and the link is doomed): no memory. */
 bool know_state(gb_engine *e, gb_link *link, gb_know *know, gb_lane lane, uint64_t version);
-/* Room for what a PULL says. NULL (and the link is doomed): no memory. */
+/* Room for what a PULL or a gap says. NULL (and the link is doomed): no memory. */
 gb_know_wide *know_widen(gb_engine *e, gb_link *link, gb_know *know);
 /* Is it told of changes by I-HAVE alone? */
 static inline bool know_is_lazy(const gb_link *link, uint32_t slot)

@@ -28,9 +28,18 @@ static void on_gap(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane)
 {
     e->stats.gaps++;
     gb_transfer_on_offer(link, peer, lane);
-    if (gb_transfer_may_pull(e, peer, lane)) {
-        push_graft_later(e, link, peer); /* one GRAFT answers all frames that are behind the gap */
+    gb_know *know = gb_transfer_may_pull(e, peer, lane) ? know_at(e, link, peer->slot) : NULL;
+    gb_know_wide *wide = know == NULL ? NULL : know_widen(e, link, know);
+    if (wide == NULL) {
+        return;
     }
+    if (wide->gap_asked != 0 && e->now < wide->gap_asked + ENGINE_GAP_PAUSE) {
+        push_graft_later(e, link, peer); /* the frame may have left before the answer */
+        return;
+    }
+    /* At once, because a leaver's link may close before a scheduled GRAFT is due. */
+    wide->gap_asked = e->now;
+    push_send_graft(e, link, &(uint32_t){peer->slot}, 1);
 }
 
 static void on_refused(gb_engine *e, gb_peer *peer, gb_lane lane, gb_err err)

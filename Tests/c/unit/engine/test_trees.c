@@ -220,7 +220,7 @@ GB_TEST(trees, all_links_replace_the_parent_of_an_active_origin)
     expect_uint(grafts_after_losing_the_parent(t, 1500 * WORLD_MS), 2);
 }
 
-GB_TEST(trees, pushes_behind_a_gap_cause_one_graft)
+GB_TEST(trees, a_gap_causes_one_graft_at_once_and_one_for_all_pushes_behind_it)
 {
     foe f;
     foe_open(t, &f, NULL);
@@ -229,8 +229,9 @@ GB_TEST(trees, pushes_behind_a_gap_cause_one_graft)
     for (uint64_t version = 2; version < 20; version++) {
         tell_news(&f, version);
     }
-    wait(&f, 50 * WORLD_MS);
     expect_uint(f.frames[GB_FRAME_GRAFT], 1);
+    wait(&f, 50 * WORLD_MS);
+    expect_uint(f.frames[GB_FRAME_GRAFT], 2);
     foe_close(&f);
 }
 
