@@ -1449,6 +1449,9 @@ typedef enum gb_link_check {
     CHECK_VOUCHED,
 } gb_link_check;
 
+
+#define COMPARED_IDS GB_LANE_BIT(GB_LANE_COUNT)
+
 typedef struct gb_link_continuity {
     gb_link_check check;
     uint8_t compared_lanes;
@@ -1478,6 +1481,16 @@ typedef struct gb_continuity {
     uint32_t ping;
     uint64_t asked[GB_LANE_COUNT];
     gb_time_us asked_at;
+
+
+
+    gb_time_us unchecked_until;
+
+
+    uint64_t adopted_to;
+    uint64_t adopt_until;
+    uint64_t finished_at_version;
+    gb_time_us adopt_by;
 
     bool has_open_checks;
     bool is_dirty;
@@ -1737,7 +1750,8 @@ typedef struct gb_record {
     uint64_t version;
     uint32_t hash;
     _Atomic uint32_t refs;
-    uint32_t value_size : 31;
+    uint32_t value_size : 30;
+    uint32_t is_expiry : 1;
     uint32_t has_ttl : 1;
     uint16_t key_size;
     uint8_t group_size;
@@ -2182,6 +2196,9 @@ uint32_t gb_map_count_after(const gb_participant *participant, gb_lane lane, uin
 
 gb_err gb_map_set(gb_map *map, gb_participant *self, gb_lane lane, gb_slice group, gb_slice key,
                   uint8_t type, gb_slice value, uint32_t ttl_ms, gb_time_us now);
+
+gb_err gb_map_delete_absent(gb_map *map, gb_lane lane, gb_slice group, gb_slice key,
+                            gb_time_us now);
 
 gb_err gb_map_delete(gb_map *map, gb_participant *self, gb_lane lane, gb_slice group, gb_slice key,
                      gb_time_us now);
@@ -4540,13 +4557,6 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment);
 
 #define GB_SHARED_COPIES_NOTED 4u
 
-
-typedef enum gb_entry_reissue {
-    ENTRY_NO_REISSUE,
-    ENTRY_OVERTAKEN,
-    ENTRY_REPEATED
-} gb_entry_reissue;
-
 typedef struct gb_shared_entry {
     _Atomic(gb_record *) record;
 
@@ -4561,7 +4571,7 @@ typedef struct gb_shared_entry {
 
     bool is_adopted;
     bool has_lost_blind_write;
-    uint8_t reissue;
+    bool has_repeated_id;
     uint16_t written_s;
     gb_time_us ends_at;
 } gb_shared_entry;
@@ -4738,7 +4748,7 @@ void gb_purge_hand_over(gb_engine *e);
 typedef struct gb_reissue {
     gb_buf unconfirmed;
     gb_write_id asked;
-    uint64_t confirmed_process;
+    gb_write_id confirmed;
     bool needs_process;
 
 
@@ -4747,9 +4757,9 @@ typedef struct gb_reissue {
 
     gb_time_us began_at;
 
-    bool has_marked_entries;
+    uint64_t rival_stamp;
+
     bool is_copying;
-    uint64_t overtaken_until;
     uint64_t outranked;
 
     bool is_marker_due;
@@ -4791,6 +4801,8 @@ void gb_reissue_ask(gb_engine *e);
 void gb_reissue_confirm(gb_engine *e);
 
 
+bool gb_reissue_has_sent_ids(const gb_engine *e);
+
 void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope);
 
 gb_err gb_reissue_unconfirmed(gb_engine *e);
@@ -4799,6 +4811,8 @@ gb_err gb_reissue_unconfirmed(gb_engine *e);
 
 bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
                           const gb_write *write);
+
+gb_err gb_reissue_above_rival(gb_engine *e, const gb_record *rival);
 
 void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry);
 
@@ -8309,7 +8323,8 @@ enum {
 };
 
 
-gb_err gb_inventory_encode(gb_out *out, uint8_t type, gb_slice summary);
+
+gb_err gb_inventory_encode(gb_out *out, uint8_t type, uint32_t request_id, gb_slice summary);
 
 #endif
 #line 1 "csrc/codec/transfers.h"
@@ -9249,6 +9264,8 @@ gb_err admit_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key);
 gb_time_us admit_due(gb_engine *e);
 
 void admit_all(gb_engine *e);
+
+gb_err gb_self_delete_absent(gb_engine *e, gb_slice group, gb_slice key);
 
 #endif
 #line 1 "csrc/engine/catalog/change_log.h"
@@ -10206,6 +10223,8 @@ void link_leave_state(gb_engine *e, gb_link__link *link);
 
 
 
+#define ENGINE_GAP_PAUSE (100 * ENGINE_MS)
+
 #define ENGINE_KNOW_PAGE 32u
 
 #define TOLD_PRUNE GB_LANE_BIT(GB_LANE_COUNT)
@@ -10218,6 +10237,7 @@ void link_leave_state(gb_engine *e, gb_link__link *link);
 typedef struct gb_know_wide {
     uint64_t version[GB_LANE_COUNT];
     uint64_t pull_floor[GB_LANE_COUNT];
+    gb_time_us gap_asked;
 } gb_know_wide;
 
 
@@ -10808,6 +10828,7 @@ typedef enum gb_sync_stage {
 
 gb_sync_stage gb_sync_stage_of(gb_engine *e);
 
+
 bool sync_check(gb_engine *e);
 
 gb_time_us gb_sync_work(gb_engine *e);
@@ -11205,7 +11226,7 @@ void on_duplicate(gb_engine *e, gb_link__link *link, const gb_participant *p, co
 
 void gb_continuity_link_opened(gb_engine *e, gb_link__link *link);
 
-void gb_continuity_link_lost(gb_engine *e, const gb_link__link *link, uint8_t cause);
+void gb_continuity_link_lost(gb_engine *e, const gb_link__link *link);
 void gb_continuity_pong(gb_engine *e, const gb_link__link *link, uint32_t request_id);
 
 gb_time_us gb_continuity_work(gb_engine *e);
@@ -11839,7 +11860,9 @@ gb_err gb_receipt_make_list(const gb_engine *e, bool is_shared, gb_slice names, 
 
 gb_err gb_receipt_outcome(gb_engine *e, gb_inbound *in, size_t payload_size);
 
-gb_err gb_receipt_renew_list(const gb_engine *e, bool is_shared, gb_blob *list);
+uint64_t gb_receipt_renew_version(gb_engine *e, bool is_shared, gb_slice group, gb_slice key);
+
+gb_err gb_receipt_renew_list(gb_engine *e, bool is_shared, gb_blob *list);
 
 #endif
 #line 1 "csrc/engine/messaging/selection.h"
@@ -11919,6 +11942,55 @@ void zone_tree_choose_backups(const gb_engine *e, gb_zone_tree *tree);
 void zone_tree_free(const gb_engine *e, gb_zone_tree *tree);
 
 #endif
+#line 1 "csrc/engine/shared/holders.h"
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_HOLDERS_H
+#define GB_ENGINE_SHARED_HOLDERS_H
+
+
+
+
+
+#define GB_HOLDERS_LANE_KEYS_MAX 850000u
+
+
+
+void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry *entry,
+                     const gb_participant *publisher, const gb_record *record);
+
+
+gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table);
+
+uint32_t gb_holders_count(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry);
+
+bool gb_holders_are_enough(const gb_engine *e, const gb_shared_table *table,
+                           gb_shared_entry *entry);
+
+bool gb_holders_misses_member(const gb_engine *e);
+
+bool gb_holders_is_cut_off(const gb_engine *e);
+
+gb_err gb_holders_publish(gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry);
+
+gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
+                              const gb_shared_entry *entry);
+
+
+void gb_holders_hand_over(gb_engine *e, gb_shared_table *table);
+
+bool gb_holders_have_all(const gb_shared_table *table);
+
+bool gb_holders_has_new_link(const gb_engine *e);
+
+uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table);
+
+#endif
 #line 1 "csrc/engine/shared/inventory.h"
 
 
@@ -11937,6 +12009,9 @@ void zone_tree_free(const gb_engine *e, gb_zone_tree *tree);
 bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at);
 
 uint64_t gb_inventory_missing_count(const gb_engine *e);
+
+
+void gb_inventory_ask_for_ids(gb_engine *e, gb_link__link *link);
 
 void gb_inventory_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 
@@ -12154,6 +12229,8 @@ void gb_own_copy_request(gb_engine *e, gb_link__link *link);
 
 
 void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *deltas);
+
+void gb_own_copy_end(gb_link__link *link, uint8_t bit);
 
 void gb_own_copy_is_ahead(gb_engine *e, gb_link__link *link);
 
@@ -12523,55 +12600,6 @@ bool gb_legacy_read_stored(gb_delta *delta);
 
 
 gb_err gb_support_settle(gb_adoption *adoption);
-
-#endif
-#line 1 "csrc/engine/shared/holders.h"
-
-
-
-
-
-
-
-#ifndef GB_ENGINE_SHARED_HOLDERS_H
-#define GB_ENGINE_SHARED_HOLDERS_H
-
-
-
-
-
-#define GB_HOLDERS_LANE_KEYS_MAX 850000u
-
-
-
-void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry *entry,
-                     const gb_participant *publisher, const gb_record *record);
-
-
-gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table);
-
-uint32_t gb_holders_count(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry);
-
-bool gb_holders_are_enough(const gb_engine *e, const gb_shared_table *table,
-                           gb_shared_entry *entry);
-
-bool gb_holders_misses_member(const gb_engine *e);
-
-bool gb_holders_is_cut_off(const gb_engine *e);
-
-gb_err gb_holders_publish(gb_engine *e, const gb_shared_table *table, const gb_shared_entry *entry);
-
-gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
-                              const gb_shared_entry *entry);
-
-
-void gb_holders_hand_over(gb_engine *e, gb_shared_table *table);
-
-bool gb_holders_have_all(const gb_shared_table *table);
-
-bool gb_holders_has_new_link(const gb_engine *e);
-
-uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table);
 
 #endif
 #line 1 "csrc/engine/shared/radix_sort.h"
@@ -18444,14 +18472,14 @@ gb_err gb_hello_identity(gb_slice payload, gb_identity *out)
 
 
 
-gb_err gb_inventory_encode(gb_out *out, uint8_t type, gb_slice summary)
+gb_err gb_inventory_encode(gb_out *out, uint8_t type, uint32_t request_id, gb_slice summary)
 {
     GB_ASSERT(type == GB_FRAME_SEEN || type == GB_FRAME_INVENTORY);
     gb_writer writer;
     gb_err err = gb_out_frame_open(out, summary.len, &writer);
     if (err == GB_OK) {
         gb_writer_bytes(&writer, summary);
-        gb_out_frame_close(out, &writer, summary.len, type, 0);
+        gb_out_frame_close(out, &writer, summary.len, type, request_id);
     }
     return err;
 }
@@ -27191,10 +27219,12 @@ void know_before_change(gb_engine *e, const gb_participant *p)
 }
 
 
-static bool entry_is_idle__peer_versions(const gb_know *know)
+static bool entry_is_idle__peer_versions(const gb_engine *e, const gb_know *know)
 {
+    bool is_asked = know->is_wide && know->as.wide->gap_asked != 0 &&
+                    e->now < know->as.wide->gap_asked + ENGINE_GAP_PAUSE;
     return (know->queued | know->pulled | know->told_soon | know->resetting) == 0 &&
-           !know->is_outdated;
+           !know->is_outdated && !is_asked;
 }
 
 
@@ -27206,7 +27236,7 @@ static void forget_stated__peer_versions(gb_engine *e, gb_link__link *link)
         for (uint32_t k = 0; page->entries != NULL && k < ENGINE_KNOW_PAGE; k++) {
             gb_know *know = &page->entries[k];
             know->is_apart = false;
-            if (entry_is_idle__peer_versions(know)) {
+            if (entry_is_idle__peer_versions(e, know)) {
                 entry_clear__peer_versions(e, know);
             } else {
                 is_used = true;
@@ -34018,7 +34048,8 @@ static void read_versions_again__outbound(gb_engine *e, gb_outbound *call)
 {
     gb_messaging *m = e->calls.state;
     gb_call_message *message = &call->message;
-    uint64_t version = gb_receipt_version(e, call->is_shared, message->topic, message->context);
+    uint64_t version =
+        gb_receipt_renew_version(e, call->is_shared, message->topic, message->context);
     gb_err err = version == 0 ? GB_ENOTFOUND : GB_OK;
     if (err == GB_OK && call->has_list) {
         err = gb_receipt_renew_list(e, call->is_shared, call->payload);
@@ -34375,6 +34406,7 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
 
 
 
+
 uint64_t gb_receipt_version(const gb_engine *e, bool is_shared, gb_slice group, gb_slice key)
 {
     if (is_shared) {
@@ -34416,13 +34448,23 @@ gb_err gb_receipt_learn_list(const gb_engine *e, gb_blob *list, size_t *offset)
     return GB_OK;
 }
 
-gb_err gb_receipt_renew_list(const gb_engine *e, bool is_shared, gb_blob *list)
+uint64_t gb_receipt_renew_version(gb_engine *e, bool is_shared, gb_slice group, gb_slice key)
+{
+    uint64_t version = gb_receipt_version(e, is_shared, group, key);
+
+    if (version == 0 && !is_shared && gb_self_delete_absent(e, group, key) == GB_OK) {
+        version = gb_receipt_version(e, is_shared, group, key);
+    }
+    return version;
+}
+
+gb_err gb_receipt_renew_list(gb_engine *e, bool is_shared, gb_blob *list)
 {
     for (size_t offset = RECEIPT_LIST_MARK_SIZE; offset < list->size;) {
         gb_receipt_key entry;
         size_t size = gb_receipt_list_read(gb_slice_make(list->bytes, list->size), offset, &entry);
         GB_ASSERT(size > 0);
-        uint64_t version = gb_receipt_version(e, is_shared, entry.group, entry.key);
+        uint64_t version = gb_receipt_renew_version(e, is_shared, entry.group, entry.key);
         if (version == 0) {
             return GB_ENOTFOUND;
         }
@@ -35168,6 +35210,7 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 
 
 
+
 #include <stdio.h>
 
 
@@ -35322,8 +35365,7 @@ static bool has_peer_without_inventory__sync(const gb_engine *e)
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link__link *link = link_of(node);
-        if (link_is_member(link) && link->peer->holds_shared &&
-            (link->features & GB_FEATURE_INVENTORY) == 0) {
+        if (link_is_member(link) && (link->features & GB_FEATURE_INVENTORY) == 0) {
             return true;
         }
     }
@@ -35450,7 +35492,9 @@ bool sync_check(gb_engine *e)
     }
 
 
-    if (e->join.has_met_member) {
+
+    bool has_lost_peers = e->sync.goals == NULL && gb_holders_misses_member(e);
+    if (e->join.has_met_member && !has_lost_peers) {
         e->sync.is_synced = true;
         sync_reset(e);
     }
@@ -37474,6 +37518,16 @@ gb_err self_delete(gb_engine *e, gb_lane lane, gb_slice group, gb_slice key)
     return err;
 }
 
+gb_err gb_self_delete_absent(gb_engine *e, gb_slice group, gb_slice key)
+{
+    know_before_change(e, e->self);
+    gb_err err = gb_map_delete_absent(e->map, GB_LANE_USER, group, key, e->now);
+    if (err == GB_OK) {
+        push_own(e, GB_LANE_USER);
+    }
+    return err;
+}
+
 
 static uint64_t admitted_rate__admission(const gb_engine *e)
 {
@@ -37668,9 +37722,18 @@ static void on_gap__apply(gb_engine *e, gb_link__link *link, gb_peer__peer *peer
 {
     e->stats.gaps++;
     gb_transfer_on_offer(link, peer, lane);
-    if (gb_transfer_may_pull(e, peer, lane)) {
-        push_graft_later(e, link, peer);
+    gb_know *know = gb_transfer_may_pull(e, peer, lane) ? know_at(e, link, peer->slot) : NULL;
+    gb_know_wide *wide = know == NULL ? NULL : know_widen(e, link, know);
+    if (wide == NULL) {
+        return;
     }
+    if (wide->gap_asked != 0 && e->now < wide->gap_asked + ENGINE_GAP_PAUSE) {
+        push_graft_later(e, link, peer);
+        return;
+    }
+
+    wide->gap_asked = e->now;
+    push_send_graft(e, link, &(uint32_t){peer->slot}, 1);
 }
 
 static void on_refused__apply(gb_engine *e, gb_peer__peer *peer, gb_lane lane, gb_err err)
@@ -40356,6 +40419,9 @@ void gb_own_copy_request(gb_engine *e, gb_link__link *link)
     link->peer->is_unsampled = false;
     for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         c->compared_to[lane] = e->continuity.before_break[lane];
+        if (lane == GB_LANE_USER && e->continuity.adopted_to > c->compared_to[lane]) {
+            c->compared_to[lane] = e->continuity.adopted_to;
+        }
         if (gb_own_copy_version(e, link, lane) > c->compared_to[lane] &&
             (lane == GB_LANE_USER || !is_forked)) {
             c->compared_lanes |= GB_LANE_BIT(lane);
@@ -40429,7 +40495,7 @@ static gb_err adopt_value__own_copy(gb_engine *e, const gb_delta *delta)
     const gb_record *own = gb_map_get(e->self, GB_LANE_USER, delta->group, delta->key);
     uint64_t before_break = e->continuity.before_break[GB_LANE_USER];
     bool is_changed_here =
-        (own != NULL && own->version > before_break) ||
+        (own != NULL && own->version > before_break && !own->is_expiry) ||
         gb_map_waiting_get(e->map, GB_LANE_USER, delta->group, delta->key) != NULL;
     if (delta->version <= before_break || is_changed_here) {
         return GB_OK;
@@ -40455,10 +40521,11 @@ static void adopt_values__own_copy(gb_engine *e, gb_link__link *link, const gb_d
     gb_map_set_limits(e->map, e->settings.key_count_max, e->settings.value_size_max, grace_us);
 }
 
-static void end_lane__own_copy(gb_link__link *link, gb_lane lane)
+void gb_own_copy_end(gb_link__link *link, uint8_t bit)
 {
     gb_link_continuity *c = &link->continuity;
-    c->compared_lanes &= (uint8_t)~GB_LANE_BIT(lane);
+    GB_ASSERT((c->compared_lanes & bit) != 0);
+    c->compared_lanes &= (uint8_t)~bit;
     c->check = c->compared_lanes != 0 ? CHECK_COMPARING : CHECK_COMPARED;
 }
 
@@ -40487,13 +40554,19 @@ void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *del
     bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
     if (is_forked && lane == GB_LANE_USER) {
         adopt_values__own_copy(e, link, deltas);
+        if (link->is_doomed) {
+            return;
+        }
+        if (is_end && deltas->to > e->continuity.finished_at_version) {
+            e->continuity.finished_at_version = deltas->to;
+        }
     }
     c->compared_to[lane] = deltas->to > c->compared_to[lane] ? deltas->to : c->compared_to[lane];
     if (is_end) {
-        end_lane__own_copy(link, lane);
+        gb_own_copy_end(link, GB_LANE_BIT(lane));
     } else if (is_forked ? lane != GB_LANE_USER : c->is_sample) {
         send_entry__own_copy(e, link, GB_FRAME_PULL_CANCEL, (gb_lane_entry){.lane = (uint8_t)lane});
-        end_lane__own_copy(link, lane);
+        gb_own_copy_end(link, GB_LANE_BIT(lane));
     }
 }
 
@@ -42983,15 +43056,21 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("ADOPTION_PATIENCE")
 #pragma push_macro("CONFIRM_PAUSE")
 #pragma push_macro("REPEAT_PAUSE")
+#pragma push_macro("UNCHECKED_TIME")
 #pragma push_macro("VOUCH_PATIENCE")
 #pragma push_macro("VOUCH_PATIENCE_WITH_VALUES")
+#undef ADOPTION_PATIENCE
 #undef CONFIRM_PAUSE
 #undef REPEAT_PAUSE
+#undef UNCHECKED_TIME
 #undef VOUCH_PATIENCE
 #undef VOUCH_PATIENCE_WITH_VALUES
 #line 1 "csrc/engine/session/continuity.c"
+
+
 
 
 
@@ -43016,6 +43095,11 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 
 #define VOUCH_PATIENCE (2 * ENGINE_S)
 #define VOUCH_PATIENCE_WITH_VALUES (250 * ENGINE_MS)
+
+
+#define UNCHECKED_TIME (600 * ENGINE_S)
+
+#define ADOPTION_PATIENCE (60 * ENGINE_S)
 
 static bool is_checked__continuity(const gb_link__link *link)
 {
@@ -43060,14 +43144,32 @@ static void assume_revert__continuity(gb_engine *e)
     gb_reissue_begin(e, GB_REISSUE_SENT);
 }
 
-void gb_continuity_link_lost(gb_engine *e, const gb_link__link *link, uint8_t cause)
+static void note_broken_adoption__continuity(gb_engine *e, const gb_link__link *link)
 {
+    gb_continuity *c = &e->continuity;
+    bool is_adopting = (link->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) != 0;
+    uint64_t version = gb_own_copy_version(e, link, GB_LANE_USER);
+    if (is_adopting && version > c->adopt_until) {
+        c->adopt_until = version;
+    }
+    if (is_adopting && link->continuity.compared_to[GB_LANE_USER] > c->adopted_to) {
+        c->adopted_to = link->continuity.compared_to[GB_LANE_USER];
+    }
+    if (is_adopting) {
+        c->adopt_by = e->now + ADOPTION_PATIENCE;
+    }
+}
 
-    bool was_in_doubt = link->continuity.check == CHECK_COMPARING ||
-                        (link->continuity.check == CHECK_OPEN && !link_awaits_members(link));
-    if (was_in_doubt && !is_vouched_for__continuity(e, link) && cause != GB_CLOSE_REPLACED &&
-        cause != GB_CLOSE_BYE && e->continuity.confirmed_at != 0) {
-        assume_revert__continuity(e);
+void gb_continuity_link_lost(gb_engine *e, const gb_link__link *link)
+{
+    gb_link_check check = link->continuity.check;
+    bool has_brought_data =
+        check == CHECK_COMPARING || (check == CHECK_OPEN && !link_awaits_members(link));
+    if (has_brought_data && !is_vouched_for__continuity(e, link)) {
+        e->continuity.unchecked_until = e->now + UNCHECKED_TIME;
+    }
+    if (e->continuity.timeline == TIMELINE_FORKED) {
+        note_broken_adoption__continuity(e, link);
     }
     e->continuity.is_dirty = e->continuity.has_open_checks;
 
@@ -43086,6 +43188,7 @@ void gb_continuity_pong(gb_engine *e, const gb_link__link *link, uint32_t reques
         return;
     }
     c->ping = 0;
+    c->unchecked_until = 0;
     c->confirmed_at = c->asked_at;
     memcpy(c->confirmed, c->asked, sizeof c->confirmed);
     gb_reissue_confirm(e);
@@ -43164,7 +43267,7 @@ gb_time_us gb_continuity_confirm(gb_engine *e)
 
 
 
-static void note_break__continuity(gb_engine *e, gb_link__link *link)
+static void note_break__continuity(gb_engine *e)
 {
     gb_continuity *c = &e->continuity;
     gb_reissue_change_process(e);
@@ -43175,9 +43278,22 @@ static void note_break__continuity(gb_engine *e, gb_link__link *link)
             peer->is_unsampled = true;
         }
     }
+}
 
-    link->continuity.is_inconclusive =
-        c->confirmed_at != 0 && gb_own_copy_version(e, link, GB_LANE_SYSTEM) == 0;
+
+
+static void ask_for_ids__continuity(gb_engine *e, gb_link__link *link)
+{
+    if (gb_own_copy_version(e, link, GB_LANE_SYSTEM) > 0 || !gb_reissue_has_sent_ids(e)) {
+        return;
+    }
+    if ((link->features & GB_FEATURE_INVENTORY) == 0) {
+        link->continuity.is_inconclusive = link->peer->holds_shared || !link->peer->has_record;
+        return;
+    }
+    gb_inventory_ask_for_ids(e, link);
+    link->continuity.compared_lanes |= COMPARED_IDS;
+    link->continuity.check = CHECK_COMPARING;
 }
 
 static bool is_peer_ahead__continuity(const gb_engine *e, const gb_link__link *link)
@@ -43216,8 +43332,9 @@ static gb_time_us advance_open__continuity(gb_engine *e, gb_link__link *link)
     if (is_steady && e->now < until && find_witness__continuity(e, link) != NULL) {
         return until;
     }
-    note_break__continuity(e, link);
+    note_break__continuity(e);
     gb_own_copy_request(e, link);
+    ask_for_ids__continuity(e, link);
     return GB_NO_TIME;
 }
 
@@ -43240,29 +43357,22 @@ static gb_time_us advance_comparing__continuity(gb_engine *e, gb_link__link *lin
 
 
 
-static void advance_fork__continuity(gb_engine *e)
+static gb_time_us advance_fork__continuity(gb_engine *e)
 {
-    bool has_adopted = false;
+    const gb_continuity *c = &e->continuity;
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link__link *link = link_of(node);
-        gb_link_check check = link->continuity.check;
-        if (!link_is_member(link)) {
-            continue;
+        if (link_is_member(link) &&
+            (link->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) != 0) {
+            return GB_NO_TIME;
         }
-        if ((link->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) != 0) {
-            return;
-        }
-        has_adopted = has_adopted || check == CHECK_COMPARING || check == CHECK_COMPARED;
     }
-    gb_link__link *other = has_adopted ? NULL : find_witness__continuity(e, NULL);
-    if (other != NULL) {
-        gb_own_copy_request(e, other);
-        has_adopted = (other->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) == 0;
+    if (c->adopt_until > c->finished_at_version && e->now < c->adopt_by) {
+        return c->adopt_by;
     }
-    if (has_adopted) {
-        engine_want_generation(e, e->self->generation + 1);
-    }
+    engine_want_generation(e, e->self->generation + 1);
+    return GB_NO_TIME;
 }
 
 
@@ -43305,7 +43415,7 @@ static gb_time_us check_links__continuity(gb_engine *e)
         }
     }
     if (c->timeline == TIMELINE_FORKED) {
-        advance_fork__continuity(e);
+        due_at = earlier(due_at, advance_fork__continuity(e));
     }
     return due_at;
 }
@@ -43379,8 +43489,10 @@ void gb_continuity_check(const gb_engine *e)
                   (is_checked__continuity(link) && own->held_lanes == 0));
     }
 }
+#pragma pop_macro("ADOPTION_PATIENCE")
 #pragma pop_macro("CONFIRM_PAUSE")
 #pragma pop_macro("REPEAT_PAUSE")
+#pragma pop_macro("UNCHECKED_TIME")
 #pragma pop_macro("VOUCH_PATIENCE")
 #pragma pop_macro("VOUCH_PATIENCE_WITH_VALUES")
 #pragma GCC diagnostic pop
@@ -45938,7 +46050,7 @@ void link_close(gb_engine *e, gb_link__link *link, uint8_t cause)
         effect_notify(e, &event);
     }
     if (link->peer != NULL) {
-        gb_continuity_link_lost(e, link, cause);
+        gb_continuity_link_lost(e, link);
         push_link_lost(e, link);
         pull_link_lost(e, link);
         link_detach_peer__lifecycle(e, link, cause);
@@ -49188,6 +49300,7 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 
 
 
+
 #define COMPARE_PAUSE (5 * ENGINE_MS)
 #define COMPARE_PAUSE_US_PER_ENTRY UINT64_C(5)
 
@@ -49199,7 +49312,11 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 #define UNREPORTED_AGE_MS 60000u
 
 
-static bool send_summary__inventory(gb_engine *e, gb_link__link *link, uint8_t type, const gb_summary *summary)
+enum { ASKED_FOR_SYNC__inventory, ASKED_FOR_IDS__inventory };
+
+
+static bool send_summary__inventory(gb_engine *e, gb_link__link *link, uint8_t type, uint32_t request_id,
+                         const gb_summary *summary)
 {
     gb_buf bytes;
     gb_buf_init(&bytes, e->allocator, GB_FRAME_PAYLOAD_MAX);
@@ -49209,7 +49326,7 @@ static bool send_summary__inventory(gb_engine *e, gb_link__link *link, uint8_t t
         err = bytes.err;
     }
     if (err == GB_OK) {
-        err = gb_inventory_encode(&link->out, type, gb_buf_slice(&bytes));
+        err = gb_inventory_encode(&link->out, type, request_id, gb_buf_slice(&bytes));
     }
     gb_buf_deinit(&bytes);
     return link_encoded(e, link, err);
@@ -49223,7 +49340,7 @@ static bool is_listed__inventory(const gb_engine *e, const gb_write *write)
     return !gb_write_is_bookkeeping(write) && !(is_recent && gb_legacy_is_from_0_3(write->id));
 }
 
-static void answer__inventory(gb_engine *e, gb_link__link *link, const gb_buf *seen)
+static void answer__inventory(gb_engine *e, gb_link__link *link, uint32_t request_id, const gb_buf *seen)
 {
     const gb_shared_values *v = gb_values_of(e);
     gb_summary list;
@@ -49236,8 +49353,33 @@ static void answer__inventory(gb_engine *e, gb_link__link *link, const gb_buf *s
         }
     }
     gb_summary_normalize(&list);
-    (void)send_summary__inventory(e, link, GB_FRAME_INVENTORY, &list);
+    (void)send_summary__inventory(e, link, GB_FRAME_INVENTORY, request_id, &list);
     gb_summary_deinit(&list);
+}
+
+
+
+void gb_inventory_ask_for_ids(gb_engine *e, gb_link__link *link)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    gb_summary seen;
+    gb_summary_init(&seen, GB_SUMMARY_REPORT, e->allocator);
+
+    gb_id_set_add_range(&seen.obsolete, (gb_id_range){v->reissue.confirmed.process, 0,
+                                                      v->reissue.confirmed.number});
+    (void)send_summary__inventory(e, link, GB_FRAME_SEEN, ASKED_FOR_IDS__inventory, &seen);
+    gb_summary_deinit(&seen);
+}
+
+static void take_ids__inventory(gb_engine *e, gb_link__link *link, const gb_buf *listed)
+{
+    if ((link->continuity.compared_lanes & COMPARED_IDS) == 0) {
+        e->stats.frames_ignored++;
+        return;
+    }
+    const gb_write_id confirmed = gb_values_of(e)->reissue.confirmed;
+    link->continuity.is_inconclusive = gb_id_set_last(listed, confirmed.process) > confirmed.number;
+    gb_own_copy_end(link, COMPARED_IDS);
 }
 
 
@@ -49267,7 +49409,9 @@ void gb_inventory_receive(gb_engine *e, gb_link__link *link, const gb_frame *fra
     if (gb_summary_error(&summary) != GB_OK) {
         link_fail(e, link, GB_ENOMEM, "out of memory");
     } else if (frame->type == GB_FRAME_SEEN) {
-        answer__inventory(e, link, &summary.obsolete);
+        answer__inventory(e, link, frame->request_id, &summary.obsolete);
+    } else if (frame->request_id == ASKED_FOR_IDS__inventory) {
+        take_ids__inventory(e, link, &summary.needed);
     } else {
         take_list__inventory(e, link, &summary.needed);
     }
@@ -49318,7 +49462,7 @@ static void compare_with__inventory(gb_engine *e, gb_link__link *link, const gb_
         }
     }
     if (inventory->state != INVENTORY_ASKED && e->now >= inventory->ask_at &&
-        send_summary__inventory(e, link, GB_FRAME_SEEN, seen)) {
+        send_summary__inventory(e, link, GB_FRAME_SEEN, ASKED_FOR_SYNC__inventory, seen)) {
         inventory->state = INVENTORY_ASKED;
     }
 }
@@ -50052,6 +50196,8 @@ void gb_purge_hand_over(gb_engine *e)
 #pragma pop_macro("SHARE_PAUSE_US_PER_ENTRY")
 #pragma pop_macro("WAITING_KEPT")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("LATER_WRITE_AGE_S")
 #pragma push_macro("MARKER_PAUSE")
@@ -50193,7 +50339,7 @@ void gb_reissue_confirm(gb_engine *e)
     if (first->after == first->last) {
         gb_buf_consume(&r->unconfirmed, sizeof *first);
     }
-    r->confirmed_process = r->asked.process;
+    r->confirmed = r->asked;
     e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
 }
 
@@ -50216,6 +50362,13 @@ static gb_err publish_again__reissue(gb_engine *e, gb_shared_entry *entry, uint6
 
 
 
+bool gb_reissue_has_sent_ids(const gb_engine *e)
+{
+    const gb_reissue *r = reissue_of__reissue(e);
+    return r != NULL && r->unconfirmed.len > 0 &&
+           gb_id_set_ranges(&r->unconfirmed)[0].process == r->confirmed.process;
+}
+
 void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
 {
     gb_reissue *r = reissue_of__reissue(e);
@@ -50230,8 +50383,7 @@ void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
         r->doubted_count = r->known_count;
 
         r->marker_version = r->marker_version != 0 ? 1 : 0;
-    } else if (r->known_count > 0 && r->doubted_count == 0 &&
-               gb_id_set_ranges(&r->unconfirmed)[0].process == r->confirmed_process) {
+    } else if (r->doubted_count == 0 && gb_reissue_has_sent_ids(e)) {
         r->doubted_count = 1;
     }
     e->continuity.is_reissuing = r->doubted_count > 0;
@@ -50309,13 +50461,6 @@ gb_err gb_reissue_unconfirmed(gb_engine *e)
 
 
 
-static void mark__reissue(gb_engine *e, gb_shared_entry *entry, gb_entry_reissue reason)
-{
-    entry->reissue = (uint8_t)reason;
-    reissue_of__reissue(e)->has_marked_entries = true;
-    gb_values_of(e)->needs_rescan = true;
-}
-
 
 static bool may_be_later__reissue(const gb_engine *e, const gb_shared_entry *entry)
 {
@@ -50348,37 +50493,46 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
         !may_be_later__reissue(e, entry)) {
         return false;
     }
-    r->overtaken_until = gb_later_stamp(r->overtaken_until, stamp);
-    mark__reissue(e, entry, ENTRY_OVERTAKEN);
+    r->rival_stamp = stamp;
+    gb_values_of(e)->needs_rescan = true;
     return true;
 }
 
+gb_err gb_reissue_above_rival(gb_engine *e, const gb_record *rival)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_shared_entry *entry = gb_shared_find_for(&v->table, rival);
+    GB_ASSERT(entry != NULL && v->reissue.rival_stamp != 0);
+    gb_err err = publish_again__reissue(e, entry, v->reissue.rival_stamp + 1);
+    if (err != GB_OK && err != GB_ENOMEM) {
+        entry->written_s = 0;
+    }
+    return err == GB_ENOMEM ? err : GB_OK;
+}
+
+
+
 void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry)
 {
+    gb_reissue *r = reissue_of__reissue(e);
+    uint64_t process = gb_write_view(gb_shared_record(entry)).id.process;
 
-    if (entry->reissue == ENTRY_NO_REISSUE && entry->ends_at == 0 &&
-        gb_values_can_outrank(e, gb_write_view(gb_shared_record(entry)).id.process)) {
-        gb_reissue *r = reissue_of__reissue(e);
-        r->outranked =
-            gb_later_stamp(r->outranked, gb_write_view(gb_shared_record(entry)).id.process);
-        mark__reissue(e, entry, ENTRY_REPEATED);
+    if (entry->ends_at == 0 && process != 0 && gb_values_can_outrank(e, process)) {
+        entry->has_repeated_id = true;
+        r->outranked = gb_later_stamp(r->outranked, process);
+        gb_values_of(e)->needs_rescan = true;
     }
 }
 
-static gb_err reissue_all__reissue(gb_engine *e, gb_entry_reissue reason)
+static gb_err copy_marked__reissue(gb_engine *e)
 {
-    gb_shared_values *v = gb_values_of(e);
-    gb_table_walk walk = gb_table_walk_start(&v->table.index);
+    gb_table_walk walk = gb_table_walk_start(&gb_values_of(e)->table.index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        if (entry->reissue != reason) {
-            continue;
-        }
-        uint64_t stamp = reason == ENTRY_OVERTAKEN ? v->reissue.overtaken_until + 1
-                                                   : gb_shared_winner(entry).stamp;
-        if (publish_again__reissue(e, entry, stamp) == GB_ENOMEM) {
+        if (entry->has_repeated_id &&
+            publish_again__reissue(e, entry, gb_shared_winner(entry).stamp) == GB_ENOMEM) {
             return GB_ENOMEM;
         }
-        entry->reissue = ENTRY_NO_REISSUE;
+        entry->has_repeated_id = false;
     }
     return GB_OK;
 }
@@ -50388,31 +50542,22 @@ gb_err gb_reissue_marked(gb_engine *e)
     gb_shared_values *v = gb_values_of(e);
     gb_reissue *r = &v->reissue;
 
-    if (gb_shared_reserve(&v->table) == GB_ENOMEM || reissue_all__reissue(e, ENTRY_OVERTAKEN) != GB_OK) {
+    if (gb_shared_reserve(&v->table) == GB_ENOMEM) {
         return GB_ENOMEM;
     }
-    r->overtaken_until = 0;
-    if (r->outranked != 0) {
 
 
-        r->needs_process = true;
-        r->is_copying = true;
-        gb_err err = reissue_all__reissue(e, ENTRY_REPEATED);
-        r->is_copying = false;
-        r->needs_process = true;
-        if (err != GB_OK) {
-            return err;
-        }
-        r->outranked = 0;
-    }
-    r->has_marked_entries = false;
-    return GB_OK;
+    r->needs_process = true;
+    r->is_copying = true;
+    gb_err err = copy_marked__reissue(e);
+    r->is_copying = false;
+    r->needs_process = true;
+    r->outranked = err == GB_OK ? 0 : r->outranked;
+    return err;
 }
 #pragma pop_macro("LATER_WRITE_AGE_S")
 #pragma pop_macro("MARKER_PAUSE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("REPORT_RANGES_MAX")
 #undef REPORT_RANGES_MAX
@@ -51235,7 +51380,7 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
         (*entry)->copy_count = 0;
         (*entry)->has_more_copies = false;
         (*entry)->is_adopted = false;
-        (*entry)->reissue = ENTRY_NO_REISSUE;
+        (*entry)->has_repeated_id = false;
         (*entry)->written_s = 0;
         (*entry)->ends_at = 0;
     }
@@ -51838,6 +51983,18 @@ static void prefetch_next_entry__values(const gb_shared_values *v, const gb_reco
     }
 }
 
+static void merge_again__values(gb_engine *e, const gb_participant *publisher, const gb_record *record)
+{
+    gb_shared_values *v = gb_values_of(e);
+    bool needed_rescan = v->needs_rescan;
+    v->reissue.rival_stamp = 0;
+    gb_values_note(e, publisher, NULL, record);
+    if (v->reissue.rival_stamp != 0 && gb_reissue_above_rival(e, record) == GB_OK) {
+        v->needs_rescan = needed_rescan;
+        gb_values_note(e, publisher, NULL, record);
+    }
+}
+
 
 static void rescan__values(gb_engine *e)
 {
@@ -51849,7 +52006,7 @@ static void rescan__values(gb_engine *e)
         for (const gb_record *r = first; r != NULL; r = r->newer) {
             prefetch_next_entry__values(v, r);
             if (gb_values_is_published(e, r)) {
-                gb_values_note(e, p, NULL, r);
+                merge_again__values(e, p, r);
             }
         }
     }
@@ -51878,10 +52035,17 @@ bool gb_values_is_pulling(const gb_engine *e)
     return false;
 }
 
-gb_err gb_values_review(gb_engine *e)
+
+static bool must_defer_review__values(const gb_engine *e)
 {
     const gb_continuity *c = &e->continuity;
-    if ((c->is_in_doubt || c->is_reissuing) && c->has_unconfirmed_ids && !e->is_leaving) {
+    bool is_unchecked = c->is_in_doubt || c->is_reissuing || e->now < c->unchecked_until;
+    return is_unchecked && c->has_unconfirmed_ids && !e->is_leaving;
+}
+
+gb_err gb_values_review(gb_engine *e)
+{
+    if (must_defer_review__values(e)) {
         gb_values_of(e)->history.review_at = GB_NO_TIME;
         gb_history_review_later(e);
         return GB_EAGAIN;
@@ -51896,7 +52060,9 @@ gb_err gb_values_finish_sync(gb_engine *e)
     if (v == NULL || v->history.review_at == GB_NO_TIME || atomic_load(&e->shared.is_synced)) {
         return GB_OK;
     }
-    return gb_history_review(e, GB_REVIEW_CAUGHT_UP);
+    return must_defer_review__values(e) && e->rings.alive_count > 0
+               ? GB_EAGAIN
+               : gb_history_review(e, GB_REVIEW_CAUGHT_UP);
 }
 
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
@@ -51919,7 +52085,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         (void)gb_values_review(e);
     }
     gb_time_us at = has_lanes ? gb_purge_work(e) : GB_NO_TIME;
-    if (v->reissue.has_marked_entries && gb_reissue_marked(e) != GB_OK) {
+    if (v->reissue.outranked != 0 && gb_reissue_marked(e) != GB_OK) {
         return e->now + ENGINE_RETRY;
     }
     if (v->needs_rescan) {
@@ -75505,7 +75671,8 @@ gb_err gb_record_open_with(const gb_allocator *allocator, const gb_delta *delta,
     record->version = delta->version;
     record->hash = 0;
     atomic_init(&record->refs, 1);
-    record->value_size = (uint32_t)delta->value.len & INT32_MAX;
+    record->value_size = (uint32_t)delta->value.len & INT32_MAX / 2;
+    record->is_expiry = 0;
     record->has_ttl = life_size > 0;
     record->key_size = (uint16_t)delta->key.len;
     record->group_size = (uint8_t)delta->group.len;
@@ -76423,6 +76590,23 @@ gb_err gb_map_set(gb_map *map, gb_participant *self, gb_lane lane, gb_slice grou
     return GB_OK;
 }
 
+static gb_err write_tombstone__write(gb_map *map, gb_lane_state *state, uint32_t hash, gb_slice group,
+                              gb_slice key, bool is_expiry, gb_time_us now)
+{
+    gb_delta delta = {
+        .version = state->version + 1, .type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
+    gb_record *record;
+    gb_err err = gb_record_open_with(map->options.allocator, &delta, sizeof(gb_tombstone), &record);
+    if (err != GB_OK) {
+        return err;
+    }
+    record->hash = hash;
+    record->is_expiry = is_expiry;
+    gb_record_tombstone(record)->since_us = now;
+    write_publish__write(map, state, record);
+    return GB_OK;
+}
+
 gb_err gb_map_delete(gb_map *map, gb_participant *self, gb_lane lane, gb_slice group, gb_slice key,
                      gb_time_us now)
 {
@@ -76434,20 +76618,23 @@ gb_err gb_map_delete(gb_map *map, gb_participant *self, gb_lane lane, gb_slice g
         return GB_ENOTFOUND;
     }
     gb_err err = gb_map_reserve(map, state, 0, true);
-    if (err != GB_OK) {
-        return err;
+    return err != GB_OK ? err : write_tombstone__write(map, state, hash, group, key, false, now);
+}
+
+gb_err gb_map_delete_absent(gb_map *map, gb_lane lane, gb_slice group, gb_slice key, gb_time_us now)
+{
+    uint32_t hash = gb_lane_key_hash(map->options.hash_seed, group, key);
+    GB_ASSERT(gb_lane_find(gb_map_lane(map->self, lane), hash, group, key) == NULL);
+    gb_lane_state *state = NULL;
+    gb_err err =
+        gb_map_set_check(map, lane, group, key, GB_VALUE_BYTES, gb_slice_make(NULL, 0), true);
+    if (err == GB_OK) {
+        err = gb_map_lane_open(map, map->self, lane, &state);
     }
-    gb_delta delta = {
-        .version = state->version + 1, .type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
-    gb_record *record;
-    err = gb_record_open_with(map->options.allocator, &delta, sizeof(gb_tombstone), &record);
-    if (err != GB_OK) {
-        return err;
+    if (err == GB_OK) {
+        err = gb_map_reserve(map, state, 1, true);
     }
-    record->hash = hash;
-    gb_record_tombstone(record)->since_us = now;
-    write_publish__write(map, state, record);
-    return GB_OK;
+    return err != GB_OK ? err : write_tombstone__write(map, state, hash, group, key, false, now);
 }
 
 
@@ -76477,8 +76664,12 @@ gb_time_us gb_map_expire(gb_map *map, gb_time_us now, uint32_t count_max, uint8_
             return node->key;
         }
         const gb_record *record = GB_CONTAINER_OF(node, gb_expiry, node)->record;
-        gb_err err = gb_map_delete(map, map->self, lane, gb_record_group(record),
-                                   gb_record_key(record), now);
+        gb_lane_state *state = gb_map_lane_there(map->self, lane);
+        gb_err err = gb_map_reserve(map, state, 0, true);
+        if (err == GB_OK) {
+            err = write_tombstone__write(map, state, record->hash, gb_record_group(record),
+                                  gb_record_key(record), true, now);
+        }
         if (err != GB_OK) {
             GB_ASSERT(err == GB_ENOMEM);
             return now + EXPIRE_RETRY_US;
