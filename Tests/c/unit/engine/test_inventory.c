@@ -235,6 +235,23 @@ GB_TEST(inventory, a_joiner_waits_for_a_listed_write_until_its_peer_no_longer_ha
     }
 }
 
+/* Each comparison walks the table and allocates a set of ids. */
+GB_TEST(inventory, a_waiting_joiner_does_not_compare_in_every_turn)
+{
+    world *w = open_holders(t, 0);
+    w->options.bottleneck_rate = 8 * RATE;
+    start(w, JOINER, 0, (start_options){0});
+    world_run(w, 500 * WORLD_MS);
+    (void)plant(w, 0, GB_PROCESS_RECORDS_ALL | 7, 1);
+    world_run(w, 5 * WORLD_S);
+    gb_time_us due_at;
+    expect_true(!gb_inventory_is_complete(engine(w, JOINER), &due_at));
+    uint64_t allocations = t->counted.count;
+    expect_true(!gb_inventory_is_complete(engine(w, JOINER), &due_at));
+    expect_uint(t->counted.count, allocations);
+    world_close(w);
+}
+
 GB_TEST(inventory, a_link_that_closes_is_no_progress)
 {
     world *w = open_holders(t, 0);
