@@ -4,6 +4,7 @@
 
 #include "codec/inventory.h"
 #include "engine/messaging/sync.h"
+#include "engine/shared/inventory.h"
 
 #define KEY_COUNT 600u
 #define VALUE_SIZE 1000u
