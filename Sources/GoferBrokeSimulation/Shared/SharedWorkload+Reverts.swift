@@ -87,6 +87,8 @@ extension SharedChecker {
             }
             guard !hasRival else { continue }
             let shown = process[index].shown
+            // Like any deletion, it cannot remove a lower value that arrives after its purge.
+            if write.isDeletion, write.beats(shown), self.shortfall(from: write, at: process) == nil { continue }
             let showsFormer = shown.map { timelines.former.contains($0.number) } == true
             if write.isDeletion ? showsFormer : (shown?.original ?? shown) !== write {
                 return "all show \(shown?.description ?? "nothing") instead of \(write), which was made after the revert"
