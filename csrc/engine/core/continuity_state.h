@@ -23,6 +23,7 @@ typedef struct gb_link_continuity {
     uint8_t compared_lanes; /* whose comparison is under way */
     uint8_t held_lanes;     /* own lanes that were to be sent, and wait for the check */
     uint8_t held_pulls;     /* those of them that the peer has pulled */
+    bool is_ahead;          /* the peer has stated an own version that this process lacks */
     bool is_sample;         /* one frame of each lane is enough, unless it differs */
     bool is_inconclusive;   /* the peer may have ids of another timeline, and cannot show it */
     uint32_t ping;          /* the latest confirming PING that was sent on it */

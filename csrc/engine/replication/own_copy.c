@@ -20,11 +20,13 @@ uint64_t gb_own_copy_version(const gb_engine *e, const gb_link *link, gb_lane la
 
 void gb_own_copy_is_ahead(gb_engine *e, gb_link *link)
 {
-    e->continuity.timeline = TIMELINE_FORKED;
     e->continuity.has_open_checks = true;
     e->continuity.is_in_doubt = true;
-    if (link->continuity.check != CHECK_COMPARING) {
+    if (link->continuity.check == CHECK_COMPARING) {
+        e->continuity.timeline = TIMELINE_FORKED;
+    } else {
         link->continuity.check = CHECK_OPEN;
+        link->continuity.is_ahead = true;
     }
 }
 

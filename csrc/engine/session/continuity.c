@@ -232,36 +232,57 @@ static bool is_peer_ahead(const gb_engine *e, const gb_link *link)
             return true;
         }
     }
-    return false;
+    return link->continuity.is_ahead;
+}
+
+static bool has_had_break(const gb_engine *e)
+{
+    return e->continuity.before_break[GB_LANE_MEMBERSHIP] > 0;
+}
+
+/* Until when an older link may still vouch for this one; 0 if there is none. */
+static gb_time_us voucher_due_at(gb_engine *e, const gb_link *link)
+{
+    uint64_t patience =
+        gb_own_copy_holds(e, link, GB_LANE_USER) ? VOUCH_PATIENCE_WITH_VALUES : VOUCH_PATIENCE;
+    return find_witness(e, link) != NULL ? overload_extend(e, link->established_at + patience) : 0;
+}
+
+static void accept_vouched(gb_engine *e, gb_link *link)
+{
+    link->continuity.check = CHECK_VOUCHED;
+    if (link->peer->is_unsampled && link->peer->is_wanted && has_had_break(e)) {
+        link->continuity.is_sample = true;
+        gb_own_copy_request(e, link);
+    }
 }
 
 /* Returns when to look at the link again. */
 static gb_time_us advance_open(gb_engine *e, gb_link *link)
 {
     gb_continuity *c = &e->continuity;
-    if (is_peer_ahead(e, link)) {
-        c->is_dirty = c->is_dirty || c->timeline != TIMELINE_FORKED;
-        c->timeline = TIMELINE_FORKED;
-    } else if (link_awaits_members(link)) {
+    bool is_ahead = is_peer_ahead(e, link);
+    if (!is_ahead && link_awaits_members(link)) {
         return GB_NO_TIME;
     }
-    bool is_steady = c->timeline != TIMELINE_FORKED;
-    if (is_steady && is_vouched_for(e, link)) {
-        link->continuity.check = CHECK_VOUCHED;
-        if (link->peer->is_unsampled && link->peer->is_wanted &&
-            c->before_break[GB_LANE_MEMBERSHIP] > 0) {
-            link->continuity.is_sample = true;
-            gb_own_copy_request(e, link);
+    if (c->timeline != TIMELINE_FORKED) {
+        /* If an older link vouches for a peer that is ahead, the revert was an earlier break. */
+        bool is_new_break = is_ahead && !has_had_break(e);
+        if (is_new_break || !is_vouched_for(e, link)) {
+            gb_time_us until = is_new_break ? 0 : voucher_due_at(e, link);
+            if (e->now < until) {
+                return until;
+            }
+            note_break(e);
+        } else if (!is_ahead) {
+            accept_vouched(e, link);
+            return GB_NO_TIME;
         }
-        return GB_NO_TIME;
     }
-    uint64_t patience =
-        gb_own_copy_holds(e, link, GB_LANE_USER) ? VOUCH_PATIENCE_WITH_VALUES : VOUCH_PATIENCE;
-    gb_time_us until = overload_extend(e, link->established_at + patience);
-    if (is_steady && e->now < until && find_witness(e, link) != NULL) {
-        return until;
+    if (is_ahead && c->timeline != TIMELINE_FORKED) {
+        c->timeline = TIMELINE_FORKED;
+        c->is_dirty = true;
     }
-    note_break(e);
     gb_own_copy_request(e, link);
     ask_for_ids(e, link);
     return GB_NO_TIME;

@@ -556,23 +556,31 @@ GB_TEST(revert, the_expiry_of_an_old_own_value_does_not_remove_its_successor)
 
 GB_TEST(revert, a_member_that_was_cut_off_shows_the_revert_later)
 {
-    lab l;
-    world *w = open_lab(&l, t, 0);
-    w->nodes[1].part = 1;
-    (void)world_cut_link(w, 1, 0);
-    (void)world_cut_link(w, 1, VM);
-    write_own(w, 0, 5);
-    world_run(w, WORLD_S);
-    w->nodes[VM].part = 1;
-    revert(&l, false);
-    write_own(w, 10000, 50);
-    world_run(w, 30 * WORLD_S);
-    expect_uint(engine(w, VM)->self->generation, l.generation);
-    w->nodes[0].part = 1;
-    world_run(w, 40 * WORLD_S);
-    expect_own(w, numbered(0), "own");
-    expect_own(w, numbered(10000), "own");
-    close_lab(&l);
+    /* Fewer writes were lost than the node has made since, and more. */
+    static const uint32_t lost_counts[] = {5, 100};
+    for (uint32_t i = 0; i < 2; i++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        w->nodes[1].part = 1;
+        (void)world_cut_link(w, 1, 0);
+        (void)world_cut_link(w, 1, VM);
+        write_own(w, 0, lost_counts[i]);
+        world_set(w, VM, "both", "abandoned");
+        world_run(w, WORLD_S);
+        w->nodes[VM].part = 1;
+        revert(&l, false);
+        write_own(w, 10000, 50);
+        world_set(w, VM, "both", "later");
+        world_run(w, 30 * WORLD_S);
+        expect_uint(engine(w, VM)->self->generation, l.generation);
+        w->nodes[0].part = 1;
+        world_run(w, 40 * WORLD_S);
+        /* Node 1 may relay the lost versions first, and then skips those that it has. */
+        expect_own(w, numbered(i == 0 ? 0 : lost_counts[i] - 1), "own");
+        expect_own(w, numbered(10000), "own");
+        expect_own(w, "both", "later");
+        close_lab(&l);
+    }
 }
 
 GB_TEST(revert, a_cut_under_writes_is_no_revert)
