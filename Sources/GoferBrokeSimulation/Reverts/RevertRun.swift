@@ -36,6 +36,8 @@ final class RevertRun {
     private static let keyCount = 8
     /// The first values are written this long before the snapshot, so that they do not count as later writes.
     private static let leadTime = Duration.seconds(4)
+    /// Silent connections hide the revert for so long.
+    private static let reconnectTime = Duration.seconds(20)
 
     private unowned let simulation: Simulation
     private let revert: Revert
@@ -43,6 +45,10 @@ final class RevertRun {
     private let workloads: [any RevertibleWorkload]
     /// Without other faults, the node must find the former timeline's values on the first member that it reaches.
     private let isOnlyFault: Bool
+    /// The former timeline's tombstones may be purged before the node finds them.
+    private let mayMissDeletions: Bool
+    /// A change waits for a round, and a deletion cancels a waiting value without a tombstone.
+    private let isPaperMode: Bool
     private var random: SimulationRandom
     private var stage = Stage.planned
     private var lastValue: UInt64 = 0
@@ -61,6 +67,8 @@ final class RevertRun {
         self.place = simulation.places[revert.node]
         self.workloads = workloads
         self.isOnlyFault = scenario.steps.isEmpty && !scenario.isHarsh
+        self.mayMissDeletions = revert.runTime + revert.downTime + Self.reconnectTime > scenario.tombstoneGrace
+        self.isPaperMode = scenario.isPaperMode
         self.random = SimulationRandom(seed: scenario.seed ^ 0x0b4c_1d71_0b4c_1d71 ^ UInt64(revert.node))
         self.place.canBeReverted = true
         simulation.schedule(after: revert.snapshotAt - Self.leadTime) { _ in self.changeOwnValues(count: Self.keyCount) }
@@ -221,8 +229,11 @@ final class RevertRun {
     }
 
     private func allowedValues(of key: Int) -> [UInt64?] {
-        if let change = self.laterChanges[key] { return [change.value] }
         let timeline = self.timelines[key]
+        if let change = self.laterChanges[key] {
+            let mayBeCancelled = self.isPaperMode && change.value == nil && timeline[0] == nil
+            return mayBeCancelled ? timeline : [change.value]
+        }
         let areWitnessesIntact = self.witnesses.allSatisfy {
             $0.place.isRunning && $0.place.life == $0.life && $0.place.forgotten[self.place.name] == nil
         }
@@ -230,7 +241,8 @@ final class RevertRun {
             let oldest = self.witnesses.map({ timeline.firstIndex(of: $0.values[key]) ?? 0 }).min()
         else { return timeline }
         if oldest > 0 { self.notes.insert("checked_former_values") }
-        return Array(timeline[oldest...])
+        let newer = Array(timeline[oldest...])
+        return self.mayMissDeletions && newer.contains(nil) ? newer + [timeline[0]] : newer
     }
 }
 

@@ -346,6 +346,8 @@ final class SharedChecker {
             if !self.hasStoredExpiry(old, at: process) { process.lost.insert(old.number) }
             return
         }
+        // A write that a reverted process has given a new id arrives like one that no member has seen.
+        if new.mayGetGreaterStamp, self.mayBePurged(new, at: process) { process.lost.remove(new.number) }
         if process.lost.contains(new.number) {
             self.report(.undeletion, at: process, "shows \(new), which it had seen lose or expire")
         } else if let old = before.shown, old.beats(new) {
@@ -397,7 +399,10 @@ final class SharedChecker {
 
     /// Whether the process knows of a purge that can have removed such a deletion or expiry.
     private func mayBePurged(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
-        self.firstDeletion(from: write).map { $0 <= process.statistics.purgedUntil } == true
+        // A reverted process withdraws its unconfirmed summaries, so the others may not learn of its purge.
+        let reverted = self.processes.values.joined().filter { $0.timelines != nil }
+        let purgedUntil = reverted.reduce(process.statistics.purgedUntil) { max($0, $1.statistics.purgedUntil) }
+        return self.firstDeletion(from: write).map { $0 <= purgedUntil } == true
     }
 
     /// Whether a wall clock says that the time to live has ended, and no running member has overruled that for this process.
