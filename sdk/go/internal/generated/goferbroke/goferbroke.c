@@ -1457,6 +1457,7 @@ typedef struct gb_link_continuity {
     uint8_t compared_lanes;
     uint8_t held_lanes;
     uint8_t held_pulls;
+    bool is_ahead;
     bool is_sample;
     bool is_inconclusive;
     uint32_t ping;
@@ -40378,11 +40379,13 @@ uint64_t gb_own_copy_version(const gb_engine *e, const gb_link__link *link, gb_l
 
 void gb_own_copy_is_ahead(gb_engine *e, gb_link__link *link)
 {
-    e->continuity.timeline = TIMELINE_FORKED;
     e->continuity.has_open_checks = true;
     e->continuity.is_in_doubt = true;
-    if (link->continuity.check != CHECK_COMPARING) {
+    if (link->continuity.check == CHECK_COMPARING) {
+        e->continuity.timeline = TIMELINE_FORKED;
+    } else {
         link->continuity.check = CHECK_OPEN;
+        link->continuity.is_ahead = true;
     }
 }
 
@@ -43303,36 +43306,57 @@ static bool is_peer_ahead__continuity(const gb_engine *e, const gb_link__link *l
             return true;
         }
     }
-    return false;
+    return link->continuity.is_ahead;
+}
+
+static bool has_had_break__continuity(const gb_engine *e)
+{
+    return e->continuity.before_break[GB_LANE_MEMBERSHIP] > 0;
+}
+
+
+static gb_time_us voucher_due_at__continuity(gb_engine *e, const gb_link__link *link)
+{
+    uint64_t patience =
+        gb_own_copy_holds(e, link, GB_LANE_USER) ? VOUCH_PATIENCE_WITH_VALUES : VOUCH_PATIENCE;
+    return find_witness__continuity(e, link) != NULL ? overload_extend(e, link->established_at + patience) : 0;
+}
+
+static void accept_vouched__continuity(gb_engine *e, gb_link__link *link)
+{
+    link->continuity.check = CHECK_VOUCHED;
+    if (link->peer->is_unsampled && link->peer->is_wanted && has_had_break__continuity(e)) {
+        link->continuity.is_sample = true;
+        gb_own_copy_request(e, link);
+    }
 }
 
 
 static gb_time_us advance_open__continuity(gb_engine *e, gb_link__link *link)
 {
     gb_continuity *c = &e->continuity;
-    if (is_peer_ahead__continuity(e, link)) {
-        c->is_dirty = c->is_dirty || c->timeline != TIMELINE_FORKED;
-        c->timeline = TIMELINE_FORKED;
-    } else if (link_awaits_members(link)) {
+    bool is_ahead = is_peer_ahead__continuity(e, link);
+    if (!is_ahead && link_awaits_members(link)) {
         return GB_NO_TIME;
     }
-    bool is_steady = c->timeline != TIMELINE_FORKED;
-    if (is_steady && is_vouched_for__continuity(e, link)) {
-        link->continuity.check = CHECK_VOUCHED;
-        if (link->peer->is_unsampled && link->peer->is_wanted &&
-            c->before_break[GB_LANE_MEMBERSHIP] > 0) {
-            link->continuity.is_sample = true;
-            gb_own_copy_request(e, link);
+    if (c->timeline != TIMELINE_FORKED) {
+
+        bool is_new_break = is_ahead && !has_had_break__continuity(e);
+        if (is_new_break || !is_vouched_for__continuity(e, link)) {
+            gb_time_us until = is_new_break ? 0 : voucher_due_at__continuity(e, link);
+            if (e->now < until) {
+                return until;
+            }
+            note_break__continuity(e);
+        } else if (!is_ahead) {
+            accept_vouched__continuity(e, link);
+            return GB_NO_TIME;
         }
-        return GB_NO_TIME;
     }
-    uint64_t patience =
-        gb_own_copy_holds(e, link, GB_LANE_USER) ? VOUCH_PATIENCE_WITH_VALUES : VOUCH_PATIENCE;
-    gb_time_us until = overload_extend(e, link->established_at + patience);
-    if (is_steady && e->now < until && find_witness__continuity(e, link) != NULL) {
-        return until;
+    if (is_ahead && c->timeline != TIMELINE_FORKED) {
+        c->timeline = TIMELINE_FORKED;
+        c->is_dirty = true;
     }
-    note_break__continuity(e);
     gb_own_copy_request(e, link);
     ask_for_ids__continuity(e, link);
     return GB_NO_TIME;
