@@ -412,6 +412,7 @@ struct gb_engine {
     /* messaging/sync.c */
     struct {
         bool is_synced;
+        bool is_broken_off;         /* a link closed before its shared values had arrived */
         bool awaits_former;         /* GB_JOIN_AWAITS_FORMER_MEMBERS */
         gb_time_us former_until;    /* the end of that wait; 0: there is none */
         uint32_t awaited_members;   /* MinimumMembers; 0 once so many were alive together */

@@ -39,6 +39,36 @@ void sync_reset(gb_engine *e)
     }
 }
 
+static bool lacks_shared_values(const gb_engine *e, const gb_link *link)
+{
+    for (uint32_t slot = e->sync.goals_met; slot < e->sync.goal_count; slot++) {
+        const gb_sync_goal *goal = &e->sync.goals[slot];
+        const gb_participant *p = gb_map_at(e->map, slot);
+        if (p != NULL && p->generation == goal->generation &&
+            gb_map_version(p, GB_LANE_SYSTEM) < goal->version[GB_LANE_SYSTEM]) {
+            return true;
+        }
+    }
+    return link->inventory.missing.len > 0;
+}
+
+void gb_sync_link_lost(gb_engine *e, const gb_link *link)
+{
+    if (!link->messages.has_sync_goals) {
+        return;
+    }
+    if (e->shared.is_used && lacks_shared_values(e, link)) {
+        e->sync.is_broken_off = true;
+    }
+    sync_reset(e);
+}
+
+/* Members that have not left may only be cut off, and have the values that this node lacks. */
+static bool awaits_lost_member(const gb_engine *e)
+{
+    return e->sync.is_broken_off && e->sync.goals == NULL && gb_holders_misses_member(e);
+}
+
 static bool add_goals(gb_engine *e, gb_link *link)
 {
     uint32_t count = e->members.peer_count;
@@ -269,7 +299,8 @@ static bool has_caught_up(gb_engine *e)
     if (e->config != NULL && !gb_cluster_config_is_complete(e)) {
         return false;
     }
-    if (awaits_neighbour(e) || awaits_member(e) || awaits_restarted_lane(e)) {
+    if (awaits_lost_member(e) || awaits_neighbour(e) || awaits_member(e) ||
+        awaits_restarted_lane(e)) {
         return false;
     }
     if (!e->shared.is_kept) {
@@ -423,6 +454,9 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
     if (e->now < e->sync.former_until) {
         return gb_slice_from_str(
             "the node gives former members 3 s to find it (AwaitFormerMembers)");
+    }
+    if (awaits_lost_member(e)) {
+        return gb_slice_from_str("the node lost all members before it had their shared values");
     }
     if (e->sync.awaited_members == 0) {
         return gb_slice_from_str("the node has not caught up with its peers");

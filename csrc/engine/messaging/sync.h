@@ -35,5 +35,7 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE]);
 bool gb_sync_has_lanes(gb_engine *e, gb_lane last);
 /* Forgets what the links' peers held, because one of the links has closed. */
 void sync_reset(gb_engine *e);
+/* Call when a link closes, since the goals that it has set may be out of reach. */
+void gb_sync_link_lost(gb_engine *e, const gb_link *link);
 
 #endif

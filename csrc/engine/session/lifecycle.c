@@ -220,9 +220,7 @@ void link_close(gb_engine *e, gb_link *link, uint8_t cause)
     if (e->calls.state != NULL) {
         messaging_link_lost(e, link);
     }
-    if (link->messages.has_sync_goals) {
-        sync_reset(e);
-    }
+    gb_sync_link_lost(e, link);
     probe_link_lost(e, link->id);
     flow_link_lost(e, link);
 }

@@ -55,7 +55,8 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .message = "this node has joined but is not synced, and its sync makes no progress",
             .advice =
                 "keep the other members running; look for a slow link or a hung member with "
-                "gofer doctor, and raise Cluster.TombstoneGrace if a join takes longer than that",
+                "gofer doctor, and raise Cluster.TombstoneGrace if a join takes longer than that; "
+                "if all other members are gone for good, remove them with gofer forget",
         },
     [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
         {
@@ -204,7 +205,8 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "this node's own keys are near a limit, beyond which it refuses new keys",
             .advice = "use fewer keys and reuse them, or lower Cluster.TombstoneGrace with gofer "
-                      "config set; deleted and expired keys count for that long",
+                      "config set; deleted and expired keys count for that long; if you have "
+                      "lowered Cluster.MaxKeysPerParticipant, you can raise it again",
         },
     /* Some refusals are repeated only once a minute, so a shorter quiet time would flap. */
     [GB_PROBLEM_LIMIT_REACHED] =

@@ -267,6 +267,29 @@ GB_TEST(inventory, a_link_that_closes_is_no_progress)
     world_close(w);
 }
 
+static bool says_synced(world *w)
+{
+    return gb_sync_stage_of(engine(w, JOINER)) == SYNC_CAUGHT_UP;
+}
+
+GB_TEST(inventory, a_joiner_that_loses_all_members_is_not_synced_until_it_forgets_them)
+{
+    world *w = open_holders(t, 0);
+    begin_join(w);
+    w->nodes[JOINER].part = 1;
+    separate_parts(w);
+    world_run(w, 60 * WORLD_S);
+    expect_false(says_synced(w));
+    expect_true(gb_sync_progress_at(engine(w, JOINER)) < w->now - 30 * WORLD_S);
+    for (uint32_t i = 0; i < JOINER; i++) {
+        expect_ok(gb_engine_forget(engine(w, JOINER), w->now, TEXT(w->nodes[i].name)));
+    }
+    world_flush(w, JOINER);
+    world_run(w, WORLD_S);
+    expect_true(says_synced(w));
+    world_close(w);
+}
+
 GB_TEST(inventory, a_joiner_that_was_cut_off_catches_up_again)
 {
     world *w = open_holders(t, 0);
