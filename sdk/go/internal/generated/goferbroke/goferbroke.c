@@ -2827,6 +2827,7 @@ struct gb_engine {
 
     struct {
         bool is_synced;
+        bool is_broken_off;
         bool awaits_former;
         gb_time_us former_until;
         uint32_t awaited_members;
@@ -10842,6 +10843,8 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE]);
 bool gb_sync_has_lanes(gb_engine *e, gb_lane last);
 
 void sync_reset(gb_engine *e);
+
+void gb_sync_link_lost(gb_engine *e, const gb_link__link *link);
 
 #endif
 #line 1 "csrc/engine/overlay/dial.h"
@@ -35237,6 +35240,36 @@ void sync_reset(gb_engine *e)
     }
 }
 
+static bool lacks_shared_values__sync(const gb_engine *e, const gb_link__link *link)
+{
+    for (uint32_t slot = e->sync.goals_met; slot < e->sync.goal_count; slot++) {
+        const gb_sync_goal__sync *goal = &e->sync.goals[slot];
+        const gb_participant *p = gb_map_at(e->map, slot);
+        if (p != NULL && p->generation == goal->generation &&
+            gb_map_version(p, GB_LANE_SYSTEM) < goal->version[GB_LANE_SYSTEM]) {
+            return true;
+        }
+    }
+    return link->inventory.missing.len > 0;
+}
+
+void gb_sync_link_lost(gb_engine *e, const gb_link__link *link)
+{
+    if (!link->messages.has_sync_goals) {
+        return;
+    }
+    if (e->shared.is_used && lacks_shared_values__sync(e, link)) {
+        e->sync.is_broken_off = true;
+    }
+    sync_reset(e);
+}
+
+
+static bool awaits_lost_member__sync(const gb_engine *e)
+{
+    return e->sync.is_broken_off && e->sync.goals == NULL && gb_holders_misses_member(e);
+}
+
 static bool add_goals__sync(gb_engine *e, gb_link__link *link)
 {
     uint32_t count = e->members.peer_count;
@@ -35467,7 +35500,8 @@ static bool has_caught_up__sync(gb_engine *e)
     if (e->config != NULL && !gb_cluster_config_is_complete(e)) {
         return false;
     }
-    if (awaits_neighbour__sync(e) || awaits_member__sync(e) || awaits_restarted_lane__sync(e)) {
+    if (awaits_lost_member__sync(e) || awaits_neighbour__sync(e) || awaits_member__sync(e) ||
+        awaits_restarted_lane__sync(e)) {
         return false;
     }
     if (!e->shared.is_kept) {
@@ -35621,6 +35655,9 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
     if (e->now < e->sync.former_until) {
         return gb_slice_from_str(
             "the node gives former members 3 s to find it (AwaitFormerMembers)");
+    }
+    if (awaits_lost_member__sync(e)) {
+        return gb_slice_from_str("the node lost all members before it had their shared values");
     }
     if (e->sync.awaited_members == 0) {
         return gb_slice_from_str("the node has not caught up with its peers");
@@ -46107,9 +46144,7 @@ void link_close(gb_engine *e, gb_link__link *link, uint8_t cause)
     if (e->calls.state != NULL) {
         messaging_link_lost(e, link);
     }
-    if (link->messages.has_sync_goals) {
-        sync_reset(e);
-    }
+    gb_sync_link_lost(e, link);
     probe_link_lost(e, link->id);
     flow_link_lost(e, link);
 }
@@ -56530,7 +56565,8 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .message = "this node has joined but is not synced, and its sync makes no progress",
             .advice =
                 "keep the other members running; look for a slow link or a hung member with "
-                "gofer doctor, and raise Cluster.TombstoneGrace if a join takes longer than that",
+                "gofer doctor, and raise Cluster.TombstoneGrace if a join takes longer than that; "
+                "if all other members are gone for good, remove them with gofer forget",
         },
     [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
         {
@@ -56679,7 +56715,8 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "this node's own keys are near a limit, beyond which it refuses new keys",
             .advice = "use fewer keys and reuse them, or lower Cluster.TombstoneGrace with gofer "
-                      "config set; deleted and expired keys count for that long",
+                      "config set; deleted and expired keys count for that long; if you have "
+                      "lowered Cluster.MaxKeysPerParticipant, you can raise it again",
         },
 
     [GB_PROBLEM_LIMIT_REACHED] =
@@ -74201,6 +74238,8 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     return GB_OK;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/digest_select.c"
 
@@ -74310,8 +74349,6 @@ void gb_map_fingerprints(const gb_map *map, uint8_t bits, uint64_t *out)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/expiry.c"
 
