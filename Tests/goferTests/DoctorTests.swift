@@ -108,6 +108,15 @@ struct DoctorTests {
         #expect(patient.brief == ["critical not_joined c", "critical zzz b", "warning aaa a"])
     }
 
+    @Test func aFindingHasTheAdviceOfEachCause() throws {
+        var patient = try Patient()
+        for (index, advice) in ["set the clock", "export the values", "set the clock"].enumerated() {
+            let skew = ProblemAnswer(code: "skew", severity: "warning", summary: "skew", advice: advice, since: "")
+            patient.survey.reports[index].info.problems = [skew]
+        }
+        #expect(patient.findings.map(\.advice) == ["export the values; set the clock"])
+    }
+
     @Test(arguments: [false, true]) func theSameProblemOf200NodesIsOneShortFinding(differs: Bool) throws {
         var patient = try Patient((100..<300).map { "n\($0)" })
         for index in 0..<200 {

@@ -49,6 +49,8 @@ struct Diagnosis {
             guard let group = groups[key], var finding = group.first else { return nil }
             finding.nodes = Set(group.flatMap(\.nodes)).sorted()
             finding.details = group.flatMap(\.details)
+            // One code can have causes with different remedies.
+            finding.advice = Set(group.map(\.advice)).sorted().joined(separator: "; ")
             if group.contains(where: { $0.summary != finding.summary }) {
                 // The summary of a problem is a constant message, followed by its details in parentheses.
                 let message = String(finding.summary.prefix { $0 != "(" })
