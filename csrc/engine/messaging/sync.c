@@ -121,6 +121,17 @@ static bool is_arriving(const gb_engine *e, const gb_participant *p, gb_lane lan
     return false;
 }
 
+bool gb_sync_is_arriving(const gb_engine *e, gb_lane lane)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_participant *p = gb_map_at(e->map, slot);
+        if (p != NULL && !p->is_self && peer_at(e, slot) != NULL && is_arriving(e, p, lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* For the first `lane_count` lanes. */
 static bool is_met(const gb_engine *e, uint32_t slot, int lane_count)
 {

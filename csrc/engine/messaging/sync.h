@@ -33,6 +33,8 @@ gb_time_us gb_sync_progress_at(const gb_engine *e);
 gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE]);
 /* The part of sync_check that concerns the lanes up to `last`, which arrive first. */
 bool gb_sync_has_lanes(gb_engine *e, gb_lane last);
+/* Whether this lane of some participant is on its way, also in classic Scuttlebutt mode. */
+bool gb_sync_is_arriving(const gb_engine *e, gb_lane lane);
 /* Forgets what the links' peers held, because one of the links has closed. */
 void sync_reset(gb_engine *e);
 /* Call when a link closes, since the goals that it has set may be out of reach. */

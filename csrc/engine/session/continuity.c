@@ -6,6 +6,7 @@
 #include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/messaging/sync.h"
 #include "engine/replication/own_copy.h"
 #include "engine/replication/push.h"
 #include "engine/shared/inventory.h"
@@ -386,7 +387,7 @@ static void take_stock(gb_engine *e)
         }
     }
     if (c->timeline == TIMELINE_RECOVERING && !has_open_checks && find_witness(e, NULL) != NULL &&
-        !gb_values_is_pulling(e)) {
+        !gb_sync_is_arriving(e, GB_LANE_SYSTEM)) {
         end_recovery(e);
     }
     if (c->is_in_doubt && !is_in_doubt) {
