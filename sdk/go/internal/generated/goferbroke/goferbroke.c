@@ -10842,6 +10842,8 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE]);
 
 bool gb_sync_has_lanes(gb_engine *e, gb_lane last);
 
+bool gb_sync_is_arriving(const gb_engine *e, gb_lane lane);
+
 void sync_reset(gb_engine *e);
 
 void gb_sync_link_lost(gb_engine *e, const gb_link__link *link);
@@ -35322,6 +35324,17 @@ static bool is_arriving__sync(const gb_engine *e, const gb_participant *p, gb_la
     return false;
 }
 
+bool gb_sync_is_arriving(const gb_engine *e, gb_lane lane)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_participant *p = gb_map_at(e->map, slot);
+        if (p != NULL && !p->is_self && peer_at(e, slot) != NULL && is_arriving__sync(e, p, lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 
 static bool is_met__sync(const gb_engine *e, uint32_t slot, int lane_count)
 {
@@ -43124,6 +43137,7 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 
 
 
+
 #include <string.h>
 
 
@@ -43497,7 +43511,7 @@ static void take_stock__continuity(gb_engine *e)
         }
     }
     if (c->timeline == TIMELINE_RECOVERING && !has_open_checks && find_witness__continuity(e, NULL) != NULL &&
-        !gb_values_is_pulling(e)) {
+        !gb_sync_is_arriving(e, GB_LANE_SYSTEM)) {
         end_recovery__continuity(e);
     }
     if (c->is_in_doubt && !is_in_doubt) {
