@@ -149,6 +149,13 @@ typedef enum gb_values_met {
     VALUES_MET_LATER,
 } gb_values_met;
 
+/* The versions of a participant that some linked member had. They are fixed once for each link, so
+ * that a cluster that keeps writing cannot keep the node from catching up. */
+typedef struct gb_sync_goal {
+    uint64_t generation;
+    uint64_t version[GB_LANE_COUNT];
+} gb_sync_goal;
+
 /* How close a joining node was to its first sync when it last looked; see messaging/sync.c. */
 typedef struct gb_sync_progress {
     gb_time_us look_at; /* 0: the node is not catching up */
@@ -412,11 +419,11 @@ struct gb_engine {
     /* messaging/sync.c */
     struct {
         bool is_synced;
-        bool is_broken_off;         /* a link closed before its shared values had arrived */
-        bool awaits_former;         /* GB_JOIN_AWAITS_FORMER_MEMBERS */
-        gb_time_us former_until;    /* the end of that wait; 0: there is none */
-        uint32_t awaited_members;   /* MinimumMembers; 0 once so many were alive together */
-        struct gb_sync_goal *goals; /* by slot */
+        bool is_broken_off;       /* a link closed before its shared values had arrived */
+        bool awaits_former;       /* GB_JOIN_AWAITS_FORMER_MEMBERS */
+        gb_time_us former_until;  /* the end of that wait; 0: there is none */
+        uint32_t awaited_members; /* MinimumMembers; 0 once so many were alive together */
+        gb_sync_goal *goals;      /* by slot */
         uint32_t goal_count;
         uint32_t goals_met;  /* all slots below it */
         uint32_t pass_count; /* how often the goals were raised for peers without an inventory */

@@ -48,6 +48,10 @@ static void peer_remove(gb_engine *e, gb_peer *peer)
     e->members.departed_count -= peer_is_live(peer) ? 0 : 1;
     e->members.member_counts[peer->status] -= peer->is_announced;
     e->members.peers[peer->slot] = NULL;
+    /* After a revert, the member can return with this generation and lower versions. */
+    if (peer->slot < e->sync.goal_count) {
+        e->sync.goals[peer->slot] = (gb_sync_goal){0};
+    }
     gb_map_remove(e->map, p);
     peer_free(e, peer);
 }

@@ -20,13 +20,6 @@
 #define PASSES_MAX 8u
 #define PROGRESS_LOOK_PAUSE ENGINE_S
 
-/* The versions of a participant that some linked member had. They are fixed once for each link, so
- * that a cluster that keeps writing cannot keep the node from catching up. */
-typedef struct gb_sync_goal {
-    uint64_t generation;
-    uint64_t version[GB_LANE_COUNT];
-} gb_sync_goal;
-
 void sync_reset(gb_engine *e)
 {
     gb_free(e->allocator, e->sync.goals);
