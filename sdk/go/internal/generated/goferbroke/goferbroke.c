@@ -2565,6 +2565,13 @@ typedef enum gb_values_met {
 } gb_values_met;
 
 
+
+typedef struct gb_sync_goal {
+    uint64_t generation;
+    uint64_t version[GB_LANE_COUNT];
+} gb_sync_goal;
+
+
 typedef struct gb_sync_progress {
     gb_time_us look_at;
     gb_time_us advanced_at;
@@ -2831,7 +2838,7 @@ struct gb_engine {
         bool awaits_former;
         gb_time_us former_until;
         uint32_t awaited_members;
-        struct gb_sync_goal *goals;
+        gb_sync_goal *goals;
         uint32_t goal_count;
         uint32_t goals_met;
         uint32_t pass_count;
@@ -31424,6 +31431,10 @@ static void peer_remove__retention(gb_engine *e, gb_peer__peer *peer)
     e->members.departed_count -= peer_is_live(peer) ? 0 : 1;
     e->members.member_counts[peer->status] -= peer->is_announced;
     e->members.peers[peer->slot] = NULL;
+
+    if (peer->slot < e->sync.goal_count) {
+        e->sync.goals[peer->slot] = (gb_sync_goal){0};
+    }
     gb_map_remove(e->map, p);
     peer_free(e, peer);
 }
@@ -35223,13 +35234,6 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 #define PASSES_MAX 8u
 #define PROGRESS_LOOK_PAUSE ENGINE_S
 
-
-
-typedef struct gb_sync_goal {
-    uint64_t generation;
-    uint64_t version[GB_LANE_COUNT];
-} gb_sync_goal__sync;
-
 void sync_reset(gb_engine *e)
 {
     gb_free(e->allocator, e->sync.goals);
@@ -35245,7 +35249,7 @@ void sync_reset(gb_engine *e)
 static bool lacks_shared_values__sync(const gb_engine *e, const gb_link__link *link)
 {
     for (uint32_t slot = e->sync.goals_met; slot < e->sync.goal_count; slot++) {
-        const gb_sync_goal__sync *goal = &e->sync.goals[slot];
+        const gb_sync_goal *goal = &e->sync.goals[slot];
         const gb_participant *p = gb_map_at(e->map, slot);
         if (p != NULL && p->generation == goal->generation &&
             gb_map_version(p, GB_LANE_SYSTEM) < goal->version[GB_LANE_SYSTEM]) {
@@ -35276,7 +35280,7 @@ static bool add_goals__sync(gb_engine *e, gb_link__link *link)
 {
     uint32_t count = e->members.peer_count;
     if (count > e->sync.goal_count) {
-        gb_sync_goal__sync *goals = gb_realloc_array(e->allocator, e->sync.goals, count, sizeof *goals);
+        gb_sync_goal *goals = gb_realloc_array(e->allocator, e->sync.goals, count, sizeof *goals);
         if (goals == NULL) {
             return false;
         }
@@ -35286,11 +35290,11 @@ static bool add_goals__sync(gb_engine *e, gb_link__link *link)
     }
     for (uint32_t slot = 0; slot < count; slot++) {
         const gb_participant *p = gb_map_at(e->map, slot);
-        gb_sync_goal__sync *goal = &e->sync.goals[slot];
+        gb_sync_goal *goal = &e->sync.goals[slot];
         if (p == NULL || p->is_self) {
             continue;
         }
-        *goal = goal->generation == p->generation ? *goal : (gb_sync_goal__sync){p->generation, {0}};
+        *goal = goal->generation == p->generation ? *goal : (gb_sync_goal){p->generation, {0}};
         for (int lane = 0; lane < GB_LANE_COUNT; lane++) {
             uint64_t version = 0;
             (void)know_version(link, p, (gb_lane)lane, &version);
@@ -35338,7 +35342,7 @@ bool gb_sync_is_arriving(const gb_engine *e, gb_lane lane)
 
 static bool is_met__sync(const gb_engine *e, uint32_t slot, int lane_count)
 {
-    const gb_sync_goal__sync *goal = &e->sync.goals[slot];
+    const gb_sync_goal *goal = &e->sync.goals[slot];
     const gb_participant *p = gb_map_at(e->map, slot);
     for (int lane = 0; p != NULL && p->generation == goal->generation && lane < lane_count;
          lane++) {
