@@ -61,7 +61,7 @@ void gb_own_copy_request(gb_engine *e, gb_link *link)
     bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
     GB_ASSERT(c->compared_lanes == 0);
     link->peer->is_unsampled = false;
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         c->compared_to[lane] = e->continuity.before_break[lane];
         if (lane == GB_LANE_USER && e->continuity.adopted_to > c->compared_to[lane]) {
             c->compared_to[lane] = e->continuity.adopted_to;

@@ -44,7 +44,7 @@ static gb_link *find_witness(const gb_engine *e, const gb_link *except)
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
-        if (link != except && is_checked(link) &&
+        if (is_checked(link) && link != except &&
             (best == NULL || link->heard_at > best->heard_at)) {
             best = link;
         }
@@ -185,7 +185,7 @@ gb_time_us gb_continuity_confirm(gb_engine *e)
     }
     c->ping = engine_request_no(e);
     c->asked_at = e->now;
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         c->asked[lane] = gb_map_version(e->self, lane);
     }
     gb_reissue_ask(e);
@@ -228,7 +228,7 @@ static void ask_for_ids(gb_engine *e, gb_link *link)
 
 static bool is_peer_ahead(const gb_engine *e, const gb_link *link)
 {
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         if (gb_own_copy_version(e, link, lane) > gb_map_version(e->self, lane)) {
             return true;
         }

@@ -229,7 +229,7 @@ GB_TEST(inventory, a_joiner_waits_for_a_listed_write_until_its_peer_no_longer_ha
     for (uint32_t i = 0; i < 2; i++) {
         world *w = open_holders(t, 0);
         bool was_synced_before;
-        w->options.bottleneck_rate = 8 * RATE;
+        w->options.bottleneck_rate = UINT64_C(8) * RATE;
         join_beside_planted_write(w, processes[i], &was_synced_before);
         expect_true(was_synced_before == (i == 1));
         world_close(w);
@@ -240,7 +240,7 @@ GB_TEST(inventory, a_joiner_waits_for_a_listed_write_until_its_peer_no_longer_ha
 GB_TEST(inventory, a_waiting_joiner_does_not_compare_in_every_turn)
 {
     world *w = open_holders(t, 0);
-    w->options.bottleneck_rate = 8 * RATE;
+    w->options.bottleneck_rate = UINT64_C(8) * RATE;
     start(w, JOINER, 0, (start_options){0});
     world_run(w, 500 * WORLD_MS);
     (void)plant(w, 0, GB_PROCESS_RECORDS_ALL | 7, 1);
