@@ -40474,7 +40474,7 @@ void gb_own_copy_request(gb_engine *e, gb_link__link *link)
     bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
     GB_ASSERT(c->compared_lanes == 0);
     link->peer->is_unsampled = false;
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         c->compared_to[lane] = e->continuity.before_break[lane];
         if (lane == GB_LANE_USER && e->continuity.adopted_to > c->compared_to[lane]) {
             c->compared_to[lane] = e->continuity.adopted_to;
@@ -43172,7 +43172,7 @@ static gb_link__link *find_witness__continuity(const gb_engine *e, const gb_link
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
-        if (link != except && is_checked__continuity(link) &&
+        if (is_checked__continuity(link) && link != except &&
             (best == NULL || link->heard_at > best->heard_at)) {
             best = link;
         }
@@ -43313,7 +43313,7 @@ gb_time_us gb_continuity_confirm(gb_engine *e)
     }
     c->ping = engine_request_no(e);
     c->asked_at = e->now;
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         c->asked[lane] = gb_map_version(e->self, lane);
     }
     gb_reissue_ask(e);
@@ -43356,7 +43356,7 @@ static void ask_for_ids__continuity(gb_engine *e, gb_link__link *link)
 
 static bool is_peer_ahead__continuity(const gb_engine *e, const gb_link__link *link)
 {
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         if (gb_own_copy_version(e, link, lane) > gb_map_version(e->self, lane)) {
             return true;
         }
