@@ -158,7 +158,9 @@ extension Simulation {
             let here = Set(records.map(\.version)).union(coming)
             dropped = (1...known.floors[number]).count {
                 let deed = truth.deeds[Int($0 - 1)]
-                return !here.contains($0) && !deed.isTombstone && deed.keyDigest != 0 && deed.nextVersion > version
+                // A key with a stale record is counted already.
+                guard !here.contains($0), !stale.contains(deed.keyDigest) else { return false }
+                return !deed.isTombstone && deed.keyDigest != 0 && deed.nextVersion > version
             }
         }
         if coming.count + dropped != live - liveHere {
