@@ -63,6 +63,7 @@ typedef struct gb_continuity {
     bool is_dirty;            /* a check that has waited in this flush may be able to go on */
     bool is_in_doubt;         /* the process may have gone back in time, or has */
     bool has_unconfirmed_ids; /* see shared/reissue.h */
+    bool has_forked;          /* TIMELINE_RECOVERING follows TIMELINE_FORKED */
     bool is_reissuing;
     bool is_store_outdated; /* see gb_engine_take_rewrite */
     uint32_t edition;       /* grows when own writes have got other versions or stamps */

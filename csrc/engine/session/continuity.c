@@ -333,6 +333,7 @@ static void follow_generation(gb_engine *e)
     *c = (gb_continuity){.timeline = TIMELINE_RECOVERING,
                          .generation = e->self->generation,
                          .has_open_checks = true,
+                         .has_forked = c->has_forked || c->timeline == TIMELINE_FORKED,
                          .has_unconfirmed_ids = c->has_unconfirmed_ids,
                          .is_store_outdated = c->is_store_outdated,
                          .edition = c->edition + 1};
@@ -342,6 +343,10 @@ static void follow_generation(gb_engine *e)
 
 static void end_recovery(gb_engine *e)
 {
+    if (e->continuity.has_forked && (e->own.kept != NULL || gb_reissue_above_floors(e) != GB_OK)) {
+        return; /* the next flush tries again */
+    }
+    e->continuity.has_forked = false;
     e->continuity.timeline = TIMELINE_STEADY;
     e->continuity.edition++;
     engine_look_at_calls(e);

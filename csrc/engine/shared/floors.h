@@ -13,6 +13,9 @@
 /* Each takes about 8 bytes in a full summary. */
 #define GB_FLOORS_MAX 8192u
 
+/* No clock reaches this. A faulty member must not use up the stamps of all keys. */
+#define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
+
 /* Normalized floors have at most GB_FLOORS_MAX keys, sorted by hash, each once and above `common`.
  * `keys.err` keeps a failed allocation. */
 typedef struct gb_floors {

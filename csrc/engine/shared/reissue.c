@@ -184,7 +184,7 @@ void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
 }
 
 /* Takes a doubted id out of the own lane. Any own summary may name one. */
-static gb_err replace_record(gb_engine *e, gb_record *own)
+static gb_err replace_record(gb_engine *e, const gb_record *own)
 {
     gb_shared_values *v = gb_values_of(e);
     const gb_reissue *r = &v->reissue;
@@ -210,7 +210,8 @@ static gb_err replace_record(gb_engine *e, gb_record *own)
     return err;
 }
 
-static gb_err replace_records(gb_engine *e)
+/* `act` may change the lane. Errors: only GB_ENOMEM. */
+static gb_err each_own_write(gb_engine *e, gb_err (*act)(gb_engine *e, const gb_record *own))
 {
     uint64_t until = gb_map_version(e->self, GB_LANE_SYSTEM);
     gb_record *next = gb_map_first(e->self, GB_LANE_SYSTEM);
@@ -220,7 +221,7 @@ static gb_err replace_records(gb_engine *e)
         next = own->newer;
         if (!gb_record_is_tombstone(own) && gb_is_shared_group(gb_record_group(own)) &&
             gb_write_is_valid(own)) {
-            err = replace_record(e, own);
+            err = act(e, own);
         }
         gb_record_release(e->allocator, own);
     }
@@ -232,7 +233,7 @@ gb_err gb_reissue_unconfirmed(gb_engine *e)
     gb_shared_values *v = gb_values_of(e);
     gb_reissue *r = &v->reissue;
     GB_ASSERT(r->doubted_count > 0 && r->doubted_count <= gb_id_set_count(&r->unconfirmed));
-    if (e->own.kept != NULL || replace_records(e) != GB_OK) {
+    if (e->own.kept != NULL || each_own_write(e, replace_record) != GB_OK) {
         return GB_ENOMEM;
     }
     gb_buf doubted;
@@ -302,6 +303,24 @@ gb_err gb_reissue_above_rival(gb_engine *e, const gb_record *rival)
         entry->written_s = 0; /* a limit refuses the write, so the rival wins */
     }
     return err == GB_ENOMEM ? err : GB_OK;
+}
+
+static gb_err lift_above_floor(gb_engine *e, const gb_record *own)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_shared_entry *entry = gb_shared_find_for(&v->table, own);
+    uint64_t floor = gb_floors_get(&v->history.floors, gb_record_group(own), gb_record_key(own));
+    bool is_below = entry != NULL && gb_write_view(own).type != GB_WRITE_SUMMARY &&
+                    gb_shared_winner(entry).stamp <= floor;
+    if (!is_below || floor >= FLOOR_FOLLOWED_MAX || !may_be_later(e, entry)) {
+        return GB_OK;
+    }
+    return publish_again(e, entry, floor + 1);
+}
+
+gb_err gb_reissue_above_floors(gb_engine *e)
+{
+    return reissue_of(e) != NULL ? each_own_write(e, lift_above_floor) : GB_OK;
 }
 
 /* ---- Repeated ids ---------------------------------------------------------------------------- */

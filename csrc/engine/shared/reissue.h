@@ -84,6 +84,9 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
                           const gb_write *write);
 /* In a rescan, right after that: gives the entry a stamp above the record's. Errors: GB_ENOMEM. */
 gb_err gb_reissue_above_rival(gb_engine *e, const gb_record *rival);
+/* Gives each later write a stamp above its key's floor, which the abandoned timeline may have
+ * raised. A member that still has the purged deletion would beat it. Errors: GB_ENOMEM. */
+gb_err gb_reissue_above_floors(gb_engine *e);
 /* Marks an entry whose id another write has too. */
 void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry);
 /* Reissues the marked entries. Errors (call it again): GB_ENOMEM. */

@@ -9,8 +9,6 @@
 
 #include <inttypes.h>
 
-/* No clock reaches this. A faulty member must not use up the stamps of all keys. */
-#define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
 #define SMALL_VALUE_SIZE 256u
 /* Bits 32 to 61 of a process id are its epoch, which is roughly the time of its first write. */
 #define EPOCH_US (4 * ENGINE_S)
