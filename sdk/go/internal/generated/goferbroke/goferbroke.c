@@ -1497,6 +1497,7 @@ typedef struct gb_continuity {
     bool is_dirty;
     bool is_in_doubt;
     bool has_unconfirmed_ids;
+    bool has_forked;
     bool is_reissuing;
     bool is_store_outdated;
     uint32_t edition;
@@ -4269,6 +4270,9 @@ static inline gb_slice gb_writer_slice_of(const gb_writer *writer)
 #define GB_FLOORS_MAX 8192u
 
 
+#define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
+
+
 
 typedef struct gb_floors {
     uint64_t common;
@@ -4822,6 +4826,9 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
                           const gb_write *write);
 
 gb_err gb_reissue_above_rival(gb_engine *e, const gb_record *rival);
+
+
+gb_err gb_reissue_above_floors(gb_engine *e);
 
 void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry);
 
@@ -43461,6 +43468,7 @@ static void follow_generation__continuity(gb_engine *e)
     *c = (gb_continuity){.timeline = TIMELINE_RECOVERING,
                          .generation = e->self->generation,
                          .has_open_checks = true,
+                         .has_forked = c->has_forked || c->timeline == TIMELINE_FORKED,
                          .has_unconfirmed_ids = c->has_unconfirmed_ids,
                          .is_store_outdated = c->is_store_outdated,
                          .edition = c->edition + 1};
@@ -43470,6 +43478,10 @@ static void follow_generation__continuity(gb_engine *e)
 
 static void end_recovery__continuity(gb_engine *e)
 {
+    if (e->continuity.has_forked && (e->own.kept != NULL || gb_reissue_above_floors(e) != GB_OK)) {
+        return;
+    }
+    e->continuity.has_forked = false;
     e->continuity.timeline = TIMELINE_STEADY;
     e->continuity.edition++;
     engine_look_at_calls(e);
@@ -50467,7 +50479,7 @@ void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
 }
 
 
-static gb_err replace_record__reissue(gb_engine *e, gb_record *own)
+static gb_err replace_record__reissue(gb_engine *e, const gb_record *own)
 {
     gb_shared_values *v = gb_values_of(e);
     const gb_reissue *r = &v->reissue;
@@ -50493,7 +50505,8 @@ static gb_err replace_record__reissue(gb_engine *e, gb_record *own)
     return err;
 }
 
-static gb_err replace_records__reissue(gb_engine *e)
+
+static gb_err each_own_write__reissue(gb_engine *e, gb_err (*act)(gb_engine *e, const gb_record *own))
 {
     uint64_t until = gb_map_version(e->self, GB_LANE_SYSTEM);
     gb_record *next = gb_map_first(e->self, GB_LANE_SYSTEM);
@@ -50503,7 +50516,7 @@ static gb_err replace_records__reissue(gb_engine *e)
         next = own->newer;
         if (!gb_record_is_tombstone(own) && gb_is_shared_group(gb_record_group(own)) &&
             gb_write_is_valid(own)) {
-            err = replace_record__reissue(e, own);
+            err = act(e, own);
         }
         gb_record_release(e->allocator, own);
     }
@@ -50515,7 +50528,7 @@ gb_err gb_reissue_unconfirmed(gb_engine *e)
     gb_shared_values *v = gb_values_of(e);
     gb_reissue *r = &v->reissue;
     GB_ASSERT(r->doubted_count > 0 && r->doubted_count <= gb_id_set_count(&r->unconfirmed));
-    if (e->own.kept != NULL || replace_records__reissue(e) != GB_OK) {
+    if (e->own.kept != NULL || each_own_write__reissue(e, replace_record__reissue) != GB_OK) {
         return GB_ENOMEM;
     }
     gb_buf doubted;
@@ -50585,6 +50598,24 @@ gb_err gb_reissue_above_rival(gb_engine *e, const gb_record *rival)
         entry->written_s = 0;
     }
     return err == GB_ENOMEM ? err : GB_OK;
+}
+
+static gb_err lift_above_floor__reissue(gb_engine *e, const gb_record *own)
+{
+    gb_shared_values *v = gb_values_of(e);
+    gb_shared_entry *entry = gb_shared_find_for(&v->table, own);
+    uint64_t floor = gb_floors_get(&v->history.floors, gb_record_group(own), gb_record_key(own));
+    bool is_below = entry != NULL && gb_write_view(own).type != GB_WRITE_SUMMARY &&
+                    gb_shared_winner(entry).stamp <= floor;
+    if (!is_below || floor >= FLOOR_FOLLOWED_MAX || !may_be_later__reissue(e, entry)) {
+        return GB_OK;
+    }
+    return publish_again__reissue(e, entry, floor + 1);
+}
+
+gb_err gb_reissue_above_floors(gb_engine *e)
+{
+    return reissue_of__reissue(e) != NULL ? each_own_write__reissue(e, lift_above_floor__reissue) : GB_OK;
 }
 
 
@@ -52466,13 +52497,11 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
 #pragma push_macro("EPOCH_MAX")
 #pragma push_macro("EPOCH_SPREAD")
 #pragma push_macro("EPOCH_US")
-#pragma push_macro("FLOOR_FOLLOWED_MAX")
 #pragma push_macro("SMALL_VALUE_SIZE")
 #undef EPOCH_LEAD_MAX
 #undef EPOCH_MAX
 #undef EPOCH_SPREAD
 #undef EPOCH_US
-#undef FLOOR_FOLLOWED_MAX
 #undef SMALL_VALUE_SIZE
 #line 1 "csrc/engine/shared/values_write.c"
 
@@ -52486,8 +52515,6 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
 
 #include <inttypes.h>
 
-
-#define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
 #define SMALL_VALUE_SIZE 256u
 
 #define EPOCH_US (4 * ENGINE_S)
@@ -52782,7 +52809,6 @@ gb_err gb_engine_delete_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_
 #pragma pop_macro("EPOCH_MAX")
 #pragma pop_macro("EPOCH_SPREAD")
 #pragma pop_macro("EPOCH_US")
-#pragma pop_macro("FLOOR_FOLLOWED_MAX")
 #pragma pop_macro("SMALL_VALUE_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
