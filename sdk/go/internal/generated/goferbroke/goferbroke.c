@@ -50605,8 +50605,10 @@ static gb_err lift_above_floor__reissue(gb_engine *e, const gb_record *own)
     gb_shared_values *v = gb_values_of(e);
     gb_shared_entry *entry = gb_shared_find_for(&v->table, own);
     uint64_t floor = gb_floors_get(&v->history.floors, gb_record_group(own), gb_record_key(own));
-    bool is_below = entry != NULL && gb_write_view(own).type != GB_WRITE_SUMMARY &&
-                    gb_shared_winner(entry).stamp <= floor;
+    const gb_write write = gb_write_view(own);
+
+    bool is_below =
+        entry != NULL && gb_write_is_value(&write) && gb_shared_winner(entry).stamp <= floor;
     if (!is_below || floor >= FLOOR_FOLLOWED_MAX || !may_be_later__reissue(e, entry)) {
         return GB_OK;
     }
