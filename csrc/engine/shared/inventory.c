@@ -60,6 +60,10 @@ static void answer(gb_engine *e, gb_link *link, uint32_t request_id, const gb_bu
             gb_id_set_add(&list.needed, write.id);
         }
     }
+    /* The other timeline's writes may all be purged, and their ids would still remove new ones. */
+    if (v != NULL && request_id == ASKED_FOR_IDS) {
+        gb_id_set_add_all(&list.needed, &v->history.obsolete);
+    }
     gb_summary_normalize(&list);
     (void)send_summary(e, link, GB_FRAME_INVENTORY, request_id, &list);
     gb_summary_deinit(&list);
