@@ -49441,6 +49441,10 @@ static void answer__inventory(gb_engine *e, gb_link__link *link, uint32_t reques
             gb_id_set_add(&list.needed, write.id);
         }
     }
+
+    if (v != NULL && request_id == ASKED_FOR_IDS__inventory) {
+        gb_id_set_add_all(&list.needed, &v->history.obsolete);
+    }
     gb_summary_normalize(&list);
     (void)send_summary__inventory(e, link, GB_FRAME_INVENTORY, request_id, &list);
     gb_summary_deinit(&list);
