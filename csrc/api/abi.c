@@ -81,6 +81,7 @@ ENDS_WITH(gb_revocation_status, revoked_id);
 ENDS_WITH(gb_engine_options, join_flags);
 ENDS_WITH(gb_call, reserved);
 ENDS_WITH(gb_call_stats, running_count);
+ENDS_WITH(gb_emit_stats, waiting);
 ENDS_WITH(gb_instance, reserved);
 
 #endif

@@ -99,6 +99,45 @@ static bool entries_are_valid(gb_slice entries)
     return reader.err == GB_OK;
 }
 
+/* ---- Batches --------------------------------------------------------------------------------- */
+
+size_t gb_batch_entry_size(const gb_batch_entry *entry)
+{
+    return gb_varint_size(entry->number) + gb_writer_slice_size(entry->topic.len) +
+           gb_writer_slice_size(entry->context.len) + gb_writer_slice_size(entry->payload.len);
+}
+
+void gb_batch_entry_write(gb_writer *writer, const gb_batch_entry *entry)
+{
+    gb_writer_varint(writer, entry->number);
+    gb_writer_slice(writer, entry->topic);
+    gb_writer_slice(writer, entry->context);
+    gb_writer_slice(writer, entry->payload);
+}
+
+void gb_batch_entry_read(gb_reader *reader, gb_batch_entry *out)
+{
+    out->number = gb_read_positive(reader);
+    out->topic = gb_read_name(reader);
+    out->context = gb_read_bytes(reader, CONTEXT_SIZE_MAX, GB_EMALFORMED);
+    out->payload = gb_read_bytes(reader, GB_VALUE_SIZE_MAX, GB_EMALFORMED);
+}
+
+static bool batch_is_valid(gb_slice batch)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, batch);
+    (void)gb_read_varint(&reader, INT64_MAX);
+    for (uint32_t count = 0; reader.err == GB_OK && gb_reader_remaining(&reader) > 0; count++) {
+        if (count == GB_BATCH_ENTRIES_MAX) {
+            return false;
+        }
+        gb_batch_entry entry;
+        gb_batch_entry_read(&reader, &entry);
+    }
+    return reader.err == GB_OK;
+}
+
 /* ---- Messages -------------------------------------------------------------------------------- */
 
 size_t gb_call_head_size(const gb_call_message *m)
@@ -155,6 +194,10 @@ static bool read_call(gb_reader *reader, gb_call_message *out)
     out->version = gb_reader_varint(reader);
     out->route = gb_read_bytes(reader, GB_MESSAGE_SIZE_MAX, GB_EMALFORMED);
     out->tail = gb_read_rest(reader);
+    bool is_batch = out->kind == GB_WIRE_EVENT && out->version == GB_EVENT_FORM_BATCH;
+    if (is_batch && !batch_is_valid(out->tail)) {
+        return false;
+    }
     return out->kind != 0 && out->tail.len <= GB_VALUE_SIZE_MAX && route_is_valid(out->route);
 }
 

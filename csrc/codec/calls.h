@@ -20,6 +20,24 @@ enum { GB_MESSAGE_CALL = 1, GB_MESSAGE_ANSWERS = 2, GB_MESSAGE_BROKEN = 3, GB_ME
 /* The kinds of a call on the wire. They equal the public GB_CALL_… values. */
 enum { GB_WIRE_REQUEST = 1, GB_WIRE_QUERY = 2, GB_WIRE_EVENT = 3, GB_WIRE_RECEIPT = 4 };
 
+/* `version` of a call of the kind GB_WIRE_EVENT. Releases up to 0.5 pass it on and ignore it. */
+enum {
+    GB_EVENT_FORM_CONFIRMED = 0,
+    GB_EVENT_FORM_SINGLE = 1, /* one emitted event */
+    GB_EVENT_FORM_BATCH = 2,  /* the payload is a count of missed events, and then entries */
+};
+/* A call must have a topic, but that of a batch means nothing. */
+#define GB_BATCH_TOPIC "batch"
+#define GB_BATCH_ENTRIES_MAX 4096u
+
+/* An emitted event. */
+typedef struct gb_batch_entry {
+    uint64_t number; /* from the same sequence as the numbers of calls */
+    gb_slice topic;
+    gb_slice context;
+    gb_slice payload;
+} gb_batch_entry;
+
 /* A member in a route, with the members to which it passes the call on. */
 typedef struct gb_route_node {
     gb_slice name;
@@ -48,7 +66,7 @@ typedef struct gb_call_message {
     uint64_t generation;
     gb_slice topic;   /* of a receipt: the group */
     gb_slice context; /* of a receipt: the key */
-    uint64_t version; /* of a receipt */
+    uint64_t version; /* of a receipt; of an event: GB_EVENT_FORM_… */
     gb_slice route;   /* one encoded node: the receiver */
 
     bool is_last; /* GB_MESSAGE_ANSWERS: the sender's subtree has no more in this attempt */
@@ -73,6 +91,10 @@ void gb_route_node_read(gb_reader *reader, gb_route_node *out);
 size_t gb_answer_entry_size(const gb_answer_entry *entry);
 void gb_answer_entry_write(gb_writer *writer, const gb_answer_entry *entry);
 void gb_answer_entry_read(gb_reader *reader, gb_answer_entry *out);
+
+size_t gb_batch_entry_size(const gb_batch_entry *entry);
+void gb_batch_entry_write(gb_writer *writer, const gb_batch_entry *entry);
+void gb_batch_entry_read(gb_reader *reader, gb_batch_entry *out);
 
 /* Appends one MESSAGE frame with the bytes of `first` and `second`. Errors: GB_ENOMEM. */
 gb_err gb_message_fragment_encode(gb_out *out, bool has_more, gb_slice first, gb_slice second);

@@ -9,7 +9,7 @@
 #define NODE_RECORD_FLAGS                                                                          \
     (GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_LEFT | GB_NODE_RECORD_TAKES_CALLS |              \
      GB_NODE_RECORD_KEEPS_NO_CONFIG | GB_NODE_RECORD_HOLDS_CONFIG | GB_NODE_RECORD_HOLDS_SHARED |  \
-     GB_NODE_RECORD_FOLLOWS_ZONES)
+     GB_NODE_RECORD_FOLLOWS_ZONES | GB_NODE_RECORD_TAKES_BATCHES)
 
 /* Reserve `size` bytes at the end of `out`, without a frame around them. */
 static gb_err records_open(gb_out *out, size_t size, gb_writer *writer)

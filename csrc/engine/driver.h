@@ -75,6 +75,8 @@ typedef struct gb_handler_counts {
     uint32_t running; /* they wait for the host's answer */
 } gb_handler_counts;
 gb_handler_counts gb_engine_handler_counts(const gb_engine *engine);
+/* How many calls have ever become overdue. Each of them ends with GB_CALL_WAS_OVERDUE. */
+uint64_t gb_engine_overdue_total(const gb_engine *engine);
 
 /* Whether `link` is the dial of a seed. */
 bool gb_engine_dials_seed(const gb_engine *engine, uint64_t link);

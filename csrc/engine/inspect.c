@@ -457,3 +457,8 @@ gb_handler_counts gb_engine_handler_counts(const gb_engine *e)
                                .refused = m->refused_count,
                                .running = m->running_count - m->receipt_count};
 }
+
+uint64_t gb_engine_overdue_total(const gb_engine *e)
+{
+    return e->calls.state == NULL ? 0 : e->calls.state->overdue_total;
+}

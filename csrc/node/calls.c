@@ -2,21 +2,28 @@
 /* calls.c: requests, queries, user events and receipts, from the host's threads to the engine. */
 #include "node/calls.h"
 
+#include "engine/driver.h"
+#include "engine/messaging/messaging.h"
 #include "engine/messaging/receipt_list.h"
 #include "node/commands.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/options.h"
 
+/* Emitted events that wait for the loop. One turn's events must fit into a member's queue, and
+ * they must leave room for other commands. */
+#define EMITS_MAX 16384u
+#define EMIT_BYTES_MAX (GB_EMIT_MEMBER_BYTES_MAX / 4)
+
 _Static_assert(GB_BRIDGE_CALL_HAS_KEYS == GB_CALL_HAS_KEYS, "the engine gets the flag as it is");
 
 /* ---- Threads of the host --------------------------------------------------------------------- */
 
 /* One command always fits, however large it is. */
-static bool reserve_bytes(_Atomic size_t *posted, size_t size)
+static bool reserve_bytes(_Atomic size_t *posted, size_t size, size_t most)
 {
     size_t before = atomic_fetch_add(posted, size);
-    if (before > 0 && before + size > GB_CALL_BYTES_MAX) {
+    if (before > 0 && before + size > most) {
         (void)atomic_fetch_sub(posted, size);
         return false;
     }
@@ -92,7 +99,7 @@ static void copy_call(gb_call *copy, const gb_call *call)
 
 static gb_err post_call(gb_node *node, const gb_call *call, uint64_t *id, gb_err_info *info)
 {
-    if (!reserve_bytes(&node->calls.call_bytes, call->payload.len)) {
+    if (!reserve_bytes(&node->calls.call_bytes, call->payload.len, GB_CALL_BYTES_MAX)) {
         return gb_err_info_set(info, GB_EOVERLOADED, 0,
                                "call: more than %zu bytes of payloads wait to be sent",
                                GB_CALL_BYTES_MAX);
@@ -112,6 +119,42 @@ static gb_err post_call(gb_node *node, const gb_call *call, uint64_t *id, gb_err
     return GB_OK;
 }
 
+bool gb_node_take_place(gb_node *node)
+{
+    uint32_t overdue_count = atomic_load(&node->calls.overdue_count);
+    /* The engine's limit does not cover calls whose last event the host has yet to take. */
+    if (overdue_count > GB_CALLS_OVERDUE_MAX) {
+        overdue_count = GB_CALLS_OVERDUE_MAX;
+    }
+    if (atomic_fetch_add(&node->calls.open_count, 1) < GB_CALLS_MAX + overdue_count) {
+        return true;
+    }
+    (void)atomic_fetch_sub(&node->calls.open_count, 1);
+    return false;
+}
+
+void gb_node_release_place(gb_node *node, const gb_event *done)
+{
+    (void)atomic_fetch_sub(&node->calls.open_count, 1);
+    if ((done->flags & GB_CALL_WAS_OVERDUE) != 0) {
+        (void)atomic_fetch_sub(&node->calls.overdue_count, 1);
+    }
+}
+
+static gb_err check_sendable(gb_node *node, const gb_call *call, gb_err_info *info)
+{
+    if (atomic_load(&node->is_closed)) {
+        return gb_err_info_set(info, GB_ECLOSED, 0, "call: the node has stopped");
+    }
+    uint32_t size_max = atomic_load(&node->value_size_max);
+    if (call->payload.len > size_max) {
+        return gb_err_info_set(info, GB_EVALUE_SIZE, 0,
+                               "call: the payload has %zu bytes, but the value size limit is %u",
+                               call->payload.len, (unsigned)size_max);
+    }
+    return GB_OK;
+}
+
 gb_err gb_node_call(gb_node *node, const gb_call *call, uint64_t *id, gb_err_info *info)
 {
     gb_err_info_clear(info);
@@ -125,23 +168,74 @@ gb_err gb_node_call(gb_node *node, const gb_call *call, uint64_t *id, gb_err_inf
         return err;
     }
     clear_unused(&full);
-    if (atomic_load(&node->is_closed)) {
-        return gb_err_info_set(info, GB_ECLOSED, 0, "call: the node has stopped");
+    err = check_sendable(node, &full, info);
+    if (err != GB_OK) {
+        return err;
     }
-    uint32_t size_max = atomic_load(&node->value_size_max);
-    if (full.payload.len > size_max) {
-        return gb_err_info_set(info, GB_EVALUE_SIZE, 0,
-                               "call: the payload has %zu bytes, but the value size limit is %u",
-                               full.payload.len, (unsigned)size_max);
+    if (!gb_node_take_place(node)) {
+        return gb_err_info_set(info, GB_EOVERLOADED, 0, "call: %d calls are open already",
+                               GB_CALLS_MAX);
     }
-    err = atomic_fetch_add(&node->calls.open_count, 1) < GB_CALLS_MAX
-              ? post_call(node, &full, id, info)
-              : gb_err_info_set(info, GB_EOVERLOADED, 0, "call: %d calls are open already",
-                                GB_CALLS_MAX);
+    err = post_call(node, &full, id, info);
     if (err != GB_OK) {
         (void)atomic_fetch_sub(&node->calls.open_count, 1);
     }
     return err;
+}
+
+static bool reserve_emit(gb_node *node, size_t size)
+{
+    if (atomic_fetch_add(&node->calls.emit_count, 1) < EMITS_MAX &&
+        reserve_bytes(&node->calls.emit_bytes, size, EMIT_BYTES_MAX)) {
+        return true;
+    }
+    (void)atomic_fetch_sub(&node->calls.emit_count, 1);
+    return false;
+}
+
+static void release_emit(gb_node *node, size_t size)
+{
+    (void)atomic_fetch_sub(&node->calls.emit_bytes, size);
+    (void)atomic_fetch_sub(&node->calls.emit_count, 1);
+}
+
+static gb_err post_emit(gb_node *node, const gb_call *call)
+{
+    size_t size = copy_size(call);
+    if (!reserve_emit(node, size)) {
+        return GB_EOVERLOADED;
+    }
+    gb_err err = GB_ENOMEM;
+    gb_command *command = gb_command_make(node, GB_COMMAND_EMIT, size);
+    if (command != NULL) {
+        copy_call(call_of(command), call);
+        err = gb_command_post(node, command);
+    }
+    if (err != GB_OK) {
+        release_emit(node, size);
+    }
+    return err == GB_EFULL ? GB_EOVERLOADED : err;
+}
+
+gb_err gb_node_emit(gb_node *node, const gb_call *call, gb_err_info *info)
+{
+    gb_err_info_clear(info);
+    gb_call full;
+    gb_err err = gb_emit_check(call, &full, info);
+    if (err == GB_OK) {
+        err = check_sendable(node, &full, info);
+    }
+    if (err != GB_OK) {
+        return err;
+    }
+    clear_unused(&full);
+    err = post_emit(node, &full);
+    if (err == GB_EOVERLOADED) {
+        return gb_err_info_set(info, err, 0,
+                               "emit: %u events or %zu bytes wait for the node's thread; try again",
+                               EMITS_MAX, EMIT_BYTES_MAX);
+    }
+    return err == GB_OK ? err : gb_err_info_set(info, err, 0, "emit: %s", gb_strerror(err));
 }
 
 gb_err gb_node_cancel(gb_node *node, uint64_t id)
@@ -194,9 +288,10 @@ gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload)
     if (atomic_load(&node->is_closed)) {
         return GB_ECLOSED;
     }
-    gb_err refusal = payload.len > atomic_load(&node->value_size_max)         ? GB_EVALUE_SIZE
-                     : !reserve_bytes(&node->calls.answer_bytes, payload.len) ? GB_EOVERLOADED
-                                                                              : GB_OK;
+    gb_err refusal = payload.len > atomic_load(&node->value_size_max) ? GB_EVALUE_SIZE
+                     : !reserve_bytes(&node->calls.answer_bytes, payload.len, GB_CALL_BYTES_MAX)
+                         ? GB_EOVERLOADED
+                         : GB_OK;
     size_t reserved = refusal == GB_OK ? payload.len : 0;
     if (refusal != GB_OK) {
         /* The handler has run, so the caller must not get GB_EOVERLOADED. */
@@ -259,6 +354,27 @@ void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now)
     command->as.call.mark = gb_pending_mark(&node->pending);
     command->as.call.held_at = now;
     gb_command_list_push(&node->calls.receipts, command);
+}
+
+void gb_node_run_emit(gb_node *node, gb_command *command, gb_time_us now)
+{
+    const gb_call *call = call_of(command);
+    /* It fails without memory, or if the leave has begun or the size limit was lowered meanwhile.
+     */
+    if (gb_engine_emit(node->engine, now, call) != GB_OK) {
+        node->calls.unemitted_count++;
+    }
+    release_emit(node, copy_size(call));
+}
+
+void gb_node_count_overdue(gb_node *node)
+{
+    uint64_t total = gb_engine_overdue_total(node->engine);
+    if (total != node->calls.overdue_total) {
+        (void)atomic_fetch_add(&node->calls.overdue_count,
+                               (uint32_t)(total - node->calls.overdue_total));
+        node->calls.overdue_total = total;
+    }
 }
 
 void gb_node_start_receipts(gb_node *node, gb_time_us now)

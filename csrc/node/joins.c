@@ -4,6 +4,7 @@
 
 #include "engine/driver.h"
 #include "node/addresses.h"
+#include "node/calls.h"
 #include "node/commands.h"
 #include "node/node.h"
 #include "platform/alloc.h"
@@ -116,8 +117,7 @@ static gb_join *make_join(gb_node *node, const gb_endpoint_list *list)
 gb_err gb_node_start_join(gb_node *node, const gb_endpoint_list *list, uint64_t timeout_us,
                           uint64_t *id, gb_err_info *info)
 {
-    if (atomic_fetch_add(&node->calls.open_count, 1) >= GB_CALLS_MAX) {
-        (void)atomic_fetch_sub(&node->calls.open_count, 1);
+    if (!gb_node_take_place(node)) {
         return gb_err_info_set(info, GB_EOVERLOADED, 0, "%d calls are open already", GB_CALLS_MAX);
     }
     gb_err err = GB_ENOMEM;

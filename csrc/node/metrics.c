@@ -59,6 +59,9 @@ static gb_err run_refresh(gb_node *node, void *argument, gb_time_us now)
     (void)pthread_mutex_lock(&scraper->mutex);
     scraper->readings.counts = node->metrics.counts;
     scraper->readings.handlers = gb_engine_handler_counts(node->engine);
+    scraper->readings.emits.size = sizeof scraper->readings.emits;
+    (void)gb_engine_read_emits(node->engine, &scraper->readings.emits);
+    scraper->readings.emits.missed += node->calls.unemitted_count;
     scraper->readings.detector = gb_health_of_detector(&node->health);
     scraper->readings.shared.size = sizeof scraper->readings.shared;
     (void)gb_engine_read_shared(node->engine, &scraper->readings.shared);

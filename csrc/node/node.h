@@ -41,6 +41,7 @@ typedef enum gb_command_kind {
     GB_COMMAND_SET_SEEDS,
     GB_COMMAND_CLIENT_SEND,
     GB_COMMAND_CALL, /* `bytes` begins with its gb_call */
+    GB_COMMAND_EMIT, /* likewise */
     GB_COMMAND_CANCEL,
     GB_COMMAND_ANSWER,
     GB_COMMAND_STOP_SERVING,
@@ -155,10 +156,15 @@ typedef struct gb_sync_state {
 
 typedef struct gb_node_calls {
     _Atomic uint64_t last_id;
-    _Atomic uint32_t open_count; /* calls whose GB_EVENT_CALL_DONE the host has yet to take */
-    _Atomic size_t call_bytes;   /* payloads that wait for the loop */
+    _Atomic uint32_t open_count;    /* calls whose GB_EVENT_CALL_DONE the host has yet to take */
+    _Atomic uint32_t overdue_count; /* of them, those that have given up their places */
+    _Atomic uint32_t emit_count;    /* emitted events that wait for the loop */
+    _Atomic size_t emit_bytes;
+    _Atomic size_t call_bytes; /* payloads that wait for the loop */
     _Atomic size_t answer_bytes;
     /* the loop's thread */
+    uint64_t overdue_total;   /* of the engine, when `overdue_count` was last updated */
+    uint64_t unemitted_count; /* accepted events that the engine refused */
     gb_command_list receipts; /* they wait for earlier writes to reach the engine */
 } gb_node_calls;
 

@@ -2,6 +2,7 @@
 /* read.c: what threads of the host read, without the loop. */
 #include "node/read.h"
 
+#include "node/calls.h"
 #include "node/commands.h"
 #include "node/turn.h"
 #include "platform/alloc.h"
@@ -295,7 +296,7 @@ gb_err gb_node_event_next(gb_node *node, const gb_event **out)
 {
     gb_err err = gb_event_queue_next(&node->events, out);
     if (err == GB_OK && (*out)->kind == GB_EVENT_CALL_DONE) {
-        (void)atomic_fetch_sub(&node->calls.open_count, 1);
+        gb_node_release_place(node, *out);
     }
     return err;
 }

@@ -177,6 +177,9 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
     case GB_COMMAND_CALL:
         gb_node_run_call(node, command, now);
         return;
+    case GB_COMMAND_EMIT:
+        gb_node_run_emit(node, command, now);
+        break;
     case GB_COMMAND_CANCEL:
         gb_node_run_cancel(node, command->as.call.id, now);
         break;
@@ -490,6 +493,7 @@ static void node_flush_engine(gb_node *node, gb_time_us now)
             node_effect(node, &effect);
         }
     } while (node->hook.has_served);
+    gb_node_count_overdue(node);
 }
 
 /* Returns true where so much has left that the engine may have more to say. */

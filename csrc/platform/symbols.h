@@ -36,8 +36,10 @@
 #define adopt_verdicts gb_internal_adopt_verdicts
 #define announce gb_internal_announce
 #define are_equal gb_internal_are_equal
+#define blob_exempt gb_internal_blob_exempt
 #define blob_fits gb_internal_blob_fits
 #define blob_make gb_internal_blob_make
+#define blob_make_exempt gb_internal_blob_make_exempt
 #define blob_release gb_internal_blob_release
 #define bulk_due gb_internal_bulk_due
 #define bulk_is_member gb_internal_bulk_is_member
@@ -58,6 +60,12 @@
 #define effect_send gb_internal_effect_send
 #define effects_deinit gb_internal_effects_deinit
 #define effects_trim gb_internal_effects_trim
+#define emit_deinit gb_internal_emit_deinit
+#define emit_deliver gb_internal_emit_deliver
+#define emit_settle gb_internal_emit_settle
+#define emit_start gb_internal_emit_start
+#define emit_stop gb_internal_emit_stop
+#define emit_work gb_internal_emit_work
 #define engine_after gb_internal_engine_after
 #define engine_at gb_internal_engine_at
 #define engine_copy_addresses gb_internal_engine_copy_addresses
@@ -132,6 +140,7 @@
 #define history_init gb_internal_history_init
 #define history_is_forgotten gb_internal_history_is_forgotten
 #define history_keep_answer gb_internal_history_keep_answer
+#define history_keep_order gb_internal_history_keep_order
 #define history_remove gb_internal_history_remove
 #define history_work gb_internal_history_work
 #define identity_decode gb_internal_identity_decode
@@ -215,6 +224,7 @@
 #define next_stamp gb_internal_next_stamp
 #define on_accusation gb_internal_on_accusation
 #define on_duplicate gb_internal_on_duplicate
+#define outbound_advance gb_internal_outbound_advance
 #define outbound_answer gb_internal_outbound_answer
 #define outbound_cancel gb_internal_outbound_cancel
 #define outbound_deinit gb_internal_outbound_deinit
@@ -222,6 +232,8 @@
 #define outbound_from_branch gb_internal_outbound_from_branch
 #define outbound_init gb_internal_outbound_init
 #define outbound_link_lost gb_internal_outbound_link_lost
+#define outbound_next_number gb_internal_outbound_next_number
+#define outbound_open_emitted gb_internal_outbound_open_emitted
 #define outbound_start gb_internal_outbound_start
 #define outbound_stop gb_internal_outbound_stop
 #define outbound_work gb_internal_outbound_work
@@ -264,6 +276,11 @@
 #define peer_unsay_accusations gb_internal_peer_unsay_accusations
 #define peer_was_heard gb_internal_peer_was_heard
 #define peer_was_not_found gb_internal_peer_was_not_found
+#define places_refuse gb_internal_places_refuse
+#define places_refuse_all gb_internal_places_refuse_all
+#define places_release gb_internal_places_release
+#define places_release_target gb_internal_places_release_target
+#define places_work gb_internal_places_work
 #define plan_forgetting gb_internal_plan_forgetting
 #define probe_ask gb_internal_probe_ask
 #define probe_deinit gb_internal_probe_deinit

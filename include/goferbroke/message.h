@@ -366,6 +366,7 @@ GB_EXTERN gb_err gb_client_frame_encode(gb_out *out, uint8_t frame_type, uint32_
 #define GB_NODE_RECORD_HOLDS_SHARED 0x20u /* see gb_engine_keep_shared */
 /* It computes push trees from the members' `zone` tags, once every live member has this flag. */
 #define GB_NODE_RECORD_FOLLOWS_ZONES 0x40u
+#define GB_NODE_RECORD_TAKES_BATCHES 0x80u /* it reads many emitted events from one call */
 typedef struct gb_node_record {
     uint8_t flags;
     uint64_t instance;

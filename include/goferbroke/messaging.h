@@ -17,6 +17,13 @@ extern "C" {
 #define GB_CALLS_MAX 1024
 /* Payload bytes of each of those two sets. */
 #define GB_CALL_BYTES_MAX (64 * GB_MIB)
+/* When half of either limit is in use, an own call that has been open for 250 ms becomes overdue.
+ * It then counts in neither, but in the share of each member that it still waits for. A share has
+ * the same two limits. So many calls can be overdue. */
+#define GB_CALLS_OVERDUE_MAX 8192
+/* Emitted events that wait for one member, and for all members together. */
+#define GB_EMIT_MEMBER_BYTES_MAX (16 * GB_MIB)
+#define GB_EMIT_BYTES_MAX (64 * GB_MIB)
 #define GB_CALL_CONTEXT_SIZE_MAX 1024
 #define GB_CALL_TIMEOUT_MAX_US UINT64_C(86400000000)
 /* Topics that one node serves. */
@@ -93,6 +100,8 @@ enum {
 #define GB_CALL_IS_BULK 0x01u
 /* gb_event.flags of GB_EVENT_CALL: it is a query, not a request. */
 #define GB_CALL_IS_QUERY 0x02u
+/* gb_event.flags of GB_EVENT_CALL_DONE; see GB_CALLS_OVERDUE_MAX. */
+#define GB_CALL_WAS_OVERDUE 0x04u
 
 /* Everything is copied. May grow at the end; see goferbroke.h. */
 typedef struct gb_call {
@@ -133,9 +142,20 @@ GB_EXTERN gb_err gb_call_check(const gb_call *call, gb_err_info *info);
 
 /* Starts a call. `id` is the host's number for it: not 0, and not that of another open call.
  * Errors, after which no event follows: as gb_call_check, GB_ENOTFOUND (a receipt for a key that
- * was never written), GB_EOVERLOADED (GB_CALLS_MAX or GB_CALL_BYTES_MAX), GB_ECLOSED, GB_ENOMEM. */
+ * was never written), GB_EOVERLOADED (GB_CALLS_MAX, GB_CALL_BYTES_MAX, or each of the other
+ * selected members has used up its share), GB_ECLOSED, GB_ENOMEM. If only some members have used up
+ * their shares, their outcome is GB_EOVERLOADED at once. */
 GB_EXTERN gb_err gb_engine_call(gb_engine *engine, gb_time_us now, uint64_t id,
                                 const gb_call *call);
+/* Gives GB_EVENT_USER to every member that matches `filter`, this node included, and does not wait
+ * for them. `kind` must be GB_CALL_EVENT. It uses topic, payload, context and filter, and ignores
+ * `timeout_us`. It takes no place among GB_CALLS_MAX, and no event reports its outcome.
+ *
+ * A member gets the emitted events of this node at most once and in order. They have no order with
+ * other calls. Events wait for a slow member up to GB_EMIT_MEMBER_BYTES_MAX, and then it misses the
+ * oldest. gb_emit_stats counts those, and the member gets GB_EVENT_LAGGED with their number.
+ * Errors, after which no member gets the event: as gb_call_check, GB_ECLOSED, GB_ENOMEM. */
+GB_EXTERN gb_err gb_engine_emit(gb_engine *engine, gb_time_us now, const gb_call *call);
 /* Ends an open call with GB_ECANCELLED, and tells the handlers that still run. Other ids are
  * ignored. */
 GB_EXTERN void gb_engine_cancel(gb_engine *engine, gb_time_us now, uint64_t id);
@@ -164,6 +184,17 @@ typedef struct gb_call_stats {
 } gb_call_stats;
 /* Set `out->size` first. Errors: GB_EINVAL (`size`). */
 GB_EXTERN gb_err gb_engine_read_calls(const gb_engine *engine, gb_call_stats *out);
+
+/* The events of gb_engine_emit. May grow at the end; see goferbroke.h. */
+typedef struct gb_emit_stats {
+    size_t size; /* sizeof(gb_emit_stats) */
+    uint64_t emitted;
+    /* These two count an event once for each other member that it is for. */
+    uint64_t missed;  /* dropped, or sent and never confirmed */
+    uint64_t waiting; /* neither confirmed nor missed yet */
+} gb_emit_stats;
+/* Set `out->size` first. Errors: GB_EINVAL (`size`). */
+GB_EXTERN gb_err gb_engine_read_emits(const gb_engine *engine, gb_emit_stats *out);
 
 #ifdef __cplusplus
 }

@@ -287,6 +287,11 @@ GB_EXTERN gb_err gb_node_sync_shared(gb_node *node, gb_err_info *info);
  * counts a call until its GB_EVENT_CALL_DONE is taken, or GB_CALL_BYTES_MAX), GB_ECLOSED, GB_EFULL,
  * GB_ENOMEM. */
 GB_EXTERN gb_err gb_node_call(gb_node *node, const gb_call *call, uint64_t *id, gb_err_info *info);
+/* As gb_engine_emit. It never blocks. The events of one thread keep their order. A node that leaves
+ * first waits for its events to arrive, for at most the leave timeout. `info` may be NULL.
+ * Further errors, after which no member gets the event: GB_EOVERLOADED (16,384 events or 4 MiB wait
+ * for the loop, or the queue of commands is full; wait a moment and try again). */
+GB_EXTERN gb_err gb_node_emit(gb_node *node, const gb_call *call, gb_err_info *info);
 /* These three are as the engine's functions, and have the errors of all commands too. A topic is
  * served when gb_node_serve returns, so it waits for the loop (GB_EBUSY on the loop's thread).
  * gb_node_answer returns GB_EOVERLOADED if GB_CALL_BYTES_MAX of answers wait for the loop; the

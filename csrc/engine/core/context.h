@@ -414,6 +414,7 @@ struct gb_engine {
         gb_time_us due_at;
         uint64_t epoch;             /* counts the changes of members and links */
         const char *reserved_topic; /* NULL: none; see gb_engine_reserve_topic */
+        bool hides_batches;         /* for tests: others treat it as a release up to 0.5 */
     } calls;
 
     /* messaging/sync.c */

@@ -3,6 +3,7 @@
 
 #include "engine/replication/send_queue.h"
 #include "platform/alloc.h"
+#include "platform/assert.h"
 
 /* The least window of a link, and well within the reserve of the membership lane. */
 #define FRAGMENT_SIZE (16 * GB_KIB)
@@ -16,12 +17,29 @@ struct gb_queued_message {
     uint8_t bytes[];
 };
 
-gb_blob *blob_make(gb_engine *e, gb_slice bytes)
+gb_blob *blob_make_exempt(gb_engine *e, size_t size)
 {
-    gb_blob *blob = gb_alloc(e->allocator, sizeof *blob + bytes.len);
+    gb_blob *blob = gb_alloc(e->allocator, sizeof *blob + size);
     if (blob != NULL) {
         blob->reference_count = 1;
-        blob->size = bytes.len;
+        blob->is_exempt = true;
+        blob->size = size;
+    }
+    return blob;
+}
+
+void blob_exempt(gb_engine *e, gb_blob *blob)
+{
+    GB_ASSERT(!blob->is_exempt);
+    blob->is_exempt = true;
+    e->calls.state->blob_bytes -= blob->size;
+}
+
+gb_blob *blob_make(gb_engine *e, gb_slice bytes)
+{
+    gb_blob *blob = blob_make_exempt(e, bytes.len);
+    if (blob != NULL) {
+        blob->is_exempt = false;
         uint8_t *at = blob->bytes;
         (void)slice_move(bytes, &at);
         e->calls.state->blob_bytes += bytes.len;
@@ -32,7 +50,7 @@ gb_blob *blob_make(gb_engine *e, gb_slice bytes)
 void blob_release(gb_engine *e, gb_blob *blob)
 {
     if (blob != NULL && --blob->reference_count == 0) {
-        e->calls.state->blob_bytes -= blob->size;
+        e->calls.state->blob_bytes -= blob->is_exempt ? 0 : blob->size;
         gb_free(e->allocator, blob);
     }
 }

@@ -6,15 +6,19 @@
 
 #include "engine/messaging/state.h"
 
-/* A payload that several links may be sending. It counts in `blob_bytes`. */
+/* A payload that several links may be sending. It counts in `blob_bytes` unless it is exempt. */
 typedef struct gb_blob {
     uint32_t reference_count;
+    bool is_exempt; /* its call has a limit of its own */
     size_t size;
     uint8_t bytes[];
 } gb_blob;
 
 /* NULL without memory. */
 gb_blob *blob_make(gb_engine *e, gb_slice bytes);
+/* The caller fills in the bytes. NULL without memory. */
+gb_blob *blob_make_exempt(gb_engine *e, size_t size);
+void blob_exempt(gb_engine *e, gb_blob *blob);
 /* NULL is allowed. */
 void blob_release(gb_engine *e, gb_blob *blob);
 /* Whether a payload of this size fits into GB_CALL_BYTES_MAX. */

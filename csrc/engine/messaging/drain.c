@@ -19,12 +19,9 @@ static bool has_queued_messages(const gb_engine *e)
     return false;
 }
 
-gb_time_us gb_drain_ends_at(const gb_engine *e)
+static gb_time_us answers_end_at(const gb_engine *e)
 {
     const gb_messaging *m = e->calls.state;
-    if (m == NULL) {
-        return e->now;
-    }
     if (m->running_count > m->receipt_count && !e->drain.has_no_handlers) {
         return e->drain.deadline;
     }
@@ -34,4 +31,23 @@ gb_time_us gb_drain_ends_at(const gb_engine *e)
     /* A large answer may still wait for its link's window. */
     gb_time_us wait = has_queued_messages(e) ? e->settings.leave_timeout_us : ANSWER_HEAD_START;
     return earlier(m->answered_at + wait, e->drain.deadline);
+}
+
+static gb_time_us events_end_at(const gb_engine *e)
+{
+    const gb_emitter *emitter = &e->calls.state->emitter;
+    if (emitter->waiting_count == 0) {
+        return e->now;
+    }
+    return earlier(emitter->emitted_at + e->settings.leave_timeout_us, e->drain.deadline);
+}
+
+gb_time_us gb_drain_ends_at(const gb_engine *e)
+{
+    if (e->calls.state == NULL) {
+        return e->now;
+    }
+    gb_time_us answers_at = answers_end_at(e);
+    gb_time_us events_at = events_end_at(e);
+    return answers_at > events_at ? answers_at : events_at;
 }

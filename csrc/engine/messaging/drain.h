@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* drain.h: before a node leaves, it refuses new calls and waits for the answers of running ones. */
+/* drain.h: before a node leaves, it refuses new calls, waits for the answers of running ones, and
+ * sends the events that it has emitted. */
 #ifndef GB_ENGINE_MESSAGING_DRAIN_H
 #define GB_ENGINE_MESSAGING_DRAIN_H
 

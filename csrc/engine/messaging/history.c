@@ -14,6 +14,7 @@ typedef struct caller_floor {
     /* A first attempt is sent once, so it is a duplicate only if a later attempt overtook it. This
      * lower floor lets a slow call be overtaken by any number of other calls. */
     uint64_t rerouted_number;
+    uint64_t emitted_number; /* of the latest call with emitted events */
 } caller_floor;
 
 static bool is_floor_of(void *user, const void *item, const void *key)
@@ -56,7 +57,8 @@ static void drop_oldest_floor(gb_engine *e)
     gb_free(e->allocator, floor);
 }
 
-static bool raise_floor(gb_engine *e, const gb_inbound *in)
+/* Finds or makes the floor of the caller. NULL without memory. */
+static caller_floor *use_floor(gb_engine *e, const gb_inbound *in)
 {
     gb_messaging *m = e->calls.state;
     uint64_t hash = gb_hash_mix(in->instance);
@@ -65,22 +67,44 @@ static bool raise_floor(gb_engine *e, const gb_inbound *in)
         floor = gb_alloc_zeroed(e->allocator, sizeof *floor);
         if (floor == NULL || gb_hash_map_insert(&m->floors, hash, floor) != GB_OK) {
             gb_free(e->allocator, floor);
-            return false;
+            return NULL;
         }
         floor->instance = in->instance;
     } else {
         gb_list_remove(&floor->node);
     }
     gb_list_push_back(&m->floor_order, &floor->node);
-    floor->number = in->number > floor->number ? in->number : floor->number;
-    if (in->attempt > 1 && in->number > floor->rerouted_number) {
-        floor->rerouted_number = in->number;
-    }
     /* More callers than a cluster can have: the least recent one is a process that has ended. */
     if (m->floors.count > GB_PARTICIPANTS_MAX) {
         drop_oldest_floor(e);
     }
+    return floor;
+}
+
+static bool raise_floor(gb_engine *e, const gb_inbound *in)
+{
+    caller_floor *floor = use_floor(e, in);
+    if (floor == NULL) {
+        return false;
+    }
+    floor->number = in->number > floor->number ? in->number : floor->number;
+    if (in->attempt > 1 && in->number > floor->rerouted_number) {
+        floor->rerouted_number = in->number;
+    }
     return true;
+}
+
+gb_err history_keep_order(gb_engine *e, const gb_inbound *in)
+{
+    caller_floor *floor = use_floor(e, in);
+    if (floor == NULL) {
+        return GB_EOVERLOADED;
+    }
+    if (in->number <= floor->emitted_number) {
+        return GB_EANSWER_LOST;
+    }
+    floor->emitted_number = in->number;
+    return GB_OK;
 }
 
 void history_remove(gb_engine *e, gb_inbound *in)

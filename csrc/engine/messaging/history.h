@@ -15,6 +15,10 @@ void history_add(gb_engine *e, gb_inbound *in);
 void history_remove(gb_engine *e, gb_inbound *in);
 /* Whether a call that is not in the history may have been evicted from it. */
 bool history_is_forgotten(const gb_engine *e, const gb_inbound *in);
+/* Whether emitted events are later than all that were delivered from their sender. It then
+ * remembers them as the latest. Errors: GB_EANSWER_LOST (they are not), GB_EOVERLOADED (no memory).
+ */
+gb_err history_keep_order(gb_engine *e, const gb_inbound *in);
 /* Records the outcome. If the payload is dropped later, the outcome becomes GB_EANSWER_LOST. */
 void history_keep_answer(gb_engine *e, gb_inbound *in, gb_err code, gb_slice payload);
 /* Drops the payloads of calls that are past their deadline, and sets the next wake-up. */

@@ -5,6 +5,7 @@
 #include "engine/core/effects.h"
 #include "engine/core/reserved.h"
 #include "engine/messaging/channel.h"
+#include "engine/messaging/emit.h"
 #include "engine/messaging/history.h"
 #include "engine/messaging/outbound.h"
 #include "engine/messaging/receipts.h"
@@ -247,6 +248,38 @@ static gb_err deliver_reserved(gb_engine *e, gb_inbound *in, const gb_call_messa
     return GB_EAGAIN;
 }
 
+static void deliver_batch(gb_engine *e, const gb_call_message *message)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, message->tail);
+    uint64_t gap = gb_reader_varint(&reader);
+    if (gap > 0) {
+        gb_event lagged = event_make(e, GB_EVENT_LAGGED);
+        lagged.count = gap;
+        effect_notify(e, &lagged);
+    }
+    while (gb_reader_remaining(&reader) > 0) {
+        gb_batch_entry entry;
+        gb_batch_entry_read(&reader, &entry);
+        emit_deliver(e, message->caller, message->generation, &entry);
+    }
+}
+
+/* The order of emitted events makes them at most once too, so they need no other history. */
+static gb_err deliver_emitted(gb_engine *e, const gb_inbound *in, const gb_call_message *message)
+{
+    gb_err err = history_keep_order(e, in);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (message->version == GB_EVENT_FORM_BATCH) {
+        deliver_batch(e, message);
+    } else {
+        notify(e, in, message);
+    }
+    return GB_OK;
+}
+
 /* Returns the outcome, or GB_EAGAIN if the call now runs. */
 static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *message)
 {
@@ -263,6 +296,9 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
         if (outcome != GB_EAGAIN) {
             return outcome;
         }
+    }
+    if (in->kind == GB_CALL_EVENT && message->version != GB_EVENT_FORM_CONFIRMED) {
+        return deliver_emitted(e, in, message);
     }
     if (history_is_forgotten(e, in)) {
         return GB_EANSWER_LOST;

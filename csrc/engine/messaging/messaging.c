@@ -3,9 +3,11 @@
 #include "engine/messaging/messaging.h"
 
 #include "engine/messaging/channel.h"
+#include "engine/messaging/emit.h"
 #include "engine/messaging/history.h"
 #include "engine/messaging/inbound.h"
 #include "engine/messaging/outbound.h"
+#include "engine/messaging/places.h"
 #include "engine/messaging/receipt_list.h"
 #include "engine/messaging/sync.h"
 #include "engine/replication/send_queue.h"
@@ -43,6 +45,7 @@ void messaging_deinit(gb_engine *e)
         channel_clear(e, link_of(node));
     }
     outbound_deinit(e);
+    emit_deinit(e);
     inbound_deinit(e);
     gb_free(e->allocator, e->calls.state);
     e->calls.state = NULL;
@@ -88,6 +91,8 @@ void messaging_work(gb_engine *e)
         outbound_work(e);
         history_work(e);
     }
+    emit_work(e);
+    places_work(e);
     outbound_free_finished(e);
 }
 
@@ -113,6 +118,7 @@ void messaging_link_lost(gb_engine *e, gb_link *link)
 void messaging_stop(gb_engine *e)
 {
     outbound_stop(e);
+    emit_stop(e);
     outbound_free_finished(e);
 }
 
@@ -196,6 +202,44 @@ gb_err gb_call_check(const gb_call *call, gb_err_info *info)
     return copy_checked(call, &copy, info);
 }
 
+gb_err gb_emit_check(const gb_call *given, gb_call *call, gb_err_info *info)
+{
+    gb_err err =
+        gb_options_copy(call, sizeof *call, given, GB_SIZE_THROUGH(gb_call, needed), "call", info);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (call->kind != GB_CALL_EVENT || call->flags != 0) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "emit: the kind must be GB_CALL_EVENT, without flags");
+    }
+    err = check_filter(&call->filter, info);
+    return err != GB_OK ? err : check_content(call, info);
+}
+
+/* Whether the engine can send a call with this payload now. */
+static gb_err prepare(gb_engine *e, const gb_call *call)
+{
+    if (e->is_stopped || e->is_leaving || (e->features & GB_FEATURE_CALLS) == 0) {
+        return GB_ECLOSED;
+    }
+    if (call->payload.len > e->settings.value_size_max) {
+        return GB_EVALUE_SIZE;
+    }
+    return ensure_state(e) ? GB_OK : GB_ENOMEM;
+}
+
+gb_err gb_engine_emit(gb_engine *e, gb_time_us now, const gb_call *call)
+{
+    engine_at(e, now);
+    gb_call copy;
+    gb_err err = gb_emit_check(call, &copy, NULL);
+    if (err == GB_OK) {
+        err = prepare(e, &copy);
+    }
+    return err == GB_OK ? emit_start(e, &copy) : err;
+}
+
 gb_err gb_engine_call(gb_engine *e, gb_time_us now, uint64_t id, const gb_call *call)
 {
     engine_at(e, now);
@@ -204,13 +248,8 @@ gb_err gb_engine_call(gb_engine *e, gb_time_us now, uint64_t id, const gb_call *
     if (err != GB_OK || id == 0) {
         return err != GB_OK ? err : GB_EINVAL;
     }
-    if (e->is_stopped || e->is_leaving || (e->features & GB_FEATURE_CALLS) == 0) {
-        return GB_ECLOSED;
-    }
-    if (copy.payload.len > e->settings.value_size_max) {
-        return GB_EVALUE_SIZE;
-    }
-    return ensure_state(e) ? outbound_start(e, id, &copy) : GB_ENOMEM;
+    err = prepare(e, &copy);
+    return err == GB_OK ? outbound_start(e, id, &copy) : err;
 }
 
 void gb_engine_cancel(gb_engine *e, gb_time_us now, uint64_t id)
@@ -262,7 +301,19 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
     const gb_messaging *m = e->calls.state;
     out->frames_sent = m == NULL ? 0 : m->frames_sent;
     out->reroutes = m == NULL ? 0 : m->reroutes;
-    out->open_count = m == NULL ? 0 : (uint32_t)m->calls.count - m->reserved_open_count;
+    out->open_count = m == NULL ? 0 : m->place_counts[PLACE_HOST] + m->place_counts[PLACE_OVERDUE];
     out->running_count = m == NULL ? 0 : m->running_count;
+    return GB_OK;
+}
+
+gb_err gb_engine_read_emits(const gb_engine *e, gb_emit_stats *out)
+{
+    if (out->size < GB_SIZE_THROUGH(gb_emit_stats, waiting)) {
+        return GB_EINVAL;
+    }
+    const gb_messaging *m = e->calls.state;
+    out->emitted = m == NULL ? 0 : m->emitter.emitted_count;
+    out->missed = m == NULL ? 0 : m->emitter.missed_count;
+    out->waiting = m == NULL ? 0 : m->emitter.waiting_count;
     return GB_OK;
 }

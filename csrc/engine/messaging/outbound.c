@@ -3,6 +3,8 @@
 
 #include "engine/core/effects.h"
 #include "engine/core/reserved.h"
+#include "engine/messaging/emit.h"
+#include "engine/messaging/places.h"
 #include "engine/messaging/receipts.h"
 #include "engine/messaging/selection.h"
 #include "engine/messaging/sending.h"
@@ -27,7 +29,7 @@
  * up. So the numbers leap after such a refusal, at most once a second. */
 #define NUMBER_LEAP (UINT64_C(1) << 36)
 
-static uint64_t next_number(gb_engine *e)
+uint64_t outbound_next_number(gb_engine *e)
 {
     gb_messaging *m = e->calls.state;
     m->number += 1 + gb_hash_mix(m->number + gb_engine_moment(e)) % NUMBER_STEP_MAX;
@@ -57,10 +59,10 @@ static gb_outbound *find(const gb_engine *e, uint64_t number)
     return gb_hash_map_find(&e->calls.state->calls, gb_hash_mix(number), &number);
 }
 
-/* The driver bounds the number of its own calls. */
-static bool is_reserved(const gb_engine *e, uint64_t id)
+static gb_call_place place_of(const gb_engine *e, uint64_t id)
 {
-    return e->calls.reserved_topic != NULL && id >= GB_CALL_ID_RESERVED;
+    bool is_reserved = e->calls.reserved_topic != NULL && id >= GB_CALL_ID_RESERVED;
+    return is_reserved ? PLACE_RESERVED : PLACE_HOST;
 }
 
 static void call_free(gb_engine *e, gb_outbound *call)
@@ -76,9 +78,24 @@ static void call_free(gb_engine *e, gb_outbound *call)
 
 /* ---- Ending ---------------------------------------------------------------------------------- */
 
+/* Ends what a member that has not answered holds of this node's limits. */
+static void release_target(gb_engine *e, const gb_outbound *call, const gb_target *target,
+                           gb_err code)
+{
+    places_release_target(e, call, target);
+    if (call->place == PLACE_EMITTED) {
+        emit_settle(e, target, call->event_count, code);
+    }
+}
+
 static void finish(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payload)
 {
     gb_messaging *m = e->calls.state;
+    for (uint32_t i = 0; call->open_count > 0 && i < call->target_count; i++) {
+        if (call->targets[i].is_open) {
+            release_target(e, call, &call->targets[i], code);
+        }
+    }
     call->is_finished = true;
     (void)gb_hash_map_remove(&m->calls, gb_hash_mix(call->message.number), &call->message.number);
     gb_list_remove(&call->node);
@@ -86,11 +103,15 @@ static void finish(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payloa
     m->sync_count -= call->message.kind == GB_CALL_SYNC ? 1 : 0;
     m->paced_count -= call->is_paced ? 1 : 0;
     m->early_count -= call->early_filter != NULL ? 1 : 0;
-    m->reserved_open_count -= is_reserved(e, call->id) ? 1 : 0;
+    places_release(e, call);
+    if (call->place == PLACE_EMITTED) {
+        return;
+    }
 
     gb_event event = event_make(e, GB_EVENT_CALL_DONE);
     event.call = call->id;
     event.code = code;
+    event.flags = call->place == PLACE_OVERDUE ? GB_CALL_WAS_OVERDUE : 0;
     event.count = call->success_count;
     event.reason = call->message.kind;
     event.duration_us = e->now - call->started_at;
@@ -130,6 +151,7 @@ static void close_target(gb_engine *e, gb_outbound *call, gb_target *target, gb_
         e->calls.state->leapt_at = e->now;
         e->calls.state->number += NUMBER_LEAP;
     }
+    release_target(e, call, target, code);
     target->is_open = false;
     call->open_count--;
     call->success_count += code == GB_OK ? 1 : 0;
@@ -138,13 +160,15 @@ static void close_target(gb_engine *e, gb_outbound *call, gb_target *target, gb_
         finish(e, call, code, payload);
         return;
     }
-    gb_event event = event_make(e, GB_EVENT_ANSWER);
-    event.call = call->id;
-    event.name = target->name;
-    event.generation = target->generation;
-    event.code = code;
-    event.payload = payload;
-    effect_notify(e, &event);
+    if (call->place != PLACE_EMITTED) {
+        gb_event event = event_make(e, GB_EVENT_ANSWER);
+        event.call = call->id;
+        event.name = target->name;
+        event.generation = target->generation;
+        event.code = code;
+        event.payload = payload;
+        effect_notify(e, &event);
+    }
     finish_if_complete(e, call);
 }
 
@@ -166,7 +190,7 @@ void outbound_cancel(gb_engine *e, uint64_t id)
 {
     GB_LIST_EACH(node, &e->calls.state->open)
     {
-        if (call_of(node)->id == id) {
+        if (call_of(node)->id == id && call_of(node)->place != PLACE_EMITTED) {
             finish(e, call_of(node), GB_ECANCELLED, gb_slice_make(NULL, 0));
             return;
         }
@@ -190,6 +214,7 @@ void outbound_deinit(gb_engine *e)
         call_free(e, call_of(node));
     }
     gb_hash_map_deinit(&m->calls);
+    gb_free(e->allocator, m->shares);
 }
 
 /* ---- Receipts -------------------------------------------------------------------------------- */
@@ -296,7 +321,7 @@ static void read_versions_again(gb_engine *e, gb_outbound *call)
     }
     if (err == GB_OK) {
         (void)gb_hash_map_remove(&m->calls, gb_hash_mix(message->number), &message->number);
-        message->number = next_number(e);
+        message->number = outbound_next_number(e);
         err = gb_hash_map_insert(&m->calls, gb_hash_mix(message->number), call);
     }
     if (err != GB_OK) {
@@ -402,7 +427,7 @@ static void look_at_targets(gb_engine *e, gb_outbound *call)
     call->look_at = is_held ? call->look_at : earlier(call->look_at, call->retry_at);
 }
 
-static void advance(gb_engine *e, gb_outbound *call)
+void outbound_advance(gb_engine *e, gb_outbound *call)
 {
     if (call->is_finished || call->early_filter != NULL) {
         return;
@@ -439,7 +464,7 @@ void outbound_work(gb_engine *e)
         if (call_of(node)->early_filter != NULL) {
             advance_early_receipt(e, call_of(node), stage);
         }
-        advance(e, call_of(node));
+        outbound_advance(e, call_of(node));
     }
 }
 
@@ -483,22 +508,20 @@ static bool has_receipt_list(const gb_call *request)
     return request->kind == GB_CALL_RECEIPT && (request->flags & GB_CALL_HAS_KEYS) != 0;
 }
 
-static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_selection_list *list,
-                              bool must_win)
+/* Takes `payload`, which is NULL if there was no memory for it. */
+static gb_outbound *call_make_with(gb_engine *e, const gb_call *request,
+                                   const gb_selection_list *list, gb_blob *payload)
 {
     bool is_receipt = request->kind == GB_CALL_RECEIPT;
     bool has_payload = !is_receipt && request->kind != GB_CALL_SYNC;
     gb_slice none = gb_slice_make(NULL, 0);
     gb_slice topic = is_receipt ? request->group : has_payload ? request->topic : none;
     gb_slice context = is_receipt ? request->key : has_payload ? request->context : none;
-    gb_slice given = has_payload || has_receipt_list(request) ? request->payload : none;
-    gb_slice tail = must_win ? gb_slice_from_str(MUST_WIN) : given;
     size_t targets_size = gb_selection_size(list);
     size_t size = sizeof(gb_outbound) + targets_size + topic.len + context.len;
-    gb_outbound *call = gb_alloc_zeroed(e->allocator, size);
-    gb_blob *payload = call == NULL ? NULL : blob_make(e, tail);
-    if (payload == NULL) {
-        gb_free(e->allocator, call);
+    gb_outbound *call = payload == NULL ? NULL : gb_alloc_zeroed(e->allocator, size);
+    if (call == NULL) {
+        blob_release(e, payload);
         return NULL;
     }
     call->targets = call->first_targets;
@@ -507,7 +530,7 @@ static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_sel
     call->message.type = GB_MESSAGE_CALL;
     call->message.kind = request->kind;
     call->message.instance = e->instance;
-    call->message.number = next_number(e);
+    call->message.number = outbound_next_number(e);
     call->message.generation = e->self->generation;
     call->message.topic = slice_move(topic, &at);
     call->message.context = slice_move(context, &at);
@@ -523,6 +546,56 @@ static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_sel
     call->is_bulk = request->kind == GB_CALL_REQUEST && (request->flags & GB_CALL_IS_BULK) != 0;
     call->retry_at = GB_NO_TIME;
     return call;
+}
+
+static gb_outbound *call_make(gb_engine *e, const gb_call *request, const gb_selection_list *list,
+                              bool must_win)
+{
+    bool has_payload = request->kind != GB_CALL_RECEIPT && request->kind != GB_CALL_SYNC;
+    gb_slice given =
+        has_payload || has_receipt_list(request) ? request->payload : gb_slice_make(NULL, 0);
+    gb_slice tail = must_win ? gb_slice_from_str(MUST_WIN) : given;
+    return call_make_with(e, request, list, blob_make(e, tail));
+}
+
+/* Takes `call`. false: no memory. */
+static bool call_open(gb_engine *e, gb_outbound *call, gb_call_place place)
+{
+    gb_messaging *m = e->calls.state;
+    if (gb_hash_map_insert(&m->calls, gb_hash_mix(call->message.number), call) != GB_OK) {
+        call_free(e, call);
+        return false;
+    }
+    call->place = place;
+    m->place_counts[place]++;
+    gb_list_push_back(&m->open, &call->node);
+    return true;
+}
+
+gb_outbound *outbound_open_emitted(gb_engine *e, const gb_emitted_call *emitted,
+                                   const gb_selection_list *list)
+{
+    GB_ASSERT(list->count > 0 && emitted->event_count > 0);
+    const gb_call request = {.kind = GB_CALL_EVENT,
+                             .timeout_us = emitted->timeout_us,
+                             .topic = emitted->topic,
+                             .context = emitted->context};
+    gb_outbound *call = call_make_with(e, &request, list, emitted->payload);
+    if (call == NULL || !call_open(e, call, PLACE_EMITTED)) {
+        return NULL;
+    }
+    call->message.version = emitted->form;
+    call->event_count = emitted->event_count;
+    return call;
+}
+
+static void refuse_full_shares(gb_engine *e, gb_outbound *call)
+{
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        if (places_refuse(e, &call->targets[i])) {
+            close_target(e, call, &call->targets[i], GB_EOVERLOADED, gb_slice_make(NULL, 0));
+        }
+    }
 }
 
 static gb_outbound *call_make_selected(gb_engine *e, const gb_call *request)
@@ -560,7 +633,8 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_s
     if (is_receipt && version == 0) {
         return GB_ENOTFOUND;
     }
-    if ((!is_reserved(e, id) && m->calls.count - m->reserved_open_count >= GB_CALLS_MAX) ||
+    gb_call_place place = place_of(e, id);
+    if ((place == PLACE_HOST && m->place_counts[PLACE_HOST] >= GB_CALLS_MAX) ||
         (request->payload.len > 0 && !blob_fits(e, request->payload.len))) {
         return GB_EOVERLOADED;
     }
@@ -576,14 +650,17 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_s
     if (call == NULL) {
         return GB_ENOMEM;
     }
-    if (gb_hash_map_insert(&m->calls, gb_hash_mix(call->message.number), call) != GB_OK) {
+    bool has_shares = place == PLACE_HOST && m->place_counts[PLACE_OVERDUE] > 0;
+    /* Nobody gets such a call, so the host can safely try it again. */
+    if (has_shares && places_refuse_all(e, call)) {
         call_free(e, call);
+        return GB_EOVERLOADED;
+    }
+    if (!call_open(e, call, place)) {
         return GB_ENOMEM;
     }
     call->id = id;
-    m->reserved_open_count += is_reserved(e, id) ? 1 : 0;
     call->is_shared = is_shared;
-    gb_list_push_back(&m->open, &call->node);
     if (request->kind == GB_CALL_SYNC) {
         m->sync_count++;
     } else if (must_wait) {
@@ -593,7 +670,10 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_s
         set_version(e, call, version);
         finish_if_complete(e, call);
     }
-    advance(e, call);
+    if (has_shares) {
+        refuse_full_shares(e, call);
+    }
+    outbound_advance(e, call);
     return GB_OK;
 }
 

@@ -19,6 +19,8 @@ typedef struct gb_target {
 typedef struct gb_outbound {
     gb_list_node node; /* in `open` or `finished` */
     uint64_t id;
+    gb_call_place place;
+    uint32_t event_count;    /* PLACE_EMITTED */
     gb_call_message message; /* without route and timeout */
     gb_blob *payload;
     gb_time_us started_at;
@@ -55,10 +57,28 @@ typedef struct gb_outbound {
     gb_target first_targets[];
 } gb_outbound;
 
+/* A call that carries emitted events. The host hears nothing of it. */
+typedef struct gb_emitted_call {
+    uint64_t form; /* GB_EVENT_FORM_… */
+    gb_slice topic;
+    gb_slice context;
+    gb_blob *payload;
+    uint64_t timeout_us;
+    uint32_t event_count;
+} gb_emitted_call;
+
+struct gb_selection_list;
+
 void outbound_init(gb_engine *e, gb_messaging *m);
 void outbound_deinit(gb_engine *e);
 /* `call` has passed gb_call_check. Errors: as gb_engine_call. */
 gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *call);
+/* Takes the payload, also on failure. The call leaves with outbound_advance, and each member's
+ * outcome goes to emit_settle. NULL without memory. */
+gb_outbound *outbound_open_emitted(gb_engine *e, const gb_emitted_call *emitted,
+                                   const struct gb_selection_list *list);
+void outbound_advance(gb_engine *e, gb_outbound *call);
+uint64_t outbound_next_number(gb_engine *e);
 void outbound_cancel(gb_engine *e, uint64_t id);
 void outbound_answer(gb_engine *e, uint64_t number, const gb_answer_entry *entry);
 /* ANSWERS or BROKEN for an own call. */

@@ -26,6 +26,28 @@ typedef struct gb_topic {
     uint8_t bytes[];
 } gb_topic;
 
+/* The limit that an open own call counts in. */
+typedef enum gb_call_place {
+    PLACE_HOST,     /* GB_CALLS_MAX */
+    PLACE_OVERDUE,  /* the shares of its members; see places.h */
+    PLACE_RESERVED, /* the driver bounds the number of its own calls */
+    PLACE_EMITTED,  /* it carries emitted events, which emit.c bounds */
+    PLACE_COUNT,
+} gb_call_place;
+
+/* emit.c. An event counts once for each member in `waiting_count` and `missed_count`. */
+typedef struct gb_emitter {
+    struct gb_outlet *outlets; /* by slot */
+    uint32_t outlet_count;
+    size_t bytes;           /* of the queued events and their places in the outlets */
+    uint64_t waiting_count; /* queued, or sent and not yet answered */
+    uint64_t missed_count;
+    uint64_t emitted_count;
+    gb_time_us emitted_at; /* of the latest event */
+    gb_time_us due_at;     /* when an outlet may have something to send */
+    gb_time_us routed_at;  /* members without a link are not served before */
+} gb_emitter;
+
 typedef struct gb_messaging {
     size_t blob_bytes;     /* payloads of own calls and of calls that are being passed on */
     size_t buffered_bytes; /* everything else that waits to be sent */
@@ -40,9 +62,18 @@ typedef struct gb_messaging {
     gb_time_us leapt_at; /* when it last leapt; see outbound.c */
     uint64_t reroutes;
     uint32_t sync_count;
-    uint32_t reserved_open_count; /* of `calls`, the driver's own */
-    uint32_t paced_count;         /* receipts whose write has no version yet */
-    uint32_t early_count;         /* receipts that have not selected their members yet */
+    uint32_t paced_count; /* receipts whose write has no version yet */
+    uint32_t early_count; /* receipts that have not selected their members yet */
+
+    /* places.c */
+    uint32_t place_counts[PLACE_COUNT]; /* of `calls` */
+    struct gb_share *shares;            /* by slot */
+    uint32_t share_count;
+    size_t overdue_bytes;
+    uint64_t overdue_total; /* calls that have ever become overdue */
+    gb_time_us overdue_look_at;
+
+    gb_emitter emitter;
 
     /* inbound.c */
     gb_hash_map inbounds; /* by id; those in `active` and in `history` */

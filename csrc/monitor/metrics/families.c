@@ -314,6 +314,16 @@ static void expose_by_kind(gb_exposition *text, const uint64_t *counts)
     gb_expose_labelled(text, "kind", "sync", counts[GB_CALL_SYNC]);
 }
 
+static void expose_events(gb_exposition *text, const gb_emit_stats *emits)
+{
+    gb_expose_counter(text, "events_emitted_total", emits->emitted,
+                      "User events that this node sent without waiting for confirmations.");
+    gb_expose_counter(text, "events_missed_total", emits->missed,
+                      "Emitted events that were dropped or never confirmed, once for each member.");
+    gb_expose_gauge(text, "events_waiting", emits->waiting,
+                    "Emitted events that are not confirmed yet, once for each member.");
+}
+
 static void expose_calls(gb_exposition *text, const gb_counts *own,
                          const gb_handler_counts *handlers)
 {
@@ -389,6 +399,7 @@ void gb_expose_readings(gb_exposition *text, const gb_readings *r)
         expose_certificates(text, r);
     }
     expose_calls(text, &r->loop.counts, &r->loop.handlers);
+    expose_events(text, &r->loop.emits);
     expose_shared(text, &r->loop.shared);
     gb_expose_instances(text, &r->instances);
     if (r->has_storage) {

@@ -25,6 +25,7 @@ typedef struct gb_peer_reading {
 typedef struct gb_loop_readings {
     gb_counts counts;
     gb_handler_counts handlers;
+    gb_emit_stats emits;
     gb_bridge_detector_work detector;
     gb_shared_stats shared;
     uint64_t dials[DIAL_REASON_COUNT];

@@ -4,6 +4,7 @@
 #include "kit/kit.h"
 
 #include <goferbroke/config.h>
+#include <goferbroke_bridge.h>
 
 #include <pthread.h>
 #include <stdio.h>
@@ -210,8 +211,14 @@ GB_TEST(calls, many_threads_get_their_own_answers_up_to_the_limit)
         expect_int(pthread_join(askers[i].thread, NULL), 0);
         expect_uint(askers[i].failures, 0);
     }
+    /* The engine refuses it instead of the node if the calls have become overdue meanwhile. */
     uint64_t id;
-    expect_err(try_request(p.a, 0, &id), GB_EOVERLOADED);
+    gb_err err = try_request(p.a, 0, &id);
+    if (err == GB_OK) {
+        expect_done(&p.k, p.a, id, GB_EOVERLOADED, S(""));
+    } else {
+        expect_err(err, GB_EOVERLOADED);
+    }
     for (int i = 0; i < GB_CALLS_MAX; i++) {
         echo(&p.k, p.b);
     }
@@ -340,6 +347,94 @@ GB_TEST(calls, a_user_event_reaches_the_named_members)
         gb_event_release(nodes[i], event);
     }
     expect_done(&p.k, p.a, id, GB_OK, S(""));
+    pair_close(&p);
+}
+
+static gb_err try_emit(gb_node *node, uint32_t number)
+{
+    const gb_call call = {.size = sizeof call,
+                          .kind = GB_CALL_EVENT,
+                          .topic = S("chat"),
+                          .payload = gb_slice_make(&number, sizeof number)};
+    return gb_node_emit(node, &call, NULL);
+}
+
+typedef struct flood {
+    gb_node *node;
+    uint32_t accepted;
+    gb_err err;
+    atomic_bool is_done;
+} flood;
+
+/* It runs on the loop's thread, which takes no command meanwhile. */
+static void emit_until_refused(void *user)
+{
+    flood *f = user;
+    while (f->accepted < 100000 && (f->err = try_emit(f->node, f->accepted)) == GB_OK) {
+        f->accepted++;
+    }
+    atomic_store(&f->is_done, true);
+}
+
+static bool is_flood_done(void *user)
+{
+    return atomic_load(&((flood *)user)->is_done);
+}
+
+GB_TEST(calls, each_emitted_event_is_refused_or_arrives_before_the_leave)
+{
+    pair p;
+    gb_node_options options = kit_options("");
+    options.settings.leave_timeout_us = KIT_PATIENCE_MS * UINT64_C(1000);
+    pair_open(&p, t, options);
+    flood f = {.node = p.a};
+    expect_ok(gb_bridge_post_job(p.a, emit_until_refused, &f));
+    kit_wait(&p.k, "the flood", is_flood_done, &f);
+    expect_err(f.err, GB_EOVERLOADED);
+    expect_uint(f.accepted, 16384);
+    expect_ok(gb_node_leave(p.a));
+    gb_node *nodes[] = {p.a, p.b};
+    for (int i = 0; i < 2; i++) {
+        for (uint32_t number = 0; number < f.accepted; number++) {
+            const gb_event *event = kit_event(&p.k, nodes[i], GB_EVENT_USER);
+            expect_slice(event->payload, gb_slice_make(&number, sizeof number));
+            gb_event_release(nodes[i], event);
+        }
+    }
+    kit_expect_event(&p.k, p.a, GB_EVENT_LEFT);
+    expect_err(try_emit(p.a, 0), GB_ECLOSED);
+    pair_close(&p);
+}
+
+static bool is_request_to_self_accepted(void *user)
+{
+    const gb_call call = {.size = sizeof call,
+                          .kind = GB_CALL_REQUEST,
+                          .timeout_us = KIT_PATIENCE_MS * UINT64_C(1000),
+                          .topic = S("none"),
+                          .to = S("a")};
+    uint64_t id;
+    return gb_node_call(user, &call, &id, NULL) == GB_OK;
+}
+
+GB_TEST(calls, overdue_calls_leave_their_places_to_calls_for_other_members)
+{
+    pair p;
+    pair_open(&p, t, kit_options(""));
+    for (int round = 0; round < 2; round++) {
+        uint64_t id;
+        for (uint32_t i = 0; i < GB_CALLS_MAX; i++) {
+            expect_ok(try_request(p.a, i, &id));
+        }
+        kit_wait(&p.k, "a free place", is_request_to_self_accepted, p.a);
+        expect_done(&p.k, p.a, id + 1, GB_ENO_HANDLER, S(""));
+        for (int i = 0; i < GB_CALLS_MAX; i++) {
+            echo(&p.k, p.b);
+        }
+        for (int i = 0; i < GB_CALLS_MAX; i++) {
+            kit_expect_event(&p.k, p.a, GB_EVENT_CALL_DONE);
+        }
+    }
     pair_close(&p);
 }
 

@@ -53,7 +53,7 @@ GB_TEST(records, what_later_versions_add_is_ignored)
     expect_uint(record.flags, GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_LEFT |
                                   GB_NODE_RECORD_TAKES_CALLS | GB_NODE_RECORD_KEEPS_NO_CONFIG |
                                   GB_NODE_RECORD_HOLDS_CONFIG | GB_NODE_RECORD_HOLDS_SHARED |
-                                  GB_NODE_RECORD_FOLLOWS_ZONES);
+                                  GB_NODE_RECORD_FOLLOWS_ZONES | GB_NODE_RECORD_TAKES_BATCHES);
     expect_uint(record.instance, 1);
     expect_uint(record.incarnation, 2);
     gb_accusation accusation;
@@ -71,9 +71,7 @@ GB_TEST(records, what_breaks_a_rule_is_refused_on_both_sides)
     expect_err(gb_accusation_encode(&out, &no_reason), GB_EINVAL);
     const gb_accusation flags = {1, 0, 0, 2};
     expect_err(gb_accusation_encode(&out, &flags), GB_EINVAL);
-    gb_node_record record = {.flags = 128};
-    expect_err(gb_node_record_encode(&out, &record), GB_EINVAL);
-    record = (gb_node_record){.address_count = 1, .addresses = {{0, S("h"), 1}}};
+    gb_node_record record = {.address_count = 1, .addresses = {{0, S("h"), 1}}};
     expect_err(gb_node_record_encode(&out, &record), GB_EINVAL);
     expect_uint(out.len, 0);
     gb_out_deinit(&out);
