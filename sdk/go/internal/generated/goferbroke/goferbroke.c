@@ -1040,8 +1040,10 @@ _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a li
 #define adopt_verdicts gb_internal_adopt_verdicts
 #define announce gb_internal_announce
 #define are_equal gb_internal_are_equal
+#define blob_exempt gb_internal_blob_exempt
 #define blob_fits gb_internal_blob_fits
 #define blob_make gb_internal_blob_make
+#define blob_make_exempt gb_internal_blob_make_exempt
 #define blob_release gb_internal_blob_release
 #define bulk_due gb_internal_bulk_due
 #define bulk_is_member gb_internal_bulk_is_member
@@ -1062,6 +1064,12 @@ _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a li
 #define effect_send gb_internal_effect_send
 #define effects_deinit gb_internal_effects_deinit
 #define effects_trim gb_internal_effects_trim
+#define emit_deinit gb_internal_emit_deinit
+#define emit_deliver gb_internal_emit_deliver
+#define emit_settle gb_internal_emit_settle
+#define emit_start gb_internal_emit_start
+#define emit_stop gb_internal_emit_stop
+#define emit_work gb_internal_emit_work
 #define engine_after gb_internal_engine_after
 #define engine_at gb_internal_engine_at
 #define engine_copy_addresses gb_internal_engine_copy_addresses
@@ -1136,6 +1144,7 @@ _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a li
 #define history_init gb_internal_history_init
 #define history_is_forgotten gb_internal_history_is_forgotten
 #define history_keep_answer gb_internal_history_keep_answer
+#define history_keep_order gb_internal_history_keep_order
 #define history_remove gb_internal_history_remove
 #define history_work gb_internal_history_work
 #define identity_decode gb_internal_identity_decode
@@ -1219,6 +1228,7 @@ _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a li
 #define next_stamp gb_internal_next_stamp
 #define on_accusation gb_internal_on_accusation
 #define on_duplicate gb_internal_on_duplicate
+#define outbound_advance gb_internal_outbound_advance
 #define outbound_answer gb_internal_outbound_answer
 #define outbound_cancel gb_internal_outbound_cancel
 #define outbound_deinit gb_internal_outbound_deinit
@@ -1226,6 +1236,8 @@ _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a li
 #define outbound_from_branch gb_internal_outbound_from_branch
 #define outbound_init gb_internal_outbound_init
 #define outbound_link_lost gb_internal_outbound_link_lost
+#define outbound_next_number gb_internal_outbound_next_number
+#define outbound_open_emitted gb_internal_outbound_open_emitted
 #define outbound_start gb_internal_outbound_start
 #define outbound_stop gb_internal_outbound_stop
 #define outbound_work gb_internal_outbound_work
@@ -1268,6 +1280,11 @@ _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a li
 #define peer_unsay_accusations gb_internal_peer_unsay_accusations
 #define peer_was_heard gb_internal_peer_was_heard
 #define peer_was_not_found gb_internal_peer_was_not_found
+#define places_refuse gb_internal_places_refuse
+#define places_refuse_all gb_internal_places_refuse_all
+#define places_release gb_internal_places_release
+#define places_release_target gb_internal_places_release_target
+#define places_work gb_internal_places_work
 #define plan_forgetting gb_internal_plan_forgetting
 #define probe_ask gb_internal_probe_ask
 #define probe_deinit gb_internal_probe_deinit
@@ -2830,6 +2847,7 @@ struct gb_engine {
         gb_time_us due_at;
         uint64_t epoch;
         const char *reserved_topic;
+        bool hides_batches;
     } calls;
 
 
@@ -3748,6 +3766,8 @@ typedef struct gb_handler_counts {
     uint32_t running;
 } gb_handler_counts;
 gb_handler_counts gb_engine_handler_counts(const gb_engine *engine);
+
+uint64_t gb_engine_overdue_total(const gb_engine *engine);
 
 
 bool gb_engine_dials_seed(const gb_engine *engine, uint64_t link);
@@ -7332,6 +7352,7 @@ typedef enum gb_command_kind {
     GB_COMMAND_SET_SEEDS,
     GB_COMMAND_CLIENT_SEND,
     GB_COMMAND_CALL,
+    GB_COMMAND_EMIT,
     GB_COMMAND_CANCEL,
     GB_COMMAND_ANSWER,
     GB_COMMAND_STOP_SERVING,
@@ -7447,9 +7468,14 @@ typedef struct gb_sync_state {
 typedef struct gb_node_calls {
     _Atomic uint64_t last_id;
     _Atomic uint32_t open_count;
+    _Atomic uint32_t overdue_count;
+    _Atomic uint32_t emit_count;
+    _Atomic size_t emit_bytes;
     _Atomic size_t call_bytes;
     _Atomic size_t answer_bytes;
 
+    uint64_t overdue_total;
+    uint64_t unemitted_count;
     gb_command_list receipts;
 } gb_node_calls;
 
@@ -8136,6 +8162,24 @@ enum { GB_MESSAGE_CALL = 1, GB_MESSAGE_ANSWERS = 2, GB_MESSAGE_BROKEN = 3, GB_ME
 enum { GB_WIRE_REQUEST = 1, GB_WIRE_QUERY = 2, GB_WIRE_EVENT = 3, GB_WIRE_RECEIPT = 4 };
 
 
+enum {
+    GB_EVENT_FORM_CONFIRMED = 0,
+    GB_EVENT_FORM_SINGLE = 1,
+    GB_EVENT_FORM_BATCH = 2,
+};
+
+#define GB_BATCH_TOPIC "batch"
+#define GB_BATCH_ENTRIES_MAX 4096u
+
+
+typedef struct gb_batch_entry {
+    uint64_t number;
+    gb_slice topic;
+    gb_slice context;
+    gb_slice payload;
+} gb_batch_entry;
+
+
 typedef struct gb_route_node {
     gb_slice name;
     uint64_t generation;
@@ -8188,6 +8232,10 @@ void gb_route_node_read(gb_reader *reader, gb_route_node *out);
 size_t gb_answer_entry_size(const gb_answer_entry *entry);
 void gb_answer_entry_write(gb_writer *writer, const gb_answer_entry *entry);
 void gb_answer_entry_read(gb_reader *reader, gb_answer_entry *out);
+
+size_t gb_batch_entry_size(const gb_batch_entry *entry);
+void gb_batch_entry_write(gb_writer *writer, const gb_batch_entry *entry);
+void gb_batch_entry_read(gb_reader *reader, gb_batch_entry *out);
 
 
 gb_err gb_message_fragment_encode(gb_out *out, bool has_more, gb_slice first, gb_slice second);
@@ -10690,6 +10738,10 @@ void adopt_verdicts(gb_engine *e, gb_peer__peer *peer);
 
 
 
+
+
+
+gb_err gb_emit_check(const gb_call *given, gb_call *call, gb_err_info *info);
 void messaging_frame(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 
 void messaging_work(gb_engine *e);
@@ -10729,6 +10781,28 @@ typedef struct gb_topic {
     uint8_t bytes[];
 } gb_topic;
 
+
+typedef enum gb_call_place {
+    PLACE_HOST,
+    PLACE_OVERDUE,
+    PLACE_RESERVED,
+    PLACE_EMITTED,
+    PLACE_COUNT,
+} gb_call_place;
+
+
+typedef struct gb_emitter {
+    struct gb_outlet *outlets;
+    uint32_t outlet_count;
+    size_t bytes;
+    uint64_t waiting_count;
+    uint64_t missed_count;
+    uint64_t emitted_count;
+    gb_time_us emitted_at;
+    gb_time_us due_at;
+    gb_time_us routed_at;
+} gb_emitter;
+
 typedef struct gb_messaging {
     size_t blob_bytes;
     size_t buffered_bytes;
@@ -10743,9 +10817,18 @@ typedef struct gb_messaging {
     gb_time_us leapt_at;
     uint64_t reroutes;
     uint32_t sync_count;
-    uint32_t reserved_open_count;
     uint32_t paced_count;
     uint32_t early_count;
+
+
+    uint32_t place_counts[PLACE_COUNT];
+    struct gb_share *shares;
+    uint32_t share_count;
+    size_t overdue_bytes;
+    uint64_t overdue_total;
+    gb_time_us overdue_look_at;
+
+    gb_emitter emitter;
 
 
     gb_hash_map inbounds;
@@ -11555,12 +11638,16 @@ gb_time_us gb_revive_due(gb_engine *e);
 
 typedef struct gb_blob {
     uint32_t reference_count;
+    bool is_exempt;
     size_t size;
     uint8_t bytes[];
 } gb_blob;
 
 
 gb_blob *blob_make(gb_engine *e, gb_slice bytes);
+
+gb_blob *blob_make_exempt(gb_engine *e, size_t size);
+void blob_exempt(gb_engine *e, gb_blob *blob);
 
 void blob_release(gb_engine *e, gb_blob *blob);
 
@@ -11588,6 +11675,7 @@ void channel_clear(gb_engine *e, gb_link__link *link);
 #line 1 "csrc/engine/messaging/drain.h"
 
 
+
 #ifndef GB_ENGINE_MESSAGING_DRAIN_H
 #define GB_ENGINE_MESSAGING_DRAIN_H
 
@@ -11596,6 +11684,196 @@ void channel_clear(gb_engine *e, gb_link__link *link);
 
 
 gb_time_us gb_drain_ends_at(const gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/messaging/route.h"
+
+
+
+
+#ifndef GB_ENGINE_MESSAGING_ROUTE_H
+#define GB_ENGINE_MESSAGING_ROUTE_H
+
+
+
+#define ROUTE_NONE UINT16_MAX
+
+
+typedef struct gb_route_edge {
+    uint16_t from;
+    uint16_t to;
+} gb_route_edge;
+
+typedef struct gb_route_place {
+    uint16_t parent;
+    uint16_t first;
+    uint32_t target;
+    uint32_t children_size;
+    uint32_t size;
+    uint32_t offset;
+    uint32_t filled;
+} gb_route_place;
+
+typedef struct gb_route {
+    gb_route_place *places;
+    uint16_t *order;
+    uint32_t count;
+    uint8_t *bytes;
+} gb_route;
+
+
+
+bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_count,
+                  gb_route *out);
+
+bool route_encode(const gb_engine *e, gb_route *route);
+void route_free(const gb_engine *e, gb_route *route);
+
+#endif
+#line 1 "csrc/engine/messaging/outbound.h"
+
+
+#ifndef GB_ENGINE_MESSAGING_OUTBOUND_H
+#define GB_ENGINE_MESSAGING_OUTBOUND_H
+
+
+
+
+#define OUTBOUND_AVOIDED_MAX 32u
+
+typedef struct gb_target {
+    gb_slice name;
+    uint64_t generation;
+    uint64_t link;
+    uint16_t slot;
+    bool is_open;
+} gb_target;
+
+typedef struct gb_outbound {
+    gb_list_node node;
+    uint64_t id;
+    gb_call_place place;
+    uint32_t event_count;
+    gb_call_message message;
+    gb_blob *payload;
+    gb_time_us started_at;
+    gb_time_us deadline;
+
+    gb_member_filter *early_filter;
+    bool is_finished;
+    bool is_shared;
+    bool is_paced;
+    bool has_list;
+    size_t list_offset;
+    uint32_t edition;
+    uint64_t epoch;
+    gb_time_us look_at;
+    uint32_t needed;
+    uint32_t open_count;
+    uint32_t success_count;
+    uint32_t failure_count;
+
+
+    bool is_broken;
+    bool is_bulk;
+    gb_time_us sent_at;
+    gb_time_us dialled_until;
+    gb_time_us retry_at;
+    uint64_t retry_pause;
+    uint16_t *relays;
+    uint32_t relay_count;
+    uint32_t avoided_count;
+    gb_route_edge avoided[OUTBOUND_AVOIDED_MAX];
+
+    uint32_t target_count;
+    gb_target *targets;
+    gb_target first_targets[];
+} gb_outbound;
+
+
+typedef struct gb_emitted_call {
+    uint64_t form;
+    gb_slice topic;
+    gb_slice context;
+    gb_blob *payload;
+    uint64_t timeout_us;
+    uint32_t event_count;
+} gb_emitted_call;
+
+struct gb_selection_list;
+
+void outbound_init(gb_engine *e, gb_messaging *m);
+void outbound_deinit(gb_engine *e);
+
+gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *call);
+
+
+gb_outbound *outbound_open_emitted(gb_engine *e, const gb_emitted_call *emitted,
+                                   const struct gb_selection_list *list);
+void outbound_advance(gb_engine *e, gb_outbound *call);
+uint64_t outbound_next_number(gb_engine *e);
+void outbound_cancel(gb_engine *e, uint64_t id);
+void outbound_answer(gb_engine *e, uint64_t number, const gb_answer_entry *entry);
+
+void outbound_from_branch(gb_engine *e, const gb_call_message *message);
+void outbound_link_lost(gb_engine *e, const gb_link__link *link);
+
+void outbound_work(gb_engine *e);
+void outbound_free_finished(gb_engine *e);
+
+void outbound_stop(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/messaging/emit.h"
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_MESSAGING_EMIT_H
+#define GB_ENGINE_MESSAGING_EMIT_H
+
+
+
+
+gb_err emit_start(gb_engine *e, const gb_call *call);
+
+void emit_deliver(gb_engine *e, gb_slice sender, uint64_t generation, const gb_batch_entry *entry);
+
+void emit_work(gb_engine *e);
+
+void emit_settle(gb_engine *e, const gb_target *target, uint32_t event_count, gb_err code);
+
+void emit_stop(gb_engine *e);
+void emit_deinit(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/messaging/selection.h"
+
+
+#ifndef GB_ENGINE_MESSAGING_SELECTION_H
+#define GB_ENGINE_MESSAGING_SELECTION_H
+
+
+
+
+typedef struct gb_selection_list {
+    gb_target *targets;
+    uint32_t count;
+    gb_target only;
+} gb_selection_list;
+
+
+bool selection_make(const gb_engine *e, const gb_call *call, gb_selection_list *out);
+void selection_free(const gb_engine *e, gb_selection_list *list);
+
+size_t gb_selection_size(const gb_selection_list *list);
+
+void gb_selection_store(const gb_selection_list *list, gb_target *memory);
+
+gb_member_filter *gb_selection_copy_filter(const gb_engine *e, const gb_member_filter *filter);
 
 #endif
 #line 1 "csrc/engine/messaging/inbound.h"
@@ -11684,127 +11962,13 @@ void history_remove(gb_engine *e, gb_inbound *in);
 
 bool history_is_forgotten(const gb_engine *e, const gb_inbound *in);
 
+
+
+gb_err history_keep_order(gb_engine *e, const gb_inbound *in);
+
 void history_keep_answer(gb_engine *e, gb_inbound *in, gb_err code, gb_slice payload);
 
 void history_work(gb_engine *e);
-
-#endif
-#line 1 "csrc/engine/messaging/route.h"
-
-
-
-
-#ifndef GB_ENGINE_MESSAGING_ROUTE_H
-#define GB_ENGINE_MESSAGING_ROUTE_H
-
-
-
-#define ROUTE_NONE UINT16_MAX
-
-
-typedef struct gb_route_edge {
-    uint16_t from;
-    uint16_t to;
-} gb_route_edge;
-
-typedef struct gb_route_place {
-    uint16_t parent;
-    uint16_t first;
-    uint32_t target;
-    uint32_t children_size;
-    uint32_t size;
-    uint32_t offset;
-    uint32_t filled;
-} gb_route_place;
-
-typedef struct gb_route {
-    gb_route_place *places;
-    uint16_t *order;
-    uint32_t count;
-    uint8_t *bytes;
-} gb_route;
-
-
-
-bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_count,
-                  gb_route *out);
-
-bool route_encode(const gb_engine *e, gb_route *route);
-void route_free(const gb_engine *e, gb_route *route);
-
-#endif
-#line 1 "csrc/engine/messaging/outbound.h"
-
-
-#ifndef GB_ENGINE_MESSAGING_OUTBOUND_H
-#define GB_ENGINE_MESSAGING_OUTBOUND_H
-
-
-
-
-#define OUTBOUND_AVOIDED_MAX 32u
-
-typedef struct gb_target {
-    gb_slice name;
-    uint64_t generation;
-    uint64_t link;
-    uint16_t slot;
-    bool is_open;
-} gb_target;
-
-typedef struct gb_outbound {
-    gb_list_node node;
-    uint64_t id;
-    gb_call_message message;
-    gb_blob *payload;
-    gb_time_us started_at;
-    gb_time_us deadline;
-
-    gb_member_filter *early_filter;
-    bool is_finished;
-    bool is_shared;
-    bool is_paced;
-    bool has_list;
-    size_t list_offset;
-    uint32_t edition;
-    uint64_t epoch;
-    gb_time_us look_at;
-    uint32_t needed;
-    uint32_t open_count;
-    uint32_t success_count;
-    uint32_t failure_count;
-
-
-    bool is_broken;
-    bool is_bulk;
-    gb_time_us sent_at;
-    gb_time_us dialled_until;
-    gb_time_us retry_at;
-    uint64_t retry_pause;
-    uint16_t *relays;
-    uint32_t relay_count;
-    uint32_t avoided_count;
-    gb_route_edge avoided[OUTBOUND_AVOIDED_MAX];
-
-    uint32_t target_count;
-    gb_target *targets;
-    gb_target first_targets[];
-} gb_outbound;
-
-void outbound_init(gb_engine *e, gb_messaging *m);
-void outbound_deinit(gb_engine *e);
-
-gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *call);
-void outbound_cancel(gb_engine *e, uint64_t id);
-void outbound_answer(gb_engine *e, uint64_t number, const gb_answer_entry *entry);
-
-void outbound_from_branch(gb_engine *e, const gb_call_message *message);
-void outbound_link_lost(gb_engine *e, const gb_link__link *link);
-
-void outbound_work(gb_engine *e);
-void outbound_free_finished(gb_engine *e);
-
-void outbound_stop(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/messaging/receipt_list.h"
@@ -11885,30 +12049,28 @@ uint64_t gb_receipt_renew_version(gb_engine *e, bool is_shared, gb_slice group, 
 gb_err gb_receipt_renew_list(gb_engine *e, bool is_shared, gb_blob *list);
 
 #endif
-#line 1 "csrc/engine/messaging/selection.h"
-
-
-#ifndef GB_ENGINE_MESSAGING_SELECTION_H
-#define GB_ENGINE_MESSAGING_SELECTION_H
+#line 1 "csrc/engine/messaging/places.h"
 
 
 
 
-typedef struct gb_selection_list {
-    gb_target *targets;
-    uint32_t count;
-    gb_target only;
-} gb_selection_list;
 
 
-bool selection_make(const gb_engine *e, const gb_call *call, gb_selection_list *out);
-void selection_free(const gb_engine *e, gb_selection_list *list);
+#ifndef GB_ENGINE_MESSAGING_PLACES_H
+#define GB_ENGINE_MESSAGING_PLACES_H
 
-size_t gb_selection_size(const gb_selection_list *list);
 
-void gb_selection_store(const gb_selection_list *list, gb_target *memory);
 
-gb_member_filter *gb_selection_copy_filter(const gb_engine *e, const gb_member_filter *filter);
+
+bool places_refuse(const gb_engine *e, const gb_target *target);
+
+bool places_refuse_all(const gb_engine *e, const gb_outbound *call);
+
+void places_release_target(gb_engine *e, const gb_outbound *call, const gb_target *target);
+
+void places_release(gb_engine *e, const gb_outbound *call);
+
+void places_work(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/messaging/sending.h"
@@ -12960,6 +13122,7 @@ typedef struct gb_peer_reading {
 typedef struct gb_loop_readings {
     gb_counts counts;
     gb_handler_counts handlers;
+    gb_emit_stats emits;
     gb_bridge_detector_work detector;
     gb_shared_stats shared;
     uint64_t dials[DIAL_REASON_COUNT];
@@ -13700,11 +13863,19 @@ void gb_credentials_close(const gb_allocator *allocator, gb_credentials *credent
 
 
 
+bool gb_node_take_place(gb_node *node);
+
+void gb_node_release_place(gb_node *node, const gb_event *done);
+
+
 void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now);
+void gb_node_run_emit(gb_node *node, gb_command *command, gb_time_us now);
 void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now);
 void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now);
 
 void gb_node_start_receipts(gb_node *node, gb_time_us now);
+
+void gb_node_count_overdue(gb_node *node);
 
 #endif
 #line 1 "csrc/node/client_answers.h"
@@ -14784,6 +14955,7 @@ ENDS_WITH(gb_revocation_status, revoked_id);
 ENDS_WITH(gb_engine_options, join_flags);
 ENDS_WITH(gb_call, reserved);
 ENDS_WITH(gb_call_stats, running_count);
+ENDS_WITH(gb_emit_stats, waiting);
 ENDS_WITH(gb_instance, reserved);
 
 #endif
@@ -17156,6 +17328,45 @@ static bool entries_are_valid__calls(gb_slice entries)
 
 
 
+size_t gb_batch_entry_size(const gb_batch_entry *entry)
+{
+    return gb_varint_size(entry->number) + gb_writer_slice_size(entry->topic.len) +
+           gb_writer_slice_size(entry->context.len) + gb_writer_slice_size(entry->payload.len);
+}
+
+void gb_batch_entry_write(gb_writer *writer, const gb_batch_entry *entry)
+{
+    gb_writer_varint(writer, entry->number);
+    gb_writer_slice(writer, entry->topic);
+    gb_writer_slice(writer, entry->context);
+    gb_writer_slice(writer, entry->payload);
+}
+
+void gb_batch_entry_read(gb_reader *reader, gb_batch_entry *out)
+{
+    out->number = gb_read_positive(reader);
+    out->topic = gb_read_name(reader);
+    out->context = gb_read_bytes(reader, CONTEXT_SIZE_MAX, GB_EMALFORMED);
+    out->payload = gb_read_bytes(reader, GB_VALUE_SIZE_MAX, GB_EMALFORMED);
+}
+
+static bool batch_is_valid__calls(gb_slice batch)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, batch);
+    (void)gb_read_varint(&reader, INT64_MAX);
+    for (uint32_t count = 0; reader.err == GB_OK && gb_reader_remaining(&reader) > 0; count++) {
+        if (count == GB_BATCH_ENTRIES_MAX) {
+            return false;
+        }
+        gb_batch_entry entry;
+        gb_batch_entry_read(&reader, &entry);
+    }
+    return reader.err == GB_OK;
+}
+
+
+
 size_t gb_call_head_size(const gb_call_message *m)
 {
     size_t size = 1 + 8 + gb_varint_size(m->number) + gb_varint_size(m->attempt);
@@ -17210,6 +17421,10 @@ static bool read_call__calls(gb_reader *reader, gb_call_message *out)
     out->version = gb_reader_varint(reader);
     out->route = gb_read_bytes(reader, GB_MESSAGE_SIZE_MAX, GB_EMALFORMED);
     out->tail = gb_read_rest(reader);
+    bool is_batch = out->kind == GB_WIRE_EVENT && out->version == GB_EVENT_FORM_BATCH;
+    if (is_batch && !batch_is_valid__calls(out->tail)) {
+        return false;
+    }
     return out->kind != 0 && out->tail.len <= GB_VALUE_SIZE_MAX && route_is_valid__calls(out->route);
 }
 
@@ -19435,7 +19650,7 @@ gb_err gb_probe_result_decode(gb_slice payload, gb_probe_result *result)
 #define NODE_RECORD_FLAGS                                                                          \
     (GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_LEFT | GB_NODE_RECORD_TAKES_CALLS |              \
      GB_NODE_RECORD_KEEPS_NO_CONFIG | GB_NODE_RECORD_HOLDS_CONFIG | GB_NODE_RECORD_HOLDS_SHARED |  \
-     GB_NODE_RECORD_FOLLOWS_ZONES)
+     GB_NODE_RECORD_FOLLOWS_ZONES | GB_NODE_RECORD_TAKES_BATCHES)
 
 
 static gb_err records_open__records(gb_out *out, size_t size, gb_writer *writer)
@@ -26441,8 +26656,6 @@ gb_slice link_observed_host(const gb_link__link *link)
     return is_valid ? host : gb_slice_from_str("");
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link_table.c"
 
@@ -26616,6 +26829,8 @@ void feed_deinit(gb_engine *e, gb_link__link *link)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/name_index.c"
 
@@ -29267,6 +29482,11 @@ gb_handler_counts gb_engine_handler_counts(const gb_engine *e)
                                .refused = m->refused_count,
                                .running = m->running_count - m->receipt_count};
 }
+
+uint64_t gb_engine_overdue_total(const gb_engine *e)
+{
+    return e->calls.state == NULL ? 0 : e->calls.state->overdue_total;
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/membership/accusations.c"
@@ -31904,6 +32124,7 @@ gb_err engine_publish_self(gb_engine *e)
                       (e->shared.is_kept ? GB_NODE_RECORD_HOLDS_SHARED : 0) |
                       (e->is_leaving ? GB_NODE_RECORD_LEFT : 0) |
                       (takes_calls ? GB_NODE_RECORD_TAKES_CALLS : 0) |
+                      (takes_calls && !e->calls.hides_batches ? GB_NODE_RECORD_TAKES_BATCHES : 0) |
                       (takes_calls && !e->rings.ignores_zones ? GB_NODE_RECORD_FOLLOWS_ZONES : 0)),
         .instance = e->instance,
         .incarnation = e->own.incarnation,
@@ -32482,6 +32703,7 @@ gb_time_us peer_believe_verdicts(gb_engine *e)
 
 
 
+
 #define FRAGMENT_SIZE (16 * GB_KIB)
 #define STACK_HEAD_SIZE 512
 
@@ -32493,12 +32715,29 @@ struct gb_queued_message {
     uint8_t bytes[];
 };
 
-gb_blob *blob_make(gb_engine *e, gb_slice bytes)
+gb_blob *blob_make_exempt(gb_engine *e, size_t size)
 {
-    gb_blob *blob = gb_alloc(e->allocator, sizeof *blob + bytes.len);
+    gb_blob *blob = gb_alloc(e->allocator, sizeof *blob + size);
     if (blob != NULL) {
         blob->reference_count = 1;
-        blob->size = bytes.len;
+        blob->is_exempt = true;
+        blob->size = size;
+    }
+    return blob;
+}
+
+void blob_exempt(gb_engine *e, gb_blob *blob)
+{
+    GB_ASSERT(!blob->is_exempt);
+    blob->is_exempt = true;
+    e->calls.state->blob_bytes -= blob->size;
+}
+
+gb_blob *blob_make(gb_engine *e, gb_slice bytes)
+{
+    gb_blob *blob = blob_make_exempt(e, bytes.len);
+    if (blob != NULL) {
+        blob->is_exempt = false;
         uint8_t *at = blob->bytes;
         (void)slice_move(bytes, &at);
         e->calls.state->blob_bytes += bytes.len;
@@ -32509,7 +32748,7 @@ gb_blob *blob_make(gb_engine *e, gb_slice bytes)
 void blob_release(gb_engine *e, gb_blob *blob)
 {
     if (blob != NULL && --blob->reference_count == 0) {
-        e->calls.state->blob_bytes -= blob->size;
+        e->calls.state->blob_bytes -= blob->is_exempt ? 0 : blob->size;
         gb_free(e->allocator, blob);
     }
 }
@@ -32726,12 +32965,9 @@ static bool has_queued_messages__drain(const gb_engine *e)
     return false;
 }
 
-gb_time_us gb_drain_ends_at(const gb_engine *e)
+static gb_time_us answers_end_at__drain(const gb_engine *e)
 {
     const gb_messaging *m = e->calls.state;
-    if (m == NULL) {
-        return e->now;
-    }
     if (m->running_count > m->receipt_count && !e->drain.has_no_handlers) {
         return e->drain.deadline;
     }
@@ -32742,7 +32978,556 @@ gb_time_us gb_drain_ends_at(const gb_engine *e)
     gb_time_us wait = has_queued_messages__drain(e) ? e->settings.leave_timeout_us : ANSWER_HEAD_START;
     return earlier(m->answered_at + wait, e->drain.deadline);
 }
+
+static gb_time_us events_end_at__drain(const gb_engine *e)
+{
+    const gb_emitter *emitter = &e->calls.state->emitter;
+    if (emitter->waiting_count == 0) {
+        return e->now;
+    }
+    return earlier(emitter->emitted_at + e->settings.leave_timeout_us, e->drain.deadline);
+}
+
+gb_time_us gb_drain_ends_at(const gb_engine *e)
+{
+    if (e->calls.state == NULL) {
+        return e->now;
+    }
+    gb_time_us answers_at = answers_end_at__drain(e);
+    gb_time_us events_at = events_end_at__drain(e);
+    return answers_at > events_at ? answers_at : events_at;
+}
 #pragma pop_macro("ANSWER_HEAD_START")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("BATCH_SIZE_MAX")
+#pragma push_macro("BATCH_TIMEOUT")
+#pragma push_macro("QUEUE_CAPACITY_MIN")
+#pragma push_macro("ROUTED_PAUSE")
+#pragma push_macro("SINGLES_MAX")
+#undef BATCH_SIZE_MAX
+#undef BATCH_TIMEOUT
+#undef QUEUE_CAPACITY_MIN
+#undef ROUTED_PAUSE
+#undef SINGLES_MAX
+#line 1 "csrc/engine/messaging/emit.c"
+
+
+
+
+
+
+
+
+
+
+#define BATCH_SIZE_MAX (256 * GB_KIB)
+
+#define SINGLES_MAX 256u
+
+
+#define ROUTED_PAUSE (10 * ENGINE_MS)
+
+#define BATCH_TIMEOUT (60 * ENGINE_S)
+#define QUEUE_CAPACITY_MIN 16u
+
+
+typedef struct gb_emitted__emit {
+    uint32_t reference_count;
+    uint32_t size;
+    uint8_t bytes[];
+} gb_emitted__emit;
+
+typedef struct gb_outlet {
+
+    uint64_t name_hash;
+    uint64_t generation;
+    bool takes_batches;
+
+    gb_emitted__emit **queue;
+    uint32_t capacity;
+    uint32_t head;
+    uint32_t count;
+    size_t bytes;
+    uint64_t gap;
+    uint32_t call_count;
+} gb_outlet__emit;
+
+
+
+static gb_emitter *emitter_of__emit(const gb_engine *e)
+{
+    return &e->calls.state->emitter;
+}
+
+static size_t memory_of__emit(const gb_emitted__emit *event)
+{
+    return sizeof *event + event->size;
+}
+
+static void event_release__emit(gb_engine *e, gb_emitted__emit *event)
+{
+    GB_ASSERT(event->reference_count > 0);
+    event->reference_count--;
+    if (event->reference_count == 0) {
+        emitter_of__emit(e)->bytes -= memory_of__emit(event);
+        gb_free(e->allocator, event);
+    }
+}
+
+static gb_emitted__emit *event_at__emit(const gb_outlet__emit *outlet, uint32_t position)
+{
+    GB_ASSERT(position < outlet->count);
+    return outlet->queue[(outlet->head + position) & (outlet->capacity - 1)];
+}
+
+
+static bool outlet_resize__emit(gb_engine *e, gb_outlet__emit *outlet, uint32_t capacity)
+{
+    GB_ASSERT(capacity >= outlet->count);
+    gb_emitted__emit **queue = gb_alloc_array(e->allocator, capacity, sizeof(gb_emitted__emit *));
+    if (queue == NULL) {
+        return false;
+    }
+    for (uint32_t i = 0; i < outlet->count; i++) {
+        queue[i] = event_at__emit(outlet, i);
+    }
+    gb_free(e->allocator, outlet->queue);
+    outlet->queue = queue;
+    outlet->capacity = capacity;
+    outlet->head = 0;
+    return true;
+}
+
+static void outlet_pop__emit(gb_engine *e, gb_outlet__emit *outlet, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        gb_emitted__emit *event = event_at__emit(outlet, 0);
+        outlet->head = (outlet->head + 1) & (outlet->capacity - 1);
+        outlet->count--;
+        outlet->bytes -= memory_of__emit(event);
+        event_release__emit(e, event);
+    }
+    emitter_of__emit(e)->bytes -= count * sizeof(gb_emitted__emit *);
+    if (outlet->count == 0 && outlet->capacity > QUEUE_CAPACITY_MIN) {
+        gb_free(e->allocator, outlet->queue);
+        outlet->queue = NULL;
+        outlet->capacity = 0;
+        outlet->head = 0;
+    }
+}
+
+
+static void outlet_drop__emit(gb_engine *e, gb_outlet__emit *outlet, uint32_t count)
+{
+    outlet_pop__emit(e, outlet, count);
+    outlet->gap += count;
+    emitter_of__emit(e)->waiting_count -= count;
+    emitter_of__emit(e)->missed_count += count;
+}
+
+static void outlet_push__emit(gb_engine *e, gb_outlet__emit *outlet, gb_emitted__emit *event)
+{
+    while (outlet->bytes + memory_of__emit(event) > GB_EMIT_MEMBER_BYTES_MAX) {
+        outlet_drop__emit(e, outlet, 1);
+    }
+    uint32_t larger = outlet->capacity == 0 ? QUEUE_CAPACITY_MIN : 2 * outlet->capacity;
+    if (outlet->count == outlet->capacity && !outlet_resize__emit(e, outlet, larger)) {
+        outlet->gap++;
+        emitter_of__emit(e)->missed_count++;
+        return;
+    }
+    outlet->queue[(outlet->head + outlet->count) & (outlet->capacity - 1)] = event;
+    outlet->count++;
+    outlet->bytes += memory_of__emit(event);
+    event->reference_count++;
+    emitter_of__emit(e)->bytes += sizeof(gb_emitted__emit *);
+    emitter_of__emit(e)->waiting_count++;
+}
+
+static bool is_outlet_of__emit(const gb_engine *e, const gb_outlet__emit *outlet, const gb_peer__peer *peer)
+{
+    return outlet->generation == peer->generation &&
+           outlet->name_hash == peer_participant(e, peer)->name_hash;
+}
+
+static gb_outlet__emit *outlet_for__emit(gb_engine *e, const gb_peer__peer *peer)
+{
+    GB_ASSERT(peer->slot < emitter_of__emit(e)->outlet_count);
+    gb_outlet__emit *outlet = &emitter_of__emit(e)->outlets[peer->slot];
+    if (!is_outlet_of__emit(e, outlet, peer)) {
+        outlet_drop__emit(e, outlet, outlet->count);
+        outlet->name_hash = peer_participant(e, peer)->name_hash;
+        outlet->generation = peer->generation;
+        outlet->takes_batches = false;
+        outlet->gap = 0;
+    }
+    return outlet;
+}
+
+
+static bool ensure_outlets__emit(gb_engine *e)
+{
+    gb_emitter *emitter = emitter_of__emit(e);
+    uint32_t count = e->members.peer_count;
+    if (count <= emitter->outlet_count) {
+        return true;
+    }
+    gb_outlet__emit *outlets = gb_realloc_array(e->allocator, emitter->outlets, count, sizeof *outlets);
+    if (outlets == NULL) {
+        return false;
+    }
+    memset(outlets + emitter->outlet_count, 0, (count - emitter->outlet_count) * sizeof *outlets);
+    emitter->outlets = outlets;
+    emitter->outlet_count = count;
+    return true;
+}
+
+static uint64_t head_number__emit(const gb_outlet__emit *outlet)
+{
+    const gb_emitted__emit *event = event_at__emit(outlet, 0);
+    gb_reader reader;
+    gb_reader_init(&reader, gb_slice_make(event->bytes, event->size));
+    return gb_reader_varint(&reader);
+}
+
+
+static gb_outlet__emit *furthest_behind__emit(const gb_emitter *emitter)
+{
+    gb_outlet__emit *found = NULL;
+    for (uint32_t slot = 0; slot < emitter->outlet_count; slot++) {
+        gb_outlet__emit *outlet = &emitter->outlets[slot];
+        if (outlet->count > 0 && (found == NULL || head_number__emit(outlet) < head_number__emit(found))) {
+            found = outlet;
+        }
+    }
+    GB_ASSERT(found != NULL);
+    return found;
+}
+
+
+static void enforce_total_limit__emit(gb_engine *e)
+{
+    while (emitter_of__emit(e)->bytes > GB_EMIT_BYTES_MAX) {
+        gb_outlet__emit *outlet = furthest_behind__emit(emitter_of__emit(e));
+        outlet_drop__emit(e, outlet, outlet->count / 8 + 1);
+    }
+}
+
+
+
+
+static gb_emitted__emit *event_encode__emit(gb_engine *e, const gb_batch_entry *entry)
+{
+    size_t size = gb_batch_entry_size(entry);
+    gb_emitted__emit *event = gb_alloc(e->allocator, sizeof *event + size);
+    if (event == NULL) {
+        return NULL;
+    }
+    event->reference_count = 1;
+    event->size = (uint32_t)size;
+    gb_writer writer;
+    gb_writer_init(&writer, event->bytes, size);
+    gb_batch_entry_write(&writer, entry);
+    emitter_of__emit(e)->bytes += memory_of__emit(event);
+    return event;
+}
+
+void emit_deliver(gb_engine *e, gb_slice sender, uint64_t generation, const gb_batch_entry *entry)
+{
+    gb_event event = event_make(e, GB_EVENT_USER);
+    event.name = sender;
+    event.generation = generation;
+    event.count = entry->number;
+    event.text = entry->topic;
+    event.payload = entry->payload;
+    event.context = entry->context;
+    effect_notify(e, &event);
+}
+
+static gb_err emit_to__emit(gb_engine *e, const gb_call *call, const gb_selection_list *list)
+{
+    gb_emitter *emitter = emitter_of__emit(e);
+    const gb_batch_entry entry = {outbound_next_number(e), call->topic, call->context,
+                                  call->payload};
+    gb_emitted__emit *event = event_encode__emit(e, &entry);
+    if (event == NULL) {
+        return GB_ENOMEM;
+    }
+    for (uint32_t i = 0; i < list->count; i++) {
+        const gb_target *target = &list->targets[i];
+        if (target->generation == 0) {
+            emitter->missed_count++;
+        } else if (target->slot == e->self->slot) {
+            emit_deliver(e, engine_name(e), e->self->generation, &entry);
+        } else {
+            outlet_push__emit(e, outlet_for__emit(e, peer_at(e, target->slot)), event);
+        }
+    }
+    event_release__emit(e, event);
+    enforce_total_limit__emit(e);
+    emitter->emitted_count++;
+    emitter->emitted_at = e->now;
+    emitter->due_at = e->now;
+    return GB_OK;
+}
+
+gb_err emit_start(gb_engine *e, const gb_call *call)
+{
+    gb_selection_list list;
+    bool has_memory = selection_make(e, call, &list) && ensure_outlets__emit(e);
+    gb_err err = has_memory ? emit_to__emit(e, call, &list) : GB_ENOMEM;
+    selection_free(e, &list);
+    return err;
+}
+
+
+
+
+typedef struct parcel__emit {
+    bool is_batch;
+    uint32_t event_count;
+    size_t size;
+} parcel__emit;
+
+static parcel__emit parcel_of__emit(const gb_outlet__emit *outlet)
+{
+    parcel__emit result = {.event_count = 1, .size = event_at__emit(outlet, 0)->size};
+    result.is_batch = outlet->takes_batches && result.size <= BATCH_SIZE_MAX;
+    uint32_t most = result.is_batch ? GB_BATCH_ENTRIES_MAX : SINGLES_MAX;
+    while (result.event_count < outlet->count && result.event_count < most) {
+        size_t size = result.size + event_at__emit(outlet, result.event_count)->size;
+        if (size > BATCH_SIZE_MAX) {
+            break;
+        }
+        result.size = size;
+        result.event_count++;
+    }
+    return result;
+}
+
+static gb_outlet__emit *outlet_of__emit(const gb_engine *e, const gb_target *target)
+{
+    return &emitter_of__emit(e)->outlets[target->slot];
+}
+
+static bool can_share__emit(const gb_engine *e, const gb_target *first, const gb_target *other,
+                      const parcel__emit *next)
+{
+    const gb_outlet__emit *a = outlet_of__emit(e, first);
+    const gb_outlet__emit *b = outlet_of__emit(e, other);
+    if (a->takes_batches != b->takes_batches || (next->is_batch && a->gap != b->gap) ||
+        b->count < next->event_count) {
+        return false;
+    }
+    for (uint32_t i = 0; i < next->event_count; i++) {
+        if (event_at__emit(a, i) != event_at__emit(b, i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+
+static uint32_t gather__emit(const gb_engine *e, gb_target *targets, uint32_t count, const parcel__emit *next)
+{
+    uint32_t gathered = 1;
+    for (uint32_t i = 1; i < count; i++) {
+        if (can_share__emit(e, &targets[0], &targets[i], next)) {
+            gb_target sharer = targets[i];
+            targets[i] = targets[gathered];
+            targets[gathered] = sharer;
+            gathered++;
+        }
+    }
+    return gathered;
+}
+
+
+static bool send_call__emit(gb_engine *e, const gb_selection_list *group, gb_emitted_call *call,
+                      gb_blob *payload)
+{
+    call->payload = payload;
+    call->timeout_us = BATCH_TIMEOUT;
+    gb_outbound *outbound = payload == NULL ? NULL : outbound_open_emitted(e, call, group);
+    if (outbound == NULL) {
+        return false;
+    }
+    for (uint32_t i = 0; i < group->count; i++) {
+        gb_outlet__emit *outlet = outlet_of__emit(e, &group->targets[i]);
+        outlet_pop__emit(e, outlet, call->event_count);
+        outlet->call_count++;
+        if (call->form == GB_EVENT_FORM_BATCH) {
+            outlet->gap = 0;
+        }
+    }
+    outbound_advance(e, outbound);
+    return true;
+}
+
+static bool send_batch__emit(gb_engine *e, const gb_selection_list *group, const parcel__emit *next)
+{
+    const gb_outlet__emit *outlet = outlet_of__emit(e, &group->targets[0]);
+    gb_blob *payload = blob_make_exempt(e, gb_varint_size(outlet->gap) + next->size);
+    if (payload != NULL) {
+        gb_writer writer;
+        gb_writer_init(&writer, payload->bytes, payload->size);
+        gb_writer_varint(&writer, outlet->gap);
+        for (uint32_t i = 0; i < next->event_count; i++) {
+            const gb_emitted__emit *event = event_at__emit(outlet, i);
+            gb_writer_bytes(&writer, gb_slice_make(event->bytes, event->size));
+        }
+        GB_ASSERT(!writer.is_overflowed && writer.len == payload->size);
+    }
+    gb_emitted_call call = {.form = GB_EVENT_FORM_BATCH,
+                            .topic = gb_slice_from_str(GB_BATCH_TOPIC),
+                            .event_count = next->event_count};
+    return send_call__emit(e, group, &call, payload);
+}
+
+static bool send_single__emit(gb_engine *e, const gb_selection_list *group)
+{
+    const gb_emitted__emit *event = event_at__emit(outlet_of__emit(e, &group->targets[0]), 0);
+    gb_reader reader;
+    gb_reader_init(&reader, gb_slice_make(event->bytes, event->size));
+    gb_batch_entry entry;
+    gb_batch_entry_read(&reader, &entry);
+    GB_ASSERT(reader.err == GB_OK);
+    gb_blob *payload = blob_make_exempt(e, entry.payload.len);
+    if (payload != NULL) {
+        uint8_t *at = payload->bytes;
+        (void)slice_move(entry.payload, &at);
+    }
+    gb_emitted_call call = {.form = GB_EVENT_FORM_SINGLE,
+                            .topic = entry.topic,
+                            .context = entry.context,
+                            .event_count = 1};
+    return send_call__emit(e, group, &call, payload);
+}
+
+
+static bool send_parcels__emit(gb_engine *e, gb_target *targets, uint32_t count)
+{
+    bool has_memory = true;
+    while (count > 0 && has_memory) {
+        const parcel__emit next = parcel_of__emit(outlet_of__emit(e, targets));
+        gb_selection_list group = {.targets = targets, .count = gather__emit(e, targets, count, &next)};
+        if (next.is_batch) {
+            has_memory = send_batch__emit(e, &group, &next);
+        } else {
+            for (uint32_t i = 0; i < next.event_count && has_memory; i++) {
+                has_memory = send_single__emit(e, &group);
+            }
+        }
+        targets += group.count;
+        count -= group.count;
+    }
+    return has_memory;
+}
+
+static bool can_receive__emit(const gb_engine *e, const gb_outlet__emit *outlet, const gb_peer__peer *peer)
+{
+    return peer != NULL && is_outlet_of__emit(e, outlet, peer) && peer_is_live(peer) &&
+           (!peer->has_record || peer_takes_calls(peer));
+}
+
+static bool announces_batches__emit(const gb_engine *e, const gb_peer__peer *peer)
+{
+    const gb_record *stored = gb_map_get(peer_participant(e, peer), GB_LANE_MEMBERSHIP,
+                                         gb_slice_from_str("node"), gb_slice_from_str("self"));
+    gb_node_record record;
+    return stored != NULL && gb_node_record_decode(gb_record_value(stored), &record) == GB_OK &&
+           (record.flags & GB_NODE_RECORD_TAKES_BATCHES) != 0;
+}
+
+
+static uint32_t list_ready__emit(gb_engine *e, gb_target *targets)
+{
+    gb_emitter *emitter = emitter_of__emit(e);
+    const gb_time_us routed_at = emitter->routed_at;
+    uint32_t count = 0;
+    for (uint32_t slot = 0; slot < emitter->outlet_count; slot++) {
+        gb_outlet__emit *outlet = &emitter->outlets[slot];
+        const gb_peer__peer *peer = peer_at(e, slot);
+        if (outlet->count == 0 || outlet->call_count > 0) {
+            continue;
+        }
+        if (!can_receive__emit(e, outlet, peer)) {
+            outlet_drop__emit(e, outlet, outlet->count);
+            continue;
+        }
+        if (!link_takes_calls(peer->link)) {
+            if (e->now < routed_at) {
+                emitter->due_at = routed_at;
+                continue;
+            }
+            emitter->routed_at = e->now + ROUTED_PAUSE;
+        }
+        outlet->takes_batches = outlet->takes_batches || announces_batches__emit(e, peer);
+        targets[count] = (gb_target){.name = peer_name(e, peer),
+                                     .generation = peer->generation,
+                                     .slot = peer->slot,
+                                     .is_open = true};
+        count++;
+    }
+    return count;
+}
+
+void emit_work(gb_engine *e)
+{
+    gb_emitter *emitter = emitter_of__emit(e);
+    if (emitter->waiting_count == 0) {
+        return;
+    }
+    if (e->now >= emitter->due_at) {
+        emitter->due_at = GB_NO_TIME;
+        gb_target *targets = gb_alloc_array(e->allocator, emitter->outlet_count, sizeof *targets);
+        if (targets == NULL || !send_parcels__emit(e, targets, list_ready__emit(e, targets))) {
+            emitter->due_at = earlier(emitter->due_at, e->now + ENGINE_RETRY);
+        }
+        gb_free(e->allocator, targets);
+    }
+    messaging_wake_at(e, emitter->due_at);
+}
+
+void emit_settle(gb_engine *e, const gb_target *target, uint32_t event_count, gb_err code)
+{
+    gb_emitter *emitter = emitter_of__emit(e);
+    gb_outlet__emit *outlet = outlet_of__emit(e, target);
+    GB_ASSERT(outlet->call_count > 0 && emitter->waiting_count >= event_count);
+    outlet->call_count--;
+    emitter->waiting_count -= event_count;
+    if (code != GB_OK) {
+        emitter->missed_count += event_count;
+    }
+    if (outlet->call_count == 0 && outlet->count > 0) {
+        emitter->due_at = e->now;
+    }
+}
+
+void emit_stop(gb_engine *e)
+{
+    gb_emitter *emitter = emitter_of__emit(e);
+    for (uint32_t slot = 0; slot < emitter->outlet_count; slot++) {
+        outlet_drop__emit(e, &emitter->outlets[slot], emitter->outlets[slot].count);
+    }
+    GB_ASSERT(emitter->bytes == 0);
+}
+
+void emit_deinit(gb_engine *e)
+{
+    gb_emitter *emitter = emitter_of__emit(e);
+    emit_stop(e);
+    for (uint32_t slot = 0; slot < emitter->outlet_count; slot++) {
+        gb_free(e->allocator, emitter->outlets[slot].queue);
+    }
+    gb_free(e->allocator, emitter->outlets);
+}
+#pragma pop_macro("BATCH_SIZE_MAX")
+#pragma pop_macro("BATCH_TIMEOUT")
+#pragma pop_macro("QUEUE_CAPACITY_MIN")
+#pragma pop_macro("ROUTED_PAUSE")
+#pragma pop_macro("SINGLES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("HISTORY_MAX")
@@ -32766,6 +33551,7 @@ typedef struct caller_floor__history {
 
 
     uint64_t rerouted_number;
+    uint64_t emitted_number;
 } caller_floor__history;
 
 static bool is_floor_of__history(void *user, const void *item, const void *key)
@@ -32808,7 +33594,8 @@ static void drop_oldest_floor__history(gb_engine *e)
     gb_free(e->allocator, floor);
 }
 
-static bool raise_floor__history(gb_engine *e, const gb_inbound *in)
+
+static caller_floor__history *use_floor__history(gb_engine *e, const gb_inbound *in)
 {
     gb_messaging *m = e->calls.state;
     uint64_t hash = gb_hash_mix(in->instance);
@@ -32817,22 +33604,44 @@ static bool raise_floor__history(gb_engine *e, const gb_inbound *in)
         floor = gb_alloc_zeroed(e->allocator, sizeof *floor);
         if (floor == NULL || gb_hash_map_insert(&m->floors, hash, floor) != GB_OK) {
             gb_free(e->allocator, floor);
-            return false;
+            return NULL;
         }
         floor->instance = in->instance;
     } else {
         gb_list_remove(&floor->node);
     }
     gb_list_push_back(&m->floor_order, &floor->node);
-    floor->number = in->number > floor->number ? in->number : floor->number;
-    if (in->attempt > 1 && in->number > floor->rerouted_number) {
-        floor->rerouted_number = in->number;
-    }
 
     if (m->floors.count > GB_PARTICIPANTS_MAX) {
         drop_oldest_floor__history(e);
     }
+    return floor;
+}
+
+static bool raise_floor__history(gb_engine *e, const gb_inbound *in)
+{
+    caller_floor__history *floor = use_floor__history(e, in);
+    if (floor == NULL) {
+        return false;
+    }
+    floor->number = in->number > floor->number ? in->number : floor->number;
+    if (in->attempt > 1 && in->number > floor->rerouted_number) {
+        floor->rerouted_number = in->number;
+    }
     return true;
+}
+
+gb_err history_keep_order(gb_engine *e, const gb_inbound *in)
+{
+    caller_floor__history *floor = use_floor__history(e, in);
+    if (floor == NULL) {
+        return GB_EOVERLOADED;
+    }
+    if (in->number <= floor->emitted_number) {
+        return GB_EANSWER_LOST;
+    }
+    floor->emitted_number = in->number;
+    return GB_OK;
 }
 
 void history_remove(gb_engine *e, gb_inbound *in)
@@ -32930,6 +33739,7 @@ void history_deinit(gb_engine *e)
 #undef HOLD_TIME
 #undef RESERVED_MAX
 #line 1 "csrc/engine/messaging/inbound.c"
+
 
 
 
@@ -33179,6 +33989,38 @@ static gb_err deliver_reserved__inbound(gb_engine *e, gb_inbound *in, const gb_c
     return GB_EAGAIN;
 }
 
+static void deliver_batch__inbound(gb_engine *e, const gb_call_message *message)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, message->tail);
+    uint64_t gap = gb_reader_varint(&reader);
+    if (gap > 0) {
+        gb_event lagged = event_make(e, GB_EVENT_LAGGED);
+        lagged.count = gap;
+        effect_notify(e, &lagged);
+    }
+    while (gb_reader_remaining(&reader) > 0) {
+        gb_batch_entry entry;
+        gb_batch_entry_read(&reader, &entry);
+        emit_deliver(e, message->caller, message->generation, &entry);
+    }
+}
+
+
+static gb_err deliver_emitted__inbound(gb_engine *e, const gb_inbound *in, const gb_call_message *message)
+{
+    gb_err err = history_keep_order(e, in);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (message->version == GB_EVENT_FORM_BATCH) {
+        deliver_batch__inbound(e, message);
+    } else {
+        notify__inbound(e, in, message);
+    }
+    return GB_OK;
+}
+
 
 static gb_err deliver__inbound(gb_engine *e, gb_inbound *in, const gb_call_message *message)
 {
@@ -33195,6 +34037,9 @@ static gb_err deliver__inbound(gb_engine *e, gb_inbound *in, const gb_call_messa
         if (outcome != GB_EAGAIN) {
             return outcome;
         }
+    }
+    if (in->kind == GB_CALL_EVENT && message->version != GB_EVENT_FORM_CONFIRMED) {
+        return deliver_emitted__inbound(e, in, message);
     }
     if (history_is_forgotten(e, in)) {
         return GB_EANSWER_LOST;
@@ -33517,6 +34362,8 @@ void inbound_deinit(gb_engine *e)
 
 
 
+
+
 #define FILTER_TAGS_MAX 64u
 
 _Static_assert((int)GB_CALL_REQUEST == GB_WIRE_REQUEST && (int)GB_CALL_QUERY == GB_WIRE_QUERY &&
@@ -33545,6 +34392,7 @@ void messaging_deinit(gb_engine *e)
         channel_clear(e, link_of(node));
     }
     outbound_deinit(e);
+    emit_deinit(e);
     inbound_deinit(e);
     gb_free(e->allocator, e->calls.state);
     e->calls.state = NULL;
@@ -33590,6 +34438,8 @@ void messaging_work(gb_engine *e)
         outbound_work(e);
         history_work(e);
     }
+    emit_work(e);
+    places_work(e);
     outbound_free_finished(e);
 }
 
@@ -33615,6 +34465,7 @@ void messaging_link_lost(gb_engine *e, gb_link__link *link)
 void messaging_stop(gb_engine *e)
 {
     outbound_stop(e);
+    emit_stop(e);
     outbound_free_finished(e);
 }
 
@@ -33698,6 +34549,44 @@ gb_err gb_call_check(const gb_call *call, gb_err_info *info)
     return copy_checked__messaging(call, &copy, info);
 }
 
+gb_err gb_emit_check(const gb_call *given, gb_call *call, gb_err_info *info)
+{
+    gb_err err =
+        gb_options_copy(call, sizeof *call, given, GB_SIZE_THROUGH(gb_call, needed), "call", info);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (call->kind != GB_CALL_EVENT || call->flags != 0) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "emit: the kind must be GB_CALL_EVENT, without flags");
+    }
+    err = check_filter__messaging(&call->filter, info);
+    return err != GB_OK ? err : check_content__messaging(call, info);
+}
+
+
+static gb_err prepare__messaging(gb_engine *e, const gb_call *call)
+{
+    if (e->is_stopped || e->is_leaving || (e->features & GB_FEATURE_CALLS) == 0) {
+        return GB_ECLOSED;
+    }
+    if (call->payload.len > e->settings.value_size_max) {
+        return GB_EVALUE_SIZE;
+    }
+    return ensure_state__messaging(e) ? GB_OK : GB_ENOMEM;
+}
+
+gb_err gb_engine_emit(gb_engine *e, gb_time_us now, const gb_call *call)
+{
+    engine_at(e, now);
+    gb_call copy;
+    gb_err err = gb_emit_check(call, &copy, NULL);
+    if (err == GB_OK) {
+        err = prepare__messaging(e, &copy);
+    }
+    return err == GB_OK ? emit_start(e, &copy) : err;
+}
+
 gb_err gb_engine_call(gb_engine *e, gb_time_us now, uint64_t id, const gb_call *call)
 {
     engine_at(e, now);
@@ -33706,13 +34595,8 @@ gb_err gb_engine_call(gb_engine *e, gb_time_us now, uint64_t id, const gb_call *
     if (err != GB_OK || id == 0) {
         return err != GB_OK ? err : GB_EINVAL;
     }
-    if (e->is_stopped || e->is_leaving || (e->features & GB_FEATURE_CALLS) == 0) {
-        return GB_ECLOSED;
-    }
-    if (copy.payload.len > e->settings.value_size_max) {
-        return GB_EVALUE_SIZE;
-    }
-    return ensure_state__messaging(e) ? outbound_start(e, id, &copy) : GB_ENOMEM;
+    err = prepare__messaging(e, &copy);
+    return err == GB_OK ? outbound_start(e, id, &copy) : err;
 }
 
 void gb_engine_cancel(gb_engine *e, gb_time_us now, uint64_t id)
@@ -33764,8 +34648,20 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
     const gb_messaging *m = e->calls.state;
     out->frames_sent = m == NULL ? 0 : m->frames_sent;
     out->reroutes = m == NULL ? 0 : m->reroutes;
-    out->open_count = m == NULL ? 0 : (uint32_t)m->calls.count - m->reserved_open_count;
+    out->open_count = m == NULL ? 0 : m->place_counts[PLACE_HOST] + m->place_counts[PLACE_OVERDUE];
     out->running_count = m == NULL ? 0 : m->running_count;
+    return GB_OK;
+}
+
+gb_err gb_engine_read_emits(const gb_engine *e, gb_emit_stats *out)
+{
+    if (out->size < GB_SIZE_THROUGH(gb_emit_stats, waiting)) {
+        return GB_EINVAL;
+    }
+    const gb_messaging *m = e->calls.state;
+    out->emitted = m == NULL ? 0 : m->emitter.emitted_count;
+    out->missed = m == NULL ? 0 : m->emitter.missed_count;
+    out->waiting = m == NULL ? 0 : m->emitter.waiting_count;
     return GB_OK;
 }
 #pragma pop_macro("FILTER_TAGS_MAX")
@@ -33797,6 +34693,8 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
 
 
 
+
+
 #define LEFT_LOOK_PAUSE (100 * ENGINE_MS)
 
 #define MUST_WIN "\1"
@@ -33811,7 +34709,7 @@ gb_err gb_engine_read_calls(const gb_engine *e, gb_call_stats *out)
 
 #define NUMBER_LEAP (UINT64_C(1) << 36)
 
-static uint64_t next_number__outbound(gb_engine *e)
+uint64_t outbound_next_number(gb_engine *e)
 {
     gb_messaging *m = e->calls.state;
     m->number += 1 + gb_hash_mix(m->number + gb_engine_moment(e)) % NUMBER_STEP_MAX;
@@ -33841,10 +34739,10 @@ static gb_outbound *find__outbound(const gb_engine *e, uint64_t number)
     return gb_hash_map_find(&e->calls.state->calls, gb_hash_mix(number), &number);
 }
 
-
-static bool is_reserved__outbound(const gb_engine *e, uint64_t id)
+static gb_call_place place_of__outbound(const gb_engine *e, uint64_t id)
 {
-    return e->calls.reserved_topic != NULL && id >= GB_CALL_ID_RESERVED;
+    bool is_reserved = e->calls.reserved_topic != NULL && id >= GB_CALL_ID_RESERVED;
+    return is_reserved ? PLACE_RESERVED : PLACE_HOST;
 }
 
 static void call_free__outbound(gb_engine *e, gb_outbound *call)
@@ -33860,9 +34758,24 @@ static void call_free__outbound(gb_engine *e, gb_outbound *call)
 
 
 
+
+static void release_target__outbound(gb_engine *e, const gb_outbound *call, const gb_target *target,
+                           gb_err code)
+{
+    places_release_target(e, call, target);
+    if (call->place == PLACE_EMITTED) {
+        emit_settle(e, target, call->event_count, code);
+    }
+}
+
 static void finish__outbound(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payload)
 {
     gb_messaging *m = e->calls.state;
+    for (uint32_t i = 0; call->open_count > 0 && i < call->target_count; i++) {
+        if (call->targets[i].is_open) {
+            release_target__outbound(e, call, &call->targets[i], code);
+        }
+    }
     call->is_finished = true;
     (void)gb_hash_map_remove(&m->calls, gb_hash_mix(call->message.number), &call->message.number);
     gb_list_remove(&call->node);
@@ -33870,11 +34783,15 @@ static void finish__outbound(gb_engine *e, gb_outbound *call, gb_err code, gb_sl
     m->sync_count -= call->message.kind == GB_CALL_SYNC ? 1 : 0;
     m->paced_count -= call->is_paced ? 1 : 0;
     m->early_count -= call->early_filter != NULL ? 1 : 0;
-    m->reserved_open_count -= is_reserved__outbound(e, call->id) ? 1 : 0;
+    places_release(e, call);
+    if (call->place == PLACE_EMITTED) {
+        return;
+    }
 
     gb_event event = event_make(e, GB_EVENT_CALL_DONE);
     event.call = call->id;
     event.code = code;
+    event.flags = call->place == PLACE_OVERDUE ? GB_CALL_WAS_OVERDUE : 0;
     event.count = call->success_count;
     event.reason = call->message.kind;
     event.duration_us = e->now - call->started_at;
@@ -33914,6 +34831,7 @@ static void close_target__outbound(gb_engine *e, gb_outbound *call, gb_target *t
         e->calls.state->leapt_at = e->now;
         e->calls.state->number += NUMBER_LEAP;
     }
+    release_target__outbound(e, call, target, code);
     target->is_open = false;
     call->open_count--;
     call->success_count += code == GB_OK ? 1 : 0;
@@ -33922,13 +34840,15 @@ static void close_target__outbound(gb_engine *e, gb_outbound *call, gb_target *t
         finish__outbound(e, call, code, payload);
         return;
     }
-    gb_event event = event_make(e, GB_EVENT_ANSWER);
-    event.call = call->id;
-    event.name = target->name;
-    event.generation = target->generation;
-    event.code = code;
-    event.payload = payload;
-    effect_notify(e, &event);
+    if (call->place != PLACE_EMITTED) {
+        gb_event event = event_make(e, GB_EVENT_ANSWER);
+        event.call = call->id;
+        event.name = target->name;
+        event.generation = target->generation;
+        event.code = code;
+        event.payload = payload;
+        effect_notify(e, &event);
+    }
     finish_if_complete__outbound(e, call);
 }
 
@@ -33950,7 +34870,7 @@ void outbound_cancel(gb_engine *e, uint64_t id)
 {
     GB_LIST_EACH(node, &e->calls.state->open)
     {
-        if (call_of__outbound(node)->id == id) {
+        if (call_of__outbound(node)->id == id && call_of__outbound(node)->place != PLACE_EMITTED) {
             finish__outbound(e, call_of__outbound(node), GB_ECANCELLED, gb_slice_make(NULL, 0));
             return;
         }
@@ -33974,6 +34894,7 @@ void outbound_deinit(gb_engine *e)
         call_free__outbound(e, call_of__outbound(node));
     }
     gb_hash_map_deinit(&m->calls);
+    gb_free(e->allocator, m->shares);
 }
 
 
@@ -34080,7 +35001,7 @@ static void read_versions_again__outbound(gb_engine *e, gb_outbound *call)
     }
     if (err == GB_OK) {
         (void)gb_hash_map_remove(&m->calls, gb_hash_mix(message->number), &message->number);
-        message->number = next_number__outbound(e);
+        message->number = outbound_next_number(e);
         err = gb_hash_map_insert(&m->calls, gb_hash_mix(message->number), call);
     }
     if (err != GB_OK) {
@@ -34186,7 +35107,7 @@ static void look_at_targets__outbound(gb_engine *e, gb_outbound *call)
     call->look_at = is_held ? call->look_at : earlier(call->look_at, call->retry_at);
 }
 
-static void advance__outbound(gb_engine *e, gb_outbound *call)
+void outbound_advance(gb_engine *e, gb_outbound *call)
 {
     if (call->is_finished || call->early_filter != NULL) {
         return;
@@ -34223,7 +35144,7 @@ void outbound_work(gb_engine *e)
         if (call_of__outbound(node)->early_filter != NULL) {
             advance_early_receipt__outbound(e, call_of__outbound(node), stage);
         }
-        advance__outbound(e, call_of__outbound(node));
+        outbound_advance(e, call_of__outbound(node));
     }
 }
 
@@ -34267,22 +35188,20 @@ static bool has_receipt_list__outbound(const gb_call *request)
     return request->kind == GB_CALL_RECEIPT && (request->flags & GB_CALL_HAS_KEYS) != 0;
 }
 
-static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, const gb_selection_list *list,
-                              bool must_win)
+
+static gb_outbound *call_make_with__outbound(gb_engine *e, const gb_call *request,
+                                   const gb_selection_list *list, gb_blob *payload)
 {
     bool is_receipt = request->kind == GB_CALL_RECEIPT;
     bool has_payload = !is_receipt && request->kind != GB_CALL_SYNC;
     gb_slice none = gb_slice_make(NULL, 0);
     gb_slice topic = is_receipt ? request->group : has_payload ? request->topic : none;
     gb_slice context = is_receipt ? request->key : has_payload ? request->context : none;
-    gb_slice given = has_payload || has_receipt_list__outbound(request) ? request->payload : none;
-    gb_slice tail = must_win ? gb_slice_from_str(MUST_WIN) : given;
     size_t targets_size = gb_selection_size(list);
     size_t size = sizeof(gb_outbound) + targets_size + topic.len + context.len;
-    gb_outbound *call = gb_alloc_zeroed(e->allocator, size);
-    gb_blob *payload = call == NULL ? NULL : blob_make(e, tail);
-    if (payload == NULL) {
-        gb_free(e->allocator, call);
+    gb_outbound *call = payload == NULL ? NULL : gb_alloc_zeroed(e->allocator, size);
+    if (call == NULL) {
+        blob_release(e, payload);
         return NULL;
     }
     call->targets = call->first_targets;
@@ -34291,7 +35210,7 @@ static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, co
     call->message.type = GB_MESSAGE_CALL;
     call->message.kind = request->kind;
     call->message.instance = e->instance;
-    call->message.number = next_number__outbound(e);
+    call->message.number = outbound_next_number(e);
     call->message.generation = e->self->generation;
     call->message.topic = slice_move(topic, &at);
     call->message.context = slice_move(context, &at);
@@ -34307,6 +35226,56 @@ static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, co
     call->is_bulk = request->kind == GB_CALL_REQUEST && (request->flags & GB_CALL_IS_BULK) != 0;
     call->retry_at = GB_NO_TIME;
     return call;
+}
+
+static gb_outbound *call_make__outbound(gb_engine *e, const gb_call *request, const gb_selection_list *list,
+                              bool must_win)
+{
+    bool has_payload = request->kind != GB_CALL_RECEIPT && request->kind != GB_CALL_SYNC;
+    gb_slice given =
+        has_payload || has_receipt_list__outbound(request) ? request->payload : gb_slice_make(NULL, 0);
+    gb_slice tail = must_win ? gb_slice_from_str(MUST_WIN) : given;
+    return call_make_with__outbound(e, request, list, blob_make(e, tail));
+}
+
+
+static bool call_open__outbound(gb_engine *e, gb_outbound *call, gb_call_place place)
+{
+    gb_messaging *m = e->calls.state;
+    if (gb_hash_map_insert(&m->calls, gb_hash_mix(call->message.number), call) != GB_OK) {
+        call_free__outbound(e, call);
+        return false;
+    }
+    call->place = place;
+    m->place_counts[place]++;
+    gb_list_push_back(&m->open, &call->node);
+    return true;
+}
+
+gb_outbound *outbound_open_emitted(gb_engine *e, const gb_emitted_call *emitted,
+                                   const gb_selection_list *list)
+{
+    GB_ASSERT(list->count > 0 && emitted->event_count > 0);
+    const gb_call request = {.kind = GB_CALL_EVENT,
+                             .timeout_us = emitted->timeout_us,
+                             .topic = emitted->topic,
+                             .context = emitted->context};
+    gb_outbound *call = call_make_with__outbound(e, &request, list, emitted->payload);
+    if (call == NULL || !call_open__outbound(e, call, PLACE_EMITTED)) {
+        return NULL;
+    }
+    call->message.version = emitted->form;
+    call->event_count = emitted->event_count;
+    return call;
+}
+
+static void refuse_full_shares__outbound(gb_engine *e, gb_outbound *call)
+{
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        if (places_refuse(e, &call->targets[i])) {
+            close_target__outbound(e, call, &call->targets[i], GB_EOVERLOADED, gb_slice_make(NULL, 0));
+        }
+    }
 }
 
 static gb_outbound *call_make_selected__outbound(gb_engine *e, const gb_call *request)
@@ -34344,7 +35313,8 @@ static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request,
     if (is_receipt && version == 0) {
         return GB_ENOTFOUND;
     }
-    if ((!is_reserved__outbound(e, id) && m->calls.count - m->reserved_open_count >= GB_CALLS_MAX) ||
+    gb_call_place place = place_of__outbound(e, id);
+    if ((place == PLACE_HOST && m->place_counts[PLACE_HOST] >= GB_CALLS_MAX) ||
         (request->payload.len > 0 && !blob_fits(e, request->payload.len))) {
         return GB_EOVERLOADED;
     }
@@ -34360,14 +35330,17 @@ static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request,
     if (call == NULL) {
         return GB_ENOMEM;
     }
-    if (gb_hash_map_insert(&m->calls, gb_hash_mix(call->message.number), call) != GB_OK) {
+    bool has_shares = place == PLACE_HOST && m->place_counts[PLACE_OVERDUE] > 0;
+
+    if (has_shares && places_refuse_all(e, call)) {
         call_free__outbound(e, call);
+        return GB_EOVERLOADED;
+    }
+    if (!call_open__outbound(e, call, place)) {
         return GB_ENOMEM;
     }
     call->id = id;
-    m->reserved_open_count += is_reserved__outbound(e, id) ? 1 : 0;
     call->is_shared = is_shared;
-    gb_list_push_back(&m->open, &call->node);
     if (request->kind == GB_CALL_SYNC) {
         m->sync_count++;
     } else if (must_wait) {
@@ -34377,7 +35350,10 @@ static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request,
         set_version__outbound(e, call, version);
         finish_if_complete__outbound(e, call);
     }
-    advance__outbound(e, call);
+    if (has_shares) {
+        refuse_full_shares__outbound(e, call);
+    }
+    outbound_advance(e, call);
     return GB_OK;
 }
 
@@ -34415,6 +35391,154 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
 #pragma pop_macro("MUST_WIN")
 #pragma pop_macro("NUMBER_LEAP")
 #pragma pop_macro("NUMBER_STEP_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("LOOK_PAUSE")
+#pragma push_macro("OVERDUE_AGE")
+#pragma push_macro("OVERDUE_BYTES_MAX")
+#undef LOOK_PAUSE
+#undef OVERDUE_AGE
+#undef OVERDUE_BYTES_MAX
+#line 1 "csrc/engine/messaging/places.c"
+
+
+
+
+
+
+#define OVERDUE_AGE (250 * ENGINE_MS)
+#define LOOK_PAUSE (10 * ENGINE_MS)
+
+
+#define OVERDUE_BYTES_MAX (4 * GB_CALL_BYTES_MAX)
+
+
+typedef struct gb_share {
+    uint32_t count;
+    size_t bytes;
+} gb_share__places;
+
+bool places_refuse(const gb_engine *e, const gb_target *target)
+{
+    const gb_messaging *m = e->calls.state;
+    if (target->generation == 0 || target->slot >= m->share_count) {
+        return false;
+    }
+    const gb_share__places *share = &m->shares[target->slot];
+    return share->count >= GB_CALLS_MAX || share->bytes >= GB_CALL_BYTES_MAX;
+}
+
+bool places_refuse_all(const gb_engine *e, const gb_outbound *call)
+{
+    uint32_t refused_count = 0;
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        if (places_refuse(e, &call->targets[i])) {
+            refused_count++;
+        } else if (call->targets[i].slot != e->self->slot) {
+            return false;
+        }
+    }
+    return refused_count > 0;
+}
+
+void places_release_target(gb_engine *e, const gb_outbound *call, const gb_target *target)
+{
+    gb_messaging *m = e->calls.state;
+    if (call->place == PLACE_OVERDUE) {
+        GB_ASSERT(target->slot < m->share_count && m->shares[target->slot].count > 0);
+        m->shares[target->slot].count--;
+        m->shares[target->slot].bytes -= call->payload->size;
+    }
+}
+
+void places_release(gb_engine *e, const gb_outbound *call)
+{
+    gb_messaging *m = e->calls.state;
+    GB_ASSERT(m->place_counts[call->place] > 0);
+    m->place_counts[call->place]--;
+    if (call->place == PLACE_OVERDUE) {
+        m->overdue_bytes -= call->payload->size;
+    }
+}
+
+
+static bool ensure_shares__places(gb_engine *e)
+{
+    gb_messaging *m = e->calls.state;
+    uint32_t count = e->members.peer_count;
+    if (count <= m->share_count) {
+        return true;
+    }
+    gb_share__places *shares = gb_realloc_array(e->allocator, m->shares, count, sizeof *shares);
+    if (shares == NULL) {
+        return false;
+    }
+    memset(shares + m->share_count, 0, (count - m->share_count) * sizeof *shares);
+    m->shares = shares;
+    m->share_count = count;
+    return true;
+}
+
+static bool can_become_overdue__places(const gb_engine *e, const gb_outbound *call)
+{
+    const gb_messaging *m = e->calls.state;
+    bool waits_for_members = call->open_count > 0 && !call->is_paced;
+    return call->place == PLACE_HOST && waits_for_members &&
+           m->place_counts[PLACE_OVERDUE] < GB_CALLS_OVERDUE_MAX &&
+           m->overdue_bytes + call->payload->size <= OVERDUE_BYTES_MAX;
+}
+
+static void make_overdue__places(gb_engine *e, gb_outbound *call)
+{
+    gb_messaging *m = e->calls.state;
+    places_release(e, call);
+    call->place = PLACE_OVERDUE;
+    m->place_counts[PLACE_OVERDUE]++;
+    m->overdue_total++;
+    m->overdue_bytes += call->payload->size;
+    blob_exempt(e, call->payload);
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        const gb_target *target = &call->targets[i];
+        if (target->is_open) {
+            GB_ASSERT(target->slot < m->share_count);
+            m->shares[target->slot].count++;
+            m->shares[target->slot].bytes += call->payload->size;
+        }
+    }
+}
+
+static bool are_places_short__places(const gb_messaging *m)
+{
+    return m->place_counts[PLACE_HOST] >= GB_CALLS_MAX / 2 ||
+           (m->place_counts[PLACE_HOST] > 0 && m->blob_bytes >= GB_CALL_BYTES_MAX / 2);
+}
+
+void places_work(gb_engine *e)
+{
+    gb_messaging *m = e->calls.state;
+    if (!are_places_short__places(m)) {
+        return;
+    }
+    if (e->now >= m->overdue_look_at && ensure_shares__places(e)) {
+        m->overdue_look_at = e->now + OVERDUE_AGE;
+        GB_LIST_EACH(node, &m->open)
+        {
+            gb_outbound *call = GB_CONTAINER_OF(node, gb_outbound, node);
+            gb_time_us overdue_at = call->started_at + OVERDUE_AGE;
+            if (e->now < overdue_at) {
+                m->overdue_look_at = overdue_at + LOOK_PAUSE;
+                break;
+            }
+            if (can_become_overdue__places(e, call)) {
+                make_overdue__places(e, call);
+            }
+        }
+    }
+    messaging_wake_at(e, m->overdue_look_at > e->now ? m->overdue_look_at : e->now + ENGINE_RETRY);
+}
+#pragma pop_macro("LOOK_PAUSE")
+#pragma pop_macro("OVERDUE_AGE")
+#pragma pop_macro("OVERDUE_BYTES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/messaging/receipts.c"
@@ -37752,6 +38876,8 @@ void admit_all(gb_engine *e)
 #pragma pop_macro("FLOW_LATE_MAX")
 #pragma pop_macro("FLOW_PAUSE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/apply.c"
 
@@ -38430,8 +39556,6 @@ void gossip_want_elsewhere(gb_engine *e, uint64_t except)
 }
 #pragma pop_macro("ENGINE_BUCKET_LOAD")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/exchange.c"
 
@@ -49875,6 +50999,8 @@ bool gb_legacy_read_stored(gb_delta *delta)
 #pragma pop_macro("MARK_HEADER_SIZE")
 #pragma pop_macro("PURGE_ROW_SIZE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("TRANSIT_ALLOWANCE")
 #pragma push_macro("WALK_PAUSE")
@@ -50289,8 +51415,6 @@ void gb_purge_hand_over(gb_engine *e)
 #pragma pop_macro("SHARE_PAUSE_US_PER_ENTRY")
 #pragma pop_macro("WAITING_KEPT")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("LATER_WRITE_AGE_S")
 #pragma push_macro("MARKER_PAUSE")
@@ -56171,6 +57295,16 @@ static void expose_by_kind__families(gb_exposition *text, const uint64_t *counts
     gb_expose_labelled(text, "kind", "sync", counts[GB_CALL_SYNC]);
 }
 
+static void expose_events__families(gb_exposition *text, const gb_emit_stats *emits)
+{
+    gb_expose_counter(text, "events_emitted_total", emits->emitted,
+                      "User events that this node sent without waiting for confirmations.");
+    gb_expose_counter(text, "events_missed_total", emits->missed,
+                      "Emitted events that were dropped or never confirmed, once for each member.");
+    gb_expose_gauge(text, "events_waiting", emits->waiting,
+                    "Emitted events that are not confirmed yet, once for each member.");
+}
+
 static void expose_calls__families(gb_exposition *text, const gb_counts *own,
                          const gb_handler_counts *handlers)
 {
@@ -56246,6 +57380,7 @@ void gb_expose_readings(gb_exposition *text, const gb_readings *r)
         expose_certificates__families(text, r);
     }
     expose_calls__families(text, &r->loop.counts, &r->loop.handlers);
+    expose_events__families(text, &r->loop.emits);
     expose_shared__families(text, &r->loop.shared);
     gb_expose_instances(text, &r->instances);
     if (r->has_storage) {
@@ -61846,6 +62981,8 @@ int gb_name_lookup(const char *name, uint16_t port, uint64_t seed,
 #pragma pop_macro("SRV_TIMEOUT_MS")
 #pragma pop_macro("SRV_TRIES")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #pragma push_macro("OWN_PAUSE_US")
 #undef OWN_PAUSE_US
@@ -62211,8 +63348,6 @@ bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *add
 }
 #pragma pop_macro("OWN_PAUSE_US")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/admission.c"
 
@@ -62711,6 +63846,10 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("EMITS_MAX")
+#pragma push_macro("EMIT_BYTES_MAX")
+#undef EMITS_MAX
+#undef EMIT_BYTES_MAX
 #line 1 "csrc/node/calls.c"
 
 
@@ -62722,15 +63861,22 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
 
 
 
+
+
+
+
+#define EMITS_MAX 16384u
+#define EMIT_BYTES_MAX (GB_EMIT_MEMBER_BYTES_MAX / 4)
+
 _Static_assert(GB_BRIDGE_CALL_HAS_KEYS == GB_CALL_HAS_KEYS, "the engine gets the flag as it is");
 
 
 
 
-static bool reserve_bytes__calls(_Atomic size_t *posted, size_t size)
+static bool reserve_bytes__calls(_Atomic size_t *posted, size_t size, size_t most)
 {
     size_t before = atomic_fetch_add(posted, size);
-    if (before > 0 && before + size > GB_CALL_BYTES_MAX) {
+    if (before > 0 && before + size > most) {
         (void)atomic_fetch_sub(posted, size);
         return false;
     }
@@ -62806,7 +63952,7 @@ static void copy_call__calls(gb_call *copy, const gb_call *call)
 
 static gb_err post_call__calls(gb_node *node, const gb_call *call, uint64_t *id, gb_err_info *info)
 {
-    if (!reserve_bytes__calls(&node->calls.call_bytes, call->payload.len)) {
+    if (!reserve_bytes__calls(&node->calls.call_bytes, call->payload.len, GB_CALL_BYTES_MAX)) {
         return gb_err_info_set(info, GB_EOVERLOADED, 0,
                                "call: more than %zu bytes of payloads wait to be sent",
                                GB_CALL_BYTES_MAX);
@@ -62826,6 +63972,42 @@ static gb_err post_call__calls(gb_node *node, const gb_call *call, uint64_t *id,
     return GB_OK;
 }
 
+bool gb_node_take_place(gb_node *node)
+{
+    uint32_t overdue_count = atomic_load(&node->calls.overdue_count);
+
+    if (overdue_count > GB_CALLS_OVERDUE_MAX) {
+        overdue_count = GB_CALLS_OVERDUE_MAX;
+    }
+    if (atomic_fetch_add(&node->calls.open_count, 1) < GB_CALLS_MAX + overdue_count) {
+        return true;
+    }
+    (void)atomic_fetch_sub(&node->calls.open_count, 1);
+    return false;
+}
+
+void gb_node_release_place(gb_node *node, const gb_event *done)
+{
+    (void)atomic_fetch_sub(&node->calls.open_count, 1);
+    if ((done->flags & GB_CALL_WAS_OVERDUE) != 0) {
+        (void)atomic_fetch_sub(&node->calls.overdue_count, 1);
+    }
+}
+
+static gb_err check_sendable__calls(gb_node *node, const gb_call *call, gb_err_info *info)
+{
+    if (atomic_load(&node->is_closed)) {
+        return gb_err_info_set(info, GB_ECLOSED, 0, "call: the node has stopped");
+    }
+    uint32_t size_max = atomic_load(&node->value_size_max);
+    if (call->payload.len > size_max) {
+        return gb_err_info_set(info, GB_EVALUE_SIZE, 0,
+                               "call: the payload has %zu bytes, but the value size limit is %u",
+                               call->payload.len, (unsigned)size_max);
+    }
+    return GB_OK;
+}
+
 gb_err gb_node_call(gb_node *node, const gb_call *call, uint64_t *id, gb_err_info *info)
 {
     gb_err_info_clear(info);
@@ -62839,23 +64021,74 @@ gb_err gb_node_call(gb_node *node, const gb_call *call, uint64_t *id, gb_err_inf
         return err;
     }
     clear_unused__calls(&full);
-    if (atomic_load(&node->is_closed)) {
-        return gb_err_info_set(info, GB_ECLOSED, 0, "call: the node has stopped");
+    err = check_sendable__calls(node, &full, info);
+    if (err != GB_OK) {
+        return err;
     }
-    uint32_t size_max = atomic_load(&node->value_size_max);
-    if (full.payload.len > size_max) {
-        return gb_err_info_set(info, GB_EVALUE_SIZE, 0,
-                               "call: the payload has %zu bytes, but the value size limit is %u",
-                               full.payload.len, (unsigned)size_max);
+    if (!gb_node_take_place(node)) {
+        return gb_err_info_set(info, GB_EOVERLOADED, 0, "call: %d calls are open already",
+                               GB_CALLS_MAX);
     }
-    err = atomic_fetch_add(&node->calls.open_count, 1) < GB_CALLS_MAX
-              ? post_call__calls(node, &full, id, info)
-              : gb_err_info_set(info, GB_EOVERLOADED, 0, "call: %d calls are open already",
-                                GB_CALLS_MAX);
+    err = post_call__calls(node, &full, id, info);
     if (err != GB_OK) {
         (void)atomic_fetch_sub(&node->calls.open_count, 1);
     }
     return err;
+}
+
+static bool reserve_emit__calls(gb_node *node, size_t size)
+{
+    if (atomic_fetch_add(&node->calls.emit_count, 1) < EMITS_MAX &&
+        reserve_bytes__calls(&node->calls.emit_bytes, size, EMIT_BYTES_MAX)) {
+        return true;
+    }
+    (void)atomic_fetch_sub(&node->calls.emit_count, 1);
+    return false;
+}
+
+static void release_emit__calls(gb_node *node, size_t size)
+{
+    (void)atomic_fetch_sub(&node->calls.emit_bytes, size);
+    (void)atomic_fetch_sub(&node->calls.emit_count, 1);
+}
+
+static gb_err post_emit__calls(gb_node *node, const gb_call *call)
+{
+    size_t size = copy_size__calls(call);
+    if (!reserve_emit__calls(node, size)) {
+        return GB_EOVERLOADED;
+    }
+    gb_err err = GB_ENOMEM;
+    gb_command *command = gb_command_make(node, GB_COMMAND_EMIT, size);
+    if (command != NULL) {
+        copy_call__calls(call_of__calls(command), call);
+        err = gb_command_post(node, command);
+    }
+    if (err != GB_OK) {
+        release_emit__calls(node, size);
+    }
+    return err == GB_EFULL ? GB_EOVERLOADED : err;
+}
+
+gb_err gb_node_emit(gb_node *node, const gb_call *call, gb_err_info *info)
+{
+    gb_err_info_clear(info);
+    gb_call full;
+    gb_err err = gb_emit_check(call, &full, info);
+    if (err == GB_OK) {
+        err = check_sendable__calls(node, &full, info);
+    }
+    if (err != GB_OK) {
+        return err;
+    }
+    clear_unused__calls(&full);
+    err = post_emit__calls(node, &full);
+    if (err == GB_EOVERLOADED) {
+        return gb_err_info_set(info, err, 0,
+                               "emit: %u events or %zu bytes wait for the node's thread; try again",
+                               EMITS_MAX, EMIT_BYTES_MAX);
+    }
+    return err == GB_OK ? err : gb_err_info_set(info, err, 0, "emit: %s", gb_strerror(err));
 }
 
 gb_err gb_node_cancel(gb_node *node, uint64_t id)
@@ -62908,9 +64141,10 @@ gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload)
     if (atomic_load(&node->is_closed)) {
         return GB_ECLOSED;
     }
-    gb_err refusal = payload.len > atomic_load(&node->value_size_max)         ? GB_EVALUE_SIZE
-                     : !reserve_bytes__calls(&node->calls.answer_bytes, payload.len) ? GB_EOVERLOADED
-                                                                              : GB_OK;
+    gb_err refusal = payload.len > atomic_load(&node->value_size_max) ? GB_EVALUE_SIZE
+                     : !reserve_bytes__calls(&node->calls.answer_bytes, payload.len, GB_CALL_BYTES_MAX)
+                         ? GB_EOVERLOADED
+                         : GB_OK;
     size_t reserved = refusal == GB_OK ? payload.len : 0;
     if (refusal != GB_OK) {
 
@@ -62975,6 +64209,27 @@ void gb_node_run_call(gb_node *node, gb_command *command, gb_time_us now)
     gb_command_list_push(&node->calls.receipts, command);
 }
 
+void gb_node_run_emit(gb_node *node, gb_command *command, gb_time_us now)
+{
+    const gb_call *call = call_of__calls(command);
+
+
+    if (gb_engine_emit(node->engine, now, call) != GB_OK) {
+        node->calls.unemitted_count++;
+    }
+    release_emit__calls(node, copy_size__calls(call));
+}
+
+void gb_node_count_overdue(gb_node *node)
+{
+    uint64_t total = gb_engine_overdue_total(node->engine);
+    if (total != node->calls.overdue_total) {
+        (void)atomic_fetch_add(&node->calls.overdue_count,
+                               (uint32_t)(total - node->calls.overdue_total));
+        node->calls.overdue_total = total;
+    }
+}
+
 void gb_node_start_receipts(gb_node *node, gb_time_us now)
 {
     gb_command_list *held = &node->calls.receipts;
@@ -63011,6 +64266,8 @@ void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now
                            command->as.answer.payload);
     (void)atomic_fetch_sub(&node->calls.answer_bytes, command->as.answer.reserved);
 }
+#pragma pop_macro("EMITS_MAX")
+#pragma pop_macro("EMIT_BYTES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/node/client_answers.c"
@@ -64313,6 +65570,7 @@ bool gb_node_inspect(gb_node *node, const gb_event *event)
 
 
 
+
 #define OWN_ADDRESS_TEXT "this is the node's own address; give the address of another node"
 
 typedef enum target_state__joins {
@@ -64419,8 +65677,7 @@ static gb_join__joins *make_join__joins(gb_node *node, const gb_endpoint_list *l
 gb_err gb_node_start_join(gb_node *node, const gb_endpoint_list *list, uint64_t timeout_us,
                           uint64_t *id, gb_err_info *info)
 {
-    if (atomic_fetch_add(&node->calls.open_count, 1) >= GB_CALLS_MAX) {
-        (void)atomic_fetch_sub(&node->calls.open_count, 1);
+    if (!gb_node_take_place(node)) {
         return gb_err_info_set(info, GB_EOVERLOADED, 0, "%d calls are open already", GB_CALLS_MAX);
     }
     gb_err err = GB_ENOMEM;
@@ -64697,6 +65954,9 @@ static gb_err run_refresh__metrics(gb_node *node, void *argument, gb_time_us now
     (void)pthread_mutex_lock(&scraper->mutex);
     scraper->readings.counts = node->metrics.counts;
     scraper->readings.handlers = gb_engine_handler_counts(node->engine);
+    scraper->readings.emits.size = sizeof scraper->readings.emits;
+    (void)gb_engine_read_emits(node->engine, &scraper->readings.emits);
+    scraper->readings.emits.missed += node->calls.unemitted_count;
     scraper->readings.detector = gb_health_of_detector(&node->health);
     scraper->readings.shared.size = sizeof scraper->readings.shared;
     (void)gb_engine_read_shared(node->engine, &scraper->readings.shared);
@@ -66343,6 +67603,7 @@ bool gb_bridge_publish_problems(gb_node *node)
 
 
 
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -66630,7 +67891,7 @@ gb_err gb_node_event_next(gb_node *node, const gb_event **out)
 {
     gb_err err = gb_event_queue_next(&node->events, out);
     if (err == GB_OK && (*out)->kind == GB_EVENT_CALL_DONE) {
-        (void)atomic_fetch_sub(&node->calls.open_count, 1);
+        gb_node_release_place(node, *out);
     }
     return err;
 }
@@ -68381,6 +69642,9 @@ static void run_command__turn(gb_node *node, gb_command *command, gb_time_us now
     case GB_COMMAND_CALL:
         gb_node_run_call(node, command, now);
         return;
+    case GB_COMMAND_EMIT:
+        gb_node_run_emit(node, command, now);
+        break;
     case GB_COMMAND_CANCEL:
         gb_node_run_cancel(node, command->as.call.id, now);
         break;
@@ -68694,6 +69958,7 @@ static void node_flush_engine__turn(gb_node *node, gb_time_us now)
             node_effect__turn(node, &effect);
         }
     } while (node->hook.has_served);
+    gb_node_count_overdue(node);
 }
 
 
@@ -74162,6 +75427,8 @@ void gb_map_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/delta_select.c"
 
@@ -74288,8 +75555,6 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     return GB_OK;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/digest_select.c"
 

@@ -727,6 +727,7 @@ GB_EXTERN gb_err gb_client_frame_encode(gb_out *out, uint8_t frame_type, uint32_
 #define GB_NODE_RECORD_HOLDS_SHARED 0x20u
 
 #define GB_NODE_RECORD_FOLLOWS_ZONES 0x40u
+#define GB_NODE_RECORD_TAKES_BATCHES 0x80u
 typedef struct gb_node_record {
     uint8_t flags;
     uint64_t instance;
@@ -1626,6 +1627,13 @@ extern "C" {
 #define GB_CALLS_MAX 1024
 
 #define GB_CALL_BYTES_MAX (64 * GB_MIB)
+
+
+
+#define GB_CALLS_OVERDUE_MAX 8192
+
+#define GB_EMIT_MEMBER_BYTES_MAX (16 * GB_MIB)
+#define GB_EMIT_BYTES_MAX (64 * GB_MIB)
 #define GB_CALL_CONTEXT_SIZE_MAX 1024
 #define GB_CALL_TIMEOUT_MAX_US UINT64_C(86400000000)
 
@@ -1703,6 +1711,8 @@ enum {
 
 #define GB_CALL_IS_QUERY 0x02u
 
+#define GB_CALL_WAS_OVERDUE 0x04u
+
 
 typedef struct gb_call {
     size_t size;
@@ -1743,8 +1753,19 @@ GB_EXTERN gb_err gb_call_check(const gb_call *call, gb_err_info *info);
 
 
 
+
+
 GB_EXTERN gb_err gb_engine_call(gb_engine *engine, gb_time_us now, uint64_t id,
                                 const gb_call *call);
+
+
+
+
+
+
+
+
+GB_EXTERN gb_err gb_engine_emit(gb_engine *engine, gb_time_us now, const gb_call *call);
 
 
 GB_EXTERN void gb_engine_cancel(gb_engine *engine, gb_time_us now, uint64_t id);
@@ -1773,6 +1794,17 @@ typedef struct gb_call_stats {
 } gb_call_stats;
 
 GB_EXTERN gb_err gb_engine_read_calls(const gb_engine *engine, gb_call_stats *out);
+
+
+typedef struct gb_emit_stats {
+    size_t size;
+    uint64_t emitted;
+
+    uint64_t missed;
+    uint64_t waiting;
+} gb_emit_stats;
+
+GB_EXTERN gb_err gb_engine_read_emits(const gb_engine *engine, gb_emit_stats *out);
 
 #ifdef __cplusplus
 }
@@ -2621,6 +2653,11 @@ GB_EXTERN gb_err gb_node_sync_shared(gb_node *node, gb_err_info *info);
 
 
 GB_EXTERN gb_err gb_node_call(gb_node *node, const gb_call *call, uint64_t *id, gb_err_info *info);
+
+
+
+
+GB_EXTERN gb_err gb_node_emit(gb_node *node, const gb_call *call, gb_err_info *info);
 
 
 
