@@ -342,8 +342,10 @@ static gb_err own_check_value(const gb_node *node, gb_lane lane, const gb_delta 
     return delta->type == GB_VALUE_TOMBSTONE ? GB_ETYPE : gb_value_check(delta->type, delta->value);
 }
 
+typedef enum own_write { OWN_PLAIN, OWN_ORDERED, OWN_TRANSIENT } own_write;
+
 static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool is_deletion,
-                      bool is_ordered)
+                      own_write kind)
 {
     gb_err err = own_check(node, lane, delta->group, delta->key, is_deletion);
     if (err == GB_OK && !is_deletion) {
@@ -360,7 +362,8 @@ static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool i
         .place = own_place,
         .user = node,
         .key_count_max = atomic_load(&node->key_count_max),
-        .is_ordered = is_ordered,
+        .is_ordered = kind == OWN_ORDERED,
+        .is_transient = kind == OWN_TRANSIENT,
     };
     err = gb_pending_put(&node->pending, lane, record, &map);
     if (err != GB_OK) {
@@ -371,7 +374,7 @@ static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool i
 
 gb_err gb_node_put_change(gb_node *node, const gb_delta *change)
 {
-    return own_put(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, false);
+    return own_put(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, OWN_PLAIN);
 }
 
 static gb_err wake_loop(gb_node *node, gb_err err)
@@ -383,29 +386,35 @@ static gb_err wake_loop(gb_node *node, gb_err err)
 }
 
 static gb_err own_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
-                      gb_slice value, uint64_t ttl_ms, bool is_ordered)
+                      gb_slice value, uint64_t ttl_ms, own_write kind)
 {
     const gb_delta delta = {
         .type = type, .ttl_ms = ttl_ms, .group = group, .key = key, .value = value};
-    return wake_loop(node, own_put(node, lane, &delta, false, is_ordered));
+    return wake_loop(node, own_put(node, lane, &delta, false, kind));
 }
 
 gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
                    gb_slice value, uint64_t ttl_ms)
 {
-    return own_set(node, lane, group, key, type, value, ttl_ms, false);
+    return own_set(node, lane, group, key, type, value, ttl_ms, OWN_PLAIN);
 }
 
 gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
                            gb_slice value, uint64_t ttl_ms)
 {
-    return own_set(node, GB_LANE_USER, group, key, type, value, ttl_ms, true);
+    return own_set(node, GB_LANE_USER, group, key, type, value, ttl_ms, OWN_ORDERED);
+}
+
+gb_err gb_node_set_transient(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
+                             gb_slice value)
+{
+    return own_set(node, GB_LANE_USER, group, key, type, value, 0, OWN_TRANSIENT);
 }
 
 gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
 {
     const gb_delta delta = {.type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
-    return wake_loop(node, own_put(node, lane, &delta, true, false));
+    return wake_loop(node, own_put(node, lane, &delta, true, OWN_PLAIN));
 }
 
 static gb_err change_tags(gb_node *node, void *changes, gb_time_us now)

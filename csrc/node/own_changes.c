@@ -21,23 +21,46 @@ static void change_failed(gb_node *node, const gb_record *record, gb_err err)
     gb_node_notify_limit(node, err, text);
 }
 
-/* Errors: GB_EAGAIN (later), else it is settled. */
-static gb_err apply_change(gb_node *node, const gb_pending_change *change, gb_time_us now)
+static gb_err change_engine(gb_node *node, const gb_pending_change *change, gb_time_us now)
 {
     const gb_record *record = change->record;
     gb_slice group = gb_record_group(record);
     gb_slice key = gb_record_key(record);
-    bool is_stored = node->store != NULL && change->lane == GB_LANE_USER;
-    gb_err err;
     if (gb_record_is_tombstone(record)) {
-        err = gb_engine_delete(node->engine, now, change->lane, group, key);
-    } else if (change->is_ordered) {
-        err = gb_engine_set_ordered(node->engine, now, group, key, record->type,
-                                    gb_record_value(record), gb_record_ttl_ms(record));
-    } else {
-        err = gb_engine_set(node->engine, now, change->lane, group, key, record->type,
-                            gb_record_value(record), gb_record_ttl_ms(record));
+        return gb_engine_delete(node->engine, now, change->lane, group, key);
     }
+    if (change->is_ordered) {
+        return gb_engine_set_ordered(node->engine, now, group, key, record->type,
+                                     gb_record_value(record), gb_record_ttl_ms(record));
+    }
+    return gb_engine_set(node->engine, now, change->lane, group, key, record->type,
+                         gb_record_value(record), gb_record_ttl_ms(record));
+}
+
+static gb_err change_engine_and_store(gb_node *node, const gb_pending_change *change,
+                                      gb_time_us now)
+{
+    gb_transients *transients = gb_store_transients(node->store);
+    gb_transient_step step;
+    gb_err err = gb_transients_prepare(transients, change, now, &step);
+    if (err == GB_OK) {
+        err = change_engine(node, change, now);
+    }
+    if (err != GB_OK) {
+        gb_transients_cancel(transients, change->record, step);
+        return err;
+    }
+    gb_transients_commit(transients, change->record, step);
+    gb_store_changed(node->store, change->record, step);
+    return GB_OK;
+}
+
+/* Errors: GB_EAGAIN (later), else it is settled. */
+static gb_err apply_change(gb_node *node, const gb_pending_change *change, gb_time_us now)
+{
+    bool is_stored = node->store != NULL && change->lane == GB_LANE_USER;
+    gb_err err =
+        is_stored ? change_engine_and_store(node, change, now) : change_engine(node, change, now);
     if (err == GB_EAGAIN || err == GB_EFULL) {
         return GB_EAGAIN;
     }
@@ -45,11 +68,9 @@ static gb_err apply_change(gb_node *node, const gb_pending_change *change, gb_ti
         node->sync.dropped = err;
         node->sync.ever_dropped = err != GB_ECLOSED ? err : node->sync.ever_dropped;
     }
-    if (err == GB_OK && is_stored) {
-        gb_store_changed(node->store, record);
-    } else if (err != GB_OK && err != GB_ECLOSED && err != GB_ENOTFOUND) {
+    if (err != GB_OK && err != GB_ECLOSED && err != GB_ENOTFOUND) {
         /* It was checked before; what can still come is memory, or a key too many by a hair. */
-        change_failed(node, record, err);
+        change_failed(node, change->record, err);
     }
     return GB_OK;
 }

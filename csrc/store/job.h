@@ -97,6 +97,7 @@ struct gb_store {
     void *user;
     gb_timer timer;
     gb_worker worker;
+    gb_transients transients;
     gb_buf new_addresses;
     uint64_t purged_until; /* the latest purge that has caused a rewrite */
     gb_dropped dropped;    /* the values that wait for the next job */

@@ -48,7 +48,13 @@ static bool snapshot_add(void *user, gb_record *record)
     return true;
 }
 
-/* The newest of all live user deltas of self; those that wait for a version included. */
+static bool snapshot_wants(const gb_store *store, const gb_record *record)
+{
+    return !gb_record_is_tombstone(record) && !gb_transients_has(&store->transients, record);
+}
+
+/* The newest of all live user deltas of self that are not transient; those that wait for a version
+ * included. */
 static void snapshot_own(const gb_store *store, snapshot *s)
 {
     gb_map *map = gb_engine_map(store->engine);
@@ -57,12 +63,12 @@ static void snapshot_own(const gb_store *store, snapshot *s)
     for (; record != NULL; record = record->newer) {
         bool is_outdated = gb_map_waiting_get(map, GB_LANE_USER, gb_record_group(record),
                                               gb_record_key(record)) != NULL;
-        if (!is_outdated && !gb_record_is_tombstone(record) && !snapshot_add(s, record)) {
+        if (!is_outdated && snapshot_wants(store, record) && !snapshot_add(s, record)) {
             return;
         }
     }
     for (record = gb_map_waiting_first(map); record != NULL; record = record->newer) {
-        if (gb_map_waiting_lane(record) == GB_LANE_USER && !gb_record_is_tombstone(record) &&
+        if (gb_map_waiting_lane(record) == GB_LANE_USER && snapshot_wants(store, record) &&
             !snapshot_add(s, record)) {
             return;
         }

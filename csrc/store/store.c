@@ -2,6 +2,7 @@
 /* store.c: loading the data directory, and writing it from the loop. */
 #include "store/store.h"
 
+#include "engine/driver.h"
 #include "engine/shared/summary.h"
 #include "engine/shared/value_form.h"
 #include "platform/alloc.h"
@@ -126,6 +127,7 @@ static gb_err store_create(const gb_allocator *allocator, const char *directory,
     }
     store->allocator = allocator;
     store->directory = (gb_directory){.fd = -1, .lock_fd = -1};
+    gb_transients_init(&store->transients, allocator);
     gb_dropped_init(&store->dropped, allocator, GB_DROPPED_FILE_SIZE_MAX);
     gb_buf_init(&store->addresses, allocator, SMALL_FILE_SIZE_MAX);
     gb_buf_init(&store->new_addresses, allocator, SMALL_FILE_SIZE_MAX);
@@ -176,6 +178,7 @@ void gb_store_close(gb_store *store)
     }
     GB_ASSERT(!store->worker.is_running);
     gb_store_forget_loaded(store);
+    gb_transients_deinit(&store->transients);
     gb_dropped_deinit(&store->dropped);
     gb_buf_deinit(&store->addresses);
     gb_buf_deinit(&store->new_addresses);
@@ -370,6 +373,9 @@ gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
     if (err == GB_OK) {
         err = gb_timer_open(&store->sweep_timer, loop, on_sweep_timer);
     }
+    if (err == GB_OK) {
+        err = gb_transients_start(&store->transients, loop, gb_engine_map(engine));
+    }
     if (err != GB_OK) {
         return err;
     }
@@ -385,6 +391,7 @@ void gb_store_stop(gb_store *store)
     store->is_stopped = true;
     gb_timer_close(&store->timer);
     gb_timer_close(&store->sweep_timer);
+    gb_transients_stop(&store->transients);
     gb_worker_stop(&store->worker);
 }
 
@@ -393,12 +400,40 @@ bool gb_store_is_running(const gb_store *store)
     return store->worker.is_running;
 }
 
-void gb_store_changed(gb_store *store, const gb_record *record)
+gb_transients *gb_store_transients(gb_store *store)
 {
+    return &store->transients;
+}
+
+/* Whether the journal needs an entry for the change. */
+static bool store_is_affected(const gb_record *record, gb_transient_step step)
+{
+    switch (step) {
+    case GB_TRANSIENT_NONE:
+    case GB_TRANSIENT_REPLACES:
+        return true;
+    case GB_TRANSIENT_BEGINS:
+    case GB_TRANSIENT_STAYS:
+        return false;
+    case GB_TRANSIENT_ENDS:
+        return !gb_record_is_tombstone(record);
+    }
+    GB_UNREACHABLE();
+}
+
+void gb_store_changed(gb_store *store, const gb_record *record, gb_transient_step step)
+{
+    if (!store_is_affected(record, step)) {
+        return;
+    }
     store_journal *journal = &store->journals[GB_JOURNAL_OWN];
     uint64_t expires_ms = gb_record_ttl_ms(record) == 0 ? 0 : wall_ms() + gb_record_ttl_ms(record);
     journal->change_count++;
-    if (!gb_backlog_add(&journal->buffer, record, expires_ms)) {
+    bool is_noted = step == GB_TRANSIENT_REPLACES
+                        ? gb_backlog_add_deletion(&journal->buffer, gb_record_group(record),
+                                                  gb_record_key(record))
+                        : gb_backlog_add(&journal->buffer, record, expires_ms);
+    if (!is_noted) {
         /* No room to note it: the map has it, and the journal will be written from there. */
         journal->is_behind = true;
         gb_key_filter_add(&journal->omitted, gb_record_group(record), gb_record_key(record));

@@ -3,7 +3,7 @@
  *
  *   lock        held by flock while a node uses the directory
  *   generation  the last one used, with the names that it belongs to; on disk before it is used
- *   journal     own user deltas (journal.h)
+ *   journal     own user deltas (journal.h), except the transient ones (transient.h)
  *   has-journal empty; shows that `journal` has stated its length, so a bare header is damage
  *   shared      the cluster's shared values (journal.h); absent until there is one
  *   has-shared  empty; shows that `shared` has existed, so that its loss is noticed
@@ -27,6 +27,7 @@
 #include "store/dropped.h"
 #include "store/journal.h"
 #include "store/key_filter.h"
+#include "store/transient.h"
 #include "runtime/loop/loop.h"
 
 typedef struct gb_store gb_store;
@@ -84,8 +85,10 @@ gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
 /* No more writes are begun. */
 void gb_store_stop(gb_store *store);
 bool gb_store_is_running(const gb_store *store);
-/* An own user delta was set or deleted in the map. */
-void gb_store_changed(gb_store *store, const gb_record *record);
+/* Lent for the store's life. */
+gb_transients *gb_store_transients(gb_store *store);
+/* An own user delta was set or deleted in the map, and `step` has been committed. */
+void gb_store_changed(gb_store *store, const gb_record *record, gb_transient_step step);
 /* The engine has a new winner among the shared values. After a purge the file is rewritten. */
 void gb_store_shared_changed(gb_store *store, const gb_record *record);
 /* Writes both journals again from the engine, which has changed values without reporting them. */

@@ -220,6 +220,15 @@ GB_EXTERN gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_
 GB_EXTERN gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
                                      gb_slice value, uint64_t ttl_ms);
 
+/* As gb_node_set in GB_LANE_USER without a TTL, but the key is never restored from the data
+ * directory, so it lasts only as long as the process. Other members see an ordinary value.
+ *
+ * The key stays transient until it is deleted or expires: gb_node_set and gb_node_set_ordered
+ * change its value and store nothing. A value that was stored before is deleted from the disk, and
+ * gb_node_sync waits for that as for any deletion. */
+GB_EXTERN gb_err gb_node_set_transient(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
+                                       gb_slice value);
+
 /* As gb_engine_set_tag and gb_engine_delete_tag. On return, readers of this node see the change, so
  * both wait for the loop. Read tags with gb_node_get or gb_node_list in GB_LANE_MEMBERSHIP, group
  * GB_GROUP_TAGS. Further errors: GB_EBUSY (called from the loop's thread), GB_EFULL. */

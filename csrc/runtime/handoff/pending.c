@@ -91,18 +91,29 @@ void gb_pending_deinit(gb_pending *pending)
 
 /* ---- Any thread ----------------------------------------------------------------------------- */
 
+static gb_persistence persistence_after(gb_persistence before, const gb_record *record,
+                                        const gb_pending_map *map)
+{
+    if (gb_record_is_tombstone(record)) {
+        return GB_PERSISTENCE_STORED;
+    }
+    return map->is_transient ? GB_PERSISTENCE_TRANSIENT : before;
+}
+
 static gb_err pending_insert(gb_pending *pending, const pending_key *key, uint64_t hash,
-                             gb_record *record, bool is_new, bool is_ordered)
+                             gb_record *record, bool is_new, const gb_pending_map *map)
 {
     gb_pending_change *change = gb_alloc(pending->allocator, sizeof *change);
     if (change == NULL) {
         return GB_ENOMEM;
     }
-    *change = (gb_pending_change){.record = record,
-                                  .hash = hash,
-                                  .lane = key->lane,
-                                  .is_new = is_new,
-                                  .is_ordered = is_ordered};
+    *change = (gb_pending_change){
+        .record = record,
+        .hash = hash,
+        .lane = key->lane,
+        .is_new = is_new,
+        .is_ordered = map->is_ordered,
+        .persistence = (uint8_t)persistence_after(GB_PERSISTENCE_UNCHANGED, record, map)};
     gb_list_node_init(&change->node);
     gb_err err = gb_hash_map_insert(&pending->open->table, hash, change);
     if (err != GB_OK) {
@@ -142,6 +153,8 @@ static gb_err put_locked(gb_pending *pending, const pending_key *key, gb_record 
         }
         pending_replace(pending, waiting, record);
         waiting->is_ordered = waiting->is_ordered || map->is_ordered;
+        waiting->persistence =
+            (uint8_t)persistence_after((gb_persistence)waiting->persistence, record, map);
         return GB_OK;
     }
     gb_pending_change *taken = gb_hash_map_find(&pending->applying->table, hash, key);
@@ -162,7 +175,7 @@ static gb_err put_locked(gb_pending *pending, const pending_key *key, gb_record 
         (size > pending->size_max && atomic_load(&pending->count) > 0)) {
         return GB_EFULL;
     }
-    return pending_insert(pending, key, hash, record, is_new, map->is_ordered);
+    return pending_insert(pending, key, hash, record, is_new, map);
 }
 
 gb_err gb_pending_put(gb_pending *pending, gb_lane lane, gb_record *record,

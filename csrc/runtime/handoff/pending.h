@@ -14,14 +14,22 @@
 
 #include <pthread.h>
 
+/* Whether the data directory is to hold a key after a change, and after those that it replaced. */
+typedef enum gb_persistence {
+    GB_PERSISTENCE_UNCHANGED, /* there were only plain sets */
+    GB_PERSISTENCE_TRANSIENT, /* there was a transient set, and no delete after it */
+    GB_PERSISTENCE_STORED,    /* there was a delete, and no transient set after it */
+} gb_persistence;
+
 /* A change: a record, or a tombstone that stands for a delete. */
 typedef struct gb_pending_change {
     gb_list_node node;
     gb_record *record;
     uint64_t hash;
     gb_lane lane;
-    bool is_new;     /* counted as one key more */
-    bool is_ordered; /* it, or a change that it replaced, was an ordered write */
+    bool is_new;         /* counted as one key more */
+    bool is_ordered;     /* it, or a change that it replaced, was an ordered write */
+    uint8_t persistence; /* gb_persistence */
 } gb_pending_change;
 
 typedef struct gb_pending_set {
@@ -60,7 +68,8 @@ typedef struct gb_pending_map {
     gb_key_place (*place)(void *user, gb_lane lane, gb_slice group, gb_slice key);
     void *user;
     uint32_t key_count_max;
-    bool is_ordered; /* the change that is put is an ordered write */
+    bool is_ordered;   /* the change that is put is an ordered write */
+    bool is_transient; /* it is a transient set */
 } gb_pending_map;
 
 /* Any thread. Takes `record` on success: a set, or a tombstone for a delete.

@@ -737,6 +737,42 @@ GB_TEST(shared_storage, a_disk_without_room_for_a_second_copy_is_compacted_in_pl
     kit_close(&k);
 }
 
+GB_TEST(shared_storage, a_compaction_in_place_removes_an_own_key_that_became_transient)
+{
+    static const uint8_t zeros[300000];
+    const gb_slice large = gb_slice_make(zeros, sizeof zeros);
+    kit k;
+    kit_open(&k, t);
+    FILE *holder = mount_small_disk(&k);
+    if (holder == NULL) {
+        (void)printf("skipped: mounting a tmpfs needs root on Linux\n");
+        kit_close(&k);
+        return;
+    }
+    gb_node *a = open_stored(&k, "a", NULL);
+    expect_ok(gb_node_set_bytes(a, "test", "replaced", zeros, sizeof zeros, 0));
+    expect_ok(gb_node_sync(a, NULL));
+    shell(&k, "head -c 262144 /dev/zero > a/filler");
+    expect_ok(gb_node_set_bytes(a, "test", "kept", zeros, sizeof zeros, 0));
+    expect_ok(gb_node_sync(a, NULL));
+    /* There is room for two large values, and for no second journal. */
+    expect_ok(gb_node_set_transient(a, gb_slice_from_str("test"), gb_slice_from_str("replaced"),
+                                    GB_VALUE_BYTES, large));
+    expect_ok(gb_node_set_bytes(a, "test", "new", zeros, sizeof zeros, 0));
+    expect_ok(gb_node_sync(a, NULL));
+    expect_false(shared_has_problem(a, "data_directory_full"));
+
+    shell(&k, "mkdir copy && cp a/journal copy/");
+    gb_node *copy = open_stored(&k, "copy", NULL);
+    expect_true(kit_has(copy, "copy", "replaced", NULL));
+    expect_false(kit_has(copy, "copy", "kept", NULL));
+    expect_false(kit_has(copy, "copy", "new", NULL));
+    expect_ok(gb_node_close(copy));
+    expect_ok(gb_node_close(a));
+    expect_int(pclose(holder), 0);
+    kit_close(&k);
+}
+
 /* ---- Format 1 -------------------------------------------------------------------------------- */
 
 /* Tests/Compatibility/README.md describes the files. */
