@@ -6329,6 +6329,13 @@ void gb_members_release(const gb_allocator *allocator, void *members);
 #include <pthread.h>
 
 
+typedef enum gb_persistence {
+    GB_PERSISTENCE_UNCHANGED,
+    GB_PERSISTENCE_TRANSIENT,
+    GB_PERSISTENCE_STORED,
+} gb_persistence;
+
+
 typedef struct gb_pending_change {
     gb_list_node node;
     gb_record *record;
@@ -6336,6 +6343,7 @@ typedef struct gb_pending_change {
     gb_lane lane;
     bool is_new;
     bool is_ordered;
+    uint8_t persistence;
 } gb_pending_change;
 
 typedef struct gb_pending_set {
@@ -6375,6 +6383,7 @@ typedef struct gb_pending_map {
     void *user;
     uint32_t key_count_max;
     bool is_ordered;
+    bool is_transient;
 } gb_pending_map;
 
 
@@ -7073,6 +7082,61 @@ static inline bool gb_key_filter_may_hold(const gb_key_filter *filter, gb_slice 
 }
 
 #endif
+#line 1 "csrc/store/transient.h"
+
+
+
+
+
+
+
+
+#ifndef GB_STORE_TRANSIENT_H
+#define GB_STORE_TRANSIENT_H
+
+
+
+
+
+
+typedef struct gb_transients {
+    const gb_allocator *allocator;
+    const gb_map *map;
+    gb_table keys;
+    gb_list expiring;
+    gb_timer sweep_timer;
+    gb_time_us sweep_at;
+} gb_transients;
+
+
+typedef enum gb_transient_step {
+    GB_TRANSIENT_NONE,
+    GB_TRANSIENT_BEGINS,
+    GB_TRANSIENT_REPLACES,
+    GB_TRANSIENT_STAYS,
+    GB_TRANSIENT_ENDS,
+} gb_transient_step;
+
+void gb_transients_init(gb_transients *set, const gb_allocator *allocator);
+void gb_transients_deinit(gb_transients *set);
+
+gb_err gb_transients_start(gb_transients *set, gb_loop *loop, const gb_map *map);
+
+void gb_transients_stop(gb_transients *set);
+
+
+bool gb_transients_has(const gb_transients *set, const gb_record *record);
+
+
+
+gb_err gb_transients_prepare(gb_transients *set, const gb_pending_change *change, gb_time_us now,
+                             gb_transient_step *step);
+
+void gb_transients_commit(gb_transients *set, const gb_record *record, gb_transient_step step);
+
+void gb_transients_cancel(gb_transients *set, const gb_record *record, gb_transient_step step);
+
+#endif
 #line 1 "csrc/store/store.h"
 
 
@@ -7098,6 +7162,7 @@ static inline bool gb_key_filter_may_hold(const gb_key_filter *filter, gb_slice 
 
 #ifndef GB_TRANSPORT_STORE_STORE_H
 #define GB_TRANSPORT_STORE_STORE_H
+
 
 
 
@@ -7161,7 +7226,9 @@ gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
 void gb_store_stop(gb_store *store);
 bool gb_store_is_running(const gb_store *store);
 
-void gb_store_changed(gb_store *store, const gb_record *record);
+gb_transients *gb_store_transients(gb_store *store);
+
+void gb_store_changed(gb_store *store, const gb_record *record, gb_transient_step step);
 
 void gb_store_shared_changed(gb_store *store, const gb_record *record);
 
@@ -14720,6 +14787,7 @@ struct gb_store {
     void *user;
     gb_timer timer;
     gb_worker worker;
+    gb_transients transients;
     gb_buf new_addresses;
     uint64_t purged_until;
     gb_dropped dropped;
@@ -38876,8 +38944,6 @@ void admit_all(gb_engine *e)
 #pragma pop_macro("FLOW_LATE_MAX")
 #pragma pop_macro("FLOW_PAUSE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/apply.c"
 
@@ -39144,6 +39210,8 @@ void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame)
     gb_out_deinit(&whole);
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("OWN_ZONE_WAIT")
 #pragma push_macro("RECENT_PUSH_MS")
@@ -50999,8 +51067,6 @@ bool gb_legacy_read_stored(gb_delta *delta)
 #pragma pop_macro("MARK_HEADER_SIZE")
 #pragma pop_macro("PURGE_ROW_SIZE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("TRANSIT_ALLOWANCE")
 #pragma push_macro("WALK_PAUSE")
@@ -51179,6 +51245,8 @@ gb_time_us gb_lifetime_work(gb_engine *e)
 #pragma pop_macro("TRANSIT_ALLOWANCE")
 #pragma pop_macro("WALK_PAUSE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("BOOKKEEPING_KEPT")
 #pragma push_macro("PURGE_TURNS_MAX")
@@ -62981,8 +63049,6 @@ int gb_name_lookup(const char *name, uint16_t port, uint64_t seed,
 #pragma pop_macro("SRV_TIMEOUT_MS")
 #pragma pop_macro("SRV_TRIES")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #pragma push_macro("OWN_PAUSE_US")
 #undef OWN_PAUSE_US
@@ -63348,6 +63414,8 @@ bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *add
 }
 #pragma pop_macro("OWN_PAUSE_US")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/admission.c"
 
@@ -64935,8 +65003,10 @@ static gb_err own_check_value__commands(const gb_node *node, gb_lane lane, const
     return delta->type == GB_VALUE_TOMBSTONE ? GB_ETYPE : gb_value_check(delta->type, delta->value);
 }
 
+typedef enum own_write__commands { OWN_PLAIN__commands, OWN_ORDERED__commands, OWN_TRANSIENT__commands } own_write__commands;
+
 static gb_err own_put__commands(gb_node *node, gb_lane lane, const gb_delta *delta, bool is_deletion,
-                      bool is_ordered)
+                      own_write__commands kind)
 {
     gb_err err = own_check__commands(node, lane, delta->group, delta->key, is_deletion);
     if (err == GB_OK && !is_deletion) {
@@ -64953,7 +65023,8 @@ static gb_err own_put__commands(gb_node *node, gb_lane lane, const gb_delta *del
         .place = own_place__commands,
         .user = node,
         .key_count_max = atomic_load(&node->key_count_max),
-        .is_ordered = is_ordered,
+        .is_ordered = kind == OWN_ORDERED__commands,
+        .is_transient = kind == OWN_TRANSIENT__commands,
     };
     err = gb_pending_put(&node->pending, lane, record, &map);
     if (err != GB_OK) {
@@ -64964,7 +65035,7 @@ static gb_err own_put__commands(gb_node *node, gb_lane lane, const gb_delta *del
 
 gb_err gb_node_put_change(gb_node *node, const gb_delta *change)
 {
-    return own_put__commands(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, false);
+    return own_put__commands(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, OWN_PLAIN__commands);
 }
 
 static gb_err wake_loop__commands(gb_node *node, gb_err err)
@@ -64976,29 +65047,35 @@ static gb_err wake_loop__commands(gb_node *node, gb_err err)
 }
 
 static gb_err own_set__commands(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
-                      gb_slice value, uint64_t ttl_ms, bool is_ordered)
+                      gb_slice value, uint64_t ttl_ms, own_write__commands kind)
 {
     const gb_delta delta = {
         .type = type, .ttl_ms = ttl_ms, .group = group, .key = key, .value = value};
-    return wake_loop__commands(node, own_put__commands(node, lane, &delta, false, is_ordered));
+    return wake_loop__commands(node, own_put__commands(node, lane, &delta, false, kind));
 }
 
 gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
                    gb_slice value, uint64_t ttl_ms)
 {
-    return own_set__commands(node, lane, group, key, type, value, ttl_ms, false);
+    return own_set__commands(node, lane, group, key, type, value, ttl_ms, OWN_PLAIN__commands);
 }
 
 gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
                            gb_slice value, uint64_t ttl_ms)
 {
-    return own_set__commands(node, GB_LANE_USER, group, key, type, value, ttl_ms, true);
+    return own_set__commands(node, GB_LANE_USER, group, key, type, value, ttl_ms, OWN_ORDERED__commands);
+}
+
+gb_err gb_node_set_transient(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
+                             gb_slice value)
+{
+    return own_set__commands(node, GB_LANE_USER, group, key, type, value, 0, OWN_TRANSIENT__commands);
 }
 
 gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
 {
     const gb_delta delta = {.type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
-    return wake_loop__commands(node, own_put__commands(node, lane, &delta, true, false));
+    return wake_loop__commands(node, own_put__commands(node, lane, &delta, true, OWN_PLAIN__commands));
 }
 
 static gb_err change_tags__commands(gb_node *node, void *changes, gb_time_us now)
@@ -66876,23 +66953,46 @@ static void change_failed__own_changes(gb_node *node, const gb_record *record, g
     gb_node_notify_limit(node, err, text);
 }
 
-
-static gb_err apply_change__own_changes(gb_node *node, const gb_pending_change *change, gb_time_us now)
+static gb_err change_engine__own_changes(gb_node *node, const gb_pending_change *change, gb_time_us now)
 {
     const gb_record *record = change->record;
     gb_slice group = gb_record_group(record);
     gb_slice key = gb_record_key(record);
-    bool is_stored = node->store != NULL && change->lane == GB_LANE_USER;
-    gb_err err;
     if (gb_record_is_tombstone(record)) {
-        err = gb_engine_delete(node->engine, now, change->lane, group, key);
-    } else if (change->is_ordered) {
-        err = gb_engine_set_ordered(node->engine, now, group, key, record->type,
-                                    gb_record_value(record), gb_record_ttl_ms(record));
-    } else {
-        err = gb_engine_set(node->engine, now, change->lane, group, key, record->type,
-                            gb_record_value(record), gb_record_ttl_ms(record));
+        return gb_engine_delete(node->engine, now, change->lane, group, key);
     }
+    if (change->is_ordered) {
+        return gb_engine_set_ordered(node->engine, now, group, key, record->type,
+                                     gb_record_value(record), gb_record_ttl_ms(record));
+    }
+    return gb_engine_set(node->engine, now, change->lane, group, key, record->type,
+                         gb_record_value(record), gb_record_ttl_ms(record));
+}
+
+static gb_err change_engine_and_store__own_changes(gb_node *node, const gb_pending_change *change,
+                                      gb_time_us now)
+{
+    gb_transients *transients = gb_store_transients(node->store);
+    gb_transient_step step;
+    gb_err err = gb_transients_prepare(transients, change, now, &step);
+    if (err == GB_OK) {
+        err = change_engine__own_changes(node, change, now);
+    }
+    if (err != GB_OK) {
+        gb_transients_cancel(transients, change->record, step);
+        return err;
+    }
+    gb_transients_commit(transients, change->record, step);
+    gb_store_changed(node->store, change->record, step);
+    return GB_OK;
+}
+
+
+static gb_err apply_change__own_changes(gb_node *node, const gb_pending_change *change, gb_time_us now)
+{
+    bool is_stored = node->store != NULL && change->lane == GB_LANE_USER;
+    gb_err err =
+        is_stored ? change_engine_and_store__own_changes(node, change, now) : change_engine__own_changes(node, change, now);
     if (err == GB_EAGAIN || err == GB_EFULL) {
         return GB_EAGAIN;
     }
@@ -66900,11 +67000,9 @@ static gb_err apply_change__own_changes(gb_node *node, const gb_pending_change *
         node->sync.dropped = err;
         node->sync.ever_dropped = err != GB_ECLOSED ? err : node->sync.ever_dropped;
     }
-    if (err == GB_OK && is_stored) {
-        gb_store_changed(node->store, record);
-    } else if (err != GB_OK && err != GB_ECLOSED && err != GB_ENOTFOUND) {
+    if (err != GB_OK && err != GB_ECLOSED && err != GB_ENOTFOUND) {
 
-        change_failed__own_changes(node, record, err);
+        change_failed__own_changes(node, change->record, err);
     }
     return GB_OK;
 }
@@ -73120,18 +73218,29 @@ void gb_pending_deinit(gb_pending *pending)
 
 
 
+static gb_persistence persistence_after__pending(gb_persistence before, const gb_record *record,
+                                        const gb_pending_map *map)
+{
+    if (gb_record_is_tombstone(record)) {
+        return GB_PERSISTENCE_STORED;
+    }
+    return map->is_transient ? GB_PERSISTENCE_TRANSIENT : before;
+}
+
 static gb_err pending_insert__pending(gb_pending *pending, const pending_key__pending *key, uint64_t hash,
-                             gb_record *record, bool is_new, bool is_ordered)
+                             gb_record *record, bool is_new, const gb_pending_map *map)
 {
     gb_pending_change *change = gb_alloc(pending->allocator, sizeof *change);
     if (change == NULL) {
         return GB_ENOMEM;
     }
-    *change = (gb_pending_change){.record = record,
-                                  .hash = hash,
-                                  .lane = key->lane,
-                                  .is_new = is_new,
-                                  .is_ordered = is_ordered};
+    *change = (gb_pending_change){
+        .record = record,
+        .hash = hash,
+        .lane = key->lane,
+        .is_new = is_new,
+        .is_ordered = map->is_ordered,
+        .persistence = (uint8_t)persistence_after__pending(GB_PERSISTENCE_UNCHANGED, record, map)};
     gb_list_node_init(&change->node);
     gb_err err = gb_hash_map_insert(&pending->open->table, hash, change);
     if (err != GB_OK) {
@@ -73171,6 +73280,8 @@ static gb_err put_locked__pending(gb_pending *pending, const pending_key__pendin
         }
         pending_replace__pending(pending, waiting, record);
         waiting->is_ordered = waiting->is_ordered || map->is_ordered;
+        waiting->persistence =
+            (uint8_t)persistence_after__pending((gb_persistence)waiting->persistence, record, map);
         return GB_OK;
     }
     gb_pending_change *taken = gb_hash_map_find(&pending->applying->table, hash, key);
@@ -73191,7 +73302,7 @@ static gb_err put_locked__pending(gb_pending *pending, const pending_key__pendin
         (size > pending->size_max && atomic_load(&pending->count) > 0)) {
         return GB_EFULL;
     }
-    return pending_insert__pending(pending, key, hash, record, is_new, map->is_ordered);
+    return pending_insert__pending(pending, key, hash, record, is_new, map);
 }
 
 gb_err gb_pending_put(gb_pending *pending, gb_lane lane, gb_record *record,
@@ -75427,8 +75538,6 @@ void gb_map_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/delta_select.c"
 
@@ -75664,6 +75773,8 @@ void gb_map_fingerprints(const gb_map *map, uint8_t bits, uint64_t *out)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/expiry.c"
 
@@ -80905,6 +81016,12 @@ static bool snapshot_add__snapshot(void *user, gb_record *record)
     return true;
 }
 
+static bool snapshot_wants__snapshot(const gb_store *store, const gb_record *record)
+{
+    return !gb_record_is_tombstone(record) && !gb_transients_has(&store->transients, record);
+}
+
+
 
 static void snapshot_own__snapshot(const gb_store *store, snapshot__snapshot *s)
 {
@@ -80914,12 +81031,12 @@ static void snapshot_own__snapshot(const gb_store *store, snapshot__snapshot *s)
     for (; record != NULL; record = record->newer) {
         bool is_outdated = gb_map_waiting_get(map, GB_LANE_USER, gb_record_group(record),
                                               gb_record_key(record)) != NULL;
-        if (!is_outdated && !gb_record_is_tombstone(record) && !snapshot_add__snapshot(s, record)) {
+        if (!is_outdated && snapshot_wants__snapshot(store, record) && !snapshot_add__snapshot(s, record)) {
             return;
         }
     }
     for (record = gb_map_waiting_first(map); record != NULL; record = record->newer) {
-        if (gb_map_waiting_lane(record) == GB_LANE_USER && !gb_record_is_tombstone(record) &&
+        if (gb_map_waiting_lane(record) == GB_LANE_USER && snapshot_wants__snapshot(store, record) &&
             !snapshot_add__snapshot(s, record)) {
             return;
         }
@@ -80939,6 +81056,7 @@ gb_err gb_store_snapshot(const gb_store *store, store_journal *journal)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/store/store.c"
+
 
 
 
@@ -81067,6 +81185,7 @@ static gb_err store_create__store(const gb_allocator *allocator, const char *dir
     }
     store->allocator = allocator;
     store->directory = (gb_directory){.fd = -1, .lock_fd = -1};
+    gb_transients_init(&store->transients, allocator);
     gb_dropped_init(&store->dropped, allocator, GB_DROPPED_FILE_SIZE_MAX);
     gb_buf_init(&store->addresses, allocator, SMALL_FILE_SIZE_MAX);
     gb_buf_init(&store->new_addresses, allocator, SMALL_FILE_SIZE_MAX);
@@ -81117,6 +81236,7 @@ void gb_store_close(gb_store *store)
     }
     GB_ASSERT(!store->worker.is_running);
     gb_store_forget_loaded(store);
+    gb_transients_deinit(&store->transients);
     gb_dropped_deinit(&store->dropped);
     gb_buf_deinit(&store->addresses);
     gb_buf_deinit(&store->new_addresses);
@@ -81311,6 +81431,9 @@ gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
     if (err == GB_OK) {
         err = gb_timer_open(&store->sweep_timer, loop, on_sweep_timer__store);
     }
+    if (err == GB_OK) {
+        err = gb_transients_start(&store->transients, loop, gb_engine_map(engine));
+    }
     if (err != GB_OK) {
         return err;
     }
@@ -81326,6 +81449,7 @@ void gb_store_stop(gb_store *store)
     store->is_stopped = true;
     gb_timer_close(&store->timer);
     gb_timer_close(&store->sweep_timer);
+    gb_transients_stop(&store->transients);
     gb_worker_stop(&store->worker);
 }
 
@@ -81334,12 +81458,40 @@ bool gb_store_is_running(const gb_store *store)
     return store->worker.is_running;
 }
 
-void gb_store_changed(gb_store *store, const gb_record *record)
+gb_transients *gb_store_transients(gb_store *store)
 {
+    return &store->transients;
+}
+
+
+static bool store_is_affected__store(const gb_record *record, gb_transient_step step)
+{
+    switch (step) {
+    case GB_TRANSIENT_NONE:
+    case GB_TRANSIENT_REPLACES:
+        return true;
+    case GB_TRANSIENT_BEGINS:
+    case GB_TRANSIENT_STAYS:
+        return false;
+    case GB_TRANSIENT_ENDS:
+        return !gb_record_is_tombstone(record);
+    }
+    GB_UNREACHABLE();
+}
+
+void gb_store_changed(gb_store *store, const gb_record *record, gb_transient_step step)
+{
+    if (!store_is_affected__store(record, step)) {
+        return;
+    }
     store_journal *journal = &store->journals[GB_JOURNAL_OWN];
     uint64_t expires_ms = gb_record_ttl_ms(record) == 0 ? 0 : wall_ms() + gb_record_ttl_ms(record);
     journal->change_count++;
-    if (!gb_backlog_add(&journal->buffer, record, expires_ms)) {
+    bool is_noted = step == GB_TRANSIENT_REPLACES
+                        ? gb_backlog_add_deletion(&journal->buffer, gb_record_group(record),
+                                                  gb_record_key(record))
+                        : gb_backlog_add(&journal->buffer, record, expires_ms);
+    if (!is_noted) {
 
         journal->is_behind = true;
         gb_key_filter_add(&journal->omitted, gb_record_group(record), gb_record_key(record));
@@ -81452,6 +81604,239 @@ gb_err gb_store_finish(gb_store *store, gb_err_info *info)
     }
     return status == 0 ? GB_OK : gb_store_describe(store, status, info);
 }
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("TRANSIENT_SWEEP_PAUSE_US")
+#undef TRANSIENT_SWEEP_PAUSE_US
+#line 1 "csrc/store/transient.c"
+
+
+
+
+
+
+
+
+#define TRANSIENT_SWEEP_PAUSE_US ((gb_time_us)1000000)
+
+typedef struct transient_key__transient {
+    gb_list_node node;
+    gb_record *name;
+} transient_key__transient;
+
+
+
+static uint32_t transient_hash_of__transient(const void *item)
+{
+    const transient_key__transient *key = item;
+    return key->name->hash;
+}
+
+
+static void transient_retire__transient(void *user, void (*release)(const gb_allocator *, void *), void *slots)
+{
+    const gb_transients *set = user;
+    release(set->allocator, slots);
+}
+
+static transient_key__transient *transient_find__transient(const gb_transients *set, const gb_record *record)
+{
+    if (set->keys.count == 0) {
+        return NULL;
+    }
+    gb_slice group = gb_record_group(record);
+    gb_slice key = gb_record_key(record);
+    gb_table_probe probe = gb_table_probe_start(&set->keys, gb_map_key_hash(set->map, group, key));
+    for (transient_key__transient *listed; (listed = gb_table_probe_next(&probe)) != NULL;) {
+        if (gb_record_has_key(listed->name, group, key)) {
+            return listed;
+        }
+    }
+    return NULL;
+}
+
+static gb_err transient_add__transient(gb_transients *set, const gb_record *record)
+{
+    const gb_delta name = {.group = gb_record_group(record), .key = gb_record_key(record)};
+    gb_err err = gb_table_reserve(&set->keys, set->allocator, 1, transient_hash_of__transient,
+                                  (gb_table_retire){transient_retire__transient, set});
+    if (err != GB_OK) {
+        return err;
+    }
+    transient_key__transient *key = gb_alloc(set->allocator, sizeof *key);
+    if (key == NULL || gb_record_open(set->allocator, &name, &key->name) != GB_OK) {
+        gb_free(set->allocator, key);
+        return GB_ENOMEM;
+    }
+    gb_list_node_init(&key->node);
+    key->name->hash = gb_map_key_hash(set->map, name.group, name.key);
+    gb_table_insert(&set->keys, key->name->hash, key);
+    return GB_OK;
+}
+
+static void transient_free__transient(const gb_transients *set, transient_key__transient *key)
+{
+    gb_record_release(set->allocator, key->name);
+    gb_free(set->allocator, key);
+}
+
+static void transient_unlink__transient(transient_key__transient *key)
+{
+    if (gb_list_node_is_linked(&key->node)) {
+        gb_list_remove(&key->node);
+    }
+}
+
+static void transient_remove__transient(gb_transients *set, transient_key__transient *key)
+{
+    GB_ASSERT(key != NULL);
+    transient_unlink__transient(key);
+    gb_table_remove(&set->keys, key->name->hash, key);
+    transient_free__transient(set, key);
+    gb_table_shrink(&set->keys, set->allocator, transient_hash_of__transient,
+                    (gb_table_retire){transient_retire__transient, set});
+}
+
+bool gb_transients_has(const gb_transients *set, const gb_record *record)
+{
+    return transient_find__transient(set, record) != NULL;
+}
+
+
+
+
+
+static const gb_record *transient_value__transient(const gb_transients *set, const gb_record *record)
+{
+    gb_slice group = gb_record_group(record);
+    gb_slice key = gb_record_key(record);
+    const gb_record *value = gb_map_waiting_get(set->map, GB_LANE_USER, group, key);
+    if (value == NULL) {
+
+        const gb_participant *self =
+            gb_map_find_shown(set->map, gb_participant_name(gb_map_self(set->map)), GB_LANE_USER);
+        GB_ASSERT(self != NULL);
+        value = gb_map_get(self, GB_LANE_USER, group, key);
+    }
+    return value == NULL || gb_record_is_tombstone(value) ? NULL : value;
+}
+
+static void transient_plan_sweep__transient(gb_transients *set, gb_time_us expires_us)
+{
+    if (expires_us != UINT64_MAX && expires_us + TRANSIENT_SWEEP_PAUSE_US < set->sweep_at) {
+        gb_time_us now = gb_now();
+        set->sweep_at = (expires_us > now ? expires_us : now) + TRANSIENT_SWEEP_PAUSE_US;
+        gb_timer_set(&set->sweep_timer, set->sweep_at);
+    }
+}
+
+
+static void transient_sweep__transient(gb_timer *timer, gb_time_us now)
+{
+    (void)now;
+    gb_transients *set = GB_CONTAINER_OF(timer, gb_transients, sweep_timer);
+    gb_time_us earliest_us = UINT64_MAX;
+    GB_LIST_EACH_SAFE(node, following, &set->expiring)
+    {
+        transient_key__transient *key = GB_CONTAINER_OF(node, transient_key__transient, node);
+        const gb_record *value = transient_value__transient(set, key->name);
+        if (value == NULL) {
+            transient_remove__transient(set, key);
+        } else if (gb_record_expires_us(value) < earliest_us) {
+            earliest_us = gb_record_expires_us(value);
+        }
+    }
+    set->sweep_at = UINT64_MAX;
+    transient_plan_sweep__transient(set, earliest_us);
+}
+
+
+
+static bool transient_stays__transient(const gb_transients *set, const gb_pending_change *change,
+                            gb_time_us now)
+{
+    if (change->persistence != GB_PERSISTENCE_UNCHANGED) {
+        return change->persistence == GB_PERSISTENCE_TRANSIENT;
+    }
+    const gb_record *value = transient_value__transient(set, change->record);
+    return value != NULL && gb_record_is_visible(value, now);
+}
+
+gb_err gb_transients_prepare(gb_transients *set, const gb_pending_change *change, gb_time_us now,
+                             gb_transient_step *step)
+{
+    const gb_record *record = change->record;
+    GB_ASSERT(change->lane == GB_LANE_USER);
+    GB_ASSERT(!gb_record_is_tombstone(record) || change->persistence == GB_PERSISTENCE_STORED);
+    *step = GB_TRANSIENT_NONE;
+    if (gb_transients_has(set, record)) {
+        *step = transient_stays__transient(set, change, now) ? GB_TRANSIENT_STAYS : GB_TRANSIENT_ENDS;
+        return GB_OK;
+    }
+    if (change->persistence != GB_PERSISTENCE_TRANSIENT) {
+        return GB_OK;
+    }
+    gb_err err = transient_add__transient(set, record);
+    if (err == GB_OK) {
+        *step = transient_value__transient(set, record) == NULL ? GB_TRANSIENT_BEGINS : GB_TRANSIENT_REPLACES;
+    }
+    return err;
+}
+
+void gb_transients_commit(gb_transients *set, const gb_record *record, gb_transient_step step)
+{
+    if (step == GB_TRANSIENT_NONE) {
+        return;
+    }
+    transient_key__transient *key = transient_find__transient(set, record);
+    GB_ASSERT(key != NULL);
+    if (step == GB_TRANSIENT_ENDS) {
+        transient_remove__transient(set, key);
+        return;
+    }
+    transient_unlink__transient(key);
+    if (gb_record_ttl_ms(record) != 0) {
+        gb_list_push_back(&set->expiring, &key->node);
+        transient_plan_sweep__transient(set, gb_now() + (gb_time_us)gb_record_ttl_ms(record) * 1000);
+    }
+}
+
+void gb_transients_cancel(gb_transients *set, const gb_record *record, gb_transient_step step)
+{
+    if (step == GB_TRANSIENT_BEGINS || step == GB_TRANSIENT_REPLACES) {
+        transient_remove__transient(set, transient_find__transient(set, record));
+    }
+}
+
+
+
+void gb_transients_init(gb_transients *set, const gb_allocator *allocator)
+{
+    *set = (gb_transients){.allocator = allocator, .sweep_at = UINT64_MAX};
+    gb_table_init(&set->keys);
+    gb_list_init(&set->expiring);
+}
+
+void gb_transients_deinit(gb_transients *set)
+{
+    gb_table_walk walk = gb_table_walk_start(&set->keys);
+    for (transient_key__transient *key; (key = gb_table_walk_next(&walk)) != NULL;) {
+        transient_free__transient(set, key);
+    }
+    gb_table_deinit(&set->keys, set->allocator);
+}
+
+gb_err gb_transients_start(gb_transients *set, gb_loop *loop, const gb_map *map)
+{
+    set->map = map;
+    return gb_timer_open(&set->sweep_timer, loop, transient_sweep__transient);
+}
+
+void gb_transients_stop(gb_transients *set)
+{
+    gb_timer_close(&set->sweep_timer);
+}
+#pragma pop_macro("TRANSIENT_SWEEP_PAUSE_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("HELD_MAX")

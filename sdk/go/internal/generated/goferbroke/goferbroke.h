@@ -2589,6 +2589,15 @@ GB_EXTERN gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key
 
 
 
+
+
+
+GB_EXTERN gb_err gb_node_set_transient(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
+                                       gb_slice value);
+
+
+
+
 GB_EXTERN gb_err gb_node_set_tag(gb_node *node, gb_slice key, gb_slice value);
 GB_EXTERN gb_err gb_node_delete_tag(gb_node *node, gb_slice key);
 
