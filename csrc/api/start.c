@@ -240,15 +240,23 @@ gb_err gb_node_event_wait(gb_node *node, int timeout_ms, const gb_event **out)
     if (readable.fd < 0) {
         return GB_EINVAL;
     }
+    /* Under load an event waits already, and reading the clock would cost as much as taking it. */
+    gb_err err = gb_node_event_next(node, out);
+    if (err != GB_EAGAIN) {
+        return err;
+    }
     gb_time_us start = gb_now();
     for (;;) {
-        gb_err err = gb_node_event_next(node, out);
         uint64_t waited_ms = (gb_now() - start) / 1000;
-        if (err != GB_EAGAIN || (timeout_ms >= 0 && waited_ms >= (uint64_t)timeout_ms)) {
-            return err;
+        if (timeout_ms >= 0 && waited_ms >= (uint64_t)timeout_ms) {
+            return GB_EAGAIN;
         }
         if (poll(&readable, 1, timeout_ms < 0 ? -1 : timeout_ms - (int)waited_ms) < 0) {
             return GB_EAGAIN;
+        }
+        err = gb_node_event_next(node, out);
+        if (err != GB_EAGAIN) {
+            return err;
         }
     }
 }

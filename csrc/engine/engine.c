@@ -702,6 +702,13 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
     while (e->output.effect_head < e->output.effect_count ||
            (e->nat.needs_flush && tunnels_flush(e))) {
         gb_queued_effect *queued = &e->output.effects[e->output.effect_head];
+        if (queued->kind == ENGINE_EFFECT_BATCH) {
+            if (effect_unpack(e, queued, out)) {
+                return true;
+            }
+            e->output.effect_head++;
+            continue;
+        }
         e->output.effect_head++;
         memset(out, 0, sizeof *out);
         out->kind = queued->kind;

@@ -57,11 +57,12 @@
 #define effect_close gb_internal_effect_close
 #define effect_dial gb_internal_effect_dial
 #define effect_notify gb_internal_effect_notify
+#define effect_notify_batch gb_internal_effect_notify_batch
 #define effect_send gb_internal_effect_send
+#define effect_unpack gb_internal_effect_unpack
 #define effects_deinit gb_internal_effects_deinit
 #define effects_trim gb_internal_effects_trim
 #define emit_deinit gb_internal_emit_deinit
-#define emit_deliver gb_internal_emit_deliver
 #define emit_settle gb_internal_emit_settle
 #define emit_start gb_internal_emit_start
 #define emit_stop gb_internal_emit_stop

@@ -493,6 +493,15 @@ static void make_message(fuzz_state *s, fuzz_bytes *b)
     gb_writer_init(&writer, route, sizeof route);
     put_route_node(&writer, b, m.tail);
     m.route = written(route, sizeof route, &writer);
+    uint8_t batch[128];
+    if (m.type == GB_MESSAGE_CALL && m.kind == GB_WIRE_EVENT && m.version == GB_EVENT_FORM_BATCH) {
+        gb_writer_init(&writer, batch, sizeof batch);
+        gb_writer_varint(&writer, take_u8(b));
+        for (uint32_t count = take_u8(b) % 4u; count > 0; count--) {
+            gb_batch_entry_write(&writer, &(gb_batch_entry){count, m.topic, m.context, m.caller});
+        }
+        m.tail = written(batch, sizeof batch, &writer);
+    }
     gb_writer_init(&writer, head, sizeof head);
     gb_call_head_write(&writer, &m);
     (void)gb_message_fragment_encode(&s->out, take_u8(b) == 0xff,
@@ -519,6 +528,10 @@ static void use_calls(fuzz_state *s, fuzz_bytes *b)
         call.flags = take_u8(b) & GB_CALL_IS_BULK;
         call.timeout_us = 1 + take_u8(b) * UINT64_C(50000);
         call.needed = take_u8(b) % 3u;
+        if (call.kind == GB_CALL_EVENT && call.needed > 0) {
+            (void)gb_engine_emit(s->engine, s->now, &call);
+            return;
+        }
         s->call_id++;
         (void)gb_engine_call(s->engine, s->now, s->call_id, &call);
     }

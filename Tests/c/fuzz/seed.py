@@ -44,6 +44,8 @@ def main():
     bodies = [b"\2\x64\1a\3\1t\1x\0\x0a\1b\4\0\5\1c\5\1\0hi", b"\1\3\1\2no", b"\1b\1c", b""]
     for kind, body in enumerate(bodies, 1):
         (messages / f"call_{kind}").write_bytes(bytes([WALK_CALL_MESSAGE, kind]) + bytes(7) + b"\7\2\1" + body)
+    batch = b"\3\x64\1a\3\5batch\0\2\5\1b\4\1\0" + b"\x09" + b"\5\1t\1x\2hi" + b"\6\1u\0\0"
+    (messages / "call_batch").write_bytes(bytes([WALK_CALL_MESSAGE, 1]) + bytes(7) + b"\7\2\1" + batch)
     # An OFFER of two keys in one group.
     (messages / "offer").write_bytes(b"\x1e\0\2\1g\1a" + bytes(16) + b"\0\1b" + bytes(16))
 

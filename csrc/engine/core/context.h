@@ -41,8 +41,13 @@ typedef struct gb_link_place {
     gb_link *link;
 } gb_link_place;
 
+/* A kind of queued effect beside GB_EFFECT_…: `buffer` holds the entries of a batch of user events,
+ * and `event` is filled in for one after the other. That saves a copy of each. */
+#define ENGINE_EFFECT_BATCH 0xffu
+
 typedef struct gb_queued_effect {
     uint8_t kind;
+    uint32_t batch_offset; /* of the next entry */
     uint64_t link;
     gb_out buffer;
     gb_event *event; /* one allocation with its bytes */

@@ -2,7 +2,9 @@
 /* effects.c: the queue of effects, and copies of events for the host. */
 #include "engine/core/effects.h"
 
+#include "codec/calls.h"
 #include "engine/core/context.h"
+#include "platform/assert.h"
 #include "platform/alloc.h"
 #include "platform/limits.h"
 
@@ -116,6 +118,46 @@ void effect_notify(gb_engine *e, const gb_event *event)
     }
     effect->kind = GB_EFFECT_NOTIFY;
     effect->event = copy;
+}
+
+bool effect_notify_batch(gb_engine *e, const gb_event *model, gb_slice entries)
+{
+    gb_event *event = event_copy(e, model);
+    uint8_t *bytes = gb_alloc_copy(e->allocator, entries.base, entries.len);
+    gb_queued_effect *effect = event == NULL || bytes == NULL ? NULL : effect_add(e);
+    if (effect == NULL) {
+        event_free(e, event);
+        gb_free(e->allocator, bytes);
+        return false;
+    }
+    effect->kind = ENGINE_EFFECT_BATCH;
+    effect->event = event;
+    effect->buffer = (gb_out){
+        .base = bytes, .len = entries.len, .capacity = entries.len, .allocator = e->allocator};
+    return true;
+}
+
+bool effect_unpack(gb_engine *e, gb_queued_effect *batch, gb_effect *out)
+{
+    GB_ASSERT(batch->kind == ENGINE_EFFECT_BATCH && batch->batch_offset <= batch->buffer.len);
+    if (batch->batch_offset == batch->buffer.len) {
+        gb_free(e->allocator, batch->event);
+        gb_out_deinit(&batch->buffer);
+        return false;
+    }
+    gb_reader reader;
+    gb_reader_init(&reader, gb_slice_make(batch->buffer.base + batch->batch_offset,
+                                          batch->buffer.len - batch->batch_offset));
+    gb_batch_entry entry;
+    gb_batch_entry_read(&reader, &entry);
+    GB_ASSERT(reader.err == GB_OK);
+    batch->batch_offset = (uint32_t)(batch->buffer.len - gb_reader_remaining(&reader));
+    batch->event->count = entry.number;
+    batch->event->text = entry.topic;
+    batch->event->context = entry.context;
+    batch->event->payload = entry.payload;
+    *out = (gb_effect){.kind = GB_EFFECT_NOTIFY, .event = batch->event};
+    return true;
 }
 
 bool effect_close(gb_engine *e, uint64_t link)

@@ -220,11 +220,11 @@ static gb_emitted *event_encode(gb_engine *e, const gb_batch_entry *entry)
     return event;
 }
 
-void emit_deliver(gb_engine *e, gb_slice sender, uint64_t generation, const gb_batch_entry *entry)
+static void deliver_to_self(gb_engine *e, const gb_batch_entry *entry)
 {
     gb_event event = event_make(e, GB_EVENT_USER);
-    event.name = sender;
-    event.generation = generation;
+    event.name = engine_name(e);
+    event.generation = e->self->generation;
     event.count = entry->number;
     event.text = entry->topic;
     event.payload = entry->payload;
@@ -246,7 +246,7 @@ static gb_err emit_to(gb_engine *e, const gb_call *call, const gb_selection_list
         if (target->generation == 0) {
             emitter->missed_count++;
         } else if (target->slot == e->self->slot) {
-            emit_deliver(e, engine_name(e), e->self->generation, &entry);
+            deliver_to_self(e, &entry);
         } else {
             outlet_push(e, outlet_for(e, peer_at(e, target->slot)), event);
         }

@@ -12,8 +12,6 @@
 
 /* `call` has passed gb_emit_check. Errors: GB_ENOMEM (no member gets the event). */
 gb_err emit_start(gb_engine *e, const gb_call *call);
-/* Gives one event to the host. */
-void emit_deliver(gb_engine *e, gb_slice sender, uint64_t generation, const gb_batch_entry *entry);
 /* Starts the batches that are due, and sets the next wake-up. */
 void emit_work(gb_engine *e);
 /* A member's outcome of a call that emit_work has started. */

@@ -5,7 +5,6 @@
 #include "engine/core/effects.h"
 #include "engine/core/reserved.h"
 #include "engine/messaging/channel.h"
-#include "engine/messaging/emit.h"
 #include "engine/messaging/history.h"
 #include "engine/messaging/outbound.h"
 #include "engine/messaging/receipts.h"
@@ -248,7 +247,7 @@ static gb_err deliver_reserved(gb_engine *e, gb_inbound *in, const gb_call_messa
     return GB_EAGAIN;
 }
 
-static void deliver_batch(gb_engine *e, const gb_call_message *message)
+static gb_err deliver_batch(gb_engine *e, const gb_call_message *message)
 {
     gb_reader reader;
     gb_reader_init(&reader, message->tail);
@@ -258,11 +257,10 @@ static void deliver_batch(gb_engine *e, const gb_call_message *message)
         lagged.count = gap;
         effect_notify(e, &lagged);
     }
-    while (gb_reader_remaining(&reader) > 0) {
-        gb_batch_entry entry;
-        gb_batch_entry_read(&reader, &entry);
-        emit_deliver(e, message->caller, message->generation, &entry);
-    }
+    gb_event model = event_make(e, GB_EVENT_USER);
+    model.name = message->caller;
+    model.generation = message->generation;
+    return effect_notify_batch(e, &model, gb_reader_rest(&reader)) ? GB_OK : GB_EOVERLOADED;
 }
 
 /* The order of emitted events makes them at most once too, so they need no other history. */
@@ -273,10 +271,9 @@ static gb_err deliver_emitted(gb_engine *e, const gb_inbound *in, const gb_call_
         return err;
     }
     if (message->version == GB_EVENT_FORM_BATCH) {
-        deliver_batch(e, message);
-    } else {
-        notify(e, in, message);
+        return deliver_batch(e, message);
     }
+    notify(e, in, message);
     return GB_OK;
 }
 

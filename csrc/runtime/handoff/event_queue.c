@@ -255,6 +255,9 @@ static bool is_about_state(uint32_t kind)
 static void queue_push(gb_event_queue *queue, gb_queued_event *queued)
 {
     queue->is_urgent = queue->is_urgent || !can_wait(queued->event.kind);
+    if (queue->staged == NULL) {
+        queue->oldest_staged = queued;
+    }
     queued->next = queue->staged;
     queue->staged = queued;
     gb_call_backlog *backlog = backlog_of(queue, queued->event.kind);
@@ -418,10 +421,7 @@ void gb_event_queue_publish(gb_event_queue *queue)
     if (queue->staged == NULL) {
         return;
     }
-    gb_queued_event *oldest = queue->staged;
-    while (oldest->next != NULL) {
-        oldest = oldest->next;
-    }
+    gb_queued_event *oldest = queue->oldest_staged;
     if (queue->is_urgent && atomic_load(&queue->unread_since) == 0) {
         atomic_store(&queue->unread_since, queue->staged->event.time_us);
     }

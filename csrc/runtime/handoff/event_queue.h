@@ -47,11 +47,12 @@ typedef struct gb_event_queue {
     int read_fd;          /* -1: none */
     int write_fd;         /* the same as read_fd where there is eventfd */
     /* producer */
-    gb_queued_event *staged; /* newest first */
-    gb_queued_event *spare;  /* for GB_EVENT_LAGGED: it needs no memory when it is needed */
-    uint64_t uncounted;      /* dropped, and no memory even to say so */
-    bool is_urgent;          /* something staged is for at once */
-    bool has_dropped;        /* since the last gb_event_queue_settle */
+    gb_queued_event *staged;        /* newest first */
+    gb_queued_event *oldest_staged; /* valid while `staged` is not NULL */
+    gb_queued_event *spare;         /* for GB_EVENT_LAGGED: it needs no memory when it is needed */
+    uint64_t uncounted;             /* dropped, and no memory even to say so */
+    bool is_urgent;                 /* something staged is for at once */
+    bool has_dropped;               /* since the last gb_event_queue_settle */
     /* both */
     _Atomic(gb_queued_event *) published; /* newest first */
     _Atomic uint32_t count;

@@ -48,6 +48,39 @@ GB_TEST(calls, each_message_is_decoded)
     expect_ok(gb_call_message_decode(BYTES("\4" HEAD), &m));
 }
 
+/* A batch of "a" for "b", after a gap of 9 events. */
+#define BATCH_HEAD "\1" HEAD "\3\x64\1a\3\5batch\0\2\5\1b\4\1\0\x09"
+#define BATCH_ENTRY "\5\1t\1x\2hi"
+
+GB_TEST(calls, a_batch_is_checked_whole)
+{
+    const gb_batch_entry entry = {5, S("t"), S("x"), S("hi")};
+    uint8_t bytes[sizeof BATCH_ENTRY - 1];
+    gb_writer writer;
+    gb_writer_init(&writer, bytes, sizeof bytes);
+    gb_batch_entry_write(&writer, &entry);
+    expect_uint(gb_batch_entry_size(&entry), sizeof bytes);
+    expect_slice(gb_writer_slice_of(&writer), BYTES(BATCH_ENTRY));
+
+    gb_call_message m;
+    expect_ok(gb_call_message_decode(BYTES(BATCH_HEAD BATCH_ENTRY "\6\1u\0\0"), &m));
+    expect_uint(m.version, GB_EVENT_FORM_BATCH);
+    expect_err(gb_call_message_decode(BYTES(BATCH_HEAD BATCH_ENTRY "\6\1u\0\1"), &m),
+               GB_EMALFORMED);
+    expect_err(gb_call_message_decode(BYTES(BATCH_HEAD "\6\0\0\0"), &m), GB_EMALFORMED);
+    expect_err(gb_call_message_decode(BYTES(BATCH_HEAD "\0\1u\0\0"), &m), GB_EMALFORMED);
+
+    static uint8_t many[sizeof BATCH_HEAD + (GB_BATCH_ENTRIES_MAX + 1) * sizeof bytes];
+    gb_writer_init(&writer, many, sizeof many);
+    gb_writer_bytes(&writer, BYTES(BATCH_HEAD));
+    for (uint32_t i = 0; i < GB_BATCH_ENTRIES_MAX; i++) {
+        gb_batch_entry_write(&writer, &entry);
+    }
+    expect_ok(gb_call_message_decode(gb_writer_slice_of(&writer), &m));
+    gb_batch_entry_write(&writer, &entry);
+    expect_err(gb_call_message_decode(gb_writer_slice_of(&writer), &m), GB_EMALFORMED);
+}
+
 GB_TEST(calls, malformed_messages_are_refused)
 {
     gb_call_message m;
