@@ -139,6 +139,13 @@ static inline gb_err bridge_call(gb_node *node, gb_call call, _GoString_ payload
     return gb_node_call(node, &call, id, info);
 }
 
+static inline gb_err bridge_emit(gb_node *node, gb_call call, _GoString_ payload, gb_err_info *info)
+{
+    call.size = sizeof call;
+    call.payload = bridge_slice(payload);
+    return gb_node_emit(node, &call, info);
+}
+
 static inline gb_err bridge_serve(gb_node *node, _GoString_ topic, bool is_served)
 {
     return gb_node_serve(node, bridge_slice(topic), is_served);

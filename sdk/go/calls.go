@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -53,6 +54,35 @@ func (n *Node) Query(ctx context.Context, topic string, payload []byte, target T
 // acknowledgements. A member acknowledges it even if nothing listens there. Results are as for Query.
 func (n *Node) SendEvent(ctx context.Context, topic string, payload []byte, target Target) ([]Answer, error) {
 	return n.call(ctx, callSpec{op: "send event", kind: C.GB_CALL_EVENT, topic: topic, payload: payload, target: target})
+}
+
+// Emit delivers EventUser to the selected members, this node included, and does not wait for them.
+// A member gets the events of one goroutine at most once and in order. A member that is more than
+// 16 MiB behind misses the oldest, and gets EventLagged. Emit blocks only while this node's own
+// queue is full. After an error, no member gets the event. Target.Needed is ignored.
+func (n *Node) Emit(ctx context.Context, topic string, payload []byte, target Target) error {
+	spec := callSpec{op: "emit", kind: C.GB_CALL_EVENT, topic: topic, payload: payload, target: target}
+	for {
+		if err := n.checkCall(ctx, &spec); err != nil {
+			return err
+		}
+		if err := n.tryEmit(&spec); !errors.Is(err, ErrOverloaded) {
+			return err
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func (n *Node) tryEmit(spec *callSpec) error {
+	if !n.enter() {
+		return n.stoppedError(spec.op)
+	}
+	defer n.exit()
+	var memory arena
+	defer memory.free()
+	var info C.gb_err_info
+	code := C.bridge_emit(n.c, spec.toC(&memory, 0), lend(spec.payload), &info)
+	return n.checkWithInfo(spec.op, code, &info)
 }
 
 // WaitReceipt waits until the selected other members have this node's latest change of a key, or a
@@ -106,15 +136,22 @@ func (s *callSpec) toC(memory *arena, timeoutUs C.uint64_t) C.gb_call {
 	}
 }
 
-func (n *Node) call(ctx context.Context, spec callSpec) ([]Answer, error) {
+func (n *Node) checkCall(ctx context.Context, spec *callSpec) error {
 	if err := n.checkWait(ctx, spec.op); err != nil {
-		return nil, err
+		return err
 	}
 	if spec.target.Needed < 0 || spec.target.Needed > math.MaxInt32 {
-		return nil, &Error{spec.op, ErrInvalid, fmt.Sprintf("Needed is %d; give a number of members, or 0 for all", spec.target.Needed)}
+		return &Error{spec.op, ErrInvalid, fmt.Sprintf("Needed is %d; give a number of members, or 0 for all", spec.target.Needed)}
 	}
 	if spec.target.Names != nil && len(spec.target.Names) == 0 {
-		return nil, &Error{spec.op, ErrInvalid, "Names is empty; use nil to select every member"}
+		return &Error{spec.op, ErrInvalid, "Names is empty; use nil to select every member"}
+	}
+	return nil
+}
+
+func (n *Node) call(ctx context.Context, spec callSpec) ([]Answer, error) {
+	if err := n.checkCall(ctx, &spec); err != nil {
+		return nil, err
 	}
 	pending := &pendingCall{op: spec.op, isRequest: spec.kind == C.GB_CALL_REQUEST}
 	return n.runCall(ctx, pending, func(memory *arena, timeoutUs C.uint64_t, id *C.uint64_t, info *C.gb_err_info) C.gb_err {

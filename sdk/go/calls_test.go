@@ -170,6 +170,27 @@ func TestSlowListenerGetsALagNotice(t *testing.T) {
 	equal(t, nextEvent(t, events, EventUser).Topic, "after")
 }
 
+func TestEmittedEventsArriveInOrder(t *testing.T) {
+	a, b := pair(t)
+	ctx, events := testContext(t), subscribe(t, b)
+	must(t, a.Emit(ctx, "not for b", nil, Target{Names: []string{"a"}}))
+	for i := 0; i < 200; i++ {
+		must(t, a.Emit(ctx, "chat", []byte{byte(i)}, Target{}))
+	}
+	for i := 0; i < 200; i++ {
+		event := nextEvent(t, events, EventUser)
+		equal(t, []any{event.Topic, event.Payload}, []any{"chat", []byte{byte(i)}})
+	}
+	wantError(t, a.Emit(ctx, "chat", nil, Target{Names: []string{}}), ErrInvalid)
+}
+
+func TestEmitWaitsWhileTheQueueIsFull(t *testing.T) {
+	n, payload := start(t, Config{Name: "a"}), make([]byte, 3<<20) // The queue holds only one of these.
+	for i := 0; i < 50; i++ {
+		must(t, n.Emit(testContext(t), "large", payload, Target{Tags: map[string]string{"for": "nobody"}}))
+	}
+}
+
 func TestEventQueueIsLimitedInBytes(t *testing.T) {
 	q, event := newEventQueue(), Event{Kind: EventUser, Payload: make([]byte, 1<<20)}
 	for round := 0; round < 2; round++ {

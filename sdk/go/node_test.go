@@ -133,6 +133,7 @@ func operations(ctx context.Context, n *Node) []func() error {
 		func() error { return errorOf(n.Request(ctx, "a", "echo", nil)) },
 		func() error { return errorOf(n.Query(ctx, "echo", nil, Target{})) },
 		func() error { return errorOf(n.SendEvent(ctx, "e", nil, Target{})) },
+		func() error { return n.Emit(ctx, "e", nil, Target{}) },
 		func() error { return errorOf(n.WaitReceipt(ctx, "g", "k", Target{})) },
 		func() error { return n.RemoveHandler("other") },
 		func() error { return n.SetTag("k", "v") },

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// CallOptions are the options of Request, Query and SendEvent. They may be nil.
+// CallOptions are the options of Request, Query, SendEvent and Emit. They may be nil.
 type CallOptions struct {
 	// Timeout is how long the node waits for members, at most 24 hours. If it is 0, the node waits until shortly
-	// before the context's deadline, or for 10 seconds if the context has none.
+	// before the context's deadline, or for 10 seconds if the context has none. Not for Emit.
 	Timeout time.Duration
 	// Tags selects the members that have all of these tags. Not for Request.
 	Tags map[string]string
@@ -84,6 +84,15 @@ func (c *Client) SendEvent(ctx context.Context, name string, payload []byte, opt
 		err = answer.Receipt.err()
 	}
 	return answer.Receipt, err
+}
+
+// Emit sends a user event to the selected members, and returns when the node has accepted it. A member gets the events
+// of one goroutine at most once and in order. A member that is more than 16 MiB behind misses the oldest. A node of
+// release 0.5 or earlier refuses it with ErrUnknownVerb.
+func (c *Client) Emit(ctx context.Context, name string, payload []byte, options *CallOptions) error {
+	fields := callFields(ctx, name, payload, options)
+	delete(fields, "timeout_ms")
+	return c.do(ctx, classPlain, "emit", fields, nil)
 }
 
 // UserEvent is an event that a member sent, or the notice that some were missed.

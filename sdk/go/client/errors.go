@@ -107,6 +107,9 @@ func explainRefusal(verb string, err error) error {
 	if (verb == "announce" || verb == "services_watch") && errors.Is(err, ErrUnknownVerb) {
 		return failure(ErrUnknownVerb, "the node is too old for services (it does not know the verb %q); upgrade it", verb)
 	}
+	if verb == "emit" && errors.Is(err, ErrUnknownVerb) {
+		return failure(ErrUnknownVerb, "the node is too old for Emit (it does not know the verb %q); upgrade it, or use SendEvent", verb)
+	}
 	return err
 }
 

@@ -60,7 +60,28 @@ static gb_slice *text_slices(PyObject *tuple)
     return slices;
 }
 
-static PyObject *handle_call(handle *self, PyObject *args)
+typedef PyObject *call_sender(handle *self, const gb_call *call);
+
+static PyObject *start_call(handle *self, const gb_call *call)
+{
+    uint64_t id = 0;
+    gb_err_info info = {0};
+    gb_err err = gb_node_call(self->node, call, &id, &info);
+    return err == GB_OK ? PyLong_FromUnsignedLongLong(id) : fail_on(self, err, info.text);
+}
+
+/* Returns False if the node's queue is full. */
+static PyObject *emit_event(handle *self, const gb_call *call)
+{
+    gb_err_info info = {0};
+    gb_err err = gb_node_emit(self->node, call, &info);
+    if (err != GB_OK && err != GB_EOVERLOADED) {
+        return fail_on(self, err, info.text);
+    }
+    return PyBool_FromLong(err == GB_OK);
+}
+
+static PyObject *send_parsed(handle *self, PyObject *args, call_sender *sender)
 {
     _Static_assert(sizeof(gb_tag) == 2 * sizeof(gb_slice), "tags come as keys and values in turn");
     gb_call call = {.size = sizeof(call)};
@@ -82,14 +103,21 @@ static PyObject *handle_call(handle *self, PyObject *args)
         call.filter.name_count = (uint32_t)PyTuple_Size(names);
         call.filter.tags = (const gb_tag *)tag_slices;
         call.filter.tag_count = (uint32_t)(PyTuple_Size(tags) / 2);
-        uint64_t id = 0;
-        gb_err_info info = {0};
-        gb_err err = gb_node_call(self->node, &call, &id, &info);
-        result = err == GB_OK ? PyLong_FromUnsignedLongLong(id) : fail_on(self, err, info.text);
+        result = sender(self, &call);
     }
     PyMem_Free(name_slices);
     PyMem_Free(tag_slices);
     return result;
+}
+
+static PyObject *handle_call(handle *self, PyObject *args)
+{
+    return send_parsed(self, args, start_call);
+}
+
+static PyObject *handle_emit(handle *self, PyObject *args)
+{
+    return send_parsed(self, args, emit_event);
 }
 
 static PyObject *handle_join(handle *self, PyObject *args)
@@ -142,6 +170,7 @@ PyMethodDef call_methods[] = {
     {"watch", (PyCFunction)handle_watch, METH_VARARGS, NULL},
     {"next_event", (PyCFunction)handle_next_event, METH_NOARGS, NULL},
     {"call", (PyCFunction)handle_call, METH_VARARGS, NULL},
+    {"emit", (PyCFunction)handle_emit, METH_VARARGS, NULL},
     {"cancel", (PyCFunction)handle_cancel, METH_VARARGS, NULL},
     {"serve", (PyCFunction)handle_serve, METH_VARARGS, NULL},
     {"answer", (PyCFunction)handle_answer, METH_VARARGS, NULL},

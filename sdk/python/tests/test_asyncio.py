@@ -32,6 +32,8 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((await self.b.query("double", "4", members=["a"], timeout=PATIENCE)).answers, {"a": b"8"})
         await self.b.send_event("e", timeout=PATIENCE)
         self.assertEqual((await events.get_async(PATIENCE)).sender, "b")
+        await self.b.emit("e", "emitted")
+        self.assertEqual((await events.get_async(PATIENCE)).payload, b"emitted")
         with self.assertRaisesRegex(gb.HandlerError, "ValueError"):
             await self.b.request("a", "double", "x", timeout=PATIENCE)
         self.assertEqual(set(threading.enumerate()) - self.threads, set())

@@ -3,8 +3,10 @@ import queue
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import goferbroke as gb
+from goferbroke._calls import EVENT, Call
 from support import PATIENCE, NodeTest
 
 
@@ -68,6 +70,24 @@ class Calls(NodeTest):
         a.send_event("other", timeout=PATIENCE)
         self.assertEqual(set(a.send_event("deploy", "v2", context="c", timeout=PATIENCE).answers), {"a", "b"})
         self.assertEqual(deploys.get(PATIENCE), gb.UserEvent("a", "deploy", b"v2", b"c"))
+
+    def test_emitted_events_arrive_in_order(self) -> None:
+        a, b = self.pair()
+        messages = b.user_events("chat")
+        a.emit("chat", "not for b", members=["a"])
+        for number in range(500):
+            a.emit("chat", str(number), context="c")
+        for number in range(500):
+            self.assertEqual(messages.get(PATIENCE), gb.UserEvent("a", "chat", b"%d" % number, b"c"))
+        self.assertRaises(gb.InvalidArgumentError, a.emit, "")
+        a.close()
+        self.assertRaises(gb.ClosedError, a.emit, "chat")
+
+    def test_emit_waits_for_room_until_its_timeout(self) -> None:
+        handle = mock.Mock(**{"emit.side_effect": [False, False, True]})
+        self.assertEqual(len(list(Call(EVENT, PATIENCE, "chat").emit(handle))), 2)
+        handle = mock.Mock(**{"emit.return_value": False})
+        self.assertRaises(gb.LimitError, list, Call(EVENT, 0.001, "chat").emit(handle))
 
     def test_a_receipt_names_the_members_that_did_not_confirm(self):
         a, _ = self.pair()

@@ -234,6 +234,15 @@ class AsyncNode(BaseNode):
         """See Node.send_event."""
         return await self._run(Call(EVENT, timeout, topic, payload, context, members=members, tags=tags))
 
+    async def emit(
+        self, topic: str, payload: Payload = b"", *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        timeout: float = 5, context: Payload = b"",
+    ) -> None:
+        """See Node.emit."""
+        self._check_loop()
+        for pause in Call(EVENT, timeout, topic, payload, context, members=members, tags=tags).emit(self._handle):
+            await asyncio.sleep(pause)
+
     def serve(self, topic: str, handler: Callable[[Request], Awaitable[Payload | None] | Payload | None], *, concurrency: int = 16) -> None:
         """As Node.serve, but each request is a task, which is cancelled when the caller gives up or this node has left.
 

@@ -4,6 +4,7 @@
 import inspect
 import select
 import threading
+import time
 from collections.abc import Callable, Iterable, Mapping
 
 from ._base import BaseNode
@@ -160,6 +161,18 @@ class Node(BaseNode):
     ) -> Report:
         """Sends a user event to the selected members, including this node. The report says which of them received it."""
         return self._run(Call(EVENT, timeout, topic, payload, context, members=members, tags=tags))
+
+    def emit(
+        self, topic: str, payload: Payload = b"", *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+        timeout: float = 5, context: Payload = b"",
+    ) -> None:
+        """Sends a user event to the selected members, including this node, and does not wait for them.
+
+        A member gets the events of one thread at most once and in order. A member that is more than 16 MiB behind misses the
+        oldest, and gets Lagged. The call waits only while this node's own queue is full, and raises LimitError after `timeout`.
+        """
+        for pause in Call(EVENT, timeout, topic, payload, context, members=members, tags=tags).emit(self._handle):
+            time.sleep(pause)
 
     def serve(self, topic: str, handler: Callable[[Request], Payload | None], *, concurrency: int = 16) -> None:
         """Answers requests and queries with this topic; "*" serves all topics that have no handler of their own.

@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from ._errors import EINCOMPLETE, EINVAL, Error, IncompleteError, error_for
+from ._errors import EINCOMPLETE, EINVAL, EOVERLOADED, Error, IncompleteError, error_for
 from ._events import Kind, RawEvent
 from ._native import Handle
 from ._types import Report
@@ -16,6 +16,8 @@ from ._waiting import Outcome
 
 REQUEST, QUERY, EVENT, RECEIPT, SYNC, SHARED_RECEIPT = range(1, 7)
 JOIN = 0  # not a kind of gb_call
+
+_Arguments = tuple[int, int, int, str, bytes, bytes, str, tuple[str, ...], tuple[str, ...], str, str, int]
 
 
 def _timeout_us(timeout: float) -> int:
@@ -50,6 +52,18 @@ class Call:
     bulk: bool = False
 
     def start(self, handle: Handle) -> int:
+        return handle.call(*self._arguments())
+
+    def emit(self, handle: Handle) -> Iterator[float]:
+        """Emits the event. While the node's queue is full, it yields the seconds to sleep before the next attempt."""
+        arguments = self._arguments()
+        deadline = deadline_after(self.timeout)
+        while not handle.emit(*arguments):
+            if time.monotonic() >= deadline:
+                raise error_for(EOVERLOADED, f"the node's queue of emitted events stayed full for {self.timeout} s; emit more slowly")
+            yield 0.001
+
+    def _arguments(self) -> _Arguments:
         names = (self.members,) if isinstance(self.members, str) else tuple(self.members or ())
         if self.members is not None and not names:
             raise error_for(EINVAL, "members is empty; pass None to select every member")
@@ -58,7 +72,7 @@ class Call:
         tags = tuple(text for pair in pairs_of("tags", self.tags) for text in pair)
         timeout_us = _timeout_us(self.timeout)
         payload, context = payload_bytes(self.payload), payload_bytes(self.context)
-        return handle.call(
+        return (
             self.kind, bool(self.bulk), timeout_us, self.topic, payload, context, self.to, names, tags, self.group, self.key,
             self.needed or 0,
         )

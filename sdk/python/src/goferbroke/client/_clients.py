@@ -157,6 +157,7 @@ class Client:
     request = _blocking(Operations.request)
     query = _blocking(Operations.query)
     send_event = _blocking(Operations.send_event)
+    emit = _blocking(Operations.emit)
     user_events = _blocking(Operations.user_events)
     stop_serving = _blocking(Operations.stop_serving)
     info = _blocking(Operations.info)

@@ -69,6 +69,8 @@ def node_error(code: str, message: str = "", verb: str = "") -> Error:
         message = f"the node is too old for shared values (it does not know the verb {verb!r}); upgrade it"
     if code == "unknown_verb" and verb.startswith(("announce", "services")):
         message = f"the node is too old for this call (it does not know the verb {verb!r}); upgrade it"
+    if code == "unknown_verb" and verb == "emit":
+        message = "the node is too old for emit (it does not know that verb); upgrade it, or use send_event"
     if code not in _NAMES:
         return Error(CODES["GB_EIO"], f"{code}: {message}" if message else code)
     return failure(_NAMES[code], message or code.replace("_", " "))

@@ -598,6 +598,17 @@ class Operations:
         fields = {"name": topic, "payload": _messages.blob(payload)} | _messages.selection(members, tags)
         return await self._exchange("event", fields, _messages.receipt, timeout=timeout, is_call=True)
 
+    async def emit(
+        self, topic: str, payload: Payload = b"", *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
+    ) -> None:
+        """Sends a user event to the selected members, including the node, and returns when the node has accepted it.
+
+        A member gets the events of one thread or task at most once and in order. A member that is more than 16 MiB behind
+        misses the oldest. A node of release 0.5 or earlier refuses it.
+        """
+        fields = {"name": topic, "payload": _messages.blob(payload)} | _messages.selection(members, tags)
+        await self._exchange("emit", fields, lambda _: None)
+
     async def user_events(self, topic: str | None = None) -> Stream[UserEvent | Lagged]:
         """Streams the user events that the node receives from now on; None matches every topic."""
         return await self._watch("user_events", {"name": topic}, _messages.user_event, Gap(), skips_first=True)
