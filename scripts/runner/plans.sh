@@ -19,7 +19,7 @@ readonly ci_plan=(
 )
 readonly long_only_plan=(
     'swift-quick c-portable cross arm64 mixed-releases sdks-install swift-tsan planted file-spread backend-folder dns-load catalog-load
-     shared-load slow-link service-recipes large-cluster thousand soak'
+     shared-load event-load slow-link service-recipes large-cluster thousand soak'
     'consul consul-migration shop hummingbird docs release-install package package-install deployment kubernetes kubernetes-shop'
 )
 readonly long_plan=(gofer "${default_plan[@]}" "${ci_plan[@]}" "${long_only_plan[@]}")
@@ -96,6 +96,7 @@ needs file-spread      gofer                    "$namespace_packages"
 needs backend-folder   gofer                    "$namespace_packages"
 needs slow-link        gofer                    "$namespace_packages openssl vde2"
 needs shared-load      gofer                    python3
+needs event-load       c-build                  redis-server
 needs dns-load         gofer                    'python3 bind9-dnsutils dnsmasq-base dnsperf'
 needs catalog-load     'gofer c-build'          'python3 bind9-dnsutils'
 needs service-recipes  gofer                    "$namespace_packages bind9-dnsutils caddy curl dnsmasq-base haproxy nginx-light unbound"

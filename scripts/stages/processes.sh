@@ -79,6 +79,13 @@ stage_dns-load() { integration_tests test_dns_load; }
 # Batches of 200,000 shared values against 20,000. It measures time, so it runs alone, and only in a long run.
 stage_shared-load() { Benchmarks/bulk "$(main_gofer)" shared --rounds 3; }
 
+# Emitted events beside Redis, and with a frozen member. It measures time, so it runs alone, and only in a long run.
+stage_event-load() {
+    local program=$c_scratch/event_load
+    cc -O2 -pthread -I include Tests/c/load/event_load.c -L "$c_scratch/user" -lgoferbroke -o "$program" &&
+        LD_LIBRARY_PATH=$c_scratch/user "$program"
+}
+
 # What 10,000 service instances cost. Only in a long run.
 stage_catalog-load() {
     local program=$c_scratch/catalog_spread
