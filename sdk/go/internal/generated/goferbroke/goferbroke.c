@@ -1061,11 +1061,12 @@ _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a li
 #define effect_close gb_internal_effect_close
 #define effect_dial gb_internal_effect_dial
 #define effect_notify gb_internal_effect_notify
+#define effect_notify_batch gb_internal_effect_notify_batch
 #define effect_send gb_internal_effect_send
+#define effect_unpack gb_internal_effect_unpack
 #define effects_deinit gb_internal_effects_deinit
 #define effects_trim gb_internal_effects_trim
 #define emit_deinit gb_internal_emit_deinit
-#define emit_deliver gb_internal_emit_deliver
 #define emit_settle gb_internal_emit_settle
 #define emit_start gb_internal_emit_start
 #define emit_stop gb_internal_emit_stop
@@ -2474,8 +2475,13 @@ typedef struct gb_link_place {
     gb_link *link;
 } gb_link_place;
 
+
+
+#define ENGINE_EFFECT_BATCH 0xffu
+
 typedef struct gb_queued_effect {
     uint8_t kind;
+    uint32_t batch_offset;
     uint64_t link;
     gb_out buffer;
     gb_event *event;
@@ -6483,6 +6489,7 @@ typedef struct gb_event_queue {
     int write_fd;
 
     gb_queued_event *staged;
+    gb_queued_event *oldest_staged;
     gb_queued_event *spare;
     uint64_t uncounted;
     bool is_urgent;
@@ -9629,6 +9636,11 @@ gb_event event_make(const gb_engine *e, uint32_t kind);
 
 void effect_notify(gb_engine *e, const gb_event *event);
 
+bool effect_notify_batch(gb_engine *e, const gb_event *model, gb_slice entries);
+
+
+bool effect_unpack(gb_engine *e, gb_queued_effect *batch, gb_effect *out);
+
 bool effect_close(gb_engine *e, uint64_t link);
 void effects_deinit(gb_engine *e);
 
@@ -11906,8 +11918,6 @@ void outbound_stop(gb_engine *e);
 
 
 gb_err emit_start(gb_engine *e, const gb_call *call);
-
-void emit_deliver(gb_engine *e, gb_slice sender, uint64_t generation, const gb_batch_entry *entry);
 
 void emit_work(gb_engine *e);
 
@@ -16115,15 +16125,23 @@ gb_err gb_node_event_wait(gb_node *node, int timeout_ms, const gb_event **out)
     if (readable.fd < 0) {
         return GB_EINVAL;
     }
+
+    gb_err err = gb_node_event_next(node, out);
+    if (err != GB_EAGAIN) {
+        return err;
+    }
     gb_time_us start = gb_now();
     for (;;) {
-        gb_err err = gb_node_event_next(node, out);
         uint64_t waited_ms = (gb_now() - start) / 1000;
-        if (err != GB_EAGAIN || (timeout_ms >= 0 && waited_ms >= (uint64_t)timeout_ms)) {
-            return err;
+        if (timeout_ms >= 0 && waited_ms >= (uint64_t)timeout_ms) {
+            return GB_EAGAIN;
         }
         if (poll(&readable, 1, timeout_ms < 0 ? -1 : timeout_ms - (int)waited_ms) < 0) {
             return GB_EAGAIN;
+        }
+        err = gb_node_event_next(node, out);
+        if (err != GB_EAGAIN) {
+            return err;
         }
     }
 }
@@ -26397,6 +26415,8 @@ void self_refute(gb_engine *e, uint64_t incarnation)
 
 
 
+
+
 #include <string.h>
 
 
@@ -26507,6 +26527,46 @@ void effect_notify(gb_engine *e, const gb_event *event)
     }
     effect->kind = GB_EFFECT_NOTIFY;
     effect->event = copy;
+}
+
+bool effect_notify_batch(gb_engine *e, const gb_event *model, gb_slice entries)
+{
+    gb_event *event = event_copy__effects(e, model);
+    uint8_t *bytes = gb_alloc_copy(e->allocator, entries.base, entries.len);
+    gb_queued_effect *effect = event == NULL || bytes == NULL ? NULL : effect_add(e);
+    if (effect == NULL) {
+        event_free(e, event);
+        gb_free(e->allocator, bytes);
+        return false;
+    }
+    effect->kind = ENGINE_EFFECT_BATCH;
+    effect->event = event;
+    effect->buffer = (gb_out){
+        .base = bytes, .len = entries.len, .capacity = entries.len, .allocator = e->allocator};
+    return true;
+}
+
+bool effect_unpack(gb_engine *e, gb_queued_effect *batch, gb_effect *out)
+{
+    GB_ASSERT(batch->kind == ENGINE_EFFECT_BATCH && batch->batch_offset <= batch->buffer.len);
+    if (batch->batch_offset == batch->buffer.len) {
+        gb_free(e->allocator, batch->event);
+        gb_out_deinit(&batch->buffer);
+        return false;
+    }
+    gb_reader reader;
+    gb_reader_init(&reader, gb_slice_make(batch->buffer.base + batch->batch_offset,
+                                          batch->buffer.len - batch->batch_offset));
+    gb_batch_entry entry;
+    gb_batch_entry_read(&reader, &entry);
+    GB_ASSERT(reader.err == GB_OK);
+    batch->batch_offset = (uint32_t)(batch->buffer.len - gb_reader_remaining(&reader));
+    batch->event->count = entry.number;
+    batch->event->text = entry.topic;
+    batch->event->context = entry.context;
+    batch->event->payload = entry.payload;
+    *out = (gb_effect){.kind = GB_EFFECT_NOTIFY, .event = batch->event};
+    return true;
 }
 
 bool effect_close(gb_engine *e, uint64_t link)
@@ -29057,6 +29117,13 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
     while (e->output.effect_head < e->output.effect_count ||
            (e->nat.needs_flush && tunnels_flush(e))) {
         gb_queued_effect *queued = &e->output.effects[e->output.effect_head];
+        if (queued->kind == ENGINE_EFFECT_BATCH) {
+            if (effect_unpack(e, queued, out)) {
+                return true;
+            }
+            e->output.effect_head++;
+            continue;
+        }
         e->output.effect_head++;
         memset(out, 0, sizeof *out);
         out->kind = queued->kind;
@@ -33301,11 +33368,11 @@ static gb_emitted__emit *event_encode__emit(gb_engine *e, const gb_batch_entry *
     return event;
 }
 
-void emit_deliver(gb_engine *e, gb_slice sender, uint64_t generation, const gb_batch_entry *entry)
+static void deliver_to_self__emit(gb_engine *e, const gb_batch_entry *entry)
 {
     gb_event event = event_make(e, GB_EVENT_USER);
-    event.name = sender;
-    event.generation = generation;
+    event.name = engine_name(e);
+    event.generation = e->self->generation;
     event.count = entry->number;
     event.text = entry->topic;
     event.payload = entry->payload;
@@ -33327,7 +33394,7 @@ static gb_err emit_to__emit(gb_engine *e, const gb_call *call, const gb_selectio
         if (target->generation == 0) {
             emitter->missed_count++;
         } else if (target->slot == e->self->slot) {
-            emit_deliver(e, engine_name(e), e->self->generation, &entry);
+            deliver_to_self__emit(e, &entry);
         } else {
             outlet_push__emit(e, outlet_for__emit(e, peer_at(e, target->slot)), event);
         }
@@ -33821,7 +33888,6 @@ void history_deinit(gb_engine *e)
 
 
 
-
 #define ACTIVE_MAX (4u * GB_CALLS_MAX)
 
 #define RESERVED_MAX 256u
@@ -34057,7 +34123,7 @@ static gb_err deliver_reserved__inbound(gb_engine *e, gb_inbound *in, const gb_c
     return GB_EAGAIN;
 }
 
-static void deliver_batch__inbound(gb_engine *e, const gb_call_message *message)
+static gb_err deliver_batch__inbound(gb_engine *e, const gb_call_message *message)
 {
     gb_reader reader;
     gb_reader_init(&reader, message->tail);
@@ -34067,11 +34133,10 @@ static void deliver_batch__inbound(gb_engine *e, const gb_call_message *message)
         lagged.count = gap;
         effect_notify(e, &lagged);
     }
-    while (gb_reader_remaining(&reader) > 0) {
-        gb_batch_entry entry;
-        gb_batch_entry_read(&reader, &entry);
-        emit_deliver(e, message->caller, message->generation, &entry);
-    }
+    gb_event model = event_make(e, GB_EVENT_USER);
+    model.name = message->caller;
+    model.generation = message->generation;
+    return effect_notify_batch(e, &model, gb_reader_rest(&reader)) ? GB_OK : GB_EOVERLOADED;
 }
 
 
@@ -34082,10 +34147,9 @@ static gb_err deliver_emitted__inbound(gb_engine *e, const gb_inbound *in, const
         return err;
     }
     if (message->version == GB_EVENT_FORM_BATCH) {
-        deliver_batch__inbound(e, message);
-    } else {
-        notify__inbound(e, in, message);
+        return deliver_batch__inbound(e, message);
     }
+    notify__inbound(e, in, message);
     return GB_OK;
 }
 
@@ -72782,6 +72846,9 @@ static bool is_about_state__event_queue(uint32_t kind)
 static void queue_push__event_queue(gb_event_queue *queue, gb_queued_event *queued)
 {
     queue->is_urgent = queue->is_urgent || !can_wait__event_queue(queued->event.kind);
+    if (queue->staged == NULL) {
+        queue->oldest_staged = queued;
+    }
     queued->next = queue->staged;
     queue->staged = queued;
     gb_call_backlog *backlog = backlog_of__event_queue(queue, queued->event.kind);
@@ -72945,10 +73012,7 @@ void gb_event_queue_publish(gb_event_queue *queue)
     if (queue->staged == NULL) {
         return;
     }
-    gb_queued_event *oldest = queue->staged;
-    while (oldest->next != NULL) {
-        oldest = oldest->next;
-    }
+    gb_queued_event *oldest = queue->oldest_staged;
     if (queue->is_urgent && atomic_load(&queue->unread_since) == 0) {
         atomic_store(&queue->unread_since, queue->staged->event.time_us);
     }
