@@ -11,7 +11,7 @@ let hasPlantedBugs = Context.environment["GOFERBROKE_PLANTED_BUGS"] != nil
 let treatsWarningsAsErrors = Context.environment["GOFERBROKE_WARNINGS_AS_ERRORS"] == "1"
 let cWarningSettings: [CSetting] = treatsWarningsAsErrors ? [.treatAllWarnings(as: .error)] : []
 
-/// On Linux, `gofer` loads ldns on demand (Sources/CLdns/shim.h), and pkg-config's flags would link it.
+/// On Linux, `gofer` loads ldns on demand (Sources/CGoferBrokeLdns/shim.h), and pkg-config's flags would link it.
 #if os(Linux)
     let ldnsPackage: String? = nil
 #else
@@ -50,13 +50,13 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.10.0"),
     ],
     targets: [
-        .systemLibrary(name: "CCares", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"]), .brew(["c-ares"])]),
-        .systemLibrary(name: "CLdns", pkgConfig: ldnsPackage, providers: [.apt(["libldns-dev"]), .brew(["ldns"])]),
-        .systemLibrary(name: "CLibuv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"]), .brew(["libuv"])]),
-        .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
+        .systemLibrary(name: "CGoferBrokeCares", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"]), .brew(["c-ares"])]),
+        .systemLibrary(name: "CGoferBrokeLdns", pkgConfig: ldnsPackage, providers: [.apt(["libldns-dev"]), .brew(["ldns"])]),
+        .systemLibrary(name: "CGoferBrokeLibuv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"]), .brew(["libuv"])]),
+        .systemLibrary(name: "CGoferBrokeOpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         .target(
             name: "CGoferBroke",
-            dependencies: ["CCares", "CLibuv", "COpenSSL"],
+            dependencies: ["CGoferBrokeCares", "CGoferBrokeLibuv", "CGoferBrokeOpenSSL"],
             path: ".",
             sources: ["csrc"],
             publicHeadersPath: "include",
@@ -68,7 +68,7 @@ let package = Package(
         ),
         .target(
             name: "CGoferBrokeBench",
-            dependencies: ["CGoferBroke", "CLibuv"],
+            dependencies: ["CGoferBroke", "CGoferBrokeLibuv"],
             cSettings: [.headerSearchPath("../../csrc"), .define("_GNU_SOURCE")] + cWarningSettings
         ),
         .target(
@@ -110,9 +110,10 @@ let package = Package(
         .target(
             name: "GoferBrokeKit",
             dependencies: [
-                "COpenSSL",
+                "CGoferBrokeOpenSSL",
                 "GoferBroke",
                 .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "SystemPackage", package: "swift-system"),
             ],
             swiftSettings: swiftSettings
@@ -120,7 +121,7 @@ let package = Package(
         .target(
             name: "GoferBrokeHTTP",
             dependencies: [
-                "COpenSSL",
+                "CGoferBrokeOpenSSL",
                 "GoferBroke",
                 "GoferBrokeConfiguration",
                 .product(name: "Instrumentation", package: "swift-distributed-tracing"),
@@ -141,7 +142,7 @@ let package = Package(
         .target(
             name: "GoferBrokeAgent",
             dependencies: [
-                "CLdns",
+                "CGoferBrokeLdns",
                 "GoferBroke",
                 "GoferBrokeConfiguration",
                 "GoferBrokeHTTP",
@@ -156,7 +157,7 @@ let package = Package(
             name: "gofer",
             dependencies: [
                 "CGoferBrokeBench",
-                "COpenSSL",
+                "CGoferBrokeOpenSSL",
                 "GoferBroke",
                 "GoferBrokeConfiguration",
                 "GoferBrokeHTTP",
@@ -227,6 +228,7 @@ let package = Package(
             dependencies: [
                 "GoferBroke", "GoferBrokeConfiguration", "GoferBrokeKit", "GoferBrokeSimulation",
                 .product(name: "Logging", package: "swift-log"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],
             swiftSettings: swiftSettings
         ),

@@ -40,6 +40,10 @@ typedef void gb_bridge_job(void *user);
  * needs a caller that awaits it. Errors: GB_ECLOSED, GB_ENOMEM; the job then never runs. */
 gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
 
+/* Only inside a job. The version of the node's latest change of a user value. A change that is
+ * pending, or that waits for flow control, will get a greater one. */
+uint64_t gb_bridge_own_version(gb_node *node);
+
 /* gb_call.flags of a receipt: it also covers the keys in `payload`. Each is a group and a key, and
  * each of those is a be16 size and its bytes. The call fails with GB_EAGAIN if it would have to
  * wait for the first sync, and with GB_ETOO_OLD if a member has ignored the list. The host then

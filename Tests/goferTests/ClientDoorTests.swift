@@ -217,6 +217,7 @@ struct ClientDoorTests {
             #"{"verb":"announce","instance":{"service":"a","port":1}}"#, #"{"verb":"announce_renew"}"#, #"{"verb":"withdraw","id":"a"}"#,
             #"{"verb":"report_health","id":"a","health":"failing"}"#,
             #"{"verb":"confirm","groups":[],"wait":1}"#, #"{"verb":"shared_confirm","groups":[],"wait":1}"#,
+            #"{"verb":"emit","name":"e"}"#,
         ]
         #expect(changes.count + ClientVerb.readOnly.count == ClientVerb.allCases.count, "a new verb needs a request here")
         for (index, text) in (changes + [#"{"verb":"get","group":"g","key":"k"}"#, #"{"verb":"security"}"#]).enumerated() {

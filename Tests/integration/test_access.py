@@ -66,7 +66,8 @@ VERBS = ADMINISTRATION | {
     "confirm": CONFIRMATIONS, "shared_confirm": CONFIRMATIONS,
     "sync": ALWAYS, "shared_sync": ALWAYS, "members": ALWAYS, "wait_synced": ALWAYS,
     "events": NEVER, "tags": NEVER, "info": NEVER, "explain": having(NEVER, node="n1"),
-    "request": having(TOPICS, node="n1"), "query": TOPICS, "event": TOPICS, "serve": TOPICS, "serve_update": TOPICS,
+    "request": having(TOPICS, node="n1"), "query": TOPICS, "event": TOPICS, "emit": TOPICS,
+    "serve": TOPICS, "serve_update": TOPICS,
     "answer": having(ALWAYS, call=1), "user_events": ([{}, {"name": "*"}], [{"name": "secret"}, *RESERVED_TOPICS]),
     "services": SERVICES, "services_watch": SERVICES,
     "announce": ([instance("cart")], [instance("prices"), instance("secret", id="cart")]), "announce_renew": ALWAYS,
@@ -98,7 +99,8 @@ def exchange(client, verb, **fields):
 class AccessCase(Case):
     def assert_cannot_administer(self, client):
         forbidden = [(verb, cases[1][0]) for verb, cases in ADMINISTRATION.items()]
-        forbidden += [(verb, topic) for verb in ("query", "event", "serve") for topic in [*RESERVED_TOPICS, {"name": "*"}]]
+        forbidden += [(verb, topic) for verb in ("query", "event", "emit", "serve")
+                      for topic in [*RESERVED_TOPICS, {"name": "*"}]]
         forbidden += [("request", topic | {"node": "n1"}) for topic in RESERVED_TOPICS]
         forbidden += [(verb, value) for verb in ("get", "delete", "list") for value in RESERVED_VALUES]
         for verb, fields in forbidden:

@@ -367,6 +367,7 @@ class Description(HTTPCase):
         ask("tags_delete", keys=["service.web"])
         self.assertEqual(check("services_watch", next(changes))["event"], "deleted")
         ask("event", name="deploy", payload={"base64": "/w=="})
+        ask("emit", name="deploy", payload="v2")
         for verb, fields in [("request", {"node": "n1"}), ("query", {})]:
             caller = send(node, f"/v1/{verb}", {"name": "job", **fields}, token=WRITER)
             self.addCleanup(caller.close)

@@ -97,3 +97,9 @@ gb_err gb_bridge_write(gb_node *node, gb_delta *change)
     change->version = stored_version(node, change);
     return GB_OK;
 }
+
+uint64_t gb_bridge_own_version(gb_node *node)
+{
+    GB_ASSERT_ON_LOOP(node->loop);
+    return gb_map_version(gb_map_self(node->map), GB_LANE_USER);
+}

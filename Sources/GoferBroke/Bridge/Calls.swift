@@ -6,7 +6,7 @@ internal import CGoferBroke
 /// A call to start. messaging.h says which kind uses which field.
 package struct Call: Sendable {
     package enum Kind: Sendable, Hashable {
-        case request, query, event, receipt, sharedReceipt, sync
+        case request, query, event, emittedEvent, receipt, sharedReceipt, sync
     }
 
     /// The most calls of other members that a node handles at once, and the most payload bytes that they hold.
@@ -80,6 +80,7 @@ package struct Call: Sendable {
         case .request: return "request \(self.topic) from \(self.member)"
         case .query: return "query \(self.topic)"
         case .event: return "broadcast \(self.topic)"
+        case .emittedEvent: return "emit \(self.topic)"
         case .receipt: return "confirm \(self.group):\(self.key)"
         case .sharedReceipt: return "confirm shared \(self.group):\(self.key)"
         case .sync: return "wait until the node is synced"
@@ -121,7 +122,7 @@ extension Call.Kind {
         switch self {
         case .request: return GB_CALL_REQUEST
         case .query: return GB_CALL_QUERY
-        case .event: return GB_CALL_EVENT
+        case .event, .emittedEvent: return GB_CALL_EVENT
         case .receipt: return GB_CALL_RECEIPT
         case .sharedReceipt: return GB_CALL_SHARED_RECEIPT
         case .sync: return GB_CALL_SYNC
@@ -178,6 +179,14 @@ package struct IncomingCall: Sendable {
     package var sender: CallSender
     package var payload: [UInt8]
     package var context: [UInt8]
+
+    /// A user event that a client has received.
+    init(from sender: CallSender, payload: [UInt8]) {
+        self.id = 0
+        self.sender = sender
+        self.payload = payload
+        self.context = []
+    }
 
     fileprivate init(_ event: gb_event, name: String) {
         self.id = event.call
@@ -254,6 +263,15 @@ extension NodeHandle {
         guard let err = self.withCore({ node in call.withC { gb_node_call(node, $0, &id, &info) } }) else { throw .closed(call.operation) }
         try GoferBrokeError.check(err, info, call.operation)
         return id
+    }
+
+    /// Returns false, and sends nothing, if too many events wait for the loop.
+    func emit(_ call: Call) throws(GoferBrokeError) -> Bool {
+        var info = gb_err_info()
+        let err = self.withCore { node in call.withC { gb_node_emit(node, $0, &info) } } ?? GB_ECLOSED
+        guard err != GB_EOVERLOADED else { return false }
+        try GoferBrokeError.check(err, info, call.operation)
+        return true
     }
 
     /// If the core cannot take the command, the call ends with its timeout or with the node.

@@ -78,3 +78,12 @@ private struct KeyWalk {
         return true
     }
 }
+
+extension NodeHandle {
+    /// How far the node's own user values have come, after everything that the loop was doing at the call.
+    func ownProgress() async throws(GoferBrokeError) -> OwnProgress {
+        try await self.onLoop("watch") {
+            OwnProgress(name: self.name, generation: self.generation, version: self.withCore(gb_bridge_own_version) ?? 0)
+        }
+    }
+}

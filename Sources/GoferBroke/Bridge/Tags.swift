@@ -50,7 +50,7 @@ extension GoferBrokeError {
         throw GoferBrokeError(err, operation: operation, reason: err == GB_ENOTFOUND ? "this node has no such tag" : "")
     }
 
-    fileprivate static func settingOrdered(
+    fileprivate static func setting(
         _ group: DeltaLabel,
         _ key: DeltaLabel,
         _ bytes: [UInt8],
@@ -93,8 +93,14 @@ extension NodeHandle {
     }
 
     func setOrdered(group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, bytes: [UInt8], timeToLive: UInt64) throws(GoferBrokeError) {
-        try GoferBrokeError.settingOrdered(group, key, bytes) { group, key, value in
+        try GoferBrokeError.setting(group, key, bytes) { group, key, value in
             self.withCore { gb_node_set_ordered($0, group, key, type.rawValue, value, timeToLive) } ?? GB_ECLOSED
+        }
+    }
+
+    func setTransient(group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, bytes: [UInt8]) throws(GoferBrokeError) {
+        try GoferBrokeError.setting(group, key, bytes) { group, key, value in
+            self.withCore { gb_node_set_transient($0, group, key, type.rawValue, value) } ?? GB_ECLOSED
         }
     }
 
@@ -172,7 +178,7 @@ extension EngineHandle {
         timeToLive: UInt64,
         now: UInt64
     ) throws(GoferBrokeError) {
-        try GoferBrokeError.settingOrdered(group, key, bytes) {
+        try GoferBrokeError.setting(group, key, bytes) {
             gb_engine_set_ordered(self.engine, now, $0, $1, type.rawValue, $2, UInt32(clamping: timeToLive))
         }
     }

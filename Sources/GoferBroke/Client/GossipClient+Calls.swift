@@ -40,6 +40,13 @@ extension GossipClient {
         }
     }
 
+    /// As ``ClusterNode/emit(_:_:to:)``. It returns when the node has taken the event.
+    ///
+    /// - Throws: ``GoferBrokeError``, also `notSupported` beside a node of release 0.5 or earlier.
+    public func emit<Payload>(_ key: EventKey<Payload>, _ payload: Payload, to filter: MemberFilter = .live) async throws(GoferBrokeError) {
+        _ = try await self.session.send(self.message(.emit, key.name, payload, to: filter)) { { _, _ in } }
+    }
+
     /// Sends a user event. The receipt says which members have received it.
     @discardableResult
     public func broadcast<Payload>(
@@ -50,34 +57,6 @@ extension GossipClient {
     ) async throws(GoferBrokeError) -> Receipt {
         let message = try await self.message(.event, key.name, payload, to: filter)
         return Receipt(try await self.session.ask(message, for: BroadcastAnswer.self, timeout: timeout).receipt)
-    }
-
-    /// The user events that the node receives from now on. At most 1,024 wait for the reader, and later ones are dropped.
-    ///
-    /// Events are not stored, so those that come while the client is not connected are lost without being counted.
-    public func userEvents<Payload>(_ key: EventKey<Payload>) async throws(GoferBrokeError) -> AsyncStream<UserEvent<Payload>> {
-        let (stream, output) = AsyncStream<UserEvent<Payload>>.makeStream(bufferingPolicy: .bufferingOldest(UserEventBuffer.countMax))
-        let lostCount = Mutex(0)
-        let finish: @Sendable () -> Void = { output.finish() }
-        let task = try await self.session.establish("receive \(key)", atEnd: finish) { link, ready in
-            try await link.ask(ClientRequestMessage(.userEvents, name: key.name)) { event, payload in
-                var lost = lostCount.withLock { $0 }
-                switch event {
-                case "started": ready()
-                case "lagged": lost &+= Int(clamping: (try ClientSession.decode(payload) as EventAnswer).count ?? 0)
-                case "user":
-                    let incoming: IncomingAnswer = try ClientSession.decode(payload)
-                    let outcome = Payload(deltaBytes: incoming.payload.bytes).map {
-                        output.yield(UserEvent(sender: incoming.sender(isQuery: false), payload: $0, lostCount: lost))
-                    }
-                    if case .enqueued? = outcome { lost = 0 } else { lost &+= 1 }
-                default: break
-                }
-                lostCount.withLock { $0 = lost }
-            }
-        }
-        output.onTermination = { _ in task.cancel() }
-        return stream
     }
 
     private func message(_ verb: ClientVerb, _ name: String, _ payload: some DeltaValue, to filter: MemberFilter)

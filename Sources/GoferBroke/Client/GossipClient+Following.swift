@@ -159,7 +159,7 @@ extension ClientSession {
     fileprivate func follow(instancesOf service: String?, allowStale: Bool = false) async throws(GoferBrokeError) -> FollowedService {
         if let service { try FollowedService.check(service) }
         let name = service ?? "services"
-        let source = Source<InstanceKeyAnswer, ServiceRecord>(name: name) { replica in
+        let source = Source<InstanceKey, ServiceRecord>(name: name) { replica in
             var watch = ClientRequestMessage(.servicesWatch, name: service)
             watch.includesLost = true
             watch.remembered = replica.remember()
@@ -167,7 +167,7 @@ extension ClientSession {
         } take: { replica, event, payload, contact in
             try replica.take(event: event, payload, contact: contact, allowStale: allowStale)
         } keys: {
-            try await self.list(ClientRequestMessage(.services, name: service), of: InstanceKeyAnswer.self)
+            try await self.list(ClientRequestMessage(.services, name: service), of: InstanceKey.self)
         }
         let (replica, owner) = try await self.replicate(source, allowStale: allowStale)
         return FollowedService(name, replica: replica, owner: owner, seed: .random(in: .min ... .max), allowStale: allowStale)

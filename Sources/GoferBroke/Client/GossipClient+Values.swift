@@ -7,7 +7,7 @@ extension GossipClient {
         let message = ClientRequestMessage(.get, node: member, group: key.group, key: key.key)
         guard let delta = try await self.session.find(message, DeltaAnswer.self)?.delta else { return nil }
         if let value: Value = delta.value() { return value }
-        throw GoferBrokeError(found: delta.type, expected: Value.self, operation: "read \(key) of \(delta.participant)")
+        throw GoferBrokeError(found: delta.type, delta.bytes, expected: Value.self, operation: "read \(key) of \(delta.participant)")
     }
 
     /// The values of all members, without those of another type.
@@ -67,7 +67,7 @@ extension GossipClient {
         public func value<Value: DeltaValue>(of key: SharedKey<Value>) async throws(GoferBrokeError) -> Value? {
             guard let entry = try await self.entry(group: key.group, key: key.key) else { return nil }
             if let value: Value = entry.value() { return value }
-            throw GoferBrokeError(found: entry.type, expected: Value.self, operation: "read shared \(key)")
+            throw GoferBrokeError(found: entry.type, entry.bytes, expected: Value.self, operation: "read shared \(key)")
         }
 
         /// A value of any type, with its writer and time; nil if it is not set.

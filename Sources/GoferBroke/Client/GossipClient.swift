@@ -16,7 +16,7 @@ public import ServiceLifecycle
 ///
 /// It connects in the background, also if no node runs yet, and stays connected until ``close()``. After a reconnect it resumes its
 /// announcements, followed values, watches and served topics. Any task may use it.
-public final class GossipClient: Service {
+public final class GossipClient: GossipDiscovery, Service {
     /// Which node to use, and how.
     public struct Configuration: Sendable {
         /// A node's name, the path of its socket, or `HOST:PORT` of its client port.

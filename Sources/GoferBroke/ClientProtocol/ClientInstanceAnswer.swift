@@ -103,29 +103,6 @@ package struct InstanceAnswer: Codable, Sendable {
     }
 }
 
-/// What identifies an instance in `services_watch`, and the body of its event `deleted`.
-package struct InstanceKeyAnswer: Codable, Sendable, Hashable {
-    package var service: String
-    package var node: String
-    /// The default is the service's name.
-    package var id: String?
-
-    package init(_ instance: ServiceInstance) {
-        (self.service, self.node, self.id) = (instance.service, instance.node, instance.id.unless(instance.service))
-    }
-
-    init(_ changed: ChangedInstance, service: String) {
-        self.service = service
-        self.node = changed.node
-        self.id = changed.id.unless(service)
-    }
-
-    /// Compares bytes, as the core does. Swift's strings would equate two spellings of an accent.
-    package static func == (a: Self, b: Self) -> Bool {
-        a.service == b.service && a.node.utf8.elementsEqual(b.node.utf8) && (a.id ?? "").utf8.elementsEqual((b.id ?? "").utf8)
-    }
-}
-
 extension ServiceInstance {
     /// The name in lower case. It throws if no service can have it, so that a typing error does not look like an empty service.
     package static func checkedName(_ name: String) throws(ClientFailure) -> String {
@@ -139,8 +116,10 @@ extension Equatable {
     fileprivate func unless(_ standard: Self) -> Self? { self == standard ? nil : self }
 }
 
-/// How long a follower remembers instances that the catalog no longer lists, and how many.
-enum LostInstances {
-    static let timeMax = Duration.seconds(3_600)
-    static let countMax = 1_024
+extension InstanceKey {
+    init(_ changed: ChangedInstance, service: String) {
+        self.service = service
+        self.node = changed.node
+        self.id = changed.id.unless(service)
+    }
 }

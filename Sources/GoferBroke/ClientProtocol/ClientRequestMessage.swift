@@ -49,6 +49,8 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case query
     /// Send a user event.
     case event
+    /// Send a user event without waiting for confirmations.
+    case emit
     /// A stream of the user events that the node receives.
     case userEvents = "user_events"
     /// A stream of requests and queries for the client to answer.
@@ -150,6 +152,7 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .query, .event: return [("name", true), ("payload", false), ("nodes", false), ("tags", false), ("timeout_ms", false)]
         case .services: return [("name", false), ("unverified", false)]
         case .servicesWatch: return [("name", false), ("lost", false), ("remembered", false)]
+        case .emit: return [("name", true), ("payload", false), ("nodes", false), ("tags", false)]
         case .userEvents: return [("name", false)]
         case .serve: return [("name", true)]
         case .serveUpdate: return [("name", true), ("lease_ms", false), ("drain", false)]
@@ -244,7 +247,7 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     /// Whether `services_watch` also sends what a pick needs to fall back.
     package var includesLost: Bool?
     /// Instances from an earlier `services_watch`, whose end the node is to report even if it never had them.
-    package var remembered: [InstanceKeyAnswer]?
+    package var remembered: [InstanceKey]?
     /// The keys to confirm.
     package var groups: [ClientKeyGroup]?
 

@@ -3,9 +3,9 @@
 
 /// A node, as application logic sees it: ``GossipNode``, or a node of a simulated cluster.
 ///
-/// A ``GossipHandler`` is given one, so the same handler runs in a process of its own and, for tests, in a simulation with a
+/// Write application code against `any ClusterNode`. It then runs unchanged in a process and, for tests, in a simulation with a
 /// clock of its own (`GoferBrokeSimulation`).
-public protocol ClusterNode: Sendable {
+public protocol ClusterNode: GossipDiscovery {
     /// The node's name.
     var name: String { get }
     /// The cluster's name.
@@ -83,6 +83,11 @@ extension ClusterNode {
 }
 
 extension ClusterNode {
+    /// A member by name; nil if no member has it.
+    public func member(named name: String) -> Member? {
+        self.members.first { NodeName($0.name) == NodeName(name) }
+    }
+
     /// The members that the filter selects, in the order of ``members``. This node is included if it matches.
     public func members(matching filter: MemberFilter) -> [Member] {
         self.members.filter(self.resolvingService(of: filter).matches)

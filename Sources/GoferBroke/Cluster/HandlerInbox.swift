@@ -72,6 +72,15 @@ package struct HandlerInbox: MailboxContent {
         }
     }
 
+    /// A member may have come or gone.
+    mutating func rereadMembers() {
+        self.areMembersDue = true
+    }
+
+    mutating func begin(after progress: OwnProgress) {
+        self.changes.begin(after: progress)
+    }
+
     package mutating func lag() {
         self.areMembersDue = true
         self.changes.relist()

@@ -34,6 +34,7 @@ public struct GoferBrokeError: Error, Sendable, Hashable, CustomStringConvertibl
         /// This node's own limits caused this `overloaded`.
         case localOverload
         case handlerError(EncodedError)
+        case decoding(DecodingFailure)
     }
 
     /// Whether a handler that throws this refuses its call. The error of a call that the handler made does not: by then it has run.
@@ -64,7 +65,22 @@ public struct GoferBrokeError: Error, Sendable, Hashable, CustomStringConvertibl
     init(handlerMessage message: String) {
         let (description, error) = EncodedError.split(message)
         self.init(code: .handlerFailed, operation: "", reason: "the handler failed: \(description)")
-        self.detail = error.map(Detail.handlerError)
+        if let request = error.flatMap(GoferBrokeUndecodableRequest.init) {
+            self.detail = .decoding(request.failure)
+        } else {
+            self.detail = error.map(Detail.handlerError)
+        }
+    }
+
+    /// For `wrongType` and `handlerFailed`, what did not decode, where and why. Nil if the error has another cause.
+    public var decodingFailure: DecodingFailure? {
+        guard case .decoding(let failure)? = self.detail else { return nil }
+        return failure
+    }
+
+    init(code: Code, operation: String, reason: String, decoding failure: DecodingFailure) {
+        self.init(code: code, operation: operation, reason: reason)
+        self.detail = .decoding(failure)
     }
 
     /// For `notVisible`, which members confirmed the value and which did not. Nil for other errors.
@@ -183,7 +199,7 @@ extension GoferBrokeError.Code {
     /// The member has no handler for this request or query, or is leaving.
     public static let noHandler = Self("no-handler")
     /// The handler threw an error, or its input or output was not of the key's type. The reason has the message.
-    /// ``GoferBrokeError/handlerError(as:)`` returns a `Codable` error itself.
+    /// ``GoferBrokeError/handlerError(as:)`` returns a `Codable` error itself, and ``GoferBrokeError/decodingFailure`` a decoder's.
     public static let handlerFailed = Self("handler-failed")
     /// This node or the member has too many calls or bytes in flight. The handler has not run.
     public static let overloaded = Self("overloaded")

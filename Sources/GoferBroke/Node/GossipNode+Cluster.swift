@@ -71,11 +71,6 @@ extension GossipNode {
         return self.detector.explanation(of: name).lines(of: member)
     }
 
-    /// What happens in the cluster: a snapshot first, then changes. See ``GossipEvents`` for bounds and lag.
-    public var events: GossipEvents {
-        GossipEvents(node: self)
-    }
-
     // MARK: Configuration
 
     /// The cluster configuration in force: the cluster's, once the node is part of one.

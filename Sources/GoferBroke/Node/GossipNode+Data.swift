@@ -2,6 +2,7 @@
 // Tags, ordered writes, updates and live views on a real node.
 
 internal import GoferBrokeConfiguration
+internal import Logging
 
 extension GossipNode {
     /// Sets a tag of this node. When this returns, ``members`` shows it, and it is on its way to the others.
@@ -67,6 +68,51 @@ extension GossipNode: DataNode {
             isSet = try self.updater.set(group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive, ifStill: expected)
         }
         return isSet
+    }
+
+    package func hold(group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, bytes: [UInt8]) async throws(GoferBrokeError)
+        -> @Sendable () async -> Void
+    {
+        _ = try self.logic.limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: nil)
+        try await self.whenNotFull("set \(group):\(key)") { () throws(GoferBrokeError) in
+            try self.updater.hold(group: group, key: key, type: type, bytes: bytes)
+        }
+        // In a task of its own, because a cancelled one could not wait for room in the queue.
+        return { await Task { await self.release(group: group, key: key) }.value }
+    }
+
+    private func release(group: DeltaLabel, key: DeltaLabel) async {
+        do {
+            try await self.whenNotFull("delete \(group):\(key)") { () throws(GoferBrokeError) in
+                try self.updater.release(group: group, key: key)
+            }
+        } catch {
+            guard error.code != .closed else { return }
+            self.logger.error("cannot delete a value at the end of withValue", metadata: ["error": "\(error)"])
+        }
+    }
+
+    package func sync(group: DeltaLabel, key: DeltaLabel) async throws(GoferBrokeError) {
+        try await self.handle.sync(group: group, key: key)
+    }
+
+    package var streamSource: StreamSource {
+        let hub = self.hub
+        let weakNode = WeakNode(self)
+        @Sendable func feed<Content>(_ made: (id: UInt64, mailbox: Mailbox<Content>), _ filter: ChangeFilter) -> Feed<Content> {
+            let subscription = Subscription(made.id, of: hub)
+            return Feed(mailbox: made.mailbox) {
+                defer { withExtendedLifetime(subscription) {} }
+                return await weakNode.node?.membersAsOfNow()
+            } deltas: { begin in
+                await weakNode.node?.deltas(matching: filter, begin: begin)
+            }
+        }
+        return StreamSource(
+            changes: { feed(hub.subscribeToChanges($0), $0) },
+            group: { feed(hub.subscribeHandler($0), $0) },
+            events: { feed(hub.subscribeToEvents(), ChangeFilter()) }
+        )
     }
 
     package func liveSource(group: DeltaLabel, key: DeltaLabel, from filter: MemberFilter) -> LiveSource {

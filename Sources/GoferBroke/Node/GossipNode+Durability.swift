@@ -31,28 +31,6 @@ extension GossipNode {
         try await self.handle.sync()
     }
 
-    /// Sets an own value and, if `sync` is true, waits until it is on disk. Other changes that do not fit do not make it fail.
-    ///
-    /// - Throws: As ``set(_:to:)`` and ``sync()``. If only the second step fails, the value stays set in memory.
-    public func set<Value: DeltaValue>(_ key: DeltaKey<Value>, to value: Value, sync: Bool) async throws(GoferBrokeError) {
-        try await self.set(key, to: value)
-        if sync { try await self.handle.sync(group: key.group, key: key.key) }
-    }
-
-    /// Deletes an own value and, if `sync` is true, waits until the deletion is on disk.
-    ///
-    /// - Throws: As ``delete(_:)`` and ``sync()``. If only the second step fails, the value stays deleted in memory.
-    public func delete<Value: DeltaValue>(_ key: DeltaKey<Value>, sync: Bool) async throws(GoferBrokeError) {
-        do {
-            try await self.delete(key)
-        } catch {
-            // This may be the retry of a deletion that is in effect but still not on disk.
-            if sync, error.code == .notFound { try await self.handle.sync(group: key.group, key: key.key) }
-            throw error
-        }
-        if sync { try await self.handle.sync(group: key.group, key: key.key) }
-    }
-
     /// Set if the node has stopped with changes that it could not write to its data directory. They will be missing after a restart.
     ///
     /// The value is final once ``run()``, ``leave()`` or ``shutdown()`` has returned, and nil while the node runs. Its code is `diskFull`

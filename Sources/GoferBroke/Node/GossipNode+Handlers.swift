@@ -57,7 +57,8 @@ private struct HandlerRunner: Sendable {
             guard let members = await node.membersAsOfNow() else { return }
             self.inbox.update { $0.merge(members) }
         case .list(let mark):
-            guard let deltas = await node.deltas(matching: self.filter) else { return }
+            let deltas = await node.deltas(matching: self.filter) { progress in self.inbox.update { $0.begin(after: progress) } }
+            guard let deltas else { return }
             self.inbox.update { $0.merge(deltas, mark: mark) }
         case .call(let call):
             try await self.handler.take(call, on: node)

@@ -98,11 +98,11 @@ extension GossipNode {
         }
     }
 
-    private static func backOff(_ pause: inout Duration, operation: String) async throws(GoferBrokeError) {
+    static func backOff(_ pause: inout Duration, operation: String) async throws(GoferBrokeError) {
         do {
             try await Task.sleep(for: pause)
         } catch {
-            let reason = "the task was cancelled while the queue of changes was full"
+            let reason = "the task was cancelled while the node's queue was full"
             throw GoferBrokeError(code: .cancelled, operation: operation, reason: reason)
         }
         pause = min(pause * 2, .milliseconds(50))
@@ -153,8 +153,10 @@ extension GossipNode {
 
     /// All deltas of all participants that a filter matches, with all that events have told by now; nil where the node has stopped: that
     /// it finds none then does not mean that they are gone.
-    func deltas(matching filter: ChangeFilter) async -> [Delta]? {
-        await self.waitBeforeListing()
+    ///
+    /// `begin` gets the node's own progress before anything is read.
+    func deltas(matching filter: ChangeFilter, begin: (OwnProgress) -> Void = { _ in }) async -> [Delta]? {
+        if let progress = await self.waitBeforeListing() { begin(progress) }
         await self.hub.settle()
         let found = self.deltas(of: self.handle.members().map(\.name), matching: filter)
         return self.hasStopped ? nil : found
@@ -164,13 +166,16 @@ extension GossipNode {
     ///
     /// A watch skips an own value without a version, and expects its event. The loop may be applying that value without an event,
     /// because it began before the watch. After a job on the loop, such a value has its version.
-    func waitBeforeListing() async {
+    @discardableResult
+    func waitBeforeListing() async -> OwnProgress? {
+        var progress: OwnProgress?
         do {
-            try await self.handle.onLoop("watch") {}
+            progress = try await self.handle.ownProgress()
         } catch {
             if error.code != .closed { self.logger.warning("a watch may miss an own value", metadata: ["error": "\(error)"]) }
         }
         await self.waitForPicture()
+        return progress
     }
 
     /// Deltas of some participants that a filter matches, to be told to consumers of changes.
@@ -184,21 +189,6 @@ extension GossipNode {
     }
 
     // MARK: Changes
-
-    /// Changes of a key, every participant's: what is there first, then what is set and deleted.
-    public func changes<Value: DeltaValue>(of key: DeltaKey<Value>) -> ValueChanges<Value> {
-        ValueChanges(changes: DeltaChanges(node: self, filter: ChangeFilter(group: key.group, key: key.key)))
-    }
-
-    /// Changes in a key group, every participant's, whatever their type.
-    public func changes(group: DeltaLabel) -> DeltaChanges {
-        DeltaChanges(node: self, filter: ChangeFilter(group: group))
-    }
-
-    /// Changes of one key, every participant's, whatever their type.
-    public func changes(group: DeltaLabel, key: DeltaLabel) -> DeltaChanges {
-        DeltaChanges(node: self, filter: ChangeFilter(group: group, key: key))
-    }
 
     /// All changes of what applications set.
     public func changes() -> DeltaChanges {

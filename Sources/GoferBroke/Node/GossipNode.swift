@@ -22,7 +22,7 @@ internal import GoferBrokeMembership
 /// A node listens from its making on. It joins in ``run()``, which lasts until it has stopped and fits into a `ServiceGroup`, or
 /// in ``start()`` for those who don't use one; they end it with ``leave()`` or ``shutdown()``.
 ///
-/// All functions may be called from any task or thread at any time, also inside the loops over ``events`` and ``changes(of:)``
+/// All functions may be called from any task or thread at any time, also inside the loops over `events` and `changes(of:)`
 /// and inside handlers. Reading never waits for the network.
 public final class GossipNode: Service {
     /// The node's name.
@@ -62,7 +62,6 @@ public final class GossipNode: Service {
     let housekeeping: Housekeeping
     let nodeSecurity: NodeSecurity
     let lastNetwork: LastKnown<NetworkStatus>
-    let typeMismatches: TypeMismatchLog
     let updater: ValueUpdater
     let ended = Mailbox(Once<NodeLifetime.End>())
     let joined = Mailbox(Once<Result<Void, GoferBrokeError>>())
@@ -87,9 +86,13 @@ public final class GossipNode: Service {
         let handle = try NodeHandle(loop: loop, options: options)
         // Nothing below throws: an open node is always activated and closed.
         self.handle = handle
+        var logger = logger
+        logger[metadataKey: "node"] = "\(handle.name)"
+        logger[metadataKey: "cluster"] = "\(handle.cluster)"
+        self.logger = self.logTap.logger(wrapping: logger)
         let callBackend = NodeCallBackend(handle)
         self.callBackend = callBackend
-        let messenger = Messenger(node: handle.name, backend: callBackend)
+        let messenger = Messenger(node: handle.name, backend: callBackend, log: ApplicationLog(self.logger))
         self.messenger = messenger
         self.syncWait = SyncWait(messenger)
         self.name = handle.name
@@ -102,11 +105,6 @@ public final class GossipNode: Service {
         self.nodeSecurity = NodeSecurity(handle: handle, status: security, unusable: options.unusableSecurity)
         let bound = NetworkStatus.Address(endpoint: options.listen, resolved: nil, addressClass: .unknown)
         self.lastNetwork = LastKnown(handle.network() ?? NetworkStatus(bound: bound, advertised: []))
-        var logger = logger
-        logger[metadataKey: "node"] = "\(handle.name)"
-        logger[metadataKey: "cluster"] = "\(handle.cluster)"
-        self.logger = self.logTap.logger(wrapping: logger)
-        self.typeMismatches = TypeMismatchLog(logger: self.logger)
         self.updater = ValueUpdater(handle: handle)
         self.metrics = NodeMetrics(prefix: configuration.metricsPrefix, node: handle.name)
         self.lifetime = NodeLifetime(leaveTimeout: configuration.node.leaveTimeout)
@@ -328,8 +326,6 @@ struct WeakNode: Sendable {
 }
 
 extension GossipNode: ClusterNode {}
-
-extension GossipNode: TypeMismatchLogging {}
 
 extension GossipNode {
     /// Lends the core's `gb_node` for the call, to those who measure what programs of other languages get; nil where the node was closed.

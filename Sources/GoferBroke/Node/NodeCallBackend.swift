@@ -24,6 +24,13 @@ struct NodeCallBackend: CallBackend {
         try self.starting.withLock { _ throws(GoferBrokeError) in opened(try self.handle.call(call)) }
     }
 
+    func emit(_ call: Call) async throws(GoferBrokeError) {
+        var pause = Duration.milliseconds(1)
+        while try !self.handle.emit(call) {
+            try await GossipNode.backOff(&pause, operation: call.operation)
+        }
+    }
+
     func cancel(_ id: UInt64) {
         self.handle.cancel(id)
     }

@@ -56,6 +56,8 @@ struct ChangeBuffer: MailboxContent {
     private var offers: UInt64 = 0
     /// What went while the consumer reads all values, which it may have read before; nil: it does not read.
     private var goneMeanwhile: Gone?
+    /// From before the first listing. Events that it covers are left to that listing, because their values may be overwritten.
+    private var start: OwnProgress?
 
     private struct Gone: Sendable {
         /// By generation and version.
@@ -103,6 +105,24 @@ struct ChangeBuffer: MailboxContent {
 
     /// A delta was set or deleted. `version` of a deleted one is that of the value that is gone.
     mutating func offer(_ news: DeltaNews) {
+        if let delta = news.delta, self.start?.covers(delta) == true { return }
+        self.record(news)
+    }
+
+    /// Call it between the first ``Step/list(mark:)`` and the reading of the values. Later calls do nothing.
+    mutating func begin(after progress: OwnProgress) {
+        guard self.start == nil else { return }
+        self.start = progress
+        // Nothing was delivered yet, so a deletion has nothing to remove.
+        for (identity, change) in self.waiting where change.delta.map(progress.covers) ?? true {
+            self.waiting[identity] = nil
+            self.unlearn(identity)
+        }
+        self.order = self.order[self.head...].filter { self.waiting[$0] != nil }
+        self.head = 0
+    }
+
+    private mutating func record(_ news: DeltaNews) {
         self.offers += 1
         let identity = Identity(participant: NodeName(news.participant), group: news.group, key: news.key)
         if news.delta == nil {
@@ -162,7 +182,7 @@ struct ChangeBuffer: MailboxContent {
             seen.insert(identity)
             // An own value without a version is told when it has one: news of older ones may still be under way.
             if delta.version > 0, gone?.has(delta, identity) != true {
-                self.offer(DeltaNews(delta))
+                self.record(DeltaNews(delta))
             }
         }
         let absent = self.known.values.joined().filter { $0.value.offer <= mark && !seen.contains($0.key) }

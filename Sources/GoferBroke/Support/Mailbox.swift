@@ -40,6 +40,16 @@ final class Mailbox<Content: MailboxContent>: Sendable {
         Self.resume(waiters)
     }
 
+    /// Changes the content on behalf of its only reader, also after ``finish()``. It wakes nobody.
+    func amend(_ body: (inout Content) -> Void) {
+        self.state.withLock { body(&$0.content) }
+    }
+
+    /// Whether ``next()`` would have to wait, or would report the end.
+    var isEmpty: Bool {
+        self.state.withLock { $0.content.isEmpty }
+    }
+
     /// No more updates. What is there can still be taken.
     func finish() {
         let waiters = self.state.withLock { state -> [UInt64: TrackedContinuation<Void>] in

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads queries and writes responses with ldns. docs/decisions/0026-dns-server-with-ldns.md says why it works record by record.
 
-internal import CLdns
+internal import CGoferBrokeLdns
 
 /// The functions of ldns, or why it cannot be loaded. The first use loads it.
 private let library: (functions: gb_ldns, failure: String?) = {

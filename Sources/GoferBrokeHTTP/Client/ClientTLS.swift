@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which servers the HTTP client trusts. The node's own certificate and CA play no part in it.
 
-internal import COpenSSL
+internal import CGoferBrokeOpenSSL
 package import GoferBroke
 internal import GoferBrokeConfiguration
 

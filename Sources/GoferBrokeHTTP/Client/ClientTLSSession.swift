@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The client's side of one TLS connection, without I/O.
 
-internal import COpenSSL
+internal import CGoferBrokeOpenSSL
 internal import GoferBroke
 
 final class ClientTLSSession: TLSSession {

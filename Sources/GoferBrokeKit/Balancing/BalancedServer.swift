@@ -29,7 +29,7 @@ public final class BalancedServer: Sendable {
     }
 
     private let node: any ClusterNode
-    private let runtime: any NodeRuntime
+    let runtime: any NodeRuntime
     private let drainKey: RequestKey<[UInt8], [UInt8]>
     private let quietTime: Duration
     private let state = Mutex(State())
@@ -61,7 +61,8 @@ public final class BalancedServer: Sendable {
         }
         let target = Mutex<BalancedServer?>(self)
         self.state.withLock { $0.leaveTarget = target }
-        self.runtime.beforeLeaving { await target.withLock { $0 }?.drainForLeave() }
+        // The node leaves after its LeaveTimeout, which ends the drain.
+        self.runtime.beforeLeaving { await target.withLock { $0 }?.drainForShutdown(timeout: .seconds(3_600)) }
     }
 
     /// As the node's `serve`, but a drain waits for this handler. It keeps serving during and after a drain.
@@ -188,11 +189,10 @@ public final class BalancedServer: Sendable {
         if isOwn { try? await self.node.deleteTag("draining") }
     }
 
-    private func drainForLeave() async {
+    func drainForShutdown(timeout: Duration) async {
         self.state.withLock { $0.isLeaving = true }
         do throws(GoferBrokeError) {
-            // The node leaves after its LeaveTimeout, which ends this.
-            try await self.drain(timeout: .seconds(3_600))
+            try await self.drain(timeout: timeout)
         } catch {
             guard error.code != .cancelled, error.code != .closed else { return }
             self.runtime.report(

@@ -42,7 +42,7 @@ extension ClusterCache {
     }
 
     /// Starts no more loads for other members, and lets them collect the results that they wait for.
-    private func drain() async {
+    func drain() async {
         let deadline = self.runtime.now + Self.drainTimeMax
         self.state.withLock { $0.isDraining = true }
         while self.runtime.now < deadline, self.state.withLock({ !$0.isClosed && ($0.memberLoadCount > 0 || !$0.claims.isEmpty) }) {

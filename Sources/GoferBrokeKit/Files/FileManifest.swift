@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Content ids, manifests and sets of pieces.
 
-internal import COpenSSL
+internal import CGoferBrokeOpenSSL
 internal import GoferBroke
 
 /// A SHA-256 hash.

@@ -20,12 +20,17 @@ extension FileStore {
         if isFirst {
             // In a task of its own, so that a cancelled caller does not leave the store half stopped.
             self.runtime.spawn {
-                _ = await self.runtime.withTimeout(Self.handOverTimeMax) { await self.finishUploads() }
+                await self.handOver()
                 await self.shutDown()
                 self.stopped.fulfill(())
             }
         }
         await self.stopped.value()
+    }
+
+    func handOver() async {
+        guard !self.isStopped else { return }
+        _ = await self.runtime.withTimeout(Self.handOverTimeMax) { await self.finishUploads() }
     }
 
     private func shutDown() async {

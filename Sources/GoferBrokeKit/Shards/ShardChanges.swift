@@ -2,6 +2,7 @@
 // The stream of gained and lost shards.
 
 public import GoferBroke
+internal import ServiceLifecycle
 
 /// A change of the shards that this node owns. It has either gains and promotions, or losses and demotions. Each list is ascending.
 public struct ShardChange: Sendable, Hashable {
@@ -38,18 +39,27 @@ public struct ShardChanges: AsyncSequence, Sendable {
     public final class AsyncIterator: AsyncIteratorProtocol {
         private let shards: Shards
         private var isConsumer = false
+        private var hasLogged = false
 
         fileprivate init(_ shards: Shards) {
             self.shards = shards
         }
 
         deinit {
-            if self.isConsumer { self.shards.state.withLock { $0.hasConsumer = false } }
+            guard self.isConsumer else { return }
+            // Otherwise another loop may continue.
+            if Task.isCancelled || Task.isShuttingDownGracefully { self.logUnreleased() }
+            self.shards.state.withLock { $0.hasConsumer = false }
+        }
+
+        func logUnreleased() {
+            guard !exchange(&self.hasLogged, with: true) else { return }
+            self.shards.logUnreleased()
         }
 
         /// Releases the losses of the previous change, and waits for the next one.
         ///
-        /// - Returns: Nil if the task is cancelled, or if the node or the shards have stopped and all shards were reported as lost.
+        /// - Returns: Nil if the task is cancelled, or after the last shards were reported as lost.
         /// - Throws: ``/GoferBroke/GoferBrokeError``: `busy` if another iterator is in use.
         public func next() async throws(GoferBrokeError) -> ShardChange? {
             self.isConsumer =
@@ -62,7 +72,13 @@ public struct ShardChanges: AsyncSequence, Sendable {
                 let reason = "another loop is already reading them; read `changes` in one task only"
                 throw GoferBrokeError(code: .busy, operation: "read shard changes", reason: reason)
             }
-            return await self.shards.nextChange()
+            let change = await withGracefulShutdownHandler {
+                await self.shards.nextChange()
+            } onGracefulShutdown: { [shards = self.shards] in
+                shards.reduceParticipation(to: .routingOnly)
+            }
+            if change == nil { self.logUnreleased() }
+            return change
         }
     }
 }

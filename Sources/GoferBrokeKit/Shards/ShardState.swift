@@ -11,6 +11,14 @@ struct ShardState {
         case away(since: Duration)
     }
 
+    /// What the application has asked for. It only moves down this list.
+    enum Participation: Comparable {
+        case takingShards
+        /// The loop's service is shutting down. The node hands its shards over, and keeps routing requests for other services.
+        case routingOnly
+        case stopping
+    }
+
     struct Counts {
         var gained = 0
         var timedOut = 0
@@ -37,7 +45,7 @@ struct ShardState {
     /// Until when the node keeps its shards, once it leaves or the shards stop.
     var handOverTime: Duration?
     var isLeaving = false
-    var isStopping = false
+    var participation = Participation.takingShards
     var hasEnded = false
     /// The handlers of requests by key, by name.
     var services: [String: RequestService] = [:]
@@ -119,7 +127,7 @@ struct ShardState {
         }
         if let until = self.handOverTime, until > now { due = min(due, until) }
         self.updateWants(now: now)
-        if self.isStopping, !self.hasConsumer {
+        if self.participation == .stopping, !self.hasConsumer {
             while self.takeChange() != nil {}
             _ = self.handoff.ledger.release(now: now)
         }
@@ -131,9 +139,14 @@ struct ShardState {
         self.handOverTime.map { now >= $0 } == true && self.handoff.ledger.holdsNothing
     }
 
+    /// Whether the loop over the changes has had its last change.
+    func isLoopOver(now: Duration) -> Bool {
+        self.hasEnded ? self.handoff.ledger.holdsNothing : self.participation == .routingOnly && self.isHandedOver(now: now)
+    }
+
     private mutating func ownState(among live: [Member], now: Duration) -> ShardTag.State {
         // A leave sets the tag `draining` instead, which members of release 0.2 know too.
-        if self.isStopping { return .stopping }
+        if self.participation != .takingShards { return .stopping }
         guard self.syncTime != nil, self.reader != .notStarted else { return .idle }
         if case .away = self.reader, !self.hasConsumer || self.handoff.ledger.needsReader {
             self.readerNeededSince = self.readerNeededSince ?? now

@@ -99,6 +99,34 @@ extension Shards {
         )
     }
 
+    /// Not a problem of the node, because the node has often stopped by then.
+    func logUnreleased() {
+        let entries = self.state.withLock { $0.handoff.ledger.entries }
+        let held = entries.indices.filter { entries[$0].held != .unowned }
+        guard !held.isEmpty else { return }
+        self.node.log?.warn(
+            "the loop over the shard changes ended without handing over its shards; their unsaved state is lost",
+            [
+                ("name", self.options.name), ("count", "\(held.count)"), ("shards", Self.ranges(held)),
+                ("advice", "use Shards.run, shut down gracefully, and do not cancel its task"),
+            ]
+        )
+    }
+
+    /// Such as `0-3,7`, for at most 256 runs of ascending numbers.
+    private static func ranges(_ numbers: [Int]) -> String {
+        var runs: [ClosedRange<Int>] = []
+        for number in numbers {
+            if let last = runs.last, last.upperBound + 1 == number {
+                runs[runs.count - 1] = last.lowerBound...number
+            } else {
+                runs.append(number...number)
+            }
+        }
+        let texts = runs.prefix(256).map { $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }
+        return texts.joined(separator: ",") + (runs.count > texts.count ? ",..." : "")
+    }
+
     var metrics: [MetricFamily] {
         let (entries, counts, waiting) = self.state.withLock { ($0.handoff.ledger.entries, $0.counts, $0.router.waitingCount) }
         let figures: [(name: String, kind: MetricFamily.Kind, help: String, value: Int)] = [

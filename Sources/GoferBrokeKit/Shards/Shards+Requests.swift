@@ -21,9 +21,17 @@ private struct Keyed<Input: DeltaValue>: DeltaValue {
     }
 }
 
-extension Keyed {
+extension Keyed: FramedValue {
+    private static func endOfKey(in bytes: [UInt8]) -> Int {
+        4 + bytes.prefix(4).reduce(0) { $0 << 8 | Int($1) }
+    }
+
+    static func framedFailure(in bytes: [UInt8]) -> GoferBrokeError.DecodingFailure {
+        Input.decodingFailure(in: Array(bytes.dropFirst(Self.endOfKey(in: bytes))))
+    }
+
     init?(deltaBytes bytes: [UInt8]) {
-        let end = 4 + bytes.prefix(4).reduce(0) { $0 << 8 | Int($1) }
+        let end = Self.endOfKey(in: bytes)
         guard end <= bytes.count, let key = String(validating: bytes[4..<end], as: UTF8.self),
             let input = Input(deltaBytes: Array(bytes[end...]))
         else { return nil }

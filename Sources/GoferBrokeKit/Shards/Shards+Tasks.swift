@@ -53,15 +53,17 @@ extension Shards {
         var hasWithdrawn = false
         defer { acquiring?.cancel() }
         while !Task.isCancelled {
-            let (due, tag, isSynced, isHandedOver) = self.update { state, now in
+            let (due, tag, isSynced, mayWithdraw) = self.update { state, now in
                 state.filter = self.node.resolvingService(of: self.options.filter)
-                return (state.review(self.node.members, now: now), state.tag, state.syncTime != nil, state.isHandedOver(now: now))
+                let due = state.review(self.node.members, now: now)
+                let isGoing = state.isLeaving || state.participation == .stopping
+                return (due, state.tag, state.syncTime != nil, isGoing && state.isHandedOver(now: now))
             }
-            if isHandedOver, !hasWithdrawn {
+            if mayWithdraw, !hasWithdrawn {
                 await self.withdraw()
                 hasWithdrawn = true
             }
-            if hasWithdrawn, self.state.withLock({ $0.isStopping }) { return }
+            if hasWithdrawn, self.state.withLock({ $0.participation == .stopping }) { return }
             if !hasWithdrawn, tag != published, await self.publish(tag) { published = tag }
             // The first round shows the others whether this node has a tag.
             if isSynced, acquiring == nil { acquiring = self.runtime.spawn { await self.acquire() } }
@@ -157,16 +159,20 @@ extension Shards {
         guard !self.state.withLock({ $0.hasEnded }) else { return }
         // Without the tag, the others reassign when they see the leave.
         try? await self.node.setTag("draining", to: "true")
-        self.beginHandOver(isLeaving: true)
+        self.beginHandOver { $0.isLeaving = true }
         await self.withdrawn.value()
     }
 
-    func beginHandOver(isLeaving: Bool) {
+    func reduceParticipation(to participation: ShardState.Participation) {
+        self.beginHandOver { $0.participation = max($0.participation, participation) }
+    }
+
+    private func beginHandOver(noteCause: (inout ShardState) -> Void) {
         self.update { state, now in
             // Keep serving while the others settle, but leave most of LeaveTimeout for the release.
             let time = state.handoff.ledger.holdsNothing ? .zero : min(self.options.settleTime, .seconds(1))
             state.handOverTime = state.handOverTime ?? now + time
-            if isLeaving { state.isLeaving = true } else { state.isStopping = true }
+            noteCause(&state)
         }
         self.signals.review.raise()
     }

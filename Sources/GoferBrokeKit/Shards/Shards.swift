@@ -7,13 +7,13 @@ public import GoferBroke
 ///
 /// ```swift
 /// let shards = try Shards(on: node)
-/// for try await change in shards.changes {
+/// try await shards.run { change in
 ///     for shard in change.lost { await stop(shard) }
 ///     for shard in change.gained { await start(shard) }
 /// }
 /// ```
 ///
-/// Members that read ``changes`` get shards, and ``request(_:key:_:timeout:)`` finds a key's owner.
+/// Members that call ``run(isolation:_:)`` get shards, and ``request(_:key:_:timeout:)`` finds a key's owner.
 ///
 /// A new owner starts only after a live old owner has released the shard, or after a time limit, which is reported. So a shard has at
 /// most one active primary and at most ``Options/replicas`` active owners.
@@ -129,11 +129,13 @@ public final class Shards: Sendable {
         self.state.withLock { $0.table }
     }
 
-    /// The shards that this node gains and loses. Read them in one loop, for as long as the node runs.
+    /// The shards that this node gains and loses. Read them in one loop. ``run(isolation:_:)`` does that, and also ends at
+    /// the right moment of a `ServiceGroup`'s shutdown.
     ///
     /// **Asking for the next change releases the losses of the previous one**, so finish stopping them inside the loop's body.
     /// A slow reader gets merged changes: a gain and a loss of the same shard that it has not seen cancel each other. When the node
-    /// stops, all remaining shards are reported as lost and the sequence ends.
+    /// stops, or the loop's service is shut down gracefully, all remaining shards are reported as lost and the sequence ends. So do not
+    /// use `cancelOnGracefulShutdown()`: a loop that is cancelled hands nothing over, and only logs its shards.
     ///
     /// A node gets no shards while a loss has waited for ``Options/handoffTimeout`` or a gain four times as long, or no loop has existed for
     /// that long. These limits double each time that the loop comes back too late.
@@ -178,7 +180,7 @@ public final class Shards: Sendable {
     /// shards count as stopped. It returns after ``Options/handoffTimeout`` at the latest, or when the task is cancelled; the handoff
     /// then continues.
     public func stop() async {
-        self.beginHandOver(isLeaving: false)
+        self.reduceParticipation(to: .stopping)
         _ = await self.runtime.withTimeout(self.options.handoffTimeout) { await self.ended.value() }
     }
 
@@ -189,7 +191,7 @@ public final class Shards: Sendable {
         }
         defer { self.update { $0.reader = .away(since: $1) } }
         while !Task.isCancelled {
-            let (change, isOver) = self.update { state, _ in (state.takeChange(), state.hasEnded && state.handoff.ledger.holdsNothing) }
+            let (change, isOver) = self.update { state, now in (state.takeChange(), state.isLoopOver(now: now)) }
             if let change {
                 if change.revokedCount > 0 { self.reportTakeover(of: change.revokedCount) }
                 return change

@@ -128,7 +128,7 @@ final class CallRecord {
         case .request, .query:
             let wasGiven = Self.isAnswer(result, self.answers[member]) || Self.isAnswer(result, self.formerAnswers[member])
             return wasGiven ? nil : "got an answer that \(member) did not give"
-        case .event:
+        case .event, .emittedEvent:
             let wasDelivered = self.reached.contains(member) || self.formerlyReached.contains(member)
             return wasDelivered ? nil : "was acknowledged by \(member), but not delivered there"
         case .receipt, .sharedReceipt, .sync: return nil

@@ -342,6 +342,7 @@ final class ClusterHost {
 
     private func onCommand(_ command: NodeCommand, at place: NodePlace) {
         place.liveViews.raise()
+        place.subscribers.deliver(command) { self.simulation.reader(at: place)?.deltas(of: $0, lane: .user) ?? [] }
         switch command {
         case .emit(let event): self.note(event, at: place)
         case .configurationEvent(let event): self.note(GossipEvent(event), at: place)
@@ -399,6 +400,7 @@ final class ClusterHost {
     private func note(_ event: GossipEvent, at place: NodePlace) {
         let time = Duration.microseconds(Int64(self.simulation.now - 1_000_000))
         self.nodes[Int(place.slot)].events.append(SimulatedNode.Event(time: time, event: event))
+        place.subscribers.deliver(event)
     }
 
     // MARK: Looking

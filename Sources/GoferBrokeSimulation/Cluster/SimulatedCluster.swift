@@ -72,7 +72,7 @@ public final class SimulatedCluster: Sendable {
     ///
     /// ```swift
     /// try cluster.add("a") { node in
-    ///     for try await change in try Shards(on: node).changes { apply(change) }
+    ///     try await Shards(on: node).run { change in apply(change) }
     /// }
     /// ```
     ///

@@ -13,13 +13,24 @@ extension SimulatedNode {
             let place = host.simulation.places[Int(self.slot)]
             let isOpen = place.isRunning && !host.hasCallerEnded(at: place)
             if isOpen, let messenger = host.nodes[Int(self.slot)].messenger { return messenger }
-            let messenger = Messenger(node: self.name, backend: SimulatedCallBackend(self.core, process: place.process))
+            let backend = SimulatedCallBackend(self.core, process: place.process)
+            let messenger = Messenger(node: self.name, backend: backend, log: self.makeLog())
             if isOpen {
                 host.nodes[Int(self.slot)].messenger = messenger
             } else {
                 messenger.stop()
             }
             return messenger
+        }
+    }
+
+    /// It holds the core weakly, because the core owns the messenger.
+    private func makeLog() -> ApplicationLog {
+        ApplicationLog { [weak core = self.core] in
+            .microseconds(core?.withHost { $0.simulation.now } ?? 0)
+        } write: { [weak core = self.core, name = self.name] message, metadata in
+            let line = "\(name) warns: \(message)" + metadata.map { " \($0.key)=\($0.value)" }.joined()
+            core?.withHost { $0.tell(line) }
         }
     }
 }
@@ -46,6 +57,16 @@ private struct SimulatedCallBackend: CallBackend {
             host.lastCallID += 1
             try engine.call(call, id: host.lastCallID, now: place.clock(host.simulation.now))
             opened(host.lastCallID)
+            host.simulation.settle(place)
+        }
+    }
+
+    func emit(_ call: Call) throws(GoferBrokeError) {
+        guard let core = self.core else { throw Self.ended(call.operation) }
+        try core.withHost { host throws(GoferBrokeError) in
+            let place = try host.awake(self.process.slot, call.operation)
+            guard host.isCurrent(self.process), let engine = place.engine else { throw Self.ended(call.operation) }
+            try engine.emit(call, now: place.clock(host.simulation.now))
             host.simulation.settle(place)
         }
     }

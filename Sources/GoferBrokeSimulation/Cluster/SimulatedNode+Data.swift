@@ -70,6 +70,42 @@ extension SimulatedNode: DataNode {
         }
     }
 
+    package func hold(group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, bytes: [UInt8]) async throws(GoferBrokeError)
+        -> @Sendable () async -> Void
+    {
+        try await self.set(group: group, key: key, type: type, bytes: bytes)
+        let process = self.core.withHost { host in
+            let place = host.simulation.places[Int(self.slot)]
+            place.heldKeys.hold(group: group, key: key)
+            return place.process
+        }
+        return { self.core.withHost { $0.release(group: group, key: key, in: process) } }
+    }
+
+    package func sync(group: DeltaLabel, key: DeltaLabel) async throws(GoferBrokeError) {
+        try self.core.withHost { host throws(GoferBrokeError) in _ = try host.awake(self.slot, "sync") }
+    }
+
+    package var streamSource: StreamSource {
+        StreamSource { subscriber in
+            let process = self.core.withHost { host -> SimulatedProcess? in
+                let place = host.simulation.places[Int(self.slot)]
+                guard place.isRunning, !host.hasCallerEnded(at: place) else { return nil }
+                place.subscribers.add(subscriber)
+                if let group = subscriber.group { place.watchedGroups.insert(group) }
+                return place.process
+            }
+            if process == nil { subscriber.finish() }
+            @Sendable func isCurrent() -> Bool { self.core.withHost { host in process.map(host.isCurrent) == true } }
+            return StreamSource.Reads {
+                isCurrent() ? self.members : nil
+            } deltas: {
+                guard isCurrent() else { return nil }
+                return self.members.flatMap { self.deltas(of: $0.name, lane: subscriber.lane) ?? [] }.filter(subscriber.wants)
+            }
+        }
+    }
+
     package func liveSource(group: DeltaLabel, key: DeltaLabel, from filter: MemberFilter) -> LiveSource {
         {
             let signal = LiveSignal()
@@ -91,6 +127,22 @@ extension SimulatedNode: DataNode {
                 }
             }
         }
+    }
+}
+
+extension ClusterHost {
+    /// Ends a hold now, or when the process thaws.
+    fileprivate func release(group: DeltaLabel, key: DeltaLabel, in process: SimulatedProcess) {
+        guard self.isCurrent(process) else { return }
+        let place = self.simulation.places[Int(process.slot)]
+        guard !place.isFrozen else {
+            return self.post(to: process) { core in core.withHost { $0.release(group: group, key: key, in: process) } }
+        }
+        // It fails only on a node that is leaving. The key then stays held, so it is not restored.
+        try? place.heldKeys.release(group: group, key: key) { () throws(GoferBrokeError) in
+            try place.engine?.delete(lane: .user, group: group, key: key, now: place.clock(self.simulation.now))
+        }
+        self.simulation.settle(place)
     }
 }
 

@@ -9,7 +9,7 @@ internal import GoferBrokeMembership
 ///
 /// It stands for all lives of its name. While no process runs, it knows nobody, has no values, and takes none. Everything
 /// can be called from tests and handlers, and none of it lets time pass.
-public final class SimulatedNode: ClusterNode, GossipDiscovery {
+public final class SimulatedNode: ClusterNode {
     let slot: Int32
     let core: ClusterCore
     /// The node's name.
@@ -31,11 +31,6 @@ public final class SimulatedNode: ClusterNode, GossipDiscovery {
     /// Everybody known, self included, in the order of the names' bytes; empty where no process runs.
     public var members: [GoferBroke.Member] {
         self.core.withHost { $0.members(of: self.slot) }
-    }
-
-    /// A member by name; nil if nobody has it.
-    public func member(named name: String) -> GoferBroke.Member? {
-        self.members.first { $0.name.utf8.elementsEqual(name.utf8) }
     }
 
     /// How suspicious a member's silence is now; 0 for self, for those without a link to this node, and for unknown names.
@@ -183,6 +178,8 @@ extension SimulatedNode {
     }
 
     /// What it was told of, over all its lives, oldest first: the newest ``eventCountMax``.
+    ///
+    /// A `for await` loop over `events` reads the sequence that every `ClusterNode` has instead.
     public var events: [Event] {
         self.core.withHost { Array($0.nodes[Int(self.slot)].events.elements) }
     }

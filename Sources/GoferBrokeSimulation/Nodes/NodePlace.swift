@@ -122,6 +122,9 @@ final class NodePlace {
     /// The tags that each process begins with.
     var configuredTags: [String: String] = [:]
     var liveViews = LiveViews()
+    /// The keys of `withValue`, which a restart does not restore.
+    var heldKeys = HeldKeys()
+    var subscribers = DirectSubscribers()
     var shared = SharedPlace()
     var notices: [NodeEvent] = []
     /// Key groups whose user deltas somebody wants to hear of.

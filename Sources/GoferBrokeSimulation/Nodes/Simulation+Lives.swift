@@ -212,7 +212,8 @@ extension Simulation {
     /// The process ends.
     func end(_ place: NodePlace, as kind: StreamPiece.Kind) {
         guard let engine = place.engine else { return }
-        place.keptDeltas = engine.ownDeltas(lane: .user, name: place.name)
+        place.keptDeltas = engine.ownDeltas(lane: .user, name: place.name).filter { !place.heldKeys.contains(group: $0.group, key: $0.key) }
+        place.heldKeys = HeldKeys()
         place.keptGeneration = max(place.keptGeneration, place.generation)
         place.endedGeneration = max(place.endedGeneration, place.generation)
         if self.options.areAddressesKept {
@@ -236,6 +237,7 @@ extension Simulation {
         place.staleLinks = [:]
         place.engine = nil
         place.liveViews.finish()
+        place.subscribers.finish()
         place.shared.endProcess()
         place.timerAt = .max
         place.isFrozen = false

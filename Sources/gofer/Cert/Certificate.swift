@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads X.509 certificates. All text that comes from one is untrusted.
 
-internal import COpenSSL
+internal import CGoferBrokeOpenSSL
 internal import GoferBrokeAgent
 
 /// What a client may do. The raw value is the organizational unit (OU) in a client certificate's subject.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks the names that go into certificates, and encodes them for URIs, file names and the shell.
 
-internal import COpenSSL
+internal import CGoferBrokeOpenSSL
 internal import GoferBrokeAgent
 
 /// Names of nodes, clients and clusters. A name is text, and is never used as a path.

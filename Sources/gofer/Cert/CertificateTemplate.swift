@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Makes X.509 certificates.
 
-internal import COpenSSL
+internal import CGoferBrokeOpenSSL
 
 /// A certificate and its private key.
 struct CertifiedKey {

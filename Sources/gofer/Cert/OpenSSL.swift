@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Errors, buffers, names and times of OpenSSL, as Swift values.
 
-internal import COpenSSL
+internal import CGoferBrokeOpenSSL
 internal import GoferBroke
 internal import GoferBrokeAgent
 

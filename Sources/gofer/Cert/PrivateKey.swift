@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A private key in OpenSSL.
 
-internal import COpenSSL
+internal import CGoferBrokeOpenSSL
 internal import GoferBrokeAgent
 
 /// Owns an `EVP_PKEY`.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and makes certificate revocation lists (CRLs).
 
-internal import COpenSSL
+internal import CGoferBrokeOpenSSL
 internal import GoferBrokeAgent
 
 /// Owns an `X509_CRL`.

@@ -24,7 +24,7 @@
         /// Returns only if this process must run the command itself: it is not process 1, or it cannot start a child.
         static func runIfProcessOne() {
             guard getpid() == 1 else { return }
-            // Not realpath: with _FORTIFY_SOURCE, Glibc and COpenSSL define it differently, and the compiler refuses the call.
+            // Not realpath: with _FORTIFY_SOURCE, Glibc and CGoferBrokeOpenSSL define it differently, and the compiler refuses the call.
             let executable = UnsafeMutablePointer<CChar>.allocate(capacity: Int(PATH_MAX) + 1)
             defer { executable.deallocate() }
             let length = readlink("/proc/self/exe", executable, Int(PATH_MAX))

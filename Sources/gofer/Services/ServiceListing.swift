@@ -60,9 +60,9 @@ extension ServicesCommand {
             let failing = instances.indices.filter { instances[$0].health == .failing }
             let request = ServiceRequest(op: .outputs, names: name.map { [$0] } ?? [])
             guard !failing.isEmpty, let latest = try? ServicesCommand.ask(request, through: self.client) else { return }
-            let indices = Dictionary(failing.map { (InstanceKeyAnswer(instances[$0]), $0) }) { first, _ in first }
+            let indices = Dictionary(failing.map { (InstanceKey(instances[$0]), $0) }) { first, _ in first }
             for found in latest.services {
-                if let index = indices[InstanceKeyAnswer(found.instance)], let output = found.output { instances[index].output = output }
+                if let index = indices[InstanceKey(found.instance)], let output = found.output { instances[index].output = output }
             }
         }
     }
@@ -99,7 +99,7 @@ extension ServicesCommand {
         private static func line(_ payload: [UInt8], for terminal: Terminal) throws(CommandFailure) -> String {
             let word: EventWord = try NodeSession.decode(payload)
             guard word.event == "set" || word.event == "deleted" else { return terminal.styled(word.event.shown(), .faint) }
-            let key: InstanceKeyAnswer = try NodeSession.decode(payload)
+            let key: InstanceKey = try NodeSession.decode(payload)
             let name = [key.service, key.node, key.id].compactMap { $0?.shown() }.joined(separator: "  ")
             guard word.event == "set" else { return "\(name)  removed" }
             let instance = (try NodeSession.decode(payload) as InstanceAnswer).instance

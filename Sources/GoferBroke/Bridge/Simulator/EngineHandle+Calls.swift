@@ -25,6 +25,13 @@ extension EngineHandle {
         throw GoferBrokeError(err, operation: call.operation)
     }
 
+    package func emit(_ call: Call, now: UInt64) throws(GoferBrokeError) {
+        let err = call.withC { gb_engine_emit(self.engine, now, $0) }
+        guard err != GB_OK else { return }
+        try call.check()
+        throw GoferBrokeError(err, operation: call.operation)
+    }
+
     package func cancel(_ id: UInt64, now: UInt64) {
         gb_engine_cancel(self.engine, now, id)
     }

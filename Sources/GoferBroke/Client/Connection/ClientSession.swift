@@ -82,6 +82,7 @@ final class ClientSession: Sendable {
 
     let configuration: GossipClient.Configuration
     let logger: Logger
+    let log: ApplicationLog
     let state = Observed(State.starting(ClientFailure(.noNode, "no node has answered yet")))
     /// They end when the client is closed.
     let tasks = SpawnedTasks()
@@ -90,6 +91,7 @@ final class ClientSession: Sendable {
 
     init(_ configuration: GossipClient.Configuration, logger: Logger) {
         (self.configuration, self.logger) = (configuration, logger)
+        self.log = ApplicationLog(logger)
         _ = self.tasks.spawn { await self.stayConnected() }
     }
 

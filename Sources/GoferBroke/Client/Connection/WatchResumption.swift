@@ -124,9 +124,10 @@ extension ClientSession {
             unread.finish()
         }
         let owner = TaskOwner(task)
+        let readers = ReaderCheck(log: self.log, stream: "changes")
         return AsyncThrowingStream {
             defer { withExtendedLifetime(owner) {} }
-            guard let element = try await unread.next()?.get() else { return nil }
+            guard let element = try await readers.read({ await unread.next() })?.get() else { return nil }
             return try decode(element.event, element.payload)
         }
     }

@@ -75,8 +75,8 @@ public struct SharedValuesProvider: ConfigProvider {
         type: ConfigType,
         updatesHandler: nonisolated(nonsending) (ConfigUpdatesAsyncSequence<Result<LookupResult, any Error>, Never>) async throws -> Return
     ) async throws -> Return {
-        let updates = self.group.replica.changes({ Result { try self.value(forKey: key, type: type) } }, identity: { [try? $0.get()] })
-        return try await updatesHandler(ConfigUpdatesAsyncSequence(updates))
+        let updates = self.group.replica.states({ Result { try self.value(forKey: key, type: type) } }, identity: { [try? $0.get()] })
+        return try await updatesHandler(ConfigUpdatesAsyncSequence(updates.stream(logger: nil)))
     }
 
     /// Passes a snapshot to the handler now and after each change.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Ordered writes and atomic updates.
 
-/// What `update` and `liveValues` need from a node beyond ``ClusterNode``.
+/// What `update`, `withValue` and the sequences need from a node beyond ``ClusterNode``.
 package protocol DataNode: ClusterNode {
     /// Sets an own value if its bytes are still `expected` (nil: there is none). Two such calls never interleave.
     ///
@@ -17,6 +17,15 @@ package protocol DataNode: ClusterNode {
 
     /// The source of a live view. It does not keep a real node running.
     func liveSource(group: DeltaLabel, key: DeltaLabel, from filter: MemberFilter) -> LiveSource
+
+    /// Sets an own value that a restart does not restore. The result deletes it, unless another call still holds it.
+    func hold(group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, bytes: [UInt8]) async throws(GoferBrokeError)
+        -> @Sendable () async -> Void
+
+    var streamSource: StreamSource { get }
+
+    /// Waits until the latest change of an own key would survive a crash.
+    func sync(group: DeltaLabel, key: DeltaLabel) async throws(GoferBrokeError)
 }
 
 extension ClusterNode {
@@ -94,8 +103,9 @@ extension ClusterNode {
             let delta = self.delta(group: key.group, key: key.key, from: nil, lane: key.lane)
             let old = delta?.value(as: Value.self)
             if let delta, old == nil {
-                let reason = "the current \(delta.type) value is not a valid \(Value.self); set or delete it first"
-                throw GoferBrokeError(code: .wrongType, operation: "update \(key)", reason: reason)
+                var error = GoferBrokeError(found: delta.type, delta.bytes, expected: Value.self, operation: "update \(key)")
+                error.reason += "; set or delete it first"
+                throw error
             }
             let new = transform(old)
             let (type, bytes) = (Value.deltaValueType, try new.deltaBytes())
@@ -106,6 +116,37 @@ extension ClusterNode {
                 throw GoferBrokeError(code: .cancelled, operation: "update \(key)", reason: "the task was cancelled")
             }
         }
+    }
+
+    /// Sets an own value and, if `sync` is true, waits until it is on disk. Other changes that do not fit do not make it fail.
+    ///
+    /// A simulated node stores every change at once.
+    ///
+    /// - Throws: As ``set(_:to:expiresAfter:)`` and ``GossipNode/sync()``. If only the second step fails, the value stays set in memory.
+    public func set<Value: DeltaValue>(_ key: DeltaKey<Value>, to value: Value, sync: Bool) async throws(GoferBrokeError) {
+        let storing = sync ? try self.requireDataNode("sync") : nil
+        try await self.set(key, to: value)
+        try await storing?.sync(group: key.group, key: key.key)
+    }
+
+    /// Deletes an own value and, if `sync` is true, waits until the deletion is on disk.
+    ///
+    /// - Throws: As ``delete(_:)`` and ``GossipNode/sync()``. If only the second step fails, the value stays deleted in memory.
+    public func delete<Value: DeltaValue>(_ key: DeltaKey<Value>, sync: Bool) async throws(GoferBrokeError) {
+        let storing = sync ? try self.requireDataNode("sync") : nil
+        do {
+            try await self.delete(key)
+        } catch {
+            // This may be the retry of a deletion that is in effect but still not on disk.
+            if error.code == .notFound { try await storing?.sync(group: key.group, key: key.key) }
+            throw error
+        }
+        try await storing?.sync(group: key.group, key: key.key)
+    }
+
+    func requireDataNode(_ function: String) throws(GoferBrokeError) -> any DataNode {
+        guard let node = self.dataNode else { throw self.lacks(function) }
+        return node
     }
 
     private func lacks(_ function: String) -> GoferBrokeError {

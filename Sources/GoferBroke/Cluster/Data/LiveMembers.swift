@@ -10,7 +10,7 @@ extension ClusterNode {
         var none = filter
         none.names = []
         let source = (self as? any DataNode)?.liveSource(group: "tag", key: "tag", from: none)
-        return LiveMembers(node: self, filter: filter, source: source)
+        return LiveMembers(source: source) { self.members(matching: filter) }
     }
 }
 
@@ -22,26 +22,24 @@ public struct LiveMembers: AsyncSequence, Sendable {
     /// The whole current set.
     public typealias Element = [Member]
 
-    let node: any ClusterNode
-    let filter: MemberFilter
     let source: LiveSource?
+    /// Returns nil at the end.
+    let read: @Sendable () async -> [Member]?
 
     /// Begins to watch. Each iterator gets the current set first.
     public func makeAsyncIterator() -> AsyncIterator {
-        AsyncIterator(node: self.node, filter: self.filter, feed: self.source?())
+        AsyncIterator(read: self.read, feed: self.source?())
     }
 
     /// Watches for as long as it exists.
     public struct AsyncIterator: AsyncIteratorProtocol {
-        let node: any ClusterNode
-        let filter: MemberFilter
+        let read: @Sendable () async -> [Member]?
         let feed: LiveFeed?
         var last: [Member]?
 
         /// Waits for a set that differs from the last one. Nil after the node has stopped or the task was cancelled.
         public mutating func next() async -> [Member]? {
-            while await self.waitForChange() {
-                let members = self.node.members(matching: self.filter)
+            while await self.waitForChange(), let members = await self.read() {
                 guard self.last?.elementsEqual(members, by: Self.isSame) != true else { continue }
                 self.last = members
                 return members

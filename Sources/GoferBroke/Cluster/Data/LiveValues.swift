@@ -26,7 +26,7 @@ extension ClusterNode {
             signal.finish()
             return LiveFeed(signal: signal) { self.deltas(of: key, from: filter) }
         }
-        return LiveValues(source: source ?? once, logging: (self as? any TypeMismatchLogging)?.typeMismatches)
+        return LiveValues(source: source ?? once, log: self.log)
     }
 
     private func deltas<Value: DeltaValue>(of key: DeltaKey<Value>, from filter: MemberFilter) -> [Delta] {
@@ -44,18 +44,17 @@ public struct LiveValues<Value: DeltaValue>: AsyncSequence, Sendable {
     public typealias Element = [ParticipantValue<Value>]
 
     let source: LiveSource
-    /// The real node that logs values of the wrong type.
-    let logging: TypeMismatchLog?
+    let log: ApplicationLog?
 
     /// Begins to watch. Each iterator gets the current set first.
     public func makeAsyncIterator() -> AsyncIterator {
-        AsyncIterator(feed: self.source(), logging: self.logging)
+        AsyncIterator(feed: self.source(), log: self.log)
     }
 
     /// Watches for as long as it exists.
     public struct AsyncIterator: AsyncIteratorProtocol {
         let feed: LiveFeed
-        let logging: TypeMismatchLog?
+        let log: ApplicationLog?
         var last: [Delta]?
 
         /// Waits for a set that differs from the last one. Nil after the node has stopped or the task was cancelled.
@@ -64,7 +63,7 @@ public struct LiveValues<Value: DeltaValue>: AsyncSequence, Sendable {
                 var (deltas, values): ([Delta], Element) = ([], [])
                 for delta in found {
                     guard let value = delta.value(as: Value.self) else {
-                        self.logging?.logMismatch(delta, expected: Value.self)
+                        self.log?.noteMismatch(delta, expected: Value.self)
                         continue
                     }
                     deltas.append(delta)

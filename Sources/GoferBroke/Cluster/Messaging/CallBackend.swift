@@ -8,6 +8,8 @@ package protocol CallBackend: Sendable {
     /// Starts a call. Unless it throws, it calls `opened` with the call's id before it returns, and before any event of the call
     /// reaches the messenger. `opened` does not call the backend, so it may run under the backend's lock.
     func start(_ call: Call, opened: (UInt64) -> Void) throws(GoferBrokeError)
+    /// Sends a user event without confirmations. It waits only while the node's own queue is full.
+    func emit(_ call: Call) async throws(GoferBrokeError)
     func cancel(_ id: UInt64)
     func serve(_ topic: String, isServed: Bool) throws(GoferBrokeError)
     /// Begins to serve a topic without blocking a thread.

@@ -61,7 +61,8 @@ struct OutcomeBuffer: MailboxContent {
 
 /// The user events that one subscriber has not read yet. When it is full, the oldest are dropped and counted.
 struct UserEventBuffer: MailboxContent {
-    static let countMax = 1_024
+    /// Three seconds of 5,000 events a second, so that a reader on a busy machine loses none.
+    static let countMax = 16_384
 
     private var events = Fifo<IncomingCall>()
     private var byteCount = 0

@@ -13,7 +13,8 @@ struct CallSpan: Sendable {
     init?(sending call: inout Call, node: String) {
         let instrument = InstrumentationSystem.instrument
         guard !(instrument is NoOpInstrument) else { return nil }
-        self.span = startSpan("goferbroke.\(call.kind)", ofKind: call.kind == .event ? .producer : .client)
+        let kind = call.kind == .emittedEvent ? .event : call.kind
+        self.span = startSpan("goferbroke.\(kind)", ofKind: kind == .event ? .producer : .client)
         self.span.attributes["goferbroke.node"] = node
         if !call.topic.isEmpty { self.span.attributes["goferbroke.topic"] = call.topic }
         if call.kind == .request { self.span.attributes["goferbroke.peer"] = call.member }

@@ -67,7 +67,23 @@ extension ClusterNode {
 
     // MARK: User events
 
-    /// Sends an event to every member that the filter selects, including this node, and waits until each has confirmed or failed.
+    /// Sends an event to every member that the filter selects, including this node, and does not wait for them.
+    ///
+    /// The event is not stored. A member gets this node's emitted events at most once and in order. A slow or silent member delays
+    /// no other. When too many events wait for it, it misses the oldest, and its ``UserEvent/lostCount`` includes them. The call suspends
+    /// only while this node's own queue is full. A node that leaves first waits for its events, within its `LeaveTimeout`.
+    ///
+    /// - Throws: ``GoferBrokeError``: `invalidName`, `invalidArgument`, `valueSize`, `encoding`, `closed`, and `cancelled` if the task
+    ///   was cancelled while it waited. No member gets the event then.
+    public func emit<Payload: DeltaValue>(_ key: EventKey<Payload>, _ payload: Payload, to filter: MemberFilter = .live)
+        async throws(GoferBrokeError)
+    {
+        // The core ignores the timeout, but its check of a call wants one.
+        let call = Call(.emittedEvent, timeout: Call.timeoutMax, topic: key.name, payload: try payload.deltaBytes(), filter: filter)
+        try await self.requireMessenger(call.operation).emit(self.selectingByService(call))
+    }
+
+    /// As ``emit(_:_:to:)``, but waits until each member has confirmed or failed. Use it for rare events whose receipt you need.
     ///
     /// The event is not stored, and reaches each member at most once. A member confirms it whether or not an application there reads it.
     /// Members that did not confirm within the timeout (at most 24 hours) are in the receipt; they are not an error.
@@ -86,7 +102,9 @@ extension ClusterNode {
 
     /// The user events with this key's name that arrive from now on. The name `*` selects all user events.
     public func userEvents<Payload: DeltaValue>(_ key: EventKey<Payload>) -> UserEvents<Payload> {
-        UserEvents(subscription: self.messenger?.subscribe(key.name))
+        guard let messenger = self.messenger else { return UserEvents(source: nil) }
+        let subscribe: UserEventSource.Subscribe = { [weak messenger] in messenger?.subscribe(key.name) }
+        return UserEvents(source: UserEventSource(first: messenger.subscribe(key.name), log: messenger.log, subscribe: subscribe))
     }
 
     // MARK: Receipts
@@ -152,10 +170,14 @@ extension ClusterNode {
         guard !Task.isCancelled else {
             throw GoferBrokeError(code: .cancelled, operation: call.operation, reason: "the task was cancelled")
         }
+        return try self.requireMessenger(call.operation).start(self.selectingByService(call))
+    }
+
+    /// The core compares tags by value, and instances differ in their ports.
+    private func selectingByService(_ call: Call) -> Call {
         var call = call
-        // The core compares tags by value, and instances differ in their ports.
         if call.filter.service != nil { call.filter.names = Set(self.members(matching: call.filter).map(\.name)) }
-        return try self.requireMessenger(call.operation).start(call)
+        return call
     }
 
     func requireMessenger(_ operation: @autoclosure () -> String) throws(GoferBrokeError) -> Messenger {
@@ -184,8 +206,7 @@ extension RequestKey {
     {
         { payload, sender in
             guard let input = Input(deltaBytes: payload) else {
-                let reason = "the payload of \(payload.count) bytes is not a valid \(Input.self); use the same key types on both nodes"
-                throw GoferBrokeError(code: .wrongType, operation: "", reason: reason)
+                throw GoferBrokeUndecodableRequest(Input.decodingFailure(in: payload))
             }
             return try await handler(input, sender).deltaBytes()
         }

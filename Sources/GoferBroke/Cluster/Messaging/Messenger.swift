@@ -36,13 +36,15 @@ public final class Messenger: Sendable {
         var isStopped = false
     }
 
+    let log: ApplicationLog
     private let node: String
     private let backend: any CallBackend
     private let state = Mutex(State())
     private let serving = Mutex(())
 
     /// Makes the messenger of one process of the node with this name.
-    package init(node: String, backend: any CallBackend) {
+    package init(node: String, backend: any CallBackend, log: ApplicationLog) {
+        self.log = log
         self.node = node
         self.backend = backend
     }
@@ -123,6 +125,19 @@ public final class Messenger: Sendable {
         } catch {
             var error = error
             error.markAsLocal()
+            span?.end(error)
+            throw error
+        }
+    }
+
+    func emit(_ call: Call) async throws(GoferBrokeError) {
+        var call = call
+        let span = CallSpan(sending: &call, node: self.node)
+        do throws(GoferBrokeError) {
+            guard !self.state.withLock({ $0.isStopped }) else { throw GoferBrokeError.closed(call.operation) }
+            try await self.backend.emit(call)
+            span?.end(nil)
+        } catch {
             span?.end(error)
             throw error
         }
@@ -243,20 +258,5 @@ public final class Messenger: Sendable {
         return UserEventSubscription(queue: queue) { [weak self] in
             self?.state.withLock { state in state.subscribers.removeAll { $0.id == id } }
         }
-    }
-}
-
-/// A subscription to user events, which ends when it is released.
-final class UserEventSubscription: Sendable {
-    let queue: Mailbox<UserEventBuffer>
-    private let end: @Sendable () -> Void
-
-    init(queue: Mailbox<UserEventBuffer>, end: @escaping @Sendable () -> Void) {
-        self.queue = queue
-        self.end = end
-    }
-
-    deinit {
-        self.end()
     }
 }

@@ -85,7 +85,8 @@ public struct QueryAnswers<Output: DeltaValue>: AsyncSequence, Sendable {
 extension DeltaValue {
     static func decodeAnswer(_ bytes: [UInt8], operation: @autoclosure () -> String) -> Result<Self, GoferBrokeError> {
         if let value = Self(deltaBytes: bytes) { return .success(value) }
-        let reason = "its answer of \(bytes.count) bytes is not a valid \(Self.self); use the same key types on both nodes"
-        return .failure(GoferBrokeError(code: .handlerFailed, operation: operation(), reason: "the handler failed: \(reason)"))
+        let failure = Self.decodingFailure(in: bytes)
+        let reason = "the answer is not a valid \(failure); the handler has run, but the caller could not decode its answer"
+        return .failure(GoferBrokeError(code: .handlerFailed, operation: operation(), reason: reason, decoding: failure))
     }
 }

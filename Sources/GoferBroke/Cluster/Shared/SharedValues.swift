@@ -156,7 +156,7 @@ public struct SharedValues: Sendable {
     public func value<Value: DeltaValue>(of key: SharedKey<Value>) throws(GoferBrokeError) -> Value? {
         guard let entry = try self.entry(of: key) else { return nil }
         if let value: Value = entry.value() { return value }
-        throw GoferBrokeError(found: entry.type, expected: Value.self, operation: "read shared \(key)")
+        throw GoferBrokeError(found: entry.type, entry.bytes, expected: Value.self, operation: "read shared \(key)")
     }
 
     /// The value of a key, whatever its type, with its writer, its time and the time that is left; nil if it is not set.

@@ -30,7 +30,7 @@ extension ClientAccess {
         case .services, .servicesWatch: return .filtered(Rule(.readService, name))
         case .announce: return .all(Rule(.writeService, Self.names(message.instance?.service)))
         case .announceRenew, .withdraw, .reportHealth: return .anyRule(.writeService)
-        case .request, .query, .event: return .all(Rule(.callTopic, name))
+        case .request, .query, .event, .emit: return .all(Rule(.callTopic, name))
         case .serve, .serveUpdate: return .all(Rule(.serveTopic, name))
         case .answer: return .anyRule(.serveTopic)
         case .userEvents: return .filtered(Rule(.serveTopic, message.name == Call.anyTopic ? .all : name))
@@ -101,7 +101,7 @@ extension ClientAccess {
         case let body as SharedValueAnswer: return reads(body.group, body.key)
         case let body as SharedKeyAnswer: return reads(body.group, body.key)
         case let body as InstanceAnswer: return self.allows(Rule(.readService, Self.names(body.service)))
-        case let body as InstanceKeyAnswer: return self.allows(Rule(.readService, Self.names(body.service)))
+        case let body as InstanceKey: return self.allows(Rule(.readService, Self.names(body.service)))
         case let body as IncomingAnswer: return self.allows(Rule(.serveTopic, Self.names(body.name)))
         default: return ["started", "synced", "lagged"].contains(item.event)
         }

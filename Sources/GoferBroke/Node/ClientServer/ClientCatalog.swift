@@ -21,19 +21,19 @@ extension ClientMessaging {
     private struct Sent {
         let includesLost: Bool
         /// The instances that the client remembers and that no element has named yet.
-        var pending: Set<InstanceKeyAnswer>
-        var byService: [String: [InstanceKeyAnswer: Revisions]] = [:]
+        var pending: Set<InstanceKey>
+        var byService: [String: [InstanceKey: Revisions]] = [:]
         var reader = CatalogReader()
 
         /// Removes and returns a part of `byService`.
-        mutating func take(_ scope: CatalogReader.Scope) -> [String: [InstanceKeyAnswer: Revisions]] {
-            var taken: [String: [InstanceKeyAnswer: Revisions]] = [:]
+        mutating func take(_ scope: CatalogReader.Scope) -> [String: [InstanceKey: Revisions]] {
+            var taken: [String: [InstanceKey: Revisions]] = [:]
             switch scope {
             case .catalog: swap(&taken, &self.byService)
             case .service(let service): taken[service] = self.byService.removeValue(forKey: service)
             case .instances(let instances, let service):
                 for instance in instances {
-                    let key = InstanceKeyAnswer(instance, service: service)
+                    let key = InstanceKey(instance, service: service)
                     taken[service, default: [:]][key] = self.byService[service]?.removeValue(forKey: key)
                 }
                 if self.byService[service]?.isEmpty == true { self.byService[service] = nil }
@@ -114,7 +114,7 @@ extension ClientMessaging {
         var former = sent.take(scope)
         var changed: [CatalogEntry] = []
         for entry in entries where sent.includesLost || entry.listed != nil {
-            let key = InstanceKeyAnswer(entry.instance)
+            let key = InstanceKey(entry.instance)
             let revisions = Revisions(listed: entry.listed?.revision, lost: sent.includesLost ? entry.lost?.instance.revision : nil)
             sent.byService[key.service, default: [:]][key] = revisions
             sent.pending.remove(key)
@@ -133,7 +133,7 @@ extension ClientMessaging {
         return true
     }
 
-    private static func remembered(in message: ClientRequestMessage, service: String?) throws(ClientFailure) -> Set<InstanceKeyAnswer> {
+    private static func remembered(in message: ClientRequestMessage, service: String?) throws(ClientFailure) -> Set<InstanceKey> {
         let given = message.remembered ?? []
         guard given.count <= LostInstances.countMax else {
             throw ClientFailure(
@@ -141,7 +141,7 @@ extension ClientMessaging {
                 "expected at most \(LostInstances.countMax) remembered instances, found \(given.count)"
             )
         }
-        var keys: Set<InstanceKeyAnswer> = []
+        var keys: Set<InstanceKey> = []
         for var key in given where service == nil || key.service == service {
             let size = [key.service, key.node, key.id ?? ""].reduce(0) { $0 + $1.utf8.count }
             guard size <= Self.keySizeMax else { throw ClientFailure(.badRequest, "the names of a remembered instance are too long") }

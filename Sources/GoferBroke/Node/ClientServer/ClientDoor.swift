@@ -299,6 +299,9 @@ package final class ClientDoor: Sendable {
         case .sync, .sharedSync:
             try await backend.clientMessaging.sync(isShared: message.verb.isShared)
             return try ClientJSON.encode(["stored": true])
+        case .emit:
+            try await backend.clientMessaging.emit(message)
+            return Array("{}".utf8)
         case .tags: return try ClientJSON.encode(try backend.clientMessaging.tags())
         case .tagsSet: return try ClientJSON.encode(try await backend.clientMessaging.setTags(message.tags ?? [:]))
         case .tagsDelete: return try ClientJSON.encode(try await backend.clientMessaging.deleteTags(message.keys ?? []))

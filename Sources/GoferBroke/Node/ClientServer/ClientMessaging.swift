@@ -104,6 +104,16 @@ package struct ClientMessaging: Sendable {
         }
     }
 
+    func emit(_ message: ClientRequestMessage) async throws(ClientFailure) {
+        let node = try self.node()
+        let filter = try Self.filter(of: message, on: node)
+        do {
+            try await node.emit(EventKey<[UInt8]>(message.name ?? ""), message.payload?.bytes ?? [], to: filter)
+        } catch {
+            throw ClientFailure(error)
+        }
+    }
+
     /// Waits until other members have a change that was just made.
     func receipt(
         of verb: ClientVerb,

@@ -17,8 +17,8 @@ final class RecentEndings: Sendable {
     private let state = Mutex(State())
 
     /// Those of `keys` that have ended. It searches again unless a search has begun within `maxAge`.
-    func ended(among keys: Set<InstanceKeyAnswer>, on node: GossipNode, maxAge: Duration) async throws(ClientFailure) -> Set<
-        InstanceKeyAnswer
+    func ended(among keys: Set<InstanceKey>, on node: GossipNode, maxAge: Duration) async throws(ClientFailure) -> Set<
+        InstanceKey
     > {
         let now = node.processRuntime.now
         let isDue = self.state.withLock { state -> Bool in

@@ -11,11 +11,14 @@ final class Watcher: Sendable {
     private let bell = Mailbox(Bell())
     private let isMarkDue = Mutex(false)
     private let marker: Task<Void, Never>?
+    /// Nil once the first change was asked for.
+    private let unstarted: Mutex<NodeHandle?>
 
     /// While ``next()`` waits, changes may be sent straight to `stream` instead of being returned. So the caller must have sent each
     /// change to that stream before it asks for the next.
     init(_ filter: ChangeFilter, of node: GossipNode, stream: ClientStream? = nil, marksSynced: Bool = false) {
         self.hub = node.hub
+        self.unstarted = Mutex(node.handle)
         self.feed = node.hub.watchFeeds.retain(filter, of: node)
         self.id = self.feed.add(self.bell, stream: stream)
         let (feed, bell, isMarkDue, owner) = (self.feed, self.bell, self.isMarkDue, WeakNode(node))
@@ -42,6 +45,10 @@ final class Watcher: Sendable {
     }
 
     func nextUpdate() async -> WatchUpdate<DeltaChange>? {
+        // A node that has stopped reports no progress, and the loop below then ends.
+        if let handle = self.unstarted.withLock({ $0.take() }), let progress = try? await handle.ownProgress() {
+            self.feed.update { $0.begin(after: progress) }
+        }
         steps: while !Task.isCancelled, case let isMarkDue = self.isMarkDue.withLock({ $0 }), let step = self.feed.take(self.id) {
             switch step {
             case .change(let change): return .change(change)

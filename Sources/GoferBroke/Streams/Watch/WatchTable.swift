@@ -65,6 +65,8 @@ struct WatchTable: Sendable {
     /// The values of the latest changes. The core may already hold a newer value, and a watcher that keeps up should see each one.
     private var recent: [Int: Delta] = [:]
     private var recentBytes = 0
+    /// From the start of the newest watcher. The values that it covers are read from the core, because they may be overwritten.
+    private var start: OwnProgress?
 
     init(lane: DeltaLane) {
         self.lane = lane
@@ -79,6 +81,15 @@ struct WatchTable: Sendable {
             cursor.mark(slot)
         }
         self.cursors.append(cursor)
+    }
+
+    /// Call it before a new watcher takes its first change.
+    mutating func begin(after progress: OwnProgress) {
+        guard self.start.map({ ($0.generation, $0.version) < (progress.generation, progress.version) }) ?? true else { return }
+        self.start = progress
+        for (slot, delta) in self.recent where progress.covers(delta) {
+            self.dropRecent(slot)
+        }
     }
 
     mutating func removeCursor(_ id: UInt64) {
@@ -132,7 +143,7 @@ struct WatchTable: Sendable {
     mutating func apply(_ news: DeltaNews) {
         let key = OwnedKey(owner: news.participant, group: news.group, key: news.key)
         if let delta = news.delta {
-            if let slot = self.set(key, delta) { self.remember(delta, at: slot) }
+            if let slot = self.set(key, delta), self.start?.covers(delta) != true { self.remember(delta, at: slot) }
         } else if let slot = self.keys.slot(of: key),
             (self.keys[slot].generation, self.keys[slot].version) <= (news.generation, news.version)
         {

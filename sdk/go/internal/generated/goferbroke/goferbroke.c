@@ -5182,6 +5182,10 @@ gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
 
 
 
+uint64_t gb_bridge_own_version(gb_node *node);
+
+
+
 
 
 #define GB_BRIDGE_CALL_HAS_KEYS 0x01000000u
@@ -65563,6 +65567,12 @@ gb_err gb_bridge_write(gb_node *node, gb_delta *change)
     }
     change->version = stored_version__hook(node, change);
     return GB_OK;
+}
+
+uint64_t gb_bridge_own_version(gb_node *node)
+{
+    GB_ASSERT_ON_LOOP(node->loop);
+    return gb_map_version(gb_map_self(node->map), GB_LANE_USER);
 }
 #pragma pop_macro("HOOK_DELTAS_PER_FLUSH_MAX")
 #pragma pop_macro("HOOK_REQUEST_SIZE_MAX")

@@ -6,11 +6,11 @@ internal import Logging
 /// The shared values of one group, in the application's memory. It follows them until it is closed or released.
 ///
 /// Reads never wait. While the node is away, they give the last state.
-public final class FollowedGroup: Sendable {
+public final class FollowedGroup: AsyncSequence, Sendable {
     let replica: Replica<DeltaLabel, SharedEntry>
     let group: DeltaLabel
     private let owner: TaskOwner?
-    private let logger: Logger?
+    fileprivate let logger: Logger?
     /// The stamps of the values that were logged as unusable.
     private let logged = Mutex([DeltaLabel: UInt64]())
 
@@ -32,9 +32,14 @@ public final class FollowedGroup: Sendable {
     /// Whether ``age`` is zero.
     public var isCurrent: Bool { self.age == .zero }
 
-    /// ``entries`` now and after each change, for one reader. A slow reader skips to the latest.
+    /// Gives ``entries`` now and after each change. Any number of tasks can loop over this object.
+    public func makeAsyncIterator() -> FollowedIterator<[DeltaLabel: SharedEntry]> {
+        self.replica.states({ self.entries }, identity: { $0.mapValues(SharedCursor.WriteID.init) })
+    }
+
+    /// A stream for one reader, which ends for good when that is cancelled. Loop over this object instead.
     public var changes: AsyncStream<[DeltaLabel: SharedEntry]> {
-        self.replica.changes({ self.entries }, identity: { $0.mapValues(SharedCursor.WriteID.init) })
+        self.makeAsyncIterator().stream(logger: self.logger)
     }
 
     /// A value as the type of the default, so the text `false` is false. One that cannot be converted gives the default, and is logged once.
@@ -67,7 +72,7 @@ public final class FollowedGroup: Sendable {
 }
 
 /// One shared value, in the application's memory. It follows the key until it is closed or released.
-public final class FollowedValue<Value: DeltaValue>: Sendable {
+public final class FollowedValue<Value: DeltaValue>: AsyncSequence, Sendable {
     private let group: FollowedGroup
     private let standard: Value
     /// Saves decoding at each read.
@@ -97,9 +102,14 @@ public final class FollowedValue<Value: DeltaValue>: Sendable {
     /// Whether ``age`` is zero.
     public var isCurrent: Bool { self.age == .zero }
 
-    /// ``value`` now and after each change, for one reader. A slow reader skips to the latest.
+    /// Gives ``value`` now and after each change. Any number of tasks can loop over this object.
+    public func makeAsyncIterator() -> FollowedIterator<Value> {
+        self.group.replica.states({ self.value }, identity: { (try? $0.deltaBytes()) ?? [] })
+    }
+
+    /// A stream for one reader, which ends for good when that is cancelled. Loop over this object instead.
     public var changes: AsyncStream<Value> {
-        self.group.replica.changes({ self.value }, identity: { (try? $0.deltaBytes()) ?? [] })
+        self.makeAsyncIterator().stream(logger: self.group.logger)
     }
 
     /// Stops following. The last value stays readable.
@@ -111,7 +121,7 @@ public final class FollowedValue<Value: DeltaValue>: Sendable {
 /// The instances of a service, in the application's memory. It follows them until it is closed or released.
 ///
 /// Reads never wait. While the node is away, they give the last state.
-public final class FollowedService: Sendable {
+public final class FollowedService: AsyncSequence, Sendable {
     private struct Sorted {
         var revision: UInt64 = 0
         var records: [ServiceRecord] = []
@@ -162,8 +172,15 @@ public final class FollowedService: Sendable {
     /// Whether ``age`` is zero.
     public var isCurrent: Bool { self.age == .zero }
 
-    /// ``instances`` now and after each change, for one reader. A slow reader skips to the latest.
-    public var changes: AsyncStream<[ServiceInstance]> { self.replica.changes({ self.instances }, identity: { $0 }) }
+    /// Gives ``instances`` now and after each change. Any number of tasks can loop over this object.
+    public func makeAsyncIterator() -> FollowedIterator<[ServiceInstance]> {
+        self.replica.states({ self.instances }, identity: { $0 })
+    }
+
+    /// A stream for one reader, which ends for good when that is cancelled. Loop over this object instead.
+    public var changes: AsyncStream<[ServiceInstance]> {
+        self.makeAsyncIterator().stream(logger: Logger(label: "goferbroke"))
+    }
 
     /// An offered instance, chosen at random by weight, from the node's zone if that has one.
     ///

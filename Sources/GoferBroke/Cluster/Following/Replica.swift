@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The copy in an application's memory behind a followed value, group or service.
 
+internal import Logging
+
 final class Replica<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Where the items come from.
     enum Phase {
@@ -120,12 +122,12 @@ final class Replica<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// The result of `read` now, and whenever a change gives it another `identity`.
-    func changes<Element: Sendable, Identity: Equatable & Sendable>(
+    func states<Element: Sendable, Identity: Equatable & Sendable>(
         _ read: @escaping @Sendable () -> Element,
         identity: @escaping @Sendable (Element) -> Identity
-    ) -> AsyncStream<Element> {
+    ) -> FollowedIterator<Element> {
         let last = Mutex<(revision: UInt64, identity: Identity)?>(nil)
-        return AsyncStream {
+        return FollowedIterator {
             while true {
                 let seen = last.withLock { $0 }
                 let revision = await self.state.wait { $0.revision != seen?.revision || $0.isClosed }?.revision
@@ -136,5 +138,20 @@ final class Replica<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 if new != seen?.identity { return element }
             }
         }
+    }
+}
+
+/// Gives one reader the state of a followed value, group or service, now and after each change. A slow reader skips to the latest.
+public struct FollowedIterator<Element: Sendable>: AsyncIteratorProtocol {
+    fileprivate let wait: @Sendable () async -> Element?
+
+    /// Waits for the next state. Nil once the copy is closed or the task is cancelled.
+    public mutating func next() async -> Element? {
+        await self.wait()
+    }
+
+    func stream(logger: Logger?) -> AsyncStream<Element> {
+        let readers = ReaderCheck(log: logger.map { ApplicationLog($0) }, stream: "changes")
+        return AsyncStream { [wait = self.wait] in await readers.read(wait) }
     }
 }

@@ -1,6 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sequences that applications iterate.
 
+extension ClusterNode {
+    /// What happens in the cluster: a snapshot first, then changes. See ``GossipEvents`` for bounds and lag.
+    ///
+    /// To follow the members, use ``liveMembers(matching:)``.
+    // A simulated node also has a list of this name, which stays the first choice wherever both would compile.
+    @_disfavoredOverload
+    public var events: GossipEvents {
+        GossipEvents(node: self)
+    }
+
+    /// Changes of a key, every participant's: what is there first, then what is set and deleted.
+    ///
+    /// It includes the values of members that died or left. For those of live members, use ``liveValues(of:from:)``.
+    public func changes<Value: DeltaValue>(of key: DeltaKey<Value>) -> ValueChanges<Value> {
+        ValueChanges(changes: self.changes(group: key.group, key: key.key))
+    }
+
+    /// Changes in a key group, every participant's, whatever their type.
+    ///
+    /// It includes the values of members that died or left. For those of live members, use ``liveValues(group:as:)``.
+    public func changes(group: DeltaLabel) -> DeltaChanges {
+        DeltaChanges(node: self, filter: ChangeFilter(group: group))
+    }
+
+    /// Changes of one key, every participant's, whatever their type.
+    public func changes(group: DeltaLabel, key: DeltaLabel) -> DeltaChanges {
+        DeltaChanges(node: self, filter: ChangeFilter(group: group, key: key))
+    }
+}
+
 /// What happens in the cluster: a snapshot of the members first, then every change.
 ///
 /// Any number of consumers may iterate at the same time; each has a buffer of at most 1,024 events of its own, and none can make
@@ -13,25 +43,23 @@ public struct GossipEvents: AsyncSequence, Sendable {
     /// It never fails.
     public typealias Failure = Never
 
-    let node: GossipNode
+    let node: any ClusterNode
 
     /// Begins a subscription of its own.
     public func makeAsyncIterator() -> Iterator {
-        let (id, mailbox) = self.node.hub.subscribeToEvents()
-        return Iterator(node: self.node, mailbox: mailbox, subscription: Subscription(id, of: self.node.hub))
+        Iterator(node: self.node, feed: self.node.streams.events())
     }
 
     /// Takes events for one consumer.
     public struct Iterator: AsyncIteratorProtocol {
-        let node: GossipNode
-        let mailbox: Mailbox<EventBuffer>
-        let subscription: Subscription
+        let node: any ClusterNode
+        let feed: Feed<EventBuffer>
 
         /// Waits for the next event; nil at the end.
         public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> GossipEvent? {
-            switch await self.mailbox.next() {
+            switch await self.feed.mailbox.next() {
             case .event(let event): return event
-            case .snapshot: return await self.node.membersAsOfNow().map { .snapshot($0) }
+            case .snapshot: return await self.feed.members().map { .snapshot($0) }
             case nil: return nil
             }
         }
@@ -50,31 +78,30 @@ public struct DeltaChanges: AsyncSequence, Sendable {
     /// It never fails.
     public typealias Failure = Never
 
-    let node: GossipNode
+    let node: any ClusterNode
     let filter: ChangeFilter
 
     /// Begins a subscription of its own.
     public func makeAsyncIterator() -> Iterator {
-        let (id, mailbox) = self.node.hub.subscribeToChanges(self.filter)
-        return Iterator(node: self.node, filter: self.filter, mailbox: mailbox, subscription: Subscription(id, of: self.node.hub))
+        Iterator(node: self.node, feed: self.node.streams.changes(self.filter))
     }
 
     /// Takes changes for one consumer.
     public struct Iterator: AsyncIteratorProtocol {
-        let node: GossipNode
-        let filter: ChangeFilter
-        let mailbox: Mailbox<ChangeBuffer>
-        let subscription: Subscription
+        let node: any ClusterNode
+        let feed: Feed<ChangeBuffer>
 
         /// Waits for the next change; nil at the end.
         public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> DeltaChange? {
-            while let step = await self.mailbox.next() {
+            while let step = await self.feed.mailbox.next() {
                 switch step {
                 case .change(let change):
                     return change
                 case .list(let mark):
-                    guard let deltas = await self.node.deltas(matching: self.filter) else { return nil }
-                    self.mailbox.update { $0.merge(deltas, mark: mark) }
+                    let mailbox = self.feed.mailbox
+                    let deltas = await self.feed.deltas { progress in mailbox.amend { $0.begin(after: progress) } }
+                    guard let deltas else { return nil }
+                    mailbox.amend { $0.merge(deltas, mark: mark) }
                 }
             }
             return nil

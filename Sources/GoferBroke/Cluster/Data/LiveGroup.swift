@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+// The values of a key group among the live members, as additions, changes and removals.
+
+extension ClusterNode {
+    /// The values that live members have in a group: first as they are, and then as they change.
+    ///
+    /// ```swift
+    /// for await update in node.liveValues(group: "visitors", as: Visitor.self) {
+    ///     for entry in update.added { print(entry.value.nickname, "is online") }
+    ///     for entry in update.removed { print(entry.value.nickname, "has gone") }
+    /// }
+    /// ```
+    ///
+    /// A member's values are removed when it dies or leaves, and added again if it comes back. This node's values are included.
+    public func liveValues<Value: DeltaValue>(group: String, as type: Value.Type) -> LiveGroup<Value> {
+        let filter = ChangeFilter(group: DeltaLabel(group))
+        return LiveGroup(log: self.log) { [subscribe = self.streams.group] in subscribe(filter) }
+    }
+}
+
+/// The values that live members have in a group, as ``ClusterNode/liveValues(group:as:)`` returns them.
+///
+/// Each iterator first gets an update that adds the current values, even if there are none. A slow reader gets merged updates, so
+/// nothing piles up. The work for an update follows the values that it names. A value that is not a `Value` counts as absent, and
+/// is logged once. The sequence ends when the node stops or the task is cancelled. It does not keep the node running.
+public struct LiveGroup<Value: DeltaValue>: AsyncSequence, Sendable {
+    /// One member's value of one key.
+    public struct Entry: Sendable, Identifiable {
+        /// The owner and the key together. It is ordered by the bytes of the owner, and then by those of the key.
+        public struct ID: Sendable, Hashable, Comparable {
+            let owner: NodeName
+            let key: DeltaLabel
+
+            /// Compares the owners, and then the keys.
+            public static func < (left: Self, right: Self) -> Bool {
+                left.owner == right.owner ? left.key < right.key : left.owner.text.utf8.lexicographicallyPrecedes(right.owner.text.utf8)
+            }
+        }
+
+        /// Identifies the entry in later updates.
+        public let id: ID
+        /// The value.
+        public let value: Value
+
+        /// The name of the member that set the value.
+        public var owner: String { self.id.owner.text }
+        /// The key, in hexadecimal if it is not UTF-8.
+        public var key: String { self.id.key.description }
+    }
+
+    /// The difference from the previous update. An entry is in at most one of its lists, and each list is ordered by `id`.
+    public struct Update: Sendable {
+        /// The entries that are new.
+        public internal(set) var added: [Entry] = []
+        /// The entries that have another value now, with that value.
+        public internal(set) var changed: [Entry] = []
+        /// The entries that are gone, with the value that they last had in an update.
+        public internal(set) var removed: [Entry] = []
+        var entries: [Entry.ID: Shown] = [:]
+
+        /// All entries after this update, ordered by `id`. Each use sorts the whole group.
+        ///
+        /// If you keep an update while you read the next one, that copies the group too.
+        public var all: [Entry] {
+            self.entries.map { Entry(id: $0.key, value: $0.value.value) }.sorted { $0.id < $1.id }
+        }
+    }
+
+    /// A value that the reader has. The bytes show whether a write has changed it.
+    struct Shown: Sendable {
+        let value: Value
+        let bytes: [UInt8]
+    }
+
+    let log: ApplicationLog?
+    let subscribe: @Sendable () -> Feed<HandlerInbox>
+
+    /// Begins to watch.
+    public func makeAsyncIterator() -> AsyncIterator {
+        AsyncIterator(feed: self.subscribe(), table: LiveGroupTable(log: self.log))
+    }
+
+    /// Watches for as long as it exists.
+    public struct AsyncIterator: AsyncIteratorProtocol {
+        /// A steady stream of changes delays an update by at most so many steps, beyond one for each of its entries.
+        private static var extraStepCountMax: Int { 1_024 }
+
+        let feed: Feed<HandlerInbox>
+        var table: LiveGroupTable<Value>
+
+        /// Waits for the next update. Nil after the node has stopped or the task was cancelled.
+        public mutating func next() async -> Update? {
+            var stepCount = 0
+            while let step = await self.feed.mailbox.next() {
+                guard await self.take(step) else { return nil }
+                stepCount += 1
+                guard self.feed.mailbox.isEmpty || stepCount > self.table.touchedCount + Self.extraStepCountMax else { continue }
+                if let update = self.table.takeUpdate() { return update }
+                stepCount = 0
+            }
+            return nil
+        }
+
+        /// Returns false if the node has stopped.
+        private mutating func take(_ step: HandlerInbox.Step) async -> Bool {
+            let inbox = self.feed.mailbox
+            switch step {
+            case .members:
+                guard let members = await self.feed.members() else { return false }
+                self.table.setOwnName(members.first(where: \.isSelf)?.name)
+                inbox.amend { $0.merge(members) }
+            case .list(let mark):
+                let deltas = await self.feed.deltas { progress in inbox.amend { $0.begin(after: progress) } }
+                guard let deltas else { return false }
+                inbox.amend { $0.merge(deltas, mark: mark) }
+                self.table.noteListed()
+            case .call(let call):
+                self.table.apply(call)
+            }
+            return true
+        }
+    }
+}
+
+extension LiveGroup.Entry: Equatable where Value: Equatable {}
