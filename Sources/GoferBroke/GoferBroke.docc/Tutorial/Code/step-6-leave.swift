@@ -39,9 +39,10 @@ extension DeltaKey where Value == Stock {
             print("web-2 reads \(stock.count) \(stock.item)")
         }
 
-        for await change in web2.changes(of: .stock) {
-            guard var stock = change.value else { continue }
-            print("\(change.participant) has \(stock.count) \(stock.item)")
+        for await update in web2.liveValues(group: "shop", as: Stock.self) {
+            guard let entry = update.all.first else { continue }
+            var stock = entry.value
+            print("\(entry.owner) has \(stock.count) \(stock.item)")
             if stock.count == 0 { break }
             stock.count -= 1
             try await web1.set(.stock, to: stock)
