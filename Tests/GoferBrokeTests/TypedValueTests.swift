@@ -65,7 +65,7 @@ import Testing
         let error = #expect(throws: GoferBrokeError.self) { try node.checkedValue(of: .limit) }
         #expect(error?.code == .wrongType && error?.description == "read limits:max of n1: expected the type int, but found string")
         let undecodable = #expect(throws: GoferBrokeError.self) { try node.checkedValue(of: DeltaKey<[Int]>("limits", "max")) }
-        #expect(undecodable?.reason == "the string value is not a valid Array<Int>")
+        #expect(undecodable?.reason.hasPrefix("the string value is not a valid Array<Int>: ") == true)
         await node.shutdown()
     }
 
