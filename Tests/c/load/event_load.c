@@ -235,14 +235,15 @@ static void chat_beside_frozen_member(gb_node *node, pid_t frozen)
     require(kill(frozen, SIGSTOP) == 0, "stop a member");
     shared->is_chatting = true;
     int64_t began = now_us();
-    for (int64_t i = 0; i < CHAT_RATE * CHAT_SECONDS; i++) {
+    for (int64_t i = 0; i < (int64_t)CHAT_RATE * CHAT_SECONDS; i++) {
         int64_t early_us = began + i * 1000000 / CHAT_RATE - now_us();
         if (early_us > 0) {
             (void)usleep((useconds_t)early_us);
         }
         emit(node, now_us());
     }
-    require(now_us() - began < (CHAT_SECONDS + 1) * 1000000, "the sender did not keep the rate");
+    require(now_us() - began < (CHAT_SECONDS + 1) * INT64_C(1000000),
+            "the sender did not keep the rate");
     shared->is_chatting = false;
     await_counters(shared->received, FROZEN, emitted_count);
     (void)sleep(3); /* longer than the timeout of a request */

@@ -64,7 +64,7 @@ static void event_release(gb_engine *e, gb_emitted *event)
 
 static gb_emitted *event_at(const gb_outlet *outlet, uint32_t position)
 {
-    GB_ASSERT(position < outlet->count);
+    GB_ASSERT(position < outlet->count && outlet->queue != NULL);
     return outlet->queue[(outlet->head + position) & (outlet->capacity - 1)];
 }
 

@@ -316,7 +316,7 @@ GB_TEST(emit, members_without_a_link_share_their_routes)
     world_run(w, 300 * WORLD_MS);
     expect_all_received(&c);
     expect_uint(sender_of(&c)->dials_by_reason[DIAL_FOR_CALL], dials);
-    uint64_t copies = (sender_of(&c)->stats.bytes_sent - before) / (c.sent * (EVENT_SIZE + 16));
+    uint64_t copies = (sender_of(&c)->stats.bytes_sent - before) / c.sent / (EVENT_SIZE + 16);
     expect_true(copies < 45);
     world_close(w);
 }

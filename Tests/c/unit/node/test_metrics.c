@@ -208,6 +208,17 @@ GB_TEST(metrics, calls_are_counted_by_kind_and_outcome)
     expect_series(text, "calls_handled_total{outcome=\"refused\"}", 1);
     expect_series(text, "calls_open", 0);
     expect_series(text, "handlers_running", 0);
+
+    const gb_slice nobody = gb_slice_from_str("nobody");
+    const gb_call event = {.size = sizeof event,
+                           .kind = GB_CALL_EVENT,
+                           .topic = gb_slice_from_str("chat"),
+                           .filter = {.name_count = 1, .names = &nobody}};
+    expect_ok(gb_node_emit(node, &event, NULL));
+    text = scrape(t, node, NULL);
+    expect_series(text, "events_emitted_total", 1);
+    expect_series(text, "events_missed_total", 1);
+    expect_series(text, "events_waiting", 0);
     expect_ok(gb_node_close(node));
     kit_close(&k);
 }
