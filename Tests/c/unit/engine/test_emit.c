@@ -225,6 +225,22 @@ GB_TEST(emit, a_member_that_is_far_behind_misses_the_oldest_and_learns_how_many)
     world_close(w);
 }
 
+GB_TEST(emit, members_with_the_same_events_left_learn_their_own_gaps)
+{
+    chat c;
+    world *w = chat_open(&c, t, (world_options){.node_count = 3}, 0);
+    const gb_slice name = S("node-1");
+    for (uint32_t i = 0; i < 600; i++) {
+        c.filter = (gb_member_filter){.names = &name, .name_count = i < 10 ? 1 : 0};
+        expect_ok(try_emit(&c, 32 * GB_KIB));
+    }
+    world_flush(w, 0);
+    world_run(w, 3 * WORLD_S);
+    expect_uint(c.got[1] + c.lagged[1], 600);
+    expect_uint(c.got[2] + c.lagged[2], 590);
+    world_close(w);
+}
+
 GB_TEST(emit, frozen_members_with_different_events_share_one_limit)
 {
     chat c;
@@ -270,11 +286,12 @@ GB_TEST(emit, members_of_older_releases_get_one_call_for_each_event)
     chat c;
     world_options options = {.node_count = 3, .has_detector = true, .latency_us = 10 * WORLD_MS};
     world *w = chat_open(&c, t, options, 2);
+    c.sender = 2;
     stream(&c, 1000, 5);
     world_run(w, 200 * WORLD_MS);
     expect_all_received(&c);
     expect_uint(calls_of(&c, 1).frames_sent, c.sent);
-    expect_true(calls_of(&c, 2).frames_sent < 100);
+    expect_true(calls_of(&c, 0).frames_sent < 100);
     world_close(w);
 }
 
