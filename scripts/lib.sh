@@ -132,7 +132,7 @@ need_packages() {
         die "system packages are missing; run this as root: apt-get install --no-install-recommends ${missing[*]}"
     say "installing system packages with apt-get: ${missing[*]}"
     # Debian would start these as unauthenticated servers on all addresses. The tests need only the programs.
-    for package in serf prometheus haproxy nginx caddy unbound; do
+    for package in serf prometheus haproxy nginx caddy unbound redis-server; do
         [[ " ${missing[*]/nginx-light/nginx} " == *" $package "* && -d /run/systemd/system ]] || continue
         # nginx-light may be missing where nginx itself is installed and in use.
         ! has_package "$package" || continue
