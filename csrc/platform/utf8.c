@@ -67,6 +67,10 @@ gb_err gb_name_validate(gb_slice name)
         return GB_ENAME;
     }
     size_t at = 0;
+    /* Most names are printable ASCII. */
+    while (at < name.len && name.base[at] >= 0x20 && name.base[at] < 0x7f) {
+        at++;
+    }
     while (at < name.len) {
         uint32_t character;
         size_t size = utf8_decode(name, at, &character);

@@ -3,6 +3,7 @@
 #include "engine/core/effects.h"
 
 #include "codec/calls.h"
+#include "codec/out.h"
 #include "engine/core/context.h"
 #include "platform/assert.h"
 #include "platform/alloc.h"
@@ -13,6 +14,8 @@
 /* Larger buffers are kept for the next message once so much has gone out in them without a quiet
  * round. After a mere burst each link would hold one, and leave a gap in the heap later. */
 #define ENGINE_STREAM_BYTES ((uint64_t)512 * 1024)
+/* A queued batch takes further events of its sender up to this size. */
+#define BATCH_GROWTH_MAX (32 * GB_KIB)
 
 gb_queued_effect *effect_add(gb_engine *e)
 {
@@ -120,20 +123,55 @@ void effect_notify(gb_engine *e, const gb_event *event)
     effect->event = copy;
 }
 
-bool effect_notify_batch(gb_engine *e, const gb_event *model, gb_slice entries)
+/* The last effect, if it is a batch of this sender that can still grow. */
+static gb_queued_effect *open_batch(const gb_engine *e, gb_slice sender, uint64_t generation)
 {
-    gb_event *event = event_copy(e, model);
-    uint8_t *bytes = gb_alloc_copy(e->allocator, entries.base, entries.len);
-    gb_queued_effect *effect = event == NULL || bytes == NULL ? NULL : effect_add(e);
-    if (effect == NULL) {
+    if (e->output.effect_count == e->output.effect_head) {
+        return NULL;
+    }
+    gb_queued_effect *last = &e->output.effects[e->output.effect_count - 1];
+    if (last->kind != ENGINE_EFFECT_BATCH || last->batch_offset > 0 ||
+        last->buffer.len >= BATCH_GROWTH_MAX) {
+        return NULL;
+    }
+    const gb_event *event = last->event;
+    bool is_alike = event->time_us == e->now && event->generation == generation &&
+                    gb_slice_equal(event->name, sender);
+    return is_alike ? last : NULL;
+}
+
+/* NULL without memory. */
+static gb_queued_effect *add_batch(gb_engine *e, gb_slice sender, uint64_t generation)
+{
+    gb_event model = event_make(e, GB_EVENT_USER);
+    model.name = sender;
+    model.generation = generation;
+    gb_event *event = event_copy(e, &model);
+    gb_queued_effect *batch = event == NULL ? NULL : effect_add(e);
+    if (batch == NULL) {
         event_free(e, event);
-        gb_free(e->allocator, bytes);
+        return NULL;
+    }
+    batch->kind = ENGINE_EFFECT_BATCH;
+    batch->event = event;
+    gb_out_init(&batch->buffer, e->allocator);
+    return batch;
+}
+
+bool effect_notify_batch(gb_engine *e, gb_slice sender, uint64_t generation, gb_slice entries)
+{
+    if (entries.len == 0) {
+        return true;
+    }
+    gb_queued_effect *batch = open_batch(e, sender, generation);
+    if (batch == NULL) {
+        batch = add_batch(e, sender, generation);
+    }
+    if (batch == NULL || gb_out_reserve(&batch->buffer, entries.len) != GB_OK) {
         return false;
     }
-    effect->kind = ENGINE_EFFECT_BATCH;
-    effect->event = event;
-    effect->buffer = (gb_out){
-        .base = bytes, .len = entries.len, .capacity = entries.len, .allocator = e->allocator};
+    memcpy(batch->buffer.base + batch->buffer.len, entries.base, entries.len);
+    batch->buffer.len += entries.len;
     return true;
 }
 

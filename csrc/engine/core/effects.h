@@ -14,8 +14,8 @@
 gb_event event_make(const gb_engine *e, uint32_t kind);
 /* Queue a copy of `event` for the host. */
 void effect_notify(gb_engine *e, const gb_event *event);
-/* Queues one GB_EVENT_USER like `model` for each of the valid `entries`. false: no memory. */
-bool effect_notify_batch(gb_engine *e, const gb_event *model, gb_slice entries);
+/* Queues one GB_EVENT_USER for each of the valid `entries` of a batch. false: no memory. */
+bool effect_notify_batch(gb_engine *e, gb_slice sender, uint64_t generation, gb_slice entries);
 /* The next event of an ENGINE_EFFECT_BATCH. After the last, it frees the batch and returns false.
  */
 bool effect_unpack(gb_engine *e, gb_queued_effect *batch, gb_effect *out);

@@ -220,16 +220,12 @@ static gb_emitted *event_encode(gb_engine *e, const gb_batch_entry *entry)
     return event;
 }
 
-static void deliver_to_self(gb_engine *e, const gb_batch_entry *entry)
+static void deliver_to_self(gb_engine *e, const gb_emitted *event)
 {
-    gb_event event = event_make(e, GB_EVENT_USER);
-    event.name = engine_name(e);
-    event.generation = e->self->generation;
-    event.count = entry->number;
-    event.text = entry->topic;
-    event.payload = entry->payload;
-    event.context = entry->context;
-    effect_notify(e, &event);
+    gb_slice entry = gb_slice_make(event->bytes, event->size);
+    if (!effect_notify_batch(e, engine_name(e), e->self->generation, entry)) {
+        e->output.events_lost++;
+    }
 }
 
 static gb_err emit_to(gb_engine *e, const gb_call *call, const gb_selection_list *list)
@@ -246,7 +242,7 @@ static gb_err emit_to(gb_engine *e, const gb_call *call, const gb_selection_list
         if (target->generation == 0) {
             emitter->missed_count++;
         } else if (target->slot == e->self->slot) {
-            deliver_to_self(e, &entry);
+            deliver_to_self(e, event);
         } else {
             outlet_push(e, outlet_for(e, peer_at(e, target->slot)), event);
         }

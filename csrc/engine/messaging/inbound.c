@@ -257,10 +257,9 @@ static gb_err deliver_batch(gb_engine *e, const gb_call_message *message)
         lagged.count = gap;
         effect_notify(e, &lagged);
     }
-    gb_event model = event_make(e, GB_EVENT_USER);
-    model.name = message->caller;
-    model.generation = message->generation;
-    return effect_notify_batch(e, &model, gb_reader_rest(&reader)) ? GB_OK : GB_EOVERLOADED;
+    bool is_queued =
+        effect_notify_batch(e, message->caller, message->generation, gb_reader_rest(&reader));
+    return is_queued ? GB_OK : GB_EOVERLOADED;
 }
 
 /* The order of emitted events makes them at most once too, so they need no other history. */

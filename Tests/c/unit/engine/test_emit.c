@@ -449,6 +449,7 @@ GB_TEST(emit, without_memory_each_event_is_refused_delivered_or_counted)
         world_flush(w, 0);
         world_run(w, 10 * WORLD_S);
         expect_true(c.got[1] + c.lagged[1] + stats_of(&c).missed >= c.sent);
+        expect_uint(c.got[0] + c.lagged[0], c.sent);
         expect_uint(stats_of(&c).waiting, 0);
         world_close(w);
         expect_uint(memory.blocks, 0);
