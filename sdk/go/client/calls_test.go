@@ -102,6 +102,28 @@ func TestRequestsQueriesAndUserEvents(t *testing.T) {
 	equal(t, []any{event.Name, event.Node, string(event.Payload), event.Missed}, []any{"deploy", "a", "v42", uint64(0)})
 }
 
+func TestEmittedEventsArriveInOrder(t *testing.T) {
+	ctx, a, b, _ := twoNodes(t)
+	events, err := b.UserEvents(ctx, "chat")
+	check(t, err)
+	check(t, a.Emit(ctx, "chat", []byte("not for b"), &CallOptions{Nodes: []string{"a"}}))
+	check(t, a.Emit(ctx, "chat", []byte("for nobody"), &CallOptions{Nodes: []string{}}))
+	for i := 0; i < 200; i++ {
+		check(t, a.Emit(ctx, "chat", []byte{byte(i)}, nil))
+	}
+	for i := 0; i < 200; i++ {
+		event, err := events.Next()
+		check(t, err)
+		equal(t, []any{event.Node, event.Payload}, []any{"a", []byte{byte(i)}})
+	}
+}
+
+func TestAnOldNodeExplainsThatItCannotEmit(t *testing.T) {
+	err := explainRefusal("emit", failure(ErrUnknownVerb, "unknown verb"))
+	fails(t, err, ErrUnknownVerb)
+	equal(t, strings.Contains(err.Error(), "use SendEvent"), true)
+}
+
 func TestMembersTagsEventsAndLeave(t *testing.T) {
 	ctx, a, b, _ := twoNodes(t)
 	events, err := a.Events(ctx)

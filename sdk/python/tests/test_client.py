@@ -12,6 +12,7 @@ import goferbroke as gb
 from client_support import ClientTest
 from goferbroke import ValueType
 from goferbroke.client import AsyncClient
+from goferbroke.client._errors import node_error
 from support import PACKAGE, PATIENCE, next_where
 
 
@@ -57,6 +58,18 @@ class Values(ClientTest):
         self.assertEqual(client.call("get", {"group": "g", "key": "k"})["value"], 1)
         client.close()
         self.assertRaises(gb.ClosedError, client.ping)
+
+    def test_emitted_events_arrive_in_order(self) -> None:
+        a, b = self.two_clients()
+        messages = b.user_events("chat")
+        a.emit("chat", "not for b", members=["a"])
+        for number in range(200):
+            a.emit("chat", str(number))
+        for number in range(200):
+            self.assertEqual(messages.get(PATIENCE), gb.UserEvent("a", "chat", b"%d" % number, b""))
+
+    def test_an_old_node_explains_that_it_cannot_emit(self) -> None:
+        self.assertIn("use send_event", str(node_error("unknown_verb", verb="emit")))
 
     def test_two_members_share_values_tags_and_events(self):
         a, b = self.two_clients()
