@@ -9640,7 +9640,7 @@ gb_event event_make(const gb_engine *e, uint32_t kind);
 
 void effect_notify(gb_engine *e, const gb_event *event);
 
-bool effect_notify_batch(gb_engine *e, const gb_event *model, gb_slice entries);
+bool effect_notify_batch(gb_engine *e, gb_slice sender, uint64_t generation, gb_slice entries);
 
 
 bool effect_unpack(gb_engine *e, gb_queued_effect *batch, gb_effect *out);
@@ -26408,9 +26408,12 @@ void self_refute(gb_engine *e, uint64_t incarnation)
 #pragma pop_macro("ENGINE_TICK_PHASES")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("BATCH_GROWTH_MAX")
 #pragma push_macro("ENGINE_STREAM_BYTES")
+#undef BATCH_GROWTH_MAX
 #undef ENGINE_STREAM_BYTES
 #line 1 "csrc/engine/core/effects.c"
+
 
 
 
@@ -26426,6 +26429,8 @@ void self_refute(gb_engine *e, uint64_t incarnation)
 
 
 #define ENGINE_STREAM_BYTES ((uint64_t)512 * 1024)
+
+#define BATCH_GROWTH_MAX (32 * GB_KIB)
 
 gb_queued_effect *effect_add(gb_engine *e)
 {
@@ -26533,20 +26538,55 @@ void effect_notify(gb_engine *e, const gb_event *event)
     effect->event = copy;
 }
 
-bool effect_notify_batch(gb_engine *e, const gb_event *model, gb_slice entries)
+
+static gb_queued_effect *open_batch__effects(const gb_engine *e, gb_slice sender, uint64_t generation)
 {
-    gb_event *event = event_copy__effects(e, model);
-    uint8_t *bytes = gb_alloc_copy(e->allocator, entries.base, entries.len);
-    gb_queued_effect *effect = event == NULL || bytes == NULL ? NULL : effect_add(e);
-    if (effect == NULL) {
+    if (e->output.effect_count == e->output.effect_head) {
+        return NULL;
+    }
+    gb_queued_effect *last = &e->output.effects[e->output.effect_count - 1];
+    if (last->kind != ENGINE_EFFECT_BATCH || last->batch_offset > 0 ||
+        last->buffer.len >= BATCH_GROWTH_MAX) {
+        return NULL;
+    }
+    const gb_event *event = last->event;
+    bool is_alike = event->time_us == e->now && event->generation == generation &&
+                    gb_slice_equal(event->name, sender);
+    return is_alike ? last : NULL;
+}
+
+
+static gb_queued_effect *add_batch__effects(gb_engine *e, gb_slice sender, uint64_t generation)
+{
+    gb_event model = event_make(e, GB_EVENT_USER);
+    model.name = sender;
+    model.generation = generation;
+    gb_event *event = event_copy__effects(e, &model);
+    gb_queued_effect *batch = event == NULL ? NULL : effect_add(e);
+    if (batch == NULL) {
         event_free(e, event);
-        gb_free(e->allocator, bytes);
+        return NULL;
+    }
+    batch->kind = ENGINE_EFFECT_BATCH;
+    batch->event = event;
+    gb_out_init(&batch->buffer, e->allocator);
+    return batch;
+}
+
+bool effect_notify_batch(gb_engine *e, gb_slice sender, uint64_t generation, gb_slice entries)
+{
+    if (entries.len == 0) {
+        return true;
+    }
+    gb_queued_effect *batch = open_batch__effects(e, sender, generation);
+    if (batch == NULL) {
+        batch = add_batch__effects(e, sender, generation);
+    }
+    if (batch == NULL || gb_out_reserve(&batch->buffer, entries.len) != GB_OK) {
         return false;
     }
-    effect->kind = ENGINE_EFFECT_BATCH;
-    effect->event = event;
-    effect->buffer = (gb_out){
-        .base = bytes, .len = entries.len, .capacity = entries.len, .allocator = e->allocator};
+    memcpy(batch->buffer.base + batch->buffer.len, entries.base, entries.len);
+    batch->buffer.len += entries.len;
     return true;
 }
 
@@ -26639,6 +26679,7 @@ void effects_deinit(gb_engine *e)
     }
     gb_free(e->allocator, e->output.effects);
 }
+#pragma pop_macro("BATCH_GROWTH_MAX")
 #pragma pop_macro("ENGINE_STREAM_BYTES")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -33216,7 +33257,7 @@ static void event_release__emit(gb_engine *e, gb_emitted__emit *event)
 
 static gb_emitted__emit *event_at__emit(const gb_outlet__emit *outlet, uint32_t position)
 {
-    GB_ASSERT(position < outlet->count);
+    GB_ASSERT(position < outlet->count && outlet->queue != NULL);
     return outlet->queue[(outlet->head + position) & (outlet->capacity - 1)];
 }
 
@@ -33372,16 +33413,12 @@ static gb_emitted__emit *event_encode__emit(gb_engine *e, const gb_batch_entry *
     return event;
 }
 
-static void deliver_to_self__emit(gb_engine *e, const gb_batch_entry *entry)
+static void deliver_to_self__emit(gb_engine *e, const gb_emitted__emit *event)
 {
-    gb_event event = event_make(e, GB_EVENT_USER);
-    event.name = engine_name(e);
-    event.generation = e->self->generation;
-    event.count = entry->number;
-    event.text = entry->topic;
-    event.payload = entry->payload;
-    event.context = entry->context;
-    effect_notify(e, &event);
+    gb_slice entry = gb_slice_make(event->bytes, event->size);
+    if (!effect_notify_batch(e, engine_name(e), e->self->generation, entry)) {
+        e->output.events_lost++;
+    }
 }
 
 static gb_err emit_to__emit(gb_engine *e, const gb_call *call, const gb_selection_list *list)
@@ -33398,7 +33435,7 @@ static gb_err emit_to__emit(gb_engine *e, const gb_call *call, const gb_selectio
         if (target->generation == 0) {
             emitter->missed_count++;
         } else if (target->slot == e->self->slot) {
-            deliver_to_self__emit(e, &entry);
+            deliver_to_self__emit(e, event);
         } else {
             outlet_push__emit(e, outlet_for__emit(e, peer_at(e, target->slot)), event);
         }
@@ -34137,10 +34174,9 @@ static gb_err deliver_batch__inbound(gb_engine *e, const gb_call_message *messag
         lagged.count = gap;
         effect_notify(e, &lagged);
     }
-    gb_event model = event_make(e, GB_EVENT_USER);
-    model.name = message->caller;
-    model.generation = message->generation;
-    return effect_notify_batch(e, &model, gb_reader_rest(&reader)) ? GB_OK : GB_EOVERLOADED;
+    bool is_queued =
+        effect_notify_batch(e, message->caller, message->generation, gb_reader_rest(&reader));
+    return is_queued ? GB_OK : GB_EOVERLOADED;
 }
 
 
@@ -39012,6 +39048,8 @@ void admit_all(gb_engine *e)
 #pragma pop_macro("FLOW_LATE_MAX")
 #pragma pop_macro("FLOW_PAUSE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/apply.c"
 
@@ -39278,8 +39316,6 @@ void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame)
     gb_out_deinit(&whole);
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("OWN_ZONE_WAIT")
 #pragma push_macro("RECENT_PUSH_MS")
@@ -72201,6 +72237,10 @@ gb_err gb_name_validate(gb_slice name)
         return GB_ENAME;
     }
     size_t at = 0;
+
+    while (at < name.len && name.base[at] >= 0x20 && name.base[at] < 0x7f) {
+        at++;
+    }
     while (at < name.len) {
         uint32_t character;
         size_t size = utf8_decode__utf8(name, at, &character);
