@@ -3,25 +3,23 @@
 
 import PackageDescription
 
-// The examples of docs/USES.md. Their targets have a suffix, because a module named Shards would hide the type of that name.
-let uses = ["Shards", "Counter", "Balancer", "Cache", "Files"]
+// The short examples of docs/USES.md.
+let uses = ["Balancer", "Files"]
 
 let useTargets: [Target] = uses.map { name in
     .executableTarget(
-        name: "\(name)Example",
+        name: name,
         dependencies: [
             .product(name: "GoferBroke", package: "goferbroke"),
             .product(name: "GoferBrokeKit", package: "goferbroke"),
             .product(name: "Logging", package: "swift-log"),
-        ],
-        path: "Sources/\(name)"
+        ]
     )
 }
 
 let package = Package(
     name: "ten-lines",
     platforms: [.macOS(.v15)],
-    products: uses.map { .executable(name: $0, targets: ["\($0)Example"]) },
     dependencies: [
         // The name is given because the folder of the clone may have any.
         .package(name: "goferbroke", path: "../.."),

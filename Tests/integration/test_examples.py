@@ -4,7 +4,6 @@
 Where they are: C_NODE, with `member` beside it, and the folder SWIFT_EXAMPLES (scripts/test builds and names them).
 """
 
-import collections
 import os
 import re
 import signal
@@ -248,68 +247,10 @@ class KitTests(Case):
         self.assertEqual(program.end(seconds=120), 0, program.text)
         return program.text
 
-    def test_shards(self):
-        output = self.output_of("Shards")
-        self.assertRegex(output, r"(?s)web-2 starts \[.*web-2 stops \[.*web-1 starts \[")
-        self.assertRegex(output, r'cart-42 is in shard \d on \["web-1"\]; web-1 leaves')
-
-    def test_counter_counts_each_increment_once_through_joins_leaves_and_a_rolling_restart(self):
-        self.assertLessEqual(len((ROOT / "Examples/swift/Sources/Counter/main.swift").read_text().splitlines()), 40)
-        listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(4)]
-        ports = [str(listener.getsockname()[1]) for listener in listeners]
-        for listener in listeners:
-            listener.close()
-        nodes, ended, sent = {}, [], collections.Counter()
-
-        def count_until(condition, what):
-            def step():
-                for node in nodes.values():
-                    for number in range(8):
-                        key = f"k{(sent.total() + number) % 101}"
-                        node.say(key)
-                        sent[key] += 1
-                return condition()
-
-            wait_until(step, what)
-
-        def start(port):
-            node = self.place.run([os.path.join(SWIFT_EXAMPLES, "Counter"), self.place.folder, port, *nodes], stdin=subprocess.PIPE)
-            node.expect("node listens")  # the next node would warn of a seed that refuses
-            nodes[port] = node
-            if len(nodes) > 1:
-                moved = time.monotonic() + 1.5
-                count_until(lambda: node.find(r"^k\d+ \d+$") and time.monotonic() > moved, f"{port} counts, and shards have moved to it")
-
-        def stop(port):
-            node = nodes.pop(port)
-            ended.append(node)
-            node.popen.stdin.close()
-            count_until(lambda: not node.is_running, f"{port} has left")
-            self.assertEqual(node.end(), 0, node.text[-2000:])
-
-        for port in ports:
-            start(port)
-        stop(ports[3])
-        for port in ports[:3]:
-            stop(port)
-            start(port)
-        for port in ports[:3]:
-            stop(port)
-        counted = collections.defaultdict(list)
-        for key, count in re.findall(r"(?m)^(k\d+) (\d+)$", "\n".join(node.text for node in ended)):
-            counted[key].append(int(count))
-        self.assertEqual({key: sorted(counts) for key, counts in counted.items()}, {key: list(range(1, sent[key] + 1)) for key in sent})
-        self.assertNotRegex("\n".join(node.text for node in ended), r"\+0000 (warning|error|critical) ")
-        print(f"counter: {sent.total()} increments")
-
     def test_balancer(self):
         before = r"(api-[12]) greets Ada\napi-[12] greets Grace\napi-[12] greets Alan\n\1 greets Ada\n"
         after = r"api-2 greets Ada\napi-2 greets Grace\napi-2 greets Alan"
         self.assertRegex(self.output_of("Balancer"), rf"^{before}api-1 has left\n{after}$")
-
-    def test_cache(self):
-        before = r"web-1 reads: (tea costs .*)\nweb-2 reads: \1\nweb-3 reads: \1\n"
-        self.assertRegex(self.output_of("Cache"), rf"^{before}invalidated on .*\nweb-3 reads: tea costs .*\nloads in the cluster: 2$")
 
     def test_files(self):
         published = r"build published model: 2000000 bytes, id [0-9a-f]{12}\n"
