@@ -59,6 +59,7 @@ def main():
     apart += ("test_consul_registrations", "test_consul_migration_guards")
     apart += ("test_consul_wakes", "test_consul_watches")
     apart += ("test_consul_dns", "test_consul_cluster")
+    apart += ("test_applications", "test_neighbour")
     names = sys.argv[1:]
     if names[:1] == ["--except"]:
         apart, names = (*apart, *names[1:]), []

@@ -20,7 +20,8 @@ readonly ci_plan=(
 readonly long_only_plan=(
     'swift-quick c-portable cross arm64 mixed-releases sdks-install swift-tsan planted file-spread backend-folder dns-load catalog-load
      shared-load event-load slow-link service-recipes large-cluster thousand soak'
-    'consul consul-migration shop hummingbird docs release-install package package-install deployment kubernetes kubernetes-shop'
+    'consul consul-migration shop hummingbird applications neighbour docs release-install package package-install deployment kubernetes
+     kubernetes-shop'
 )
 readonly long_plan=(gofer "${default_plan[@]}" "${ci_plan[@]}" "${long_only_plan[@]}")
 readonly quick_plan=('format layers generated c-unit swift-quick')
@@ -106,6 +107,8 @@ needs soak             gofer                    "$namespace_packages bind9-dnsut
 needs consul           gofer                    "$namespace_packages bind9-dnsutils openssl"
 needs consul-migration gofer                    "$namespace_packages bind9-dnsutils curl jq libnginx-mod-http-js nginx-light"
 needs hummingbird      gofer                    python3
+needs applications     ''                       "$swift_packages $namespace_packages $browser_packages"
+needs neighbour        gofer                    python3
 needs shop             gofer                    "$namespace_packages golang-go pip:gunicorn"
 needs docs             swift-build              python3
 needs release-install  gofer                    "$core_packages $namespace_packages debootstrap gcc golang-go make python3-dev python3-venv"

@@ -28,9 +28,10 @@ filters_for_failures() {
 }
 
 # swift_tests BUILD-FOLDER OPTION…: runs the test program, and counts. `swift test` would plan the build again, and lock its folder.
+# A caller may set swift_test_package to the name of another package that is built there.
 swift_tests() {
     local output=$logs/$stage.swift status=0 total failed skipped run
-    local program=("$1/goferbrokePackageTests.xctest" --testing-library swift-testing)
+    local program=("$1/${swift_test_package:-goferbroke}PackageTests.xctest" --testing-library swift-testing)
     "${program[@]}" "${@:2}" >"$output" 2>&1 &
     run=$!
     timeout "$swift_seconds" tail --pid="$run" -f /dev/null || stop_stuck "$run" >>"$output" 2>&1

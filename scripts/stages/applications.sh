@@ -1,0 +1,24 @@
+# SPDX-License-Identifier: Apache-2.0
+# Stages of scripts/test for Swift programs that use the library beside other packages.
+# shellcheck shell=bash
+
+# The tests of Examples/applications in the simulator. They do not need Hummingbird, so it is not built.
+simulate_applications() {
+    build_dependent_package Examples/applications --product applicationsPackageTests || return 1
+    FIRST_SEED=${GB_TEST_SEED:?} swift_test_package=applications swift_tests "${plain_scratch:?}/release"
+}
+
+# The same with more seeds, and the servers as real processes and in browsers. Only in a long run.
+stage_applications() {
+    local status=0
+    build_dependent_package Examples/applications || return 1
+    SEEDS=${APPLICATION_SEEDS:-200} simulate_applications || status=1
+    APPLICATIONS=$plain_scratch/release integration_tests test_applications || status=1
+    return $status
+}
+
+# A program with swift-nio-ssl, swift-crypto and its own COpenSSL and CLibuv. Only in a long run.
+stage_neighbour() {
+    build_dependent_package Tests/swift-neighbour --product Neighbour || return 1
+    NEIGHBOUR=$(plain_path Neighbour) integration_tests test_neighbour
+}
