@@ -4,8 +4,8 @@
 extension ClusterNode {
     /// What happens in the cluster: a snapshot first, then changes. See ``GossipEvents`` for bounds and lag.
     ///
-    /// To follow the members, use ``liveMembers(matching:)``.
-    // A simulated node also has a list of this name, which stays the first choice wherever both would compile.
+    /// To follow the members, use ``liveMembers(matching:)``. A simulated node also has a list of this name, which the compiler
+    /// prefers wherever both would fit.
     @_disfavoredOverload
     public var events: GossipEvents {
         GossipEvents(node: self)
