@@ -119,8 +119,9 @@ bool feed_enqueue(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane 
         }
         wide->pull_floor[lane] = floor;
     }
+    const uint8_t pulled_bit = (uint8_t)(is_pulled ? GB_LANE_BIT(lane) : 0);
     if ((know->queued & GB_LANE_BIT(lane)) != 0) {
-        know->pulled |= is_pulled ? GB_LANE_BIT(lane) : 0;
+        know->pulled |= pulled_bit;
         return true;
     }
     bool is_bulk =
@@ -133,7 +134,7 @@ bool feed_enqueue(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane 
     link_touch(link);
     e->rounds.busy_at = e->now;
     know->queued |= GB_LANE_BIT(lane);
-    know->pulled |= is_pulled ? GB_LANE_BIT(lane) : 0;
+    know->pulled |= pulled_bit;
     return true;
 }
 
