@@ -423,7 +423,9 @@ void gb_detector_handle(gb_detector *d, const gb_event *event)
         on_own_generation(d);
         break;
     case GB_EVENT_LAGGED:
-        d->needs_members = true;
+        if ((event->flags & GB_LAGGED_USER_EVENTS) == 0) {
+            d->needs_members = true;
+        }
         break;
     case GB_EVENT_ACCUSATION:
         on_accusation(d, event);

@@ -420,6 +420,10 @@ void gb_node_notify(gb_node *node, const gb_event *event)
         }
         return;
     }
+    if (event->kind == GB_EVENT_LAGGED && (event->flags & GB_LAGGED_USER_EVENTS) != 0) {
+        (void)gb_event_queue_stage(&node->events, event); /* it concerns only the host */
+        return;
+    }
     /* Before the host can see the event. A lost event may have been GB_EVENT_CONFIG. */
     if (event->kind == GB_EVENT_CONFIG || event->kind == GB_EVENT_LAGGED) {
         gb_node_follow_config(node, event->time_us);

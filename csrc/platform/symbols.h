@@ -62,6 +62,7 @@
 #define effect_unpack gb_internal_effect_unpack
 #define effects_deinit gb_internal_effects_deinit
 #define effects_trim gb_internal_effects_trim
+#define emit_awaited_until gb_internal_emit_awaited_until
 #define emit_deinit gb_internal_emit_deinit
 #define emit_settle gb_internal_emit_settle
 #define emit_start gb_internal_emit_start

@@ -32,7 +32,8 @@ enum {
     GB_EVENT_MEMBER = 7,     /* name, generation, incarnation, status, flags, change, address */
     GB_EVENT_DELTA = 8,   /* name, generation, lane, record (NULL: deleted), before (may be NULL) */
     GB_EVENT_LAGGED = 9,  /* count: events that were dropped here; read members and values anew. 0:
-                             none since the last one, but what was read then may have been too old */
+                             none since the last one, but what was read then may have been too old.
+                             flags: GB_LAGGED_… */
     GB_EVENT_PACING = 10, /* flags 1: own changes are being paced, 0: no longer; tau_micro,
                              rho_micro, count (changes that wait) */
     GB_EVENT_LIMIT = 11,  /* code, text, name (may be empty): something was refused for a bound */
@@ -107,6 +108,11 @@ enum {
                               reason (GB_SEVERITY_…), flags (GB_PROBLEM_…): a problem has begun or
                               ended. Write it to the log */
 };
+
+/* gb_event.flags of GB_EVENT_LAGGED. Only user events were missed: their sender dropped `count` of
+ * them, at most UINT32_MAX. Members and values need not be read again. A slow link can cause many
+ * such notices in a second. */
+#define GB_LAGGED_USER_EVENTS 0x01u
 
 /* gb_event.flags of GB_EVENT_PROBLEM */
 #define GB_PROBLEM_HAS_ENDED 0x01u

@@ -2,6 +2,7 @@
 /* drain.c: decides when a node that is asked to leave has finished its calls. */
 #include "engine/messaging/drain.h"
 
+#include "engine/messaging/emit.h"
 #include "engine/messaging/state.h"
 
 /* A caller of release 0.2 gives up when it hears of the leave, which may take a faster path than
@@ -39,7 +40,9 @@ static gb_time_us events_end_at(const gb_engine *e)
     if (emitter->waiting_count == 0) {
         return e->now;
     }
-    return earlier(emitter->emitted_at + e->settings.leave_timeout_us, e->drain.deadline);
+    gb_time_us limit =
+        earlier(emitter->emitted_at + e->settings.leave_timeout_us, e->drain.deadline);
+    return earlier(emit_awaited_until(e), limit);
 }
 
 gb_time_us gb_drain_ends_at(const gb_engine *e)

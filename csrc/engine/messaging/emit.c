@@ -17,6 +17,13 @@
 /* Only a live member without any working path lets a batch time out. */
 #define BATCH_TIMEOUT (60 * ENGINE_S)
 #define QUEUE_CAPACITY_MIN 16u
+/* A leave stops waiting for a member that is silent for this long, plus some round trips, plus the
+ * time that its batch needs on a very slow link. */
+#define SILENCE_MIN (250 * ENGINE_MS)
+#define SILENCE_ROUND_TRIPS 4u
+#define SLOW_BYTES_PER_S (32 * GB_KIB)
+/* Assumed until a member has answered once. It covers links with four times this round trip. */
+#define ROUND_TRIP_ASSUMED (200 * ENGINE_MS)
 
 /* An event, which all of its outlets share. */
 typedef struct gb_emitted {
@@ -38,6 +45,9 @@ typedef struct gb_outlet {
     size_t bytes;        /* of the queued events; at most GB_EMIT_MEMBER_BYTES_MAX */
     uint64_t gap;        /* events that were dropped before the head; the next batch reports them */
     uint32_t call_count; /* calls that the member has yet to answer */
+    size_t sent_size;    /* of their payloads */
+    gb_time_us sent_at;  /* of those calls */
+    uint64_t round_trip_us; /* smoothed; 0: the member has not answered yet */
 } gb_outlet;
 
 /* ---- Outlets --------------------------------------------------------------------------------- */
@@ -148,6 +158,7 @@ static gb_outlet *outlet_for(gb_engine *e, const gb_peer *peer)
         outlet->generation = peer->generation;
         outlet->takes_batches = false;
         outlet->gap = 0;
+        outlet->round_trip_us = 0;
     }
     return outlet;
 }
@@ -299,7 +310,7 @@ static bool can_share(const gb_engine *e, const gb_target *first, const gb_targe
 {
     const gb_outlet *a = outlet_of(e, first);
     const gb_outlet *b = outlet_of(e, other);
-    if (a->takes_batches != b->takes_batches || (next->is_batch && a->gap != b->gap) ||
+    if (a->takes_batches != b->takes_batches || (a->takes_batches && a->gap != b->gap) ||
         b->count < next->event_count) {
         return false;
     }
@@ -339,6 +350,8 @@ static bool send_call(gb_engine *e, const gb_selection_list *group, gb_emitted_c
     for (uint32_t i = 0; i < group->count; i++) {
         gb_outlet *outlet = outlet_of(e, &group->targets[i]);
         outlet_pop(e, outlet, call->event_count);
+        outlet->sent_size = (outlet->call_count > 0 ? outlet->sent_size : 0) + payload->size;
+        outlet->sent_at = e->now;
         outlet->call_count++;
         if (call->form == GB_EVENT_FORM_BATCH) {
             outlet->gap = 0;
@@ -388,6 +401,20 @@ static bool send_single(gb_engine *e, const gb_selection_list *group)
     return send_call(e, group, &call, payload);
 }
 
+/* Only a batch can report a gap, so an empty one goes first. The events do not wait for its answer,
+ * because a slow member would have a new gap by then. */
+static bool send_singles(gb_engine *e, const gb_selection_list *group, const parcel *next)
+{
+    const gb_outlet *outlet = outlet_of(e, &group->targets[0]);
+    const parcel empty = {.is_batch = true};
+    bool has_gap = outlet->takes_batches && outlet->gap > 0;
+    bool has_memory = !has_gap || send_batch(e, group, &empty);
+    for (uint32_t i = 0; i < next->event_count && has_memory; i++) {
+        has_memory = send_single(e, group);
+    }
+    return has_memory;
+}
+
 /* Sends one parcel to each of the members. false: no memory. */
 static bool send_parcels(gb_engine *e, gb_target *targets, uint32_t count)
 {
@@ -395,13 +422,7 @@ static bool send_parcels(gb_engine *e, gb_target *targets, uint32_t count)
     while (count > 0 && has_memory) {
         const parcel next = parcel_of(outlet_of(e, targets));
         gb_selection_list group = {.targets = targets, .count = gather(e, targets, count, &next)};
-        if (next.is_batch) {
-            has_memory = send_batch(e, &group, &next);
-        } else {
-            for (uint32_t i = 0; i < next.event_count && has_memory; i++) {
-                has_memory = send_single(e, &group);
-            }
-        }
+        has_memory = next.is_batch ? send_batch(e, &group, &next) : send_singles(e, &group, &next);
         targets += group.count;
         count -= group.count;
     }
@@ -473,6 +494,13 @@ void emit_work(gb_engine *e)
     messaging_wake_at(e, emitter->due_at);
 }
 
+static void measure_round_trip(const gb_engine *e, gb_outlet *outlet)
+{
+    uint64_t sample = e->now > outlet->sent_at ? e->now - outlet->sent_at : 1;
+    uint64_t usual = outlet->round_trip_us == 0 ? sample : outlet->round_trip_us;
+    outlet->round_trip_us = (3 * usual + sample) / 4;
+}
+
 void emit_settle(gb_engine *e, const gb_target *target, uint32_t event_count, gb_err code)
 {
     gb_emitter *emitter = emitter_of(e);
@@ -482,10 +510,45 @@ void emit_settle(gb_engine *e, const gb_target *target, uint32_t event_count, gb
     emitter->waiting_count -= event_count;
     if (code != GB_OK) {
         emitter->missed_count += event_count;
+    } else if (outlet->call_count == 0) {
+        measure_round_trip(e, outlet);
     }
     if (outlet->call_count == 0 && outlet->count > 0) {
         emitter->due_at = e->now;
     }
+}
+
+/* When a member that has not answered its batch counts as silent. */
+static gb_time_us silent_at(const gb_outlet *outlet, const gb_peer *peer)
+{
+    uint64_t round_trip = outlet->round_trip_us;
+    /* The last batch is on its way, so only events behind it depend on the answer. */
+    if (round_trip == 0 && outlet->count > 0) {
+        round_trip = ROUND_TRIP_ASSUMED;
+    }
+    gb_time_us since = outlet->sent_at;
+    if (peer->link != NULL && peer->link->heard_at > since) {
+        since = peer->link->heard_at;
+    }
+    return since + SILENCE_MIN + SILENCE_ROUND_TRIPS * round_trip +
+           outlet->sent_size * ENGINE_S / SLOW_BYTES_PER_S;
+}
+
+gb_time_us emit_awaited_until(const gb_engine *e)
+{
+    const gb_emitter *emitter = emitter_of(e);
+    gb_time_us until = e->now;
+    for (uint32_t slot = 0; slot < emitter->outlet_count; slot++) {
+        const gb_outlet *outlet = &emitter->outlets[slot];
+        const gb_peer *peer = peer_at(e, slot);
+        bool is_idle = outlet->count == 0 && outlet->call_count == 0;
+        if (is_idle || !can_receive(e, outlet, peer) || peer->status == GB_STATUS_SUSPECT) {
+            continue;
+        }
+        gb_time_us at = outlet->call_count == 0 ? GB_NO_TIME : silent_at(outlet, peer);
+        until = at > until ? at : until;
+    }
+    return until;
 }
 
 void emit_stop(gb_engine *e)

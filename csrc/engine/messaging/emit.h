@@ -16,6 +16,9 @@ gb_err emit_start(gb_engine *e, const gb_call *call);
 void emit_work(gb_engine *e);
 /* A member's outcome of a call that emit_work has started. */
 void emit_settle(gb_engine *e, const gb_target *target, uint32_t event_count, gb_err code);
+/* Until when a leave should wait for members that may still take their events. Suspect and silent
+ * members do not count. GB_NO_TIME: a batch has yet to leave. */
+gb_time_us emit_awaited_until(const gb_engine *e);
 /* Counts all events that have not left as missed. */
 void emit_stop(gb_engine *e);
 void emit_deinit(gb_engine *e);

@@ -254,7 +254,8 @@ static gb_err deliver_batch(gb_engine *e, const gb_call_message *message)
     uint64_t gap = gb_reader_varint(&reader);
     if (gap > 0) {
         gb_event lagged = event_make(e, GB_EVENT_LAGGED);
-        lagged.count = gap;
+        lagged.flags = GB_LAGGED_USER_EVENTS;
+        lagged.count = gap < UINT32_MAX ? gap : UINT32_MAX; /* hosts add these up */
         effect_notify(e, &lagged);
     }
     bool is_queued =

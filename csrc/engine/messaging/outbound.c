@@ -575,7 +575,7 @@ static bool call_open(gb_engine *e, gb_outbound *call, gb_call_place place)
 gb_outbound *outbound_open_emitted(gb_engine *e, const gb_emitted_call *emitted,
                                    const gb_selection_list *list)
 {
-    GB_ASSERT(list->count > 0 && emitted->event_count > 0);
+    GB_ASSERT(list->count > 0);
     const gb_call request = {.kind = GB_CALL_EVENT,
                              .timeout_us = emitted->timeout_us,
                              .topic = emitted->topic,

@@ -228,10 +228,18 @@ static bool can_wait(uint32_t kind)
     return kind == GB_EVENT_HEARTBEAT || kind == GB_EVENT_ACTIVITY;
 }
 
-/* NULL: not an event of a call or a problem. */
-static gb_call_backlog *backlog_of(gb_event_queue *queue, uint32_t kind)
+/* Such a notice waits like the user events that it stands for. */
+static bool is_user_gap(const gb_event *event)
 {
-    switch (kind) {
+    return event->kind == GB_EVENT_LAGGED && (event->flags & GB_LAGGED_USER_EVENTS) != 0;
+}
+
+/* NULL: not an event of a call or a problem. */
+static gb_call_backlog *backlog_of(gb_event_queue *queue, const gb_event *event)
+{
+    switch (event->kind) {
+    case GB_EVENT_LAGGED:
+        return is_user_gap(event) ? &queue->incoming : NULL;
     case GB_EVENT_CALL:
     case GB_EVENT_CALL_CANCELLED:
     case GB_EVENT_USER:
@@ -246,10 +254,11 @@ static gb_call_backlog *backlog_of(gb_event_queue *queue, uint32_t kind)
     }
 }
 
-static bool is_about_state(uint32_t kind)
+static bool is_about_state(const gb_event *event)
 {
+    uint32_t kind = event->kind;
     return kind == GB_EVENT_DELTA || kind == GB_EVENT_SHARED || kind == GB_EVENT_MEMBER ||
-           kind == GB_EVENT_LAGGED;
+           (kind == GB_EVENT_LAGGED && !is_user_gap(event));
 }
 
 static void queue_push(gb_event_queue *queue, gb_queued_event *queued)
@@ -260,7 +269,7 @@ static void queue_push(gb_event_queue *queue, gb_queued_event *queued)
     }
     queued->next = queue->staged;
     queue->staged = queued;
-    gb_call_backlog *backlog = backlog_of(queue, queued->event.kind);
+    gb_call_backlog *backlog = backlog_of(queue, &queued->event);
     if (backlog != NULL) {
         atomic_fetch_add(&backlog->count, 1);
         atomic_fetch_add(&backlog->size, queued->event.payload.len);
@@ -268,7 +277,7 @@ static void queue_push(gb_event_queue *queue, gb_queued_event *queued)
         atomic_fetch_add(&queue->count, 1);
         atomic_fetch_add(&queue->size, queued->size);
     }
-    if (is_about_state(queued->event.kind)) {
+    if (is_about_state(&queued->event)) {
         atomic_fetch_add(&queue->state_count, 1);
     }
 }
@@ -315,17 +324,19 @@ static gb_queued_event *queue_take_spare(gb_event_queue *queue, uint64_t time_us
     return queued;
 }
 
-static void queue_lag(gb_event_queue *queue, uint64_t time_us)
+/* Counts `event` as dropped. The notice never has GB_LAGGED_USER_EVENTS. */
+static void queue_lag(gb_event_queue *queue, const gb_event *event)
 {
+    uint64_t count = is_user_gap(event) ? event->count : 1;
     queue->has_dropped = true;
     uint64_t lag = atomic_load(&queue->lag);
     while (lag != 0) {
-        if (atomic_compare_exchange_weak(&queue->lag, &lag, lag + 1)) {
+        if (atomic_compare_exchange_weak(&queue->lag, &lag, lag + count)) {
             return;
         }
     }
-    gb_queued_event *queued = queue_take_spare(queue, time_us);
-    queue->uncounted++;
+    gb_queued_event *queued = queue_take_spare(queue, event->time_us);
+    queue->uncounted += count;
     if (queued == NULL) {
         return; /* said as soon as there is memory again */
     }
@@ -337,7 +348,8 @@ static void queue_lag(gb_event_queue *queue, uint64_t time_us)
 static bool stage_call(gb_event_queue *queue, gb_call_backlog *backlog, const gb_event *event)
 {
     /* A cancellation is always taken: there is at most one for each call that was. */
-    bool is_new = event->kind == GB_EVENT_CALL || event->kind == GB_EVENT_USER;
+    bool is_new =
+        event->kind == GB_EVENT_CALL || event->kind == GB_EVENT_USER || is_user_gap(event);
     bool has_room = atomic_load(&backlog->size) + event->payload.len <= GB_CALL_BYTES_MAX &&
                     (!is_new || atomic_load(&backlog->count) < queue->count_max);
     gb_queued_event *queued = has_room ? event_copy(queue, event) : NULL;
@@ -351,7 +363,7 @@ static bool stage_call(gb_event_queue *queue, gb_call_backlog *backlog, const gb
         queued = event_copy(queue, &bare);
     }
     if (queued == NULL) {
-        queue_lag(queue, event->time_us);
+        queue_lag(queue, event);
     } else {
         queue_push(queue, queued);
     }
@@ -378,7 +390,7 @@ bool gb_event_queue_stage_from(gb_event_queue *queue, const gb_event *event, boo
     if (event->kind == GB_EVENT_PROBLEM) {
         return stage_problem(queue, event);
     }
-    gb_call_backlog *backlog = backlog_of(queue, event->kind);
+    gb_call_backlog *backlog = backlog_of(queue, event);
     if (backlog != NULL) {
         return stage_call(queue, backlog, event);
     }
@@ -387,16 +399,16 @@ bool gb_event_queue_stage_from(gb_event_queue *queue, const gb_event *event, boo
             return false;
         }
     } else if (!is_exempt && (atomic_load(&queue->lag) != 0 || queue_is_over(queue, 1))) {
-        queue_lag(queue, event->time_us);
+        queue_lag(queue, event);
         return true;
     }
     if (queue->uncounted > 0) {
         queue->uncounted--; /* queue_lag counts itself */
-        queue_lag(queue, event->time_us);
+        queue_lag(queue, event);
     }
     gb_queued_event *queued = event_copy(queue, event);
     if (queued == NULL) {
-        queue_lag(queue, event->time_us);
+        queue_lag(queue, event);
         return !is_of_client(event->kind);
     }
     queue_push(queue, queued);
@@ -467,7 +479,7 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
     queue->taken = queued->next;
     queued->next = NULL;
     atomic_store_explicit(&queue->unread_since, 0, memory_order_relaxed);
-    gb_call_backlog *backlog = backlog_of(queue, queued->event.kind);
+    gb_call_backlog *backlog = backlog_of(queue, &queued->event);
     if (backlog != NULL) {
         atomic_fetch_sub(&backlog->count, 1);
         atomic_fetch_sub(&backlog->size, queued->event.payload.len);
@@ -475,7 +487,7 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
         atomic_fetch_sub(&queue->count, 1);
         atomic_fetch_sub(&queue->size, queued->size);
     }
-    if (is_about_state(queued->event.kind)) {
+    if (is_about_state(&queued->event)) {
         atomic_fetch_sub(&queue->state_count, 1);
     }
     if (queued->event.kind == GB_EVENT_LAGGED) {

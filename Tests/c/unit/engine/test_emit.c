@@ -3,6 +3,8 @@
 #include "support/failing_allocator.h"
 #include "watcher.h"
 
+#include "engine/messaging/outbound.h"
+#include "engine/messaging/selection.h"
 #include "engine/messaging/state.h"
 
 #include <stdio.h>
@@ -20,6 +22,7 @@ typedef struct chat {
     uint32_t got[WORLD_NODES_MAX];
     uint32_t next[WORLD_NODES_MAX]; /* one more than the latest number */
     uint64_t lagged[WORLD_NODES_MAX];
+    uint32_t state_lag_count; /* notices without GB_LAGGED_USER_EVENTS */
     uint32_t failed_calls;
     uint32_t done_calls;
 } chat;
@@ -41,6 +44,7 @@ static void on_event(world_node *node, const gb_event *event, void *user)
         c->got[node->index]++;
     } else if (event->kind == GB_EVENT_LAGGED) {
         c->lagged[node->index] += event->count;
+        c->state_lag_count += (event->flags & GB_LAGGED_USER_EVENTS) == 0 ? 1 : 0;
     } else if (event->kind == GB_EVENT_CALL) {
         expect_ok(gb_engine_answer(node->engine, node->world->now, event->call, GB_OK, S("")));
     } else if (event->kind == GB_EVENT_CALL_DONE) {
@@ -222,6 +226,32 @@ GB_TEST(emit, a_member_that_is_far_behind_misses_the_oldest_and_learns_how_many)
     expect_uint(c.next[2], c.sent);
     expect_uint(stats_of(&c).missed, c.lagged[2]);
     expect_uint(c.lagged[1], 0);
+    expect_uint(c.state_lag_count, 0);
+    world_close(w);
+}
+
+GB_TEST(emit, a_huge_gap_is_clamped)
+{
+    chat c;
+    world *w = chat_open(&c, t, (world_options){.node_count = 2}, 0);
+    stream(&c, 1, 1);
+    gb_engine *e = sender_of(&c);
+    const gb_slice name = S("node-1");
+    const gb_call request = {.kind = GB_CALL_EVENT, .filter = {.names = &name, .name_count = 1}};
+    gb_selection_list list;
+    expect_true(selection_make(e, &request, &list));
+    const gb_emitted_call batch = {.form = GB_EVENT_FORM_BATCH,
+                                   .topic = S(GB_BATCH_TOPIC),
+                                   .payload =
+                                       blob_make(e, S("\xff\xff\xff\xff\xff\xff\xff\xff\x7f")),
+                                   .event_count = 1,
+                                   .timeout_us = WORLD_S};
+    outbound_advance(e, outbound_open_emitted(e, &batch, &list));
+    selection_free(e, &list);
+    world_flush(w, 0);
+    w->nodes[0].is_frozen = true; /* its emitter does not expect the answer */
+    world_run(w, 100 * WORLD_MS);
+    expect_uint(c.lagged[1], UINT32_MAX);
     world_close(w);
 }
 
@@ -238,6 +268,28 @@ GB_TEST(emit, members_with_the_same_events_left_learn_their_own_gaps)
     world_run(w, 3 * WORLD_S);
     expect_uint(c.got[1] + c.lagged[1], 600);
     expect_uint(c.got[2] + c.lagged[2], 590);
+    world_close(w);
+}
+
+GB_TEST(emit, a_member_learns_how_many_large_events_it_missed)
+{
+    chat c;
+    world *w = chat_open(&c, t, (world_options){.node_count = 3, .latency_us = 10 * WORLD_MS}, 0);
+    const gb_slice name = S("node-1");
+    for (uint32_t i = 0; i < 100; i++) {
+        c.filter = (gb_member_filter){.names = &name, .name_count = i < 10 ? 1 : 0};
+        expect_ok(try_emit(&c, 300 * GB_KIB));
+    }
+    /* A new gap in every round trip must not keep the events themselves back. */
+    for (uint32_t i = 0; i < 50; i++) {
+        emit(&c, 1, 300 * GB_KIB);
+        world_run(w, 10 * WORLD_MS);
+    }
+    expect_true(c.got[1] > 3);
+    world_run(w, 10 * WORLD_S);
+    expect_uint(c.got[1] + c.lagged[1], 150);
+    expect_uint(c.got[2] + c.lagged[2], 140);
+    expect_uint(stats_of(&c).missed, c.lagged[1] + c.lagged[2]);
     world_close(w);
 }
 
@@ -428,6 +480,67 @@ GB_TEST(emit, a_leave_waits_for_events_but_not_for_ever)
         world_run(w, 30 * WORLD_S);
         expect_uint(stats_of(&c).missed, is_frozen ? 50000 : 0);
         expect_uint(stats_of(&c).waiting, 0);
+        world_close(w);
+    }
+}
+
+/* Returns the time until the sender announces its leave. */
+static gb_time_us leave(chat *c)
+{
+    world *w = c->world;
+    gb_time_us began_at = w->now;
+    gb_engine_leave(sender_of(c), w->now);
+    world_flush(w, c->sender);
+    while (!sender_of(c)->is_leaving && w->now < began_at + 30 * WORLD_S) {
+        world_run(w, 10 * WORLD_MS);
+    }
+    return w->now - began_at;
+}
+
+GB_TEST(emit, a_leave_waits_only_briefly_for_a_frozen_member)
+{
+    for (uint32_t is_streaming = 0; is_streaming <= 1; is_streaming++) {
+        chat c;
+        world *w = chat_open(&c, t, (world_options){.node_count = 4, .has_detector = true}, 0);
+        stream(&c, 10 * is_streaming, 5);
+        w->nodes[3].is_frozen = true;
+        stream(&c, 10 * is_streaming, 5);
+        emit(&c, 1, EVENT_SIZE);
+        expect_true(leave(&c) < 300 * WORLD_MS);
+        expect_all_received(&c);
+        world_close(w);
+    }
+}
+
+GB_TEST(emit, a_leave_does_not_wait_for_a_suspect)
+{
+    chat c;
+    world *w = chat_open(&c, t, (world_options){.node_count = 4, .has_detector = true}, 0);
+    w->nodes[3].is_frozen = true;
+    for (uint32_t i = 0; member_of(&c, 3).status != GB_STATUS_SUSPECT; i++) {
+        expect_true(i < 30000);
+        world_run(w, WORLD_MS);
+    }
+    emit(&c, 1, EVENT_SIZE);
+    expect_true(leave(&c) < 50 * WORLD_MS);
+    expect_all_received(&c);
+    world_close(w);
+}
+
+GB_TEST(emit, a_leave_waits_for_a_member_on_a_long_or_slow_link)
+{
+    const world_options links[] = {{.node_count = 2, .latency_us = 300 * WORLD_MS},
+                                   {.node_count = 2, .byte_rate = 50000}};
+    for (uint32_t variant = 0; variant < 4; variant++) {
+        chat c;
+        world *w = chat_open(&c, t, links[variant % 2], 0);
+        emit(&c, variant / 2, EVENT_SIZE); /* so that the round trip is known */
+        world_run(w, WORLD_S);
+        emit(&c, 1, variant % 2 == 0 ? EVENT_SIZE : 60000);
+        emit(&c, 10, EVENT_SIZE);
+        (void)leave(&c);
+        world_run(w, 5 * WORLD_S);
+        expect_all_received(&c);
         world_close(w);
     }
 }

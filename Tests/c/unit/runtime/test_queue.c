@@ -122,6 +122,29 @@ GB_TEST(queue, a_slow_host_is_told_once_how_many_it_missed)
     gb_event_queue_deinit(&queue);
 }
 
+GB_TEST(queue, a_gap_in_user_events_counts_as_a_user_event)
+{
+    gb_event_queue queue;
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 1, 100000, NULL));
+    const gb_event gap = {.kind = GB_EVENT_LAGGED, .flags = GB_LAGGED_USER_EVENTS, .count = 5};
+    expect_true(gb_event_queue_stage(&queue, &gap));
+    expect_true(gb_event_queue_is_caught_up(&queue));
+    stage(&queue, GB_EVENT_MEMBER, 1);
+    expect_true(gb_event_queue_stage(&queue, &gap));
+    stage(&queue, GB_EVENT_MEMBER, 2);
+    expect_true(gb_event_queue_stage(&queue, &gap));
+    gb_event_queue_publish(&queue);
+    expect_next(t, &queue, GB_EVENT_LAGGED, 5);
+    expect_next(t, &queue, GB_EVENT_MEMBER, 1);
+    const gb_event *merged;
+    expect_ok(gb_event_queue_next(&queue, &merged));
+    expect_uint(merged->count, 11);
+    expect_uint(merged->flags, 0);
+    gb_queued_event_release(t->allocator, merged);
+    expect_true(gb_event_queue_is_caught_up(&queue));
+    gb_event_queue_deinit(&queue);
+}
+
 GB_TEST(queue, a_full_queue_still_takes_last_words_and_clients)
 {
     gb_event_queue queue;
