@@ -1066,6 +1066,7 @@ _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a li
 #define effect_unpack gb_internal_effect_unpack
 #define effects_deinit gb_internal_effects_deinit
 #define effects_trim gb_internal_effects_trim
+#define emit_awaited_until gb_internal_emit_awaited_until
 #define emit_deinit gb_internal_emit_deinit
 #define emit_settle gb_internal_emit_settle
 #define emit_start gb_internal_emit_start
@@ -11927,6 +11928,9 @@ void emit_work(gb_engine *e);
 
 void emit_settle(gb_engine *e, const gb_target *target, uint32_t event_count, gb_err code);
 
+
+gb_time_us emit_awaited_until(const gb_engine *e);
+
 void emit_stop(gb_engine *e);
 void emit_deinit(gb_engine *e);
 
@@ -20481,7 +20485,9 @@ void gb_detector_handle(gb_detector *d, const gb_event *event)
         on_own_generation__detector(d);
         break;
     case GB_EVENT_LAGGED:
-        d->needs_members = true;
+        if ((event->flags & GB_LAGGED_USER_EVENTS) == 0) {
+            d->needs_members = true;
+        }
         break;
     case GB_EVENT_ACCUSATION:
         on_accusation__detector(d, event);
@@ -33132,6 +33138,7 @@ void channel_clear(gb_engine *e, gb_link__link *link)
 
 
 
+
 #define ANSWER_HEAD_START (100 * ENGINE_MS)
 
 static bool has_queued_messages__drain(const gb_engine *e)
@@ -33165,7 +33172,9 @@ static gb_time_us events_end_at__drain(const gb_engine *e)
     if (emitter->waiting_count == 0) {
         return e->now;
     }
-    return earlier(emitter->emitted_at + e->settings.leave_timeout_us, e->drain.deadline);
+    gb_time_us limit =
+        earlier(emitter->emitted_at + e->settings.leave_timeout_us, e->drain.deadline);
+    return earlier(emit_awaited_until(e), limit);
 }
 
 gb_time_us gb_drain_ends_at(const gb_engine *e)
@@ -33183,13 +33192,21 @@ gb_time_us gb_drain_ends_at(const gb_engine *e)
 #pragma push_macro("BATCH_SIZE_MAX")
 #pragma push_macro("BATCH_TIMEOUT")
 #pragma push_macro("QUEUE_CAPACITY_MIN")
+#pragma push_macro("ROUND_TRIP_ASSUMED")
 #pragma push_macro("ROUTED_PAUSE")
+#pragma push_macro("SILENCE_MIN")
+#pragma push_macro("SILENCE_ROUND_TRIPS")
 #pragma push_macro("SINGLES_MAX")
+#pragma push_macro("SLOW_BYTES_PER_S")
 #undef BATCH_SIZE_MAX
 #undef BATCH_TIMEOUT
 #undef QUEUE_CAPACITY_MIN
+#undef ROUND_TRIP_ASSUMED
 #undef ROUTED_PAUSE
+#undef SILENCE_MIN
+#undef SILENCE_ROUND_TRIPS
 #undef SINGLES_MAX
+#undef SLOW_BYTES_PER_S
 #line 1 "csrc/engine/messaging/emit.c"
 
 
@@ -33212,6 +33229,13 @@ gb_time_us gb_drain_ends_at(const gb_engine *e)
 #define QUEUE_CAPACITY_MIN 16u
 
 
+#define SILENCE_MIN (250 * ENGINE_MS)
+#define SILENCE_ROUND_TRIPS 4u
+#define SLOW_BYTES_PER_S (32 * GB_KIB)
+
+#define ROUND_TRIP_ASSUMED (200 * ENGINE_MS)
+
+
 typedef struct gb_emitted__emit {
     uint32_t reference_count;
     uint32_t size;
@@ -33231,6 +33255,9 @@ typedef struct gb_outlet {
     size_t bytes;
     uint64_t gap;
     uint32_t call_count;
+    size_t sent_size;
+    gb_time_us sent_at;
+    uint64_t round_trip_us;
 } gb_outlet__emit;
 
 
@@ -33341,6 +33368,7 @@ static gb_outlet__emit *outlet_for__emit(gb_engine *e, const gb_peer__peer *peer
         outlet->generation = peer->generation;
         outlet->takes_batches = false;
         outlet->gap = 0;
+        outlet->round_trip_us = 0;
     }
     return outlet;
 }
@@ -33492,7 +33520,7 @@ static bool can_share__emit(const gb_engine *e, const gb_target *first, const gb
 {
     const gb_outlet__emit *a = outlet_of__emit(e, first);
     const gb_outlet__emit *b = outlet_of__emit(e, other);
-    if (a->takes_batches != b->takes_batches || (next->is_batch && a->gap != b->gap) ||
+    if (a->takes_batches != b->takes_batches || (a->takes_batches && a->gap != b->gap) ||
         b->count < next->event_count) {
         return false;
     }
@@ -33532,6 +33560,8 @@ static bool send_call__emit(gb_engine *e, const gb_selection_list *group, gb_emi
     for (uint32_t i = 0; i < group->count; i++) {
         gb_outlet__emit *outlet = outlet_of__emit(e, &group->targets[i]);
         outlet_pop__emit(e, outlet, call->event_count);
+        outlet->sent_size = (outlet->call_count > 0 ? outlet->sent_size : 0) + payload->size;
+        outlet->sent_at = e->now;
         outlet->call_count++;
         if (call->form == GB_EVENT_FORM_BATCH) {
             outlet->gap = 0;
@@ -33582,19 +33612,27 @@ static bool send_single__emit(gb_engine *e, const gb_selection_list *group)
 }
 
 
+
+static bool send_singles__emit(gb_engine *e, const gb_selection_list *group, const parcel__emit *next)
+{
+    const gb_outlet__emit *outlet = outlet_of__emit(e, &group->targets[0]);
+    const parcel__emit empty = {.is_batch = true};
+    bool has_gap = outlet->takes_batches && outlet->gap > 0;
+    bool has_memory = !has_gap || send_batch__emit(e, group, &empty);
+    for (uint32_t i = 0; i < next->event_count && has_memory; i++) {
+        has_memory = send_single__emit(e, group);
+    }
+    return has_memory;
+}
+
+
 static bool send_parcels__emit(gb_engine *e, gb_target *targets, uint32_t count)
 {
     bool has_memory = true;
     while (count > 0 && has_memory) {
         const parcel__emit next = parcel_of__emit(outlet_of__emit(e, targets));
         gb_selection_list group = {.targets = targets, .count = gather__emit(e, targets, count, &next)};
-        if (next.is_batch) {
-            has_memory = send_batch__emit(e, &group, &next);
-        } else {
-            for (uint32_t i = 0; i < next.event_count && has_memory; i++) {
-                has_memory = send_single__emit(e, &group);
-            }
-        }
+        has_memory = next.is_batch ? send_batch__emit(e, &group, &next) : send_singles__emit(e, &group, &next);
         targets += group.count;
         count -= group.count;
     }
@@ -33666,6 +33704,13 @@ void emit_work(gb_engine *e)
     messaging_wake_at(e, emitter->due_at);
 }
 
+static void measure_round_trip__emit(const gb_engine *e, gb_outlet__emit *outlet)
+{
+    uint64_t sample = e->now > outlet->sent_at ? e->now - outlet->sent_at : 1;
+    uint64_t usual = outlet->round_trip_us == 0 ? sample : outlet->round_trip_us;
+    outlet->round_trip_us = (3 * usual + sample) / 4;
+}
+
 void emit_settle(gb_engine *e, const gb_target *target, uint32_t event_count, gb_err code)
 {
     gb_emitter *emitter = emitter_of__emit(e);
@@ -33675,10 +33720,45 @@ void emit_settle(gb_engine *e, const gb_target *target, uint32_t event_count, gb
     emitter->waiting_count -= event_count;
     if (code != GB_OK) {
         emitter->missed_count += event_count;
+    } else if (outlet->call_count == 0) {
+        measure_round_trip__emit(e, outlet);
     }
     if (outlet->call_count == 0 && outlet->count > 0) {
         emitter->due_at = e->now;
     }
+}
+
+
+static gb_time_us silent_at__emit(const gb_outlet__emit *outlet, const gb_peer__peer *peer)
+{
+    uint64_t round_trip = outlet->round_trip_us;
+
+    if (round_trip == 0 && outlet->count > 0) {
+        round_trip = ROUND_TRIP_ASSUMED;
+    }
+    gb_time_us since = outlet->sent_at;
+    if (peer->link != NULL && peer->link->heard_at > since) {
+        since = peer->link->heard_at;
+    }
+    return since + SILENCE_MIN + SILENCE_ROUND_TRIPS * round_trip +
+           outlet->sent_size * ENGINE_S / SLOW_BYTES_PER_S;
+}
+
+gb_time_us emit_awaited_until(const gb_engine *e)
+{
+    const gb_emitter *emitter = emitter_of__emit(e);
+    gb_time_us until = e->now;
+    for (uint32_t slot = 0; slot < emitter->outlet_count; slot++) {
+        const gb_outlet__emit *outlet = &emitter->outlets[slot];
+        const gb_peer__peer *peer = peer_at(e, slot);
+        bool is_idle = outlet->count == 0 && outlet->call_count == 0;
+        if (is_idle || !can_receive__emit(e, outlet, peer) || peer->status == GB_STATUS_SUSPECT) {
+            continue;
+        }
+        gb_time_us at = outlet->call_count == 0 ? GB_NO_TIME : silent_at__emit(outlet, peer);
+        until = at > until ? at : until;
+    }
+    return until;
 }
 
 void emit_stop(gb_engine *e)
@@ -33702,8 +33782,12 @@ void emit_deinit(gb_engine *e)
 #pragma pop_macro("BATCH_SIZE_MAX")
 #pragma pop_macro("BATCH_TIMEOUT")
 #pragma pop_macro("QUEUE_CAPACITY_MIN")
+#pragma pop_macro("ROUND_TRIP_ASSUMED")
 #pragma pop_macro("ROUTED_PAUSE")
+#pragma pop_macro("SILENCE_MIN")
+#pragma pop_macro("SILENCE_ROUND_TRIPS")
 #pragma pop_macro("SINGLES_MAX")
+#pragma pop_macro("SLOW_BYTES_PER_S")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("HISTORY_MAX")
@@ -34171,7 +34255,8 @@ static gb_err deliver_batch__inbound(gb_engine *e, const gb_call_message *messag
     uint64_t gap = gb_reader_varint(&reader);
     if (gap > 0) {
         gb_event lagged = event_make(e, GB_EVENT_LAGGED);
-        lagged.count = gap;
+        lagged.flags = GB_LAGGED_USER_EVENTS;
+        lagged.count = gap < UINT32_MAX ? gap : UINT32_MAX;
         effect_notify(e, &lagged);
     }
     bool is_queued =
@@ -35427,7 +35512,7 @@ static bool call_open__outbound(gb_engine *e, gb_outbound *call, gb_call_place p
 gb_outbound *outbound_open_emitted(gb_engine *e, const gb_emitted_call *emitted,
                                    const gb_selection_list *list)
 {
-    GB_ASSERT(list->count > 0 && emitted->event_count > 0);
+    GB_ASSERT(list->count > 0);
     const gb_call request = {.kind = GB_CALL_EVENT,
                              .timeout_us = emitted->timeout_us,
                              .topic = emitted->topic,
@@ -43149,8 +43234,9 @@ bool feed_enqueue(gb_engine *e, gb_link__link *link, const gb_participant *p, gb
         }
         wide->pull_floor[lane] = floor;
     }
+    const uint8_t pulled_bit = (uint8_t)(is_pulled ? GB_LANE_BIT(lane) : 0);
     if ((know->queued & GB_LANE_BIT(lane)) != 0) {
-        know->pulled |= is_pulled ? GB_LANE_BIT(lane) : 0;
+        know->pulled |= pulled_bit;
         return true;
     }
     bool is_bulk =
@@ -43163,7 +43249,7 @@ bool feed_enqueue(gb_engine *e, gb_link__link *link, const gb_participant *p, gb
     link_touch(link);
     e->rounds.busy_at = e->now;
     know->queued |= GB_LANE_BIT(lane);
-    know->pulled |= is_pulled ? GB_LANE_BIT(lane) : 0;
+    know->pulled |= pulled_bit;
     return true;
 }
 
@@ -70093,6 +70179,10 @@ void gb_node_notify(gb_node *node, const gb_event *event)
         }
         return;
     }
+    if (event->kind == GB_EVENT_LAGGED && (event->flags & GB_LAGGED_USER_EVENTS) != 0) {
+        (void)gb_event_queue_stage(&node->events, event);
+        return;
+    }
 
     if (event->kind == GB_EVENT_CONFIG || event->kind == GB_EVENT_LAGGED) {
         gb_node_follow_config(node, event->time_us);
@@ -72870,9 +72960,17 @@ static bool can_wait__event_queue(uint32_t kind)
 }
 
 
-static gb_call_backlog *backlog_of__event_queue(gb_event_queue *queue, uint32_t kind)
+static bool is_user_gap__event_queue(const gb_event *event)
 {
-    switch (kind) {
+    return event->kind == GB_EVENT_LAGGED && (event->flags & GB_LAGGED_USER_EVENTS) != 0;
+}
+
+
+static gb_call_backlog *backlog_of__event_queue(gb_event_queue *queue, const gb_event *event)
+{
+    switch (event->kind) {
+    case GB_EVENT_LAGGED:
+        return is_user_gap__event_queue(event) ? &queue->incoming : NULL;
     case GB_EVENT_CALL:
     case GB_EVENT_CALL_CANCELLED:
     case GB_EVENT_USER:
@@ -72887,10 +72985,11 @@ static gb_call_backlog *backlog_of__event_queue(gb_event_queue *queue, uint32_t 
     }
 }
 
-static bool is_about_state__event_queue(uint32_t kind)
+static bool is_about_state__event_queue(const gb_event *event)
 {
+    uint32_t kind = event->kind;
     return kind == GB_EVENT_DELTA || kind == GB_EVENT_SHARED || kind == GB_EVENT_MEMBER ||
-           kind == GB_EVENT_LAGGED;
+           (kind == GB_EVENT_LAGGED && !is_user_gap__event_queue(event));
 }
 
 static void queue_push__event_queue(gb_event_queue *queue, gb_queued_event *queued)
@@ -72901,7 +73000,7 @@ static void queue_push__event_queue(gb_event_queue *queue, gb_queued_event *queu
     }
     queued->next = queue->staged;
     queue->staged = queued;
-    gb_call_backlog *backlog = backlog_of__event_queue(queue, queued->event.kind);
+    gb_call_backlog *backlog = backlog_of__event_queue(queue, &queued->event);
     if (backlog != NULL) {
         atomic_fetch_add(&backlog->count, 1);
         atomic_fetch_add(&backlog->size, queued->event.payload.len);
@@ -72909,7 +73008,7 @@ static void queue_push__event_queue(gb_event_queue *queue, gb_queued_event *queu
         atomic_fetch_add(&queue->count, 1);
         atomic_fetch_add(&queue->size, queued->size);
     }
-    if (is_about_state__event_queue(queued->event.kind)) {
+    if (is_about_state__event_queue(&queued->event)) {
         atomic_fetch_add(&queue->state_count, 1);
     }
 }
@@ -72956,17 +73055,19 @@ static gb_queued_event *queue_take_spare__event_queue(gb_event_queue *queue, uin
     return queued;
 }
 
-static void queue_lag__event_queue(gb_event_queue *queue, uint64_t time_us)
+
+static void queue_lag__event_queue(gb_event_queue *queue, const gb_event *event)
 {
+    uint64_t count = is_user_gap__event_queue(event) ? event->count : 1;
     queue->has_dropped = true;
     uint64_t lag = atomic_load(&queue->lag);
     while (lag != 0) {
-        if (atomic_compare_exchange_weak(&queue->lag, &lag, lag + 1)) {
+        if (atomic_compare_exchange_weak(&queue->lag, &lag, lag + count)) {
             return;
         }
     }
-    gb_queued_event *queued = queue_take_spare__event_queue(queue, time_us);
-    queue->uncounted++;
+    gb_queued_event *queued = queue_take_spare__event_queue(queue, event->time_us);
+    queue->uncounted += count;
     if (queued == NULL) {
         return;
     }
@@ -72978,7 +73079,8 @@ static void queue_lag__event_queue(gb_event_queue *queue, uint64_t time_us)
 static bool stage_call__event_queue(gb_event_queue *queue, gb_call_backlog *backlog, const gb_event *event)
 {
 
-    bool is_new = event->kind == GB_EVENT_CALL || event->kind == GB_EVENT_USER;
+    bool is_new =
+        event->kind == GB_EVENT_CALL || event->kind == GB_EVENT_USER || is_user_gap__event_queue(event);
     bool has_room = atomic_load(&backlog->size) + event->payload.len <= GB_CALL_BYTES_MAX &&
                     (!is_new || atomic_load(&backlog->count) < queue->count_max);
     gb_queued_event *queued = has_room ? event_copy__event_queue(queue, event) : NULL;
@@ -72992,7 +73094,7 @@ static bool stage_call__event_queue(gb_event_queue *queue, gb_call_backlog *back
         queued = event_copy__event_queue(queue, &bare);
     }
     if (queued == NULL) {
-        queue_lag__event_queue(queue, event->time_us);
+        queue_lag__event_queue(queue, event);
     } else {
         queue_push__event_queue(queue, queued);
     }
@@ -73019,7 +73121,7 @@ bool gb_event_queue_stage_from(gb_event_queue *queue, const gb_event *event, boo
     if (event->kind == GB_EVENT_PROBLEM) {
         return stage_problem__event_queue(queue, event);
     }
-    gb_call_backlog *backlog = backlog_of__event_queue(queue, event->kind);
+    gb_call_backlog *backlog = backlog_of__event_queue(queue, event);
     if (backlog != NULL) {
         return stage_call__event_queue(queue, backlog, event);
     }
@@ -73028,16 +73130,16 @@ bool gb_event_queue_stage_from(gb_event_queue *queue, const gb_event *event, boo
             return false;
         }
     } else if (!is_exempt && (atomic_load(&queue->lag) != 0 || queue_is_over__event_queue(queue, 1))) {
-        queue_lag__event_queue(queue, event->time_us);
+        queue_lag__event_queue(queue, event);
         return true;
     }
     if (queue->uncounted > 0) {
         queue->uncounted--;
-        queue_lag__event_queue(queue, event->time_us);
+        queue_lag__event_queue(queue, event);
     }
     gb_queued_event *queued = event_copy__event_queue(queue, event);
     if (queued == NULL) {
-        queue_lag__event_queue(queue, event->time_us);
+        queue_lag__event_queue(queue, event);
         return !is_of_client__event_queue(event->kind);
     }
     queue_push__event_queue(queue, queued);
@@ -73108,7 +73210,7 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
     queue->taken = queued->next;
     queued->next = NULL;
     atomic_store_explicit(&queue->unread_since, 0, memory_order_relaxed);
-    gb_call_backlog *backlog = backlog_of__event_queue(queue, queued->event.kind);
+    gb_call_backlog *backlog = backlog_of__event_queue(queue, &queued->event);
     if (backlog != NULL) {
         atomic_fetch_sub(&backlog->count, 1);
         atomic_fetch_sub(&backlog->size, queued->event.payload.len);
@@ -73116,7 +73218,7 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
         atomic_fetch_sub(&queue->count, 1);
         atomic_fetch_sub(&queue->size, queued->size);
     }
-    if (is_about_state__event_queue(queued->event.kind)) {
+    if (is_about_state__event_queue(&queued->event)) {
         atomic_fetch_sub(&queue->state_count, 1);
     }
     if (queued->event.kind == GB_EVENT_LAGGED) {
@@ -75778,6 +75880,8 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     return GB_OK;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/digest_select.c"
 
@@ -75887,8 +75991,6 @@ void gb_map_fingerprints(const gb_map *map, uint8_t bits, uint64_t *out)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/expiry.c"
 

@@ -798,6 +798,7 @@ enum {
     GB_EVENT_DELTA = 8,
     GB_EVENT_LAGGED = 9,
 
+
     GB_EVENT_PACING = 10,
 
     GB_EVENT_LIMIT = 11,
@@ -872,6 +873,11 @@ enum {
 
 
 };
+
+
+
+
+#define GB_LAGGED_USER_EVENTS 0x01u
 
 
 #define GB_PROBLEM_HAS_ENDED 0x01u
