@@ -10,13 +10,15 @@ from c_source import DIRECTIVE, Source, SourceError, references, split
 
 # These select what all system headers declare, so they must precede the first one.
 FEATURE_MACRO = re.compile(r"^#define (_\w+_SOURCE)\b.*", re.M)
+# These repeat declarations of the other public headers, so one source file cannot have both.
+BINDING_HEADERS = {"include/goferbroke/binding.h", "include/goferbroke/binding_c.h"}
 
 
 class Amalgamation:
     def __init__(self, root: pathlib.Path) -> None:
         self.files: dict[str, Source] = {}
         found = (file for folder in ("csrc", "include") for file in (root / folder).rglob("[!.]*.[ch]"))
-        for path in sorted(file.relative_to(root).as_posix() for file in found):
+        for path in sorted({file.relative_to(root).as_posix() for file in found} - BINDING_HEADERS):
             try:
                 self.files[path] = Source((root / path).read_text(encoding="utf-8"))
             except SourceError as error:

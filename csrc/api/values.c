@@ -1,25 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* values.c: converts between C types and the big-endian bytes of values. */
+#include <goferbroke/flat.h>
 #include <goferbroke/values.h>
 
+#include "api/convert.h"
 #include "platform/bytes.h"
-
-typedef struct integer_type {
-    uint8_t size; /* 0: not an integer type */
-    bool is_signed;
-} integer_type;
-
-static integer_type integer_type_of(gb_value_type type)
-{
-    static const integer_type types[GB_VALUE_TYPE_COUNT] = {
-        [GB_VALUE_INT] = {8, true},     [GB_VALUE_INT8] = {1, true},
-        [GB_VALUE_INT16] = {2, true},   [GB_VALUE_INT32] = {4, true},
-        [GB_VALUE_INT64] = {8, true},   [GB_VALUE_UINT8] = {1, false},
-        [GB_VALUE_UINT16] = {2, false}, [GB_VALUE_UINT32] = {4, false},
-        [GB_VALUE_UINT64] = {8, false},
-    };
-    return type < GB_VALUE_TYPE_COUNT ? types[type] : (integer_type){0, false};
-}
 
 /* Which value is meant. */
 typedef struct place {
@@ -68,7 +53,7 @@ static gb_err set_bytes(place at, const void *value, size_t size, uint64_t ttl_m
 static gb_err set_integer(place at, gb_value_type type, uint64_t bits, bool is_negative,
                           uint64_t ttl_ms)
 {
-    integer_type integer = integer_type_of(type);
+    gb_integer_type integer = gb_integer_type_of(type);
     if (integer.size == 0 || (is_negative && !integer.is_signed)) {
         return GB_ETYPE;
     }
@@ -130,13 +115,7 @@ static gb_err get(place at, gb_record **record, gb_delta *view)
     return err;
 }
 
-typedef struct scalar {
-    gb_value_type type;
-    bool is_negative; /* only a signed integer */
-    uint64_t bits;    /* sign-extended */
-} scalar;
-
-static gb_err get_scalar(place at, scalar *out)
+static gb_err get_scalar(place at, gb_scalar *out)
 {
     gb_record *record;
     gb_delta view;
@@ -144,24 +123,20 @@ static gb_err get_scalar(place at, scalar *out)
     if (err != GB_OK) {
         return err;
     }
-    out->type = view.type;
-    out->is_negative = integer_type_of(view.type).is_signed && view.value.base[0] >= 0x80;
-    out->bits = out->is_negative ? UINT64_MAX : 0;
-    for (size_t i = 0; i < view.value.len && i < sizeof out->bits; i++) {
-        out->bits = (out->bits & (UINT64_MAX >> 8)) << 8 | view.value.base[i];
-    }
+    *out = gb_scalar_of((gb_typed_value){view.type, view.value});
     gb_node_record_release(at.node, record);
     return GB_OK;
 }
 
 static gb_err get_int(place at, int64_t *out)
 {
-    scalar value;
+    gb_scalar value;
     gb_err err = get_scalar(at, &value);
     if (err != GB_OK) {
         return err;
     }
-    if (integer_type_of(value.type).size == 0 || (!value.is_negative && value.bits > INT64_MAX)) {
+    if (gb_integer_type_of(value.type).size == 0 ||
+        (!value.is_negative && value.bits > INT64_MAX)) {
         return GB_ETYPE;
     }
     memcpy(out, &value.bits, sizeof *out);
@@ -170,12 +145,12 @@ static gb_err get_int(place at, int64_t *out)
 
 static gb_err get_uint(place at, uint64_t *out)
 {
-    scalar value;
+    gb_scalar value;
     gb_err err = get_scalar(at, &value);
     if (err != GB_OK) {
         return err;
     }
-    if (integer_type_of(value.type).size == 0 || value.is_negative) {
+    if (gb_integer_type_of(value.type).size == 0 || value.is_negative) {
         return GB_ETYPE;
     }
     *out = value.bits;
@@ -184,7 +159,7 @@ static gb_err get_uint(place at, uint64_t *out)
 
 static gb_err get_double(place at, double *out)
 {
-    scalar value;
+    gb_scalar value;
     gb_err err = get_scalar(at, &value);
     if (err != GB_OK) {
         return err;
@@ -198,7 +173,7 @@ static gb_err get_double(place at, double *out)
 
 static gb_err get_bool(place at, bool *out)
 {
-    scalar value;
+    gb_scalar value;
     gb_err err = get_scalar(at, &value);
     if (err != GB_OK) {
         return err;
@@ -251,6 +226,21 @@ static gb_err get_string(place at, char *out, size_t capacity, size_t *size)
 static gb_err get_bytes(place at, void *out, size_t capacity, size_t *size)
 {
     return get_copy(at, GB_VALUE_BYTES, out, capacity, size);
+}
+
+static gb_err get_converted(place at, gb_conversion to)
+{
+    if (at.group == NULL || at.key == NULL || !gb_conversion_is_valid(to)) {
+        return GB_EINVAL;
+    }
+    gb_record *record;
+    gb_delta view;
+    gb_err err = get(at, &record, &view);
+    if (err == GB_OK) {
+        err = gb_convert((gb_typed_value){view.type, view.value}, to);
+        gb_node_record_release(at.node, record);
+    }
+    return err;
 }
 
 /* ---- Values of members ----------------------------------------------------------------------- */
@@ -395,4 +385,51 @@ gb_err gb_node_get_shared_bytes(gb_node *node, const char *group, const char *ke
                                 size_t capacity, size_t *size)
 {
     return get_bytes(shared(node, group, key), out, capacity, size);
+}
+
+/* ---- Converting reads ------------------------------------------------------------------------ */
+
+gb_err gb_node_get_as_bool(gb_node *node, const char *member, const char *group, const char *key,
+                           bool *out)
+{
+    return get_converted(of_member(node, member, group, key), gb_to_bool(out));
+}
+
+gb_err gb_node_get_as_int(gb_node *node, const char *member, const char *group, const char *key,
+                          int64_t *out)
+{
+    return get_converted(of_member(node, member, group, key), gb_to_int(out));
+}
+
+gb_err gb_node_get_as_double(gb_node *node, const char *member, const char *group, const char *key,
+                             double *out)
+{
+    return get_converted(of_member(node, member, group, key), gb_to_double(out));
+}
+
+gb_err gb_node_get_as_string(gb_node *node, const char *member, const char *group, const char *key,
+                             char *out, size_t capacity, size_t *size)
+{
+    return get_converted(of_member(node, member, group, key), gb_to_string(out, capacity, size));
+}
+
+gb_err gb_node_get_shared_as_bool(gb_node *node, const char *group, const char *key, bool *out)
+{
+    return get_converted(shared(node, group, key), gb_to_bool(out));
+}
+
+gb_err gb_node_get_shared_as_int(gb_node *node, const char *group, const char *key, int64_t *out)
+{
+    return get_converted(shared(node, group, key), gb_to_int(out));
+}
+
+gb_err gb_node_get_shared_as_double(gb_node *node, const char *group, const char *key, double *out)
+{
+    return get_converted(shared(node, group, key), gb_to_double(out));
+}
+
+gb_err gb_node_get_shared_as_string(gb_node *node, const char *group, const char *key, char *out,
+                                    size_t capacity, size_t *size)
+{
+    return get_converted(shared(node, group, key), gb_to_string(out, capacity, size));
 }

@@ -125,6 +125,11 @@ static bool is_space(uint32_t c)
     return c == ' ' || c == '\t' || is_pasted_space(c);
 }
 
+static bool is_unicode_space(uint32_t c)
+{
+    return is_space(c) || c == '\v' || c == '\f' || c == 0x85 || c == 0x2028 || c == 0x2029;
+}
+
 static bool is_control(uint32_t c)
 {
     return c < 0x20 || (c >= 0x7f && c <= 0x9f) || c == 0x2028 || c == 0x2029;
@@ -158,6 +163,11 @@ static gb_slice trim(gb_slice text, bool (*is_padding)(uint32_t))
 gb_slice gb_form_trim(gb_slice text)
 {
     return trim(text, is_space);
+}
+
+gb_slice gb_form_trim_unicode(gb_slice text)
+{
+    return trim(text, is_unicode_space);
 }
 
 gb_slice gb_form_trim_pasted(gb_slice text)

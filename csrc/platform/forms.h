@@ -44,6 +44,8 @@ void gb_form_copy(char *to, gb_slice text);
 size_t gb_form_space(gb_slice text, size_t at);
 /* Drops surrounding white space. */
 gb_slice gb_form_trim(gb_slice text);
+/* Also drops the other characters that Unicode counts as white space, such as a form feed. */
+gb_slice gb_form_trim_unicode(gb_slice text);
 /* Drops surrounding line endings and no-break spaces, but keeps ASCII spaces. For strings. */
 gb_slice gb_form_trim_pasted(gb_slice text);
 /* Drops surrounding white space and one pair of straight quotes. For all other types. */

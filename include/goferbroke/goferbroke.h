@@ -46,6 +46,7 @@
 #include "goferbroke/node.h"
 #include "goferbroke/config.h"
 #include "goferbroke/values.h"
+#include "goferbroke/flat.h"
 #include "goferbroke/diagnostics.h"
 #include "goferbroke/monitoring.h"
 

@@ -8,10 +8,10 @@
 readonly exempt_list=scripts/lint-exempt.txt
 
 # Prints every file that is not exempt. The released programs in Tests/Compatibility must stay unchanged, and
-# sdk/go/internal/generated is generated.
+# sdk/go/internal/generated is generated. binding.h includes nothing, so it does not compile alone.
 files_to_lint() {
     find . \( -name .git -o -name '.build*' -o -path './build*' -o -name __pycache__ -o -path ./sdk/go/internal/generated \
-        -o -path './Tests/Compatibility/0.*' \) -prune -o -type f -printf '%P\n' |
+        -o -path './Tests/Compatibility/0.*' -o -path ./include/goferbroke/binding.h \) -prune -o -type f -printf '%P\n' |
         grep -vxFf "$exempt_list" | sort
 }
 

@@ -32,6 +32,106 @@ gb_err gb_options_copy(void *out, size_t out_size, const void *given, size_t fir
                        const char *operation, gb_err_info *info);
 
 #endif
+#line 1 "csrc/api/convert.h"
+
+
+
+#ifndef GB_API_CONVERT_H
+#define GB_API_CONVERT_H
+
+
+
+
+
+typedef struct gb_typed_value {
+    gb_value_type type;
+    gb_slice bytes;
+} gb_typed_value;
+
+typedef struct gb_integer_type {
+    uint8_t size;
+    bool is_signed;
+} gb_integer_type;
+
+gb_integer_type gb_integer_type_of(gb_value_type type);
+
+typedef struct gb_scalar {
+    gb_value_type type;
+    bool is_negative;
+    uint64_t bits;
+} gb_scalar;
+
+
+gb_scalar gb_scalar_of(gb_typed_value value);
+
+
+typedef struct gb_conversion {
+    enum { GB_TO_BOOL, GB_TO_INT, GB_TO_DOUBLE, GB_TO_STRING } kind;
+    void *out;
+    size_t capacity;
+    size_t *size;
+} gb_conversion;
+
+static inline gb_conversion gb_to_bool(bool *out)
+{
+    return (gb_conversion){.kind = GB_TO_BOOL, .out = out};
+}
+
+static inline gb_conversion gb_to_int(int64_t *out)
+{
+    return (gb_conversion){.kind = GB_TO_INT, .out = out};
+}
+
+static inline gb_conversion gb_to_double(double *out)
+{
+    return (gb_conversion){.kind = GB_TO_DOUBLE, .out = out};
+}
+
+static inline gb_conversion gb_to_string(char *out, size_t capacity, size_t *size)
+{
+    return (gb_conversion){.kind = GB_TO_STRING, .out = out, .capacity = capacity, .size = size};
+}
+
+
+static inline bool gb_conversion_is_valid(gb_conversion to)
+{
+    return to.out != NULL || (to.kind == GB_TO_STRING && to.capacity == 0);
+}
+
+
+gb_err gb_convert(gb_typed_value value, gb_conversion to);
+
+#endif
+#line 1 "csrc/platform/alloc.h"
+
+
+#ifndef GB_PLATFORM_ALLOC_H
+#define GB_PLATFORM_ALLOC_H
+
+#include <stddef.h>
+
+
+
+
+void *gb_alloc(const gb_allocator *allocator, size_t size);
+
+
+void *gb_alloc_zeroed(const gb_allocator *allocator, size_t size);
+
+
+void *gb_alloc_array(const gb_allocator *allocator, size_t count, size_t size);
+
+
+
+void *gb_realloc_array(const gb_allocator *allocator, void *memory, size_t count, size_t size);
+
+
+void gb_free(const gb_allocator *allocator, void *memory);
+
+
+void *gb_alloc_copy(const gb_allocator *allocator, const void *bytes, size_t len);
+
+#endif
 #line 1 "csrc/engine/core/shared_limits.h"
 
 
@@ -232,36 +332,6 @@ const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info);
 gb_config *gb_config_new_with(const gb_allocator *allocator);
 
 #endif
-#line 1 "csrc/platform/alloc.h"
-
-
-#ifndef GB_PLATFORM_ALLOC_H
-#define GB_PLATFORM_ALLOC_H
-
-#include <stddef.h>
-
-
-
-
-void *gb_alloc(const gb_allocator *allocator, size_t size);
-
-
-void *gb_alloc_zeroed(const gb_allocator *allocator, size_t size);
-
-
-void *gb_alloc_array(const gb_allocator *allocator, size_t count, size_t size);
-
-
-
-void *gb_realloc_array(const gb_allocator *allocator, void *memory, size_t count, size_t size);
-
-
-void gb_free(const gb_allocator *allocator, void *memory);
-
-
-void *gb_alloc_copy(const gb_allocator *allocator, const void *bytes, size_t len);
-
-#endif
 #line 1 "csrc/platform/assert.h"
 
 
@@ -383,6 +453,8 @@ void gb_form_copy(char *to, gb_slice text);
 size_t gb_form_space(gb_slice text, size_t at);
 
 gb_slice gb_form_trim(gb_slice text);
+
+gb_slice gb_form_trim_unicode(gb_slice text);
 
 gb_slice gb_form_trim_pasted(gb_slice text);
 
@@ -512,68 +584,6 @@ const gb_config_key *gb_cluster_key_at(uint32_t position);
 const char *gb_cluster_key_refusal(gb_slice name, gb_slice text);
 
 #endif
-#line 1 "csrc/api/start.h"
-
-
-#ifndef GB_TRANSPORT_API_START_H
-#define GB_TRANSPORT_API_START_H
-
-
-
-
-typedef struct gb_start_options {
-    gb_node_options node;
-    gb_security_options security;
-    gb_network_options network;
-    gb_detector_options detector;
-    gb_endpoint seeds[GB_SEEDS_MAX];
-    gb_endpoint advertised[GB_HELLO_ADDRESSES_MAX];
-    gb_tag tags[GB_TAGS_MAX];
-    char name[2 * (GB_NAME_SIZE_MAX + 1)];
-} gb_start_options;
-
-void gb_start_options_make(const gb_config *config, gb_start_options *out);
-
-#endif
-#line 1 "csrc/codec/cluster_ids.h"
-
-
-#ifndef GB_CODEC_CLUSTER_IDS_H
-#define GB_CODEC_CLUSTER_IDS_H
-
-
-
-#define GB_CLUSTER_IDS_MAX 8u
-#define GB_CLUSTER_IDS_SIZE_MAX ((size_t)GB_CLUSTER_IDS_MAX * 8)
-
-
-typedef struct gb_cluster_ids {
-    uint64_t ids[GB_CLUSTER_IDS_MAX];
-    uint32_t count;
-} gb_cluster_ids;
-
-
-typedef enum gb_tie {
-    GB_TIE_NONE,
-
-    GB_TIE_TENTATIVE,
-
-    GB_TIE_GUARDED,
-} gb_tie;
-
-
-
-bool gb_cluster_ids_merge(gb_cluster_ids *ids, const gb_cluster_ids *other);
-
-bool gb_cluster_ids_intersect(const gb_cluster_ids *a, const gb_cluster_ids *b);
-
-
-gb_slice gb_cluster_ids_encode(const gb_cluster_ids *ids, uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX]);
-
-
-bool gb_cluster_ids_decode(gb_slice bytes, gb_cluster_ids *out);
-
-#endif
 #line 1 "include/goferbroke_catalog.h"
 
 
@@ -692,93 +702,667 @@ void gb_service_tags_visit(const gb_tag *tags, size_t count, gb_instance_visitor
 const char *gb_service_tag_mistake(gb_tag tag);
 
 #endif
-#line 1 "csrc/engine/membership/tags.h"
-
-
-#ifndef GB_ENGINE_MEMBERSHIP_TAGS_H
-#define GB_ENGINE_MEMBERSHIP_TAGS_H
+#line 1 "include/goferbroke_bridge.h"
 
 
 
-
-typedef struct gb_tag_changes {
-    const gb_tag *sets;
-    size_t set_count;
-    const gb_tag *deletes;
-    size_t delete_count;
-} gb_tag_changes;
+#ifndef GB_BRIDGE_H
+#define GB_BRIDGE_H
 
 
 
-gb_err gb_tags_change(gb_engine *e, gb_time_us now, const gb_tag_changes *changes);
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+typedef bool gb_bridge_hook(void *user, const gb_event *event, uint64_t queued_count);
+
+
+void gb_bridge_set_hook(gb_node *node, gb_bridge_hook *hook, void *user);
+
+
+
+
+
+gb_err gb_bridge_write(gb_node *node, gb_delta *change);
+
+
+
+typedef void gb_bridge_job(void *user);
+
+
+
+
+gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
+
+
+
+uint64_t gb_bridge_own_version(gb_node *node);
+
+
+
+
+
+#define GB_BRIDGE_CALL_HAS_KEYS 0x01000000u
+
+
+gb_err gb_bridge_stop_serving(gb_node *node, gb_slice topic);
+
+
+
+gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count);
+gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
+
+
+
+
+gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count,
+                             const gb_tag *deletes, size_t delete_count);
+
+
+gb_err gb_bridge_change_services(gb_node *node, const gb_service_change *change, gb_err_info *info);
+gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user);
+gb_err gb_bridge_find_drain(gb_node *node, uint8_t scope, gb_slice name, gb_drain_visitor *visit,
+                            void *user);
+gb_err gb_bridge_find_own(gb_node *node, gb_slice id, gb_instance_visitor *visit, void *user);
+gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out);
+gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size);
+gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
+gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user);
+
+uint64_t gb_bridge_visit_changed(gb_node *node, gb_slice service, uint64_t since,
+                                 gb_changed_visitor *visit, void *user);
+void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user);
+
+
+
+bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
+                           char scope[GB_CLIENT_SCOPE_SIZE_MAX]);
+
+
+typedef void gb_bridge_token_visitor(void *user, gb_slice token, uint32_t flags, const char *scope);
+
+void gb_bridge_visit_tokens(gb_node *node, gb_bridge_token_visitor *visit, void *user);
+
+
+void gb_bridge_token_warnings(const gb_security_options *options, char *out, size_t capacity);
+
+
+uint64_t gb_bridge_token_digest(const char *salt, gb_slice token);
+
+#define GB_BRIDGE_CLUSTER_ID_SIZE 17
+
+
+bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
+
+
+const char *gb_bridge_dial_reason(size_t reason);
+
+uint64_t gb_bridge_dial_count(const gb_engine *engine, size_t reason);
+
+uint64_t gb_bridge_duplicate_bytes(const gb_engine *engine);
+
+#define GB_BRIDGE_IDENTITY_SIZE 64
+
+size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE]);
+
+
+void gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, const gb_address *addresses,
+                                uint32_t count);
+
+
+
+bool gb_bridge_problem_kind(size_t index, gb_problem *out);
+
+
+enum {
+    GB_BRIDGE_NETWORK_UNDEFINED = 0,
+    GB_BRIDGE_NETWORK_LOCAL = 1,
+    GB_BRIDGE_NETWORK_PRIVATE = 2,
+    GB_BRIDGE_NETWORK_PUBLIC = 3,
+    GB_BRIDGE_NETWORK_DYNAMIC = 4,
+};
+
+
+typedef struct gb_bridge_host {
+    uint32_t own_network_type;
+    uint32_t file_network_type;
+    bool has_default_seed;
+} gb_bridge_host;
+
+
+gb_err gb_bridge_describe_host(gb_node *node, gb_bridge_host host);
+
+bool gb_bridge_network_mismatch(gb_node *node, uint32_t type, char *out, size_t capacity);
+
+
+
+void gb_bridge_set_problem(gb_node *node, const char *code, const char *subject,
+                           const char *detail);
+
+void gb_bridge_report_problem(gb_node *node, const char *code, const char *message,
+                              const char *detail, const char *advice, uint64_t quiet_us);
+
+void gb_bridge_note_joining(gb_node *node, const char *attempt);
+
+
+
+bool gb_bridge_publish_problems(gb_node *node);
+
+
+typedef struct gb_bridge_detector_work {
+    uint64_t checks;
+    uint64_t probes;
+    uint64_t probes_through_others;
+    uint64_t probes_answered;
+    uint64_t accusations;
+    uint64_t retractions;
+    uint64_t suspicions;
+    uint64_t deaths;
+    uint64_t revivals;
+    uint64_t pauses;
+    uint64_t paused_us;
+    uint32_t local_health;
+} gb_bridge_detector_work;
+
+typedef struct gb_bridge_link {
+    gb_slice peer;
+    double phi;
+    uint64_t round_trip_us;
+} gb_bridge_link;
+
+
+
+gb_err gb_bridge_report_health(gb_node *node, const gb_bridge_detector_work *work,
+                               const gb_bridge_link *links, size_t count);
+
+
+#define GB_SEED_LIST_SIZE_MAX 65536
+typedef void gb_bridge_seed_visitor(void *user, const char *host, uint16_t port);
+
+
+gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_visitor *visit,
+                                void *user, gb_err_info *info);
+
+
+typedef struct gb_bridge_host_state {
+    bool is_responsive;
+    bool is_serving;
+    uint32_t handlers_running;
+} gb_bridge_host_state;
+
+
+gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
+                         size_t capacity, size_t *size);
+
+
+
+gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,
+                              gb_err_info *info);
+
+
+
+gb_err gb_bridge_check_store(const char *path, const char *cluster, const char *name,
+                             gb_err_info *info);
+
+
+
+gb_err gb_bridge_check_bind(const char *host, uint16_t port, bool is_udp, char *out, size_t size,
+                            gb_err_info *info);
+
+
+struct gb_tls_session;
+
+
+
+gb_err gb_bridge_https_open(gb_node *node, struct gb_tls_session **out);
+void gb_bridge_https_close(struct gb_tls_session *session);
+
+
+
+
+gb_err gb_bridge_https_receive(struct gb_tls_session *session, gb_slice bytes, gb_out *plain,
+                               gb_out *wire);
+
+
+gb_err gb_bridge_https_send(struct gb_tls_session *session, gb_slice plain, gb_out *wire);
+
+void gb_bridge_https_shutdown(struct gb_tls_session *session, gb_out *wire);
+
+
+#define GB_BRIDGE_OPERATOR_NAME "gofer"
+
+gb_err gb_bridge_open_client(const char *door, const char *name,
+                             const gb_security_options *security, uint64_t timeout_us,
+                             gb_client **out, gb_err_info *info);
+
+
+
+gb_err gb_bridge_send_requests(gb_client *client, uint32_t first_id, const uint8_t *payloads,
+                               const size_t *sizes, size_t count, uint64_t timeout_us);
 
 #endif
-#line 1 "csrc/engine/catalog/catalog.h"
-
-
-#ifndef GB_ENGINE_CATALOG_CATALOG_H
-#define GB_ENGINE_CATALOG_CATALOG_H
+#line 1 "csrc/runtime/handoff/epoch.h"
 
 
 
 
 
 
-void gb_catalog_work(gb_engine *e);
-
-void gb_catalog_hand_over(gb_engine *e);
-
-gb_err gb_catalog_answer_drain(gb_engine *e, gb_slice payload);
-
-void gb_catalog_check(const gb_engine *e);
-void gb_catalog_close(gb_engine *e);
 
 
-gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes *changes);
 
 
-bool gb_catalog_take_mistakes(gb_engine *e, char *out, size_t capacity);
+
+
+
+
+#ifndef GB_TRANSPORT_HANDOFF_EPOCH_H
+#define GB_TRANSPORT_HANDOFF_EPOCH_H
+
+
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define GB_EPOCH_STRIPES 16
+#define GB_EPOCH_BIN_SIZE 126
+
+typedef void (*gb_epoch_release_fn)(const gb_allocator *allocator, void *object);
+
+typedef struct gb_epoch_bin gb_epoch_bin;
+
+typedef struct gb_epoch_stripe {
+    _Atomic uint32_t readers[2];
+    uint8_t apart[56];
+} gb_epoch_stripe;
+
+typedef struct gb_epoch {
+    const gb_allocator *allocator;
+    _Atomic uint64_t number;
+    gb_epoch_bin *present;
+    gb_epoch_bin *previous;
+    gb_epoch_bin *ready;
+    size_t count;
+    gb_epoch_stripe stripes[GB_EPOCH_STRIPES];
+} gb_epoch;
+
+
+void gb_epoch_init(gb_epoch *epoch, const gb_allocator *allocator);
+
+
+void gb_epoch_settle(gb_epoch *epoch);
+
+void gb_epoch_deinit(gb_epoch *epoch);
+
+
+_Atomic uint32_t *gb_epoch_enter(gb_epoch *epoch);
+void gb_epoch_exit(_Atomic uint32_t *section);
+
+
+
+void gb_epoch_retire(gb_epoch *epoch, gb_epoch_release_fn release, void *object);
+
+
+
+
+bool gb_epoch_collect(gb_epoch *epoch, size_t count_max);
 
 #endif
-#line 1 "csrc/engine/core/authorizer.h"
-
-
-
-#ifndef GB_ENGINE_CORE_AUTHORIZER_H
-#define GB_ENGINE_CORE_AUTHORIZER_H
+#line 1 "csrc/monitor/inspect/json_writer.h"
 
 
 
 
 
-typedef struct gb_greeting {
-    uint64_t link;
-    uint8_t role;
+
+#ifndef GB_TRANSPORT_INSPECT_JSON_WRITER_H
+#define GB_TRANSPORT_INSPECT_JSON_WRITER_H
+
+
+
+
+
+
+#define GB_JSON_SIZE_MAX ((size_t)1024 * 1024)
+
+
+typedef struct gb_json_writer {
+    const gb_allocator *allocator;
+    uint8_t *bytes;
+    size_t size;
+    size_t capacity;
+    bool needs_comma;
+    gb_err err;
+} gb_json_writer;
+
+
+void gb_json_open(gb_json_writer *w, const char *key, char bracket);
+void gb_json_close(gb_json_writer *w, char bracket);
+
+
+void gb_json_put_key(gb_json_writer *w, gb_slice key);
+void gb_json_put_slice(gb_json_writer *w, const char *key, gb_slice text);
+void gb_json_put_text(gb_json_writer *w, const char *key, const char *text);
+
+void gb_json_put_parts(gb_json_writer *w, const char *key, const gb_slice *parts, size_t count);
+
+void gb_json_put_null(gb_json_writer *w, const char *key);
+void gb_json_put_bool(gb_json_writer *w, const char *key, bool value);
+void gb_json_put_uint(gb_json_writer *w, const char *key, uint64_t value);
+
+void gb_json_put_millionths(gb_json_writer *w, const char *key, uint64_t millionths);
+
+void gb_json_put_time(gb_json_writer *w, const char *key, int64_t time_ms);
+
+#endif
+#line 1 "csrc/monitor/inspect/inspector.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_INSPECT_INSPECTOR_H
+#define GB_TRANSPORT_INSPECT_INSPECTOR_H
+
+
+
+
+
+
+#define GB_INSPECTIONS_MAX 32
+
+
+typedef struct gb_inspector_hooks {
+
+    void (*write_report)(void *user, gb_json_writer *w, gb_time_us now);
+    bool (*has_tls)(void *user);
+
+    bool (*is_revoked)(void *user, gb_slice status);
+} gb_inspector_hooks;
+
+typedef struct gb_inspector {
+    const gb_allocator *allocator;
+    gb_engine *engine;
     gb_slice name;
-    gb_slice token;
-} gb_greeting;
+    const gb_inspector_hooks *hooks;
+    void *user;
+    struct gb_inspection *inspections;
+    struct gb_arrival *arrivals;
+    uint64_t call_count;
+} gb_inspector;
 
-typedef struct gb_ruling {
-    uint8_t client_flags;
-    char text[GB_ERROR_TEXT_MAX + 1];
-} gb_ruling;
+
+void gb_inspector_init(gb_inspector *inspector, const gb_allocator *allocator, gb_engine *engine,
+                       gb_slice name, const gb_inspector_hooks *hooks, void *user);
+
+void gb_inspector_deinit(gb_inspector *inspector);
 
 
-typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling *out);
+
+void gb_inspector_handle(gb_inspector *inspector, const gb_event *event, gb_time_us now);
+
+gb_time_us gb_inspector_deadline(const gb_inspector *inspector);
+
+void gb_inspector_run(gb_inspector *inspector, gb_time_us now);
+
+
+const char *gb_inspector_refusal_name(size_t reason);
 
 #endif
-#line 1 "csrc/engine/core/reserved.h"
+#line 1 "csrc/monitor/metrics/counts.h"
 
 
-#ifndef GB_ENGINE_CORE_RESERVED_H
-#define GB_ENGINE_CORE_RESERVED_H
+#ifndef GB_TRANSPORT_METRICS_COUNTS_H
+#define GB_TRANSPORT_METRICS_COUNTS_H
 
+
+
+#define GB_BUCKET_COUNT 9
+
+typedef struct gb_bucket {
+    uint64_t limit_us;
+    const char *label;
+} gb_bucket;
+
+typedef struct gb_histogram {
+    uint64_t counts[GB_BUCKET_COUNT];
+    uint64_t sum_us;
+} gb_histogram;
+
+gb_bucket gb_histogram_bucket(size_t index);
+void gb_histogram_record(gb_histogram *histogram, uint64_t duration_us);
+
+typedef struct gb_counts {
+    uint64_t started[GB_CALL_SYNC + 1];
+    uint64_t failed[GB_CALL_SYNC + 1];
+    uint64_t open;
+    gb_histogram requests;
+    gb_histogram exchanges;
+} gb_counts;
+
+void gb_counts_start_call(gb_counts *counts, uint8_t kind);
+
+void gb_counts_end_call(gb_counts *counts, const gb_event *event);
+
+#endif
+#line 1 "csrc/monitor/metrics/health.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_METRICS_HEALTH_H
+#define GB_TRANSPORT_METRICS_HEALTH_H
+
+
+
+#include <pthread.h>
+
+
+#define GB_HEALTH_LINKS_MAX 64
+
+typedef struct gb_link_health {
+    uint32_t phi_milli;
+    uint64_t round_trip_us;
+} gb_link_health;
+
+
+typedef struct gb_health {
+    const gb_allocator *allocator;
+    const gb_detector *detector;
+    pthread_mutex_t mutex;
+    struct gb_health_report *report;
+} gb_health;
+
+void gb_health_init(gb_health *health, const gb_allocator *allocator);
+void gb_health_deinit(gb_health *health);
+
+
+gb_link_health gb_health_of_link(gb_health *health, gb_slice name);
+
+gb_bridge_detector_work gb_health_of_detector(gb_health *health);
+
+
+gb_err gb_health_put(gb_health *health, const gb_bridge_detector_work *work,
+                     const gb_bridge_link *links, size_t count);
+
+#endif
+#line 1 "csrc/net/interfaces.h"
+
+
+#ifndef GB_TRANSPORT_NET_INTERFACES_H
+#define GB_TRANSPORT_NET_INTERFACES_H
+
+
+
+#include <ifaddrs.h>
+
+
+typedef struct gb_ip_text {
+    char text[64];
+} gb_ip_text;
+
+
+typedef struct gb_ip_list {
+    gb_ip_text items[GB_HELLO_ADDRESSES_MAX];
+    uint32_t count;
+} gb_ip_list;
+
+
+void gb_ip_list_add(gb_ip_list *list, const char *host);
+
+
+bool gb_interfaces_have(const struct ifaddrs *interfaces, const char *host);
+
+
+void gb_interfaces_collect(const struct ifaddrs *interfaces, bool with_v6, gb_ip_list *list);
+
+void gb_routes_collect(const gb_ip_list *targets, bool with_v6, gb_ip_list *list);
+
+bool gb_interfaces_are_v6_only(const struct ifaddrs *interfaces);
+
+#endif
+#line 1 "csrc/platform/hash_map.h"
+
+
+#ifndef GB_PLATFORM_HASH_MAP_H
+#define GB_PLATFORM_HASH_MAP_H
+
+#include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 
-#define GB_CALL_ID_RESERVED (UINT64_C(1) << 63)
 
-#define GB_EVENT_IS_RESERVED 0x80000000u
+
+
+
+typedef bool (*gb_hash_map_equal_fn)(void *user, const void *item, const void *key);
+
+
+
+
+typedef struct gb_hash_map {
+    const gb_allocator *allocator;
+    gb_hash_map_equal_fn equal;
+    void *user;
+    void **items;
+    uint32_t *tags;
+    size_t capacity;
+    size_t count;
+} gb_hash_map;
+
+
+void gb_hash_map_init(gb_hash_map *map, const gb_allocator *allocator, gb_hash_map_equal_fn equal,
+                      void *user);
+
+
+void gb_hash_map_deinit(gb_hash_map *map);
+
+
+
+
+gb_err gb_hash_map_reserve(gb_hash_map *map, size_t count);
+
+
+void *gb_hash_map_find(const gb_hash_map *map, uint64_t hash, const void *key);
+
+
+
+
+gb_err gb_hash_map_insert(gb_hash_map *map, uint64_t hash, void *item);
+
+
+void *gb_hash_map_remove(gb_hash_map *map, uint64_t hash, const void *key);
+
+
+void gb_hash_map_clear(gb_hash_map *map);
+
+
+
+void *gb_hash_map_next(const gb_hash_map *map, size_t *cursor);
+
+#endif
+#line 1 "csrc/platform/heap.h"
+
+
+#ifndef GB_PLATFORM_HEAP_H
+#define GB_PLATFORM_HEAP_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+
+
+
+typedef struct gb_heap_node {
+    uint64_t key;
+    uint64_t sequence;
+    size_t index;
+} gb_heap_node;
+
+#define GB_HEAP_NOWHERE SIZE_MAX
+
+typedef struct gb_heap {
+    const gb_allocator *allocator;
+    gb_heap_node **nodes;
+    size_t count;
+    size_t capacity;
+    uint64_t sequence;
+
+    bool (*wins_tie)(const gb_heap_node *a, const gb_heap_node *b);
+} gb_heap;
+
+
+void gb_heap_init(gb_heap *heap, const gb_allocator *allocator);
+
+
+void gb_heap_deinit(gb_heap *heap);
+
+static inline void gb_heap_node_init(gb_heap_node *node)
+{
+    node->key = 0;
+    node->sequence = 0;
+    node->index = GB_HEAP_NOWHERE;
+}
+
+static inline bool gb_heap_node_is_linked(const gb_heap_node *node)
+{
+    return node->index != GB_HEAP_NOWHERE;
+}
+
+
+
+
+gb_err gb_heap_reserve(gb_heap *heap, size_t count);
+
+
+
+
+gb_err gb_heap_set(gb_heap *heap, gb_heap_node *node, uint64_t key);
+
+
+void gb_heap_remove(gb_heap *heap, gb_heap_node *node);
+
+
+gb_heap_node *gb_heap_min(const gb_heap *heap);
+
+
+gb_heap_node *gb_heap_pop(gb_heap *heap, uint64_t key_max);
 
 #endif
 #line 1 "csrc/platform/limits.h"
@@ -1001,598 +1585,6 @@ _Static_assert(GB_KEYS_PER_PARTICIPANT_MAX >= GB_PENDING_SETS_MAX, "waiting sets
 _Static_assert(GB_PARTICIPANTS_MAX <= UINT16_MAX, "a participant's index on a link fits 16 bits");
 
 #endif
-#line 1 "csrc/platform/symbols.h"
-
-
-
-
-
-
-#ifndef GB_PLATFORM_SYMBOLS_H
-#define GB_PLATFORM_SYMBOLS_H
-
-#ifdef GB_PLANTED_BUGS
-#define identity_decode gb_internal_identity_decode
-#define identity_encode gb_internal_identity_encode
-#define identity_init gb_internal_identity_init
-#define identity_merge gb_internal_identity_merge
-#define identity_refuses_hello gb_internal_identity_refuses_hello
-#define identity_refuses_welcome gb_internal_identity_refuses_welcome
-#define pace_grant gb_internal_pace_grant
-#define pace_is_calm gb_internal_pace_is_calm
-#define pace_offer gb_internal_pace_offer
-#define probe_planted_answer__symbols gb_internal_probe_planted_answer
-#endif
-
-
-#define accusation_read gb_internal_accusation_read
-#define act_accuse gb_internal_act_accuse
-#define act_accuse_buried gb_internal_act_accuse_buried
-#define act_dead gb_internal_act_dead
-#define act_probe_through gb_internal_act_probe_through
-#define act_retract gb_internal_act_retract
-#define act_tick gb_internal_act_tick
-#define admit_all gb_internal_admit_all
-#define admit_delete gb_internal_admit_delete
-#define admit_due gb_internal_admit_due
-#define admit_is_open gb_internal_admit_is_open
-#define admit_set gb_internal_admit_set
-#define adopt_verdicts gb_internal_adopt_verdicts
-#define announce gb_internal_announce
-#define are_equal gb_internal_are_equal
-#define blob_exempt gb_internal_blob_exempt
-#define blob_fits gb_internal_blob_fits
-#define blob_make gb_internal_blob_make
-#define blob_make_exempt gb_internal_blob_make_exempt
-#define blob_release gb_internal_blob_release
-#define bulk_due gb_internal_bulk_due
-#define bulk_is_member gb_internal_bulk_is_member
-#define bulk_open gb_internal_bulk_open
-#define bulk_welcome gb_internal_bulk_welcome
-#define channel_clear gb_internal_channel_clear
-#define channel_consumed gb_internal_channel_consumed
-#define channel_feed gb_internal_channel_feed
-#define channel_grow gb_internal_channel_grow
-#define channel_has_room gb_internal_channel_has_room
-#define channel_receive gb_internal_channel_receive
-#define channel_send gb_internal_channel_send
-#define channel_withdraw gb_internal_channel_withdraw
-#define effect_add gb_internal_effect_add
-#define effect_close gb_internal_effect_close
-#define effect_dial gb_internal_effect_dial
-#define effect_notify gb_internal_effect_notify
-#define effect_notify_batch gb_internal_effect_notify_batch
-#define effect_send gb_internal_effect_send
-#define effect_unpack gb_internal_effect_unpack
-#define effects_deinit gb_internal_effects_deinit
-#define effects_trim gb_internal_effects_trim
-#define emit_awaited_until gb_internal_emit_awaited_until
-#define emit_deinit gb_internal_emit_deinit
-#define emit_settle gb_internal_emit_settle
-#define emit_start gb_internal_emit_start
-#define emit_stop gb_internal_emit_stop
-#define emit_work gb_internal_emit_work
-#define engine_after gb_internal_engine_after
-#define engine_at gb_internal_engine_at
-#define engine_copy_addresses gb_internal_engine_copy_addresses
-#define engine_fill_hello gb_internal_engine_fill_hello
-#define engine_fill_settings gb_internal_engine_fill_settings
-#define engine_is_cut_off gb_internal_engine_is_cut_off
-#define engine_is_own_address gb_internal_engine_is_own_address
-#define engine_name gb_internal_engine_name
-#define engine_next_tick gb_internal_engine_next_tick
-#define engine_publish_self gb_internal_engine_publish_self
-#define engine_purge gb_internal_engine_purge
-#define engine_request_no gb_internal_engine_request_no
-#define engine_reserve_slots gb_internal_engine_reserve_slots
-#define engine_settle gb_internal_engine_settle
-#define engine_stop gb_internal_engine_stop
-#define engine_want_generation gb_internal_engine_want_generation
-#define event_free gb_internal_event_free
-#define event_make gb_internal_event_make
-#define feed_deinit gb_internal_feed_deinit
-#define feed_drained gb_internal_feed_drained
-#define feed_enqueue gb_internal_feed_enqueue
-#define feed_has_room gb_internal_feed_has_room
-#define feed_is_empty gb_internal_feed_is_empty
-#define feed_is_resetting gb_internal_feed_is_resetting
-#define feed_link gb_internal_feed_link
-#define find_peer gb_internal_find_peer
-#define flow_answer gb_internal_flow_answer
-#define flow_ask gb_internal_flow_ask
-#define flow_ceiling gb_internal_flow_ceiling
-#define flow_composed gb_internal_flow_composed
-#define flow_configure gb_internal_flow_configure
-#define flow_fill_settings gb_internal_flow_fill_settings
-#define flow_init gb_internal_flow_init
-#define flow_judge gb_internal_flow_judge
-#define flow_link_lost gb_internal_flow_link_lost
-#define flow_moved gb_internal_flow_moved
-#define flow_offered gb_internal_flow_offered
-#define flow_rho gb_internal_flow_rho
-#define flow_round gb_internal_flow_round
-#define flow_share gb_internal_flow_share
-#define flow_switch gb_internal_flow_switch
-#define forget_eldest gb_internal_forget_eldest
-#define forget_forward gb_internal_forget_forward
-#define forget_request gb_internal_forget_request
-#define forget_send_entry gb_internal_forget_send_entry
-#define forget_unheard gb_internal_forget_unheard
-#define gossip_begin gb_internal_gossip_begin
-#define gossip_begun gb_internal_gossip_begun
-#define gossip_digest gb_internal_gossip_digest
-#define gossip_due gb_internal_gossip_due
-#define gossip_ended gb_internal_gossip_ended
-#define gossip_heartbeat gb_internal_gossip_heartbeat
-#define gossip_list_all gb_internal_gossip_list_all
-#define gossip_round gb_internal_gossip_round
-#define gossip_send gb_internal_gossip_send
-#define gossip_want_elsewhere gb_internal_gossip_want_elsewhere
-#define graft_is_met gb_internal_graft_is_met
-#define graft_make gb_internal_graft_make
-#define handover_is_ending gb_internal_handover_is_ending
-#define handover_progress gb_internal_handover_progress
-#define handover_publish gb_internal_handover_publish
-#define handover_work gb_internal_handover_work
-#define handshake_answered gb_internal_handshake_answered
-#define handshake_begin gb_internal_handshake_begin
-#define handshake_bye gb_internal_handshake_bye
-#define handshake_hello gb_internal_handshake_hello
-#define handshake_reject gb_internal_handshake_reject
-#define handshake_resume gb_internal_handshake_resume
-#define handshake_welcome gb_internal_handshake_welcome
-#define history_add gb_internal_history_add
-#define history_deinit gb_internal_history_deinit
-#define history_init gb_internal_history_init
-#define history_is_forgotten gb_internal_history_is_forgotten
-#define history_keep_answer gb_internal_history_keep_answer
-#define history_keep_order gb_internal_history_keep_order
-#define history_remove gb_internal_history_remove
-#define history_work gb_internal_history_work
-#define identity_decode gb_internal_identity_decode
-#define identity_encode gb_internal_identity_encode
-#define identity_init gb_internal_identity_init
-#define identity_merge gb_internal_identity_merge
-#define identity_refuses_hello gb_internal_identity_refuses_hello
-#define identity_refuses_welcome gb_internal_identity_refuses_welcome
-#define inbound_answer gb_internal_inbound_answer
-#define inbound_call gb_internal_inbound_call
-#define inbound_cancel gb_internal_inbound_cancel
-#define inbound_deinit gb_internal_inbound_deinit
-#define inbound_from_branch gb_internal_inbound_from_branch
-#define inbound_init gb_internal_inbound_init
-#define inbound_link_lost gb_internal_inbound_link_lost
-#define inbound_serve gb_internal_inbound_serve
-#define inbound_work gb_internal_inbound_work
-#define incarnation_grew gb_internal_incarnation_grew
-#define index_place gb_internal_index_place
-#define is_heard_of gb_internal_is_heard_of
-#define join_check gb_internal_join_check
-#define join_deinit gb_internal_join_deinit
-#define join_due gb_internal_join_due
-#define join_is_refused_everywhere gb_internal_join_is_refused_everywhere
-#define join_seed_closed gb_internal_join_seed_closed
-#define join_seed_met gb_internal_join_seed_met
-#define join_seed_met_self gb_internal_join_seed_met_self
-#define join_somebody_departed gb_internal_join_somebody_departed
-#define know_agreed gb_internal_know_agreed
-#define know_at gb_internal_know_at
-#define know_before_change gb_internal_know_before_change
-#define know_define gb_internal_know_define
-#define know_deinit gb_internal_know_deinit
-#define know_forget_plans gb_internal_know_forget_plans
-#define know_forget_slot gb_internal_know_forget_slot
-#define know_index gb_internal_know_index
-#define know_is_covered gb_internal_know_is_covered
-#define know_life_ends gb_internal_know_life_ends
-#define know_note_outdated gb_internal_know_note_outdated
-#define know_participant gb_internal_know_participant
-#define know_plan gb_internal_know_plan
-#define know_raise gb_internal_know_raise
-#define know_rebind gb_internal_know_rebind
-#define know_redefine gb_internal_know_redefine
-#define know_redefine_on gb_internal_know_redefine_on
-#define know_set_default_lazy gb_internal_know_set_default_lazy
-#define know_set_lazy gb_internal_know_set_lazy
-#define know_state gb_internal_know_state
-#define know_version gb_internal_know_version
-#define know_widen gb_internal_know_widen
-#define know_write_down gb_internal_know_write_down
-#define leave_check gb_internal_leave_check
-#define leave_feed gb_internal_leave_feed
-#define leave_pinged gb_internal_leave_pinged
-#define leave_reach_neighbours gb_internal_leave_reach_neighbours
-#define life_is_credible gb_internal_life_is_credible
-#define link_bye gb_internal_link_bye
-#define link_close gb_internal_link_close
-#define link_dial gb_internal_link_dial
-#define link_doom gb_internal_link_doom
-#define link_encoded gb_internal_link_encoded
-#define link_established gb_internal_link_established
-#define link_fail gb_internal_link_fail
-#define link_find gb_internal_link_find
-#define link_free gb_internal_link_free
-#define link_leave_state gb_internal_link_leave_state
-#define link_observed_host gb_internal_link_observed_host
-#define link_open gb_internal_link_open
-#define link_pong gb_internal_link_pong
-#define link_tell_close gb_internal_link_tell_close
-#define link_trim gb_internal_link_trim
-#define list_bucket gb_internal_list_bucket
-#define list_recent gb_internal_list_recent
-#define make_room gb_internal_make_room
-#define messaging_deinit gb_internal_messaging_deinit
-#define messaging_feed gb_internal_messaging_feed
-#define messaging_frame gb_internal_messaging_frame
-#define messaging_link_lost gb_internal_messaging_link_lost
-#define messaging_stop gb_internal_messaging_stop
-#define messaging_work gb_internal_messaging_work
-#define next_stamp gb_internal_next_stamp
-#define on_accusation gb_internal_on_accusation
-#define on_duplicate gb_internal_on_duplicate
-#define outbound_advance gb_internal_outbound_advance
-#define outbound_answer gb_internal_outbound_answer
-#define outbound_cancel gb_internal_outbound_cancel
-#define outbound_deinit gb_internal_outbound_deinit
-#define outbound_free_finished gb_internal_outbound_free_finished
-#define outbound_from_branch gb_internal_outbound_from_branch
-#define outbound_init gb_internal_outbound_init
-#define outbound_link_lost gb_internal_outbound_link_lost
-#define outbound_next_number gb_internal_outbound_next_number
-#define outbound_open_emitted gb_internal_outbound_open_emitted
-#define outbound_start gb_internal_outbound_start
-#define outbound_stop gb_internal_outbound_stop
-#define outbound_work gb_internal_outbound_work
-#define own_accusation gb_internal_own_accusation
-#define pace_grant gb_internal_pace_grant
-#define pace_is_calm gb_internal_pace_is_calm
-#define pace_offer gb_internal_pace_offer
-#define paper_begin gb_internal_paper_begin
-#define paper_digest gb_internal_paper_digest
-#define paper_round gb_internal_paper_round
-#define peer_addresses gb_internal_peer_addresses
-#define peer_adopt_addresses gb_internal_peer_adopt_addresses
-#define peer_believe_verdicts gb_internal_peer_believe_verdicts
-#define peer_check_accusers gb_internal_peer_check_accusers
-#define peer_departed gb_internal_peer_departed
-#define peer_dial_timeout gb_internal_peer_dial_timeout
-#define peer_dialled_address gb_internal_peer_dialled_address
-#define peer_fill_member gb_internal_peer_fill_member
-#define peer_find_live gb_internal_peer_find_live
-#define peer_forget_departed gb_internal_peer_forget_departed
-#define peer_free gb_internal_peer_free
-#define peer_has_returned gb_internal_peer_has_returned
-#define peer_hello gb_internal_peer_hello
-#define peer_is_former gb_internal_peer_is_former
-#define peer_is_live gb_internal_peer_is_live
-#define peer_is_over gb_internal_peer_is_over
-#define peer_is_self gb_internal_peer_is_self
-#define peer_keep_addresses gb_internal_peer_keep_addresses
-#define peer_learn gb_internal_peer_learn
-#define peer_name gb_internal_peer_name
-#define peer_note_departed gb_internal_peer_note_departed
-#define peer_notify gb_internal_peer_notify
-#define peer_on_change gb_internal_peer_on_change
-#define peer_proved_diallable gb_internal_peer_proved_diallable
-#define peer_put_status gb_internal_peer_put_status
-#define peer_renew gb_internal_peer_renew
-#define peer_say_accusations gb_internal_peer_say_accusations
-#define peer_set_status gb_internal_peer_set_status
-#define peer_take_addresses gb_internal_peer_take_addresses
-#define peer_unsay_accusations gb_internal_peer_unsay_accusations
-#define peer_was_heard gb_internal_peer_was_heard
-#define peer_was_not_found gb_internal_peer_was_not_found
-#define places_refuse gb_internal_places_refuse
-#define places_refuse_all gb_internal_places_refuse_all
-#define places_release gb_internal_places_release
-#define places_release_target gb_internal_places_release_target
-#define places_work gb_internal_places_work
-#define plan_forgetting gb_internal_plan_forgetting
-#define probe_ask gb_internal_probe_ask
-#define probe_deinit gb_internal_probe_deinit
-#define probe_dial gb_internal_probe_dial
-#define probe_dial_ended gb_internal_probe_dial_ended
-#define probe_dial_refused gb_internal_probe_dial_refused
-#define probe_due gb_internal_probe_due
-#define probe_for_host gb_internal_probe_for_host
-#define probe_helper_linked gb_internal_probe_helper_linked
-#define probe_link_lost gb_internal_probe_link_lost
-#define probe_local gb_internal_probe_local
-#define probe_pong gb_internal_probe_pong
-#define probe_requested gb_internal_probe_requested
-#define probe_result gb_internal_probe_result
-#define probe_takeover gb_internal_probe_takeover
-#define probe_through gb_internal_probe_through
-#define probe_timeout gb_internal_probe_timeout
-#define publish_accusation gb_internal_publish_accusation
-#define pull_cancel gb_internal_pull_cancel
-#define pull_due gb_internal_pull_due
-#define pull_finished gb_internal_pull_finished
-#define pull_link_lost gb_internal_pull_link_lost
-#define pull_send gb_internal_pull_send
-#define pull_serve gb_internal_pull_serve
-#define pull_wanted gb_internal_pull_wanted
-#define punch_due gb_internal_punch_due
-#define punch_frame gb_internal_punch_frame
-#define punch_request gb_internal_punch_request
-#define push_changed gb_internal_push_changed
-#define push_deltas gb_internal_push_deltas
-#define push_due gb_internal_push_due
-#define push_graft gb_internal_push_graft
-#define push_graft_later gb_internal_push_graft_later
-#define push_i_have gb_internal_push_i_have
-#define push_link_lost gb_internal_push_link_lost
-#define push_own gb_internal_push_own
-#define push_prune gb_internal_push_prune
-#define push_send_graft gb_internal_push_send_graft
-#define push_tell_soon gb_internal_push_tell_soon
-#define raise_known gb_internal_raise_known
-#define reachability_dial_back gb_internal_reachability_dial_back
-#define reachability_dial_home gb_internal_reachability_dial_home
-#define reachability_due gb_internal_reachability_due
-#define reachability_linked gb_internal_reachability_linked
-#define reachability_read gb_internal_reachability_read
-#define receive_bytes gb_internal_receive_bytes
-#define recount_accusations gb_internal_recount_accusations
-#define ring_check gb_internal_ring_check
-#define ring_dial gb_internal_ring_dial
-#define ring_dial_failed gb_internal_ring_dial_failed
-#define ring_due gb_internal_ring_due
-#define ring_joined gb_internal_ring_joined
-#define ring_left gb_internal_ring_left
-#define ring_note_change gb_internal_ring_note_change
-#define ring_race_end gb_internal_ring_race_end
-#define ring_race_goes_on gb_internal_ring_race_goes_on
-#define ring_tree_end_repairs gb_internal_ring_tree_end_repairs
-#define ring_tree_note_fault gb_internal_ring_tree_note_fault
-#define ring_tree_plan gb_internal_ring_tree_plan
-#define ring_tree_work gb_internal_ring_tree_work
-#define ring_update gb_internal_ring_update
-#define ring_update_neighbours gb_internal_ring_update_neighbours
-#define route_encode gb_internal_route_encode
-#define route_free gb_internal_route_free
-#define route_search gb_internal_route_search
-#define rx_clear gb_internal_rx_clear
-#define rx_reserve gb_internal_rx_reserve
-#define rx_set gb_internal_rx_set
-#define rx_set_loose gb_internal_rx_set_loose
-#define scope_refuses gb_internal_scope_refuses
-#define selection_free gb_internal_selection_free
-#define selection_make gb_internal_selection_make
-#define self_delete gb_internal_self_delete
-#define self_introduce gb_internal_self_introduce
-#define self_publish_kept gb_internal_self_publish_kept
-#define self_refute gb_internal_self_refute
-#define self_release_kept gb_internal_self_release_kept
-#define self_set gb_internal_self_set
-#define self_set_fact gb_internal_self_set_fact
-#define self_settle gb_internal_self_settle
-#define send_heartbeat gb_internal_send_heartbeat
-#define sending_advance gb_internal_sending_advance
-#define sending_broken gb_internal_sending_broken
-#define sending_cancel gb_internal_sending_cancel
-#define sending_link_lost gb_internal_sending_link_lost
-#define sending_timed_out gb_internal_sending_timed_out
-#define skip_heartbeat gb_internal_skip_heartbeat
-#define stalls_link_closed gb_internal_stalls_link_closed
-#define stalls_link_opened gb_internal_stalls_link_opened
-#define sync_check gb_internal_sync_check
-#define sync_explain gb_internal_sync_explain
-#define sync_reset gb_internal_sync_reset
-#define trace_note gb_internal_trace_note
-#define traversal_deinit gb_internal_traversal_deinit
-#define traversal_work gb_internal_traversal_work
-#define tunnel_carrier_lost gb_internal_tunnel_carrier_lost
-#define tunnel_deinit gb_internal_tunnel_deinit
-#define tunnel_dial gb_internal_tunnel_dial
-#define tunnel_end gb_internal_tunnel_end
-#define tunnel_feed gb_internal_tunnel_feed
-#define tunnel_frame gb_internal_tunnel_frame
-#define tunnel_write gb_internal_tunnel_write
-#define tunnels_consume gb_internal_tunnels_consume
-#define tunnels_flush gb_internal_tunnels_flush
-#define verdict_is_current gb_internal_verdict_is_current
-#define zone_tree_choose_backups gb_internal_zone_tree_choose_backups
-#define zone_tree_free gb_internal_zone_tree_free
-#define zone_tree_search gb_internal_zone_tree_search
-#define zones_note_tag gb_internal_zones_note_tag
-#define zones_want_neighbours gb_internal_zones_want_neighbours
-#define zones_work gb_internal_zones_work
-
-
-#endif
-#line 1 "csrc/engine/core/base.h"
-
-
-#ifndef GB_ENGINE_CORE_BASE_H
-#define GB_ENGINE_CORE_BASE_H
-
-
-
-
-
-
-#define GB_NO_TIME UINT64_MAX
-#define GB_LANES_ALL ((uint8_t)((1u << GB_LANE_COUNT) - 1u))
-#define GB_LANE_BIT(lane) ((uint8_t)(1u << (lane)))
-#define ENGINE_MS UINT64_C(1000)
-#define ENGINE_S UINT64_C(1000000)
-
-#define ENGINE_LIFE_MAX GB_GENERATION_MAX
-
-
-
-
-#define ENGINE_GENERATION_LEAP_MAX (UINT64_C(1) << 42)
-#define ENGINE_GENERATION_STEP_MAX (UINT64_C(1) << 32)
-#define ENGINE_LEAP_PAUSE (60 * ENGINE_S)
-
-#define ENGINE_RETRY (10 * ENGINE_MS)
-
-#define ENGINE_LIST_ENTRIES 64u
-
-
-#define ENGINE_NAT_GROUP "nat"
-#define ENGINE_NAT_KEY "homes"
-
-typedef struct gb_link gb_link;
-typedef struct gb_peer gb_peer;
-
-static inline gb_time_us earlier(gb_time_us a, gb_time_us b)
-{
-    return a < b ? a : b;
-}
-
-
-static inline bool lane_is_data(gb_lane lane)
-{
-    return lane == GB_LANE_SYSTEM || lane == GB_LANE_USER;
-}
-
-#endif
-#line 1 "csrc/engine/core/continuity_state.h"
-
-
-#ifndef GB_ENGINE_CORE_CONTINUITY_STATE_H
-#define GB_ENGINE_CORE_CONTINUITY_STATE_H
-
-
-
-
-#define ENGINE_MARKER_KEY "timeline"
-
-typedef enum gb_link_check {
-    CHECK_OPEN,
-    CHECK_COMPARING,
-    CHECK_COMPARED,
-    CHECK_VOUCHED,
-} gb_link_check;
-
-
-#define COMPARED_IDS GB_LANE_BIT(GB_LANE_COUNT)
-
-typedef struct gb_link_continuity {
-    gb_link_check check;
-    uint8_t compared_lanes;
-    uint8_t held_lanes;
-    uint8_t held_pulls;
-    bool is_ahead;
-    bool is_sample;
-    bool is_inconclusive;
-    uint32_t ping;
-    gb_time_us until;
-    uint64_t compared_to[GB_LANE_COUNT];
-} gb_link_continuity;
-
-typedef enum gb_timeline {
-    TIMELINE_STEADY,
-    TIMELINE_FORKED,
-    TIMELINE_RECOVERING,
-} gb_timeline;
-
-typedef struct gb_continuity {
-    gb_timeline timeline;
-    uint64_t generation;
-
-    uint64_t confirmed[GB_LANE_COUNT];
-    gb_time_us confirmed_at;
-    uint64_t before_break[GB_LANE_COUNT];
-
-    uint32_t ping;
-    uint64_t asked[GB_LANE_COUNT];
-    gb_time_us asked_at;
-
-
-
-    gb_time_us unchecked_until;
-
-
-    uint64_t adopted_to;
-    uint64_t adopt_until;
-    uint64_t finished_at_version;
-    gb_time_us adopt_by;
-
-    bool has_open_checks;
-    bool is_dirty;
-    bool is_in_doubt;
-    bool has_unconfirmed_ids;
-    bool has_forked;
-    bool is_reissuing;
-    bool is_store_outdated;
-    uint32_t edition;
-} gb_continuity;
-
-#endif
-#line 1 "csrc/engine/core/dial_reason.h"
-
-
-#ifndef GB_ENGINE_CORE_DIAL_REASON_H
-#define GB_ENGINE_CORE_DIAL_REASON_H
-
-typedef enum gb_dial_reason {
-    DIAL_FOR_SEED,
-    DIAL_FOR_RING,
-    DIAL_FOR_LEAVE,
-    DIAL_FOR_VISIT,
-    DIAL_FOR_REVIVE,
-    DIAL_FOR_PROBE,
-    DIAL_FOR_HELPER_LINK,
-    DIAL_FOR_HELPER_PROBE,
-    DIAL_FOR_PROOF,
-    DIAL_FOR_DIAGNOSIS,
-    DIAL_FOR_CALL,
-    DIAL_FOR_BULK,
-    DIAL_FOR_TRAVERSAL,
-    DIAL_REASON_COUNT,
-} gb_dial_reason;
-
-#endif
-#line 1 "csrc/platform/hash.h"
-
-
-#ifndef GB_PLATFORM_HASH_H
-#define GB_PLATFORM_HASH_H
-
-#include <stddef.h>
-#include <stdint.h>
-
-
-
-#define GB_FNV1A_BASIS UINT64_C(0xcbf29ce484222325)
-#define GB_FNV1A_PRIME UINT64_C(0x00000100000001b3)
-
-
-
-
-static inline uint64_t gb_fnv1a(uint64_t hash, gb_slice bytes)
-{
-    for (size_t i = 0; i < bytes.len; i++) {
-        hash = (hash ^ bytes.base[i]) * GB_FNV1A_PRIME;
-    }
-    return hash;
-}
-
-
-
-static inline uint64_t gb_hash_mix(uint64_t value)
-{
-    value = (value ^ (value >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    value = (value ^ (value >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return value ^ (value >> 31);
-}
-
-
-static inline uint64_t gb_hash_combine(uint64_t a, uint64_t b)
-{
-    return gb_hash_mix(a + UINT64_C(0x9e3779b97f4a7c15) + gb_hash_mix(b));
-}
-
-
-
-
-uint64_t gb_hash_bytes(uint64_t seed, gb_slice bytes);
-
-#endif
 #line 1 "csrc/platform/list.h"
 
 
@@ -1722,27 +1714,525 @@ static inline void gb_list_move_back(gb_list *list, gb_list_node *node)
          node = following, following = node->next)
 
 #endif
-#line 1 "csrc/platform/rng.h"
+#line 1 "csrc/runtime/loop/os.h"
 
 
 
-#ifndef GB_PLATFORM_RNG_H
-#define GB_PLATFORM_RNG_H
 
+
+#ifndef GB_TRANSPORT_LOOP_OS_H
+#define GB_TRANSPORT_LOOP_OS_H
+
+#include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
-
-typedef struct gb_rng {
-    uint64_t state[4];
-} gb_rng;
-
-
-void gb_rng_init(gb_rng *rng, uint64_t seed);
+#include <sys/socket.h>
+#include <sys/types.h>
+#include <time.h>
 
 
-uint64_t gb_rng_u64(gb_rng *rng);
+#ifdef __linux__
+#define GB_OS_CLOCK CLOCK_BOOTTIME
+#else
+#define GB_OS_CLOCK CLOCK_MONOTONIC
+#endif
 
 
-uint64_t gb_rng_below(gb_rng *rng, uint64_t bound);
+int gb_os_socket(int family, int type);
+
+int gb_os_accept(int listener, struct sockaddr_storage *address);
+
+ssize_t gb_os_send(int fd, const void *bytes, size_t size);
+
+void gb_os_keep_alive(int fd, int idle, int interval);
+
+int gb_os_peer_user(int fd, uid_t *out);
+
+bool gb_os_peer_has_group(int fd, gid_t group);
+
+
+
+int gb_os_wakeup_open(int *read_fd, int *write_fd);
+
+int gb_os_pipe(int ends[2]);
+
+int gb_os_spare_descriptor(void);
+
+
+int gb_os_sync(int fd);
+
+int gb_os_sync_data(int fd);
+
+
+
+int gb_os_suspend_search(unsigned long *saved);
+void gb_os_resume_search(unsigned long saved);
+
+
+uint32_t gb_os_usable_cores(uint32_t core_count);
+
+#endif
+#line 1 "csrc/runtime/loop/timer.h"
+
+
+#ifndef GB_TRANSPORT_LOOP_TIMER_H
+#define GB_TRANSPORT_LOOP_TIMER_H
+
+
+
+
+
+
+typedef struct gb_timer {
+    gb_heap_node node;
+    struct gb_loop *loop;
+    void (*fire)(struct gb_timer *timer, gb_time_us now);
+} gb_timer;
+
+
+gb_err gb_timer_open(gb_timer *timer, gb_loop *loop, void (*fire)(gb_timer *timer, gb_time_us now));
+
+void gb_timer_close(gb_timer *timer);
+
+void gb_timer_set(gb_timer *timer, gb_time_us at);
+
+#endif
+#line 1 "csrc/runtime/loop/loop.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_LOOP_LOOP_H
+#define GB_TRANSPORT_LOOP_LOOP_H
+
+
+
+
+
+
+
+
+
+
+#include <stdatomic.h>
+#include <time.h>
+#include <uv.h>
+
+
+typedef struct gb_loop_task {
+
+    void (*process)(struct gb_loop_task *task);
+
+    void (*flush)(struct gb_loop_task *task);
+    struct gb_loop_task *posted_next;
+    atomic_bool is_posted;
+    gb_list_node dirty;
+} gb_loop_task;
+
+
+typedef struct gb_loop_hooks {
+
+    void (*prepare)(gb_loop *loop);
+
+    bool (*stop)(gb_loop *loop);
+
+    void (*deinit)(gb_loop *loop);
+} gb_loop_hooks;
+
+struct gb_loop {
+    const gb_allocator *allocator;
+    const gb_loop_hooks *hooks;
+    uv_loop_t uv;
+    uv_async_t async;
+    uv_prepare_t prepare;
+    uv_check_t check;
+    uv_timer_t timer;
+    pthread_t thread;
+
+    gb_heap timers;
+    size_t timer_count;
+    uint64_t armed_ms;
+    uint64_t turn_no;
+    gb_list dirty;
+    gb_list resuming;
+    gb_list handshaking;
+    gb_list starting;
+    uint32_t overtaken;
+    gb_list names;
+    uint32_t name_count;
+    gb_list names_due;
+    uint32_t lookup_count;
+
+    _Atomic(gb_loop_task *) posted;
+    atomic_bool should_stop;
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    uint32_t node_count;
+    bool has_ended;
+    bool is_held_up;
+    bool is_left_alone;
+    gb_node *shells;
+    gb_node *free_shells;
+
+    uint8_t read_buffer[GB_READ_SIZE];
+};
+
+
+#define GB_ASSERT_ON_LOOP(loop) GB_ASSERT(pthread_equal(pthread_self(), (loop)->thread))
+
+
+
+static inline gb_time_us gb_now(void)
+{
+    struct timespec now;
+    (void)clock_gettime(GB_OS_CLOCK, &now);
+    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+}
+
+
+
+gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, gb_loop **out,
+                     gb_err_info *info);
+
+int gb_thread_start(pthread_t *thread, void *(*run)(void *user), void *user);
+
+void gb_loop_post(gb_loop *loop, gb_loop_task *task);
+
+#endif
+#line 1 "csrc/tls/security.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_TLS_SECURITY_H
+#define GB_TRANSPORT_TLS_SECURITY_H
+
+
+
+
+#define GB_TOKEN_SIZE_MIN 16
+#define GB_TOKEN_SIZE_MAX 255
+#define GB_SOCKET_USERS_MAX 64
+
+typedef struct gb_security gb_security;
+
+typedef enum gb_access {
+    GB_ACCESS_NONE,
+    GB_ACCESS_READ_ONLY,
+    GB_ACCESS_READ_WRITE,
+    GB_ACCESS_SCOPED,
+    GB_ACCESS_APPLICATION,
+} gb_access;
+
+
+typedef struct gb_security_policy {
+    uint32_t mode;
+    uint32_t proof;
+    uint32_t client_access;
+    bool has_certificate;
+    bool has_tokens;
+    bool enforces_scopes;
+    bool is_client_tls_required;
+
+    bool has_limits;
+    uint32_t handshake_size_max;
+    uint32_t handshake_count_max;
+    uint32_t handshake_count_per_address_max;
+    uint64_t handshake_timeout_us;
+    uint32_t socket_group_id;
+    uint32_t socket_user_count;
+    uint32_t socket_user_ids[GB_SOCKET_USERS_MAX];
+} gb_security_policy;
+
+
+
+
+gb_err gb_security_open_client(const gb_allocator *allocator, const gb_security_options *options,
+                               gb_security **out, gb_err_info *info);
+
+gb_security *gb_security_ref(gb_security *security);
+
+void gb_security_release(gb_security *security);
+
+const gb_security_policy *gb_security_get_policy(const gb_security *security);
+
+void gb_security_describe(const gb_security *security, gb_security_status *out);
+
+
+bool gb_security_is_revoked(const gb_security *security, gb_slice serials);
+
+
+gb_access gb_security_check_token(const gb_security *security, gb_slice token);
+
+const char *gb_security_token_scope(const gb_security *security, gb_slice token);
+
+gb_slice gb_security_first_token(const gb_security *security);
+
+#endif
+#line 1 "csrc/net/conn.h"
+
+
+
+
+#ifndef GB_TRANSPORT_NET_CONN_H
+#define GB_TRANSPORT_NET_CONN_H
+
+
+
+
+
+
+typedef struct gb_refusal {
+    uint8_t reason;
+    bool is_dialled;
+    bool is_client;
+    uint64_t link;
+    uint16_t port;
+    const char *host;
+    const char *text;
+} gb_refusal;
+
+
+typedef struct gb_conn_owner {
+
+    gb_err (*accepted)(void *user, uint8_t role, gb_slice host, uint16_t port, uint64_t *link);
+
+    void (*connected)(void *user, uint64_t link);
+
+    void (*received)(void *user, uint64_t link, gb_slice bytes);
+
+    void (*sent)(void *user, uint64_t link, size_t size);
+
+    void (*writable)(void *user);
+
+    void (*recycle)(void *user, gb_out *buffer);
+
+    void (*closed)(void *user, uint64_t link, uint8_t cause, gb_slice text);
+    void (*refused)(void *user, const gb_refusal *refusal);
+
+    void (*tunnel_send)(void *user, uint64_t tunnel, gb_slice bytes, size_t owed);
+    void (*tunnel_close)(void *user, uint64_t tunnel);
+
+
+    void (*released)(void *user);
+
+    void (*find_own)(void *user, const struct sockaddr_storage *addresses, uint32_t count,
+                     bool *is_own);
+
+    void (*reached)(void *user, uint64_t link, const struct sockaddr_storage *address);
+
+    struct gb_sweep *(*sweep)(void *user, uint64_t link);
+} gb_conn_owner;
+
+
+typedef struct gb_conn_set {
+    gb_loop *loop;
+    const gb_allocator *allocator;
+    const gb_conn_owner *owner;
+    void *user;
+    gb_list conns;
+    gb_list writing;
+    gb_hash_map links;
+    uint32_t conn_count;
+    uint32_t client_conn_count;
+    uint32_t admitted_client_count;
+    gb_security *security;
+    gb_list unauthenticated[2];
+    uint32_t unauthenticated_count;
+    uint32_t racing_count;
+
+    _Atomic uint64_t handshake_count;
+    _Atomic uint32_t tls_link_count;
+    _Atomic uint32_t plain_link_count;
+} gb_conn_set;
+
+typedef enum gb_conn_state {
+    GB_CONN_DIALLING,
+    GB_CONN_OPEN,
+    GB_CONN_DRAINING,
+    GB_CONN_CLOSED,
+} gb_conn_state;
+
+
+typedef struct gb_conn_piece {
+    struct gb_conn_piece *next;
+    gb_out buffer;
+    size_t offset;
+    size_t owed;
+} gb_conn_piece;
+
+typedef struct gb_conn {
+    gb_list_node in_node;
+    gb_list_node writing;
+    gb_list_node resuming;
+    gb_conn_set *set;
+    gb_loop *loop;
+    uint64_t link;
+    uint64_t tunnel;
+    gb_conn_state state;
+    uint8_t role;
+    bool is_accepted;
+    bool has_handle;
+    bool is_in_flight;
+    bool is_shut;
+    bool has_output;
+    bool is_authorized;
+    uint8_t access;
+    bool is_operator;
+    bool is_member_link;
+    union {
+        uv_handle_t handle;
+        uv_stream_t stream;
+        uv_tcp_t tcp;
+        uv_pipe_t pipe;
+        uv_idle_t idle;
+    } uv;
+    uv_write_t write;
+    size_t write_size;
+    uv_shutdown_t shutdown;
+    gb_conn_piece *first;
+    gb_conn_piece *last;
+    gb_conn_piece own_piece;
+    gb_timer timer;
+    uint64_t read_turn;
+    size_t read_size;
+    struct gb_dial *dial;
+    struct gb_guard *guard;
+} gb_conn;
+
+
+void gb_conn_set_init(gb_conn_set *set, gb_loop *loop, const gb_conn_owner *owner, void *user);
+
+void gb_conn_set_deinit(gb_conn_set *set);
+
+
+uint32_t gb_conn_set_load(const gb_conn_set *set);
+
+
+void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct sockaddr_storage *peer);
+
+void gb_conn_open_tunnel(gb_conn_set *set, uint64_t link, bool is_accepted);
+
+void gb_conn_received(gb_conn *conn, gb_slice bytes);
+
+void gb_conn_authorized(gb_conn *conn, bool is_member_link);
+
+gb_conn *gb_conn_find(const gb_conn_set *set, uint64_t link);
+
+
+void gb_conn_send(gb_conn *conn, gb_out *buffer);
+
+size_t gb_conn_flush(gb_conn *conn);
+
+
+void gb_conn_finish(gb_conn *conn);
+
+void gb_conn_end(gb_conn *conn, uint8_t cause, const char *text);
+
+void gb_conn_abort(gb_conn *conn);
+
+void gb_conn_lost(gb_conn *conn, uint8_t cause, int status);
+
+void gb_conn_lost_because(gb_conn *conn, uint8_t cause, const char *reason);
+
+
+void gb_conn_resume_all(gb_loop *loop);
+
+
+uint8_t gb_conn_cause(int status);
+
+
+
+
+void gb_conn_take_link(gb_conn *conn, const char *host, uint16_t port);
+
+void gb_conn_queue(gb_conn *conn, gb_out *buffer, size_t owed);
+
+void gb_conn_drop_output(gb_conn *conn);
+
+void gb_conn_pause(gb_conn *conn);
+void gb_conn_resume(gb_conn *conn);
+
+
+
+
+gb_conn *gb_conn_open(gb_conn_set *set, uint64_t link, uint8_t role,
+                      void (*fire)(gb_timer *timer, gb_time_us now));
+
+void gb_conn_connected(gb_conn *conn);
+
+void gb_conn_on_handle_closed(uv_handle_t *handle);
+
+#endif
+#line 1 "csrc/net/listener.h"
+
+
+#ifndef GB_TRANSPORT_NET_LISTENER_H
+#define GB_TRANSPORT_NET_LISTENER_H
+
+
+
+struct gb_listener;
+
+
+typedef struct gb_listener_policy {
+
+    bool (*may_accept)(void *user, struct gb_listener *listener);
+
+    void (*problem)(void *user, gb_err code, const char *text);
+} gb_listener_policy;
+
+typedef struct gb_listener {
+    gb_conn_set *set;
+    const gb_listener_policy *policy;
+    uv_poll_t poll;
+    gb_timer pause;
+    int fd;
+    uint8_t role;
+    bool is_local;
+    bool has_handle;
+    bool was_full;
+    bool is_crowded;
+} gb_listener;
+
+
+gb_err gb_listener_start(gb_listener *listener, gb_conn_set *set, const gb_listener_policy *policy,
+                         uint8_t role);
+
+void gb_listener_stop(gb_listener *listener);
+
+#endif
+#line 1 "csrc/runtime/handoff/member_snapshot.h"
+
+
+#ifndef GB_TRANSPORT_HANDOFF_MEMBER_SNAPSHOT_H
+#define GB_TRANSPORT_HANDOFF_MEMBER_SNAPSHOT_H
+
+
+
+#include <stdatomic.h>
+
+
+typedef struct gb_members {
+    _Atomic uint32_t refs;
+    uint32_t count;
+    uint16_t *slots;
+    gb_member members[];
+} gb_members;
+
+
+
+gb_err gb_members_open(const gb_allocator *allocator, const gb_engine *engine,
+                       const gb_members *former, gb_members **out);
+
+gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
+                              gb_members **out);
+
+gb_members *gb_members_ref(gb_members *members);
+
+void gb_members_release(const gb_allocator *allocator, void *members);
 
 #endif
 #line 1 "csrc/state/record.h"
@@ -2432,6 +2922,2305 @@ gb_table_retire gb_map_table_retire(const gb_map *map);
 void gb_map_check(const gb_map *map);
 
 #endif
+#line 1 "csrc/runtime/handoff/pending.h"
+
+
+
+
+
+
+
+#ifndef GB_TRANSPORT_HANDOFF_PENDING_H
+#define GB_TRANSPORT_HANDOFF_PENDING_H
+
+
+
+
+
+#include <pthread.h>
+
+
+typedef enum gb_persistence {
+    GB_PERSISTENCE_UNCHANGED,
+    GB_PERSISTENCE_TRANSIENT,
+    GB_PERSISTENCE_STORED,
+} gb_persistence;
+
+
+typedef struct gb_pending_change {
+    gb_list_node node;
+    gb_record *record;
+    uint64_t hash;
+    gb_lane lane;
+    bool is_new;
+    bool is_ordered;
+    uint8_t persistence;
+} gb_pending_change;
+
+typedef struct gb_pending_set {
+    gb_hash_map table;
+    gb_list order;
+    size_t size;
+} gb_pending_set;
+
+typedef struct gb_pending {
+    const gb_allocator *allocator;
+    uint64_t hash_seed;
+    uint32_t count_max;
+    size_t size_max;
+    pthread_mutex_t mutex;
+    gb_pending_set sets[2];
+    gb_pending_set *open;
+    gb_pending_set *applying;
+    bool is_closed;
+
+    uint32_t new_count[2];
+    uint32_t key_count[2];
+    uint32_t key_count_seen[2];
+    bool is_count_due;
+    gb_list_node *next;
+    uint64_t batch_count;
+    _Atomic uint32_t count;
+} gb_pending;
+
+
+gb_err gb_pending_init(gb_pending *pending, const gb_allocator *allocator, uint64_t hash_seed,
+                       uint32_t count_max, size_t size_max);
+void gb_pending_deinit(gb_pending *pending);
+
+
+typedef struct gb_pending_map {
+    gb_key_place (*place)(void *user, gb_lane lane, gb_slice group, gb_slice key);
+    void *user;
+    uint32_t key_count_max;
+    bool is_ordered;
+    bool is_transient;
+} gb_pending_map;
+
+
+
+
+gb_err gb_pending_put(gb_pending *pending, gb_lane lane, gb_record *record,
+                      const gb_pending_map *map);
+
+void gb_pending_close(gb_pending *pending);
+
+gb_record *gb_pending_find(gb_pending *pending, gb_lane lane, gb_slice group, gb_slice key);
+
+
+gb_err gb_pending_list(gb_pending *pending, gb_lane lane, gb_record ***out, size_t *count);
+
+
+
+gb_pending_change *gb_pending_next(gb_pending *pending, bool *is_busy);
+
+
+void gb_pending_count_keys(gb_pending *pending, uint32_t key_count, uint32_t config_key_count);
+
+void gb_pending_applied(gb_pending *pending);
+
+
+uint64_t gb_pending_mark(const gb_pending *pending);
+bool gb_pending_has_passed(const gb_pending *pending, uint64_t mark);
+
+#endif
+#line 1 "csrc/runtime/handoff/poller.h"
+
+
+#ifndef GB_TRANSPORT_HANDOFF_POLLER_H
+#define GB_TRANSPORT_HANDOFF_POLLER_H
+
+
+
+typedef struct gb_poll_entry gb_poll_entry;
+
+
+gb_err gb_poll_entry_open(gb_poller *poller, gb_node *node, gb_poll_entry **out);
+
+void gb_poll_entry_close(gb_poll_entry *entry);
+
+
+void gb_poll_entry_tell(gb_poll_entry *entry);
+
+#endif
+#line 1 "csrc/runtime/handoff/event_queue.h"
+
+
+
+
+
+
+
+
+#ifndef GB_TRANSPORT_HANDOFF_EVENT_QUEUE_H
+#define GB_TRANSPORT_HANDOFF_EVENT_QUEUE_H
+
+
+
+#include <stdatomic.h>
+
+typedef struct gb_queued_event gb_queued_event;
+
+
+#define GB_EVENT_POOL_SIZE 16
+
+
+#define GB_PROBLEM_EVENTS_MAX 256
+
+
+
+typedef struct gb_event_pool {
+    _Atomic(gb_queued_event *) kept[GB_EVENT_POOL_SIZE];
+} gb_event_pool;
+
+
+void gb_event_pool_put(gb_event_pool *pool, const gb_allocator *allocator, const gb_event *event);
+
+void gb_event_pool_clear(gb_event_pool *pool, const gb_allocator *allocator);
+
+
+typedef struct gb_call_backlog {
+    _Atomic uint32_t count;
+    _Atomic size_t size;
+} gb_call_backlog;
+
+typedef struct gb_event_queue {
+    const gb_allocator *allocator;
+    gb_event_pool *pool;
+    uint32_t count_max;
+    size_t size_max;
+    gb_poll_entry *entry;
+    int read_fd;
+    int write_fd;
+
+    gb_queued_event *staged;
+    gb_queued_event *oldest_staged;
+    gb_queued_event *spare;
+    uint64_t uncounted;
+    bool is_urgent;
+    bool has_dropped;
+
+    _Atomic(gb_queued_event *) published;
+    _Atomic uint32_t count;
+    _Atomic size_t size;
+    _Atomic uint32_t state_count;
+
+    gb_call_backlog incoming;
+    gb_call_backlog outcomes;
+    gb_call_backlog problems;
+    _Atomic uint64_t lag;
+    _Atomic bool is_signalled;
+
+    _Atomic uint64_t unread_since;
+
+    gb_queued_event *taken;
+} gb_event_queue;
+
+
+
+
+
+gb_err gb_event_queue_init(gb_event_queue *queue, const gb_allocator *allocator,
+                           gb_event_pool *pool, uint32_t count_max, size_t size_max,
+                           gb_poll_entry *entry);
+
+void gb_event_queue_deinit(gb_event_queue *queue);
+
+
+
+
+
+
+bool gb_event_queue_stage_from(gb_event_queue *queue, const gb_event *event, bool is_operator);
+static inline bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
+{
+    return gb_event_queue_stage_from(queue, event, false);
+}
+
+
+void gb_event_queue_publish(gb_event_queue *queue);
+
+
+
+void gb_event_queue_settle(gb_event_queue *queue, bool was_behind, uint64_t time_us);
+
+bool gb_event_queue_is_crowded(const gb_event_queue *queue, bool is_operator);
+
+bool gb_event_queue_is_caught_up(const gb_event_queue *queue);
+
+
+gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out);
+
+void gb_queued_event_release(const gb_allocator *allocator, const gb_event *event);
+
+#endif
+#line 1 "csrc/monitor/problems/kinds.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_PROBLEMS_KINDS_H
+#define GB_TRANSPORT_PROBLEMS_KINDS_H
+
+
+
+typedef enum gb_problem_id {
+    GB_PROBLEM_NO_SEED_ANSWERS,
+    GB_PROBLEM_DATA_DIRECTORY_FULL,
+    GB_PROBLEM_DATA_DIRECTORY_UNWRITABLE,
+    GB_PROBLEM_LIMIT_REACHED,
+    GB_PROBLEM_SUSTAINED_PACING,
+    GB_PROBLEM_GOSSIP_NOT_ENCRYPTED,
+    GB_PROBLEM_CLIENT_PORT_OPEN,
+    GB_PROBLEM_CLIENT_TOKEN_NOT_ENCRYPTED,
+    GB_PROBLEM_TLS_RELOAD_FAILED,
+    GB_PROBLEM_CERTIFICATE_EXPIRING,
+    GB_PROBLEM_CERTIFICATE_EXPIRED,
+    GB_PROBLEM_TLS_FILES_UNUSABLE,
+    GB_PROBLEM_ADDRESS_LOOPBACK,
+    GB_PROBLEM_ADDRESS_LOST,
+    GB_PROBLEM_ADDRESS_UNREACHABLE,
+    GB_PROBLEM_NETWORK_TYPE_MISMATCH,
+    GB_PROBLEM_LINK_STALLS,
+    GB_PROBLEM_DISCOVERY_FAILED,
+    GB_PROBLEM_TOO_FEW_MEMBERS,
+    GB_PROBLEM_FOREIGN_DATA_DIRECTORY,
+    GB_PROBLEM_REVOCATION_LIST_OUTDATED,
+    GB_PROBLEM_REVOCATION_LIST_UNMATCHED,
+    GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE,
+    GB_PROBLEM_SERVICE_TAG_INVALID,
+    GB_PROBLEM_SHARED_CLOCK_SKEW,
+    GB_PROBLEM_SHARED_VALUES_OUTDATED,
+    GB_PROBLEM_SHARED_NEAR_LIMIT,
+    GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR,
+    GB_PROBLEM_CLIENT_TOKEN_WITHOUT_ROLE,
+    GB_PROBLEM_CLIENT_TOKEN_WITH_COMMENT_MARK,
+    GB_PROBLEM_SHARED_VALUES_DROPPED,
+    GB_PROBLEM_SHARED_VALUES_REVIVED,
+    GB_PROBLEM_KEYS_NEAR_LIMIT,
+    GB_PROBLEM_SYNC_STALLED,
+    GB_PROBLEM_CODE_COUNT,
+
+    GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
+    GB_PROBLEM_SEED_LEADS_BACK,
+    GB_PROBLEM_SHARED_FLOOR_AHEAD,
+    GB_PROBLEM_STORED_EXPIRY_EARLY,
+    GB_PROBLEM_ADDRESS_WILDCARD,
+    GB_PROBLEM_STORED_FILE_IGNORED,
+    GB_PROBLEM_SHARED_FILE_LOST,
+    GB_PROBLEM_SHARED_NEAR_RATE_LIMIT,
+    GB_PROBLEM_SHARED_NEAR_ENTRY_LIMIT,
+    GB_PROBLEM_KIND_COUNT,
+} gb_problem_id;
+
+typedef struct gb_problem_kind {
+    const char *code;
+    uint32_t severity;
+    const char *message;
+    const char *advice;
+
+    gb_time_us delay_us;
+
+    gb_time_us quiet_us;
+} gb_problem_kind;
+
+const gb_problem_kind *gb_problem_kind_of(gb_problem_id id);
+
+const gb_problem_kind *gb_problem_kind_find(const char *code);
+
+#endif
+#line 1 "csrc/monitor/problems/list.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_PROBLEMS_LIST_H
+#define GB_TRANSPORT_PROBLEMS_LIST_H
+
+
+
+
+#define GB_PROBLEM_SUBJECTS_MAX 8
+
+#define GB_PROBLEM_FOREIGN_MAX 64
+
+#define GB_PROBLEM_ENDED_MAX 64
+
+#define GB_PROBLEM_TEXT_MAX 4096
+
+typedef struct gb_moment {
+    gb_time_us now;
+    int64_t wall_ms;
+} gb_moment;
+
+typedef struct gb_problem_list {
+    const gb_allocator *allocator;
+    struct gb_condition *first;
+} gb_problem_list;
+
+
+typedef struct gb_problem_snapshot {
+    size_t count;
+    gb_problem problems[];
+} gb_problem_snapshot;
+
+
+typedef bool gb_problem_announcer(void *user, const gb_problem *problem, bool has_ended);
+
+void gb_problem_list_deinit(gb_problem_list *list);
+
+
+
+bool gb_problem_list_update(gb_problem_list *list, const gb_problem_kind *kind, const char *subject,
+                            const char *detail, gb_moment at);
+
+
+void gb_problem_list_advance(gb_problem_list *list, gb_time_us now);
+
+gb_time_us gb_problem_list_deadline(const gb_problem_list *list);
+
+
+bool gb_problem_list_has_news(const gb_problem_list *list);
+
+void gb_problem_list_announce(gb_problem_list *list, gb_problem_announcer *announce, void *user);
+
+
+gb_problem_snapshot *gb_problem_list_copy(const gb_problem_list *list);
+
+#endif
+#line 1 "csrc/monitor/problems/problems.h"
+
+
+
+
+
+
+
+#ifndef GB_TRANSPORT_PROBLEMS_PROBLEMS_H
+#define GB_TRANSPORT_PROBLEMS_PROBLEMS_H
+
+
+
+
+
+typedef struct gb_problems {
+    pthread_mutex_t mutex;
+    gb_problem_list list;
+    gb_moment (*clock)(void);
+    enum { GB_JOINING_NOT_YET, GB_JOINING_NOW, GB_JOINING_DONE } joining;
+    bool is_stopped;
+    gb_loop *loop;
+    gb_loop_task *task;
+    _Atomic gb_time_us due_at;
+} gb_problems;
+
+void gb_problems_init(gb_problems *problems, const gb_allocator *allocator);
+void gb_problems_deinit(gb_problems *problems);
+
+
+void gb_problems_attach(gb_problems *problems, gb_loop *loop, gb_loop_task *task);
+
+
+
+
+void gb_problems_observe(gb_problems *problems, gb_problem_id id, const char *subject,
+                         const char *detail);
+void gb_problems_resolve(gb_problems *problems, gb_problem_id id, const char *subject);
+
+void gb_problems_set(gb_problems *problems, gb_problem_id id, const char *subject,
+                     const char *detail);
+
+void gb_problems_update(gb_problems *problems, const gb_problem_kind *kind, const char *subject,
+                        const char *detail);
+
+void gb_problems_note(gb_problems *problems, gb_problem_id id, const char *detail);
+
+
+
+void gb_problems_note_joining(gb_problems *problems, gb_problem_id id, const char *attempt);
+void gb_problems_note_joined(gb_problems *problems);
+
+void gb_problems_stop_clock(gb_problems *problems);
+
+
+
+void gb_problems_publish(gb_problems *problems, gb_time_us now, gb_event_queue *events);
+
+
+gb_err gb_problems_visit(gb_problems *problems,
+                         bool (*visit)(void *user, const gb_problem *problem), void *user);
+
+#endif
+#line 1 "csrc/store/dropped.h"
+
+
+
+
+
+
+#ifndef GB_STORE_DROPPED_H
+#define GB_STORE_DROPPED_H
+
+
+
+
+
+#define GB_DROPPED_FOLDER "dropped"
+#define GB_DROPPED_NAME_SIZE (sizeof "20260131T235959.999Z.jsonl")
+
+typedef struct gb_dropped_value {
+    gb_shared_value value;
+    gb_record *record;
+} gb_dropped_value;
+
+
+typedef struct gb_dropped {
+    const gb_allocator *allocator;
+    uint64_t size_max;
+    uint64_t size;
+    gb_dropped_value *values;
+    size_t count;
+    size_t capacity;
+    size_t omitted_count;
+} gb_dropped;
+
+
+typedef struct gb_drop_report {
+    size_t count;
+    size_t saved_count;
+    int status;
+    char name[GB_DROPPED_NAME_SIZE];
+} gb_drop_report;
+
+void gb_dropped_init(gb_dropped *dropped, const gb_allocator *allocator, uint64_t size_max);
+void gb_dropped_deinit(gb_dropped *dropped);
+
+void gb_dropped_add(gb_dropped *dropped, gb_record *record, gb_time_us now);
+
+static inline size_t gb_dropped_total(const gb_dropped *dropped)
+{
+    return dropped->count + dropped->omitted_count;
+}
+
+
+
+
+
+gb_drop_report gb_dropped_save(int directory, const gb_dropped *dropped, uint64_t wall_ms);
+
+
+bool gb_dropped_sweep(int directory, const char *kept_name, uint64_t wall_ms);
+
+#endif
+#line 1 "csrc/monitor/problems/conditions.h"
+
+
+
+#ifndef GB_TRANSPORT_PROBLEMS_CONDITIONS_H
+#define GB_TRANSPORT_PROBLEMS_CONDITIONS_H
+
+
+
+
+
+
+
+#define GB_ENDPOINT_TEXT_SIZE (GB_HOST_SIZE_MAX + 9)
+
+
+
+
+typedef struct gb_seed_causes {
+    uint64_t misfit;
+    uint64_t leads_back;
+} gb_seed_causes;
+
+
+void gb_check_seed_failure(gb_problems *problems, gb_seed_causes *causes, const gb_event *event,
+                           bool is_default);
+
+void gb_check_limit(gb_problems *problems, const gb_event *event);
+
+
+bool gb_check_use(gb_problems *problems, gb_problem_id id, uint64_t used, uint64_t limit,
+                  const char *what);
+
+void gb_check_stall(gb_problems *problems, const gb_event *event);
+
+void gb_check_storage(gb_problems *problems, const gb_err_info *result);
+
+void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t awaited);
+
+
+gb_time_us gb_check_sync(gb_problems *problems, gb_time_us now, gb_time_us progress_at,
+                         gb_slice awaited);
+
+void gb_check_pacing(gb_problems *problems, const gb_engine_stats *stats);
+
+
+#define GB_NEAR_LIMIT_BEGIN_PERCENT 90
+#define GB_NEAR_LIMIT_END_PERCENT 85
+
+
+static inline bool gb_is_near_limit(uint64_t used, uint64_t limit)
+{
+    return used * 100 >= limit * GB_NEAR_LIMIT_END_PERCENT;
+}
+
+static inline bool gb_is_held_back(const gb_engine_stats *stats)
+{
+    return stats->is_pacing && stats->pending_count > 0;
+}
+
+
+
+
+
+bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
+
+bool gb_check_shared_room(gb_problems *problems, uint32_t entry_count, uint32_t published_count,
+                          uint32_t limit);
+
+bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
+                            uint64_t clock_error_us);
+
+bool gb_check_shared_floor(gb_problems *problems, uint64_t lead_us);
+
+void gb_report_revived(gb_problems *problems, uint64_t count);
+
+void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, const char *directory);
+
+
+
+
+void gb_check_exposure(gb_problems *problems, const gb_security_status *status,
+                       const char *gossip_address, const char *client_address);
+
+
+int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *status,
+                             const gb_revocation_status *lists, int64_t second);
+
+
+
+
+void gb_check_own_addresses(gb_problems *problems, const gb_network_status *status,
+                            uint32_t own_type, uint32_t cluster_type);
+void gb_check_member_addresses(gb_problems *problems, const gb_member *members, uint32_t count,
+                               uint32_t type);
+
+bool gb_describe_own_mismatch(const gb_network_status *status, uint32_t type, char *out,
+                              size_t capacity);
+
+#endif
+#line 1 "csrc/node/seed_files.h"
+
+
+#ifndef GB_TRANSPORT_NODE_SEED_FILES_H
+#define GB_TRANSPORT_NODE_SEED_FILES_H
+
+
+
+
+
+
+gb_err gb_node_follow_seed_files(gb_node *node, const gb_seed_paths *paths, bool is_seed);
+
+
+void gb_node_apply_seed_files(gb_node *node, gb_time_us now);
+
+void gb_node_stop_seed_files(gb_node *node);
+bool gb_node_reads_seed_files(const gb_node *node);
+
+#endif
+#line 1 "csrc/codec/cluster_ids.h"
+
+
+#ifndef GB_CODEC_CLUSTER_IDS_H
+#define GB_CODEC_CLUSTER_IDS_H
+
+
+
+#define GB_CLUSTER_IDS_MAX 8u
+#define GB_CLUSTER_IDS_SIZE_MAX ((size_t)GB_CLUSTER_IDS_MAX * 8)
+
+
+typedef struct gb_cluster_ids {
+    uint64_t ids[GB_CLUSTER_IDS_MAX];
+    uint32_t count;
+} gb_cluster_ids;
+
+
+typedef enum gb_tie {
+    GB_TIE_NONE,
+
+    GB_TIE_TENTATIVE,
+
+    GB_TIE_GUARDED,
+} gb_tie;
+
+
+
+bool gb_cluster_ids_merge(gb_cluster_ids *ids, const gb_cluster_ids *other);
+
+bool gb_cluster_ids_intersect(const gb_cluster_ids *a, const gb_cluster_ids *b);
+
+
+gb_slice gb_cluster_ids_encode(const gb_cluster_ids *ids, uint8_t memory[GB_CLUSTER_IDS_SIZE_MAX]);
+
+
+bool gb_cluster_ids_decode(gb_slice bytes, gb_cluster_ids *out);
+
+#endif
+#line 1 "csrc/platform/buf.h"
+
+
+#ifndef GB_PLATFORM_BUF_H
+#define GB_PLATFORM_BUF_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+
+
+
+
+
+
+
+
+
+typedef struct gb_buf {
+    const gb_allocator *allocator;
+    uint8_t *base;
+    size_t len;
+    size_t capacity;
+    size_t limit;
+    gb_err err;
+} gb_buf;
+
+
+void gb_buf_init(gb_buf *buf, const gb_allocator *allocator, size_t limit);
+
+
+void gb_buf_deinit(gb_buf *buf);
+
+
+
+
+
+gb_err gb_buf_reserve(gb_buf *buf, size_t extra);
+
+
+
+uint8_t *gb_buf_extend(gb_buf *buf, size_t count);
+
+
+void gb_buf_append(gb_buf *buf, const void *bytes, size_t len);
+
+void gb_buf_append_slice(gb_buf *buf, gb_slice slice);
+void gb_buf_append_u8(gb_buf *buf, uint8_t value);
+void gb_buf_append_be16(gb_buf *buf, uint16_t value);
+void gb_buf_append_be32(gb_buf *buf, uint32_t value);
+void gb_buf_append_be64(gb_buf *buf, uint64_t value);
+void gb_buf_append_varint(gb_buf *buf, uint64_t value);
+
+
+void gb_buf_truncate(gb_buf *buf, size_t len);
+
+
+void gb_buf_consume(gb_buf *buf, size_t count);
+
+
+static inline gb_slice gb_buf_slice(const gb_buf *buf)
+{
+    return gb_slice_make(buf->base, buf->len);
+}
+
+#endif
+#line 1 "csrc/store/journal.h"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#ifndef GB_TRANSPORT_STORE_JOURNAL_H
+#define GB_TRANSPORT_STORE_JOURNAL_H
+
+
+
+
+#include <stdio.h>
+
+#define GB_JOURNAL_HEADER_SIZE 12u
+
+#define GB_JOURNAL_ENTRY_FIXED_SIZE 33u
+
+#define GB_JOURNAL_EMPTY_SIZE (GB_JOURNAL_HEADER_SIZE + GB_JOURNAL_ENTRY_FIXED_SIZE)
+
+#define GB_JOURNAL_GAP_END_MAX ((UINT64_C(1) << 40) - 1)
+
+typedef enum gb_journal_kind {
+    GB_JOURNAL_OWN,
+
+
+    GB_JOURNAL_SHARED,
+    GB_JOURNAL_KIND_COUNT,
+} gb_journal_kind;
+
+
+const char *gb_journal_name(gb_journal_kind kind);
+const char *gb_journal_new_name(gb_journal_kind kind);
+
+
+typedef struct gb_journal_gap {
+    uint64_t start;
+    uint64_t end;
+
+
+    bool has_deletion;
+} gb_journal_gap;
+
+
+void gb_journal_encode_header(uint8_t out[GB_JOURNAL_HEADER_SIZE], gb_journal_kind kind,
+                              const gb_journal_gap *gap);
+
+bool gb_journal_decode_gap(const uint8_t header[GB_JOURNAL_HEADER_SIZE], uint64_t file_size,
+                           gb_journal_gap *gap);
+
+
+typedef struct gb_journal_delta {
+    gb_record *record;
+    uint64_t expires_ms;
+} gb_journal_delta;
+
+typedef struct gb_journal_content {
+    gb_journal_delta *deltas;
+    size_t count;
+    uint64_t size;
+    uint64_t live_size;
+    uint64_t torn_size;
+    uint64_t stated_size;
+    bool has_seal;
+    bool has_gap;
+} gb_journal_content;
+
+
+size_t gb_journal_entry_size(const gb_record *record);
+void gb_journal_append_header(gb_buf *out, gb_journal_kind kind);
+void gb_journal_append_set(gb_buf *out, const gb_record *record, uint64_t expires_ms);
+void gb_journal_append_delete(gb_buf *out, gb_slice group, gb_slice key);
+
+void gb_journal_append_seal(gb_buf *out, uint64_t at);
+
+void gb_journal_encode_length(uint8_t out[GB_JOURNAL_ENTRY_FIXED_SIZE], uint64_t size);
+
+
+typedef struct gb_journal_entry {
+    gb_slice bytes;
+    gb_slice group;
+    gb_slice key;
+    uint64_t expires_ms;
+    bool is_delete;
+    bool is_seal;
+} gb_journal_entry;
+
+
+
+bool gb_journal_parse_head(gb_slice head, gb_journal_entry *out);
+
+
+
+bool gb_journal_next_entry(gb_slice *entries, gb_journal_entry *out);
+
+
+
+
+gb_err gb_journal_load(const gb_allocator *allocator, FILE *file, gb_journal_kind kind,
+                       uint64_t now_ms, gb_journal_content *content, gb_err_info *info);
+void gb_journal_content_deinit(const gb_allocator *allocator, gb_journal_content *content);
+
+#endif
+#line 1 "csrc/platform/hash.h"
+
+
+#ifndef GB_PLATFORM_HASH_H
+#define GB_PLATFORM_HASH_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+
+
+#define GB_FNV1A_BASIS UINT64_C(0xcbf29ce484222325)
+#define GB_FNV1A_PRIME UINT64_C(0x00000100000001b3)
+
+
+
+
+static inline uint64_t gb_fnv1a(uint64_t hash, gb_slice bytes)
+{
+    for (size_t i = 0; i < bytes.len; i++) {
+        hash = (hash ^ bytes.base[i]) * GB_FNV1A_PRIME;
+    }
+    return hash;
+}
+
+
+
+static inline uint64_t gb_hash_mix(uint64_t value)
+{
+    value = (value ^ (value >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    value = (value ^ (value >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return value ^ (value >> 31);
+}
+
+
+static inline uint64_t gb_hash_combine(uint64_t a, uint64_t b)
+{
+    return gb_hash_mix(a + UINT64_C(0x9e3779b97f4a7c15) + gb_hash_mix(b));
+}
+
+
+
+
+uint64_t gb_hash_bytes(uint64_t seed, gb_slice bytes);
+
+#endif
+#line 1 "csrc/store/key_filter.h"
+
+
+
+#ifndef GB_TRANSPORT_STORE_KEY_FILTER_H
+#define GB_TRANSPORT_STORE_KEY_FILTER_H
+
+
+
+#define GB_KEY_FILTER_WORDS 128u
+
+typedef struct gb_key_filter {
+    uint64_t words[GB_KEY_FILTER_WORDS];
+} gb_key_filter;
+
+static inline uint64_t gb_key_filter_bit(gb_slice group, gb_slice key)
+{
+    return gb_hash_mix(gb_hash_bytes(gb_hash_bytes(0, group), key)) %
+           (GB_KEY_FILTER_WORDS * UINT64_C(64));
+}
+
+static inline void gb_key_filter_add(gb_key_filter *filter, gb_slice group, gb_slice key)
+{
+    uint64_t bit = gb_key_filter_bit(group, key);
+    filter->words[bit / 64] |= UINT64_C(1) << bit % 64;
+}
+
+static inline void gb_key_filter_add_all(gb_key_filter *filter)
+{
+    for (uint32_t i = 0; i < GB_KEY_FILTER_WORDS; i++) {
+        filter->words[i] = UINT64_MAX;
+    }
+}
+
+static inline bool gb_key_filter_may_hold(const gb_key_filter *filter, gb_slice group, gb_slice key)
+{
+    uint64_t bit = gb_key_filter_bit(group, key);
+    return (filter->words[bit / 64] >> bit % 64 & 1) != 0;
+}
+
+#endif
+#line 1 "csrc/store/transient.h"
+
+
+
+
+
+
+
+
+#ifndef GB_STORE_TRANSIENT_H
+#define GB_STORE_TRANSIENT_H
+
+
+
+
+
+
+typedef struct gb_transients {
+    const gb_allocator *allocator;
+    const gb_map *map;
+    gb_table keys;
+    gb_list expiring;
+    gb_timer sweep_timer;
+    gb_time_us sweep_at;
+} gb_transients;
+
+
+typedef enum gb_transient_step {
+    GB_TRANSIENT_NONE,
+    GB_TRANSIENT_BEGINS,
+    GB_TRANSIENT_REPLACES,
+    GB_TRANSIENT_STAYS,
+    GB_TRANSIENT_ENDS,
+} gb_transient_step;
+
+void gb_transients_init(gb_transients *set, const gb_allocator *allocator);
+void gb_transients_deinit(gb_transients *set);
+
+gb_err gb_transients_start(gb_transients *set, gb_loop *loop, const gb_map *map);
+
+void gb_transients_stop(gb_transients *set);
+
+
+bool gb_transients_has(const gb_transients *set, const gb_record *record);
+
+
+
+gb_err gb_transients_prepare(gb_transients *set, const gb_pending_change *change, gb_time_us now,
+                             gb_transient_step *step);
+
+void gb_transients_commit(gb_transients *set, const gb_record *record, gb_transient_step step);
+
+void gb_transients_cancel(gb_transients *set, const gb_record *record, gb_transient_step step);
+
+#endif
+#line 1 "csrc/store/store.h"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#ifndef GB_TRANSPORT_STORE_STORE_H
+#define GB_TRANSPORT_STORE_STORE_H
+
+
+
+
+
+
+
+
+typedef struct gb_store gb_store;
+
+
+typedef enum gb_journal_loss {
+    GB_JOURNAL_NOT_LOST,
+    GB_JOURNAL_LOST_PARTLY,
+    GB_JOURNAL_LOST,
+} gb_journal_loss;
+
+
+gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_slice cluster,
+                     gb_slice name, gb_store **out, gb_err_info *info);
+
+gb_err gb_store_check(const char *directory, gb_slice cluster, gb_slice name, gb_err_info *info);
+
+void gb_store_close(gb_store *store);
+
+
+uint64_t gb_store_generation(const gb_store *store);
+
+gb_err gb_store_write_generation(gb_store *store, uint64_t generation, gb_err_info *info);
+
+const gb_journal_content *gb_store_loaded(const gb_store *store, gb_journal_kind kind);
+void gb_store_forget_loaded(gb_store *store);
+
+
+const char *gb_store_warning(const gb_store *store);
+gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind);
+
+
+bool gb_store_is_damaged(const gb_store *store, gb_journal_kind kind);
+
+bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port);
+
+
+const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store);
+
+
+typedef struct gb_store_hooks {
+
+    void (*stopped)(void *user);
+
+    void (*changed)(void *user, int before, int status);
+
+    void (*synced)(void *user, int status, int shared_status);
+
+    void (*saved_dropped)(void *user, const gb_drop_report *report);
+} gb_store_hooks;
+
+
+gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
+                      const gb_store_hooks *hooks, void *user);
+
+void gb_store_stop(gb_store *store);
+bool gb_store_is_running(const gb_store *store);
+
+gb_transients *gb_store_transients(gb_store *store);
+
+void gb_store_changed(gb_store *store, const gb_record *record, gb_transient_step step);
+
+void gb_store_shared_changed(gb_store *store, const gb_record *record);
+
+void gb_store_rewrite(gb_store *store);
+
+
+void gb_store_save_dropped(gb_store *store, gb_record *const *records, size_t count);
+
+void gb_store_sync(gb_store *store);
+
+
+
+bool gb_store_unwritten(const gb_store *store, int status, gb_key_filter *out);
+
+int gb_store_status(const gb_store *store);
+
+gb_err gb_store_describe(const gb_store *store, int status, gb_err_info *info);
+
+void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
+
+void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
+void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);
+
+
+
+gb_err gb_store_finish(gb_store *store, gb_err_info *info);
+
+#endif
+#line 1 "csrc/tls/reloader.h"
+
+
+
+
+
+
+#ifndef GB_TRANSPORT_TLS_RELOADER_H
+#define GB_TRANSPORT_TLS_RELOADER_H
+
+
+
+typedef struct gb_reloader gb_reloader;
+
+typedef struct gb_reloader_state {
+    gb_security *security;
+    uint64_t reloads;
+    uint64_t failures;
+    gb_err_info error;
+} gb_reloader_state;
+
+
+
+
+gb_err gb_reloader_open(const gb_allocator *allocator, const char *cluster, const char *name,
+                        const gb_security_options *options, void (*changed)(void *user), void *user,
+                        gb_reloader **out, gb_err_info *info);
+
+
+void gb_reloader_stop(gb_reloader *reloader);
+
+void gb_reloader_close(gb_reloader *reloader);
+
+
+
+
+gb_err gb_reloader_load(gb_reloader *reloader, const gb_security_options *options,
+                        gb_err_info *info);
+
+
+void gb_reloader_read(gb_reloader *reloader, gb_reloader_state *out);
+
+#endif
+#line 1 "csrc/tls/session.h"
+
+
+
+#ifndef GB_TRANSPORT_TLS_SESSION_H
+#define GB_TRANSPORT_TLS_SESSION_H
+
+
+
+
+
+#define GB_TLS_ALPN "goferbroke/1"
+
+typedef struct gb_tls_session gb_tls_session;
+
+typedef enum gb_tls_side {
+    GB_TLS_DIAL_MEMBER,
+    GB_TLS_ACCEPT_MEMBER,
+    GB_TLS_ACCEPT_CLIENT,
+    GB_TLS_DIAL_NODE,
+    GB_TLS_ACCEPT_HTTP,
+} gb_tls_side;
+
+
+typedef struct gb_tls_failure {
+    uint8_t reason;
+    char text[200];
+} gb_tls_failure;
+
+
+gb_err gb_tls_open(gb_security *security, gb_tls_side side, gb_tls_session **out);
+
+void gb_tls_close(gb_tls_session *session);
+
+
+
+gb_err gb_tls_feed(gb_tls_session *session, gb_slice bytes);
+
+
+
+
+gb_err gb_tls_handshake(gb_tls_session *session, gb_out *wire, gb_tls_failure *failure);
+
+
+
+
+
+gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_t *size,
+                   gb_tls_failure *failure);
+
+
+
+gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire);
+
+
+void gb_tls_shutdown(gb_tls_session *session, gb_out *wire);
+
+
+
+
+gb_err gb_tls_verify(gb_tls_session *session, const gb_security *security, gb_tls_failure *failure);
+
+
+
+gb_err gb_tls_check_name(const gb_tls_session *session, const gb_security *security, gb_slice name,
+                         gb_tls_failure *failure);
+
+
+gb_access gb_tls_client_access(const gb_tls_session *session);
+
+
+
+int64_t gb_tls_expires_at(const gb_tls_session *session);
+
+#endif
+#line 1 "csrc/node/node.h"
+
+
+
+
+#ifndef GB_TRANSPORT_NODE_NODE_H
+#define GB_TRANSPORT_NODE_NODE_H
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+typedef enum gb_node_state {
+    GB_NODE_ATTACHING,
+    GB_NODE_RUNNING,
+    GB_NODE_CLOSING,
+    GB_NODE_GONE,
+} gb_node_state;
+
+typedef enum gb_command_kind {
+    GB_COMMAND_JOIN,
+    GB_COMMAND_JOIN_STORED,
+    GB_COMMAND_LEAVE,
+    GB_COMMAND_FORGET,
+    GB_COMMAND_ACT,
+    GB_COMMAND_CONFIGURE,
+    GB_COMMAND_SET_SEEDS,
+    GB_COMMAND_CLIENT_SEND,
+    GB_COMMAND_CALL,
+    GB_COMMAND_EMIT,
+    GB_COMMAND_CANCEL,
+    GB_COMMAND_ANSWER,
+    GB_COMMAND_STOP_SERVING,
+    GB_COMMAND_RUN,
+    GB_COMMAND_JOB,
+    GB_COMMAND_DROP_LINK,
+} gb_command_kind;
+
+
+typedef gb_err gb_command_work(gb_node *node, void *argument, gb_time_us now);
+
+
+typedef struct gb_awaited {
+    gb_command_work *work;
+    void *argument;
+
+    bool is_done;
+    gb_err result;
+} gb_awaited;
+
+typedef struct gb_command {
+    struct gb_command *next;
+    gb_command_kind kind;
+    union {
+        gb_slice name;
+        gb_action act;
+        gb_engine_settings settings;
+        struct {
+            gb_address *seeds;
+            uint32_t count;
+            uint32_t own_count;
+        } seeds;
+        struct {
+            uint64_t link;
+            uint32_t request_id;
+            uint8_t frame_type;
+            gb_slice payload;
+        } send;
+        struct {
+            uint64_t id;
+            uint64_t mark;
+            gb_time_us held_at;
+        } call;
+        struct {
+            uint64_t id;
+            gb_err code;
+            size_t reserved;
+            gb_slice payload;
+        } answer;
+        struct {
+            gb_bridge_job *run;
+            void *user;
+        } job;
+        gb_awaited *awaited;
+        uint32_t position;
+    } as;
+    uint64_t bytes[];
+} gb_command;
+
+typedef struct gb_command_list {
+    gb_command *first;
+    gb_command **end;
+    uint32_t count;
+} gb_command_list;
+
+
+typedef struct gb_client_slot {
+    uint64_t link;
+    _Atomic size_t queued;
+
+    gb_list_node stalled;
+    gb_command_list waiting;
+    uint64_t queued_event_count;
+} gb_client_slot;
+
+typedef struct gb_client_table {
+
+    pthread_mutex_t mutex;
+    gb_hash_map slots;
+    gb_list stalled;
+} gb_client_table;
+
+typedef struct gb_node_hook {
+    _Atomic(gb_bridge_hook *) serve;
+    void *user;
+
+    uint32_t delta_count;
+    bool has_served;
+    bool is_running;
+} gb_node_hook;
+
+
+
+typedef struct gb_sync_state {
+    _Atomic uint64_t requested;
+
+    uint64_t finished;
+    uint64_t failed;
+    gb_err_info error;
+    uint64_t failed_wholly;
+    gb_key_filter unwritten;
+    uint64_t shared_failed;
+    int shared_status;
+
+    enum { GB_SYNC_IDLE, GB_SYNC_APPLYING, GB_SYNC_WRITING } phase;
+    uint64_t serving;
+    uint64_t mark;
+    gb_err dropped;
+    gb_err round_dropped;
+    gb_err ever_dropped;
+} gb_sync_state;
+
+typedef struct gb_node_calls {
+    _Atomic uint64_t last_id;
+    _Atomic uint32_t open_count;
+    _Atomic uint32_t overdue_count;
+    _Atomic uint32_t emit_count;
+    _Atomic size_t emit_bytes;
+    _Atomic size_t call_bytes;
+    _Atomic size_t answer_bytes;
+
+    uint64_t overdue_total;
+    uint64_t unemitted_count;
+    gb_command_list receipts;
+} gb_node_calls;
+
+typedef struct gb_node_inspection {
+    gb_inspector inspector;
+    gb_time_us started_at;
+    int64_t started_ms;
+    bool has_host_detector;
+} gb_node_inspection;
+
+typedef struct gb_node_metrics_state {
+    char *data_directory;
+    _Atomic(struct gb_scraper *) scraper;
+
+    _Atomic gb_time_us progress_at;
+    atomic_bool is_serving;
+
+    gb_counts counts;
+} gb_node_metrics_state;
+
+typedef struct gb_node_security {
+    gb_reloader *reloader;
+    atomic_bool has_changed;
+    atomic_bool is_attached;
+    _Atomic uint64_t refusals[GB_REFUSAL_COUNT_MAX];
+
+    bool has_published;
+    gb_time_us reports_paid_until;
+    uint64_t unreported;
+} gb_node_security;
+
+
+typedef struct gb_own_network {
+    gb_network_status status;
+    gb_ip_list seeds;
+    bool is_automatic;
+    bool has_changed;
+    bool was_bound_on_host;
+    bool was_on_host[GB_HELLO_ADDRESSES_MAX];
+} gb_own_network;
+
+
+typedef struct gb_problem_checks {
+    gb_bridge_host host;
+    gb_seed_causes seed_causes;
+    bool has_seed_failed;
+    bool has_joined;
+    bool are_addresses_due;
+    bool were_keys_near_limit;
+    gb_time_us members_at;
+    gb_time_us members_from_us;
+    gb_time_us sync_at;
+    gb_time_us sync_progress_at;
+    gb_time_us pacing_at;
+    gb_time_us shared_at;
+    gb_time_us shared_from_us;
+    uint64_t revived_count;
+    gb_time_us dates_at;
+    gb_time_us dates_from_us;
+
+    int64_t dates_from;
+    int64_t dates_until;
+} gb_problem_checks;
+
+struct gb_node {
+
+    gb_loop *loop;
+    const gb_allocator *allocator;
+    gb_event_pool event_pool;
+    gb_node *next_shell;
+    gb_node *next_free;
+    gb_loop_task task;
+
+
+    uint8_t *name;
+    size_t name_size;
+    uint8_t *cluster;
+    size_t cluster_size;
+    char *listen_host;
+    char *socket_path;
+    int socket_next;
+
+    uint64_t socket_device;
+    uint64_t socket_inode;
+    bool is_socket_shared;
+    mode_t socket_folder_mode;
+    char bound_host[64];
+    char client_host[64];
+    uint16_t port;
+    uint16_t client_port;
+    uint32_t client_count_max;
+    gb_network_options network;
+    struct gb_map *map;
+
+
+    _Atomic uint64_t generation;
+    atomic_bool is_leave_undelivered;
+    atomic_bool is_closed;
+    atomic_bool should_close;
+    _Atomic uint32_t key_count_max;
+    _Atomic uint32_t value_size_max;
+    _Atomic uint32_t key_size_max;
+    _Atomic uint32_t group_size_max;
+
+    _Atomic uint32_t given_key_count_max;
+    _Atomic uint32_t given_value_size_max;
+    _Atomic uint64_t leave_timeout_us;
+    bool owns_loop;
+    _Atomic uint64_t pick_count;
+    gb_epoch epoch;
+    _Atomic(gb_members *) members;
+    _Atomic(struct gb_config_snapshot *) config;
+    gb_event_queue events;
+    gb_problems problems;
+    gb_pending pending;
+    pthread_mutex_t command_mutex;
+    gb_command_list jobs;
+    gb_command_list commands;
+    uint32_t command_count;
+    pthread_mutex_t stats_mutex;
+    gb_engine_stats stats;
+    gb_network_status network_status;
+    gb_cluster_ids cluster_ids;
+    gb_client_table clients;
+    gb_sync_state sync;
+    gb_node_calls calls;
+    gb_health health;
+    gb_node_metrics_state metrics;
+    gb_node_security security;
+    gb_node_hook hook;
+
+
+    bool is_attached;
+    gb_err attach_err;
+    bool is_gone;
+
+
+    gb_node_state state;
+    bool has_failed;
+    gb_engine *engine;
+    gb_detector *detector;
+    gb_store *store;
+    gb_node_inspection inspection;
+    gb_own_network own;
+    gb_problem_checks checks;
+    gb_node_joins joins;
+    struct gb_seed_files *seed_files;
+    gb_conn_set net;
+    gb_listener member_door;
+    gb_listener client_door;
+    gb_listener socket_door;
+    gb_timer timer;
+    gb_command_list taken;
+    bool is_in_job;
+    bool is_members_dirty;
+
+    _Atomic bool has_unlisted_values;
+    _Atomic bool is_watching;
+    gb_time_us members_at;
+    bool is_stats_dirty;
+    gb_time_us stats_at;
+    gb_time_us retry_at;
+    gb_time_us reclaim_at;
+    gb_time_us config_at;
+    gb_time_us addresses_at;
+    gb_time_us own_at;
+    gb_time_us socket_at;
+    bool seeds_are_own;
+};
+
+
+#define GB_NODE_SHELL_SIZE offsetof(gb_node, name)
+
+
+void gb_node_mark_dirty(gb_node *node);
+
+void gb_node_check_gone(gb_node *node);
+
+void gb_node_notify_limit(gb_node *node, gb_err code, const char *text);
+
+void gb_node_reclaim(void *user, void (*release)(const gb_allocator *, void *), void *object);
+
+void gb_node_unlink_socket(gb_node *node);
+
+void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);
+
+
+void gb_command_list_init(gb_command_list *list);
+void gb_command_list_push(gb_command_list *list, gb_command *command);
+gb_command *gb_command_list_pop(gb_command_list *list);
+
+#endif
+#line 1 "csrc/node/commands.h"
+
+
+#ifndef GB_NODE_COMMANDS_H
+#define GB_NODE_COMMANDS_H
+
+
+
+
+gb_command *gb_command_make(gb_node *node, gb_command_kind kind, size_t bytes_size);
+
+gb_slice gb_command_copy(uint8_t **at, gb_slice bytes);
+
+gb_err gb_command_post(gb_node *node, gb_command *command);
+
+
+gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
+
+
+gb_err gb_node_put_change(gb_node *node, const gb_delta *change);
+
+#endif
+#line 1 "csrc/node/turn.h"
+
+
+#ifndef GB_NODE_TURN_H
+#define GB_NODE_TURN_H
+
+
+
+
+void gb_node_process(gb_loop_task *task);
+
+void gb_node_flush(gb_loop_task *task);
+
+void gb_node_notify(gb_node *node, const gb_event *event);
+
+void gb_node_publish_members(gb_node *node, gb_time_us now);
+
+gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now);
+
+#endif
+#line 1 "csrc/api/start.h"
+
+
+#ifndef GB_TRANSPORT_API_START_H
+#define GB_TRANSPORT_API_START_H
+
+
+
+
+typedef struct gb_start_options {
+    gb_node_options node;
+    gb_security_options security;
+    gb_network_options network;
+    gb_detector_options detector;
+    gb_endpoint seeds[GB_SEEDS_MAX];
+    gb_endpoint advertised[GB_HELLO_ADDRESSES_MAX];
+    gb_tag tags[GB_TAGS_MAX];
+    char name[2 * (GB_NAME_SIZE_MAX + 1)];
+} gb_start_options;
+
+void gb_start_options_make(const gb_config *config, gb_start_options *out);
+
+#endif
+#line 1 "csrc/engine/membership/tags.h"
+
+
+#ifndef GB_ENGINE_MEMBERSHIP_TAGS_H
+#define GB_ENGINE_MEMBERSHIP_TAGS_H
+
+
+
+
+typedef struct gb_tag_changes {
+    const gb_tag *sets;
+    size_t set_count;
+    const gb_tag *deletes;
+    size_t delete_count;
+} gb_tag_changes;
+
+
+
+gb_err gb_tags_change(gb_engine *e, gb_time_us now, const gb_tag_changes *changes);
+
+#endif
+#line 1 "csrc/engine/catalog/catalog.h"
+
+
+#ifndef GB_ENGINE_CATALOG_CATALOG_H
+#define GB_ENGINE_CATALOG_CATALOG_H
+
+
+
+
+
+
+void gb_catalog_work(gb_engine *e);
+
+void gb_catalog_hand_over(gb_engine *e);
+
+gb_err gb_catalog_answer_drain(gb_engine *e, gb_slice payload);
+
+void gb_catalog_check(const gb_engine *e);
+void gb_catalog_close(gb_engine *e);
+
+
+gb_err gb_engine_change_tags(gb_engine *e, gb_time_us now, const gb_tag_changes *changes);
+
+
+bool gb_catalog_take_mistakes(gb_engine *e, char *out, size_t capacity);
+
+#endif
+#line 1 "csrc/engine/core/authorizer.h"
+
+
+
+#ifndef GB_ENGINE_CORE_AUTHORIZER_H
+#define GB_ENGINE_CORE_AUTHORIZER_H
+
+
+
+
+
+typedef struct gb_greeting {
+    uint64_t link;
+    uint8_t role;
+    gb_slice name;
+    gb_slice token;
+} gb_greeting;
+
+typedef struct gb_ruling {
+    uint8_t client_flags;
+    char text[GB_ERROR_TEXT_MAX + 1];
+} gb_ruling;
+
+
+typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling *out);
+
+#endif
+#line 1 "csrc/engine/core/reserved.h"
+
+
+#ifndef GB_ENGINE_CORE_RESERVED_H
+#define GB_ENGINE_CORE_RESERVED_H
+
+#include <stdint.h>
+
+
+#define GB_CALL_ID_RESERVED (UINT64_C(1) << 63)
+
+#define GB_EVENT_IS_RESERVED 0x80000000u
+
+#endif
+#line 1 "csrc/platform/symbols.h"
+
+
+
+
+
+
+#ifndef GB_PLATFORM_SYMBOLS_H
+#define GB_PLATFORM_SYMBOLS_H
+
+#ifdef GB_PLANTED_BUGS
+#define identity_decode gb_internal_identity_decode
+#define identity_encode gb_internal_identity_encode
+#define identity_init gb_internal_identity_init
+#define identity_merge gb_internal_identity_merge
+#define identity_refuses_hello gb_internal_identity_refuses_hello
+#define identity_refuses_welcome gb_internal_identity_refuses_welcome
+#define pace_grant gb_internal_pace_grant
+#define pace_is_calm gb_internal_pace_is_calm
+#define pace_offer gb_internal_pace_offer
+#define probe_planted_answer__symbols gb_internal_probe_planted_answer
+#endif
+
+
+#define accusation_read gb_internal_accusation_read
+#define act_accuse gb_internal_act_accuse
+#define act_accuse_buried gb_internal_act_accuse_buried
+#define act_dead gb_internal_act_dead
+#define act_probe_through gb_internal_act_probe_through
+#define act_retract gb_internal_act_retract
+#define act_tick gb_internal_act_tick
+#define admit_all gb_internal_admit_all
+#define admit_delete gb_internal_admit_delete
+#define admit_due gb_internal_admit_due
+#define admit_is_open gb_internal_admit_is_open
+#define admit_set gb_internal_admit_set
+#define adopt_verdicts gb_internal_adopt_verdicts
+#define announce gb_internal_announce
+#define are_equal gb_internal_are_equal
+#define blob_exempt gb_internal_blob_exempt
+#define blob_fits gb_internal_blob_fits
+#define blob_make gb_internal_blob_make
+#define blob_make_exempt gb_internal_blob_make_exempt
+#define blob_release gb_internal_blob_release
+#define bulk_due gb_internal_bulk_due
+#define bulk_is_member gb_internal_bulk_is_member
+#define bulk_open gb_internal_bulk_open
+#define bulk_welcome gb_internal_bulk_welcome
+#define channel_clear gb_internal_channel_clear
+#define channel_consumed gb_internal_channel_consumed
+#define channel_feed gb_internal_channel_feed
+#define channel_grow gb_internal_channel_grow
+#define channel_has_room gb_internal_channel_has_room
+#define channel_receive gb_internal_channel_receive
+#define channel_send gb_internal_channel_send
+#define channel_withdraw gb_internal_channel_withdraw
+#define effect_add gb_internal_effect_add
+#define effect_close gb_internal_effect_close
+#define effect_dial gb_internal_effect_dial
+#define effect_notify gb_internal_effect_notify
+#define effect_notify_batch gb_internal_effect_notify_batch
+#define effect_send gb_internal_effect_send
+#define effect_unpack gb_internal_effect_unpack
+#define effects_deinit gb_internal_effects_deinit
+#define effects_trim gb_internal_effects_trim
+#define emit_awaited_until gb_internal_emit_awaited_until
+#define emit_deinit gb_internal_emit_deinit
+#define emit_settle gb_internal_emit_settle
+#define emit_start gb_internal_emit_start
+#define emit_stop gb_internal_emit_stop
+#define emit_work gb_internal_emit_work
+#define engine_after gb_internal_engine_after
+#define engine_at gb_internal_engine_at
+#define engine_copy_addresses gb_internal_engine_copy_addresses
+#define engine_fill_hello gb_internal_engine_fill_hello
+#define engine_fill_settings gb_internal_engine_fill_settings
+#define engine_is_cut_off gb_internal_engine_is_cut_off
+#define engine_is_own_address gb_internal_engine_is_own_address
+#define engine_name gb_internal_engine_name
+#define engine_next_tick gb_internal_engine_next_tick
+#define engine_publish_self gb_internal_engine_publish_self
+#define engine_purge gb_internal_engine_purge
+#define engine_request_no gb_internal_engine_request_no
+#define engine_reserve_slots gb_internal_engine_reserve_slots
+#define engine_settle gb_internal_engine_settle
+#define engine_stop gb_internal_engine_stop
+#define engine_want_generation gb_internal_engine_want_generation
+#define event_free gb_internal_event_free
+#define event_make gb_internal_event_make
+#define feed_deinit gb_internal_feed_deinit
+#define feed_drained gb_internal_feed_drained
+#define feed_enqueue gb_internal_feed_enqueue
+#define feed_has_room gb_internal_feed_has_room
+#define feed_is_empty gb_internal_feed_is_empty
+#define feed_is_resetting gb_internal_feed_is_resetting
+#define feed_link gb_internal_feed_link
+#define find_peer gb_internal_find_peer
+#define flow_answer gb_internal_flow_answer
+#define flow_ask gb_internal_flow_ask
+#define flow_ceiling gb_internal_flow_ceiling
+#define flow_composed gb_internal_flow_composed
+#define flow_configure gb_internal_flow_configure
+#define flow_fill_settings gb_internal_flow_fill_settings
+#define flow_init gb_internal_flow_init
+#define flow_judge gb_internal_flow_judge
+#define flow_link_lost gb_internal_flow_link_lost
+#define flow_moved gb_internal_flow_moved
+#define flow_offered gb_internal_flow_offered
+#define flow_rho gb_internal_flow_rho
+#define flow_round gb_internal_flow_round
+#define flow_share gb_internal_flow_share
+#define flow_switch gb_internal_flow_switch
+#define forget_eldest gb_internal_forget_eldest
+#define forget_forward gb_internal_forget_forward
+#define forget_request gb_internal_forget_request
+#define forget_send_entry gb_internal_forget_send_entry
+#define forget_unheard gb_internal_forget_unheard
+#define gossip_begin gb_internal_gossip_begin
+#define gossip_begun gb_internal_gossip_begun
+#define gossip_digest gb_internal_gossip_digest
+#define gossip_due gb_internal_gossip_due
+#define gossip_ended gb_internal_gossip_ended
+#define gossip_heartbeat gb_internal_gossip_heartbeat
+#define gossip_list_all gb_internal_gossip_list_all
+#define gossip_round gb_internal_gossip_round
+#define gossip_send gb_internal_gossip_send
+#define gossip_want_elsewhere gb_internal_gossip_want_elsewhere
+#define graft_is_met gb_internal_graft_is_met
+#define graft_make gb_internal_graft_make
+#define handover_is_ending gb_internal_handover_is_ending
+#define handover_progress gb_internal_handover_progress
+#define handover_publish gb_internal_handover_publish
+#define handover_work gb_internal_handover_work
+#define handshake_answered gb_internal_handshake_answered
+#define handshake_begin gb_internal_handshake_begin
+#define handshake_bye gb_internal_handshake_bye
+#define handshake_hello gb_internal_handshake_hello
+#define handshake_reject gb_internal_handshake_reject
+#define handshake_resume gb_internal_handshake_resume
+#define handshake_welcome gb_internal_handshake_welcome
+#define history_add gb_internal_history_add
+#define history_deinit gb_internal_history_deinit
+#define history_init gb_internal_history_init
+#define history_is_forgotten gb_internal_history_is_forgotten
+#define history_keep_answer gb_internal_history_keep_answer
+#define history_keep_order gb_internal_history_keep_order
+#define history_remove gb_internal_history_remove
+#define history_work gb_internal_history_work
+#define identity_decode gb_internal_identity_decode
+#define identity_encode gb_internal_identity_encode
+#define identity_init gb_internal_identity_init
+#define identity_merge gb_internal_identity_merge
+#define identity_refuses_hello gb_internal_identity_refuses_hello
+#define identity_refuses_welcome gb_internal_identity_refuses_welcome
+#define inbound_answer gb_internal_inbound_answer
+#define inbound_call gb_internal_inbound_call
+#define inbound_cancel gb_internal_inbound_cancel
+#define inbound_deinit gb_internal_inbound_deinit
+#define inbound_from_branch gb_internal_inbound_from_branch
+#define inbound_init gb_internal_inbound_init
+#define inbound_link_lost gb_internal_inbound_link_lost
+#define inbound_serve gb_internal_inbound_serve
+#define inbound_work gb_internal_inbound_work
+#define incarnation_grew gb_internal_incarnation_grew
+#define index_place gb_internal_index_place
+#define is_heard_of gb_internal_is_heard_of
+#define join_check gb_internal_join_check
+#define join_deinit gb_internal_join_deinit
+#define join_due gb_internal_join_due
+#define join_is_refused_everywhere gb_internal_join_is_refused_everywhere
+#define join_seed_closed gb_internal_join_seed_closed
+#define join_seed_met gb_internal_join_seed_met
+#define join_seed_met_self gb_internal_join_seed_met_self
+#define join_somebody_departed gb_internal_join_somebody_departed
+#define know_agreed gb_internal_know_agreed
+#define know_at gb_internal_know_at
+#define know_before_change gb_internal_know_before_change
+#define know_define gb_internal_know_define
+#define know_deinit gb_internal_know_deinit
+#define know_forget_plans gb_internal_know_forget_plans
+#define know_forget_slot gb_internal_know_forget_slot
+#define know_index gb_internal_know_index
+#define know_is_covered gb_internal_know_is_covered
+#define know_life_ends gb_internal_know_life_ends
+#define know_note_outdated gb_internal_know_note_outdated
+#define know_participant gb_internal_know_participant
+#define know_plan gb_internal_know_plan
+#define know_raise gb_internal_know_raise
+#define know_rebind gb_internal_know_rebind
+#define know_redefine gb_internal_know_redefine
+#define know_redefine_on gb_internal_know_redefine_on
+#define know_set_default_lazy gb_internal_know_set_default_lazy
+#define know_set_lazy gb_internal_know_set_lazy
+#define know_state gb_internal_know_state
+#define know_version gb_internal_know_version
+#define know_widen gb_internal_know_widen
+#define know_write_down gb_internal_know_write_down
+#define leave_check gb_internal_leave_check
+#define leave_feed gb_internal_leave_feed
+#define leave_pinged gb_internal_leave_pinged
+#define leave_reach_neighbours gb_internal_leave_reach_neighbours
+#define life_is_credible gb_internal_life_is_credible
+#define link_bye gb_internal_link_bye
+#define link_close gb_internal_link_close
+#define link_dial gb_internal_link_dial
+#define link_doom gb_internal_link_doom
+#define link_encoded gb_internal_link_encoded
+#define link_established gb_internal_link_established
+#define link_fail gb_internal_link_fail
+#define link_find gb_internal_link_find
+#define link_free gb_internal_link_free
+#define link_leave_state gb_internal_link_leave_state
+#define link_observed_host gb_internal_link_observed_host
+#define link_open gb_internal_link_open
+#define link_pong gb_internal_link_pong
+#define link_tell_close gb_internal_link_tell_close
+#define link_trim gb_internal_link_trim
+#define list_bucket gb_internal_list_bucket
+#define list_recent gb_internal_list_recent
+#define make_room gb_internal_make_room
+#define messaging_deinit gb_internal_messaging_deinit
+#define messaging_feed gb_internal_messaging_feed
+#define messaging_frame gb_internal_messaging_frame
+#define messaging_link_lost gb_internal_messaging_link_lost
+#define messaging_stop gb_internal_messaging_stop
+#define messaging_work gb_internal_messaging_work
+#define next_stamp gb_internal_next_stamp
+#define on_accusation gb_internal_on_accusation
+#define on_duplicate gb_internal_on_duplicate
+#define outbound_advance gb_internal_outbound_advance
+#define outbound_answer gb_internal_outbound_answer
+#define outbound_cancel gb_internal_outbound_cancel
+#define outbound_deinit gb_internal_outbound_deinit
+#define outbound_free_finished gb_internal_outbound_free_finished
+#define outbound_from_branch gb_internal_outbound_from_branch
+#define outbound_init gb_internal_outbound_init
+#define outbound_link_lost gb_internal_outbound_link_lost
+#define outbound_next_number gb_internal_outbound_next_number
+#define outbound_open_emitted gb_internal_outbound_open_emitted
+#define outbound_start gb_internal_outbound_start
+#define outbound_stop gb_internal_outbound_stop
+#define outbound_work gb_internal_outbound_work
+#define own_accusation gb_internal_own_accusation
+#define pace_grant gb_internal_pace_grant
+#define pace_is_calm gb_internal_pace_is_calm
+#define pace_offer gb_internal_pace_offer
+#define paper_begin gb_internal_paper_begin
+#define paper_digest gb_internal_paper_digest
+#define paper_round gb_internal_paper_round
+#define peer_addresses gb_internal_peer_addresses
+#define peer_adopt_addresses gb_internal_peer_adopt_addresses
+#define peer_believe_verdicts gb_internal_peer_believe_verdicts
+#define peer_check_accusers gb_internal_peer_check_accusers
+#define peer_departed gb_internal_peer_departed
+#define peer_dial_timeout gb_internal_peer_dial_timeout
+#define peer_dialled_address gb_internal_peer_dialled_address
+#define peer_fill_member gb_internal_peer_fill_member
+#define peer_find_live gb_internal_peer_find_live
+#define peer_forget_departed gb_internal_peer_forget_departed
+#define peer_free gb_internal_peer_free
+#define peer_has_returned gb_internal_peer_has_returned
+#define peer_hello gb_internal_peer_hello
+#define peer_is_former gb_internal_peer_is_former
+#define peer_is_live gb_internal_peer_is_live
+#define peer_is_over gb_internal_peer_is_over
+#define peer_is_self gb_internal_peer_is_self
+#define peer_keep_addresses gb_internal_peer_keep_addresses
+#define peer_learn gb_internal_peer_learn
+#define peer_name gb_internal_peer_name
+#define peer_note_departed gb_internal_peer_note_departed
+#define peer_notify gb_internal_peer_notify
+#define peer_on_change gb_internal_peer_on_change
+#define peer_proved_diallable gb_internal_peer_proved_diallable
+#define peer_put_status gb_internal_peer_put_status
+#define peer_renew gb_internal_peer_renew
+#define peer_say_accusations gb_internal_peer_say_accusations
+#define peer_set_status gb_internal_peer_set_status
+#define peer_take_addresses gb_internal_peer_take_addresses
+#define peer_unsay_accusations gb_internal_peer_unsay_accusations
+#define peer_was_heard gb_internal_peer_was_heard
+#define peer_was_not_found gb_internal_peer_was_not_found
+#define places_refuse gb_internal_places_refuse
+#define places_refuse_all gb_internal_places_refuse_all
+#define places_release gb_internal_places_release
+#define places_release_target gb_internal_places_release_target
+#define places_work gb_internal_places_work
+#define plan_forgetting gb_internal_plan_forgetting
+#define probe_ask gb_internal_probe_ask
+#define probe_deinit gb_internal_probe_deinit
+#define probe_dial gb_internal_probe_dial
+#define probe_dial_ended gb_internal_probe_dial_ended
+#define probe_dial_refused gb_internal_probe_dial_refused
+#define probe_due gb_internal_probe_due
+#define probe_for_host gb_internal_probe_for_host
+#define probe_helper_linked gb_internal_probe_helper_linked
+#define probe_link_lost gb_internal_probe_link_lost
+#define probe_local gb_internal_probe_local
+#define probe_pong gb_internal_probe_pong
+#define probe_requested gb_internal_probe_requested
+#define probe_result gb_internal_probe_result
+#define probe_takeover gb_internal_probe_takeover
+#define probe_through gb_internal_probe_through
+#define probe_timeout gb_internal_probe_timeout
+#define publish_accusation gb_internal_publish_accusation
+#define pull_cancel gb_internal_pull_cancel
+#define pull_due gb_internal_pull_due
+#define pull_finished gb_internal_pull_finished
+#define pull_link_lost gb_internal_pull_link_lost
+#define pull_send gb_internal_pull_send
+#define pull_serve gb_internal_pull_serve
+#define pull_wanted gb_internal_pull_wanted
+#define punch_due gb_internal_punch_due
+#define punch_frame gb_internal_punch_frame
+#define punch_request gb_internal_punch_request
+#define push_changed gb_internal_push_changed
+#define push_deltas gb_internal_push_deltas
+#define push_due gb_internal_push_due
+#define push_graft gb_internal_push_graft
+#define push_graft_later gb_internal_push_graft_later
+#define push_i_have gb_internal_push_i_have
+#define push_link_lost gb_internal_push_link_lost
+#define push_own gb_internal_push_own
+#define push_prune gb_internal_push_prune
+#define push_send_graft gb_internal_push_send_graft
+#define push_tell_soon gb_internal_push_tell_soon
+#define raise_known gb_internal_raise_known
+#define reachability_dial_back gb_internal_reachability_dial_back
+#define reachability_dial_home gb_internal_reachability_dial_home
+#define reachability_due gb_internal_reachability_due
+#define reachability_linked gb_internal_reachability_linked
+#define reachability_read gb_internal_reachability_read
+#define receive_bytes gb_internal_receive_bytes
+#define recount_accusations gb_internal_recount_accusations
+#define ring_check gb_internal_ring_check
+#define ring_dial gb_internal_ring_dial
+#define ring_dial_failed gb_internal_ring_dial_failed
+#define ring_due gb_internal_ring_due
+#define ring_joined gb_internal_ring_joined
+#define ring_left gb_internal_ring_left
+#define ring_note_change gb_internal_ring_note_change
+#define ring_race_end gb_internal_ring_race_end
+#define ring_race_goes_on gb_internal_ring_race_goes_on
+#define ring_tree_end_repairs gb_internal_ring_tree_end_repairs
+#define ring_tree_note_fault gb_internal_ring_tree_note_fault
+#define ring_tree_plan gb_internal_ring_tree_plan
+#define ring_tree_work gb_internal_ring_tree_work
+#define ring_update gb_internal_ring_update
+#define ring_update_neighbours gb_internal_ring_update_neighbours
+#define route_encode gb_internal_route_encode
+#define route_free gb_internal_route_free
+#define route_search gb_internal_route_search
+#define rx_clear gb_internal_rx_clear
+#define rx_reserve gb_internal_rx_reserve
+#define rx_set gb_internal_rx_set
+#define rx_set_loose gb_internal_rx_set_loose
+#define scope_refuses gb_internal_scope_refuses
+#define selection_free gb_internal_selection_free
+#define selection_make gb_internal_selection_make
+#define self_delete gb_internal_self_delete
+#define self_introduce gb_internal_self_introduce
+#define self_publish_kept gb_internal_self_publish_kept
+#define self_refute gb_internal_self_refute
+#define self_release_kept gb_internal_self_release_kept
+#define self_set gb_internal_self_set
+#define self_set_fact gb_internal_self_set_fact
+#define self_settle gb_internal_self_settle
+#define send_heartbeat gb_internal_send_heartbeat
+#define sending_advance gb_internal_sending_advance
+#define sending_broken gb_internal_sending_broken
+#define sending_cancel gb_internal_sending_cancel
+#define sending_link_lost gb_internal_sending_link_lost
+#define sending_timed_out gb_internal_sending_timed_out
+#define skip_heartbeat gb_internal_skip_heartbeat
+#define stalls_link_closed gb_internal_stalls_link_closed
+#define stalls_link_opened gb_internal_stalls_link_opened
+#define sync_check gb_internal_sync_check
+#define sync_explain gb_internal_sync_explain
+#define sync_reset gb_internal_sync_reset
+#define trace_note gb_internal_trace_note
+#define traversal_deinit gb_internal_traversal_deinit
+#define traversal_work gb_internal_traversal_work
+#define tunnel_carrier_lost gb_internal_tunnel_carrier_lost
+#define tunnel_deinit gb_internal_tunnel_deinit
+#define tunnel_dial gb_internal_tunnel_dial
+#define tunnel_end gb_internal_tunnel_end
+#define tunnel_feed gb_internal_tunnel_feed
+#define tunnel_frame gb_internal_tunnel_frame
+#define tunnel_write gb_internal_tunnel_write
+#define tunnels_consume gb_internal_tunnels_consume
+#define tunnels_flush gb_internal_tunnels_flush
+#define verdict_is_current gb_internal_verdict_is_current
+#define zone_tree_choose_backups gb_internal_zone_tree_choose_backups
+#define zone_tree_free gb_internal_zone_tree_free
+#define zone_tree_search gb_internal_zone_tree_search
+#define zones_note_tag gb_internal_zones_note_tag
+#define zones_want_neighbours gb_internal_zones_want_neighbours
+#define zones_work gb_internal_zones_work
+
+
+#endif
+#line 1 "csrc/engine/core/base.h"
+
+
+#ifndef GB_ENGINE_CORE_BASE_H
+#define GB_ENGINE_CORE_BASE_H
+
+
+
+
+
+
+#define GB_NO_TIME UINT64_MAX
+#define GB_LANES_ALL ((uint8_t)((1u << GB_LANE_COUNT) - 1u))
+#define GB_LANE_BIT(lane) ((uint8_t)(1u << (lane)))
+#define ENGINE_MS UINT64_C(1000)
+#define ENGINE_S UINT64_C(1000000)
+
+#define ENGINE_LIFE_MAX GB_GENERATION_MAX
+
+
+
+
+#define ENGINE_GENERATION_LEAP_MAX (UINT64_C(1) << 42)
+#define ENGINE_GENERATION_STEP_MAX (UINT64_C(1) << 32)
+#define ENGINE_LEAP_PAUSE (60 * ENGINE_S)
+
+#define ENGINE_RETRY (10 * ENGINE_MS)
+
+#define ENGINE_LIST_ENTRIES 64u
+
+
+#define ENGINE_NAT_GROUP "nat"
+#define ENGINE_NAT_KEY "homes"
+
+typedef struct gb_link gb_link;
+typedef struct gb_peer gb_peer;
+
+static inline gb_time_us earlier(gb_time_us a, gb_time_us b)
+{
+    return a < b ? a : b;
+}
+
+
+static inline bool lane_is_data(gb_lane lane)
+{
+    return lane == GB_LANE_SYSTEM || lane == GB_LANE_USER;
+}
+
+#endif
+#line 1 "csrc/engine/core/continuity_state.h"
+
+
+#ifndef GB_ENGINE_CORE_CONTINUITY_STATE_H
+#define GB_ENGINE_CORE_CONTINUITY_STATE_H
+
+
+
+
+#define ENGINE_MARKER_KEY "timeline"
+
+typedef enum gb_link_check {
+    CHECK_OPEN,
+    CHECK_COMPARING,
+    CHECK_COMPARED,
+    CHECK_VOUCHED,
+} gb_link_check;
+
+
+#define COMPARED_IDS GB_LANE_BIT(GB_LANE_COUNT)
+
+typedef struct gb_link_continuity {
+    gb_link_check check;
+    uint8_t compared_lanes;
+    uint8_t held_lanes;
+    uint8_t held_pulls;
+    bool is_ahead;
+    bool is_sample;
+    bool is_inconclusive;
+    uint32_t ping;
+    gb_time_us until;
+    uint64_t compared_to[GB_LANE_COUNT];
+} gb_link_continuity;
+
+typedef enum gb_timeline {
+    TIMELINE_STEADY,
+    TIMELINE_FORKED,
+    TIMELINE_RECOVERING,
+} gb_timeline;
+
+typedef struct gb_continuity {
+    gb_timeline timeline;
+    uint64_t generation;
+
+    uint64_t confirmed[GB_LANE_COUNT];
+    gb_time_us confirmed_at;
+    uint64_t before_break[GB_LANE_COUNT];
+
+    uint32_t ping;
+    uint64_t asked[GB_LANE_COUNT];
+    gb_time_us asked_at;
+
+
+
+    gb_time_us unchecked_until;
+
+
+    uint64_t adopted_to;
+    uint64_t adopt_until;
+    uint64_t finished_at_version;
+    gb_time_us adopt_by;
+
+    bool has_open_checks;
+    bool is_dirty;
+    bool is_in_doubt;
+    bool has_unconfirmed_ids;
+    bool has_forked;
+    bool is_reissuing;
+    bool is_store_outdated;
+    uint32_t edition;
+} gb_continuity;
+
+#endif
+#line 1 "csrc/engine/core/dial_reason.h"
+
+
+#ifndef GB_ENGINE_CORE_DIAL_REASON_H
+#define GB_ENGINE_CORE_DIAL_REASON_H
+
+typedef enum gb_dial_reason {
+    DIAL_FOR_SEED,
+    DIAL_FOR_RING,
+    DIAL_FOR_LEAVE,
+    DIAL_FOR_VISIT,
+    DIAL_FOR_REVIVE,
+    DIAL_FOR_PROBE,
+    DIAL_FOR_HELPER_LINK,
+    DIAL_FOR_HELPER_PROBE,
+    DIAL_FOR_PROOF,
+    DIAL_FOR_DIAGNOSIS,
+    DIAL_FOR_CALL,
+    DIAL_FOR_BULK,
+    DIAL_FOR_TRAVERSAL,
+    DIAL_REASON_COUNT,
+} gb_dial_reason;
+
+#endif
+#line 1 "csrc/platform/rng.h"
+
+
+
+#ifndef GB_PLATFORM_RNG_H
+#define GB_PLATFORM_RNG_H
+
+#include <stdint.h>
+
+typedef struct gb_rng {
+    uint64_t state[4];
+} gb_rng;
+
+
+void gb_rng_init(gb_rng *rng, uint64_t seed);
+
+
+uint64_t gb_rng_u64(gb_rng *rng);
+
+
+uint64_t gb_rng_below(gb_rng *rng, uint64_t bound);
+
+#endif
 #line 1 "csrc/engine/core/context.h"
 
 
@@ -3095,72 +5884,6 @@ gb_offer *gb_offer_list_add(gb_offer_list *list, const gb_allocator *allocator, 
 
 bool gb_offer_list_remove(gb_offer_list *list, const gb_allocator *allocator, uint32_t index);
 void gb_offer_list_deinit(gb_offer_list *list, const gb_allocator *allocator);
-
-#endif
-#line 1 "csrc/platform/buf.h"
-
-
-#ifndef GB_PLATFORM_BUF_H
-#define GB_PLATFORM_BUF_H
-
-#include <stddef.h>
-#include <stdint.h>
-
-
-
-
-
-
-
-
-
-
-typedef struct gb_buf {
-    const gb_allocator *allocator;
-    uint8_t *base;
-    size_t len;
-    size_t capacity;
-    size_t limit;
-    gb_err err;
-} gb_buf;
-
-
-void gb_buf_init(gb_buf *buf, const gb_allocator *allocator, size_t limit);
-
-
-void gb_buf_deinit(gb_buf *buf);
-
-
-
-
-
-gb_err gb_buf_reserve(gb_buf *buf, size_t extra);
-
-
-
-uint8_t *gb_buf_extend(gb_buf *buf, size_t count);
-
-
-void gb_buf_append(gb_buf *buf, const void *bytes, size_t len);
-
-void gb_buf_append_slice(gb_buf *buf, gb_slice slice);
-void gb_buf_append_u8(gb_buf *buf, uint8_t value);
-void gb_buf_append_be16(gb_buf *buf, uint16_t value);
-void gb_buf_append_be32(gb_buf *buf, uint32_t value);
-void gb_buf_append_be64(gb_buf *buf, uint64_t value);
-void gb_buf_append_varint(gb_buf *buf, uint64_t value);
-
-
-void gb_buf_truncate(gb_buf *buf, size_t len);
-
-
-void gb_buf_consume(gb_buf *buf, size_t count);
-
-
-static inline gb_slice gb_buf_slice(const gb_buf *buf)
-{
-    return gb_slice_make(buf->base, buf->len);
-}
 
 #endif
 #line 1 "csrc/engine/core/link.h"
@@ -5138,2637 +7861,6 @@ bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, g
                        gb_slice key, uint64_t version);
 
 #endif
-#line 1 "include/goferbroke_bridge.h"
-
-
-
-#ifndef GB_BRIDGE_H
-#define GB_BRIDGE_H
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-typedef bool gb_bridge_hook(void *user, const gb_event *event, uint64_t queued_count);
-
-
-void gb_bridge_set_hook(gb_node *node, gb_bridge_hook *hook, void *user);
-
-
-
-
-
-gb_err gb_bridge_write(gb_node *node, gb_delta *change);
-
-
-
-typedef void gb_bridge_job(void *user);
-
-
-
-
-gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
-
-
-
-uint64_t gb_bridge_own_version(gb_node *node);
-
-
-
-
-
-#define GB_BRIDGE_CALL_HAS_KEYS 0x01000000u
-
-
-gb_err gb_bridge_stop_serving(gb_node *node, gb_slice topic);
-
-
-
-gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count);
-gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text);
-
-
-
-
-gb_err gb_bridge_change_tags(gb_node *node, const gb_tag *sets, size_t set_count,
-                             const gb_tag *deletes, size_t delete_count);
-
-
-gb_err gb_bridge_change_services(gb_node *node, const gb_service_change *change, gb_err_info *info);
-gb_err gb_bridge_visit_drains(gb_node *node, gb_drain_visitor *visit, void *user);
-gb_err gb_bridge_find_drain(gb_node *node, uint8_t scope, gb_slice name, gb_drain_visitor *visit,
-                            void *user);
-gb_err gb_bridge_find_own(gb_node *node, gb_slice id, gb_instance_visitor *visit, void *user);
-gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out);
-gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size);
-gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
-gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user);
-
-uint64_t gb_bridge_visit_changed(gb_node *node, gb_slice service, uint64_t since,
-                                 gb_changed_visitor *visit, void *user);
-void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user);
-
-
-
-bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,
-                           char scope[GB_CLIENT_SCOPE_SIZE_MAX]);
-
-
-typedef void gb_bridge_token_visitor(void *user, gb_slice token, uint32_t flags, const char *scope);
-
-void gb_bridge_visit_tokens(gb_node *node, gb_bridge_token_visitor *visit, void *user);
-
-
-void gb_bridge_token_warnings(const gb_security_options *options, char *out, size_t capacity);
-
-
-uint64_t gb_bridge_token_digest(const char *salt, gb_slice token);
-
-#define GB_BRIDGE_CLUSTER_ID_SIZE 17
-
-
-bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
-
-
-const char *gb_bridge_dial_reason(size_t reason);
-
-uint64_t gb_bridge_dial_count(const gb_engine *engine, size_t reason);
-
-uint64_t gb_bridge_duplicate_bytes(const gb_engine *engine);
-
-#define GB_BRIDGE_IDENTITY_SIZE 64
-
-size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE]);
-
-
-void gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, const gb_address *addresses,
-                                uint32_t count);
-
-
-
-bool gb_bridge_problem_kind(size_t index, gb_problem *out);
-
-
-enum {
-    GB_BRIDGE_NETWORK_UNDEFINED = 0,
-    GB_BRIDGE_NETWORK_LOCAL = 1,
-    GB_BRIDGE_NETWORK_PRIVATE = 2,
-    GB_BRIDGE_NETWORK_PUBLIC = 3,
-    GB_BRIDGE_NETWORK_DYNAMIC = 4,
-};
-
-
-typedef struct gb_bridge_host {
-    uint32_t own_network_type;
-    uint32_t file_network_type;
-    bool has_default_seed;
-} gb_bridge_host;
-
-
-gb_err gb_bridge_describe_host(gb_node *node, gb_bridge_host host);
-
-bool gb_bridge_network_mismatch(gb_node *node, uint32_t type, char *out, size_t capacity);
-
-
-
-void gb_bridge_set_problem(gb_node *node, const char *code, const char *subject,
-                           const char *detail);
-
-void gb_bridge_report_problem(gb_node *node, const char *code, const char *message,
-                              const char *detail, const char *advice, uint64_t quiet_us);
-
-void gb_bridge_note_joining(gb_node *node, const char *attempt);
-
-
-
-bool gb_bridge_publish_problems(gb_node *node);
-
-
-typedef struct gb_bridge_detector_work {
-    uint64_t checks;
-    uint64_t probes;
-    uint64_t probes_through_others;
-    uint64_t probes_answered;
-    uint64_t accusations;
-    uint64_t retractions;
-    uint64_t suspicions;
-    uint64_t deaths;
-    uint64_t revivals;
-    uint64_t pauses;
-    uint64_t paused_us;
-    uint32_t local_health;
-} gb_bridge_detector_work;
-
-typedef struct gb_bridge_link {
-    gb_slice peer;
-    double phi;
-    uint64_t round_trip_us;
-} gb_bridge_link;
-
-
-
-gb_err gb_bridge_report_health(gb_node *node, const gb_bridge_detector_work *work,
-                               const gb_bridge_link *links, size_t count);
-
-
-#define GB_SEED_LIST_SIZE_MAX 65536
-typedef void gb_bridge_seed_visitor(void *user, const char *host, uint16_t port);
-
-
-gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_visitor *visit,
-                                void *user, gb_err_info *info);
-
-
-typedef struct gb_bridge_host_state {
-    bool is_responsive;
-    bool is_serving;
-    uint32_t handlers_running;
-} gb_bridge_host_state;
-
-
-gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
-                         size_t capacity, size_t *size);
-
-
-
-gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,
-                              gb_err_info *info);
-
-
-
-gb_err gb_bridge_check_store(const char *path, const char *cluster, const char *name,
-                             gb_err_info *info);
-
-
-
-gb_err gb_bridge_check_bind(const char *host, uint16_t port, bool is_udp, char *out, size_t size,
-                            gb_err_info *info);
-
-
-struct gb_tls_session;
-
-
-
-gb_err gb_bridge_https_open(gb_node *node, struct gb_tls_session **out);
-void gb_bridge_https_close(struct gb_tls_session *session);
-
-
-
-
-gb_err gb_bridge_https_receive(struct gb_tls_session *session, gb_slice bytes, gb_out *plain,
-                               gb_out *wire);
-
-
-gb_err gb_bridge_https_send(struct gb_tls_session *session, gb_slice plain, gb_out *wire);
-
-void gb_bridge_https_shutdown(struct gb_tls_session *session, gb_out *wire);
-
-
-#define GB_BRIDGE_OPERATOR_NAME "gofer"
-
-gb_err gb_bridge_open_client(const char *door, const char *name,
-                             const gb_security_options *security, uint64_t timeout_us,
-                             gb_client **out, gb_err_info *info);
-
-
-
-gb_err gb_bridge_send_requests(gb_client *client, uint32_t first_id, const uint8_t *payloads,
-                               const size_t *sizes, size_t count, uint64_t timeout_us);
-
-#endif
-#line 1 "csrc/runtime/handoff/epoch.h"
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_HANDOFF_EPOCH_H
-#define GB_TRANSPORT_HANDOFF_EPOCH_H
-
-
-
-#include <stdatomic.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#define GB_EPOCH_STRIPES 16
-#define GB_EPOCH_BIN_SIZE 126
-
-typedef void (*gb_epoch_release_fn)(const gb_allocator *allocator, void *object);
-
-typedef struct gb_epoch_bin gb_epoch_bin;
-
-typedef struct gb_epoch_stripe {
-    _Atomic uint32_t readers[2];
-    uint8_t apart[56];
-} gb_epoch_stripe;
-
-typedef struct gb_epoch {
-    const gb_allocator *allocator;
-    _Atomic uint64_t number;
-    gb_epoch_bin *present;
-    gb_epoch_bin *previous;
-    gb_epoch_bin *ready;
-    size_t count;
-    gb_epoch_stripe stripes[GB_EPOCH_STRIPES];
-} gb_epoch;
-
-
-void gb_epoch_init(gb_epoch *epoch, const gb_allocator *allocator);
-
-
-void gb_epoch_settle(gb_epoch *epoch);
-
-void gb_epoch_deinit(gb_epoch *epoch);
-
-
-_Atomic uint32_t *gb_epoch_enter(gb_epoch *epoch);
-void gb_epoch_exit(_Atomic uint32_t *section);
-
-
-
-void gb_epoch_retire(gb_epoch *epoch, gb_epoch_release_fn release, void *object);
-
-
-
-
-bool gb_epoch_collect(gb_epoch *epoch, size_t count_max);
-
-#endif
-#line 1 "csrc/monitor/inspect/json_writer.h"
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_INSPECT_JSON_WRITER_H
-#define GB_TRANSPORT_INSPECT_JSON_WRITER_H
-
-
-
-
-
-
-#define GB_JSON_SIZE_MAX ((size_t)1024 * 1024)
-
-
-typedef struct gb_json_writer {
-    const gb_allocator *allocator;
-    uint8_t *bytes;
-    size_t size;
-    size_t capacity;
-    bool needs_comma;
-    gb_err err;
-} gb_json_writer;
-
-
-void gb_json_open(gb_json_writer *w, const char *key, char bracket);
-void gb_json_close(gb_json_writer *w, char bracket);
-
-
-void gb_json_put_key(gb_json_writer *w, gb_slice key);
-void gb_json_put_slice(gb_json_writer *w, const char *key, gb_slice text);
-void gb_json_put_text(gb_json_writer *w, const char *key, const char *text);
-
-void gb_json_put_parts(gb_json_writer *w, const char *key, const gb_slice *parts, size_t count);
-
-void gb_json_put_null(gb_json_writer *w, const char *key);
-void gb_json_put_bool(gb_json_writer *w, const char *key, bool value);
-void gb_json_put_uint(gb_json_writer *w, const char *key, uint64_t value);
-
-void gb_json_put_millionths(gb_json_writer *w, const char *key, uint64_t millionths);
-
-void gb_json_put_time(gb_json_writer *w, const char *key, int64_t time_ms);
-
-#endif
-#line 1 "csrc/monitor/inspect/inspector.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_INSPECT_INSPECTOR_H
-#define GB_TRANSPORT_INSPECT_INSPECTOR_H
-
-
-
-
-
-
-#define GB_INSPECTIONS_MAX 32
-
-
-typedef struct gb_inspector_hooks {
-
-    void (*write_report)(void *user, gb_json_writer *w, gb_time_us now);
-    bool (*has_tls)(void *user);
-
-    bool (*is_revoked)(void *user, gb_slice status);
-} gb_inspector_hooks;
-
-typedef struct gb_inspector {
-    const gb_allocator *allocator;
-    gb_engine *engine;
-    gb_slice name;
-    const gb_inspector_hooks *hooks;
-    void *user;
-    struct gb_inspection *inspections;
-    struct gb_arrival *arrivals;
-    uint64_t call_count;
-} gb_inspector;
-
-
-void gb_inspector_init(gb_inspector *inspector, const gb_allocator *allocator, gb_engine *engine,
-                       gb_slice name, const gb_inspector_hooks *hooks, void *user);
-
-void gb_inspector_deinit(gb_inspector *inspector);
-
-
-
-void gb_inspector_handle(gb_inspector *inspector, const gb_event *event, gb_time_us now);
-
-gb_time_us gb_inspector_deadline(const gb_inspector *inspector);
-
-void gb_inspector_run(gb_inspector *inspector, gb_time_us now);
-
-
-const char *gb_inspector_refusal_name(size_t reason);
-
-#endif
-#line 1 "csrc/monitor/metrics/counts.h"
-
-
-#ifndef GB_TRANSPORT_METRICS_COUNTS_H
-#define GB_TRANSPORT_METRICS_COUNTS_H
-
-
-
-#define GB_BUCKET_COUNT 9
-
-typedef struct gb_bucket {
-    uint64_t limit_us;
-    const char *label;
-} gb_bucket;
-
-typedef struct gb_histogram {
-    uint64_t counts[GB_BUCKET_COUNT];
-    uint64_t sum_us;
-} gb_histogram;
-
-gb_bucket gb_histogram_bucket(size_t index);
-void gb_histogram_record(gb_histogram *histogram, uint64_t duration_us);
-
-typedef struct gb_counts {
-    uint64_t started[GB_CALL_SYNC + 1];
-    uint64_t failed[GB_CALL_SYNC + 1];
-    uint64_t open;
-    gb_histogram requests;
-    gb_histogram exchanges;
-} gb_counts;
-
-void gb_counts_start_call(gb_counts *counts, uint8_t kind);
-
-void gb_counts_end_call(gb_counts *counts, const gb_event *event);
-
-#endif
-#line 1 "csrc/monitor/metrics/health.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_METRICS_HEALTH_H
-#define GB_TRANSPORT_METRICS_HEALTH_H
-
-
-
-#include <pthread.h>
-
-
-#define GB_HEALTH_LINKS_MAX 64
-
-typedef struct gb_link_health {
-    uint32_t phi_milli;
-    uint64_t round_trip_us;
-} gb_link_health;
-
-
-typedef struct gb_health {
-    const gb_allocator *allocator;
-    const gb_detector *detector;
-    pthread_mutex_t mutex;
-    struct gb_health_report *report;
-} gb_health;
-
-void gb_health_init(gb_health *health, const gb_allocator *allocator);
-void gb_health_deinit(gb_health *health);
-
-
-gb_link_health gb_health_of_link(gb_health *health, gb_slice name);
-
-gb_bridge_detector_work gb_health_of_detector(gb_health *health);
-
-
-gb_err gb_health_put(gb_health *health, const gb_bridge_detector_work *work,
-                     const gb_bridge_link *links, size_t count);
-
-#endif
-#line 1 "csrc/net/interfaces.h"
-
-
-#ifndef GB_TRANSPORT_NET_INTERFACES_H
-#define GB_TRANSPORT_NET_INTERFACES_H
-
-
-
-#include <ifaddrs.h>
-
-
-typedef struct gb_ip_text {
-    char text[64];
-} gb_ip_text;
-
-
-typedef struct gb_ip_list {
-    gb_ip_text items[GB_HELLO_ADDRESSES_MAX];
-    uint32_t count;
-} gb_ip_list;
-
-
-void gb_ip_list_add(gb_ip_list *list, const char *host);
-
-
-bool gb_interfaces_have(const struct ifaddrs *interfaces, const char *host);
-
-
-void gb_interfaces_collect(const struct ifaddrs *interfaces, bool with_v6, gb_ip_list *list);
-
-void gb_routes_collect(const gb_ip_list *targets, bool with_v6, gb_ip_list *list);
-
-bool gb_interfaces_are_v6_only(const struct ifaddrs *interfaces);
-
-#endif
-#line 1 "csrc/platform/hash_map.h"
-
-
-#ifndef GB_PLATFORM_HASH_MAP_H
-#define GB_PLATFORM_HASH_MAP_H
-
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-
-
-
-
-
-typedef bool (*gb_hash_map_equal_fn)(void *user, const void *item, const void *key);
-
-
-
-
-typedef struct gb_hash_map {
-    const gb_allocator *allocator;
-    gb_hash_map_equal_fn equal;
-    void *user;
-    void **items;
-    uint32_t *tags;
-    size_t capacity;
-    size_t count;
-} gb_hash_map;
-
-
-void gb_hash_map_init(gb_hash_map *map, const gb_allocator *allocator, gb_hash_map_equal_fn equal,
-                      void *user);
-
-
-void gb_hash_map_deinit(gb_hash_map *map);
-
-
-
-
-gb_err gb_hash_map_reserve(gb_hash_map *map, size_t count);
-
-
-void *gb_hash_map_find(const gb_hash_map *map, uint64_t hash, const void *key);
-
-
-
-
-gb_err gb_hash_map_insert(gb_hash_map *map, uint64_t hash, void *item);
-
-
-void *gb_hash_map_remove(gb_hash_map *map, uint64_t hash, const void *key);
-
-
-void gb_hash_map_clear(gb_hash_map *map);
-
-
-
-void *gb_hash_map_next(const gb_hash_map *map, size_t *cursor);
-
-#endif
-#line 1 "csrc/platform/heap.h"
-
-
-#ifndef GB_PLATFORM_HEAP_H
-#define GB_PLATFORM_HEAP_H
-
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-
-
-
-typedef struct gb_heap_node {
-    uint64_t key;
-    uint64_t sequence;
-    size_t index;
-} gb_heap_node;
-
-#define GB_HEAP_NOWHERE SIZE_MAX
-
-typedef struct gb_heap {
-    const gb_allocator *allocator;
-    gb_heap_node **nodes;
-    size_t count;
-    size_t capacity;
-    uint64_t sequence;
-
-    bool (*wins_tie)(const gb_heap_node *a, const gb_heap_node *b);
-} gb_heap;
-
-
-void gb_heap_init(gb_heap *heap, const gb_allocator *allocator);
-
-
-void gb_heap_deinit(gb_heap *heap);
-
-static inline void gb_heap_node_init(gb_heap_node *node)
-{
-    node->key = 0;
-    node->sequence = 0;
-    node->index = GB_HEAP_NOWHERE;
-}
-
-static inline bool gb_heap_node_is_linked(const gb_heap_node *node)
-{
-    return node->index != GB_HEAP_NOWHERE;
-}
-
-
-
-
-gb_err gb_heap_reserve(gb_heap *heap, size_t count);
-
-
-
-
-gb_err gb_heap_set(gb_heap *heap, gb_heap_node *node, uint64_t key);
-
-
-void gb_heap_remove(gb_heap *heap, gb_heap_node *node);
-
-
-gb_heap_node *gb_heap_min(const gb_heap *heap);
-
-
-gb_heap_node *gb_heap_pop(gb_heap *heap, uint64_t key_max);
-
-#endif
-#line 1 "csrc/runtime/loop/os.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_LOOP_OS_H
-#define GB_TRANSPORT_LOOP_OS_H
-
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <sys/socket.h>
-#include <sys/types.h>
-#include <time.h>
-
-
-#ifdef __linux__
-#define GB_OS_CLOCK CLOCK_BOOTTIME
-#else
-#define GB_OS_CLOCK CLOCK_MONOTONIC
-#endif
-
-
-int gb_os_socket(int family, int type);
-
-int gb_os_accept(int listener, struct sockaddr_storage *address);
-
-ssize_t gb_os_send(int fd, const void *bytes, size_t size);
-
-void gb_os_keep_alive(int fd, int idle, int interval);
-
-int gb_os_peer_user(int fd, uid_t *out);
-
-bool gb_os_peer_has_group(int fd, gid_t group);
-
-
-
-int gb_os_wakeup_open(int *read_fd, int *write_fd);
-
-int gb_os_pipe(int ends[2]);
-
-int gb_os_spare_descriptor(void);
-
-
-int gb_os_sync(int fd);
-
-int gb_os_sync_data(int fd);
-
-
-
-int gb_os_suspend_search(unsigned long *saved);
-void gb_os_resume_search(unsigned long saved);
-
-
-uint32_t gb_os_usable_cores(uint32_t core_count);
-
-#endif
-#line 1 "csrc/runtime/loop/timer.h"
-
-
-#ifndef GB_TRANSPORT_LOOP_TIMER_H
-#define GB_TRANSPORT_LOOP_TIMER_H
-
-
-
-
-
-
-typedef struct gb_timer {
-    gb_heap_node node;
-    struct gb_loop *loop;
-    void (*fire)(struct gb_timer *timer, gb_time_us now);
-} gb_timer;
-
-
-gb_err gb_timer_open(gb_timer *timer, gb_loop *loop, void (*fire)(gb_timer *timer, gb_time_us now));
-
-void gb_timer_close(gb_timer *timer);
-
-void gb_timer_set(gb_timer *timer, gb_time_us at);
-
-#endif
-#line 1 "csrc/runtime/loop/loop.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_LOOP_LOOP_H
-#define GB_TRANSPORT_LOOP_LOOP_H
-
-
-
-
-
-
-
-
-
-
-#include <stdatomic.h>
-#include <time.h>
-#include <uv.h>
-
-
-typedef struct gb_loop_task {
-
-    void (*process)(struct gb_loop_task *task);
-
-    void (*flush)(struct gb_loop_task *task);
-    struct gb_loop_task *posted_next;
-    atomic_bool is_posted;
-    gb_list_node dirty;
-} gb_loop_task;
-
-
-typedef struct gb_loop_hooks {
-
-    void (*prepare)(gb_loop *loop);
-
-    bool (*stop)(gb_loop *loop);
-
-    void (*deinit)(gb_loop *loop);
-} gb_loop_hooks;
-
-struct gb_loop {
-    const gb_allocator *allocator;
-    const gb_loop_hooks *hooks;
-    uv_loop_t uv;
-    uv_async_t async;
-    uv_prepare_t prepare;
-    uv_check_t check;
-    uv_timer_t timer;
-    pthread_t thread;
-
-    gb_heap timers;
-    size_t timer_count;
-    uint64_t armed_ms;
-    uint64_t turn_no;
-    gb_list dirty;
-    gb_list resuming;
-    gb_list handshaking;
-    gb_list starting;
-    uint32_t overtaken;
-    gb_list names;
-    uint32_t name_count;
-    gb_list names_due;
-    uint32_t lookup_count;
-
-    _Atomic(gb_loop_task *) posted;
-    atomic_bool should_stop;
-    pthread_mutex_t mutex;
-    pthread_cond_t changed;
-    uint32_t node_count;
-    bool has_ended;
-    bool is_held_up;
-    bool is_left_alone;
-    gb_node *shells;
-    gb_node *free_shells;
-
-    uint8_t read_buffer[GB_READ_SIZE];
-};
-
-
-#define GB_ASSERT_ON_LOOP(loop) GB_ASSERT(pthread_equal(pthread_self(), (loop)->thread))
-
-
-
-static inline gb_time_us gb_now(void)
-{
-    struct timespec now;
-    (void)clock_gettime(GB_OS_CLOCK, &now);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-}
-
-
-
-gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, gb_loop **out,
-                     gb_err_info *info);
-
-int gb_thread_start(pthread_t *thread, void *(*run)(void *user), void *user);
-
-void gb_loop_post(gb_loop *loop, gb_loop_task *task);
-
-#endif
-#line 1 "csrc/tls/security.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_TLS_SECURITY_H
-#define GB_TRANSPORT_TLS_SECURITY_H
-
-
-
-
-#define GB_TOKEN_SIZE_MIN 16
-#define GB_TOKEN_SIZE_MAX 255
-#define GB_SOCKET_USERS_MAX 64
-
-typedef struct gb_security gb_security;
-
-typedef enum gb_access {
-    GB_ACCESS_NONE,
-    GB_ACCESS_READ_ONLY,
-    GB_ACCESS_READ_WRITE,
-    GB_ACCESS_SCOPED,
-    GB_ACCESS_APPLICATION,
-} gb_access;
-
-
-typedef struct gb_security_policy {
-    uint32_t mode;
-    uint32_t proof;
-    uint32_t client_access;
-    bool has_certificate;
-    bool has_tokens;
-    bool enforces_scopes;
-    bool is_client_tls_required;
-
-    bool has_limits;
-    uint32_t handshake_size_max;
-    uint32_t handshake_count_max;
-    uint32_t handshake_count_per_address_max;
-    uint64_t handshake_timeout_us;
-    uint32_t socket_group_id;
-    uint32_t socket_user_count;
-    uint32_t socket_user_ids[GB_SOCKET_USERS_MAX];
-} gb_security_policy;
-
-
-
-
-gb_err gb_security_open_client(const gb_allocator *allocator, const gb_security_options *options,
-                               gb_security **out, gb_err_info *info);
-
-gb_security *gb_security_ref(gb_security *security);
-
-void gb_security_release(gb_security *security);
-
-const gb_security_policy *gb_security_get_policy(const gb_security *security);
-
-void gb_security_describe(const gb_security *security, gb_security_status *out);
-
-
-bool gb_security_is_revoked(const gb_security *security, gb_slice serials);
-
-
-gb_access gb_security_check_token(const gb_security *security, gb_slice token);
-
-const char *gb_security_token_scope(const gb_security *security, gb_slice token);
-
-gb_slice gb_security_first_token(const gb_security *security);
-
-#endif
-#line 1 "csrc/net/conn.h"
-
-
-
-
-#ifndef GB_TRANSPORT_NET_CONN_H
-#define GB_TRANSPORT_NET_CONN_H
-
-
-
-
-
-
-typedef struct gb_refusal {
-    uint8_t reason;
-    bool is_dialled;
-    bool is_client;
-    uint64_t link;
-    uint16_t port;
-    const char *host;
-    const char *text;
-} gb_refusal;
-
-
-typedef struct gb_conn_owner {
-
-    gb_err (*accepted)(void *user, uint8_t role, gb_slice host, uint16_t port, uint64_t *link);
-
-    void (*connected)(void *user, uint64_t link);
-
-    void (*received)(void *user, uint64_t link, gb_slice bytes);
-
-    void (*sent)(void *user, uint64_t link, size_t size);
-
-    void (*writable)(void *user);
-
-    void (*recycle)(void *user, gb_out *buffer);
-
-    void (*closed)(void *user, uint64_t link, uint8_t cause, gb_slice text);
-    void (*refused)(void *user, const gb_refusal *refusal);
-
-    void (*tunnel_send)(void *user, uint64_t tunnel, gb_slice bytes, size_t owed);
-    void (*tunnel_close)(void *user, uint64_t tunnel);
-
-
-    void (*released)(void *user);
-
-    void (*find_own)(void *user, const struct sockaddr_storage *addresses, uint32_t count,
-                     bool *is_own);
-
-    void (*reached)(void *user, uint64_t link, const struct sockaddr_storage *address);
-
-    struct gb_sweep *(*sweep)(void *user, uint64_t link);
-} gb_conn_owner;
-
-
-typedef struct gb_conn_set {
-    gb_loop *loop;
-    const gb_allocator *allocator;
-    const gb_conn_owner *owner;
-    void *user;
-    gb_list conns;
-    gb_list writing;
-    gb_hash_map links;
-    uint32_t conn_count;
-    uint32_t client_conn_count;
-    uint32_t admitted_client_count;
-    gb_security *security;
-    gb_list unauthenticated[2];
-    uint32_t unauthenticated_count;
-    uint32_t racing_count;
-
-    _Atomic uint64_t handshake_count;
-    _Atomic uint32_t tls_link_count;
-    _Atomic uint32_t plain_link_count;
-} gb_conn_set;
-
-typedef enum gb_conn_state {
-    GB_CONN_DIALLING,
-    GB_CONN_OPEN,
-    GB_CONN_DRAINING,
-    GB_CONN_CLOSED,
-} gb_conn_state;
-
-
-typedef struct gb_conn_piece {
-    struct gb_conn_piece *next;
-    gb_out buffer;
-    size_t offset;
-    size_t owed;
-} gb_conn_piece;
-
-typedef struct gb_conn {
-    gb_list_node in_node;
-    gb_list_node writing;
-    gb_list_node resuming;
-    gb_conn_set *set;
-    gb_loop *loop;
-    uint64_t link;
-    uint64_t tunnel;
-    gb_conn_state state;
-    uint8_t role;
-    bool is_accepted;
-    bool has_handle;
-    bool is_in_flight;
-    bool is_shut;
-    bool has_output;
-    bool is_authorized;
-    uint8_t access;
-    bool is_operator;
-    bool is_member_link;
-    union {
-        uv_handle_t handle;
-        uv_stream_t stream;
-        uv_tcp_t tcp;
-        uv_pipe_t pipe;
-        uv_idle_t idle;
-    } uv;
-    uv_write_t write;
-    size_t write_size;
-    uv_shutdown_t shutdown;
-    gb_conn_piece *first;
-    gb_conn_piece *last;
-    gb_conn_piece own_piece;
-    gb_timer timer;
-    uint64_t read_turn;
-    size_t read_size;
-    struct gb_dial *dial;
-    struct gb_guard *guard;
-} gb_conn;
-
-
-void gb_conn_set_init(gb_conn_set *set, gb_loop *loop, const gb_conn_owner *owner, void *user);
-
-void gb_conn_set_deinit(gb_conn_set *set);
-
-
-uint32_t gb_conn_set_load(const gb_conn_set *set);
-
-
-void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct sockaddr_storage *peer);
-
-void gb_conn_open_tunnel(gb_conn_set *set, uint64_t link, bool is_accepted);
-
-void gb_conn_received(gb_conn *conn, gb_slice bytes);
-
-void gb_conn_authorized(gb_conn *conn, bool is_member_link);
-
-gb_conn *gb_conn_find(const gb_conn_set *set, uint64_t link);
-
-
-void gb_conn_send(gb_conn *conn, gb_out *buffer);
-
-size_t gb_conn_flush(gb_conn *conn);
-
-
-void gb_conn_finish(gb_conn *conn);
-
-void gb_conn_end(gb_conn *conn, uint8_t cause, const char *text);
-
-void gb_conn_abort(gb_conn *conn);
-
-void gb_conn_lost(gb_conn *conn, uint8_t cause, int status);
-
-void gb_conn_lost_because(gb_conn *conn, uint8_t cause, const char *reason);
-
-
-void gb_conn_resume_all(gb_loop *loop);
-
-
-uint8_t gb_conn_cause(int status);
-
-
-
-
-void gb_conn_take_link(gb_conn *conn, const char *host, uint16_t port);
-
-void gb_conn_queue(gb_conn *conn, gb_out *buffer, size_t owed);
-
-void gb_conn_drop_output(gb_conn *conn);
-
-void gb_conn_pause(gb_conn *conn);
-void gb_conn_resume(gb_conn *conn);
-
-
-
-
-gb_conn *gb_conn_open(gb_conn_set *set, uint64_t link, uint8_t role,
-                      void (*fire)(gb_timer *timer, gb_time_us now));
-
-void gb_conn_connected(gb_conn *conn);
-
-void gb_conn_on_handle_closed(uv_handle_t *handle);
-
-#endif
-#line 1 "csrc/net/listener.h"
-
-
-#ifndef GB_TRANSPORT_NET_LISTENER_H
-#define GB_TRANSPORT_NET_LISTENER_H
-
-
-
-struct gb_listener;
-
-
-typedef struct gb_listener_policy {
-
-    bool (*may_accept)(void *user, struct gb_listener *listener);
-
-    void (*problem)(void *user, gb_err code, const char *text);
-} gb_listener_policy;
-
-typedef struct gb_listener {
-    gb_conn_set *set;
-    const gb_listener_policy *policy;
-    uv_poll_t poll;
-    gb_timer pause;
-    int fd;
-    uint8_t role;
-    bool is_local;
-    bool has_handle;
-    bool was_full;
-    bool is_crowded;
-} gb_listener;
-
-
-gb_err gb_listener_start(gb_listener *listener, gb_conn_set *set, const gb_listener_policy *policy,
-                         uint8_t role);
-
-void gb_listener_stop(gb_listener *listener);
-
-#endif
-#line 1 "csrc/runtime/handoff/member_snapshot.h"
-
-
-#ifndef GB_TRANSPORT_HANDOFF_MEMBER_SNAPSHOT_H
-#define GB_TRANSPORT_HANDOFF_MEMBER_SNAPSHOT_H
-
-
-
-#include <stdatomic.h>
-
-
-typedef struct gb_members {
-    _Atomic uint32_t refs;
-    uint32_t count;
-    uint16_t *slots;
-    gb_member members[];
-} gb_members;
-
-
-
-gb_err gb_members_open(const gb_allocator *allocator, const gb_engine *engine,
-                       const gb_members *former, gb_members **out);
-
-gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
-                              gb_members **out);
-
-gb_members *gb_members_ref(gb_members *members);
-
-void gb_members_release(const gb_allocator *allocator, void *members);
-
-#endif
-#line 1 "csrc/runtime/handoff/pending.h"
-
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_HANDOFF_PENDING_H
-#define GB_TRANSPORT_HANDOFF_PENDING_H
-
-
-
-
-
-#include <pthread.h>
-
-
-typedef enum gb_persistence {
-    GB_PERSISTENCE_UNCHANGED,
-    GB_PERSISTENCE_TRANSIENT,
-    GB_PERSISTENCE_STORED,
-} gb_persistence;
-
-
-typedef struct gb_pending_change {
-    gb_list_node node;
-    gb_record *record;
-    uint64_t hash;
-    gb_lane lane;
-    bool is_new;
-    bool is_ordered;
-    uint8_t persistence;
-} gb_pending_change;
-
-typedef struct gb_pending_set {
-    gb_hash_map table;
-    gb_list order;
-    size_t size;
-} gb_pending_set;
-
-typedef struct gb_pending {
-    const gb_allocator *allocator;
-    uint64_t hash_seed;
-    uint32_t count_max;
-    size_t size_max;
-    pthread_mutex_t mutex;
-    gb_pending_set sets[2];
-    gb_pending_set *open;
-    gb_pending_set *applying;
-    bool is_closed;
-
-    uint32_t new_count[2];
-    uint32_t key_count[2];
-    uint32_t key_count_seen[2];
-    bool is_count_due;
-    gb_list_node *next;
-    uint64_t batch_count;
-    _Atomic uint32_t count;
-} gb_pending;
-
-
-gb_err gb_pending_init(gb_pending *pending, const gb_allocator *allocator, uint64_t hash_seed,
-                       uint32_t count_max, size_t size_max);
-void gb_pending_deinit(gb_pending *pending);
-
-
-typedef struct gb_pending_map {
-    gb_key_place (*place)(void *user, gb_lane lane, gb_slice group, gb_slice key);
-    void *user;
-    uint32_t key_count_max;
-    bool is_ordered;
-    bool is_transient;
-} gb_pending_map;
-
-
-
-
-gb_err gb_pending_put(gb_pending *pending, gb_lane lane, gb_record *record,
-                      const gb_pending_map *map);
-
-void gb_pending_close(gb_pending *pending);
-
-gb_record *gb_pending_find(gb_pending *pending, gb_lane lane, gb_slice group, gb_slice key);
-
-
-gb_err gb_pending_list(gb_pending *pending, gb_lane lane, gb_record ***out, size_t *count);
-
-
-
-gb_pending_change *gb_pending_next(gb_pending *pending, bool *is_busy);
-
-
-void gb_pending_count_keys(gb_pending *pending, uint32_t key_count, uint32_t config_key_count);
-
-void gb_pending_applied(gb_pending *pending);
-
-
-uint64_t gb_pending_mark(const gb_pending *pending);
-bool gb_pending_has_passed(const gb_pending *pending, uint64_t mark);
-
-#endif
-#line 1 "csrc/runtime/handoff/poller.h"
-
-
-#ifndef GB_TRANSPORT_HANDOFF_POLLER_H
-#define GB_TRANSPORT_HANDOFF_POLLER_H
-
-
-
-typedef struct gb_poll_entry gb_poll_entry;
-
-
-gb_err gb_poll_entry_open(gb_poller *poller, gb_node *node, gb_poll_entry **out);
-
-void gb_poll_entry_close(gb_poll_entry *entry);
-
-
-void gb_poll_entry_tell(gb_poll_entry *entry);
-
-#endif
-#line 1 "csrc/runtime/handoff/event_queue.h"
-
-
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_HANDOFF_EVENT_QUEUE_H
-#define GB_TRANSPORT_HANDOFF_EVENT_QUEUE_H
-
-
-
-#include <stdatomic.h>
-
-typedef struct gb_queued_event gb_queued_event;
-
-
-#define GB_EVENT_POOL_SIZE 16
-
-
-#define GB_PROBLEM_EVENTS_MAX 256
-
-
-
-typedef struct gb_event_pool {
-    _Atomic(gb_queued_event *) kept[GB_EVENT_POOL_SIZE];
-} gb_event_pool;
-
-
-void gb_event_pool_put(gb_event_pool *pool, const gb_allocator *allocator, const gb_event *event);
-
-void gb_event_pool_clear(gb_event_pool *pool, const gb_allocator *allocator);
-
-
-typedef struct gb_call_backlog {
-    _Atomic uint32_t count;
-    _Atomic size_t size;
-} gb_call_backlog;
-
-typedef struct gb_event_queue {
-    const gb_allocator *allocator;
-    gb_event_pool *pool;
-    uint32_t count_max;
-    size_t size_max;
-    gb_poll_entry *entry;
-    int read_fd;
-    int write_fd;
-
-    gb_queued_event *staged;
-    gb_queued_event *oldest_staged;
-    gb_queued_event *spare;
-    uint64_t uncounted;
-    bool is_urgent;
-    bool has_dropped;
-
-    _Atomic(gb_queued_event *) published;
-    _Atomic uint32_t count;
-    _Atomic size_t size;
-    _Atomic uint32_t state_count;
-
-    gb_call_backlog incoming;
-    gb_call_backlog outcomes;
-    gb_call_backlog problems;
-    _Atomic uint64_t lag;
-    _Atomic bool is_signalled;
-
-    _Atomic uint64_t unread_since;
-
-    gb_queued_event *taken;
-} gb_event_queue;
-
-
-
-
-
-gb_err gb_event_queue_init(gb_event_queue *queue, const gb_allocator *allocator,
-                           gb_event_pool *pool, uint32_t count_max, size_t size_max,
-                           gb_poll_entry *entry);
-
-void gb_event_queue_deinit(gb_event_queue *queue);
-
-
-
-
-
-
-bool gb_event_queue_stage_from(gb_event_queue *queue, const gb_event *event, bool is_operator);
-static inline bool gb_event_queue_stage(gb_event_queue *queue, const gb_event *event)
-{
-    return gb_event_queue_stage_from(queue, event, false);
-}
-
-
-void gb_event_queue_publish(gb_event_queue *queue);
-
-
-
-void gb_event_queue_settle(gb_event_queue *queue, bool was_behind, uint64_t time_us);
-
-bool gb_event_queue_is_crowded(const gb_event_queue *queue, bool is_operator);
-
-bool gb_event_queue_is_caught_up(const gb_event_queue *queue);
-
-
-gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out);
-
-void gb_queued_event_release(const gb_allocator *allocator, const gb_event *event);
-
-#endif
-#line 1 "csrc/monitor/problems/kinds.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_PROBLEMS_KINDS_H
-#define GB_TRANSPORT_PROBLEMS_KINDS_H
-
-
-
-typedef enum gb_problem_id {
-    GB_PROBLEM_NO_SEED_ANSWERS,
-    GB_PROBLEM_DATA_DIRECTORY_FULL,
-    GB_PROBLEM_DATA_DIRECTORY_UNWRITABLE,
-    GB_PROBLEM_LIMIT_REACHED,
-    GB_PROBLEM_SUSTAINED_PACING,
-    GB_PROBLEM_GOSSIP_NOT_ENCRYPTED,
-    GB_PROBLEM_CLIENT_PORT_OPEN,
-    GB_PROBLEM_CLIENT_TOKEN_NOT_ENCRYPTED,
-    GB_PROBLEM_TLS_RELOAD_FAILED,
-    GB_PROBLEM_CERTIFICATE_EXPIRING,
-    GB_PROBLEM_CERTIFICATE_EXPIRED,
-    GB_PROBLEM_TLS_FILES_UNUSABLE,
-    GB_PROBLEM_ADDRESS_LOOPBACK,
-    GB_PROBLEM_ADDRESS_LOST,
-    GB_PROBLEM_ADDRESS_UNREACHABLE,
-    GB_PROBLEM_NETWORK_TYPE_MISMATCH,
-    GB_PROBLEM_LINK_STALLS,
-    GB_PROBLEM_DISCOVERY_FAILED,
-    GB_PROBLEM_TOO_FEW_MEMBERS,
-    GB_PROBLEM_FOREIGN_DATA_DIRECTORY,
-    GB_PROBLEM_REVOCATION_LIST_OUTDATED,
-    GB_PROBLEM_REVOCATION_LIST_UNMATCHED,
-    GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE,
-    GB_PROBLEM_SERVICE_TAG_INVALID,
-    GB_PROBLEM_SHARED_CLOCK_SKEW,
-    GB_PROBLEM_SHARED_VALUES_OUTDATED,
-    GB_PROBLEM_SHARED_NEAR_LIMIT,
-    GB_PROBLEM_CLIENT_TOKEN_ROLE_UNCLEAR,
-    GB_PROBLEM_CLIENT_TOKEN_WITHOUT_ROLE,
-    GB_PROBLEM_CLIENT_TOKEN_WITH_COMMENT_MARK,
-    GB_PROBLEM_SHARED_VALUES_DROPPED,
-    GB_PROBLEM_SHARED_VALUES_REVIVED,
-    GB_PROBLEM_KEYS_NEAR_LIMIT,
-    GB_PROBLEM_SYNC_STALLED,
-    GB_PROBLEM_CODE_COUNT,
-
-    GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
-    GB_PROBLEM_SEED_LEADS_BACK,
-    GB_PROBLEM_SHARED_FLOOR_AHEAD,
-    GB_PROBLEM_STORED_EXPIRY_EARLY,
-    GB_PROBLEM_ADDRESS_WILDCARD,
-    GB_PROBLEM_STORED_FILE_IGNORED,
-    GB_PROBLEM_SHARED_FILE_LOST,
-    GB_PROBLEM_SHARED_NEAR_RATE_LIMIT,
-    GB_PROBLEM_SHARED_NEAR_ENTRY_LIMIT,
-    GB_PROBLEM_KIND_COUNT,
-} gb_problem_id;
-
-typedef struct gb_problem_kind {
-    const char *code;
-    uint32_t severity;
-    const char *message;
-    const char *advice;
-
-    gb_time_us delay_us;
-
-    gb_time_us quiet_us;
-} gb_problem_kind;
-
-const gb_problem_kind *gb_problem_kind_of(gb_problem_id id);
-
-const gb_problem_kind *gb_problem_kind_find(const char *code);
-
-#endif
-#line 1 "csrc/monitor/problems/list.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_PROBLEMS_LIST_H
-#define GB_TRANSPORT_PROBLEMS_LIST_H
-
-
-
-
-#define GB_PROBLEM_SUBJECTS_MAX 8
-
-#define GB_PROBLEM_FOREIGN_MAX 64
-
-#define GB_PROBLEM_ENDED_MAX 64
-
-#define GB_PROBLEM_TEXT_MAX 4096
-
-typedef struct gb_moment {
-    gb_time_us now;
-    int64_t wall_ms;
-} gb_moment;
-
-typedef struct gb_problem_list {
-    const gb_allocator *allocator;
-    struct gb_condition *first;
-} gb_problem_list;
-
-
-typedef struct gb_problem_snapshot {
-    size_t count;
-    gb_problem problems[];
-} gb_problem_snapshot;
-
-
-typedef bool gb_problem_announcer(void *user, const gb_problem *problem, bool has_ended);
-
-void gb_problem_list_deinit(gb_problem_list *list);
-
-
-
-bool gb_problem_list_update(gb_problem_list *list, const gb_problem_kind *kind, const char *subject,
-                            const char *detail, gb_moment at);
-
-
-void gb_problem_list_advance(gb_problem_list *list, gb_time_us now);
-
-gb_time_us gb_problem_list_deadline(const gb_problem_list *list);
-
-
-bool gb_problem_list_has_news(const gb_problem_list *list);
-
-void gb_problem_list_announce(gb_problem_list *list, gb_problem_announcer *announce, void *user);
-
-
-gb_problem_snapshot *gb_problem_list_copy(const gb_problem_list *list);
-
-#endif
-#line 1 "csrc/monitor/problems/problems.h"
-
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_PROBLEMS_PROBLEMS_H
-#define GB_TRANSPORT_PROBLEMS_PROBLEMS_H
-
-
-
-
-
-typedef struct gb_problems {
-    pthread_mutex_t mutex;
-    gb_problem_list list;
-    gb_moment (*clock)(void);
-    enum { GB_JOINING_NOT_YET, GB_JOINING_NOW, GB_JOINING_DONE } joining;
-    bool is_stopped;
-    gb_loop *loop;
-    gb_loop_task *task;
-    _Atomic gb_time_us due_at;
-} gb_problems;
-
-void gb_problems_init(gb_problems *problems, const gb_allocator *allocator);
-void gb_problems_deinit(gb_problems *problems);
-
-
-void gb_problems_attach(gb_problems *problems, gb_loop *loop, gb_loop_task *task);
-
-
-
-
-void gb_problems_observe(gb_problems *problems, gb_problem_id id, const char *subject,
-                         const char *detail);
-void gb_problems_resolve(gb_problems *problems, gb_problem_id id, const char *subject);
-
-void gb_problems_set(gb_problems *problems, gb_problem_id id, const char *subject,
-                     const char *detail);
-
-void gb_problems_update(gb_problems *problems, const gb_problem_kind *kind, const char *subject,
-                        const char *detail);
-
-void gb_problems_note(gb_problems *problems, gb_problem_id id, const char *detail);
-
-
-
-void gb_problems_note_joining(gb_problems *problems, gb_problem_id id, const char *attempt);
-void gb_problems_note_joined(gb_problems *problems);
-
-void gb_problems_stop_clock(gb_problems *problems);
-
-
-
-void gb_problems_publish(gb_problems *problems, gb_time_us now, gb_event_queue *events);
-
-
-gb_err gb_problems_visit(gb_problems *problems,
-                         bool (*visit)(void *user, const gb_problem *problem), void *user);
-
-#endif
-#line 1 "csrc/store/dropped.h"
-
-
-
-
-
-
-#ifndef GB_STORE_DROPPED_H
-#define GB_STORE_DROPPED_H
-
-
-
-
-
-#define GB_DROPPED_FOLDER "dropped"
-#define GB_DROPPED_NAME_SIZE (sizeof "20260131T235959.999Z.jsonl")
-
-typedef struct gb_dropped_value {
-    gb_shared_value value;
-    gb_record *record;
-} gb_dropped_value;
-
-
-typedef struct gb_dropped {
-    const gb_allocator *allocator;
-    uint64_t size_max;
-    uint64_t size;
-    gb_dropped_value *values;
-    size_t count;
-    size_t capacity;
-    size_t omitted_count;
-} gb_dropped;
-
-
-typedef struct gb_drop_report {
-    size_t count;
-    size_t saved_count;
-    int status;
-    char name[GB_DROPPED_NAME_SIZE];
-} gb_drop_report;
-
-void gb_dropped_init(gb_dropped *dropped, const gb_allocator *allocator, uint64_t size_max);
-void gb_dropped_deinit(gb_dropped *dropped);
-
-void gb_dropped_add(gb_dropped *dropped, gb_record *record, gb_time_us now);
-
-static inline size_t gb_dropped_total(const gb_dropped *dropped)
-{
-    return dropped->count + dropped->omitted_count;
-}
-
-
-
-
-
-gb_drop_report gb_dropped_save(int directory, const gb_dropped *dropped, uint64_t wall_ms);
-
-
-bool gb_dropped_sweep(int directory, const char *kept_name, uint64_t wall_ms);
-
-#endif
-#line 1 "csrc/monitor/problems/conditions.h"
-
-
-
-#ifndef GB_TRANSPORT_PROBLEMS_CONDITIONS_H
-#define GB_TRANSPORT_PROBLEMS_CONDITIONS_H
-
-
-
-
-
-
-
-#define GB_ENDPOINT_TEXT_SIZE (GB_HOST_SIZE_MAX + 9)
-
-
-
-
-typedef struct gb_seed_causes {
-    uint64_t misfit;
-    uint64_t leads_back;
-} gb_seed_causes;
-
-
-void gb_check_seed_failure(gb_problems *problems, gb_seed_causes *causes, const gb_event *event,
-                           bool is_default);
-
-void gb_check_limit(gb_problems *problems, const gb_event *event);
-
-
-bool gb_check_use(gb_problems *problems, gb_problem_id id, uint64_t used, uint64_t limit,
-                  const char *what);
-
-void gb_check_stall(gb_problems *problems, const gb_event *event);
-
-void gb_check_storage(gb_problems *problems, const gb_err_info *result);
-
-void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t awaited);
-
-
-gb_time_us gb_check_sync(gb_problems *problems, gb_time_us now, gb_time_us progress_at,
-                         gb_slice awaited);
-
-void gb_check_pacing(gb_problems *problems, const gb_engine_stats *stats);
-
-
-#define GB_NEAR_LIMIT_BEGIN_PERCENT 90
-#define GB_NEAR_LIMIT_END_PERCENT 85
-
-
-static inline bool gb_is_near_limit(uint64_t used, uint64_t limit)
-{
-    return used * 100 >= limit * GB_NEAR_LIMIT_END_PERCENT;
-}
-
-static inline bool gb_is_held_back(const gb_engine_stats *stats)
-{
-    return stats->is_pacing && stats->pending_count > 0;
-}
-
-
-
-
-
-bool gb_check_shared(gb_problems *problems, const gb_shared_stats *stats);
-
-bool gb_check_shared_room(gb_problems *problems, uint32_t entry_count, uint32_t published_count,
-                          uint32_t limit);
-
-bool gb_check_shared_doubts(gb_problems *problems, uint32_t outdated_count,
-                            uint64_t clock_error_us);
-
-bool gb_check_shared_floor(gb_problems *problems, uint64_t lead_us);
-
-void gb_report_revived(gb_problems *problems, uint64_t count);
-
-void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, const char *directory);
-
-
-
-
-void gb_check_exposure(gb_problems *problems, const gb_security_status *status,
-                       const char *gossip_address, const char *client_address);
-
-
-int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *status,
-                             const gb_revocation_status *lists, int64_t second);
-
-
-
-
-void gb_check_own_addresses(gb_problems *problems, const gb_network_status *status,
-                            uint32_t own_type, uint32_t cluster_type);
-void gb_check_member_addresses(gb_problems *problems, const gb_member *members, uint32_t count,
-                               uint32_t type);
-
-bool gb_describe_own_mismatch(const gb_network_status *status, uint32_t type, char *out,
-                              size_t capacity);
-
-#endif
-#line 1 "csrc/node/seed_files.h"
-
-
-#ifndef GB_TRANSPORT_NODE_SEED_FILES_H
-#define GB_TRANSPORT_NODE_SEED_FILES_H
-
-
-
-
-
-
-gb_err gb_node_follow_seed_files(gb_node *node, const gb_seed_paths *paths, bool is_seed);
-
-
-void gb_node_apply_seed_files(gb_node *node, gb_time_us now);
-
-void gb_node_stop_seed_files(gb_node *node);
-bool gb_node_reads_seed_files(const gb_node *node);
-
-#endif
-#line 1 "csrc/store/journal.h"
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_STORE_JOURNAL_H
-#define GB_TRANSPORT_STORE_JOURNAL_H
-
-
-
-
-#include <stdio.h>
-
-#define GB_JOURNAL_HEADER_SIZE 12u
-
-#define GB_JOURNAL_ENTRY_FIXED_SIZE 33u
-
-#define GB_JOURNAL_EMPTY_SIZE (GB_JOURNAL_HEADER_SIZE + GB_JOURNAL_ENTRY_FIXED_SIZE)
-
-#define GB_JOURNAL_GAP_END_MAX ((UINT64_C(1) << 40) - 1)
-
-typedef enum gb_journal_kind {
-    GB_JOURNAL_OWN,
-
-
-    GB_JOURNAL_SHARED,
-    GB_JOURNAL_KIND_COUNT,
-} gb_journal_kind;
-
-
-const char *gb_journal_name(gb_journal_kind kind);
-const char *gb_journal_new_name(gb_journal_kind kind);
-
-
-typedef struct gb_journal_gap {
-    uint64_t start;
-    uint64_t end;
-
-
-    bool has_deletion;
-} gb_journal_gap;
-
-
-void gb_journal_encode_header(uint8_t out[GB_JOURNAL_HEADER_SIZE], gb_journal_kind kind,
-                              const gb_journal_gap *gap);
-
-bool gb_journal_decode_gap(const uint8_t header[GB_JOURNAL_HEADER_SIZE], uint64_t file_size,
-                           gb_journal_gap *gap);
-
-
-typedef struct gb_journal_delta {
-    gb_record *record;
-    uint64_t expires_ms;
-} gb_journal_delta;
-
-typedef struct gb_journal_content {
-    gb_journal_delta *deltas;
-    size_t count;
-    uint64_t size;
-    uint64_t live_size;
-    uint64_t torn_size;
-    uint64_t stated_size;
-    bool has_seal;
-    bool has_gap;
-} gb_journal_content;
-
-
-size_t gb_journal_entry_size(const gb_record *record);
-void gb_journal_append_header(gb_buf *out, gb_journal_kind kind);
-void gb_journal_append_set(gb_buf *out, const gb_record *record, uint64_t expires_ms);
-void gb_journal_append_delete(gb_buf *out, gb_slice group, gb_slice key);
-
-void gb_journal_append_seal(gb_buf *out, uint64_t at);
-
-void gb_journal_encode_length(uint8_t out[GB_JOURNAL_ENTRY_FIXED_SIZE], uint64_t size);
-
-
-typedef struct gb_journal_entry {
-    gb_slice bytes;
-    gb_slice group;
-    gb_slice key;
-    uint64_t expires_ms;
-    bool is_delete;
-    bool is_seal;
-} gb_journal_entry;
-
-
-
-bool gb_journal_parse_head(gb_slice head, gb_journal_entry *out);
-
-
-
-bool gb_journal_next_entry(gb_slice *entries, gb_journal_entry *out);
-
-
-
-
-gb_err gb_journal_load(const gb_allocator *allocator, FILE *file, gb_journal_kind kind,
-                       uint64_t now_ms, gb_journal_content *content, gb_err_info *info);
-void gb_journal_content_deinit(const gb_allocator *allocator, gb_journal_content *content);
-
-#endif
-#line 1 "csrc/store/key_filter.h"
-
-
-
-#ifndef GB_TRANSPORT_STORE_KEY_FILTER_H
-#define GB_TRANSPORT_STORE_KEY_FILTER_H
-
-
-
-#define GB_KEY_FILTER_WORDS 128u
-
-typedef struct gb_key_filter {
-    uint64_t words[GB_KEY_FILTER_WORDS];
-} gb_key_filter;
-
-static inline uint64_t gb_key_filter_bit(gb_slice group, gb_slice key)
-{
-    return gb_hash_mix(gb_hash_bytes(gb_hash_bytes(0, group), key)) %
-           (GB_KEY_FILTER_WORDS * UINT64_C(64));
-}
-
-static inline void gb_key_filter_add(gb_key_filter *filter, gb_slice group, gb_slice key)
-{
-    uint64_t bit = gb_key_filter_bit(group, key);
-    filter->words[bit / 64] |= UINT64_C(1) << bit % 64;
-}
-
-static inline void gb_key_filter_add_all(gb_key_filter *filter)
-{
-    for (uint32_t i = 0; i < GB_KEY_FILTER_WORDS; i++) {
-        filter->words[i] = UINT64_MAX;
-    }
-}
-
-static inline bool gb_key_filter_may_hold(const gb_key_filter *filter, gb_slice group, gb_slice key)
-{
-    uint64_t bit = gb_key_filter_bit(group, key);
-    return (filter->words[bit / 64] >> bit % 64 & 1) != 0;
-}
-
-#endif
-#line 1 "csrc/store/transient.h"
-
-
-
-
-
-
-
-
-#ifndef GB_STORE_TRANSIENT_H
-#define GB_STORE_TRANSIENT_H
-
-
-
-
-
-
-typedef struct gb_transients {
-    const gb_allocator *allocator;
-    const gb_map *map;
-    gb_table keys;
-    gb_list expiring;
-    gb_timer sweep_timer;
-    gb_time_us sweep_at;
-} gb_transients;
-
-
-typedef enum gb_transient_step {
-    GB_TRANSIENT_NONE,
-    GB_TRANSIENT_BEGINS,
-    GB_TRANSIENT_REPLACES,
-    GB_TRANSIENT_STAYS,
-    GB_TRANSIENT_ENDS,
-} gb_transient_step;
-
-void gb_transients_init(gb_transients *set, const gb_allocator *allocator);
-void gb_transients_deinit(gb_transients *set);
-
-gb_err gb_transients_start(gb_transients *set, gb_loop *loop, const gb_map *map);
-
-void gb_transients_stop(gb_transients *set);
-
-
-bool gb_transients_has(const gb_transients *set, const gb_record *record);
-
-
-
-gb_err gb_transients_prepare(gb_transients *set, const gb_pending_change *change, gb_time_us now,
-                             gb_transient_step *step);
-
-void gb_transients_commit(gb_transients *set, const gb_record *record, gb_transient_step step);
-
-void gb_transients_cancel(gb_transients *set, const gb_record *record, gb_transient_step step);
-
-#endif
-#line 1 "csrc/store/store.h"
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_STORE_STORE_H
-#define GB_TRANSPORT_STORE_STORE_H
-
-
-
-
-
-
-
-
-typedef struct gb_store gb_store;
-
-
-typedef enum gb_journal_loss {
-    GB_JOURNAL_NOT_LOST,
-    GB_JOURNAL_LOST_PARTLY,
-    GB_JOURNAL_LOST,
-} gb_journal_loss;
-
-
-gb_err gb_store_open(const gb_allocator *allocator, const char *directory, gb_slice cluster,
-                     gb_slice name, gb_store **out, gb_err_info *info);
-
-gb_err gb_store_check(const char *directory, gb_slice cluster, gb_slice name, gb_err_info *info);
-
-void gb_store_close(gb_store *store);
-
-
-uint64_t gb_store_generation(const gb_store *store);
-
-gb_err gb_store_write_generation(gb_store *store, uint64_t generation, gb_err_info *info);
-
-const gb_journal_content *gb_store_loaded(const gb_store *store, gb_journal_kind kind);
-void gb_store_forget_loaded(gb_store *store);
-
-
-const char *gb_store_warning(const gb_store *store);
-gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind);
-
-
-bool gb_store_is_damaged(const gb_store *store, gb_journal_kind kind);
-
-bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port);
-
-
-const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store);
-
-
-typedef struct gb_store_hooks {
-
-    void (*stopped)(void *user);
-
-    void (*changed)(void *user, int before, int status);
-
-    void (*synced)(void *user, int status, int shared_status);
-
-    void (*saved_dropped)(void *user, const gb_drop_report *report);
-} gb_store_hooks;
-
-
-gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
-                      const gb_store_hooks *hooks, void *user);
-
-void gb_store_stop(gb_store *store);
-bool gb_store_is_running(const gb_store *store);
-
-gb_transients *gb_store_transients(gb_store *store);
-
-void gb_store_changed(gb_store *store, const gb_record *record, gb_transient_step step);
-
-void gb_store_shared_changed(gb_store *store, const gb_record *record);
-
-void gb_store_rewrite(gb_store *store);
-
-
-void gb_store_save_dropped(gb_store *store, gb_record *const *records, size_t count);
-
-void gb_store_sync(gb_store *store);
-
-
-
-bool gb_store_unwritten(const gb_store *store, int status, gb_key_filter *out);
-
-int gb_store_status(const gb_store *store);
-
-gb_err gb_store_describe(const gb_store *store, int status, gb_err_info *info);
-
-void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
-
-void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
-void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);
-
-
-
-gb_err gb_store_finish(gb_store *store, gb_err_info *info);
-
-#endif
-#line 1 "csrc/tls/reloader.h"
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_TLS_RELOADER_H
-#define GB_TRANSPORT_TLS_RELOADER_H
-
-
-
-typedef struct gb_reloader gb_reloader;
-
-typedef struct gb_reloader_state {
-    gb_security *security;
-    uint64_t reloads;
-    uint64_t failures;
-    gb_err_info error;
-} gb_reloader_state;
-
-
-
-
-gb_err gb_reloader_open(const gb_allocator *allocator, const char *cluster, const char *name,
-                        const gb_security_options *options, void (*changed)(void *user), void *user,
-                        gb_reloader **out, gb_err_info *info);
-
-
-void gb_reloader_stop(gb_reloader *reloader);
-
-void gb_reloader_close(gb_reloader *reloader);
-
-
-
-
-gb_err gb_reloader_load(gb_reloader *reloader, const gb_security_options *options,
-                        gb_err_info *info);
-
-
-void gb_reloader_read(gb_reloader *reloader, gb_reloader_state *out);
-
-#endif
-#line 1 "csrc/tls/session.h"
-
-
-
-#ifndef GB_TRANSPORT_TLS_SESSION_H
-#define GB_TRANSPORT_TLS_SESSION_H
-
-
-
-
-
-#define GB_TLS_ALPN "goferbroke/1"
-
-typedef struct gb_tls_session gb_tls_session;
-
-typedef enum gb_tls_side {
-    GB_TLS_DIAL_MEMBER,
-    GB_TLS_ACCEPT_MEMBER,
-    GB_TLS_ACCEPT_CLIENT,
-    GB_TLS_DIAL_NODE,
-    GB_TLS_ACCEPT_HTTP,
-} gb_tls_side;
-
-
-typedef struct gb_tls_failure {
-    uint8_t reason;
-    char text[200];
-} gb_tls_failure;
-
-
-gb_err gb_tls_open(gb_security *security, gb_tls_side side, gb_tls_session **out);
-
-void gb_tls_close(gb_tls_session *session);
-
-
-
-gb_err gb_tls_feed(gb_tls_session *session, gb_slice bytes);
-
-
-
-
-gb_err gb_tls_handshake(gb_tls_session *session, gb_out *wire, gb_tls_failure *failure);
-
-
-
-
-
-gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_t *size,
-                   gb_tls_failure *failure);
-
-
-
-gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire);
-
-
-void gb_tls_shutdown(gb_tls_session *session, gb_out *wire);
-
-
-
-
-gb_err gb_tls_verify(gb_tls_session *session, const gb_security *security, gb_tls_failure *failure);
-
-
-
-gb_err gb_tls_check_name(const gb_tls_session *session, const gb_security *security, gb_slice name,
-                         gb_tls_failure *failure);
-
-
-gb_access gb_tls_client_access(const gb_tls_session *session);
-
-
-
-int64_t gb_tls_expires_at(const gb_tls_session *session);
-
-#endif
-#line 1 "csrc/node/node.h"
-
-
-
-
-#ifndef GB_TRANSPORT_NODE_NODE_H
-#define GB_TRANSPORT_NODE_NODE_H
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-typedef enum gb_node_state {
-    GB_NODE_ATTACHING,
-    GB_NODE_RUNNING,
-    GB_NODE_CLOSING,
-    GB_NODE_GONE,
-} gb_node_state;
-
-typedef enum gb_command_kind {
-    GB_COMMAND_JOIN,
-    GB_COMMAND_JOIN_STORED,
-    GB_COMMAND_LEAVE,
-    GB_COMMAND_FORGET,
-    GB_COMMAND_ACT,
-    GB_COMMAND_CONFIGURE,
-    GB_COMMAND_SET_SEEDS,
-    GB_COMMAND_CLIENT_SEND,
-    GB_COMMAND_CALL,
-    GB_COMMAND_EMIT,
-    GB_COMMAND_CANCEL,
-    GB_COMMAND_ANSWER,
-    GB_COMMAND_STOP_SERVING,
-    GB_COMMAND_RUN,
-    GB_COMMAND_JOB,
-    GB_COMMAND_DROP_LINK,
-} gb_command_kind;
-
-
-typedef gb_err gb_command_work(gb_node *node, void *argument, gb_time_us now);
-
-
-typedef struct gb_awaited {
-    gb_command_work *work;
-    void *argument;
-
-    bool is_done;
-    gb_err result;
-} gb_awaited;
-
-typedef struct gb_command {
-    struct gb_command *next;
-    gb_command_kind kind;
-    union {
-        gb_slice name;
-        gb_action act;
-        gb_engine_settings settings;
-        struct {
-            gb_address *seeds;
-            uint32_t count;
-            uint32_t own_count;
-        } seeds;
-        struct {
-            uint64_t link;
-            uint32_t request_id;
-            uint8_t frame_type;
-            gb_slice payload;
-        } send;
-        struct {
-            uint64_t id;
-            uint64_t mark;
-            gb_time_us held_at;
-        } call;
-        struct {
-            uint64_t id;
-            gb_err code;
-            size_t reserved;
-            gb_slice payload;
-        } answer;
-        struct {
-            gb_bridge_job *run;
-            void *user;
-        } job;
-        gb_awaited *awaited;
-        uint32_t position;
-    } as;
-    uint64_t bytes[];
-} gb_command;
-
-typedef struct gb_command_list {
-    gb_command *first;
-    gb_command **end;
-    uint32_t count;
-} gb_command_list;
-
-
-typedef struct gb_client_slot {
-    uint64_t link;
-    _Atomic size_t queued;
-
-    gb_list_node stalled;
-    gb_command_list waiting;
-    uint64_t queued_event_count;
-} gb_client_slot;
-
-typedef struct gb_client_table {
-
-    pthread_mutex_t mutex;
-    gb_hash_map slots;
-    gb_list stalled;
-} gb_client_table;
-
-typedef struct gb_node_hook {
-    _Atomic(gb_bridge_hook *) serve;
-    void *user;
-
-    uint32_t delta_count;
-    bool has_served;
-    bool is_running;
-} gb_node_hook;
-
-
-
-typedef struct gb_sync_state {
-    _Atomic uint64_t requested;
-
-    uint64_t finished;
-    uint64_t failed;
-    gb_err_info error;
-    uint64_t failed_wholly;
-    gb_key_filter unwritten;
-    uint64_t shared_failed;
-    int shared_status;
-
-    enum { GB_SYNC_IDLE, GB_SYNC_APPLYING, GB_SYNC_WRITING } phase;
-    uint64_t serving;
-    uint64_t mark;
-    gb_err dropped;
-    gb_err round_dropped;
-    gb_err ever_dropped;
-} gb_sync_state;
-
-typedef struct gb_node_calls {
-    _Atomic uint64_t last_id;
-    _Atomic uint32_t open_count;
-    _Atomic uint32_t overdue_count;
-    _Atomic uint32_t emit_count;
-    _Atomic size_t emit_bytes;
-    _Atomic size_t call_bytes;
-    _Atomic size_t answer_bytes;
-
-    uint64_t overdue_total;
-    uint64_t unemitted_count;
-    gb_command_list receipts;
-} gb_node_calls;
-
-typedef struct gb_node_inspection {
-    gb_inspector inspector;
-    gb_time_us started_at;
-    int64_t started_ms;
-    bool has_host_detector;
-} gb_node_inspection;
-
-typedef struct gb_node_metrics_state {
-    char *data_directory;
-    _Atomic(struct gb_scraper *) scraper;
-
-    _Atomic gb_time_us progress_at;
-    atomic_bool is_serving;
-
-    gb_counts counts;
-} gb_node_metrics_state;
-
-typedef struct gb_node_security {
-    gb_reloader *reloader;
-    atomic_bool has_changed;
-    atomic_bool is_attached;
-    _Atomic uint64_t refusals[GB_REFUSAL_COUNT_MAX];
-
-    bool has_published;
-    gb_time_us reports_paid_until;
-    uint64_t unreported;
-} gb_node_security;
-
-
-typedef struct gb_own_network {
-    gb_network_status status;
-    gb_ip_list seeds;
-    bool is_automatic;
-    bool has_changed;
-    bool was_bound_on_host;
-    bool was_on_host[GB_HELLO_ADDRESSES_MAX];
-} gb_own_network;
-
-
-typedef struct gb_problem_checks {
-    gb_bridge_host host;
-    gb_seed_causes seed_causes;
-    bool has_seed_failed;
-    bool has_joined;
-    bool are_addresses_due;
-    bool were_keys_near_limit;
-    gb_time_us members_at;
-    gb_time_us members_from_us;
-    gb_time_us sync_at;
-    gb_time_us sync_progress_at;
-    gb_time_us pacing_at;
-    gb_time_us shared_at;
-    gb_time_us shared_from_us;
-    uint64_t revived_count;
-    gb_time_us dates_at;
-    gb_time_us dates_from_us;
-
-    int64_t dates_from;
-    int64_t dates_until;
-} gb_problem_checks;
-
-struct gb_node {
-
-    gb_loop *loop;
-    const gb_allocator *allocator;
-    gb_event_pool event_pool;
-    gb_node *next_shell;
-    gb_node *next_free;
-    gb_loop_task task;
-
-
-    uint8_t *name;
-    size_t name_size;
-    uint8_t *cluster;
-    size_t cluster_size;
-    char *listen_host;
-    char *socket_path;
-    int socket_next;
-
-    uint64_t socket_device;
-    uint64_t socket_inode;
-    bool is_socket_shared;
-    mode_t socket_folder_mode;
-    char bound_host[64];
-    char client_host[64];
-    uint16_t port;
-    uint16_t client_port;
-    uint32_t client_count_max;
-    gb_network_options network;
-    struct gb_map *map;
-
-
-    _Atomic uint64_t generation;
-    atomic_bool is_leave_undelivered;
-    atomic_bool is_closed;
-    atomic_bool should_close;
-    _Atomic uint32_t key_count_max;
-    _Atomic uint32_t value_size_max;
-    _Atomic uint32_t key_size_max;
-    _Atomic uint32_t group_size_max;
-
-    _Atomic uint32_t given_key_count_max;
-    _Atomic uint32_t given_value_size_max;
-    _Atomic uint64_t leave_timeout_us;
-    bool owns_loop;
-    _Atomic uint64_t pick_count;
-    gb_epoch epoch;
-    _Atomic(gb_members *) members;
-    _Atomic(struct gb_config_snapshot *) config;
-    gb_event_queue events;
-    gb_problems problems;
-    gb_pending pending;
-    pthread_mutex_t command_mutex;
-    gb_command_list jobs;
-    gb_command_list commands;
-    uint32_t command_count;
-    pthread_mutex_t stats_mutex;
-    gb_engine_stats stats;
-    gb_network_status network_status;
-    gb_cluster_ids cluster_ids;
-    gb_client_table clients;
-    gb_sync_state sync;
-    gb_node_calls calls;
-    gb_health health;
-    gb_node_metrics_state metrics;
-    gb_node_security security;
-    gb_node_hook hook;
-
-
-    bool is_attached;
-    gb_err attach_err;
-    bool is_gone;
-
-
-    gb_node_state state;
-    bool has_failed;
-    gb_engine *engine;
-    gb_detector *detector;
-    gb_store *store;
-    gb_node_inspection inspection;
-    gb_own_network own;
-    gb_problem_checks checks;
-    gb_node_joins joins;
-    struct gb_seed_files *seed_files;
-    gb_conn_set net;
-    gb_listener member_door;
-    gb_listener client_door;
-    gb_listener socket_door;
-    gb_timer timer;
-    gb_command_list taken;
-    bool is_in_job;
-    bool is_members_dirty;
-
-    _Atomic bool has_unlisted_values;
-    _Atomic bool is_watching;
-    gb_time_us members_at;
-    bool is_stats_dirty;
-    gb_time_us stats_at;
-    gb_time_us retry_at;
-    gb_time_us reclaim_at;
-    gb_time_us config_at;
-    gb_time_us addresses_at;
-    gb_time_us own_at;
-    gb_time_us socket_at;
-    bool seeds_are_own;
-};
-
-
-#define GB_NODE_SHELL_SIZE offsetof(gb_node, name)
-
-
-void gb_node_mark_dirty(gb_node *node);
-
-void gb_node_check_gone(gb_node *node);
-
-void gb_node_notify_limit(gb_node *node, gb_err code, const char *text);
-
-void gb_node_reclaim(void *user, void (*release)(const gb_allocator *, void *), void *object);
-
-void gb_node_unlink_socket(gb_node *node);
-
-void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);
-
-
-void gb_command_list_init(gb_command_list *list);
-void gb_command_list_push(gb_command_list *list, gb_command *command);
-gb_command *gb_command_list_pop(gb_command_list *list);
-
-#endif
-#line 1 "csrc/node/commands.h"
-
-
-#ifndef GB_NODE_COMMANDS_H
-#define GB_NODE_COMMANDS_H
-
-
-
-
-gb_command *gb_command_make(gb_node *node, gb_command_kind kind, size_t bytes_size);
-
-gb_slice gb_command_copy(uint8_t **at, gb_slice bytes);
-
-gb_err gb_command_post(gb_node *node, gb_command *command);
-
-
-gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
-
-
-gb_err gb_node_put_change(gb_node *node, const gb_delta *change);
-
-#endif
 #line 1 "csrc/node/own_changes.h"
 
 
@@ -7786,26 +7878,6 @@ void gb_node_drain(gb_node *node, gb_time_us now);
 
 
 bool gb_node_leave_if_drained(gb_node *node, gb_time_us now);
-
-#endif
-#line 1 "csrc/node/turn.h"
-
-
-#ifndef GB_NODE_TURN_H
-#define GB_NODE_TURN_H
-
-
-
-
-void gb_node_process(gb_loop_task *task);
-
-void gb_node_flush(gb_loop_task *task);
-
-void gb_node_notify(gb_node *node, const gb_event *event);
-
-void gb_node_publish_members(gb_node *node, gb_time_us now);
-
-gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now);
 
 #endif
 #line 1 "csrc/codec/hello.h"
@@ -15050,6 +15122,207 @@ ENDS_WITH(gb_instance, reserved);
 #pragma pop_macro("GROWS_AFTER")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/api/accessors.c"
+
+
+
+
+
+
+
+
+
+gb_err_info *gb_err_info_new(void)
+{
+    return gb_alloc_zeroed(gb_allocator_default(), sizeof(gb_err_info));
+}
+
+gb_err gb_err_info_code(const gb_err_info *info)
+{
+    return info != NULL ? info->code : GB_ENOMEM;
+}
+
+const char *gb_err_info_text(const gb_err_info *info)
+{
+
+    return info != NULL ? info->text : gb_strerror(GB_ENOMEM);
+}
+
+void gb_err_info_free(gb_err_info *info)
+{
+    gb_free(gb_allocator_default(), info);
+}
+
+
+
+static const gb_event *or_empty__accessors(const gb_event *event)
+{
+    static const gb_event empty = {0};
+    return event != NULL ? event : &empty;
+}
+
+
+static const uint8_t *lend__accessors(gb_slice bytes, size_t *size)
+{
+    if (size != NULL) {
+        *size = bytes.len;
+    }
+    return bytes.len > 0 ? bytes.base : (const uint8_t *)"";
+}
+
+uint32_t gb_event_kind(const gb_event *event)
+{
+    event = or_empty__accessors(event);
+    bool is_internal = event->kind == GB_EVENT_DELTA && event->lane != GB_LANE_USER;
+    return is_internal ? 0 : event->kind;
+}
+
+const uint8_t *gb_event_name(const gb_event *event, size_t *size)
+{
+    return lend__accessors(or_empty__accessors(event)->name, size);
+}
+
+const uint8_t *gb_event_text(const gb_event *event, size_t *size)
+{
+    return lend__accessors(or_empty__accessors(event)->text, size);
+}
+
+const uint8_t *gb_event_payload(const gb_event *event, size_t *size)
+{
+    return lend__accessors(or_empty__accessors(event)->payload, size);
+}
+
+const uint8_t *gb_event_context(const gb_event *event, size_t *size)
+{
+    return lend__accessors(or_empty__accessors(event)->context, size);
+}
+
+const uint8_t *gb_event_host(const gb_event *event, size_t *size)
+{
+    return lend__accessors(or_empty__accessors(event)->host, size);
+}
+
+uint64_t gb_event_call(const gb_event *event)
+{
+    return or_empty__accessors(event)->call;
+}
+
+gb_err gb_event_code(const gb_event *event)
+{
+    return (gb_err)or_empty__accessors(event)->code;
+}
+
+uint16_t gb_event_port(const gb_event *event)
+{
+    return or_empty__accessors(event)->port;
+}
+
+uint32_t gb_event_status(const gb_event *event)
+{
+    return or_empty__accessors(event)->status;
+}
+
+uint32_t gb_event_change(const gb_event *event)
+{
+    return or_empty__accessors(event)->change;
+}
+
+uint32_t gb_event_flags(const gb_event *event)
+{
+    return or_empty__accessors(event)->flags;
+}
+
+
+
+typedef struct changed_value__accessors {
+    gb_slice group;
+    gb_slice key;
+    gb_typed_value value;
+} changed_value__accessors;
+
+static bool has_value__accessors(const gb_event *event)
+{
+    uint32_t kind = gb_event_kind(event);
+    return kind == GB_EVENT_DELTA || kind == GB_EVENT_SHARED;
+}
+
+static changed_value__accessors view_record__accessors(const gb_event *event, const gb_record *record)
+{
+    if (event->kind == GB_EVENT_SHARED) {
+        gb_shared_value shared;
+        gb_shared_view(record, event->time_us, &shared);
+        return (changed_value__accessors){shared.group, shared.key, {shared.type, shared.value}};
+    }
+    gb_delta delta;
+    gb_record_view(record, &delta);
+    return (changed_value__accessors){delta.group, delta.key, {delta.type, delta.value}};
+}
+
+static changed_value__accessors change_of__accessors(const gb_event *event)
+{
+    const gb_typed_value none = {.type = GB_VALUE_TOMBSTONE};
+    if (!has_value__accessors(event)) {
+        return (changed_value__accessors){.value = none};
+    }
+
+    changed_value__accessors change =
+        view_record__accessors(event, event->record != NULL ? event->record : event->before);
+    if (event->record == NULL || change.value.type == GB_VALUE_TOMBSTONE) {
+        change.value = none;
+    }
+    return change;
+}
+
+const uint8_t *gb_event_group(const gb_event *event, size_t *size)
+{
+    return lend__accessors(change_of__accessors(event).group, size);
+}
+
+const uint8_t *gb_event_key(const gb_event *event, size_t *size)
+{
+    return lend__accessors(change_of__accessors(event).key, size);
+}
+
+gb_value_type gb_event_value_type(const gb_event *event)
+{
+    return change_of__accessors(event).value.type;
+}
+
+const uint8_t *gb_event_value(const gb_event *event, size_t *size)
+{
+    return lend__accessors(change_of__accessors(event).value.bytes, size);
+}
+
+static gb_err convert_event__accessors(const gb_event *event, gb_conversion to)
+{
+    if (!has_value__accessors(event) || !gb_conversion_is_valid(to)) {
+        return GB_EINVAL;
+    }
+    gb_typed_value value = change_of__accessors(event).value;
+    return value.type == GB_VALUE_TOMBSTONE ? GB_ENOTFOUND : gb_convert(value, to);
+}
+
+gb_err gb_event_as_bool(const gb_event *event, bool *out)
+{
+    return convert_event__accessors(event, gb_to_bool(out));
+}
+
+gb_err gb_event_as_int(const gb_event *event, int64_t *out)
+{
+    return convert_event__accessors(event, gb_to_int(out));
+}
+
+gb_err gb_event_as_double(const gb_event *event, double *out)
+{
+    return convert_event__accessors(event, gb_to_double(out));
+}
+
+gb_err gb_event_as_string(const gb_event *event, char *out, size_t capacity, size_t *size)
+{
+    return convert_event__accessors(event, gb_to_string(out, capacity, size));
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/api/config.c"
 
 
@@ -15257,6 +15530,481 @@ gb_err gb_config_set_tag(gb_config *config, const char *key, const char *value, 
                               &error);
     gb_err_info_wrap(&error, "Tags");
     return report__config(config, err, &error, info);
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("NUMBER_TEXT_SIZE")
+#pragma push_macro("SIGNIFICANT_DIGITS_MAX")
+#pragma push_macro("WRITTEN_EXPONENT_MAX")
+#undef NUMBER_TEXT_SIZE
+#undef SIGNIFICANT_DIGITS_MAX
+#undef WRITTEN_EXPONENT_MAX
+#line 1 "csrc/api/convert.c"
+
+
+
+
+
+
+
+
+#include <float.h>
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+
+#define SIGNIFICANT_DIGITS_MAX 768
+
+#define WRITTEN_EXPONENT_MAX 1000000000
+#define NUMBER_TEXT_SIZE 48
+
+gb_integer_type gb_integer_type_of(gb_value_type type)
+{
+    static const gb_integer_type types[GB_VALUE_TYPE_COUNT] = {
+        [GB_VALUE_INT] = {8, true},     [GB_VALUE_INT8] = {1, true},
+        [GB_VALUE_INT16] = {2, true},   [GB_VALUE_INT32] = {4, true},
+        [GB_VALUE_INT64] = {8, true},   [GB_VALUE_UINT8] = {1, false},
+        [GB_VALUE_UINT16] = {2, false}, [GB_VALUE_UINT32] = {4, false},
+        [GB_VALUE_UINT64] = {8, false},
+    };
+    return type < GB_VALUE_TYPE_COUNT ? types[type] : (gb_integer_type){0, false};
+}
+
+gb_scalar gb_scalar_of(gb_typed_value value)
+{
+    gb_scalar scalar = {.type = value.type};
+    scalar.is_negative = gb_integer_type_of(value.type).is_signed && value.bytes.base[0] >= 0x80;
+    scalar.bits = scalar.is_negative ? UINT64_MAX : 0;
+    for (size_t i = 0; i < value.bytes.len && i < sizeof scalar.bits; i++) {
+        scalar.bits = (scalar.bits & (UINT64_MAX >> 8)) << 8 | value.bytes.base[i];
+    }
+    return scalar;
+}
+
+static bool is_integer__convert(gb_typed_value value)
+{
+    return gb_integer_type_of(value.type).size > 0;
+}
+
+static int64_t signed_of__convert(uint64_t bits)
+{
+    int64_t number;
+    memcpy(&number, &bits, sizeof number);
+    return number;
+}
+
+static double double_of__convert(uint64_t bits)
+{
+    double number;
+    memcpy(&number, &bits, sizeof number);
+    return number;
+}
+
+
+
+
+static bool take_sign__convert(gb_slice *text)
+{
+    return !gb_form_take_prefix(text, "+") && gb_form_take_prefix(text, "-");
+}
+
+static gb_slice take_digits__convert(gb_slice *text)
+{
+    size_t count = 0;
+    while (count < text->len && gb_form_is_digit(text->base[count])) {
+        count++;
+    }
+    gb_slice digits = gb_slice_make(text->base, count);
+    *text = gb_form_part(*text, count, text->len);
+    return digits;
+}
+
+
+static uint64_t number_up_to__convert(gb_slice digits, uint64_t max)
+{
+    uint64_t number = 0;
+    for (size_t i = 0; i < digits.len; i++) {
+        uint64_t digit = (uint64_t)(digits.base[i] - '0');
+        if (number > (max - digit) / 10) {
+            return max;
+        }
+        number = number * 10 + digit;
+    }
+    return number;
+}
+
+static bool parse_int__convert(gb_slice text, int64_t *out)
+{
+    bool is_negative = take_sign__convert(&text);
+    gb_slice digits = take_digits__convert(&text);
+    uint64_t magnitude = number_up_to__convert(digits, UINT64_MAX);
+    uint64_t max = (uint64_t)INT64_MAX + (is_negative ? 1 : 0);
+    if (digits.len == 0 || text.len > 0 || magnitude > max) {
+        return false;
+    }
+    *out = signed_of__convert(is_negative ? 0 - magnitude : magnitude);
+    return true;
+}
+
+
+static double decimal_value__convert(gb_slice whole, gb_slice fraction, int64_t exponent)
+{
+    char text[SIGNIFICANT_DIGITS_MAX + NUMBER_TEXT_SIZE];
+    size_t count = 0;
+    bool has_remainder = false;
+    exponent -= (int64_t)fraction.len;
+    for (size_t i = 0; i < whole.len + fraction.len; i++) {
+        uint8_t digit = i < whole.len ? whole.base[i] : fraction.base[i - whole.len];
+        if (count == SIGNIFICANT_DIGITS_MAX) {
+            has_remainder = has_remainder || digit != '0';
+            exponent++;
+        } else if (count > 0 || digit != '0') {
+            text[count++] = (char)digit;
+        }
+    }
+    (void)snprintf(text + count, sizeof text - count, "%de%" PRId64, has_remainder, exponent - 1);
+    return strtod(text, NULL);
+}
+
+static bool parse_double__convert(gb_slice text, double *out)
+{
+    bool is_negative = take_sign__convert(&text);
+    gb_slice whole = take_digits__convert(&text);
+    gb_slice fraction = gb_form_take_prefix(&text, ".") ? take_digits__convert(&text) : (gb_slice){0};
+    int64_t exponent = 0;
+    if (gb_form_take_prefix(&text, "e")) {
+        int64_t sign = take_sign__convert(&text) ? -1 : 1;
+        gb_slice digits = take_digits__convert(&text);
+        if (digits.len == 0) {
+            return false;
+        }
+        exponent = sign * (int64_t)number_up_to__convert(digits, WRITTEN_EXPONENT_MAX);
+    }
+    if (whole.len + fraction.len == 0 || text.len > 0) {
+        return false;
+    }
+    double magnitude = decimal_value__convert(whole, fraction, exponent);
+    if (magnitude > DBL_MAX) {
+        return false;
+    }
+    *out = is_negative ? -magnitude : magnitude;
+    return true;
+}
+
+
+
+
+static int shortest_digits__convert(double magnitude, char digits[DBL_DECIMAL_DIG + 1])
+{
+    char text[NUMBER_TEXT_SIZE];
+    for (int precision = 0; precision < DBL_DECIMAL_DIG; precision++) {
+        (void)snprintf(text, sizeof text, "%.*e", precision, magnitude);
+        if (strtod(text, NULL) == magnitude) {
+            break;
+        }
+    }
+    const char *exponent = strrchr(text, 'e');
+    GB_ASSERT(exponent != NULL);
+    size_t count = 0;
+    for (const char *at = text; at < exponent && count < DBL_DECIMAL_DIG; at++) {
+        if (gb_form_is_digit((uint8_t)*at)) {
+            digits[count++] = *at;
+        }
+    }
+    digits[count] = '\0';
+    return (int)strtol(exponent + 1, NULL, 10);
+}
+
+
+static void format_double__convert(double number, char out[NUMBER_TEXT_SIZE])
+{
+    static const char zeros[] = "000000000000000";
+    const char *sign = signbit(number) ? "-" : "";
+    if (!isfinite(number)) {
+        (void)snprintf(out, NUMBER_TEXT_SIZE, "%s",
+                       isnan(number) ? "nan" : (number < 0 ? "-inf" : "inf"));
+        return;
+    }
+    char digits[DBL_DECIMAL_DIG + 1];
+    int exponent = shortest_digits__convert(signbit(number) ? -number : number, digits);
+    int count = (int)strlen(digits);
+    int whole_count = exponent + 1;
+    if (exponent < -4 || exponent >= 16) {
+        (void)snprintf(out, NUMBER_TEXT_SIZE, "%s%c%s%se%+03d", sign, digits[0],
+                       count > 1 ? "." : "", digits + 1, exponent);
+    } else if (whole_count <= 0) {
+        (void)snprintf(out, NUMBER_TEXT_SIZE, "%s0.%.*s%s", sign, -whole_count, zeros, digits);
+    } else if (whole_count >= count) {
+        (void)snprintf(out, NUMBER_TEXT_SIZE, "%s%s%.*s.0", sign, digits, whole_count - count,
+                       zeros);
+    } else {
+        (void)snprintf(out, NUMBER_TEXT_SIZE, "%s%.*s.%s", sign, whole_count, digits,
+                       digits + whole_count);
+    }
+}
+
+static gb_slice format_scalar__convert(gb_scalar scalar, char out[NUMBER_TEXT_SIZE])
+{
+    if (scalar.type == GB_VALUE_BOOL) {
+        return gb_slice_from_str(scalar.bits != 0 ? "true" : "false");
+    }
+    if (scalar.type == GB_VALUE_FLOAT64) {
+        format_double__convert(double_of__convert(scalar.bits), out);
+    } else if (scalar.is_negative) {
+        (void)snprintf(out, NUMBER_TEXT_SIZE, "%" PRId64, signed_of__convert(scalar.bits));
+    } else {
+        (void)snprintf(out, NUMBER_TEXT_SIZE, "%" PRIu64, scalar.bits);
+    }
+    return gb_slice_from_str(out);
+}
+
+
+
+static bool to_bool__convert(gb_typed_value value, bool *out)
+{
+    if (value.type == GB_VALUE_STRING) {
+        int index = gb_form_word(gb_form_trim_unicode(value.bytes), "false|true|no|yes|off|on|0|1");
+        if (index >= 0) {
+            *out = index % 2 == 1;
+        }
+        return index >= 0;
+    }
+    uint64_t bits = gb_scalar_of(value).bits;
+    if ((value.type != GB_VALUE_BOOL && !is_integer__convert(value)) || bits > 1) {
+        return false;
+    }
+    *out = bits == 1;
+    return true;
+}
+
+static bool to_int__convert(gb_typed_value value, int64_t *out)
+{
+    if (value.type == GB_VALUE_STRING) {
+        return parse_int__convert(gb_form_trim_unicode(value.bytes), out);
+    }
+    gb_scalar scalar = gb_scalar_of(value);
+    if (value.type == GB_VALUE_FLOAT64) {
+        double number = double_of__convert(scalar.bits);
+        bool is_in_range = number >= -0x1p63 && number < 0x1p63;
+        if (!is_in_range || (double)(int64_t)number != number) {
+            return false;
+        }
+        *out = (int64_t)number;
+        return true;
+    }
+    if (!is_integer__convert(value) || (!scalar.is_negative && scalar.bits > INT64_MAX)) {
+        return false;
+    }
+    *out = signed_of__convert(scalar.bits);
+    return true;
+}
+
+static bool to_double__convert(gb_typed_value value, double *out)
+{
+    if (value.type == GB_VALUE_STRING) {
+        return parse_double__convert(gb_form_trim_unicode(value.bytes), out);
+    }
+    gb_scalar scalar = gb_scalar_of(value);
+    if (value.type == GB_VALUE_FLOAT64) {
+        *out = double_of__convert(scalar.bits);
+        return true;
+    }
+    if (!is_integer__convert(value)) {
+        return false;
+    }
+    *out = scalar.is_negative ? (double)signed_of__convert(scalar.bits) : (double)scalar.bits;
+    return true;
+}
+
+static gb_err to_string__convert(gb_typed_value value, char *out, size_t capacity, size_t *size)
+{
+    if (value.type == GB_VALUE_BYTES && !gb_utf8_is_valid(value.bytes)) {
+        return GB_ETYPE;
+    }
+    char number[NUMBER_TEXT_SIZE];
+    bool is_text = value.type == GB_VALUE_STRING || value.type == GB_VALUE_BYTES;
+    gb_slice text = is_text ? value.bytes : format_scalar__convert(gb_scalar_of(value), number);
+    if (size != NULL) {
+        *size = text.len;
+    }
+    if (text.len >= capacity) {
+        return GB_ETOOBIG;
+    }
+    gb_form_copy(out, text);
+    return GB_OK;
+}
+
+gb_err gb_convert(gb_typed_value value, gb_conversion to)
+{
+    GB_ASSERT(value.type < GB_VALUE_TYPE_COUNT);
+    GB_ASSERT(gb_conversion_is_valid(to));
+    if (value.bytes.len == 0) {
+
+        value.bytes = gb_slice_from_str("");
+    }
+    switch (to.kind) {
+    case GB_TO_BOOL:
+        return to_bool__convert(value, to.out) ? GB_OK : GB_ETYPE;
+    case GB_TO_INT:
+        return to_int__convert(value, to.out) ? GB_OK : GB_ETYPE;
+    case GB_TO_DOUBLE:
+        return to_double__convert(value, to.out) ? GB_OK : GB_ETYPE;
+    case GB_TO_STRING:
+        return to_string__convert(value, to.out, to.capacity, to.size);
+    }
+    return GB_EINVAL;
+}
+#pragma pop_macro("NUMBER_TEXT_SIZE")
+#pragma pop_macro("SIGNIFICANT_DIGITS_MAX")
+#pragma pop_macro("WRITTEN_EXPONENT_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/api/flat.c"
+
+
+
+
+
+
+#include <inttypes.h>
+
+static bool is_readable__flat(const void *bytes, size_t size)
+{
+    return bytes != NULL || size == 0;
+}
+
+
+
+typedef enum value_lifetime__flat { VALUE_STORED__flat, VALUE_TRANSIENT__flat, VALUE_SHARED__flat } value_lifetime__flat;
+
+static gb_err delete_value__flat(gb_node *node, value_lifetime__flat lifetime, gb_slice group, gb_slice key)
+{
+    if (lifetime == VALUE_SHARED__flat) {
+        return gb_node_delete_shared(node, group, key, NULL);
+    }
+    gb_err err = gb_node_delete(node, GB_LANE_USER, group, key);
+    return err == GB_ENOTFOUND ? GB_OK : err;
+}
+
+static gb_err write_value__flat(gb_node *node, value_lifetime__flat lifetime, const char *group_name,
+                          gb_slice key, gb_value_type type, gb_slice value, uint64_t ttl_ms)
+{
+    if (node == NULL || group_name == NULL || !is_readable__flat(key.base, key.len) ||
+        !is_readable__flat(value.base, value.len)) {
+        return GB_EINVAL;
+    }
+    gb_slice group = gb_slice_from_str(group_name);
+    if (type == GB_VALUE_TOMBSTONE) {
+        return delete_value__flat(node, lifetime, group, key);
+    }
+    switch (lifetime) {
+    case VALUE_STORED__flat:
+        return gb_node_set(node, GB_LANE_USER, group, key, type, value, ttl_ms);
+    case VALUE_TRANSIENT__flat:
+        return gb_node_set_transient(node, group, key, type, value);
+    case VALUE_SHARED__flat:
+        return gb_node_set_shared(node, group, key, type, value, ttl_ms, NULL);
+    }
+    return GB_EINVAL;
+}
+
+gb_err gb_node_set_value(gb_node *node, const char *group, const void *key, size_t key_size,
+                         gb_value_type type, const void *value, size_t size, uint64_t ttl_ms)
+{
+    return write_value__flat(node, VALUE_STORED__flat, group, gb_slice_make(key, key_size), type,
+                       gb_slice_make(value, size), ttl_ms);
+}
+
+gb_err gb_node_set_transient_value(gb_node *node, const char *group, const void *key,
+                                   size_t key_size, gb_value_type type, const void *value,
+                                   size_t size)
+{
+    return write_value__flat(node, VALUE_TRANSIENT__flat, group, gb_slice_make(key, key_size), type,
+                       gb_slice_make(value, size), 0);
+}
+
+gb_err gb_node_set_shared_value(gb_node *node, const char *group, const void *key, size_t key_size,
+                                gb_value_type type, const void *value, size_t size, uint64_t ttl_ms)
+{
+    return write_value__flat(node, VALUE_SHARED__flat, group, gb_slice_make(key, key_size), type,
+                       gb_slice_make(value, size), ttl_ms);
+}
+
+
+
+gb_err gb_node_serve_topic(gb_node *node, const char *topic, bool is_served)
+{
+    if (node == NULL || topic == NULL) {
+        return GB_EINVAL;
+    }
+    return gb_node_serve(node, gb_slice_from_str(topic), is_served);
+}
+
+gb_err gb_node_reply(gb_node *node, uint64_t call, gb_err code, const void *payload, size_t size)
+{
+    if (node == NULL || !is_readable__flat(payload, size)) {
+        return GB_EINVAL;
+    }
+    return gb_node_answer(node, call, code, gb_slice_make(payload, size));
+}
+
+static gb_err start_call__flat(gb_node *node, gb_call *call, uint64_t timeout_ms, uint64_t *id,
+                         gb_err_info *info)
+{
+    const uint64_t timeout_max_ms = GB_CALL_TIMEOUT_MAX_US / 1000;
+    if (node == NULL || id == NULL) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "start call: the node or the pointer for the id is NULL");
+    }
+    if (timeout_ms == 0 || timeout_ms > timeout_max_ms) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "start call: the timeout is %" PRIu64
+                               " ms; it must be from 1 to %" PRIu64,
+                               timeout_ms, timeout_max_ms);
+    }
+    call->timeout_us = timeout_ms * 1000;
+    return gb_node_call(node, call, id, info);
+}
+
+gb_err gb_node_when_synced(gb_node *node, uint64_t timeout_ms, uint64_t *id, gb_err_info *info)
+{
+    gb_call call = {.size = sizeof call, .kind = GB_CALL_SYNC};
+    return start_call__flat(node, &call, timeout_ms, id, info);
+}
+
+gb_err gb_node_request(gb_node *node, const char *member, const char *topic, const void *payload,
+                       size_t size, uint64_t timeout_ms, uint64_t *id, gb_err_info *info)
+{
+    if (member == NULL || topic == NULL || !is_readable__flat(payload, size)) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "send request: the member, topic or payload is NULL");
+    }
+    gb_call call = {
+        .size = sizeof call,
+        .kind = GB_CALL_REQUEST,
+        .to = gb_slice_from_str(member),
+        .topic = gb_slice_from_str(topic),
+        .payload = gb_slice_make(payload, size),
+    };
+    return start_call__flat(node, &call, timeout_ms, id, info);
+}
+
+gb_err gb_node_broadcast(gb_node *node, const char *topic, const void *payload, size_t size,
+                         gb_err_info *info)
+{
+    if (node == NULL || topic == NULL || !is_readable__flat(payload, size)) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "send event: the node, topic or payload is NULL");
+    }
+    const gb_call call = {
+        .size = sizeof call,
+        .kind = GB_CALL_EVENT,
+        .topic = gb_slice_from_str(topic),
+        .payload = gb_slice_make(payload, size),
+    };
+    return gb_node_emit(node, &call, info);
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -15882,6 +16630,191 @@ gb_err gb_tag_list_read(gb_slice text, gb_tag_list *out, gb_err_info *info)
 #pragma pop_macro("TAG_TEXT_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/api/snapshot.c"
+
+
+
+
+
+
+
+
+
+
+
+typedef struct snapshot_value__snapshot {
+    const gb_member *owner;
+    gb_record *record;
+} snapshot_value__snapshot;
+
+struct gb_snapshot {
+    gb_node *node;
+    gb_time_us time_us;
+    gb_members *members;
+    snapshot_value__snapshot *values;
+    size_t value_count;
+    size_t value_capacity;
+    size_t position;
+    gb_event event;
+};
+
+typedef struct value_collector__snapshot {
+    gb_snapshot *snapshot;
+    gb_slice group;
+    const gb_member *owner;
+    gb_err err;
+} value_collector__snapshot;
+
+
+static bool add_value__snapshot(value_collector__snapshot *collector, const gb_member *owner, gb_record *record)
+{
+    gb_snapshot *snapshot = collector->snapshot;
+    if (snapshot->value_count == snapshot->value_capacity) {
+        size_t capacity = snapshot->value_capacity == 0 ? 64 : 2 * snapshot->value_capacity;
+        snapshot_value__snapshot *values =
+            gb_realloc_array(snapshot->node->allocator, snapshot->values, capacity, sizeof *values);
+        if (values == NULL) {
+            gb_node_record_release(snapshot->node, record);
+            collector->err = GB_ENOMEM;
+            return false;
+        }
+        snapshot->values = values;
+        snapshot->value_capacity = capacity;
+    }
+    snapshot->values[snapshot->value_count++] = (snapshot_value__snapshot){owner, record};
+    return true;
+}
+
+static bool collect_own__snapshot(void *user, const gb_record *record)
+{
+    value_collector__snapshot *collector = user;
+    if (collector->group.len > 0 && !gb_slice_equal(gb_record_group(record), collector->group)) {
+        return true;
+    }
+
+    return add_value__snapshot(collector, collector->owner, gb_record_ref((gb_record *)record));
+}
+
+static bool collect_shared__snapshot(void *user, const gb_shared_value *listed)
+{
+    value_collector__snapshot *collector = user;
+    gb_shared_value value;
+    gb_record *record;
+    if (gb_node_get_shared(collector->snapshot->node, listed->group, listed->key, &value,
+                           &record) != GB_OK) {
+        return true;
+    }
+    return add_value__snapshot(collector, NULL, record);
+}
+
+static gb_err collect_values__snapshot(gb_snapshot *snapshot, gb_slice group)
+{
+    value_collector__snapshot collector = {.snapshot = snapshot, .group = group};
+    for (uint32_t i = 0; i < snapshot->members->count && collector.err == GB_OK; i++) {
+        collector.owner = &snapshot->members->members[i];
+        gb_err err = gb_node_list(snapshot->node, collector.owner->name, GB_LANE_USER, collect_own__snapshot,
+                                  &collector, NULL);
+
+        if (err != GB_OK && err != GB_EUNKNOWN_NODE) {
+            return err;
+        }
+    }
+    if (collector.err == GB_OK) {
+        (void)gb_node_list_shared(snapshot->node, group, collect_shared__snapshot, &collector);
+    }
+    return collector.err;
+}
+
+gb_err gb_node_snapshot(gb_node *node, const char *group, gb_snapshot **out)
+{
+    if (node == NULL || out == NULL) {
+        return GB_EINVAL;
+    }
+    if (group != NULL && group[0] == '\0') {
+        return GB_EGROUP;
+    }
+    gb_snapshot *snapshot = gb_alloc_zeroed(node->allocator, sizeof *snapshot);
+    if (snapshot == NULL) {
+        return GB_ENOMEM;
+    }
+
+
+    gb_err err = gb_command_run(node, gb_node_refresh_members, NULL);
+    snapshot->node = node;
+    snapshot->time_us = gb_now();
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    snapshot->members = gb_members_ref(atomic_load(&node->members));
+    gb_epoch_exit(section);
+    if (err == GB_OK || err == GB_ECLOSED) {
+        err = collect_values__snapshot(snapshot, gb_slice_from_str(group));
+    }
+    if (err != GB_OK) {
+        gb_snapshot_free(snapshot);
+        return err;
+    }
+    *out = snapshot;
+    return GB_OK;
+}
+
+static gb_event member_event__snapshot(const gb_member *member)
+{
+    return (gb_event){
+        .kind = GB_EVENT_MEMBER,
+        .change = GB_CHANGE_JOINED,
+        .name = member->name,
+        .generation = member->generation,
+        .incarnation = member->incarnation,
+        .status = member->status,
+        .flags = member->flags,
+        .host = member->host,
+        .port = member->port,
+    };
+}
+
+static gb_event value_event__snapshot(snapshot_value__snapshot value)
+{
+    if (value.owner == NULL) {
+        return (gb_event){.kind = GB_EVENT_SHARED, .record = value.record};
+    }
+    return (gb_event){
+        .kind = GB_EVENT_DELTA,
+        .lane = GB_LANE_USER,
+        .name = value.owner->name,
+        .generation = value.owner->generation,
+        .record = value.record,
+    };
+}
+
+const gb_event *gb_snapshot_next(gb_snapshot *snapshot)
+{
+    if (snapshot == NULL ||
+        snapshot->position == snapshot->members->count + snapshot->value_count) {
+        return NULL;
+    }
+    size_t member_count = snapshot->members->count;
+    size_t position = snapshot->position++;
+    snapshot->event = position < member_count
+                          ? member_event__snapshot(&snapshot->members->members[position])
+                          : value_event__snapshot(snapshot->values[position - member_count]);
+    snapshot->event.time_us = snapshot->time_us;
+    return &snapshot->event;
+}
+
+void gb_snapshot_free(gb_snapshot *snapshot)
+{
+    if (snapshot == NULL) {
+        return;
+    }
+    const gb_allocator *allocator = snapshot->node->allocator;
+    for (size_t i = 0; i < snapshot->value_count; i++) {
+        gb_record_release(allocator, snapshot->values[i].record);
+    }
+    gb_members_release(allocator, snapshot->members);
+    gb_free(allocator, snapshot->values);
+    gb_free(allocator, snapshot);
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("LEAVE_MARGIN_SECONDS")
 #pragma push_macro("LINK_TIMEOUT_HEARTBEATS")
 #pragma push_macro("LINK_TIMEOUT_MIN_US")
@@ -16166,22 +17099,7 @@ gb_err gb_node_event_wait(gb_node *node, int timeout_ms, const gb_event **out)
 
 
 
-typedef struct integer_type__values {
-    uint8_t size;
-    bool is_signed;
-} integer_type__values;
 
-static integer_type__values integer_type_of__values(gb_value_type type)
-{
-    static const integer_type__values types[GB_VALUE_TYPE_COUNT] = {
-        [GB_VALUE_INT] = {8, true},     [GB_VALUE_INT8] = {1, true},
-        [GB_VALUE_INT16] = {2, true},   [GB_VALUE_INT32] = {4, true},
-        [GB_VALUE_INT64] = {8, true},   [GB_VALUE_UINT8] = {1, false},
-        [GB_VALUE_UINT16] = {2, false}, [GB_VALUE_UINT32] = {4, false},
-        [GB_VALUE_UINT64] = {8, false},
-    };
-    return type < GB_VALUE_TYPE_COUNT ? types[type] : (integer_type__values){0, false};
-}
 
 
 typedef struct place__values {
@@ -16230,7 +17148,7 @@ static gb_err set_bytes__values(place__values at, const void *value, size_t size
 static gb_err set_integer__values(place__values at, gb_value_type type, uint64_t bits, bool is_negative,
                           uint64_t ttl_ms)
 {
-    integer_type__values integer = integer_type_of__values(type);
+    gb_integer_type integer = gb_integer_type_of(type);
     if (integer.size == 0 || (is_negative && !integer.is_signed)) {
         return GB_ETYPE;
     }
@@ -16292,13 +17210,7 @@ static gb_err get__values(place__values at, gb_record **record, gb_delta *view)
     return err;
 }
 
-typedef struct scalar__values {
-    gb_value_type type;
-    bool is_negative;
-    uint64_t bits;
-} scalar__values;
-
-static gb_err get_scalar__values(place__values at, scalar__values *out)
+static gb_err get_scalar__values(place__values at, gb_scalar *out)
 {
     gb_record *record;
     gb_delta view;
@@ -16306,24 +17218,20 @@ static gb_err get_scalar__values(place__values at, scalar__values *out)
     if (err != GB_OK) {
         return err;
     }
-    out->type = view.type;
-    out->is_negative = integer_type_of__values(view.type).is_signed && view.value.base[0] >= 0x80;
-    out->bits = out->is_negative ? UINT64_MAX : 0;
-    for (size_t i = 0; i < view.value.len && i < sizeof out->bits; i++) {
-        out->bits = (out->bits & (UINT64_MAX >> 8)) << 8 | view.value.base[i];
-    }
+    *out = gb_scalar_of((gb_typed_value){view.type, view.value});
     gb_node_record_release(at.node, record);
     return GB_OK;
 }
 
 static gb_err get_int__values(place__values at, int64_t *out)
 {
-    scalar__values value;
+    gb_scalar value;
     gb_err err = get_scalar__values(at, &value);
     if (err != GB_OK) {
         return err;
     }
-    if (integer_type_of__values(value.type).size == 0 || (!value.is_negative && value.bits > INT64_MAX)) {
+    if (gb_integer_type_of(value.type).size == 0 ||
+        (!value.is_negative && value.bits > INT64_MAX)) {
         return GB_ETYPE;
     }
     memcpy(out, &value.bits, sizeof *out);
@@ -16332,12 +17240,12 @@ static gb_err get_int__values(place__values at, int64_t *out)
 
 static gb_err get_uint__values(place__values at, uint64_t *out)
 {
-    scalar__values value;
+    gb_scalar value;
     gb_err err = get_scalar__values(at, &value);
     if (err != GB_OK) {
         return err;
     }
-    if (integer_type_of__values(value.type).size == 0 || value.is_negative) {
+    if (gb_integer_type_of(value.type).size == 0 || value.is_negative) {
         return GB_ETYPE;
     }
     *out = value.bits;
@@ -16346,7 +17254,7 @@ static gb_err get_uint__values(place__values at, uint64_t *out)
 
 static gb_err get_double__values(place__values at, double *out)
 {
-    scalar__values value;
+    gb_scalar value;
     gb_err err = get_scalar__values(at, &value);
     if (err != GB_OK) {
         return err;
@@ -16360,7 +17268,7 @@ static gb_err get_double__values(place__values at, double *out)
 
 static gb_err get_bool__values(place__values at, bool *out)
 {
-    scalar__values value;
+    gb_scalar value;
     gb_err err = get_scalar__values(at, &value);
     if (err != GB_OK) {
         return err;
@@ -16413,6 +17321,21 @@ static gb_err get_string__values(place__values at, char *out, size_t capacity, s
 static gb_err get_bytes__values(place__values at, void *out, size_t capacity, size_t *size)
 {
     return get_copy__values(at, GB_VALUE_BYTES, out, capacity, size);
+}
+
+static gb_err get_converted__values(place__values at, gb_conversion to)
+{
+    if (at.group == NULL || at.key == NULL || !gb_conversion_is_valid(to)) {
+        return GB_EINVAL;
+    }
+    gb_record *record;
+    gb_delta view;
+    gb_err err = get__values(at, &record, &view);
+    if (err == GB_OK) {
+        err = gb_convert((gb_typed_value){view.type, view.value}, to);
+        gb_node_record_release(at.node, record);
+    }
+    return err;
 }
 
 
@@ -16557,6 +17480,53 @@ gb_err gb_node_get_shared_bytes(gb_node *node, const char *group, const char *ke
                                 size_t capacity, size_t *size)
 {
     return get_bytes__values(shared__values(node, group, key), out, capacity, size);
+}
+
+
+
+gb_err gb_node_get_as_bool(gb_node *node, const char *member, const char *group, const char *key,
+                           bool *out)
+{
+    return get_converted__values(of_member__values(node, member, group, key), gb_to_bool(out));
+}
+
+gb_err gb_node_get_as_int(gb_node *node, const char *member, const char *group, const char *key,
+                          int64_t *out)
+{
+    return get_converted__values(of_member__values(node, member, group, key), gb_to_int(out));
+}
+
+gb_err gb_node_get_as_double(gb_node *node, const char *member, const char *group, const char *key,
+                             double *out)
+{
+    return get_converted__values(of_member__values(node, member, group, key), gb_to_double(out));
+}
+
+gb_err gb_node_get_as_string(gb_node *node, const char *member, const char *group, const char *key,
+                             char *out, size_t capacity, size_t *size)
+{
+    return get_converted__values(of_member__values(node, member, group, key), gb_to_string(out, capacity, size));
+}
+
+gb_err gb_node_get_shared_as_bool(gb_node *node, const char *group, const char *key, bool *out)
+{
+    return get_converted__values(shared__values(node, group, key), gb_to_bool(out));
+}
+
+gb_err gb_node_get_shared_as_int(gb_node *node, const char *group, const char *key, int64_t *out)
+{
+    return get_converted__values(shared__values(node, group, key), gb_to_int(out));
+}
+
+gb_err gb_node_get_shared_as_double(gb_node *node, const char *group, const char *key, double *out)
+{
+    return get_converted__values(shared__values(node, group, key), gb_to_double(out));
+}
+
+gb_err gb_node_get_shared_as_string(gb_node *node, const char *group, const char *key, char *out,
+                                    size_t capacity, size_t *size)
+{
+    return get_converted__values(shared__values(node, group, key), gb_to_string(out, capacity, size));
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -26255,6 +27225,8 @@ bool peer_adopt_addresses(gb_engine *e, gb_peer__peer *peer, const gb_record *be
     return is_changed;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_TICK_PHASES")
 #undef ENGINE_TICK_PHASES
@@ -27008,8 +27980,6 @@ void feed_deinit(gb_engine *e, gb_link__link *link)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/name_index.c"
 
@@ -38540,6 +39510,8 @@ gb_time_us join_due(gb_engine *e)
 #pragma pop_macro("ENGINE_SWEEP_ANSWERS_MAX")
 #pragma pop_macro("ENGINE_SWEEP_PAUSE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("DEGREE")
 #undef DEGREE
@@ -39133,8 +40105,6 @@ void admit_all(gb_engine *e)
 #pragma pop_macro("FLOW_LATE_MAX")
 #pragma pop_macro("FLOW_PAUSE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/apply.c"
 
@@ -51004,6 +51974,8 @@ uint64_t gb_inventory_missing_count(const gb_engine *e)
 #pragma pop_macro("COMPARE_PAUSE_US_PER_ENTRY")
 #pragma pop_macro("UNREPORTED_AGE_MS")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("FIRST_TIME_PROCESS")
 #pragma push_macro("MARKS_KEPT")
@@ -51435,8 +52407,6 @@ gb_time_us gb_lifetime_work(gb_engine *e)
 #pragma pop_macro("TRANSIT_ALLOWANCE")
 #pragma pop_macro("WALK_PAUSE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("BOOKKEEPING_KEPT")
 #pragma push_macro("PURGE_TURNS_MAX")
@@ -63239,6 +64209,8 @@ int gb_name_lookup(const char *name, uint16_t port, uint64_t seed,
 #pragma pop_macro("SRV_TIMEOUT_MS")
 #pragma pop_macro("SRV_TRIES")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #pragma push_macro("OWN_PAUSE_US")
 #undef OWN_PAUSE_US
@@ -63604,8 +64576,6 @@ bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *add
 }
 #pragma pop_macro("OWN_PAUSE_US")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/admission.c"
 
@@ -71425,6 +72395,11 @@ static bool is_space__forms(uint32_t c)
     return c == ' ' || c == '\t' || is_pasted_space__forms(c);
 }
 
+static bool is_unicode_space__forms(uint32_t c)
+{
+    return is_space__forms(c) || c == '\v' || c == '\f' || c == 0x85 || c == 0x2028 || c == 0x2029;
+}
+
 static bool is_control__forms(uint32_t c)
 {
     return c < 0x20 || (c >= 0x7f && c <= 0x9f) || c == 0x2028 || c == 0x2029;
@@ -71458,6 +72433,11 @@ static gb_slice trim__forms(gb_slice text, bool (*is_padding)(uint32_t))
 gb_slice gb_form_trim(gb_slice text)
 {
     return trim__forms(text, is_space__forms);
+}
+
+gb_slice gb_form_trim_unicode(gb_slice text)
+{
+    return trim__forms(text, is_unicode_space__forms);
 }
 
 gb_slice gb_form_trim_pasted(gb_slice text)
@@ -75754,6 +76734,8 @@ void gb_map_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/delta_select.c"
 
@@ -75880,8 +76862,6 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     return GB_OK;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/digest_select.c"
 
