@@ -16,4 +16,6 @@ stage_format() {
 
 stage_layers() { scripts/layers --self-test && scripts/layers; }
 
-stage_generated() { check go-core scripts/go-core --check && check embed-page scripts/embed-page --check; }
+stage_generated() {
+    check go-core scripts/go-core --check && check embed-page scripts/embed-page --check && check binding-page scripts/binding-page --check
+}
