@@ -13,15 +13,15 @@ readonly default_plan=(
 )
 readonly ci_plan=(
     'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks conformance examples compat fuzz
-     | @integration consul-api hosts networks servers
+     | @integration consul-api hosts networks servers bindings
      | idle format layers sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
      | idle @gofer swift-build simulate costs'
 )
 readonly long_only_plan=(
     'swift-quick c-portable cross arm64 mixed-releases sdks-install swift-tsan planted file-spread backend-folder dns-load catalog-load
      shared-load event-load slow-link service-recipes large-cluster thousand soak'
-    'consul consul-migration shop hummingbird applications neighbour docs release-install package package-install deployment kubernetes
-     kubernetes-shop'
+    'consul consul-migration shop hummingbird languages applications neighbour docs release-install package package-install deployment
+     kubernetes kubernetes-shop'
 )
 readonly long_plan=(gofer "${default_plan[@]}" "${ci_plan[@]}" "${long_only_plan[@]}")
 readonly quick_plan=('format layers generated c-unit swift-quick')
@@ -80,6 +80,7 @@ needs consul-api       gofer                    'bind9-dnsutils openssl pip:py_c
 needs monitoring       gofer \
     "$namespace_packages $browser_packages curl haproxy openssl prometheus python3-jsonschema pip:opentelemetry_proto"
 needs servers          'gofer sdks-build'       ''
+needs bindings         'gofer c-build'          'luajit lua-luv python3-cffi'
 needs conformance      'gofer swift-build drivers-build'           'openssl prometheus strace'
 needs examples         'gofer swift-build c-build'                 'ninja-build openssl python3'
 needs compat           'gofer swift-build sdks-build compat-build' "$namespace_packages abigail-tools"
@@ -109,6 +110,7 @@ needs consul-migration gofer                    "$namespace_packages bind9-dnsut
 needs hummingbird      gofer                    python3
 needs applications     ''                       "$swift_packages $namespace_packages $browser_packages"
 needs neighbour        gofer                    python3
+needs languages        'gofer c-build'          'python3 bindgen g++ libasio-dev librust-tokio-dev php-cli'
 needs shop             gofer                    "$namespace_packages golang-go pip:gunicorn"
 needs docs             swift-build              python3
 needs release-install  gofer                    "$core_packages $namespace_packages debootstrap gcc golang-go make python3-dev python3-venv"
