@@ -58,7 +58,7 @@ func (n *Node) SendEvent(ctx context.Context, topic string, payload []byte, targ
 
 // Emit delivers EventUser to the selected members, this node included, and does not wait for them.
 // A member gets the events of one goroutine at most once and in order. A member that is more than
-// 16 MiB behind misses the oldest, and gets EventLagged. Emit blocks only while this node's own
+// 16 MiB behind misses the oldest, and gets EventUserLagged. Emit blocks only while this node's own
 // queue is full. After an error, no member gets the event. Target.Needed is ignored.
 func (n *Node) Emit(ctx context.Context, topic string, payload []byte, target Target) error {
 	spec := callSpec{op: "emit", kind: C.GB_CALL_EVENT, topic: topic, payload: payload, target: target}

@@ -162,12 +162,64 @@ func TestSlowListenerGetsALagNotice(t *testing.T) {
 	n := start(t, Config{Name: "a"})
 	must(t, n.WaitJoined(testContext(t)))
 	events := subscribe(t, n)
-	for i := 0; i < queueLength+10; i++ {
+	for i := 0; i < userEventQueueLength+10; i++ {
 		n.publish(Event{Kind: EventUser})
 	}
 	nextEvent(t, events, EventLagged)
 	must(t, errorOf(n.SendEvent(testContext(t), "after", nil, Target{})))
 	equal(t, nextEvent(t, events, EventUser).Topic, "after")
+}
+
+func TestUserEventsHavePlacesOfTheirOwn(t *testing.T) {
+	for _, order := range [][]EventKind{{EventUser, EventMemberStatus}, {EventMemberStatus, EventUser}} {
+		q := newEventQueue()
+		for _, kind := range order {
+			for i := 0; i < 20000; i++ {
+				q.push(Event{Kind: kind})
+			}
+		}
+		close(q.items)
+		counts := map[EventKind]int{}
+		for event := range q.items {
+			counts[event.Kind]++
+		}
+		equal(t, counts[EventMemberStatus], 1024)
+		if counts[EventUser] < 16383 { // An earlier lag notice takes one place.
+			t.Errorf("got %d user events, want 16,384", counts[EventUser])
+		}
+	}
+}
+
+func TestAFullEventQueueNeverBlocks(t *testing.T) {
+	for _, period := range []int{2, 17, 1000} {
+		for _, kinds := range [][2]EventKind{{EventUser, EventMemberStatus}, {EventMemberStatus, EventUser}} {
+			q := newEventQueue()
+			for i := 0; i < 100000; i++ {
+				q.push(Event{Kind: kinds[0]})
+				if i > 20000 && i%period == 0 {
+					q.push(Event{Kind: kinds[1]})
+				}
+			}
+		}
+	}
+}
+
+func TestAGapInUserEventsResetsNoWatcher(t *testing.T) {
+	a, b := pair(t)
+	ctx, events := testContext(t), subscribe(t, b)
+	changes, err := b.Watch(ctx, Selector{KeyGroup: "g"})
+	must(t, err)
+	payload := make([]byte, 1<<20)
+	for isLagged := false; !isLagged; {
+		must(t, a.Emit(ctx, "flood", payload, Target{Names: []string{"b"}}))
+		for len(events) > 0 {
+			if event := <-events; event.Kind == EventUserLagged {
+				isLagged = event.Count > 0
+			}
+		}
+	}
+	must(t, b.Set("g", "k", "v"))
+	equal(t, receive(t, changes).Kind, ChangeSet)
 }
 
 func TestEmittedEventsArriveInOrder(t *testing.T) {

@@ -27,6 +27,10 @@ const (
 
 	EventUser EventKind = "user event" // Member (the sender), Generation, Topic, Payload
 
+	// EventUserLagged stands for Count emitted events that their sender dropped, because this node
+	// was too far behind. Nothing else was missed.
+	EventUserLagged EventKind = "user events were missed"
+
 	// EventLagged stands for events that were dropped at this position. Read Members again.
 	EventLagged EventKind = "events were dropped"
 
@@ -48,6 +52,7 @@ type Event struct {
 	Payload    []byte
 	Message    string // details for a human
 	Err        error
+	Count      uint64
 }
 
 var eventKinds = map[C.uint32_t]EventKind{
@@ -78,6 +83,9 @@ func newEvent(e *C.gb_event) (Event, bool) {
 	if e.kind == C.GB_EVENT_MEMBER {
 		kind, ok = memberEventKinds[e.change]
 	}
+	if kind == EventLagged && e.flags&C.GB_LAGGED_USER_EVENTS != 0 {
+		return Event{Kind: EventUserLagged, Count: uint64(e.count)}, true
+	}
 	if !ok {
 		return Event{}, false
 	}
@@ -104,11 +112,16 @@ func newEvent(e *C.gb_event) (Event, bool) {
 }
 
 func newEventQueue() *queue[Event] {
-	return newQueue(Event{Kind: EventLagged}, func(e Event) int { return len(e.Payload) })
+	q := newQueue(Event{Kind: EventLagged}, func(e Event) int { return len(e.Payload) })
+	q.addBulk(userEventQueueLength, func(e Event) bool {
+		return e.Kind == EventUser || e.Kind == EventUserLagged
+	})
+	return q
 }
 
 // Events delivers the events from now on. The channel is closed when ctx ends or the node stops.
-// Up to 1,024 events or 64 MiB wait in it; a slower consumer gets EventLagged in place of the others.
+// Up to 16,384 user events or 64 MiB wait in it, and 1,024 other events. A slower consumer gets
+// EventLagged in place of the others.
 func (n *Node) Events(ctx context.Context) (<-chan Event, error) {
 	const op = "events"
 	if err := n.checkWait(ctx, op); err != nil {

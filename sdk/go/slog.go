@@ -42,7 +42,7 @@ func logLevel(event Event) slog.Level {
 		return slog.LevelError
 	case EventLagged, EventRefused, EventLinkStalled:
 		return slog.LevelWarn
-	case EventUser, EventMemberUpdated, EventMemberForgotten:
+	case EventUser, EventUserLagged, EventMemberUpdated, EventMemberForgotten:
 		return slog.LevelDebug
 	}
 	if event.Err != nil || event.Status == Suspect || event.Status == Dead {

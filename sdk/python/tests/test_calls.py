@@ -7,6 +7,7 @@ from unittest import mock
 
 import goferbroke as gb
 from goferbroke._calls import EVENT, Call
+from goferbroke._events import Kind, RawEvent
 from support import PATIENCE, NodeTest
 
 
@@ -82,6 +83,25 @@ class Calls(NodeTest):
         self.assertRaises(gb.InvalidArgumentError, a.emit, "")
         a.close()
         self.assertRaises(gb.ClosedError, a.emit, "chat")
+
+    def test_a_reader_may_fall_16384_user_events_behind(self) -> None:
+        a = self.node("a")
+        messages, last = a.user_events("chat"), a.user_events("last")
+        for number in range(16384):
+            a.emit("chat", str(number))
+        a.emit("last")
+        last.get(PATIENCE)
+        self.assertEqual(messages.get(0), gb.UserEvent("a", "chat", b"0", b""))
+
+    def test_a_gap_in_user_events_concerns_only_their_streams(self) -> None:
+        a = self.node("a")
+        a.wait_synced(PATIENCE)
+        messages, changes = a.user_events(), a.watch("g")
+        blank = RawEvent._make([None] * len(RawEvent._fields))
+        with self.assertNoLogs("goferbroke", "WARNING"):
+            a._on_event(blank._replace(kind=Kind.LAGGED, flags=1, number=7))
+        self.assertEqual(messages.get(0), gb.Lagged(7))
+        self.assertRaises(TimeoutError, changes.get, 0)
 
     def test_emit_waits_for_room_until_its_timeout(self) -> None:
         handle = mock.Mock(**{"emit.side_effect": [False, False, True]})

@@ -14,7 +14,7 @@ from ._calls import Calls
 from ._catalog import ServiceBuffer, ServiceWatch, definition_fields, health_number, instance_of, name_or_all
 from ._closing import Closer, Steps
 from ._errors import EAGAIN, ECLOSED, EREPLACED, ClosedError, Error, NotFoundError, NotSyncedError, UnknownMemberError, error_for
-from ._events import LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log, log_event, summary_of
+from ._events import LAGGED_USER_EVENTS, LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log, log_event, summary_of
 from ._feeding import Feed
 from ._following import Contact, Followed, FollowedShared
 from ._instances import Health, Instance, ServiceDefinition, default_id, definition_of
@@ -356,7 +356,7 @@ class BaseNode:
         """Streams later changes of members. To miss nothing, call this first and then members()."""
         return self._stream(Kind.MEMBER, Buffer(buffer, lambda _: True))
 
-    def user_events(self, topic: str | None = None, *, buffer: int = 1024) -> Stream[UserEvent]:
+    def user_events(self, topic: str | None = None, *, buffer: int = 16384) -> Stream[UserEvent]:
         """Streams the user events that arrive from now on; None matches every topic."""
         _check_filters(topic)
 
@@ -456,6 +456,8 @@ class BaseNode:
                 self._server.cancel(event.call)
             case Kind.USER:
                 self._publish(Kind.USER, UserEvent(event.name, event.text, event.payload, event.context), len(event.payload))
+            case Kind.LAGGED if event.flags & LAGGED_USER_EVENTS:
+                self._publish(Kind.USER, Lagged(event.number))
             case Kind.MEMBER:
                 self._on_member(event)
             case _:

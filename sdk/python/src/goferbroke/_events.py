@@ -10,6 +10,7 @@ from ._native import describe_error
 log = logging.getLogger("goferbroke")
 SEVERITY_ERROR = 2
 LEFT_UNDELIVERED = 0x01
+LAGGED_USER_EVENTS = 0x01
 _PROBLEM_HAS_ENDED = 0x01
 
 

@@ -129,6 +129,7 @@ class Lagged:
     """A stream lost items here, because they were read too slowly. Read the current state again.
 
     `count` is the number of dropped items. If the node's own queue overflowed, it counts events of all streams, and can be 0.
+    A stream of user events also gets it for emitted events that their sender dropped, and then it counts those of all topics.
     """
 
     count: int
