@@ -12,7 +12,8 @@ simulate_applications() {
 stage_applications() {
     local status=0
     build_dependent_package Examples/applications || return 1
-    SEEDS=${APPLICATION_SEEDS:-200} simulate_applications || status=1
+    # 200 seeds take about ten minutes of CPU.
+    SEEDS=${APPLICATION_SEEDS:-200} swift_seconds=3600 simulate_applications || status=1
     APPLICATIONS=$plain_scratch/release integration_tests test_applications || status=1
     return $status
 }
