@@ -162,6 +162,14 @@ static int shortest_digits(double magnitude, char digits[DBL_DECIMAL_DIG + 1])
         if (strtod(text, NULL) == magnitude) {
             break;
         }
+        /* Above a power of two, doubles are further apart, so rounding up may identify it. */
+        char *last_digit = text + strcspn(text, "e") - 1;
+        if (*last_digit < '9') {
+            (*last_digit)++;
+            if (strtod(text, NULL) == magnitude) {
+                break;
+            }
+        }
     }
     const char *exponent = strrchr(text, 'e');
     GB_ASSERT(exponent != NULL);

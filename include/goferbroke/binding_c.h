@@ -17,7 +17,7 @@ extern "C" {
 
 /* The functions are in another library, also where the host hides its own. */
 #pragma GCC visibility push(default)
-#include <goferbroke/binding.h>
+#include "binding.h"
 #pragma GCC visibility pop
 
 #ifdef __cplusplus

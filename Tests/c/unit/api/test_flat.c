@@ -377,8 +377,8 @@ GB_TEST(flat, a_double_has_its_shortest_text)
                 {1500, "1500.0"},    {1e-4, "0.0001"},
                 {1e-5, "1e-05"},     {1e15, "1000000000000000.0"},
                 {1.5e16, "1.5e+16"}, {-DBL_MAX, "-1.7976931348623157e+308"},
-                {5e-324, "5e-324"},  {NAN, "nan"},
-                {-INFINITY, "-inf"}};
+                {5e-324, "5e-324"},  {0x1p-24, "5.960464477539063e-08"},
+                {NAN, "nan"},        {-INFINITY, "-inf"}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char text[32];
         expect_ok(convert_double(rows[i].number, gb_to_string(text, sizeof text, NULL)));

@@ -15704,6 +15704,14 @@ static int shortest_digits__convert(double magnitude, char digits[DBL_DECIMAL_DI
         if (strtod(text, NULL) == magnitude) {
             break;
         }
+
+        char *last_digit = text + strcspn(text, "e") - 1;
+        if (*last_digit < '9') {
+            (*last_digit)++;
+            if (strtod(text, NULL) == magnitude) {
+                break;
+            }
+        }
     }
     const char *exponent = strrchr(text, 'e');
     GB_ASSERT(exponent != NULL);
