@@ -69,6 +69,29 @@ import Testing
         try await compare("leave", among: [a, b, d, e])
     }
 
+    @Test(arguments: UInt64(1)...10) func theScopedValuesOfADeadProcessDoNotReturnWithItsSuccessor(seed: UInt64) async throws {
+        let cluster = SimulatedCluster(seed: seed)
+        let added = Mutex([String]())
+        for name in ["a", "b", "c"] {
+            try cluster.add(name) { node in
+                for await update in node.liveValues(group: "users", as: Int.self) {
+                    added.withLock { $0 += update.added.map { "\(name) sees \($0.key)" } }
+                }
+            }
+        }
+        let d = try cluster.add("d")
+        for number in 0..<100 { try await d.set(DeltaKey("other", "\(number)"), to: [UInt8](repeating: 0, count: 10_000)) }
+        try await d.set(DeltaKey("users", "stored"), to: 1)
+        d.runtime?.spawn { _ = try? await d.withValue(1, for: DeltaKey("users", "ghost")) { await NodeSignal().wait() } }
+        try await cluster.run(for: .seconds(10))
+        cluster.kill(d)
+        try await cluster.run(for: .seconds(10))
+        added.withLock { $0 = [] }
+        cluster.restart(d)
+        try await cluster.run(for: .seconds(10))
+        #expect(added.withLock { $0.sorted() } == ["a sees stored", "b sees stored", "c sees stored"])
+    }
+
     struct Counted: DeltaValue {
         static let decodings = Mutex(0)
         static var deltaValueType: DeltaValueType { .bytes }

@@ -53,6 +53,26 @@ import Testing
         try await cluster.run { for await _ in a.events { break } }
     }
 
+    @Test func aMemberThatMissesEventsCountsThemAndReloadsNothing() async throws {
+        let cluster = SimulatedCluster(seed: 1)
+        let (a, b) = (try cluster.add("a"), try cluster.add("b"))
+        try await cluster.run(for: .seconds(2))
+        let key = EventKey<[UInt8]>("large")
+        try await cluster.run {
+            var events = b.userEvents(key).makeAsyncIterator()
+            cluster.freeze(b, for: .seconds(1))
+            for _ in 0..<200 { try await a.emit(key, [UInt8](repeating: 0, count: 100_000), to: MemberFilter(names: ["b"])) }
+            var (received, lost) = (0, 0)
+            while received + lost < 200 {
+                lost += try #require(await events.next()).lostCount
+                received += 1
+            }
+            #expect(lost > 0 && received + lost == 200)
+        }
+        #expect(!b.events.contains { if case .lagged = $0.event { true } else { false } })
+        #expect(cluster.trace.count { $0.contains("b warns: this node missed user events") } == 1)
+    }
+
     @Test func aSimulatedSequenceEndsWithItsProcess() async throws {
         let cluster = SimulatedCluster(seed: 1)
         let a = try cluster.add("a")

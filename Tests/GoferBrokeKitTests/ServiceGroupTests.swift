@@ -124,6 +124,26 @@ import Testing
         #expect(try await answer == 1)
     }
 
+    @Test func aLoopThatEndsAtAGracefulShutdownRunsInTheSimulator() async throws {
+        let cluster = SimulatedCluster(seed: 1)
+        let counts = Mutex([String: Int]())
+        let nodes = try ["a", "b", "c"].map { name in
+            try cluster.add(name) { node in
+                try await node.withValue(1, for: DeltaKey("players", name)) {
+                    await cancelWhenGracefulShutdown {
+                        for await update in node.liveValues(group: "players", as: Int.self) {
+                            counts.withLock { $0[name] = update.all.count }
+                        }
+                    }
+                }
+            }
+        }
+        try await cluster.run(for: .seconds(10))
+        cluster.kill(nodes[2])
+        try await cluster.run(for: .seconds(10))
+        #expect(counts.withLock { $0 } == ["a": 2, "b": 2, "c": 3])
+    }
+
     @Test func outsideAGroupAPartEndsWithItsNode() async throws {
         let cluster = SimulatedCluster(seed: 1)
         let node = try cluster.add("a")

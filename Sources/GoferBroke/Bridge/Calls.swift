@@ -237,6 +237,8 @@ package enum CallEvent: Sendable {
     /// The caller of a ``request(_:)`` cancelled it, or its time is over.
     case cancelled(id: UInt64)
     case user(IncomingCall)
+    /// A sender dropped so many of its emitted events for this node.
+    case missed(count: Int)
     /// One member's outcome of an own query, user event or receipt.
     case answer(CallOutcome)
     /// An own call has ended. For a request, this carries the answer.

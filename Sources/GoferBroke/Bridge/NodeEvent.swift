@@ -126,6 +126,8 @@ extension NodeEvent {
             guard let changed = SharedName(event) else { return nil }
             self = .shared(changed)
         case GB_EVENT_SERVICE: self = .service(event.text.text)
+        case GB_EVENT_LAGGED where event.flags & GB_LAGGED_USER_EVENTS != 0:
+            self = .call(.missed(count: Int(clamping: event.count)))
         case GB_EVENT_LAGGED:
             self = .lagged(Int(clamping: event.count))
         case GB_EVENT_PACING:

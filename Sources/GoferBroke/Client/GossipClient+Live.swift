@@ -12,7 +12,14 @@ extension GossipClient {
     /// The first update waits for a synced node. If the node refuses the client, that is logged and tried again.
     public func liveValues<Value: DeltaValue>(group: String, as type: Value.Type) -> LiveGroup<Value> {
         let group = DeltaLabel(group)
-        return LiveGroup(log: self.session.log) {
+        let probe = LiveGroupProbe { owner, key in
+            let message = ClientRequestMessage(.get, node: owner, group: group, key: key)
+            let answer = await self.readWhenSynced { () throws(GoferBrokeError) in try await self.session.find(message, DeltaAnswer.self) }
+            return answer??.delta
+        } pause: {
+            (try? await Task.sleep(for: $0)) != nil
+        }
+        return LiveGroup(log: self.session.log, probe: probe) {
             let inbox = Mailbox(HandlerInbox())
             let subscription = self.subscribe(group: group, key: nil) { notice in
                 switch notice {

@@ -18,6 +18,14 @@ extension GossipClient {
         }
     }
 
+    /// The values of the members that the filter selects, without those of another type.
+    public func values<Value: DeltaValue>(of key: DeltaKey<Value>, from filter: MemberFilter) async throws(GoferBrokeError)
+        -> [ParticipantValue<Value>]
+    {
+        let owners = Set(try await self.members(matching: filter).map { NodeName($0.name) })
+        return try await self.values(of: key).filter { owners.contains(NodeName($0.participant)) }
+    }
+
     /// The members' values of any type, ordered by group, key and owner. `key` needs `group`.
     public func list(group: DeltaLabel? = nil, key: DeltaLabel? = nil) async throws(GoferBrokeError) -> [Delta] {
         try await self.session.list(ClientRequestMessage(.list, group: group, key: key), of: DeltaAnswer.self).map(\.delta)
@@ -32,6 +40,34 @@ extension GossipClient {
         visibleOn visibility: Visibility? = nil
     ) async throws(GoferBrokeError) {
         try await self.session.write(ClientRequestMessage(.set, key.group, key.key, to: value, expiresAfter: time), sync, visibility)
+    }
+
+    /// As ``ClusterNode/update(_:expiresAfter:_:)``. It is atomic among the updates of the node and of all its clients.
+    ///
+    /// - Throws: ``GoferBrokeError``. After `connectionLost` or `timedOut`, the value may have been set. Beside a node of release 0.5 or
+    ///   earlier, the code is `notSupported`.
+    @discardableResult
+    public func update<Value: DeltaValue>(
+        _ key: DeltaKey<Value>,
+        expiresAfter time: Duration? = nil,
+        _ transform: @Sendable (Value?) -> Value
+    ) async throws(GoferBrokeError) -> Value {
+        var backoff = ReconnectBackoff()
+        while true {
+            let delta = try await self.session.find(ClientRequestMessage(.get, group: key.group, key: key.key), DeltaAnswer.self)?.delta
+            let new = transform(try key.valueToUpdate(in: delta))
+            var message = try ClientRequestMessage(.set, key.group, key.key, to: new, expiresAfter: time)
+            message.ifBytes = delta.map { ClientPayload($0.bytes) }
+            message.ifAbsent = delta == nil ? true : nil
+            do {
+                try await self.session.write(message, false, nil)
+                return new
+            } catch {
+                guard error.code == GoferBrokeError.Code(word: ClientFailure.Code.changed.rawValue) else { throw error }
+            }
+            // Without a pause, all contending tasks would repeat both requests for each one that succeeds. A cancelled task ends in `find`.
+            try? await Task.sleep(for: backoff.next() / 10)
+        }
     }
 
     /// Deletes one of the node's own values. Throws `notFound` if it has none.

@@ -63,6 +63,8 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
         package static let notVisible = Code(rawValue: "not_visible")
         /// Some members did not answer a query or confirm a user event.
         package static let incomplete = Code(rawValue: "incomplete")
+        /// The condition of a `set` does not hold, so nothing was set.
+        package static let changed = Code(rawValue: "changed")
         /// Anything else.
         package static let failed = Code(rawValue: "failed")
         /// The answer of the node can't be understood.

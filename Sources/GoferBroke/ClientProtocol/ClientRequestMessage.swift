@@ -131,7 +131,8 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
         case .reportHealth: return [("id", true), ("health", true), ("output", false), ("check", false)]
         case .get: return [("node", false), ("group", true), ("key", true)]
         case .set:
-            return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false), ("ordered", false)] + change
+            let options = [("ttl_ms", false), ("ordered", false), ("if_bytes", false), ("if_absent", false)]
+            return [("group", true), ("key", true), ("type", false), ("value", true)] + options + change
         case .sharedGet: return [("group", true), ("key", true)]
         case .sharedSet: return [("group", true), ("key", true), ("type", false), ("value", true), ("ttl_ms", false)] + change
         case .delete, .sharedDelete: return [("group", true), ("key", true)] + change
@@ -196,6 +197,10 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
     package var level: String?
     /// Whether a write gets its version after all earlier ones. Nil unless it is wanted, like `sync`.
     package var ordered: Bool?
+    /// The bytes that the key must still have for a `set` to happen.
+    package var ifBytes: ClientPayload?
+    /// Whether a `set` happens only if the key has no value.
+    package var ifAbsent: Bool?
     /// The members that must have a change before the answer comes.
     package var wait: ClientWait?
     /// The tags to set, or those that a member must have.
@@ -319,6 +324,8 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         self.timeoutMilliseconds = try container.field("timeout_ms", "a number of milliseconds")
         self.level = try container.field("level", "a string")
         self.ordered = try container.field("ordered", "true or false")
+        self.ifBytes = try container.field("if_bytes", "a string or {\"base64\": …}")
+        self.ifAbsent = try container.field("if_absent", "true or false")
         self.wait = try container.field("wait", ClientWait.expected)
         self.tags = try container.field("tags", "an object whose values are strings")
         self.keys = try container.field("keys", "an array of strings")
@@ -396,6 +403,8 @@ package struct ClientRequestMessage: Codable, Sendable, Hashable {
         try container.encodeIfPresent(self.timeoutMilliseconds, forKey: Field(stringValue: "timeout_ms"))
         try container.encodeIfPresent(self.level, forKey: Field(stringValue: "level"))
         try container.encodeIfPresent(self.ordered, forKey: Field(stringValue: "ordered"))
+        try container.encodeIfPresent(self.ifBytes, forKey: Field(stringValue: "if_bytes"))
+        try container.encodeIfPresent(self.ifAbsent, forKey: Field(stringValue: "if_absent"))
         try container.encodeIfPresent(self.wait, forKey: Field(stringValue: "wait"))
         try container.encodeIfPresent(self.tags, forKey: Field(stringValue: "tags"))
         try container.encodeIfPresent(self.keys, forKey: Field(stringValue: "keys"))

@@ -7,20 +7,29 @@ internal import Logging
 package final class ApplicationLog: Sendable {
     package typealias Metadata = [(key: String, value: String)]
 
-    /// The events of one name that did not decode.
-    private struct Skipped {
-        var loggedAt: Duration
-        var unloggedCount = 0
+    /// Allows one line in 10 s, and counts what happens in between.
+    private struct Tally {
+        private var loggedAt: Duration?
+        private var unloggedCount = 0
+
+        /// Returns the count since the last line, if it is time for another.
+        mutating func add(_ count: Int, now: Duration) -> Int? {
+            self.unloggedCount &+= count
+            if let loggedAt = self.loggedAt, now - loggedAt < .seconds(10) { return nil }
+            self.loggedAt = now
+            return exchange(&self.unloggedCount, with: 0)
+        }
     }
 
-    private static let eventInterval = Duration.seconds(10)
     /// Further names share one entry.
     private static let eventNameCountMax = 64
 
     private let write: @Sendable (_ message: String, Metadata) -> Void
     private let now: @Sendable () -> Duration
     private let mismatches = Mutex(TypeMismatches())
-    private let skipped = Mutex([String?: Skipped]())
+    /// By the events' name.
+    private let undecodable = Mutex([String?: Tally]())
+    private let missed = Mutex(Tally())
 
     package init(now: @escaping @Sendable () -> Duration, write: @escaping @Sendable (_ message: String, Metadata) -> Void) {
         self.now = now
@@ -54,7 +63,7 @@ package final class ApplicationLog: Sendable {
 
     /// Logs an event that does not decode, at most once in 10 s for each name.
     func noteUndecodable<Payload: DeltaValue>(_ event: IncomingCall, expected: Payload.Type) {
-        guard let count = self.countSkipped(event.sender.topic, now: self.now()) else { return }
+        guard let count = self.countUndecodable(event.sender.topic, now: self.now()) else { return }
         self.warn(
             "skipping user events that do not decode; declare the same type on every node",
             [
@@ -64,16 +73,18 @@ package final class ApplicationLog: Sendable {
         )
     }
 
-    /// Returns the number of events since the last line, if it is time for another.
-    private func countSkipped(_ name: String, now: Duration) -> Int? {
-        self.skipped.withLock { skipped in
-            let key = skipped[name] != nil || skipped.count < Self.eventNameCountMax ? name : nil
-            if let last = skipped[key], now - last.loggedAt < Self.eventInterval {
-                skipped[key]?.unloggedCount += 1
-                return nil
-            }
-            return 1 + (skipped.updateValue(Skipped(loggedAt: now), forKey: key)?.unloggedCount ?? 0)
+    private func countUndecodable(_ name: String, now: Duration) -> Int? {
+        self.undecodable.withLock { tallies in
+            let key = tallies[name] != nil || tallies.count < Self.eventNameCountMax ? name : nil
+            return tallies[key, default: Tally()].add(1, now: now)
         }
+    }
+
+    /// Logs events that their senders dropped for this node, at most once in 10 s.
+    func noteMissedEvents(_ count: Int) {
+        let now = self.now()
+        guard let count = self.missed.withLock({ $0.add(count, now: now) }) else { return }
+        self.warn("this node missed user events, because it or its link was too slow", [("count", "\(count)")])
     }
 }
 

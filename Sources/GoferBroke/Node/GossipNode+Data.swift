@@ -111,7 +111,8 @@ extension GossipNode: DataNode {
         return StreamSource(
             changes: { feed(hub.subscribeToChanges($0), $0) },
             group: { feed(hub.subscribeHandler($0), $0) },
-            events: { feed(hub.subscribeToEvents(), ChangeFilter()) }
+            events: { feed(hub.subscribeToEvents(), ChangeFilter()) },
+            delta: { weakNode.node?.delta(group: $0, key: $1, from: $2) }
         )
     }
 

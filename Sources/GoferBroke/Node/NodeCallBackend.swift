@@ -15,7 +15,7 @@ struct NodeCallBackend: CallBackend {
     func deliver(_ event: CallEvent, to messenger: Messenger?) {
         switch event {
         case .answer, .done: self.starting.withLock { _ in }
-        case .request, .cancelled, .user: break
+        case .request, .cancelled, .user, .missed: break
         }
         messenger?.handle(event)
     }

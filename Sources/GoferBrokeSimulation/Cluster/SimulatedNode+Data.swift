@@ -87,7 +87,7 @@ extension SimulatedNode: DataNode {
     }
 
     package var streamSource: StreamSource {
-        StreamSource { subscriber in
+        StreamSource(self) { subscriber in
             let process = self.core.withHost { host -> SimulatedProcess? in
                 let place = host.simulation.places[Int(self.slot)]
                 guard place.isRunning, !host.hasCallerEnded(at: place) else { return nil }

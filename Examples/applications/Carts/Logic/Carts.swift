@@ -31,7 +31,7 @@ public struct Carts: Service {
     public func run() async throws {
         try await withThrowingTaskGroup { group in
             group.addTask {
-                try await self.shards.run { change in try await self.owned.apply(change) }
+                try await self.shards.run { change in try await self.owned.apply(change, of: self.shards) }
             }
             group.addTask {
                 while true {

@@ -4,6 +4,11 @@ import Foundation
 
 /// A folder that all nodes share stands in for a database.
 public struct Database: Sendable {
+    private struct StoredShard: Codable {
+        var epoch: UInt64
+        var carts: [String: Cart]
+    }
+
     private let folder: URL
 
     /// Creates the folder if it does not exist.
@@ -12,12 +17,21 @@ public struct Database: Sendable {
         try FileManager.default.createDirectory(at: self.folder, withIntermediateDirectories: true)
     }
 
-    func carts(of shard: Int) throws -> [String: Cart] {
-        try self.read("shard-\(shard).json") ?? [:]
+    /// Loads a shard for a new owner. From then on, the saves of earlier owners change nothing.
+    func claim(_ shard: Int, epoch: UInt64) throws -> [String: Cart] {
+        let carts = try self.stored(shard)?.carts ?? [:]
+        try self.save(carts, of: shard, epoch: epoch)
+        return carts
     }
 
-    func save(_ carts: [String: Cart], of shard: Int) throws {
-        try self.write(carts, to: "shard-\(shard).json")
+    /// Does nothing if a newer owner has claimed the shard. A real database would compare and write in one statement.
+    func save(_ carts: [String: Cart], of shard: Int, epoch: UInt64) throws {
+        guard try epoch >= self.stored(shard)?.epoch ?? 0 else { return }
+        try self.write(StoredShard(epoch: epoch, carts: carts), to: "shard-\(shard).json")
+    }
+
+    private func stored(_ shard: Int) throws -> StoredShard? {
+        try self.read("shard-\(shard).json")
     }
 
     func price(of item: String) throws -> Price {

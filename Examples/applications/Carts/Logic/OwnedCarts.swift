@@ -6,6 +6,7 @@ import GoferBrokeKit
 actor OwnedCarts {
     private let database: Database
     private var shards: [Int: [String: Cart]] = [:]
+    private var epochs: [Int: UInt64] = [:]
     private var changed: Set<Int> = []
 
     init(database: Database) {
@@ -13,24 +14,26 @@ actor OwnedCarts {
     }
 
     /// The next owner of a lost shard starts after this has returned, so it loads what is saved here.
-    func apply(_ change: ShardChange) throws {
+    func apply(_ change: ShardChange, of owner: Shards) throws {
         for shard in change.lost {
             self.changed.remove(shard)
             let carts = self.shards.removeValue(forKey: shard)
             // A shard that was taken over has had a newer owner, whose carts must not be overwritten.
             if let carts, !change.takenOver.contains(shard) {
-                try self.database.save(carts, of: shard)
+                try self.database.save(carts, of: shard, epoch: self.epochs[shard, default: 0])
             }
         }
         for shard in change.gained {
-            self.shards[shard] = try self.database.carts(of: shard)
+            let epoch = owner.epoch(of: shard) ?? 0
+            self.epochs[shard] = epoch
+            self.shards[shard] = try self.database.claim(shard, epoch: epoch)
         }
     }
 
-    /// Limits what a crash loses.
+    /// Limits what a crash loses. After a pause, this can run before the loss of a shard is reported, so the epoch fences it.
     func saveChangedShards() throws {
         for (shard, carts) in self.shards where self.changed.contains(shard) {
-            try self.database.save(carts, of: shard)
+            try self.database.save(carts, of: shard, epoch: self.epochs[shard, default: 0])
         }
         self.changed = []
     }

@@ -158,6 +158,16 @@ func afterAPartitionTheNewerOwnersCartsRemain(seed: UInt64) async throws {
     }
 }
 
+@Test func anEarlierOwnerCannotOverwriteTheCartsOfANewerOne() throws {
+    let folder = FileManager.default.temporaryDirectory.appending(path: "carts-\(UUID())")
+    defer { try? FileManager.default.removeItem(at: folder) }
+    let database = try Database(folder: folder.path)
+    try database.save(["ada": Cart(items: ["tea": 1])], of: 0, epoch: 1)
+    _ = try database.claim(0, epoch: 2)
+    try database.save([:], of: 0, epoch: 1)
+    #expect(try database.claim(0, epoch: 3)["ada"]?.items == ["tea": 1])
+}
+
 @Test func aNameCannotLeaveTheFolder() {
     for name in ["", "..", "a/b", "é", String(repeating: "x", count: 65)] { #expect(ID(name) == nil) }
 }

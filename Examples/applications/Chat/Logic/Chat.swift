@@ -40,10 +40,12 @@ public struct Room: Sendable {
     /// Stays in the room until the task is cancelled, `show` throws or the node stops. `connection` must be unique in the cluster.
     public func visit(as nickname: Name, connection: String, show: @escaping @Sendable (Update) throws -> Void) async throws {
         let key = DeltaKey<Visitor>(self.visitors, connection)
+        // Before the visitor is shown, so that it gets every message from then on.
+        let events = self.node.userEvents(self.messages)
         try await self.node.withValue(Visitor(nickname: nickname.text), for: key) {
             try await withThrowingTaskGroup { group in
                 group.addTask {
-                    for await event in self.node.userEvents(self.messages) {
+                    for await event in events {
                         try show(.message(nickname: event.payload.nickname, text: event.payload.text))
                     }
                 }

@@ -101,13 +101,7 @@ extension ClusterNode {
         guard let node = self as? any DataNode else { throw self.lacks("update") }
         while true {
             let delta = self.delta(group: key.group, key: key.key, from: nil, lane: key.lane)
-            let old = delta?.value(as: Value.self)
-            if let delta, old == nil {
-                var error = GoferBrokeError(found: delta.type, delta.bytes, expected: Value.self, operation: "update \(key)")
-                error.reason += "; set or delete it first"
-                throw error
-            }
-            let new = transform(old)
+            let new = transform(try key.valueToUpdate(in: delta))
             let (type, bytes) = (Value.deltaValueType, try new.deltaBytes())
             if try await node.set(group: key.group, key: key.key, type: type, bytes: bytes, expiresAfter: time, ifStill: delta?.bytes) {
                 return new
@@ -151,5 +145,16 @@ extension ClusterNode {
 
     private func lacks(_ function: String) -> GoferBrokeError {
         GoferBrokeError(code: .invalidArgument, operation: function, reason: "\(Self.self) does not implement it")
+    }
+}
+
+extension DeltaKey {
+    /// Throws `wrongType` instead of letting an update replace a value that it cannot read.
+    func valueToUpdate(in delta: Delta?) throws(GoferBrokeError) -> Value? {
+        guard let delta else { return nil }
+        if let value = delta.value(as: Value.self) { return value }
+        var error = GoferBrokeError(found: delta.type, delta.bytes, expected: Value.self, operation: "update \(self)")
+        error.reason += "; set or delete it first"
+        throw error
     }
 }

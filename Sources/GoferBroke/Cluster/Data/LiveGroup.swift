@@ -14,7 +14,13 @@ extension ClusterNode {
     /// A member's values are removed when it dies or leaves, and added again if it comes back. This node's values are included.
     public func liveValues<Value: DeltaValue>(group: String, as type: Value.Type) -> LiveGroup<Value> {
         let filter = ChangeFilter(group: DeltaLabel(group))
-        return LiveGroup(log: self.log) { [subscribe = self.streams.group] in subscribe(filter) }
+        let streams = self.streams
+        let probe = LiveGroupProbe { owner, key in
+            streams.delta(DeltaLabel(group), key, owner)
+        } pause: { [runtime = self.runtime] in
+            (try? await runtime?.sleep(for: $0)) != nil
+        }
+        return LiveGroup(log: self.log, probe: probe) { streams.group(filter) }
     }
 }
 
@@ -73,32 +79,42 @@ public struct LiveGroup<Value: DeltaValue>: AsyncSequence, Sendable {
     }
 
     let log: ApplicationLog?
+    let probe: LiveGroupProbe
     let subscribe: @Sendable () -> Feed<HandlerInbox>
 
     /// Begins to watch.
     public func makeAsyncIterator() -> AsyncIterator {
-        AsyncIterator(feed: self.subscribe(), table: LiveGroupTable(log: self.log))
+        AsyncIterator(feed: self.subscribe(), probe: self.probe, table: LiveGroupTable(log: self.log))
     }
 
     /// Watches for as long as it exists.
     public struct AsyncIterator: AsyncIteratorProtocol {
         /// A steady stream of changes delays an update by at most so many steps, beyond one for each of its entries.
         private static var extraStepCountMax: Int { 1_024 }
+        private static var checkInterval: Duration { .milliseconds(20) }
 
         let feed: Feed<HandlerInbox>
+        let probe: LiveGroupProbe
         var table: LiveGroupTable<Value>
 
         /// Waits for the next update. Nil after the node has stopped or the task was cancelled.
         public mutating func next() async -> Update? {
-            var stepCount = 0
-            while let step = await self.feed.mailbox.next() {
-                guard await self.take(step) else { return nil }
-                stepCount += 1
-                guard self.feed.mailbox.isEmpty || stepCount > self.table.touchedCount + Self.extraStepCountMax else { continue }
+            while await self.takeSteps() {
+                await self.table.checkHiddenValues(read: self.probe.read)
                 if let update = self.table.takeUpdate() { return update }
-                stepCount = 0
             }
             return nil
+        }
+
+        /// Waits for changes and takes them, or waits for the next check of hidden values. Returns false at the end.
+        private mutating func takeSteps() async -> Bool {
+            if self.table.hasHiddenValues, self.feed.mailbox.isEmpty { return await self.probe.pause(Self.checkInterval) }
+            var stepCount = 0
+            repeat {
+                guard let step = await self.feed.mailbox.next(), await self.take(step) else { return false }
+                stepCount += 1
+            } while !self.feed.mailbox.isEmpty && stepCount <= self.table.touchedCount + Self.extraStepCountMax
+            return true
         }
 
         /// Returns false if the node has stopped.
@@ -120,6 +136,14 @@ public struct LiveGroup<Value: DeltaValue>: AsyncSequence, Sendable {
             return true
         }
     }
+}
+
+/// How a live group finds out whether the values of a restarted member are those of its new process. No event reports that.
+struct LiveGroupProbe: Sendable {
+    /// Nil if there is no such value, or the node has stopped.
+    let read: @Sendable (_ owner: String, _ key: DeltaLabel) async -> Delta?
+    /// Returns false if the task is cancelled.
+    let pause: @Sendable (Duration) async -> Bool
 }
 
 extension LiveGroup.Entry: Equatable where Value: Equatable {}

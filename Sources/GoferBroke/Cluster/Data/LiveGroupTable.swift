@@ -19,6 +19,11 @@ struct LiveGroupTable<Value: DeltaValue>: Sendable {
     private var live: Set<NodeName> = []
     /// Includes the values of dead members, because a member that comes back does not send them again.
     private var deltas: [NodeName: [DeltaLabel: Delta]] = [:]
+    /// The generations of members that came back, and of which `deltas` still has older values.
+    ///
+    /// After a restart, the core serves the previous process's values until the restored ones have arrived, and then reports only the
+    /// difference. So an older value stays hidden until a read shows that the new process has it too.
+    private var returning: [NodeName: UInt64] = [:]
     private var shown: [Entry.ID: LiveGroup<Value>.Shown] = [:]
     /// The entries that may differ from `shown`.
     private var touched: Set<Entry.ID> = []
@@ -51,12 +56,32 @@ struct LiveGroupTable<Value: DeltaValue>: Sendable {
             if self.deltas[owner]?.isEmpty == true { self.deltas[owner] = nil }
             self.touched.insert(Entry.ID(owner: owner, key: change.key))
         case .joined(let member):
-            self.live.insert(NodeName(member.name))
-            self.touch(NodeName(member.name))
+            let owner = NodeName(member.name)
+            if self.live.insert(owner).inserted, self.deltas[owner] != nil { self.returning[owner] = member.generation }
+            self.touch(owner)
         case .left(let member), .died(let member):
             self.live.remove(NodeName(member.name))
+            self.returning[NodeName(member.name)] = nil
             self.touch(NodeName(member.name))
         case .started, .tick: break
+        }
+    }
+
+    var hasHiddenValues: Bool { !self.returning.isEmpty }
+
+    /// Reads the hidden values of each member that came back, until one shows that the core still serves its previous process.
+    mutating func checkHiddenValues(read: (_ owner: String, _ key: DeltaLabel) async -> Delta?) async {
+        owners: for (owner, generation) in self.returning {
+            for hidden in self.deltas[owner, default: [:]].values where hidden.generation < generation {
+                let current = await read(owner.text, hidden.key)
+                if let current, current.generation < generation { continue owners }
+                // An event reports any other value.
+                let isSame = current?.type == hidden.type && current?.bytes == hidden.bytes
+                self.deltas[owner]?[hidden.key] = isSame ? current : nil
+                self.touched.insert(Entry.ID(owner: owner, key: hidden.key))
+            }
+            if self.deltas[owner]?.isEmpty == true { self.deltas[owner] = nil }
+            self.returning[owner] = nil
         }
     }
 
@@ -80,8 +105,7 @@ struct LiveGroupTable<Value: DeltaValue>: Sendable {
     }
 
     private mutating func show(_ id: Entry.ID, in update: inout LiveGroup<Value>.Update) {
-        let isLive = id.owner == self.ownName || self.live.contains(id.owner)
-        let delta = isLive ? self.deltas[id.owner]?[id.key] : nil
+        let delta = self.visibleDelta(id)
         if let delta, delta.type == Value.deltaValueType, delta.bytes == self.shown[id]?.bytes { return }
         guard let delta, let value = self.decode(delta) else {
             if let last = self.shown.removeValue(forKey: id) { update.removed.append(Entry(id: id, value: last.value)) }
@@ -92,6 +116,11 @@ struct LiveGroupTable<Value: DeltaValue>: Sendable {
         } else {
             update.changed.append(Entry(id: id, value: value))
         }
+    }
+
+    private func visibleDelta(_ id: Entry.ID) -> Delta? {
+        guard id.owner == self.ownName || self.live.contains(id.owner), let delta = self.deltas[id.owner]?[id.key] else { return nil }
+        return delta.generation >= self.returning[id.owner, default: 0] ? delta : nil
     }
 
     private func decode(_ delta: Delta) -> Value? {

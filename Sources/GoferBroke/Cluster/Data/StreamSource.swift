@@ -15,6 +15,8 @@ package struct StreamSource: Sendable {
     let changes: @Sendable (ChangeFilter) -> Feed<ChangeBuffer>
     let group: @Sendable (ChangeFilter) -> Feed<HandlerInbox>
     let events: @Sendable () -> Feed<EventBuffer>
+    /// Reads one value. Nil once the node has stopped.
+    let delta: @Sendable (_ group: DeltaLabel, _ key: DeltaLabel, _ owner: String) -> Delta?
 }
 
 extension StreamSource {
@@ -30,7 +32,8 @@ extension StreamSource {
     }
 
     /// The source of a node that delivers each change before it makes the next. `subscribe` adds the subscriber to its list.
-    package init(subscribe: @escaping @Sendable (DirectSubscriber) -> Reads) {
+    package init(_ node: some ClusterNode, subscribe: @escaping @Sendable (DirectSubscriber) -> Reads) {
+        self.delta = { node.delta(group: $0, key: $1, from: $2, lane: .user) }
         @Sendable func feed<Content>(_ mailbox: Mailbox<Content>, _ subscriber: DirectSubscriber) -> Feed<Content> {
             let reads = subscribe(subscriber)
             return Feed(mailbox: mailbox, members: { reads.members() }, deltas: { _ in reads.deltas() })
@@ -90,7 +93,7 @@ extension ClusterNode {
     /// Without a real or simulated node behind it, a sequence gives the current state and ends.
     var streams: StreamSource {
         if let node = self.dataNode { return node.streamSource }
-        return StreamSource { subscriber in
+        return StreamSource(self) { subscriber in
             subscriber.finish()
             return StreamSource.Reads {
                 self.members

@@ -66,6 +66,9 @@ public final class Messenger: Sendable {
             for subscriber in subscribers where subscriber.topic == call.sender.topic || subscriber.topic == Call.anyTopic {
                 subscriber.queue.update { $0.append(call) }
             }
+        case .missed(let count):
+            self.noteDropped(count)
+            self.log.noteMissedEvents(count)
         case .answer(let outcome):
             let queue = self.state.withLock { $0.open[outcome.id] }
             queue?.update { $0.append(.answer(member: outcome.member, outcome.result)) }

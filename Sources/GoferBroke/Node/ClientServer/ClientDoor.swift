@@ -357,6 +357,9 @@ package final class ClientDoor: Sendable {
         let type = try message.valueType()
         let bytes = try message.valueBytes()
         let timeToLive = try self.duration(message.ttlMilliseconds, field: "ttl_ms")
+        if message.ifBytes != nil || message.ifAbsent == true {
+            return try await backend.clientMessaging.replace(message, group: group, key: key, with: (type, bytes), timeToLive: timeToLive)
+        }
         return try await backend.clientSet(
             group: group,
             key: key,

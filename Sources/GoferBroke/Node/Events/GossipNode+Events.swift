@@ -50,7 +50,7 @@ extension GossipNode: NodeEventSink {
             if count > 0 {
                 self.messenger?.noteDropped(count)
                 self.nodeSecurity.notifyTokenObservers()
-                self.logger.warning("this node has missed events; reloading members and values", metadata: ["count": "\(count)"])
+                self.logger.warning("internal events were dropped; reloading members and values", metadata: ["count": "\(count)"])
             }
         case .load(let load):
             self.logger.debug(
