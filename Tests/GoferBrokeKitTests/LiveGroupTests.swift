@@ -92,6 +92,21 @@ import Testing
         #expect(added.withLock { $0.sorted() } == ["a sees stored", "b sees stored", "c sees stored"])
     }
 
+    @Test func aTotalKeepsTheValuesOfADeadMember() async throws {
+        let cluster = SimulatedCluster(seed: 1)
+        let (a, b) = (try cluster.add("a"), try cluster.add("b"))
+        try await b.set(DeltaKey("wins", "ada"), to: 3)
+        try await cluster.run(for: .seconds(5))
+        cluster.kill(b)
+        try await cluster.run(for: .seconds(20))
+        try await cluster.run {
+            for isIncluded in [true, false] {
+                let first = await a.liveValues(group: "wins", as: Int.self, includingDeparted: isIncluded).first { _ in true }
+                #expect(first?.all.map(\.value) == (isIncluded ? [3] : []))
+            }
+        }
+    }
+
     struct Counted: DeltaValue {
         static let decodings = Mutex(0)
         static var deltaValueType: DeltaValueType { .bytes }

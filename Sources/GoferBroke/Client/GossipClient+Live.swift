@@ -7,10 +7,10 @@ extension GossipClient {
         try await self.members().first { NodeName($0.name) == NodeName(name) }
     }
 
-    /// As ``ClusterNode/liveValues(group:as:)``. While the node is away, it keeps its last state, and then reports the difference.
+    /// As ``ClusterNode/liveValues(group:as:includingDeparted:)``. While the node is away, it keeps its last state, and then reports the difference.
     ///
     /// The first update waits for a synced node. If the node refuses the client, that is logged and tried again.
-    public func liveValues<Value: DeltaValue>(group: String, as type: Value.Type) -> LiveGroup<Value> {
+    public func liveValues<Value: DeltaValue>(group: String, as type: Value.Type, includingDeparted: Bool = false) -> LiveGroup<Value> {
         let group = DeltaLabel(group)
         let probe = LiveGroupProbe { owner, key in
             let message = ClientRequestMessage(.get, node: owner, group: group, key: key)
@@ -19,7 +19,7 @@ extension GossipClient {
         } pause: {
             (try? await Task.sleep(for: $0)) != nil
         }
-        return LiveGroup(log: self.session.log, probe: probe) {
+        return LiveGroup(includesDeparted: includingDeparted, log: self.session.log, probe: probe) {
             let inbox = Mailbox(HandlerInbox())
             let subscription = self.subscribe(group: group, key: nil) { notice in
                 switch notice {
@@ -38,7 +38,7 @@ extension GossipClient {
         }
     }
 
-    /// As ``ClusterNode/liveValues(of:from:)``, with the waits of ``liveValues(group:as:)``. It notices a change of the filter's service
+    /// As ``ClusterNode/liveValues(of:from:)``, with the waits of ``liveValues(group:as:includingDeparted:)``. It notices a change of the filter's service
     /// only through the members' tags.
     public func liveValues<Value: DeltaValue>(of key: DeltaKey<Value>, from filter: MemberFilter = .live) -> LiveValues<Value> {
         let source = self.liveSource(group: key.group, key: key.key) {

@@ -39,7 +39,7 @@ extension Shards {
     /// ```swift
     /// func run() async throws {
     ///     try await shards.run { change in
-    ///         for shard in change.lost { try await stop(shard, save: !change.takenOver.contains(shard)) }
+    ///         for shard in change.lost { await stop(shard, save: !change.takenOver.contains(shard)) }
     ///         for shard in change.gained { try await start(shard) }
     ///     }
     /// }

@@ -108,7 +108,7 @@ extension Shards {
             "the loop over the shard changes ended without handing over its shards; their unsaved state is lost",
             [
                 ("name", self.options.name), ("count", "\(held.count)"), ("shards", Self.ranges(held)),
-                ("advice", "use Shards.run, shut down gracefully, and do not cancel its task"),
+                ("advice", "do not cancel the task of Shards.run, and catch the errors in its closure"),
             ]
         )
     }

@@ -20,7 +20,7 @@ extension ClusterNode {
 
     /// Changes in a key group, every participant's, whatever their type.
     ///
-    /// It includes the values of members that died or left. For those of live members, use ``liveValues(group:as:)``.
+    /// It includes the values of members that died or left. For those of live members, use ``liveValues(group:as:includingDeparted:)``.
     public func changes(group: DeltaLabel) -> DeltaChanges {
         DeltaChanges(node: self, filter: ChangeFilter(group: group))
     }

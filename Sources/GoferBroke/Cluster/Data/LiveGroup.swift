@@ -12,7 +12,9 @@ extension ClusterNode {
     /// ```
     ///
     /// A member's values are removed when it dies or leaves, and added again if it comes back. This node's values are included.
-    public func liveValues<Value: DeltaValue>(group: String, as type: Value.Type) -> LiveGroup<Value> {
+    ///
+    /// With `includingDeparted`, which suits totals, they stay until the member is forgotten or restarts without them.
+    public func liveValues<Value: DeltaValue>(group: String, as type: Value.Type, includingDeparted: Bool = false) -> LiveGroup<Value> {
         let filter = ChangeFilter(group: DeltaLabel(group))
         let streams = self.streams
         let probe = LiveGroupProbe { owner, key in
@@ -20,11 +22,11 @@ extension ClusterNode {
         } pause: { [runtime = self.runtime] in
             (try? await runtime?.sleep(for: $0)) != nil
         }
-        return LiveGroup(log: self.log, probe: probe) { streams.group(filter) }
+        return LiveGroup(includesDeparted: includingDeparted, log: self.log, probe: probe) { streams.group(filter) }
     }
 }
 
-/// The values that live members have in a group, as ``ClusterNode/liveValues(group:as:)`` returns them.
+/// The values that live members have in a group, as ``ClusterNode/liveValues(group:as:includingDeparted:)`` returns them.
 ///
 /// Each iterator first gets an update that adds the current values, even if there are none. A slow reader gets merged updates, so
 /// nothing piles up. The work for an update follows the values that it names. A value that is not a `Value` counts as absent, and
@@ -78,13 +80,15 @@ public struct LiveGroup<Value: DeltaValue>: AsyncSequence, Sendable {
         let bytes: [UInt8]
     }
 
+    let includesDeparted: Bool
     let log: ApplicationLog?
     let probe: LiveGroupProbe
     let subscribe: @Sendable () -> Feed<HandlerInbox>
 
     /// Begins to watch.
     public func makeAsyncIterator() -> AsyncIterator {
-        AsyncIterator(feed: self.subscribe(), probe: self.probe, table: LiveGroupTable(log: self.log))
+        let table = LiveGroupTable<Value>(includesDeparted: self.includesDeparted, log: self.log)
+        return AsyncIterator(feed: self.subscribe(), probe: self.probe, table: table)
     }
 
     /// Watches for as long as it exists.

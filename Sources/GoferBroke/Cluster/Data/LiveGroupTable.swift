@@ -12,6 +12,7 @@ struct LiveGroupTable<Value: DeltaValue>: Sendable {
         case following
     }
 
+    private let includesDeparted: Bool
     private let log: ApplicationLog?
     private var phase = Phase.awaitingList
     private var ownName: NodeName?
@@ -28,7 +29,8 @@ struct LiveGroupTable<Value: DeltaValue>: Sendable {
     /// The entries that may differ from `shown`.
     private var touched: Set<Entry.ID> = []
 
-    init(log: ApplicationLog?) {
+    init(includesDeparted: Bool, log: ApplicationLog?) {
+        self.includesDeparted = includesDeparted
         self.log = log
     }
 
@@ -55,6 +57,7 @@ struct LiveGroupTable<Value: DeltaValue>: Sendable {
             self.deltas[owner, default: [:]][change.key] = change.delta
             if self.deltas[owner]?.isEmpty == true { self.deltas[owner] = nil }
             self.touched.insert(Entry.ID(owner: owner, key: change.key))
+        case .joined where self.includesDeparted: break
         case .joined(let member):
             let owner = NodeName(member.name)
             if self.live.insert(owner).inserted, self.deltas[owner] != nil { self.returning[owner] = member.generation }
@@ -119,7 +122,8 @@ struct LiveGroupTable<Value: DeltaValue>: Sendable {
     }
 
     private func visibleDelta(_ id: Entry.ID) -> Delta? {
-        guard id.owner == self.ownName || self.live.contains(id.owner), let delta = self.deltas[id.owner]?[id.key] else { return nil }
+        let isSelected = self.includesDeparted || id.owner == self.ownName || self.live.contains(id.owner)
+        guard isSelected, let delta = self.deltas[id.owner]?[id.key] else { return nil }
         return delta.generation >= self.returning[id.owner, default: 0] ? delta : nil
     }
 
