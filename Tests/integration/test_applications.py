@@ -267,11 +267,15 @@ class ChatTests(FaultCase):
     def say(self, tab, text):
         self.assertEqual(self.fetch(tab.host, "POST", f"/messages?room=lobby&nickname={tab.nickname}", text)[0], 204)
 
+    def connect_user(self, host):
+        with self.network.entered(host):
+            self.tabs.append(Tab(HTTP_PORT, f"user-{next(self.numbers)}", host))
+
     def connect_users(self):
         self.tabs = [tab for tab in self.tabs if tab.reader.is_alive()]
         while len(self.tabs) < self.user_count:
-            with self.any_host() as host, self.network.entered(host):
-                self.tabs.append(Tab(HTTP_PORT, f"user-{next(self.numbers)}", host))
+            with self.any_host() as host:
+                self.connect_user(host)
 
     def come_and_go(self):
         self.tabs.pop(self.random.randrange(len(self.tabs))).close()
@@ -283,6 +287,8 @@ class ChatTests(FaultCase):
     def check_users(self, fault, isolated=None):
         """Each user sees exactly the users of the same side, and gets a message from each of them once."""
         self.connect_users()
+        for host in sorted(self.in_rotation):
+            self.connect_user(host)
         sides = {tab: sorted(o.nickname for o in self.tabs if (o.host == isolated) == (tab.host == isolated)) for tab in self.tabs}
 
         def wait_for_each(what, shown):
