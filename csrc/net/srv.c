@@ -29,6 +29,8 @@
 /* For each name server. c-ares doubles the timeout on the second try. */
 #define SRV_TIMEOUT_MS 2000
 #define SRV_TRIES 2
+/* A name server takes up to two. A query on a further socket ends by its timeout. */
+#define SRV_SOCKETS_MAX 16
 /* The greatest `ndots` that resolv.conf allows. */
 #define SRV_NDOTS_MAX 15
 /* Targets are resolved one after another, so a silent name server could hold a thread for long. */
@@ -149,32 +151,44 @@ static void on_answer(void *user, int status, int timeouts, unsigned char *answe
     }
 }
 
+/* The sockets that a channel waits for. ares_getsock would tell, but Node.js exports a c-ares
+ * without it, and that call alone would reach the system's copy. */
+typedef struct socket_set {
+    struct pollfd fds[SRV_SOCKETS_MAX];
+    nfds_t count;
+} socket_set;
+
 /* c-ares reports a socket after it opens it, and with no interest before it closes it. */
 static void on_socket_state(void *user, ares_socket_t fd, int is_read, int is_written)
 {
-    (void)user;
-    if (is_read != 0 || is_written != 0) {
-        (void)gb_fd_own(fd);
-    } else {
+    socket_set *sockets = user;
+    nfds_t at = 0;
+    while (at < sockets->count && sockets->fds[at].fd != fd) {
+        at++;
+    }
+    int events = (is_read != 0 ? POLLIN : 0) | (is_written != 0 ? POLLOUT : 0);
+    if (events == 0) {
         gb_fd_disown(fd);
+        if (at < sockets->count) {
+            sockets->count--;
+            sockets->fds[at] = sockets->fds[sockets->count];
+        }
+        return;
+    }
+    (void)gb_fd_own(fd);
+    if (at < SRV_SOCKETS_MAX) {
+        sockets->fds[at] = (struct pollfd){.fd = fd, .events = (short)events};
+        sockets->count += at == sockets->count ? 1 : 0;
     }
 }
 
 /* Waits until a socket is ready or a timeout is due, and lets c-ares handle it. */
-static void channel_turn(ares_channel channel)
+static void channel_turn(ares_channel channel, const socket_set *sockets)
 {
-    ares_socket_t sockets[ARES_GETSOCK_MAXNUM];
-    struct pollfd fds[ARES_GETSOCK_MAXNUM];
-    nfds_t count = 0;
-    /* The macros of c-ares for this mask shift into the sign bit. */
-    unsigned mask = (unsigned)ares_getsock(channel, sockets, ARES_GETSOCK_MAXNUM);
-    for (unsigned i = 0; i < ARES_GETSOCK_MAXNUM; i++) {
-        int events = ((mask >> i & 1U) != 0 ? POLLIN : 0) |
-                     ((mask >> (i + ARES_GETSOCK_MAXNUM) & 1U) != 0 ? POLLOUT : 0);
-        if (events != 0) {
-            fds[count++] = (struct pollfd){.fd = sockets[i], .events = (short)events};
-        }
-    }
+    GB_ASSERT(sockets->count <= SRV_SOCKETS_MAX);
+    socket_set polled = *sockets; /* c-ares changes the set while it handles a socket */
+    struct pollfd *fds = polled.fds;
+    nfds_t count = polled.count;
     struct timeval longest = {.tv_sec = 1};
     struct timeval memory;
     const struct timeval *wait = ares_timeout(channel, &longest, &memory);
@@ -188,14 +202,14 @@ static void channel_turn(ares_channel channel)
     gb_fork_allow();
 }
 
-static srv_query channel_search(ares_channel channel, const char *name)
+static srv_query channel_search(ares_channel channel, const socket_set *sockets, const char *name)
 {
     srv_query query = {0};
     gb_fork_postpone();
     ares_search(channel, name, DNS_CLASS_IN, DNS_TYPE_SRV, on_answer, &query);
     gb_fork_allow();
     while (!query.is_done) {
-        channel_turn(channel);
+        channel_turn(channel, sockets);
     }
     return query;
 }
@@ -227,10 +241,12 @@ static srv_query srv_search(const char *name, bool is_list_first)
     uv_once(&once, library_init);
     gb_fd_guard_standard();
     ares_channel channel;
+    socket_set sockets = {0};
     struct ares_options options = {.timeout = SRV_TIMEOUT_MS,
                                    .tries = SRV_TRIES,
                                    .ndots = SRV_NDOTS_MAX,
-                                   .sock_state_cb = on_socket_state};
+                                   .sock_state_cb = on_socket_state,
+                                   .sock_state_cb_data = &sockets};
     int mask = ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_SOCK_STATE_CB |
                (is_list_first ? ARES_OPT_NDOTS : 0);
     gb_fork_postpone();
@@ -239,7 +255,7 @@ static srv_query srv_search(const char *name, bool is_list_first)
     if (status != ARES_SUCCESS) {
         return (srv_query){.status = status};
     }
-    srv_query query = channel_search(channel, name);
+    srv_query query = channel_search(channel, &sockets, name);
     gb_fork_postpone();
     ares_destroy(channel);
     gb_fork_allow();
