@@ -12,6 +12,7 @@
 #include "node/own_changes.h"
 #include "node/turn.h"
 #include "platform/err_info.h"
+#include "runtime/loop/cancel.h"
 
 #include <poll.h>
 #include <stdio.h>
@@ -121,6 +122,7 @@ static gb_err set_shared_limits(gb_node *node, void *limits, gb_time_us now)
 
 gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     if (config == NULL) {
         return gb_err_info_set(info, GB_ENOMEM, 0, "create configuration: out of memory");
     }
@@ -215,8 +217,9 @@ static bool leave_without_handlers(gb_node *node)
 
 gb_err gb_node_stop(gb_node *node, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     bool is_undelivered = false;
-    if (node != NULL && leave_without_handlers(node)) {
+    if (node != NULL && !gb_loop_is_inherited(node->loop) && leave_without_handlers(node)) {
         wait_until_closed(node);
         is_undelivered = atomic_load(&node->is_leave_undelivered);
     }
@@ -235,6 +238,9 @@ gb_err gb_node_event_wait(gb_node *node, int timeout_ms, const gb_event **out)
 {
     if (node == NULL) {
         return GB_EINVAL;
+    }
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
     }
     struct pollfd readable = {.fd = gb_node_event_fd(node), .events = POLLIN};
     if (readable.fd < 0) {

@@ -10,6 +10,7 @@
 #include "platform/limits.h"
 #include "client/socket.h"
 #include "client/stream.h"
+#include "runtime/loop/cancel.h"
 #include "runtime/loop/descriptors.h"
 
 #include <string.h>
@@ -184,6 +185,7 @@ gb_err gb_bridge_open_client(const char *door, const char *name,
                              const gb_security_options *security, uint64_t timeout_us,
                              gb_client **out, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     gb_err_info own_info;
     info = info == NULL ? &own_info : info;
     gb_err_info_clear(info);
@@ -227,6 +229,7 @@ gb_err gb_bridge_open_client(const char *door, const char *name,
 
 void gb_client_close(gb_client *client)
 {
+    GB_DEFER_CANCEL();
     if (client == NULL) {
         return;
     }

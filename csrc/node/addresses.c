@@ -247,6 +247,9 @@ void gb_node_publish_network(gb_node *node)
 
 gb_err gb_node_read_network(gb_node *node, gb_network_status *out)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (out == NULL || out->size < GB_SIZE_THROUGH(gb_network_status, reserved)) {
         return GB_EINVAL;
     }

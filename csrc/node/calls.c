@@ -143,7 +143,7 @@ void gb_node_release_place(gb_node *node, const gb_event *done)
 
 static gb_err check_sendable(gb_node *node, const gb_call *call, gb_err_info *info)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return gb_err_info_set(info, GB_ECLOSED, 0, "call: the node has stopped");
     }
     uint32_t size_max = atomic_load(&node->value_size_max);
@@ -240,7 +240,7 @@ gb_err gb_node_emit(gb_node *node, const gb_call *call, gb_err_info *info)
 
 gb_err gb_node_cancel(gb_node *node, uint64_t id)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_command *command = gb_command_make(node, GB_COMMAND_CANCEL, 0);
@@ -285,7 +285,7 @@ gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload)
         code != GB_EDIED) {
         return GB_EINVAL;
     }
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_err refusal = payload.len > atomic_load(&node->value_size_max) ? GB_EVALUE_SIZE

@@ -6,6 +6,7 @@
 #include "engine/shared/values.h"
 #include "node/commands.h"
 #include "platform/alloc.h"
+#include "runtime/loop/cancel.h"
 
 #define RETRY_PAUSE_US 10000
 
@@ -91,6 +92,10 @@ void gb_node_follow_config(gb_node *node, gb_time_us now)
 
 bool gb_node_read_config(gb_node *node, gb_config_visitor *visit, void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return false;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     const gb_config_snapshot *snapshot = atomic_load(&node->config);
     for (uint32_t i = 0; snapshot != NULL && i < snapshot->count; i++) {

@@ -7,6 +7,7 @@
 #include "node/client_answers.h"
 #include "node/test_hooks.h"
 #include "platform/alloc.h"
+#include "runtime/loop/cancel.h"
 #include "state/map.h"
 
 #include <string.h>
@@ -59,8 +60,9 @@ gb_slice gb_command_copy(uint8_t **at, gb_slice bytes)
 
 gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
 {
+    GB_DEFER_CANCEL();
     gb_loop *loop = node->loop;
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     if (pthread_equal(pthread_self(), loop->thread)) {
@@ -87,7 +89,7 @@ gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
 gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user)
 {
     GB_ASSERT(!atomic_load(&node->should_close));
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_command *command = gb_command_make(node, GB_COMMAND_JOB, 0);
@@ -101,7 +103,7 @@ gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user)
 
 static gb_err post_simple(gb_node *node, gb_command_kind kind)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_command *command = gb_command_make(node, kind, 0);
@@ -141,7 +143,7 @@ static bool check_forgettable(void *user, const gb_member *member)
 
 gb_err gb_node_forget(gb_node *node, gb_slice name)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     forget_check check = {.name = name, .err = GB_EUNKNOWN_NODE};
@@ -160,7 +162,7 @@ gb_err gb_node_forget(gb_node *node, gb_slice name)
 
 gb_err gb_node_act(gb_node *node, const gb_action *action)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_command *command =
@@ -177,7 +179,7 @@ gb_err gb_node_act(gb_node *node, const gb_action *action)
 
 gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_command *command = gb_command_make(node, GB_COMMAND_CONFIGURE, 0);
@@ -217,7 +219,8 @@ static void append_own_seeds(gb_address_list *list, const gb_endpoint *seeds, ui
 
 gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count)
 {
-    if (atomic_load(&node->is_closed)) {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_address_list *list = gb_alloc(node->allocator, sizeof *list);
@@ -258,6 +261,9 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
 gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
                            gb_slice payload)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (frame_type != GB_FRAME_CLIENT_RESPONSE && frame_type != GB_FRAME_CLIENT_ITEM) {
         return GB_EINVAL;
     }
@@ -311,7 +317,7 @@ static gb_key_place own_place(void *user, gb_lane lane, gb_slice group, gb_slice
 static gb_err own_check(const gb_node *node, gb_lane lane, gb_slice group, gb_slice key,
                         bool is_deletion)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     if (lane != GB_LANE_USER && lane != GB_LANE_SYSTEM && lane != GB_LANE_CONFIG) {

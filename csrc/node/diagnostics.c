@@ -76,6 +76,10 @@ gb_err gb_node_read_versions(gb_node *node, gb_member_versions *entries, size_t 
 
 bool gb_node_check_token(gb_node *node, gb_slice token, bool *is_read_only)
 {
+    if (gb_node_is_inherited(node)) {
+        *is_read_only = true;
+        return false;
+    }
     gb_reloader_state state;
     gb_reloader_read(node->security.reloader, &state);
     gb_access access = gb_security_check_token(state.security, token);

@@ -7,6 +7,7 @@
 #include "platform/options.h"
 #include "net/dns.h"
 #include "net/guard.h"
+#include "tls/gate.h"
 
 static void on_loop_deinit(gb_loop *loop)
 {
@@ -28,6 +29,7 @@ static void on_prepare(gb_loop *loop)
 static const gb_loop_hooks loop_hooks = {
     .prepare = on_prepare,
     .stop = gb_dns_stop,
+    .end_thread = gb_tls_end_thread,
     .deinit = on_loop_deinit,
 };
 

@@ -8,6 +8,7 @@
 #include "monitor/metrics/process.h"
 #include "node/commands.h"
 #include "platform/alloc.h"
+#include "runtime/loop/cancel.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -210,6 +211,10 @@ static gb_err read_all(gb_node *node, gb_readings *r)
 gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
                          size_t capacity, size_t *size)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if ((flags & ~GB_METRICS_PROCESS) != 0 || size == NULL || (out == NULL && capacity > 0)) {
         return GB_EINVAL;
     }

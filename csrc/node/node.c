@@ -3,6 +3,7 @@
 #include "node/node.h"
 
 #include "net/address.h"
+#include "platform/err_info.h"
 
 void gb_command_list_init(gb_command_list *list)
 {
@@ -30,6 +31,12 @@ gb_command *gb_command_list_pop(gb_command_list *list)
         }
     }
     return command;
+}
+
+gb_err gb_node_fail_inherited(gb_err_info *info)
+{
+    return gb_err_info_set(info, GB_ECLOSED, 0,
+                           "the node belongs to the parent process; open nodes after fork");
 }
 
 void gb_node_mark_dirty(gb_node *node)

@@ -13,6 +13,7 @@
 #include "monitor/metrics/health.h"
 #include "net/interfaces.h"
 #include "net/listener.h"
+#include "runtime/loop/fork.h"
 #include "runtime/loop/loop.h"
 #include "runtime/handoff/member_snapshot.h"
 #include "runtime/handoff/pending.h"
@@ -258,6 +259,7 @@ struct gb_node {
     uint32_t client_count_max;
     gb_network_options network;
     struct gb_map *map;
+    unsigned fork_depth;
 
     /* ---- any thread ---- */
     _Atomic uint64_t generation;
@@ -338,6 +340,21 @@ struct gb_node {
 /* What is kept of a closed node's memory is everything before this field. */
 #define GB_NODE_SHELL_SIZE offsetof(gb_node, name)
 
+/* Whether the node belongs to a parent of this process. Its locks may then be held for ever, and
+ * the numbers of its descriptors may be the host's. So each public function checks this first. */
+static inline bool gb_node_is_inherited(const gb_node *node)
+{
+    return node->fork_depth != gb_fork_depth();
+}
+
+/* Whether the node takes no more commands. */
+static inline bool gb_node_is_closed(const gb_node *node)
+{
+    return atomic_load(&node->is_closed) || gb_node_is_inherited(node);
+}
+
+/* Sets `info` for a call on an inherited node, and returns GB_ECLOSED. */
+gb_err gb_node_fail_inherited(gb_err_info *info);
 /* It has work to be flushed in this turn. */
 void gb_node_mark_dirty(gb_node *node);
 /* A handle has gone: is that the last one of a node that closes? */

@@ -25,6 +25,7 @@
 #include "platform/err_info.h"
 #include "platform/options.h"
 #include "platform/utf8.h"
+#include "runtime/loop/cancel.h"
 #include "runtime/loop/descriptors.h"
 #include "runtime/loop/fork.h"
 #include "state/map.h"
@@ -98,6 +99,7 @@ static uint64_t random_u64(void)
 static gb_err node_init(gb_node *node, const gb_node_options *options)
 {
     memset((uint8_t *)node + GB_NODE_SHELL_SIZE, 0, sizeof *node - GB_NODE_SHELL_SIZE);
+    node->fork_depth = gb_fork_depth();
     node->member_door.fd = -1;
     node->client_door.fd = -1;
     node->socket_door.fd = -1;
@@ -531,6 +533,7 @@ static void node_wait_gone(gb_node *node)
 
 gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     gb_err_info_clear(info);
     gb_node_options full;
     gb_err err = gb_options_copy(&full, sizeof full, options,
@@ -542,6 +545,11 @@ gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out
     err = options_check(options, info);
     if (err != GB_OK) {
         return err;
+    }
+    if (gb_loop_is_inherited(loop)) {
+        return gb_err_info_set(
+            info, GB_ECLOSED, 0,
+            "open node: the loop belongs to the parent process; open a loop after fork");
     }
     if (pthread_equal(pthread_self(), loop->thread)) {
         return gb_err_info_set(info, GB_EBUSY, 0, "open node: called from the loop's thread");
@@ -582,8 +590,11 @@ gb_err gb_node_close(gb_node *node)
 
 gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     gb_err_info_clear(info);
-    if (node == NULL) {
+    /* A child frees nothing, because the fork may have caught the node in the middle of a change.
+     */
+    if (node == NULL || gb_loop_is_inherited(node->loop)) {
         return GB_OK;
     }
     if (pthread_equal(pthread_self(), node->loop->thread)) {

@@ -9,6 +9,7 @@
 #include "net/address.h"
 #include "node/commands.h"
 #include "platform/assert.h"
+#include "runtime/loop/cancel.h"
 #include "tls/loaded.h"
 
 #include <stdio.h>
@@ -377,6 +378,10 @@ gb_time_us gb_node_checks_deadline(const gb_node *node)
 gb_err gb_node_problems(gb_node *node, bool (*visit)(void *user, const gb_problem *problem),
                         void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     return gb_problems_visit(&node->problems, visit, user);
 }
 

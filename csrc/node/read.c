@@ -7,6 +7,7 @@
 #include "node/turn.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
+#include "runtime/loop/cancel.h"
 #include "state/map.h"
 
 #include <inttypes.h>
@@ -87,6 +88,9 @@ static bool own_is_gone(const gb_record *record)
 gb_err gb_node_get(gb_node *node, gb_slice name, gb_lane lane, gb_slice group, gb_slice key,
                    gb_record **out, uint64_t *generation)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (lane >= GB_LANE_COUNT) {
         return GB_ENOTFOUND;
     }
@@ -209,6 +213,10 @@ gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
                     bool (*visit)(void *user, const gb_record *record), void *user,
                     uint64_t *generation)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (lane >= GB_LANE_COUNT) {
         return GB_EINVAL;
     }
@@ -237,6 +245,10 @@ gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
 
 void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *member), void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     gb_members *members = gb_members_ref(atomic_load(&node->members));
     gb_epoch_exit(section);
@@ -250,6 +262,10 @@ void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *m
 
 void gb_node_read_stats(gb_node *node, gb_engine_stats *out)
 {
+    if (gb_node_is_inherited(node)) {
+        memset(out, 0, sizeof *out);
+        return;
+    }
     (void)pthread_mutex_lock(&node->stats_mutex);
     *out = node->stats;
     (void)pthread_mutex_unlock(&node->stats_mutex);
@@ -270,6 +286,9 @@ bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE])
 
 void gb_node_watch(gb_node *node, uint64_t bits)
 {
+    if (gb_node_is_inherited(node)) {
+        return;
+    }
     gb_engine_watch(node->engine, bits);
     atomic_store(&node->is_watching, bits != 0);
     /* The caller lists the members next, to read the values that it got no events for. Those can
@@ -282,11 +301,14 @@ void gb_node_watch(gb_node *node, uint64_t bits)
 
 int gb_node_event_fd(gb_node *node)
 {
-    return node->events.read_fd;
+    return gb_node_is_inherited(node) ? -1 : node->events.read_fd;
 }
 
 void gb_node_event_again(gb_node *node)
 {
+    if (gb_node_is_inherited(node)) {
+        return;
+    }
     if (node->events.entry != NULL) {
         gb_poll_entry_tell(node->events.entry);
     }
@@ -294,6 +316,9 @@ void gb_node_event_again(gb_node *node)
 
 gb_err gb_node_event_next(gb_node *node, const gb_event **out)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     gb_err err = gb_event_queue_next(&node->events, out);
     if (err == GB_OK && (*out)->kind == GB_EVENT_CALL_DONE) {
         gb_node_release_place(node, *out);

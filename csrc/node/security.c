@@ -10,6 +10,7 @@
 #include "node/problems.h"
 #include "platform/err_info.h"
 #include "platform/options.h"
+#include "runtime/loop/cancel.h"
 #include "tls/loaded.h"
 #include "tls/published.h"
 
@@ -184,12 +185,19 @@ void gb_node_follow_security(gb_node *node)
 
 gb_err gb_node_set_security(gb_node *node, const gb_security_options *options, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return gb_node_fail_inherited(info);
+    }
     gb_err_info_clear(info);
     return gb_reloader_load(node->security.reloader, options, info);
 }
 
 gb_err gb_node_read_security(gb_node *node, gb_security_status *out)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (out == NULL || out->size < GB_SIZE_THROUGH(gb_security_status, plain_links) ||
         out->size > GB_OPTIONS_SIZE_MAX) {
         return GB_EINVAL;
@@ -217,6 +225,9 @@ gb_err gb_node_read_security(gb_node *node, gb_security_status *out)
 
 gb_err gb_node_read_revocations(gb_node *node, gb_revocation_status *out)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (out == NULL || out->size < GB_SIZE_THROUGH(gb_revocation_status, revoked_id) ||
         out->size > GB_OPTIONS_SIZE_MAX) {
         return GB_EINVAL;
@@ -233,6 +244,9 @@ gb_err gb_node_read_revocations(gb_node *node, gb_revocation_status *out)
 
 bool gb_node_is_revoked(gb_node *node, gb_slice status)
 {
+    if (gb_node_is_inherited(node)) {
+        return true;
+    }
     gb_reloader_state state;
     gb_reloader_read(node->security.reloader, &state);
     bool is_revoked = gb_security_is_revoked(state.security, gb_published_find(status, "serials="));

@@ -7,6 +7,7 @@
 #include "platform/err_info.h"
 #include "platform/hash.h"
 #include "platform/options.h"
+#include "runtime/loop/cancel.h"
 
 typedef struct service_call {
     const gb_service_change *change;
@@ -171,6 +172,10 @@ gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot)
 gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visitor *visit,
                               void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     gb_err err = gb_catalog_list(node->engine, service, visit, user);
     gb_epoch_exit(section);
@@ -220,6 +225,10 @@ static uint64_t random_for_pick(gb_node *node)
 gb_err gb_node_pick_instance(gb_node *node, gb_slice service, gb_instance_visitor *visit,
                              void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     gb_err err = gb_catalog_pick(node->engine, service, random_for_pick(node), visit, user);
     gb_epoch_exit(section);
@@ -229,6 +238,10 @@ gb_err gb_node_pick_instance(gb_node *node, gb_slice service, gb_instance_visito
 gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick_options *options,
                                   gb_instance_visitor *visit, void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     gb_pick_options known;
     gb_err err = gb_options_copy(&known, sizeof known, options,
                                  GB_SIZE_THROUGH(gb_pick_options, fallback_ms), "pick", NULL);
@@ -244,6 +257,9 @@ gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick
 
 uint64_t gb_node_service_revision(gb_node *node, gb_slice service)
 {
+    if (gb_node_is_inherited(node)) {
+        return 0;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     uint64_t revision = gb_catalog_revision(node->engine, service);
     gb_epoch_exit(section);

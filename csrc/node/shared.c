@@ -5,6 +5,7 @@
 #include "engine/shared/values.h"
 #include "node/commands.h"
 #include "platform/err_info.h"
+#include "runtime/loop/cancel.h"
 
 #include <time.h>
 
@@ -66,6 +67,9 @@ gb_err gb_node_delete_shared(gb_node *node, gb_slice group, gb_slice key, gb_err
 gb_err gb_node_get_shared(gb_node *node, gb_slice group, gb_slice key, gb_shared_value *out,
                           gb_record **record)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     gb_time_us now = gb_now();
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     gb_err err = gb_values_get(node->engine, now, group, key, record);
@@ -78,6 +82,10 @@ gb_err gb_node_get_shared(gb_node *node, gb_slice group, gb_slice key, gb_shared
 
 bool gb_node_list_shared(gb_node *node, gb_slice group, gb_shared_visitor *visit, void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return false;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     bool is_synced = gb_engine_list_shared(node->engine, gb_now(), group, visit, user);
     gb_epoch_exit(section);

@@ -6,10 +6,15 @@
 #include "node/sync.h"
 
 #include "platform/err_info.h"
+#include "runtime/loop/cancel.h"
 
 /* Waits for a round that begins after this call. On success it returns with loop->mutex held. */
 static gb_err await_round(gb_node *node, uint64_t *call, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return gb_node_fail_inherited(info);
+    }
     gb_loop *loop = node->loop;
     gb_err_info_clear(info);
     if (node->store == NULL) {
@@ -72,6 +77,9 @@ gb_err gb_node_sync_shared(gb_node *node, gb_err_info *info)
 
 gb_err gb_node_storage_error(const gb_node *node, gb_err_info *info)
 {
+    if (gb_node_is_inherited(node)) {
+        return gb_node_fail_inherited(info);
+    }
     if (node->store == NULL) {
         gb_err_info_clear(info);
         return GB_OK;

@@ -3,6 +3,7 @@
 #include <goferbroke/node.h>
 
 #include "runtime/cgroup.h"
+#include "runtime/loop/cancel.h"
 #include "runtime/loop/os.h"
 
 #include <stdio.h>
@@ -11,6 +12,7 @@
 
 void gb_host_facts_read(gb_host_facts *out)
 {
+    GB_DEFER_CANCEL();
     memset(out, 0, sizeof *out);
     size_t size = sizeof out->host;
     if (uv_os_gethostname(out->host, &size) != 0) {

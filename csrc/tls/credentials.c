@@ -13,6 +13,7 @@
 #include "platform/err_info.h"
 #include "tls/bio.h"
 #include "tls/describe.h"
+#include "tls/gate.h"
 #include "tls/handshake.h"
 #include "tls/pem.h"
 #include "tls/revocation.h"
@@ -310,11 +311,10 @@ static gb_err load_all(gb_security *security, const gb_sources *sources, gb_err_
     return err;
 }
 
-gb_err gb_credentials_load(gb_security *security, const gb_sources *sources, gb_err_info *info)
+static gb_err create_credentials(gb_security *security, const gb_sources *sources,
+                                 gb_err_info *info)
 {
-    /* The loop's thread may still use OpenSSL while exit() runs its handlers. */
-    if (OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) != 1 ||
-        OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1) {
+    if (OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1) {
         return gb_err_info_set(info, GB_ETLS, 0,
                                "cannot initialize OpenSSL; check its configuration");
     }
@@ -328,16 +328,29 @@ gb_err gb_credentials_load(gb_security *security, const gb_sources *sources, gb_
     return err;
 }
 
+gb_err gb_credentials_load(gb_security *security, const gb_sources *sources, gb_err_info *info)
+{
+    if (!gb_tls_enter()) {
+        return gb_err_info_set(info, GB_ETLS, 0, "load credentials: " GB_TLS_UNAVAILABLE_TEXT);
+    }
+    gb_err err = create_credentials(security, sources, info);
+    gb_tls_leave();
+    return err;
+}
+
 void gb_credentials_close(const gb_allocator *allocator, gb_credentials *credentials)
 {
     if (credentials == NULL) {
         return;
     }
-    SSL_CTX_free(credentials->context);
-    BIO_meth_free(credentials->bio_method);
-    sk_X509_pop_free(credentials->cas, X509_free);
-    sk_X509_pop_free(credentials->intermediates, X509_free);
-    sk_X509_CRL_pop_free(credentials->crls, X509_CRL_free);
+    if (gb_tls_enter()) {
+        SSL_CTX_free(credentials->context);
+        BIO_meth_free(credentials->bio_method);
+        sk_X509_pop_free(credentials->cas, X509_free);
+        sk_X509_pop_free(credentials->intermediates, X509_free);
+        sk_X509_CRL_pop_free(credentials->crls, X509_CRL_free);
+        gb_tls_leave();
+    }
     gb_free(allocator, credentials->crl_origins);
     gb_wipe(credentials, sizeof *credentials);
     gb_free(allocator, credentials);

@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "platform/utf8.h"
+#include "tls/gate.h"
 
 int64_t gb_x509_seconds(const ASN1_TIME *time)
 {
@@ -122,14 +123,16 @@ bool gb_x509_key_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE])
 uint64_t gb_bridge_token_digest(const char *salt, gb_slice token)
 {
     uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
-    /* As in credentials.c: the first use of OpenSSL decides this. */
-    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    if (!gb_tls_enter()) {
+        return 0;
+    }
     EVP_MD_CTX *context = EVP_MD_CTX_new();
     bool is_done = context != NULL && EVP_DigestInit_ex(context, EVP_sha256(), NULL) == 1 &&
                    EVP_DigestUpdate(context, salt, strlen(salt) + 1) == 1 &&
                    EVP_DigestUpdate(context, token.base, token.len) == 1 &&
                    EVP_DigestFinal_ex(context, digest, NULL) == 1;
     EVP_MD_CTX_free(context);
+    gb_tls_leave();
     uint64_t start = 0;
     for (size_t i = 0; is_done && i < sizeof start; i++) {
         start = start << 8 | digest[i];

@@ -13,6 +13,7 @@
 
 #include "platform/alloc.h"
 #include "platform/err_info.h"
+#include "tls/gate.h"
 #include "tls/loaded.h"
 
 #define POLL_INTERVAL_MS 2000
@@ -254,6 +255,7 @@ static void *run(void *argument)
     reloader->is_polling = false;
     uv_cond_broadcast(&reloader->wake);
     uv_mutex_unlock(&reloader->lock);
+    gb_tls_end_thread();
     return NULL;
 }
 

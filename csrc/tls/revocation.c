@@ -11,6 +11,7 @@
 #include "platform/err_info.h"
 #include "tls/chain.h"
 #include "tls/describe.h"
+#include "tls/gate.h"
 #include "tls/pem.h"
 #include "tls/text.h"
 
@@ -316,15 +317,20 @@ static bool is_item_revoked(const gb_credentials *credentials, gb_slice item)
 
 bool gb_security_is_revoked(const gb_security *security, gb_slice serials)
 {
+    if (security->credentials == NULL || serials.len == 0) {
+        return false;
+    }
+    if (!gb_tls_enter()) {
+        return true; /* what cannot be checked is not trusted */
+    }
     bool is_revoked = false;
-    for (int i = 0;
-         i < GB_CHAIN_LENGTH_MAX && security->credentials != NULL && serials.len > 0 && !is_revoked;
-         i++) {
+    for (int i = 0; i < GB_CHAIN_LENGTH_MAX && serials.len > 0 && !is_revoked; i++) {
         const uint8_t *comma = memchr(serials.base, ',', serials.len);
         size_t len = comma != NULL ? (size_t)(comma - serials.base) : serials.len;
         is_revoked = is_item_revoked(security->credentials, gb_slice_make(serials.base, len));
         serials = gb_text_skip(serials, comma != NULL ? len + 1 : len);
     }
+    gb_tls_leave();
     return is_revoked;
 }
 

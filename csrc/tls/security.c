@@ -7,6 +7,7 @@
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/options.h"
+#include "runtime/loop/cancel.h"
 #include "tls/loaded.h"
 
 static gb_err load_tokens(gb_security *security, const gb_sources *sources, gb_err_info *info)
@@ -101,6 +102,7 @@ gb_err gb_bridge_check_client(const gb_security_options *options, const char *cl
 gb_err gb_security_check(const gb_security_options *options, const char *cluster, const char *name,
                          gb_security_status *status, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     if (status != NULL && (status->size < GB_SIZE_THROUGH(gb_security_status, plain_links) ||
                            status->size > GB_OPTIONS_SIZE_MAX)) {
         return gb_err_info_set(info, GB_EINVAL, 0,

@@ -8,10 +8,12 @@
 #include "tls/session.h"
 
 #include <openssl/err.h>
+#include <stdio.h>
 
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "tls/bio.h"
+#include "tls/gate.h"
 #include "tls/handshake.h"
 
 struct gb_tls_session {
@@ -53,12 +55,16 @@ static gb_err report_end(const gb_tls_session *session, gb_tls_failure *failure)
     return session->end;
 }
 
-gb_err gb_tls_open(gb_security *security, gb_tls_side side, gb_tls_session **out)
+static gb_err fail_unavailable(gb_tls_failure *failure)
+{
+    failure->reason = GB_REFUSAL_PROTOCOL;
+    (void)snprintf(failure->text, sizeof failure->text, "%s", GB_TLS_UNAVAILABLE_TEXT);
+    return GB_ETLS;
+}
+
+static gb_err open_session(gb_security *security, gb_tls_side side, gb_tls_session **out)
 {
     const gb_credentials *credentials = security->credentials;
-    if (credentials == NULL) {
-        return GB_ETLS;
-    }
     gb_tls_session *session = gb_alloc_zeroed(security->allocator, sizeof *session);
     if (session == NULL) {
         return GB_ENOMEM;
@@ -78,14 +84,27 @@ gb_err gb_tls_open(gb_security *security, gb_tls_side side, gb_tls_session **out
     return GB_OK;
 }
 
+gb_err gb_tls_open(gb_security *security, gb_tls_side side, gb_tls_session **out)
+{
+    if (security->credentials == NULL || !gb_tls_enter()) {
+        return GB_ETLS;
+    }
+    gb_err err = open_session(security, side, out);
+    gb_tls_leave();
+    return err;
+}
+
 void gb_tls_close(gb_tls_session *session)
 {
     if (session == NULL) {
         return;
     }
     gb_security *security = session->security;
-    SSL_free(session->ssl);
-    clear_errors();
+    if (gb_tls_enter()) {
+        SSL_free(session->ssl);
+        clear_errors();
+        gb_tls_leave();
+    }
     gb_bio_deinit(&session->bio);
     gb_free(security->allocator, session);
     gb_security_release(security);
@@ -105,6 +124,9 @@ gb_err gb_tls_handshake(gb_tls_session *session, gb_out *wire, gb_tls_failure *f
     if (session->end != GB_OK) {
         return report_end(session, failure);
     }
+    if (!gb_tls_enter()) {
+        return fail_unavailable(failure);
+    }
     clear_errors();
     gb_bio_attach(&session->bio, wire);
     int result = SSL_do_handshake(session->ssl);
@@ -122,6 +144,7 @@ gb_err gb_tls_handshake(gb_tls_session *session, gb_out *wire, gb_tls_failure *f
     }
     gb_bio_detach(&session->bio);
     clear_errors();
+    gb_tls_leave();
     if (session->end != GB_OK) {
         return report_end(session, failure);
     }
@@ -133,6 +156,9 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
 {
     GB_ASSERT(session->is_established && capacity > 0);
     *size = 0;
+    if (!gb_tls_enter()) {
+        return fail_unavailable(failure);
+    }
     clear_errors();
     while (session->end == GB_OK && *size < capacity) {
         /* Asking OpenSSL in vain would make it allocate and free its record buffer. */
@@ -156,6 +182,7 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
         }
     }
     clear_errors();
+    gb_tls_leave();
     if (*size > 0) {
         return GB_OK;
     }
@@ -187,6 +214,9 @@ gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire)
     if (plain.len == 0) {
         return GB_OK;
     }
+    if (!gb_tls_enter()) {
+        return GB_ETLS;
+    }
     limit_key_use(session);
     session->sent_count += 1 + plain.len / SSL3_RT_MAX_PLAIN_LENGTH;
     clear_errors();
@@ -197,6 +227,7 @@ gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire)
     }
     gb_bio_detach(&session->bio);
     clear_errors();
+    gb_tls_leave();
     if (session->bio.is_out_of_memory) {
         return GB_ENOMEM;
     }
@@ -205,6 +236,9 @@ gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire)
 
 void gb_tls_shutdown(gb_tls_session *session, gb_out *wire)
 {
+    if (!gb_tls_enter()) {
+        return;
+    }
     gb_bio_attach(&session->bio, wire);
     if (session->is_established && !has_failed(session) &&
         (SSL_get_shutdown(session->ssl) & SSL_SENT_SHUTDOWN) == 0) {
@@ -213,13 +247,18 @@ void gb_tls_shutdown(gb_tls_session *session, gb_out *wire)
         clear_errors();
     }
     gb_bio_detach(&session->bio);
+    gb_tls_leave();
 }
 
 gb_err gb_tls_verify(gb_tls_session *session, const gb_security *security, gb_tls_failure *failure)
 {
     GB_ASSERT(session->is_established);
+    if (!gb_tls_enter()) {
+        return fail_unavailable(failure);
+    }
     bool is_good = gb_handshake_verify(&session->handshake, security, failure);
     clear_errors();
+    gb_tls_leave();
     return is_good ? GB_OK : GB_ETLS;
 }
 
@@ -227,8 +266,12 @@ gb_err gb_tls_check_name(const gb_tls_session *session, const gb_security *secur
                          gb_tls_failure *failure)
 {
     GB_ASSERT(session->is_established);
+    if (!gb_tls_enter()) {
+        return fail_unavailable(failure);
+    }
     bool is_good = gb_handshake_check_name(&session->handshake, security, name, failure);
     clear_errors();
+    gb_tls_leave();
     return is_good ? GB_OK : GB_ETLS;
 }
 

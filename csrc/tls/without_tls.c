@@ -7,6 +7,7 @@
 #ifdef GB_WITHOUT_TLS
 
 #include "platform/assert.h"
+#include "tls/gate.h"
 #include "tls/loaded.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
@@ -14,6 +15,10 @@
 bool gb_tls_is_available(void)
 {
     return false;
+}
+
+void gb_tls_end_thread(void)
+{
 }
 
 gb_err gb_credentials_load(gb_security *security, const gb_sources *sources, gb_err_info *info)

@@ -46,8 +46,8 @@ GB_EXTERN gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_in
 GB_EXTERN gb_err gb_node_stop(gb_node *node, gb_err_info *info);
 
 /* As gb_node_event_next, but waits for up to `timeout_ms`; a negative value means no limit.
- * Errors: GB_EAGAIN (the time is over, or a signal handler ran), GB_EINVAL (the node has a poller).
- */
+ * Errors: GB_EAGAIN (the time is over, or a signal handler ran), GB_EINVAL (the node has a poller),
+ * GB_ECLOSED (the node belongs to the parent process). */
 GB_EXTERN gb_err gb_node_event_wait(gb_node *node, int timeout_ms, const gb_event **out);
 
 #ifdef __cplusplus

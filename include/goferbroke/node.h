@@ -14,9 +14,11 @@
  * code of the host's on the loop's thread: hosts read a queue. Reading values never waits for the
  * loop, and the loop never waits for readers.
  *
- * Threads do not survive fork, so a child must not call anything here for its parent's loops and
- * nodes. It holds none of their ports, links, files or locks: the library closes them in the child
- * before fork returns. The child may open nodes of its own, keep a gb_client, and call exit(). */
+ * Threads do not survive fork. In a child, closing a parent's node, loop or poller does nothing,
+ * and other calls on them return GB_ECLOSED or an empty result. The child holds none of their
+ * ports, links, files or locks: the library closes them before fork returns. It may open nodes of
+ * its own, keep a gb_client, and call exit(). "Inside a host" in docs/C-API.md also covers exiting,
+ * unloading and cancelling threads. */
 #ifndef GOFERBROKE_NODE_H
 #define GOFERBROKE_NODE_H
 
@@ -50,8 +52,8 @@ typedef struct gb_loop_options {
  * thread, no descriptors). */
 GB_EXTERN gb_err gb_loop_open(const gb_loop_options *options, gb_loop **out, gb_err_info *info);
 /* Ends the thread. NULL is allowed. A name server that does not answer may hold the thread for many
- * seconds: then it ends by itself later, and until then the library must not be unloaded. Where the
- * loop has an allocator of the host's, this waits for it.
+ * seconds: then it ends by itself later. Where the loop has an allocator of the host's, this waits
+ * for it.
  * Errors: GB_EBUSY (nodes are open on it, or called from the loop's thread): it goes on. */
 GB_EXTERN gb_err gb_loop_close(gb_loop *loop);
 
@@ -355,7 +357,7 @@ GB_EXTERN void gb_host_facts_read(gb_host_facts *out);
 GB_EXTERN int gb_node_event_fd(gb_node *node);
 /* Take the next event; returns owned `*out`, to be given to gb_event_release. The first events are
  * a snapshot: one GB_EVENT_MEMBER a member. One consumer.
- * Errors: GB_EAGAIN (none waits). */
+ * Errors: GB_EAGAIN (none waits), GB_ECLOSED (the node belongs to the parent process). */
 GB_EXTERN gb_err gb_node_event_next(gb_node *node, const gb_event **out);
 /* Also after the node was closed, but before its loop is. NULL is allowed for `event`. */
 GB_EXTERN void gb_event_release(gb_node *node, const gb_event *event);

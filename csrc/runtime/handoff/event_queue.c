@@ -7,6 +7,7 @@
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/list.h"
+#include "runtime/loop/cancel.h"
 #include "state/record.h"
 #include "runtime/loop/os.h"
 #include "runtime/loop/fork.h"
@@ -47,6 +48,7 @@ static void queue_signal(gb_event_queue *queue)
     if (atomic_exchange(&queue->is_signalled, true)) {
         return;
     }
+    GB_DEFER_CANCEL();
     const uint64_t one = 1;
     ssize_t written;
     do {
@@ -59,6 +61,7 @@ static void queue_clear_signal(gb_event_queue *queue)
     if (queue->entry != NULL) {
         return; /* it was when the node was returned */
     }
+    GB_DEFER_CANCEL();
     uint64_t values[8]; /* a pipe keeps each write, where an eventfd adds them up */
     ssize_t got;
     do {

@@ -7,9 +7,13 @@
 
 #include "platform/alloc.h"
 #include "platform/assert.h"
+#include "runtime/loop/fork.h"
 
+#include <limits.h>
 #include <stdatomic.h>
 #include <uv.h>
+
+#define NO_NODE_YET UINT_MAX
 
 /* One that is told lies in a list of the poller, which is then the one to free it. */
 enum { ENTRY_IDLE, ENTRY_TOLD, ENTRY_CLOSED };
@@ -23,6 +27,7 @@ struct gb_poll_entry {
 
 struct gb_poller {
     const gb_allocator *allocator;
+    atomic_uint fork_depth;        /* of the process that last gave it a node, or NO_NODE_YET */
     _Atomic(gb_poll_entry *) told; /* newest first */
     atomic_bool is_notified;
     atomic_bool is_asleep; /* `wake` is to be posted */
@@ -39,12 +44,19 @@ gb_err gb_poller_open(const gb_allocator *allocator, gb_poller **out)
         return GB_ENOMEM;
     }
     poller->allocator = allocator;
+    atomic_init(&poller->fork_depth, NO_NODE_YET);
     if (uv_sem_init(&poller->wake, 0) != 0) {
         gb_free(allocator, poller);
         return GB_EIO;
     }
     *out = poller;
     return GB_OK;
+}
+
+static bool poller_is_inherited(const gb_poller *poller)
+{
+    unsigned depth = atomic_load(&poller->fork_depth);
+    return depth != NO_NODE_YET && depth != gb_fork_depth();
 }
 
 static gb_poll_entry *poller_take(gb_poller *poller)
@@ -67,7 +79,7 @@ static gb_poll_entry *poller_take(gb_poller *poller)
 
 void gb_poller_close(gb_poller *poller)
 {
-    if (poller == NULL) {
+    if (poller == NULL || poller_is_inherited(poller)) {
         return;
     }
     for (gb_poll_entry *entry; (entry = poller_take(poller)) != NULL;) {
@@ -103,6 +115,9 @@ static void poller_sleep(gb_poller *poller)
 
 gb_node *gb_poller_wait(gb_poller *poller)
 {
+    if (poller_is_inherited(poller)) {
+        return NULL;
+    }
     while (!atomic_exchange(&poller->is_notified, false)) {
         gb_poll_entry *entry = poller_take(poller);
         if (entry == NULL) {
@@ -128,6 +143,7 @@ gb_err gb_poll_entry_open(gb_poller *poller, gb_node *node, gb_poll_entry **out)
     if (entry == NULL) {
         return GB_ENOMEM;
     }
+    atomic_store(&poller->fork_depth, gb_fork_depth());
     entry->poller = poller;
     entry->node = node;
     atomic_init(&entry->state, ENTRY_IDLE);

@@ -6,6 +6,7 @@
  * no handlers; there, close-on-exec does the job. */
 #include "runtime/loop/fork.h"
 
+#include "platform/assert.h"
 #include "runtime/loop/os.h"
 
 #include <errno.h>
@@ -22,9 +23,11 @@
 /* A debugger may keep the child stopped. */
 #define CHILD_WAIT_MS 1000
 
+static unsigned fork_depth; /* changes only while a child has a single thread */
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* of all that follows */
 static pthread_cond_t may_fork = PTHREAD_COND_INITIALIZER;
+static const gb_fork_hooks *fork_hooks;
 static unsigned postponed_count;
 static unsigned owned_count;
 static int farewell[2];  /* during a fork: a pipe that the child closes last, or -1 */
@@ -71,6 +74,9 @@ static void before_fork(void)
         status = pthread_cond_timedwait(&may_fork, &mutex, &deadline);
     }
     cancel_state = state;
+    if (fork_hooks != NULL) {
+        fork_hooks->before();
+    }
     if (owned_count == 0 || gb_os_pipe(farewell) != 0) {
         farewell[0] = -1;
     }
@@ -81,6 +87,9 @@ static void after_fork_in_parent(void)
 {
     int code = errno;
     int state = cancel_state;
+    if (fork_hooks != NULL) {
+        fork_hooks->after_in_parent();
+    }
     struct pollfd end = {.fd = farewell[0], .events = POLLIN};
     if (end.fd >= 0) {
         (void)close(farewell[1]);
@@ -98,6 +107,10 @@ static void after_fork_in_parent(void)
 
 static void after_fork_in_child(void)
 {
+    fork_depth++;
+    if (fork_hooks != NULL) {
+        fork_hooks->after_in_child();
+    }
     for (int fd = 0; owned_count > 0; fd++) {
         if (is_owned(fd)) {
             mark_locked(fd, false);
@@ -139,6 +152,26 @@ void gb_fork_allow(void)
     }
     (void)pthread_mutex_unlock(&mutex);
     errno = code;
+}
+
+void gb_fork_await(void)
+{
+    (void)pthread_mutex_lock(&mutex);
+    (void)pthread_mutex_unlock(&mutex);
+}
+
+unsigned gb_fork_depth(void)
+{
+    return fork_depth;
+}
+
+void gb_fork_set_hooks(const gb_fork_hooks *hooks)
+{
+    (void)pthread_once(&once, install_handlers);
+    (void)pthread_mutex_lock(&mutex);
+    GB_ASSERT(fork_hooks == NULL || fork_hooks == hooks);
+    fork_hooks = hooks;
+    (void)pthread_mutex_unlock(&mutex);
 }
 
 /* ---- Descriptors ---------------------------------------------------------------------------- */

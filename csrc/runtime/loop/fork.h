@@ -17,6 +17,23 @@
 void gb_fork_postpone(void);
 void gb_fork_allow(void);
 
+/* Returns when no fork is between its handlers. */
+void gb_fork_await(void);
+
+/* How many forks lie between this process and the first one that used the library. An object that
+ * was made at another depth belongs to a parent, and its threads and descriptors are gone. */
+unsigned gb_fork_depth(void);
+
+/* They run on the forking thread, and must not call the functions of this file. */
+typedef struct gb_fork_hooks {
+    void (*before)(void);
+    void (*after_in_parent)(void);
+    void (*after_in_child)(void);
+} gb_fork_hooks;
+
+/* Borrows `hooks` for good. There is room for one set. */
+void gb_fork_set_hooks(const gb_fork_hooks *hooks);
+
 /* Returns `fd`. Both ignore a negative one, and keep errno. */
 int gb_fd_own(int fd);
 void gb_fd_disown(int fd);

@@ -4,6 +4,7 @@
 
 #include "platform/alloc.h"
 #include "platform/err_info.h"
+#include "runtime/loop/cancel.h"
 #include "runtime/loop/descriptors.h"
 #include "runtime/loop/os.h"
 #include "runtime/loop/fork.h"
@@ -156,6 +157,7 @@ void gb_loop_post(gb_loop *loop, gb_loop_task *task)
     do {
         task->posted_next = first;
     } while (!atomic_compare_exchange_weak(&loop->posted, &first, task));
+    GB_DEFER_CANCEL();
     (void)uv_async_send(&loop->async);
 }
 
@@ -173,6 +175,9 @@ static void *loop_run(void *argument)
 {
     gb_loop *loop = argument;
     (void)uv_run(&loop->uv, UV_RUN_DEFAULT);
+    if (loop->hooks->end_thread != NULL) {
+        loop->hooks->end_thread();
+    }
     (void)pthread_mutex_lock(&loop->mutex);
     loop->has_ended = true;
     bool is_left_alone = loop->is_left_alone;
@@ -253,6 +258,8 @@ static void loop_free(gb_loop *loop)
 gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, gb_loop **out,
                      gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
+    gb_os_keep_loaded();
     gb_fd_guard_standard();
     int code = check_resources();
     if (code != 0) {
@@ -264,6 +271,8 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     }
     loop->allocator = allocator;
     loop->hooks = hooks;
+    loop->process_id = getpid();
+    loop->fork_depth = gb_fork_depth();
     loop->armed_ms = UINT64_MAX;
     gb_heap_init(&loop->timers, allocator);
     gb_list_init(&loop->dirty);
@@ -299,9 +308,16 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
                                : uv_strerror(status));
 }
 
+bool gb_loop_is_inherited(const gb_loop *loop)
+{
+    /* The id alone could be the same again, in a grandchild or in another PID namespace. */
+    return loop->fork_depth != gb_fork_depth() || loop->process_id != getpid();
+}
+
 gb_err gb_loop_close(gb_loop *loop)
 {
-    if (loop == NULL) {
+    GB_DEFER_CANCEL();
+    if (loop == NULL || gb_loop_is_inherited(loop)) {
         return GB_OK;
     }
     if (pthread_equal(pthread_self(), loop->thread)) {

@@ -36,6 +36,8 @@ typedef struct gb_loop_hooks {
     void (*prepare)(gb_loop *loop);
     /* The loop is stopping. Returns true if background threads still keep it running. */
     bool (*stop)(gb_loop *loop);
+    /* The last thing that the loop's thread does for its nodes. May be NULL. */
+    void (*end_thread)(void);
     /* Called before the loop is freed, also if it failed to start. */
     void (*deinit)(gb_loop *loop);
 } gb_loop_hooks;
@@ -49,6 +51,8 @@ struct gb_loop {
     uv_check_t check;
     uv_timer_t timer;
     pthread_t thread;
+    pid_t process_id;
+    unsigned fork_depth;
     /* the loop's thread alone */
     gb_heap timers;
     size_t timer_count;
@@ -94,6 +98,9 @@ static inline gb_time_us gb_now(void)
  * Errors: as gb_loop_open. */
 gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, gb_loop **out,
                      gb_err_info *info);
+/* Whether the loop belongs to a parent of this process. It makes a system call, so it also knows
+ * that in a fork handler of the host, and after a fork that ran no handlers. */
+bool gb_loop_is_inherited(const gb_loop *loop);
 /* Starts a thread that takes none of the host's signals. Returns 0 or an errno. */
 int gb_thread_start(pthread_t *thread, void *(*run)(void *user), void *user);
 /* Any thread: let the loop look at what `task` has been given. */

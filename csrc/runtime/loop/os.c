@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* os.c: the system calls that differ between Linux and macOS. */
 #ifndef _GNU_SOURCE
-#define _GNU_SOURCE /* accept4, pipe2, sched_getaffinity, struct ucred */
+#define _GNU_SOURCE /* accept4, dladdr, pipe2, sched_getaffinity, struct ucred */
 #endif
 #include "runtime/loop/os.h"
 
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdatomic.h>
 #include <unistd.h>
 
 #ifndef __linux__
@@ -268,3 +270,28 @@ void gb_os_resume_search(unsigned long saved)
 }
 
 #endif
+
+/* Before glibc 2.34 these need -ldl. A process that lacks them cannot unload anything. */
+#ifdef __GLIBC__
+#pragma weak dladdr
+#pragma weak dlerror
+#pragma weak dlopen
+#endif
+
+/* No pthread_once: dlopen takes the loader's lock, which another caller may hold. */
+void gb_os_keep_loaded(void)
+{
+    static atomic_bool is_kept;
+#ifdef __GLIBC__
+    if (dladdr == NULL || dlerror == NULL || dlopen == NULL) {
+        return;
+    }
+#endif
+    Dl_info self;
+    if (atomic_exchange(&is_kept, true) || dladdr(&is_kept, &self) == 0) {
+        return;
+    }
+    if (dlopen(self.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE) == NULL) {
+        (void)dlerror(); /* the library is part of the executable */
+    }
+}

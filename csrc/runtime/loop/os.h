@@ -51,6 +51,10 @@ int gb_os_sync_data(int fd);
 int gb_os_suspend_search(unsigned long *saved);
 void gb_os_resume_search(unsigned long saved);
 
+/* Keeps dlclose from unmapping the library, or the plugin that contains it. Call it before a thread
+ * or a callback may outlive the host's last call. */
+void gb_os_keep_loaded(void);
+
 /* How many of the machine's `core_count` cores this process may run on. */
 uint32_t gb_os_usable_cores(uint32_t core_count);
 
