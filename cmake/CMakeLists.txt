@@ -6,21 +6,37 @@ cmake_minimum_required(VERSION 3.22)
 # One place for the version: the public header.
 file(READ "${CMAKE_CURRENT_SOURCE_DIR}/../include/goferbroke/version.h" GB_VERSION_HEADER)
 string(REGEX MATCH "GB_VERSION_STRING \"([0-9.]+)\"" _ "${GB_VERSION_HEADER}")
-project(goferbroke VERSION ${CMAKE_MATCH_1} LANGUAGES C DESCRIPTION "Decentralized clusters by gossip")
+set(GB_VERSION ${CMAKE_MATCH_1})
+if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
+    project(goferbroke VERSION ${GB_VERSION} LANGUAGES C DESCRIPTION "Decentralized clusters by gossip")
+else()
+    # A host that has no version would get ours as its CMAKE_PROJECT_VERSION.
+    project(goferbroke LANGUAGES C DESCRIPTION "Decentralized clusters by gossip")
+    set(PROJECT_VERSION ${GB_VERSION})
+endif()
 
 get_filename_component(GB_ROOT "${CMAKE_CURRENT_SOURCE_DIR}/.." ABSOLUTE)
-include(GNUInstallDirs)
-include(CMakePackageConfigHelpers)
-include(CTest)
 
 set(GB_SANITIZE "" CACHE STRING "Sanitizers, e.g. address,undefined or thread")
 option(GB_TLS "Support TLS, with OpenSSL 3" ON)
 option(GB_FUZZ "Build the fuzz targets (clang with libFuzzer)" OFF)
 option(GB_COSTS "Build the program whose costs scripts/costs compares" OFF)
 option(GB_WERROR "Warnings are errors" OFF)
+option(GB_INSTALL "Add the rules that install the library" ${PROJECT_IS_TOP_LEVEL})
 
-if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES)
-    set(CMAKE_BUILD_TYPE RelWithDebInfo CACHE STRING "Build type" FORCE)
+# These write cache variables, which a subproject would share with its host.
+if(GB_INSTALL)
+    include(GNUInstallDirs)
+    include(CMakePackageConfigHelpers)
+endif()
+if(PROJECT_IS_TOP_LEVEL)
+    include(CTest)
+    if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES)
+        set(CMAKE_BUILD_TYPE RelWithDebInfo CACHE STRING "Build type" FORCE)
+    endif()
+elseif(NOT GB_INSTALL)
+    # The host builds only the targets that it links.
+    set_property(DIRECTORY PROPERTY EXCLUDE_FROM_ALL ON)
 endif()
 
 # --- Compiling -------------------------------------------------------------------------------
@@ -167,6 +183,10 @@ endforeach()
 if(CMAKE_SYSTEM_NAME STREQUAL "Linux" AND NOT GB_SANITIZE AND NOT GB_FUZZ)
     target_link_options(goferbroke PRIVATE -Wl,--no-undefined)
 endif()
+if(CMAKE_SYSTEM_NAME STREQUAL "Linux")
+    # Threads and fork handlers may outlive the host's dlclose.
+    target_link_options(goferbroke PRIVATE -Wl,-z,nodelete)
+endif()
 # Build trees link the targets that were found, installed ones plain library names: a path of
 # the building machine must not get into the package.
 set(GB_INSTALLED_LIBRARIES uv cares)
@@ -175,7 +195,8 @@ set(GB_PC_LIBS_PRIVATE "-lpthread")
 # Debian 12 names libuv's archive libuv_a.a, so -luv fails in a static link. Naming that archive
 # instead would break links into a shared library, because it is not position-independent. Two
 # linker scripts make -luv resolve correctly in both kinds of link.
-if(GB_UV_FOUND AND NOT EXISTS "${GB_UV_LIBDIR}/libuv.a" AND EXISTS "${GB_UV_LIBDIR}/libuv_a.a")
+if(GB_INSTALL AND GB_UV_FOUND AND NOT EXISTS "${GB_UV_LIBDIR}/libuv.a"
+        AND EXISTS "${GB_UV_LIBDIR}/libuv_a.a")
     file(WRITE "${CMAKE_CURRENT_BINARY_DIR}/link/libuv.a" "INPUT(-luv_a)\n")
     file(WRITE "${CMAKE_CURRENT_BINARY_DIR}/link/libuv.so" "INPUT(libuv.so.1)\n")
     install(DIRECTORY "${CMAKE_CURRENT_BINARY_DIR}/link/"
@@ -199,34 +220,36 @@ add_library(GoferBroke::goferbroke_static ALIAS goferbroke_static)
 
 # --- Installing ------------------------------------------------------------------------------
 
-set(GB_PACKAGE_DIR "${CMAKE_INSTALL_LIBDIR}/cmake/GoferBroke")
-install(TARGETS goferbroke goferbroke_static EXPORT GoferBrokeTargets
-    LIBRARY DESTINATION "${CMAKE_INSTALL_LIBDIR}"
-    ARCHIVE DESTINATION "${CMAKE_INSTALL_LIBDIR}"
-    RUNTIME DESTINATION "${CMAKE_INSTALL_BINDIR}")
-install(DIRECTORY "${GB_ROOT}/include/goferbroke" DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}"
-    FILES_MATCHING PATTERN "*.h")
-install(EXPORT GoferBrokeTargets NAMESPACE GoferBroke:: DESTINATION "${GB_PACKAGE_DIR}")
-configure_package_config_file(GoferBrokeConfig.cmake.in GoferBrokeConfig.cmake
-    INSTALL_DESTINATION "${GB_PACKAGE_DIR}")
-write_basic_package_version_file(GoferBrokeConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
-install(FILES "${CMAKE_CURRENT_BINARY_DIR}/GoferBrokeConfig.cmake"
-    "${CMAKE_CURRENT_BINARY_DIR}/GoferBrokeConfigVersion.cmake" DESTINATION "${GB_PACKAGE_DIR}")
+if(GB_INSTALL)
+    set(GB_PACKAGE_DIR "${CMAKE_INSTALL_LIBDIR}/cmake/GoferBroke")
+    install(TARGETS goferbroke goferbroke_static EXPORT GoferBrokeTargets
+        LIBRARY DESTINATION "${CMAKE_INSTALL_LIBDIR}"
+        ARCHIVE DESTINATION "${CMAKE_INSTALL_LIBDIR}"
+        RUNTIME DESTINATION "${CMAKE_INSTALL_BINDIR}")
+    install(DIRECTORY "${GB_ROOT}/include/goferbroke" DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}"
+        FILES_MATCHING PATTERN "*.h")
+    install(EXPORT GoferBrokeTargets NAMESPACE GoferBroke:: DESTINATION "${GB_PACKAGE_DIR}")
+    configure_package_config_file(GoferBrokeConfig.cmake.in GoferBrokeConfig.cmake
+        INSTALL_DESTINATION "${GB_PACKAGE_DIR}")
+    write_basic_package_version_file(GoferBrokeConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
+    install(FILES "${CMAKE_CURRENT_BINARY_DIR}/GoferBrokeConfig.cmake"
+        "${CMAKE_CURRENT_BINARY_DIR}/GoferBrokeConfigVersion.cmake" DESTINATION "${GB_PACKAGE_DIR}")
 
-# The .pc file finds its prefix from where it lies, so that an installed tree can be moved.
-file(RELATIVE_PATH GB_PC_PREFIX
-    "/prefix/${CMAKE_INSTALL_LIBDIR}/pkgconfig" "/prefix")
-string(REGEX REPLACE "/$" "" GB_PC_PREFIX "${GB_PC_PREFIX}")
-configure_file(goferbroke.pc.in goferbroke.pc @ONLY)
-install(FILES "${CMAKE_CURRENT_BINARY_DIR}/goferbroke.pc"
-    DESTINATION "${CMAKE_INSTALL_LIBDIR}/pkgconfig")
-if(EXISTS "${GB_ROOT}/LICENSE")
-    install(FILES "${GB_ROOT}/LICENSE" DESTINATION "${CMAKE_INSTALL_DOCDIR}")
+    # The .pc file finds its prefix from where it lies, so that an installed tree can be moved.
+    file(RELATIVE_PATH GB_PC_PREFIX
+        "/prefix/${CMAKE_INSTALL_LIBDIR}/pkgconfig" "/prefix")
+    string(REGEX REPLACE "/$" "" GB_PC_PREFIX "${GB_PC_PREFIX}")
+    configure_file(goferbroke.pc.in goferbroke.pc @ONLY)
+    install(FILES "${CMAKE_CURRENT_BINARY_DIR}/goferbroke.pc"
+        DESTINATION "${CMAKE_INSTALL_LIBDIR}/pkgconfig")
+    if(EXISTS "${GB_ROOT}/LICENSE")
+        install(FILES "${GB_ROOT}/LICENSE" DESTINATION "${CMAKE_INSTALL_DOCDIR}")
+    endif()
 endif()
 
 # --- Tests -----------------------------------------------------------------------------------
 
-if(BUILD_TESTING)
+if(PROJECT_IS_TOP_LEVEL AND BUILD_TESTING)
     file(GLOB support CONFIGURE_DEPENDS "${GB_ROOT}/Tests/c/support/*.c")
     add_library(gb_test_support OBJECT ${support})
     target_include_directories(gb_test_support PRIVATE
@@ -267,7 +290,7 @@ if(BUILD_TESTING)
         set_tests_properties(unit_${layer} PROPERTIES TIMEOUT 300)
     endforeach()
 
-    if(NOT GB_SANITIZE AND NOT GB_FUZZ)
+    if(GB_INSTALL AND NOT GB_SANITIZE AND NOT GB_FUZZ)
         add_test(NAME install
             COMMAND ${CMAKE_COMMAND} -DBUILD_DIR=${CMAKE_BINARY_DIR} -DCONFIG=$<CONFIG>
                 -DCOMPILER=${CMAKE_C_COMPILER} -DGENERATOR=${CMAKE_GENERATOR}
@@ -275,6 +298,29 @@ if(BUILD_TESTING)
                 -DWORK_DIR=${CMAKE_BINARY_DIR}/install-test
                 -P "${GB_ROOT}/Tests/c/install/run.cmake")
         set_tests_properties(install PROPERTIES TIMEOUT 300)
+    endif()
+
+    # The library inside a host. The plugin contains the library, and has no special linker flag.
+    if(CMAKE_SYSTEM_NAME STREQUAL "Linux" AND NOT GB_SANITIZE AND NOT GB_FUZZ)
+        add_library(test_plugin MODULE ${GB_OBJECTS})
+        set_target_properties(test_plugin PROPERTIES LINKER_LANGUAGE C)
+        target_link_libraries(test_plugin PRIVATE ${GB_SYSTEM_LIBRARIES})
+        add_executable(host "${GB_ROOT}/Tests/c/host/host.c")
+        set_target_properties(host PROPERTIES C_EXTENSIONS ON ENABLE_EXPORTS ON)
+        target_include_directories(host PRIVATE "${GB_ROOT}/include")
+        target_link_libraries(host PRIVATE Threads::Threads ${CMAKE_DL_LIBS}
+            $<$<BOOL:${GB_TLS}>:OpenSSL::SSL>)
+        add_test(NAME host_endings COMMAND host $<TARGET_FILE:goferbroke> 0 200)
+        add_test(NAME host_endings_of_plugin COMMAND host $<TARGET_FILE:test_plugin> 200 42)
+        add_test(NAME host_imports
+            COMMAND ${CMAKE_COMMAND} -DLIBRARY=$<TARGET_FILE:goferbroke> -DNM=${CMAKE_NM}
+                -P "${GB_ROOT}/Tests/c/host/imports.cmake")
+        add_test(NAME host_subproject
+            COMMAND ${CMAKE_COMMAND} -DCOMPILER=${CMAKE_C_COMPILER} -DGENERATOR=${CMAKE_GENERATOR}
+                -DTLS=${GB_TLS} -DWORK_DIR=${CMAKE_BINARY_DIR}/subproject-test
+                -P "${GB_ROOT}/Tests/c/host/subproject.cmake")
+        set_tests_properties(host_endings host_endings_of_plugin host_imports host_subproject
+            PROPERTIES TIMEOUT 300)
     endif()
 endif()
 

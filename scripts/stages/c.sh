@@ -110,7 +110,8 @@ check_without_tls() {
         run_unit without-tls "test_tls tls_text."
 }
 
-# The installed package used from outside. A long run also runs all unit tests through ctest.
+# The installed package used from outside, and the library inside a host (Tests/c/host).
+# A long run also runs all unit tests through ctest.
 stage_c-install() {
     local tests=(--exclude-regex '^unit_')
     [ "$is_long" = no ] || tests=()

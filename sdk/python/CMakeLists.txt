@@ -22,7 +22,6 @@ if(GOFERBROKE_USE_INSTALLED)
     target_link_libraries(_native PRIVATE PkgConfig::GOFERBROKE)
     set_target_properties(_native PROPERTIES INSTALL_RPATH_USE_LINK_PATH ON)
 else()
-    set(BUILD_TESTING OFF CACHE BOOL "Build the tests of the C core")
     # core/ has symbolic links in a checkout, and copies in the source distribution.
     add_subdirectory(core/cmake core EXCLUDE_FROM_ALL)
     target_link_libraries(_native PRIVATE GoferBroke::goferbroke_static)
