@@ -100,6 +100,9 @@ gb_err gb_node_snapshot(gb_node *node, const char *group, gb_snapshot **out)
     if (group != NULL && group[0] == '\0') {
         return GB_EGROUP;
     }
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     gb_snapshot *snapshot = gb_alloc_zeroed(node->allocator, sizeof *snapshot);
     if (snapshot == NULL) {
         return GB_ENOMEM;

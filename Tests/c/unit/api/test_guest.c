@@ -59,6 +59,7 @@ static void write_in_child(gb_node *node)
     require(gb_node_join_through(node, "127.0.0.1:1", 1000, &id, NULL) == GB_ECLOSED);
     require(gb_node_join(node) == GB_ECLOSED);
     require(gb_node_leave(node) == GB_ECLOSED);
+    require(gb_node_when_synced(node, 1000, &id, NULL) == GB_ECLOSED);
     gb_node_watch(node, 0);
 }
 
@@ -85,6 +86,8 @@ static void read_in_child(gb_node *node)
     require(gb_node_read_network(node, &network) == GB_ECLOSED);
     require(gb_node_read_security(node, &security) == GB_ECLOSED);
     require(gb_node_storage_error(node, NULL) == GB_ECLOSED);
+    gb_snapshot *snapshot = NULL;
+    require(gb_node_snapshot(node, "app", &snapshot) == GB_ECLOSED);
     require(!gb_node_check_token(node, text, &flag));
     gb_node_members(node, refuse_member, NULL);
 }
