@@ -1769,6 +1769,10 @@ int gb_os_suspend_search(unsigned long *saved);
 void gb_os_resume_search(unsigned long saved);
 
 
+
+void gb_os_keep_loaded(void);
+
+
 uint32_t gb_os_usable_cores(uint32_t core_count);
 
 #endif
@@ -1837,6 +1841,8 @@ typedef struct gb_loop_hooks {
 
     bool (*stop)(gb_loop *loop);
 
+    void (*end_thread)(void);
+
     void (*deinit)(gb_loop *loop);
 } gb_loop_hooks;
 
@@ -1849,6 +1855,8 @@ struct gb_loop {
     uv_check_t check;
     uv_timer_t timer;
     pthread_t thread;
+    pid_t process_id;
+    unsigned fork_depth;
 
     gb_heap timers;
     size_t timer_count;
@@ -1894,6 +1902,9 @@ static inline gb_time_us gb_now(void)
 
 gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, gb_loop **out,
                      gb_err_info *info);
+
+
+bool gb_loop_is_inherited(const gb_loop *loop);
 
 int gb_thread_start(pthread_t *thread, void *(*run)(void *user), void *user);
 
@@ -2202,6 +2213,68 @@ gb_err gb_listener_start(gb_listener *listener, gb_conn_set *set, const gb_liste
                          uint8_t role);
 
 void gb_listener_stop(gb_listener *listener);
+
+#endif
+#line 1 "csrc/runtime/loop/fork.h"
+
+
+
+
+
+
+#ifndef GB_TRANSPORT_LOOP_FORK_H
+#define GB_TRANSPORT_LOOP_FORK_H
+
+#include <sys/socket.h>
+#include <sys/types.h>
+#include <uv.h>
+
+
+
+
+void gb_fork_postpone(void);
+void gb_fork_allow(void);
+
+
+void gb_fork_await(void);
+
+
+
+unsigned gb_fork_depth(void);
+
+
+typedef struct gb_fork_hooks {
+    void (*before)(void);
+    void (*after_in_parent)(void);
+    void (*after_in_child)(void);
+} gb_fork_hooks;
+
+
+void gb_fork_set_hooks(const gb_fork_hooks *hooks);
+
+
+int gb_fd_own(int fd);
+void gb_fd_disown(int fd);
+
+
+int gb_fd_open(int directory, const char *path, int flags);
+int gb_fd_socket(int family, int type);
+int gb_fd_accept(int listener, struct sockaddr_storage *address);
+int gb_fd_duplicate(int fd);
+int gb_fd_close(int fd);
+
+
+
+int gb_fd_raise(int fd);
+
+
+int gb_uv_loop_init(uv_loop_t *loop);
+int gb_uv_loop_close(uv_loop_t *loop);
+int gb_uv_tcp_init(uv_loop_t *loop, uv_tcp_t *tcp, unsigned family);
+int gb_uv_pipe_init(uv_loop_t *loop, uv_pipe_t *stream);
+int gb_uv_tcp_connect(uv_connect_t *request, uv_tcp_t *tcp, const struct sockaddr *address,
+                      uv_connect_cb done);
+void gb_uv_stream_close(uv_handle_t *stream, uv_close_cb done);
 
 #endif
 #line 1 "csrc/runtime/handoff/member_snapshot.h"
@@ -4165,6 +4238,7 @@ int64_t gb_tls_expires_at(const gb_tls_session *session);
 
 
 
+
 typedef enum gb_node_state {
     GB_NODE_ATTACHING,
     GB_NODE_RUNNING,
@@ -4399,6 +4473,7 @@ struct gb_node {
     uint32_t client_count_max;
     gb_network_options network;
     struct gb_map *map;
+    unsigned fork_depth;
 
 
     _Atomic uint64_t generation;
@@ -4479,6 +4554,21 @@ struct gb_node {
 
 #define GB_NODE_SHELL_SIZE offsetof(gb_node, name)
 
+
+
+static inline bool gb_node_is_inherited(const gb_node *node)
+{
+    return node->fork_depth != gb_fork_depth();
+}
+
+
+static inline bool gb_node_is_closed(const gb_node *node)
+{
+    return atomic_load(&node->is_closed) || gb_node_is_inherited(node);
+}
+
+
+gb_err gb_node_fail_inherited(gb_err_info *info);
 
 void gb_node_mark_dirty(gb_node *node);
 
@@ -7878,6 +7968,34 @@ void gb_node_drain(gb_node *node, gb_time_us now);
 
 
 bool gb_node_leave_if_drained(gb_node *node, gb_time_us now);
+
+#endif
+#line 1 "csrc/runtime/loop/cancel.h"
+
+
+#ifndef GB_TRANSPORT_LOOP_CANCEL_H
+#define GB_TRANSPORT_LOOP_CANCEL_H
+
+#include <pthread.h>
+
+static inline int gb_cancel_disable(void)
+{
+    int before = PTHREAD_CANCEL_ENABLE;
+    (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &before);
+    return before;
+}
+
+static inline void gb_cancel_restore(const int *before)
+{
+    int ignored = 0;
+    (void)pthread_setcancelstate(*before, &ignored);
+}
+
+
+
+#define GB_DEFER_CANCEL()                                                                          \
+    __attribute__((cleanup(gb_cancel_restore), unused)) const int gb_cancel_before =               \
+        gb_cancel_disable()
 
 #endif
 #line 1 "csrc/codec/hello.h"
@@ -13324,51 +13442,6 @@ void gb_expose_readings(gb_exposition *text, const gb_readings *readings);
 void gb_expose_process(gb_exposition *text);
 
 #endif
-#line 1 "csrc/runtime/loop/fork.h"
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_LOOP_FORK_H
-#define GB_TRANSPORT_LOOP_FORK_H
-
-#include <sys/socket.h>
-#include <sys/types.h>
-#include <uv.h>
-
-
-
-
-void gb_fork_postpone(void);
-void gb_fork_allow(void);
-
-
-int gb_fd_own(int fd);
-void gb_fd_disown(int fd);
-
-
-int gb_fd_open(int directory, const char *path, int flags);
-int gb_fd_socket(int family, int type);
-int gb_fd_accept(int listener, struct sockaddr_storage *address);
-int gb_fd_duplicate(int fd);
-int gb_fd_close(int fd);
-
-
-
-int gb_fd_raise(int fd);
-
-
-int gb_uv_loop_init(uv_loop_t *loop);
-int gb_uv_loop_close(uv_loop_t *loop);
-int gb_uv_tcp_init(uv_loop_t *loop, uv_tcp_t *tcp, unsigned family);
-int gb_uv_pipe_init(uv_loop_t *loop, uv_pipe_t *stream);
-int gb_uv_tcp_connect(uv_connect_t *request, uv_tcp_t *tcp, const struct sockaddr *address,
-                      uv_connect_cb done);
-void gb_uv_stream_close(uv_handle_t *stream, uv_close_cb done);
-
-#endif
 #line 1 "csrc/net/dialer.h"
 
 
@@ -14154,6 +14227,31 @@ bool gb_node_inspect(gb_node *node, const gb_event *event);
 void gb_node_begin_reports(gb_node *node);
 
 void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now);
+
+#endif
+#line 1 "csrc/tls/gate.h"
+
+
+
+
+
+
+#ifndef GB_TLS_GATE_H
+#define GB_TLS_GATE_H
+
+#include <stdbool.h>
+
+#define GB_TLS_UNAVAILABLE_TEXT "OpenSSL has been shut down, or cannot be initialized"
+
+
+
+
+bool gb_tls_enter(void);
+void gb_tls_leave(void);
+
+
+
+void gb_tls_end_thread(void);
 
 #endif
 #line 1 "csrc/node/metrics.h"
@@ -16741,6 +16839,9 @@ gb_err gb_node_snapshot(gb_node *node, const char *group, gb_snapshot **out)
     if (group != NULL && group[0] == '\0') {
         return GB_EGROUP;
     }
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     gb_snapshot *snapshot = gb_alloc_zeroed(node->allocator, sizeof *snapshot);
     if (snapshot == NULL) {
         return GB_ENOMEM;
@@ -16832,6 +16933,7 @@ void gb_snapshot_free(gb_snapshot *snapshot)
 #undef LINK_TIMEOUT_MIN_US
 #undef SECOND_US
 #line 1 "csrc/api/start.c"
+
 
 
 
@@ -16955,6 +17057,7 @@ static gb_err set_shared_limits__start(gb_node *node, void *limits, gb_time_us n
 
 gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     if (config == NULL) {
         return gb_err_info_set(info, GB_ENOMEM, 0, "create configuration: out of memory");
     }
@@ -17049,8 +17152,9 @@ static bool leave_without_handlers__start(gb_node *node)
 
 gb_err gb_node_stop(gb_node *node, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     bool is_undelivered = false;
-    if (node != NULL && leave_without_handlers__start(node)) {
+    if (node != NULL && !gb_loop_is_inherited(node->loop) && leave_without_handlers__start(node)) {
         wait_until_closed__start(node);
         is_undelivered = atomic_load(&node->is_leave_undelivered);
     }
@@ -17069,6 +17173,9 @@ gb_err gb_node_event_wait(gb_node *node, int timeout_ms, const gb_event **out)
 {
     if (node == NULL) {
         return GB_EINVAL;
+    }
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
     }
     struct pollfd readable = {.fd = gb_node_event_fd(node), .events = POLLIN};
     if (readable.fd < 0) {
@@ -17553,6 +17660,7 @@ gb_err gb_node_get_shared_as_string(gb_node *node, const char *group, const char
 
 
 
+
 #include <string.h>
 #include <uv.h>
 
@@ -17725,6 +17833,7 @@ gb_err gb_bridge_open_client(const char *door, const char *name,
                              const gb_security_options *security, uint64_t timeout_us,
                              gb_client **out, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     gb_err_info own_info;
     info = info == NULL ? &own_info : info;
     gb_err_info_clear(info);
@@ -17768,6 +17877,7 @@ gb_err gb_bridge_open_client(const char *door, const char *name,
 
 void gb_client_close(gb_client *client)
 {
+    GB_DEFER_CANCEL();
     if (client == NULL) {
         return;
     }
@@ -27233,8 +27343,6 @@ bool peer_adopt_addresses(gb_engine *e, gb_peer__peer *peer, const gb_record *be
     return is_changed;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_TICK_PHASES")
 #undef ENGINE_TICK_PHASES
@@ -27393,6 +27501,8 @@ void self_refute(gb_engine *e, uint64_t incarnation)
 }
 #pragma pop_macro("ENGINE_TICK_PHASES")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("BATCH_GROWTH_MAX")
 #pragma push_macro("ENGINE_STREAM_BYTES")
@@ -39518,8 +39628,6 @@ gb_time_us join_due(gb_engine *e)
 #pragma pop_macro("ENGINE_SWEEP_ANSWERS_MAX")
 #pragma pop_macro("ENGINE_SWEEP_PAUSE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("DEGREE")
 #undef DEGREE
@@ -39670,6 +39778,8 @@ void zone_tree_free(const gb_engine *e, gb_zone_tree *tree)
 }
 #pragma pop_macro("DEGREE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("NO_ZONE")
 #pragma push_macro("ZONE_TAG")
@@ -51982,8 +52092,6 @@ uint64_t gb_inventory_missing_count(const gb_engine *e)
 #pragma pop_macro("COMPARE_PAUSE_US_PER_ENTRY")
 #pragma pop_macro("UNREPORTED_AGE_MS")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("FIRST_TIME_PROCESS")
 #pragma push_macro("MARKS_KEPT")
@@ -52237,6 +52345,8 @@ bool gb_legacy_read_stored(gb_delta *delta)
 #pragma pop_macro("MARK_HEADER_SIZE")
 #pragma pop_macro("PURGE_ROW_SIZE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("TRANSIT_ALLOWANCE")
 #pragma push_macro("WALK_PAUSE")
@@ -63808,6 +63918,7 @@ gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_
 #pragma push_macro("DNS_TYPE_SRV")
 #pragma push_macro("ORDERED_COUNT")
 #pragma push_macro("SRV_NDOTS_MAX")
+#pragma push_macro("SRV_SOCKETS_MAX")
 #pragma push_macro("SRV_TARGETS_TIMEOUT_US")
 #pragma push_macro("SRV_TIMEOUT_MS")
 #pragma push_macro("SRV_TRIES")
@@ -63816,6 +63927,7 @@ gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_
 #undef DNS_TYPE_SRV
 #undef ORDERED_COUNT
 #undef SRV_NDOTS_MAX
+#undef SRV_SOCKETS_MAX
 #undef SRV_TARGETS_TIMEOUT_US
 #undef SRV_TIMEOUT_MS
 #undef SRV_TRIES
@@ -63851,6 +63963,8 @@ gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_
 
 #define SRV_TIMEOUT_MS 2000
 #define SRV_TRIES 2
+
+#define SRV_SOCKETS_MAX 16
 
 #define SRV_NDOTS_MAX 15
 
@@ -63972,31 +64086,43 @@ static void on_answer__srv(void *user, int status, int timeouts, unsigned char *
 }
 
 
+
+typedef struct socket_set__srv {
+    struct pollfd fds[SRV_SOCKETS_MAX];
+    nfds_t count;
+} socket_set__srv;
+
+
 static void on_socket_state__srv(void *user, ares_socket_t fd, int is_read, int is_written)
 {
-    (void)user;
-    if (is_read != 0 || is_written != 0) {
-        (void)gb_fd_own(fd);
-    } else {
+    socket_set__srv *sockets = user;
+    nfds_t at = 0;
+    while (at < sockets->count && sockets->fds[at].fd != fd) {
+        at++;
+    }
+    int events = (is_read != 0 ? POLLIN : 0) | (is_written != 0 ? POLLOUT : 0);
+    if (events == 0) {
         gb_fd_disown(fd);
+        if (at < sockets->count) {
+            sockets->count--;
+            sockets->fds[at] = sockets->fds[sockets->count];
+        }
+        return;
+    }
+    (void)gb_fd_own(fd);
+    if (at < SRV_SOCKETS_MAX) {
+        sockets->fds[at] = (struct pollfd){.fd = fd, .events = (short)events};
+        sockets->count += at == sockets->count ? 1 : 0;
     }
 }
 
 
-static void channel_turn__srv(ares_channel channel)
+static void channel_turn__srv(ares_channel channel, const socket_set__srv *sockets)
 {
-    ares_socket_t sockets[ARES_GETSOCK_MAXNUM];
-    struct pollfd fds[ARES_GETSOCK_MAXNUM];
-    nfds_t count = 0;
-
-    unsigned mask = (unsigned)ares_getsock(channel, sockets, ARES_GETSOCK_MAXNUM);
-    for (unsigned i = 0; i < ARES_GETSOCK_MAXNUM; i++) {
-        int events = ((mask >> i & 1U) != 0 ? POLLIN : 0) |
-                     ((mask >> (i + ARES_GETSOCK_MAXNUM) & 1U) != 0 ? POLLOUT : 0);
-        if (events != 0) {
-            fds[count++] = (struct pollfd){.fd = sockets[i], .events = (short)events};
-        }
-    }
+    GB_ASSERT(sockets->count <= SRV_SOCKETS_MAX);
+    socket_set__srv polled = *sockets;
+    struct pollfd *fds = polled.fds;
+    nfds_t count = polled.count;
     struct timeval longest = {.tv_sec = 1};
     struct timeval memory;
     const struct timeval *wait = ares_timeout(channel, &longest, &memory);
@@ -64010,14 +64136,14 @@ static void channel_turn__srv(ares_channel channel)
     gb_fork_allow();
 }
 
-static srv_query__srv channel_search__srv(ares_channel channel, const char *name)
+static srv_query__srv channel_search__srv(ares_channel channel, const socket_set__srv *sockets, const char *name)
 {
     srv_query__srv query = {0};
     gb_fork_postpone();
     ares_search(channel, name, DNS_CLASS_IN, DNS_TYPE_SRV, on_answer__srv, &query);
     gb_fork_allow();
     while (!query.is_done) {
-        channel_turn__srv(channel);
+        channel_turn__srv(channel, sockets);
     }
     return query;
 }
@@ -64049,10 +64175,12 @@ static srv_query__srv srv_search__srv(const char *name, bool is_list_first)
     uv_once(&once, library_init__srv);
     gb_fd_guard_standard();
     ares_channel channel;
+    socket_set__srv sockets = {0};
     struct ares_options options = {.timeout = SRV_TIMEOUT_MS,
                                    .tries = SRV_TRIES,
                                    .ndots = SRV_NDOTS_MAX,
-                                   .sock_state_cb = on_socket_state__srv};
+                                   .sock_state_cb = on_socket_state__srv,
+                                   .sock_state_cb_data = &sockets};
     int mask = ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_SOCK_STATE_CB |
                (is_list_first ? ARES_OPT_NDOTS : 0);
     gb_fork_postpone();
@@ -64061,7 +64189,7 @@ static srv_query__srv srv_search__srv(const char *name, bool is_list_first)
     if (status != ARES_SUCCESS) {
         return (srv_query__srv){.status = status};
     }
-    srv_query__srv query = channel_search__srv(channel, name);
+    srv_query__srv query = channel_search__srv(channel, &sockets, name);
     gb_fork_postpone();
     ares_destroy(channel);
     gb_fork_allow();
@@ -64213,12 +64341,11 @@ int gb_name_lookup(const char *name, uint16_t port, uint64_t seed,
 #pragma pop_macro("DNS_TYPE_SRV")
 #pragma pop_macro("ORDERED_COUNT")
 #pragma pop_macro("SRV_NDOTS_MAX")
+#pragma pop_macro("SRV_SOCKETS_MAX")
 #pragma pop_macro("SRV_TARGETS_TIMEOUT_US")
 #pragma pop_macro("SRV_TIMEOUT_MS")
 #pragma pop_macro("SRV_TRIES")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #pragma push_macro("OWN_PAUSE_US")
 #undef OWN_PAUSE_US
@@ -64472,6 +64599,9 @@ void gb_node_publish_network(gb_node *node)
 
 gb_err gb_node_read_network(gb_node *node, gb_network_status *out)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (out == NULL || out->size < GB_SIZE_THROUGH(gb_network_status, reserved)) {
         return GB_EINVAL;
     }
@@ -64584,6 +64714,8 @@ bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *add
 }
 #pragma pop_macro("OWN_PAUSE_US")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/admission.c"
 
@@ -65232,7 +65364,7 @@ void gb_node_release_place(gb_node *node, const gb_event *done)
 
 static gb_err check_sendable__calls(gb_node *node, const gb_call *call, gb_err_info *info)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return gb_err_info_set(info, GB_ECLOSED, 0, "call: the node has stopped");
     }
     uint32_t size_max = atomic_load(&node->value_size_max);
@@ -65329,7 +65461,7 @@ gb_err gb_node_emit(gb_node *node, const gb_call *call, gb_err_info *info)
 
 gb_err gb_node_cancel(gb_node *node, uint64_t id)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_command *command = gb_command_make(node, GB_COMMAND_CANCEL, 0);
@@ -65374,7 +65506,7 @@ gb_err gb_node_answer(gb_node *node, uint64_t id, gb_err code, gb_slice payload)
         code != GB_EDIED) {
         return GB_EINVAL;
     }
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_err refusal = payload.len > atomic_load(&node->value_size_max) ? GB_EVALUE_SIZE
@@ -65694,6 +65826,7 @@ void gb_node_retry_answers(gb_node *node, gb_time_us now)
 
 
 
+
 #define RETRY_PAUSE_US 10000
 
 
@@ -65778,6 +65911,10 @@ void gb_node_follow_config(gb_node *node, gb_time_us now)
 
 bool gb_node_read_config(gb_node *node, gb_config_visitor *visit, void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return false;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     const gb_config_snapshot__cluster_config *snapshot = atomic_load(&node->config);
     for (uint32_t i = 0; snapshot != NULL && i < snapshot->count; i++) {
@@ -65827,6 +65964,7 @@ gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/node/commands.c"
+
 
 
 
@@ -65888,8 +66026,9 @@ gb_slice gb_command_copy(uint8_t **at, gb_slice bytes)
 
 gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
 {
+    GB_DEFER_CANCEL();
     gb_loop *loop = node->loop;
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     if (pthread_equal(pthread_self(), loop->thread)) {
@@ -65916,7 +66055,7 @@ gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument)
 gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user)
 {
     GB_ASSERT(!atomic_load(&node->should_close));
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_command *command = gb_command_make(node, GB_COMMAND_JOB, 0);
@@ -65930,7 +66069,7 @@ gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user)
 
 static gb_err post_simple__commands(gb_node *node, gb_command_kind kind)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_command *command = gb_command_make(node, kind, 0);
@@ -65970,7 +66109,7 @@ static bool check_forgettable__commands(void *user, const gb_member *member)
 
 gb_err gb_node_forget(gb_node *node, gb_slice name)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     forget_check__commands check = {.name = name, .err = GB_EUNKNOWN_NODE};
@@ -65989,7 +66128,7 @@ gb_err gb_node_forget(gb_node *node, gb_slice name)
 
 gb_err gb_node_act(gb_node *node, const gb_action *action)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_command *command =
@@ -66006,7 +66145,7 @@ gb_err gb_node_act(gb_node *node, const gb_action *action)
 
 gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_command *command = gb_command_make(node, GB_COMMAND_CONFIGURE, 0);
@@ -66046,7 +66185,8 @@ static void append_own_seeds__commands(gb_address_list *list, const gb_endpoint 
 
 gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count)
 {
-    if (atomic_load(&node->is_closed)) {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_address_list *list = gb_alloc(node->allocator, sizeof *list);
@@ -66087,6 +66227,9 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
 gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uint32_t request_id,
                            gb_slice payload)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (frame_type != GB_FRAME_CLIENT_RESPONSE && frame_type != GB_FRAME_CLIENT_ITEM) {
         return GB_EINVAL;
     }
@@ -66140,7 +66283,7 @@ static gb_key_place own_place__commands(void *user, gb_lane lane, gb_slice group
 static gb_err own_check__commands(const gb_node *node, gb_lane lane, gb_slice group, gb_slice key,
                         bool is_deletion)
 {
-    if (atomic_load(&node->is_closed)) {
+    if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     if (lane != GB_LANE_USER && lane != GB_LANE_SYSTEM && lane != GB_LANE_CONFIG) {
@@ -66553,6 +66696,10 @@ gb_err gb_node_read_versions(gb_node *node, gb_member_versions *entries, size_t 
 
 bool gb_node_check_token(gb_node *node, gb_slice token, bool *is_read_only)
 {
+    if (gb_node_is_inherited(node)) {
+        *is_read_only = true;
+        return false;
+    }
     gb_reloader_state state;
     gb_reloader_read(node->security.reloader, &state);
     gb_access access = gb_security_check_token(state.security, token);
@@ -67098,6 +67245,7 @@ gb_time_us gb_node_joins_deadline(const gb_node *node)
 
 
 
+
 static void on_loop_deinit__loop_open(gb_loop *loop)
 {
     gb_dns_deinit(loop);
@@ -67118,6 +67266,7 @@ static void on_prepare__loop_open(gb_loop *loop)
 static const gb_loop_hooks loop_hooks__loop_open = {
     .prepare = on_prepare__loop_open,
     .stop = gb_dns_stop,
+    .end_thread = gb_tls_end_thread,
     .deinit = on_loop_deinit__loop_open,
 };
 
@@ -67144,6 +67293,7 @@ gb_err gb_loop_open(const gb_loop_options *options, gb_loop **out, gb_err_info *
 #undef PATIENCE_NS
 #undef RESPONSIVE_US
 #line 1 "csrc/node/metrics.c"
+
 
 
 
@@ -67356,6 +67506,10 @@ static gb_err read_all__metrics(gb_node *node, gb_readings *r)
 gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
                          size_t capacity, size_t *size)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if ((flags & ~GB_METRICS_PROCESS) != 0 || size == NULL || (out == NULL && capacity > 0)) {
         return GB_EINVAL;
     }
@@ -67402,6 +67556,7 @@ gb_err gb_node_metrics(gb_node *node, uint32_t flags, char *out, size_t capacity
 
 
 
+
 void gb_command_list_init(gb_command_list *list)
 {
     list->first = NULL;
@@ -67428,6 +67583,12 @@ gb_command *gb_command_list_pop(gb_command_list *list)
         }
     }
     return command;
+}
+
+gb_err gb_node_fail_inherited(gb_err_info *info)
+{
+    return gb_err_info_set(info, GB_ECLOSED, 0,
+                           "the node belongs to the parent process; open nodes after fork");
 }
 
 void gb_node_mark_dirty(gb_node *node)
@@ -67530,6 +67691,7 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings)
 
 
 
+
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -67599,6 +67761,7 @@ static uint64_t random_u64__open(void)
 static gb_err node_init__open(gb_node *node, const gb_node_options *options)
 {
     memset((uint8_t *)node + GB_NODE_SHELL_SIZE, 0, sizeof *node - GB_NODE_SHELL_SIZE);
+    node->fork_depth = gb_fork_depth();
     node->member_door.fd = -1;
     node->client_door.fd = -1;
     node->socket_door.fd = -1;
@@ -68032,6 +68195,7 @@ static void node_wait_gone__open(gb_node *node)
 
 gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     gb_err_info_clear(info);
     gb_node_options full;
     gb_err err = gb_options_copy(&full, sizeof full, options,
@@ -68043,6 +68207,11 @@ gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out
     err = options_check__open(options, info);
     if (err != GB_OK) {
         return err;
+    }
+    if (gb_loop_is_inherited(loop)) {
+        return gb_err_info_set(
+            info, GB_ECLOSED, 0,
+            "open node: the loop belongs to the parent process; open a loop after fork");
     }
     if (pthread_equal(pthread_self(), loop->thread)) {
         return gb_err_info_set(info, GB_EBUSY, 0, "open node: called from the loop's thread");
@@ -68083,8 +68252,11 @@ gb_err gb_node_close(gb_node *node)
 
 gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     gb_err_info_clear(info);
-    if (node == NULL) {
+
+
+    if (node == NULL || gb_loop_is_inherited(node->loop)) {
         return GB_OK;
     }
     if (pthread_equal(pthread_self(), node->loop->thread)) {
@@ -68411,6 +68583,7 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now)
 #undef DEFAULT_SEED_PORT
 #undef SECOND_US
 #line 1 "csrc/node/problems.c"
+
 
 
 
@@ -68790,6 +68963,10 @@ gb_time_us gb_node_checks_deadline(const gb_node *node)
 gb_err gb_node_problems(gb_node *node, bool (*visit)(void *user, const gb_problem *problem),
                         void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     return gb_problems_visit(&node->problems, visit, user);
 }
 
@@ -68865,6 +69042,7 @@ bool gb_bridge_publish_problems(gb_node *node)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/node/read.c"
+
 
 
 
@@ -68954,6 +69132,9 @@ static bool own_is_gone__read(const gb_record *record)
 gb_err gb_node_get(gb_node *node, gb_slice name, gb_lane lane, gb_slice group, gb_slice key,
                    gb_record **out, uint64_t *generation)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (lane >= GB_LANE_COUNT) {
         return GB_ENOTFOUND;
     }
@@ -69076,6 +69257,10 @@ gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
                     bool (*visit)(void *user, const gb_record *record), void *user,
                     uint64_t *generation)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (lane >= GB_LANE_COUNT) {
         return GB_EINVAL;
     }
@@ -69104,6 +69289,10 @@ gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
 
 void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *member), void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     gb_members *members = gb_members_ref(atomic_load(&node->members));
     gb_epoch_exit(section);
@@ -69117,6 +69306,10 @@ void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *m
 
 void gb_node_read_stats(gb_node *node, gb_engine_stats *out)
 {
+    if (gb_node_is_inherited(node)) {
+        memset(out, 0, sizeof *out);
+        return;
+    }
     (void)pthread_mutex_lock(&node->stats_mutex);
     *out = node->stats;
     (void)pthread_mutex_unlock(&node->stats_mutex);
@@ -69137,6 +69330,9 @@ bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE])
 
 void gb_node_watch(gb_node *node, uint64_t bits)
 {
+    if (gb_node_is_inherited(node)) {
+        return;
+    }
     gb_engine_watch(node->engine, bits);
     atomic_store(&node->is_watching, bits != 0);
 
@@ -69149,11 +69345,14 @@ void gb_node_watch(gb_node *node, uint64_t bits)
 
 int gb_node_event_fd(gb_node *node)
 {
-    return node->events.read_fd;
+    return gb_node_is_inherited(node) ? -1 : node->events.read_fd;
 }
 
 void gb_node_event_again(gb_node *node)
 {
+    if (gb_node_is_inherited(node)) {
+        return;
+    }
     if (node->events.entry != NULL) {
         gb_poll_entry_tell(node->events.entry);
     }
@@ -69161,6 +69360,9 @@ void gb_node_event_again(gb_node *node)
 
 gb_err gb_node_event_next(gb_node *node, const gb_event **out)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     gb_err err = gb_event_queue_next(&node->events, out);
     if (err == GB_OK && (*out)->kind == GB_EVENT_CALL_DONE) {
         gb_node_release_place(node, *out);
@@ -69672,6 +69874,7 @@ gb_err gb_node_restore(gb_node *node, const gb_node_options *options, gb_err_inf
 
 
 
+
 #include <stdio.h>
 #include <string.h>
 
@@ -69843,12 +70046,19 @@ void gb_node_follow_security(gb_node *node)
 
 gb_err gb_node_set_security(gb_node *node, const gb_security_options *options, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return gb_node_fail_inherited(info);
+    }
     gb_err_info_clear(info);
     return gb_reloader_load(node->security.reloader, options, info);
 }
 
 gb_err gb_node_read_security(gb_node *node, gb_security_status *out)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (out == NULL || out->size < GB_SIZE_THROUGH(gb_security_status, plain_links) ||
         out->size > GB_OPTIONS_SIZE_MAX) {
         return GB_EINVAL;
@@ -69876,6 +70086,9 @@ gb_err gb_node_read_security(gb_node *node, gb_security_status *out)
 
 gb_err gb_node_read_revocations(gb_node *node, gb_revocation_status *out)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     if (out == NULL || out->size < GB_SIZE_THROUGH(gb_revocation_status, revoked_id) ||
         out->size > GB_OPTIONS_SIZE_MAX) {
         return GB_EINVAL;
@@ -69892,6 +70105,9 @@ gb_err gb_node_read_revocations(gb_node *node, gb_revocation_status *out)
 
 bool gb_node_is_revoked(gb_node *node, gb_slice status)
 {
+    if (gb_node_is_inherited(node)) {
+        return true;
+    }
     gb_reloader_state state;
     gb_reloader_read(node->security.reloader, &state);
     bool is_revoked = gb_security_is_revoked(state.security, gb_published_find(status, "serials="));
@@ -70115,6 +70331,7 @@ bool gb_node_reads_seed_files(const gb_node *node)
 
 
 
+
 typedef struct service_call__services {
     const gb_service_change *change;
     gb_err_info *info;
@@ -70278,6 +70495,10 @@ gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot)
 gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visitor *visit,
                               void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     gb_err err = gb_catalog_list(node->engine, service, visit, user);
     gb_epoch_exit(section);
@@ -70327,6 +70548,10 @@ static uint64_t random_for_pick__services(gb_node *node)
 gb_err gb_node_pick_instance(gb_node *node, gb_slice service, gb_instance_visitor *visit,
                              void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     gb_err err = gb_catalog_pick(node->engine, service, random_for_pick__services(node), visit, user);
     gb_epoch_exit(section);
@@ -70336,6 +70561,10 @@ gb_err gb_node_pick_instance(gb_node *node, gb_slice service, gb_instance_visito
 gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick_options *options,
                                   gb_instance_visitor *visit, void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     gb_pick_options known;
     gb_err err = gb_options_copy(&known, sizeof known, options,
                                  GB_SIZE_THROUGH(gb_pick_options, fallback_ms), "pick", NULL);
@@ -70351,6 +70580,9 @@ gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick
 
 uint64_t gb_node_service_revision(gb_node *node, gb_slice service)
 {
+    if (gb_node_is_inherited(node)) {
+        return 0;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     uint64_t revision = gb_catalog_revision(node->engine, service);
     gb_epoch_exit(section);
@@ -70359,6 +70591,7 @@ uint64_t gb_node_service_revision(gb_node *node, gb_slice service)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/node/shared.c"
+
 
 
 
@@ -70427,6 +70660,9 @@ gb_err gb_node_delete_shared(gb_node *node, gb_slice group, gb_slice key, gb_err
 gb_err gb_node_get_shared(gb_node *node, gb_slice group, gb_slice key, gb_shared_value *out,
                           gb_record **record)
 {
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
     gb_time_us now = gb_now();
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     gb_err err = gb_values_get(node->engine, now, group, key, record);
@@ -70439,6 +70675,10 @@ gb_err gb_node_get_shared(gb_node *node, gb_slice group, gb_slice key, gb_shared
 
 bool gb_node_list_shared(gb_node *node, gb_slice group, gb_shared_visitor *visit, void *user)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return false;
+    }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
     bool is_synced = gb_engine_list_shared(node->engine, gb_now(), group, visit, user);
     gb_epoch_exit(section);
@@ -70542,8 +70782,13 @@ gb_err gb_bridge_check_bind(const char *host, uint16_t port, bool is_udp, char *
 
 
 
+
 static gb_err await_round__sync(gb_node *node, uint64_t *call, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return gb_node_fail_inherited(info);
+    }
     gb_loop *loop = node->loop;
     gb_err_info_clear(info);
     if (node->store == NULL) {
@@ -70606,6 +70851,9 @@ gb_err gb_node_sync_shared(gb_node *node, gb_err_info *info)
 
 gb_err gb_node_storage_error(const gb_node *node, gb_err_info *info)
 {
+    if (gb_node_is_inherited(node)) {
+        return gb_node_fail_inherited(info);
+    }
     if (node->store == NULL) {
         gb_err_info_clear(info);
         return GB_OK;
@@ -73730,6 +73978,7 @@ void gb_epoch_deinit(gb_epoch *epoch)
 
 
 
+
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -73766,6 +74015,7 @@ static void queue_signal__event_queue(gb_event_queue *queue)
     if (atomic_exchange(&queue->is_signalled, true)) {
         return;
     }
+    GB_DEFER_CANCEL();
     const uint64_t one = 1;
     ssize_t written;
     do {
@@ -73778,6 +74028,7 @@ static void queue_clear_signal__event_queue(gb_event_queue *queue)
     if (queue->entry != NULL) {
         return;
     }
+    GB_DEFER_CANCEL();
     uint64_t values[8];
     ssize_t got;
     do {
@@ -74705,6 +74956,8 @@ bool gb_pending_has_passed(const gb_pending *pending, uint64_t mark)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("NO_NODE_YET")
+#undef NO_NODE_YET
 #line 1 "csrc/runtime/handoff/poller.c"
 
 
@@ -74716,8 +74969,12 @@ bool gb_pending_has_passed(const gb_pending *pending, uint64_t mark)
 
 
 
+
+#include <limits.h>
 #include <stdatomic.h>
 #include <uv.h>
+
+#define NO_NODE_YET UINT_MAX
 
 
 enum { ENTRY_IDLE__poller, ENTRY_TOLD__poller, ENTRY_CLOSED__poller };
@@ -74731,6 +74988,7 @@ struct gb_poll_entry {
 
 struct gb_poller {
     const gb_allocator *allocator;
+    atomic_uint fork_depth;
     _Atomic(gb_poll_entry *) told;
     atomic_bool is_notified;
     atomic_bool is_asleep;
@@ -74747,12 +75005,19 @@ gb_err gb_poller_open(const gb_allocator *allocator, gb_poller **out)
         return GB_ENOMEM;
     }
     poller->allocator = allocator;
+    atomic_init(&poller->fork_depth, NO_NODE_YET);
     if (uv_sem_init(&poller->wake, 0) != 0) {
         gb_free(allocator, poller);
         return GB_EIO;
     }
     *out = poller;
     return GB_OK;
+}
+
+static bool poller_is_inherited__poller(const gb_poller *poller)
+{
+    unsigned depth = atomic_load(&poller->fork_depth);
+    return depth != NO_NODE_YET && depth != gb_fork_depth();
 }
 
 static gb_poll_entry *poller_take__poller(gb_poller *poller)
@@ -74775,7 +75040,7 @@ static gb_poll_entry *poller_take__poller(gb_poller *poller)
 
 void gb_poller_close(gb_poller *poller)
 {
-    if (poller == NULL) {
+    if (poller == NULL || poller_is_inherited__poller(poller)) {
         return;
     }
     for (gb_poll_entry *entry; (entry = poller_take__poller(poller)) != NULL;) {
@@ -74811,6 +75076,9 @@ static void poller_sleep__poller(gb_poller *poller)
 
 gb_node *gb_poller_wait(gb_poller *poller)
 {
+    if (poller_is_inherited__poller(poller)) {
+        return NULL;
+    }
     while (!atomic_exchange(&poller->is_notified, false)) {
         gb_poll_entry *entry = poller_take__poller(poller);
         if (entry == NULL) {
@@ -74836,6 +75104,7 @@ gb_err gb_poll_entry_open(gb_poller *poller, gb_node *node, gb_poll_entry **out)
     if (entry == NULL) {
         return GB_ENOMEM;
     }
+    atomic_store(&poller->fork_depth, gb_fork_depth());
     entry->poller = poller;
     entry->node = node;
     atomic_init(&entry->state, ENTRY_IDLE__poller);
@@ -74863,9 +75132,11 @@ void gb_poll_entry_tell(gb_poll_entry *entry)
     } while (!atomic_compare_exchange_weak(&poller->told, &first, entry));
     poller_wake__poller(poller);
 }
+#pragma pop_macro("NO_NODE_YET")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/runtime/host_facts.c"
+
 
 
 
@@ -74879,6 +75150,7 @@ void gb_poll_entry_tell(gb_poll_entry *entry)
 
 void gb_host_facts_read(gb_host_facts *out)
 {
+    GB_DEFER_CANCEL();
     memset(out, 0, sizeof *out);
     size_t size = sizeof out->host;
     if (uv_os_gethostname(out->host, &size) != 0) {
@@ -74977,6 +75249,7 @@ uint32_t gb_fd_share(void)
 
 
 
+
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -74991,9 +75264,11 @@ uint32_t gb_fd_share(void)
 
 #define CHILD_WAIT_MS 1000
 
+static unsigned fork_depth__fork;
 static pthread_once_t once__fork = PTHREAD_ONCE_INIT;
 static pthread_mutex_t mutex__fork = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t may_fork__fork = PTHREAD_COND_INITIALIZER;
+static const gb_fork_hooks *fork_hooks__fork;
 static unsigned postponed_count__fork;
 static unsigned owned_count__fork;
 static int farewell__fork[2];
@@ -75040,6 +75315,9 @@ static void before_fork__fork(void)
         status = pthread_cond_timedwait(&may_fork__fork, &mutex__fork, &deadline);
     }
     cancel_state__fork = state;
+    if (fork_hooks__fork != NULL) {
+        fork_hooks__fork->before();
+    }
     if (owned_count__fork == 0 || gb_os_pipe(farewell__fork) != 0) {
         farewell__fork[0] = -1;
     }
@@ -75050,6 +75328,9 @@ static void after_fork_in_parent__fork(void)
 {
     int code = errno;
     int state = cancel_state__fork;
+    if (fork_hooks__fork != NULL) {
+        fork_hooks__fork->after_in_parent();
+    }
     struct pollfd end = {.fd = farewell__fork[0], .events = POLLIN};
     if (end.fd >= 0) {
         (void)close(farewell__fork[1]);
@@ -75067,6 +75348,10 @@ static void after_fork_in_parent__fork(void)
 
 static void after_fork_in_child__fork(void)
 {
+    fork_depth__fork++;
+    if (fork_hooks__fork != NULL) {
+        fork_hooks__fork->after_in_child();
+    }
     for (int fd = 0; owned_count__fork > 0; fd++) {
         if (is_owned__fork(fd)) {
             mark_locked__fork(fd, false);
@@ -75108,6 +75393,26 @@ void gb_fork_allow(void)
     }
     (void)pthread_mutex_unlock(&mutex__fork);
     errno = code;
+}
+
+void gb_fork_await(void)
+{
+    (void)pthread_mutex_lock(&mutex__fork);
+    (void)pthread_mutex_unlock(&mutex__fork);
+}
+
+unsigned gb_fork_depth(void)
+{
+    return fork_depth__fork;
+}
+
+void gb_fork_set_hooks(const gb_fork_hooks *hooks)
+{
+    (void)pthread_once(&once__fork, install_handlers__fork);
+    (void)pthread_mutex_lock(&mutex__fork);
+    GB_ASSERT(fork_hooks__fork == NULL || fork_hooks__fork == hooks);
+    fork_hooks__fork = hooks;
+    (void)pthread_mutex_unlock(&mutex__fork);
 }
 
 
@@ -75272,6 +75577,7 @@ void gb_uv_stream_close(uv_handle_t *stream, uv_close_cb done)
 
 
 
+
 #include <errno.h>
 #include <signal.h>
 #include <string.h>
@@ -75420,6 +75726,7 @@ void gb_loop_post(gb_loop *loop, gb_loop_task *task)
     do {
         task->posted_next = first;
     } while (!atomic_compare_exchange_weak(&loop->posted, &first, task));
+    GB_DEFER_CANCEL();
     (void)uv_async_send(&loop->async);
 }
 
@@ -75437,6 +75744,9 @@ static void *loop_run__loop(void *argument)
 {
     gb_loop *loop = argument;
     (void)uv_run(&loop->uv, UV_RUN_DEFAULT);
+    if (loop->hooks->end_thread != NULL) {
+        loop->hooks->end_thread();
+    }
     (void)pthread_mutex_lock(&loop->mutex);
     loop->has_ended = true;
     bool is_left_alone = loop->is_left_alone;
@@ -75517,6 +75827,8 @@ static void loop_free__loop(gb_loop *loop)
 gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, gb_loop **out,
                      gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
+    gb_os_keep_loaded();
     gb_fd_guard_standard();
     int code = check_resources__loop();
     if (code != 0) {
@@ -75528,6 +75840,8 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     }
     loop->allocator = allocator;
     loop->hooks = hooks;
+    loop->process_id = getpid();
+    loop->fork_depth = gb_fork_depth();
     loop->armed_ms = UINT64_MAX;
     gb_heap_init(&loop->timers, allocator);
     gb_list_init(&loop->dirty);
@@ -75563,9 +75877,16 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
                                : uv_strerror(status));
 }
 
+bool gb_loop_is_inherited(const gb_loop *loop)
+{
+
+    return loop->fork_depth != gb_fork_depth() || loop->process_id != getpid();
+}
+
 gb_err gb_loop_close(gb_loop *loop)
 {
-    if (loop == NULL) {
+    GB_DEFER_CANCEL();
+    if (loop == NULL || gb_loop_is_inherited(loop)) {
         return GB_OK;
     }
     if (pthread_equal(pthread_self(), loop->thread)) {
@@ -75611,10 +75932,12 @@ gb_err gb_loop_close(gb_loop *loop)
 #endif
 
 
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdatomic.h>
 #include <unistd.h>
 
 #ifndef __linux__
@@ -75874,6 +76197,31 @@ void gb_os_resume_search(unsigned long saved)
 }
 
 #endif
+
+
+#ifdef __GLIBC__
+#pragma weak dladdr
+#pragma weak dlerror
+#pragma weak dlopen
+#endif
+
+
+void gb_os_keep_loaded(void)
+{
+    static atomic_bool is_kept;
+#ifdef __GLIBC__
+    if (dladdr == NULL || dlerror == NULL || dlopen == NULL) {
+        return;
+    }
+#endif
+    Dl_info self;
+    if (atomic_exchange(&is_kept, true) || dladdr(&is_kept, &self) == 0) {
+        return;
+    }
+    if (dlopen(self.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE) == NULL) {
+        (void)dlerror();
+    }
+}
 #pragma pop_macro("PEER_GROUPS_MAX")
 #pragma pop_macro("_GNU_SOURCE")
 #pragma GCC diagnostic pop
@@ -76742,8 +77090,6 @@ void gb_map_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/delta_select.c"
 
@@ -76870,6 +77216,8 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     return GB_OK;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/digest_select.c"
 
@@ -84025,6 +84373,7 @@ bool gb_ids_append(char *list, size_t capacity, const char *id);
 #endif
 
 #line 16 "csrc/tls/credentials.c"
+
 #line 1 "csrc/tls/handshake.h"
 
 
@@ -84161,7 +84510,7 @@ bool gb_handshake_check_name(const gb_handshake *handshake, const gb_security *s
 #endif
 #line 46 "csrc/tls/handshake.h"
 
-#line 17 "csrc/tls/credentials.c"
+#line 18 "csrc/tls/credentials.c"
 #line 1 "csrc/tls/pem.h"
 
 
@@ -84185,7 +84534,7 @@ gb_err gb_pem_read_key(const gb_sources *sources, EVP_PKEY **out, gb_err_info *i
 
 #endif
 
-#line 18 "csrc/tls/credentials.c"
+#line 19 "csrc/tls/credentials.c"
 #line 1 "csrc/tls/revocation.h"
 
 
@@ -84303,7 +84652,7 @@ void gb_revocation_format_serials(STACK_OF(X509) * chain, char *out, size_t capa
 #endif
 #line 27 "csrc/tls/revocation.h"
 
-#line 19 "csrc/tls/credentials.c"
+#line 20 "csrc/tls/credentials.c"
 #line 1 "csrc/tls/system_policy.h"
 
 
@@ -84410,7 +84759,7 @@ gb_err gb_system_policy_load(SSL_CTX *context, gb_err_info *info);
 #endif
 #line 16 "csrc/tls/system_policy.h"
 
-#line 20 "csrc/tls/credentials.c"
+#line 21 "csrc/tls/credentials.c"
 #line 1 "csrc/tls/verify.h"
 
 
@@ -84590,7 +84939,7 @@ bool gb_verify_dates(const X509 *leaf, gb_fault *fault);
 #endif
 #line 33 "csrc/tls/verify.h"
 
-#line 21 "csrc/tls/credentials.c"
+#line 22 "csrc/tls/credentials.c"
 
 #define KEY_ID_LABEL "goferbroke key id"
 #define TRUSTED_IDS_MAX 16
@@ -84883,11 +85232,10 @@ static gb_err load_all__credentials(gb_security *security, const gb_sources *sou
     return err;
 }
 
-gb_err gb_credentials_load(gb_security *security, const gb_sources *sources, gb_err_info *info)
+static gb_err create_credentials__credentials(gb_security *security, const gb_sources *sources,
+                                 gb_err_info *info)
 {
-
-    if (OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) != 1 ||
-        OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1) {
+    if (OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1) {
         return gb_err_info_set(info, GB_ETLS, 0,
                                "cannot initialize OpenSSL; check its configuration");
     }
@@ -84901,23 +85249,36 @@ gb_err gb_credentials_load(gb_security *security, const gb_sources *sources, gb_
     return err;
 }
 
+gb_err gb_credentials_load(gb_security *security, const gb_sources *sources, gb_err_info *info)
+{
+    if (!gb_tls_enter()) {
+        return gb_err_info_set(info, GB_ETLS, 0, "load credentials: " GB_TLS_UNAVAILABLE_TEXT);
+    }
+    gb_err err = create_credentials__credentials(security, sources, info);
+    gb_tls_leave();
+    return err;
+}
+
 void gb_credentials_close(const gb_allocator *allocator, gb_credentials *credentials)
 {
     if (credentials == NULL) {
         return;
     }
-    SSL_CTX_free(credentials->context);
-    BIO_meth_free(credentials->bio_method);
-    sk_X509_pop_free(credentials->cas, X509_free);
-    sk_X509_pop_free(credentials->intermediates, X509_free);
-    sk_X509_CRL_pop_free(credentials->crls, X509_CRL_free);
+    if (gb_tls_enter()) {
+        SSL_CTX_free(credentials->context);
+        BIO_meth_free(credentials->bio_method);
+        sk_X509_pop_free(credentials->cas, X509_free);
+        sk_X509_pop_free(credentials->intermediates, X509_free);
+        sk_X509_CRL_pop_free(credentials->crls, X509_CRL_free);
+        gb_tls_leave();
+    }
     gb_free(allocator, credentials->crl_origins);
     gb_wipe(credentials, sizeof *credentials);
     gb_free(allocator, credentials);
 }
 
 #endif
-#line 347 "csrc/tls/credentials.c"
+#line 360 "csrc/tls/credentials.c"
 #pragma pop_macro("KEY_ID_LABEL")
 #pragma pop_macro("RECORDS_PER_KEY")
 #pragma pop_macro("TRUSTED_IDS_MAX")
@@ -85090,6 +85451,7 @@ bool gb_ids_append(char *list, size_t capacity, const char *id);
 
 
 
+
 int64_t gb_x509_seconds(const ASN1_TIME *time)
 {
     struct tm parts;
@@ -85199,14 +85561,16 @@ bool gb_x509_key_id(const X509 *certificate, char out[GB_SHORT_ID_SIZE])
 uint64_t gb_bridge_token_digest(const char *salt, gb_slice token)
 {
     uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
-
-    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    if (!gb_tls_enter()) {
+        return 0;
+    }
     EVP_MD_CTX *context = EVP_MD_CTX_new();
     bool is_done = context != NULL && EVP_DigestInit_ex(context, EVP_sha256(), NULL) == 1 &&
                    EVP_DigestUpdate(context, salt, strlen(salt) + 1) == 1 &&
                    EVP_DigestUpdate(context, token.base, token.len) == 1 &&
                    EVP_DigestFinal_ex(context, digest, NULL) == 1;
     EVP_MD_CTX_free(context);
+    gb_tls_leave();
     uint64_t start = 0;
     for (size_t i = 0; is_done && i < sizeof start; i++) {
         start = start << 8 | digest[i];
@@ -85225,7 +85589,7 @@ bool gb_ids_append(char *list, size_t capacity, const char *id)
 }
 
 #endif
-#line 151 "csrc/tls/describe.c"
+#line 154 "csrc/tls/describe.c"
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/tls/fault.c"
@@ -85337,6 +85701,197 @@ bool gb_fault_set_dates(gb_fault *fault, int x509_error, const X509 *certificate
 
 #endif
 #line 40 "csrc/tls/fault.c"
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("CLEANUP_WAIT_US")
+#pragma push_macro("FORK_WAIT_US")
+#pragma push_macro("WAIT_STEP_NS")
+#undef CLEANUP_WAIT_US
+#undef FORK_WAIT_US
+#undef WAIT_STEP_NS
+#line 1 "csrc/tls/gate.c"
+
+
+
+#ifndef GB_WITHOUT_TLS
+
+
+
+#include <openssl/crypto.h>
+#include <stdatomic.h>
+
+
+
+
+
+
+
+#define FORK_WAIT_US 2000000
+#define CLEANUP_WAIT_US 10000000
+#define WAIT_STEP_NS 100000
+
+typedef enum gate_state__gate {
+    GATE_OPEN__gate,
+    GATE_FORKING__gate,
+    GATE_SHUT__gate,
+} gate_state__gate;
+
+typedef struct gate_visit__gate {
+    unsigned depth;
+    int cancel_state;
+    bool has_entered;
+    bool is_forking;
+} gate_visit__gate;
+
+static pthread_once_t hooks_once__gate = PTHREAD_ONCE_INIT;
+static pthread_once_t openssl_once__gate = PTHREAD_ONCE_INIT;
+static _Atomic gate_state__gate gate__gate = GATE_OPEN__gate;
+
+static atomic_uint inside_count__gate;
+static _Thread_local gate_visit__gate own_visit__gate;
+
+
+
+
+static unsigned own_count__gate(void)
+{
+    return own_visit__gate.depth > 0 ? 1 : 0;
+}
+
+static void wait_for_other_threads__gate(gb_time_us limit_us)
+{
+    GB_DEFER_CANCEL();
+    gb_time_us deadline = gb_now() + limit_us;
+    while (atomic_load(&inside_count__gate) > own_count__gate() && gb_now() < deadline) {
+        (void)nanosleep(&(struct timespec){.tv_nsec = WAIT_STEP_NS}, NULL);
+    }
+}
+
+static void change_gate__gate(gate_state__gate from, gate_state__gate to)
+{
+    (void)atomic_compare_exchange_strong(&gate__gate, &from, to);
+}
+
+static void pause_for_fork__gate(void)
+{
+    own_visit__gate.is_forking = true;
+    change_gate__gate(GATE_OPEN__gate, GATE_FORKING__gate);
+    wait_for_other_threads__gate(FORK_WAIT_US);
+}
+
+static void resume_in_parent__gate(void)
+{
+    own_visit__gate.is_forking = false;
+    change_gate__gate(GATE_FORKING__gate, GATE_OPEN__gate);
+}
+
+static void resume_in_child__gate(void)
+{
+    own_visit__gate.is_forking = false;
+    atomic_store(&inside_count__gate, own_count__gate());
+    change_gate__gate(GATE_FORKING__gate, GATE_OPEN__gate);
+}
+
+static void install_hooks__gate(void)
+{
+    static const gb_fork_hooks hooks = {
+        .before = pause_for_fork__gate,
+        .after_in_parent = resume_in_parent__gate,
+        .after_in_child = resume_in_child__gate,
+    };
+    gb_os_keep_loaded();
+    gb_fork_set_hooks(&hooks);
+}
+
+
+#if OPENSSL_VERSION_MAJOR < 4
+static void shut_for_cleanup__gate(void)
+{
+    atomic_store(&gate__gate, GATE_SHUT__gate);
+    wait_for_other_threads__gate(CLEANUP_WAIT_US);
+}
+#endif
+
+
+
+static void start_openssl__gate(void)
+{
+    bool is_usable = OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) == 1;
+#if OPENSSL_VERSION_MAJOR < 4
+    is_usable = is_usable && OPENSSL_atexit(shut_for_cleanup__gate) == 1;
+#endif
+    if (!is_usable) {
+        atomic_store(&gate__gate, GATE_SHUT__gate);
+    }
+}
+
+
+
+static bool count_in__gate(void)
+{
+    for (;;) {
+        (void)atomic_fetch_add(&inside_count__gate, 1);
+        gate_state__gate seen = atomic_load(&gate__gate);
+        if (seen == GATE_OPEN__gate || (seen == GATE_FORKING__gate && own_visit__gate.is_forking)) {
+            return true;
+        }
+        (void)atomic_fetch_sub(&inside_count__gate, 1);
+        if (seen == GATE_SHUT__gate) {
+            return false;
+        }
+        gb_fork_await();
+    }
+}
+
+bool gb_tls_enter(void)
+{
+    gate_visit__gate *visit = &own_visit__gate;
+    if (visit->depth > 0) {
+        visit->depth++;
+        return true;
+    }
+    (void)pthread_once(&hooks_once__gate, install_hooks__gate);
+    if (!count_in__gate()) {
+        return false;
+    }
+    visit->depth = 1;
+    visit->cancel_state = gb_cancel_disable();
+    if (!visit->has_entered) {
+        visit->has_entered = true;
+        (void)pthread_once(&openssl_once__gate, start_openssl__gate);
+        if (atomic_load(&gate__gate) == GATE_SHUT__gate) {
+            gb_tls_leave();
+            return false;
+        }
+    }
+    return true;
+}
+
+void gb_tls_leave(void)
+{
+    gate_visit__gate *visit = &own_visit__gate;
+    GB_ASSERT(visit->depth > 0);
+    visit->depth--;
+    if (visit->depth == 0) {
+        unsigned count = atomic_fetch_sub(&inside_count__gate, 1);
+        GB_ASSERT(count > 0);
+        gb_cancel_restore(&visit->cancel_state);
+    }
+}
+
+void gb_tls_end_thread(void)
+{
+    GB_ASSERT(own_visit__gate.depth == 0);
+    if (own_visit__gate.has_entered && gb_tls_enter()) {
+        OPENSSL_thread_stop();
+        gb_tls_leave();
+    }
+}
+
+#endif
+#pragma pop_macro("CLEANUP_WAIT_US")
+#pragma pop_macro("FORK_WAIT_US")
+#pragma pop_macro("WAIT_STEP_NS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("PSK_IDENTITY_PREFIX")
@@ -87301,6 +87856,7 @@ gb_slice gb_published_find(gb_slice text, const char *prefix)
 
 
 
+
 #define POLL_INTERVAL_MS 2000
 
 
@@ -87540,6 +88096,7 @@ static void *run__reloader(void *argument)
     reloader->is_polling = false;
     uv_cond_broadcast(&reloader->wake);
     uv_mutex_unlock(&reloader->lock);
+    gb_tls_end_thread();
     return NULL;
 }
 
@@ -88003,6 +88560,7 @@ bool gb_ids_append(char *list, size_t capacity, const char *id);
 #endif
 
 #line 14 "csrc/tls/revocation.c"
+
 #line 1 "csrc/tls/pem.h"
 
 
@@ -88026,7 +88584,7 @@ gb_err gb_pem_read_key(const gb_sources *sources, EVP_PKEY **out, gb_err_info *i
 
 #endif
 
-#line 15 "csrc/tls/revocation.c"
+#line 16 "csrc/tls/revocation.c"
 
 
 
@@ -88331,20 +88889,25 @@ static bool is_item_revoked__revocation(const gb_credentials *credentials, gb_sl
 
 bool gb_security_is_revoked(const gb_security *security, gb_slice serials)
 {
+    if (security->credentials == NULL || serials.len == 0) {
+        return false;
+    }
+    if (!gb_tls_enter()) {
+        return true;
+    }
     bool is_revoked = false;
-    for (int i = 0;
-         i < GB_CHAIN_LENGTH_MAX && security->credentials != NULL && serials.len > 0 && !is_revoked;
-         i++) {
+    for (int i = 0; i < GB_CHAIN_LENGTH_MAX && serials.len > 0 && !is_revoked; i++) {
         const uint8_t *comma = memchr(serials.base, ',', serials.len);
         size_t len = comma != NULL ? (size_t)(comma - serials.base) : serials.len;
         is_revoked = is_item_revoked__revocation(security->credentials, gb_slice_make(serials.base, len));
         serials = gb_text_skip(serials, comma != NULL ? len + 1 : len);
     }
+    gb_tls_leave();
     return is_revoked;
 }
 
 #endif
-#line 332 "csrc/tls/revocation.c"
+#line 338 "csrc/tls/revocation.c"
 #pragma pop_macro("SERIAL_SIZE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -88746,6 +89309,7 @@ const char *gb_tokens_scope(const gb_tokens *tokens, gb_slice token)
 
 
 
+
 static gb_err load_tokens__security(gb_security *security, const gb_sources *sources, gb_err_info *info)
 {
     gb_slice text = gb_sources_text(sources, GB_SOURCE_TOKENS);
@@ -88838,6 +89402,7 @@ gb_err gb_bridge_check_client(const gb_security_options *options, const char *cl
 gb_err gb_security_check(const gb_security_options *options, const char *cluster, const char *name,
                          gb_security_status *status, gb_err_info *info)
 {
+    GB_DEFER_CANCEL();
     if (status != NULL && (status->size < GB_SIZE_THROUGH(gb_security_status, plain_links) ||
                            status->size > GB_OPTIONS_SIZE_MAX)) {
         return gb_err_info_set(info, GB_EINVAL, 0,
@@ -88919,6 +89484,7 @@ gb_slice gb_security_first_token(const gb_security *security)
 
 
 #include <openssl/err.h>
+#include <stdio.h>
 
 
 
@@ -88959,7 +89525,8 @@ void gb_bio_detach(gb_bio *bio);
 
 #endif
 
-#line 15 "csrc/tls/session.c"
+#line 16 "csrc/tls/session.c"
+
 #line 1 "csrc/tls/handshake.h"
 
 
@@ -89096,7 +89663,7 @@ bool gb_handshake_check_name(const gb_handshake *handshake, const gb_security *s
 #endif
 #line 46 "csrc/tls/handshake.h"
 
-#line 16 "csrc/tls/session.c"
+#line 18 "csrc/tls/session.c"
 
 struct gb_tls_session {
     gb_security *security;
@@ -89137,12 +89704,16 @@ static gb_err report_end__session(const gb_tls_session *session, gb_tls_failure 
     return session->end;
 }
 
-gb_err gb_tls_open(gb_security *security, gb_tls_side side, gb_tls_session **out)
+static gb_err fail_unavailable__session(gb_tls_failure *failure)
+{
+    failure->reason = GB_REFUSAL_PROTOCOL;
+    (void)snprintf(failure->text, sizeof failure->text, "%s", GB_TLS_UNAVAILABLE_TEXT);
+    return GB_ETLS;
+}
+
+static gb_err open_session__session(gb_security *security, gb_tls_side side, gb_tls_session **out)
 {
     const gb_credentials *credentials = security->credentials;
-    if (credentials == NULL) {
-        return GB_ETLS;
-    }
     gb_tls_session *session = gb_alloc_zeroed(security->allocator, sizeof *session);
     if (session == NULL) {
         return GB_ENOMEM;
@@ -89162,14 +89733,27 @@ gb_err gb_tls_open(gb_security *security, gb_tls_side side, gb_tls_session **out
     return GB_OK;
 }
 
+gb_err gb_tls_open(gb_security *security, gb_tls_side side, gb_tls_session **out)
+{
+    if (security->credentials == NULL || !gb_tls_enter()) {
+        return GB_ETLS;
+    }
+    gb_err err = open_session__session(security, side, out);
+    gb_tls_leave();
+    return err;
+}
+
 void gb_tls_close(gb_tls_session *session)
 {
     if (session == NULL) {
         return;
     }
     gb_security *security = session->security;
-    SSL_free(session->ssl);
-    clear_errors__session();
+    if (gb_tls_enter()) {
+        SSL_free(session->ssl);
+        clear_errors__session();
+        gb_tls_leave();
+    }
     gb_bio_deinit(&session->bio);
     gb_free(security->allocator, session);
     gb_security_release(security);
@@ -89189,6 +89773,9 @@ gb_err gb_tls_handshake(gb_tls_session *session, gb_out *wire, gb_tls_failure *f
     if (session->end != GB_OK) {
         return report_end__session(session, failure);
     }
+    if (!gb_tls_enter()) {
+        return fail_unavailable__session(failure);
+    }
     clear_errors__session();
     gb_bio_attach(&session->bio, wire);
     int result = SSL_do_handshake(session->ssl);
@@ -89206,6 +89793,7 @@ gb_err gb_tls_handshake(gb_tls_session *session, gb_out *wire, gb_tls_failure *f
     }
     gb_bio_detach(&session->bio);
     clear_errors__session();
+    gb_tls_leave();
     if (session->end != GB_OK) {
         return report_end__session(session, failure);
     }
@@ -89217,6 +89805,9 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
 {
     GB_ASSERT(session->is_established && capacity > 0);
     *size = 0;
+    if (!gb_tls_enter()) {
+        return fail_unavailable__session(failure);
+    }
     clear_errors__session();
     while (session->end == GB_OK && *size < capacity) {
 
@@ -89240,6 +89831,7 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
         }
     }
     clear_errors__session();
+    gb_tls_leave();
     if (*size > 0) {
         return GB_OK;
     }
@@ -89271,6 +89863,9 @@ gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire)
     if (plain.len == 0) {
         return GB_OK;
     }
+    if (!gb_tls_enter()) {
+        return GB_ETLS;
+    }
     limit_key_use__session(session);
     session->sent_count += 1 + plain.len / SSL3_RT_MAX_PLAIN_LENGTH;
     clear_errors__session();
@@ -89281,6 +89876,7 @@ gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire)
     }
     gb_bio_detach(&session->bio);
     clear_errors__session();
+    gb_tls_leave();
     if (session->bio.is_out_of_memory) {
         return GB_ENOMEM;
     }
@@ -89289,6 +89885,9 @@ gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire)
 
 void gb_tls_shutdown(gb_tls_session *session, gb_out *wire)
 {
+    if (!gb_tls_enter()) {
+        return;
+    }
     gb_bio_attach(&session->bio, wire);
     if (session->is_established && !has_failed__session(session) &&
         (SSL_get_shutdown(session->ssl) & SSL_SENT_SHUTDOWN) == 0) {
@@ -89297,13 +89896,18 @@ void gb_tls_shutdown(gb_tls_session *session, gb_out *wire)
         clear_errors__session();
     }
     gb_bio_detach(&session->bio);
+    gb_tls_leave();
 }
 
 gb_err gb_tls_verify(gb_tls_session *session, const gb_security *security, gb_tls_failure *failure)
 {
     GB_ASSERT(session->is_established);
+    if (!gb_tls_enter()) {
+        return fail_unavailable__session(failure);
+    }
     bool is_good = gb_handshake_verify(&session->handshake, security, failure);
     clear_errors__session();
+    gb_tls_leave();
     return is_good ? GB_OK : GB_ETLS;
 }
 
@@ -89311,8 +89915,12 @@ gb_err gb_tls_check_name(const gb_tls_session *session, const gb_security *secur
                          gb_tls_failure *failure)
 {
     GB_ASSERT(session->is_established);
+    if (!gb_tls_enter()) {
+        return fail_unavailable__session(failure);
+    }
     bool is_good = gb_handshake_check_name(&session->handshake, security, name, failure);
     clear_errors__session();
+    gb_tls_leave();
     return is_good ? GB_OK : GB_ETLS;
 }
 
@@ -89327,7 +89935,7 @@ int64_t gb_tls_expires_at(const gb_tls_session *session)
 }
 
 #endif
-#line 246 "csrc/tls/session.c"
+#line 289 "csrc/tls/session.c"
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("PATH_SHOWN_MIN")
@@ -90989,11 +91597,16 @@ bool gb_verify_certificate(const gb_security *security, X509 *leaf, STACK_OF(X50
 
 
 
+
 #pragma GCC diagnostic ignored "-Wunused-parameter"
 
 bool gb_tls_is_available(void)
 {
     return false;
+}
+
+void gb_tls_end_thread(void)
+{
 }
 
 gb_err gb_credentials_load(gb_security *security, const gb_sources *sources, gb_err_info *info)

@@ -2389,6 +2389,8 @@ GB_EXTERN gb_err gb_engine_restore_shared(gb_engine *engine, gb_time_us now, con
 
 
 
+
+
 #ifndef GOFERBROKE_NODE_H
 #define GOFERBROKE_NODE_H
 
