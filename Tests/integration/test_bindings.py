@@ -134,6 +134,17 @@ class RustTests(ExampleTests, MemberCase):
 class NodeTests(ExampleTests, MemberCase):
     command = ("node", BINDINGS / "node/member.js")
 
+    def test_a_worker_that_is_terminated_leaves(self):
+        seed = self.found()
+        host = """
+            const { Worker } = require("worker_threads");
+            const worker = new Worker(process.argv[2], { argv: process.argv.slice(3) });
+            process.on("SIGTERM", () => worker.terminate());"""
+        self.command = ("node", self.place.file("host.js", host), BINDINGS / "node/member.js")
+        member = self.launch("m", "Seeds", seed.address)
+        member.expect(r"^seed is alive$")
+        self.assert_leaves(member, seed, "m")
+
 
 @needs_bindings
 class PageTests(MemberCase):
