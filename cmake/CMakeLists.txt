@@ -22,19 +22,30 @@ option(GB_TLS "Support TLS, with OpenSSL 3" ON)
 option(GB_FUZZ "Build the fuzz targets (clang with libFuzzer)" OFF)
 option(GB_COSTS "Build the program whose costs scripts/costs compares" OFF)
 option(GB_WERROR "Warnings are errors" OFF)
-option(GB_INSTALL "Add the rules that install the library" ${PROJECT_IS_TOP_LEVEL})
+option(GB_INSTALL "Add the rules that install the library" ON)
 
-# These write cache variables, which a subproject would share with its host.
-if(GB_INSTALL)
+# GNUInstallDirs writes cache variables, which would also move the files that a host installs.
+# This turns the new ones into variables of this directory.
+macro(gb_include_install_dirs_locally)
+    get_cmake_property(host_names CACHE_VARIABLES)
     include(GNUInstallDirs)
-    include(CMakePackageConfigHelpers)
-endif()
+    get_cmake_property(new_names CACHE_VARIABLES)
+    list(REMOVE_ITEM new_names ${host_names})
+    foreach(name IN LISTS new_names)
+        set(${name} "${${name}}")
+        unset(${name} CACHE)
+    endforeach()
+endmacro()
+
 if(PROJECT_IS_TOP_LEVEL)
+    include(GNUInstallDirs)
     include(CTest)
     if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES)
         set(CMAKE_BUILD_TYPE RelWithDebInfo CACHE STRING "Build type" FORCE)
     endif()
-elseif(NOT GB_INSTALL)
+elseif(GB_INSTALL)
+    gb_include_install_dirs_locally()
+else()
     # The host builds only the targets that it links.
     set_property(DIRECTORY PROPERTY EXCLUDE_FROM_ALL ON)
 endif()
@@ -221,6 +232,7 @@ add_library(GoferBroke::goferbroke_static ALIAS goferbroke_static)
 # --- Installing ------------------------------------------------------------------------------
 
 if(GB_INSTALL)
+    include(CMakePackageConfigHelpers)
     set(GB_PACKAGE_DIR "${CMAKE_INSTALL_LIBDIR}/cmake/GoferBroke")
     install(TARGETS goferbroke goferbroke_static EXPORT GoferBrokeTargets
         LIBRARY DESTINATION "${CMAKE_INSTALL_LIBDIR}"

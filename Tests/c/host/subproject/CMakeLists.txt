@@ -36,3 +36,11 @@ endif()
 add_executable(consumer ../../install/consumer.c)
 target_link_libraries(consumer PRIVATE GoferBroke::goferbroke)
 add_test(NAME own COMMAND consumer)
+
+# CMake refuses this export unless the library has one too.
+if(HOST_INSTALLS)
+    add_library(wrapper INTERFACE)
+    target_link_libraries(wrapper INTERFACE GoferBroke::goferbroke_static)
+    install(TARGETS wrapper EXPORT HostTargets)
+    install(EXPORT HostTargets DESTINATION lib/cmake/Host)
+endif()
