@@ -36,6 +36,7 @@ static pthread_once_t openssl_once = PTHREAD_ONCE_INIT;
 static _Atomic gate_state gate = GATE_OPEN;
 /* A thread counts itself before it reads `gate`, and a waiter sets `gate` before it reads this. */
 static atomic_uint inside_count;
+static atomic_uint fork_count; /* tells one long fork from many short ones */
 static _Thread_local gate_visit own_visit;
 
 /* ---- Forks and the cleanup ------------------------------------------------------------------- */
@@ -46,12 +47,17 @@ static unsigned own_count(void)
     return own_visit.depth > 0 ? 1 : 0;
 }
 
-static void wait_for_other_threads(gb_time_us limit_us)
+static void sleep_briefly(void)
 {
     GB_DEFER_CANCEL();
+    (void)nanosleep(&(struct timespec){.tv_nsec = WAIT_STEP_NS}, NULL);
+}
+
+static void wait_for_other_threads(gb_time_us limit_us)
+{
     gb_time_us deadline = gb_now() + limit_us;
     while (atomic_load(&inside_count) > own_count() && gb_now() < deadline) {
-        (void)nanosleep(&(struct timespec){.tv_nsec = WAIT_STEP_NS}, NULL);
+        sleep_briefly();
     }
 }
 
@@ -60,9 +66,25 @@ static void change_gate(gate_state from, gate_state to)
     (void)atomic_compare_exchange_strong(&gate, &from, to);
 }
 
+/* A fork handler of the host may wait for a lock whose holder waits for this thread. So a fork that
+ * takes too long loses its protection. */
+static void wait_for_fork(void)
+{
+    unsigned fork_no = atomic_load(&fork_count);
+    gb_time_us deadline = gb_now() + FORK_WAIT_US;
+    while (atomic_load(&gate) == GATE_FORKING && atomic_load(&fork_count) == fork_no) {
+        if (gb_now() >= deadline) {
+            change_gate(GATE_FORKING, GATE_OPEN);
+            return;
+        }
+        sleep_briefly();
+    }
+}
+
 static void pause_for_fork(void)
 {
     own_visit.is_forking = true;
+    (void)atomic_fetch_add(&fork_count, 1);
     change_gate(GATE_OPEN, GATE_FORKING);
     wait_for_other_threads(FORK_WAIT_US);
 }
@@ -87,7 +109,6 @@ static void install_hooks(void)
         .after_in_parent = resume_in_parent,
         .after_in_child = resume_in_child,
     };
-    gb_os_keep_loaded();
     gb_fork_set_hooks(&hooks);
 }
 
@@ -127,7 +148,7 @@ static bool count_in(void)
         if (seen == GATE_SHUT) {
             return false;
         }
-        gb_fork_await();
+        wait_for_fork();
     }
 }
 
@@ -138,7 +159,10 @@ bool gb_tls_enter(void)
         visit->depth++;
         return true;
     }
-    (void)pthread_once(&hooks_once, install_hooks);
+    if (!visit->has_entered) {
+        gb_os_keep_loaded();
+        (void)pthread_once(&hooks_once, install_hooks);
+    }
     if (!count_in()) {
         return false;
     }

@@ -154,12 +154,6 @@ void gb_fork_allow(void)
     errno = code;
 }
 
-void gb_fork_await(void)
-{
-    (void)pthread_mutex_lock(&mutex);
-    (void)pthread_mutex_unlock(&mutex);
-}
-
 unsigned gb_fork_depth(void)
 {
     return fork_depth;

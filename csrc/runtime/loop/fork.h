@@ -17,9 +17,6 @@
 void gb_fork_postpone(void);
 void gb_fork_allow(void);
 
-/* Returns when no fork is between its handlers. */
-void gb_fork_await(void);
-
 /* How many forks lie between this process and the first one that used the library. An object that
  * was made at another depth belongs to a parent, and its threads and descriptors are gone. */
 unsigned gb_fork_depth(void);
