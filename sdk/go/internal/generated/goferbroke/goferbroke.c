@@ -2236,9 +2236,6 @@ void gb_fork_postpone(void);
 void gb_fork_allow(void);
 
 
-void gb_fork_await(void);
-
-
 
 unsigned gb_fork_depth(void);
 
@@ -75395,12 +75392,6 @@ void gb_fork_allow(void)
     errno = code;
 }
 
-void gb_fork_await(void)
-{
-    (void)pthread_mutex_lock(&mutex__fork);
-    (void)pthread_mutex_unlock(&mutex__fork);
-}
-
 unsigned gb_fork_depth(void)
 {
     return fork_depth__fork;
@@ -85748,6 +85739,7 @@ static pthread_once_t openssl_once__gate = PTHREAD_ONCE_INIT;
 static _Atomic gate_state__gate gate__gate = GATE_OPEN__gate;
 
 static atomic_uint inside_count__gate;
+static atomic_uint fork_count__gate;
 static _Thread_local gate_visit__gate own_visit__gate;
 
 
@@ -85758,12 +85750,17 @@ static unsigned own_count__gate(void)
     return own_visit__gate.depth > 0 ? 1 : 0;
 }
 
-static void wait_for_other_threads__gate(gb_time_us limit_us)
+static void sleep_briefly__gate(void)
 {
     GB_DEFER_CANCEL();
+    (void)nanosleep(&(struct timespec){.tv_nsec = WAIT_STEP_NS}, NULL);
+}
+
+static void wait_for_other_threads__gate(gb_time_us limit_us)
+{
     gb_time_us deadline = gb_now() + limit_us;
     while (atomic_load(&inside_count__gate) > own_count__gate() && gb_now() < deadline) {
-        (void)nanosleep(&(struct timespec){.tv_nsec = WAIT_STEP_NS}, NULL);
+        sleep_briefly__gate();
     }
 }
 
@@ -85772,9 +85769,25 @@ static void change_gate__gate(gate_state__gate from, gate_state__gate to)
     (void)atomic_compare_exchange_strong(&gate__gate, &from, to);
 }
 
+
+
+static void wait_for_fork__gate(void)
+{
+    unsigned fork_no = atomic_load(&fork_count__gate);
+    gb_time_us deadline = gb_now() + FORK_WAIT_US;
+    while (atomic_load(&gate__gate) == GATE_FORKING__gate && atomic_load(&fork_count__gate) == fork_no) {
+        if (gb_now() >= deadline) {
+            change_gate__gate(GATE_FORKING__gate, GATE_OPEN__gate);
+            return;
+        }
+        sleep_briefly__gate();
+    }
+}
+
 static void pause_for_fork__gate(void)
 {
     own_visit__gate.is_forking = true;
+    (void)atomic_fetch_add(&fork_count__gate, 1);
     change_gate__gate(GATE_OPEN__gate, GATE_FORKING__gate);
     wait_for_other_threads__gate(FORK_WAIT_US);
 }
@@ -85799,7 +85812,6 @@ static void install_hooks__gate(void)
         .after_in_parent = resume_in_parent__gate,
         .after_in_child = resume_in_child__gate,
     };
-    gb_os_keep_loaded();
     gb_fork_set_hooks(&hooks);
 }
 
@@ -85839,7 +85851,7 @@ static bool count_in__gate(void)
         if (seen == GATE_SHUT__gate) {
             return false;
         }
-        gb_fork_await();
+        wait_for_fork__gate();
     }
 }
 
@@ -85850,7 +85862,10 @@ bool gb_tls_enter(void)
         visit->depth++;
         return true;
     }
-    (void)pthread_once(&hooks_once__gate, install_hooks__gate);
+    if (!visit->has_entered) {
+        gb_os_keep_loaded();
+        (void)pthread_once(&hooks_once__gate, install_hooks__gate);
+    }
     if (!count_in__gate()) {
         return false;
     }
