@@ -71,6 +71,18 @@ class UserEvents(Scenario):
             member.expect_event("user", "peer")
             self.assertEqual(member.events("user"), expected)
 
+    def test_emitted_events_reach_every_member_in_order(self):
+        subject, peer = self.pair()
+        expected = []
+        for sender in (subject, peer):
+            for number in range(20):
+                sender.do("emit", "shop", to_word(f"event {number}"), 5000)
+                expected.append([sender.name, "shop", to_word(f"event {number}")])
+            for member in (subject, peer):
+                member.expect_event("user", *expected[-1])
+        for member in (subject, peer):
+            self.assertEqual(member.events("user"), expected)
+
 
 class Draining(Scenario):
     feature = "draining before a leave"

@@ -494,6 +494,10 @@ static bool begin(unsigned long command, gb_slice verb, char **word)
         call_many(command, GB_CALL_QUERY, word);
     } else if (is(verb, "event")) {
         call_many(command, GB_CALL_EVENT, word);
+    } else if (is(verb, "emit")) {
+        gb_call call = {.size = sizeof call, .kind = GB_CALL_EVENT, .topic = first};
+        call.payload = from_hex(word[1]);
+        finish(command, gb_node_emit(node, &call, NULL));
     } else if (is(verb, "receipt")) {
         start_call(command, GB_CALL_RECEIPT, (gb_call){.group = first, .key = second}, word[2]);
     } else if (is(verb, "shared-receipt")) {

@@ -214,6 +214,8 @@ func call(verb string, word []string, item func(...any)) error {
 		answers, err = node.Query(ctx, word[0], fromHex(word[1]), target)
 	case "event":
 		answers, err = node.SendEvent(ctx, word[0], fromHex(word[1]), target)
+	case "emit":
+		return node.Emit(ctx, word[0], fromHex(word[1]), target)
 	case "receipt":
 		answers, err = node.WaitReceipt(ctx, word[0], word[1], target)
 	case "shared-receipt":
@@ -296,7 +298,7 @@ func perform(verb string, word []string, item func(...any)) error {
 		return node.Handle(word[0], handle)
 	case "release":
 		close(released)
-	case "request", "query", "event", "receipt", "shared-receipt", "synced":
+	case "request", "query", "event", "emit", "receipt", "shared-receipt", "synced":
 		return call(verb, word, item)
 	case "problems":
 		for _, problem := range node.Problems() {

@@ -126,6 +126,8 @@ def call(node, words, timeout):
             return outcomes(node.query(topic, bytes.fromhex(payload), tags={key: value} if key else None, timeout=timeout))
         case ["event", topic, payload, key, value]:
             return outcomes(node.send_event(topic, bytes.fromhex(payload), tags={key: value} if key else None, timeout=timeout))
+        case ["emit", topic, payload]:
+            node.emit(topic, bytes.fromhex(payload), timeout=timeout)
         case ["receipt" | "shared-receipt" as verb, group, key]:
             wait = node.wait_receipt if verb == "receipt" else node.wait_shared_receipt
             try:

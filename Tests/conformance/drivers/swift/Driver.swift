@@ -256,6 +256,9 @@ final class Driver: Sendable {
             return items
         case "event":
             return Self.items(try await self.node.broadcast(EventKey(word[0]), bytes(fromHex: word[1]), to: filter, timeout: timeout))
+        case "emit":
+            try await self.node.emit(EventKey(word[0]), bytes(fromHex: word[1]))
+            return []
         case "receipt":
             do {
                 return Self.items(try await self.node.receipt(group: DeltaLabel(word[0]), key: DeltaLabel(word[1]), timeout: timeout))
