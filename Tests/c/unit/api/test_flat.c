@@ -296,6 +296,7 @@ GB_TEST(flat, bad_arguments_are_refused)
         gb_node_serve_topic(NULL, "t", true),
         gb_node_serve_topic(node, NULL, true),
         gb_node_reply(NULL, 1, GB_OK, NULL, 0),
+        gb_node_reply(node, 0, GB_OK, NULL, 0),
         gb_node_reply(node, 1, GB_OK, NULL, 1),
         gb_node_reply(node, 1, GB_EIO, NULL, 0),
         gb_node_request(node, NULL, "t", NULL, 0, 1, &id, NULL),

@@ -16047,7 +16047,8 @@ gb_err gb_node_serve_topic(gb_node *node, const char *topic, bool is_served)
 
 gb_err gb_node_reply(gb_node *node, uint64_t call, gb_err code, const void *payload, size_t size)
 {
-    if (node == NULL || !is_readable__flat(payload, size)) {
+
+    if (node == NULL || call == 0 || !is_readable__flat(payload, size)) {
         return GB_EINVAL;
     }
     return gb_node_answer(node, call, code, gb_slice_make(payload, size));
