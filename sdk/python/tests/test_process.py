@@ -12,13 +12,19 @@ import goferbroke as gb
 from support import PATIENCE, NodeTest
 
 PRELUDE = """
-import asyncio, concurrent.futures, multiprocessing, os, signal, sys, threading, time
+import asyncio, concurrent.futures, multiprocessing, os, signal, sys, threading, time, warnings
 import goferbroke as gb
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 def wait_until_draining(node):
     while node.request("peer", "is-draining", node.name, timeout=60) != b"True":
         pass
+
+def fork():
+    # Python 3.12 and later warn of every fork in a process with threads. Any other warning still fails the test.
+    with warnings.catch_warnings():
+        warnings.filterwarnings("ignore", "This process .* is multi-threaded, use of fork", DeprecationWarning)
+        return os.fork()
 
 def say(text):
     print(text, flush=True)
@@ -79,7 +85,7 @@ class Fork(ProcessTest):
                     async with gb.AsyncNode("b", data_directory="b", **OPTIONS) as b:
                         a.wait_synced()
                         await b.wait_synced()
-                        if os.fork() == 0:
+                        if fork() == 0:
                             say(len(descriptors()) - len(before))
                             os._exit(0)
                         os.wait()
@@ -92,7 +98,7 @@ class Fork(ProcessTest):
         folder = self.folder()
         program = self.start(f"""
             node = gb.Node("a", port=0, host="127.0.0.1", data_directory={str(folder)!r})
-            if os.fork() != 0:
+            if fork() != 0:
                 say(node.port)
             sys.stdin.read()
             say("the child was alive")
@@ -124,6 +130,61 @@ class Exits(ProcessTest):
         names = [f"{kind}-{method}" for kind in ("process", "executor") for method in ("fork", "forkserver", "spawn")]
         self.expect_left(*names)
         self.assertEqual([self.peer.get("job", "result", member=name) for name in names], [42] * 6)
+
+    def test_pool_workers_leave_and_store_their_last_write(self):
+        folder = self.folder()
+        self.expect_success(self.start(f"""
+            def work(name):
+                node = gb.Node(name, data_directory=os.path.join({str(folder)!r}, name), **OPTIONS)
+                node.wait_synced()
+                node.set("job", "result", 42)
+
+            if __name__ == "__main__":
+                for method in ("fork", "forkserver", "spawn"):
+                    # One of the pool's threads starts the second worker.
+                    pool = multiprocessing.get_context(method).Pool(1, maxtasksperchild=1)
+                    pool.map(work, [f"first-{{method}}", f"second-{{method}}"], chunksize=1)
+                    pool.close()
+                    pool.join()
+        """))
+        names = [f"{kind}-{method}" for kind in ("first", "second") for method in ("fork", "forkserver", "spawn")]
+        self.expect_left(*names)
+        self.assertEqual([self.node(name, data_directory=folder / name).get("job", "result") for name in names], [42] * 6)
+
+    def test_a_worker_that_fails_or_ends_in_another_way_leaves(self):
+        self.expect_success(self.start("""
+            import multiprocessing.util
+
+            def work(name):
+                node = gb.Node(name, **OPTIONS)
+                node.wait_synced()
+                node.set("job", "result", 42)
+
+            def exits(name):
+                work(name)
+                sys.exit(3)
+
+            def signalled(name):
+                signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+                work(name)
+                signal.raise_signal(signal.SIGTERM)
+
+            def late(name):
+                threading.Thread(target=lambda: threading.main_thread().join() or work(name)).start()
+
+            def finalizes(name):
+                multiprocessing.util.Finalize(None, work, (name,), exitpriority=0)
+
+            if __name__ == "__main__":
+                for method in ("fork", "forkserver", "spawn"):
+                    for target in (exits, signalled, late, finalizes):
+                        worker = multiprocessing.get_context(method).Process(target=target, args=(f"{target.__name__}-{method}",))
+                        worker.start()
+                        worker.join()
+        """))
+        names = [f"{kind}-{method}" for kind in ("exits", "signalled", "late", "finalizes") for method in ("fork", "forkserver", "spawn")]
+        self.expect_left(*names)
+        self.assertEqual([self.peer.get("job", "result", member=name) for name in names], [42] * 12)
 
     def check_drains(self, source, number=None):
         program = self.start(source)

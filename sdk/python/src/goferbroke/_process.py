@@ -74,10 +74,20 @@ def _close_after_other_threads() -> None:
     _close_open_nodes()
 
 
+def _has_joined_threads() -> bool:
+    """Whether the main thread has waited for the others already, so that it would not wait for a new one."""
+    main = threading.main_thread()
+    return threading.current_thread() is main and not main.is_alive()
+
+
 def _on_worker_exit() -> None:
-    is_worker = sys.modules["multiprocessing"].parent_process() is not None
+    if sys.modules["multiprocessing"].parent_process() is None:
+        return
+    if _has_joined_threads():
+        _close_open_nodes()
+        return
     with _lock:  # Two of these threads would wait for each other.
-        if is_worker and all(thread.name != _EXIT_THREAD for thread in threading.enumerate()):
+        if all(thread.name != _EXIT_THREAD for thread in threading.enumerate()):
             threading.Thread(target=_close_after_other_threads, name=_EXIT_THREAD, daemon=False).start()
 
 
@@ -93,10 +103,13 @@ def _add_finalizers_once(_process: int) -> None:
 
 
 def watch_worker_exit() -> None:
-    """A forked worker of multiprocessing skips atexit. It does run that package's finalizers, and then waits for its threads."""
+    """A forked worker of multiprocessing skips the atexit functions that it inherited, but runs that package's finalizers.
+
+    It runs them before it waits for its threads, or afterwards in Python 3.13 and later.
+    """
     if (util := sys.modules.get("multiprocessing.util")) is None:
         return
-    if util.is_exiting():
+    if util.is_exiting() and not _has_joined_threads():
         _on_worker_exit()
     else:
         _add_finalizers_once(os.getpid())
