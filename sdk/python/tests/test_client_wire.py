@@ -79,8 +79,15 @@ class Package(NodeTest):
         self.assertEqual(*({name for name in dir(kind) if not name.startswith("_")} for kind in (Client, AsyncClient)))
 
     def test_the_client_works_without_the_extension(self):
+        self.check_without_extension(0, "needs the compiled extension")
+
+    def test_free_threaded_python_names_the_reason_why_it_has_only_the_client(self):
+        self.check_without_extension(1, "is not available on free-threaded Python.*goferbroke.client")
+
+    def check_without_extension(self, is_free_threaded, message):
         output = self.run_program(f"""
-            import sys
+            import sys, sysconfig
+            sysconfig.get_config_vars()["Py_GIL_DISABLED"] = {is_free_threaded}
             sys.path, sys.modules["goferbroke._native"] = {sys.path!r}, None
             import goferbroke.client
             try:
@@ -92,4 +99,4 @@ class Package(NodeTest):
             except ImportError as error:
                 print(error)
         """)
-        self.assertRegex(output, "GB_ECONNREFUSED\ngoferbroke.Node needs the compiled extension")
+        self.assertRegex(output, f"GB_ECONNREFUSED\ngoferbroke.Node {message}")

@@ -57,6 +57,13 @@ except ImportError as error:
         def __getattr__(name: str) -> object:
             if name not in __all__:
                 raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+            import sysconfig
+
+            if sysconfig.get_config_var("Py_GIL_DISABLED"):
+                raise ImportError(
+                    f"goferbroke.{name} is not available on free-threaded Python. "
+                    "Use a Python with the GIL, or use goferbroke.client with a running `gofer node`."
+                ) from None
             raise ImportError(
                 f"goferbroke.{name} needs the compiled extension, which cannot be loaded: {_missing_extension}. "
                 "Install the package with its extension, or use goferbroke.client with a running `gofer node`."
