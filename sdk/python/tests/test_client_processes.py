@@ -55,6 +55,13 @@ class Finding(ClientTest):
         self.assertRaises(NoNodeError, self.name_of, None)
 
 
+class Folders(unittest.TestCase):
+    def test_root_also_searches_where_its_node_listens_on_macos(self):
+        with mock.patch("os.getuid", lambda: 0):
+            folders = _dialing.socket_folders()
+        self.assertLess(folders.index(("/run/goferbroke", 0)), folders.index(("/tmp/goferbroke-0", 0)))
+
+
 class Restarts(ClientTest):
     def test_the_next_call_connects_again_and_none_is_repeated(self):
         node = self.start()

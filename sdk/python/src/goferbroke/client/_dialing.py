@@ -35,7 +35,9 @@ def socket_folders() -> list[tuple[str, int]]:
             # Root ignores the runtime directory of another user, which `su` and `sudo -E` pass on.
             if directory.startswith("/") and (user != 0 or os.stat(directory).st_uid == 0):
                 folders.append((os.path.join(directory, "goferbroke"), user))
-    folders.append((f"{_RUN}/goferbroke" if user == 0 else f"/tmp/goferbroke-{user}", user))
+    if user == 0:
+        folders.append((f"{_RUN}/goferbroke", user))
+    folders.append((f"/tmp/goferbroke-{user}", user))  # Root's node uses it on macOS, which has no /run.
     with contextlib.suppress(OSError):
         # The owner of the service's directory is trusted only if nobody but root can have created it.
         run, service = os.stat(_RUN), os.lstat(f"{_RUN}/gofer")
