@@ -170,8 +170,8 @@ GB_TEST(data_directory, a_torn_tail_is_cut_and_told_and_damage_is_refused)
     kit k;
     kit_open(&k, t);
     gb_node *node = open_stored(&k, "a");
-    expect_ok(kit_set(node, "one", "1"));
     kit_drain(node);
+    expect_ok(kit_set(node, "one", "1"));
     kit_wait_value(&k, node, "a", "one", "1");
     kit_expect_event(&k, node, GB_EVENT_DELTA);
     expect_ok(gb_node_close(node));
