@@ -88,17 +88,6 @@ void gb_answer_entry_read(gb_reader *reader, gb_answer_entry *out)
     out->payload = gb_read_bytes(reader, GB_VALUE_SIZE_MAX, GB_EMALFORMED);
 }
 
-static bool entries_are_valid(gb_slice entries)
-{
-    gb_reader reader;
-    gb_reader_init(&reader, entries);
-    while (reader.err == GB_OK && gb_reader_remaining(&reader) > 0) {
-        gb_answer_entry entry;
-        gb_answer_entry_read(&reader, &entry);
-    }
-    return reader.err == GB_OK;
-}
-
 /* ---- Batches --------------------------------------------------------------------------------- */
 
 size_t gb_batch_entry_size(const gb_batch_entry *entry)
@@ -201,6 +190,19 @@ static bool read_call(gb_reader *reader, gb_call_message *out)
     return out->kind != 0 && out->tail.len <= GB_VALUE_SIZE_MAX && route_is_valid(out->route);
 }
 
+/* The entries are checked in place. A second reader over gb_read_rest crashes GCC 16.2 at -O2. */
+static void read_answers(gb_reader *reader, gb_call_message *out)
+{
+    out->is_last = gb_read_u8(reader, 1) == 1;
+    if (gb_reader_remaining(reader) > 0) {
+        out->tail = gb_reader_rest(reader);
+    }
+    while (gb_reader_remaining(reader) > 0) {
+        gb_answer_entry entry;
+        gb_answer_entry_read(reader, &entry);
+    }
+}
+
 gb_err gb_call_message_decode(gb_slice bytes, gb_call_message *out)
 {
     gb_reader reader;
@@ -213,9 +215,7 @@ gb_err gb_call_message_decode(gb_slice bytes, gb_call_message *out)
     if (out->type == GB_MESSAGE_CALL) {
         is_valid = read_call(&reader, out) && is_valid;
     } else if (out->type == GB_MESSAGE_ANSWERS) {
-        out->is_last = gb_read_u8(&reader, 1) == 1;
-        out->tail = gb_read_rest(&reader);
-        is_valid = entries_are_valid(out->tail) && is_valid;
+        read_answers(&reader, out);
     } else if (out->type == GB_MESSAGE_BROKEN) {
         out->relay = gb_read_name(&reader);
         out->child = gb_read_name(&reader);
