@@ -96,7 +96,8 @@ static int resolve(const char *host, const char *service, const struct addrinfo 
     }
     gb_fd_guard_standard();
     uv_loop_t loop;
-    int status = gb_uv_loop_init(&loop);
+    gb_uv_rings rings;
+    int status = gb_uv_loop_init(&loop, &rings);
     if (status != 0) {
         return status;
     }
@@ -105,7 +106,7 @@ static int resolve(const char *host, const char *service, const struct addrinfo 
     if (status == 0) {
         *out = request.addrinfo;
     }
-    (void)gb_uv_loop_close(&loop);
+    (void)gb_uv_loop_close(&loop, &rings);
     return status;
 }
 

@@ -22,9 +22,13 @@
 #define POSTPONE_SECONDS_MAX 2
 /* A debugger may keep the child stopped. */
 #define CHILD_WAIT_MS 1000
+/* A loop's epoll set and rings take three. The rest is for what other threads open meanwhile. */
+#define RING_CANDIDATES_MAX 16
 
 static unsigned fork_depth; /* changes only while a child has a single thread */
 static pthread_once_t once = PTHREAD_ONCE_INIT;
+/* Loops open one at a time, so that none takes another's ring for its own. */
+static pthread_mutex_t opening_loop = PTHREAD_MUTEX_INITIALIZER;
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* of all that follows */
 static pthread_cond_t may_fork = PTHREAD_COND_INITIALIZER;
 static const gb_fork_hooks *fork_hooks;
@@ -121,7 +125,8 @@ static void after_fork_in_child(void)
         (void)close(farewell[0]);
         (void)close(farewell[1]);
     }
-    /* Both are about threads of the parent. */
+    /* These are about threads of the parent. */
+    opening_loop = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     postponed_count = 0;
     may_fork = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
     (void)pthread_mutex_unlock(&mutex);
@@ -236,13 +241,63 @@ int gb_fd_close(int fd)
 
 /* ---- libuv ---------------------------------------------------------------------------------- */
 
+/* Release 1.49 and later opens its second ring only on request. */
+static int rings_per_loop(void)
+{
+    unsigned version = uv_version();
+    if (version < 0x012d00) {
+        return 0;
+    }
+    return version < 0x013100 ? 2 : 1;
+}
+
+/* Finds the numbers that the next descriptors of the process will get, and returns their count. */
+static int find_free_numbers(int numbers[RING_CANDIDATES_MAX])
+{
+    numbers[0] = gb_os_spare_descriptor();
+    if (numbers[0] < 0) {
+        return 0;
+    }
+    int count = 1;
+    for (; count < RING_CANDIDATES_MAX; count++) {
+        numbers[count] = fcntl(numbers[0], F_DUPFD_CLOEXEC, numbers[count - 1] + 1);
+        if (numbers[count] < 0) {
+            break;
+        }
+        (void)close(numbers[count]);
+    }
+    (void)close(numbers[0]);
+    return count;
+}
+
+/* A loop's rings are those under numbers that were free just before it opened. If another thread
+ * frees a number at that moment, a ring may be missed. That is harmless, since it holds no port or
+ * lock. Closing a ring of the host is not, so none is taken if there are too many. */
+static gb_uv_rings find_rings(const int *numbers, int count)
+{
+    gb_uv_rings rings = {0};
+    for (int i = 0; i < count; i++) {
+        if (!gb_os_is_io_uring(numbers[i])) {
+            continue;
+        }
+        if (rings.count == rings_per_loop()) {
+            return (gb_uv_rings){0};
+        }
+        rings.fds[rings.count++] = numbers[i];
+    }
+    return rings;
+}
+
 /* libuv has an accessor only for the first. The other fields are part of its stable ABI. */
-static void mark_loop(const uv_loop_t *loop, bool should_own)
+static void mark_loop(const uv_loop_t *loop, const gb_uv_rings *rings, bool should_own)
 {
     const int fds[] = {uv_backend_fd(loop),    loop->async_io_watcher.fd, loop->async_wfd,
                        loop->signal_pipefd[0], loop->signal_pipefd[1],    loop->emfile_fd};
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
         mark(fds[i], should_own);
+    }
+    for (int i = 0; i < rings->count; i++) {
+        mark(rings->fds[i], should_own);
     }
 }
 
@@ -254,21 +309,26 @@ static void mark_stream(const uv_handle_t *stream, bool should_own)
     }
 }
 
-int gb_uv_loop_init(uv_loop_t *loop)
+int gb_uv_loop_init(uv_loop_t *loop, gb_uv_rings *rings)
 {
     gb_fork_postpone();
+    (void)pthread_mutex_lock(&opening_loop);
+    int numbers[RING_CANDIDATES_MAX];
+    int count = rings_per_loop() > 0 ? find_free_numbers(numbers) : 0;
     int status = uv_loop_init(loop);
     if (status == 0) {
-        mark_loop(loop, true);
+        *rings = find_rings(numbers, count);
+        mark_loop(loop, rings, true);
     }
+    (void)pthread_mutex_unlock(&opening_loop);
     gb_fork_allow();
     return status;
 }
 
-int gb_uv_loop_close(uv_loop_t *loop)
+int gb_uv_loop_close(uv_loop_t *loop, const gb_uv_rings *rings)
 {
     gb_fork_postpone();
-    mark_loop(loop, false);
+    mark_loop(loop, rings, false);
     int status = uv_loop_close(loop);
     gb_fork_allow();
     return status;

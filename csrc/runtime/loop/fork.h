@@ -46,9 +46,15 @@ int gb_fd_close(int fd);
  * releases the descriptors of a killed process from the highest down, so this one goes early. */
 int gb_fd_raise(int fd);
 
+/* The io_uring descriptors that libuv 1.45 and later opens for a loop, and does not reveal. */
+typedef struct gb_uv_rings {
+    int fds[2];
+    int count;
+} gb_uv_rings;
+
 /* As the functions of libuv that open or close descriptors. */
-int gb_uv_loop_init(uv_loop_t *loop);
-int gb_uv_loop_close(uv_loop_t *loop);
+int gb_uv_loop_init(uv_loop_t *loop, gb_uv_rings *rings);
+int gb_uv_loop_close(uv_loop_t *loop, const gb_uv_rings *rings);
 int gb_uv_tcp_init(uv_loop_t *loop, uv_tcp_t *tcp, unsigned family);
 int gb_uv_pipe_init(uv_loop_t *loop, uv_pipe_t *stream);
 int gb_uv_tcp_connect(uv_connect_t *request, uv_tcp_t *tcp, const struct sockaddr *address,

@@ -166,7 +166,7 @@ static void loop_free(gb_loop *loop);
 /* Once the thread has nothing more to do. */
 static void loop_deinit(gb_loop *loop)
 {
-    int status = gb_uv_loop_close(&loop->uv);
+    int status = gb_uv_loop_close(&loop->uv, &loop->rings);
     GB_ASSERT(status == 0);
     loop_free(loop);
 }
@@ -284,7 +284,7 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     (void)pthread_mutex_init(&loop->mutex, NULL);
     (void)pthread_cond_init(&loop->changed, NULL);
 
-    int status = gb_uv_loop_init(&loop->uv);
+    int status = gb_uv_loop_init(&loop->uv, &loop->rings);
     if (status != 0) {
         loop_free(loop);
         return gb_err_info_set(info, status == UV_ENOMEM ? GB_ENOMEM : GB_EIO, status,
@@ -300,7 +300,7 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
         loop_close_handles(loop);
         (void)uv_run(&loop->uv, UV_RUN_DEFAULT);
     }
-    (void)gb_uv_loop_close(&loop->uv);
+    (void)gb_uv_loop_close(&loop->uv, &loop->rings);
     loop_free(loop);
     return gb_err_info_set(info, GB_EIO, status, "open loop: %s",
                            status == UV_EAGAIN

@@ -12,6 +12,7 @@
 #include "platform/heap.h"
 #include "platform/limits.h"
 #include "platform/list.h"
+#include "runtime/loop/fork.h"
 #include "runtime/loop/os.h"
 #include "runtime/loop/timer.h"
 
@@ -46,6 +47,7 @@ struct gb_loop {
     const gb_allocator *allocator;
     const gb_loop_hooks *hooks;
     uv_loop_t uv;
+    gb_uv_rings rings;
     uv_async_t async;
     uv_prepare_t prepare;
     uv_check_t check;

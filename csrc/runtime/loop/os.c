@@ -11,6 +11,8 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #ifndef __linux__
@@ -175,6 +177,16 @@ void gb_os_keep_alive(int fd, int idle, int interval)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPALIVE, &idle, sizeof idle);
 #endif
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval, sizeof interval);
+}
+
+bool gb_os_is_io_uring(int fd)
+{
+    static const char name[] = "anon_inode:[io_uring]";
+    char link[32];
+    char target[sizeof name];
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return readlink(link, target, sizeof target) == (ssize_t)sizeof name - 1 &&
+           memcmp(target, name, sizeof name - 1) == 0;
 }
 
 int gb_os_peer_user(int fd, uid_t *out)

@@ -40,6 +40,8 @@ int gb_os_wakeup_open(int *read_fd, int *write_fd);
 int gb_os_pipe(int ends[2]);
 /* Returns a descriptor whose only use is to show that one could be opened. */
 int gb_os_spare_descriptor(void);
+/* Whether `fd` is an io_uring. Without Linux's /proc, the answer is no. */
+bool gb_os_is_io_uring(int fd);
 
 /* Waits until a file or directory is on the disk, and not just in the drive's cache. */
 int gb_os_sync(int fd);

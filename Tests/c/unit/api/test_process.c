@@ -236,6 +236,31 @@ GB_TEST(process, a_forked_child_has_the_descriptors_of_the_host_and_none_of_a_no
     expect_child_has_descriptors(t, count + 64);
 }
 
+/* With libuv 1.45 or later, each of these loops has an io_uring. */
+GB_TEST(process, a_forked_child_keeps_the_libuv_loops_of_the_host)
+{
+    if (!is_fresh_process(t)) {
+        return;
+    }
+    int count = count_descriptors_without_nodes(t);
+    /* The library's descriptors get numbers on both sides of the host's. */
+    int gap = dup(STDERR_FILENO);
+    uv_loop_t host;
+    expect_int(uv_loop_init(&host), 0);
+    expect_int(close(gap), 0);
+    int count_with_host = count_descriptors();
+    gb_loop *loops[3] = {NULL};
+    for (int i = 0; i < 3; i++) {
+        expect_ok(gb_loop_open(NULL, &loops[i], NULL));
+    }
+    expect_ok(gb_loop_close(loops[1]));
+    expect_child_has_descriptors(t, count_with_host);
+    expect_int(uv_loop_close(&host), 0);
+    expect_child_has_descriptors(t, count);
+    expect_ok(gb_loop_close(loops[0]));
+    expect_ok(gb_loop_close(loops[2]));
+}
+
 GB_TEST(process, a_stuck_open_delays_a_fork_only_for_a_while)
 {
     if (!is_fresh_process(t)) {
