@@ -1714,6 +1714,71 @@ static inline void gb_list_move_back(gb_list *list, gb_list_node *node)
          node = following, following = node->next)
 
 #endif
+#line 1 "csrc/runtime/loop/fork.h"
+
+
+
+
+
+
+#ifndef GB_TRANSPORT_LOOP_FORK_H
+#define GB_TRANSPORT_LOOP_FORK_H
+
+#include <sys/socket.h>
+#include <sys/types.h>
+#include <uv.h>
+
+
+
+
+void gb_fork_postpone(void);
+void gb_fork_allow(void);
+
+
+
+unsigned gb_fork_depth(void);
+
+
+typedef struct gb_fork_hooks {
+    void (*before)(void);
+    void (*after_in_parent)(void);
+    void (*after_in_child)(void);
+} gb_fork_hooks;
+
+
+void gb_fork_set_hooks(const gb_fork_hooks *hooks);
+
+
+int gb_fd_own(int fd);
+void gb_fd_disown(int fd);
+
+
+int gb_fd_open(int directory, const char *path, int flags);
+int gb_fd_socket(int family, int type);
+int gb_fd_accept(int listener, struct sockaddr_storage *address);
+int gb_fd_duplicate(int fd);
+int gb_fd_close(int fd);
+
+
+
+int gb_fd_raise(int fd);
+
+
+typedef struct gb_uv_rings {
+    int fds[2];
+    int count;
+} gb_uv_rings;
+
+
+int gb_uv_loop_init(uv_loop_t *loop, gb_uv_rings *rings);
+int gb_uv_loop_close(uv_loop_t *loop, const gb_uv_rings *rings);
+int gb_uv_tcp_init(uv_loop_t *loop, uv_tcp_t *tcp, unsigned family);
+int gb_uv_pipe_init(uv_loop_t *loop, uv_pipe_t *stream);
+int gb_uv_tcp_connect(uv_connect_t *request, uv_tcp_t *tcp, const struct sockaddr *address,
+                      uv_connect_cb done);
+void gb_uv_stream_close(uv_handle_t *stream, uv_close_cb done);
+
+#endif
 #line 1 "csrc/runtime/loop/os.h"
 
 
@@ -1757,6 +1822,8 @@ int gb_os_wakeup_open(int *read_fd, int *write_fd);
 int gb_os_pipe(int ends[2]);
 
 int gb_os_spare_descriptor(void);
+
+bool gb_os_is_io_uring(int fd);
 
 
 int gb_os_sync(int fd);
@@ -1819,6 +1886,7 @@ void gb_timer_set(gb_timer *timer, gb_time_us at);
 
 
 
+
 #include <stdatomic.h>
 #include <time.h>
 #include <uv.h>
@@ -1850,6 +1918,7 @@ struct gb_loop {
     const gb_allocator *allocator;
     const gb_loop_hooks *hooks;
     uv_loop_t uv;
+    gb_uv_rings rings;
     uv_async_t async;
     uv_prepare_t prepare;
     uv_check_t check;
@@ -2213,65 +2282,6 @@ gb_err gb_listener_start(gb_listener *listener, gb_conn_set *set, const gb_liste
                          uint8_t role);
 
 void gb_listener_stop(gb_listener *listener);
-
-#endif
-#line 1 "csrc/runtime/loop/fork.h"
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_LOOP_FORK_H
-#define GB_TRANSPORT_LOOP_FORK_H
-
-#include <sys/socket.h>
-#include <sys/types.h>
-#include <uv.h>
-
-
-
-
-void gb_fork_postpone(void);
-void gb_fork_allow(void);
-
-
-
-unsigned gb_fork_depth(void);
-
-
-typedef struct gb_fork_hooks {
-    void (*before)(void);
-    void (*after_in_parent)(void);
-    void (*after_in_child)(void);
-} gb_fork_hooks;
-
-
-void gb_fork_set_hooks(const gb_fork_hooks *hooks);
-
-
-int gb_fd_own(int fd);
-void gb_fd_disown(int fd);
-
-
-int gb_fd_open(int directory, const char *path, int flags);
-int gb_fd_socket(int family, int type);
-int gb_fd_accept(int listener, struct sockaddr_storage *address);
-int gb_fd_duplicate(int fd);
-int gb_fd_close(int fd);
-
-
-
-int gb_fd_raise(int fd);
-
-
-int gb_uv_loop_init(uv_loop_t *loop);
-int gb_uv_loop_close(uv_loop_t *loop);
-int gb_uv_tcp_init(uv_loop_t *loop, uv_tcp_t *tcp, unsigned family);
-int gb_uv_pipe_init(uv_loop_t *loop, uv_pipe_t *stream);
-int gb_uv_tcp_connect(uv_connect_t *request, uv_tcp_t *tcp, const struct sockaddr *address,
-                      uv_connect_cb done);
-void gb_uv_stream_close(uv_handle_t *stream, uv_close_cb done);
 
 #endif
 #line 1 "csrc/runtime/handoff/member_snapshot.h"
@@ -18495,17 +18505,6 @@ void gb_answer_entry_read(gb_reader *reader, gb_answer_entry *out)
     out->payload = gb_read_bytes(reader, GB_VALUE_SIZE_MAX, GB_EMALFORMED);
 }
 
-static bool entries_are_valid__calls(gb_slice entries)
-{
-    gb_reader reader;
-    gb_reader_init(&reader, entries);
-    while (reader.err == GB_OK && gb_reader_remaining(&reader) > 0) {
-        gb_answer_entry entry;
-        gb_answer_entry_read(&reader, &entry);
-    }
-    return reader.err == GB_OK;
-}
-
 
 
 size_t gb_batch_entry_size(const gb_batch_entry *entry)
@@ -18608,6 +18607,19 @@ static bool read_call__calls(gb_reader *reader, gb_call_message *out)
     return out->kind != 0 && out->tail.len <= GB_VALUE_SIZE_MAX && route_is_valid__calls(out->route);
 }
 
+
+static void read_answers__calls(gb_reader *reader, gb_call_message *out)
+{
+    out->is_last = gb_read_u8(reader, 1) == 1;
+    if (gb_reader_remaining(reader) > 0) {
+        out->tail = gb_reader_rest(reader);
+    }
+    while (gb_reader_remaining(reader) > 0) {
+        gb_answer_entry entry;
+        gb_answer_entry_read(reader, &entry);
+    }
+}
+
 gb_err gb_call_message_decode(gb_slice bytes, gb_call_message *out)
 {
     gb_reader reader;
@@ -18620,9 +18632,7 @@ gb_err gb_call_message_decode(gb_slice bytes, gb_call_message *out)
     if (out->type == GB_MESSAGE_CALL) {
         is_valid = read_call__calls(&reader, out) && is_valid;
     } else if (out->type == GB_MESSAGE_ANSWERS) {
-        out->is_last = gb_read_u8(&reader, 1) == 1;
-        out->tail = gb_read_rest(&reader);
-        is_valid = entries_are_valid__calls(out->tail) && is_valid;
+        read_answers__calls(&reader, out);
     } else if (out->type == GB_MESSAGE_BROKEN) {
         out->relay = gb_read_name(&reader);
         out->child = gb_read_name(&reader);
@@ -64028,7 +64038,8 @@ static int resolve__srv(const char *host, const char *service, const struct addr
     }
     gb_fd_guard_standard();
     uv_loop_t loop;
-    int status = gb_uv_loop_init(&loop);
+    gb_uv_rings rings;
+    int status = gb_uv_loop_init(&loop, &rings);
     if (status != 0) {
         return status;
     }
@@ -64037,7 +64048,7 @@ static int resolve__srv(const char *host, const char *service, const struct addr
     if (status == 0) {
         *out = request.addrinfo;
     }
-    (void)gb_uv_loop_close(&loop);
+    (void)gb_uv_loop_close(&loop, &rings);
     return status;
 }
 
@@ -75233,9 +75244,11 @@ uint32_t gb_fd_share(void)
 #pragma push_macro("CHILD_WAIT_MS")
 #pragma push_macro("DESCRIPTORS_MAX")
 #pragma push_macro("POSTPONE_SECONDS_MAX")
+#pragma push_macro("RING_CANDIDATES_MAX")
 #undef CHILD_WAIT_MS
 #undef DESCRIPTORS_MAX
 #undef POSTPONE_SECONDS_MAX
+#undef RING_CANDIDATES_MAX
 #line 1 "csrc/runtime/loop/fork.c"
 
 
@@ -75262,8 +75275,12 @@ uint32_t gb_fd_share(void)
 
 #define CHILD_WAIT_MS 1000
 
+#define RING_CANDIDATES_MAX 16
+
 static unsigned fork_depth__fork;
 static pthread_once_t once__fork = PTHREAD_ONCE_INIT;
+
+static pthread_mutex_t opening_loop__fork = PTHREAD_MUTEX_INITIALIZER;
 static pthread_mutex_t mutex__fork = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t may_fork__fork = PTHREAD_COND_INITIALIZER;
 static const gb_fork_hooks *fork_hooks__fork;
@@ -75361,6 +75378,7 @@ static void after_fork_in_child__fork(void)
         (void)close(farewell__fork[1]);
     }
 
+    opening_loop__fork = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     postponed_count__fork = 0;
     may_fork__fork = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
     (void)pthread_mutex_unlock(&mutex__fork);
@@ -75476,12 +75494,62 @@ int gb_fd_close(int fd)
 
 
 
-static void mark_loop__fork(const uv_loop_t *loop, bool should_own)
+static int rings_per_loop__fork(void)
+{
+    unsigned version = uv_version();
+    if (version < 0x012d00) {
+        return 0;
+    }
+    return version < 0x013100 ? 2 : 1;
+}
+
+
+static int find_free_numbers__fork(int numbers[RING_CANDIDATES_MAX])
+{
+    numbers[0] = gb_os_spare_descriptor();
+    if (numbers[0] < 0) {
+        return 0;
+    }
+    int count = 1;
+    for (; count < RING_CANDIDATES_MAX; count++) {
+        numbers[count] = fcntl(numbers[0], F_DUPFD_CLOEXEC, numbers[count - 1] + 1);
+        if (numbers[count] < 0) {
+            break;
+        }
+        (void)close(numbers[count]);
+    }
+    (void)close(numbers[0]);
+    return count;
+}
+
+
+
+
+static gb_uv_rings find_rings__fork(const int *numbers, int count)
+{
+    gb_uv_rings rings = {0};
+    for (int i = 0; i < count; i++) {
+        if (!gb_os_is_io_uring(numbers[i])) {
+            continue;
+        }
+        if (rings.count == rings_per_loop__fork()) {
+            return (gb_uv_rings){0};
+        }
+        rings.fds[rings.count++] = numbers[i];
+    }
+    return rings;
+}
+
+
+static void mark_loop__fork(const uv_loop_t *loop, const gb_uv_rings *rings, bool should_own)
 {
     const int fds[] = {uv_backend_fd(loop),    loop->async_io_watcher.fd, loop->async_wfd,
                        loop->signal_pipefd[0], loop->signal_pipefd[1],    loop->emfile_fd};
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
         mark__fork(fds[i], should_own);
+    }
+    for (int i = 0; i < rings->count; i++) {
+        mark__fork(rings->fds[i], should_own);
     }
 }
 
@@ -75493,21 +75561,26 @@ static void mark_stream__fork(const uv_handle_t *stream, bool should_own)
     }
 }
 
-int gb_uv_loop_init(uv_loop_t *loop)
+int gb_uv_loop_init(uv_loop_t *loop, gb_uv_rings *rings)
 {
     gb_fork_postpone();
+    (void)pthread_mutex_lock(&opening_loop__fork);
+    int numbers[RING_CANDIDATES_MAX];
+    int count = rings_per_loop__fork() > 0 ? find_free_numbers__fork(numbers) : 0;
     int status = uv_loop_init(loop);
     if (status == 0) {
-        mark_loop__fork(loop, true);
+        *rings = find_rings__fork(numbers, count);
+        mark_loop__fork(loop, rings, true);
     }
+    (void)pthread_mutex_unlock(&opening_loop__fork);
     gb_fork_allow();
     return status;
 }
 
-int gb_uv_loop_close(uv_loop_t *loop)
+int gb_uv_loop_close(uv_loop_t *loop, const gb_uv_rings *rings)
 {
     gb_fork_postpone();
-    mark_loop__fork(loop, false);
+    mark_loop__fork(loop, rings, false);
     int status = uv_loop_close(loop);
     gb_fork_allow();
     return status;
@@ -75552,6 +75625,7 @@ void gb_uv_stream_close(uv_handle_t *stream, uv_close_cb done)
 #pragma pop_macro("CHILD_WAIT_MS")
 #pragma pop_macro("DESCRIPTORS_MAX")
 #pragma pop_macro("POSTPONE_SECONDS_MAX")
+#pragma pop_macro("RING_CANDIDATES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("DESCRIPTORS_NEEDED")
@@ -75727,7 +75801,7 @@ static void loop_free__loop(gb_loop *loop);
 
 static void loop_deinit__loop(gb_loop *loop)
 {
-    int status = gb_uv_loop_close(&loop->uv);
+    int status = gb_uv_loop_close(&loop->uv, &loop->rings);
     GB_ASSERT(status == 0);
     loop_free__loop(loop);
 }
@@ -75845,7 +75919,7 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     (void)pthread_mutex_init(&loop->mutex, NULL);
     (void)pthread_cond_init(&loop->changed, NULL);
 
-    int status = gb_uv_loop_init(&loop->uv);
+    int status = gb_uv_loop_init(&loop->uv, &loop->rings);
     if (status != 0) {
         loop_free__loop(loop);
         return gb_err_info_set(info, status == UV_ENOMEM ? GB_ENOMEM : GB_EIO, status,
@@ -75861,7 +75935,7 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
         loop_close_handles__loop(loop);
         (void)uv_run(&loop->uv, UV_RUN_DEFAULT);
     }
-    (void)gb_uv_loop_close(&loop->uv);
+    (void)gb_uv_loop_close(&loop->uv, &loop->rings);
     loop_free__loop(loop);
     return gb_err_info_set(info, GB_EIO, status, "open loop: %s",
                            status == UV_EAGAIN
@@ -75930,6 +76004,8 @@ gb_err gb_loop_close(gb_loop *loop)
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #ifndef __linux__
@@ -76094,6 +76170,16 @@ void gb_os_keep_alive(int fd, int idle, int interval)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPALIVE, &idle, sizeof idle);
 #endif
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval, sizeof interval);
+}
+
+bool gb_os_is_io_uring(int fd)
+{
+    static const char name[] = "anon_inode:[io_uring]";
+    char link[32];
+    char target[sizeof name];
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return readlink(link, target, sizeof target) == (ssize_t)sizeof name - 1 &&
+           memcmp(target, name, sizeof name - 1) == 0;
 }
 
 int gb_os_peer_user(int fd, uid_t *out)
