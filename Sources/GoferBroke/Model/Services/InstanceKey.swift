@@ -9,7 +9,9 @@ package struct InstanceKey: Codable, Sendable, Hashable {
     package var id: String?
 
     package init(_ instance: ServiceInstance) {
-        (self.service, self.node, self.id) = (instance.service, instance.node, instance.id == instance.service ? nil : instance.id)
+        self.service = instance.service
+        self.node = instance.node
+        self.id = instance.id == instance.service ? nil : instance.id
     }
 
     /// Compares bytes, as the core does. Swift's strings would equate two spellings of an accent.
