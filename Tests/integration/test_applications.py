@@ -167,8 +167,6 @@ class FaultCase(Case):
 class CartsTests(FaultCase):
     executable = "CartsServer"
     carts = [f"cart-{number}" for number in range(100)]
-    # Changes are saved every second. The rest is for a busy machine.
-    unsaved_seconds = 3
 
     def add_tea(self):
         cart = self.random.choice(self.carts)
@@ -183,20 +181,17 @@ class CartsTests(FaultCase):
         self.assertEqual(status, 200, text)
         return json.loads(text)
 
-    def check_carts(self, fault, load, may_lose_since=float("inf")):
+    def check_carts(self, fault, load):
         """Checks each cart on each node, and takes what it finds as the new starting point."""
-        lost = 0
         for cart in self.carts:
             bills = [self.bill(host, cart) for host in HOSTS]
             quantity = bills[0]["items"].get("tea", 0)
             self.assertEqual([bill["cents"] for bill in bills], [quantity * 300] * len(HOSTS), f"{cart} after {fault}")
-            safe = sum(when < may_lose_since for when in self.confirmed[cart])
-            self.assertIn(quantity, range(safe, len(self.sent[cart]) + 1), f"{cart} after {fault}")
-            lost += max(0, len(self.confirmed[cart]) - quantity)
+            self.assertIn(quantity, range(len(self.confirmed[cart]), len(self.sent[cart]) + 1), f"{cart} after {fault}")
             self.sent[cart] = [0] * quantity
             self.confirmed[cart] = [0] * quantity
         pieces = sum(map(len, self.confirmed.values()))
-        print(f"carts: after {fault}: {pieces} pieces, {lost} confirmed ones lost, {len(load.errors)} requests failed")
+        print(f"carts: after {fault}: {pieces} pieces, {len(load.errors)} requests failed")
 
     def test_faults(self):
         self.sent = {cart: [] for cart in self.carts}
@@ -210,21 +205,19 @@ class CartsTests(FaultCase):
         self.check_carts("a rolling restart", load)
 
         with Load(self.add_tea, threads=4, pause=0.01) as load:
-            time.sleep(self.unsaved_seconds + 1)
-            killed = time.monotonic()
+            time.sleep(2)
             self.kill(2)
             time.sleep(3)
             self.start(2)
-        self.check_carts("a kill", load, may_lose_since=killed - self.unsaved_seconds)
+        self.check_carts("a kill", load)
 
         with Load(self.add_tea, threads=4, pause=0.01) as load:
-            time.sleep(self.unsaved_seconds + 1)
-            cut = time.monotonic()
+            time.sleep(2)
             self.isolate(3)
             time.sleep(5)
             self.heal(3)
             time.sleep(8)
-        self.check_carts("a partition", load, may_lose_since=cut - self.unsaved_seconds)
+        self.check_carts("a partition", load)
 
 
 class Tab:

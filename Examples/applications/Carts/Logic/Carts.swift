@@ -11,37 +11,23 @@ public struct Carts: Service {
     public let prices: ClusterCache<Price>
     let shards: Shards
     private let database: Database
-    private let runtime: any NodeRuntime
     private let owned: OwnedCarts
     private static let request = RequestKey<Command, Cart>("cart")
 
     /// The node gets shards once ``run()`` is called.
     public init(on node: any ClusterNode, database: Database) throws {
         self.database = database
-        self.runtime = try node.requireRuntime(for: "serve carts")
         self.prices = try ClusterCache(on: node, name: "prices") { item in try database.price(of: item) }
         self.shards = try Shards(on: node, options: .init(name: "carts", count: 32))
-        self.owned = OwnedCarts(database: database)
+        self.owned = OwnedCarts(node: node.name, database: database)
         try self.shards.serve(Self.request) { [shards, owned] cart, command in
             try await owned.perform(command, on: cart, in: shards.shard(of: cart))
         }
     }
 
-    /// Loads and saves shards as they move. At a graceful shutdown it hands them all over.
+    /// Loads and drops shards as they move. At a graceful shutdown it hands them all over.
     public func run() async throws {
-        try await withThrowingTaskGroup { group in
-            group.addTask {
-                try await self.shards.run { change in try await self.owned.apply(change, of: self.shards) }
-            }
-            group.addTask {
-                while true {
-                    try await self.runtime.sleep(for: .seconds(1))
-                    try await self.owned.saveChangedShards()
-                }
-            }
-            try await group.next()
-            group.cancelAll()
-        }
+        try await self.shards.run { change in try await self.owned.apply(change, of: self.shards) }
     }
 
     /// Adds one piece of an item that has a price.

@@ -28,11 +28,12 @@ public struct Price: CodableDeltaValue {
     var cents: UInt32?
 }
 
-/// Why an item was not added.
+/// Why a cart was not changed.
 public enum Refusal: String, Error, Codable {
     case unknownItem = "the item has no price"
     case cartIsFull = "a cart holds at most 100 different items and 10000 pieces"
     case tooManyCarts = "the shop has no room for another cart"
+    case hasNewerOwner = "another node has taken the cart over; try again later"
 }
 
 struct Cart: CodableDeltaValue {

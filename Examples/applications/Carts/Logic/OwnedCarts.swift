@@ -2,57 +2,49 @@
 
 import GoferBrokeKit
 
-/// The carts of the shards that this node owns.
+/// The carts of the shards that this node owns. Reads use the memory, and a change is saved before it is confirmed.
 actor OwnedCarts {
-    private let database: Database
-    private var shards: [Int: [String: Cart]] = [:]
-    private var epochs: [Int: UInt64] = [:]
-    private var changed: Set<Int> = []
+    private struct Shard {
+        let owner: Database.Owner
+        var carts: [String: Cart]
+    }
 
-    init(database: Database) {
+    private let node: String
+    private let database: Database
+    private var shards: [Int: Shard] = [:]
+
+    init(node: String, database: Database) {
+        self.node = node
         self.database = database
     }
 
-    /// The next owner of a lost shard starts after this has returned, so it loads what is saved here.
-    func apply(_ change: ShardChange, of owner: Shards) throws {
+    /// A shard is lost only after its requests have ended, so the next owner loads all their changes.
+    func apply(_ change: ShardChange, of shards: Shards) throws {
         for shard in change.lost {
-            self.changed.remove(shard)
-            let carts = self.shards.removeValue(forKey: shard)
-            // A shard that was taken over has had a newer owner, whose carts must not be overwritten.
-            if let carts, !change.takenOver.contains(shard) {
-                try self.database.save(carts, of: shard, epoch: self.epochs[shard, default: 0])
-            }
+            self.shards[shard] = nil
         }
         for shard in change.gained {
-            let epoch = owner.epoch(of: shard) ?? 0
-            self.epochs[shard] = epoch
-            self.shards[shard] = try self.database.claim(shard, epoch: epoch)
+            let owner = Database.Owner(epoch: shards.epoch(of: shard) ?? 0, node: self.node)
+            self.shards[shard] = Shard(owner: owner, carts: try self.database.claim(shard, for: owner))
         }
     }
 
-    /// Limits what a crash loses. After a pause, this can run before the loss of a shard is reported, so the epoch fences it.
-    func saveChangedShards() throws {
-        for (shard, carts) in self.shards where self.changed.contains(shard) {
-            try self.database.save(carts, of: shard, epoch: self.epochs[shard, default: 0])
-        }
-        self.changed = []
-    }
-
-    func perform(_ command: Command, on id: String, in shard: Int) throws(Refusal) -> Cart {
-        var cart = self.shards[shard]?[id] ?? Cart()
+    func perform(_ command: Command, on id: String, in number: Int) throws -> Cart {
+        guard var shard = self.shards[number] else { throw Refusal.hasNewerOwner }
+        var cart = shard.carts[id] ?? Cart()
         switch command {
         case .read:
             return cart
         case .empty:
             cart = Cart()
         case .add(let item):
-            let cartCount = self.shards[shard]?.count ?? 0
-            guard !cart.items.isEmpty || cartCount < 1_000 else { throw .tooManyCarts }
+            guard !cart.items.isEmpty || shard.carts.count < 1_000 else { throw Refusal.tooManyCarts }
             cart.items[item, default: 0] += 1
-            guard cart.items.count <= 100, cart.items.values.reduce(0, +) <= 10_000 else { throw .cartIsFull }
+            guard cart.items.count <= 100, cart.items.values.reduce(0, +) <= 10_000 else { throw Refusal.cartIsFull }
         }
-        self.shards[shard]?[id] = cart.items.isEmpty ? nil : cart
-        self.changed.insert(shard)
+        shard.carts[id] = cart.items.isEmpty ? nil : cart
+        try self.database.save(shard.carts, of: number, as: shard.owner)
+        self.shards[number] = shard
         return cart
     }
 }

@@ -10,14 +10,10 @@ let carts = Launch.orExit { try Carts(on: launch.node, database: Database(folder
 let router = Router()
 
 router.get("/carts/:cart") { [carts] _, context in try await carts.bill(of: context.id("cart")) }
-router.delete("/carts/:cart") { [carts] _, context in try await carts.empty(context.id("cart")) }
+router.delete("/carts/:cart") { [carts] _, context in try await change { try await carts.empty(context.id("cart")) } }
 
 router.post("/carts/:cart/:item") { [carts] _, context in
-    do {
-        return try await carts.add(context.id("item"), to: context.id("cart"))
-    } catch let refusal as Refusal {
-        throw HTTPError(.unprocessableContent, message: refusal.rawValue)
-    }
+    try await change { try await carts.add(context.id("item"), to: context.id("cart")) }
 }
 
 router.put("/prices/:item") { [carts] request, context in
@@ -29,6 +25,14 @@ router.put("/prices/:item") { [carts] request, context in
 }
 
 await launch.run([launch.node, carts.prices, carts, launch.webServer(router)])
+
+func change(_ body: () async throws -> Bill) async throws -> Bill {
+    do {
+        return try await body()
+    } catch let refusal as Refusal {
+        throw HTTPError(refusal == .hasNewerOwner ? .serviceUnavailable : .unprocessableContent, message: refusal.rawValue)
+    }
+}
 
 extension Bill: ResponseEncodable {}
 

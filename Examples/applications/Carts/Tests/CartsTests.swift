@@ -12,10 +12,10 @@ import Testing
 
 /// Customers who add tea to their carts, and know how much each cart must have.
 private final class Customers: Sendable {
-    /// A cart has at least the confirmed pieces that no fault may lose, and at most all that were sent.
+    /// A cart has at least all confirmed pieces, and at most all that were sent.
     private struct Ledger {
         var sent = 0
-        var confirmed: [Duration] = []
+        var confirmed = 0
     }
 
     static let carts = (0..<16).map { "cart-\($0)" }
@@ -32,11 +32,11 @@ private final class Customers: Sendable {
         let cart = self.deployment.pick(Self.carts)
         self.ledgers.withLock { $0[cart, default: Ledger()].sent += 1 }
         _ = try await self.anyServer.add(id("tea"), to: id(cart))
-        self.ledgers.withLock { $0[cart]?.confirmed.append(self.deployment.cluster.now) }
+        self.ledgers.withLock { $0[cart]?.confirmed += 1 }
     }
 
     /// Checks each cart on each node, and takes what it finds as the new starting point.
-    func check(after fault: Comment, mayLoseSince time: Duration? = nil) async throws {
+    func check(after fault: Comment) async throws {
         for cart in Self.carts {
             var quantities: Set<Int> = []
             for server in self.deployment.servers {
@@ -45,9 +45,8 @@ private final class Customers: Sendable {
             try #require(quantities.count == 1, fault)
             let quantity = try #require(quantities.first)
             let ledger = self.ledgers.withLock { $0[cart] ?? Ledger() }
-            let safe = ledger.confirmed.count { confirmed in time.map { confirmed < $0 } ?? true }
-            try #require((safe...ledger.sent).contains(quantity), "\(cart) after \(fault)")
-            self.ledgers.withLock { $0[cart] = Ledger(sent: quantity, confirmed: Array(repeating: .zero, count: quantity)) }
+            try #require((ledger.confirmed...ledger.sent).contains(quantity), "\(cart) after \(fault)")
+            self.ledgers.withLock { $0[cart] = Ledger(sent: quantity, confirmed: quantity) }
         }
     }
 }
@@ -73,9 +72,6 @@ private func withShop(seed: UInt64, _ test: @escaping @Sendable (Deployment<Cart
     }
 }
 
-/// Changes are saved every second.
-private let unsavedTime = Duration.milliseconds(1_100)
-
 @Test(arguments: seeds)
 func aRollingRestartLosesNothingAndFailsNoRequest(seed: UInt64) async throws {
     try await withShop(seed: seed) { deployment, customers in
@@ -87,18 +83,16 @@ func aRollingRestartLosesNothingAndFailsNoRequest(seed: UInt64) async throws {
 }
 
 @Test(arguments: seeds)
-func aKillLosesAtMostTheLastSecond(seed: UInt64) async throws {
+func aKillLosesNoConfirmedChange(seed: UInt64) async throws {
     try await withShop(seed: seed) { deployment, customers in
         let victim = deployment.pick(deployment.cluster.nodes)
-        var killedAt = Duration.zero
         try await deployment.underLoad(every: .milliseconds(100)) {
             try? await customers.addTea()
         } during: {
             try await deployment.pause(upTo: .seconds(5))
-            killedAt = deployment.cluster.now
             try await deployment.kill(victim)
         }
-        try await customers.check(after: "a kill", mayLoseSince: killedAt - unsavedTime)
+        try await customers.check(after: "a kill")
 
         try await deployment.underLoad(every: .milliseconds(100), customers.addTea) {
             try await deployment.restart(victim)
@@ -109,34 +103,33 @@ func aKillLosesAtMostTheLastSecond(seed: UInt64) async throws {
 }
 
 @Test(arguments: seeds)
-func afterAPartitionTheNewerOwnersCartsRemain(seed: UInt64) async throws {
+func inAPartitionOneOwnerConfirmsChangesAndTheyRemain(seed: UInt64) async throws {
     try await withShop(seed: seed) { deployment, customers in
         try await deployment.pause(upTo: .seconds(5))
-        let cutAt = deployment.cluster.now
         try await deployment.isolate(deployment.pick(deployment.cluster.nodes))
         try await deployment.cluster.sleep(for: .seconds(10))
 
-        // Each cart now has an owner on each side. Both add an item that is named after them.
+        // Each cart now has an owner on each side. Both try to add an item that is named after them.
         var newerOwners: [String: String] = [:]
         for cart in Customers.carts {
-            let owners = deployment.servers.compactMap { server in
+            let owners = deployment.servers.filter { server in
                 let shards = server.application.shards
-                return shards.epoch(of: shards.shard(of: cart)).map { (server: server, epoch: $0) }
+                return shards.epoch(of: shards.shard(of: cart)) != nil
             }
             try #require(owners.count == 2)
-            for (server, _) in owners {
+            for server in owners {
                 try await server.application.setPrice(of: id(server.node.name), cents: 1)
-                _ = try await server.application.add(id(server.node.name), to: id(cart))
-            }
-            if owners[0].epoch != owners[1].epoch {
-                newerOwners[cart] = owners.max { $0.epoch < $1.epoch }?.server.node.name
+                do {
+                    _ = try await server.application.add(id(server.node.name), to: id(cart))
+                    try #require(newerOwners.updateValue(server.node.name, forKey: cart) == nil, "both owners confirmed a change")
+                } catch Refusal.hasNewerOwner {}
             }
         }
-        try await deployment.cluster.sleep(for: unsavedTime)
+        try #require(newerOwners.count == Customers.carts.count)
         try await deployment.heal()
         try await deployment.cluster.sleep(for: .seconds(10))
 
-        try await customers.check(after: "a partition", mayLoseSince: cutAt - unsavedTime)
+        try await customers.check(after: "a partition")
         for (cart, owner) in newerOwners.sorted(by: <) {
             let items = try await customers.anyServer.bill(of: id(cart)).items
             try #require(items.filter { $0.key != "tea" } == [owner: 1], "\(cart)")
@@ -162,10 +155,12 @@ func afterAPartitionTheNewerOwnersCartsRemain(seed: UInt64) async throws {
     let folder = FileManager.default.temporaryDirectory.appending(path: "carts-\(UUID())")
     defer { try? FileManager.default.removeItem(at: folder) }
     let database = try Database(folder: folder.path)
-    try database.save(["ada": Cart(items: ["tea": 1])], of: 0, epoch: 1)
-    _ = try database.claim(0, epoch: 2)
-    try database.save([:], of: 0, epoch: 1)
-    #expect(try database.claim(0, epoch: 3)["ada"]?.items == ["tea": 1])
+    let (first, second) = (Database.Owner(epoch: 1, node: "a"), Database.Owner(epoch: 1, node: "b"))
+    _ = try database.claim(0, for: first)
+    try database.save(["ada": Cart(items: ["tea": 1])], of: 0, as: first)
+    _ = try database.claim(0, for: second)
+    #expect(throws: Refusal.hasNewerOwner) { try database.save([:], of: 0, as: first) }
+    #expect(try database.claim(0, for: Database.Owner(epoch: 2, node: "a"))["ada"]?.items == ["tea": 1])
 }
 
 @Test func aNameCannotLeaveTheFolder() {
