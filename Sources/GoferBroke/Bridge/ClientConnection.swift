@@ -211,12 +211,9 @@ package final class ClientConnection {
             pollfd(fd: forNode ? gb_client_fd(self.client) : -1, events: Int16(POLLIN), revents: 0),
             pollfd(fd: other, events: Int16(events), revents: 0),
         ]
-        guard poll(&ends, 2, Int32(clamping: max(.zero, deadline - .now).wholeMilliseconds + 1)) > 0 else { return false }
+        let milliseconds = Int32(clamping: max(.zero, deadline - .now).wholeMilliseconds + 1)
+        guard DescriptorWait.wait(for: &ends, milliseconds: milliseconds) else { return false }
         if ends[0].revents != 0 { self.heartbeat.noteInput() }
-        // macOS cannot poll devices such as /dev/null. They count as ready, but not as hung up.
-        if events == POLLHUP, ends[1].revents & Int16(POLLNVAL) != 0, fcntl(other, F_GETFD) >= 0 {
-            return self.wait(until: deadline, forNode: forNode, or: -1, has: 0)
-        }
         return ends[1].revents != 0
     }
 }

@@ -5,14 +5,6 @@ internal import ArgumentParser
 internal import GoferBroke
 internal import GoferBrokeAgent
 
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#elseif canImport(Darwin)
-    internal import Darwin
-#endif
-
 struct WatchOptions: ParsableArguments {
     @Flag(name: .long, help: "Wait for a node that is away, and then print what was changed or deleted meanwhile.")
     var reconnect = false
@@ -51,8 +43,7 @@ struct WatchOptions: ParsableArguments {
                 if reported != error.failure.code { Console.complain(note.line(isJSON: client.json)) }
                 reported = error.failure.code
                 let pause = error.failure.isTransient ? backoff.next() : ReconnectBackoff.slow
-                var output = pollfd(fd: Console.output, events: Int16(POLLHUP), revents: 0)
-                if poll(&output, 1, Int32(clamping: pause.wholeMilliseconds)) > 0 { Console.endUnread() }
+                if DescriptorWait.isUnread(Console.output, within: pause) { Console.endUnread() }
             }
         }
     }
