@@ -6,6 +6,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -41,6 +42,8 @@ jobs:
   # scripts/test needs the tools and the network namespaces of Linux.
   macos:
     runs-on: macos-26
+    # Nothing has run on macOS yet. Remove this once the job has passed.
+    continue-on-error: true
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
@@ -50,6 +53,7 @@ jobs:
         run: GOFER=$PWD/.build-demo/release/gofer python3 Tests/integration/run.py test_manual.ManualTests.test_the_readme
         env:
           MANUAL_ON_HOST: 1
+      - run: swift build --build-tests
       - run: swift build --package-path Examples/swift --product TenLines
       - uses: actions/setup-go@v6
         with:
