@@ -58,6 +58,11 @@ let package = Package(
             name: "CGoferBroke",
             dependencies: ["CGoferBrokeCares", "CGoferBrokeLibuv", "CGoferBrokeOpenSSL"],
             path: ".",
+            // SwiftPM gives a target every file under its path, and Xcode cannot document one with several DocC catalogs.
+            exclude: [
+                "Benchmarks", "CHANGELOG.md", "CONTRIBUTING.md", "Examples", "LICENSE", "README.md", "Sources", "Tests",
+                "cmake", "deploy", "docs", "ruff.toml", "scripts", "sdk",
+            ],
             sources: ["csrc"],
             publicHeadersPath: "include",
             cSettings: [

@@ -4,6 +4,8 @@
 
 export LC_ALL=C.UTF-8
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=other-systems.sh
+. "$root/scripts/other-systems.sh"
 
 # Builds of all scripts share these folders; each kind of build has its own, so that none undoes another's work.
 swift_scratch="$root/.build"
@@ -68,8 +70,10 @@ treat_warnings_as_errors() {
     export GOFERBROKE_WARNINGS_AS_ERRORS=${GOFERBROKE_WARNINGS_AS_ERRORS:-$is_tested}
 }
 
+# Every script builds with this. It names the build system, because the default depends on the release of Swift, and the scripts
+# read the native one's build plan and start its test program.
 # The compiler is about a tenth faster with the allocator that `gofer` needs anyway. macOS ignores the variable.
-build_swift() { LD_PRELOAD=libmimalloc.so swift build "$@"; }
+build_swift() { LD_PRELOAD=libmimalloc.so swift build --build-system "${swift_build_system:-native}" "$@"; }
 
 # Warnings must not stop a newcomer's demo, and other flags would compile everything again. So they are errors only in CI.
 build_plain() {
@@ -112,16 +116,18 @@ as_root() {
     fi
 }
 
+has_apt() { command -v dpkg-query >/dev/null && command -v apt-get >/dev/null; }
+
 has_package() { [ "$(dpkg-query -W -f='${db:Status-Status}' "$1" 2>/dev/null)" = installed ]; }
 
 install_packages() { as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@" </dev/null; }
 
-# need_packages LOG PACKAGE…: installs those that are missing, and says so.
+# need_packages LOG PACKAGE…: installs those that are missing, and says so. Without apt-get, it names them and stops.
 need_packages() {
     local log=$1 package missing=()
     shift
-    if ! command -v dpkg-query >/dev/null || ! command -v apt-get >/dev/null; then
-        say "there is no apt-get here; install the equivalents of these Debian packages yourself: $*"
+    if ! has_apt; then
+        require_equivalents "$@"
         return 0
     fi
     for package in "$@"; do

@@ -143,7 +143,7 @@ need_system_packages_of() {
             [[ $item != pip:* ]] || item=python3-venv
             [[ " ${all[*]} ${missing[*]} " == *" $item "* ]] || has_package "$item" || missing+=("$item")
         done
-        [ ${#missing[@]} = 0 ] || say "the stage $name needs: ${missing[*]}"
+        [ ${#missing[@]} = 0 ] || ! has_apt || say "the stage $name needs: ${missing[*]}"
         all+=("${missing[@]}")
     done
     need_packages "$log" "${all[@]}"

@@ -56,7 +56,7 @@ build_release() {
 build_released_gofer() {
     [ ! -x "$released/gofer" ] || return 0
     unpack_release &&
-        GOFERBROKE_WARNINGS_AS_ERRORS=0 swift build --package-path "$released/source" -c release -Xswiftc -Onone --product gofer &&
+        GOFERBROKE_WARNINGS_AS_ERRORS=0 build_swift --package-path "$released/source" -c release -Xswiftc -Onone --product gofer &&
         cp "$released/source/.build/release/gofer" "$released/gofer"
 }
 

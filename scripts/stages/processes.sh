@@ -133,7 +133,7 @@ stage_examples() {
 # Examples/shop through restarts, scaling and kills. Only in a long run.
 stage_shop() {
     cp Package.resolved Examples/shop/prices/ && GOFER=$(optimised_gofer) Examples/shop/run --build || return 1
-    swift test --package-path Examples/shop/prices "${swift_options[@]:?}" || return 1
+    swift test --build-system native --package-path Examples/shop/prices "${swift_options[@]:?}" || return 1
     PRICES=$swift_scratch/debug/Prices STOREFRONT=$c_scratch/storefront GUNICORN=$c_scratch/gunicorn/bin/gunicorn \
         PYTHONPATH=sdk/python/src integration_tests test_shop
 }

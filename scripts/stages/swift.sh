@@ -74,7 +74,7 @@ stage_swift-logic() { swift_seconds=3600 swift_tests "$plain_scratch/release" --
 stage_swift-tsan() {
     export TSAN_OPTIONS=halt_on_error=1
     local options=(--sanitize=thread --disable-build-manifest-caching --scratch-path "$root/.build-tsan" -j "$jobs")
-    swift build --build-tests "${options[@]}" && swift_tests "$root/.build-tsan/debug" --filter GoferBrokeTests --skip sixtyFourNodes
+    build_swift --build-tests "${options[@]}" && swift_tests "$root/.build-tsan/debug" --filter GoferBrokeTests --skip sixtyFourNodes
 }
 
 stage_gofer() { [ -n "${GOFER:-}" ] || build_swift -c release --product gofer "${swift_options[@]}"; }
