@@ -30,17 +30,24 @@ cross_compile() {
         -I include -I csrc -I Sources/CGoferBrokeBench/include -isystem "$c_scratch/cross/include" -c FILE -o "$folder/FILE.o"
 }
 
+# check_for_macos PACKAGE: darwin-check reads the plan of the last build, so each package is built just before its check.
+check_for_macos() {
+    build_plain --package-path "$1" --build-tests &&
+        scripts/darwin-check "$1" "${plain_scratch:?}/release" \
+            --headers "$(find "$c_scratch/zig" -type d -name any-macos-any)" "$c_scratch/cross/include"
+}
+
 stage_cross() {
-    local target status=0
+    local package target status=0
     rm -rf "$c_scratch/cross"
     copy_library_headers "$c_scratch/cross/include" || return 1
     for target in "${cross_targets[@]}"; do
         check "the core compiles for $target" cross_compile "$target" || status=1
     done
-    # darwin-check reads the plan of a debug build.
-    swift build "${swift_options[@]:?}" || return 1
-    scripts/darwin-check "${swift_scratch:?}/debug" \
-        --headers "$(find "$c_scratch/zig" -type d -name any-macos-any)" "$c_scratch/cross/include" || status=1
+    check_for_macos . || status=1
+    for package in Examples/swift Examples/applications Examples/shop/prices; do
+        cp Package.resolved "$package" && check_for_macos "$package" || status=1
+    done
     return $status
 }
 
