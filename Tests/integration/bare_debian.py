@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A minimal Debian root without Swift, for tests that install and run what is shipped.
 
-debootstrap makes it once, in .build-bare. GB_BARE_DEBIAN names an existing root to use instead. Tests get copies of it.
+debootstrap makes it once, in .build-bare. GB_BARE_DEBIAN names an existing root to use for this machine's release.
+Tests get copies of it.
 """
 
 import fcntl
@@ -25,22 +26,23 @@ def output(*command: str | pathlib.Path) -> str:
     return done.stdout
 
 
-def pristine() -> pathlib.Path:
-    """Returns the shared root, which no test may change. Skips the test where there can be none."""
+def pristine(suite: str | None = None) -> pathlib.Path:
+    """Returns the shared root of a release, by default this machine's. No test may change it. Skips the test where there can be none."""
     if os.geteuid() != 0 or subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False).returncode:
         raise unittest.SkipTest("a bare Debian root needs root and mount namespaces")
-    if given := os.environ.get("GB_BARE_DEBIAN"):
+    if suite is None and (given := os.environ.get("GB_BARE_DEBIAN")):
         return pathlib.Path(given)
     system = platform.freedesktop_os_release()
     if system["ID"] != "debian" or not shutil.which("debootstrap"):
         raise unittest.SkipTest("a bare Debian root needs Debian and debootstrap, or GB_BARE_DEBIAN")
-    suite = system["VERSION_CODENAME"]
+    own_suite = system["VERSION_CODENAME"]
+    suite = suite or own_suite
     root, complete = CACHE / suite, CACHE / f"{suite}.complete"
     CACHE.mkdir(exist_ok=True)
     with (CACHE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not complete.exists():
-            mirrors = output("apt-get", "indextargets", "--format", "$(REPO_URI)", f"Codename: {suite}").split()
+            mirrors = output("apt-get", "indextargets", "--format", "$(REPO_URI)", f"Codename: {own_suite}").split()
             output("rm", "-rf", "--one-file-system", root)
             output("unshare", "--mount", "debootstrap", "--variant=minbase", suite, root, *mirrors[:1])
             complete.touch()
@@ -50,8 +52,8 @@ def pristine() -> pathlib.Path:
 class BareDebian:
     """A copy of the root. Pass a test's addCleanup or addClassCleanup, which then removes it."""
 
-    def __init__(self, add_cleanup: Callable[..., object]) -> None:
-        source = pristine()
+    def __init__(self, add_cleanup: Callable[..., object], suite: str | None = None) -> None:
+        source = pristine(suite)
         folder = tempfile.mkdtemp(prefix="gb-bare-")
         add_cleanup(output, "rm", "-rf", "--one-file-system", folder)
         self.path = pathlib.Path(folder) / "root"

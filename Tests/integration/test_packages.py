@@ -35,7 +35,9 @@ class ContentTests(Case):
     def test_gofer_is_small_and_names_its_commit(self):
         gofer = self.unpack("gofer") / "bin/gofer"
         self.assertLessEqual(gofer.stat().st_size, 35_000_000)
-        self.assertNotRegex(output("readelf", "--dynamic", gofer), "swift|Foundation|dispatch|PATH")
+        dynamic = output("readelf", "--dynamic", gofer)
+        self.assertNotRegex(dynamic, "swift|Foundation|dispatch")
+        self.assertEqual(re.findall(r"PATH.*\[(.*)\]", dynamic), ["/usr/lib/gofer"])
         self.assertEqual(output(gofer, "--version"), f"{VERSION}\n")
         if not (ROOT / ".git").exists() and not os.environ.get("GOFERBROKE_COMMIT"):
             self.skipTest("these sources have no commit")
@@ -134,8 +136,12 @@ class ContentTests(Case):
 
 
 class InstallTests(Case):
+    suite = "bookworm"
+    # What the tarball may load from the system: glibc and its libgcc_s.
+    system_libraries = "c|m|dl|rt|pthread|gcc_s"
+
     def setUp(self):
-        self.debian = BareDebian(self.addCleanup)
+        self.debian = BareDebian(self.addCleanup, self.suite)
         # The nodes must end before their root is removed.
         super().setUp()
         shutil.copytree(DIST, self.debian.path / "dist")
@@ -170,11 +176,24 @@ class InstallTests(Case):
         self.debian.run("getent", "group", "gofer-clients")
         self.assertTrue((self.debian.path / "usr/lib/systemd/system/gofer.service.d/clients.conf").is_file())
 
+    def test_packaged_nodes_form_a_cluster(self):
+        self.assertIn(f"VERSION_CODENAME={self.suite}", self.debian.run("cat", "/etc/os-release"))
+        self.install("gofer")
+        self.assertIn("=> /usr/lib/gofer/libmimalloc", self.debian.run("ldd", "/usr/bin/gofer"))
+        self.assertIn("mimalloc", self.debian.run("zcat", "/usr/share/doc/gofer/THIRD-PARTY-NOTICES.gz"))
+        self.start_seed("gofer")
+        options = ("--seed", "127.0.0.1:8082", "--dns", "0", "--client-socket", "/var/lib/gofer/second.sock")
+        self.start("gofer", "node", "--name", "second", *options, user="gofer:gofer")
+        self.wait_for_members("gofer", {"seed", "second"}, "--node", "/tmp/seed.sock")
+        self.debian.run("gofer", "shared", "set", "flags", "colour", "green", "--node", "/tmp/seed.sock")
+        listing = ("gofer", "shared", "list", "--node", "/var/lib/gofer/second.sock")
+        wait_until(lambda: "green" in self.debian.run(*listing), "the second node has the value")
+
     def test_tarball_node_joins_without_any_package(self):
         self.debian.run("tar", "-xf", f"/dist/{shipped('gofer-*.tar.gz').name}", "-C", "/opt", "--strip-components=1")
         self.assertEqual(list(self.debian.path.glob("usr/lib/*/libuv*")), [])
         for name in re.findall(r"(\S+) => /(?!opt/)", self.debian.run("ldd", "/opt/bin/gofer")):
-            self.assertRegex(name, r"^lib(c|m|dl|rt|pthread|gcc_s)\.so", "only glibc and its libgcc_s may come from the system")
+            self.assertRegex(name, rf"^lib({self.system_libraries})\.so")
         self.debian.run("ln", "-s", "/opt/bin/gofer", "/usr/local/bin/gofer")
         gofer = "/usr/local/bin/gofer"
         self.start_seed(gofer)
@@ -188,3 +207,9 @@ class InstallTests(Case):
         for compiler, options in (("gcc", ""), ("gcc -static", "--static")):
             self.debian.run("sh", "-c", f"cd /tmp && {compiler} -Werror -o main main.c $(pkg-config {options} --cflags --libs goferbroke)")
             self.assertEqual(output(*self.network, *self.debian.command("/tmp/main")).split()[0], VERSION)
+
+
+class Debian13InstallTests(InstallTests):
+    suite = "trixie"
+    # A bare Debian 13 has OpenSSL, which the tarball prefers to its own.
+    system_libraries = InstallTests.system_libraries + "|ssl|crypto|z|zstd"

@@ -13,5 +13,5 @@ stage_package() {
 
 stage_package-install() {
     has_passed package || scripts/package || return 1
-    package_tests test_packages.InstallTests
+    package_tests test_packages.InstallTests test_packages.Debian13InstallTests
 }
