@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Serf: an update is a user event, heard through the agent's RPC."""
 
+import pathlib
 import socket
 
+import debian13
 from cluster import Cluster, Node
+
+SERF = str(debian13.FOLDER / "usr/bin/serf")
 
 
 def encode(fields):
@@ -31,14 +35,20 @@ MEMBERS = request(5, "members")
 
 class Serf(Cluster):
     name = "serf"
-    packages = ("serf",)
-    service = "serf"
     ready = b"EventMemberJoin"
     joined = rb"EventMemberJoin: (\S+)"
 
+    @classmethod
+    def prepare(cls, folder: pathlib.Path) -> None:
+        debian13.unpack("serf")  # it needs only glibc 2.34, so it also runs on Debian 12
+
+    @classmethod
+    def version(cls) -> str:
+        return debian13.version("serf")  # `serf version` of the package 0.10.1 prints 0.8.2-dev
+
     def command(self, node):
         join = [] if node is self.nodes[0] else ["-join", self.nodes[0].address]
-        return ["serf", "agent", "-node", node.name, "-bind", node.address, "-rpc-addr", node.address + ":7373", *join]
+        return [SERF, "agent", "-node", node.name, "-bind", node.address, "-rpc-addr", node.address + ":7373", *join]
 
     def connect(self, node):
         link = socket.create_connection((node.address, 7373))
