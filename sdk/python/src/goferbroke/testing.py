@@ -6,18 +6,18 @@ They follow, announce and pick, and they set, get and delete shared values. Most
 
 import dataclasses
 import math
-import re
 import threading
 import time
 import weakref
 from collections.abc import Callable, Iterable
-from typing import Any, NoReturn, TypeVar
+from typing import Any, ClassVar, NoReturn, TypeVar
 
+from . import client as _public
 from ._following import Candidate, Contact, Followed, FollowedShared, checked_name, sorted_instances
 from ._instances import Health, Instance, default_id
 from ._values import Value
 from ._waiting import Outcome
-from .client import _messages
+from .client import _messages, _node_rules
 from .client._clients import AsyncClient, Client
 from .client._errors import failure
 from .client._messages import Json
@@ -89,8 +89,10 @@ class _FakeSession:
         place = str(fields.get("group")), str(fields.get("key"))
         match verb:
             case "shared_set":
+                _node_rules.check_shared_write(fields)
                 self.shared[place] = fields | {"ttl_ms": 0, "writer": _NAME, "written": "2000-01-01T00:00:00Z", "stamp": 1}
             case "shared_delete":
+                _node_rules.check_shared_write(fields)
                 self.shared.pop(place, None)
             case "shared_get" if place in self.shared:
                 return self.shared[place]
@@ -107,17 +109,15 @@ class _FakeSession:
         return {"receipt": {"complete": True, "confirmed": [], "too_old": [], "missing": {}}}
 
     def follow(self, followed: Followed[Any]) -> Outcome[bool]:
+        if not isinstance(followed, FollowedShared):
+            _node_rules.check_service(followed._name)
         with self._lock:
             self._followed.add(followed)
         self.wake()
         return _done()
 
     def update(self, hold: Hold) -> Outcome[bool]:
-        service = hold.instance["service"]
-        if not re.fullmatch(r"\w([\w-]{0,61}\w)?", service, re.ASCII):
-            raise failure("GB_EINVAL", f"a service's name has up to 63 letters, digits, underscores and inner hyphens, unlike {service!r}")
-        if "port" not in hold.instance:
-            raise failure("GB_EINVAL", "port must be from 1 to 65535")
+        _node_rules.check_instance(hold.name, hold.instance)
         if hold not in self.holds:
             self.holds.append(hold)
         self.wake()
@@ -179,10 +179,21 @@ class FakeNode:
 
 class _FakeOperations(Operations):
     _waiter = BLOCKING
+    patched_in: ClassVar["_FakeOperations | None"] = None
+    """The latest stand-in that was made or used while a test had replaced a client's class."""
 
     def __init__(self, *_: object, **__: object) -> None:
         super().__init__(_NAME, settle_time=0)
         self.node = FakeNode()
+        self._notice_patch()
+
+    def _notice_patch(self) -> None:
+        if _public.Client is not Client or _public.AsyncClient is not AsyncClient:
+            _FakeOperations.patched_in = self
+
+    def _session(self) -> Session:
+        self._notice_patch()
+        return super()._session()
 
     def _new_session(self) -> Session:
         return self.node._session
@@ -193,6 +204,8 @@ class _FakeOperations(Operations):
 
     async def _candidates(self, service: str | None, *, synced: bool) -> Iterable[Candidate]:
         self._session()
+        if service is not None:
+            _node_rules.check_service(checked_name("service", service))
         return self.node._session.candidates(service)
 
     async def _open(self, verb: str, *_: object, **__: object) -> NoReturn:
@@ -215,3 +228,14 @@ class AsyncFakeClient(_FakeOperations, AsyncClient):
     """As FakeClient, for asyncio. The methods of its `node` are not coroutines."""
 
     _waiter = AsyncClient._waiter
+
+
+def _default_stand_in() -> _FakeOperations | None:
+    """What replaces a server's default client in a unit test. It outlasts the patch, because FastAPI makes its middleware later."""
+    latest = _FakeOperations.patched_in
+    if latest is not None and not latest._is_closed:
+        return latest
+    _FakeOperations.patched_in = None
+    if _public.Client is not Client and isinstance(made := _public.Client(reconnect=True), FakeClient):
+        made._operations._session()  # It notices the patch.
+    return _FakeOperations.patched_in
