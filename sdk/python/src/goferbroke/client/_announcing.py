@@ -70,6 +70,11 @@ class AsyncAnnouncement:
         if is_inherited or not (session.link is Link.AWAY and self._client._reconnect):
             await self._send()
 
+    def _report_without_waiting(self, health: Health, output: str) -> None:
+        self._hold.report = HealthReport(_messages.health_state(health, output), time.monotonic())
+        self._hold.due = 0
+        self._session.wake()
+
     async def withdraw(self) -> None:
         """Ends this process's hold. If it was the last, this waits for `settle_time`, so that the callers learn of it first."""
         await self._withdraw(self._client._settle_time)

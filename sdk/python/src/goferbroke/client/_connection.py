@@ -48,6 +48,8 @@ class Connection:
     """Whether the node has stopped answering heartbeats."""
     is_patient = False
     """Whether only the deadline ends a wait for a silent node. That suits a request, but not a stream."""
+    capabilities: dict[str, Any] | None = None
+    """The node's answer to that verb, once it was needed."""
 
     def __init__(self, family: int, name: str, heartbeat_interval: float) -> None:
         self.name, self.is_local = name, family == socket.AF_UNIX

@@ -5,6 +5,7 @@ import logging
 
 from .._codes import CODES
 from .._errors import Error, NetworkError, error_for
+from . import _released
 
 log = logging.getLogger("goferbroke")
 
@@ -63,17 +64,17 @@ def failure(name: str, message: str) -> Error:
     return error_for(CODES[name], message)
 
 
-def node_error(code: str, message: str = "", verb: str = "") -> Error:
+def node_error(code: str, message: str = "", verb: str = "", cause: str | None = None) -> Error:
     """Later nodes may add codes, which become a plain Error."""
-    if code == "unknown_verb" and verb.startswith("shared_"):
-        message = f"the node is too old for shared values (it does not know the verb {verb!r}); upgrade it"
-    if code == "unknown_verb" and verb.startswith(("announce", "services")):
-        message = f"the node is too old for this call (it does not know the verb {verb!r}); upgrade it"
-    if code == "unknown_verb" and verb == "emit":
-        message = "the node is too old for emit (it does not know that verb); upgrade it, or use send_event"
-    if code not in _NAMES:
-        return Error(CODES["GB_EIO"], f"{code}: {message}" if message else code)
-    return failure(_NAMES[code], message or code.replace("_", " "))
+    if code == "unknown_verb":
+        message = _released.explain_unknown_verb(verb) or message
+    if code in _NAMES:
+        error = failure(_NAMES[code], message or code.replace("_", " "))
+    else:
+        error = Error(CODES["GB_EIO"], f"{code}: {message}" if message else code)
+    error._node_code = code
+    error._node_cause = cause
+    return error
 
 
 def no_node(message: str) -> NoNodeError:

@@ -98,7 +98,8 @@ def parse(payload: bytes, convert: Callable[[Json], T], verb: str = "") -> T:
     try:
         answer = _from_json(payload.decode())
         if "error" in answer.keys():
-            raise node_error(answer["error"]["code"], answer["error"].get("message", ""), verb)
+            refusal = answer["error"]
+            raise node_error(refusal["code"], refusal.get("message", ""), verb, refusal.get("cause"))
         return convert(answer)
     except Error:
         raise

@@ -20,7 +20,7 @@ from .._following import Contact, Followed, FollowedService, FollowedShared
 from .._instances import default_id
 from .._runtime import start_native_thread, unpatched
 from .._waiting import Outcome
-from . import _messages, _wire
+from . import _messages, _released, _wire
 from ._connection import UNANSWERED_MAX, Connection
 from ._errors import disconnected, failure, log
 from ._messages import Json
@@ -74,6 +74,14 @@ class _Holding(enum.Enum):
     HELD = enum.auto()
 
 
+class NodeChecks(NamedTuple):
+    """Checks that the node should run."""
+
+    definitions: list[Json]
+    on_declined: Callable[[str], None]
+    """Gets the reason, at most once and on the session's thread. The hold has no checks from then on."""
+
+
 class Hold(_Wish):
     """This process's hold on an instance."""
 
@@ -82,6 +90,7 @@ class Hold(_Wish):
         self.instance = instance
         self.announced_at = announced_at
         self.report = report
+        self.checks: NodeChecks | None = None
         self.next_verb: Literal["announce", "report_health"] = "announce"
         self.state = _Holding.UNSENT
         self.withdraw_by: float | None = None
@@ -90,11 +99,18 @@ class Hold(_Wish):
         self.next_verb = "announce"
         self.due = 0
 
+    def drop_checks(self, reason: str) -> None:
+        if self.checks is not None and self.withdraw_by is None:
+            self.checks.on_declined(reason)
+        self.checks = None
+
     def fields(self) -> Json:
         """The ages tell the node which worker announced and reported last."""
         report = self.report  # Another thread may replace it.
         now = time.monotonic()
         fields: Json = {"instance": self.instance, "age_ms": int((now - self.announced_at) * 1000)}
+        if self.checks is not None:
+            fields["checks"] = self.checks.definitions
         if report is None:
             return fields
         fields["report_age_ms"] = int((now - report.made_at) * 1000)
@@ -126,20 +142,19 @@ class _Watch(_Wish):
         self.state = _Watching.IDLE
         self._fresh: dict[Any, Any] = {}  # the new copy, where None marks a deleted item of the old one
         self._remembered: list[tuple[str, str, str]] = []
-        self.is_node_old = False  # A node of release 0.4 refuses to send lost instances.
+        self.is_node_old = False
         self._convert: Callable[[Json], tuple[object, object]]
         if isinstance(followed, FollowedShared):
             fields = _messages.filters(followed._group, followed._key)
-            self._request = _messages.request("shared_watch", fields | {"mark_synced": True})
             self.listing = "shared_list" if followed._key is None else "shared_get", fields
             self._convert = _messages.keyed_value
         else:
-            self._request = _messages.request("services_watch", {"name": self.name})
+            _messages.request("services_watch", {"name": self.name})  # It must fail here, and not on the session's thread.
             self.listing = "services", {"name": self.name}
             self._convert = _messages.keyed_candidate
 
     def on_refusal(self, error: Error) -> None:
-        if error.name == "GB_EINVAL" and isinstance(self.followed(), FollowedService) and not self.is_node_old:
+        if _released.may_be_from_0_4(error) and isinstance(self.followed(), FollowedService) and not self.is_node_old:
             self.is_node_old = True
         else:
             self.postpone(error)
@@ -149,12 +164,14 @@ class _Watch(_Wish):
         self.due = math.inf
         self.state = _Watching.FILLING
         if not isinstance(followed, FollowedService):
-            return self._request
+            _, filters = self.listing
+            return _messages.request("shared_watch", filters | {"mark_synced": True})
         self._remembered = followed._remembered()
-        if self.is_node_old:
-            return self._request
         keys = [dict(zip(("service", "node", "id"), key, strict=True)) for key in self._remembered]
-        return _messages.request("services_watch", {"name": self.name, "lost": True, "remembered": keys or None})
+        fields: Json = {"name": self.name, "lost": True, "remembered": keys or None}
+        if self.is_node_old:
+            fields = _released.fields_for_0_4("services_watch", fields)
+        return _messages.request("services_watch", fields)
 
     def on_item(self, item: Json, contact: Contact) -> None:
         if (followed := self.followed()) is None:
@@ -388,25 +405,41 @@ class NodeSession:
         return await self._send_definition(connection, hold)
 
     async def _send_definition(self, connection: Connection, hold: Hold) -> Json | Error:
+        if hold.checks is not None:
+            capabilities = await self._capabilities(connection)
+            if isinstance(capabilities, Error):
+                return capabilities
+            if "checks" not in capabilities["verbs"].get("announce", ()):
+                hold.drop_checks("the node is of release 0.5 or earlier, or is embedded in an application")
         if hold.state is _Holding.UNSENT:
             hold.state = _Holding.UNCERTAIN
         fields = hold.fields() | {"lease_ms": math.ceil(UNANSWERED_MAX * connection.heartbeat_interval * 1000)}
         answer = await self._ask(connection, "announce", fields)
-        if isinstance(answer, Error) and answer.name == "GB_EINVAL":
-            # A node of release 0.4 refuses the ages.
-            answer = await self._ask(connection, "announce", fields | {"age_ms": None, "report_age_ms": None})
+        if isinstance(answer, Error) and answer._node_code == "check_refused" and hold.checks is not None:
+            hold.drop_checks(answer.message)
+            return await self._send_definition(connection, hold)
+        if isinstance(answer, Error) and _released.may_be_from_0_4(answer):
+            answer = await self._ask(connection, "announce", _released.fields_for_0_4("announce", fields))
         if not isinstance(answer, Error):
             hold.name = answer.get("id", hold.name)
             hold.state = _Holding.HELD
             hold.next_verb = "report_health"
         return answer
 
+    async def _capabilities(self, connection: Connection) -> Json | Error:
+        if connection.capabilities is None:
+            answer = await self._ask(connection, "capabilities", {})
+            if isinstance(answer, Error) and is_passing(answer):
+                return answer
+            connection.capabilities = _released.CAPABILITIES if isinstance(answer, Error) else answer
+        return connection.capabilities
+
     async def _release(self, connection: Connection, hold: Hold) -> Json | Error:
         # The node counts connections, so announcements of one id in this process share their hold.
         twins = [other for other in self.holds.copy() if other is not hold and other.state is _Holding.HELD and other.name == hold.name]
         if not twins:
             return await self._ask(connection, "withdraw", {"id": hold.name})
-        if twins[-1].instance != hold.instance:
+        if twins[-1].instance != hold.instance or twins[-1].checks != hold.checks:
             twins[-1].announce_again()
         return {}
 
