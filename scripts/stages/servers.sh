@@ -15,6 +15,6 @@ stage_servers() {
     if [ "${is_long:?}" = yes ]; then
         check "the Python client under gevent" python3 -B -m unittest discover -s sdk/python/tests -p test_client_outages.py -k gevent || status=1
     fi
-    in_parallel servers_lane 'GunicornTests UwsgiTests' 'GeventTests UvicornTests GoTests' || status=1
+    in_parallel servers_lane 'GunicornTests UwsgiTests' 'GeventTests UvicornTests GoTests' HealthTests || status=1
     return $status
 }

@@ -11,4 +11,4 @@ port = os.environ.get("SHOP_PORT", "0")
 wsgi_app = "cart"
 bind = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 workers = 2
-when_ready = gunicorn_hook("cart")
+when_ready = gunicorn_hook("cart", health_path="/health")

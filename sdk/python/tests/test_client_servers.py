@@ -13,6 +13,7 @@ import unittest
 from unittest import mock
 
 import goferbroke as gb
+import goferbroke.client
 from client_support import ClientTest
 from goferbroke.client import AsyncClient
 from goferbroke.servers import AnnounceMiddleware, _offer, _ports, gunicorn_hook
@@ -53,6 +54,60 @@ class WithoutNode(unittest.TestCase):
         self.assertRaises(TypeError, AnnounceMiddleware, without_lifespan, "cart")
         self.assertRaises(gb.InvalidArgumentError, AnnounceMiddleware, without_lifespan, "cart", 0)
         self.assertRaisesRegex(gb.InvalidArgumentError, "ttl", gunicorn_hook, gb.ServiceDefinition("cart", 8000, ttl=5))
+        gunicorn_hook("cart", health_path="/?" + "x" * 1022)
+        for path in ("", "health", "/a b", "/a#b", "/a\n", "/é", "/" + "x" * 1024):
+            self.assertRaises(gb.InvalidArgumentError, gunicorn_hook, "cart", health_path=path)
+            self.assertRaises(gb.InvalidArgumentError, AnnounceMiddleware, without_lifespan, "cart", 8000, health_path=path)
+
+    def test_the_first_request_without_a_lifespan_logs_an_error(self):
+        inner = mock.AsyncMock()
+        with self.assertLogs("goferbroke", "ERROR") as logs:
+            for client in (None, FakeClient()):
+                app = AnnounceMiddleware(inner, "cart", 8000, client=client)
+                for _ in range(2):
+                    asyncio.run(app({"type": "http"}, None, None))
+        self.assertEqual((len(logs.output), inner.await_count), (1, 4))
+        self.assertIn("python -m goferbroke.servers", logs.output[0])
+
+
+class PatchedClient(unittest.TestCase):
+    """The middleware has no `client`, and its module was imported before the patch."""
+
+    def setUp(self):
+        self.offer = self.enterContext(mock.patch("goferbroke.servers._asgi.Offer"))
+        self.offer.return_value.stop.return_value = False
+        self.enterContext(mock.patch("goferbroke.servers._asgi.is_taken"))
+
+    def middleware(self):
+        return AnnounceMiddleware(without_lifespan, "cart", 8000)
+
+    def assert_announces(self, app, fake):
+        with running(app):
+            self.assertEqual([instance.id for instance in fake.node.announced], ["cart-8000"])
+        self.offer.assert_not_called()
+
+    def test_each_module_announces_to_its_own_stand_in(self):
+        with mock.patch("goferbroke.client.Client", FakeClient):
+            modules = [(self.enterContext(goferbroke.client.Client()), self.middleware()) for _ in range(2)]
+        for fake, app in modules:
+            self.assert_announces(app, fake)
+
+    def test_the_middleware_may_be_made_after_the_patch(self):
+        fake = self.enterContext(FakeClient())
+        with mock.patch("goferbroke.client.Client", return_value=fake):
+            goferbroke.client.Client().follow("flags", "sale", False)
+        self.assert_announces(self.middleware(), fake)
+
+    def test_the_middleware_may_be_made_before_the_patch(self):
+        app = self.middleware()
+        with FakeClient() as fake, mock.patch("goferbroke.client.Client", return_value=fake):
+            self.assert_announces(app, fake)
+
+    def test_a_stand_in_that_is_closed_or_was_never_patched_in_changes_nothing(self):
+        with mock.patch("goferbroke.client.Client", FakeClient):
+            goferbroke.client.Client().close()
+        with FakeClient(), running(self.middleware()):
+            self.offer.assert_called_once()
 
 
 class WithNode(ClientTest):

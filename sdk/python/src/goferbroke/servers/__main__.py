@@ -52,6 +52,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--token-file", help="a token for the node's client port")
     parser.add_argument("--address", help="the instance's address; by default the node's")
     parser.add_argument("--tag", action="append", default=[], help="a tag of the instance; may be repeated")
+    parser.add_argument("--health-path", metavar="PATH", help="offer the server only while a GET of this path gives 2xx")
     parser.add_argument("--settle-time", type=float, default=1, metavar="SECONDS", help="the wait after the withdrawal; by default 1")
     parser.add_argument("--shared-port", action="store_true", help="allow a port that is already open, such as that of a proxy")
     parser.add_argument("service")
@@ -69,11 +70,11 @@ def main() -> int:
         parser.error(f"put {given.command[0]} before the service's name; everything after the port is the server's command")
     try:
         definition = ServiceDefinition(given.service, given.port, address=given.address, tags=given.tag)
-        check_definition(definition)
+        check_definition(definition, given.health_path)
         if not given.shared_port and is_taken(given.address, given.port):
             parser.error(f"port {given.port} is already in use; stop the program that has it, or give --shared-port")
         client = Client(given.node, token_file=given.token_file, reconnect=True, settle_time=given.settle_time)
-        offer = Offer(client, definition, lambda: definition.port)
+        offer = Offer(client, definition, lambda: definition.port, given.health_path)
         server = _Server(given.command)
     except (Error, OSError) as error:
         parser.error(str(error))

@@ -2,13 +2,14 @@
 """uvicorn opens its port after the lifespan has begun, and closes it before the lifespan ends. So the lifespan alone is not enough."""
 
 import contextlib
+import enum
 from collections.abc import AsyncIterator, Awaitable, Callable, MutableMapping
 from typing import Any
 
 from .._instances import ServiceDefinition, definition_of
-from ..client import AsyncClient, Client
+from ..client._clients import AsyncClient, Client
 from ..client._errors import log
-from ..testing import AsyncFakeClient, FakeClient
+from ..testing import FakeClient, _default_stand_in, _FakeOperations
 from ._offer import Offer, check_definition
 from ._ports import is_taken
 
@@ -18,39 +19,67 @@ Send = Callable[[Message], Awaitable[None]]
 Application = Callable[[Message, Receive, Send], Awaitable[None]]
 _BIND_SECONDS = 0.5
 
+# A test's patch may end before FastAPI makes the middleware, and the application may have no client of its own.
+_default_stand_in()
+
+
+class _LifespanSupport(enum.Enum):
+    UNKNOWN = enum.auto()
+    PRESENT = enum.auto()
+    MISSING = enum.auto()
+
 
 class AnnounceMiddleware:
     """Announces an ASGI application while uvicorn serves it. Without `client`, it makes a Client(reconnect=True).
 
-        app.add_middleware(AnnounceMiddleware, "cart", 8000)  # FastAPI and Starlette
-        app = AnnounceMiddleware(app, "cart", 8000)           # any framework
+        app.add_middleware(AnnounceMiddleware, "cart", 8000, health_path="/health")  # FastAPI and Starlette
+        app = AnnounceMiddleware(app, "cart", 8000, health_path="/health")           # any framework
+
+    The instance is offered while its port is open, and a GET of `health_path`, if given, answers with 2xx.
     """
 
     def __init__(
-        self, app: Application, service: str | ServiceDefinition, port: int | None = None, *, client: Client | AsyncClient | None = None
+        self, app: Application, service: str | ServiceDefinition, port: int | None = None, *, client: Client | AsyncClient | None = None,
+        health_path: str | None = None,
     ) -> None:
         self._app = app
         self._definition = definition_of(service, port, {})
-        check_definition(self._definition)
-        self._client = client
+        check_definition(self._definition, health_path)
+        self._health_path = health_path
+        self._client = client or _default_stand_in()
+        self._lifespan = _LifespanSupport.UNKNOWN
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
+            self._lifespan = _LifespanSupport.PRESENT
             await _Lifespan(self._announced(), receive, send).run(self._app, scope)
-        else:
-            await self._app(scope, receive, send)
+            return
+        if self._lifespan is _LifespanSupport.UNKNOWN:
+            self._lifespan = _LifespanSupport.MISSING
+            self._report_missing_lifespan()
+        await self._app(scope, receive, send)
+
+    def _report_missing_lifespan(self) -> None:
+        if isinstance(self._client, FakeClient | _FakeOperations):
+            return  # Unit tests often leave out the lifespan.
+        log.error(
+            "the server sent no lifespan event, so the instance is not announced; "
+            "use the wrapper python -m goferbroke.servers in place of AnnounceMiddleware service=%r",
+            self._definition.service,
+        )
 
     @contextlib.asynccontextmanager
     async def _announced(self) -> AsyncIterator[None]:
+        client = self._client or _default_stand_in()
         # A unit test has no port to wait for.
-        if isinstance(self._client, FakeClient):
-            with self._client.announce(self._definition):
+        if isinstance(client, FakeClient):
+            with client.announce(self._definition):
                 yield
-        elif isinstance(self._client, AsyncFakeClient):
-            async with await self._client.announce(self._definition):
+        elif isinstance(client, _FakeOperations):
+            async with await client.announce(self._definition):
                 yield
         else:
-            offer = Offer(self._client, self._definition, lambda: self._definition.port)
+            offer = Offer(client, self._definition, lambda: self._definition.port, self._health_path)
             offer.delay_stop_signals()
             # An open port belongs to another worker, or to another program. In that case uvicorn is about to fail.
             offer.start(_BIND_SECONDS if is_taken(None, self._definition.port) else 0)

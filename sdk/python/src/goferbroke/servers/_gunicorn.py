@@ -8,18 +8,24 @@ from collections.abc import Callable
 from typing import Any
 
 from .._instances import ServiceDefinition, definition_of
-from ..client import Client
+from ..client._clients import Client
+from ..testing import _default_stand_in
 from ._offer import Offer, check_definition
 from ._workers import GroupStop
 
 
-def gunicorn_hook(service: str | ServiceDefinition, port: int | None = None, *, client: Client | None = None) -> Callable[[Any], None]:
-    """For gunicorn.conf.py: `when_ready = gunicorn_hook("cart")`. Without `client`, it makes a Client(reconnect=True).
+def gunicorn_hook(
+    service: str | ServiceDefinition, port: int | None = None, *, client: Client | None = None, health_path: str | None = None
+) -> Callable[[Any], None]:
+    """For gunicorn.conf.py: `when_ready = gunicorn_hook("cart", health_path="/health")`.
 
+    The instance is offered while its port is open, and a GET of `health_path`, if given, answers with 2xx.
+    Without `client`, it makes a Client(reconnect=True).
     Without a port, or with 0, the instance has that of the first TCP address in `bind`.
     """
     definition = definition_of(service, (port or 0) if isinstance(service, str) else port, {})
-    check_definition(dataclasses.replace(definition, port=definition.port or 1))  # The port may not be known yet.
+    check_definition(dataclasses.replace(definition, port=definition.port or 1), health_path)  # The port may not be known yet.
+    chosen_client = client or _default_stand_in()
 
     def when_ready(server: Any) -> None:
         if not definition.port and _bound_port(server) is None:
@@ -31,7 +37,10 @@ def gunicorn_hook(service: str | ServiceDefinition, port: int | None = None, *, 
         def mark_booted(_: Any) -> None:
             booted[0] = 1
 
-        offer = Offer(client, definition, lambda: (definition.port or _bound_port(server)) if booted[0] else None)
+        def present_port() -> int | None:
+            return (definition.port or _bound_port(server)) if booted[0] else None
+
+        offer = Offer(chosen_client, definition, present_port, health_path, has_port_check=_needs_port_check(server, definition.port))
         stop = GroupStop()
         stop.delay_in_master(offer)
         _after_worker_boot(server, stop.delay_in_worker)
@@ -39,6 +48,12 @@ def gunicorn_hook(service: str | ServiceDefinition, port: int | None = None, *, 
         offer.start()
 
     return when_ready
+
+
+def _needs_port_check(server: Any, given_port: int) -> bool:
+    """With TLS, gevent's workers print a traceback for each empty connection. A port of the master cannot close unnoticed anyway."""
+    is_port_of_master = not server.cfg.reuse_port and given_port in (0, _bound_port(server))
+    return not (server.cfg.is_ssl and is_port_of_master)
 
 
 def _bound_port(server: Any) -> int | None:

@@ -4,6 +4,7 @@
 import asyncio
 import dataclasses
 import enum
+import logging
 import os
 import signal
 import threading
@@ -16,25 +17,30 @@ from .._errors import Error
 from .._instances import ServiceDefinition
 from .._runtime import start_native_thread
 from .._waiting import Outcome
-from ..client import AsyncAnnouncement, AsyncClient, Client, _messages
+from ..client import AsyncAnnouncement, _messages
+from ..client._clients import AsyncClient, Client
 from ..client._errors import failure, log
+from ..client._operations import Operations
 from ..client._retrying import is_passing
+from ..client._session import Hold, NodeChecks
 from ..client._waiters import BLOCKING, run_blocking, sleep_until
-from ._ports import Reach, probe
+from ._checks import Check, LocalChecks, PathCheck, PortCheck, Verdict, check_health_path
+from ._ports import Reach, Target, probe
 
 T = TypeVar("T")
 STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _STARTING_TICK_SECONDS = 0.1
 _TICK_SECONDS = 1.0
-_CLOSED_PORT_WARNING_SECONDS = 10
+_SLOW_START_SECONDS = 10
 _WITHDRAWAL_SECONDS = 3  # A restarted node offers an instance for this long without its client.
 
 
-def check_definition(definition: ServiceDefinition) -> None:
+def check_definition(definition: ServiceDefinition, health_path: str | None) -> None:
     """Raises what announce() would, while the caller can still see it."""
     _messages.definition(definition)
+    check_health_path(health_path)
     if definition.ttl is not None:
-        raise failure("GB_EINVAL", "a server's instance takes no ttl, because nothing reports its health; use Client.announce")
+        raise failure("GB_EINVAL", "a server's instance takes no ttl, because nothing renews it; use health_path or Client.announce")
 
 
 def _belongs_to_event_loop(handler: object) -> bool:
@@ -55,15 +61,20 @@ class _Phase(enum.Enum):
 
 
 class Offer:
-    """Offers an instance from the moment that its port accepts connections until stop()."""
+    """Offers an instance from the moment that its checks pass until stop()."""
 
-    def __init__(self, client: Client | AsyncClient | None, definition: ServiceDefinition, port: Callable[[], int | None]) -> None:
+    def __init__(
+        self, client: Client | Operations | None, definition: ServiceDefinition, port: Callable[[], int | None],
+        health_path: str | None = None, *, has_port_check: bool = True,
+    ) -> None:
         """`port` gives the server's present port, or None while the server cannot answer."""
         self._owns_client = client is None
         client = client or Client(reconnect=True)
         self._client = client._operations if isinstance(client, Client) else client
         self._definition = definition
         self._port = port
+        self._health_path = health_path
+        self._has_port_check = has_port_check
         self._phase = _Phase.WAITING
         self._started_at = time.monotonic()
         self._host = definition.address
@@ -79,7 +90,7 @@ class Offer:
 
     def stop(self) -> bool:
         """Begins the withdrawal. Returns whether the server must keep answering until `ended`."""
-        # _announce takes these two steps in the other order, so at least one side sees the other without a lock.
+        # _offer takes these two steps in the other order, so at least one side sees the other without a lock.
         self._stopping.succeed(None)
         return self._phase.has_callers
 
@@ -137,17 +148,21 @@ class Offer:
     def _finish(self, call: Coroutine[Any, Any, T]) -> T:
         return asyncio.run(call) if isinstance(self._client, AsyncClient) else run_blocking(call)
 
-    def _log_once(self, message: str, details: str) -> None:
+    def _log_once(self, message: str, details: str, level: int = logging.ERROR) -> None:
         if message not in self._logged:
             self._logged.add(message)
-            log.error("%s service=%r %s", message, self._definition.service, details)
+            log.log(level, "%s service=%r %s", message, self._definition.service, details)
 
     def _run(self, pause: float) -> None:
         while not self._stopping.ends_within(pause):
             pause = _STARTING_TICK_SECONDS
             try:
-                if (port := self._port()) is not None and self._is_listening(port):
-                    self._offer(port)
+                if (port := self._port()) is None or not self._is_listening(port):
+                    continue
+                if (checks := self._passing_checks(port)) is None:
+                    pause = _TICK_SECONDS
+                else:
+                    self._offer(port, checks)
             except Error as error:
                 self._phase = _Phase.WAITING
                 if self._client._is_closed:
@@ -166,28 +181,67 @@ class Offer:
             return None  # A token may allow only the announcement.
         return next((member.host for member in members if member.is_self and member.host), None)
 
+    @property
+    def _is_start_slow(self) -> bool:
+        return time.monotonic() - self._started_at > _SLOW_START_SECONDS
+
     def _is_listening(self, port: int) -> bool:
         self._host = self._host or self._node_host()
         reach = probe(self._host, port)
         details = f"address={self._host} port={port}"
         if reach is Reach.ONLY_LOOPBACK:
             self._log_once("the server listens only on loopback, but its instance has another address; listen on 0.0.0.0", details)
-        elif reach is Reach.CLOSED and time.monotonic() - self._started_at > _CLOSED_PORT_WARNING_SECONDS:
+        elif reach is Reach.CLOSED and self._is_start_slow:
             self._log_once("the port accepts no connections, so the instance is not announced yet; check the port", details)
         return reach is not Reach.CLOSED
 
-    def _announce(self, port: int) -> AsyncAnnouncement | None:
+    def _passing_path_check(self, target: Target, path: str) -> PathCheck | None:
+        """Also finds out whether the port has TLS, which neither a lifespan nor a command line says."""
+        outputs = []
+        for check in (PathCheck(target, "http", path), PathCheck(target, "https", path)):
+            result = check.run()
+            if result.verdict is Verdict.PASSED:
+                return check
+            outputs.append(f"{check.scheme}={result.output!r}")
+            if not result.may_need_tls:
+                break
+        if self._is_start_slow:
+            self._log_once("the health path does not answer with 2xx, so the instance is not announced yet", " ".join(outputs))
+        return None
+
+    def _passing_checks(self, port: int) -> list[Check] | None:
+        target = Target(self._host, port, is_own_address=bool(self._definition.address))
+        checks: list[Check] = [PortCheck(target)] if self._has_port_check else []
+        if self._health_path is None:
+            return checks
+        path_check = self._passing_path_check(target, self._health_path)
+        return None if path_check is None else [*checks, path_check]
+
+    def _hold_while_serving(self, port: int, checks: list[Check]) -> AsyncAnnouncement:
+        hold = Hold(_messages.definition(dataclasses.replace(self._definition, port=port)), time.monotonic(), None)
+        announcement = AsyncAnnouncement(self._client, hold)
+        local_checks = LocalChecks(announcement._report_without_waiting)
+
+        def check_locally(reason: str) -> None:
+            self._log_once("the node cannot check the server, so this process does", f"cause={reason!r}", logging.WARNING)
+            local_checks.start(checks)
+
+        if checks:
+            hold.checks = NodeChecks([check.definition() for check in checks], on_declined=check_locally)
+        try:
+            self._finish(announcement._start())
+            while self._port() == port and not self._stopping.ends_within(_TICK_SECONDS):
+                pass
+        finally:
+            local_checks.stop()
+        return announcement
+
+    def _offer(self, port: int, checks: list[Check]) -> None:
+        """Returns when the server stops, or moves to another port."""
         self._phase = _Phase.OFFERED
         if self._stopping.ends_within(0):
-            return None
-        return self._finish(self._client.announce(dataclasses.replace(self._definition, port=port)))
-
-    def _offer(self, port: int) -> None:
-        """Returns when the server stops, or moves to another port."""
-        if (announcement := self._announce(port)) is None:
             return
-        while self._port() == port and not self._stopping.ends_within(_TICK_SECONDS):
-            pass
+        announcement = self._hold_while_serving(port, checks)
         self._finish(announcement._withdraw(settle_time=0))
         if self._phase is _Phase.ENDED:
             return

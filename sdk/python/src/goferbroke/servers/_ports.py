@@ -5,6 +5,8 @@ import contextlib
 import enum
 import ipaddress
 import socket
+from collections.abc import Iterator
+from typing import Any, NamedTuple
 
 from .._runtime import unpatched
 
@@ -19,19 +21,67 @@ class Reach(enum.Enum):
     OPEN = enum.auto()
 
 
-def _accepts(host: str, port: int) -> bool:
+class _Address(NamedTuple):
+    family: int
+    socket_address: Any
+
+
+def _resolve(host: str, port: int) -> list[_Address]:
     try:
         # A str would import a codec on this thread, and gunicorn may fork in the middle of that.
-        addresses = unpatched(socket, "getaddrinfo")(host.encode(), port, type=socket.SOCK_STREAM)
+        found = unpatched(socket, "getaddrinfo")(host.encode(), port, type=socket.SOCK_STREAM)
     except OSError:
-        return False
-    for family, _, _, _, address in addresses:
-        with contextlib.suppress(OSError), unpatched(socket, "socket")(family) as connection:
-            connection.settimeout(_CONNECT_SECONDS)
-            connection.connect(address)
-            connection.shutdown(socket.SHUT_RDWR)  # A worker that was forked just now would keep it open.
+        return []
+    return [_Address(family, address) for family, _, _, _, address in found]
+
+
+@contextlib.contextmanager
+def _connect(address: _Address, timeout: float) -> Iterator[socket.socket]:
+    with unpatched(socket, "socket")(address.family) as connection:
+        connection.settimeout(timeout)
+        connection.connect(address.socket_address)
+        try:
+            yield connection
+        finally:
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)  # A worker that was forked just now would keep it open.
+
+
+def _accepts(host: str, port: int) -> bool:
+    for address in _resolve(host, port):
+        with contextlib.suppress(OSError), _connect(address, _CONNECT_SECONDS):
             return True
     return False
+
+
+class Target:
+    """Where this process reaches its server: at the instance's address, or else on loopback, as in a container behind NAT."""
+
+    def __init__(self, host: str | None, port: int, *, is_own_address: bool) -> None:
+        announced = [] if host is None else _resolve(host, port)
+        self._own_addresses = announced if is_own_address else []
+        self._addresses = list(dict.fromkeys(announced + _resolve("127.0.0.1", port) + _resolve("::1", port)))
+
+    @contextlib.contextmanager
+    def connect(self, timeout: float) -> Iterator[socket.socket]:
+        """If no address accepts, it raises the OSError of the one that accepted last."""
+        errors = []
+        with contextlib.ExitStack() as cleanup:
+            for address in self._addresses:
+                try:
+                    connection = cleanup.enter_context(_connect(address, timeout))
+                except OSError as error:
+                    errors.append(error)
+                    continue
+                self._prefer(address)
+                yield connection
+                return
+        raise errors[0]
+
+    def _prefer(self, address: _Address) -> None:
+        # If the server answers at its own address, the same port on loopback may belong to another program.
+        candidates = self._own_addresses if address in self._own_addresses else self._addresses
+        self._addresses = [address, *(other for other in candidates if other != address)]
 
 
 def _is_loopback(host: str) -> bool:

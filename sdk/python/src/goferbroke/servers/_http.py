@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One GET request. http.client would use gevent's sockets, and import modules on a thread while gunicorn forks."""
+
+import contextlib
+import re
+import socket
+import ssl
+import time
+from collections.abc import Callable
+from typing import Literal, TypeVar
+
+T = TypeVar("T")
+Scheme = Literal["http", "https"]
+_ANSWER_SIZE_MAX = 65536
+_FINAL_STATUS = re.compile(rb"^HTTP/1\.[01] ([2-9]\d\d)", re.MULTILINE)
+
+
+class _Plain:
+    def __init__(self, connection: socket.socket, deadline: float) -> None:
+        self._connection = connection
+        self._deadline = deadline
+
+    def send(self, data: bytes) -> None:
+        self._connection.sendall(data)
+
+    def receive(self) -> bytes:
+        if (seconds := self._deadline - time.monotonic()) <= 0:
+            raise TimeoutError("timed out")
+        self._connection.settimeout(seconds)
+        return self._connection.recv(_ANSWER_SIZE_MAX)
+
+
+class _Encrypted:
+    """Like the node's check, it does not verify the certificate, which rarely names the server's address."""
+
+    def __init__(self, plain: _Plain) -> None:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+        self._plain = plain
+        self._incoming = ssl.MemoryBIO()
+        self._outgoing = ssl.MemoryBIO()
+        self._tls = context.wrap_bio(self._incoming, self._outgoing)
+
+    def send(self, data: bytes) -> None:
+        """The next receive() flushes it."""
+        self._complete(lambda: self._tls.write(data))
+
+    def receive(self) -> bytes:
+        return self._complete(lambda: self._tls.read(_ANSWER_SIZE_MAX))
+
+    def _complete(self, step: Callable[[], T]) -> T:
+        while True:
+            with contextlib.suppress(ssl.SSLWantReadError):
+                return step()
+            self._plain.send(self._outgoing.read())
+            if not (data := self._plain.receive()):
+                raise ConnectionError("the server closed the connection")
+            self._incoming.write(data)
+
+
+def get_status(connection: socket.socket, scheme: Scheme, path: str, deadline: float) -> int:
+    """Raises OSError unless the server sends a status."""
+    host, port = connection.getpeername()[:2]
+    authority = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    plain = _Plain(connection, deadline)
+    stream: _Plain | _Encrypted = _Encrypted(plain) if scheme == "https" else plain
+    stream.send(f"GET {path} HTTP/1.1\r\nHost: {authority}\r\nConnection: close\r\n\r\n".encode())
+    answer = stream.receive()
+    # It reads the body too, because the server might log a connection that was reset.
+    with contextlib.suppress(OSError):
+        while len(answer) < _ANSWER_SIZE_MAX and (data := stream.receive()):
+            answer += data
+    if (status := _FINAL_STATUS.search(answer)) is None:
+        raise ConnectionError("the server sent no HTTP answer")
+    return int(status[1])

@@ -1,0 +1,166 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A server's checks, and what the client asks of nodes of different releases."""
+
+import http.server
+import socket
+import ssl
+import threading
+import unittest
+from unittest import mock
+
+import goferbroke as gb
+from client_support import ClientTest
+from goferbroke.client import _messages
+from goferbroke.servers import _offer
+from goferbroke.servers._checks import LocalChecks, PathCheck, PortCheck, Result, Verdict
+from goferbroke.servers._ports import Target
+from support import PATIENCE
+
+PASSED, FAILED, UNDECIDED = Verdict.PASSED, Verdict.FAILED, Verdict.UNDECIDED
+
+
+class Rules(unittest.TestCase):
+    def setUp(self):
+        self.reports = []
+        self.checks = LocalChecks(lambda health, _: self.reports.append(health))
+
+    def play(self, *verdicts):
+        check = mock.Mock(run=mock.Mock(side_effect=map(Result, verdicts)), interval=0)
+        self.assertRaises(StopIteration, self.checks._repeat, check)
+
+    def test_single_failures_and_undecided_attempts_report_nothing(self):
+        self.play(FAILED, PASSED, FAILED, UNDECIDED, UNDECIDED, PASSED)
+        self.assertEqual(self.reports, [])
+
+    def test_two_failures_fail_and_one_success_passes(self):
+        self.play(FAILED, FAILED, PASSED, FAILED, FAILED, FAILED, UNDECIDED)
+        self.assertEqual(self.reports, ["failing", "healthy", "failing"])
+
+    def test_the_worst_check_counts(self):
+        self.play(FAILED, FAILED)
+        self.play(FAILED, FAILED, PASSED)
+        self.assertEqual(set(self.reports), {"failing"})
+
+    def test_a_full_backlog_is_no_failure_even_if_the_announced_address_refuses(self):
+        listener = self.enterContext(socket.create_server(("127.0.0.1", 0), backlog=0))
+        check = PortCheck(Target("127.0.0.3", listener.getsockname()[1], is_own_address=True))
+        self.assertIs(check.run().verdict, PASSED)
+        with mock.patch.object(PortCheck, "timeout", 0.05):
+            self.assertEqual({check.run().verdict for _ in range(4)} - {PASSED}, {UNDECIDED})
+        listener.close()
+        self.assertIs(check.run().verdict, FAILED)
+
+    def test_another_program_on_loopback_does_not_stand_for_a_server_with_its_own_address(self):
+        port = self.enterContext(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+        check = PortCheck(Target("127.0.0.3", port, is_own_address=True))
+        with socket.create_server(("127.0.0.3", port)):
+            self.assertIs(check.run().verdict, PASSED)
+        self.assertIs(check.run().verdict, FAILED)
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response_only(self.server.status if self.path == "/health" else 404)
+        self.end_headers()
+
+
+class WithNode(ClientTest):
+    def setUp(self):
+        super().setUp()
+        self.node = self.start()
+        self.subject = self.client(self.node.socket, reconnect=True, settle_time=0)
+        self.requests = []
+        self.lacks_capabilities = False
+        encode = _messages.request
+
+        def request(verb, fields):
+            self.requests.append((verb, fields))
+            return encode("unknown" if verb == "capabilities" and self.lacks_capabilities else verb, fields)
+
+        self.enterContext(mock.patch.object(_messages, "request", request))
+        self.enterContext(mock.patch.object(PathCheck, "interval", 0.05))
+        self.server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Handler))
+        self.server.status = 200
+
+    def serve(self):
+        threading.Thread(target=self.server.serve_forever, args=(0.02,)).start()
+        self.addCleanup(self.server.shutdown)
+
+    def use_tls(self):
+        self.gofer("cert", "init", "--cluster", "shop", "--dir", "ca")
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self.home / "ca/ca.crt", self.home / "ca/ca.key")
+        self.server.socket = context.wrap_socket(self.server.socket, server_side=True)
+
+    def offer(self, health_path=None, service="cart"):
+        definition = gb.ServiceDefinition(service, self.server.server_port)
+        offer = _offer.Offer(self.subject, definition, lambda: definition.port, health_path)
+        offer.start()
+        self.addCleanup(offer.ended.wait, PATIENCE)
+        self.addCleanup(offer.stop)
+
+    def expect(self, *healths):
+        self.until(lambda: tuple(instance.health for instance in self.subject.instances()) == healths)
+
+    def sent_checks(self):
+        return [fields.get("checks") for _, fields in self.requests if "instance" in fields]
+
+    def count(self, verb):
+        return sum(sent == verb for sent, _ in self.requests)
+
+    def test_only_checks_need_the_capabilities_and_a_connection_asks_once(self):
+        self.subject.announce("plain", 1)
+        self.assertEqual(self.count("capabilities"), 0)
+        self.serve()
+        self.offer(service="first")
+        self.offer(service="second")
+        self.expect("healthy", "healthy", "healthy")
+        self.assertEqual(self.count("capabilities"), 1)
+        self.assertEqual(self.sent_checks(), [None, [{"kind": "tcp"}], [{"kind": "tcp"}]])
+
+    def test_a_bad_request_with_a_cause_is_not_sent_again(self):
+        self.assertRaises(gb.InvalidArgumentError, self.subject.announce, "cart", 1, tags=[2])
+        self.assertEqual(self.sent_checks(), [None])
+        self.assertRaises(gb.InvalidArgumentError, self.subject.follow_service, "cart.api")
+        self.assertIn("lost", self.requests[-1][1])
+
+    def test_the_checks_return_when_a_second_announcement_of_the_id_ends(self):
+        self.serve()
+        self.offer()
+        self.expect("healthy")
+        self.subject.announce("cart", self.server.server_port).withdraw()
+        self.until(lambda: self.sent_checks() == [[{"kind": "tcp"}], None, [{"kind": "tcp"}]])
+
+    def test_the_node_checks_a_tls_server_with_https(self):
+        self.use_tls()
+        self.serve()
+        self.offer("/health")
+        self.expect("healthy")
+        self.assertEqual(self.sent_checks(), [[{"kind": "tcp"}, {"kind": "https", "path": "/health"}]])
+
+    def test_the_announcement_waits_for_the_health_path_and_says_so(self):
+        self.server.status = 302
+        self.serve()
+        with mock.patch.object(_offer, "_SLOW_START_SECONDS", 0), self.assertLogs("goferbroke", "ERROR") as logs:
+            self.offer("/health")
+            self.until(lambda: logs.output)
+        self.assertIn("GET /health: status 302", logs.output[0])
+        self.assertEqual(self.sent_checks(), [])
+        self.server.status = 204
+        self.expect("healthy")
+
+    def test_the_process_takes_the_checks_over_after_a_rollback_and_keeps_them(self):
+        self.use_tls()
+        self.serve()
+        self.offer("/health")
+        self.expect("healthy")
+        with self.assertLogs("goferbroke", "WARNING") as logs:
+            for lacks_capabilities, status, health in ((True, 503, "failing"), (False, 200, "healthy")):
+                self.kill(self.node)
+                self.requests.clear()
+                self.lacks_capabilities = lacks_capabilities
+                self.node = self.start()
+                self.server.status = status
+                self.expect(health)
+                self.assertFalse(any(self.sent_checks()))
+        self.assertEqual(sum("the node cannot check" in line for line in logs.output), 1)
