@@ -22,7 +22,8 @@ const (
 // have each change when the call that makes it returns. Get one from NewStandIn.
 //
 // Its client can follow, pick, announce and report, and get, set and delete shared values. Other calls fail with
-// ErrBadRequest. No TTL expires, and a withdrawal needs no time to settle.
+// ErrBadRequest. No TTL expires, and a withdrawal needs no time to settle. It refuses the names, addresses and sizes
+// that a node with default limits refuses.
 type StandIn struct {
 	client *Client
 

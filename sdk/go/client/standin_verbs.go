@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"io"
 	"reflect"
-	"regexp"
 	"strings"
 
 	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
@@ -15,8 +14,6 @@ import (
 )
 
 // The stand-in speaks the node's protocol, so the code under test runs the real client.
-
-var serviceName = regexp.MustCompile(`^\w([\w-]{0,61}\w)?$`)
 
 // A standInTopic names a shared value by its group and key, or an instance by its service and mirror.Key.
 type standInTopic struct{ group, key string }
@@ -39,10 +36,6 @@ type standInWatch struct {
 
 func unsupported(verb string) *Error {
 	return failure(ErrBadRequest, "the stand-in does not support this use of %q; test it with a node", verb)
-}
-
-func invalidService(name string) *Error {
-	return failure(ErrBadRequest, "a service's name has 1 to 63 letters, digits, underscores and inner hyphens, unlike %q", name)
 }
 
 func (s *StandIn) answerLoop() {
@@ -81,8 +74,14 @@ func (s *StandIn) perform(r standInRequest) (request, error) {
 	switch r.Verb {
 	case "announce_renew", "wait_synced":
 	case "shared_set":
+		if err := validateShared(r.wireValue); err != nil {
+			return nil, err
+		}
 		s.values[topic] = request{"group": r.Group, "key": r.Key, "type": r.Type, "value": r.Value, "writer": standInName}
 	case "shared_delete":
+		if err := validateShared(r.wireValue); err != nil {
+			return nil, err
+		}
 		delete(s.values, topic)
 	case "shared_get":
 		if s.values[topic] == nil {
@@ -91,8 +90,8 @@ func (s *StandIn) perform(r standInRequest) (request, error) {
 		return s.values[topic], nil
 	case "announce":
 		d := r.Instance
-		if !serviceName.MatchString(d.Service) {
-			return nil, invalidService(d.Service)
+		if err := validateDefinition(d); err != nil {
+			return nil, err
 		}
 		i := completeInstance(catalog.Instance{
 			Service: d.Service, Member: standInName, ID: d.ID, Host: d.Address, Port: d.Port,
