@@ -19,7 +19,7 @@ import (
 
 func main() {
 	ctx := context.Background()
-	gofer := must(client.Dial(ctx, "", &client.Options{Reconnect: true, AllowStale: true}))
+	gofer := must(client.Dial(ctx, "", &client.Options{Reconnect: true, AllowStale: true, HealthPath: "/health"}))
 	defer gofer.Close()
 	address := net.JoinHostPort(setting("SHOP_HOST", "127.0.0.1"), setting("SHOP_PORT", "0"))
 	server := &http.Server{Addr: address, Handler: pages(ctx, gofer), ReadHeaderTimeout: 10 * time.Second}
@@ -33,6 +33,7 @@ func pages(ctx context.Context, gofer *client.Client) http.Handler {
 	carts := must(gofer.FollowService(ctx, "cart"))
 
 	mux := http.NewServeMux()
+	mux.HandleFunc("/health", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("/currency", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "EUR") })
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		var body []byte

@@ -26,6 +26,9 @@ func TestThePageShowsTheFlagAndTheCart(t *testing.T) {
 	if page, err := fetch(storefront.URL); err == nil {
 		t.Fatalf("got %q without a cart", page)
 	}
+	if _, err := fetch(storefront.URL + "/health"); err != nil {
+		t.Fatalf("the storefront is unhealthy without a cart: %v", err)
+	}
 	standIn.SetShared("flags", "sale", true)
 	standIn.SetInstances("cart", catalog.Instance{Host: "127.0.0.1", Port: cart.Listener.Addr().(*net.TCPAddr).Port})
 	if page, err := fetch(storefront.URL); !strings.HasSuffix(string(page), " sale=true\ntea") {

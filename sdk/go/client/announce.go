@@ -34,6 +34,7 @@ const (
 type Announcement struct {
 	task      *task
 	instance  json.RawMessage
+	check     *serverCheck // nil without a health path
 	ttl       time.Duration
 	announced time.Time
 	id        atomic.Value
@@ -91,7 +92,8 @@ func encodeInstance(d catalog.Definition) (json.RawMessage, error) {
 // Announce offers an instance while this process runs and answers. The default ID is SERVICE-PORT or
 // SERVICE-ADDRESS-PORT, so the workers of one application share an instance. The context limits only the wait.
 // With Options.Reconnect, Announce also succeeds if no node comes in time, and announces when one does.
-// That includes a deadline that has already passed. Of two announcements with one ID, the later one counts.
+// That includes a deadline that has already passed. Of two announcements with one ID, the later one counts,
+// and withdrawing it restores the earlier one.
 func (c *Client) Announce(ctx context.Context, definition catalog.Definition) (*Announcement, error) {
 	check := c.checkCall
 	if c.reconnects() {
@@ -100,7 +102,7 @@ func (c *Client) Announce(ctx context.Context, definition catalog.Definition) (*
 	if err := check(ctx); err != nil {
 		return nil, err
 	}
-	a, err := c.newAnnouncement(definition)
+	a, err := c.newAnnouncement(definition, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +113,7 @@ func (c *Client) Announce(ctx context.Context, definition catalog.Definition) (*
 	return a, nil
 }
 
-func (c *Client) newAnnouncement(definition catalog.Definition) (*Announcement, error) {
+func (c *Client) newAnnouncement(definition catalog.Definition, check *serverCheck) (*Announcement, error) {
 	instance, err := encodeInstance(definition)
 	if err != nil {
 		return nil, err
@@ -119,6 +121,7 @@ func (c *Client) newAnnouncement(definition catalog.Definition) (*Announcement, 
 	a := &Announcement{
 		task:      c.newTask(context.Background(), fmt.Sprintf("announce %q", definition.Service)),
 		instance:  instance,
+		check:     check,
 		ttl:       definition.TTL,
 		announced: time.Now(),
 		accepted:  make(chan struct{}),
@@ -233,6 +236,17 @@ func (a *Announcement) lastReporter() *Announcement {
 }
 
 func (a *Announcement) send(ctx context.Context, conn *Client) error {
+	if a.check.is(runByNode) {
+		err := a.sendWithCheck(ctx, conn)
+		if !errors.Is(err, ErrCheckRefused) {
+			return err
+		}
+		a.takeOverCheck(err)
+	}
+	return a.sendFields(ctx, conn, a.fields(conn))
+}
+
+func (a *Announcement) fields(conn *Client) request {
 	fields := request{"instance": a.instance, "lease_ms": milliseconds(maxUnanswered * conn.options.HeartbeatInterval)}
 	// The ages tell the node which worker announced and reported last.
 	fields["age_ms"] = time.Since(a.announced).Milliseconds()
@@ -246,14 +260,13 @@ func (a *Announcement) send(ctx context.Context, conn *Client) error {
 			fields["health"], fields["output"] = catalog.Failing, "no report within the TTL"
 		}
 	}
+	return fields
+}
+
+func (a *Announcement) sendFields(ctx context.Context, conn *Client, fields request) error {
 	a.wasSent.Store(true)
-	answer, err := ask[struct{ ID string }](ctx, conn, classPlain, "announce", fields)
-	if errors.Is(err, ErrBadRequest) {
-		// A node of release 0.4 refuses the ages.
-		delete(fields, "age_ms")
-		delete(fields, "report_age_ms")
-		answer, err = ask[struct{ ID string }](ctx, conn, classPlain, "announce", fields)
-	}
+	var answer struct{ ID string }
+	err := sendAllowing04("announce", fields, func() error { return conn.do(ctx, classPlain, "announce", fields, &answer) })
 	if err == nil {
 		a.accept(conn, answer.ID)
 	}
@@ -281,15 +294,21 @@ func (a *Announcement) Report(ctx context.Context, health catalog.Health, output
 		return err
 	}
 	defer a.unlock()
-	if len(output) > maxOutput {
-		output = output[:maxOutput]
-	}
-	a.health, a.output, a.reported = health, strings.ToValidUTF8(output, "?"), time.Now()
+	a.noteReport(health, output)
 	err := a.holder.do(ctx, classPlain, "report_health", request{"id": a.ID(), "health": health, "output": a.output}, nil)
 	if c := a.task.client; c.reconnects() && isOutage(err) {
 		return c.Err()
 	}
 	return err
+}
+
+func (a *Announcement) noteReport(health catalog.Health, output string) {
+	if len(output) > maxOutput {
+		output = output[:maxOutput]
+	}
+	a.health = health
+	a.output = strings.ToValidUTF8(output, "?")
+	a.reported = time.Now()
 }
 
 // Withdraw ends the announcement. If that removes the instance, it returns after Options.SettleTime, so that you can
@@ -334,8 +353,11 @@ func (a *Announcement) withdraw() (err error) {
 // release ends the hold, or hands it back to an earlier twin.
 func (a *Announcement) release() error {
 	heir := a.heir()
-	if heir != nil && (heir.order > a.order || bytes.Equal(heir.instance, a.instance)) {
+	if heir != nil && (heir.order > a.order || heir.hasDefinitionOf(a)) {
 		return nil
+	}
+	if heir != nil && heir.reported.IsZero() && a.check.is(runByClient) {
+		heir.noteReport(catalog.Healthy, "") // Otherwise the node would keep the check's last result.
 	}
 	c := a.task.client
 	wait, cancel := context.WithTimeout(context.Background(), handOverTime)
@@ -358,6 +380,10 @@ func (a *Announcement) release() error {
 		a.settled = time.Now().Add(c.options.SettleTime)
 	}
 	return err
+}
+
+func (a *Announcement) hasDefinitionOf(other *Announcement) bool {
+	return bytes.Equal(a.instance, other.instance) && a.check == other.check
 }
 
 func (a *Announcement) isRunning() bool { return a.task.life.Err() == nil }

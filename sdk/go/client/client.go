@@ -52,6 +52,7 @@ type Client struct {
 
 	announcements, servers sync.Map // the sets of what Shutdown ends
 	renewing               sync.Once
+	capabilities           capabilities
 
 	slots  [classCount]chan struct{}
 	out    chan frame

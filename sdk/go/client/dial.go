@@ -52,6 +52,10 @@ type Options struct {
 	AllowStale bool
 	// ShutdownTimeout is how long ListenAndServe and ServeListener let open requests finish. The default is 25 seconds.
 	ShutdownTimeout time.Duration
+	// HealthPath, such as "/health", is requested every 2 seconds from each server of ListenAndServe and ServeListener.
+	// The instance is offered after an answer with a 2xx status, until two requests in a row get none within 5 seconds.
+	// The node makes the requests. If it cannot, the client makes them, and logs that once.
+	HealthPath string
 }
 
 // Dial connects to a node. The target is one of:
@@ -78,6 +82,9 @@ func Dial(ctx context.Context, target string, options *Options) (*Client, error)
 		return nil, failure(ErrBadRequest, "StreamBuffer, StallTimeout, WaitTimeout and ShutdownTimeout must not be negative")
 	case o.HeartbeatInterval != 0 && (o.HeartbeatInterval < 10*time.Millisecond || o.HeartbeatInterval > time.Hour):
 		return nil, failure(ErrBadRequest, "HeartbeatInterval must be from 10ms to 1h, not %v", o.HeartbeatInterval)
+	case o.HealthPath != "" && !isHealthPath(o.HealthPath):
+		return nil, failure(ErrBadRequest, `HealthPath must begin with "/" and have at most %d visible ASCII characters `+
+			`other than "#", but it is %.80q`, maxHealthPath, o.HealthPath)
 	}
 	o.setDefaults()
 	if target == "" {

@@ -2,9 +2,7 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 )
 
 // Error is a failure that the node or this package reports. Match it with errors.Is and one of the Err values,
@@ -16,8 +14,10 @@ type Error struct {
 	Message string `json:"message"`
 	// WireCode is the negative code (docs/WIRE.md, section 10) with which the node closed the connection, or 0.
 	WireCode int `json:"-"`
+	// Cause refines Code, such as "unknown_field" for "bad_request". It may be empty, and always is up to release 0.5.
+	Cause string `json:"cause,omitempty"`
 
-	cause error
+	wrapped error
 }
 
 func (e *Error) Error() string {
@@ -37,7 +37,7 @@ func (e *Error) Is(target error) bool {
 }
 
 // Unwrap returns the network, TLS or file error behind e, if there is one.
-func (e *Error) Unwrap() error { return e.cause }
+func (e *Error) Unwrap() error { return e.wrapped }
 
 // Errors that the node reports. docs/CLIENT.md says when.
 var (
@@ -62,6 +62,7 @@ var (
 	ErrDiskFull      = &Error{Code: "disk_full"}
 	ErrDataDirectory = &Error{Code: "data_directory"}
 	ErrCancelled     = &Error{Code: "cancelled"}
+	ErrCheckRefused  = &Error{Code: "check_refused"}
 )
 
 // ErrType is ErrWrongType, under the name that the embedded node uses.
@@ -99,20 +100,6 @@ func failure(kind *Error, format string, arguments ...any) *Error {
 	return &Error{Code: kind.Code, Message: fmt.Sprintf(format, arguments...)}
 }
 
-// explainRefusal says what it means if the node does not know a verb for shared values or services.
-func explainRefusal(verb string, err error) error {
-	if strings.HasPrefix(verb, "shared_") && errors.Is(err, ErrUnknownVerb) {
-		return failure(ErrUnknownVerb, "the node is too old for shared values (it does not know the verb %q); upgrade it", verb)
-	}
-	if (verb == "announce" || verb == "services_watch") && errors.Is(err, ErrUnknownVerb) {
-		return failure(ErrUnknownVerb, "the node is too old for services (it does not know the verb %q); upgrade it", verb)
-	}
-	if verb == "emit" && errors.Is(err, ErrUnknownVerb) {
-		return failure(ErrUnknownVerb, "the node is too old for Emit (it does not know the verb %q); upgrade it, or use SendEvent", verb)
-	}
-	return err
-}
-
 func wrap(kind *Error, what string, cause error) *Error {
-	return &Error{Code: kind.Code, Message: what + ": " + cause.Error(), cause: cause}
+	return &Error{Code: kind.Code, Message: what + ": " + cause.Error(), wrapped: cause}
 }

@@ -51,6 +51,8 @@ func (c *Client) ListenAndServe(ctx context.Context, server *http.Server, defini
 // With Options.Reconnect, a refusal after Options.WaitTimeout or after a reconnect goes to Options.Logger instead:
 // the server keeps running, and the client keeps trying.
 //
+// A closed listener withdraws the instance at once. A server that hangs is withdrawn only with Options.HealthPath.
+//
 // A definition.Port of 0 means the listener's port. The server uses TLS if its TLSConfig provides a certificate.
 // A listener on loopback is reported to Options.Logger if the instance has another address.
 func (c *Client) ServeListener(ctx context.Context, server *http.Server, listener net.Listener, definition catalog.Definition) error {
@@ -68,7 +70,7 @@ func (c *Client) ServeListener(ctx context.Context, server *http.Server, listene
 	if isTCP && definition.Port == 0 {
 		definition.Port = bound.Port
 	}
-	a, err := c.newAnnouncement(definition)
+	a, err := c.newAnnouncement(definition, c.checkOf(server, listener))
 	if err != nil {
 		return err
 	}
@@ -118,11 +120,25 @@ func (a *Announcement) offerUntil(ctx context.Context) error {
 	return nil
 }
 
+func (c *Client) checkOf(server *http.Server, listener net.Listener) *serverCheck {
+	if c.options.HealthPath == "" {
+		return nil
+	}
+	check := &serverCheck{scheme: "http", path: c.options.HealthPath, listener: listener.Addr()}
+	if usesTLS(server) {
+		check.scheme = "https"
+	}
+	return check
+}
+
+func usesTLS(server *http.Server) bool {
+	config := server.TLSConfig
+	return config != nil && (len(config.Certificates) > 0 || config.GetCertificate != nil || config.GetConfigForClient != nil)
+}
+
 func serveHTTP(server *http.Server, listener net.Listener) error {
-	if config := server.TLSConfig; config != nil {
-		if len(config.Certificates) > 0 || config.GetCertificate != nil || config.GetConfigForClient != nil {
-			return server.ServeTLS(listener, "", "")
-		}
+	if usesTLS(server) {
+		return server.ServeTLS(listener, "", "")
 	}
 	return server.Serve(listener)
 }

@@ -226,7 +226,7 @@ func (c *Client) connection(ctx context.Context) (*Client, error) {
 			if cause == nil {
 				cause = conn.Err()
 			}
-			return nil, &Error{Code: ErrNoNode.Code, Message: "no node came in time: " + cause.Error(), cause: ctx.Err()}
+			return nil, &Error{Code: ErrNoNode.Code, Message: "no node came in time: " + cause.Error(), wrapped: ctx.Err()}
 		}
 		select {
 		case <-replaced:

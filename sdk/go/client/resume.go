@@ -4,10 +4,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"strings"
 )
 
 // each passes the elements of a stream to visit, and returns why the stream ended.
@@ -26,10 +24,7 @@ func (c *Client) each(ctx context.Context, class class, verb string, fields requ
 			err = visit(item)
 		}
 	}
-	if errors.Is(err, ErrBadRequest) && strings.Contains(err.Error(), "mark_synced") {
-		return failure(ErrUnknownVerb, "the node is too old to follow values or resume watches; upgrade it")
-	}
-	return err
+	return c.explainRefusedWatch(ctx, fields, err)
 }
 
 // openListing reads the whole list first if the client reconnects, so that it can begin again unnoticed.

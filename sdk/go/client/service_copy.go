@@ -4,7 +4,6 @@ package client
 
 import (
 	"encoding/json"
-	"errors"
 	"sync"
 	"time"
 
@@ -57,14 +56,9 @@ func (s *serviceCopy) fill(conn *Client) error {
 	}
 	receive := func(item json.RawMessage) error { return s.receive(f, pending, item) }
 	fields["lost"] = true
-	err := conn.each(s.task.life, classMarked, "services_watch", fields, receive)
-	if errors.Is(err, ErrBadRequest) {
-		// A node of release 0.4 refuses these fields.
-		delete(fields, "lost")
-		delete(fields, "remembered")
-		err = conn.each(s.task.life, classMarked, "services_watch", fields, receive)
-	}
-	return err
+	return sendAllowing04("services_watch", fields, func() error {
+		return conn.each(s.task.life, classMarked, "services_watch", fields, receive)
+	})
 }
 
 // possibleFallbacks returns what a new watch may carry over. It drops other losses, whose end the node would not report.

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
+)
+
+// Tests/integration/test_server_health.py hangs a server, also beside a node that does not check it.
+
+func TestInvalidHealthPathFailsDial(t *testing.T) {
+	longest := "/" + strings.Repeat("a", maxHealthPath-1)
+	absent := t.TempDir() + "/absent"
+	for _, path := range []string{"health", "http://cart/health", "/a b", "/a#b", "/é", "/a\r\n", "/\x7f", longest + "a"} {
+		fails(t, errorOf(Dial(testContext(t), absent, &Options{HealthPath: path})), ErrBadRequest)
+	}
+	for _, path := range []string{"/", "/!~?a=1", longest} {
+		fails(t, errorOf(Dial(testContext(t), absent, &Options{HealthPath: path})), ErrNoNode)
+	}
+}
+
+func TestOnlyTwoFailuresInARowFailACheck(t *testing.T) {
+	failed := errors.New("failed")
+	state := checkState{health: catalog.Starting}
+	var healths []catalog.Health
+	for _, result := range []error{failed, nil, failed, nil, failed, failed, failed, nil} {
+		state = state.after(result)
+		healths = append(healths, state.health)
+	}
+	equal(t, healths, []catalog.Health{"starting", "healthy", "healthy", "healthy", "healthy", "failing", "failing", "healthy"})
+}
+
+func TestOwnCheckPassesOnlyWithStatus2xx(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/empty", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
+	mux.Handle("/moved", http.RedirectHandler("/empty", http.StatusFound))
+	server := httptest.NewServer(mux)
+	defer server.Close()
+	for path, passes := range map[string]bool{"/empty": true, "/moved": false, "/absent": false} {
+		own := serverCheck{scheme: "http", path: path, listener: server.Listener.Addr()}
+		equal(t, own.run(testContext(t)) == nil, passes)
+	}
+}
+
+// serveStatus runs a TLS server that answers with the status, until the returned function is called.
+func serveStatus(t *testing.T, c *Client, status *atomic.Int32) (stop func()) {
+	certified := httptest.NewTLSServer(nil)
+	certified.Close()
+	server := &http.Server{
+		Addr:      "127.0.0.1:0",
+		TLSConfig: &tls.Config{Certificates: certified.TLS.Certificates},
+		Handler:   http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(status.Load())) }),
+	}
+	ctx, cancel := context.WithCancel(testContext(t))
+	served := inBackground(func() error { return c.ListenAndServe(ctx, server, catalog.Definition{Service: "cart"}) })
+	return func() {
+		cancel()
+		check(t, <-served)
+	}
+}
+
+func withEachRunner(t *testing.T, test func(*testing.T, checkRunner)) {
+	t.Parallel()
+	t.Run("node", func(t *testing.T) { test(t, runByNode) })
+	t.Run("client", func(t *testing.T) { test(t, runByClient) })
+}
+
+func TestTLSServerIsOfferedOnceItsHealthPathPasses(t *testing.T) {
+	withEachRunner(t, func(t *testing.T, runner checkRunner) {
+		ctx, admin, node := oneNode(t)
+		logs := make(logChannel, 8)
+		c := dial(t, node.socket, &Options{HealthPath: "/health", SettleTime: -1, Logger: logs})
+		c.capabilities.isKnown = runner == runByClient // as if the node had listed nothing
+		carts, err := admin.FollowService(ctx, "cart")
+		check(t, err)
+		var status atomic.Int32
+		status.Store(http.StatusServiceUnavailable)
+		defer serveStatus(t, c, &status)()
+		eventually(t, func() bool { return len(carts.Instances()) == 1 })
+		fails(t, errorOf(carts.Pick()), ErrNotFound)
+		status.Store(http.StatusOK)
+		eventually(t, func() bool { return errorOf(carts.Pick()) == nil })
+		equal(t, len(logs) > 0, runner == runByClient)
+	})
+}
+
+func TestEarlierTwinIsRestoredWithoutTheCheck(t *testing.T) {
+	withEachRunner(t, func(t *testing.T, runner checkRunner) {
+		ctx, _, node := oneNode(t)
+		c := dial(t, node.socket, &Options{SettleTime: -1, Logger: make(logChannel, 8)})
+		c.capabilities.isKnown = runner == runByClient
+		server := httptest.NewServer(http.NotFoundHandler())
+		defer server.Close()
+		bound := server.Listener.Addr().(*net.TCPAddr)
+		definition := catalog.Definition{Service: "cart", Port: bound.Port}
+		check(t, errorOf(c.Announce(ctx, definition)))
+		checked, err := c.newAnnouncement(definition, &serverCheck{scheme: "http", path: "/health", listener: bound})
+		check(t, err)
+		check(t, checked.start(ctx))
+		eventually(t, func() bool { return errorOf(c.Pick(ctx, "cart")) != nil })
+		check(t, checked.Withdraw(ctx))
+		eventually(t, func() bool { return errorOf(c.Pick(ctx, "cart")) == nil })
+	})
+}
