@@ -2,7 +2,11 @@
 # The stage of scripts/test that runs the documented recipes under real web servers.
 # shellcheck shell=bash
 
-servers_lane() { run_suite integration 600 "${@/#/test_servers.}"; }
+# servers_lane CLASS… | MODULE: the classes are those of test_servers
+servers_lane() {
+    [[ $1 == test_* ]] || set -- "${@/#/test_servers.}"
+    SWIFT_DRIVER=$(plain_path ConformanceDriver) GO_DRIVER=${sdk_scratch:?}/go-driver run_suite integration 600 "$@"
+}
 
 # The tests mostly wait, so they run in lanes. With the flags of sdks-build, Go only has to link.
 stage_servers() {
@@ -15,6 +19,6 @@ stage_servers() {
     if [ "${is_long:?}" = yes ]; then
         check "the Python client under gevent" python3 -B -m unittest discover -s sdk/python/tests -p test_client_outages.py -k gevent || status=1
     fi
-    in_parallel servers_lane 'GunicornTests UwsgiTests' 'GeventTests UvicornTests GoTests' HealthTests || status=1
+    in_parallel servers_lane 'GunicornTests UwsgiTests' 'GeventTests UvicornTests GoTests' HealthTests test_server_health || status=1
     return $status
 }

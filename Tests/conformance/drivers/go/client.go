@@ -19,6 +19,7 @@ import (
 type application struct {
 	*client.Client
 	standIn      *client.StandIn
+	web          webServer
 	announcement atomic.Pointer[client.Announcement]
 	followers    atomic.Pointer[followers]
 }
@@ -38,7 +39,7 @@ func runClient(arguments []string) {
 	options := client.Options{
 		Reconnect: true, WaitTimeout: milliseconds(given["Timeout"]),
 		HeartbeatInterval: milliseconds(given["Heartbeat"]), SettleTime: milliseconds(given["Settle"]),
-		AllowStale: given["Stale"] == "true", TokenFile: given["TokenFile"],
+		AllowStale: given["Stale"] == "true", TokenFile: given["TokenFile"], HealthPath: given["HealthPath"],
 	}
 	if given["CA"] != "" {
 		options.TLS = must(client.LoadTLS(client.TLSFiles{CA: given["CA"], Cert: given["Cert"], Key: given["Key"], CRL: given["CRL"]}))
@@ -56,6 +57,9 @@ func runClient(arguments []string) {
 }
 
 func (a *application) perform(verb string, word []string, item func(...any)) error {
+	if strings.HasPrefix(verb, "http-") {
+		return a.web.perform(a.Client, verb, word)
+	}
 	ctx := context.Background()
 	switch verb {
 	case "stand-in-set":
