@@ -74,7 +74,9 @@ func (a *Announcement) takeOverCheck(reason error) {
 
 func (a *Announcement) keepChecking(state checkState) {
 	life := a.task.life
-	for sleep(life, checkInterval) == nil {
+	started := time.Now()
+	for sleep(life, checkInterval-time.Since(started)) == nil {
+		started = time.Now()
 		previous := state.health
 		state = state.after(a.check.run(life))
 		if state.health == previous {
