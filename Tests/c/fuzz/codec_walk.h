@@ -31,6 +31,7 @@ static inline void walk_touch(gb_slice slice)
     for (size_t i = 0; i < slice.len; i++) {
         sink ^= slice.base[i];
     }
+    (void)sink;
 }
 
 static inline void *walk_array(size_t count, size_t size)

@@ -38,7 +38,8 @@ expect_version("${WORK_DIR}/consumer/consumer_static")
 
 find_program(PKG_CONFIG NAMES pkg-config pkgconf)
 if(PKG_CONFIG)
-    set(ENV{PKG_CONFIG_PATH} "${prefix}/${LIBDIR}/pkgconfig")
+    # The dependencies may be in a prefix of their own.
+    set(ENV{PKG_CONFIG_PATH} "${prefix}/${LIBDIR}/pkgconfig:$ENV{PKG_CONFIG_PATH}")
     run(${PKG_CONFIG} --modversion goferbroke)
     string(STRIP "${output}" output)
     if(NOT output STREQUAL VERSION)

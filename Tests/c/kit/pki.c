@@ -34,8 +34,11 @@ const char *pki_join(gb_test *t, const char *first, const char *second)
 static void add_to_subject(gb_test *t, X509 *x509, const char *field, const char *value)
 {
     if (value != NULL) {
-        expect_true(X509_NAME_add_entry_by_txt(X509_get_subject_name(x509), field, MBSTRING_UTF8,
+        X509_NAME *subject = X509_NAME_dup(X509_get_subject_name(x509));
+        expect_true(X509_NAME_add_entry_by_txt(subject, field, MBSTRING_UTF8,
                                                (const unsigned char *)value, -1, -1, 0));
+        expect_true(X509_set_subject_name(x509, subject) == 1);
+        X509_NAME_free(subject);
     }
 }
 
