@@ -175,16 +175,36 @@ class Exits(ProcessTest):
             def finalizes(name):
                 multiprocessing.util.Finalize(None, work, (name,), exitpriority=0)
 
+            def last(name):
+                multiprocessing.util.Finalize(None, work, (name,), exitpriority=-1000)
+
             if __name__ == "__main__":
                 for method in ("fork", "forkserver", "spawn"):
-                    for target in (exits, signalled, late, finalizes):
+                    for target in (exits, signalled, late, finalizes, last):
                         worker = multiprocessing.get_context(method).Process(target=target, args=(f"{target.__name__}-{method}",))
                         worker.start()
                         worker.join()
         """))
-        names = [f"{kind}-{method}" for kind in ("exits", "signalled", "late", "finalizes") for method in ("fork", "forkserver", "spawn")]
+        kinds = ("exits", "signalled", "late", "finalizes", "last")
+        names = [f"{kind}-{method}" for kind in kinds for method in ("fork", "forkserver", "spawn")]
         self.expect_left(*names)
-        self.assertEqual([self.peer.get("job", "result", member=name) for name in names], [42] * 12)
+        self.assertEqual([self.peer.get("job", "result", member=name) for name in names], [42] * 15)
+
+    def test_a_node_that_the_last_exit_function_opens_leaves(self):
+        self.expect_success(self.start("""
+            import subprocess
+            subprocess.run([sys.executable, "-c", f'''if True:
+                import atexit
+                @atexit.register
+                def work():
+                    node = gb.Node("a", **{OPTIONS!r})
+                    node.wait_synced()
+                    node.set("job", "result", 42)
+                import goferbroke as gb
+            '''], check=True)
+        """))
+        self.expect_left("a")
+        self.assertEqual(self.peer.get("job", "result", member="a"), 42)
 
     def check_drains(self, source, number=None):
         program = self.start(source)

@@ -21,7 +21,7 @@ from ._instances import Health, Instance, ServiceDefinition, default_id, definit
 from ._monitoring import Problem, Severity, Statistics
 from ._native import Handle, shared_watch_bit, watch_bit
 from ._placement import ShardTable
-from ._process import open_nodes, watch_worker_exit
+from ._process import open_nodes, watch_exit
 from ._serving import Server
 from ._shared import RawShared, SharedBuffer, SharedWatch, list_shared, name_bytes, not_synced
 from ._threads import interruptibly, start_handle
@@ -101,7 +101,7 @@ class BaseNode:
             self._handle.close(False)
             raise
         open_nodes[self._closer] = self._before_exit
-        watch_worker_exit()
+        watch_exit()
 
     def _prepare(self) -> None:
         """Runs before the node starts, and raises an error if it could not be attached."""

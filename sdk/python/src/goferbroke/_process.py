@@ -102,7 +102,36 @@ def _add_finalizers_once(_process: int) -> None:
     sys.modules["multiprocessing.util"].register_after_fork(_on_worker_exit, _add_finalizer)
 
 
-def watch_worker_exit() -> None:
+class _LastExitStep:
+    """Closes the nodes that an exit function or a finalizer of multiprocessing has opened.
+
+    atexit does not call a function that is registered while it runs, but it releases that function after the last call.
+    """
+
+    def __init__(self, process: int) -> None:
+        self._process = process
+
+    def __call__(self) -> None:
+        pass
+
+    def __del__(self) -> None:
+        if self._process == os.getpid():  # A forked worker releases the functions that it inherited when it starts.
+            _close_open_nodes()
+
+
+@functools.cache
+def _add_last_exit_step_once(process: int) -> None:
+    atexit.register(_LastExitStep(process))
+
+
+def watch_exit() -> None:
+    """Makes sure that a node which has just been opened leaves when the process ends."""
+    if not threading.main_thread().is_alive():
+        _add_last_exit_step_once(os.getpid())
+    _watch_worker_exit()
+
+
+def _watch_worker_exit() -> None:
     """A forked worker of multiprocessing skips the atexit functions that it inherited, but runs that package's finalizers.
 
     It runs them before it waits for its threads, or afterwards in Python 3.13 and later.
