@@ -162,6 +162,19 @@ class Misuse(NodeTest):
         """)
         self.until(lambda: [member.status for member in a.members()] == [gb.Status.ALIVE, gb.Status.LEFT, gb.Status.LEFT])
 
+    def test_a_signal_that_does_not_wake_the_main_thread_interrupts_a_wait(self):
+        output = self.run_program("""
+            import signal, threading, goferbroke as gb
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+            with gb.Node("a", port=0, host="127.0.0.1") as node:
+                try:
+                    threading.Timer(0.5, signal.raise_signal, (signal.SIGINT,)).start()
+                    list(node.watch())
+                except KeyboardInterrupt:
+                    print("interrupted")
+        """)
+        self.assertEqual(output, "interrupted\n")
+
     def test_signals_interrupt_a_wait(self):
         output = self.run_program("""
             import os, signal, threading, goferbroke as gb

@@ -4,6 +4,7 @@
 import asyncio
 import contextlib
 import copy
+import math
 import os
 import queue
 import threading
@@ -19,6 +20,9 @@ from ._values import check_seconds
 
 T = TypeVar("T")
 _BUFFER_BYTES_MAX = 64 << 20
+# Python runs signal handlers on the main thread. A signal does not wake that thread if it arrives just before a wait
+# begins, or on another thread.
+_SIGNAL_CHECK_SECONDS = 0.2
 
 
 def _deadline(timeout: float | None) -> float | None:
@@ -74,11 +78,12 @@ class Source(Generic[T]):
     def wait(self, timeout: float | None = None) -> T:
         deadline = _deadline(timeout)
         wakeups, wake = wakeup_queue()
+        longest = _SIGNAL_CHECK_SECONDS if threading.get_ident() == threading.main_thread().ident else math.inf
         try:
             self._wakers.add(wake)
             while (result := self._poll()) is None:
                 with contextlib.suppress(queue.Empty):
-                    wakeups.get(timeout=self._time_left(deadline))
+                    wakeups.get(timeout=min(self._time_left(deadline), longest))
             return result[0]
         finally:
             self._wakers.discard(wake)
