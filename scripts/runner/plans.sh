@@ -13,13 +13,13 @@ readonly default_plan=(
 )
 readonly ci_plan=(
     'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks conformance examples compat fuzz
-     | @integration consul-api hosts networks servers bindings
+     | @integration consul-api hosts networks new-python servers bindings
      | idle format layers sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
      | idle @gofer swift-build simulate costs'
 )
 readonly long_only_plan=(
-    'swift-quick c-portable cross arm64 mixed-releases sdks-install swift-tsan planted file-spread backend-folder dns-load catalog-load
-     shared-load event-load slow-link service-recipes large-cluster thousand soak'
+    'swift-quick c-portable cross swiftbuild arm64 newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
+     dns-load catalog-load shared-load event-load slow-link service-recipes large-cluster thousand soak'
     'consul consul-migration shop hummingbird languages applications neighbour docs release-install package package-install deployment
      kubernetes kubernetes-shop'
 )
@@ -79,7 +79,8 @@ needs networks         gofer                    "$namespace_packages bind9-dnsut
 needs consul-api       gofer                    'bind9-dnsutils openssl pip:py_consul'
 needs monitoring       gofer \
     "$namespace_packages $browser_packages curl haproxy openssl prometheus python3-jsonschema pip:opentelemetry_proto"
-needs servers          'gofer sdks-build'       ''
+needs servers          'gofer swift-build drivers-build'           ''
+needs new-python       'gofer sdks-build'       'haproxy openssl'
 needs bindings         'gofer c-build'          'luajit lua-luv python3-cffi'
 needs conformance      'gofer swift-build drivers-build'           'openssl prometheus strace'
 needs examples         'gofer swift-build c-build'                 'ninja-build openssl python3'
@@ -87,7 +88,9 @@ needs compat           'gofer swift-build sdks-build compat-build' "$namespace_p
 
 # scripts/test long
 needs c-portable       ''                       "$core_packages ninja-build"
-needs cross            ''                       "$swift_packages gcc pip:zig"
+needs cross            swift-build              "$swift_packages gcc pip:zig"
+needs swiftbuild       ''                       "$swift_packages"
+needs newest           gofer                    'python3 debootstrap'
 needs arm64            gofer \
     "$core_packages ninja-build gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user openssl prometheus python3"
 needs mixed-releases   gofer                    "$core_packages $namespace_packages bind9-dnsutils ninja-build openssl"

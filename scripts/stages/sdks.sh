@@ -6,6 +6,8 @@
 : "${c_scratch:?}"
 
 readonly sdk_scratch=$c_scratch/sdks
+# The stage new-python sets another one.
+sdk_venv=$sdk_scratch/venv
 readonly go_modules=(sdk/go Tests/conformance/drivers/go Benchmarks/sdks/go)
 
 # Lets cgo and the programs that it links find the library that sdks-build installs. Without the tag, Go would
@@ -13,7 +15,7 @@ readonly go_modules=(sdk/go Tests/conformance/drivers/go Benchmarks/sdks/go)
 use_sdk_library() {
     local folder
     folder=$(library_folder "$sdk_scratch/installed")
-    export PKG_CONFIG_PATH=$folder/pkgconfig LD_LIBRARY_PATH=$folder GOFLAGS=-tags=goferbroke_installed
+    export PKG_CONFIG_PATH=$folder/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH} LD_LIBRARY_PATH=$folder GOFLAGS=-tags=goferbroke_installed
 }
 
 install_sdk_library() {
@@ -30,7 +32,7 @@ is_go_formatted() { ! gofmt -l "${go_modules[@]}" 2>&1 | grep .; }
 install_python_package() {
     local -x GOFERBROKE_USE_INSTALLED=ON
     [ "${is_long:?}" = no ] || GOFERBROKE_USE_INSTALLED=OFF
-    "$sdk_scratch/venv/bin/pip" install --disable-pip-version-check --no-build-isolation --no-index --force-reinstall ./sdk/python
+    "$sdk_venv/bin/pip" install --disable-pip-version-check --no-build-isolation --no-index --force-reinstall ./sdk/python
 }
 
 # The Go driver is the one program of CI that compiles the module's copy of the core. -O0 halves the time for that.
@@ -66,9 +68,11 @@ go_tests() {
     return $status
 }
 
+# python_tests [OPTION…]: of unittest
+# shellcheck disable=SC2120
 python_tests() {
-    local output status=0 total failed skipped command=("$sdk_scratch/venv/bin/python" -m unittest discover -v -s sdk/python/tests)
-    captured timeout 600 "${command[@]}" || status=1
+    local output status=0 total failed skipped command=("$sdk_venv/bin/python" -m unittest discover -v -s sdk/python/tests)
+    captured timeout 600 "${command[@]}" "$@" || status=1
     sed -nE "s/ \(test_[^)]*\)//; s/(.*) \.\.\. skipped '(.*)'$/skipped: \1: \2/p" "$output"
     sed -nE 's/^(FAIL|ERROR): \w+ \(([^)]+)\).*/\2/p' "$output" | repeat_each "${command[@]}" -k
     total=$(sed -nE 's/^Ran ([0-9]+) tests?.*/\1/p' "$output")
@@ -85,7 +89,7 @@ stage_sdks() {
     export CC=gcc GOFER
     go_tests || status=1
     python_tests || status=1
-    SDK_PYTHON=$sdk_scratch/venv/bin/python run_suite integration 600 test_rolling_restart || status=1
+    SDK_PYTHON=$sdk_venv/bin/python run_suite integration 600 test_rolling_restart || status=1
     return $status
 }
 
@@ -100,7 +104,7 @@ check_python_client() {
 stage_conformance() {
     use_sdk_library
     SWIFT_DRIVER=$(plain_path ConformanceDriver) C_DRIVER=$sdk_scratch/c-driver \
-        GO_DRIVER=$sdk_scratch/go-driver SDK_PYTHON=$sdk_scratch/venv/bin/python \
+        GO_DRIVER=$sdk_scratch/go-driver SDK_PYTHON=$sdk_venv/bin/python \
         run_suite conformance 600
 }
 
