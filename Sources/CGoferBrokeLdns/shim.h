@@ -18,7 +18,7 @@
 #define GB_LDNS_FUNCTIONS(X)                                                                       \
     X(buffer_free)                                                                                 \
     X(buffer_new)                                                                                  \
-    X(pkt2buffer_wire_compress)                                                                    \
+    X(pkt2buffer_wire)                                                                             \
     X(pkt_free)                                                                                    \
     X(pkt_new)                                                                                     \
     X(pkt_set_aa)                                                                                  \

@@ -274,7 +274,7 @@ final class DNSWriter {
         ldns.pkt_set_nscount(packet, self.counts.authority)
         ldns.pkt_set_arcount(packet, self.counts.additional)
         ldns_buffer_set_position(self.buffer, 0)
-        _ = ldns.pkt2buffer_wire_compress(self.buffer, packet, nil)
+        _ = ldns.pkt2buffer_wire(self.buffer, packet)
         return UnsafeRawBufferPointer(start: ldns_buffer_begin(self.buffer), count: size)
     }
 }
