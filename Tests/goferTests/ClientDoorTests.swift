@@ -217,9 +217,12 @@ struct ClientDoorTests {
             #"{"verb":"announce","instance":{"service":"a","port":1}}"#, #"{"verb":"announce_renew"}"#, #"{"verb":"withdraw","id":"a"}"#,
             #"{"verb":"report_health","id":"a","health":"failing"}"#,
             #"{"verb":"confirm","groups":[],"wait":1}"#, #"{"verb":"shared_confirm","groups":[],"wait":1}"#,
-            #"{"verb":"emit","name":"e"}"#,
+            #"{"verb":"emit","name":"e"}"#, #"{"verb":"services_add","instances":[]}"#, #"{"verb":"services_remove","names":[]}"#,
+            #"{"verb":"services_drain","names":[]}"#, #"{"verb":"services_resume","names":[]}"#,
+            #"{"verb":"services_report","id":"a","health":"failing"}"#, #"{"verb":"services_outputs","names":[]}"#,
+            #"{"verb":"services_await","node":"n","names":[],"drained":true}"#,
         ]
-        #expect(changes.count + ClientVerb.readOnly.count == ClientVerb.allCases.count, "a new verb needs a request here")
+        #expect(changes.count == ClientVerb.allCases.count { !$0.isReadOnly }, "a new verb needs a request here")
         for (index, text) in (changes + [#"{"verb":"get","group":"g","key":"k"}"#, #"{"verb":"security"}"#]).enumerated() {
             self.door.handle(.request(ClientRequest(link: 1, requestID: UInt32(index + 1), payload: Array(text.utf8), access: .readOnly)))
         }
@@ -231,7 +234,7 @@ struct ClientDoorTests {
     }
 
     @Test func binaryRequestsKeepTheirTurnAndNeedTheRightToWrite() async throws {
-        self.door.binaryServer.withLock { server in
+        self.door.dispatcher.binaryServer.withLock { server in
             server = ClientBinaryMessage.Server { message in
                 await Task.yield()
                 return message.json + message.bytes

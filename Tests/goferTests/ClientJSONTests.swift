@@ -112,8 +112,7 @@ struct ClientJSONTests {
     }
 
     @Test func requestsSurviveTheWayThroughJSON() throws {
-        let request = ClientRequestMessage(
-            .set,
+        let request = Requests.SetValue(
             group: "g",
             key: DeltaLabel(bytes: [0xfe]),
             type: .int8,
@@ -125,7 +124,7 @@ struct ClientJSONTests {
             String(decoding: bytes, as: UTF8.self)
                 == #"{"group":"g","key":{"base64":"/g=="},"ttl_ms":9,"type":"int8","value":1,"verb":"set"}"#
         )
-        #expect(try ClientJSON.decode(ClientRequestMessage.self, from: bytes) == request)
+        #expect(try ClientJSON.encode(Requests.decode(bytes)) == bytes)
     }
 
     @Test(arguments: [
@@ -134,10 +133,11 @@ struct ClientJSONTests {
         (#"{"verb":"get","group":"g","key":1}"#, "\"key\""), (#"{"verb":"get","group":"g","key":{"base64":"?"}}"#, "base64"),
         (#"{"verb":"set","group":"g","key":"k","value":[1]}"#, "\"value\""), (#"{"verb":"watch","key":"k"}"#, "group"),
         (#"{"verb":"set","group":"g","key":"k","value":1,"ttl_ms":-1}"#, "ttl_ms"), (#"{"verb":"explain"}"#, "\"node\""),
+        (#"{"verb":"list","group":null}"#, "\"group\""), (#"{"verb":"services_drain","names":null}"#, "\"names\""),
         (#"{"verb":"get","group":"g","key":"k"}trailing"#, "JSON"),
     ]) func wrongRequestIsRefusedByName(text: String, word: String) {
         let failure = #expect(throws: ClientFailure.self) {
-            try ClientJSON.decode(ClientRequestMessage.self, from: Array(text.utf8))
+            try Requests.decode(Array(text.utf8))
         }
         #expect(failure?.message.contains(word) == true, "\(failure?.message ?? "")")
     }

@@ -8,13 +8,14 @@ import Testing
 struct ClientNumberTests {
     private static let integerTypes = ["int", "int8", "int16", "int32", "int64", "uint8", "uint16", "uint32", "uint64"]
 
-    private func request(_ fields: String) throws(ClientFailure) -> ClientRequestMessage {
-        try ClientRequestMessage(payload: Array(#"{"verb":"set","group":"g","key":"1.5\"2e3",\#(fields)}"#.utf8))
+    private func request(_ fields: String) throws -> Requests.SetValue {
+        let request = try Requests.decode(Array(#"{"verb":"set","group":"g","key":"1.5\"2e3",\#(fields)}"#.utf8))
+        return try #require(request as? Requests.SetValue)
     }
 
-    private func stored(_ number: String, as type: String, field: String = "value") throws(ClientFailure) -> [UInt8]? {
+    private func stored(_ number: String, as type: String, field: String = "value") throws -> [UInt8]? {
         let request = try self.request(#""type":"\#(type)","\#(field)":\#(number)"#)
-        return try request.value?.bytes(of: try request.valueType())
+        return try request.value.bytes(of: try request.valueType())
     }
 
     @Test(arguments: [
@@ -73,6 +74,6 @@ struct ClientNumberTests {
         #expect(request.value == .text("2.5"))
         #expect(throws: ClientFailure.self) { try self.request(#""value":"v","ttl_ms":1000.00000000000000001"#) }
         let join = #"{"verb":"join","addresses":[],"timeout_ms":0.99999999999999999999}"#
-        #expect(throws: ClientFailure.self) { try ClientRequestMessage(payload: Array(join.utf8)) }
+        #expect(throws: ClientFailure.self) { try Requests.decode(Array(join.utf8)) }
     }
 }

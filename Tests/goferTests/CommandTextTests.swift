@@ -54,11 +54,13 @@ struct CommandTextTests {
     }
 
     @Test func refusalByAnOlderNodeNamesTheCommand() {
-        func text(_ code: ClientFailure.Code, _ sentence: String, _ message: ClientRequestMessage) -> String {
-            NodeSession.explainingOldRelease(CommandFailure(ClientFailure(code, sentence)), of: message, node: "n").description
+        func text(_ code: ClientFailure.Code, _ sentence: String, _ message: any ClientRequestMessage) -> String {
+            var released = ClientFailure(code, sentence)
+            released.cause = nil
+            return NodeSession.explainingOldRelease(CommandFailure(released), of: message, node: "n").description
         }
-        #expect(text(.unknownVerb, "unknown verb", ClientRequestMessage(.list)).contains("does not support `gofer list`"))
-        var set = ClientRequestMessage(.set)
+        #expect(text(.unknownVerb, "unknown verb", Requests.List(group: nil, key: nil)).contains("does not support `gofer list`"))
+        var set = Requests.SetValue(group: "g", key: "k", value: .text("v"))
         set.sync = true
         #expect(text(.badRequest, #"unknown field "sync"; set takes group"#, set).contains("does not support `gofer set --sync`"))
         #expect(text(.badRequest, "another cause", set) == "another cause")

@@ -57,7 +57,7 @@ struct ValueInputTests {
         let fixed = CommandLineFixes.withDashedTextApart(["set", "g", "k", "-5", "--type", "int"])
         let message = try SetCommand.parse(Array(fixed.dropFirst())).message()
         #expect(message.value == .signed(-5))
-        #expect(message.group?.label == "g")
+        #expect(message.group.label == "g")
         #expect(
             CommandLineFixes.withDashedTextApart(["set", "temps", "-40", "frozen", "--node", "-1"])
                 == ["set", "--node", "-1", "--", "temps", "-40", "frozen"]
@@ -78,8 +78,8 @@ struct ValueInputTests {
 
     @Test func keysCanBeAnyBytes() throws {
         let message = try SetCommand.parse(["613a0a", "ff", "v", "--hex-keys", "--ttl", "1s"]).message()
-        #expect(message.group?.label.bytes == [0x61, 0x3a, 0x0a])
-        #expect(message.key?.label.bytes == [0xff])
+        #expect(message.group.label.bytes == [0x61, 0x3a, 0x0a])
+        #expect(message.key.label.bytes == [0xff])
         #expect(message.ttlMilliseconds == 1_000)
     }
 }

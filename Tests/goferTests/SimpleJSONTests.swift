@@ -35,16 +35,20 @@ struct SimpleJSONTests {
     /// Returns whether the simple reader accepts the request.
     private func compare(_ payload: [UInt8]) throws -> Bool {
         try self.comparePlainSet(payload)
-        guard var simple = SimpleRequest(payload: payload).map({ ClientRequestMessage($0) }) else { return false }
+        guard let request = SimpleRequest(payload: payload) else { return false }
         let shown = Comment(rawValue: String(decoding: payload, as: UTF8.self))
-        var general = try #require(try? ClientRequestMessage(anyPayload: payload), shown)
-        // 1.0 and 1 are different cases, so values are compared by the bytes that they would store.
-        if let type = try? general.valueType() {
-            #expect((try? simple.value?.bytes(of: type)) == (try? general.value?.bytes(of: type)), shown)
-        }
-        (simple.value, general.value) = (nil, nil)
-        #expect(simple == general, shown)
+        let simple = try #require(request.typed, shown)
+        let decoder = try RequestDecoder(payload: payload)
+        let general = try decoder.request(decoder.verb.requestType)
+        #expect(try self.canonical(simple) == self.canonical(general), shown)
         return true
+    }
+
+    /// 1.0 and 1 are different cases, so values are compared by the bytes that they would store.
+    private func canonical(_ request: any ClientRequestMessage) throws -> [UInt8] {
+        guard var set = request as? any ValueRequest else { return try ClientJSON.encode(request) }
+        set.value = (try? set.valueBytes()).map(ClientValue.base64) ?? .text("refused")
+        return try ClientJSON.encode(set)
     }
 
     /// Returns whether the request is a plain `set`.
@@ -52,10 +56,13 @@ struct SimpleJSONTests {
         try payload.withUnsafeBufferPointer { bytes in
             guard let set = PlainSet(payload: bytes) else { return false }
             let (group, key) = (DeltaLabel(bytes: Array(set.group)), DeltaLabel(bytes: Array(set.key)))
-            var general = try ClientRequestMessage(anyPayload: payload)
+            let decoder = try RequestDecoder(payload: payload)
+            #expect(decoder.verb == .set)
+            var general = try decoder.request(Requests.SetValue.self)
             #expect(try general.valueType() == .string)
             general.type = nil
-            #expect(general == ClientRequestMessage(.set, group: group, key: key, value: .text(String(decoding: set.value, as: UTF8.self))))
+            let expected = Requests.SetValue(group: group, key: key, value: .text(String(decoding: set.value, as: UTF8.self)))
+            #expect(try ClientJSON.encode(general) == ClientJSON.encode(expected))
             let delta = Delta(
                 participant: "n\"",
                 generation: .max,

@@ -45,7 +45,11 @@ def instance(service, **fields):
     return {"instance": {"service": service, "port": 80, **fields}}
 
 
-ADMINISTRATION = {
+SERVICE_COMMANDS = {f"services_{word}": having(NEVER, names=["cart"]) for word in ("remove", "drain", "resume", "outputs")} | {
+    "services_add": having(NEVER, instances=[]), "services_report": having(NEVER, id="cart", health="failing"),
+    "services_await": having(NEVER, node="n1", names=[], drained=True),
+}
+ADMINISTRATION = SERVICE_COMMANDS | {
     "config_show": NEVER, "leave": NEVER, "monitor": NEVER, "security": NEVER, "survey": NEVER, "trace": NEVER,
     "config_set": having(NEVER, key="Cluster.PhiThreshold", value="9"), "join": having(NEVER, addresses=[]),
     "forget": having(NEVER, node="n2"), "tags_set": having(NEVER, tags={"service.cart": "1"}),
@@ -64,7 +68,7 @@ VERBS = ADMINISTRATION | {
         [{"group": "carts", "prefix": "eu"}, {"group": "carts", "all": True}, {"group": "flags", "all": True}],
     ),
     "confirm": CONFIRMATIONS, "shared_confirm": CONFIRMATIONS,
-    "sync": ALWAYS, "shared_sync": ALWAYS, "members": ALWAYS, "wait_synced": ALWAYS,
+    "sync": ALWAYS, "shared_sync": ALWAYS, "members": ALWAYS, "wait_synced": ALWAYS, "capabilities": ALWAYS,
     "events": NEVER, "tags": NEVER, "info": NEVER, "explain": having(NEVER, node="n1"),
     "request": having(TOPICS, node="n1"), "query": TOPICS, "event": TOPICS, "emit": TOPICS,
     "serve": TOPICS, "serve_update": TOPICS,
@@ -158,8 +162,8 @@ class ScopedTokenTests(AccessCase):
         def ask(verb, fields):
             with contextlib.closing(send(self.node, f"/v1/{verb}", fields, CART)) as connection:
                 response = connection.getresponse()
-                if verb in ("announce", "announce_renew", "withdraw", "report_health"):
-                    self.assertIn(response.status, (400, 403, 404), "an announcement needs a connection")
+                if verb in ("announce", "announce_renew", "withdraw", "report_health", "capabilities", *SERVICE_COMMANDS):
+                    self.assertIn(response.status, (400, 403, 404), "HTTP lacks this verb")
                     return [{"error": {"code": "forbidden"}} if fields in VERBS[verb][1] else {}]
                 if "event-stream" not in response.headers["Content-Type"]:
                     return [json.load(response)]

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client.c: a blocking connection to a node's client port or socket. */
+#include <errno.h>
 #include <goferbroke/message.h>
 #include <goferbroke/node.h>
 #include <goferbroke_bridge.h>
@@ -152,7 +153,8 @@ static gb_err client_handshake(gb_client *client, const char *name, gb_security 
         err = client_read(client, deadline, &frame);
     }
     if (err != GB_OK) {
-        return gb_err_info_set(info, err, 0, "%s",
+        bool is_other_protocol = err == GB_ETLS && client->stream.failure.is_other_protocol;
+        return gb_err_info_set(info, err, is_other_protocol ? -EPROTONOSUPPORT : 0, "%s",
                                err == GB_ETLS ? client->stream.failure.text : gb_strerror(err));
     }
     switch (frame.type) {

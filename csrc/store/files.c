@@ -317,8 +317,9 @@ gb_err gb_generation_decode(gb_slice bytes, gb_slice cluster, gb_slice name, uin
                                "generation: damaged at byte 8: invalid content");
     }
     if (!gb_slice_equal(its_cluster, cluster) || !gb_slice_equal(its_name, name)) {
+        /* No call on a file gives ESRCH, so a host can recognise this cause. */
         return gb_err_info_set(
-            info, GB_ESTORE, 0,
+            info, GB_ESTORE, -ESRCH,
             "generation: the directory belongs to node \"%.*s\" of cluster \"%.*s\"",
             (int)(its_name.len > 80 ? 80 : its_name.len), (const char *)its_name.base,
             (int)(its_cluster.len > 80 ? 80 : its_cluster.len), (const char *)its_cluster.base);

@@ -374,6 +374,7 @@ void gb_handshake_explain(gb_handshake *handshake)
     } else if (lacks_credentials || (has_offered_key && is_alert)) {
         (void)refuse_key(handshake);
     } else if (is_alert) {
+        failure->is_other_protocol = alert == SSL_AD_NO_APPLICATION_PROTOCOL;
         (void)refuse(failure, GB_REFUSAL_BY_PEER, "%s (TLS alert: %s)",
                      alert_meaning(handshake, alert),
                      alert == SSL_AD_CERTIFICATE_REQUIRED ? "certificate required"

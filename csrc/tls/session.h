@@ -24,6 +24,7 @@ typedef enum gb_tls_side {
 typedef struct gb_tls_failure {
     uint8_t reason; /* GB_REFUSAL_… */
     char text[200]; /* printable ASCII, such as "the peer's certificate has expired" */
+    bool is_other_protocol; /* the peer has refused our application protocol */
 } gb_tls_failure;
 
 /* Takes a reference to `security`, whose mode must not be OFF. Errors: GB_ENOMEM, GB_ETLS. */

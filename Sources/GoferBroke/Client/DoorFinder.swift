@@ -133,8 +133,7 @@ package struct DoorFinder<Connection: NodeConnection> {
             return ClientFailure(.noNode, "\(address.clientQuoted) is a URL; \(hint); \(forms)")
         }
         if error.code == .timedOut, address.contains("/") { return self.frozen("the node at \(address)") }
-        // The core has no code for a TLS server that refuses our application protocol.
-        if error.code == .protocolViolation || (error.code == .tls && error.reason.contains("not a GoferBroke node")) {
+        if error.code == .protocolViolation || error.isTLSOfAnotherProtocol {
             let cause = "another protocol answers there, for example the node's HTTP API, which gofer does not use"
             if error.code == .tls {
                 return ClientFailure(ClientFailure(error).code, "\(address) is not a GoferBroke node's client port: \(cause); \(forms)")

@@ -17,6 +17,7 @@ public import Logging
 ///     try gofer.setInstances(of: "prices", ports: [9_000])
 ///
 /// Each change is visible when its call returns. No time passes, so a time to live never ends, and no instance becomes a fallback.
+/// It refuses the names, addresses and sizes that a node with default limits refuses.
 public final class FakeClient: GossipDiscovery {
     private struct State {
         var values: [DeltaLabel: [DeltaLabel: SharedEntry]] = [:]
@@ -59,6 +60,9 @@ public final class FakeClient: GossipDiscovery {
 
     private static let host = "127.0.0.1"
     private static let node = "local"
+    private static let keySizeMax = ClusterConfiguration().maxKeySize
+    /// `GB_SHARED_VALUE_SIZE_MAX`
+    private static let valueSizeMax = 1 << 20
 
     private let state = Mutex(State())
     private let logger: Logger
@@ -78,6 +82,7 @@ public final class FakeClient: GossipDiscovery {
     /// Sets a shared value.
     public func setShared<Value: DeltaValue>(_ key: SharedKey<Value>, to value: Value) throws {
         let bytes = try value.deltaBytes()
+        try Self.checkSizes(of: key, valueSize: bytes.count, operation: "set a shared value")
         try self.change("set a shared value") { state in
             state.values[key.group, default: [:]][key.key] = SharedEntry(
                 group: key.group,
@@ -93,6 +98,7 @@ public final class FakeClient: GossipDiscovery {
 
     /// Deletes a shared value, if it is set.
     public func deleteShared<Value: DeltaValue>(_ key: SharedKey<Value>) throws(GoferBrokeError) {
+        try Self.checkSizes(of: key, valueSize: 0, operation: "delete a shared value")
         try self.change("delete a shared value") { $0.values[key.group, default: [:]][key.key] = nil }
     }
 
@@ -123,10 +129,13 @@ public final class FakeClient: GossipDiscovery {
 
     // MARK: For the application
 
-    /// Adds the instance to ``announced`` and to its service. It refuses the definitions that a client refuses.
+    /// Adds the instance to ``announced`` and to its service. It refuses the definitions that a client or a node refuses.
     @discardableResult
     public func announce(_ definition: ServiceDefinition, health: ServiceInstance.Health?) async throws(GoferBrokeError) -> Announcement {
-        var instance = Self.instance(try ClientInstance(announcing: definition, health: health).definition, on: Self.node)
+        let complete = try ClientInstance(announcing: definition, health: health).definition
+        // The default id also counts towards the limits.
+        try complete.validate()
+        var instance = Self.instance(complete, on: Self.node)
         instance.health = health ?? .healthy
         return try self.change("announce \(instance.id)") { state in
             state.announced[instance.id] = (state.serial, instance)
@@ -187,6 +196,17 @@ public final class FakeClient: GossipDiscovery {
             }
             return result
         }
+    }
+
+    private static func checkSizes<Value: DeltaValue>(of key: SharedKey<Value>, valueSize: Int, operation: String) throws(GoferBrokeError) {
+        func check(_ part: String, _ size: Int, _ allowed: ClosedRange<Int>, _ code: GoferBrokeError.Code) throws(GoferBrokeError) {
+            guard !allowed.contains(size) else { return }
+            let reason = "the \(part) has \(size) bytes, but a node allows \(allowed.lowerBound) to \(allowed.upperBound)"
+            throw GoferBrokeError(code: code, operation: operation, reason: reason)
+        }
+        try check("group", key.group.bytes.count, 1...SharedName.groupSizeMax, .groupSize)
+        try check("key", key.key.bytes.count, 0...Self.keySizeMax, .keySize)
+        try check("value", valueSize, 0...Self.valueSizeMax, .valueSize)
     }
 
     private static func instance(_ definition: ServiceDefinition, on node: String) -> ServiceInstance {

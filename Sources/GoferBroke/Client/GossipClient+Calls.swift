@@ -10,8 +10,8 @@ extension GossipClient {
         timeout: Duration = .seconds(10),
         bulk: Bool = false
     ) async throws(GoferBrokeError) -> Output {
-        var message = ClientRequestMessage(.request, name: key.name, payload: try input.deltaBytes())
-        (message.node, message.bulk) = (member, bulk)
+        var message = Requests.Request(node: member, name: key.name, payload: ClientPayload(try input.deltaBytes()))
+        message.bulk = bulk
         let answer = try await self.session.ask(message, for: ReplyAnswer.self, timeout: timeout)
         return try Output.decodeAnswer(answer.payload.bytes, operation: "request \(key) to \(member)").get()
     }
@@ -36,7 +36,7 @@ extension GossipClient {
                     output.yield(QueryAnswer(member: reply.node, result: .failure(error)))
                 }
             }
-            _ = try await self.session.send(self.message(.query, key.name, input, to: filter), timeout: timeout) { receiver }
+            _ = try await self.session.send(self.message(Requests.Query.self, key.name, input, to: filter), timeout: timeout) { receiver }
         }
     }
 
@@ -44,7 +44,7 @@ extension GossipClient {
     ///
     /// - Throws: ``GoferBrokeError``, also `notSupported` beside a node of release 0.5 or earlier.
     public func emit<Payload>(_ key: EventKey<Payload>, _ payload: Payload, to filter: MemberFilter = .live) async throws(GoferBrokeError) {
-        _ = try await self.session.send(self.message(.emit, key.name, payload, to: filter)) { { _, _ in } }
+        _ = try await self.session.send(self.message(Requests.Emit.self, key.name, payload, to: filter)) { { _, _ in } }
     }
 
     /// Sends a user event. The receipt says which members have received it.
@@ -55,14 +55,19 @@ extension GossipClient {
         to filter: MemberFilter = .live,
         timeout: Duration = .seconds(10)
     ) async throws(GoferBrokeError) -> Receipt {
-        let message = try await self.message(.event, key.name, payload, to: filter)
+        let message = try await self.message(Requests.Event.self, key.name, payload, to: filter)
         return Receipt(try await self.session.ask(message, for: BroadcastAnswer.self, timeout: timeout).receipt)
     }
 
-    private func message(_ verb: ClientVerb, _ name: String, _ payload: some DeltaValue, to filter: MemberFilter)
-        async throws(GoferBrokeError) -> ClientRequestMessage
+    private func message<Request: MulticastRequest>(
+        _ type: Request.Type,
+        _ name: String,
+        _ payload: some DeltaValue,
+        to filter: MemberFilter
+    )
+        async throws(GoferBrokeError) -> Request
     {
-        var message = ClientRequestMessage(verb, name: name, payload: try payload.deltaBytes())
+        var message = Request(name: name, payload: ClientPayload(try payload.deltaBytes()))
         (message.tags, message.nodes) = (filter.tags.isEmpty ? nil : filter.tags, filter.names?.sorted())
         // The protocol selects members only by name and tag.
         if filter.service != nil || filter.statuses != nil { message.nodes = try await self.members(matching: filter).map(\.name) }

@@ -25,7 +25,7 @@ extension GossipClient {
         let first = queues.add()
         let finish: @Sendable () -> Void = { queues.finish() }
         let task = try await self.session.establish("receive \(key)", atEnd: finish) { link, ready in
-            try await link.ask(ClientRequestMessage(.userEvents, name: key.name)) { event, payload in
+            try await link.ask(Requests.UserEvents(name: key.name)) { event, payload in
                 if event == "started" { ready() } else { try queues.take(event, payload) }
             }
         }

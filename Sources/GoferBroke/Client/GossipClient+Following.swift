@@ -50,7 +50,7 @@ extension GossipClient {
 
         /// The instances of one service or of all, whatever their health. Some may be missing until the node is synced.
         public func instances(of service: String? = nil) async throws(GoferBrokeError) -> [ServiceInstance] {
-            try await self.client.session.list(ClientRequestMessage(.services, name: service), of: InstanceAnswer.self).map(\.instance)
+            try await self.client.session.list(Requests.Services(name: service), of: InstanceAnswer.self).map(\.instance)
         }
 
         /// An offered instance, as ``ServiceCatalog/pick(_:)`` chooses it. Throws `notFound` if a synced node knows none.
@@ -70,7 +70,7 @@ extension GossipClient {
         }
 
         private func attempt(_ pick: InstancePick) async throws(GoferBrokeError) -> ServiceInstance? {
-            let answers = try await self.client.session.list(ClientRequestMessage(.services, name: pick.service), of: InstanceAnswer.self)
+            let answers = try await self.client.session.list(Requests.Services(name: pick.service), of: InstanceAnswer.self)
             let now = NodeContact.now
             return pick.choose(from: answers.map { $0.record(at: now) }, random: .random(in: .min ... .max)) { now }
         }
@@ -107,8 +107,8 @@ extension ClientSession {
     /// How to keep one kind of copy.
     private struct Source<Key: Hashable & Sendable, Value: Sendable> {
         let name: String
-        /// Makes the request for a new connection.
-        let watch: @Sendable (Replica<Key, Value>) -> ClientRequestMessage
+        /// Runs the watch on a new connection.
+        let watch: @Sendable (Replica<Key, Value>, ClientLink, @escaping ClientLink.Receiver) async throws -> Void
         /// Applies an element of the watch.
         let take: @Sendable (Replica<Key, Value>, _ event: String, _ payload: [UInt8], NodeContact) throws -> Void
         /// Asks the node which keys it has now.
@@ -122,10 +122,10 @@ extension ClientSession {
     {
         try FollowedGroup.check(group)
         let name = key.map { "\(group):\($0)" } ?? "\(group)"
-        let source = Source<DeltaLabel, SharedEntry>(name: name) { _ in
-            var watch = ClientRequestMessage(.sharedWatch, group: group, key: key)
+        let source = Source<DeltaLabel, SharedEntry>(name: name) { _, link, receiver in
+            var watch = Requests.SharedWatch(group: group, key: key)
             watch.marksSynced = true
-            return watch
+            try await link.ask(watch, receiver: receiver)
         } take: { replica, event, payload, contact in
             if event == "synced" {
                 replica.complete(contact: contact)
@@ -134,14 +134,14 @@ extension ClientSession {
                 replica.set(change.key, to: change.entry)
             }
         } keys: {
-            try await self.storedKeys(ClientRequestMessage(.sharedList, group: group, key: key))
+            try await self.storedKeys(Requests.SharedList(group: group, key: key))
         }
         let (replica, owner) = try await self.replicate(source, allowStale: allowStale)
         return FollowedGroup(group, replica: replica, owner: owner, logger: self.logger)
     }
 
     /// An unsynced node lists what it has, and then fails with `not_synced`.
-    private func storedKeys(_ listing: ClientRequestMessage) async throws(ClientFailure) -> [DeltaLabel] {
+    private func storedKeys(_ listing: Requests.SharedList) async throws(ClientFailure) -> [DeltaLabel] {
         try await self.run { link in
             let keys = Mutex([DeltaLabel]())
             do throws(ClientFailure) {
@@ -159,15 +159,18 @@ extension ClientSession {
     fileprivate func follow(instancesOf service: String?, allowStale: Bool = false) async throws(GoferBrokeError) -> FollowedService {
         if let service { try FollowedService.check(service) }
         let name = service ?? "services"
-        let source = Source<InstanceKey, ServiceRecord>(name: name) { replica in
-            var watch = ClientRequestMessage(.servicesWatch, name: service)
-            watch.includesLost = true
-            watch.remembered = replica.remember()
-            return watch
+        let source = Source<InstanceKey, ServiceRecord>(name: name) { replica, link, receiver in
+            let remembered = replica.remember()
+            try await ClientLink.tryFieldsOfRelease05 { asksForLost in
+                var watch = Requests.ServicesWatch(name: service)
+                watch.includesLost = asksForLost ? true : nil
+                watch.remembered = asksForLost ? remembered : nil
+                try await link.ask(watch, receiver: receiver)
+            }
         } take: { replica, event, payload, contact in
             try replica.take(event: event, payload, contact: contact, allowStale: allowStale)
         } keys: {
-            try await self.list(ClientRequestMessage(.services, name: service), of: InstanceKey.self)
+            try await self.list(Requests.Services(name: service), of: InstanceKey.self)
         }
         let (replica, owner) = try await self.replicate(source, allowStale: allowStale)
         return FollowedService(name, replica: replica, owner: owner, seed: .random(in: .min ... .max), allowStale: allowStale)
@@ -190,33 +193,20 @@ extension ClientSession {
                 if allowStale, replica.state.read({ $0.revision == 0 }) {
                     group.addTask { await self.serveIfUnsynced(replica, from: source, ready: ready) }
                 }
-                try await Self.watch(source.watch(replica), on: link, receiver: receiver)
+                try await source.watch(replica, link, receiver)
             }
         }
         return (replica, TaskOwner(task))
     }
 
-    /// A node of release 0.4 refuses the request for lost instances.
-    private static func watch(_ message: ClientRequestMessage, on link: ClientLink, receiver: @escaping ClientLink.Receiver) async throws {
-        do throws(ClientFailure) {
-            try await link.ask(message, receiver: receiver)
-        } catch {
-            guard error.code == .badRequest, message.includesLost == true else { throw error }
-            var older = message
-            older.includesLost = nil
-            older.remembered = nil
-            try await link.ask(older, receiver: receiver)
-        }
-    }
-
     /// The watch of an unsynced node does not mark the end of what the node has, so a listing says which keys to wait for.
     private func serveIfUnsynced<Key, Value>(_ replica: Replica<Key, Value>, from source: Source<Key, Value>, ready: () -> Void) async {
-        let synced = try? await self.ask(ClientRequestMessage(.waitSynced), for: SyncedAnswer.self, timeout: Self.syncPatience)
+        let synced = try? await self.ask(Requests.WaitSynced(), for: SyncedAnswer.self, timeout: Self.syncPatience)
         guard synced == nil else { return }
         do {
             let keys = try await source.keys()
             // A key that was deleted meanwhile never arrives.
-            await Self.within(self.configuration.timeout / 2) {
+            await cancelling(after: self.configuration.timeout / 2) {
                 for key in keys {
                     await replica.state.wait { $0.isLive || $0.incoming[key] != nil }
                 }

@@ -13,7 +13,7 @@ extension GossipClient {
     public func liveValues<Value: DeltaValue>(group: String, as type: Value.Type, includingDeparted: Bool = false) -> LiveGroup<Value> {
         let group = DeltaLabel(group)
         let probe = LiveGroupProbe { owner, key in
-            let message = ClientRequestMessage(.get, node: owner, group: group, key: key)
+            let message = Requests.Get(node: owner, group: group, key: key)
             let answer = await self.readWhenSynced { () throws(GoferBrokeError) in try await self.session.find(message, DeltaAnswer.self) }
             return answer??.delta
         } pause: {
@@ -83,7 +83,7 @@ extension GossipClient {
         let session = self.session
         let members = session.tasks.spawn {
             await session.keep("events", givesUp: { _ in false }) { link in
-                try await link.ask(ClientRequestMessage(.events)) { event, _ in
+                try await link.ask(Requests.Events()) { event, _ in
                     if event == "snapshot" { notify(.began) }
                     if event.hasPrefix("member_") { notify(.members) }
                 }
@@ -93,7 +93,7 @@ extension GossipClient {
         guard let group else { return [TaskOwner(members)] }
         let values = session.tasks.spawn {
             await session.keep("watch", givesUp: { _ in false }) { link in
-                var message = ClientRequestMessage(.watch, group: group, key: key)
+                var message = Requests.Watch(group: group, key: key)
                 message.marksSynced = true
                 try await link.ask(message) { event, payload in
                     if event == "synced" { notify(.began) }

@@ -4,7 +4,7 @@
 extension GossipClient {
     /// A member's value, by default the node's; nil if it has none. Throws `wrongType` if it is not a `Value`.
     public func value<Value: DeltaValue>(of key: DeltaKey<Value>, from member: String? = nil) async throws(GoferBrokeError) -> Value? {
-        let message = ClientRequestMessage(.get, node: member, group: key.group, key: key.key)
+        let message = Requests.Get(node: member, group: key.group, key: key.key)
         guard let delta = try await self.session.find(message, DeltaAnswer.self)?.delta else { return nil }
         if let value: Value = delta.value() { return value }
         throw GoferBrokeError(found: delta.type, delta.bytes, expected: Value.self, operation: "read \(key) of \(delta.participant)")
@@ -28,7 +28,7 @@ extension GossipClient {
 
     /// The members' values of any type, ordered by group, key and owner. `key` needs `group`.
     public func list(group: DeltaLabel? = nil, key: DeltaLabel? = nil) async throws(GoferBrokeError) -> [Delta] {
-        try await self.session.list(ClientRequestMessage(.list, group: group, key: key), of: DeltaAnswer.self).map(\.delta)
+        try await self.session.list(Requests.List(group: group, key: key), of: DeltaAnswer.self).map(\.delta)
     }
 
     /// Sets one of the node's own values. The options are those of ``Shared/set(_:to:expiresAfter:sync:visibleOn:)``.
@@ -39,7 +39,7 @@ extension GossipClient {
         sync: Bool = false,
         visibleOn visibility: Visibility? = nil
     ) async throws(GoferBrokeError) {
-        try await self.session.write(ClientRequestMessage(.set, key.group, key.key, to: value, expiresAfter: time), sync, visibility)
+        try await self.session.write(Requests.SetValue(key.group, key.key, to: value, expiresAfter: time), sync, visibility)
     }
 
     /// As ``ClusterNode/update(_:expiresAfter:_:)``. It is atomic among the updates of the node and of all its clients.
@@ -54,9 +54,9 @@ extension GossipClient {
     ) async throws(GoferBrokeError) -> Value {
         var backoff = ReconnectBackoff()
         while true {
-            let delta = try await self.session.find(ClientRequestMessage(.get, group: key.group, key: key.key), DeltaAnswer.self)?.delta
+            let delta = try await self.session.find(Requests.Get(group: key.group, key: key.key), DeltaAnswer.self)?.delta
             let new = transform(try key.valueToUpdate(in: delta))
-            var message = try ClientRequestMessage(.set, key.group, key.key, to: new, expiresAfter: time)
+            var message = try Requests.SetValue(key.group, key.key, to: new, expiresAfter: time)
             message.ifBytes = delta.map { ClientPayload($0.bytes) }
             message.ifAbsent = delta == nil ? true : nil
             do {
@@ -74,12 +74,12 @@ extension GossipClient {
     public func delete<Value>(_ key: DeltaKey<Value>, sync: Bool = false, visibleOn visibility: Visibility? = nil)
         async throws(GoferBrokeError)
     {
-        try await self.session.write(ClientRequestMessage(.delete, group: key.group, key: key.key), sync, visibility)
+        try await self.session.write(Requests.Delete(group: key.group, key: key.key), sync, visibility)
     }
 
     /// Every member's value of a key, and then the changes, as in ``Shared/changes(group:key:)``.
     public func changes<Value>(of key: DeltaKey<Value>) -> AsyncThrowingStream<ValueChange<Value>, any Error> {
-        self.session.watch(.watch, group: key.group, key: key.key) { event, payload in
+        self.session.watch(Requests.Watch.self, group: key.group, key: key.key) { event, payload in
             let change = try DeltaChange(event: event, payload)
             let value: Value? = change.delta?.value()
             let mismatch = value == nil ? change.delta : nil
@@ -89,7 +89,7 @@ extension GossipClient {
 
     /// As ``changes(of:)``, for values of any type. `key` needs `group`.
     public func changes(group: DeltaLabel? = nil, key: DeltaLabel? = nil) -> AsyncThrowingStream<DeltaChange, any Error> {
-        self.session.watch(.watch, group: group, key: key) { try DeltaChange(event: $0, $1) }
+        self.session.watch(Requests.Watch.self, group: group, key: key) { try DeltaChange(event: $0, $1) }
     }
 
     /// The values that belong to the cluster.
@@ -108,12 +108,12 @@ extension GossipClient {
 
         /// A value of any type, with its writer and time; nil if it is not set.
         public func entry(group: DeltaLabel, key: DeltaLabel) async throws(GoferBrokeError) -> SharedEntry? {
-            try await self.session.find(ClientRequestMessage(.sharedGet, group: group, key: key), SharedValueAnswer.self)?.entry
+            try await self.session.find(Requests.SharedGet(group: group, key: key), SharedValueAnswer.self)?.entry
         }
 
         /// The values of a group or of all groups, ordered by group and key.
         public func list(group: DeltaLabel? = nil) async throws(GoferBrokeError) -> [SharedEntry] {
-            try await self.session.list(ClientRequestMessage(.sharedList, group: group), of: SharedValueAnswer.self).map(\.entry)
+            try await self.session.list(Requests.SharedList(group: group, key: nil), of: SharedValueAnswer.self).map(\.entry)
         }
 
         /// Sets a value. After `connectionLost` or `timedOut`, it may or may not be set.
@@ -131,7 +131,7 @@ extension GossipClient {
             sync: Bool = false,
             visibleOn visibility: Visibility? = nil
         ) async throws(GoferBrokeError) {
-            let message = try ClientRequestMessage(.sharedSet, key.group, key.key, to: value, expiresAfter: time)
+            let message = try Requests.SharedSet(key.group, key.key, to: value, expiresAfter: time)
             try await self.session.write(message, sync, visibility)
         }
 
@@ -139,12 +139,12 @@ extension GossipClient {
         public func delete<Value>(_ key: SharedKey<Value>, sync: Bool = false, visibleOn visibility: Visibility? = nil)
             async throws(GoferBrokeError)
         {
-            try await self.session.write(ClientRequestMessage(.sharedDelete, group: key.group, key: key.key), sync, visibility)
+            try await self.session.write(Requests.SharedDelete(group: key.group, key: key.key), sync, visibility)
         }
 
         /// As ``changes(group:key:)``, for one typed key.
         public func changes<Value>(of key: SharedKey<Value>) -> AsyncThrowingStream<SharedValueChange<Value>, any Error> {
-            self.session.watch(.sharedWatch, group: key.group, key: key.key) {
+            self.session.watch(Requests.SharedWatch.self, group: key.group, key: key.key) {
                 SharedValueChange(entry: try SharedChange(event: $0, $1).entry)
             }
         }
@@ -154,7 +154,7 @@ extension GossipClient {
         /// After a reconnect it reports what was changed or deleted meanwhile. It throws if the node refuses to begin it, and ends when
         /// the client is closed.
         public func changes(group: DeltaLabel? = nil, key: DeltaLabel? = nil) -> AsyncThrowingStream<SharedChange, any Error> {
-            self.session.watch(.sharedWatch, group: group, key: key) { try SharedChange(event: $0, $1) }
+            self.session.watch(Requests.SharedWatch.self, group: group, key: key) { try SharedChange(event: $0, $1) }
         }
     }
 }
@@ -164,7 +164,7 @@ extension ClientSession {
         var receipt: ReceiptAnswer?
     }
 
-    fileprivate func write(_ message: ClientRequestMessage, _ sync: Bool, _ visibility: Visibility?) async throws(GoferBrokeError) {
+    fileprivate func write(_ message: some ChangeRequest, _ sync: Bool, _ visibility: Visibility?) async throws(GoferBrokeError) {
         var message = message
         message.sync = sync ? true : nil
         if let visibility, visibility.count != 0 {

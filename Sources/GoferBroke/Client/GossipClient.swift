@@ -59,7 +59,7 @@ public final class GossipClient: GossipDiscovery, Service {
             ("timeout", configuration.timeout, 1), ("heartbeatInterval", configuration.heartbeatInterval, 10),
             ("settleTime", configuration.settleTime, 0),
         ]
-        for (name, time, least) in times where time < .milliseconds(least) || time > ClientRequestMessage.callTimeoutMax {
+        for (name, time, least) in times where time < .milliseconds(least) || time > Requests.callTimeoutMax {
             throw GoferBrokeError(
                 code: .invalidArgument,
                 operation: "make a client",
@@ -108,31 +108,27 @@ public final class GossipClient: GossipDiscovery, Service {
             let names = Set(try await self.catalog.instances(of: service).filter(\.health.isOffered).map(\.node))
             filter.names = filter.names?.intersection(names) ?? names
         }
-        let answer = try await self.session.ask(ClientRequestMessage(.members), for: MembersAnswer.self)
+        let answer = try await self.session.ask(Requests.Members(), for: MembersAnswer.self)
         return answer.members.map { Member($0, isSelf: $0.name == answer.selfName) }.filter(filter.matches)
     }
 
     /// Waits until the node has caught up with its cluster.
     public func waitUntilSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
-        try await self.session.ask(ClientRequestMessage(.waitSynced), for: SyncedAnswer.self, timeout: timeout)
+        try await self.session.ask(Requests.WaitSynced(), for: SyncedAnswer.self, timeout: timeout)
     }
 
     /// The node's tags.
     public func tags() async throws(GoferBrokeError) -> [String: String] {
-        try await self.session.ask(ClientRequestMessage(.tags), for: TagsAnswer.self).tags
+        try await self.session.ask(Requests.Tags(), for: TagsAnswer.self).tags
     }
 
     /// Sets a tag of the node, until the node restarts.
     public func setTag(_ key: String, to value: String) async throws(GoferBrokeError) {
-        var message = ClientRequestMessage(.tagsSet)
-        message.tags = [key: value]
-        try await self.session.ask(message, for: TagsAnswer.self)
+        try await self.session.ask(Requests.TagsSet(tags: [key: value]), for: TagsAnswer.self)
     }
 
     /// Removes a tag of the node. Throws `notFound` if it has none with this key.
     public func deleteTag(_ key: String) async throws(GoferBrokeError) {
-        var message = ClientRequestMessage(.tagsDelete)
-        message.keys = [key]
-        try await self.session.ask(message, for: TagsAnswer.self)
+        try await self.session.ask(Requests.TagsDelete(keys: [key]), for: TagsAnswer.self)
     }
 }

@@ -48,8 +48,8 @@ public final class ServedTopic: Sendable {
             defer { state.isDraining = true }
             return state.isDraining ? nil : state.link
         }
-        await ClientSession.within(self.client.session.configuration.timeout) {
-            var message = ClientRequestMessage(.serveUpdate, name: self.name)
+        await cancelling(after: self.client.session.configuration.timeout) {
+            var message = Requests.ServeUpdate(name: self.name)
             message.drain = true
             if let link { _ = await Self.send(message, on: link) }
             await self.state.wait { $0.link == nil || ($0.isDrained && $0.calls.isEmpty) }
@@ -60,21 +60,21 @@ public final class ServedTopic: Sendable {
 
     fileprivate func serve(on link: ClientLink, ready: @escaping @Sendable () -> Void) async throws {
         guard !self.state.read(\.isDraining) else { return }
-        var lease = ClientRequestMessage(.serveUpdate, name: self.name)
+        var lease = Requests.ServeUpdate(name: self.name)
         lease.leaseMilliseconds = UInt64(self.client.session.configuration.heartbeatInterval.wholeMilliseconds) * 5
         defer {
             let last = self.state.update { state in
                 defer { (state.link, state.calls) = (nil, [:]) }
                 return state
             }
-            last.link?.renewals.withLock { _ = $0.remove(lease) }
+            last.link?.renewals.withLock { $0[.topic(self.name)] = nil }
             for call in last.calls.values { call.cancel() }
         }
-        try await link.ask(ClientRequestMessage(.serve, name: self.name)) { [lease] event, payload in
+        try await link.ask(Requests.Serve(name: self.name)) { [lease] event, payload in
             switch event {
             case "started":
                 self.state.update { $0.link = link }
-                link.renewals.withLock { _ = $0.insert(lease) }
+                link.renewals.withLock { $0[.topic(self.name)] = lease }
                 link.start(lease)
                 ready()
             case "request", "query":
@@ -93,8 +93,7 @@ public final class ServedTopic: Sendable {
     private func answer(_ payload: [UInt8], from sender: CallSender, on link: ClientLink) async {
         // A new process of the node uses the same numbers again.
         defer { self.state.update { if $0.link === link { $0.calls[sender.number] = nil } } }
-        var message = ClientRequestMessage(.answer)
-        message.call = sender.number
+        var message = Requests.Answer(call: sender.number)
         do {
             var success = message
             success.payload = ClientPayload(try await self.handler(payload, sender))
@@ -110,7 +109,7 @@ public final class ServedTopic: Sendable {
     }
 
     /// Repeats the request while the connection is busy. It means nothing on another connection.
-    private static func send(_ message: ClientRequestMessage, on link: ClientLink) async -> ClientFailure? {
+    private static func send(_ message: any ClientRequestMessage, on link: ClientLink) async -> ClientFailure? {
         var backoff = ReconnectBackoff()
         while true {
             do {

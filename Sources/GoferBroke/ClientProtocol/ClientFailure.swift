@@ -3,7 +3,7 @@
 
 /// Why a request of a client was not served: a code for programs, a sentence for people.
 ///
-/// As JSON `{"error": {"code": …, "message": …}}`.
+/// As JSON `{"error": {"code": …, "message": …}}`, and optionally `"cause"`.
 package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringConvertible {
     /// A short word; an open set.
     package struct Code: Codable, RawRepresentable, Sendable, Hashable {
@@ -65,20 +65,43 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
         package static let incomplete = Code(rawValue: "incomplete")
         /// The condition of a `set` does not hold, so nothing was set.
         package static let changed = Code(rawValue: "changed")
+        /// The node may not or cannot connect to the port that an announcement's checks would test.
+        package static let checkRefused = Code(rawValue: "check_refused")
         /// Anything else.
         package static let failed = Code(rawValue: "failed")
         /// The answer of the node can't be understood.
         package static let badAnswer = Code(rawValue: "bad_answer")
     }
 
+    /// Tells apart failures that have the same code; an open set.
+    package struct Cause: Codable, RawRepresentable, Sendable, Hashable {
+        /// The word, in snake case.
+        package let rawValue: String
+
+        /// A cause by its word.
+        package init(rawValue: String) {
+            self.rawValue = rawValue
+        }
+
+        /// With `bad_request`: the node's release lacks a field of the request.
+        package static let unknownField = Cause(rawValue: "unknown_field")
+        /// Any other `bad_request`.
+        package static let invalidRequest = Cause(rawValue: "invalid_request")
+        /// The change was made, but its receipt has failed.
+        package static let unconfirmedChange = Cause(rawValue: "unconfirmed_change")
+    }
+
     /// For programs.
     package var code: Code
+    /// Every `bad_request` has one, except from a node of release 0.5 or earlier.
+    package var cause: Cause?
     /// For people: one sentence, without control characters.
     package var message: String
 
     /// Makes a failure.
-    package init(_ code: Code, _ message: String) {
+    package init(_ code: Code, _ message: String, cause: Cause? = nil) {
         self.code = code
+        self.cause = cause ?? (code == .badRequest ? .invalidRequest : nil)
         self.message = message.withLongWordsShortened
     }
 
@@ -101,6 +124,7 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
 
     private enum InnerKeys: String, CodingKey {
         case code
+        case cause
         case message
     }
 
@@ -108,6 +132,7 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
     package init(from decoder: any Decoder) throws {
         let inner = try decoder.container(keyedBy: Keys.self).nestedContainer(keyedBy: InnerKeys.self, forKey: .error)
         self.init(Code(rawValue: try inner.decode(String.self, forKey: .code)), try inner.decode(String.self, forKey: .message))
+        self.cause = try inner.decodeIfPresent(Cause.self, forKey: .cause)
     }
 
     /// Writes `{"error": {"code": …, "message": …}}`.
@@ -115,6 +140,7 @@ package struct ClientFailure: Error, Codable, Sendable, Hashable, CustomStringCo
         var container = encoder.container(keyedBy: Keys.self)
         var inner = container.nestedContainer(keyedBy: InnerKeys.self, forKey: .error)
         try inner.encode(self.code.rawValue, forKey: .code)
+        try inner.encodeIfPresent(self.cause, forKey: .cause)
         try inner.encode(self.message, forKey: .message)
     }
 }
@@ -123,5 +149,20 @@ extension ClientFailure.Code {
     /// The client protocol's spelling of a library error code.
     init(_ code: GoferBrokeError.Code) {
         self.init(rawValue: String(code.description.map { $0 == "-" ? "_" : $0 }))
+    }
+}
+
+extension String {
+    /// The text in quotes, shortened and on one line, for a sentence about what was found.
+    var clientQuoted: String {
+        var shown = "\""
+        for (count, scalar) in self.unicodeScalars.enumerated() {
+            if count == 64 { return shown + "…\"" }
+            switch scalar.properties.generalCategory {
+            case .control, .format, .lineSeparator, .paragraphSeparator: shown += "\\u{\(String(scalar.value, radix: 16))}"
+            default: shown.unicodeScalars.append(scalar)
+            }
+        }
+        return shown + "\""
     }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The field `instance` of the verb `announce`.
 
+internal import GoferBrokeConfiguration
+
 /// An instance as a client announces it.
 package struct ClientInstance: Codable, Sendable, Hashable {
     package var service: String
@@ -12,7 +14,7 @@ package struct ClientInstance: Codable, Sendable, Hashable {
     var weight: UInt16?
     var ttlMilliseconds: UInt32?
 
-    enum CodingKeys: String, CodingKey {
+    enum CodingKeys: String, CodingKey, CaseIterable {
         case service, port, id, address, tags, metadata, weight
         case ttlMilliseconds = "ttl_ms"
     }
@@ -25,6 +27,16 @@ package struct ClientInstance: Codable, Sendable, Hashable {
     package var instanceID: String {
         if let id, !id.isEmpty { return id }
         return [self.service.lowercased(), self.address ?? "", String(self.port)].filter { !$0.isEmpty }.joined(separator: "-")
+    }
+
+    /// What a check needs to know of it.
+    var endpoint: ServiceRegistration {
+        ServiceRegistration(
+            self.service,
+            port: self.port,
+            id: self.instanceID,
+            address: self.address?.isEmpty == false ? self.address : nil
+        )
     }
 
     var definition: ServiceDefinition {

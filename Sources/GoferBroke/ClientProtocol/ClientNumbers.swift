@@ -4,49 +4,39 @@
 // JSONDecoder converts some numbers through Double, so it turns 4503599627370497.5 into an Int64. It does not expose a number's text.
 // A request that has such a number is therefore decoded a second time with its numbers in quotes.
 
-extension ClientRequestMessage {
-    /// Decodes a request. No integer in it is rounded.
-    package init(payload: [UInt8]) throws(ClientFailure) {
-        if let request = SimpleRequest(payload: payload) {
-            self = Self(request)
-        } else {
-            self = try Self(anyPayload: payload)
-        }
+/// The numbers of a request. Its functions return nil where JSONDecoder's result is exact.
+struct ExactNumbers {
+    private let payload: [UInt8]
+    /// Nil if all numbers are short integers.
+    private lazy var quoted = NumberText.quotingNumbers(in: self.payload).map { json in
+        Result { () throws(ClientFailure) in try ClientJSON.decode(JSONFields.self, from: json) }
     }
 
-    /// As ``init(payload:)``, always through JSONDecoder.
-    init(anyPayload payload: [UInt8]) throws(ClientFailure) {
-        self = try ClientJSON.decode(from: payload)
-        let hasCount = self.wait != nil || self.call != nil
-        guard self.value?.isNumber == true || self.ttlMilliseconds != nil || self.timeoutMilliseconds != nil || hasCount else { return }
-        // JSONDecoder also accepts UTF-16 and UTF-32, in which the numbers would not be found.
-        guard !payload.contains(0) else { throw ClientFailure(.badRequest, "a request must be encoded as UTF-8") }
-        guard let quoted = NumberText.quotingNumbers(in: payload) else { return }
-        let texts: NumberTexts = try ClientJSON.decode(from: quoted)
-        self.ttlMilliseconds = try texts.ttl.map { text throws(ClientFailure) in try Self.milliseconds(text, field: "ttl_ms") }
-        self.timeoutMilliseconds = try texts.timeout.map { text throws(ClientFailure) in try Self.milliseconds(text, field: "timeout_ms") }
-        for (field, text) in [("wait", self.wait == .all ? nil : texts.wait), ("call", texts.call)] {
-            guard let text, NumberText.integer(text) == nil else { continue }
-            throw ClientFailure(.badRequest, "field \"\(field)\" must be a whole number, not \(text.clientQuoted)")
-        }
-        guard self.value?.isNumber == true, let text = texts.value else { return }
-        if self.type == DeltaValueType.float64.description {
-            if let whole = Int128(text), ClientValue.double(whole) == nil {
-                throw ClientFailure(.wrongType, "the integer \(whole) has no exact float64; write it with a fraction to allow rounding")
-            }
-        } else if let whole = NumberText.integer(text), let value = ClientValue(exactly: whole) {
-            self.value = value
-        } else {
-            // No integer type accepts this, so the conversion reports the range of the requested type.
-            self.value = .number(.infinity)
-        }
+    init(payload: [UInt8]) {
+        self.payload = payload
     }
 
-    private static func milliseconds(_ text: String, field: String) throws(ClientFailure) -> UInt64 {
+    @discardableResult
+    mutating func requireWhole(_ field: JSONField) throws -> UInt64? {
+        guard let text = try self.text(of: field) else { return nil }
         guard let whole = NumberText.integer(text), let value = UInt64(exactly: whole) else {
-            throw ClientFailure(.badRequest, "field \"\(field)\" must be a whole number of milliseconds, not \(text.clientQuoted)")
+            throw ClientFailure(.badRequest, "field \"\(field.stringValue)\" must be a whole number, not \(text.clientQuoted)")
         }
         return value
+    }
+
+    mutating func value(of field: JSONField, isFloat: Bool) throws -> ClientValue? {
+        guard let text = try self.text(of: field) else { return nil }
+        // No integer type accepts infinity, so the conversion reports the range of the requested type.
+        guard isFloat else { return NumberText.integer(text).flatMap(ClientValue.init(exactly:)) ?? .number(.infinity) }
+        guard let whole = Int128(text), ClientValue.double(whole) == nil else { return nil }
+        throw ClientFailure(.wrongType, "the integer \(whole) has no exact float64; write it with a fraction to allow rounding")
+    }
+
+    private mutating func text(of field: JSONField) throws -> String? {
+        // JSONDecoder also accepts UTF-16 and UTF-32, in which the numbers would not be found.
+        guard !self.payload.contains(0) else { throw ClientFailure(.badRequest, "a request must be encoded as UTF-8") }
+        return try self.quoted?.get().container.decode(String.self, forKey: field)
     }
 }
 
@@ -56,35 +46,11 @@ extension ClientValue {
         self = value
     }
 
-    fileprivate var isNumber: Bool {
+    var isNumber: Bool {
         switch self {
         case .signed, .unsigned, .number: return true
         case .text, .base64, .bool: return false
         }
-    }
-}
-
-/// The numeric fields of a request whose numbers are in quotes.
-private struct NumberTexts: Decodable {
-    var value: String?
-    var ttl: String?
-    var timeout: String?
-    var wait: String?
-    var call: String?
-
-    private enum CodingKeys: String, CodingKey {
-        case value, wait, call
-        case ttl = "ttl_ms"
-        case timeout = "timeout_ms"
-    }
-
-    init(from decoder: any Decoder) throws {
-        let container = try decoder.container(keyedBy: CodingKeys.self)
-        self.value = try? container.decode(String.self, forKey: .value)
-        self.ttl = try container.decodeIfPresent(String.self, forKey: .ttl)
-        self.timeout = try container.decodeIfPresent(String.self, forKey: .timeout)
-        self.wait = try container.decodeIfPresent(String.self, forKey: .wait)
-        self.call = try container.decodeIfPresent(String.self, forKey: .call)
     }
 }
 

@@ -79,3 +79,13 @@ package struct LogAnswer: Codable, Sendable, Hashable {
     /// The details.
     package var metadata: [String: String]
 }
+
+/// The answer to `capabilities`.
+package struct CapabilitiesAnswer: Codable, Sendable {
+    /// The fields of each verb.
+    var verbs: [String: [String]]
+
+    package func has<Request: ClientRequestMessage>(_ field: Request.CodingKeys, of type: Request.Type) -> Bool {
+        self.verbs[Request.verb.rawValue]?.contains(field.stringValue) == true
+    }
+}

@@ -17,7 +17,7 @@
     internal import Darwin
 #endif
 
-/// A valid request with no fields but these. It is much smaller than a ``ClientRequestMessage``.
+/// A valid request with no fields but these.
 struct SimpleRequest {
     var verb = ClientVerb.members
     var node: String?
@@ -46,20 +46,6 @@ extension PlainSet {
         var reader = SimpleRequestReader(bytes: payload)
         guard let set = reader.plainSet() else { return nil }
         self = set
-    }
-}
-
-extension ClientRequestMessage {
-    init(_ request: SimpleRequest) {
-        self.init(
-            request.verb,
-            node: request.node,
-            group: request.group,
-            key: request.key,
-            type: request.type,
-            value: request.value,
-            ttlMilliseconds: request.ttlMilliseconds
-        )
     }
 }
 

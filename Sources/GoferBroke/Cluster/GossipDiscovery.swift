@@ -7,7 +7,7 @@
 public protocol GossipDiscovery: Sendable {
     /// Offers an instance until it is withdrawn. The default id is `SERVICE-PORT` or `SERVICE-ADDRESS-PORT`.
     ///
-    /// For a server, use ``announcing(_:as:localPort:logger:)``, which chooses the right moments.
+    /// For a server, use ``announcing(_:as:healthPath:localPort:logger:)``, which chooses the right moments.
     @discardableResult
     func announce(_ definition: ServiceDefinition, health: ServiceInstance.Health?) async throws(GoferBrokeError) -> Announcement
 

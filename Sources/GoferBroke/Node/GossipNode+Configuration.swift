@@ -44,7 +44,7 @@ extension GossipNode {
         /// configuration.detector = { PlainPhiDetector(name: $0, generation: $1, settings: $2, seed: $3) }
         /// ```
         public var detector: DetectorFactory = { PhiAccrualDetector(name: $0, generation: $1, settings: $2, seed: $3) }
-        /// Whether this is a `gofer node`, to which `AwaitFormerMembers` applies.
+        /// Whether this is a `gofer node`, which gets a ``ClientAgent``, and to which `AwaitFormerMembers` applies.
         package var isStandalone = false
         /// Events that may wait between the core and the node; 0: the core's default. For tests.
         var eventCountMax: UInt32 = 0

@@ -64,10 +64,10 @@ extension GossipNode {
     /// `send` gets the elements of a stream. It should wait while its reader is slow, and return false to end the stream. Cancelling
     /// the task cancels the request. The caller bounds how many requests run. After the answer to `leave`, it must call ``leave()``.
     package func answer(
-        _ message: ClientRequestMessage,
+        _ message: any ServedRequest,
         access: ClientAccess,
         send: (ClientItem) async throws(ClientFailure) -> Bool
     ) async throws(ClientFailure) -> [UInt8] {
-        try await self.clientDoor.answer(message, access: access, on: self, send: send)
+        try await self.clientDoor.dispatcher.serve(message, access: access, origin: nil).complete(send: send)
     }
 }

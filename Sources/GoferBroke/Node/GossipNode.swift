@@ -121,7 +121,7 @@ public final class GossipNode: Service {
         )
         self.logic = LogicRunner(configuration, handle: handle, detector: self.detector, hub: self.hub, housekeeping: self.housekeeping)
         self.ownInstances = InstanceRunner(handle: handle, tasks: self.spawned, logger: self.logger)
-        self.clientDoor = ClientDoor()
+        self.clientDoor = ClientDoor(hasAgent: configuration.isStandalone)
         self.clientDoor.attach(self)
         self.hub.sayWatched { handle.watch($0) }
         // Before any event is handled, so that the problems of the start follow this line.

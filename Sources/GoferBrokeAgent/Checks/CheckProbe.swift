@@ -124,6 +124,7 @@ package struct CheckProbe: Sendable {
         let cause =
             switch failure {
             case .cannotConnect(let reason), .shortage(let reason): "cannot connect to \(server): \(reason)"
+            case .refused: "cannot connect to \(server): connection refused"
             case .addressNotAllowed: "cannot connect to \(server): \(Self.addressRefusal)"
             case .tls(let reason): "TLS with \(server) failed: \(reason)"
             case .timedOut: "\(server) did not answer within \(Quantity.text(self.timeout))"
@@ -133,7 +134,13 @@ package struct CheckProbe: Sendable {
             case .cancelled: "the check was cancelled"
             }
         var result = CheckResult(passed: false, cause: cause)
-        if case .shortage = failure { result.couldNotStart = true }
+        switch failure {
+        case .shortage: result.couldNotStart = true
+        case .refused: result.obstacle = .refused
+        case .addressNotAllowed: result.obstacle = .notAllowed
+        case .cannotConnect: result.obstacle = .other
+        case .tls, .timedOut, .connectionLost, .notHTTP, .tooLarge, .cancelled: break
+        }
         return result
     }
 }

@@ -6,7 +6,16 @@ package struct CheckResult: Sendable, Hashable {
     /// The most bytes of a response body or of a command's output that ``output`` quotes.
     static let quoteSizeMax = 1024
 
+    /// Why an HTTP or TCP check made no connection.
+    enum Obstacle {
+        case refused
+        case notAllowed
+        /// For example, a timeout or a failed name lookup.
+        case other
+    }
+
     package var passed: Bool
+    var obstacle: Obstacle?
     /// One line without control characters: the cause, and then the start of the response body or of the command's output.
     package var output: String
     /// The start of ``output``, in the node's own words. Log only this, because the rest may repeat a secret of the check.

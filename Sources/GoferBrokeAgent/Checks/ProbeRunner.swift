@@ -6,6 +6,8 @@ internal import GoferBrokeConfiguration
 
 /// Has a task for each probe.
 final class ProbeRunner: Sendable {
+    private typealias Run = () async -> CheckResult
+
     private struct State {
         var tasks: [InstanceID: [Task<Void, Never>]] = [:]
         var isStopped = false
@@ -42,13 +44,13 @@ final class ProbeRunner: Sendable {
     }
 
     private func repeatedlyRun(_ probe: Probe) async {
-        var prepared: CheckProbe?
+        var prepared: Run?
         while !Task.isCancelled {
             let next = self.runtime.now + probe.settings.interval
             do {
-                let check = try prepared ?? self.prepare(probe)
-                prepared = check
-                await self.pass(check.run(), of: probe)
+                let run = try prepared ?? self.prepare(probe)
+                prepared = run
+                await self.pass(run(), of: probe)
             } catch {
                 self.reportNotStarted(probe, cause: "\(error)")
             }
@@ -56,20 +58,22 @@ final class ProbeRunner: Sendable {
         }
     }
 
-    private func prepare(_ probe: Probe) throws -> CheckProbe {
-        try CheckProbe(
+    private func prepare(_ probe: Probe) throws -> Run {
+        if let check = probe.announced { return AnnouncedProbe(check: check, of: probe.instance, on: self.node).run }
+        return try CheckProbe(
             probe.check,
             of: probe.instance,
             settings: probe.settings,
             networks: probe.check.isFromClient == true ? self.node.nodeConfiguration.consul.checkNetworks : nil,
             environment: self.environment,
             logger: self.node.logger
-        )
+        ).run
     }
 
     private func pass(_ result: CheckResult, of probe: Probe) async {
         guard !Task.isCancelled else { return }
         guard !result.couldNotStart else { return self.reportNotStarted(probe, cause: result.cause) }
+        guard probe.announced != .port || result.passed || result.obstacle == .refused else { return }
         var health: ServiceInstance.Health = result.passed ? .healthy : .failing
         if let status = result.status, status == probe.check.warningStatus { health = .warning }
         let report = HealthReport(health, output: health == .healthy ? "" : result.output, cause: result.cause)

@@ -52,14 +52,15 @@ extension NodeServices {
     }
 
     /// Waits for the effect of a drain or resume that an application has taken.
-    func awaitChange(_ request: ServiceRequest, of member: String) async throws -> ServiceAnswer {
-        let isDrain = request.op == .awaitDrain
+    package func awaitChange(of names: [String], on member: String, isDrain: Bool) async throws -> ServiceAnswer {
         let all = try self.node.instances(on: member)
-        var chosen = request.names.isEmpty ? all : []
-        for name in request.names {
+        var chosen = names.isEmpty ? all : []
+        for name in names {
             let ofService = all.filter { $0.service == name.lowercased() }
             let found = ofService.isEmpty ? all.filter { $0.id == name } : ofService
-            guard !found.isEmpty else { throw GoferBrokeError.noSuchService(name, operation: "\(request.op)", on: member, among: all) }
+            guard !found.isEmpty else {
+                throw GoferBrokeError.noSuchService(name, operation: isDrain ? "drain" : "resume", on: member, among: all)
+            }
             chosen += found
         }
         let ids = Set(chosen.map(\.id))
@@ -74,7 +75,7 @@ extension NodeServices {
 
     // MARK: Outputs
 
-    func outputs(of names: [String]) async throws -> ServiceAnswer {
+    package func outputs(of names: [String]) async throws -> ServiceAnswer {
         let failing = self.node.services().filter { $0.health == .failing && (names.isEmpty || names.contains($0.service)) }
         let members = failing.prefix(ServiceAnswer.countMax).map(\.node)
         let answers = try await self.ask(members, ServiceRequest(op: .output, names: names), timeout: .seconds(1))

@@ -1,66 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Answers `gofer services`.
 
-internal import GoferBroke
-internal import GoferBrokeConfiguration
+package import GoferBroke
+package import GoferBrokeConfiguration
 
-extension NodeServices {
+extension NodeServices: ClientAgent {
     private static let firstCheckTime = Duration.seconds(5)
-
-    func serveRequests() throws(GoferBrokeError) {
-        if !self.node.nodeConfiguration.dns.endpoints.isEmpty { try self.node.setFact(Self.dnsFact, to: "true") }
-        try self.node.serve(ServiceRequest.key) { payload, sender in
-            // A failure travels as an answer, because an error of a handler would lose its code.
-            do {
-                return try await ClientJSON.encode(self.answer(ClientJSON.decode(ServiceRequest.self, from: payload), from: sender))
-            } catch let error as GoferBrokeError {
-                return try ClientJSON.encode(ClientFailure(error))
-            } catch let failure as ClientFailure {
-                return try ClientJSON.encode(failure)
-            }
-        }
-        // The core would take a drain from any member, and would not store it.
-        try self.node.serve(RequestKey<[UInt8], [UInt8]>(ServiceInstance.drainTopic)) { payload, sender in
-            let words = payload.split(separator: 0x20, maxSplits: 1, omittingEmptySubsequences: false).map {
-                String(decoding: $0, as: UTF8.self)
-            }
-            guard let op = [ServiceRequest.Operation.drain, .resume].first(where: { $0.rawValue == words.first }) else {
-                throw ClientFailure(.badRequest, "expected drain or resume, and optionally a name")
-            }
-            _ = try await self.answer(ServiceRequest(op: op, names: Array(words.dropFirst())), from: sender)
-            return []
-        }
-    }
-
-    private func answer(_ request: ServiceRequest, from sender: CallSender) async throws -> ServiceAnswer {
-        let names = request.names
-        switch request.op {
-        case .output:
-            return try await self.ownOutputs(of: names)
-        case .confirm:
-            return try await self.confirm(request, of: request.member ?? sender.name)
-        case _ where !sender.name.utf8.elementsEqual(self.node.name.utf8) || sender.isQuery:
-            throw ClientFailure(.forbidden, "only this node's own clients can change its services")
-        case .outputs:
-            return try await self.outputs(of: names)
-        case .unverified:
-            let all = try await self.instances.read { logic throws(GoferBrokeError) in try logic.unverified(of: nil) }
-            return ServiceAnswer(showing: all.filter { names.contains($0.service) })
-        case .add, .register:
-            return try await self.add(request)
-        case .report:
-            guard let given = request.report, let id = names.first else { throw ClientFailure(.badRequest, "expected an id and a report") }
-            let report = HealthReport(ServiceInstance.Health(rawValue: given.health), output: given.output)
-            try await self.instances.perform(.command(.report(report, id: id, check: given.check)))
-            return ServiceAnswer()
-        case .remove:
-            return try await self.remove(names)
-        case .drain, .resume:
-            return try await self.changeDrains(of: names, isDrain: request.op == .drain)
-        case .awaitDrain, .awaitResume:
-            return try await self.awaitChange(request, of: request.member ?? sender.name)
-        }
-    }
 
     private func change(_ command: InstanceRequest.Command) async throws -> (chosen: [ServiceInstance], notes: [String]) {
         let outcome = try await self.instances.perform(.command(command))
@@ -79,11 +24,14 @@ extension NodeServices {
         }
     }
 
-    private func add(_ request: ServiceRequest) async throws -> ServiceAnswer {
-        let simple = request.ports.map { ServiceRegistration($0.key, port: $0.value) }
-        let all = simple + (request.instances ?? [])
-        guard simple.allSatisfy(\.isSimple), all.allSatisfy({ $0.checks.allSatisfy { $0.target.kind == "ttl" } }) else {
-            throw ClientFailure(.badRequest, "expected service names with their ports, and only TTL checks")
+    package func report(_ report: HealthReport, of id: String, check: String?) async throws -> ServiceAnswer {
+        try await self.instances.perform(.command(.report(report, id: id, check: check)))
+        return ServiceAnswer()
+    }
+
+    package func add(_ all: [ServiceRegistration]) async throws -> ServiceAnswer {
+        guard all.allSatisfy({ $0.checks.allSatisfy { $0.target.kind == "ttl" } }) else {
+            throw ClientFailure(.badRequest, "an added instance can have only TTL checks")
         }
         var notes = all.compactMap(ConfiguredServices.warning)
         notes += try await self.change(.add(all)).notes
@@ -92,7 +40,7 @@ extension NodeServices {
         return ServiceAnswer(showing: added, notes: notes)
     }
 
-    private func remove(_ names: [String]) async throws -> ServiceAnswer {
+    package func remove(_ names: [String]) async throws -> ServiceAnswer {
         var (removed, notes) = try await self.change(.remove(names: names))
         if removed.count > names.count {
             notes.insert("removed \(removed.count) instances: \(ServiceInstance.shortList(removed.map(\.id)))", at: 0)
@@ -100,7 +48,7 @@ extension NodeServices {
         return ServiceAnswer(showing: [], notes: notes, unconfirmed: try await self.awaitDNSServers(removed))
     }
 
-    private func changeDrains(of names: [String], isDrain: Bool) async throws -> ServiceAnswer {
+    package func changeDrains(of names: [String], isDrain: Bool) async throws -> ServiceAnswer {
         var (chosen, notes) = try await self.change(isDrain ? .drain(names: names) : .resume(names: names))
         if chosen.isEmpty, names.isEmpty {
             notes.append("node \(self.node.name.quoted) has no services" + (isDrain ? "; later ones will be drained" : ""))

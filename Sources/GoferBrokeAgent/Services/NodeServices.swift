@@ -53,6 +53,7 @@ package final class NodeServices: Sendable {
         self.writer?.rewrite()
 
         try self.serveRequests()
+        node.attach(self)
         runtime.beforeLeaving { [weak self] in await self?.stop() }
         let rules = try await self.instances.read { Array($0.stored.rules.values) }
         for target in rules.filter({ $0.kind != .exception }).map(\.target).sorted() {
@@ -80,6 +81,11 @@ package final class NodeServices: Sendable {
         try configured.validateFiles()
         try await self.instances.perform(.reload(configured))
         self.writer?.rewrite()
+    }
+
+    package func requireReachable(_ instance: ServiceRegistration) async throws(ClientFailure) {
+        let result = await AnnouncedProbe(check: .port, of: instance, on: self.node).run()
+        guard result.passed else { throw ClientFailure(.checkRefused, "the node cannot check the instance: \(result.cause)") }
     }
 
     private func planRevocation() {

@@ -7,7 +7,13 @@ extension ServiceRegistration {
 
     /// Reads entries as the key `Services` does.
     package static func parse(_ entries: [String]) throws(ConfigurationError) -> [ServiceRegistration] {
-        try NodeConfiguration().setting(key: "Services", to: ScriptHandler.joined(entries), isRunning: false).services.instances
+        do throws(ValueProblem) {
+            var all: [ServiceRegistration] = []
+            for entry in entries { all += try list(entry) }
+            return try distinct(all)
+        } catch {
+            throw error.error(at: nil, key: "Services")
+        }
     }
 
     /// The entry, without its checks.
@@ -29,20 +35,25 @@ extension ServiceRegistration {
 
     /// Reads entries that are separated by commas, semicolons or line breaks, or a list in square brackets. The result is ordered by id.
     static func list(_ text: String) throws(ValueProblem) -> [ServiceRegistration] {
-        var found: [String: ServiceRegistration] = [:]
+        var all: [ServiceRegistration] = []
         for element in try ServiceName.texts(in: text, example: "[\"web=8000\", \"api=9000\"]") {
             let entries = try split(element, keepsQuotes: true) { $0 == "," || $0 == ";" || $0 == "\n" }
             let filled = entries.filter { !$0.allSatisfy(\.isWhitespace) }
-            for entry in filled.isEmpty ? [element] : filled {
-                let new = try ServiceRegistration(entry: entry)
-                guard let old = found.updateValue(new, forKey: new.id), old != new else { continue }
-                throw ValueProblem(
-                    code: .outOfRange,
-                    expected: "one \(old.port == new.port ? "definition" : "port") for \(new.id)",
-                    found: "\(old.text.quotedForError) and \(new.text.quotedForError)",
-                    hint: "give each instance its own id, as in \"\(new.service)=\(new.port) id=\(new.id)-2\""
-                )
-            }
+            for entry in filled.isEmpty ? [element] : filled { all.append(try ServiceRegistration(entry: entry)) }
+        }
+        return try distinct(all)
+    }
+
+    private static func distinct(_ all: [ServiceRegistration]) throws(ValueProblem) -> [ServiceRegistration] {
+        var found: [String: ServiceRegistration] = [:]
+        for new in all {
+            guard let old = found.updateValue(new, forKey: new.id), old != new else { continue }
+            throw ValueProblem(
+                code: .outOfRange,
+                expected: "one \(old.port == new.port ? "definition" : "port") for \(new.id)",
+                found: "\(old.text.quotedForError) and \(new.text.quotedForError)",
+                hint: "give each instance its own id, as in \"\(new.service)=\(new.port) id=\(new.id)-2\""
+            )
         }
         guard found.count <= countMax else {
             throw ValueProblem(code: .outOfRange, expected: "at most \(countMax) instances", found: "\(found.count)")

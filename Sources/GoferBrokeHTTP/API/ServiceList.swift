@@ -24,8 +24,8 @@ enum ServiceList {
         }
     }
 
-    private static func message(inQueryOf request: HTTPRequest) throws(ClientFailure) -> ClientRequestMessage {
-        var message = ClientRequestMessage(.services)
+    private static func message(inQueryOf request: HTTPRequest) throws(ClientFailure) -> any ServedRequest {
+        var message = Requests.Services(name: nil)
         for (name, value) in try VerbFields.parameters(in: request.query) {
             let text = String(decoding: value, as: UTF8.self)
             switch name {

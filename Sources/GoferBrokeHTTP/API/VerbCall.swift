@@ -33,7 +33,7 @@ struct VerbCall {
         // Before the head of a stream is sent.
         try request.access.check(message)
         if self.verb.isStream, request.head.method == .HEAD { return await self.connection.respondWithStreamHead() }
-        if self.verb.isStream || message.wait != nil || [.request, .event, .waitSynced, .join].contains(self.verb) {
+        if message.kind != .plain || self.verb == .join {
             try await self.connection.beginLasting(self.verb)
         }
         if [.list, .sharedList, .servicesWatch].contains(self.verb) { return try await self.list(message, access: request.access) }
@@ -41,12 +41,12 @@ struct VerbCall {
             try await self.connection.sendEvent(try item.payload(), of: self.verb)
         }
         guard !self.verb.isStream else { return await self.connection.endStream(.success(json)) }
-        await self.connection.respond(HTTPResponse(json: json), access: ClientVerb.readOnly.contains(self.verb) ? .read : .write)
+        await self.connection.respond(HTTPResponse(json: json), access: self.verb.isReadOnly ? .read : .write)
         // In a task of its own, because the leave must go on if the client disconnects.
         if self.verb == .leave { Task { [node] in await node.leave() } }
     }
 
-    private func list(_ message: ClientRequestMessage, access: ClientAccess) async throws(ClientFailure) {
+    private func list(_ message: any ServedRequest, access: ClientAccess) async throws(ClientFailure) {
         var batch = EventBatch(connection: self.connection, verb: self.verb)
         let end: [UInt8]
         do {

@@ -16,7 +16,7 @@ enum VerbFields {
         var verb: String?
     }
 
-    static func message(_ verb: ClientVerb, from request: HTTPRequest) throws(ClientFailure) -> ClientRequestMessage {
+    static func message(_ verb: ClientVerb, from request: HTTPRequest) throws(ClientFailure) -> any ServedRequest {
         let isPost = request.head.method == .POST
         guard isPost ? request.query.isEmpty : request.body.isEmpty else {
             throw ClientFailure(.badRequest, "GET takes its fields only as query parameters, and POST only as the body")
@@ -38,7 +38,7 @@ enum VerbFields {
             let isEmpty = json.dropFirst().first { !self.isSpace($0) } == UInt8(ascii: "}")
             json.insert(contentsOf: "\"verb\":\"\(verb.rawValue)\"\(isEmpty ? "" : ",")".utf8, at: 1)
         }
-        let message = try ClientRequestMessage(payload: json)
+        let message = try Requests.decode(json)
         // Access was granted for the path, and a body can have the field twice.
         guard message.verb == verb else { throw contradiction }
         return message

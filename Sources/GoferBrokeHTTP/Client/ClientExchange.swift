@@ -117,7 +117,17 @@ final class ClientExchange: @unchecked Sendable {
             self.timeoutFailure = .timedOut
             try use(channel)
         }
-        used.whenFailure { self.finish($0 as? Failure ?? Self.shortage(in: $0) ?? .cannotConnect(Self.describe($0))) }
+        used.whenFailure { self.finish($0 as? Failure ?? Self.shortage(in: $0) ?? Self.failure(toConnect: $0)) }
+    }
+
+    private static func failure(toConnect error: any Error) -> Failure {
+        let cause = (error as? NIOConnectionError).flatMap(self.mainCause) ?? error
+        return (cause as? IOError)?.errnoCode == ECONNREFUSED ? .refused : .cannotConnect(self.describe(error))
+    }
+
+    /// IPv6 is tried first, and its error hides the cause on a machine that has only IPv4.
+    private static func mainCause(of error: NIOConnectionError) -> (any Error)? {
+        (error.connectionErrors.first { $0.target.protocol == .inet } ?? error.connectionErrors.first)?.error
     }
 
     /// One such attempt is enough, because the server may listen only on that address.
@@ -145,9 +155,7 @@ final class ClientExchange: @unchecked Sendable {
 
     private static func describe(_ error: any Error) -> String {
         if let error = error as? NIOConnectionError {
-            // IPv6 is tried first, and its error hides the cause on a machine that has only IPv4.
-            let attempt = error.connectionErrors.first { $0.target.protocol == .inet } ?? error.connectionErrors.first
-            return attempt.map { self.describe($0.error) } ?? "the host name has no address"
+            return self.mainCause(of: error).map(self.describe) ?? "the host name has no address"
         }
         if case ChannelError.connectTimeout = error { return "timed out" }
         if let error = error as? IOError { return String(cString: strerror(error.errnoCode)).lowercased() }

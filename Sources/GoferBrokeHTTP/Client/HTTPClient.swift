@@ -11,7 +11,9 @@ internal import NIOPosix
 package struct HTTPClient: Sendable {
     /// Why an exchange ended early.
     package enum Failure: Error, Sendable, Equatable {
-        /// No connection was made. The reason is a fragment, such as "connection refused".
+        /// Nothing listens on the port.
+        case refused
+        /// No connection was made for another reason, which is a fragment such as "timed out".
         case cannotConnect(String)
         /// The host has addresses, but none in the networks that may be used.
         case addressNotAllowed

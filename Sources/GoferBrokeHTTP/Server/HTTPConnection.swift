@@ -392,7 +392,7 @@ final class HTTPConnection: ChannelInboundHandler, @unchecked Sendable {
                     self.write(earlier)
                 }
             }
-            throw ClientFailure(ClientVerb.readOnly.contains(verb) ? .busy : .answerLost, Self.noRoom)
+            throw ClientFailure(verb.isReadOnly ? .busy : .answerLost, Self.noRoom)
         }
         defer { self.pool.answers.release(ticket) }
         return await self.sendEvents { earlier + EventBatch.prefix + json + EventBatch.suffix }

@@ -61,7 +61,7 @@ struct Site: Sendable {
         routes["/v1/prometheus-service-targets"] = Route(.read, .task { PrometheusTargets.serviceResponse(to: $0, on: node) })
         routes["/v1/openapi.json"] = Route(.read, .immediate { _ in HTTPResponse(json: EmbeddedFiles.openapi_json) })
         for verb in ClientVerb.overHTTP {
-            let isRead = ClientVerb.readOnly.contains(verb)
+            let isRead = verb.isReadOnly
             routes["/v1/\(verb.rawValue)"] = Route(isRead ? .read : .write, .verb(verb), methods: isRead ? [.GET, .HEAD, .POST] : [.POST])
         }
         self.node = node

@@ -30,8 +30,8 @@ struct BenchClient: AsyncParsableCommand {
         defer { withExtendedLifetime(cluster) {} }
         let session = try await cluster.session(0)
         let keys = (0..<Self.keyCount).map { DeltaLabel("key:\($0)") }
-        let sets = try keys.map { try ClientJSON.encode(ClientRequestMessage(.set, group: "bench", key: $0, value: .text("xyz"))) }
-        let gets = try keys.map { try ClientJSON.encode(ClientRequestMessage(.get, group: "bench", key: $0)) }
+        let sets = try keys.map { try ClientJSON.encode(Requests.SetValue(group: "bench", key: $0, value: .text("xyz"))) }
+        let gets = try keys.map { try ClientJSON.encode(Requests.Get(group: "bench", key: $0)) }
         // A slow machine might not reach every key in the measured time.
         for set in sets { try Self.ask([set], in: session) }
 

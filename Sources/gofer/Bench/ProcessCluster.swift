@@ -94,7 +94,7 @@ final class ProcessCluster {
             do {
                 let session = try NodeSession(door: self.socket(place), timeout: .seconds(5))
                 if place == 0, self.seed == nil {
-                    let info: InfoAnswer = try session.ask(ClientRequestMessage(.info)).answer
+                    let info: InfoAnswer = try session.ask(Requests.Info()).answer
                     self.seed = info.addresses.first
                 }
                 return session
@@ -111,7 +111,7 @@ final class ProcessCluster {
         for place in self.processes.indices {
             while true {
                 let session = try await self.session(place)
-                let answer: MembersAnswer = try session.ask(ClientRequestMessage(.members)).answer
+                let answer: MembersAnswer = try session.ask(Requests.Members()).answer
                 if answer.members.count(where: { $0.status == "alive" }) == self.processes.count { break }
                 guard ContinuousClock.now < end else {
                     throw CommandFailure(
@@ -132,7 +132,7 @@ final class ProcessCluster {
         let news = self.news
         DispatchQueue(label: "gofer.bench.listener").async {
             // Ends with the node.
-            try? NodeSession(door: socket, timeout: .seconds(5)).follow(ClientRequestMessage(.events)) { payload throws(CommandFailure) in
+            try? NodeSession(door: socket, timeout: .seconds(5)).follow(Requests.Events()) { payload throws(CommandFailure) in
                 let word: EventWord = try NodeSession.decode(payload)
                 news.withLock { _ = $0.heard.insert(place) }
                 guard word.event == "member_dead" || word.event == "member_alive" || word.event == "member_restarted" else { return }
@@ -163,7 +163,8 @@ final class ProcessCluster {
         for place in self.processes.indices {
             let socket = self.socket(place)
             DispatchQueue(label: "gofer.bench.listener").async {
-                let watch = ClientRequestMessage(isShared ? .sharedWatch : .watch, group: group, key: key)
+                let watch: any WatchRequest =
+                    isShared ? Requests.SharedWatch(group: group, key: key) : Requests.Watch(group: group, key: key)
                 try? NodeSession(door: socket, timeout: .seconds(5)).follow(watch) { payload throws(CommandFailure) in
                     let now = ContinuousClock.now
                     let answer: Answer = try NodeSession.decode(payload)
@@ -175,7 +176,8 @@ final class ProcessCluster {
 
     /// Asks a node, as a client, to set a number.
     func setNumber(_ group: DeltaLabel, _ key: DeltaLabel, isShared: Bool = false, to number: Int, at place: Int) async throws {
-        let message = ClientRequestMessage(isShared ? .sharedSet : .set, group: group, key: key, value: .text("\(number)"))
+        let type: any ValueRequest.Type = isShared ? Requests.SharedSet.self : Requests.SetValue.self
+        let message = type.init(group: group, key: key, value: .text("\(number)"))
         _ = try await self.asker(place).ask(message, Answer.self)
     }
 
@@ -183,7 +185,7 @@ final class ProcessCluster {
     func infos() async throws -> [InfoAnswer] {
         var infos: [InfoAnswer] = []
         for place in self.processes.indices {
-            infos.append(try await self.asker(place).ask(ClientRequestMessage(.info)).answer)
+            infos.append(try await self.asker(place).ask(Requests.Info()).answer)
         }
         return infos
     }

@@ -124,7 +124,8 @@ struct BenchShared: AsyncParsableCommand {
         for first in stride(from: 0, to: self.keys, by: ClientDoor.requestCountMax) {
             let requests = try (first..<min(first + ClientDoor.requestCountMax, self.keys)).map { number in
                 let key = BenchHost.key(number).key
-                let message = ClientRequestMessage(isShared ? .sharedSet : .set, group: Self.group, key: key, value: .text("\(key)"))
+                let type: any ValueRequest.Type = isShared ? Requests.SharedSet.self : Requests.SetValue.self
+                let message = type.init(group: Self.group, key: key, value: .text("\(key)"))
                 return try ClientJSON.encode(message)
             }
             if let refusal = try session.askAll(requests).compactMap(NodeSession.refusal).first { throw CommandFailure(refusal) }

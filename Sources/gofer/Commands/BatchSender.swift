@@ -29,23 +29,24 @@ struct BatchSender {
     private var unconfirmed = UnconfirmedKeys()
     /// Why the node gave no receipt for some lines.
     private var refusal: ClientFailure?
-    private var syncRequest: ClientRequestMessage?
+    private var syncRequest: (any ClientRequestMessage)?
     /// For all lines so far.
     private var receipt: ReceiptAnswer?
 
     /// Connects. With `--sync`, it throws if the node cannot store changes.
     init(_ verb: ClientVerb, change: ChangeOptions, client: ClientOptions) throws(CommandFailure) {
         let wait = try ChangeOptions.members(change.wait)
-        var call = ClientRequestMessage(verb)
+        let timeout = wait == nil ? nil : try client.callTimeout()
         self.wait = wait
         self.confirmVerb = verb.isShared ? .sharedConfirm : .confirm
-        self.session = try wait == nil ? client.session(defaultTimeout: .seconds(30)) : client.session(forCall: &call, margin: .seconds(30))
-        if let timeout = call.timeoutMilliseconds { self.options = ["wait": #""all""#, "timeout_ms": "\(timeout)"] }
+        self.session =
+            if let timeout { try client.session(timeout: timeout + .seconds(30)) } else { try client.session(defaultTimeout: .seconds(30)) }
+        if let timeout { self.options = ["wait": #""all""#, "timeout_ms": "\(timeout.wholeMilliseconds)"] }
         if case .count(let count)? = wait { self.options["wait"] = "\(count)" }
         self.waitOptions = self.options
         if wait != nil { self.receipts = client.json ? .forEachLine : .forFirstLines }
         guard change.sync else { return }
-        let request = ClientRequestMessage(verb.isShared ? .sharedSync : .sync)
+        let request: any ClientRequestMessage = verb.isShared ? Requests.SharedSync() : Requests.Sync()
         do {
             _ = try self.session.ask(request, [String: Bool].self)
             self.syncRequest = request

@@ -31,7 +31,7 @@ struct QueryCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        var message = try self.selection.applied(to: try self.call.message(.query))
+        var message = try self.selection.applied(to: Requests.Query(name: self.call.name, payload: ClientPayload(try self.call.bytes())))
         let session = try self.client.session(forCall: &message)
         var answerCount = 0
         var failures: [NoReplyAnswer] = []
@@ -93,8 +93,7 @@ struct RequestCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        var message = try self.call.message(.request)
-        message.node = self.member
+        var message = Requests.Request(node: self.member, name: self.call.name, payload: ClientPayload(try self.call.bytes()))
         message.bulk = self.bulk ? true : nil
         let session = try self.client.session(forCall: &message)
         let (reply, payload) = try session.ask(message, ReplyAnswer.self)
@@ -131,7 +130,7 @@ struct EventCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        var message = try self.selection.applied(to: try self.call.message(.event))
+        var message = try self.selection.applied(to: Requests.Event(name: self.call.name, payload: ClientPayload(try self.call.bytes())))
         let session = try self.client.session(forCall: &message)
         let (answer, payload) = try session.ask(message, BroadcastAnswer.self)
         let receipt = answer.receipt
@@ -155,15 +154,7 @@ struct CallOptions: ParsableArguments {
     var file: String?
     @Flag(name: .long, help: "PAYLOAD is hexadecimal.") var hex = false
 
-    /// A request with this name and payload.
-    func message(_ verb: ClientVerb) throws(CommandFailure) -> ClientRequestMessage {
-        var message = ClientRequestMessage(verb)
-        message.name = self.name
-        message.payload = ClientPayload(try self.bytes())
-        return message
-    }
-
-    private func bytes() throws(CommandFailure) -> [UInt8] {
+    func bytes() throws(CommandFailure) -> [UInt8] {
         if let file {
             guard self.payload == nil, !self.hex else { throw .usage("--file cannot be combined with PAYLOAD or --hex") }
             return try ValueInput.bytes(ofFile: file)
@@ -185,7 +176,7 @@ struct SelectionOptions: ParsableArguments {
     var to: [String] = []
 
     /// The request with this selection.
-    func applied(to message: ClientRequestMessage) throws(CommandFailure) -> ClientRequestMessage {
+    func applied<Request: MulticastRequest>(to message: Request) throws(CommandFailure) -> Request {
         var message = message
         message.tags = self.tag.isEmpty ? nil : try ValueInput.tags(self.tag)
         message.nodes = self.to.isEmpty ? nil : self.to

@@ -27,7 +27,7 @@ struct CertStatusCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let (answer, payload) = try self.client.session().ask(ClientRequestMessage(.security), SecurityAnswer.self)
+        let (answer, payload) = try self.client.session().ask(Requests.Security(), SecurityAnswer.self)
         try self.client.print(payload) { Self.text(answer, for: $0) }
     }
 

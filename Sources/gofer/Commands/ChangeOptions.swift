@@ -24,7 +24,7 @@ struct ChangeOptions: ParsableArguments {
     var wait: String?
 
     /// Sends a `set` or `delete` and prints the answer. `done` is its first line for people.
-    func apply<Answer: ChangeAnswer>(_ message: ClientRequestMessage, through client: ClientOptions, done: (Answer) -> String)
+    func apply<Answer: ChangeAnswer>(_ message: some ChangeRequest, through client: ClientOptions, done: (Answer) -> String)
         throws(CommandFailure)
     {
         var message = message
@@ -62,7 +62,7 @@ struct ChangeOptions: ParsableArguments {
         )
     }
 
-    private func ask<Answer: Decodable>(_ message: ClientRequestMessage, _ type: Answer.Type, in session: NodeSession, isTimed: Bool)
+    private func ask<Answer: Decodable>(_ message: some ChangeRequest, _ type: Answer.Type, in session: NodeSession, isTimed: Bool)
         throws(CommandFailure) -> (answer: Answer, payload: [UInt8])
     {
         do {

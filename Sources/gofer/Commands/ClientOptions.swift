@@ -68,13 +68,18 @@ struct ClientOptions: ParsableArguments {
     }
 
     /// Gives `message` the timeout of a call, and connects. The node answers when that timeout ends, so the session waits longer.
-    func session(forCall message: inout ClientRequestMessage, margin: Duration = .seconds(5)) throws(CommandFailure) -> NodeSession {
-        let timeout = try self.patience(.seconds(10))
-        guard timeout <= ClientRequestMessage.callTimeoutMax else {
-            throw .usage("--timeout \((self.timeout ?? "").quoted) is too long; the maximum is 24h")
-        }
+    func session(forCall message: inout some TimedRequest, margin: Duration = .seconds(5)) throws(CommandFailure) -> NodeSession {
+        let timeout = try self.callTimeout()
         message.timeoutMilliseconds = UInt64(timeout.wholeMilliseconds)
         return try self.session(timeout: timeout + margin)
+    }
+
+    func callTimeout() throws(CommandFailure) -> Duration {
+        let timeout = try self.patience(.seconds(10))
+        guard timeout <= Requests.callTimeoutMax else {
+            throw .usage("--timeout \((self.timeout ?? "").quoted) is too long; the maximum is 24h")
+        }
+        return timeout
     }
 
     /// Prints an answer: as JSON where that is wanted, else what `text` makes of it.
@@ -83,7 +88,7 @@ struct ClientOptions: ParsableArguments {
     }
 
     /// Prints each element of an endless stream: as JSON if that is wanted, otherwise what `line` makes of it.
-    func follow(_ message: ClientRequestMessage, line: ([UInt8], Terminal) throws(CommandFailure) -> String) throws(CommandFailure) {
+    func follow(_ message: any ClientRequestMessage, line: ([UInt8], Terminal) throws(CommandFailure) -> String) throws(CommandFailure) {
         let terminal = Terminal.current()
         try self.lastingSession().follow(message, whileRead: Console.output) { payload throws(CommandFailure) in
             try Console.write(line: self.json ? ShownJSON.line(payload) : try line(payload, terminal))
@@ -96,13 +101,12 @@ struct LabelOptions: ParsableArguments {
     @Flag(name: .long, help: "GROUP and KEY are hexadecimal, with two digits for each byte.")
     var hexKeys = false
 
-    /// A request for a group and a key. Both are optional for a stream.
-    func request(_ verb: ClientVerb, group: String?, key: String?) throws(CommandFailure) -> ClientRequestMessage {
-        guard !verb.isStream || group?.isEmpty != true else { throw .usage("GROUP is empty; omit it to \(verb.action) all groups") }
-        return ClientRequestMessage(
-            verb,
-            group: try group.map { text throws(CommandFailure) in try ValueInput.label(text, isHex: self.hexKeys, "group") },
-            key: try key.map { text throws(CommandFailure) in try ValueInput.label(text, isHex: self.hexKeys, "key") }
-        )
+    func group(_ text: String) throws(CommandFailure) -> DeltaLabel { try ValueInput.label(text, isHex: self.hexKeys, "group") }
+    func key(_ text: String) throws(CommandFailure) -> DeltaLabel { try ValueInput.label(text, isHex: self.hexKeys, "key") }
+
+    /// A request for all values, for a group or for a key.
+    func request<Request: SelectionRequest>(_ type: Request.Type, group: String?, key: String?) throws(CommandFailure) -> Request {
+        guard group?.isEmpty != true else { throw .usage("GROUP is empty; omit it to \(Request.verb.action) all groups") }
+        return Request(group: try group.map(self.group), key: try key.map(self.key))
     }
 }

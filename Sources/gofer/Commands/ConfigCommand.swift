@@ -85,7 +85,7 @@ struct ConfigCommand: ParsableCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            let (answer, payload) = try self.client.session().ask(ClientRequestMessage(.configShow), ConfigurationAnswer.self)
+            let (answer, payload) = try self.client.session().ask(Requests.ConfigShow(), ConfigurationAnswer.self)
             var shown = answer
             if self.changed { shown.entries.removeAll { $0.value == $0.defaultValue } }
             let bytes = self.changed ? try ClientJSON.encode(shown) : payload
@@ -113,7 +113,7 @@ struct ConfigCommand: ParsableCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            let message = ClientRequestMessage(.configSet, key: DeltaLabel(self.key), value: .text(self.value))
+            let message = Requests.ConfigSet(key: DeltaLabel(self.key), value: self.value)
             let (answer, payload) = try self.client.session().ask(message, ConfigurationSetAnswer.self)
             try self.client.print(payload) { _ in
                 "\(answer.key.shown()) = \(answer.value.shown()), was \(answer.before.shown())\n"

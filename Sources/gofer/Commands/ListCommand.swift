@@ -30,13 +30,13 @@ struct ListCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        var message = try self.labels.request(.list, group: self.group, key: self.key)
+        var message = try self.labels.request(Requests.List.self, group: self.group, key: self.key)
         message.node = self.owner
         try Self.print(message, of: DeltaAnswer.self, through: self.client)
     }
 
     /// Prints the answer to `list` or `shared_list`.
-    static func print<Answer: ValueAnswer>(_ message: ClientRequestMessage, of type: Answer.Type, through client: ClientOptions)
+    static func print<Answer: ValueAnswer>(_ message: any SelectionRequest, of type: Answer.Type, through client: ClientOptions)
         throws(CommandFailure)
     {
         var table = ListTable(terminal: .current(), writerTitle: message.verb.isShared ? "WRITER" : "OWNER")

@@ -39,7 +39,7 @@ struct MembersCommand: ParsableCommand {
     func run() throws {
         let statuses = try self.statuses()
         let tags = try ValueInput.tags(self.tag)
-        let (answer, payload) = try self.client.session().ask(ClientRequestMessage(.members), MembersAnswer.self)
+        let (answer, payload) = try self.client.session().ask(Requests.Members(), MembersAnswer.self)
         guard tags.isEmpty || answer.members.allSatisfy({ $0.tags != nil }) else {
             throw NodeSession.oldRelease(answer.selfName, lacks: "members --tag", code: .badRequest, advice: "ask a newer node")
         }

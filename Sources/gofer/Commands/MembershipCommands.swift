@@ -36,12 +36,11 @@ struct JoinCommand: ParsableCommand {
 
     func run() throws {
         let timeout = try self.client.patience(.seconds(10))
-        var message = ClientRequestMessage(.join)
         // An argument without any address stays, so that it is refused.
         let addresses = self.addresses.flatMap { text in
             text.allSatisfy { $0 == "," } ? [text] : text.split(separator: ",").map(String.init)
         }
-        message.addresses = try addresses.map { try Self.seed($0).description }
+        var message = Requests.Join(addresses: try addresses.map { try Self.seed($0).description })
         message.timeoutMilliseconds = min(UInt64(timeout.wholeMilliseconds), UInt64(UInt32.max))
         // The node answers when its own timeout ends, so the connection must wait longer.
         let (answer, payload) = try self.client.session(timeout: timeout + .seconds(5)).ask(message, JoinAnswer.self)
@@ -87,7 +86,7 @@ struct ForgetCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let (answer, payload) = try self.client.session().ask(ClientRequestMessage(.forget, node: self.member), ForgetAnswer.self)
+        let (answer, payload) = try self.client.session().ask(Requests.Forget(node: self.member), ForgetAnswer.self)
         try self.client.print(payload) { _ in "removed \(answer.node.shown()) and its values from the cluster\n" }
     }
 }

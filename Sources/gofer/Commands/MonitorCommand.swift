@@ -38,8 +38,7 @@ struct MonitorCommand: ParsableCommand {
         guard Self.levels.contains(level) else {
             throw CommandFailure.usage("unknown --log-level \(self.logLevel.quoted); the levels are \(Self.levels.joined(separator: ", "))")
         }
-        var message = ClientRequestMessage(.monitor)
-        message.level = level
+        let message = Requests.Monitor(level: level)
         let terminal = Terminal.current()
         let isJSON = self.client.json
         try self.client.session().follow(message, whileRead: Console.output) { payload throws(CommandFailure) in

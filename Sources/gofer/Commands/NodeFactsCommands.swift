@@ -21,7 +21,7 @@ struct InfoCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let (answer, payload) = try self.client.session().ask(ClientRequestMessage(.info), InfoAnswer.self)
+        let (answer, payload) = try self.client.session().ask(Requests.Info(), InfoAnswer.self)
         try self.client.print(payload) { InfoText.text(answer, for: $0) }
     }
 }
@@ -204,12 +204,12 @@ struct ExplainCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let message = ClientRequestMessage(.explain, node: self.member)
+        let message = Requests.Explain(node: self.member)
         let session = try self.client.session()
         let (answer, payload) = try session.ask(message, ExplainAnswer.self)
         // A node of release 0.1 does not know the verb.
         let isAbsent = ["suspect", "dead"].contains(answer.member.status)
-        let security = isAbsent ? try? session.ask(ClientRequestMessage(.security), SecurityAnswer.self).answer : nil
+        let security = isAbsent ? try? session.ask(Requests.Security(), SecurityAnswer.self).answer : nil
         let cause = security.flatMap { TLSDiagnosis(survey: Survey(), security: $0).cause(ofSilence: answer.member.name) }
         try self.client.print(payload) { ExplainText.text(answer, isVerbose: self.verbose, tlsCause: cause, for: $0) }
     }
@@ -250,7 +250,7 @@ struct LeaveCommand: ParsableCommand {
 
     func run() throws {
         let session = try self.client.session()
-        let (answer, payload) = try session.ask(ClientRequestMessage(.leave), LeaveAnswer.self)
+        let (answer, payload) = try session.ask(Requests.Leave(), LeaveAnswer.self)
         // A node waits for its handlers, so a handler must not wait for its node.
         if Environment.all["GOFER_EVENT"] != nil, Environment.all["GOFER_SELF_NAME"] == answer.node {
             return try self.client.print(payload) { _ in "\(answer.node.shown()) is leaving\n" }

@@ -129,7 +129,7 @@ struct SetBatch {
     private mutating func listOwnValues() throws(CommandFailure) {
         try self.send()
         self.hasListedOwnValues = true
-        var message = ClientRequestMessage(.list)
+        var message = Requests.List(group: nil, key: nil)
         message.node = self.session.node
         let session = self.session
         do {
@@ -168,7 +168,7 @@ struct SetBatch {
         var output = ""
         for (request, answer) in zip(self.window, answers) {
             if let failure = NodeSession.refusal(in: answer) {
-                if failure.message.hasPrefix(ClientFailure.unconfirmedChange) {
+                if failure.has(.unconfirmedChange) {
                     if self.isJSON || !self.lacksReceipt { self.complain(of: failure, line: request.number) }
                     self.lacksReceipt = true
                     self.setCount += 1
@@ -180,7 +180,7 @@ struct SetBatch {
                     self.forbiddenCount += 1
                 }
                 if failure.code == .unknownVerb { throw NodeSession.oldRelease(self.session.node, lacks: "shared set", code: failure.code) }
-                if self.sender.options.keys.contains(where: { failure.message.hasPrefix("unknown field \"\($0)\"") }) {
+                if self.sender.options.keys.contains(where: failure.isReleasedNode(lacking:)) {
                     throw NodeSession.oldRelease(self.session.node, lacks: "set --wait|--sync", code: failure.code)
                 }
                 self.report(failure, line: request.number)
@@ -198,7 +198,7 @@ struct SetBatch {
     /// Whether the client has a role, and not rules that depend on the key. No rule allows reading the configuration.
     private func hasRole() -> Bool {
         do {
-            _ = try self.session.ask(ClientRequestMessage(.configShow), ConfigurationAnswer.self)
+            _ = try self.session.ask(Requests.ConfigShow(), ConfigurationAnswer.self)
             return true
         } catch {
             return false

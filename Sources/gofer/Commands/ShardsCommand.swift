@@ -73,7 +73,7 @@ struct ShardsCommand: ParsableCommand {
     private func members() throws -> [Member] {
         let filter = MemberFilter(tags: try ValueInput.tags(self.tag))
         let session = try self.client.session()
-        let (answer, _) = try session.ask(ClientRequestMessage(.members), MembersAnswer.self)
+        let (answer, _) = try session.ask(Requests.Members(), MembersAnswer.self)
         let known = try answer.members.compactMap { found -> Member? in
             // Without the members' zones and weights, the table would be wrong.
             guard let tags = found.tags else {
@@ -85,7 +85,7 @@ struct ShardsCommand: ParsableCommand {
             return member
         }
         // A scoped token sees only its own node, which would seem to own every shard. The node refuses it this verb.
-        if known.count == 1 { _ = try session.ask(ClientRequestMessage(.tags), TagsAnswer.self) }
+        if known.count == 1 { _ = try session.ask(Requests.Tags(), TagsAnswer.self) }
         let members = known.filter(filter.matches)
         guard !members.isEmpty else {
             let wanted = self.tag.isEmpty ? "is known" : "has " + self.tag.map { "the tag \($0.quoted)" }.joined(separator: " and ")

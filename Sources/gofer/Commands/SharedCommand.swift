@@ -55,7 +55,7 @@ struct SharedCommand: ParsableCommand {
             guard !self.input.batch else {
                 return try self.input.runBatch(.sharedSet, change: self.change, labels: self.labels, client: self.client)
             }
-            try self.change.apply(try self.input.request(.sharedSet, labels: self.labels), through: self.client) {
+            try self.change.apply(try self.input.request(Requests.SharedSet.self, labels: self.labels), through: self.client) {
                 SharedCommand.done("set", $0)
             }
             self.input.warnOfDash(isJSON: self.client.json)
@@ -86,13 +86,13 @@ struct SharedCommand: ParsableCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            let message = try self.labels.request(.sharedGet, group: self.group, key: self.key)
+            let message = Requests.SharedGet(group: try self.labels.group(self.group), key: try self.labels.key(self.key))
             let (answer, payload) = try self.ask(message)
             guard !self.client.json else { return try Console.write(line: ShownJSON.line(payload)) }
             try Console.write(try DeltaText.bare(answer, isHex: self.hex, for: .current()))
         }
 
-        private func ask(_ message: ClientRequestMessage) throws(CommandFailure) -> (answer: SharedValueAnswer, payload: [UInt8]) {
+        private func ask(_ message: Requests.SharedGet) throws(CommandFailure) -> (answer: SharedValueAnswer, payload: [UInt8]) {
             do {
                 return try self.client.session().ask(message, SharedValueAnswer.self)
             } catch {
@@ -138,8 +138,8 @@ struct SharedCommand: ParsableCommand {
             guard [self.key != nil, self.prefix != nil, self.all].filter({ $0 }).count == 1 else {
                 throw CommandFailure.usage("give exactly one of KEY, --prefix and --all after the group")
             }
-            guard self.key != nil else { return try self.deleteMany() }
-            let message = try self.labels.request(.sharedDelete, group: self.group, key: self.key)
+            guard let key else { return try self.deleteMany() }
+            let message = Requests.SharedDelete(group: try self.labels.group(self.group), key: try self.labels.key(key))
             let wasUnset = !self.client.json && self.isUnset(message)
             try self.change.apply(message, through: self.client) { (answer: SharedKeyAnswer) in
                 guard wasUnset else { return SharedCommand.done("deleted", answer) }
@@ -149,11 +149,10 @@ struct SharedCommand: ParsableCommand {
         }
 
         /// False if the node cannot tell at once.
-        private func isUnset(_ deletion: ClientRequestMessage) -> Bool {
+        private func isUnset(_ deletion: Requests.SharedDelete) -> Bool {
             // Credentials may come from a pipe, which only one connection can read.
             guard self.client.target?.contains(":") != true else { return false }
-            var message = deletion
-            message.verb = .sharedGet
+            let message = Requests.SharedGet(group: deletion.group.label, key: deletion.key.label)
             // Unlike `ask`, `askAll` does not wait for a seed that has just started.
             let answers = try? NodeSession(door: self.client.target, timeout: .milliseconds(500)).askAll([ClientJSON.encode(message)])
             return answers?.first.flatMap(NodeSession.refusal)?.code == .notFound
@@ -161,7 +160,7 @@ struct SharedCommand: ParsableCommand {
 
         private func deleteMany() throws(CommandFailure) {
             guard !self.group.isEmpty else { throw .usage("GROUP is empty; name the group whose values are to be deleted") }
-            var message = try self.labels.request(.sharedDeleteMany, group: self.group, key: nil)
+            var message = Requests.SharedDeleteMany(group: try self.labels.group(self.group))
             if let prefix {
                 guard !prefix.isEmpty else { throw .usage("--prefix is empty; to delete the whole group, use --all") }
                 message.prefix = ClientLabel(try ValueInput.label(prefix, isHex: self.labels.hexKeys, "prefix"))
@@ -196,7 +195,7 @@ struct SharedCommand: ParsableCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            let message = try self.labels.request(.sharedList, group: self.group, key: self.key)
+            let message = try self.labels.request(Requests.SharedList.self, group: self.group, key: self.key)
             try ListCommand.print(message, of: SharedValueAnswer.self, through: self.client)
         }
     }
@@ -222,7 +221,7 @@ struct SharedCommand: ParsableCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            let message = try self.labels.request(.sharedWatch, group: self.group, key: self.key)
+            let message = try self.labels.request(Requests.SharedWatch.self, group: self.group, key: self.key)
             try self.watch.follow(message, through: self.client, line: StreamText.sharedWatchLine)
         }
     }

@@ -28,7 +28,7 @@ struct WatchCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let message = try self.labels.request(.watch, group: self.group, key: self.key)
+        let message = try self.labels.request(Requests.Watch.self, group: self.group, key: self.key)
         try self.watch.follow(message, through: self.client, line: StreamText.watchLine)
     }
 }
@@ -62,8 +62,7 @@ struct EventsCommand: ParsableCommand {
                 "unexpected argument \(name.quoted); gofer events --user NAME follows a user event, and gofer event NAME sends one"
             )
         }
-        var message = ClientRequestMessage(self.user ? .userEvents : .events)
-        message.name = self.name
+        let message: any ClientRequestMessage = self.user ? Requests.UserEvents(name: self.name) : Requests.Events()
         try self.client.follow(message, line: StreamText.eventLine)
     }
 }

@@ -41,7 +41,7 @@ struct TagsCommand: ParsableCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            try TagsCommand.printTags(after: ClientRequestMessage(.tags), through: self.client)
+            try TagsCommand.printTags(after: Requests.Tags(), through: self.client)
         }
     }
 
@@ -63,13 +63,12 @@ struct TagsCommand: ParsableCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            var message = ClientRequestMessage(.tagsSet)
-            message.tags = try ValueInput.tags(self.tags)
-            for (key, value) in message.tags ?? [:] where !self.client.json && value.drop(while: { !", ".contains($0) }).contains("=") {
+            let message = Requests.TagsSet(tags: try ValueInput.tags(self.tags))
+            for (key, value) in message.tags where !self.client.json && value.drop(while: { !", ".contains($0) }).contains("=") {
                 Console.complain("note: \("\(key)=\(value)".quoted) is one tag; give each tag as an argument of its own")
             }
             try TagsCommand.printTags(after: message, through: self.client)
-            for (key, value) in (message.tags ?? [:]).sorted(by: { $0.key < $1.key }) where !self.client.json {
+            for (key, value) in message.tags.sorted(by: { $0.key < $1.key }) where !self.client.json {
                 guard let mistake = ServiceInstance.mistake(inTag: key, value: value) else { continue }
                 Console.complain("note: \("\(key)=\(value)".quoted) is set, but describes no service: \(mistake); see gofer services add")
             }
@@ -94,8 +93,7 @@ struct TagsCommand: ParsableCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            var message = ClientRequestMessage(.tagsDelete)
-            message.keys = try self.keys.map(ValueInput.tagKey)
+            let message = Requests.TagsDelete(keys: try self.keys.map(ValueInput.tagKey))
             try TagsCommand.printTags(after: message, through: self.client)
         }
     }
@@ -105,7 +103,7 @@ struct TagsCommand: ParsableCommand {
         tags.sorted { $0.key < $1.key }.map { TagText.argument(key: $0.key, value: $0.value) }
     }
 
-    private static func printTags(after message: ClientRequestMessage, through client: ClientOptions) throws(CommandFailure) {
+    private static func printTags(after message: any ClientRequestMessage, through client: ClientOptions) throws(CommandFailure) {
         let (answer, payload) = try client.session().ask(message, TagsAnswer.self)
         try client.print(payload) { _ in self.pairs(answer.tags).map { $0.shown() + "\n" }.joined() }
         if answer.tags.isEmpty, !client.json { Console.complain("(\(answer.node.shown()) has no tags)") }

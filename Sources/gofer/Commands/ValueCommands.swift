@@ -30,8 +30,7 @@ struct GetCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let message = ClientRequestMessage(
-            .get,
+        let message = Requests.Get(
             node: self.owner,
             group: try ValueInput.label(self.group, isHex: self.labels.hexKeys, "group"),
             key: try ValueInput.label(self.key, isHex: self.labels.hexKeys, "key")
@@ -97,8 +96,8 @@ struct SetCommand: ParsableCommand {
     }
 
     /// What is asked, checked as far as it can be here.
-    func message() throws(CommandFailure) -> ClientRequestMessage {
-        var message = try self.input.request(.set, labels: self.labels)
+    func message() throws(CommandFailure) -> Requests.SetValue {
+        var message = try self.input.request(Requests.SetValue.self, labels: self.labels)
         message.ordered = self.ordered ? true : nil
         return message
     }
@@ -125,8 +124,7 @@ struct DeleteCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let message = ClientRequestMessage(
-            .delete,
+        let message = Requests.Delete(
             group: try ValueInput.label(self.group, isHex: self.labels.hexKeys, "group"),
             key: try ValueInput.label(self.key, isHex: self.labels.hexKeys, "key")
         )

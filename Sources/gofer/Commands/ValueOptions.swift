@@ -32,7 +32,7 @@ struct ValueOptions: ParsableArguments {
     @Flag(name: .long, help: "VALUE is hexadecimal. The type is bytes, unless --type string is given.") var hex = false
 
     /// The request for one value, checked as far as it can be here.
-    func request(_ verb: ClientVerb, labels: LabelOptions) throws(CommandFailure) -> ClientRequestMessage {
+    func request<Request: ValueRequest>(_: Request.Type, labels: LabelOptions) throws(CommandFailure) -> Request {
         guard let group, let key else {
             throw .usage("\(self.group == nil ? "the group" : "the key") is missing; give GROUP KEY VALUE, or --batch")
         }
@@ -44,8 +44,7 @@ struct ValueOptions: ParsableArguments {
                 throw CommandFailure.usage("--ttl \(ttl.quoted) is too long; the maximum is 49d")
             }
         }
-        return ClientRequestMessage(
-            verb,
+        return Request(
             group: try ValueInput.label(group, isHex: labels.hexKeys, "group"),
             key: try ValueInput.label(key, isHex: labels.hexKeys, "key"),
             type: type,

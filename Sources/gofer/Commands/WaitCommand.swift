@@ -80,7 +80,7 @@ struct WaitCommand: AsyncParsableCommand {
     private func check(within timeout: Duration, hasSynced: Bool = false) throws -> String? {
         let answer: MembersAnswer
         do throws(CommandFailure) {
-            answer = try self.client.session(timeout: timeout).ask(ClientRequestMessage(.members), MembersAnswer.self).answer
+            answer = try self.client.session(timeout: timeout).ask(Requests.Members(), MembersAnswer.self).answer
         } catch {
             guard error.status == .noNode else { throw error }
             return error.description
@@ -149,8 +149,7 @@ struct WaitCommand: AsyncParsableCommand {
     }
 
     private func unverifiedInstances(of service: String) throws -> [InstanceAnswer] {
-        var message = ClientRequestMessage(.services)
-        message.name = service
+        var message = Requests.Services(name: service)
         message.unverified = true
         var instances: [InstanceAnswer] = []
         do throws(CommandFailure) {
@@ -159,16 +158,16 @@ struct WaitCommand: AsyncParsableCommand {
             }
             return instances
         } catch {
-            guard error.failure.code == .badRequest else { throw error }
+            guard error.failure.isBadRequestOfReleasedNode else { throw error }
             // Release 0.4 lacks the field. Its reserved topic needs a client that may write.
-            return try ServicesCommand.ask(ServiceRequest(op: .unverified, names: [service]), through: self.client).services
+            return try ServicesSession(self.client).askOnTopic(ServiceRequest(op: .unverified, names: [service])).services
         }
     }
 
     /// Nil if the node is synced.
     private func syncObstacle(within timeout: Duration) throws(CommandFailure) -> String? {
-        let timeout = min(timeout, ClientRequestMessage.callTimeoutMax)
-        var message = ClientRequestMessage(.waitSynced)
+        let timeout = min(timeout, Requests.callTimeoutMax)
+        var message = Requests.WaitSynced()
         message.timeoutMilliseconds = UInt64(timeout.wholeMilliseconds)
         do {
             let session = try self.client.session(timeout: timeout + .seconds(1))
@@ -183,7 +182,7 @@ struct WaitCommand: AsyncParsableCommand {
 
     /// The node's own account of why it has not joined. It has none during its first seconds.
     private func joinProblem(within timeout: Duration) -> String? {
-        let info = try? self.client.session(timeout: timeout).ask(ClientRequestMessage(.info), InfoAnswer.self).answer
+        let info = try? self.client.session(timeout: timeout).ask(Requests.Info(), InfoAnswer.self).answer
         return info?.problems?.first { $0.code == Problem.Code.noSeedAnswers.rawValue }.map { "\($0.summary); \($0.advice)" }
     }
 }

@@ -9,7 +9,7 @@ struct WatchOptions: ParsableArguments {
     @Flag(name: .long, help: "Wait for a node that is away, and then print what was changed or deleted meanwhile.")
     var reconnect = false
 
-    func follow(_ message: ClientRequestMessage, through client: ClientOptions, line: ([UInt8], Terminal) throws(CommandFailure) -> String)
+    func follow(_ message: some WatchRequest, through client: ClientOptions, line: ([UInt8], Terminal) throws(CommandFailure) -> String)
         throws(CommandFailure)
     {
         guard self.reconnect else { return try client.follow(message, line: line) }

@@ -32,11 +32,11 @@ struct DoctorCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let (survey, session) = try Survey.take(.survey, check: true, command: "doctor", client: self.client)
-        let members = try session.ask(ClientRequestMessage(.members), MembersAnswer.self).answer
-        let security = try session.ask(ClientRequestMessage(.security), SecurityAnswer.self).answer
+        let (survey, session) = try Survey.take(Requests.Survey(check: true), command: "doctor", client: self.client)
+        let members = try session.ask(Requests.Members(), MembersAnswer.self).answer
+        let security = try session.ask(Requests.Security(), SecurityAnswer.self).answer
         var versions: [String: String] = [:]
-        try session.readAll(ClientRequestMessage(.list, group: "system", key: "version")) { payload throws(CommandFailure) in
+        try session.readAll(Requests.List(group: "system", key: "version")) { payload throws(CommandFailure) in
             let delta: DeltaAnswer = try NodeSession.decode(payload)
             if case .text(let version) = delta.value { versions[delta.node] = version }
         }

@@ -29,7 +29,7 @@ struct ReachabilityCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let survey = try Survey.take(.survey, command: "reachability", client: self.client).survey
+        let survey = try Survey.take(Requests.Survey(check: nil), command: "reachability", client: self.client).survey
         let result = ReachabilityResult(survey)
         try self.client.print(try ClientJSON.encode(result), result.text)
         guard survey.failures.isEmpty else {

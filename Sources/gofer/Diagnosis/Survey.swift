@@ -15,13 +15,12 @@ struct Survey {
 
     /// Connects and reads the whole stream. `command` is named in the error if the node is too old.
     static func take(
-        _ verb: ClientVerb,
-        check: Bool = false,
+        _ request: some TimedRequest,
         command: String,
         client: ClientOptions
     ) throws(CommandFailure) -> (survey: Survey, session: NodeSession) {
-        var message = ClientRequestMessage(verb)
-        message.check = check ? true : nil
+        var message = request
+        let check = (request as? Requests.Survey)?.check == true
         // A check has two rounds, and no element may come before the second one ends.
         let margin = check ? try client.patience(.seconds(10)) + .seconds(10) : .seconds(5)
         let session = try client.session(forCall: &message, margin: margin)

@@ -29,7 +29,7 @@ struct TraceCommand: ParsableCommand {
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let (survey, session) = try Survey.take(.trace, command: "trace", client: self.client)
+        let (survey, session) = try Survey.take(Requests.Trace(), command: "trace", client: self.client)
         let tree = TraceTree(survey, origin: session.node)
         try self.client.print(try ClientJSON.encode(tree), tree.text)
         guard survey.failures.isEmpty else {

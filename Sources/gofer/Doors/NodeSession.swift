@@ -64,7 +64,7 @@ struct NodeSession {
 
     /// Asks and waits for the one answer. Unless `isTimed`, it waits as long as the node answers heartbeats.
     func ask<Answer: Decodable>(
-        _ message: ClientRequestMessage,
+        _ message: any ClientRequestMessage,
         _ type: Answer.Type = Answer.self,
         isTimed: Bool = true
     ) throws(CommandFailure) -> (answer: Answer, payload: [UInt8]) {
@@ -129,7 +129,7 @@ struct NodeSession {
     }
 
     /// Passes each element of a finite stream to `body`. It throws unless the node reports that the stream is complete.
-    func readAll(_ message: ClientRequestMessage, _ body: ([UInt8]) throws(CommandFailure) -> Void) throws(CommandFailure) {
+    func readAll(_ message: any ClientRequestMessage, _ body: ([UInt8]) throws(CommandFailure) -> Void) throws(CommandFailure) {
         let requestID = try self.send(message)
         while true {
             let frame = try self.receiveInTime(of: message.verb)
@@ -154,7 +154,7 @@ struct NodeSession {
         return frame
     }
 
-    private func decodeLast<Answer: Decodable>(_ payload: [UInt8], of message: ClientRequestMessage) throws(CommandFailure) -> Answer {
+    private func decodeLast<Answer: Decodable>(_ payload: [UInt8], of message: any ClientRequestMessage) throws(CommandFailure) -> Answer {
         do {
             return try NodeSession.decode(payload)
         } catch {
@@ -163,14 +163,16 @@ struct NodeSession {
     }
 
     /// Rewords the refusal of a node whose release lacks the verb or an option of `set` and `delete`.
-    static func explainingOldRelease(_ failure: CommandFailure, of message: ClientRequestMessage, node: String) -> CommandFailure {
+    static func explainingOldRelease(_ failure: CommandFailure, of message: any ClientRequestMessage, node: String) -> CommandFailure {
         let code = failure.failure.code
+        let change = message as? any ChangeRequest
         let options = [
-            ("--ordered", message.ordered != nil), ("--sync", message.sync != nil), ("--wait", message.wait != nil),
-            ("--reconnect", message.marksSynced != nil),
+            ("--ordered", (message as? Requests.SetValue)?.ordered != nil), ("--sync", change?.sync != nil),
+            ("--wait", change?.wait != nil),
+            ("--reconnect", (message as? any WatchRequest)?.marksSynced != nil),
         ]
         .filter(\.1).map(\.0).joined(separator: " ")
-        let lacksOption = !options.isEmpty && code == .badRequest && failure.failure.message.hasPrefix("unknown field")
+        let lacksOption = !options.isEmpty && failure.failure.has(.unknownField)
         guard code == .unknownVerb || lacksOption else { return failure }
         let command = self.commands[message.verb] ?? (message.verb.isShared ? "shared " : "") + message.verb.action
         guard lacksOption else { return self.oldRelease(node, lacks: command, code: code) }
@@ -199,7 +201,7 @@ struct NodeSession {
     ///
     /// - Parameter output: Where `body` writes. When nobody reads that any more, it ends as if it had written: by SIGPIPE.
     func follow(
-        _ message: ClientRequestMessage,
+        _ message: any ClientRequestMessage,
         whileRead output: Int32? = nil,
         _ body: ([UInt8]) throws(CommandFailure) -> Void
     ) throws(CommandFailure) {
@@ -237,7 +239,7 @@ struct NodeSession {
         return false
     }
 
-    private func send(_ message: ClientRequestMessage) throws(CommandFailure) -> UInt32 {
+    private func send(_ message: any ClientRequestMessage) throws(CommandFailure) -> UInt32 {
         let payload: [UInt8]
         do {
             payload = try ClientJSON.encode(message)

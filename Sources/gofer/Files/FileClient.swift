@@ -23,15 +23,16 @@ struct FileClient {
     private static let waitMargin = Duration.seconds(2)
 
     private let session: NodeSession
-    private var message = ClientRequestMessage(.request)
+    private var message: Requests.Request
 
     init(_ options: ClientOptions) throws(CommandFailure) {
         // The timeout is for one step. The last step of a put waits until the whole file is on disk.
         var options = options
         options.timeout = options.timeout ?? "5m"
-        self.session = try options.session(forCall: &self.message)
-        self.message.name = FilePayload.requestName
-        self.message.node = self.session.node
+        let timeout = try options.callTimeout()
+        self.session = try options.session(timeout: timeout + .seconds(5))
+        self.message = Requests.Request(node: self.session.node, name: FilePayload.requestName, payload: nil)
+        self.message.timeoutMilliseconds = UInt64(timeout.wholeMilliseconds)
     }
 
     @discardableResult
@@ -88,7 +89,7 @@ struct FileClient {
         let facts = try Interruption.delayed { try self.send(file, status, path: path, begin: begin, bar: bar) }
         guard let wait else { return facts }
         bar.show(note: "waiting for holders")
-        let limit = Int((ClientRequestMessage.callTimeoutMax - Self.waitMargin).wholeMilliseconds)
+        let limit = Int((Requests.callTimeoutMax - Self.waitMargin).wholeMilliseconds)
         let timeout = min(Int(self.message.timeoutMilliseconds ?? 0), limit)
         do {
             let request = FileRequest(op: .wait, name: name, id: facts.id, wait: wait, timeoutMilliseconds: timeout)

@@ -317,10 +317,11 @@ struct NodeCommand: AsyncParsableCommand {
             case .busy: throw NodeCommand.occupied(error, settings, socketPath: configuration.clientSocketPath)
             case .addressInUse:
                 var explained = error
-                let option = error.description.contains(": client port: ") ? "--client-port" : "--node-port"
+                let hasClientPort = settings.node.configuration.clientPort ?? 0 != 0
+                let option = hasClientPort ? "--client-port or --node-port" : "--node-port"
                 explained.reason += "; choose another port with \(option)"
                 throw CommandFailure(explained)
-            case _ where error.reason.contains("the directory belongs to node "):
+            case _ where error.isDirectoryOfAnotherNode:
                 var explained = error
                 explained.reason += "; use those names, or empty or move the data directory to start under a new node or cluster name"
                 throw CommandFailure(explained)

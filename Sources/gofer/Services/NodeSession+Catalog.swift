@@ -7,8 +7,7 @@ internal import GoferBrokeConfiguration
 extension NodeSession {
     /// The instances of a service, whose name is in lower case, or of all. A node without a catalog has them in the tags of `members`.
     func instances(of name: String?, members: MembersAnswer) throws(CommandFailure) -> [ServiceInstance] {
-        var message = ClientRequestMessage(.services)
-        message.name = name
+        let message = Requests.Services(name: name)
         var instances: [ServiceInstance] = []
         do {
             try self.readAll(message) { payload throws(CommandFailure) in

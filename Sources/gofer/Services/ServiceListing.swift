@@ -28,7 +28,7 @@ extension ServicesCommand {
         func run() throws {
             let name = try self.name.map(ValueInput.serviceName)
             let session = try self.client.session()
-            let members = try session.ask(ClientRequestMessage(.members), MembersAnswer.self).answer
+            let members = try session.ask(Requests.Members(), MembersAnswer.self).answer
             var shown = try session.instances(of: name, members: members)
             if !members.isJoined {
                 let message = "node \(members.selfName.quoted) has not joined its cluster yet, so it may not know all services"
@@ -58,8 +58,8 @@ extension ServicesCommand {
         /// The catalog has only the start of the first output. That must do for a read-only client, which cannot ask for more.
         private func addLatestOutputs(to instances: inout [ServiceInstance], of name: String?) {
             let failing = instances.indices.filter { instances[$0].health == .failing }
-            let request = ServiceRequest(op: .outputs, names: name.map { [$0] } ?? [])
-            guard !failing.isEmpty, let latest = try? ServicesCommand.ask(request, through: self.client) else { return }
+            let request = Requests.ServicesOutputs(names: name.map { [$0] } ?? [])
+            guard !failing.isEmpty, let latest = try? ServicesSession(self.client).ask(request) else { return }
             let indices = Dictionary(failing.map { (InstanceKey(instances[$0]), $0) }) { first, _ in first }
             for found in latest.services {
                 if let index = indices[InstanceKey(found.instance)], let output = found.output { instances[index].output = output }
@@ -91,8 +91,7 @@ extension ServicesCommand {
                 return try List.list("watch", through: self.client, hint: "to watch services, add a name or --all")
             }
             guard self.name == nil || !self.all else { throw CommandFailure.usage("give a name or --all, not both") }
-            var message = ClientRequestMessage(.servicesWatch)
-            message.name = try self.name.map(ValueInput.serviceName)
+            let message = Requests.ServicesWatch(name: try self.name.map(ValueInput.serviceName))
             try self.client.follow(message, line: Self.line)
         }
 

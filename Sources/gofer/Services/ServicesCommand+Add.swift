@@ -34,10 +34,8 @@ extension ServicesCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            let instances = try self.instances()
-            var request = ServiceRequest(op: .add, ports: Dictionary(instances.map { ($0.id, $0.port) }) { $1 })
-            if !instances.allSatisfy(\.isSimple) { (request.op, request.ports, request.instances) = (.register, [:], instances) }
-            try ServicesCommand.change(request, through: self.client)
+            let request = Requests.ServicesAdd(instances: try self.instances())
+            try ServicesCommand.print(try ServicesSession(self.client).ask(request), for: self.client)
         }
 
         private func instances() throws -> [ServiceRegistration] {

@@ -25,7 +25,8 @@ extension ServicesCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            try ServicesCommand.change(ServiceRequest(op: .remove, names: self.names), through: self.client)
+            try ServicesCommand.refuseEmpty(self.names)
+            try ServicesCommand.print(try ServicesSession(self.client).ask(Requests.ServicesRemove(names: self.names)), for: self.client)
         }
     }
 
@@ -52,8 +53,17 @@ extension ServicesCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            let request = ServiceRequest(op: .drain, names: self.names)
-            try ServicesCommand.change(request, of: self.member, isStrict: self.strict, through: self.client)
+            try ServicesCommand.refuseEmpty(self.names + [self.member])
+            let answer = try ServicesSession(self.client).changeDrains(of: self.names, on: self.member, isDrain: true)
+            if self.strict, !answer.unconfirmedMembers.isEmpty {
+                let note = ServiceAnswer.note(onUnconfirmed: answer.unconfirmedMembers)
+                throw CommandFailure(.temporary, .timedOut, "the drain is in force, but \(note.shown())")
+            }
+            try ServicesCommand.print(answer, for: self.client)
+            // A catch-all handler of an older release answers the request without draining anything.
+            if let member, answer.services.contains(where: \.instance.health.isOffered) {
+                throw CommandFailure(.temporary, .timedOut, "node \(member.quoted) has answered, but its instances are still offered")
+            }
         }
     }
 
@@ -77,7 +87,13 @@ extension ServicesCommand {
         @OptionGroup var client: ClientOptions
 
         func run() throws {
-            try ServicesCommand.change(ServiceRequest(op: .resume, names: self.names), of: self.member, through: self.client)
+            try ServicesCommand.refuseEmpty(self.names + [self.member])
+            let answer = try ServicesSession(self.client).changeDrains(of: self.names, on: self.member, isDrain: false)
+            try ServicesCommand.print(answer, for: self.client)
+            // A rolling restart must not go on to the next machine.
+            if let found = answer.services.first(where: { !$0.instance.health.isOffered }) {
+                throw CommandFailure(.temporary, .timedOut, "\(found.service.quoted) is resumed, but is still \(found.health.shown())")
+            }
         }
     }
 
@@ -109,81 +125,14 @@ extension ServicesCommand {
             guard Self.states.contains(self.health.lowercased()) else {
                 throw CommandFailure.usage("expected healthy, warning, starting or failing, found \(self.health.quoted)")
             }
-            var request = ServiceRequest(op: .report, names: [id])
-            request.report = ServiceRequest.Report(health: self.health.lowercased(), check: self.check, output: self.output ?? "")
-            try ServicesCommand.change(request, through: self.client)
+            try ServicesCommand.refuseEmpty([id])
+            let request = Requests.ServicesReport(id: id, health: self.health.lowercased(), output: self.output, check: self.check)
+            try ServicesCommand.print(try ServicesSession(self.client).ask(request), for: self.client)
         }
     }
 
-    static func change(_ request: ServiceRequest, of member: String? = nil, isStrict: Bool = false, through client: ClientOptions)
-        throws
-    {
-        // An unset shell variable must not drain the whole node.
-        guard !request.names.contains(""), member != "" else { throw CommandFailure.usage("expected a name, found an empty value") }
-        let answer = try member.map { try self.askApplication($0, request, through: client) } ?? self.askNode(request, through: client)
-        if isStrict, !answer.unconfirmedMembers.isEmpty {
-            let note = ServiceAnswer.note(onUnconfirmed: answer.unconfirmedMembers)
-            throw CommandFailure(.temporary, .timedOut, "the drain is in force, but \(note.shown())")
-        }
-        try self.print(answer, for: client)
-        // A rolling restart must not go on to the next machine.
-        if request.op == .resume, let instance = answer.services.first(where: { !ServiceInstance.Health(rawValue: $0.health).isOffered }) {
-            throw CommandFailure(.temporary, .timedOut, "\(instance.service.quoted) is resumed, but is still \(instance.health.shown())")
-        }
-        // A catch-all handler of an older release answers the request without draining anything.
-        if request.op == .drain, let member, answer.services.contains(where: { ServiceInstance.Health(rawValue: $0.health).isOffered }) {
-            throw CommandFailure(.temporary, .timedOut, "node \(member.quoted) has answered, but its instances are still offered")
-        }
-    }
-
-    private static func askNode(_ request: ServiceRequest, through client: ClientOptions) throws -> ServiceAnswer {
-        do {
-            return try self.ask(request, through: client)
-        } catch let error as CommandFailure {
-            switch (error.failure.code, request.op) {
-            case (.noHandler, .drain), (.noHandler, .resume): return try self.askApplication(nil, request, through: client)
-            case (.notFound, .drain), (.notFound, .resume), (.notFound, .remove):
-                // Release 0.3 expects names in lower case.
-                let names = request.names.map { $0.lowercased() }
-                guard names != request.names else { throw error }
-                return try self.ask(ServiceRequest(op: request.op, names: names), through: client)
-            case (.badRequest, .register) where error.failure.message.hasSuffix("not valid JSON"),
-                (.badRequest, .report) where error.failure.message.hasSuffix("not valid JSON"):
-                throw CommandFailure(.failed, .badRequest, "the node runs an older release that knows only NAME=PORT; upgrade the node")
-            default: throw error
-            }
-        }
-    }
-
-    /// Drains or resumes through the topic that the library serves. Nil means the node that the client is connected to.
-    private static func askApplication(_ member: String?, _ request: ServiceRequest, through client: ClientOptions) throws -> ServiceAnswer
-    {
-        var message = ClientRequestMessage(.request)
-        let session = try client.session(forCall: &message)
-        guard member != session.node else { return try self.askNode(request, through: client) }
-        let member = member ?? session.node
-        (message.name, message.node) = (ServiceInstance.drainTopic, member)
-        for text in request.names.isEmpty ? ["\(request.op)"] : request.names.map({ "\(request.op) \($0)" }) {
-            message.payload = ClientPayload(Array(text.utf8))
-            do {
-                _ = try session.ask(message, ReplyAnswer.self)
-            } catch {
-                switch error.failure.code {
-                case .noHandler:
-                    let advice = "it is an older release; run the command on that node, or change its tag service.NAME with gofer tags"
-                    throw CommandFailure(.failed, .noHandler, "node \(member.quoted) does not manage services by request: \(advice)")
-                case .handlerFailed:
-                    let cause = "it has no such instance, or it is a gofer node, which only its own clients can change (use --node)"
-                    throw CommandFailure(.failed, .handlerFailed, "node \(member.quoted) refused \(text.quoted): \(cause)")
-                default: throw error
-                }
-            }
-        }
-        var wait = ServiceRequest(op: request.op == .drain ? .awaitDrain : .awaitResume, names: request.names)
-        wait.member = member
-        if let answer = try? self.ask(wait, through: client) { return answer }
-        let advice = "to wait, use --member on a gofer node"
-        guard request.op == .resume else { return ServiceAnswer(showing: [], unconfirmed: ["all; \(advice)"]) }
-        return ServiceAnswer(showing: [], notes: ["the instances are resumed, but may not be healthy yet; \(advice)"])
+    /// An unset shell variable must not drain the whole node.
+    private static func refuseEmpty(_ names: [String?]) throws(CommandFailure) {
+        guard !names.contains("") else { throw .usage("expected a name, found an empty value") }
     }
 }

@@ -39,10 +39,14 @@ struct WebServer: Service {
 
     private func answer(_ connection: Connection, port: UInt16) async throws {
         try await connection.executeThenClose { request, response in
-            guard try await request.contains(.end(nil)) else { return }
+            var path: String?
+            for try await part in request.prefix(while: { $0 != .end(nil) }) {
+                if case .head(let head) = part { path = head.uri }
+            }
+            guard let path else { return }
             var (head, text) = (HTTPResponseHead(version: .http1_1, status: .ok, headers: ["Connection": "close"]), "")
             do {
-                text = try await self.page(port)
+                text = path == "/health" ? "ok\n" : try await self.page(port)
             } catch {
                 (head.status, text) = (.badGateway, "\(error)\n")
             }

@@ -17,5 +17,5 @@ let environment = ProcessInfo.processInfo.environment
 guard let port = UInt16(environment["SHOP_PORT"] ?? "0") else { throw InvalidShopPort() }
 let gofer = try GossipClient()
 let server = try await WebServer(host: environment["SHOP_HOST"] ?? "127.0.0.1", port: Int(port), page: PricePage(gofer).text)
-let prices = gofer.announcing(server, as: ServiceDefinition("prices", port: server.port))
+let prices = gofer.announcing(server, as: ServiceDefinition("prices", port: server.port), healthPath: "/health")
 try await ServiceGroup(services: [gofer, prices], gracefulShutdownSignals: [.sigint, .sigterm], logger: Logger(label: "prices")).run()

@@ -5,7 +5,20 @@ public import Logging
 public import ServiceLifecycle
 
 extension GossipDiscovery {
-    /// A service that runs `server`, and announces it once its TCP port accepts connections.
+    /// As ``announcing(_:as:healthPath:localPort:logger:)`` without a health path, so a server that hangs stays offered.
+    public func announcing(
+        _ server: any Service,
+        as definition: ServiceDefinition,
+        localPort: UInt16? = nil,
+        logger: Logger = Logger(label: "goferbroke")
+    ) -> any Service {
+        self.announcing(server, as: definition, healthPath: nil, localPort: localPort, logger: logger)
+    }
+
+    /// A service that runs `server`, and offers it while its TCP port accepts connections and its health path answers.
+    ///
+    /// A closed port is withdrawn within 2 s, and a server that hangs within 12 s. A `gofer node` runs these checks. If the node
+    /// cannot, this process does.
     ///
     /// At a graceful shutdown, it withdraws the instance, waits for the settle time, and only then shuts the server down. List it after
     /// the client or node. It logs an error if the server listens only on loopback while the instance has another address.
@@ -13,17 +26,19 @@ extension GossipDiscovery {
     ///
     /// - Parameters:
     ///   - server: For example, a Hummingbird application. Do not list it in the group as well.
-    ///   - definition: The instance. It cannot have a time to live, because this service reports no health.
+    ///   - definition: The instance. It cannot have a time to live, because nothing would renew that.
+    ///   - healthPath: Such as `/health`. It must answer a GET in plain HTTP with a 2xx status. Nil checks only the port.
     ///   - localPort: Where the server listens, if a container maps that to the definition's port.
     ///   - logger: Gets the reports about the port.
     public func announcing(
         _ server: any Service,
         as definition: ServiceDefinition,
+        healthPath: String?,
         localPort: UInt16? = nil,
         logger: Logger = Logger(label: "goferbroke")
     ) -> any Service {
         let port = LocalPort(number: localPort ?? definition.port, announcedHost: definition.address)
-        let announcer = Announcer(discovery: self, definition: definition, port: port, logger: logger)
+        let announcer = Announcer(discovery: self, definition: definition, healthPath: healthPath, port: port, logger: logger)
         // A group stops its services from last to first.
         let services: [ServiceGroupConfiguration.ServiceConfiguration] = [
             .init(service: server, successTerminationBehavior: .gracefullyShutdownGroup),
@@ -39,16 +54,29 @@ private struct Announcer: Service {
 
     let discovery: any GossipDiscovery
     let definition: ServiceDefinition
+    let healthPath: String?
     let port: LocalPort
     let logger: Logger
 
     func run() async throws {
         try self.validate()
-        guard await cancelWhenGracefulShutdown({ await self.waitForPort() }) else { return }
+        // Behind a mapped port, the node would reach the container's proxy, which accepts connections without the server.
+        let client = self.port.number == self.definition.port ? self.discovery as? GossipClient : nil
+        let checks = ServerChecks(try self.checks(), runner: client == nil ? .thisProcess : .node, logger: self.logger)
+        guard let server = await cancelWhenGracefulShutdown({ await self.waitForServer(passing: checks.all) }) else { return }
         // A shutdown does not interrupt this call: the node may have the instance already, and it must then settle.
-        let announcement = try await self.discovery.announce(self.definition, health: nil)
-        await cancelWhenGracefulShutdown { await self.checkAddress(of: announcement) }
-        try? await gracefulShutdown()
+        let announcement =
+            if let client {
+                try await client.announce(self.definition, health: nil, checks: checks)
+            } else {
+                try await self.discovery.announce(self.definition, health: nil)
+            }
+        await cancelWhenGracefulShutdown {
+            await withDiscardingTaskGroup { group in
+                group.addTask { await self.checkAddress(of: announcement) }
+                await checks.run(on: server, for: announcement)
+            }
+        }
         let stopped = ContinuousClock.now
         await announcement.withdraw()
         // That call waits only in the last process that holds the instance, but callers reach the others too.
@@ -62,15 +90,40 @@ private struct Announcer: Service {
         throw GoferBrokeError(code: .invalidArgument, operation: "announce \(id)", reason: reason)
     }
 
-    /// Returns false if the task is cancelled first.
-    private func waitForPort() async -> Bool {
-        if await ClientSession.within(Self.patience, { await self.port.waitUntilOpen() }) { return true }
-        guard !Task.isCancelled else { return false }
-        self.logger.warning(
-            "the server's port accepts no connections yet, so it is not announced",
-            metadata: ["service": "\(self.definition.service)", "port": "\(self.port.number)"]
-        )
-        return await self.port.waitUntilOpen()
+    private func checks() throws(GoferBrokeError) -> [AnnouncedCheck] {
+        guard let healthPath else { return [.port] }
+        do {
+            return [.port, try AnnouncedCheck(path: healthPath, usesTLS: false)]
+        } catch {
+            throw GoferBrokeError(error, operation: "announce \(self.definition.service)")
+        }
+    }
+
+    /// Returns nil if the task is cancelled first.
+    private func waitForServer(passing checks: [AnnouncedCheck]) async -> LocalServer? {
+        var backoff = ReconnectBackoff()
+        var warnsAt: ContinuousClock.Instant? = .now + Self.patience
+        while !Task.isCancelled {
+            let server = await self.port.server()
+            var outcome = LocalServer.Outcome.passed
+            for check in checks where check != .port { outcome = await server?.run(check) ?? .unknown }
+            if let server, outcome == .passed { return server }
+            if let time = warnsAt, time <= .now, !Task.isCancelled {
+                warnsAt = nil
+                self.warnOfWait(outcome)
+            }
+            try? await Task.sleep(for: backoff.next())
+        }
+        return nil
+    }
+
+    private func warnOfWait(_ outcome: LocalServer.Outcome) {
+        var metadata: Logger.Metadata = ["service": "\(self.definition.service)", "port": "\(self.port.number)"]
+        guard case .failed(let cause) = outcome else {
+            return self.logger.warning("the server's port accepts no connections yet, so it is not announced", metadata: metadata)
+        }
+        metadata["cause"] = "\(cause)"
+        self.logger.warning("the server's health path fails, so it is not announced yet", metadata: metadata)
     }
 
     private func checkAddress(of announcement: Announcement) async {

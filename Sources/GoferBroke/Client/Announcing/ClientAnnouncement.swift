@@ -21,7 +21,13 @@ extension GossipClient {
     public func announce(_ definition: ServiceDefinition, health: ServiceInstance.Health? = nil) async throws(GoferBrokeError)
         -> Announcement
     {
-        let announcement = try ClientAnnouncement(definition, client: self)
+        try await self.announce(definition, health: health, checks: nil)
+    }
+
+    func announce(_ definition: ServiceDefinition, health: ServiceInstance.Health?, checks: ServerChecks?) async throws(GoferBrokeError)
+        -> Announcement
+    {
+        let announcement = try ClientAnnouncement(definition, checks: checks, client: self)
         if let health { try announcement.note(health, output: "") }
         let task: Task<Void, Never>
         do {
@@ -50,7 +56,7 @@ extension GossipClient {
 final class ClientAnnouncement: AnnouncementBackend {
     fileprivate struct State {
         /// With the last report.
-        var message = ClientRequestMessage(.announce)
+        var message: Requests.Announce
         var task: Task<Void, Never>?
         /// Whether a node may have the instance.
         var wasSent = false
@@ -61,36 +67,34 @@ final class ClientAnnouncement: AnnouncementBackend {
         var reported = ContinuousClock.now
 
         /// Reconnecting must not count as a report. A worker that never reports leaves the health to the others.
-        func announcement(withAges: Bool) -> ClientRequestMessage {
+        func announcement(withAges: Bool, checks: [AnnouncedCheck]?) -> Requests.Announce {
             var message = self.message
+            message.checks = checks
             let now = ContinuousClock.now
             if withAges { message.ageMilliseconds = UInt64((now - self.announced).wholeMilliseconds) }
             guard message.health != nil else { return message }
             if withAges { message.reportAgeMilliseconds = UInt64((now - self.reported).wholeMilliseconds) }
-            if let time = message.instance?.ttlMilliseconds, self.reported + .milliseconds(time) < now {
+            if let time = message.instance.ttlMilliseconds, self.reported + .milliseconds(time) < now {
                 message.health = ServiceInstance.Health.failing.rawValue
                 message.output = "no report within the TTL"
             }
             return message
         }
 
-        var report: ClientRequestMessage {
-            var report = ClientRequestMessage(.reportHealth)
-            report.id = self.message.instance?.instanceID
-            report.health = self.message.health
-            report.output = self.message.output
-            return report
+        var report: Requests.ReportHealth? {
+            self.message.health.map { Requests.ReportHealth(id: self.message.instance.instanceID, health: $0, output: self.message.output) }
         }
     }
 
     let id: String
     fileprivate let state: Mutex<State>
     private let client: GossipClient
+    private let checks: ServerChecks?
 
-    fileprivate init(_ definition: ServiceDefinition, client: GossipClient) throws(GoferBrokeError) {
+    fileprivate init(_ definition: ServiceDefinition, checks: ServerChecks?, client: GossipClient) throws(GoferBrokeError) {
         let instance = try ClientInstance(announcing: definition)
-        var state = State()
-        state.message.instance = instance
+        var state = State(message: Requests.Announce(instance: instance))
+        self.checks = checks
         state.message.leaseMilliseconds = UInt64(client.session.configuration.heartbeatInterval.wholeMilliseconds) * 4
         (self.id, self.state, self.client) = (instance.instanceID, Mutex(state), client)
     }
@@ -132,27 +136,35 @@ final class ClientAnnouncement: AnnouncementBackend {
         }
     }
 
-    /// The ages tell the node which worker announced and reported last. A node of release 0.4 refuses them.
-    private static func tryWithAges(_ send: (_ withAges: Bool) async throws -> Void) async throws {
+    fileprivate func send(on link: ClientLink) async throws {
+        try await self.tryChecks(on: link) { try await self.send(on: link, checks: $0) }
+    }
+
+    /// Calls `send` with the checks for as long as nodes take them, and otherwise with nil.
+    private func tryChecks(on link: ClientLink, _ send: ([AnnouncedCheck]?) async throws -> Void) async throws {
+        guard let checks, checks.areRunByNode else { return try await send(nil) }
         do {
-            try await send(true)
-        } catch let failure as ClientFailure where failure.code == .badRequest {
-            try await send(false)
+            if try await link.capabilities().has(.checks, of: Requests.Announce.self) { return try await send(checks.all) }
+            checks.takeOver(because: "the node is of release 0.5 or earlier, or runs inside an application")
+        } catch let failure as ClientFailure where failure.code == .checkRefused {
+            checks.takeOver(because: failure.message)
         }
+        try await send(nil)
     }
 
     /// Requests are queued under the lock, so that they cannot overtake a later report or the withdrawal.
-    fileprivate func send(on link: ClientLink) async throws {
-        try await Self.tryWithAges { withAges in
+    private func send(on link: ClientLink, checks: [AnnouncedCheck]?) async throws {
+        // The ages tell the node which worker announced and reported last.
+        try await ClientLink.tryFieldsOfRelease05 { withAges in
             let exchange = self.state.withLock { state -> ClientLink.Exchange? in
                 guard state.withdrawal == nil else { return nil }
                 state.wasSent = true
-                return link.start(state.announcement(withAges: withAges))
+                return link.start(state.announcement(withAges: withAges, checks: checks))
             }
             guard let exchange else { return }
             try await link.finish(exchange)
             self.state.withLock { $0.holder = link }
-            link.renewals.withLock { _ = $0.insert(ClientRequestMessage(.announceRenew)) }
+            link.renewals.withLock { $0[.announcements] = Requests.AnnounceRenew() }
         }
     }
 
@@ -160,7 +172,7 @@ final class ClientAnnouncement: AnnouncementBackend {
     private func sendReport(on link: ClientLink) async throws {
         let exchange = self.state.withLock { state -> ClientLink.Exchange? in
             guard state.withdrawal == nil, state.holder === link else { return nil }
-            return link.start(state.report)
+            return state.report.map { link.start($0) }
         }
         guard let exchange else { return try await self.send(on: link) }
         do throws(ClientFailure) {
@@ -184,11 +196,11 @@ final class ClientAnnouncement: AnnouncementBackend {
                 guard self.client.offers.withLock({ $0.announcements[self.id] ?? self }) === self else { return false }
                 // Only a holder can withdraw what the node's previous process has handed over.
                 if link !== last.holder {
-                    try await Self.tryWithAges { try await link.ask(last.announcement(withAges: $0)) }
+                    try await self.tryChecks(on: link) { checks in
+                        try await ClientLink.tryFieldsOfRelease05 { try await link.ask(last.announcement(withAges: $0, checks: checks)) }
+                    }
                 }
-                var message = ClientRequestMessage(.withdraw)
-                message.id = self.id
-                return try ClientJSON.decode(Answer.self, from: await link.ask(message)).removed
+                return try ClientJSON.decode(Answer.self, from: await link.ask(Requests.Withdraw(id: self.id))).removed
             }
             if isRemoved { try? await Task.sleep(for: session.configuration.settleTime) }
         } catch {

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds out on which of this machine's addresses a TCP port accepts connections.
 
-internal import Dispatch
-
 #if canImport(Glibc)
     internal import Glibc
 #elseif canImport(Musl)
@@ -14,7 +12,7 @@ internal import Dispatch
 /// It connects only to addresses of this machine.
 struct LocalPort: Sendable {
     private static let interfaceCountMax = 64
-    private static let connectMilliseconds: Int32 = 100
+    private static let connectTime = Duration.milliseconds(100)
 
     let number: UInt16
     private var loopbackHosts = ["127.0.0.1", "::1"]
@@ -25,36 +23,20 @@ struct LocalPort: Sendable {
         if let announcedHost, announcedHost.hasPrefix("127.") { self.loopbackHosts.append(announcedHost) }
     }
 
-    /// Returns false if the task is cancelled first.
-    func waitUntilOpen() async -> Bool {
-        var backoff = ReconnectBackoff()
-        while !Task.isCancelled {
-            if await Self.blocking({ self.isOpenOnLoopback || self.isOpenElsewhere }) { break }
-            try? await Task.sleep(for: backoff.next())
-        }
-        return !Task.isCancelled
+    /// Nil if it accepts no connections.
+    func server() async -> LocalServer? {
+        await LocalServer.blocking { self.onLoopback ?? self.elsewhere } ?? nil
     }
 
     /// Whether it is open only on loopback, while `host` is another address.
     func isHidden(fromCallersOf host: String) async -> Bool {
-        await Self.blocking { !ListenAddress.isLoopback(host) && !self.isOpenElsewhere && self.isOpenOnLoopback }
+        await LocalServer.blocking { !ListenAddress.isLoopback(host) && self.elsewhere == nil && self.onLoopback != nil } ?? false
     }
 
-    private var isOpenOnLoopback: Bool { self.loopbackHosts.contains(where: self.accepts) }
+    private var onLoopback: LocalServer? { self.firstThatAccepts(self.loopbackHosts) }
 
-    private var isOpenElsewhere: Bool {
-        let hosts = Self.interfaceHosts().filter { !ListenAddress.isLoopback($0) }
-        return hosts.prefix(Self.interfaceCountMax).contains(where: self.accepts)
-    }
-
-    /// Runs `body` outside the tasks' threads. Returns false if the task is cancelled first.
-    private static func blocking(_ body: @escaping @Sendable () -> Bool) async -> Bool {
-        let outcome = Mailbox(Once<Bool>())
-        DispatchQueue(label: "goferbroke.port").async {
-            let result = body()
-            outcome.update { $0.set(result) }
-        }
-        return await outcome.next() ?? false
+    private var elsewhere: LocalServer? {
+        self.firstThatAccepts(Array(Self.interfaceHosts().filter { !ListenAddress.isLoopback($0) }.prefix(Self.interfaceCountMax)))
     }
 
     private static func interfaceHosts() -> [String] {
@@ -72,19 +54,7 @@ struct LocalPort: Sendable {
         }
     }
 
-    private func accepts(at host: String) -> Bool {
-        var hints = addrinfo()
-        hints.ai_protocol = Int32(IPPROTO_TCP)
-        hints.ai_flags = AI_NUMERICHOST
-        var list: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, String(self.number), &hints, &list) == 0, let target = list?.pointee else { return false }
-        defer { freeaddrinfo(list) }
-        let descriptor = socket(target.ai_family, target.ai_socktype, target.ai_protocol)
-        guard descriptor >= 0 else { return false }
-        defer { close(descriptor) }
-        guard fcntl(descriptor, F_SETFD, FD_CLOEXEC) == 0, fcntl(descriptor, F_SETFL, O_NONBLOCK) == 0 else { return false }
-        guard connect(descriptor, target.ai_addr, target.ai_addrlen) == 0 || errno == EINPROGRESS else { return false }
-        var end = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-        return poll(&end, 1, Self.connectMilliseconds) == 1 && end.revents == Int16(POLLOUT)
+    private func firstThatAccepts(_ hosts: [String]) -> LocalServer? {
+        hosts.map { LocalServer(host: $0, port: self.number) }.first { $0.runBlocking(.port, timeout: Self.connectTime) == .passed }
     }
 }

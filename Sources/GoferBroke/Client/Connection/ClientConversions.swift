@@ -45,7 +45,7 @@ extension GoferBrokeError.Code {
 
 extension GoferBrokeError {
     init(_ failure: ClientFailure, operation: String) {
-        if failure.code == .unknownVerb || (failure.code == .badRequest && failure.message.hasPrefix("unknown field")) {
+        if failure.code == .unknownVerb || failure.has(.unknownField) {
             self.init(code: .notSupported, operation: operation, reason: "the node runs an older release; upgrade the node")
         } else {
             self.init(code: Code(word: failure.code.rawValue), operation: operation, reason: failure.message)
@@ -143,17 +143,10 @@ extension IncomingAnswer {
     }
 }
 
-extension ClientRequestMessage {
-    init(_ verb: ClientVerb, name: String?, payload: [UInt8]? = nil) {
-        self.init(verb)
-        (self.name, self.payload) = (name, payload.map { ClientPayload($0) })
-    }
-
-    init<Value: DeltaValue>(_ verb: ClientVerb, _ group: DeltaLabel, _ key: DeltaLabel, to value: Value, expiresAfter time: Duration?)
-        throws(GoferBrokeError)
-    {
+extension ValueRequest {
+    init<Value: DeltaValue>(_ group: DeltaLabel, _ key: DeltaLabel, to value: Value, expiresAfter time: Duration?) throws(GoferBrokeError) {
         let value = ClientValue(type: Value.deltaValueType, bytes: try value.deltaBytes())
-        self.init(verb, group: group, key: key, type: Value.deltaValueType, value: value)
-        self.ttlMilliseconds = time.map { UInt64(clamping: $0.clampedMilliseconds) }
+        let milliseconds = time.map { UInt64(clamping: $0.clampedMilliseconds) }
+        self.init(group: group, key: key, type: Value.deltaValueType, value: value, ttlMilliseconds: milliseconds)
     }
 }

@@ -33,6 +33,11 @@ final class ClientLink: Sendable {
         }
     }
 
+    enum Lease: Hashable {
+        case announcements
+        case topic(String)
+    }
+
     private struct State {
         var unsent: ArraySlice<(exchange: Exchange, payload: [UInt8])> = []
         var abandoned: [Exchange] = []
@@ -49,8 +54,10 @@ final class ClientLink: Sendable {
     let opened = Mailbox(Once<Result<String, ClientFailure>>())
     let ended = Mailbox(Once<ClientFailure>())
     /// The requests that renew leases at each heartbeat.
-    let renewals = Mutex(Set<ClientRequestMessage>())
+    let renewals = Mutex([Lease: any ClientRequestMessage]())
     let contact: NodeContact
+    /// Nil until they are needed.
+    let knownCapabilities = Mutex<CapabilitiesAnswer?>(nil)
     private let state = Mutex(State())
     private let pipeEnds: [Int32]
 
@@ -82,8 +89,8 @@ final class ClientLink: Sendable {
 
     /// Requests are sent in the order of these calls.
     @discardableResult
-    func start(_ message: ClientRequestMessage, receiver: @escaping Receiver = { _, _ in }) -> Exchange {
-        let exchange = Exchange(isPlain: !message.verb.isStream && !message.isCall, receiver: receiver)
+    func start(_ message: any ClientRequestMessage, receiver: @escaping Receiver = { _, _ in }) -> Exchange {
+        let exchange = Exchange(isPlain: message.kind == .plain, receiver: receiver)
         do {
             let payload = try ClientJSON.encode(message)
             self.change { state in
@@ -104,7 +111,7 @@ final class ClientLink: Sendable {
     }
 
     @discardableResult
-    func ask(_ message: ClientRequestMessage, receiver: @escaping Receiver = { _, _ in }) async throws(ClientFailure) -> [UInt8] {
+    func ask(_ message: any ClientRequestMessage, receiver: @escaping Receiver = { _, _ in }) async throws(ClientFailure) -> [UInt8] {
         try await self.finish(self.start(message, receiver: receiver))
     }
 

@@ -117,8 +117,10 @@ final class ClientSession: Sendable {
                 (logged, backoff) = (nil, ReconnectBackoff())
                 self.state.update { $0.connect(link) }
                 while !Task.isCancelled {
-                    if let failure = await Self.within(self.configuration.heartbeatInterval, { await link.ended.next() }) { throw failure }
-                    for message in link.renewals.withLock({ $0 }) { link.start(message) }
+                    if let failure = await cancelling(after: self.configuration.heartbeatInterval, { await link.ended.next() }) {
+                        throw failure
+                    }
+                    for message in link.renewals.withLock({ $0 }).values { link.start(message) }
                 }
             } catch {
                 guard !self.state.read(\.isClosed) else { return }
@@ -149,18 +151,6 @@ final class ClientSession: Sendable {
         return link
     }
 
-    /// Cancels `body` after the timeout, and returns its result in any case.
-    @discardableResult
-    static func within<Value: Sendable>(_ timeout: Duration, _ body: @escaping @Sendable () async -> Value) async -> Value {
-        let task = Task(operation: body)
-        let timer = Task {
-            try? await Task.sleep(for: timeout)
-            task.cancel()
-        }
-        defer { timer.cancel() }
-        return await withTaskCancellationHandler(operation: { await task.value }, onCancel: { task.cancel() })
-    }
-
     /// Repeats `attempt` within the timeout, for as long as it fails in a way that `repeats` accepts.
     ///
     /// A running attempt may take `margin` longer.
@@ -176,11 +166,11 @@ final class ClientSession: Sendable {
         var backoff = ReconnectBackoff()
         while true {
             var current = self.state.read(\.link)
-            if current == nil, waitsForNode { current = await Self.within(deadline - .now) { try? await self.link() } }
+            if current == nil, waitsForNode { current = await cancelling(after: deadline - .now) { try? await self.link() } }
             guard let link = current else {
                 throw Task.isCancelled ? .cancelledTask : self.state.read(\.failure)
             }
-            let result = await Self.within(deadline - .now + margin) { await self.result(of: attempt, on: link) }
+            let result = await cancelling(after: deadline - .now + margin) { await self.result(of: attempt, on: link) }
             guard case .failure(let failure) = result else { return try result.get() }
             if failure == .cancelledTask, !Task.isCancelled {
                 throw ClientFailure(.timedOut, "no answer in \(timeout.wholeMilliseconds) ms; the request may have run")
@@ -201,24 +191,28 @@ final class ClientSession: Sendable {
     }
 
     /// Sends a request that has one answer or a finite stream. Only a read is repeated if it may have run.
-    func send(_ message: ClientRequestMessage, timeout: Duration? = nil, receiver: @escaping @Sendable () -> ClientLink.Receiver)
+    func send(_ message: any ClientRequestMessage, timeout: Duration? = nil, receiver: @escaping @Sendable () -> ClientLink.Receiver)
         async throws(GoferBrokeError) -> [UInt8]
     {
-        let operation = [message.verb.rawValue, message.name, message.key?.label.description].compactMap { $0 }.joined(separator: " ")
-        if let timeout, !(.milliseconds(1)...ClientRequestMessage.callTimeoutMax).contains(timeout) {
+        let operation = [message.verb.rawValue, message.subject].compactMap { $0 }.joined(separator: " ")
+        if let timeout, !(.milliseconds(1)...Requests.callTimeoutMax).contains(timeout) {
             throw GoferBrokeError(code: .invalidArgument, operation: operation, reason: "the timeout must be from 1 ms to 24 hours")
         }
         let deadline = timeout.map { ContinuousClock.now + $0 }
+        let waitsForDisk = (message as? any ChangeRequest)?.sync == true
         let repeats: @Sendable (ClientFailure) -> Bool = { failure in
-            if ClientVerb.readOnly.contains(message.verb) { return failure.isTransient }
+            if message.verb.isReadOnly { return failure.isTransient }
             // A node that stops while it waits for the disk or for members has made the change already.
-            return [.noNode, .busy].contains(failure.code) || (failure.code == .closed && timeout == nil && message.sync == nil)
+            return [.noNode, .busy].contains(failure.code) || (failure.code == .closed && timeout == nil && !waitsForDisk)
         }
         do {
             // The node ends a call itself, and knows the cause.
             return try await self.run(timeout: timeout, margin: timeout == nil ? .zero : .seconds(1), repeats: repeats) { link in
                 var message = message
-                message.timeoutMilliseconds = deadline.map { UInt64(max($0 - .now, .milliseconds(1)).wholeMilliseconds) }
+                if let deadline, var timed = message as? any TimedRequest {
+                    timed.timeoutMilliseconds = UInt64(max(deadline - .now, .milliseconds(1)).wholeMilliseconds)
+                    message = timed
+                }
                 let answer = try await link.ask(message, receiver: receiver())
                 if message.verb.isStream, try ClientJSON.decode(EndAnswer.self, from: answer).reason != EndAnswer.complete {
                     throw ClientFailure(.connectionLost, "the node ended the stream early")
@@ -231,14 +225,14 @@ final class ClientSession: Sendable {
     }
 
     @discardableResult
-    func ask<Answer: Decodable>(_ message: ClientRequestMessage, for type: Answer.Type, timeout: Duration? = nil)
+    func ask<Answer: Decodable>(_ message: any ClientRequestMessage, for type: Answer.Type, timeout: Duration? = nil)
         async throws(GoferBrokeError) -> Answer
     {
         try Self.decode(await self.send(message, timeout: timeout) { { _, _ in } })
     }
 
     /// Nil for `not_found` and `unknown_node`.
-    func find<Answer: Decodable>(_ message: ClientRequestMessage, _ type: Answer.Type) async throws(GoferBrokeError) -> Answer? {
+    func find<Answer: Decodable>(_ message: any ClientRequestMessage, _ type: Answer.Type) async throws(GoferBrokeError) -> Answer? {
         do {
             return try await self.ask(message, for: type)
         } catch {
@@ -247,7 +241,8 @@ final class ClientSession: Sendable {
         }
     }
 
-    func list<Answer: Decodable & Sendable>(_ message: ClientRequestMessage, of type: Answer.Type) async throws(GoferBrokeError) -> [Answer]
+    func list<Answer: Decodable & Sendable>(_ message: any ClientRequestMessage, of type: Answer.Type) async throws(GoferBrokeError)
+        -> [Answer]
     {
         let elements = Mutex([[UInt8]]())
         _ = try await self.send(message) {
@@ -310,7 +305,7 @@ final class ClientSession: Sendable {
             setup.update { if $0.isWaiting { $0 = .failed(.closedClient) } }
             atEnd()
         }
-        await Self.within(self.setupTimeout()) { await setup.wait { !$0.isWaiting } }
+        await cancelling(after: self.setupTimeout()) { await setup.wait { !$0.isWaiting } }
         let outcome = setup.update { exchange(&$0, with: .running) }
         switch Task.isCancelled ? .failed(.cancelledTask) : outcome {
         case .failed(let failure), .waiting(let failure?):

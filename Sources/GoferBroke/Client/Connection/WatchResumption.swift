@@ -99,8 +99,8 @@ private struct UnreadChanges: MailboxContent {
 }
 
 extension ClientSession {
-    func watch<Change: Sendable>(
-        _ verb: ClientVerb,
+    func watch<Request: WatchRequest, Change: Sendable>(
+        _ type: Request.Type,
         group: DeltaLabel?,
         key: DeltaLabel?,
         _ decode: @escaping @Sendable (_ event: String, _ payload: [UInt8]) throws -> Change
@@ -109,11 +109,11 @@ extension ClientSession {
         let task = self.tasks.spawn {
             func givesUp(_ failure: ClientFailure) -> Bool {
                 guard !failure.isTransient, !hasBegun.withLock({ $0 }) else { return false }
-                unread.update { $0.failure = GoferBrokeError(failure, operation: verb.rawValue) }
+                unread.update { $0.failure = GoferBrokeError(failure, operation: Request.verb.rawValue) }
                 return true
             }
-            await self.keep(verb.rawValue, givesUp: givesUp) { link in
-                var message = ClientRequestMessage(verb, group: group, key: key)
+            await self.keep(Request.verb.rawValue, givesUp: givesUp) { link in
+                var message = Request(group: group, key: key)
                 message.marksSynced = true
                 resumption.withLock { $0.restart() }
                 try await link.ask(message) { event, payload in

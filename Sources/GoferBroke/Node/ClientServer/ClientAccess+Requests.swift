@@ -1,72 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// What each verb needs, and which elements of a stream a client may see.
+// Whether a client has what a request needs, and which elements of a stream it may see.
 
 extension ClientAccess {
     private typealias Rule = ClientScope.Rule
 
-    /// What a request needs from a client that has a scope.
-    private enum Need {
-        case nothing
-        case all(Rule)
-        case writingEach([ClientKeyGroup])
-        /// The verb concerns only what the client has opened or written itself.
-        case anyRule(ClientScope.Right)
-        /// A stream that leaves out what the client may not see.
-        case filtered(Rule)
-        case viewOfCluster
-        case administration
-    }
-
-    /// The switch has no default, so that a new verb does not compile without a rule.
-    private static func need(of message: ClientRequestMessage) -> Need {
-        let (group, key, name) = (Self.names(message.group), Self.names(message.key), Self.names(message.name))
-        switch message.verb {
-        case .get, .sharedGet: return .all(Rule(.readValue, group, keys: key))
-        case .list, .watch, .sharedList, .sharedWatch: return .filtered(Rule(.readValue, group, keys: key))
-        case .set, .delete, .sharedSet, .sharedDelete: return .all(Rule(.writeValue, group, keys: key))
-        case .sharedDeleteMany: return .all(Rule(.writeValue, group, keys: .init(message.prefix?.label.bytes ?? [], isPrefix: true)))
-        case .confirm, .sharedConfirm: return .writingEach(message.groups ?? [])
-        case .sync, .sharedSync: return .anyRule(.writeValue)
-        case .services, .servicesWatch: return .filtered(Rule(.readService, name))
-        case .announce: return .all(Rule(.writeService, Self.names(message.instance?.service)))
-        case .announceRenew, .withdraw, .reportHealth: return .anyRule(.writeService)
-        case .request, .query, .event, .emit: return .all(Rule(.callTopic, name))
-        case .serve, .serveUpdate: return .all(Rule(.serveTopic, name))
-        case .answer: return .anyRule(.serveTopic)
-        case .userEvents: return .filtered(Rule(.serveTopic, message.name == Call.anyTopic ? .all : name))
-        case .members, .waitSynced: return .nothing
-        case .events, .tags, .info, .explain: return .viewOfCluster
-        // Tags offer and drain services.
-        case .tagsSet, .tagsDelete, .configShow, .configSet, .leave, .join, .forget, .monitor, .security, .survey, .trace:
-            return .administration
-        }
-    }
-
-    private static func names(_ label: ClientLabel?) -> ClientScope.Names { label.map { .init($0.label.bytes) } ?? .all }
-    private static func names(_ name: String?) -> ClientScope.Names { name.map { .init(Array($0.utf8)) } ?? .all }
-
     /// Throws `forbidden` unless the client may make the request. The error does not depend on what the node holds.
-    package func check(_ message: ClientRequestMessage) throws(ClientFailure) {
+    package func check(_ message: any ClientRequestMessage) throws(ClientFailure) {
         guard let scope = self.scope else {
-            if self == .readWrite || ClientVerb.readOnly.contains(message.verb) { return }
+            if self == .readWrite || message.verb.isReadOnly { return }
             throw self.refusal(to: "use \(message.verb.rawValue)")
         }
-        // The members that a service's tag selects would show where that service runs.
-        for tag in (message.tags ?? [:]).keys.sorted() where message.verb != .tagsSet {
-            guard let prefix = ["service.", "offline."].first(where: tag.hasPrefix) else { continue }
-            let rule = Rule(.readService, Self.names(String(tag.dropFirst(prefix.count))))
-            if !scope.allows(allOf: rule) { throw Self.lacks(rule) }
-        }
-        switch Self.need(of: message) {
+        switch message.need {
         case .nothing: return
-        case .all(let rule): if !scope.allows(allOf: rule) { throw Self.lacks(rule) }
-        case .writingEach(let groups):
-            for part in groups {
-                for key in part.keys {
-                    let rule = Rule(.writeValue, Self.names(part.group), keys: Self.names(key))
-                    if !scope.allows(allOf: rule) { throw Self.lacks(rule) }
-                }
-            }
+        case .all(let rules): if let rule = rules.first(where: { !scope.allows(allOf: $0) }) { throw Self.lacks(rule) }
         case .filtered(let rule): if !scope.allows(someOf: rule) { throw Self.lacks(rule) }
         case .anyRule(let right): if !scope.allows(someOf: Rule(right, .all)) { throw Self.lacks(Rule(right, .all)) }
         case .viewOfCluster where self.seesCluster: return
@@ -85,24 +31,24 @@ extension ClientAccess {
     }
 
     /// Whether the stream that `message` opens may have elements that the client must not see.
-    func filters(_ message: ClientRequestMessage) -> Bool {
-        guard let scope = self.scope, case .filtered(let rule) = Self.need(of: message) else { return false }
+    func filters(_ message: any ClientRequestMessage) -> Bool {
+        guard let scope = self.scope, case .filtered(let rule) = message.need else { return false }
         return !scope.allows(allOf: rule)
     }
 
     /// Whether the client may see an element of such a stream.
     func shows(_ item: ClientItem) -> Bool {
         func reads(_ group: ClientLabel, _ key: ClientLabel) -> Bool {
-            self.allows(Rule(.readValue, Self.names(group), keys: Self.names(key)))
+            self.allows(Rule.value(.readValue, group, key))
         }
         switch item.body {
         case let body as DeltaAnswer: return reads(body.group, body.key)
         case let body as KeyAnswer: return reads(body.group, body.key)
         case let body as SharedValueAnswer: return reads(body.group, body.key)
         case let body as SharedKeyAnswer: return reads(body.group, body.key)
-        case let body as InstanceAnswer: return self.allows(Rule(.readService, Self.names(body.service)))
-        case let body as InstanceKey: return self.allows(Rule(.readService, Self.names(body.service)))
-        case let body as IncomingAnswer: return self.allows(Rule(.serveTopic, Self.names(body.name)))
+        case let body as InstanceAnswer: return self.allows(Rule.named(.readService, body.service))
+        case let body as InstanceKey: return self.allows(Rule.named(.readService, body.service))
+        case let body as IncomingAnswer: return self.allows(Rule.named(.serveTopic, body.name))
         default: return ["started", "synced", "lagged"].contains(item.event)
         }
     }

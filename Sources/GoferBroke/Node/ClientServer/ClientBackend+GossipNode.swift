@@ -232,6 +232,6 @@ extension GossipNode {
     /// Lets `handler` serve the binary requests of this node's clients, each in its turn among the requests of its connection.
     /// The node keeps the handler for as long as it exists.
     package func serveBinaryRequests(_ handler: @escaping ClientBinaryMessage.Handler) {
-        self.clientDoor.binaryServer.withLock { $0 = ClientBinaryMessage.Server(handler: handler) }
+        self.clientDoor.dispatcher.binaryServer.withLock { $0 = ClientBinaryMessage.Server(handler: handler) }
     }
 }

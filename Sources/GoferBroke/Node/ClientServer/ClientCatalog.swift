@@ -75,7 +75,7 @@ extension ClientMessaging {
     }
 
     /// Nothing is queued for a slow client: it gets the difference between what it has and the latest state.
-    func watchServices(_ message: ClientRequestMessage, send: ClientSend) async throws(ClientFailure) {
+    func watchServices(_ message: Requests.ServicesWatch, send: ClientSend) async throws(ClientFailure) {
         let name = try message.name.map(ServiceInstance.checkedName)
         guard let feed = try self.node().catalog.changes(of: name), await feed.next() != nil else { return }
         var sent = Sent(includesLost: message.includesLost == true, pending: try Self.remembered(in: message, service: name))
@@ -133,7 +133,7 @@ extension ClientMessaging {
         return true
     }
 
-    private static func remembered(in message: ClientRequestMessage, service: String?) throws(ClientFailure) -> Set<InstanceKey> {
+    private static func remembered(in message: Requests.ServicesWatch, service: String?) throws(ClientFailure) -> Set<InstanceKey> {
         let given = message.remembered ?? []
         guard given.count <= LostInstances.countMax else {
             throw ClientFailure(

@@ -4,7 +4,7 @@
 extension ClientMessaging {
     /// Compares and sets in one step, among the conditional sets and the node's own calls of `update`.
     func replace(
-        _ message: ClientRequestMessage,
+        _ message: Requests.SetValue,
         group: DeltaLabel,
         key: DeltaLabel,
         with value: (type: DeltaValueType, bytes: [UInt8]),

@@ -13,12 +13,11 @@ extension ClientMessaging {
     }
 
     /// Serves `confirm` and `shared_confirm`.
-    func confirm(_ message: ClientRequestMessage, wait: ClientWait) async throws(ClientFailure) -> [String: ReceiptAnswer] {
-        let names = (message.groups ?? []).flatMap { part in part.keys.map { SharedName(group: part.group.label, key: $0.label) } }
+    func confirm(_ groups: [ClientKeyGroup], _ wanted: Confirmation) async throws(ClientFailure) -> [String: ReceiptAnswer] {
+        let names = groups.flatMap { part in part.keys.map { SharedName(group: part.group.label, key: $0.label) } }
         guard (1...ClientKeyGroup.keyCountMax).contains(names.count) else {
             throw ClientFailure(.badRequest, "\"groups\" must have 1 to \(ClientKeyGroup.keyCountMax) keys, but has \(names.count)")
         }
-        let wanted = Confirmation(verb: message.verb, wait: wait, timeout: try message.callTimeout())
         var rest = names[...]
         var partSize = names.count
         var earlier: ReceiptAnswer?
@@ -98,9 +97,4 @@ extension ClientWait {
         guard case .count(let count) = self else { return .all }
         return .atLeast(Int(count))
     }
-}
-
-extension ClientFailure {
-    /// How the message begins if a change was made, but its receipt has failed.
-    package static let unconfirmedChange = "the change is in effect but is not confirmed"
 }

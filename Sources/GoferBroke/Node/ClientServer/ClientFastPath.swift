@@ -50,9 +50,7 @@ final class ClientFastPath: LoopServing {
 
     private func answer(_ message: SimpleRequest, access: ClientAccess) -> [UInt8]? {
         guard let group = message.group, let key = message.key else { return nil }
-        guard access == .readWrite || (try? access.check(ClientRequestMessage(message.verb, group: group, key: key))) != nil else {
-            return nil
-        }
+        guard access == .readWrite || (try? message.typed.map(access.check)) != nil else { return nil }
         switch message.verb {
         case .get: return self.get(node: message.node, group: group, key: key)
         case .set: return self.set(message, group: group, key: key)

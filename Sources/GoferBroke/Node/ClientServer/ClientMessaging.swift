@@ -3,9 +3,6 @@
 
 internal import GoferBrokeConfiguration
 
-/// Sends an element of a stream, and waits while the client reads slowly. Returns false if the stream must end.
-typealias ClientSend = (ClientItem) async throws(ClientFailure) -> Bool
-
 /// Serves the verbs for tags, calls and shared values. An open stream does not keep the node alive.
 package struct ClientMessaging: Sendable {
     typealias RawKey = RequestKey<[UInt8], [UInt8]>
@@ -79,36 +76,57 @@ package struct ClientMessaging: Sendable {
 
     // MARK: Calls with one answer
 
-    /// Serves `request`, `event` and `wait_synced`.
-    func call(_ message: ClientRequestMessage, timeout: Duration) async throws(ClientFailure) -> any Encodable & Sendable {
+    func request(_ message: Requests.Request, timeout: Duration) async throws(ClientFailure) -> ReplyAnswer {
         let node = try self.node()
-        let filter = try Self.filter(of: message, on: node)
-        let (name, member, payload) = (message.name ?? "", message.node ?? "", message.payload?.bytes ?? [])
+        let payload = message.payload?.bytes ?? []
         do throws(GoferBrokeError) {
-            switch message.verb {
-            case .request:
-                let reply = try await node.request(RawKey(name), payload, to: member, timeout: timeout, bulk: message.bulk == true)
-                return ReplyAnswer(node: member, payload: ClientPayload(reply))
-            case .event:
-                let receipt = try await node.broadcast(EventKey<[UInt8]>(name), payload, to: filter, timeout: timeout)
-                return BroadcastAnswer(name: name, receipt: ReceiptAnswer(receipt))
-            default:
-                if await node.syncWait.outcome(within: timeout, on: node.processRuntime) != .synced {
-                    // Only a call of its own says what is missing.
-                    try await node.waitUntilSynced(timeout: .milliseconds(1))
-                }
-                return SyncedAnswer(node: node.name)
-            }
+            let reply = try await node.request(
+                RawKey(message.name),
+                payload,
+                to: message.node,
+                timeout: timeout,
+                bulk: message.bulk == true
+            )
+            return ReplyAnswer(node: message.node, payload: ClientPayload(reply))
         } catch {
-            throw error.code == .unknownNode ? GossipNode.unknown(member) : ClientFailure(error)
+            throw error.code == .unknownNode ? GossipNode.unknown(message.node) : ClientFailure(error)
         }
     }
 
-    func emit(_ message: ClientRequestMessage) async throws(ClientFailure) {
+    func broadcast(_ message: Requests.Event, timeout: Duration) async throws(ClientFailure) -> BroadcastAnswer {
+        let node = try self.node()
+        let filter = try Self.filter(of: message, on: node)
+        do throws(GoferBrokeError) {
+            let receipt = try await node.broadcast(
+                EventKey<[UInt8]>(message.name),
+                message.payload?.bytes ?? [],
+                to: filter,
+                timeout: timeout
+            )
+            return BroadcastAnswer(name: message.name, receipt: ReceiptAnswer(receipt))
+        } catch {
+            throw ClientFailure(error)
+        }
+    }
+
+    func waitUntilSynced(timeout: Duration) async throws(ClientFailure) -> SyncedAnswer {
+        let node = try self.node()
+        do throws(GoferBrokeError) {
+            if await node.syncWait.outcome(within: timeout, on: node.processRuntime) != .synced {
+                // Only a call of its own says what is missing.
+                try await node.waitUntilSynced(timeout: .milliseconds(1))
+            }
+            return SyncedAnswer(node: node.name)
+        } catch {
+            throw ClientFailure(error)
+        }
+    }
+
+    func emit(_ message: Requests.Emit) async throws(ClientFailure) {
         let node = try self.node()
         let filter = try Self.filter(of: message, on: node)
         do {
-            try await node.emit(EventKey<[UInt8]>(message.name ?? ""), message.payload?.bytes ?? [], to: filter)
+            try await node.emit(EventKey<[UInt8]>(message.name), message.payload?.bytes ?? [], to: filter)
         } catch {
             throw ClientFailure(error)
         }
@@ -139,12 +157,14 @@ package struct ClientMessaging: Sendable {
             }
             // The change has lost against another one, so it is not in effect.
             if error.code == .notSynced { throw ClientFailure(error) }
-            throw ClientFailure(ClientFailure.Code(error.code), "\(ClientFailure.unconfirmedChange): \(error.description)")
+            // The commands of release 0.5 recognise it by these words.
+            let message = "the change is in effect but is not confirmed: \(error.description)"
+            throw ClientFailure(ClientFailure.Code(error.code), message, cause: .unconfirmedChange)
         }
     }
 
     /// An unknown name is refused, so that a typing mistake does not silently select fewer members.
-    private static func filter(of message: ClientRequestMessage, on node: GossipNode) throws(ClientFailure) -> MemberFilter {
+    private static func filter(of message: some MulticastRequest, on node: GossipNode) throws(ClientFailure) -> MemberFilter {
         guard let nodes = message.nodes else { return MemberFilter(tags: message.tags ?? [:]) }
         let known = Set(node.members.map(\.name))
         if let name = nodes.first(where: { !known.contains($0) }) { throw GossipNode.unknown(name) }
@@ -154,9 +174,9 @@ package struct ClientMessaging: Sendable {
     // MARK: Streams
 
     /// Returns whether every selected member has had its element.
-    func query(_ message: ClientRequestMessage, send: ClientSend) async throws(ClientFailure) -> Bool {
+    func query(_ message: Requests.Query, send: ClientSend) async throws(ClientFailure) -> Bool {
         let (filter, timeout) = (try Self.filter(of: message, on: try self.node()), try message.callTimeout())
-        let answers = try self.startQuery(RawKey(message.name ?? ""), message.payload?.bytes ?? [], to: filter, timeout: timeout)
+        let answers = try self.startQuery(RawKey(message.name), message.payload?.bytes ?? [], to: filter, timeout: timeout)
         return try await Self.forward(answers, send: send) { ClientItem($0) }
     }
 
@@ -240,20 +260,5 @@ extension ClientItem {
             let failure = ClientFailure(error)
             self.init("failed", NoReplyAnswer(node: answer.member, code: failure.code.rawValue, message: failure.message))
         }
-    }
-}
-
-extension ClientRequestMessage {
-    /// The longest timeout of a call.
-    package static let callTimeoutMax = Call.timeoutMax
-
-    /// The field `timeout_ms` of a call, or its default.
-    func callTimeout() throws(ClientFailure) -> Duration {
-        guard let milliseconds = self.timeoutMilliseconds else { return .seconds(10) }
-        let limit = UInt64(Self.callTimeoutMax.wholeMilliseconds)
-        guard (1...limit).contains(milliseconds) else {
-            throw ClientFailure(.badRequest, "the field \"timeout_ms\" must be from 1 to \(limit)")
-        }
-        return .milliseconds(milliseconds)
     }
 }

@@ -112,9 +112,9 @@ final class ClientServices: Sendable {
     }
 
     /// Passes a client's answer to the call that waits for it.
-    func answer(_ message: ClientRequestMessage, link: UInt64) throws(ClientFailure) -> CallNumberAnswer {
+    func answer(_ message: Requests.Answer, link: UInt64) throws(ClientFailure) -> CallNumberAnswer {
         let outcome = try Self.outcome(of: message)
-        let number = message.call ?? 0
+        let number = message.call
         let call = self.state.withLock { $0.calls[number]?.link == link ? $0.calls.removeValue(forKey: number) : nil }
         guard let call else {
             throw ClientFailure(.notFound, "call \(number) is not open on this connection; it may have been answered or cancelled")
@@ -162,7 +162,7 @@ final class ClientServices: Sendable {
         return try outcome.get()
     }
 
-    private static func outcome(of message: ClientRequestMessage) throws(ClientFailure) -> Outcome {
+    private static func outcome(of message: Requests.Answer) throws(ClientFailure) -> Outcome {
         guard message.code == nil ? message.message == nil : message.payload == nil else {
             throw ClientFailure(.badRequest, "answer takes either \"payload\", or \"code\" with an optional \"message\"")
         }

@@ -53,7 +53,7 @@ extension ClientMessaging {
         }
     }
 
-    func sharedWatch(_ message: ClientRequestMessage, stream: ClientStream?) throws(ClientFailure) -> ClientItems {
+    func sharedWatch(_ message: Requests.SharedWatch, stream: ClientStream?) throws(ClientFailure) -> ClientItems {
         let (group, key, marksSynced) = (message.group?.label, message.key?.label, message.marksSynced == true)
         let watcher = SharedWatcher(group: group, key: key, of: try self.node(), stream: stream, marksSynced: marksSynced)
         return {

@@ -3,7 +3,7 @@
 
 extension ClientMessaging {
     /// Returns whether every live member has had its element.
-    func survey(_ message: ClientRequestMessage, send: ClientSend) async throws(ClientFailure) -> Bool {
+    func survey(_ message: Requests.Survey, send: ClientSend) async throws(ClientFailure) -> Bool {
         let timeout = try message.callTimeout()
         guard message.check == true else {
             return try await self.gather(Inspection(), from: .live, timeout: timeout, send: send) { _, found in
@@ -36,7 +36,7 @@ extension ClientMessaging {
     }
 
     /// Returns whether every live member has had its element.
-    func trace(_ message: ClientRequestMessage, send: ClientSend) async throws(ClientFailure) -> Bool {
+    func trace(_ message: Requests.Trace, send: ClientSend) async throws(ClientFailure) -> Bool {
         let timeout = try message.callTimeout()
         let mark = String(UInt64.random(in: .min ... .max), radix: 16)
         let handle = try self.node().handle

@@ -9,6 +9,8 @@ extension HeldInstance {
         var output: String?
         var holds: [InheritedHold]?
         var handedOverAt: Int64?
+        /// For an instance with checks.
+        var results: CheckResults?
     }
 
     /// Times are in nanoseconds since the machine started.
@@ -19,6 +21,7 @@ extension HeldInstance {
         var announcedAt: Int64 = 0
         var reportedAt: Int64 = 0
         var isExpired = false
+        var checks: [AnnouncedCheck]?
     }
 
     private static let reconnectTime = Duration.seconds(3)
@@ -39,7 +42,8 @@ extension HeldInstance {
                 output: hold.report?.output,
                 announcedAt: Self.nanoseconds(hold.announcedAt),
                 reportedAt: Self.nanoseconds(hold.reportedAt),
-                isExpired: hold.isExpired(at: now)
+                isExpired: hold.isExpired(at: now),
+                checks: hold.checks.isEmpty ? nil : hold.checks
             )
         }
         return result
@@ -54,6 +58,7 @@ extension HeldInstance {
         for (index, former) in (inherited.holds ?? [single]).enumerated() {
             let report = former.health.map { HealthReport(ServiceInstance.Health(rawValue: $0), output: former.output ?? "") }
             var hold = Hold(former.instance, report: report, leaseTime: Self.reconnectTime, now: now)
+            hold.checks = former.checks ?? []
             // Release 0.4 kept only what was the latest.
             hold.announcedAt = inherited.holds == nil ? now : .nanoseconds(former.announcedAt)
             hold.reportedAt = inherited.holds == nil ? now : .nanoseconds(former.reportedAt)

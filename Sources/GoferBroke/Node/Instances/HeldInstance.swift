@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // An instance that several workers announce, and how their announcements and reports combine.
 
+internal import GoferBrokeConfiguration
+
 /// Of the holds whose leases run, the latest announcement gives the definition. The latest report for its endpoint gives the health.
 struct HeldInstance: Sendable {
     enum Holder: Hashable, Comparable {
@@ -25,6 +27,7 @@ struct HeldInstance: Sendable {
 
     struct Hold {
         var instance: ClientInstance
+        var checks: [AnnouncedCheck] = []
         var announcedAt: Duration
         var report: HealthReport?
         var reportedAt: Duration
@@ -56,8 +59,17 @@ struct HeldInstance: Sendable {
     /// What the catalog should have.
     struct Offer: Hashable {
         var instance: ClientInstance
+        var checks: [AnnouncedCheck]
         var report: HealthReport?
         var expiresAt: Duration?
+
+        /// Nil if it has no checks.
+        var checked: ServiceRegistration? {
+            guard !self.checks.isEmpty else { return nil }
+            var registration = self.instance.endpoint
+            registration.checks = self.checks.map { $0.check(host: registration.address ?? "localhost", port: registration.port) }
+            return registration
+        }
     }
 
     private static let readingTime = Duration.milliseconds(100)
@@ -80,11 +92,15 @@ struct HeldInstance: Sendable {
         let running = self.holds.lazy.filter { $0.value.lease != .lapsed }
         guard let latest = running.max(by: { ($0.value.announcedAt, $0.key) < ($1.value.announcedAt, $1.key) })?.value else { return nil }
         if latest.isExpired(at: now) {
-            return Offer(instance: latest.instance, report: HealthReport(.failing, output: "no report within the TTL"))
+            return Offer(
+                instance: latest.instance,
+                checks: latest.checks,
+                report: HealthReport(.failing, output: "no report within the TTL")
+            )
         }
         let reporters = running.filter { $0.value.report != nil && $0.value.hasEndpoint(of: latest) }
         let reporter = reporters.max { ($0.value.reportedAt, $0.key) < ($1.value.reportedAt, $1.key) }
-        return Offer(instance: latest.instance, report: reporter?.value.report, expiresAt: latest.expiresAt)
+        return Offer(instance: latest.instance, checks: latest.checks, report: reporter?.value.report, expiresAt: latest.expiresAt)
     }
 
     var deadline: Duration? {

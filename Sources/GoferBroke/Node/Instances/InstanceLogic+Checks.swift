@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The checks of registered instances: when probes run, what their results mean, and the removal after a long failure.
+// The checks of instances: when probes run, what their results mean, and the removal after a long failure.
 
 internal import GoferBrokeConfiguration
 
@@ -18,6 +18,26 @@ struct CheckState: Sendable {
     var removesAt: Duration?
 }
 
+/// The checks of a registered instance, or of an announced one that has some.
+struct CheckedInstance: Sendable {
+    enum Probing: Hashable {
+        case due
+        case running(UInt64)
+        /// A drained instance is not checked, because its server is expected to be down.
+        case paused
+    }
+
+    let complete: ServiceRegistration
+    /// One for each check of `complete`.
+    var checks: [CheckState]
+    var probing = Probing.due
+
+    init(_ complete: ServiceRegistration, now: Duration) {
+        self.complete = complete
+        self.checks = zip(complete.checkIDs, complete.checks).map { CheckState(id: $0, check: $1, renewedAt: now) }
+    }
+}
+
 extension InstanceLogic {
     /// The catalog ends a TTL by itself, so the logic looks a little later.
     private static let expiryMargin = Duration.milliseconds(20)
@@ -27,7 +47,7 @@ extension InstanceLogic {
 
     /// After a drain, an instance must pass its checks again.
     mutating func followDrain(of id: InstanceID) {
-        guard let entry = self.registered[id] else { return }
+        guard let entry = self.checked[id] else { return }
         switch (entry.probing, self.pausesChecks(of: id, service: entry.complete.service)) {
         case (.running, false), (.paused, true):
             break
@@ -38,22 +58,22 @@ extension InstanceLogic {
             self.startProbes(of: id)
         case (.due, true), (.running, true):
             self.resetChecks(of: entry)
-            self.registered[id]?.probing = .paused
+            self.checked[id]?.probing = .paused
             self.effects.probes.append((id, []))
         }
     }
 
     /// This also begins their start-up grace.
-    private mutating func resetChecks(of entry: RegisteredInstance) {
-        let id = entry.given.id
+    private mutating func resetChecks(of entry: CheckedInstance) {
+        let id = InstanceID(entry.complete.id)
         for (index, state) in entry.checks.enumerated() {
-            self.registered[id]?.checks[index] = CheckState(id: state.id, check: state.check, renewedAt: self.now)
+            self.checked[id]?.checks[index] = CheckState(id: state.id, check: state.check, renewedAt: self.now)
             self.attempt(on: id) { logic throws(GoferBrokeError) in try logic.publish(HealthReport(.starting), of: id, check: state.id) }
         }
     }
 
     mutating func startProbes(of id: InstanceID) {
-        guard var entry = self.registered[id] else { return }
+        guard var entry = self.checked[id] else { return }
         self.lastProbeRun += 1
         entry.probing = .running(self.lastProbeRun)
         var probes: [Probe] = []
@@ -61,10 +81,15 @@ extension InstanceLogic {
             let settings = self.configured.settings.applying(state.check)
             entry.checks[index].streak = CheckStreak(failures: settings.failures, successes: settings.successes)
             let key = Probe.Key(id: id, run: self.lastProbeRun, index: index)
-            probes.append(Probe(key: key, check: state.check, instance: entry.complete, settings: settings))
+            let announced = self.held[id]?.published?.checks[index]
+            probes.append(Probe(key: key, check: state.check, instance: entry.complete, settings: settings, announced: announced))
         }
-        self.registered[id] = entry
+        self.checked[id] = entry
         self.effects.probes.append((id, probes))
+    }
+
+    mutating func stopChecks(of id: InstanceID) {
+        if self.checked.removeValue(forKey: id) != nil { self.effects.probes.append((id, [])) }
     }
 
     // MARK: Results
@@ -74,11 +99,11 @@ extension InstanceLogic {
     }
 
     mutating func record(_ result: HealthReport, of probe: Probe.Key) {
-        guard self.phase == .running, var entry = self.registered[probe.id], entry.probing == .running(probe.run) else { return }
+        guard self.phase == .running, var entry = self.checked[probe.id], entry.probing == .running(probe.run) else { return }
         let isDecisive = entry.checks[probe.index].streak.add(result.health)
         entry.checks[probe.index].isVerified = result.health.isOffered
         if isDecisive { entry.checks[probe.index].result = result }
-        self.registered[probe.id] = entry
+        self.checked[probe.id] = entry
 
         let checkID = entry.checks[probe.index].id
         guard isDecisive, let listed = self.listed[probe.id]?.checks.first(where: { $0.id == checkID }) else { return }
@@ -95,14 +120,14 @@ extension InstanceLogic {
         throws(GoferBrokeError)
     {
         try requester.require(.report, over: self.owner(of: id), id: id)
-        guard let entry = self.registered[id] else { throw .refusal(.notFound, id, "this node has no instance with that id") }
+        guard let entry = self.checked[id] else { throw .refusal(.notFound, id, "this node has no instance with that id") }
         let chosen = entry.checks.enumerated().filter { $1.check.timeToLive != nil && (check == nil || check == $1.id) }
         guard !chosen.isEmpty else { throw .refusal(.notFound, id, "it has no such TTL check") }
         var report = given
         // During a drain, a pass may come from the process that is about to be replaced.
         if entry.probing == .paused, report.health.isOffered { report.health = .starting }
         try self.publish(report, of: id, check: check)
-        for (index, _) in chosen { self.registered[id]?.checks[index].renewedAt = self.now }
+        for (index, _) in chosen { self.checked[id]?.checks[index].renewedAt = self.now }
         self.observe(id)
     }
 
@@ -110,7 +135,7 @@ extension InstanceLogic {
     private func decisiveProbe(of instance: ServiceInstance) -> CheckState? {
         guard instance.health == .failing || instance.health == .warning else { return nil }
         let listed = instance.checks.first { $0.health == instance.health }
-        let probes = self.registered[instance.key]?.checks.filter { $0.id == listed?.id && $0.check.timeToLive == nil }
+        let probes = self.checked[instance.key]?.checks.filter { $0.id == listed?.id && $0.check.timeToLive == nil }
         return probes?.first { $0.result?.health == instance.health } ?? probes?.first
     }
 
@@ -128,7 +153,7 @@ extension InstanceLogic {
     /// The instances with a probe that has not run in this process, or failed its latest run. They may be offered all the same.
     package func unverified(of service: String?) throws(GoferBrokeError) -> [ServiceInstance] {
         try self.instances(of: service).filter { instance in
-            self.registered[instance.key]?.checks.contains { $0.check.timeToLive == nil && !$0.isVerified } == true
+            self.checked[instance.key]?.checks.contains { $0.check.timeToLive == nil && !$0.isVerified } == true
         }
     }
 
@@ -136,7 +161,7 @@ extension InstanceLogic {
 
     mutating func followChecks(of instance: ServiceInstance) {
         let id = instance.key
-        guard let entry = self.registered[id], entry.probing != .paused else { return }
+        guard let entry = self.checked[id], entry.probing != .paused else { return }
         for (index, state) in entry.checks.enumerated() {
             let isFailing = instance.checks.first { $0.id == state.id }?.health == .failing
             var deadline: Duration?
@@ -147,14 +172,14 @@ extension InstanceLogic {
             } else if !isFailing, let timeToLive = state.check.timeToLive {
                 deadline = state.renewedAt + timeToLive + Self.expiryMargin
             }
-            self.registered[id]?.checks[index].removesAt = isFailing ? deadline : nil
+            self.checked[id]?.checks[index].removesAt = isFailing ? deadline : nil
             if let deadline { self.wake(id, by: deadline > self.now ? deadline : self.now + Self.retryPause) }
         }
     }
 
     /// The catalog cannot count such a TTL, so the logic repeats the latest report until the time is over.
     mutating func renewLongTimesToLive(of id: InstanceID) {
-        for state in self.registered[id]?.checks ?? [] {
+        for state in self.checked[id]?.checks ?? [] {
             guard let timeToLive = state.check.longTimeToLive else { continue }
             guard let listed = self.listed[id]?.checks.first(where: { $0.id == state.id }) else { continue }
             var report = HealthReport(listed.health, output: listed.output)
@@ -164,12 +189,9 @@ extension InstanceLogic {
     }
 
     mutating func removeIfFailedTooLong(_ id: InstanceID) {
-        guard let entry = self.registered[id], let instance = self.listed[id] else { return }
-        guard let due = entry.checks.compactMap(\.removesAt).min(), due <= self.now else { return }
-        // It counts as a deregistration by the client that asked for it.
-        let kept = KeptDrains(consul: entry.given.owner == .consul(scopedToken: nil) ? .administrator : .scopedToken)
+        guard let due = self.checked[id]?.checks.compactMap(\.removesAt).min(), due <= self.now else { return }
         self.attempt(on: id) { logic throws(GoferBrokeError) in
-            try logic.remove(instance, keeping: kept)
+            try logic.unregister(id)
             logic.effects.events.append(.failedTooLong(id))
         }
     }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The instances that last while a client's connection holds them.
 
+internal import GoferBrokeConfiguration
+
 extension InstanceLogic {
     /// `GB_CHECK_APPLICATION`
     private static let applicationCheck = "app"
@@ -10,8 +12,10 @@ extension InstanceLogic {
         switch request {
         case .renew:
             for id in self.idsByLink[link] ?? [] { self.renewLease(of: id, by: holder) }
-        case .announce(let instance, let report, let lease, let ages):
-            try self.announce(HeldInstance.Hold(instance, report: report, leaseTime: lease, now: self.now), ages: ages, link, access)
+        case .announce(let instance, let report, let lease, let ages, let checks):
+            var hold = HeldInstance.Hold(instance, report: report, leaseTime: lease, now: self.now)
+            hold.checks = checks
+            try self.announce(hold, ages: ages, link, access)
         case .report(let report, let id, let check):
             try report.health.checkAsReport(operation: "report_health")
             let isKnownCheck = ["", Self.applicationCheck].contains(check ?? "")
@@ -44,7 +48,8 @@ extension InstanceLogic {
         try access.require(service: service)
         var entry = try self.heldInstance(id, for: .change) ?? HeldInstance(service: service)
         try hold.report?.health.checkAsReport(operation: "announce")
-        try Self.definition(of: hold.instance, report: hold.report).validate()
+        try Self.definition(of: HeldInstance.Offer(instance: hold.instance, checks: hold.checks, report: hold.report), known: nil)
+            .validate()
         guard entry.service == service || entry.holds.keys.allSatisfy({ $0 == .connection(link) }) else {
             throw .refusal(.invalidArgument, id, "another client uses this id for another service; choose another id")
         }
@@ -58,7 +63,7 @@ extension InstanceLogic {
     private mutating func renewLease(of id: InstanceID, by holder: HeldInstance.Holder) {
         guard let hold = self.held[id]?.holds[holder] else { return }
         self.held[id]?.holds[holder]?.lease = .running(until: self.now + hold.leaseTime)
-        if hold.lease == .lapsed { self.settle(id) }
+        if hold.lease == .lapsed { self.republish(id) }
     }
 
     // MARK: The node's own events
@@ -66,14 +71,14 @@ extension InstanceLogic {
     mutating func releaseHolds(of link: UInt64) {
         for id in self.idsByLink.removeValue(forKey: link) ?? [] {
             self.held[id]?.release(.connection(link))
-            self.settle(id)
+            self.republish(id)
         }
     }
 
     mutating func expireLeases(of id: InstanceID) {
         let wasPublished = self.held[id]?.published != nil
         self.held[id]?.expireLeases(at: self.now)
-        self.settle(id)
+        self.republish(id)
         if wasPublished, self.held[id]?.published == nil { self.effects.events.append(.leaseLapsed(id)) }
     }
 
@@ -84,7 +89,7 @@ extension InstanceLogic {
         guard self.owner(of: id) == nil || self.held[id]?.service == service else { return }
         var entry = self.held[id] ?? HeldInstance(service: service)
         entry.adopt(inherited, now: self.now)
-        self.attempt(on: id) { logic throws(GoferBrokeError) in try logic.commit(entry, as: id) }
+        self.attempt(on: id) { logic throws(GoferBrokeError) in try logic.commit(entry, as: id, known: inherited.results) }
     }
 
     /// Announces an instance of the node itself, which takes its id away from the clients.
@@ -101,11 +106,12 @@ extension InstanceLogic {
         self.forgetHolds(of: id)
     }
 
-    /// For an instance that has left the catalog. Its drains stay, because its application may only be restarting.
+    /// For an instance that has left the catalog.
     mutating func forgetHolds(of id: InstanceID) {
         guard let entry = self.held.removeValue(forKey: id) else { return }
         for link in entry.links { self.unlink(id, from: link) }
         self.cancelTimer(of: id)
+        self.stopChecks(of: id)
         self.observe(id)
     }
 
@@ -117,7 +123,7 @@ extension InstanceLogic {
     // MARK: The catalog
 
     /// Publishes a change that has happened in any case, now or later.
-    private mutating func settle(_ id: InstanceID) {
+    private mutating func republish(_ id: InstanceID) {
         guard let entry = self.held[id] else { return }
         if self.phase != .restarting {
             let isDone = self.attempt(on: id) { logic throws(GoferBrokeError) in try logic.commit(entry, as: id) }
@@ -127,36 +133,58 @@ extension InstanceLogic {
     }
 
     /// Keeps the new state of the holds only if the catalog takes what follows from it.
-    private mutating func commit(_ given: HeldInstance, as id: InstanceID) throws(GoferBrokeError) {
+    private mutating func commit(_ given: HeldInstance, as id: InstanceID, known: CheckResults? = nil) throws(GoferBrokeError) {
         var entry = given
         entry.published = given.offer(at: self.now)
-        try self.publish(entry.published, over: given.published, as: id)
+        try self.publish(entry.published, over: given.published, as: id, known: known)
         self.held[id] = entry
         guard !entry.holds.isEmpty else { return self.forgetHolds(of: id) }
         if let deadline = entry.deadline { self.wake(id, by: deadline) }
         guard entry.published != given.published else { return }
-        self.claimDrain(of: id, for: entry.service)
-        self.keepDrains(of: id, service: entry.service)
+        if entry.published?.checked != given.published?.checked {
+            self.stopChecks(of: id)
+            self.checked[id] = entry.published?.checked.map { CheckedInstance($0, now: self.now) }
+        }
         self.observe(id)
     }
 
-    private func publish(_ offer: HeldInstance.Offer?, over old: HeldInstance.Offer?, as id: InstanceID) throws(GoferBrokeError) {
+    /// Whether the node has reached this address and port, and still checks it for a client.
+    func checksEndpoint(of instance: ClientInstance) -> Bool {
+        guard let offer = self.held[InstanceID(instance.instanceID)]?.published else { return false }
+        return !offer.checks.isEmpty && offer.instance.endpoint == instance.endpoint
+    }
+
+    /// `known` is what the checks of the previous process have found.
+    private func publish(_ offer: HeldInstance.Offer?, over old: HeldInstance.Offer?, as id: InstanceID, known: CheckResults? = nil)
+        throws(GoferBrokeError)
+    {
         guard offer != old else { return }
         guard let offer else { return try self.catalog.apply(.withdraw(id: id.text)) }
-        if offer.instance != old?.instance { try self.catalog.apply(.announce(Self.definition(of: offer.instance, report: offer.report))) }
-        // An instance that was listed already has kept its state. It gets no check unless it needs one.
-        guard old != nil, offer.report != nil || self.catalog.instance(id)?.checks.isEmpty == false else { return }
+        if offer.instance != old?.instance || offer.checks != old?.checks {
+            try self.catalog.apply(.announce(Self.definition(of: offer, known: known ?? self.listed[id].map(CheckResults.init))))
+        }
+        // An instance that was listed already has kept its state. It gets no check for reports unless it needs one.
+        guard old != nil else { return }
+        guard offer.report != nil || self.catalog.instance(id)?.checks.contains(where: { $0.id == Self.applicationCheck }) == true else {
+            return
+        }
         try self.publish(offer.report ?? HealthReport(.healthy), of: id, check: nil)
     }
 
     /// A new instance has its health from its first moment.
-    private static func definition(of instance: ClientInstance, report: HealthReport?) -> ServiceDefinition {
-        var definition = instance.definition
-        guard let report else { return definition }
+    private static func definition(of offer: HeldInstance.Offer, known: CheckResults?) -> ServiceDefinition {
+        var definition = offer.instance.definition
+        if var probed = offer.checked?.definition {
+            // The node has just connected to the port.
+            if let index = offer.checks.firstIndex(of: .port) { probed.checks[index].health = .healthy }
+            known?.pass(to: &probed)
+            definition.checks = probed.checks
+        }
+        guard let report = offer.report else { return definition }
         var check = ServiceInstance.Check(id: self.applicationCheck, health: report.health, timeToLive: definition.timeToLive.take())
         check.kind = check.timeToLive == nil ? "report" : "ttl"
         check.output = report.output
-        definition.checks = [check]
+        definition.checks.append(check)
         return definition
     }
 }

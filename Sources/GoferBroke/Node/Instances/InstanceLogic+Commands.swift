@@ -25,9 +25,7 @@ extension InstanceLogic {
         for entry in entries { try self.validate(entry, from: .administrator) }
         try self.requireRoom(for: entries.map(\.id), code: .invalidArgument)
         let notes = entries.flatMap { self.notes(onAdding: $0.registration) }
-        let replaced = entries.compactMap { self.catalog.instance($0.id) }
         for entry in entries { try self.registerIfChanged(entry) }
-        for instance in replaced { self.forgetDrains(of: instance.key, service: instance.service, keeping: .nothing) }
         return InstanceOutcome(notes: notes)
     }
 
@@ -55,7 +53,7 @@ extension InstanceLogic {
         guard !names.isEmpty else { return InstanceOutcome() }
         let chosen = try self.instances(under: self.targets(names, for: "remove"))
         for id in chosen.map(\.key) { try InstanceRequester.administrator.require(.change, over: self.owner(of: id), id: id) }
-        for instance in chosen { try self.remove(instance, keeping: .nothing) }
+        for instance in chosen { try self.unregister(instance.key) }
         let configured = chosen.compactMap { self.configured.entry($0.key) }
         return InstanceOutcome(instances: chosen, notes: configured.map { .returnsAtNextStart($0) })
     }
@@ -100,7 +98,7 @@ extension InstanceLogic {
 
         try self.catalog.changeTags(set: set.filter { moved[$0.key] == nil }, delete: delete.subtracting(removed.keys))
         for entry in moved.values { try self.registerIfChanged(entry) }
-        for instance in removed.values { try self.remove(instance, keeping: .ofAdministrators) }
+        for instance in removed.values { try self.unregister(instance.key) }
         for tag in setTags + deletedTags { self.observe(tag.instance.key) }
     }
 

@@ -5,7 +5,6 @@ internal import GoferBrokeConfiguration
 
 extension InstanceLogic {
     mutating func start(_ configured: ConfiguredServices, stored: StoredInstances, inherited: InheritedInstances?) throws(GoferBrokeError) {
-        let early = self.listed
         // The rules come first, so that no drained instance is offered for a moment.
         for rule in stored.rules.values.sorted(by: { $0.target < $1.target }) {
             try self.catalog.apply(.drain(rule.inCatalog))
@@ -23,11 +22,6 @@ extension InstanceLogic {
         let former = Set(results.flatMap { [$0.key, $0.value.service] })
         for rule in stored.rules.values where !rule.awaitsInstance && (inherited == nil || former.contains(rule.target.name)) {
             self.forgetIfUnused(rule.target, keeping: .nothing)
-        }
-        // The log shows changes, and the first state is none. Clients may have caused a line already.
-        self.effects.events.removeAll { event in
-            guard case .changed(let instance, _) = event else { return false }
-            return early[instance.key] == nil
         }
     }
 
@@ -51,10 +45,9 @@ extension InstanceLogic {
         let results = Dictionary(before.map { ($0.id, CheckResults($0)) }) { $1 }
         let lastRun = self.lastProbeRun
         try self.configure(configured, over: self.registered.values.map(\.given), results: results)
-        for instance in before { self.forgetDrains(of: instance.key, service: instance.service, keeping: .nothing) }
         // The other probes start again too, with the new settings and CA file.
         for id in Array(self.registered.keys) {
-            if case .running(let run) = self.registered[id]?.probing, run <= lastRun { self.startProbes(of: id) }
+            if case .running(let run) = self.checked[id]?.probing, run <= lastRun { self.startProbes(of: id) }
         }
     }
 
@@ -105,7 +98,11 @@ extension InstanceLogic {
         for tag in self.catalog.tags where ServiceInstance(tag: tag)?.health.isOffered == false && self.catalog.isHostTag(tag.key) {
             result.tags[tag.key] = tag.value
         }
-        result.announced = self.held.values.compactMap { $0.inheritance(at: self.now) }
+        result.announced = self.held.compactMap { id, entry in
+            var inherited = entry.inheritance(at: self.now)
+            if self.checked[id] != nil { inherited?.results = self.catalog.instance(id).map(CheckResults.init) }
+            return inherited
+        }
         return result
     }
 }

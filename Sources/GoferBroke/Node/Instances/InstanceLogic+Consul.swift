@@ -50,7 +50,7 @@ extension InstanceLogic {
                 return self.effects.events.append(.nothingDeregistered(kind: "instance", id: id.text))
             }
             try token.requester.require(.change, over: self.owner(of: id), id: id)
-            try self.remove(instance, keeping: KeptDrains(consul: token.requester))
+            try self.unregister(instance.key)
         case .addCheck(let check, let id):
             try self.add([check], to: self.registrationForCheck(id, token: token), token: token)
         case .removeCheck(let consulID):
@@ -83,8 +83,7 @@ extension InstanceLogic {
         let isOperators = [.configuration, .command].contains(self.registered[id]?.given.owner)
         let owner: InstanceOwner = isOperators ? .command : .consul(scopedToken: token.scopedFingerprint)
         try self.add(checks, to: OwnedRegistration(registration, owner: owner), token: token)
-        guard let old else { return }
-        self.forgetDrains(of: id, service: old.service, keeping: KeptDrains(consul: token.requester))
+        guard old != nil else { return }
         // In Consul, maintenance is one of the checks.
         guard replacesChecks, let rule = self.stored.rules[DrainRule.Target(.instance, id.text)] else { return }
         if case .maintenance = rule.kind, token.requester.mayEnd(rule.kind) { try self.removeRule(rule.target) }
@@ -159,7 +158,7 @@ extension InstanceLogic {
             rest.registration.checks.removeAll { isRevoked($0.scopedToken, for: instance.service) }
             self.attempt(on: id) { logic throws(GoferBrokeError) in
                 if isRevoked(token, for: instance.service) {
-                    try logic.remove(instance, keeping: .ofAdministrators)
+                    try logic.unregister(instance.key)
                 } else if rest.registration != entry.givenWithCheckIDs {
                     try logic.registerIfChanged(rest)
                 } else {

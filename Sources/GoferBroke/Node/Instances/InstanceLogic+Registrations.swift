@@ -4,24 +4,14 @@
 internal import GoferBrokeConfiguration
 
 struct RegisteredInstance: Sendable {
-    enum Probing: Hashable {
-        case due
-        case running(UInt64)
-        /// A drained instance is not checked, because its server is expected to be down.
-        case paused
-    }
-
     var given: OwnedRegistration
     /// With the configured checks.
     let complete: ServiceRegistration
-    /// One for each check of `complete`.
-    var checks: [CheckState]
-    var probing = Probing.due
 
     /// The checks that were given get explicit ids, because a default id depends on the check's position.
     var givenWithCheckIDs: ServiceRegistration {
         var registration = self.given.registration
-        for (index, state) in self.checks.suffix(registration.checks.count).enumerated() { registration.checks[index].id = state.id }
+        for (index, id) in self.complete.checkIDs.suffix(registration.checks.count).enumerated() { registration.checks[index].id = id }
         return registration
     }
 }
@@ -47,10 +37,9 @@ extension InstanceLogic {
         var definition = complete.definition
         first?.pass(to: &definition)
         try self.announceForNode(definition)
-        let checks = zip(complete.checkIDs, complete.checks).map { CheckState(id: $0, check: $1, renewedAt: self.now) }
-        self.registered[new.id] = RegisteredInstance(given: new, complete: complete, checks: checks)
+        self.registered[new.id] = RegisteredInstance(given: new, complete: complete)
+        self.checked[new.id] = CheckedInstance(complete, now: self.now)
         self.setOwner(new)
-        self.claimDrain(of: new.id, for: complete.service)
         self.observe(new.id)
     }
 
@@ -69,22 +58,19 @@ extension InstanceLogic {
         self.store(isConfigured ? nil : new, as: new.id)
     }
 
-    /// Removes a registered instance, or one that is a tag. Its drains stay.
+    /// Removes a registered instance, or one that is a tag.
     mutating func unregister(_ id: InstanceID) throws(GoferBrokeError) {
+        // A tag may have been set by another way.
+        if self.listed[id] == nil { self.index(id) }
         if self.registered[id] != nil {
             try self.catalog.apply(.withdraw(id: id.text))
             self.registered[id] = nil
             self.store(nil, as: id)
-            self.effects.probes.append((id, []))
+            self.stopChecks(of: id)
             self.cancelTimer(of: id)
         }
         defer { self.observe(id) }
         if self.owner(of: id) == .tag { try self.catalog.changeTags(set: [:], delete: Set(self.tags(of: id).keys)) }
-    }
-
-    mutating func remove(_ instance: ServiceInstance, keeping kept: KeptDrains) throws(GoferBrokeError) {
-        try self.unregister(instance.key)
-        self.forgetDrains(of: instance.key, service: instance.service, keeping: kept)
     }
 
     /// The tag of a drained service has another key.

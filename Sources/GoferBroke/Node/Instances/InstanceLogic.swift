@@ -38,6 +38,9 @@ package struct InstanceLogic: Sendable {
     /// No id is in both. The instances of tags and of the embedding program need no state outside the catalog.
     var registered: [InstanceID: RegisteredInstance] = [:]
     var held: [InstanceID: HeldInstance] = [:]
+    var checked: [InstanceID: CheckedInstance] = [:]
+    /// The instances that the present request has changed, as they were before it.
+    private var changed: [InstanceID: ServiceInstance?] = [:]
     var idsByLink: [UInt64: Set<InstanceID>] = [:]
     package private(set) var stored = StoredInstances()
     private(set) var exceptions: Set<DrainRule.Target> = []
@@ -56,6 +59,8 @@ package struct InstanceLogic: Sendable {
     /// Call ``takeEffects()`` afterwards.
     mutating func handle(_ request: InstanceRequest, now: Duration) throws(GoferBrokeError) -> InstanceOutcome {
         self.now = max(now, self.now + .nanoseconds(1))
+        let kept = self.keptDrains(after: request)
+        defer { self.settle(after: request, keeping: kept) }
         switch request {
         case .start(let configured, let stored, let inherited): try self.start(configured, stored: stored, inherited: inherited)
         case .reload(let configured): try self.reload(configured)
@@ -130,21 +135,32 @@ package struct InstanceLogic: Sendable {
 
     /// Call it after each change of an instance in the catalog.
     mutating func observe(_ id: InstanceID) {
-        self.followDrain(of: id)
-        let before = self.listed[id]
-        let after = self.catalog.instance(id)
-        self.index(id, from: before, to: after)
-        if let after {
-            self.followChecks(of: after)
-            if before?.health != after.health || before?.port != after.port {
-                self.effects.events.append(.changed(after, cause: self.loggedCause(of: after)))
+        if !self.changed.keys.contains(id) { self.changed.updateValue(self.listed[id], forKey: id) }
+        self.index(id)
+    }
+
+    /// Drains, checks and the log follow the result of a request, and not its steps.
+    private mutating func settle(after request: InstanceRequest, keeping kept: KeptDrains?) {
+        for (id, former) in self.changed.sorted(by: { $0.key < $1.key }) { self.settleDrains(of: id, former: former, keeping: kept) }
+        for (id, former) in exchange(&self.changed, with: [:]).sorted(by: { $0.key < $1.key }) {
+            self.followDrain(of: id)
+            self.index(id)
+            guard let instance = self.listed[id] else {
+                if let former { self.effects.events.append(.removed(former)) }
+                continue
             }
-        } else if let before {
-            self.effects.events.append(.removed(before))
+            self.followChecks(of: instance)
+            // The log shows changes, and the first state is none.
+            if case .start = request, former == nil { continue }
+            if former?.health != instance.health || former?.port != instance.port {
+                self.effects.events.append(.changed(instance, cause: self.loggedCause(of: instance)))
+            }
         }
     }
 
-    private mutating func index(_ id: InstanceID, from before: ServiceInstance?, to after: ServiceInstance?) {
+    mutating func index(_ id: InstanceID) {
+        let before = self.listed[id]
+        let after = self.catalog.instance(id)
         self.listed[id] = after
         if let before {
             self.idsByService[before.service]?.remove(id)

@@ -57,7 +57,7 @@ package enum InstanceRequest: Sendable {
     }
 
     package enum Client: Sendable {
-        case announce(ClientInstance, HealthReport?, lease: Duration, Ages?)
+        case announce(ClientInstance, HealthReport?, lease: Duration, Ages?, checks: [AnnouncedCheck] = [])
         case report(HealthReport, InstanceID, check: String?)
         case withdraw(InstanceID)
         case renew
@@ -112,6 +112,8 @@ package struct Probe: Sendable {
     package let check: ServiceRegistration.Check
     package let instance: ServiceRegistration
     package let settings: NodeConfiguration.Services
+    /// For the check of an announcement. Its host is chosen at each run, because the node's address can change.
+    package let announced: AnnouncedCheck?
 }
 
 /// What the logic asks its node to do. Later entries of a list override earlier ones.

@@ -4170,6 +4170,7 @@ typedef enum gb_tls_side {
 typedef struct gb_tls_failure {
     uint8_t reason;
     char text[200];
+    bool is_other_protocol;
 } gb_tls_failure;
 
 
@@ -17656,6 +17657,7 @@ gb_err gb_node_get_shared_as_string(gb_node *node, const char *group, const char
 #line 1 "csrc/client/client.c"
 
 
+#include <errno.h>
 
 
 
@@ -17808,7 +17810,8 @@ static gb_err client_handshake__client(gb_client *client, const char *name, gb_s
         err = client_read__client(client, deadline, &frame);
     }
     if (err != GB_OK) {
-        return gb_err_info_set(info, err, 0, "%s",
+        bool is_other_protocol = err == GB_ETLS && client->stream.failure.is_other_protocol;
+        return gb_err_info_set(info, err, is_other_protocol ? -EPROTONOSUPPORT : 0, "%s",
                                err == GB_ETLS ? client->stream.failure.text : gb_strerror(err));
     }
     switch (frame.type) {
@@ -81017,8 +81020,9 @@ gb_err gb_generation_decode(gb_slice bytes, gb_slice cluster, gb_slice name, uin
                                "generation: damaged at byte 8: invalid content");
     }
     if (!gb_slice_equal(its_cluster, cluster) || !gb_slice_equal(its_name, name)) {
+
         return gb_err_info_set(
-            info, GB_ESTORE, 0,
+            info, GB_ESTORE, -ESRCH,
             "generation: the directory belongs to node \"%.*s\" of cluster \"%.*s\"",
             (int)(its_name.len > 80 ? 80 : its_name.len), (const char *)its_name.base,
             (int)(its_cluster.len > 80 ? 80 : its_cluster.len), (const char *)its_cluster.base);
@@ -86730,6 +86734,7 @@ void gb_handshake_explain(gb_handshake *handshake)
     } else if (lacks_credentials || (has_offered_key && is_alert)) {
         (void)refuse_key__handshake(handshake);
     } else if (is_alert) {
+        failure->is_other_protocol = alert == SSL_AD_NO_APPLICATION_PROTOCOL;
         (void)refuse__handshake(failure, GB_REFUSAL_BY_PEER, "%s (TLS alert: %s)",
                      alert_meaning__handshake(handshake, alert),
                      alert == SSL_AD_CERTIFICATE_REQUIRED ? "certificate required"
@@ -86795,7 +86800,7 @@ bool gb_handshake_check_name(const gb_handshake *handshake, const gb_security *s
 }
 
 #endif
-#line 442 "csrc/tls/handshake.c"
+#line 443 "csrc/tls/handshake.c"
 #pragma pop_macro("PSK_IDENTITY_PREFIX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push

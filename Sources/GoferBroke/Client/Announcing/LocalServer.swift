@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs one check against a server on this machine. It needs only a status line, so the library links no HTTP client for it.
+
+internal import Dispatch
+internal import GoferBrokeConfiguration
+internal import SystemPackage
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
+struct LocalServer: Sendable {
+    enum Outcome: Equatable {
+        case passed
+        case failed(String)
+        /// It says nothing about the server.
+        case unknown
+    }
+
+    /// As in "HTTP/1.1 200".
+    private static let statusSize = 12
+
+    /// An IP address.
+    let host: String
+    let port: UInt16
+
+    private var endpoint: Endpoint { Endpoint(host: self.host, port: self.port) }
+
+    /// Runs `body` outside the tasks' threads. Returns nil if the task is cancelled first.
+    static func blocking<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value? {
+        let outcome = Mailbox(Once<Value>())
+        DispatchQueue(label: "goferbroke.port").async {
+            let result = body()
+            outcome.update { $0.set(result) }
+        }
+        return await outcome.next()
+    }
+
+    func run(_ check: AnnouncedCheck) async -> Outcome {
+        await Self.blocking { self.runBlocking(check, timeout: check.timeout) } ?? .unknown
+    }
+
+    func runBlocking(_ check: AnnouncedCheck, timeout: Duration) -> Outcome {
+        let deadline = ContinuousClock.now + timeout
+        var hints = addrinfo()
+        hints.ai_protocol = Int32(IPPROTO_TCP)
+        hints.ai_flags = AI_NUMERICHOST
+        var list: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(self.host, String(self.port), &hints, &list) == 0, let target = list?.pointee else { return .unknown }
+        defer { freeaddrinfo(list) }
+        let descriptor = socket(target.ai_family, target.ai_socktype, target.ai_protocol)
+        guard descriptor >= 0 else { return .unknown }
+        defer { close(descriptor) }
+        guard fcntl(descriptor, F_SETFD, FD_CLOEXEC) == 0, fcntl(descriptor, F_SETFL, O_NONBLOCK) == 0 else { return .unknown }
+        do throws(Errno) {
+            guard connect(descriptor, target.ai_addr, target.ai_addrlen) == 0 || errno == EINPROGRESS else { throw Errno(rawValue: errno) }
+            try Self.wait(for: POLLOUT, on: descriptor, until: deadline)
+            var code: Int32 = 0
+            var size = socklen_t(MemoryLayout<Int32>.size)
+            guard getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size) == 0, code == 0 else { throw Errno(rawValue: code) }
+            guard case .http(let path, _) = check else { return .passed }
+            return try self.get(path, on: descriptor, until: deadline)
+        } catch {
+            let faults: [Errno] = check == .port ? [.connectionRefused] : [.connectionRefused, .timedOut, .connectionReset, .brokenPipe]
+            return faults.contains(error) ? .failed("\(self.endpoint): \(error.description.lowercased())") : .unknown
+        }
+    }
+
+    private func get(_ path: String, on descriptor: Int32, until deadline: ContinuousClock.Instant) throws(Errno) -> Outcome {
+        let request = Array("GET \(path) HTTP/1.1\r\nHost: \(self.endpoint)\r\nConnection: close\r\n\r\n".utf8)
+        // It fits the buffer of a new socket.
+        guard send(descriptor, request, request.count, Int32(MSG_NOSIGNAL)) == request.count else { throw Errno(rawValue: errno) }
+        var answer: [UInt8] = []
+        var chunk = [UInt8](repeating: 0, count: 4_096)
+        while answer.count < Self.statusSize {
+            try Self.wait(for: POLLIN, on: descriptor, until: deadline)
+            let count = recv(descriptor, &chunk, chunk.count, 0)
+            guard count > 0 else { throw count == 0 ? Errno.connectionReset : Errno(rawValue: errno) }
+            answer += chunk.prefix(count)
+        }
+        let digits = String(decoding: answer.prefix(Self.statusSize).suffix(3), as: UTF8.self)
+        guard answer.starts(with: "HTTP/1.".utf8), let status = Int(digits) else { return .failed("the answer is not HTTP/1.x") }
+        return (200...299).contains(status) ? .passed : .failed("HTTP status \(status)")
+    }
+
+    private static func wait(for events: Int32, on descriptor: Int32, until deadline: ContinuousClock.Instant) throws(Errno) {
+        var end = pollfd(fd: descriptor, events: Int16(events), revents: 0)
+        let count = poll(&end, 1, Int32(clamping: max(.zero, deadline - .now).wholeMilliseconds))
+        guard count == 1 else { throw count == 0 ? Errno.timedOut : Errno(rawValue: errno) }
+    }
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+// Checks a client's rights and serves its request, whether that came over a connection or over HTTP.
+
+final class ClientDispatcher: Sendable {
+    private struct State {
+        weak var backend: (any ClientBackend)?
+    }
+
+    private struct Attached {
+        weak var agent: (any ClientAgent)?
+    }
+
+    let hasAgent: Bool
+    let services = ClientServices()
+    let binaryServer = Mutex<ClientBinaryMessage.Server?>(nil)
+    /// The dispatcher is made with its node.
+    let started = ClientTime.now()
+    /// The same moment of a clock that nobody sets.
+    let begin = ContinuousClock.now
+    private let state = Mutex(State())
+    private let attached = Observed<Attached?>(nil)
+
+    init(hasAgent: Bool) {
+        self.hasAgent = hasAgent
+    }
+
+    func attach(_ backend: any ClientBackend) {
+        self.state.withLock { $0.backend = backend }
+    }
+
+    func attach(_ agent: any ClientAgent) {
+        self.attached.update { $0 = Attached(agent: agent) }
+    }
+
+    func backend() throws(ClientFailure) -> any ClientBackend {
+        guard let backend = self.state.withLock({ $0.backend }) else { throw ClientFailure(.closed, "the node has stopped") }
+        return backend
+    }
+
+    /// Nil in a node that has none. It waits, because clients can reconnect before the agent of a new process has started.
+    func agent() async throws(ClientFailure) -> (any ClientAgent)? {
+        guard self.hasAgent else { return nil }
+        await self.attached.wait { $0 != nil }
+        guard let agent = self.attached.read({ $0?.agent }) else { throw ClientFailure(.closed, "the node is starting or has stopped") }
+        return agent
+    }
+
+    /// `origin` is nil for a request without a connection of the core.
+    func serve(_ message: any ServedRequest, access: ClientAccess, origin: ClientStream?) async throws(ClientFailure) -> ClientReply {
+        try access.check(message)
+        let isFiltered = access.filters(message)
+        let context = ClientContext(
+            dispatcher: self,
+            messaging: try self.backend().clientMessaging,
+            link: origin?.link ?? access.linkWithoutConnection,
+            access: access,
+            // The loop's thread must not send changes past the filter.
+            stream: isFiltered ? nil : origin
+        )
+        let reply = try await message.serve(in: context)
+        guard isFiltered, case .stream(let sendAll) = reply else { return reply }
+        return .stream { send throws(ClientFailure) in
+            try await sendAll { item throws(ClientFailure) in access.shows(item) ? try await send(item) : true }
+        }
+    }
+
+    func answerBinary(_ request: ClientRequest) async throws(ClientFailure) -> [UInt8] {
+        try request.access.checkFileTransfer()
+        let message = try ClientBinaryMessage(payload: request.payload)
+        guard let server = self.binaryServer.withLock({ $0 }) else {
+            throw ClientFailure(.noHandler, "this node has no file store; run it as gofer node with --data-directory")
+        }
+        return try await server.handler(message)
+    }
+}
+
+extension ClientReply {
+    /// Does the rest of the work in the caller's task, and returns the JSON of the last answer.
+    func complete(send: ClientSend) async throws(ClientFailure) -> [UInt8] {
+        switch self {
+        case .answer(let answer): return try ClientJSON.encode(answer)
+        case .call(let wait): return try ClientJSON.encode(try await wait())
+        case .stream(let sendAll):
+            let isComplete = try await sendAll(send)
+            return try ClientJSON.encode(EndAnswer(reason: Task.isCancelled ? "cancelled" : isComplete ? EndAnswer.complete : "closed"))
+        }
+    }
+}
+
+extension ClientAccess {
+    /// An id that no connection has. Requests with the same scope count as one client's, so that none can answer another scope's calls.
+    fileprivate var linkWithoutConnection: UInt64 { self.scope.map { UInt64(truncatingIfNeeded: $0.hashValue) | 1 << 63 } ?? 0 }
+}

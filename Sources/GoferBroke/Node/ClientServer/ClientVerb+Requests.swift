@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+// The type of each verb, and the way from a payload to a value of it.
+
+extension ClientVerb {
+    /// The switch has no default, so that a new verb does not compile until it has a type that the node serves.
+    package var requestType: any ServedRequest.Type {
+        switch self {
+        case .members: Requests.Members.self
+        case .get: Requests.Get.self
+        case .set: Requests.SetValue.self
+        case .delete: Requests.Delete.self
+        case .watch: Requests.Watch.self
+        case .events: Requests.Events.self
+        case .info: Requests.Info.self
+        case .explain: Requests.Explain.self
+        case .configShow: Requests.ConfigShow.self
+        case .configSet: Requests.ConfigSet.self
+        case .leave: Requests.Leave.self
+        case .list: Requests.List.self
+        case .join: Requests.Join.self
+        case .forget: Requests.Forget.self
+        case .monitor: Requests.Monitor.self
+        case .security: Requests.Security.self
+        case .tags: Requests.Tags.self
+        case .tagsSet: Requests.TagsSet.self
+        case .tagsDelete: Requests.TagsDelete.self
+        case .waitSynced: Requests.WaitSynced.self
+        case .request: Requests.Request.self
+        case .query: Requests.Query.self
+        case .event: Requests.Event.self
+        case .emit: Requests.Emit.self
+        case .userEvents: Requests.UserEvents.self
+        case .serve: Requests.Serve.self
+        case .answer: Requests.Answer.self
+        case .survey: Requests.Survey.self
+        case .trace: Requests.Trace.self
+        case .serveUpdate: Requests.ServeUpdate.self
+        case .sharedGet: Requests.SharedGet.self
+        case .sharedList: Requests.SharedList.self
+        case .sharedSet: Requests.SharedSet.self
+        case .sharedDelete: Requests.SharedDelete.self
+        case .sharedWatch: Requests.SharedWatch.self
+        case .sharedDeleteMany: Requests.SharedDeleteMany.self
+        case .sync: Requests.Sync.self
+        case .sharedSync: Requests.SharedSync.self
+        case .services: Requests.Services.self
+        case .servicesWatch: Requests.ServicesWatch.self
+        case .announce: Requests.Announce.self
+        case .announceRenew: Requests.AnnounceRenew.self
+        case .withdraw: Requests.Withdraw.self
+        case .reportHealth: Requests.ReportHealth.self
+        case .confirm: Requests.Confirm.self
+        case .sharedConfirm: Requests.SharedConfirm.self
+        case .capabilities: Requests.Capabilities.self
+        case .servicesAdd: Requests.ServicesAdd.self
+        case .servicesRemove: Requests.ServicesRemove.self
+        case .servicesDrain: Requests.ServicesDrain.self
+        case .servicesResume: Requests.ServicesResume.self
+        case .servicesReport: Requests.ServicesReport.self
+        case .servicesAwait: Requests.ServicesAwait.self
+        case .servicesOutputs: Requests.ServicesOutputs.self
+        }
+    }
+
+    package static let overHTTP = Self.allCases.filter { !$0.requestType.traits.contains(.notOverHTTP) }
+
+    package var isReadOnly: Bool { self.requestType.traits.contains(.readOnly) }
+    package var isStream: Bool { self.requestType.traits.contains(.stream) }
+}
+
+extension Requests {
+    /// Any bytes are safe.
+    package static func decode(_ payload: [UInt8]) throws(ClientFailure) -> any ServedRequest {
+        if let request = SimpleRequest(payload: payload)?.typed { return request }
+        let decoder = try RequestDecoder(payload: payload)
+        return try decoder.request(decoder.verb.requestType)
+    }
+}
+
+extension SimpleRequest {
+    var typed: (any ServedRequest)? {
+        switch (self.verb, self.group, self.key, self.value) {
+        case (.watch, let group, let key, _): return Requests.Watch(group: group, key: key)
+        case (.delete, let group?, let key?, _): return Requests.Delete(group: group, key: key)
+        case (.sharedDelete, let group?, let key?, _): return Requests.SharedDelete(group: group, key: key)
+        case (.get, let group?, let key?, _): return Requests.Get(node: self.node, group: group, key: key)
+        case (.set, let group?, let key?, let value?):
+            return Requests.SetValue(group: group, key: key, type: self.type, value: value, ttlMilliseconds: self.ttlMilliseconds)
+        case (.sharedSet, let group?, let key?, let value?):
+            return Requests.SharedSet(group: group, key: key, type: self.type, value: value, ttlMilliseconds: self.ttlMilliseconds)
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the node's side of a verb gets and returns.
+
+/// A request with the code that serves it.
+package protocol ServedRequest: ClientRequestMessage {
+    /// Does the part that must keep its place among the client's requests. The client's rights have been checked.
+    func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply
+}
+
+/// Sends an element of a stream, and waits while the client reads slowly. Returns false if the stream must end.
+package typealias ClientSend = (ClientItem) async throws(ClientFailure) -> Bool
+
+/// An answer, or the rest of the work, which runs beside the client's later requests.
+package enum ClientReply: Sendable {
+    package typealias Answer = any Encodable & Sendable
+
+    case answer(Answer)
+    /// Waits for other members, and returns the answer.
+    case call(@Sendable () async throws(ClientFailure) -> Answer)
+    /// Returns whether a finite stream has sent all of its elements.
+    case stream(@Sendable (ClientSend) async throws(ClientFailure) -> Bool)
+
+    static var empty: Self { .answer([String: String]()) }
+
+    static func endless(_ body: @escaping @Sendable (ClientSend) async throws(ClientFailure) -> Void) -> Self {
+        .stream { send throws(ClientFailure) in
+            try await body(send)
+            return false
+        }
+    }
+
+    static func items(isFinite: Bool, _ open: @escaping @Sendable () async throws(ClientFailure) -> ClientItems) -> Self {
+        .stream { send throws(ClientFailure) in
+            let items = try await open()
+            while !Task.isCancelled, let item = try await items() {
+                guard try await send(item) else { return false }
+            }
+            return isFinite
+        }
+    }
+}
+
+/// Where a request comes from, and the node that serves it. It does not keep the node alive.
+package struct ClientContext: Sendable {
+    let dispatcher: ClientDispatcher
+    let messaging: ClientMessaging
+    let link: UInt64
+    let access: ClientAccess
+    /// Where the loop's thread may send the elements of a stream itself.
+    let stream: ClientStream?
+
+    func backend() throws(ClientFailure) -> any ClientBackend { try self.dispatcher.backend() }
+}

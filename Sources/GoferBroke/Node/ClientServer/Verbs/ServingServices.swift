@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+// Serves the verbs with which an application finds and announces service instances.
+
+extension Requests.Services: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        .stream { send throws(ClientFailure) in
+            if self.unverified == true { return try await context.messaging.listUnverified(named: self.name, send: send) }
+            return try await context.messaging.listServices(named: self.name, send: send)
+        }
+    }
+}
+
+extension Requests.ServicesWatch: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        .endless { send throws(ClientFailure) in try await context.messaging.watchServices(self, send: send) }
+    }
+}
+
+extension Requests.Announce: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        let lease = try Requests.duration(self.leaseMilliseconds, field: "lease_ms") ?? Self.defaultLease
+        guard self.output == nil || self.health != nil else {
+            throw ClientFailure(.badRequest, "announce takes \"output\" only together with \"health\"")
+        }
+        let checks = self.checks ?? []
+        if !checks.isEmpty { try await self.requireReachable(in: context) }
+        let report = self.health.map { HealthReport(word: $0, output: self.output) }
+        try await context.perform(.announce(self.instance, report, lease: lease, self.ages, checks: checks))
+        return .answer(["id": self.instance.instanceID])
+    }
+
+    private static let defaultLease = Duration.seconds(20)
+    /// About 35 years, so that no arithmetic overflows.
+    private static let ageMax: UInt64 = 1 << 40
+
+    private var ages: InstanceRequest.Ages? {
+        guard self.ageMilliseconds != nil || self.reportAgeMilliseconds != nil else { return nil }
+        return InstanceRequest.Ages(
+            announcement: .milliseconds(min(self.ageMilliseconds ?? 0, Self.ageMax)),
+            report: .milliseconds(min(self.reportAgeMilliseconds ?? 0, Self.ageMax))
+        )
+    }
+
+    /// A server may be where its callers reach it and the node does not. A check would then withdraw it for good.
+    private func requireReachable(in context: ClientContext) async throws(ClientFailure) {
+        guard let agent = try await context.dispatcher.agent() else {
+            throw ClientFailure(.checkRefused, "a node inside an application runs no checks; report the instance's health instead")
+        }
+        let instances = try context.messaging.node().ownInstances
+        do throws(GoferBrokeError) {
+            try self.instance.definition.validate()
+            if try await instances.read({ $0.checksEndpoint(of: self.instance) }) { return }
+        } catch {
+            throw ClientFailure(error)
+        }
+        try await agent.requireReachable(self.instance.endpoint)
+    }
+}
+
+extension Requests.AnnounceRenew: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        try await context.perform(.renew)
+        return .empty
+    }
+}
+
+extension Requests.Withdraw: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        .answer(["removed": try await context.perform(.withdraw(InstanceID(self.id))).hasEndedLastHold])
+    }
+}
+
+extension Requests.ReportHealth: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        try await context.perform(.report(HealthReport(word: self.health, output: self.output), InstanceID(self.id), check: self.check))
+        return .empty
+    }
+}
+
+extension ClientContext {
+    @discardableResult
+    fileprivate func perform(_ request: InstanceRequest.Client) async throws(ClientFailure) -> InstanceOutcome {
+        let instances = try self.messaging.node().ownInstances
+        do {
+            return try await instances.perform(.client(request, link: self.link, self.access))
+        } catch {
+            throw ClientFailure(error)
+        }
+    }
+}
+
+extension HealthReport {
+    private static let outputSizeMax = 1_024
+
+    init(word: String, output: String?) {
+        self.init(
+            ServiceInstance.Health(rawValue: word),
+            output: String(decoding: (output ?? "").utf8.prefix(Self.outputSizeMax), as: UTF8.self)
+        )
+    }
+}

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// Serves the verbs for the members' own values.
+
+extension Requests.Get: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        .answer(try context.backend().clientValue(node: self.node, group: self.group.label, key: self.key.label))
+    }
+}
+
+extension Requests.List: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        .items(isFinite: true) { () throws(ClientFailure) in
+            try context.backend().clientList(owner: self.node, group: self.group?.label, key: self.key?.label)
+        }
+    }
+}
+
+extension Requests.Watch: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        .items(isFinite: false) { () throws(ClientFailure) in
+            guard self.marksSynced == true else {
+                return try context.backend().clientWatch(group: self.group?.label, key: self.key?.label, stream: context.stream)
+            }
+            let filter = ChangeFilter(group: self.group?.label, key: self.key?.label)
+            let watcher = Watcher(filter, of: try context.messaging.node(), stream: context.stream, marksSynced: true)
+            return { await watcher.nextUpdate().map { $0.change.map { ClientItem($0) } ?? .synced } }
+        }
+    }
+}
+
+extension Requests.SetValue: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        try self.checkOptions(in: context)
+        let answer = try await self.set(in: context)
+        if self.sync == true { try await context.backend().clientSync(group: self.group.label, key: self.key.label) }
+        return try self.reply(answer, in: context)
+    }
+
+    private func set(in context: ClientContext) async throws(ClientFailure) -> DeltaAnswer {
+        let type = try self.valueType()
+        let bytes = try self.valueBytes()
+        let timeToLive = try Requests.duration(self.ttlMilliseconds, field: "ttl_ms")
+        if self.ifBytes != nil || self.ifAbsent == true {
+            return try await context.messaging.replace(
+                self,
+                group: self.group.label,
+                key: self.key.label,
+                with: (type, bytes),
+                timeToLive: timeToLive
+            )
+        }
+        return try await context.backend().clientSet(
+            group: self.group.label,
+            key: self.key.label,
+            type: type,
+            bytes: bytes,
+            timeToLive: timeToLive,
+            isOrdered: self.ordered == true
+        )
+    }
+}
+
+extension Requests.Delete: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        try self.checkOptions(in: context)
+        let backend = try context.backend()
+        let answer: KeyAnswer
+        do {
+            answer = try await backend.clientDelete(group: self.group.label, key: self.key.label)
+        } catch {
+            // This may be the retry of a deletion that is in effect but still not on disk.
+            if self.sync == true, error.code == .notFound { try await backend.clientSync(group: self.group.label, key: self.key.label) }
+            throw error
+        }
+        if self.sync == true { try await backend.clientSync(group: self.group.label, key: self.key.label) }
+        return try self.reply(answer, in: context)
+    }
+}
+
+extension Requests.Sync: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        try await context.messaging.sync(isShared: false)
+        return .answer(["stored": true])
+    }
+}
+
+extension Requests.Confirm: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        let wanted = ClientMessaging.Confirmation(verb: self.verb, wait: self.wait, timeout: try self.callTimeout())
+        return .call { () throws(ClientFailure) in try await context.messaging.confirm(self.groups, wanted) }
+    }
+}
+
+extension ChangeRequest {
+    /// Refuses what could never be done, before the change is made.
+    func checkOptions(in context: ClientContext) throws(ClientFailure) {
+        guard self.wait != nil || self.timeoutMilliseconds == nil else {
+            throw ClientFailure(.badRequest, "\(self.verb.rawValue) takes \"timeout_ms\" only together with \"wait\"")
+        }
+        _ = try self.callTimeout()
+        guard self.sync == true, try !context.backend().clientHasDataDirectory else { return }
+        throw ClientFailure(.dataDirectory, "nothing was changed: sync needs a data directory; start the node with --data-directory")
+    }
+}
+
+extension ChangeRequest where Self: KeyRequest {
+    /// With `wait`, the answer to a change gets a receipt.
+    func reply(_ change: any ChangeAnswer, in context: ClientContext) throws(ClientFailure) -> ClientReply {
+        guard let wait else { return .answer(change) }
+        let timeout = try self.callTimeout()
+        return .call { [verb, name] () throws(ClientFailure) in
+            var answer = change
+            answer.receipt = try await context.messaging.receipt(of: verb, group: name.group, key: name.key, wait: wait, timeout: timeout)
+            return answer
+        }
+    }
+}

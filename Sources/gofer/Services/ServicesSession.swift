@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+// Sends the requests of `gofer services`.
+
+internal import GoferBroke
+internal import GoferBrokeAgent
+internal import GoferBrokeConfiguration
+
+struct ServicesSession {
+    private let session: NodeSession
+    private let timeout: Duration
+
+    init(_ client: ClientOptions) throws(CommandFailure) {
+        self.timeout = try client.callTimeout()
+        self.session = try client.session(timeout: self.timeout + .seconds(5))
+    }
+
+    var node: String { self.session.node }
+
+    func call<Answer: Decodable>(_ given: some TimedRequest, _ type: Answer.Type) throws(CommandFailure) -> Answer {
+        var request = given
+        request.timeoutMilliseconds = UInt64(self.timeout.wholeMilliseconds)
+        return try self.session.ask(request, type).answer
+    }
+
+    func ask(_ request: some ServicesRequest) throws -> ServiceAnswer {
+        do {
+            return try self.askAnyRelease(request)
+        } catch let error as CommandFailure where error.failure.code == .noHandler {
+            let advice = "it is an application or an older release; change its tag service.NAME with gofer tags instead"
+            throw CommandFailure(.failed, .noHandler, "node \(self.node.quoted) does not manage services: \(advice)")
+        }
+    }
+
+    /// Without `member`, it changes the node that the client is connected to.
+    func changeDrains(of names: [String], on member: String?, isDrain: Bool) throws -> ServiceAnswer {
+        if let member, member != self.node { return try self.changeDrains(of: names, inApplication: member, isDrain: isDrain) }
+        do {
+            return try isDrain ? self.ask(Requests.ServicesDrain(names: names)) : self.ask(Requests.ServicesResume(names: names))
+        } catch let error as CommandFailure where error.failure.code == .noHandler {
+            return try self.changeDrains(of: names, inApplication: self.node, isDrain: isDrain)
+        }
+    }
+
+    /// Through the topic that the library serves in every language.
+    private func changeDrains(of names: [String], inApplication member: String, isDrain: Bool) throws -> ServiceAnswer {
+        let word = isDrain ? "drain" : "resume"
+        for text in names.isEmpty ? [word] : names.map({ "\(word) \($0)" }) {
+            let request = Requests.Request(node: member, name: ServiceInstance.drainTopic, payload: ClientPayload(Array(text.utf8)))
+            do {
+                _ = try self.call(request, ReplyAnswer.self)
+            } catch {
+                switch error.failure.code {
+                case .noHandler:
+                    let advice = "it is an older release; run the command on that node, or change its tag service.NAME with gofer tags"
+                    throw CommandFailure(.failed, .noHandler, "node \(member.quoted) does not manage services by request: \(advice)")
+                case .handlerFailed:
+                    let cause = "it has no such instance, or it is a gofer node, which only its own clients can change (use --node)"
+                    throw CommandFailure(.failed, .handlerFailed, "node \(member.quoted) refused \(text.quoted): \(cause)")
+                default: throw error
+                }
+            }
+        }
+        if let answer = try? self.ask(Requests.ServicesAwait(node: member, names: names, isDrained: isDrain)) { return answer }
+        let advice = "to wait, use --member on a gofer node"
+        guard !isDrain else { return ServiceAnswer(showing: [], unconfirmed: ["all; \(advice)"]) }
+        return ServiceAnswer(showing: [], notes: ["the instances are resumed, but may not be healthy yet; \(advice)"])
+    }
+}

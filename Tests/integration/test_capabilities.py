@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What a node says about its verbs, and the two forms of the requests of gofer services."""
+
+import json
+import re
+
+from client import StreamClient
+from support import ROOT, Case
+
+
+class CapabilityTests(Case):
+    def setUp(self):
+        super().setUp()
+        self.node = self.place.found("n1")
+        self.client = self.enterContext(StreamClient(self.node.socket))
+        self.verbs = self.client.ask(verb="capabilities")["verbs"]
+
+    def test_the_page_has_every_verb_and_field(self):
+        self.assertIn("checks", self.verbs["announce"])
+        names = set(re.findall(r'(?:[`"]|### )(\w+)', (ROOT / "docs/CLIENT.md").read_text()))
+        for verb, fields in self.verbs.items():
+            self.assertEqual({verb, *fields} - names, set(), verb)
+
+    def test_a_bad_request_has_a_cause(self):
+        for verb, fields in self.verbs.items():
+            error = self.client.ask(verb=verb, later=1)["error"]
+            self.assertEqual((error["code"], error["cause"]), ("bad_request", "unknown_field"), verb)
+            for field in fields:
+                error = self.client.ask(verb=verb, **{field: None})["error"]
+                self.assertEqual((error["code"], error["cause"]), ("bad_request", "invalid_request"), (verb, field))
+
+    def test_the_topic_of_released_commands_answers_like_the_verbs(self):
+        def on_topic(op, **fields):
+            payload = json.dumps({"op": op, "names": [], "ports": {}} | fields)
+            return json.loads(self.client.ask(verb="request", node="n1", name="gofer.services", payload=payload)["payload"])
+
+        web = {"id": "web", "service": "web", "port": 80, "tags": [], "metadata": {}, "weight": 1, "checks": []}
+        self.assertEqual(self.client.ask(verb="services_add", instances=[web]), on_topic("add", ports={"web": 80}))
+        for op, health in (("drain", "draining"), ("resume", "healthy")):
+            answer = on_topic(op, names=["web"])
+            self.assertEqual(answer["services"][0]["health"], health)
+            self.assertEqual(self.client.ask(verb=f"services_{op}", names=["web"]), answer)
+        on_topic("remove", names=["web"])
+        self.assertEqual(self.client.ask(verb="services_remove", names=["web"])["error"]["code"], "not_found")
+
+    def test_one_command_adds_hundreds_of_services(self):
+        self.assert_exit(self.node.ask("services", "add", *(f"service-{number}=8000" for number in range(400))), 0)
+        self.assertEqual(len(self.node.ask("services", "--json").json["services"]), 400)
