@@ -254,7 +254,7 @@ class GeventTests(RecipeCase):
         self.assert_exit(self.place.gofer("cert", "init", "--cluster", "test", "--dir", "ca"), 0)
         self.start(command_of("gunicorn", "--worker-class gevent --workers 1 --certfile ca/ca.crt --keyfile ca/ca.key"))
         [instance] = self.carts.instances
-        self.assertEqual([check.kind for check in instance.checks], ["http"])
+        self.assertEqual([check.kind for check in instance.checks], ["https"])
 
 
 class UwsgiTests(RecipeCase):
