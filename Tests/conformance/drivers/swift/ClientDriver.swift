@@ -9,6 +9,7 @@ actor ClientDriver {
 
     private let discovery: any GossipDiscovery
     private let allowStale: Bool
+    private let webServer: WebServer
     private var announcement: Announcement?
     private var flag: FollowedValue<Bool>?
     private var group: FollowedGroup?
@@ -31,6 +32,7 @@ actor ClientDriver {
     private init(settings: [String: String]) throws {
         let logger = Logger(label: "driver") { _ in LogLines() }
         self.allowStale = settings["Stale"] == "true"
+        self.webServer = WebServer(healthPath: settings["HealthPath"] ?? "")
         if settings["StandIn"] == "true" {
             self.discovery = FakeClient(logger: logger)
         } else {
@@ -65,6 +67,7 @@ actor ClientDriver {
         case "announce-as":
             self.announcement = try await self.discovery.announce(ServiceDefinition(word[0], port: parse(word[1]), id: word[2]))
         case _ where verb.hasPrefix("stand-in-"): return try need(self.discovery as? FakeClient).perform(verb, word)
+        case _ where verb.hasPrefix("http-"): try await self.webServer.perform(verb, word, discovery: self.discovery)
         case "report": try await need(self.announcement).report(.init(rawValue: word[0]), output: word[1])
         case "withdraw": try await need(self.announcement).withdraw()
         case "follow":
