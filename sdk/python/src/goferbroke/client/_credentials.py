@@ -87,7 +87,7 @@ class CredentialFile:
             if re.fullmatch("[0-9a-fA-F]{64}", word):
                 keys.append(bytes.fromhex(word))
             elif re.fullmatch("[A-Za-z0-9+/_-]{42}[AEIMQUYcgkosw048]=?", word):  # No encoder sets the last two bits.
-                keys.append(base64.urlsafe_b64decode(word[:43] + "="))
+                keys.append(base64.b64decode(word[:43].replace("-", "+").replace("_", "/") + "="))
             else:
                 raise self.refusal(f"line {number} is not a key of 32 bytes in base64 or hexadecimal; make one with `gofer keygen`")
         return "goferbroke-" + hashlib.sha256(b"goferbroke key id" + keys[0]).hexdigest()[:8], keys[0]
