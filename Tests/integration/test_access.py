@@ -251,7 +251,7 @@ class ScopedTokenTests(AccessCase):
         flags = ("--node", f"127.0.0.1:{client_port(self.node)}", "--token-file", self.place.file("own", f"{CART} {RULES}\n"))
         self.assert_exit(self.place.gofer("wait", "--service", "prices", *flags), 0)
         self.assert_exit(self.place.gofer("shared", "set", "flags", "on", "x", *flags), 1, "write:value:flags/on")
-        self.assert_exit(self.place.gofer("services", "resume", "prices", *flags), 1, "reserved")
+        self.assert_exit(self.place.gofer("services", "resume", "prices", *flags), 1, "cannot use services_resume")
 
 
 @unittest.skipUnless(os.geteuid() == 0, "connecting as another user needs root")

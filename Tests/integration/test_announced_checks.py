@@ -75,6 +75,12 @@ class AnnouncedCheckTests(Case):
         self.assertEqual(self.instances()[0]["output"], "HTTP status 503")
         server.status = 200
         self.wait_for("healthy")
+        # After a crash of the node, "starting" would end the fallback of its callers.
+        self.node.kill()
+        self.start()
+        self.announce(TCP, HEALTH)
+        self.node.expect("service is healthy")
+        self.assertNotIn("service is starting", self.node.text)
 
     def test_a_server_that_the_node_cannot_reach_is_refused(self):
         self.listen("127.0.0.2")
@@ -107,8 +113,15 @@ class AnnouncedCheckTests(Case):
         listener.setblocking(False)
         self.assertRaises(BlockingIOError, listener.accept)
 
-        self.start("--consul-check-network", f"{other}/32", name="open", host=hosts.address(1))
+        self.start("--consul-check-network", f"{other}/32", name="open")
         self.assertEqual(self.announce(TCP, address=other), {"id": "cart"})
-        # Loopback stands in for the node's address.
+        interrupt(self.node, signal.SIGUSR2)
+        self.start(name="open")
+        self.assertEqual(self.announce(TCP, address=other)["error"]["code"], "check_refused")
+
+    def test_another_program_on_loopback_does_not_stand_in_for_the_server(self):
+        self.start(name="n2", host="127.0.0.2")
         self.listen()
-        self.assertEqual(self.announce(TCP), {"id": "cart"})
+        with self.listen("127.0.0.2", self.port):
+            self.assertEqual(self.announce(TCP), {"id": "cart"})
+        self.wait_for("failing")

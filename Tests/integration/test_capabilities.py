@@ -36,6 +36,7 @@ class CapabilityTests(Case):
 
         web = {"id": "web", "service": "web", "port": 80, "tags": [], "metadata": {}, "weight": 1, "checks": []}
         self.assertEqual(self.client.ask(verb="services_add", instances=[web]), on_topic("add", ports={"web": 80}))
+        self.assertEqual(self.client.ask(verb="services_add", instances=[web | {"adress": "a"}])["error"]["cause"], "unknown_field")
         for op, health in (("drain", "draining"), ("resume", "healthy")):
             answer = on_topic(op, names=["web"])
             self.assertEqual(answer["services"][0]["health"], health)

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decodes a request strictly: an unknown, missing or null field is refused by name, and no integer is rounded.
 
+internal import GoferBrokeConfiguration
+
 /// The name of any field.
 struct JSONField: CodingKey {
     var stringValue: String
@@ -93,6 +95,11 @@ final class RequestDecoder {
                 except: ClientInstance.CodingKeys.allCases.map(\.rawValue),
                 hint: "\"\(name)\" must be \(ClientInstance.expected)"
             )
+        case is [ServiceRegistration]:
+            let known = ["id", "service", "port", "tags", "metadata", "weight", "checks", "address"]
+            for element in try self.fields.decode([JSONFields].self, forKey: field) {
+                try element.container.refuseFields(except: known, hint: "an instance takes \(known.joined(separator: ", "))")
+            }
         default: break
         }
         return value
@@ -128,6 +135,7 @@ final class RequestDecoder {
         case is ClientWait.Type: ClientWait.expected
         case is ClientInstance.Type: ClientInstance.expected
         case is [AnnouncedCheck].Type: "an array of objects with kind, and with path for http and https"
+        case is [ServiceRegistration].Type: "an array of objects with id, service, port, tags, metadata, weight and checks"
         case is [InstanceKey].Type: "an array of objects with service, node and id"
         case is [ClientKeyGroup].Type: "an array of objects with group and keys"
         default: "as docs/CLIENT.md describes it"

@@ -15,24 +15,14 @@ struct AnnouncedProbe {
         self.node = node
     }
 
-    /// Behind NAT, the node's address is not one of this machine, so loopback stands in for it.
-    private var hosts: [String] {
-        if let address = self.instance.address { return [address] }
-        let loopback = ["127.0.0.1", "::1"]
-        guard let own = self.node.member(named: self.node.name)?.address?.host else { return loopback }
-        return [own] + loopback.filter { $0 != own }
-    }
-
-    /// The first host that accepts the connection decides. If none does, the first one that may be used does.
+    /// It tries no second host after a refusal, because another program may have the same port there.
     func run() async -> CheckResult {
-        var failures: [CheckResult] = []
-        for host in self.hosts {
-            let result = await self.run(at: host)
-            guard let obstacle = result.obstacle else { return result }
-            failures.append(result)
-            if obstacle == .other { break }
-        }
-        return failures.first { $0.obstacle != .notAllowed } ?? failures[0]
+        if let address = self.instance.address { return await self.run(at: address) }
+        let host = self.node.member(named: self.node.name)?.address?.host ?? "127.0.0.1"
+        let result = await self.run(at: host)
+        guard result.obstacle == .notAllowed else { return result }
+        // Behind NAT, the node's address is not one of this machine, so loopback stands in for it.
+        return await self.run(at: host.contains(":") ? "::1" : "127.0.0.1")
     }
 
     private func run(at host: String) async -> CheckResult {

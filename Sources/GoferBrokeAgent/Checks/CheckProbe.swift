@@ -138,8 +138,7 @@ package struct CheckProbe: Sendable {
         case .shortage: result.couldNotStart = true
         case .refused: result.obstacle = .refused
         case .addressNotAllowed: result.obstacle = .notAllowed
-        case .cannotConnect: result.obstacle = .other
-        case .tls, .timedOut, .connectionLost, .notHTTP, .tooLarge, .cancelled: break
+        case .cannotConnect, .tls, .timedOut, .connectionLost, .notHTTP, .tooLarge, .cancelled: break
         }
         return result
     }

@@ -6,12 +6,10 @@ package struct CheckResult: Sendable, Hashable {
     /// The most bytes of a response body or of a command's output that ``output`` quotes.
     static let quoteSizeMax = 1024
 
-    /// Why an HTTP or TCP check made no connection.
+    /// Why an HTTP or TCP check made no connection, if that is certain. A timeout is not.
     enum Obstacle {
         case refused
         case notAllowed
-        /// For example, a timeout or a failed name lookup.
-        case other
     }
 
     package var passed: Bool

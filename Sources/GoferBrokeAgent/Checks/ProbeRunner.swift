@@ -73,6 +73,7 @@ final class ProbeRunner: Sendable {
     private func pass(_ result: CheckResult, of probe: Probe) async {
         guard !Task.isCancelled else { return }
         guard !result.couldNotStart else { return self.reportNotStarted(probe, cause: result.cause) }
+        if probe.announced != nil, result.obstacle == .notAllowed { return self.reportNotStarted(probe, cause: result.cause) }
         guard probe.announced != .port || result.passed || result.obstacle == .refused else { return }
         var health: ServiceInstance.Health = result.passed ? .healthy : .failing
         if let status = result.status, status == probe.check.warningStatus { health = .warning }
@@ -85,7 +86,7 @@ final class ProbeRunner: Sendable {
             Problem.Code(rawValue: "check_not_started"),
             message: "the node cannot run a health check, so its instance keeps its last state",
             detail: "\(probe.instance.id): \(cause)",
-            advice: "remove the cause: raise the node's limit of open files, processes or memory, or correct CheckCAFile",
+            advice: "remove the cause: raise the node's limit of open files, processes or memory, or correct the settings of checks",
             quietTime: probe.settings.interval * 2 + probe.settings.timeout
         )
     }

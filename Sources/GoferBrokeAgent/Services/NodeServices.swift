@@ -83,9 +83,15 @@ package final class NodeServices: Sendable {
         self.writer?.rewrite()
     }
 
-    package func requireReachable(_ instance: ServiceRegistration) async throws(ClientFailure) {
+    package func requireReachable(_ instance: ServiceRegistration, wasReached: Bool) async throws(ClientFailure) {
         let result = await AnnouncedProbe(check: .port, of: instance, on: self.node).run()
-        guard result.passed else { throw ClientFailure(.checkRefused, "the node cannot check the instance: \(result.cause)") }
+        guard result.passed || (wasReached && result.obstacle != .notAllowed) else {
+            throw ClientFailure(.checkRefused, "the node cannot check the instance: \(result.cause)")
+        }
+    }
+
+    package func passes(_ check: AnnouncedCheck, of instance: ServiceRegistration) async -> Bool {
+        await AnnouncedProbe(check: check, of: instance, on: self.node).run().passed
     }
 
     private func planRevocation() {

@@ -19,7 +19,13 @@ import Testing
     private func announce(_ checks: [AnnouncedCheck], link: UInt64 = 1, port: UInt16 = 80, ttl: UInt32? = nil) throws {
         var instance = ClientInstance(service: "web", port: port, id: "w")
         instance.ttlMilliseconds = ttl
-        try self.bench.send(.client(.announce(instance, nil, lease: .seconds(20), nil, checks: checks), link: link, .readWrite))
+        try self.bench.send(
+            .client(
+                .announce(instance, nil, lease: .seconds(20), nil, checks: checks, havePassed: checks == [.port]),
+                link: link,
+                .readWrite
+            )
+        )
     }
 
     private func probe(_ check: AnnouncedCheck, _ results: ServiceInstance.Health...) throws {
@@ -43,6 +49,7 @@ import Testing
         #expect(self.health == .healthy)
         try self.announce([.port, self.path], link: 3, port: 81)
         #expect(self.health == .starting)
+        try self.probe(.port, .healthy)
         try self.probe(self.path, .healthy)
         #expect(self.health == .healthy)
     }
@@ -52,6 +59,7 @@ import Testing
         try self.announce([.port], ttl: ttl)
         try self.probe(.port, .failing, .failing)
         try self.announce([.port], link: 2, ttl: ttl)
+        try self.announce([], link: 3, ttl: ttl)
         try self.bench.send(.client(.report(HealthReport(.warning), self.id, check: nil), link: 1, .readWrite))
         #expect(self.health == .failing)
         try self.probe(.port, .healthy)
@@ -88,6 +96,7 @@ import Testing
     @Test(arguments: [ServiceInstance.Health.healthy, .failing])
     func anAnnouncedRestartKeepsTheirResults(result: ServiceInstance.Health) throws {
         try self.announce([.port, self.path])
+        try self.probe(.port, .healthy)
         try self.probe(self.path, result, result)
         try self.bench.restart(isAnnounced: true)
         #expect(self.health == result)

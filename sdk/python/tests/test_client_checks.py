@@ -43,16 +43,16 @@ class Rules(unittest.TestCase):
 
     def test_a_full_backlog_is_no_failure_even_if_the_announced_address_refuses(self):
         listener = self.enterContext(socket.create_server(("127.0.0.1", 0), backlog=0))
-        check = PortCheck(Target("127.0.0.3", listener.getsockname()[1], is_own_address=True))
+        check = PortCheck(Target("127.0.0.3", listener.getsockname()[1]))
         self.assertIs(check.run().verdict, PASSED)
         with mock.patch.object(PortCheck, "timeout", 0.05):
             self.assertEqual({check.run().verdict for _ in range(4)} - {PASSED}, {UNDECIDED})
         listener.close()
         self.assertIs(check.run().verdict, FAILED)
 
-    def test_another_program_on_loopback_does_not_stand_for_a_server_with_its_own_address(self):
+    def test_another_program_on_loopback_does_not_stand_for_the_server(self):
         port = self.enterContext(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
-        check = PortCheck(Target("127.0.0.3", port, is_own_address=True))
+        check = PortCheck(Target("127.0.0.3", port))
         with socket.create_server(("127.0.0.3", port)):
             self.assertIs(check.run().verdict, PASSED)
         self.assertIs(check.run().verdict, FAILED)
@@ -164,3 +164,17 @@ class WithNode(ClientTest):
                 self.expect(health)
                 self.assertFalse(any(self.sent_checks()))
         self.assertEqual(sum("the node cannot check" in line for line in logs.output), 1)
+
+    def test_a_closed_port_is_not_offered_to_a_node_that_has_restarted(self):
+        self.offer()
+        self.expect("healthy")
+        self.kill(self.node)
+        self.server.server_close()
+        self.requests.clear()
+        with self.assertLogs("goferbroke", "WARNING"):
+            self.node = self.start()
+            self.expect("failing")
+        unchecked = [fields.get("health") for verb, fields in self.requests if verb == "announce" and "checks" not in fields]
+        self.assertEqual(set(unchecked), {"failing"})
+        self.enterContext(socket.create_server(self.server.server_address))
+        self.expect("healthy")

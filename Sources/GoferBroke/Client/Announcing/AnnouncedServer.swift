@@ -62,8 +62,9 @@ private struct Announcer: Service {
         try self.validate()
         // Behind a mapped port, the node would reach the container's proxy, which accepts connections without the server.
         let client = self.port.number == self.definition.port ? self.discovery as? GossipClient : nil
-        let checks = ServerChecks(try self.checks(), runner: client == nil ? .thisProcess : .node, logger: self.logger)
-        guard let server = await cancelWhenGracefulShutdown({ await self.waitForServer(passing: checks.all) }) else { return }
+        let wanted = try self.checks()
+        guard let server = await cancelWhenGracefulShutdown({ await self.waitForServer(passing: wanted) }) else { return }
+        let checks = ServerChecks(wanted, of: server, runner: client == nil ? .thisProcess : .node, logger: self.logger)
         // A shutdown does not interrupt this call: the node may have the instance already, and it must then settle.
         let announcement =
             if let client {
@@ -74,7 +75,7 @@ private struct Announcer: Service {
         await cancelWhenGracefulShutdown {
             await withDiscardingTaskGroup { group in
                 group.addTask { await self.checkAddress(of: announcement) }
-                await checks.run(on: server, for: announcement)
+                await checks.run(for: announcement)
             }
         }
         let stopped = ContinuousClock.now
@@ -101,10 +102,11 @@ private struct Announcer: Service {
 
     /// Returns nil if the task is cancelled first.
     private func waitForServer(passing checks: [AnnouncedCheck]) async -> LocalServer? {
+        let host = await self.expectedHost()
         var backoff = ReconnectBackoff()
         var warnsAt: ContinuousClock.Instant? = .now + Self.patience
         while !Task.isCancelled {
-            let server = await self.port.server()
+            let server = await self.port.server(at: host)
             var outcome = LocalServer.Outcome.passed
             for check in checks where check != .port { outcome = await server?.run(check) ?? .unknown }
             if let server, outcome == .passed { return server }
@@ -115,6 +117,14 @@ private struct Announcer: Service {
             try? await Task.sleep(for: backoff.next())
         }
         return nil
+    }
+
+    /// Nil if the node is away.
+    private func expectedHost() async -> String? {
+        if let address = self.definition.address, !address.isEmpty { return address }
+        var members = (self.discovery as? any ClusterNode)?.members
+        if let client = self.discovery as? GossipClient { members = try? await client.members() }
+        return members?.first(where: \.isSelf)?.address?.host
     }
 
     private func warnOfWait(_ outcome: LocalServer.Outcome) {

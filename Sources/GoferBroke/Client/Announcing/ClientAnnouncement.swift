@@ -143,12 +143,14 @@ final class ClientAnnouncement: AnnouncementBackend {
     /// Calls `send` with the checks for as long as nodes take them, and otherwise with nil.
     private func tryChecks(on link: ClientLink, _ send: ([AnnouncedCheck]?) async throws -> Void) async throws {
         guard let checks, checks.areRunByNode else { return try await send(nil) }
+        var cause = "the node is of release 0.5 or earlier, or runs inside an application"
         do {
             if try await link.capabilities().has(.checks, of: Requests.Announce.self) { return try await send(checks.all) }
-            checks.takeOver(because: "the node is of release 0.5 or earlier, or runs inside an application")
         } catch let failure as ClientFailure where failure.code == .checkRefused {
-            checks.takeOver(because: failure.message)
+            cause = failure.message
         }
+        // Only a withdrawn announcement refuses the note, and that needs none.
+        await checks.takeOver(because: cause) { try? self.note(.failing, output: $0) }
         try await send(nil)
     }
 

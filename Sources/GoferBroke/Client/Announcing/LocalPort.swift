@@ -23,9 +23,12 @@ struct LocalPort: Sendable {
         if let announcedHost, announcedHost.hasPrefix("127.") { self.loopbackHosts.append(announcedHost) }
     }
 
-    /// Nil if it accepts no connections.
-    func server() async -> LocalServer? {
-        await LocalServer.blocking { self.onLoopback ?? self.elsewhere } ?? nil
+    /// Nil if it accepts no connections. The instance's `host` comes first, because another program may have the port on loopback.
+    func server(at host: String?) async -> LocalServer? {
+        await LocalServer.blocking {
+            let own = [host].compactMap { $0 }.filter { $0.hasPrefix("127.") || Self.interfaceHosts().contains($0) }
+            return self.firstThatAccepts(own) ?? self.onLoopback ?? self.elsewhere
+        } ?? nil
     }
 
     /// Whether it is open only on loopback, while `host` is another address.

@@ -11,10 +11,14 @@ final class ServerChecks: Sendable {
 
     let all: [AnnouncedCheck]
     private let runner: Observed<Runner>
+    private let server: LocalServer
+    /// The cause for each check that fails in this process.
+    private let failures = Observed([AnnouncedCheck: String]())
     private let logger: Logger
 
-    init(_ all: [AnnouncedCheck], runner: Runner, logger: Logger) {
+    init(_ all: [AnnouncedCheck], of server: LocalServer, runner: Runner, logger: Logger) {
         self.all = all
+        self.server = server
         self.runner = Observed(runner)
         self.logger = logger
     }
@@ -22,40 +26,46 @@ final class ServerChecks: Sendable {
     var areRunByNode: Bool { self.runner.read { $0 == .node } }
 
     /// They never go back to a node, because the last report would then stay for good.
-    func takeOver(because cause: String) {
+    ///
+    /// The node may have refused because the server is down. So they run once first, and `noteFailure` gets what the announcement must say.
+    func takeOver(because cause: String, noteFailure: (String) -> Void) async {
+        for check in self.all {
+            if case .failed(let failure) = await self.server.run(check) { self.failures.update { $0[check] = failure } }
+        }
+        if let failure = self.failures.read({ $0.values.min() }) { noteFailure(failure) }
         guard self.runner.update({ exchange(&$0, with: .thisProcess) }) == .node else { return }
         self.logger.warning("the node does not check the server, so this process does", metadata: ["cause": "\(cause)"])
     }
 
     /// Reports each change of the server's health once the node does not check it. Returns when the task is cancelled.
-    func run(on server: LocalServer, for announcement: Announcement) async {
+    func run(for announcement: Announcement) async {
         guard await self.runner.wait(until: { $0 == .thisProcess }) != nil else { return }
-        let failures = Observed([AnnouncedCheck: String]())
+        let wasHealthy = self.failures.read(\.isEmpty)
         await withDiscardingTaskGroup { group in
             for check in self.all {
-                group.addTask { await Self.repeatedlyRun(check, on: server, failures: failures) }
+                group.addTask { await self.repeatedlyRun(check) }
             }
-            await self.reportChanges(in: failures, to: announcement)
+            await self.reportChanges(to: announcement, wasHealthy: wasHealthy)
         }
     }
 
-    private static func repeatedlyRun(_ check: AnnouncedCheck, on server: LocalServer, failures: Observed<[AnnouncedCheck: String]>) async {
+    private func repeatedlyRun(_ check: AnnouncedCheck) async {
         var streak = CheckStreak(failures: AnnouncedCheck.failures, successes: 1)
         while !Task.isCancelled {
             let next = ContinuousClock.now + check.interval
-            switch await server.run(check) {
-            case .passed: if streak.add(.healthy) { failures.update { $0[check] = nil } }
-            case .failed(let cause): if streak.add(.failing) { failures.update { $0[check] = cause } }
+            switch await self.server.run(check) {
+            case .passed: if streak.add(.healthy) { self.failures.update { $0[check] = nil } }
+            case .failed(let cause): if streak.add(.failing) { self.failures.update { $0[check] = cause } }
             case .unknown: break
             }
             try? await Task.sleep(until: next, clock: .continuous)
         }
     }
 
-    private func reportChanges(in failures: Observed<[AnnouncedCheck: String]>, to announcement: Announcement) async {
+    private func reportChanges(to announcement: Announcement, wasHealthy: Bool) async {
         // Nil after an error, when the node may have either state.
-        var isReportedHealthy: Bool? = true
-        while let current = await failures.wait(until: { $0.isEmpty != isReportedHealthy }) {
+        var isReportedHealthy: Bool? = wasHealthy
+        while let current = await self.failures.wait(until: { $0.isEmpty != isReportedHealthy }) {
             do {
                 try await announcement.report(current.isEmpty ? .healthy : .failing, output: current.values.min() ?? "")
                 isReportedHealthy = current.isEmpty

@@ -7,8 +7,10 @@ package import GoferBrokeConfiguration
 package protocol ClientAgent: AnyObject, Sendable {
     associatedtype Answer: Encodable & Sendable
 
-    /// Throws `check_refused` unless the node may and can connect to the instance.
-    func requireReachable(_ instance: ServiceRegistration) async throws(ClientFailure)
+    /// Throws `check_refused` unless the node may connect to the instance, and can do so now or could before.
+    func requireReachable(_ instance: ServiceRegistration, wasReached: Bool) async throws(ClientFailure)
+    /// Runs a check once. It fails at once if the task is cancelled.
+    func passes(_ check: AnnouncedCheck, of instance: ServiceRegistration) async -> Bool
 
     func add(_ instances: [ServiceRegistration]) async throws -> Answer
     func remove(_ names: [String]) async throws -> Answer

@@ -91,16 +91,19 @@ struct HeldInstance: Sendable {
     func offer(at now: Duration) -> Offer? {
         let running = self.holds.lazy.filter { $0.value.lease != .lapsed }
         guard let latest = running.max(by: { ($0.value.announcedAt, $0.key) < ($1.value.announcedAt, $1.key) })?.value else { return nil }
+        // A worker that has given checks relies on them, also beside a later one without any.
+        let checkers = running.filter { !$0.value.checks.isEmpty && $0.value.hasEndpoint(of: latest) }
+        let checks = checkers.max { ($0.value.announcedAt, $0.key) < ($1.value.announcedAt, $1.key) }?.value.checks ?? []
         if latest.isExpired(at: now) {
             return Offer(
                 instance: latest.instance,
-                checks: latest.checks,
+                checks: checks,
                 report: HealthReport(.failing, output: "no report within the TTL")
             )
         }
         let reporters = running.filter { $0.value.report != nil && $0.value.hasEndpoint(of: latest) }
         let reporter = reporters.max { ($0.value.reportedAt, $0.key) < ($1.value.reportedAt, $1.key) }
-        return Offer(instance: latest.instance, checks: latest.checks, report: reporter?.value.report, expiresAt: latest.expiresAt)
+        return Offer(instance: latest.instance, checks: checks, report: reporter?.value.report, expiresAt: latest.expiresAt)
     }
 
     var deadline: Duration? {

@@ -12,10 +12,10 @@ extension InstanceLogic {
         switch request {
         case .renew:
             for id in self.idsByLink[link] ?? [] { self.renewLease(of: id, by: holder) }
-        case .announce(let instance, let report, let lease, let ages, let checks):
+        case .announce(let instance, let report, let lease, let ages, let checks, let havePassed):
             var hold = HeldInstance.Hold(instance, report: report, leaseTime: lease, now: self.now)
             hold.checks = checks
-            try self.announce(hold, ages: ages, link, access)
+            try self.announce(hold, ages: ages, havePassed: havePassed, link, access)
         case .report(let report, let id, let check):
             try report.health.checkAsReport(operation: "report_health")
             let isKnownCheck = ["", Self.applicationCheck].contains(check ?? "")
@@ -40,7 +40,13 @@ extension InstanceLogic {
         return self.held[id]
     }
 
-    private mutating func announce(_ hold: HeldInstance.Hold, ages: InstanceRequest.Ages?, _ link: UInt64, _ access: ClientAccess)
+    private mutating func announce(
+        _ hold: HeldInstance.Hold,
+        ages: InstanceRequest.Ages?,
+        havePassed: Bool,
+        _ link: UInt64,
+        _ access: ClientAccess
+    )
         throws(GoferBrokeError)
     {
         let id = InstanceID(hold.instance.instanceID)
@@ -56,7 +62,8 @@ extension InstanceLogic {
         try self.requireUndrained(id, service: service, access: access)
         try self.requireRoom(for: [id], code: .tooManyKeys)
         entry.announce(hold, by: .connection(link), ages: ages, now: self.now)
-        try self.commit(entry, as: id)
+        let passed = CheckResults(service: service, address: hold.instance.endpoint.address, port: hold.instance.port, isOffered: true)
+        try self.commit(entry, as: id, known: havePassed ? passed : nil)
         self.idsByLink[link, default: []].insert(id)
     }
 
@@ -154,7 +161,7 @@ extension InstanceLogic {
         return !offer.checks.isEmpty && offer.instance.endpoint == instance.endpoint
     }
 
-    /// `known` is what the checks of the previous process have found.
+    /// `known` is what the checks have found before the announcement, or in the previous process.
     private func publish(_ offer: HeldInstance.Offer?, over old: HeldInstance.Offer?, as id: InstanceID, known: CheckResults? = nil)
         throws(GoferBrokeError)
     {
@@ -175,8 +182,6 @@ extension InstanceLogic {
     private static func definition(of offer: HeldInstance.Offer, known: CheckResults?) -> ServiceDefinition {
         var definition = offer.instance.definition
         if var probed = offer.checked?.definition {
-            // The node has just connected to the port.
-            if let index = offer.checks.firstIndex(of: .port) { probed.checks[index].health = .healthy }
             known?.pass(to: &probed)
             definition.checks = probed.checks
         }

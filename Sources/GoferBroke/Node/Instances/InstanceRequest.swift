@@ -57,7 +57,7 @@ package enum InstanceRequest: Sendable {
     }
 
     package enum Client: Sendable {
-        case announce(ClientInstance, HealthReport?, lease: Duration, Ages?, checks: [AnnouncedCheck] = [])
+        case announce(ClientInstance, HealthReport?, lease: Duration, Ages?, checks: [AnnouncedCheck] = [], havePassed: Bool = false)
         case report(HealthReport, InstanceID, check: String?)
         case withdraw(InstanceID)
         case renew

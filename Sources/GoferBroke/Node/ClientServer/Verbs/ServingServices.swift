@@ -23,13 +23,15 @@ extension Requests.Announce: ServedRequest {
             throw ClientFailure(.badRequest, "announce takes \"output\" only together with \"health\"")
         }
         let checks = self.checks ?? []
-        if !checks.isEmpty { try await self.requireReachable(in: context) }
+        let havePassed = checks.isEmpty ? false : try await self.runFirst(checks, in: context)
         let report = self.health.map { HealthReport(word: $0, output: self.output) }
-        try await context.perform(.announce(self.instance, report, lease: lease, self.ages, checks: checks))
+        try await context.perform(.announce(self.instance, report, lease: lease, self.ages, checks: checks, havePassed: havePassed))
         return .answer(["id": self.instance.instanceID])
     }
 
     private static let defaultLease = Duration.seconds(20)
+    /// Less than a client's timeout, because its later requests wait meanwhile.
+    private static let firstRunTime = Duration.seconds(2)
     /// About 35 years, so that no arithmetic overflows.
     private static let ageMax: UInt64 = 1 << 40
 
@@ -41,19 +43,25 @@ extension Requests.Announce: ServedRequest {
         )
     }
 
-    /// A server may be where its callers reach it and the node does not. A check would then withdraw it for good.
-    private func requireReachable(in context: ClientContext) async throws(ClientFailure) {
+    /// Returns whether all have passed. The instance is then never `starting`, which would end its callers' fallback after a crash of the node.
+    ///
+    /// A server may be where its callers reach it and the node does not. That is refused, because a check would withdraw it for good.
+    private func runFirst(_ checks: [AnnouncedCheck], in context: ClientContext) async throws(ClientFailure) -> Bool {
         guard let agent = try await context.dispatcher.agent() else {
             throw ClientFailure(.checkRefused, "a node inside an application runs no checks; report the instance's health instead")
         }
         let instances = try context.messaging.node().ownInstances
+        let wasReached: Bool
         do throws(GoferBrokeError) {
             try self.instance.definition.validate()
-            if try await instances.read({ $0.checksEndpoint(of: self.instance) }) { return }
+            wasReached = try await instances.read { $0.checksEndpoint(of: self.instance) }
         } catch {
             throw ClientFailure(error)
         }
-        try await agent.requireReachable(self.instance.endpoint)
+        try await agent.requireReachable(self.instance.endpoint, wasReached: wasReached)
+        guard !wasReached else { return false }
+        guard let path = checks.first(where: { $0 != .port }) else { return true }
+        return await cancelling(after: Self.firstRunTime) { await agent.passes(path, of: self.instance.endpoint) }
     }
 }
 

@@ -85,7 +85,7 @@ Check = PortCheck | PathCheck
 
 
 class LocalChecks:
-    """Reports each change of the worst state. All checks begin healthy, because they passed before the announcement."""
+    """Reports each change of the worst state."""
 
     def __init__(self, report: Callable[[Health, str], None]) -> None:
         self._report = report
@@ -94,14 +94,17 @@ class LocalChecks:
         self._stopped: Outcome[None] = Outcome("the checks still run")
 
     def start(self, checks: Sequence[Check]) -> None:
+        """The first run comes before the announcement, because the node may have declined for a server that is down."""
         for check in checks:
+            if (result := check.run()).verdict is Verdict.FAILED:
+                self._publish(check, result)
             start_native_thread(functools.partial(self._repeat, check))
 
     def stop(self) -> None:
         self._stopped.succeed(None)
 
     def _repeat(self, check: Check) -> None:
-        failures = 0
+        failures = _FAILURES_TO_FAIL if check in self._failing else 0
         while True:
             result = check.run()
             if result.verdict is Verdict.PASSED:

@@ -210,7 +210,7 @@ class Offer:
         return None
 
     def _passing_checks(self, port: int) -> list[Check] | None:
-        target = Target(self._host, port, is_own_address=bool(self._definition.address))
+        target = Target(self._host, port)
         checks: list[Check] = [PortCheck(target)] if self._has_port_check else []
         if self._health_path is None:
             return checks

@@ -57,9 +57,9 @@ def _accepts(host: str, port: int) -> bool:
 class Target:
     """Where this process reaches its server: at the instance's address, or else on loopback, as in a container behind NAT."""
 
-    def __init__(self, host: str | None, port: int, *, is_own_address: bool) -> None:
+    def __init__(self, host: str | None, port: int) -> None:
         announced = [] if host is None else _resolve(host, port)
-        self._own_addresses = announced if is_own_address else []
+        self._announced = announced
         self._addresses = list(dict.fromkeys(announced + _resolve("127.0.0.1", port) + _resolve("::1", port)))
 
     @contextlib.contextmanager
@@ -79,8 +79,8 @@ class Target:
         raise errors[0]
 
     def _prefer(self, address: _Address) -> None:
-        # If the server answers at its own address, the same port on loopback may belong to another program.
-        candidates = self._own_addresses if address in self._own_addresses else self._addresses
+        # If the server answers at the announced address, the same port on loopback may belong to another program.
+        candidates = self._announced if address in self._announced else self._addresses
         self._addresses = [address, *(other for other in candidates if other != address)]
 
 
