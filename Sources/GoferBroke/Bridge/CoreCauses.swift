@@ -1,12 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // The causes that the core tells apart by the system code of an error, because the error codes of a release must stay.
 
-internal import SystemPackage
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
 
 extension GoferBrokeError {
     /// A TLS server has refused our application protocol (csrc/tls/handshake.c).
-    var isTLSOfAnotherProtocol: Bool { self.code == .tls && self.systemCode == -Errno.protocolNotSupported.rawValue }
+    var isTLSOfAnotherProtocol: Bool { self.code == .tls && self.systemCode == -EPROTONOSUPPORT }
 
     /// The data directory has another node's or cluster's name (csrc/store/files.c).
-    package var isDirectoryOfAnotherNode: Bool { self.code == .dataDirectory && self.systemCode == -Errno.noSuchProcess.rawValue }
+    package var isDirectoryOfAnotherNode: Bool { self.code == .dataDirectory && self.systemCode == -ESRCH }
 }

@@ -3,7 +3,6 @@
 
 internal import Dispatch
 internal import GoferBrokeConfiguration
-internal import SystemPackage
 
 #if canImport(Glibc)
     internal import Glibc
@@ -19,6 +18,10 @@ struct LocalServer: Sendable {
         case failed(String)
         /// It says nothing about the server.
         case unknown
+    }
+
+    private struct SystemError: Error {
+        let code: Int32
     }
 
     /// As in "HTTP/1.1 200".
@@ -56,30 +59,33 @@ struct LocalServer: Sendable {
         guard descriptor >= 0 else { return .unknown }
         defer { close(descriptor) }
         guard fcntl(descriptor, F_SETFD, FD_CLOEXEC) == 0, fcntl(descriptor, F_SETFL, O_NONBLOCK) == 0 else { return .unknown }
-        do throws(Errno) {
-            guard connect(descriptor, target.ai_addr, target.ai_addrlen) == 0 || errno == EINPROGRESS else { throw Errno(rawValue: errno) }
+        do throws(SystemError) {
+            guard connect(descriptor, target.ai_addr, target.ai_addrlen) == 0 || errno == EINPROGRESS else {
+                throw SystemError(code: errno)
+            }
             try Self.wait(for: POLLOUT, on: descriptor, until: deadline)
             var code: Int32 = 0
             var size = socklen_t(MemoryLayout<Int32>.size)
-            guard getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size) == 0, code == 0 else { throw Errno(rawValue: code) }
+            guard getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size) == 0, code == 0 else { throw SystemError(code: code) }
             guard case .http(let path, _) = check else { return .passed }
             return try self.get(path, on: descriptor, until: deadline)
         } catch {
-            let faults: [Errno] = check == .port ? [.connectionRefused] : [.connectionRefused, .timedOut, .connectionReset, .brokenPipe]
-            return faults.contains(error) ? .failed("\(self.endpoint): \(error.description.lowercased())") : .unknown
+            let faults: [Int32] = check == .port ? [ECONNREFUSED] : [ECONNREFUSED, ETIMEDOUT, ECONNRESET, EPIPE]
+            return faults.contains(error.code)
+                ? .failed("\(self.endpoint): \(String(cString: strerror(error.code)).lowercased())") : .unknown
         }
     }
 
-    private func get(_ path: String, on descriptor: Int32, until deadline: ContinuousClock.Instant) throws(Errno) -> Outcome {
+    private func get(_ path: String, on descriptor: Int32, until deadline: ContinuousClock.Instant) throws(SystemError) -> Outcome {
         let request = Array("GET \(path) HTTP/1.1\r\nHost: \(self.endpoint)\r\nConnection: close\r\n\r\n".utf8)
         // It fits the buffer of a new socket.
-        guard send(descriptor, request, request.count, Int32(MSG_NOSIGNAL)) == request.count else { throw Errno(rawValue: errno) }
+        guard send(descriptor, request, request.count, Int32(MSG_NOSIGNAL)) == request.count else { throw SystemError(code: errno) }
         var answer: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 4_096)
         while answer.count < Self.statusSize {
             try Self.wait(for: POLLIN, on: descriptor, until: deadline)
             let count = recv(descriptor, &chunk, chunk.count, 0)
-            guard count > 0 else { throw count == 0 ? Errno.connectionReset : Errno(rawValue: errno) }
+            guard count > 0 else { throw SystemError(code: count == 0 ? ECONNRESET : errno) }
             answer += chunk.prefix(count)
         }
         let digits = String(decoding: answer.prefix(Self.statusSize).suffix(3), as: UTF8.self)
@@ -87,9 +93,9 @@ struct LocalServer: Sendable {
         return (200...299).contains(status) ? .passed : .failed("HTTP status \(status)")
     }
 
-    private static func wait(for events: Int32, on descriptor: Int32, until deadline: ContinuousClock.Instant) throws(Errno) {
+    private static func wait(for events: Int32, on descriptor: Int32, until deadline: ContinuousClock.Instant) throws(SystemError) {
         var end = pollfd(fd: descriptor, events: Int16(events), revents: 0)
         let count = poll(&end, 1, Int32(clamping: max(.zero, deadline - .now).wholeMilliseconds))
-        guard count == 1 else { throw count == 0 ? Errno.timedOut : Errno(rawValue: errno) }
+        guard count == 1 else { throw SystemError(code: count == 0 ? ETIMEDOUT : errno) }
     }
 }
