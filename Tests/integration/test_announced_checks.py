@@ -27,8 +27,8 @@ class AnnouncedCheckTests(Case):
         super().setUp()
         self.start()
 
-    def start(self, *arguments, name="n1", **options):
-        self.node = self.place.found(name, "--log-level", "debug", *arguments, **options)
+    def start(self, *arguments, name="n1"):
+        self.node = self.place.found(name, "--log-level", "debug", *arguments)
         self.client = self.enterContext(StreamClient(self.node.socket))
 
     def listen(self, host="127.0.0.1", port=0, backlog=128):
@@ -120,7 +120,8 @@ class AnnouncedCheckTests(Case):
         self.assertEqual(self.announce(TCP, address=other)["error"]["code"], "check_refused")
 
     def test_another_program_on_loopback_does_not_stand_in_for_the_server(self):
-        self.start(name="n2", host="127.0.0.2")
+        self.node = self.place.join("n2", self.node, host="127.0.0.2")
+        self.client = self.enterContext(StreamClient(self.node.socket))
         self.listen()
         with self.listen("127.0.0.2", self.port):
             self.assertEqual(self.announce(TCP), {"id": "cart"})
