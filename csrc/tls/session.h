@@ -22,8 +22,8 @@ typedef enum gb_tls_side {
 
 /* Why a session or its peer was refused. */
 typedef struct gb_tls_failure {
-    uint8_t reason; /* GB_REFUSAL_… */
-    char text[200]; /* printable ASCII, such as "the peer's certificate has expired" */
+    uint8_t reason;         /* GB_REFUSAL_… */
+    char text[200];         /* printable ASCII, such as "the peer's certificate has expired" */
     bool is_other_protocol; /* the peer has refused our application protocol */
 } gb_tls_failure;
 
