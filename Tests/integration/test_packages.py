@@ -37,7 +37,7 @@ class ContentTests(Case):
         self.assertLessEqual(gofer.stat().st_size, 35_000_000)
         dynamic = output("readelf", "--dynamic", gofer)
         self.assertNotRegex(dynamic, "swift|Foundation|dispatch")
-        self.assertEqual(re.findall(r"PATH.*\[(.*)\]", dynamic), ["/usr/lib/gofer"])
+        self.assertEqual(re.findall(r"PATH.*\[(.*)\]", dynamic), ["/usr/lib/goferbroke"])
         self.assertEqual(output(gofer, "--version"), f"{VERSION}\n")
         if not (ROOT / ".git").exists() and not os.environ.get("GOFERBROKE_COMMIT"):
             self.skipTest("these sources have no commit")
@@ -179,7 +179,7 @@ class InstallTests(Case):
     def test_packaged_nodes_form_a_cluster(self):
         self.assertIn(f"VERSION_CODENAME={self.suite}", self.debian.run("cat", "/etc/os-release"))
         self.install("gofer")
-        self.assertIn("=> /usr/lib/gofer/libmimalloc", self.debian.run("ldd", "/usr/bin/gofer"))
+        self.assertIn("=> /usr/lib/goferbroke/libmimalloc", self.debian.run("ldd", "/usr/bin/gofer"))
         self.assertIn("mimalloc", self.debian.run("zcat", "/usr/share/doc/gofer/THIRD-PARTY-NOTICES.gz"))
         self.start_seed("gofer")
         options = ("--seed", "127.0.0.1:8082", "--dns", "0", "--client-socket", "/var/lib/gofer/second.sock")
