@@ -40,7 +40,7 @@ struct WebServer: Service {
     private func answer(_ connection: Connection, port: UInt16) async throws {
         try await connection.executeThenClose { request, response in
             var path: String?
-            for try await part in request.prefix(while: { $0 != .end(nil) }) {
+            for try await part in try request.prefix(while: { $0 != .end(nil) }) {
                 if case .head(let head) = part { path = head.uri }
             }
             guard let path else { return }
