@@ -77,7 +77,8 @@ class SerfTests(HandlerCase):
         """Starts a Serf agent on loopback, and returns its gossip address and the flag that selects it."""
         for _ in range(50):
             bind, rpc = (f"127.0.0.1:{port}" for port in random.sample(range(20000, 30000), 2))
-            agent = self.place.run(["serf", "agent", "-profile=local", f"-node={name}", f"-bind={bind}", f"-rpc-addr={rpc}", *arguments])
+            # Serf exits once it has gossiped its leave, even if scripts are still due. The slowest profile gives them time.
+            agent = self.place.run(["serf", "agent", "-profile=wan", f"-node={name}", f"-bind={bind}", f"-rpc-addr={rpc}", *arguments])
             wait_until(lambda a=agent: a.find("agent running") or not a.is_running, f"serf {name} runs")
             if agent.find("agent running"):
                 return bind, f"-rpc-addr={rpc}"
