@@ -7,7 +7,8 @@ extension ClientMessaging {
 
     /// Serves `shared_delete_many`.
     func deleteShared(_ message: Requests.SharedDeleteMany) async throws(ClientFailure) -> SharedDeletionAnswer {
-        let (group, prefix) = (message.group.label, message.prefix?.label.bytes)
+        let group = message.group.label
+        let prefix = message.prefix?.label.bytes
         guard !group.bytes.isEmpty else { throw ClientFailure(.badRequest, "the field \"group\" is empty") }
         guard message.all == true ? prefix == nil : prefix?.isEmpty == false else {
             throw ClientFailure(.badRequest, "shared_delete_many needs either a \"prefix\" that is not empty, or \"all\":true")
