@@ -83,7 +83,7 @@ struct CommandFailure: Error, Sendable, CustomStringConvertible {
     /// The line for standard error.
     func line(isJSON: Bool) -> String {
         // An argument can have spaces, so shortening long words is not enough.
-        let long = CommandLine.arguments.flatMap { [$0[...], $0.drop { $0 != "=" }] }.filter { $0.utf8.count > String.quotedSizeMax }
+        let long = ProcessArguments.all.flatMap { [$0[...], $0.drop { $0 != "=" }] }.filter { $0.utf8.count > String.quotedSizeMax }
         let message = long.reduce(self.failure.message) { $0.replacing($1, with: $1.shortened(over: String.quotedSizeMax)) }
         let failure = ClientFailure(self.failure.code, message)
         if isJSON, let bytes = try? ClientJSON.encode(failure) { return ShownJSON.line(bytes) }

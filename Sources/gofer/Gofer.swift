@@ -23,14 +23,19 @@ struct Gofer: AsyncParsableCommand {
         discussion: """
             Start a cluster of two nodes on this machine, each in its own terminal:
 
-              gofer node --name test --id 1 --node-port 8081
-              gofer node --name test --id 2 --node-port 8082
+              gofer node --name web-1 --node-port 8081 --http 8080
+              gofer node --name web-2 --node-port 8082 --service web=8000
 
-            Use it from a third terminal:
+            In a third terminal, list its members and services, and share a value:
 
-              gofer members --node test-1
-              gofer set limits max_connections 1000 --type int --node test-1
-              gofer list limits --node test-2
+              export GOFER_NODE=web-1
+              gofer wait --service web
+              gofer members
+              gofer services
+              gofer shared set flags sale on --wait all
+              gofer shared get flags sale --node web-2
+
+            Then open the cluster's web page at http://localhost:8080/ in a browser.
 
             --node takes a node's name, the path of its socket, or HOST:PORT of its client port. The default is $GOFER_NODE, or \
             else the only node that you run on this machine.
@@ -49,14 +54,37 @@ struct Gofer: AsyncParsableCommand {
               78  invalid configuration
             """,
         version: CoreVersion.text,
-        subcommands: [
-            NodeCommand.self, MembersCommand.self, GetCommand.self, ListCommand.self, SetCommand.self, DeleteCommand.self,
-            WatchCommand.self, SharedCommand.self, ServicesCommand.self,
-            EventsCommand.self, MonitorCommand.self, InfoCommand.self, ExplainCommand.self, WaitCommand.self,
-            JoinCommand.self, LeaveCommand.self, ForgetCommand.self, ConfigCommand.self, KeygenCommand.self, CertCommand.self,
-            TagsCommand.self, QueryCommand.self, RequestCommand.self, EventCommand.self, FileCommand.self, SimulateCommand.self,
-            BenchCommand.self,
-            ShardsCommand.self, DoctorCommand.self, ReachabilityCommand.self, TraceCommand.self, VersionCommand.self,
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Cluster",
+                subcommands: [
+                    NodeCommand.self, MembersCommand.self, TagsCommand.self, WaitCommand.self, JoinCommand.self, LeaveCommand.self,
+                    ForgetCommand.self,
+                ]
+            ),
+            CommandGroup(
+                name: "Service and shared data",
+                subcommands: [ServicesCommand.self, SharedCommand.self, FileCommand.self, ShardsCommand.self]
+            ),
+            CommandGroup(
+                name: "Per-node value",
+                subcommands: [GetCommand.self, ListCommand.self, SetCommand.self, DeleteCommand.self, WatchCommand.self]
+            ),
+            CommandGroup(name: "Messaging", subcommands: [QueryCommand.self, RequestCommand.self, EventCommand.self]),
+            CommandGroup(
+                name: "Administration",
+                subcommands: [
+                    ConfigCommand.self, ReloadCommand.self, BackupCommand.self, RestoreCommand.self, KeygenCommand.self, CertCommand.self,
+                ]
+            ),
+            CommandGroup(
+                name: "Diagnostic",
+                subcommands: [
+                    DoctorCommand.self, InfoCommand.self, ExplainCommand.self, EventsCommand.self, MonitorCommand.self,
+                    ReachabilityCommand.self, TraceCommand.self, VersionCommand.self,
+                ]
+            ),
+            CommandGroup(name: "Testing", subcommands: [SimulateCommand.self, BenchCommand.self]),
         ]
     )
 }
@@ -71,8 +99,8 @@ enum Main {
         #endif
         // Also where it was to be ignored, as systemd has it: who writes to nobody ends. A node minds no log that nobody reads.
         signal(SIGPIPE, SIG_DFL)
-        let given = Array(CommandLine.arguments.dropFirst())
-        if let problem = CommandLineFixes.encodingProblem() ?? Environment.encodingProblem() {
+        let given = Array(ProcessArguments.all.dropFirst())
+        if let problem = ProcessArguments.problem() ?? Environment.encodingProblem() {
             Console.complain(problem.line(isJSON: CommandLineFixes.wantsJSON(given)))
             exit(problem.status.rawValue)
         }
@@ -139,28 +167,20 @@ enum Main {
 
 /// What the parser of arguments does not do by itself.
 enum CommandLineFixes {
-    /// Arguments reach Swift as text, with other bytes replaced: what is stored would not be what was typed.
-    static func encodingProblem() -> CommandFailure? {
-        for index in 0..<Int(CommandLine.argc) {
-            guard let argument = CommandLine.unsafeArgv[index], String(validatingCString: argument) == nil else { continue }
-            return .usage(
-                "argument \(index) is not UTF-8; use --hex-keys for such a group or key, and --hex or --file for such a value"
-            )
-        }
-        return nil
-    }
-
     /// The parser complains of what stands behind a mistyped command, and of the command where nothing does.
     static func unknownCommand(in arguments: [String]) -> String? {
         var command: any ParsableCommand.Type = Gofer.self
         var path: [String] = []
-        for word in arguments.first == "help" ? arguments.dropFirst() : arguments[...] {
+        let words = arguments.first == "help" ? Array(arguments.dropFirst()) : arguments
+        for word in words {
             let configuration = command.configuration
             let names = configuration.subcommands.map { $0.configuration.commandName ?? "" }
             let shown = zip(names, configuration.subcommands).filter { $1.configuration.shouldDisplay }.map(\.0)
             guard !word.hasPrefix("-"), !names.isEmpty, configuration.defaultSubcommand == nil else { return nil }
             guard let place = names.firstIndex(of: word) else {
-                let suggestion = CommandSuggestion.best(for: word, among: shown)
+                let suggestion =
+                    path.isEmpty
+                    ? CommandSuggestion.best(forCommandLine: words, among: shown) : CommandSuggestion.best(for: word, among: shown)
                 let hint = suggestion.map { "; did you mean \($0)?" } ?? "; the commands are \(shown.joined(separator: ", "))"
                 return "there is no command \((path + [word]).joined(separator: " ").quoted)\(hint)"
             }

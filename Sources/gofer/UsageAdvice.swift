@@ -66,6 +66,11 @@ struct UsageAdvice {
         case ["get"] where message.hasPrefix("Missing expected argument"):
             return "\(message); the owner comes first: gofer get OWNER GROUP KEY (gofer list GROUP KEY reads all owners, "
                 + "and gofer shared get GROUP KEY a shared value)"
+        case ["services"] where isUnexpected:
+            // The parser took the first word for the name of a service to list.
+            let suggestion = CommandSuggestion.best(forCommandLine: Array(self.arguments.dropFirst()), among: [])
+            guard let suggestion, suggestion.hasPrefix("services ") else { return message }
+            return "\(message); did you mean \(suggestion)?"
         case ["node"] where isUnexpected:
             return "\(message); to name the node, use --name NAME"
         case ["leave"] where isUnexpected, ["info"] where isUnexpected, ["wait"] where isUnexpected, ["members"] where isUnexpected:

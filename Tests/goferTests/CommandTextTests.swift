@@ -10,14 +10,33 @@ import Testing
 struct CommandTextTests {
     @Test(arguments: [
         ("put", "set"), ("del", "delete"), ("rm", "delete"), ("ls", "list"), ("status", "info"), ("memebrs", "members"), ("SET", "set"),
-        ("mon", "monitor"), ("config get", "show"),
+        ("mon", "monitor"), ("config get", "show"), ("drain web", "services drain"), ("help resume", "services resume"),
+        ("revoke", "cert revoke"), ("show", "tags show or config show or cert show"), ("kv", "shared"), ("kv put a b", "shared set"),
+        ("snapshot", "backup or restore"), ("snapshot save f", "backup"), ("snapshot restore f", "restore"), ("catalog", "services"),
+        ("maint -enable", "services drain"), ("maint -disable", "services resume"), ("validate f", "config check"),
     ]) func suggestionHasTheMeaningOfTheWord(words: String, command: String) {
         let sentence = CommandLineFixes.unknownCommand(in: words.split(separator: " ").map(String.init))
         #expect(sentence?.hasSuffix("did you mean \(command)?") == true)
     }
 
-    @Test(arguments: ["let", "cut", "test", "ping", "x"]) func unclearWordGetsTheListOfCommands(word: String) {
+    @Test(arguments: ["let", "cut", "test", "ping", "x", "sync"]) func unclearWordGetsTheListOfCommands(word: String) {
         #expect(CommandLineFixes.unknownCommand(in: [word])?.contains("the commands are node, members") == true)
+    }
+
+    @Test func infoOfAnOlderNodeDoesNotClaimThatItsServersAreOff() {
+        let info = InfoAnswer(
+            cluster: "shop",
+            node: "a",
+            generation: 1,
+            addresses: [],
+            started: .now(),
+            uptime: .zero,
+            version: "0.5.0",
+            statistics: NodeStatistics()
+        )
+        let text = InfoText.text(info, for: .plain)
+        #expect(!text.contains("consul api"))
+        #expect(!text.contains("data directory"))
     }
 
     @Test func listMarksDepartedOwnersAndEscapesValues() {

@@ -95,7 +95,7 @@ struct TableTests {
             Member(name: "b", generation: 7, status: .suspect, address: nil, phi: 9.26, links: 1, accuserCount: 2, hasSoleJudge: true),
             Member(name: "a", generation: 1_700_000_000_000, address: nil, links: 3, isSelf: true),
         ]
-        let text = MembersText.text(MembersAnswer(cluster: "shop", selfName: "a", members: members), for: .plain)
+        let text = MembersText.text(MembersAnswer(cluster: "shop", selfName: "a", members: members), isVerbose: true, for: .plain)
         let lines = text.split(separator: "\n").map(String.init)
         #expect(lines[1].hasPrefix("a (self)"))
         #expect(lines[2].contains("suspect (2)"))
@@ -110,7 +110,7 @@ struct TableTests {
         (member.reachability, member.link) = (.behindNAT, .punched)
         let lines = MembersText.text(MembersAnswer(cluster: "shop", selfName: "a", members: [member]), for: .plain).split(separator: "\n")
         let ends = lines.prefix(2).map { $0.split(separator: " ").suffix(2).joined(separator: " ") }
-        #expect(ends == (host == "10.0.0.1" ? ["REACH LINK", "nat punched"] : ["PHI LINKS", "0.0 1"]))
+        #expect(ends == (host == "10.0.0.1" ? ["REACH LINK", "nat punched"] : ["ADDRESS VERSION", "127.0.0.1:1 -"]))
     }
 }
 

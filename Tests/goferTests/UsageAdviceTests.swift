@@ -39,7 +39,7 @@ struct UsageAdviceTests {
         ("--json members", "after the command: gofer members --json;"),
         ("--json config show", "gofer config show --json;"), ("config --json show", "gofer config show --json;"),
         ("get g k", "the owner comes first"), ("leave n", "--node NAME; see gofer help leave"), ("node a b", "--name NAME"),
-        ("config set", "see gofer help config set"),
+        ("config set", "see gofer help config set"), ("services deregister web", "did you mean services remove?"),
     ]) func adviceSaysWhatToType(words: String, advice: String) {
         #expect(self.sentence(words).contains(advice), "\(self.sentence(words))")
     }

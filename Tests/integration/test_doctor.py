@@ -113,7 +113,10 @@ class HealthyTests(TLSCase):
         wait_until(lambda: "certificate_expiring" in problems(secure), "n1 has a problem")
         for name, node in (("n1", secure), ("n2", self.place.found("n2"))):
             report = json.loads(request(node, "request", node=name, name="gofer.inspect", payload="{}")["payload"])["report"]
-            self.assertEqual(comparable(report["info"]), comparable(request(node, "info")))
+            info = request(node, "info")
+            # Only the node's own clients learn where it listens.
+            del info["listeners"]
+            self.assertEqual(comparable(report["info"]), comparable(info))
             with StreamClient(node.socket) as server:
                 self.assertEqual(server.answer(server.send({"verb": "serve", "name": "gofer.inspect"}))["error"]["code"], "busy")
 

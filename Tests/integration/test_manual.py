@@ -106,6 +106,18 @@ class ManualTests(Case):
     def test_the_readme(self):
         self.run_page("README.md")
 
+    def test_the_example_in_the_help(self):
+        text = self.place.gofer("--help").output
+        printed = ""
+        for command in re.findall(r"^  ((?:gofer|export) .*)", text, re.M):
+            status, output = self.execute(f"{command} >>nodes.log 2>&1 &" if command.startswith("gofer node") else command)
+            self.assertEqual(status, 0, f"$ {command}\n{output}")
+            printed += output
+        self.assertRegex(printed, r"(?s)2 alive.*\nweb +web-2 .* healthy\n.*\non\n$")
+        fetch = "import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1]).headers.get_content_type())"
+        url = re.search(r"http://\S+", text)[0]
+        self.check(f"no_proxy=localhost python3 -c '{fetch}' {url}", ["text/html"])
+
     def test_the_guide(self):
         self.run_page("docs/GUIDE.md")
 

@@ -303,6 +303,10 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
     package var clusterID: String?
     /// The counts of shared values; absent while there is no key and no tombstone.
     package var shared: SharedInfoAnswer?
+    /// An absolute path; absent if the node has none. Nodes of release 0.5 and earlier do not send it.
+    package var dataDirectory: String?
+    /// Nodes of release 0.5 and earlier do not send them.
+    package var listeners: ListenersAnswer?
 
     /// Makes an answer from the counters of a node.
     package init(
@@ -361,7 +365,8 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
         case clusterID = "cluster_id"
         case uptimeMilliseconds = "uptime_ms"
         case isJoined = "joined"
-        case version, members, links, clients, map, load, traffic, problems, security, network, shared
+        case version, members, links, clients, map, load, traffic, problems, security, network, shared, listeners
+        case dataDirectory = "data_directory"
     }
 }
 

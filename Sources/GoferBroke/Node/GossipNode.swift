@@ -69,6 +69,9 @@ public final class GossipNode: Service {
     let awaitsFormerMembers: Bool
     /// When the node started a cluster, if it awaits former members.
     let foundedAt = Mutex<ContinuousClock.Instant?>(nil)
+    let recordedListeners = Mutex(ListenersAnswer())
+    /// Resolved at the start, because the application may change its working directory.
+    let absoluteDataDirectory: String?
 
     /// Makes a node, which listens at once and talks to nobody yet.
     ///
@@ -101,6 +104,7 @@ public final class GossipNode: Service {
         self.clientPort = handle.clientPort
         self.clientSocketPath = options.clientSocketPath
         self.nodeConfiguration = configuration.node
+        self.absoluteDataDirectory = options.dataDirectory.map { GossipNode.absolutePath($0) }
         let security = handle.security() ?? SecurityStatus()
         self.nodeSecurity = NodeSecurity(handle: handle, status: security, unusable: options.unusableSecurity)
         let bound = NetworkStatus.Address(endpoint: options.listen, resolved: nil, addressClass: .unknown)

@@ -43,7 +43,7 @@ final class BenchProcess {
         _ = fcntl(output.readEnd, F_SETFL, 0)
         var path = [CChar](repeating: 0, count: Int(PATH_MAX))
         let isKnown = gb_bench_program_path(&path, path.count)
-        let program = (isKnown ? String(validating: path.prefix { $0 != 0 }, as: UTF8.self) : nil) ?? CommandLine.arguments[0]
+        let program = (isKnown ? String(validating: path.prefix { $0 != 0 }, as: UTF8.self) : nil) ?? ProcessArguments.all[0]
         // What the user's environment says of nodes is not meant for these.
         let environment = Environment.all.filter { !$0.key.hasPrefix(ConfigurationEnvironment.prefix) }
         self.child = try ChildProcess(

@@ -12,15 +12,18 @@ struct MembersCommand: ParsableCommand {
         commandName: "members",
         abstract: "Lists the members of the cluster, as one node sees them.",
         discussion: """
-            INC is the incarnation, which grows each time a member refutes a suspicion. PHI is the failure detector's suspicion \
-            level for members that this node has a link to. If a member is not on loopback, REACH shows whether each one is public, \
-            private or behind NAT, and LINK shows whether the link to it is direct, punched or relayed. TAGS is shown if \
-            any member has a tag.
+            VERSION is the member's release, if it publishes host facts and you may read them. If a member is not on loopback, \
+            REACH shows whether each one is public, private or behind NAT, and LINK shows whether the link to it is direct, punched \
+            or relayed. TAGS is shown if any member has a tag. It omits the output of checks, which gofer services shows.
+
+            --verbose adds that output and four columns. GENERATION grows with each restart. INC is the incarnation, which grows \
+            each time a member refutes a suspicion. PHI is the failure detector's suspicion level for members that this node has \
+            a link to. LINKS counts those links.
 
             Examples:
 
               gofer members
-              gofer members --node web-1
+              gofer members --node web-1 --verbose
               gofer members --tag role=api --status alive
               gofer members --status dead,left --json
             """
@@ -34,20 +37,24 @@ struct MembersCommand: ParsableCommand {
     var status: [String] = []
     @Option(name: .long, help: ArgumentHelp("Only members with this tag. Repeat it to require several.", valueName: "key=value"))
     var tag: [String] = []
+    @Flag(name: .long, help: "Also show generations, incarnations, phi, link counts and whole tags.") var verbose = false
     @OptionGroup var client: ClientOptions
 
     func run() throws {
         let statuses = try self.statuses()
         let tags = try ValueInput.tags(self.tag)
-        let (answer, payload) = try self.client.session().ask(Requests.Members(), MembersAnswer.self)
+        let session = try self.client.session()
+        let (answer, payload) = try session.ask(Requests.Members(), MembersAnswer.self)
         guard tags.isEmpty || answer.members.allSatisfy({ $0.tags != nil }) else {
             throw NodeSession.oldRelease(answer.selfName, lacks: "members --tag", code: .badRequest, advice: "ask a newer node")
         }
         var shown = answer
         shown.members.removeAll { member in tags.contains { member.tags?[$0.key] != $0.value } }
         shown.members.removeAll { !statuses.isEmpty && !statuses.contains($0.status) }
+        // The members are still worth showing if the versions cannot be read, as with a scoped token.
+        let versions: [String: String]? = self.client.json ? nil : try? session.memberVersions()
         try self.client.print(statuses.isEmpty && tags.isEmpty ? payload : try ClientJSON.encode(shown)) {
-            MembersText.text(answer, showing: shown.members, for: $0)
+            MembersText.text(answer, showing: shown.members, versions: versions ?? [:], isVerbose: self.verbose, for: $0)
         }
     }
 
@@ -64,38 +71,55 @@ struct MembersCommand: ParsableCommand {
     }
 }
 
+extension NodeSession {
+    /// The release that each member publishes among its host facts.
+    func memberVersions() throws -> [String: String] {
+        var versions: [String: String] = [:]
+        try self.readAll(Requests.List(group: "system", key: "version")) { payload throws(CommandFailure) in
+            let delta: DeltaAnswer = try NodeSession.decode(payload)
+            if case .text(let version) = delta.value { versions[delta.node] = version }
+        }
+        return versions
+    }
+}
+
 /// The members as people read them.
 enum MembersText {
     /// A table of the members, or of those in `shown`, and a line that counts all of them.
-    static func text(_ answer: MembersAnswer, showing shown: [MemberAnswer]? = nil, for terminal: Terminal) -> String {
-        var table = Table(columns: [
-            .name("NAME"),
-            .fixed("STATUS"),
-            .name("ADDRESS", sacrifice: 3),
-            .fixed("GENERATION", right: true, sacrifice: 5, isExtra: true),
-            .fixed("INC", right: true, sacrifice: 6, isExtra: true),
-            .fixed("PHI", right: true, sacrifice: 2, isExtra: true),
-            .fixed("LINKS", right: true, sacrifice: 4, isExtra: true),
-        ])
+    static func text(
+        _ answer: MembersAnswer,
+        showing shown: [MemberAnswer]? = nil,
+        versions: [String: String] = [:],
+        isVerbose: Bool = false,
+        for terminal: Terminal
+    ) -> String {
+        var table = Table(columns: [.name("NAME"), .fixed("STATUS"), .name("ADDRESS", sacrifice: 3), .flexible("VERSION")])
+        if isVerbose {
+            table.columns += [
+                .fixed("GENERATION", right: true, sacrifice: 5),
+                .fixed("INC", right: true, sacrifice: 6),
+                .fixed("PHI", right: true, sacrifice: 2),
+                .fixed("LINKS", right: true, sacrifice: 4),
+            ]
+        }
         let showsNetwork = answer.members.contains { $0.reachability != nil && $0.address.flatMap { Endpoint($0) }?.isLoopback == false }
         if showsNetwork {
             table.columns += [.fixed("REACH", sacrifice: 1, isExtra: true), .fixed("LINK", sacrifice: 1, isExtra: true)]
         }
         let showsTags = answer.members.contains { $0.tags?.isEmpty == false }
-        if showsTags { table.columns.append(.flexible("TAGS", least: 16, sacrifice: 1)) }
+        if showsTags { table.columns.append(.flexible("TAGS", least: 16, sacrifice: isVerbose ? 7 : 1)) }
         for member in shown ?? answer.members {
-            let pairs = TagsCommand.pairs(member.tags ?? [:])
+            let wholeTags = member.tags ?? [:]
+            let pairs = TagsCommand.pairs(isVerbose ? wholeTags : self.withoutCheckOutput(wholeTags))
             let tags = showsTags ? [Table.Cell(pairs.isEmpty ? "-" : pairs.joined(separator: ","))] : []
             let network = showsNetwork ? [Table.Cell(member.reachability ?? "-"), Table.Cell(member.link ?? "-")] : []
-            let cells = [
+            var cells = [
                 Table.Cell(member.name.utf8.elementsEqual(answer.selfName.utf8) ? "\(member.name) (self)" : member.name),
                 Table.Cell(self.status(member), self.look(member.status)),
                 Table.Cell(member.address ?? "-"),
-                Table.Cell("\(member.generation)"),
-                Table.Cell("\(member.incarnation)"),
-                Table.Cell(member.phi.map { self.phi($0) } ?? "-"),
-                Table.Cell("\(member.links)"),
+                Table.Cell(versions[member.name] ?? "-"),
             ]
+            if isVerbose { cells += self.details(member) }
             table.rows.append(cells + network + tags)
         }
         var text = table.rendered(for: terminal)
@@ -112,6 +136,25 @@ enum MembersText {
             }
         }
         return text
+    }
+
+    private static func details(_ member: MemberAnswer) -> [Table.Cell] {
+        [
+            Table.Cell("\(member.generation)"),
+            Table.Cell("\(member.incarnation)"),
+            Table.Cell(member.phi.map { self.phi($0) } ?? "-"),
+            Table.Cell("\(member.links)"),
+        ]
+    }
+
+    /// Shortens each `offline.NAME=PORT STATE OUTPUT` to its port and state.
+    private static func withoutCheckOutput(_ tags: [String: String]) -> [String: String] {
+        var shortened = tags
+        for (key, value) in tags where key.hasPrefix("offline.") {
+            let words = value.split(separator: " ", maxSplits: 2)
+            if words.count == 3, UInt16(words[0]) != nil { shortened[key] = "\(words[0]) \(words[1])" }
+        }
+        return shortened
     }
 
     private static func status(_ member: MemberAnswer) -> String {

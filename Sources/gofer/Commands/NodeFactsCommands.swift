@@ -9,7 +9,7 @@ internal import GoferBrokeAgent
 struct InfoCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "info",
-        abstract: "Shows a node's addresses, uptime, counters, security and current problems.",
+        abstract: "Shows a node's addresses, data directory, uptime, counters, security and current problems.",
         discussion: """
             Examples:
 
@@ -37,6 +37,9 @@ enum InfoText {
             ("cluster", info.isJoined ? info.cluster : "\(info.cluster), not joined yet: no seed has answered"),
             ("generation", "\(info.generation)"),
             ("addresses", info.addresses.isEmpty ? "-" : info.addresses.joined(separator: ", ")),
+        ]
+        facts += self.locations(info)
+        let activity: [(String, String)] = [
             ("started", info.started),
             ("uptime", self.duration(info.uptimeMilliseconds)),
             ("version", info.version),
@@ -59,6 +62,7 @@ enum InfoText {
             ("dials", "\(traffic.dials), \(traffic.dialsFailed) failed"),
             ("protocol errors", "\(traffic.protocolErrors)"),
         ]
+        facts += activity
         if let id = self.clusterID(info) { facts.insert(("cluster id", id), at: 2) }
         if let shared = info.shared {
             let size = "\(self.size(shared.bytes)) of \(self.size(shared.bytesMax))"
@@ -75,6 +79,20 @@ enum InfoText {
             return terminal.styled(name.padded(to: width), .heading) + "  " + value.shown().elided(to: room) + "\n"
         }
         return lines.joined() + (info.problems ?? []).map { self.text($0, for: terminal) }.joined()
+    }
+
+    /// Empty for a node of a release that does not send them.
+    private static func locations(_ info: InfoAnswer) -> [(String, String)] {
+        guard let listeners = info.listeners else { return [] }
+        let servers: [(String, String?)] = [
+            ("client port", listeners.client),
+            ("http", listeners.http),
+            ("dns", listeners.dns?.joined(separator: ", ")),
+            ("consul api", listeners.consul),
+        ]
+        var facts: [(String, String)] = servers.map { name, address in (name, address ?? "off") }
+        facts.append(("data directory", info.dataDirectory ?? "none"))
+        return facts
     }
 
     /// Nil for a node of a release that does not send the id.

@@ -67,7 +67,7 @@ struct SharedCommand: ParsableCommand {
             commandName: "get",
             abstract: "Prints a shared value.",
             discussion: """
-                Prints the value and a line break, as gofer get does. --json adds who wrote it and when.
+                Prints the value and a line break, as gofer get does. --raw prints the exact bytes. --json adds who wrote it and when.
 
                 If the key is not set, it exits with 1, and says so only on a terminal. If the node has not caught up with the \
                 cluster and does not know the key, it says so and exits with 75; gofer wait --synced waits for that.
@@ -75,21 +75,23 @@ struct SharedCommand: ParsableCommand {
                 Examples:
 
                   gofer shared get flags checkout
+                  gofer shared get routes table --raw > routes.json
                   gofer shared get flags checkout --json
                 """
         )
 
         @Argument(help: "The key group.") var group: String
         @Argument(help: "The key.") var key: String
-        @Flag(name: .long, help: "Print the value's bytes in hexadecimal, in their wire format.") var hex = false
+        @OptionGroup var output: ValueOutputOptions
         @OptionGroup var labels: LabelOptions
         @OptionGroup var client: ClientOptions
 
         func run() throws {
+            try self.output.check(isJSON: self.client.json)
             let message = Requests.SharedGet(group: try self.labels.group(self.group), key: try self.labels.key(self.key))
             let (answer, payload) = try self.ask(message)
             guard !self.client.json else { return try Console.write(line: ShownJSON.line(payload)) }
-            try Console.write(try DeltaText.bare(answer, isHex: self.hex, for: .current()))
+            try self.output.write(answer)
         }
 
         private func ask(_ message: Requests.SharedGet) throws(CommandFailure) -> (answer: SharedValueAnswer, payload: [UInt8]) {

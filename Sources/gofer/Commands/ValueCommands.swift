@@ -11,13 +11,14 @@ struct GetCommand: ParsableCommand {
         commandName: "get",
         abstract: "Prints one value of one node.",
         discussion: """
-            Prints the value and a line break. A terminal gets control characters as escapes, and a file or pipe gets the exact \
-            bytes. To read a key from all nodes, use gofer list. If the owner is dead or has left, a note on standard error says so.
+            Prints the value and a line break. A terminal gets control characters as escapes; --raw prints the exact bytes. \
+            To read a key from all nodes, use gofer list. If the owner is dead or has left, a note on standard error says so.
 
             Examples:
 
               gofer get test-1 limits max_connections
               gofer get test-1 files logo --hex
+              gofer get test-1 files logo --raw > logo.png
               gofer get test-1 limits max_connections --json
             """
     )
@@ -25,11 +26,12 @@ struct GetCommand: ParsableCommand {
     @Argument(help: "The node that owns the value.") var owner: String
     @Argument(help: "The key group.") var group: String
     @Argument(help: "The key.") var key: String
-    @Flag(name: .long, help: "Print the value's bytes in hexadecimal, in their wire format.") var hex = false
+    @OptionGroup var output: ValueOutputOptions
     @OptionGroup var labels: LabelOptions
     @OptionGroup var client: ClientOptions
 
     func run() throws {
+        try self.output.check(isJSON: self.client.json)
         let message = Requests.Get(
             node: self.owner,
             group: try ValueInput.label(self.group, isHex: self.labels.hexKeys, "group"),
@@ -39,7 +41,7 @@ struct GetCommand: ParsableCommand {
         if self.client.json {
             try Console.write(ShownJSON.line(payload) + "\n")
         } else {
-            try Console.write(try DeltaText.bare(answer, isHex: self.hex, for: .current()))
+            try self.output.write(answer)
             if let status = answer.ownerStatus {
                 let hasGone = status == "left" ? "has left" : "is \(status)"
                 Console.complain("(\(self.owner.shown()) \(hasGone); this is the last value that it set)")
@@ -161,7 +163,7 @@ enum DeltaText {
     }
 
     /// The value as text, unsafe.
-    private static func bytes(_ value: ClientValue) -> [UInt8] {
+    static func bytes(_ value: ClientValue) -> [UInt8] {
         switch value {
         case .text(let text): return Array(text.utf8)
         case .base64(let bytes): return bytes

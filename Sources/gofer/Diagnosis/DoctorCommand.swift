@@ -35,11 +35,7 @@ struct DoctorCommand: ParsableCommand {
         let (survey, session) = try Survey.take(Requests.Survey(check: true), command: "doctor", client: self.client)
         let members = try session.ask(Requests.Members(), MembersAnswer.self).answer
         let security = try session.ask(Requests.Security(), SecurityAnswer.self).answer
-        var versions: [String: String] = [:]
-        try session.readAll(Requests.List(group: "system", key: "version")) { payload throws(CommandFailure) in
-            let delta: DeltaAnswer = try NodeSession.decode(payload)
-            if case .text(let version) = delta.value { versions[delta.node] = version }
-        }
+        let versions = try session.memberVersions()
         let instances = try session.instances(of: nil, members: members)
         let diagnosis = Diagnosis(survey: survey, members: members, instances: instances, versions: versions, security: security)
         let skipped = survey.reports.reduce(0) { $0 + Int($1.check?.skipped ?? 0) }

@@ -90,8 +90,16 @@
             sigemptyset(&none)
             posix_spawnattr_setsigmask(&attributes, &none)
             posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK))
+            var arguments: [UnsafeMutablePointer<CChar>?] = []
+            defer { for argument in arguments { free(argument) } }
+            for bytes in ProcessArguments.bytes {
+                let text: [CChar] = bytes.map { CChar(truncatingIfNeeded: $0) } + [0]
+                guard let copy = strdup(text) else { return nil }
+                arguments.append(copy)
+            }
+            arguments.append(nil)
             var child: pid_t = 0
-            return posix_spawn(&child, executable, nil, &attributes, CommandLine.unsafeArgv, environ) == 0 ? child : nil
+            return posix_spawn(&child, executable, nil, &attributes, arguments, environ) == 0 ? child : nil
         }
     }
 #endif

@@ -103,6 +103,8 @@ extension GossipNode: ClientBackend {
         answer.security = SecurityInfoAnswer(self.security)
         answer.network = NetworkAnswer(network)
         answer.clusterID = self.handle.clusterID
+        answer.dataDirectory = self.absoluteDataDirectory
+        answer.listeners = self.clientListeners
         let shared = try? await self.handle.onLoop("read the statistics of shared values") {
             [handle = self.handle] () throws(GoferBrokeError) in
             try handle.sharedStatistics()
