@@ -60,6 +60,30 @@ private struct FixedDetector: FailureDetector {
         #expect(self.conclusion(.suspect, [.suspected], [.unreachable]) == suspect)
     }
 
+    @Test func reportersThatWereNotCountedAreExplained() {
+        func reporters(_ status: GoferBroke.Member.Status, _ event: StoryEvent, judges: [String]) -> String {
+            let report = MemberReport(name: "b", generation: 1, accusers: ["a", "c", "d"], reasons: [.crashed], judges: judges)
+            let explanation = Explanation(of: "b", by: FixedDetector(report: report, events: [event]), at: DetectorTime.zero)
+            return explanation.summary(of: GoferBroke.Member(name: "b", generation: 1, status: status))[1]
+        }
+        let afterLateReport = reporters(.dead, .declaredDead(.crashed, accusing: 2, judges: 3), judges: ["a", "c", "d"])
+        #expect(afterLateReport == "The decision was based on 2 reports. It is now reported by a, c, d.")
+        #expect(reporters(.suspect, .suspected, judges: ["a", "c", "e"]) == "Reported by a, c, d (not an observer).")
+    }
+
+    /// `storyEvents` in the page's cluster.js finds earlier status changes by these beginnings.
+    @Test(arguments: [
+        (StoryEvent.suspected, "marked suspect"),
+        (.declaredAlive, "marked alive"),
+        (.declaredDead(.crashed, accusing: 2, judges: 2), "declared dead"),
+        (.left, "left the cluster"),
+        (.restarted(generation: 2), "restarted as"),
+    ])
+    func theHistoryHasTheWordingThatTheWebPageReads(event: StoryEvent, beginning: String) {
+        let lines = self.explanation([event], []).lines(of: GoferBroke.Member(name: "b", generation: 1, status: .alive))
+        #expect(lines.last?.hasPrefix("14.0 s ago: \(beginning)") == true)
+    }
+
     @Test func theLongFormStartsWithTheSummaryAndEndsWithTheHistory() {
         let explanation = self.explanation(
             [.suspected, .declaredDead(.soleJudge, accusing: 1, judges: 1)],

@@ -2,13 +2,15 @@
 """The web page of `gofer node --http`, in headless Chromium. GB_TEST_LONG=1 adds the slow tests."""
 
 import os
+import re
 import signal
+import subprocess
 import time
 import unittest
 
 from browser import ENTER, ERASE, IS_INSTALLED, Browser
 from http_support import HTTP, READER, WRITER, fetch, http_address, token_arguments
-from support import ROOT, Case
+from support import ROOT, Case, wait_until
 
 IS_LONG = os.environ.get("GB_TEST_LONG") == "1"
 SCRIPT = "<script>alert(1)</script>"
@@ -18,7 +20,7 @@ class FileTests(Case):
     def test_every_file_is_served_under_the_policy(self):
         node = self.place.found("n1", *HTTP)
         files = [path for path in (ROOT / "Sources/GoferBrokeHTTP/Resources").iterdir() if path.suffix != ".json"]
-        self.assertLess(sum(path.stat().st_size for path in files), 60_000)
+        self.assertLess(sum(path.stat().st_size for path in files), 70_000)
         for path in files:
             response = fetch(node, "/" + path.name.removeprefix("index.html"))
             self.assertEqual(response.bytes, path.read_bytes(), path.name)
@@ -76,11 +78,68 @@ class PageTests(BrowserCase):
         print(f"     the page showed the kill after {noticed:.2f} s, and as dead after {seconds:.2f} s")
         page.expect("#detail div p", "victim is dead")
         page.expect("#events", "victim was declared dead")
+        (panel,) = page.texts("#detail")
+        if reports := re.search(r"(\d+) of \d+ observers.*Reported by ([^.]*)", panel):
+            self.assertEqual(int(reports[1]), len(reports[2].split(", ")), panel)
         self.assertEqual(page.texts("#members tr:first-child .status"), ["dead"])
         # The row has moved to the top, and is still selected and focused.
         self.assertEqual(page.texts("#members .selected :focus"), ["victim"])
         self.assertTrue(page.run("return window.wasNotReloaded"))
         self.assertEqual(page.run("return [document.scripts.length, document.images.length]"), [1, 1])
+        self.assertEqual(page.console(), [])
+
+    def test_a_phone_shows_each_cell_beside_its_label(self):
+        page = self.page
+        node = self.place.found("n1", *HTTP, "--service", "web=80 tag=a", "--tag", "role=web")
+        self.assert_exit(node.ask("set", "app", "load", "low"), 0)
+        self.assert_exit(node.ask("shared", "set", "flags", "checkout", "on"), 0)
+        self.addCleanup(page.set_width, 0)
+        page.set_width(390)
+        self.open(node)
+        labels = """return [...document.querySelectorAll(arguments[0] + ' tr:first-child td')]
+            .filter(e => e.checkVisibility()).map(e => getComputedStyle(e, '::before').content.replaceAll('"', ''))"""
+        for table, expected in {
+            "#instances": ["Service", "Node", "Address", "Health", "Details"],
+            "#members": ["Name", "Status", "Tags", "Version", "Reachability"],
+            "#values": ["Group", "Key", "Owner", "Type", "Value"],
+            "#shared-values": ["Group", "Key", "Written by", "Type", "Value"],
+        }.items():
+            page.expect(table, "n1")
+            self.assertEqual(page.run(labels, table), expected)
+        page.expect("#detail", "Tags: role=web")
+
+    def test_advice_can_be_pasted_into_a_shell(self):
+        page = self.page
+        node = self.place.found("n1", *HTTP, "--service", "web=80")
+        self.assert_exit(node.ask("services", "drain"), 0)
+        victim = self.place.join("it's$HOME", node, socket=str(self.place.folder / "victim.sock"))
+        self.open(node)
+        page.expect("#census", "2 alive")
+        victim.kill()
+        page.expect("#problems kbd", r"gofer forget 'it'\''s$HOME'")
+        page.expect("#problems kbd", "gofer services resume web")
+        names = ["a  b", "$(echo x)`echo y`;*", "~", "a\\'b", "é\u202e1'\n", "--json"]
+        commands = page.run("return import('./dom.js').then(m => arguments[0].map(n => m.visible(m.command('forget', n))))", names)
+        script = "\n".join([r"""gofer() { shift; printf '%s\0' "$@"; }""", *commands])
+        words = subprocess.check_output(["bash", "-c", script], cwd=self.place.folder).decode().split("\0")
+        self.assertEqual(words, [*names[:-1], "--", "--json", ""])
+
+    def test_events_from_before_the_page_opened_are_listed(self):
+        page = self.page
+        node = self.place.found("n1", *HTTP)
+        victim = self.place.join("victim", node)
+        self.place.join("n2", node, arguments=("--seed", f"file={self.place.folder}/missing")).expect("discovery_failed")
+        victim.kill()
+        wait_until(lambda: node.status_of("victim") == "dead", "the victim is dead")
+        self.assert_exit(node.ask("shared", "set", "flags", "checkout", "on"), 0)
+        self.open(node)
+        expected = ["This page connected to n1", "n1 set the shared value flags checkout to on", "n2 started", "n1 started"]
+        for text in ("victim was declared dead", "The problem discovery_failed began on n2", *expected):
+            page.expect("#events", text)
+        events = page.texts("#events span")
+        self.assertEqual([text for text in events if text in expected], expected)
+        self.assertGreater(events.index("victim was declared dead"), events.index(expected[0]))
+        self.assertRegex(page.texts("#event-note")[0], r"^Live since \d")
         self.assertEqual(page.console(), [])
 
     def test_another_members_problem_is_shown_first(self):

@@ -37,16 +37,21 @@ extension Explanation {
 
     private func suspectSummary(_ member: Member) -> [String] {
         var conclusion = "\(member.name) is suspect: \(self.reportedCause)"
+        var reporters: [String] = []
         if let report = self.report {
             let reporting = report.judges.count { judge in report.accusers.contains { $0.utf8.elementsEqual(judge.utf8) } }
             conclusion += "; \(reporting) of \(Self.count(report.judges.count, "observer")) reported this"
+            reporters = report.accusers.map { name in
+                let isObserver = report.judges.contains { $0.utf8.elementsEqual(name.utf8) }
+                return isObserver ? name : "\(name) (not an observer)"
+            }
         }
         let since = self.when { $0 == .suspected }
         if !since.isEmpty {
             conclusion += "; the suspicion began\(since)"
         }
         let outlook = "It will be declared dead if a majority of its observers report it and it does not refute them in time."
-        return [conclusion] + self.reporters + [outlook]
+        return [conclusion] + Self.reported(by: reporters) + [outlook]
     }
 
     private func deadSummary(_ member: Member) -> [String] {
@@ -70,7 +75,7 @@ extension Explanation {
         case (.heldForDead?, let ago?): cause = "it had already been declared dead when this node first heard of it \(ago)"
         default: break
         }
-        return ["\(member.name) is dead: \(cause)"] + self.reporters + [hint]
+        return ["\(member.name) is dead: \(cause)"] + self.reporters(ofDeath: death?.event) + [hint]
     }
 
     /// The most specific reason among the current suspicion reports.
@@ -80,9 +85,17 @@ extension Explanation {
         return reason?.cause ?? "it stopped responding"
     }
 
-    private var reporters: [String] {
-        guard let accusers = self.report?.accusers, !accusers.isEmpty else { return [] }
-        return ["Reported by \(accusers.joined(separator: ", "))."]
+    /// A death is declared at the first majority, and reports arrive and end afterwards. So the names may differ from its count.
+    private func reporters(ofDeath death: StoryEvent?) -> [String] {
+        let names = self.report?.accusers ?? []
+        guard case .declaredDead(_, let counted, _)? = death, counted > 0, !names.isEmpty, counted != names.count else {
+            return Self.reported(by: names)
+        }
+        return ["The decision was based on \(Self.count(counted, "report")). It is now reported by \(names.joined(separator: ", "))."]
+    }
+
+    private static func reported(by names: [String]) -> [String] {
+        names.isEmpty ? [] : ["Reported by \(names.joined(separator: ", "))."]
     }
 
     /// " 14 s ago" for the last matching entry of the history; empty if there is none.

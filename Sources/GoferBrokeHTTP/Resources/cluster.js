@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the page knows about the cluster. Names are keys of Maps, never of objects, because `__proto__` is a valid name.
 
-import { count } from "./dom.js";
+import { command, count } from "./dom.js";
 
 export const cluster = {
   self: null,
@@ -25,6 +25,12 @@ export const cluster = {
   phi: [],
   traffic: [],
   events: [],
+  // When the page first connected, by the node's clock, and how far that clock is ahead of the browser's.
+  opened: null,
+  clockOffset: 0,
+  // Events from before the page connected: status changes by member, and writes of shared values.
+  earlierStatuses: new Map(),
+  earlierWrites: [],
   // Changes whenever the graph may have changed.
   revision: 0,
 };
@@ -51,20 +57,64 @@ export function select(name) {
   cluster.revision++;
 }
 
+export const earlierLimit = 20;
+export const nodeTime = () => Date.now() + cluster.clockOffset;
+export const newest = (events, limit) => events.toSorted((a, b) => a.time - b.time).slice(-limit);
+
 let eventCount = 0;
-export const record = (time, text, tone = "") => append(cluster.events, { id: eventCount++, time, text, tone }, 200);
+export const record = (time, text, tone = "") => append(cluster.events, { id: eventCount++, time: +new Date(time), text, tone }, 200);
 
 /** A burst of one kind takes one line, so that it cannot displace all other events. */
 export function recordChange(kind, text, tone) {
   const last = cluster.events.at(-1);
-  if (last?.kind === kind && Date.now() - last.time < 1000) last.more++;
-  else Object.assign(record(Date.now(), text, tone).at(-1), { kind, more: 0 });
+  if (last?.kind === kind && nodeTime() - last.time < 1000) last.more++;
+  else Object.assign(record(nodeTime(), text, tone).at(-1), { kind, more: 0 });
 }
 
+const toneOf = ({ status }) => (status === "dead" || status === "suspect" ? status : "");
 const memberEvents = new Map(Object.entries({
   member_joined: "joined", member_restarted: "restarted", member_updated: "was updated", member_forgotten: "was removed",
   member_suspect: "is suspect", member_alive: "is alive again", member_dead: "was declared dead", member_left: "left",
 }));
+
+// The node gives the times of status changes only as text, in `explain`. ExplanationTests.swift checks these beginnings.
+const storyEvents = [
+  ["marked suspect", "suspect"], ["marked alive", "alive"], ["declared dead", "dead"], ["left the cluster", "left"], ["restarted as", "restarted"],
+];
+
+/** The members that most probably changed their status: those that are not alive, have refuted a suspicion, or started last. */
+export const membersWithHistory = () => [...cluster.members.values()]
+  .sort((a, b) => (a.status === "alive") - (b.status === "alive") || b.incarnation - a.incarnation || b.generation - a.generation)
+  .slice(0, earlierLimit).map((member) => member.name);
+
+/** Keeps the status changes from before the page connected. `asked` is the time of the request for the story. */
+export function applyStory(name, story, asked) {
+  cluster.earlierStatuses.set(name, story.flatMap((line, index) => {
+    const [, age, unit, entry] = /^([\d.]+) (m?s) ago: (.*)/.exec(line) ?? [];
+    const kind = storyEvents.find(([beginning]) => entry?.startsWith(beginning))?.[1];
+    if (!kind) return [];
+    // Seconds are rounded down to a tenth. Taking the earliest possible time loses no event from just before the page connected.
+    const time = asked - (unit === "s" ? 1000 * age + 100 : age);
+    const text = `${name} ${memberEvents.get(`member_${kind}`)}`;
+    const wasSeenLive = time > cluster.opened || cluster.events.some((e) => e.text === text && e.time - time < 1000);
+    return wasSeenLive ? [] : [{ id: `status ${index} ${name}`, time, text, tone: toneOf({ status: kind }) }];
+  }));
+}
+
+/** What the page has seen and what the node's data says about the past, newest first. */
+export function recentEvents() {
+  const reports = [...cluster.members.values()].filter(isLive).map(({ name }) => ({ name, info: infoOf(name) }));
+  const starts = reports.map(({ name, info }) => ({ id: `start ${name}`, time: Date.parse(info?.started), text: `${name} started` }));
+  const onsets = reports.flatMap(({ name, info }) => (info?.problems ?? []).map(({ code, since, severity }) =>
+    ({ id: `problem ${code} ${name}`, time: Date.parse(since), text: `The problem ${code} began on ${name}`, tone: severity })));
+  return newest([
+    newest(starts.filter(({ time }) => time < cluster.opened), earlierLimit),
+    newest(onsets.filter(({ time }) => time), earlierLimit),
+    ...cluster.earlierStatuses.values(),
+    cluster.earlierWrites,
+    cluster.events,
+  ].flat(), 200).reverse();
+}
 
 function describe(e) {
   switch (e.event) {
@@ -82,9 +132,10 @@ function describe(e) {
 }
 
 export function applyEvent(e) {
-  const toneOf = (member) => (member.status === "dead" || member.status === "suspect" ? member.status : "");
   if (e.event === "snapshot") {
-    if (cluster.self === null) record(e.time, `Connected to ${e.self}`);
+    cluster.opened ??= Date.parse(e.time);
+    cluster.clockOffset = Date.parse(e.time) - Date.now();
+    if (cluster.self === null) record(e.time, `This page connected to ${e.self}`);
     for (const member of cluster.self === null ? [] : e.members) {
       if (cluster.members.get(member.name)?.status === member.status) continue;
       record(e.time, `${member.name} is now ${member.status} (the page missed the event)`, toneOf(member));
@@ -125,12 +176,12 @@ export function applyInstance(e) {
 
 /** An outage by the rules of gofer doctor, or else the instances that need attention. Null if there is neither. */
 export function problemOfService(service, instances) {
-  const problem = (severity, code, text, causes, advice = "See Services below for the cause.") =>
-    ({ key: `${code} ${service}`, severity, code, summary: `The service ${service} has ${text}`, advice, names: new Set(causes.map((i) => i.node)), service });
+  const problem = (severity, code, text, causes, advice = "See Services below for the cause.", commands = []) =>
+    ({ key: `${code} ${service}`, severity, code, summary: `The service ${service} has ${text}`, advice, commands, names: new Set(causes.map((i) => i.node)), service });
   const judged = instances.filter((i) => i.health !== "starting" && i.health !== "unreachable");
   if (cluster.isSynced && judged.length && !judged.some(isOffered)) {
     return judged.every((i) => i.health === "draining")
-      ? problem("warning", "service_drained", "no healthy instance", judged, "Run gofer services resume on a node whose instance is ready.")
+      ? problem("warning", "service_drained", "no healthy instance", judged, "On a node whose instance is ready, run:", [command("services resume", service)])
       : problem("error", "service_down", "no healthy instance", judged);
   }
   for (const health of ["failing", "unreachable", "warning"]) {
@@ -183,14 +234,17 @@ export function linksOf(member) {
 /** The current problems, errors first. Members with the same problem share one entry, which has the first one's text. */
 export function problems() {
   const found = new Map();
-  const add = (name, severity, code, summary, advice) => {
+  const add = (name, severity, code, summary, advice, commands = []) => {
     const key = `${severity} ${code}`;
-    if (!found.has(key)) found.set(key, { key, severity, code, summary, advice, names: new Set() });
+    if (!found.has(key)) found.set(key, { key, severity, code, summary, advice, commands: [], names: new Set() });
     found.get(key).names.add(name);
+    found.get(key).commands.push(...commands);
   };
   const members = [...cluster.members.values()].sort((a, b) => byName(a.name, b.name));
   for (const { name, status } of members) {
-    if (status === "dead") add(name, "error", "dead", "Declared dead", "Check the process and its network. If it is gone for good, run gofer forget NAME.");
+    if (status === "dead") {
+      add(name, "error", "dead", "Declared dead", "Check the process and its network. If it is gone for good, run:", [command("forget", name)]);
+    }
     if (status === "suspect") add(name, "warning", "suspect", "Suspected of having failed", "A suspect member is declared dead unless it answers soon.");
   }
   for (const { name, status } of members.filter(isLive)) {

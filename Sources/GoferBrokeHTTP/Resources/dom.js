@@ -12,6 +12,20 @@ export const count = (n, noun) => `${n.toLocaleString("en")} ${noun}${n === 1 ? 
 export const clock = (time) => new Date(time).toLocaleTimeString("en-GB");
 export const roundTrip = (us) => (us == null ? "–" : `${(us / 1000).toFixed(us < 1000 ? 2 : us < 1e5 ? 1 : 0)} ms`);
 
+/** The time of day, with the date unless it is today. */
+export const datedClock = (time) => (new Date(time).toDateString() === new Date().toDateString() ? clock(time) : new Date(time).toLocaleString("sv"));
+
+function shellWord(text) {
+  if (/^[\w.:/-]+$/.test(text)) return text;
+  if (visible(text) === text) return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
+  // A control character cannot be copied from the page, so it is written as bytes.
+  const escape = (c) => [...new TextEncoder().encode(c)].map((byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
+  return `$'${text.replace(/[^\w.-]/gu, escape)}'`;
+}
+
+/** A command that is safe to paste into a shell, whatever the name contains. */
+export const command = (verb, name) => `gofer ${verb} ${name.startsWith("-") ? "-- " : ""}${shellWord(name)}`;
+
 function nodes(children) {
   const present = children.flat().filter((child) => child != null && child !== false && child !== "");
   return present.map((child) => (child instanceof Node ? child : new Text(visible(child))));
@@ -34,6 +48,13 @@ export function show(parent, ...children) {
   reconcile(parent, nodes(children));
   // Moving an element takes its focus away.
   if (focused !== document.activeElement && focused?.isConnected) focused.focus({ preventScroll: true });
+}
+
+/** Fills a table's body. Each cell gets its column's heading, which a narrow screen shows beside it. */
+export function showRows(body, rows) {
+  const headings = body.parentNode.tHead.rows[0].cells;
+  for (const cell of rows.flatMap((row) => [...row.cells])) cell.dataset.label = headings[cell.cellIndex].textContent;
+  show(body, rows);
 }
 
 function reconcile(parent, wanted) {

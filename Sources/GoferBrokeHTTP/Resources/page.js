@@ -3,7 +3,7 @@
 
 import { get, hasToken, setToken, sleep, stream, within } from "./api.js";
 import { byId, clock } from "./dom.js";
-import { append, applyEvent, applyInfo, applyInstance, applySurvey, cluster, select } from "./cluster.js";
+import { append, applyEvent, applyInfo, applyInstance, applyStory, applySurvey, cluster, membersWithHistory, nodeTime, select } from "./cluster.js";
 import { memberAt } from "./charts.js";
 import { refreshValues } from "./values.js";
 import { render } from "./views.js";
@@ -12,6 +12,7 @@ let connection = new AbortController();
 let outage = { tone: "", title: "Connecting to the node…", text: "" };
 let lastContact = null;
 let nextSurvey = 0;
+let hasEarlierStatuses = false;
 let pendingRender = null;
 let renderTime = 0;
 let pause = new AbortController();
@@ -26,10 +27,22 @@ function update() {
   }, Math.max(cluster.members.size + cluster.instances.size > 100 ? 200 : 30, Math.min(10 * renderTime, 2000)));
 }
 
+/** Undefined if the member was removed a moment ago. */
+const explanationOf = (node, signal) => get("explain", { node }, signal).catch((error) => { if (error.status !== 404) throw error; });
+
+async function loadEarlierStatuses(signal) {
+  for (const name of membersWithHistory()) {
+    if (cluster.earlierStatuses.has(name)) continue;
+    const asked = nodeTime();
+    applyStory(name, (await explanationOf(name, signal))?.story ?? [], asked);
+    update();
+  }
+  hasEarlierStatuses = true;
+}
+
 async function explain(signal) {
   const node = cluster.selected;
-  // The member may have been removed a moment ago.
-  const answer = await get("explain", { node }, signal).catch((error) => { if (error.status !== 404) throw error; });
+  const answer = await explanationOf(node, signal);
   if (!answer || node !== cluster.selected) return;
   cluster.explanation = answer;
   if (answer.member.phi != null) append(cluster.phi, [Date.now(), Number(answer.member.phi)], 150);
@@ -50,6 +63,7 @@ async function poll(signal) {
     await explain(signal);
     lastContact = Date.now();
     update();
+    if (!hasEarlierStatuses) await loadEarlierStatuses(signal);
     await sleep(1000, pause.signal);
   }
 }

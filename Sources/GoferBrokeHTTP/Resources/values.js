@@ -2,8 +2,8 @@
 // The browsers of values and of shared values. The node filters; the page searches and pages what it has loaded.
 
 import { stream, within } from "./api.js";
-import { cluster, recordChange } from "./cluster.js";
-import { byId, clock, count, html, pager, shorten, show } from "./dom.js";
+import { cluster, earlierLimit, newest, recordChange } from "./cluster.js";
+import { byId, clock, count, html, pager, shorten, show, showRows } from "./dom.js";
 
 const rowLimit = 5000;
 const textLimit = 300;
@@ -29,12 +29,19 @@ const moment = (word, time) => !!time && html("small", { class: "muted brief" },
 // The last complete listing. Comparing listings spares a watch, which would download every value.
 let shared = null;
 
+const describeWrite = ([group, key, writer, , value]) => `${writer} set the shared value ${group} ${key} to ${value}`;
+
 function compareShared(rows, filter) {
+  if (!shared) {
+    const writes = rows.map(({ key, written, cells }) => ({ id: key, time: Date.parse(written), text: describeWrite(cells) }));
+    cluster.earlierWrites = newest(writes, earlierLimit);
+  }
   const before = shared?.filter === filter && shared.cells;
   shared = { filter, cells: new Map(rows.map((row) => [row.key, row.cells])) };
   if (!before) return;
-  for (const [id, [group, key, writer, , value]] of shared.cells) {
-    if (before.get(id)?.[4] !== value) recordChange(`set ${writer} ${group}`, `${writer} set the shared value ${group} ${key} to ${value}`);
+  for (const [id, cells] of shared.cells) {
+    const [group, , writer, , value] = cells;
+    if (before.get(id)?.[4] !== value) recordChange(`set ${writer} ${group}`, describeWrite(cells));
   }
   for (const [id, [group, key]] of before) if (!shared.cells.has(id)) recordChange("gone", `The shared value ${group} ${key} was deleted or expired`);
 }
@@ -50,7 +57,7 @@ function browser(name, verb, filters, compare) {
   const pageOfValues = pager(name, 15, render);
 
   function render() {
-    show(byId(`${name}s`), pageOfValues(rows, (row) => row.cells.join(" ")).map(({ cells: [group, key, source, type, value], written, expires }) =>
+    showRows(byId(`${name}s`), pageOfValues(rows, (row) => row.cells.join(" ")).map(({ cells: [group, key, source, type, value], written, expires }) =>
       html("tr", {}, [group, key, [source, moment("at", written)], type, [html("code", {}, value), moment("expires", expires)]].map((cell) => html("td", {}, cell)))));
   }
 

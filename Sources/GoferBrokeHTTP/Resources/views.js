@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The problems, the tables of services and members, the selected member and the events.
 
-import { badge, byId, clock, count, html, memberButton, pager, roundTrip, shorten, show, visible } from "./dom.js";
-import { byName, cannotReport, cluster, infoOf, isLive, isOffered, linksOf, problemOfService, problems, services, tagsOf } from "./cluster.js";
+import { badge, byId, clock, count, datedClock, html, memberButton, pager, roundTrip, shorten, show, showRows, visible } from "./dom.js";
+import { byName, cannotReport, cluster, infoOf, isLive, isOffered, linksOf, problemOfService, problems, recentEvents, services, tagsOf } from "./cluster.js";
 import { chart, renderGraph, renderTraffic } from "./charts.js";
 
 const isStatus = ({ code }) => code === "dead" || code === "suspect";
-const sentence = (text = "") => shorten(text, 600).replace(/[^.…]$/, "$&.");
+const sentence = (text = "") => shorten(text, 600).replace(/[^.:…]$/, "$&.");
 
 function renderVerdict(tone, verdict, explanation) {
   byId("health").className = tone;
@@ -32,12 +32,13 @@ function renderHealth(found) {
   if (found.length) renderVerdict(found[0].severity, failing.join(", "), explanation);
   else if (cluster.surveyed && cluster.isSynced) renderVerdict("good", "Healthy", explanation);
   else renderVerdict("", cluster.surveyed ? "Catching up…" : "Checking…", explanation);
-  show(byId("problems"), found.slice(0, 30).map(({ key, severity, code, summary, advice, names, service }) => {
+  show(byId("problems"), found.slice(0, 30).map(({ key, severity, code, summary, advice, commands, names, service }) => {
     const example = names.size > 1 && !service && !isStatus({ code }) ? ` (as reported for ${[...names][0]})` : "";
     return html("li", { "data-key": key }, badge(severity), html("div", {},
       html("p", {}, [...names].slice(0, 8).map(memberButton), names.size > 8 && `and ${names.size - 8} more: `,
         html("b", {}, shorten(summary ?? "", 600)), example),
-      html("p", { class: "muted" }, sentence(advice), " ", !isStatus({ code }) && html("code", {}, code))));
+      html("p", { class: "muted" }, sentence(advice), " ", commands.slice(0, 8).map((text) => html("kbd", {}, text)),
+        !isStatus({ code }) && html("code", {}, code))));
   }));
 }
 
@@ -64,7 +65,7 @@ function renderServices() {
   const labelled = (label, texts = []) => texts.length > 0 && html("small", { class: "muted" }, `${label}: `,
     texts.slice(0, 8).map((text) => tag([shorten(text, 80)])), texts.length > 8 && `+${texts.length - 8}`);
   const note = (text) => text && html("small", { class: "muted" }, shorten(text, 200));
-  show(byId("instances"), pageOfInstances(sorted, textOf).map((i) => html("tr", { "data-key": i.key, class: i.checks ? "" : "unchecked" },
+  showRows(byId("instances"), pageOfInstances(sorted, textOf).map((i) => html("tr", { "data-key": i.key, class: i.checks ? "" : "unchecked" },
     [[i.service, note(i.id)], memberButton(i.node), [addressOf(i), note(factsOf(i))], [badge(i.health), note(checksOf(i))],
       [i.output && html("code", {}, i.output), labelled("Tags", i.tags), labelled("Metadata", metadataOf(i))]].map((cell) => html("td", {}, cell)))));
 }
@@ -74,7 +75,7 @@ const tag = (parts) => html("span", { class: "tag" }, parts.join("="));
 
 function expiry(name) {
   const certificate = infoOf(name)?.security?.certificate ?? cluster.security.get(name);
-  if (!certificate?.not_after) return "–";
+  if (!certificate?.not_after) return "";
   const isCA = certificate.ca_not_after < certificate.not_after;
   const date = isCA ? certificate.ca_not_after : certificate.not_after;
   const end = Date.parse(date);
@@ -94,14 +95,14 @@ function renderMembers(found) {
   const textOf = (m) => [
     m.name, m.status, m.address, m.reachability, versionOf(m.name), ...tagsOf(m).map((t) => t.join("=")), ...troubles(m.name).map((p) => p.code),
   ].join(" ");
-  show(byId("members"), pageOfMembers(sorted, textOf).map((m) => {
+  showRows(byId("members"), pageOfMembers(sorted, textOf).map((m) => {
     const tags = tagsOf(m).filter(([key]) => key !== "zone");
     const own = troubles(m.name);
     const isSelected = m.name === cluster.selected;
     return html("tr", { "data-key": m.name, class: isSelected ? "selected" : "", "aria-current": isSelected },
       html("td", {}, memberButton(m.name), m.name === cluster.self && html("small", { class: "muted brief" }, " this node")),
       html("td", { class: "brief" }, badge(m.status), own.length > 0 && html("small", { class: `toned ${own[0].severity}` }, ` ${count(own.length, "problem")}`)),
-      html("td", {}, shorten(m.tags?.zone ?? "–", 40)),
+      html("td", {}, shorten(m.tags?.zone ?? "", 40)),
       html("td", {}, tags.slice(0, 3).map(([key, value]) => tag([key, shorten(value, 32)])), tags.length > 3 && `+${tags.length - 3}`),
       html("td", {}, shorten(versionOf(m.name), 40)),
       html("td", { class: "brief" }, m.reachability ?? "–", m.link && m.link !== "direct" && `, ${m.link}`),
@@ -130,7 +131,8 @@ function renderDetail() {
   const { summary = [], story = [] } = cluster.explanation ?? {};
   show(byId("detail"),
     html("div", { class: "bar" }, html("h2", {}, member.name), badge(member.status)),
-    html("p", {}, html("span", { class: "muted" }, `${member.address ?? "Address unknown"} `), tagsOf(member).map(tag)),
+    html("p", {}, html("span", { class: "muted" }, "Address: "), member.address ?? "unknown"),
+    html("p", {}, tagsOf(member).length > 0 && html("span", { class: "muted" }, "Tags: "), tagsOf(member).map(tag)),
     html("div", {}, summary.map((line) => html("p", {}, line))),
     html("div", {}, own.slice(0, 30).map((p) => html("p", {}, badge(p.severity), ` ${sentence(p.summary)} ${sentence(p.advice)}`))),
     phiChart(member),
@@ -161,6 +163,7 @@ export function render(outage) {
   renderTraffic();
   renderGraph();
   renderDetail();
-  show(byId("events"), cluster.events.toReversed().map(({ id, time, text, tone, more }) =>
-    html("li", { "data-key": id, class: tone }, html("time", {}, clock(time)), html("span", {}, shorten(text, 600), more > 0 && ` (and ${more} more)`))));
+  show(byId("opened"), datedClock(cluster.opened));
+  show(byId("events"), recentEvents().map(({ id, time, text, tone = "", more }) =>
+    html("li", { "data-key": id, class: tone }, html("time", {}, datedClock(time)), html("span", {}, shorten(text, 600), more > 0 && ` (and ${more} more)`))));
 }
