@@ -131,6 +131,9 @@ public final class HTTPServer: Service {
         guard !options.usesTLS || self.node.security.certificate != nil else {
             return .failure(self.error(.invalidArgument, "HTTPS needs a certificate, and the node has none"))
         }
+        guard IPv4Form.of(options.host) != .ambiguous else {
+            return .failure(self.error(.invalidArgument, "the address is ambiguous: \(IPv4Form.ambiguityHint)"))
+        }
         let host = options.host.lowercased() == "localhost" ? "127.0.0.1" : options.host
         // The resolver refuses an IPv6 address on a host that has none, but `::` also takes IPv4 connections.
         let literal = try? SocketAddress(ipAddress: host == "::" && !SystemLimits.hasIPv6 ? "0.0.0.0" : host, port: Int(options.port))

@@ -51,6 +51,17 @@ import Testing
         #expect(try self.read("Checks { 'web:80' = '\(check)' }").checks.map(\.service) == ["web:80"])
     }
 
+    @Test func theLimitsAllowTheDocumentedFileForEachInstance() throws {
+        let text = """
+            Services { web-2 { Service = web, Address = 10.0.3.7, Port = 8000, Tags = [canary], Metadata { version = "2.1" }, Weight = 3 } }
+            Checks { web-2 { Check = "http://10.0.3.7:8000/health", Interval = 5s, Grace = 1m } }
+            """
+        var share = ConfigurationLimits()
+        share.nodeCount /= 5_000
+        share.totalSize /= 5_000
+        #expect(parseError(text, limits: share) == nil)
+    }
+
     @Test func aServiceMayHaveManyChecks() throws {
         let checks = (1...40).map { "'tcp://h:\($0)'" }.joined(separator: ", ")
         #expect(try self.read("Services.web.Port = 80\nChecks.web = [\(checks)]").checks.count == 40)

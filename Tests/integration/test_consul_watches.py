@@ -58,8 +58,14 @@ class WatchTests(WatchCase):
             write(writer, reader, "2", flags)
             known = self.assert_wake_once(reader, known)
         (new,) = reader.get(KEY)
-        self.assertEqual(new["CreateIndex"], old["CreateIndex"])
         self.assertGreater(new["ModifyIndex"], old["ModifyIndex"])
+
+    def test_the_create_index_orders_keys_that_were_written_once(self) -> None:
+        api = api_of(self.place.found("a", *OPEN_API))
+        for name in "mza":
+            api.put(f"{KEY}/{name}", "1")
+        entries = sorted(api.get(f"{KEY}/?recurse"), key=lambda entry: entry["CreateIndex"])
+        self.assertEqual([entry["Key"][-1] for entry in entries], list("mza"))
 
     def test_a_change_that_is_undone_between_two_queries_wakes_those_who_may_see_it(self) -> None:
         tokens = self.place.file("tokens", f"{CART} read:value:consul/app/cart/*\n")
@@ -168,7 +174,7 @@ class ReleasedNodeTests(WatchCase):
         for writer in (new, old):
             writer.put(f"{KEY}?flags=7", "1")
             becomes(lambda: old.count(KEY), 1)
-            becomes(lambda: old.get(KEY)[0] | {"CreateIndex": 1} == new.get(KEY)[0], True)
+            becomes(lambda: old.get(KEY)[0] == new.get(KEY)[0], True)
             self.assert_hold(new, known)
         old.put(KEY, "2")
         self.assert_wake_once(new, known)

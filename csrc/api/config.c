@@ -7,6 +7,7 @@
 #include "platform/err_info.h"
 #include "platform/utf8.h"
 #include "platform/forms.h"
+#include "platform/ipv4.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -109,6 +110,9 @@ static gb_err set_value(gb_config *config, const gb_config_key *key, const char 
     case GB_FORM_NAME:
         return set_string(key, field, typed, info);
     case GB_FORM_HOST:
+        if (gb_ipv4_check(text, info) != GB_OK) {
+            return GB_EINVAL;
+        }
         return gb_host_read(&text)
                    ? set_string(key, field, text, info)
                    : refuse(info, "a host name or an IP address without a port", text);

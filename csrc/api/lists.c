@@ -4,6 +4,7 @@
 
 #include "platform/err_info.h"
 #include "platform/forms.h"
+#include "platform/ipv4.h"
 
 /* Generous, because spaces around the key and the value are dropped only later. */
 #define TAG_TEXT_MAX 1024
@@ -101,6 +102,9 @@ static gb_err take_endpoint(gb_slice *text, bool are_seeds, gb_endpoint_list *ou
                                count_max);
     }
     if (gb_endpoint_read(item, are_seeds, out->hosts[out->count], &out->ports[out->count])) {
+        if (gb_ipv4_check(gb_slice_from_str(out->hosts[out->count]), info) != GB_OK) {
+            return GB_EINVAL;
+        }
         out->count++;
         return GB_OK;
     }
@@ -144,7 +148,10 @@ gb_err gb_endpoint_list_read(gb_slice text, bool are_seeds, gb_endpoint_list *ou
     }
     gb_slice inner = gb_form_unwrap(text);
     inner = gb_form_is_in_brackets(inner) ? gb_form_part(inner, 1, inner.len - 1) : inner;
-    return read_endpoints(inner, are_seeds, out, files, NULL) == GB_OK ? GB_OK : err;
+    /* For a list in brackets, the first reading only found the bracket. */
+    bool is_list = gb_form_is_in_brackets(text) && gb_form_count(inner, ']') == 0;
+    return read_endpoints(inner, are_seeds, out, files, is_list ? info : NULL) == GB_OK ? GB_OK
+                                                                                        : err;
 }
 
 /* ---- Tags ------------------------------------------------------------------------------------ */

@@ -3,6 +3,7 @@
 #include "client/socket.h"
 
 #include "platform/err_info.h"
+#include "platform/ipv4.h"
 #include "platform/limits.h"
 #include "runtime/loop/os.h"
 #include "net/address.h"
@@ -168,6 +169,9 @@ static gb_err connect_tcp(const char *door, uint64_t deadline, int *fd, gb_err_i
         return gb_err_info_set(info, GB_EINVAL, 0,
                                "connect to %.150s: expected HOST:PORT or the path of a socket",
                                door);
+    }
+    if (gb_ipv4_check(gb_slice_from_str(host), info) != GB_OK) {
+        return GB_EINVAL;
     }
     struct addrinfo hints;
     memset(&hints, 0, sizeof hints);

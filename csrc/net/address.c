@@ -7,6 +7,7 @@
 
 #include "platform/assert.h"
 #include "platform/err_info.h"
+#include "platform/ipv4.h"
 #include "platform/limits.h"
 #include "runtime/loop/os.h"
 #include "runtime/loop/fork.h"
@@ -238,6 +239,9 @@ static int listen_at(const struct addrinfo *address, int type, int *out)
 static gb_err listen_on_host(const char *host, uint16_t port, int type, int *fd,
                              struct sockaddr_storage *tried, gb_err_info *info)
 {
+    if (gb_ipv4_check(gb_slice_from_str(host), info) != GB_OK) {
+        return GB_EINVAL;
+    }
     char text[GB_ERROR_TEXT_MAX + 1];
     gb_address_text(host, port, text, sizeof text);
     struct addrinfo *found = NULL;

@@ -33,7 +33,7 @@ const char *gb_status_text(int status);
 bool gb_host_is_wildcard(const char *host);
 
 /* A bound and listening TCP socket, non-blocking. `bound` gets its address.
- * Errors: GB_EHOST, GB_EADDRINUSE, GB_EACCES, GB_EIO, with a sentence. */
+ * Errors: GB_EINVAL, GB_EHOST, GB_EADDRINUSE, GB_EACCES, GB_EIO, with a sentence. */
 gb_err gb_listen_tcp(const char *host, uint16_t port, int *fd, struct sockaddr_storage *bound,
                      gb_err_info *info);
 /* As gb_listen_tcp for a socket of `type`, but it only binds and closes. */

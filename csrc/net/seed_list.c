@@ -7,6 +7,7 @@
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/forms.h"
+#include "platform/ipv4.h"
 #include "platform/utf8.h"
 #include "runtime/loop/fork.h"
 #include "tls/text.h"
@@ -149,6 +150,9 @@ static gb_err add_word(gb_slice word, gb_endpoint_list *out, gb_err_info *info)
     if (has_symbol(word) || !gb_endpoint_read(word, true, host, &port)) {
         return gb_err_info_set(info, GB_EINVAL, 0, "expected HOST or HOST:PORT, found \"%s\"%s",
                                gb_form_show(word, shown), advice_for(word));
+    }
+    if (gb_ipv4_check(gb_slice_from_str(host), info) != GB_OK) {
+        return GB_EINVAL;
     }
     gb_endpoint_list_add(out, host, port);
     return GB_OK;

@@ -2,6 +2,7 @@
 /* srv.c: host names go to getaddrinfo, and SRV names to c-ares (docs/decisions/0017). */
 #include "net/srv.h"
 
+#include "platform/ipv4.h"
 #include "platform/rng.h"
 #include "runtime/loop/descriptors.h"
 #include "runtime/loop/loop.h"
@@ -357,11 +358,14 @@ static int targets_lookup(struct ares_srv_reply *records, address_list *list, ch
         if (record == NULL) {
             break;
         }
-        int one = target_lookup(record, list);
+        bool is_ambiguous =
+            gb_ipv4_read(gb_slice_from_str(record->host), NULL) == GB_IPV4_AMBIGUOUS;
+        int one = is_ambiguous ? UV_EAI_NONAME : target_lookup(record, list);
         status = one == UV_EAI_NONAME ? status : one;
         if (one != 0 && i == 0) {
             (void)snprintf(reason, GB_LOOKUP_REASON_SIZE, "cannot resolve the SRV target %s: %s",
-                           record->host, gb_status_text(one));
+                           record->host,
+                           is_ambiguous ? "a leading zero can mean octal" : gb_status_text(one));
         }
         record->port = 0;
     }

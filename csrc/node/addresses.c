@@ -4,6 +4,7 @@
 
 #include "engine/driver.h"
 #include "platform/err_info.h"
+#include "platform/ipv4.h"
 #include "platform/options.h"
 #include "net/address.h"
 #include "runtime/loop/fork.h"
@@ -168,6 +169,9 @@ static gb_err take_given_addresses(gb_node *node, const gb_node_options *options
             return gb_err_info_set(info, GB_EINVAL, 0, "an advertised host must have 1 to %d bytes",
                                    GB_HOST_SIZE_MAX);
         }
+        if (gb_ipv4_check(gb_slice_from_str(endpoint->host), info) != GB_OK) {
+            return GB_EINVAL;
+        }
         gb_ip_text resolved;
         gb_host_resolve(endpoint->host, resolved.text, sizeof resolved.text);
         describe(&node->own.status.advertised[i], endpoint->host, resolved.text,
@@ -297,6 +301,9 @@ gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32
             return gb_err_info_set(info, GB_EINVAL, 0,
                                    "each seed needs a host of 1 to %d bytes and a port",
                                    GB_HOST_SIZE_MAX);
+        }
+        if (gb_ipv4_check(gb_slice_from_str(seeds[i].host), info) != GB_OK) {
+            return GB_EINVAL;
         }
         if (gb_node_seed_is_own(node, &seeds[i])) {
             continue;

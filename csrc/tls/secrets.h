@@ -9,7 +9,8 @@
 
 #define GB_SHARED_KEY_SIZE 32
 #define GB_SHARED_KEYS_MAX 16
-#define GB_TOKENS_MAX 256
+/* Each check compares all tokens, and reading a file compares all pairs. */
+#define GB_TOKENS_MAX 1024
 
 typedef struct gb_shared_keys {
     size_t count;

@@ -134,13 +134,14 @@ struct ConsulKeys: Sendable {
         return StoredLine.checksum(value, after: StoredLine.checksum(header))
     }
 
+    /// Members keep only the last write of a key. Its stamp is the same on all of them, and orders the keys that were written once.
     private static func json(_ entry: SharedEntry) -> ConsulJSON {
         let (value, flags) = self.content(of: entry)
         return [
             "Key": ConsulJSON(String(decoding: entry.key.bytes, as: UTF8.self)),
             "Value": value.isEmpty ? .null : ConsulJSON(word: "\"\(Data(value).base64EncodedString())\""),
             "Flags": ConsulJSON(number: flags), "LockIndex": 0,
-            "CreateIndex": 1, "ModifyIndex": ConsulJSON(number: entry.stamp),
+            "CreateIndex": ConsulJSON(number: entry.stamp), "ModifyIndex": ConsulJSON(number: entry.stamp),
         ]
     }
 

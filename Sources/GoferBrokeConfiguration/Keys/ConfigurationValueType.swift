@@ -200,6 +200,7 @@ extension ConfigurationValueType {
         case .host:
             let host = Endpoint.withoutBrackets(text.unwrapped)
             guard Endpoint.isHost(host) else { throw wrong(text) }
+            try IPv4Form.check(host)
             return .text(host)
         case .endpoints:
             return try checked(try Endpoint.list(text, defaultPort: defaultPort))

@@ -23,7 +23,9 @@ extension NodeConfiguration {
         func validate() throws(ConfigurationError) {
             if let text = networkTexts.first(where: { IPNetwork($0) == nil }) {
                 let expected = "a network such as 172.17.0.0/16 or fd00::/8"
-                throw ConfigurationError(.wrongType, key: "ConsulCheckNetworks", expected: expected, found: text.quotedForError)
+                let address = String(text.prefix { $0 != "/" })
+                let hint: String? = IPv4Form.of(address) == .ambiguous ? IPv4Form.ambiguityHint : nil
+                throw ConfigurationError(.wrongType, key: "ConsulCheckNetworks", expected: expected, found: text.quotedForError, hint: hint)
             }
             guard datacenter.allSatisfy({ $0.isASCII && ($0.isLowercase || $0.isNumber || "-_".contains($0)) }) else {
                 let expected = "lower-case letters, digits, hyphens and underscores"

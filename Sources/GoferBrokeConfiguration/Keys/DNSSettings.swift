@@ -52,6 +52,7 @@ extension NodeConfiguration {
                 guard let port = parts.last.flatMap({ UInt16($0) }), Endpoint.isHost(host), parts.count <= 2 || host != typed else {
                     throw ValueProblem(code: .wrongType, expected: "HOST:PORT, [IPV6]:PORT or a port", found: String(entry).quotedForError)
                 }
+                try IPv4Form.check(host)
                 return Endpoint(host: host, port: port)
             }
         }

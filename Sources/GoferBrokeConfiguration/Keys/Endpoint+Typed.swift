@@ -28,17 +28,15 @@ extension Endpoint {
         return String(scalars.dropFirst().dropLast())
     }
 
-    static let ipv4Form = "an IPv4 address of four numbers from 0 to 255 without leading zeros"
+    static let ipv4Form = "an IPv4 address of four numbers from 0 to 255 that others can dial"
 
-    /// Resolvers read 10.9.3.010 as 10.9.3.8, and 10.9.7 as 10.9.0.7. The catalog has the same rule in `instance_form.c`.
+    /// Whether the catalog refuses this spelling of an instance's address. Resolvers read 10.9.7 as 10.9.0.7.
     package static func isMistypedIPv4(_ host: String) -> Bool {
-        func isNumber(_ part: Substring) -> Bool {
-            guard part.count <= String(UInt32.max).count else { return false }
-            return part.hasPrefix("0x") ? part.dropFirst(2).allSatisfy(\.isHexDigit) : part.allSatisfy(\.isNumber)
+        switch IPv4Form.of(host) {
+        case .other: return false
+        case .clear(let standard): return standard == "0.0.0.0" && host != standard
+        case .ambiguous, .irregular: return true
         }
-        let parts = host.lowercased().split(separator: ".", omittingEmptySubsequences: false)
-        guard !host.isEmpty, parts.allSatisfy(isNumber) else { return false }
-        return parts.count != 4 || parts.contains { UInt8($0)?.description != String($0) }
     }
 
     /// Whether the text is certainly a host alone, and not a port alone or a mistyped `HOST:PORT`.
@@ -79,6 +77,7 @@ extension Endpoint {
                     hint: text.split(separator: "/").first?.last == ":" ? "write the address without a scheme, or with tcp://" : sourceHint
                 )
             }
+            try IPv4Form.check(endpoint.host)
             endpoints.append(endpoint)
         }
         return endpoints

@@ -153,6 +153,9 @@ package struct ServiceCheck: Sendable, Hashable {
         guard let endpoint = Endpoint(String(authority) + (hasPort ? "" : defaultPort)) else {
             throw refusal("\(scheme)://HOST:PORT, with a port from 1 to 65535 and an IPv6 address in brackets")
         }
+        guard IPv4Form.of(endpoint.host) != .ambiguous else {
+            throw refusal("an IPv4 address without leading zeros, which can mean an octal number")
+        }
         // People write 0 and 127.1 on purpose, and these stay on the machine.
         if Endpoint.isMistypedIPv4(endpoint.host), endpoint.host != "0", !endpoint.host.hasPrefix("127.") {
             throw refusal(Endpoint.ipv4Form)

@@ -122,6 +122,7 @@ extension ServiceRegistration {
                 hint: host.isEmpty ? "omit it to use the node's address" : nil
             )
         }
+        try IPv4Form.check(host)
         guard !Endpoint.isMistypedIPv4(host) else {
             throw ValueProblem(code: .outOfRange, expected: Endpoint.ipv4Form, found: host.quotedForError)
         }

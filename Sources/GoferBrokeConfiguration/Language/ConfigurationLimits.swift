@@ -17,8 +17,8 @@ public struct ConfigurationLimits: Sendable, Hashable {
     public var stringSize = 4_096
     /// Longest key in bytes.
     public var keySize = 255
-    /// Most keys and array elements in all.
-    public var nodeCount = 65_536
+    /// Most keys and array elements in all. That is about 50 for each of a node's 5,000 service instances.
+    public var nodeCount = 262_144
 
     /// The bounds that hold unless said otherwise.
     public static let standard = ConfigurationLimits()

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The OTEL_* environment variables, as the OpenTelemetry specification defines them.
 
+internal import GoferBrokeConfiguration
+
 /// Where a collector takes spans.
 struct OTLPEndpoint: Sendable {
     /// The host and the port as they were written. Logs show only this part, because a path or a query may hold a secret.
@@ -56,6 +58,10 @@ struct OTLPEnvironment {
         guard let endpoint = OTLPEndpoint(url, isBase: name == "OTEL_EXPORTER_OTLP_ENDPOINT") else {
             let reason = url.lowercased().hasPrefix("https://") ? "uses https, which is not supported" : "is not http://HOST[:PORT][/PATH]"
             self.warn("\(name) \(reason), so spans are not exported; use a local collector, such as http://localhost:4318")
+            return nil
+        }
+        guard IPv4Form.of(endpoint.host) != .ambiguous else {
+            self.warn("\(name) has an ambiguous address, so spans are not exported: \(IPv4Form.ambiguityHint)")
             return nil
         }
         guard let encoding = self.encoding() else { return nil }

@@ -6,6 +6,7 @@
 #include "platform/bytes.h"
 #include "platform/err_info.h"
 #include "platform/forms.h"
+#include "platform/ipv4.h"
 #include "platform/utf8.h"
 
 const char *gb_health_name(uint8_t health)
@@ -116,44 +117,6 @@ static bool is_host(gb_slice text)
                              gb_form_count(text, ':') != 1 && gb_form_word(text, "0.0.0.0|::") < 0);
 }
 
-/* Decimal, octal or hexadecimal. Longer text can be a name, such as the id of a container. */
-static bool is_number(gb_slice text)
-{
-    bool is_valid = text.len <= strlen("4294967295");
-    bool is_hex = gb_form_take_prefix(&text, "0x");
-    for (size_t i = 0; is_valid && i < text.len; i++) {
-        uint8_t byte = gb_form_lower(text.base[i]);
-        is_valid = gb_form_is_digit(byte) || (is_hex && byte >= 'a' && byte <= 'f');
-    }
-    return is_valid;
-}
-
-static bool is_octet(gb_slice number)
-{
-    uint64_t value = 0;
-    bool is_padded = number.len > 1 && number.base[0] == '0';
-    return !is_padded && gb_form_integer(number, &value) && value <= UINT8_MAX;
-}
-
-/* Resolvers read 10.9.3.010 as 10.9.3.8, and 10.9.7 as 10.9.0.7. */
-static bool is_mistyped_ipv4(gb_slice host)
-{
-    if (host.len == 0) {
-        return false;
-    }
-    bool is_standard = gb_form_count(host, '.') == 3;
-    for (size_t at = 0; at <= host.len;) {
-        gb_slice part = gb_form_part(host, at, host.len);
-        part.len = gb_form_find(part, '.');
-        if (!is_number(part)) {
-            return false;
-        }
-        is_standard = is_standard && is_octet(part);
-        at += part.len + 1;
-    }
-    return !is_standard;
-}
-
 static gb_err validate_labels(const gb_instance *in, gb_err_info *info)
 {
     for (uint32_t i = 0; i < in->tag_count; i++) {
@@ -236,11 +199,17 @@ static gb_err validate_published(const gb_instance *in, gb_err_info *info)
 gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info)
 {
     gb_err err = validate_published(instance, info);
-    if (err == GB_OK && is_mistyped_ipv4(instance->address)) {
-        return refuse_text("an IPv4 address of four numbers from 0 to 255 without leading zeros",
+    if (err != GB_OK) {
+        return err;
+    }
+    /* Resolvers read 10.9.7 as 10.9.0.7. */
+    char standard[GB_IPV4_TEXT_SIZE] = "";
+    if (gb_ipv4_read(instance->address, standard) == GB_IPV4_IRREGULAR ||
+        !is_host(gb_slice_from_str(standard))) {
+        return refuse_text("an IPv4 address of four numbers from 0 to 255 that others can dial",
                            instance->address, info);
     }
-    return err;
+    return gb_ipv4_check(instance->address, info);
 }
 
 bool gb_instance_is_acceptable(const gb_instance *instance)

@@ -10,6 +10,7 @@
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/forms.h"
+#include "platform/ipv4.h"
 #include "platform/options.h"
 
 void gb_own_open(const gb_engine *e, gb_catalog *c)
@@ -331,6 +332,11 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
     in->id = in->id.len > 0 ? in->id : in->service;
     in->weight = in->weight != 0 ? in->weight : 1;
     in->warning_weight = in->warning_weight != 0 ? in->warning_weight : in->weight;
+    /* Many programs, and the DNS server of release 0.5, can use only the standard spelling. */
+    char standard[GB_IPV4_TEXT_SIZE];
+    if (gb_ipv4_read(in->address, standard) == GB_IPV4_CLEAR) {
+        in->address = gb_slice_from_str(standard);
+    }
     err = gb_instance_validate(in, info);
     if (err != GB_OK) {
         return err;

@@ -124,8 +124,12 @@ func dialOnce(ctx context.Context, target string, o Options) (*Client, error) {
 	var err error
 	if strings.Contains(target, "/") {
 		c, err = connect(limited, "unix", target, o)
-	} else if _, _, notAddress := net.SplitHostPort(target); notAddress == nil {
-		c, err = connect(limited, "tcp", target, o)
+	} else if host, port, notAddress := net.SplitHostPort(target); notAddress == nil {
+		standard, form := readIPv4(host)
+		if form == ipv4Ambiguous {
+			return nil, failure(errInvalidArgument, "the address %q is ambiguous: a leading zero can mean an octal number; remove the leading zeros", host)
+		}
+		c, err = connect(limited, "tcp", net.JoinHostPort(standard, port), o)
 	} else {
 		c, err = findNode(limited, socketFolders(), target, o)
 	}

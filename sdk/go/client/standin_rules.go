@@ -3,7 +3,6 @@
 package client
 
 import (
-	"net/netip"
 	"regexp"
 	"strings"
 
@@ -21,14 +20,11 @@ const (
 	maxSharedGroup    = 248
 	defaultMaxKey     = 1024
 	defaultMaxValue   = 1 << 20
-	// maxAddressNumber is the length of 2³² in decimal. Longer digits can be a name, such as the ID of a container.
-	maxAddressNumber = 10
 )
 
 var (
 	serviceName   = regexp.MustCompile(`^\w([\w-]{0,61}\w)?$`)
 	hostText      = regexp.MustCompile(`^[\w.:-]{1,255}$`)
-	addressNumber = regexp.MustCompile(`^(\d*|0[xX][[:xdigit:]]*)$`)
 	printableText = regexp.MustCompile(`^[^\p{Cc}\x{2028}\x{2029}]+$`)
 )
 
@@ -78,20 +74,10 @@ func textSize(d catalog.Definition) int {
 }
 
 func isDiallable(host string) bool {
+	host, form := readIPv4(host)
 	hasPort := strings.Count(host, ":") == 1
 	isWildcard := host == "0.0.0.0" || host == "::"
-	return hostText.MatchString(host) && !hasPort && !isWildcard && !isMistypedIPv4(host)
-}
-
-// isMistypedIPv4 finds forms such as 10.9.7, which resolvers read as 10.9.0.7.
-func isMistypedIPv4(host string) bool {
-	for _, part := range strings.Split(host, ".") {
-		if len(part) > maxAddressNumber || !addressNumber.MatchString(part) {
-			return false
-		}
-	}
-	_, err := netip.ParseAddr(host)
-	return err != nil
+	return hostText.MatchString(host) && !hasPort && !isWildcard && (form == ipv4Other || form == ipv4Clear)
 }
 
 // validateShared takes a write or a deletion.

@@ -93,8 +93,9 @@ func (s *StandIn) perform(r standInRequest) (request, error) {
 		if err := validateDefinition(d); err != nil {
 			return nil, err
 		}
+		host, _ := readIPv4(d.Address)
 		i := completeInstance(catalog.Instance{
-			Service: d.Service, Member: standInName, ID: d.ID, Host: d.Address, Port: d.Port,
+			Service: d.Service, Member: standInName, ID: d.ID, Host: host, Port: d.Port,
 			Tags: d.Tags, Metadata: d.Metadata, Weight: d.Weight, Health: r.Health, Output: r.Output,
 		})
 		s.announced[i.ID] = i

@@ -143,6 +143,10 @@ final class SeedKeeper: Sendable {
             let reason = "\(seeds.count) seeds were given, but the limit is \(NodeConfiguration.seedCountMax)"
             throw GoferBrokeError(code: .configuration, operation: "set the seeds", reason: reason)
         }
+        if let seed = seeds.first(where: { IPv4Form.of($0.host) == .ambiguous }) {
+            let reason = "the address \(seed) is ambiguous: \(IPv4Form.ambiguityHint)"
+            throw GoferBrokeError(code: .invalidArgument, operation: "set the seeds", reason: reason)
+        }
         return seeds
     }
 
@@ -169,7 +173,9 @@ final class SeedKeeper: Sendable {
                 let given = answer.compactMap(\.asSeed)
                 if given.count < answer.count {
                     let wrong = answer.filter { $0.asSeed == nil }.map(\.description).joined(separator: ",")
-                    keeper.logger.warning("ignoring invalid addresses from the seed provider", metadata: ["seeds": "\(wrong)"])
+                    var metadata: Logger.Metadata = ["seeds": "\(wrong)"]
+                    if answer.contains(where: { IPv4Form.of($0.host) == .ambiguous }) { metadata["hint"] = .string(IPv4Form.ambiguityHint) }
+                    keeper.logger.warning("ignoring invalid addresses from the seed provider", metadata: metadata)
                 }
                 // A registry may know of others before it knows their ports: that is no empty answer, which would begin a cluster.
                 let isUsable = answer.isEmpty || !given.isEmpty
@@ -239,7 +245,7 @@ final class SeedKeeper: Sendable {
 extension Endpoint {
     /// What to try of an address that a provider gave; nil: nobody can be there. SRV records say the port themselves.
     fileprivate var asSeed: Endpoint? {
-        guard (1...255).contains(self.host.utf8.count) else { return nil }
+        guard (1...255).contains(self.host.utf8.count), IPv4Form.of(self.host) != .ambiguous else { return nil }
         guard self.port == 0 else { return self }
         return self.host.utf8.first == UInt8(ascii: "_") ? Endpoint(self.host) : nil
     }

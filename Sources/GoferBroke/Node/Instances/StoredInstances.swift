@@ -120,7 +120,8 @@ package struct CheckResults: Codable, Sendable {
 
     /// An offered instance stays offered until its new checks fail. A result says nothing about another endpoint.
     func pass(to definition: inout ServiceDefinition) {
-        guard self.address == definition.address, self.port == definition.port else { return }
+        let isSameAddress = IPv4Form.standardized(self.address ?? "") == IPv4Form.standardized(definition.address ?? "")
+        guard isSameAddress, self.port == definition.port else { return }
         for (index, check) in definition.checks.enumerated() {
             let known = [ServiceInstance.Health.healthy, .warning, .failing].first { $0.rawValue == self.health[check.id] }
             definition.checks[index].health = known ?? (self.isOffered ? .healthy : .starting)

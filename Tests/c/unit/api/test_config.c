@@ -430,3 +430,15 @@ GB_TEST(config, each_key_of_gofer_node_is_the_same_or_unsupported)
     expect_true(shared_count > 50);
     gb_free(t->allocator, page);
 }
+
+GB_TEST(config, only_ambiguous_padding_of_an_address_is_refused)
+{
+    gb_config *config = open_config(t);
+    accept_value(t, config, "Host", "127.0.001.005");
+    accept_value(t, config, "Seeds", "127.0.001.005");
+    gb_config_free(config);
+    refuse_value(t, "Host", "127.0.0.010", "octal");
+    refuse_value(t, "Seeds", "a, 127.0.0.010", "octal");
+    refuse_value(t, "Seeds", "[a, 127.0.0.010]", "octal");
+    refuse_value(t, "AdvertiseAddresses", "127.0.0.010:1", "octal");
+}

@@ -55,6 +55,7 @@ GB_TEST(seed_list, fails_as_a_whole_and_names_the_cause)
     expect_refusal(t, TEXT("\xe2\x80\xa2 x:1"), "expected HOST");
     expect_refusal(t, TEXT("[a:1, b:2]"), "without brackets");
     expect_refusal(t, TEXT("[\"a\",\"b\"]"), "jq -r");
+    expect_refusal(t, TEXT("a 10.0.0.010"), "octal");
     expect_refusal(t, TEXT("10.0.0.256"), "expected HOST");
     expect_refusal(t, TEXT("[]:1"), "expected HOST");
     expect_refusal(t, TEXT("- a"), "YAML");

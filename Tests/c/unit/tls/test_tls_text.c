@@ -47,6 +47,22 @@ GB_TEST(tls_text, a_bad_key_file_is_refused_with_the_line_number)
     expect_err(gb_shared_keys_parse(gb_slice_make(many, sizeof many), &keys, NULL), GB_ETLS);
 }
 
+GB_TEST(tls_text, a_file_may_have_1024_tokens)
+{
+    enum { COUNT = 1024, LINE_SIZE = sizeof TOKEN "0000 read-only" };
+    static char text[(COUNT + 1) * LINE_SIZE + 1];
+    for (size_t i = 0; i <= COUNT; i++) {
+        (void)snprintf(text + i * LINE_SIZE, LINE_SIZE + 1, TOKEN "%04zu read-only\n", i);
+    }
+    gb_tokens tokens;
+    gb_slice file = gb_slice_from_str(text);
+    expect_err(gb_tokens_parse(t->allocator, file, GB_TOKENS_IN_LIST, &tokens, NULL), GB_ETLS);
+    file.len -= LINE_SIZE;
+    expect_ok(gb_tokens_parse(t->allocator, file, GB_TOKENS_IN_LIST, &tokens, NULL));
+    expect_int(gb_tokens_check(&tokens, gb_slice_from_str(TOKEN "1023")), GB_ACCESS_READ_ONLY);
+    gb_tokens_deinit(t->allocator, &tokens);
+}
+
 GB_TEST(tls_text, only_the_exact_token_gives_its_role)
 {
     gb_tokens tokens;

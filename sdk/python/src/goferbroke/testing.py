@@ -17,7 +17,7 @@ from ._following import Candidate, Contact, Followed, FollowedShared, checked_na
 from ._instances import Health, Instance, default_id
 from ._values import Value
 from ._waiting import Outcome
-from .client import _messages, _node_rules
+from .client import _ipv4, _messages, _node_rules
 from .client._clients import AsyncClient, Client
 from .client._errors import failure
 from .client._messages import Json
@@ -45,9 +45,10 @@ def _unsupported(verb: str) -> NoReturn:
 def _announced(hold: Hold) -> Instance:
     report = {"health": "healthy"} if hold.report is None else hold.report.state
     fields = hold.instance
+    host = _ipv4.standard_host(fields.get("address", "")) or _HOST
     weight = fields.get("weight", 1)
     return Instance(
-        fields["service"].lower(), _NAME, hold.name, fields.get("address", _HOST), fields["port"], Health(report["health"]),
+        fields["service"].lower(), _NAME, hold.name, host, fields["port"], Health(report["health"]),
         report.get("output") or "", weight=weight, warning_weight=weight, tags=tuple(fields.get("tags", ())),
         metadata=fields.get("metadata", {}),
     )

@@ -18,6 +18,7 @@ from .._types import TLS, Path
 from .._waiting import Outcome
 from ._connection import UNANSWERED_MAX, Connection
 from ._errors import NoNodeError, failure, no_node
+from ._ipv4 import standard_host
 from ._tls import Credentials
 from ._waiters import Waiter
 
@@ -90,6 +91,7 @@ class Dialer:
             self._host = host.removeprefix("[").removesuffix("]")
             if not (self._host and port.isascii() and port.isdigit() and len(port) <= 5 and 0 < int(port) < 65536):
                 raise failure("GB_EINVAL", f"{self.target!r} is not HOST:PORT with a port from 1 to 65535")
+            self._host = standard_host(self._host) or self._host
             self._port = int(port)
             self._credentials = Credentials(token, token_file, tls)
 

@@ -1,15 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a node with default settings refuses, for the stand-ins. Tests/conformance/refusals.json holds both to the same cases."""
 
-import ipaddress
 import re
 
 from ._errors import failure
+from ._ipv4 import standard_host
 from ._messages import Json, bytes_of
 
 _SERVICE = re.compile(r"\w([\w-]{0,61}\w)?", re.ASCII)
 _HOST = re.compile(r"[\w.:-]{1,255}", re.ASCII)
-_ADDRESS_NUMBER = re.compile(r"[0-9]{0,10}|0x[0-9a-f]{0,8}", re.IGNORECASE)
 _CONTROL_CHARACTER = re.compile("[\x00-\x1f\x7f-\x9f\u2028\u2029]")
 
 
@@ -24,13 +23,8 @@ def _check_printable(what: str, text: str) -> None:
 
 
 def _check_address(address: str) -> None:
-    if not _HOST.fullmatch(address) or address.count(":") == 1 or address in ("0.0.0.0", "::"):
+    if not _HOST.fullmatch(address) or address.count(":") == 1 or standard_host(address) in (None, "0.0.0.0", "::"):
         raise failure("GB_EINVAL", f"expected an IP address or host name that others can dial, without a port, found {address!r}")
-    if all(_ADDRESS_NUMBER.fullmatch(part) for part in address.split(".")):
-        try:
-            ipaddress.IPv4Address(address)
-        except ValueError as error:
-            raise failure("GB_EINVAL", f"expected an IPv4 address of four numbers from 0 to 255: {error}") from None
 
 
 def check_service(name: str) -> None:
