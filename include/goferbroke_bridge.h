@@ -7,6 +7,7 @@
 #include <goferbroke/message.h>
 #include <goferbroke/monitoring.h>
 #include <goferbroke/security.h>
+#include <goferbroke_backup.h>
 #include <goferbroke_catalog.h>
 
 /* Serves an event on the loop's thread, which saves the hand-off to the host and back. It returns

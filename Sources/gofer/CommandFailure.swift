@@ -77,6 +77,15 @@ struct CommandFailure: Error, Sendable, CustomStringConvertible {
         CommandFailure(.usage, .usage, message)
     }
 
+    /// Runs an operation on a file of this machine, and names both in an error.
+    static func trying<Value>(_ verb: String, _ path: String, _ body: () throws -> Value) throws(CommandFailure) -> Value {
+        do {
+            return try body()
+        } catch {
+            throw CommandFailure(.failed, .failed, "cannot \(verb) \(path.quoted): \(error)")
+        }
+    }
+
     /// The sentence.
     var description: String { self.failure.message }
 

@@ -78,6 +78,33 @@ import Testing
         #expect(try self.read().instances[InstanceID("old")]?.registration.address == read)
     }
 
+    @Test(arguments: [true, false]) func droppedLinesAreCountedAndKept(isBaseRemoved: Bool) throws {
+        let old = try Data(contentsOf: self.journal)
+        try self.write([.deleteInstance(id: "w20")], compacting: true)
+        try old.write(to: self.journal)
+        if isBaseRemoved { try FileManager.default.removeItem(at: self.base) }
+        self.file = try ServiceFile(directory: self.folder.path)
+        #expect(self.file.droppedCount == 2)
+        try self.write([])
+        #expect(try Data(contentsOf: self.folder.appendingPathComponent(ServiceFile.droppedName)) == old)
+        #expect(try ServiceFile(directory: self.folder.path).droppedCount == 0)
+    }
+
+    @Test func aCrashDuringAMergeDropsNothing() throws {
+        let old = try Data(contentsOf: self.journal)
+        try self.write([], compacting: true)
+        try old.write(to: self.journal)
+        #expect(try ServiceFile(directory: self.folder.path).droppedCount == 0)
+    }
+
+    @Test func theJournalGoesOnAfterAFailedMerge() throws {
+        try FileManager.default.createDirectory(atPath: self.base.path + ".tmp", withIntermediateDirectories: false)
+        #expect(throws: (any Error).self) { try self.write([], compacting: true) }
+        #expect(self.file.isStored && !self.file.isMerged)
+        try self.write([Self.instance(21)])
+        #expect(try self.read().instances.count == 22)
+    }
+
     @Test func theNextWriteMakesUpForAFailedOne() throws {
         try FileManager.default.removeItem(at: self.journal)
         #expect(throws: (any Error).self) { try self.write([Self.instance(21)]) }

@@ -220,7 +220,7 @@ struct ClientDoorTests {
             #"{"verb":"emit","name":"e"}"#, #"{"verb":"services_add","instances":[]}"#, #"{"verb":"services_remove","names":[]}"#,
             #"{"verb":"services_drain","names":[]}"#, #"{"verb":"services_resume","names":[]}"#,
             #"{"verb":"services_report","id":"a","health":"failing"}"#, #"{"verb":"services_outputs","names":[]}"#,
-            #"{"verb":"services_await","node":"n","names":[],"drained":true}"#,
+            #"{"verb":"services_await","node":"n","names":[],"drained":true}"#, #"{"verb":"backup"}"#, #"{"verb":"reload"}"#,
         ]
         #expect(changes.count == ClientVerb.allCases.count { !$0.isReadOnly }, "a new verb needs a request here")
         for (index, text) in (changes + [#"{"verb":"get","group":"g","key":"k"}"#, #"{"verb":"security"}"#]).enumerated() {

@@ -65,12 +65,12 @@ struct SecurityCommandTests {
         #expect(self.count("tls=accept") == 1 && self.count("proof=shared-key") == 1)
 
         let refused = try self.settings(["--tls-mode", "require", "--cluster-key-file", path + ".missing", "--log-level", "notice"])
-        var current = await service.apply(refused, over: first)
+        var current = await service.apply(refused, over: first).settings
         #expect(node.security.mode == .accept && current.node.configuration.tls == first.node.configuration.tls)
         #expect(sink.level == .notice && self.count("key=TLS.") == 0 && self.count("security settings not reloaded") == 1)
 
         let second = try self.settings(["--tls-mode", "require", "--cluster-key-file", path])
-        current = await service.apply(second, over: current)
+        current = await service.apply(second, over: current).settings
         #expect(node.security.mode == .require && self.count("key=TLS.Mode") == 1)
 
         let before = node.security.ownID

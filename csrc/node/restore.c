@@ -10,18 +10,6 @@
 #include <stdio.h>
 #include <time.h>
 
-/* The TTL that is left, at least 1; 0 if there is none. */
-static uint32_t ttl_left_ms(const gb_journal_delta *delta, uint64_t now_ms)
-{
-    if (delta->expires_ms == 0) {
-        return 0;
-    }
-    uint64_t left_ms = delta->expires_ms > now_ms ? delta->expires_ms - now_ms : 1;
-    /* A clock that was set back does not lengthen a TTL. */
-    uint32_t ttl_ms = gb_record_ttl_ms(delta->record);
-    return left_ms > ttl_ms ? ttl_ms : (uint32_t)left_ms;
-}
-
 /* Own deltas are published again in the new generation. Limits that were lowered meanwhile apply
  * only to what is set from now on. */
 static gb_err restore_own(gb_node *node, const gb_node_options *options, uint64_t now_ms,
@@ -35,9 +23,9 @@ static gb_err restore_own(gb_node *node, const gb_node_options *options, uint64_
     gb_engine_configure(node->engine, now, &settings);
     for (size_t i = 0; i < loaded->count; i++) {
         const gb_record *r = loaded->deltas[i].record;
-        gb_err err =
-            gb_engine_set(node->engine, now, GB_LANE_USER, gb_record_group(r), gb_record_key(r),
-                          r->type, gb_record_value(r), ttl_left_ms(&loaded->deltas[i], now_ms));
+        gb_err err = gb_engine_set(node->engine, now, GB_LANE_USER, gb_record_group(r),
+                                   gb_record_key(r), r->type, gb_record_value(r),
+                                   gb_journal_ttl_left_ms(&loaded->deltas[i], now_ms));
         if (err != GB_OK) {
             return gb_err_info_set(info, err == GB_ENOMEM ? err : GB_ESTORE, 0,
                                    "open node: cannot restore the stored value %.*s:%.*s: %s",
@@ -59,7 +47,7 @@ static gb_err restore_shared(gb_node *node, uint64_t now_ms, gb_err_info *info)
         const gb_journal_delta *stored = &loaded->deltas[i];
         const gb_delta delta = {.version = gb_record_ttl_ms(stored->record),
                                 .type = stored->record->type,
-                                .ttl_ms = ttl_left_ms(stored, now_ms),
+                                .ttl_ms = gb_journal_ttl_left_ms(stored, now_ms),
                                 .group = gb_record_group(stored->record),
                                 .key = gb_record_key(stored->record),
                                 .value = gb_record_value(stored->record)};

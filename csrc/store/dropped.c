@@ -21,8 +21,6 @@
 #include <unistd.h>
 
 #define DROPPED_NAME_PATTERN "????????T??????.???Z.jsonl"
-/* A line is at most six times as long as its value, and follows less than a chunk. */
-#define DROPPED_BUFFER_MAX (8 * GB_SHARED_VALUE_SIZE_MAX)
 
 /* ---- Collecting ------------------------------------------------------------------------------ */
 
@@ -113,7 +111,7 @@ static uint64_t dropped_room(int folder, uint64_t size_max)
 static int dropped_write(int fd, const gb_dropped *dropped, uint64_t room, size_t *count)
 {
     gb_buf chunk;
-    gb_buf_init(&chunk, dropped->allocator, DROPPED_BUFFER_MAX);
+    gb_buf_init(&chunk, dropped->allocator, GB_BATCH_BUFFER_MAX);
     int status = 0;
     for (size_t i = 0; i < dropped->count && status == 0; i++) {
         size_t start = chunk.len;

@@ -121,28 +121,14 @@ static int job_write_deltas(gb_store *store, store_journal *journal, int fd)
     store_job *job = &journal->job;
     gb_buf chunk;
     gb_buf_init(&chunk, store->allocator, GB_JOURNAL_BUFFER_MAX);
-    gb_journal_append_header(&chunk, journal->kind);
-    uint8_t length[GB_JOURNAL_ENTRY_FIXED_SIZE];
-    gb_journal_encode_length(length, GB_JOURNAL_EMPTY_SIZE + job->delta_size);
-    gb_buf_append(&chunk, length, sizeof length);
     int status = 0;
-    uint64_t size = 0;
-    for (size_t i = 0; i < job->delta_count && status == 0; i++) {
-        gb_journal_append_set(&chunk, job->deltas[i].record, job->deltas[i].expires_ms);
-        if (chunk.len >= GB_CHUNK_SIZE && chunk.err == GB_OK) {
-            size += chunk.len;
-            status = gb_write_all(fd, gb_buf_slice(&chunk));
-            gb_buf_truncate(&chunk, 0);
-        }
+    while (status == 0 && gb_journal_snapshot_encode(&job->snapshot, &chunk)) {
+        status = gb_write_all(fd, gb_buf_slice(&chunk));
     }
-    gb_journal_append_seal(&chunk, size + chunk.len);
     if (chunk.err != GB_OK) {
         status = -ENOMEM;
     }
-    if (status == 0) {
-        job->journal_size = size + chunk.len;
-        status = gb_write_all(fd, gb_buf_slice(&chunk));
-    }
+    job->journal_size = job->snapshot.encoded_size;
     gb_buf_deinit(&chunk);
     return status;
 }
@@ -161,7 +147,7 @@ static int job_rewrite(gb_store *store, store_journal *journal)
     store_job *job = &journal->job;
     int dir = store->directory.fd;
     const char *new_name = gb_journal_new_name(journal->kind);
-    if (!has_room(dir, job->delta_size)) {
+    if (!has_room(dir, job->snapshot.size)) {
         return -ENOSPC;
     }
     int fd = gb_fd_open(dir, new_name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC);
@@ -211,7 +197,7 @@ static int journal_reopen(const gb_store *store, const store_journal *journal)
 static int job_compact(gb_store *store, store_journal *journal)
 {
     store_job *job = &journal->job;
-    const store_contents before = {job->journal_size, job->change_count, job->delta_count};
+    const store_contents before = {job->journal_size, job->change_count, job->snapshot.count};
     const store_contents *tried = &journal->incompressible;
     /* The retries on a full disk must not read the whole journal every second. */
     if (!journal->has_gap && before.journal_size == tried->journal_size &&
@@ -228,8 +214,8 @@ static int job_compact(gb_store *store, store_journal *journal)
     /* A purged key may go only if the purge is on disk, which is certain only if everything is. */
     bool keeps_keys = journal->kind == GB_JOURNAL_SHARED && (job->was_behind || job->bytes.len > 0);
     status = keeps_keys ? gb_compact_replaced(store->allocator, &file, &journal->has_gap)
-                        : gb_compact(store->allocator, &file, job->deltas, job->delta_count,
-                                     &journal->has_gap);
+                        : gb_compact(store->allocator, &file, job->snapshot.deltas,
+                                     job->snapshot.count, &journal->has_gap);
     (void)gb_fd_close(fd);
     job->journal_size = file.size;
     if (status == 0 && !had_gap && file.size == before.journal_size) {
@@ -253,8 +239,8 @@ static int job_catch_up(gb_store *store, store_journal *journal)
     }
     const gb_journal_file file = gb_journal_file_of(journal->kind, &fd, job->journal_size);
     gb_inventory inventory;
-    int status =
-        gb_inventory_take(&inventory, store->allocator, &file, job->deltas, job->delta_count);
+    int status = gb_inventory_take(&inventory, store->allocator, &file, job->snapshot.deltas,
+                                   job->snapshot.count);
     if (status == 0) {
         status = gb_inventory_add_missing(&inventory, &job->bytes);
     }
@@ -345,10 +331,7 @@ static void job_run(gb_store *store, store_journal *journal)
     } else {
         job_write_in_place(store, journal, job->status);
     }
-    for (size_t i = 0; i < job->delta_count; i++) {
-        gb_record_release(store->allocator, job->deltas[i].record);
-    }
-    gb_free(store->allocator, job->deltas);
+    gb_journal_snapshot_deinit(&job->snapshot);
 }
 
 static void job_run_drops(gb_store *store)
@@ -399,7 +382,8 @@ static void job_prepare(gb_store *store, store_journal *journal)
     job->new_fd = -1;
     job->journal_size = journal->size;
     job->wants_rewrite = wants_rewrite(store, journal);
-    job->is_rewrite = job->wants_rewrite && gb_store_snapshot(store, journal) == GB_OK;
+    job->is_rewrite =
+        job->wants_rewrite && gb_store_snapshot(store, journal->kind, &job->snapshot) == GB_OK;
     job->change_count = journal->change_count;
     job->is_retry = journal->status != 0;
     job->was_behind = journal->is_behind;

@@ -5,6 +5,7 @@
 
 #include "runtime/loop/worker.h"
 #include "store/files.h"
+#include "store/snapshot.h"
 #include "store/store.h"
 
 #include <time.h>
@@ -16,16 +17,13 @@
 typedef struct store_job {
     gb_buf bytes; /* to append; where the journal can be written anew they are part of that */
     bool wants_rewrite;
-    bool is_rewrite;          /* it is wanted, and there was memory for `deltas` */
-    bool is_retry;            /* the previous job failed, so room is probably short */
-    bool was_behind;          /* the journal was, before this */
-    gb_journal_delta *deltas; /* rewrite: all there is */
-    size_t delta_count;
-    size_t delta_capacity;
-    uint64_t delta_size;
-    uint64_t change_count; /* the journal's, when `deltas` were taken */
-    gb_buf addresses;      /* the whole file; empty: leave it */
-    gb_buf ids;            /* the whole `cluster-id` file; empty: leave it */
+    bool is_rewrite;              /* it is wanted, and there was memory for `snapshot` */
+    bool is_retry;                /* the previous job failed, so room is probably short */
+    bool was_behind;              /* the journal was, before this */
+    gb_journal_snapshot snapshot; /* for a rewrite */
+    uint64_t change_count;        /* the journal's, when `snapshot` was taken */
+    gb_buf addresses;             /* the whole file; empty: leave it */
+    gb_buf ids;                   /* the whole `cluster-id` file; empty: leave it */
     /* out */
     int status;           /* of the journal */
     int addresses_status; /* of `cluster-id` and `addresses` */
@@ -133,12 +131,6 @@ gb_err gb_store_check_journal(gb_store *store, store_journal *journal, gb_err_in
 /* Records that the directory has had this file, with a seal in it. A failure is ignored, because a
  * node must run on a full disk, and the next rewrite or start tries again. */
 void gb_store_mark(const gb_store *store, gb_journal_kind kind);
-
-/* snapshot.c. Fills `journal->job.deltas` with all that the journal must hold. Errors: GB_ENOMEM.
- */
-gb_err gb_store_snapshot(const gb_store *store, store_journal *journal);
-/* When a record with a TTL expires, in milliseconds since 1970; 0 for any other. */
-uint64_t gb_store_expiry_ms(const gb_record *record);
 
 bool gb_store_journal_is_gone(const store_journal *journal);
 bool gb_store_has_work(const gb_store *store);

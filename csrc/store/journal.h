@@ -69,6 +69,18 @@ typedef struct gb_journal_delta {
     uint64_t expires_ms; /* since 1970; 0: never */
 } gb_journal_delta;
 
+/* The TTL that is left, at least 1; 0 if there is none. */
+static inline uint32_t gb_journal_ttl_left_ms(const gb_journal_delta *delta, uint64_t now_ms)
+{
+    if (delta->expires_ms == 0) {
+        return 0;
+    }
+    uint64_t left_ms = delta->expires_ms > now_ms ? delta->expires_ms - now_ms : 1;
+    /* A clock that was set back does not lengthen a TTL. */
+    uint32_t ttl_ms = gb_record_ttl_ms(delta->record);
+    return left_ms > ttl_ms ? ttl_ms : (uint32_t)left_ms;
+}
+
 typedef struct gb_journal_content {
     gb_journal_delta *deltas; /* in the order of their last change; without expired own ones */
     size_t count;

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* snapshot.c: collects the records from which a journal is rewritten.
+/* snapshot.c: see snapshot.h.
  *
- * It runs on the loop, so it sees one state: a purged key is absent only if the purge is there. It
- * only takes references, and the worker does the rest. */
-#include "store/job.h"
+ * A snapshot is taken on the loop, so it sees one state: a purged key is absent only if the purge
+ * is there. That only takes references, and another thread does the rest. */
+#include "store/snapshot.h"
 
 #include "engine/driver.h"
 #include "engine/shared/storage.h"
 #include "platform/alloc.h"
 #include "state/map.h"
+#include "store/job.h"
 
 typedef struct snapshot {
-    const gb_allocator *allocator;
-    store_job *job;
+    gb_journal_snapshot *out;
     gb_err err;
 } snapshot;
 
@@ -30,21 +30,21 @@ uint64_t gb_store_expiry_ms(const gb_record *record)
 static bool snapshot_add(void *user, gb_record *record)
 {
     snapshot *s = user;
-    store_job *job = s->job;
-    if (job->delta_count == job->delta_capacity) {
-        size_t capacity = 2 * job->delta_capacity + 64;
+    gb_journal_snapshot *out = s->out;
+    if (out->count == out->capacity) {
+        size_t capacity = 2 * out->capacity + 64;
         gb_journal_delta *deltas =
-            gb_realloc_array(s->allocator, job->deltas, capacity, sizeof *deltas);
+            gb_realloc_array(out->allocator, out->deltas, capacity, sizeof *deltas);
         if (deltas == NULL) {
             s->err = GB_ENOMEM;
             return false;
         }
-        job->deltas = deltas;
-        job->delta_capacity = capacity;
+        out->deltas = deltas;
+        out->capacity = capacity;
     }
-    job->deltas[job->delta_count++] =
+    out->deltas[out->count++] =
         (gb_journal_delta){gb_record_ref(record), gb_store_expiry_ms(record)};
-    job->delta_size += gb_journal_entry_size(record);
+    out->size += gb_journal_entry_size(record);
     return true;
 }
 
@@ -75,13 +75,50 @@ static void snapshot_own(const gb_store *store, snapshot *s)
     }
 }
 
-gb_err gb_store_snapshot(const gb_store *store, store_journal *journal)
+gb_err gb_store_snapshot(const gb_store *store, gb_journal_kind kind, gb_journal_snapshot *out)
 {
-    snapshot s = {.allocator = store->allocator, .job = &journal->job};
-    if (journal->kind == GB_JOURNAL_SHARED) {
+    *out = (gb_journal_snapshot){.allocator = store->allocator, .kind = kind};
+    snapshot s = {.out = out};
+    if (kind == GB_JOURNAL_SHARED) {
         gb_shared_visit_records(store->engine, snapshot_add, &s);
     } else {
         snapshot_own(store, &s);
     }
     return s.err;
+}
+
+void gb_journal_snapshot_deinit(gb_journal_snapshot *s)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        gb_record_release(s->allocator, s->deltas[i].record);
+    }
+    if (s->deltas != NULL) {
+        gb_free(s->allocator, s->deltas);
+    }
+    *s = (gb_journal_snapshot){0};
+}
+
+bool gb_journal_snapshot_encode(gb_journal_snapshot *s, gb_buf *chunk)
+{
+    gb_buf_truncate(chunk, 0);
+    if (s->encoded_size == gb_journal_snapshot_file_size(s)) {
+        return false;
+    }
+    uint64_t seal_at = GB_JOURNAL_EMPTY_SIZE + s->size;
+    if (s->encoded_size == 0) {
+        uint8_t length[GB_JOURNAL_ENTRY_FIXED_SIZE];
+        gb_journal_encode_length(length, seal_at);
+        gb_journal_append_header(chunk, s->kind);
+        gb_buf_append(chunk, length, sizeof length);
+    }
+    while (s->encoded_count < s->count && chunk->len < GB_CHUNK_SIZE) {
+        const gb_journal_delta *delta = &s->deltas[s->encoded_count++];
+        gb_journal_append_set(chunk, delta->record, delta->expires_ms);
+    }
+    if (s->encoded_count == s->count) {
+        GB_ASSERT(chunk->err != GB_OK || s->encoded_size + chunk->len == seal_at);
+        gb_journal_append_seal(chunk, seal_at);
+    }
+    s->encoded_size += chunk->len;
+    return chunk->err == GB_OK;
 }

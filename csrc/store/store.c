@@ -11,6 +11,8 @@
 #include "store/job.h"
 #include "runtime/loop/fork.h"
 
+#include <goferbroke_backup.h>
+
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -77,6 +79,17 @@ static gb_err store_load_ids(gb_store *store)
     return GB_OK;
 }
 
+/* A node that started without its journal would remove its values from the whole cluster. */
+static gb_err store_check_restored(const gb_store *store, gb_err_info *info)
+{
+    if (faccessat(store->directory.fd, GB_RESTORE_FOLDER, F_OK, 0) != 0) {
+        return GB_OK;
+    }
+    return gb_err_info_set(info, GB_ESTORE, 0,
+                           "gofer restore has not finished; if it was stopped, empty the directory "
+                           "and run it again");
+}
+
 static gb_err store_load(gb_store *store, gb_err_info *info)
 {
     gb_err err = gb_directory_open(&store->directory, store->path, info);
@@ -84,7 +97,10 @@ static gb_err store_load(gb_store *store, gb_err_info *info)
         return err;
     }
     store->is_sweep_due = faccessat(store->directory.fd, GB_DROPPED_FOLDER, F_OK, 0) == 0;
-    err = store_load_generation(store, info);
+    err = store_check_restored(store, info);
+    if (err == GB_OK) {
+        err = store_load_generation(store, info);
+    }
     if (err == GB_OK) {
         err = store_load_ids(store);
     }
@@ -106,7 +122,10 @@ static gb_err store_inspect(gb_store *store, gb_err_info *info)
     if (err != GB_OK || store->directory.fd < 0) {
         return err;
     }
-    err = store_load_generation(store, info);
+    err = store_check_restored(store, info);
+    if (err == GB_OK) {
+        err = store_load_generation(store, info);
+    }
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT && err == GB_OK; kind++) {
         err = gb_store_check_journal(store, &store->journals[kind], info);
     }

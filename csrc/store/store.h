@@ -11,6 +11,7 @@
  *               and written anew; damage of the others refuses to open
  *   cluster-id  the ids of an unnamed cluster; a damaged file is ignored with a warning
  *   dropped/    copies of dropped shared values (dropped.h); absent while there are none
+ *   unfinished-restore/  the work of `gofer restore`; the directory does not open while it exists
  *
  * Opening, writing the generation and finishing block. Everything else is the loop's and does not:
  * bytes are collected for at most GB_JOURNAL_SYNC_MS and written by the store's own thread. On a
@@ -111,6 +112,10 @@ void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
 /* Remember these addresses (encoded with gb_store_encode_address). */
 void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
 void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);
+
+struct gb_backup;
+/* See goferbroke_backup.h. Errors: GB_ENOMEM. */
+gb_err gb_store_open_backup(const gb_store *store, struct gb_backup **out);
 
 /* After the loop has let go of it, before the engine closes: write what is left. Blocks.
  * Errors: GB_ESTORE: not all of it is on the disk. */

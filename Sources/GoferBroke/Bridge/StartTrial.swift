@@ -27,9 +27,7 @@ extension NodeOptions {
     func tryOpening() throws(GoferBrokeError) {
         var options = self
         if let path = options.dataDirectory {
-            var info = gb_err_info()
-            let err = gb_bridge_check_store(path, options.cluster, options.name, &info)
-            try GoferBrokeError.check(err, info, "start node \(options.name)")
+            try StoredFiles.check(directory: path, cluster: options.cluster, node: options.name, operation: "start node \(options.name)")
         }
         options.listen = Endpoint(host: options.listen.host, port: 0)
         options.clientListen = nil

@@ -11,6 +11,8 @@ package struct ClientItem: Sendable {
     package var body: any Encodable & Sendable
     /// Whether the next element follows without a wait, so that both can be written at once.
     package var isFollowed = false
+    /// A ``ClientBinaryMessage`` that is sent in place of the JSON.
+    var binaryPayload: [UInt8]?
 
     /// Makes an element.
     package init(_ event: String, _ body: any Encodable & Sendable) {
@@ -20,7 +22,8 @@ package struct ClientItem: Sendable {
 
     /// The JSON, `event` first.
     package func payload() throws(ClientFailure) -> [UInt8] {
-        try ClientJSON.encode(event: self.event, self.body)
+        if let payload = self.binaryPayload { return payload }
+        return try ClientJSON.encode(event: self.event, self.body)
     }
 
     /// A change of a value: `set` or `deleted`.

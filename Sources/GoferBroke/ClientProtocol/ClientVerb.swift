@@ -57,6 +57,8 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case servicesReport = "services_report"
     case servicesAwait = "services_await"
     case servicesOutputs = "services_outputs"
+    case backup
+    case reload
 
     /// Whether the verb is about shared values.
     package var isShared: Bool { self.rawValue.hasPrefix("shared_") }

@@ -48,6 +48,8 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let clientTokenWithCommentMark = Self(rawValue: "client_token_with_comment_mark")
         /// New credentials or security settings were refused, and the previous ones are still in force.
         public static let tlsReloadFailed = Self(rawValue: "tls_reload_failed")
+        /// `gofer node` refused its configuration at the latest reload.
+        public static let configReloadFailed = Self(rawValue: "config_reload_failed")
         /// The node's certificate or its CA has less than a fifth of its lifetime left.
         public static let certificateExpiring = Self(rawValue: "certificate_expiring")
         /// The node's certificate or its CA has expired.

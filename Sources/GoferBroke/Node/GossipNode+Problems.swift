@@ -12,6 +12,11 @@ extension GossipNode {
         self.handle.problems
     }
 
+    /// Records a condition with one of the core's codes, or ends it if `detail` is nil. `subject` distinguishes problems with one code.
+    package func setProblem(_ code: Problem.Code, subject: String = "", detail: String?) {
+        self.handle.setProblem(code, subject: subject, detail: detail)
+    }
+
     /// Logs the core's limit event, which also carries I/O errors.
     func onLimit(_ error: GoferBrokeError, participant: String?) {
         var metadata: Logger.Metadata = ["error": "\(error)"]

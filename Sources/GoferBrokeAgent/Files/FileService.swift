@@ -3,7 +3,7 @@
 
 package import GoferBroke
 package import GoferBrokeConfiguration
-internal import GoferBrokeKit
+package import GoferBrokeKit
 
 /// Serves `gofer file`. A client sends and receives bytes, and never names a path on the node.
 package final class FileService: Sendable {
@@ -32,9 +32,12 @@ package final class FileService: Sendable {
     }
 
     /// Runs the store until the node stops. There is no store without a data directory or with a `FileQuota` of 0.
-    package static func start(on node: GossipNode, configuration: NodeConfiguration) throws(GoferBrokeError) {
-        guard !configuration.dataDirectory.isEmpty else { return }
-        guard configuration.files.quota > 0 else { return try self.withdrawRecords(on: node, configuration: configuration) }
+    package static func start(on node: GossipNode, configuration: NodeConfiguration) throws(GoferBrokeError) -> FileStore? {
+        guard !configuration.dataDirectory.isEmpty else { return nil }
+        guard configuration.files.quota > 0 else {
+            try self.withdrawRecords(on: node, configuration: configuration)
+            return nil
+        }
         let store = try FileStore(on: node, directory: "\(configuration.dataDirectory)/files", options: self.options(configuration))
         let service = FileService(store: store, runtime: try node.requireRuntime(for: "open the file store"))
         try node.serve(RequestKey<[UInt8], [UInt8]>(FilePayload.requestName)) { [name = node.name] payload, sender in
@@ -56,12 +59,11 @@ package final class FileService: Sendable {
             guard let service else { throw ClientFailure(.closed, "the node has stopped") }
             do {
                 return try await service.transfer(ClientJSON.decode(from: message.json), bytes: message.bytes)
-            } catch let error as GoferBrokeError {
-                throw ClientFailure(error)
             } catch {
-                throw error as? ClientFailure ?? ClientFailure(.failed, "\(error)")
+                throw ClientFailure(any: error)
             }
         }
+        return store
     }
 
     /// The data directory restores the keys of an earlier store, and they would list this node as a holder.

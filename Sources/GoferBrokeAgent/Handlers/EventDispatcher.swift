@@ -187,6 +187,12 @@ actor EventDispatcher {
         }
     }
 
+    /// Nil if the handlers store nothing.
+    func storedState() throws(ClientFailure) -> HandlerState? {
+        guard !self.isStateClosed else { throw ClientFailure(.closed, "the node is stopping") }
+        return self.writer == nil ? nil : self.ledger.state
+    }
+
     private func store(sync: Bool = false) async {
         let entries = self.ledger.takeChangedEntries()
         let needsState = self.writer?.needsState(count: self.ledger.state.count) == true

@@ -89,9 +89,12 @@ struct HandlerStateFile: Sendable {
 
     /// After a crash or a failure, the file has either its old or its new contents.
     func replace(with state: HandlerState) throws {
+        try DurableFile.replace("handlers", in: self.directory, with: Self.encode(state))
+    }
+
+    static func encode(_ state: HandlerState) throws -> [UInt8] {
         let entries = try Self.lines(state.entries)
-        let bytes = Self.start(size: Self.start(size: 0).count + entries.count) + entries
-        try DurableFile.replace("handlers", in: self.directory, with: bytes)
+        return Self.start(size: Self.start(size: 0).count + entries.count) + entries
     }
 
     /// The first two lines. Their length is fixed, and they fit into one sector.

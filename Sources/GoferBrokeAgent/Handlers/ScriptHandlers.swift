@@ -15,6 +15,8 @@ package struct ScriptHandlers: Sendable {
 
     private let node: GossipNode
     private let handlers: [Handler]
+    /// Nil without handlers.
+    private let dispatcher: EventDispatcher?
 
     package init(node: GossipNode, environment: [String: String], logger: Logger) {
         let inherited = environment
@@ -28,18 +30,23 @@ package struct ScriptHandlers: Sendable {
             }
             return Handler(filters: handler.filters, runner: runner, queries: QueryQueue(runner: runner))
         }
+        self.dispatcher = self.handlers.isEmpty ? nil : EventDispatcher(node: node, runners: self.handlers.map(\.runner))
+    }
+
+    package func backupFiles() async throws -> [BackupFile] {
+        guard let state = try await self.dispatcher?.storedState() else { return [] }
+        return [BackupFile(name: "handlers", bytes: try HandlerStateFile.encode(state))]
     }
 
     /// Runs the handlers while `body` runs the node. Scripts may finish within `LeaveTimeout` of the start of the leave.
     package func run(during body: () async throws -> Void) async throws {
-        guard !self.handlers.isEmpty else { return try await body() }
+        guard let dispatcher = self.dispatcher else { return try await body() }
         let (node, filters, runners) = (self.node, Set(self.handlers.flatMap(\.filters)), self.handlers.map(\.runner))
         for case .query(let name) in filters {
             try node.serve(RequestKey<[UInt8], [UInt8]>(name ?? "*")) { payload, sender in
                 try await self.answer(payload, from: sender)
             }
         }
-        let dispatcher = EventDispatcher(node: node, runners: runners)
         node.runtime?.addMetrics { runners.flatMap(\.metrics) }
         node.runtime?.beforeLeaving { await dispatcher.leave() }
         let result: Result<Void, any Error> = await withTaskGroup(of: Void.self) { group in

@@ -54,7 +54,7 @@ package final class NodeServices: Sendable {
 
         try self.serveRequests()
         node.attach(self)
-        runtime.beforeLeaving { [weak self] in await self?.stop() }
+        runtime.beforeLeaving { [weak self] in _ = await self?.stop() }
         let rules = try await self.instances.read { Array($0.stored.rules.values) }
         for target in rules.filter({ $0.kind != .exception }).map(\.target).sorted() {
             let name = target.scope == .node ? "*" : target.name
@@ -107,7 +107,19 @@ package final class NodeServices: Sendable {
     /// Returns when all changes so far are on disk, or with the reason why not. A full disk must not prevent a drain.
     func store() async -> ClientFailure? {
         guard let error = await self.writer?.flush() else { return nil }
-        return ClientFailure(.failed, "the change lasts only until the node restarts, because it could not be stored: \(error)")
+        return ClientFailure(.failed, "the change could not be stored yet, so a restart would undo it; the node keeps trying: \(error)")
+    }
+
+    package func backupFiles() async throws -> [BackupFile] {
+        // The effects of earlier requests reach the writer before this returns.
+        _ = try await self.instances.read { _ in true }
+        guard let writer = self.writer else { return [] }
+        return [try await writer.backupFile()]
+    }
+
+    /// Throws what would keep a node from reading the services in this data directory.
+    package static func check(directory: String) throws(ClientFailure) {
+        _ = try ServiceFile(directory: directory)
     }
 
     /// Lets the members keep the instances for the grace, and leaves their state to the next process. The node must leave next.
@@ -135,10 +147,12 @@ package final class NodeServices: Sendable {
         }
     }
 
-    /// Returns when the commands of the checks have ended, and the file `services` is complete.
-    package func stop() async {
+    /// Returns when the commands of the checks have ended, and the file `services` is complete. Otherwise it says what is lost.
+    @discardableResult
+    package func stop() async -> ClientFailure? {
         await self.instances.notify(.stop)
         await self.probes.stop()
-        _ = await self.writer?.flush(compacting: true)
+        guard let error = await self.writer?.stop() else { return nil }
+        return ClientFailure(.dataDirectory, "changes of services are lost, because they could not be stored: \(error)")
     }
 }

@@ -4,6 +4,7 @@
 // `services` has the line "goferbroke-services VERSION", and a StoredLine with ServiceChanges.
 // `services.journal` has the line "goferbroke-services-journal 1", and a StoredLine for each later write. A line counts only beside
 // the `services` whose checksum it has, so deleting or replacing that file is enough.
+// `services.journal.dropped` is the latest journal whose lines did not count. Only people read it.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
@@ -36,9 +37,10 @@ struct ServiceFile: Sendable {
     /// Up to this size, each write replaces `services`, so that earlier releases find everything even after a crash.
     private static let smallSize = 16 << 10
     private static let journalName = "services.journal"
+    static let droppedName = "services.journal.dropped"
     private static let journalHeader = Array("goferbroke-services-journal 1\n".utf8)
 
-    private let directory: String
+    let directory: String
     private(set) var contents = StoredInstances()
     private var unwritten: [StoredInstances.Change] = []
     /// These three describe `services`.
@@ -46,6 +48,15 @@ struct ServiceFile: Sendable {
     private var baseSize = 0
     private var baseChecksum = ""
     private var journal = Journal.absent
+    /// Whether a start would find `contents`.
+    private(set) var isStored = true
+    /// The lines in the journal that belong to another `services`, unless this one has their changes.
+    private(set) var droppedCount = 0
+    /// The bytes of a partial line at the journal's end.
+    private(set) var tornSize = 0
+
+    /// Whether `services` alone has everything.
+    var isMerged: Bool { if case .absent = self.journal { self.isStored } else { false } }
 
     private var journalPath: String { self.directory + "/" + Self.journalName }
 
@@ -55,13 +66,18 @@ struct ServiceFile: Sendable {
         // The node refuses such a directory when it opens, with an error that names the directory.
         guard !Self.isInaccessible(directory) else { return }
         let path = directory + "/services"
-        guard let bytes = try Self.read(path) else { return }
-        guard let read: ServiceChanges = Self.decode(bytes, after: Self.header(1)) ?? Self.decode(bytes, after: Self.header(2)),
-            read.isValid, bytes.starts(with: Self.header(read.version))
-        else { throw Self.damaged(path) }
-        self.contents = read.stored
-        self.noteBase(read, bytes: bytes)
-        try self.replayJournal()
+        if let bytes = try Self.read(path) {
+            guard let read: ServiceChanges = Self.decode(bytes, after: Self.header(1)) ?? Self.decode(bytes, after: Self.header(2)),
+                read.isValid, bytes.starts(with: Self.header(read.version))
+            else { throw Self.damaged(path) }
+            self.contents = read.stored
+            self.noteBase(read, bytes: bytes)
+            try self.replayJournal()
+        } else if let bytes = try Self.read(self.journalPath) {
+            // Deleting `services` is enough to start again, so the journal need not be intact.
+            self.journal = .unusable
+            self.droppedCount = max(bytes.count { $0 == UInt8(ascii: "\n") } - 1, 1)
+        }
     }
 
     private mutating func replayJournal() throws(ClientFailure) {
@@ -70,11 +86,20 @@ struct ServiceFile: Sendable {
         self.journal = .unusable
         // What follows the last line feed was never confirmed.
         let lines = bytes.dropFirst(Self.journalHeader.count).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        self.tornSize = lines.last?.count ?? 0
+        var foreign: [JournalLine] = []
         for line in lines.dropLast() {
             guard let read: JournalLine = Self.decode(line + [UInt8(ascii: "\n")], after: []) else { throw Self.damaged(self.journalPath) }
-            guard read.base == self.baseChecksum else { continue }
-            for change in read.changes { self.contents.apply(change) }
+            if read.base == self.baseChecksum {
+                for change in read.changes { self.contents.apply(change) }
+            } else {
+                foreign.append(read)
+            }
         }
+        // A crash during a merge leaves lines that the new file already has.
+        var merged = self.contents
+        for change in foreign.flatMap(\.changes) { merged.apply(change) }
+        if merged != self.contents { self.droppedCount = foreign.count }
         guard ServiceChanges(self.contents).isValid else { throw Self.damaged(self.journalPath) }
     }
 
@@ -109,7 +134,7 @@ struct ServiceFile: Sendable {
     private mutating func noteBase(_ base: ServiceChanges, bytes: [UInt8]) {
         self.base = base
         self.baseSize = bytes.count
-        self.baseChecksum = StoredLine.digits(StoredLine.checksum(bytes))
+        self.baseChecksum = Self.checksum(bytes)
     }
 
     // MARK: Writing
@@ -118,9 +143,11 @@ struct ServiceFile: Sendable {
     mutating func apply(_ changes: [StoredInstances.Change]) {
         for change in changes { self.contents.apply(change) }
         self.unwritten += changes
+        if !changes.isEmpty { self.isStored = false }
     }
 
     mutating func replace(with contents: StoredInstances) {
+        if contents != self.contents { self.isStored = false }
         self.contents = contents
         self.journal = .unusable
     }
@@ -135,9 +162,33 @@ struct ServiceFile: Sendable {
         case .absent where changes.isEmpty: self.journal = .absent
         case .absent where !compacting && self.baseSize > Self.smallSize: self.journal = try self.append(changes, to: journal)
         case .open(let size) where !compacting && size < self.baseSize: self.journal = try self.append(changes, to: journal)
-        default: try self.rewrite(drainedServices: drainedServices)
+        default:
+            let checksum = self.baseChecksum
+            do {
+                try self.rewrite(drainedServices: drainedServices)
+            } catch {
+                // A disk without room for a merge may still have room for the next lines.
+                if changes.isEmpty, try Self.read(self.directory + "/services").map(Self.checksum) == checksum { self.journal = journal }
+                throw error
+            }
         }
+        self.isStored = true
     }
+
+    /// The file `services` with all of `contents`.
+    func encoded(drainedServices: [String]?) throws -> [UInt8] {
+        try Self.encode(self.merged(drainedServices: drainedServices))
+    }
+
+    private func merged(drainedServices: [String]?) -> ServiceChanges {
+        ServiceChanges(self.contents, drainedServices: drainedServices ?? self.base?.drained ?? [])
+    }
+
+    private static func encode(_ changes: ServiceChanges) throws -> [UInt8] {
+        self.header(changes.version) + StoredLine.make(try ClientJSON.encode(changes))
+    }
+
+    private static func checksum(_ bytes: [UInt8]) -> String { StoredLine.digits(StoredLine.checksum(bytes)) }
 
     private func append(_ changes: [StoredInstances.Change], to journal: Journal) throws -> Journal {
         guard !changes.isEmpty else { return journal }
@@ -150,9 +201,13 @@ struct ServiceFile: Sendable {
     }
 
     private mutating func rewrite(drainedServices: () -> [String]?) throws {
-        let new = ServiceChanges(self.contents, drainedServices: drainedServices() ?? self.base?.drained ?? [])
+        if self.droppedCount > 0, !DurableFile.isMissing(self.journalPath) {
+            try DurableFile.commit(self.journalPath, to: self.directory + "/" + Self.droppedName)
+        }
+        self.droppedCount = 0
+        let new = self.merged(drainedServices: drainedServices())
         if new != self.base {
-            let bytes = Self.header(new.version) + StoredLine.make(try ClientJSON.encode(new))
+            let bytes = try Self.encode(new)
             // After an error, the file may have either contents.
             self.base = nil
             try DurableFile.replace("services", in: self.directory, with: bytes)

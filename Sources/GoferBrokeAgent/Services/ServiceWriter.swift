@@ -4,6 +4,7 @@
 internal import Dispatch
 internal import GoferBroke
 internal import Logging
+internal import SystemPackage
 
 final class ServiceWriter: Sendable {
     private enum Phase {
@@ -20,17 +21,40 @@ final class ServiceWriter: Sendable {
         var changes: [StoredInstances.Change]?
     }
 
+    /// The next write of the whole file. It merges the journal, and repeats what has failed.
+    private enum Merge {
+        case unneeded
+        case planned(at: DispatchTime, atLatest: DispatchTime)
+        /// The node is about to unlock its directory, so no timer may write.
+        case stopped
+    }
+
     private static let changeCountMax = 10_000
+    /// Release 0.4 and its backup scripts do not know the journal. A burst of changes shares one merge.
+    private static let mergeDelay = DispatchTimeInterval.seconds(1)
+    private static let mergeDelayMax = DispatchTimeInterval.seconds(10)
 
     private let node: GossipNode
     private let queue = DispatchQueue(label: "gofer.services")
     private let inbox = Mutex(Inbox())
-    /// Only the queue uses it.
+    /// Only the queue uses these two.
     private let file: Mutex<ServiceFile>
+    private let merge = Mutex(Merge.unneeded)
 
     init(_ file: ServiceFile, node: GossipNode) {
         self.node = node
         self.file = Mutex(file)
+        if file.tornSize > 0 {
+            node.logger.warning("discarded an incomplete write at the end of services.journal", metadata: ["bytes": "\(file.tornSize)"])
+        }
+        guard file.droppedCount > 0 else { return }
+        node.runtime?.report(
+            Problem.Code(rawValue: "service_changes_lost"),
+            message: "stored changes of services were dropped, because the file services was replaced or removed",
+            detail: "\(file.droppedCount) lines, kept in \(file.directory)/\(ServiceFile.droppedName)",
+            advice: "compare gofer services with those lines, and repeat the drains and registrations that you need",
+            quietTime: .seconds(3_600)
+        )
     }
 
     /// The changes are stored together, and soon. It never waits.
@@ -52,10 +76,35 @@ final class ServiceWriter: Sendable {
         }
     }
 
-    /// Returns the error if some change is not on disk. Compacting leaves no journal.
-    func flush(compacting: Bool = false) async -> (any Error)? {
+    /// Returns the error if some change is not on disk.
+    func flush() async -> (any Error)? {
+        await self.onQueue { self.write(compacting: false) }
+    }
+
+    /// The same, but it merges the journal now.
+    func stop() async -> (any Error)? {
+        await self.onQueue {
+            self.merge.withLock { $0 = .stopped }
+            let error = self.write(compacting: true)
+            if error == nil, !self.file.withLock({ $0.isMerged }) {
+                self.node.logger.warning("cannot merge services.journal; release 0.4 would not see its changes")
+            }
+            return error
+        }
+    }
+
+    /// It has all changes so far, even if the disk does not.
+    func backupFile() async throws -> BackupFile {
+        try await self.onQueue {
+            _ = self.write(compacting: false)
+            let file = self.file.withLock { $0 }
+            return Result { BackupFile(name: "services", bytes: try file.encoded(drainedServices: self.drainedServices())) }
+        }.get()
+    }
+
+    private func onQueue<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
         await withCheckedContinuation { continuation in
-            self.queue.async { continuation.resume(returning: self.write(compacting: compacting)) }
+            self.queue.async { continuation.resume(returning: body()) }
         }
     }
 
@@ -73,14 +122,44 @@ final class ServiceWriter: Sendable {
                 if let changes = inbox.changes { file.apply(changes) } else { file.replace(with: inbox.latest) }
                 inbox.changes = []
             }
+            var failure: (any Error)?
             do {
                 try file.write(compacting: compacting, drainedServices: self.drainedServices)
-                return nil
             } catch {
-                self.node.logger.error("cannot store the changes of services", metadata: ["error": "\(error)"])
-                return error
+                // A merge that fails loses nothing.
+                if !file.isStored { failure = error }
+            }
+            self.report(failure, in: file.directory)
+            if !file.isMerged { self.planMerge() }
+            return failure
+        }
+    }
+
+    private func report(_ failure: (any Error)?, in directory: String) {
+        let detail = failure.map { "cannot store the changes of services in the data directory \(directory): \($0)" }
+        let isFull = [Errno.noSpace, .diskQuotaExceeded].contains { $0 == failure as? Errno }
+        self.node.setProblem(.dataDirectoryFull, subject: "services", detail: isFull ? detail : nil)
+        self.node.setProblem(.dataDirectoryUnwritable, subject: "services", detail: isFull ? nil : detail)
+    }
+
+    private func planMerge() {
+        let soon = DispatchTime.now() + Self.mergeDelay
+        self.merge.withLock { merge in
+            switch merge {
+            case .stopped: break
+            case .planned(_, let latest): merge = .planned(at: min(soon, latest), atLatest: latest)
+            case .unneeded:
+                merge = .planned(at: soon, atLatest: .now() + Self.mergeDelayMax)
+                self.queue.asyncAfter(deadline: soon) { self.mergeIfDue() }
             }
         }
+    }
+
+    private func mergeIfDue() {
+        guard case .planned(let time, _) = self.merge.withLock({ $0 }), !self.node.hasStopped else { return }
+        guard time <= .now() else { return self.queue.asyncAfter(deadline: time) { self.mergeIfDue() } }
+        self.merge.withLock { $0 = .unneeded }
+        _ = self.write(compacting: true)
     }
 
     /// Nil once the node has stopped.

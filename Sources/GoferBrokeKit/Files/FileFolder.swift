@@ -131,7 +131,7 @@ struct FileFolder: Sendable {
         return !newer.isEmpty
     }
 
-    private func lost(among entries: [FileEntry]) -> [DeltaLabel] {
+    func lost(among entries: [FileEntry]) -> [DeltaLabel] {
         entries.filter { $0.record.state == .complete && $0.record.size > 0 && DurableFile.isMissing(self.data($0.record.id)) }.map(\.name)
     }
 

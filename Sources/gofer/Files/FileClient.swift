@@ -78,7 +78,7 @@ struct FileClient {
 
     func put(_ path: String, name: String, pin: FileFacts.Pin?, wait: ClientWait?, bar: ProgressBar) throws -> FileFacts {
         // Without blocking, so that a named pipe is refused instead of awaited.
-        let file = try Self.local("read", path) { try FileDescriptor.open(path, .readOnly, options: .nonBlocking) }
+        let file = try CommandFailure.trying("read", path) { try FileDescriptor.open(path, .readOnly, options: .nonBlocking) }
         defer { try? file.close() }
         var status = stat()
         guard fstat(file.rawValue, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
@@ -114,7 +114,7 @@ struct FileClient {
             bar.show(note: "sending")
             while true {
                 try Interruption.check()
-                let count = try Self.local("read", path) { try buffer.withUnsafeMutableBytes { try file.read(into: $0) } }
+                let count = try CommandFailure.trying("read", path) { try buffer.withUnsafeMutableBytes { try file.read(into: $0) } }
                 if count == 0, offset == size { break }
                 guard count > 0, count <= size - offset else {
                     throw CommandFailure(.failed, .failed, "the size of \(path.quoted) changed while it was read; nothing was published")
@@ -152,7 +152,9 @@ struct FileClient {
         }
         let folder = FilePath(path).removingLastComponent()
         // Before the download, which may take long.
-        try Self.local("write", path) { if access(folder.isEmpty ? "." : folder.string, W_OK) != 0 { throw Errno(rawValue: errno) } }
+        try CommandFailure.trying("write", path) {
+            if access(folder.isEmpty ? "." : folder.string, W_OK) != 0 { throw Errno(rawValue: errno) }
+        }
         let answer = try isPrevious ? self.previous(name) : self.fetch(name, bar: bar)
         let facts = try Self.present(answer.file)
         try Interruption.delayed { try self.save(facts, isBinary: answer.binary == true, to: path, replacing: status, bar: bar) }
@@ -162,7 +164,7 @@ struct FileClient {
     private func save(_ facts: FileFacts, isBinary: Bool, to path: String, replacing status: stat, bar: ProgressBar) throws {
         let folder = FilePath(path).removingLastComponent()
         let temporary = folder.appending(".gofer-\(String(UInt64.random(in: 0...UInt64.max), radix: 16)).tmp").string
-        let file = try Self.local("write", path) {
+        let file = try CommandFailure.trying("write", path) {
             try FileDescriptor.open(
                 temporary,
                 .writeOnly,
@@ -179,11 +181,11 @@ struct FileClient {
         var offset = 0
         bar.show(note: "saving")
         try self.read(facts, isBinary: isBinary) { bytes in
-            try Self.local("write", path) { _ = try file.writeAll(bytes) }
+            try CommandFailure.trying("write", path) { _ = try file.writeAll(bytes) }
             offset += bytes.count
             bar.show(Double(offset) / Double(facts.size))
         }
-        try Self.local("write", path) {
+        try CommandFailure.trying("write", path) {
             try DurableFile.sync(file.rawValue)
             try DurableFile.commit(temporary, to: path, isBestEffort: true)
         }
@@ -254,13 +256,5 @@ struct FileClient {
     private static func present<Value>(_ value: Value?) throws(CommandFailure) -> Value {
         guard let value else { throw CommandFailure(.failed, .badAnswer, "cannot read the node's answer: a part is missing") }
         return value
-    }
-
-    private static func local<Value>(_ verb: String, _ path: String, _ body: () throws -> Value) throws(CommandFailure) -> Value {
-        do {
-            return try body()
-        } catch {
-            throw CommandFailure(.failed, .failed, "cannot \(verb) \(path.quoted): \(error)")
-        }
     }
 }

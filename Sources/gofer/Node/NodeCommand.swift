@@ -5,10 +5,10 @@ internal import ArgumentParser
 internal import GoferBroke
 internal import GoferBrokeConfiguration
 internal import GoferBrokeHTTP
+internal import GoferBrokeKit
 internal import GoferBrokeAgent
 internal import Logging
 internal import ServiceLifecycle
-internal import Synchronization
 internal import UnixSignals
 
 #if canImport(Glibc)
@@ -28,8 +28,8 @@ struct NodeCommand: AsyncParsableCommand {
             Flags override GOFERBROKE_* environment variables, which override the configuration files. \
             docs/CONFIGURATION.md lists every setting.
 
-            SIGTERM and SIGINT make the node leave the cluster and exit. SIGHUP reloads the configuration files and the \
-            credentials. SIGUSR2 is for a restart: the node exits, and its services stay offered for RestartGrace. \
+            SIGTERM and SIGINT make the node leave the cluster and exit. gofer reload and SIGHUP reload the configuration files \
+            and the credentials. SIGUSR2 is for a restart: the node exits, and its services stay offered for RestartGrace. \
             The exit status is 1 if changes could not be written to the data directory.
 
             Examples:
@@ -194,7 +194,7 @@ struct NodeCommand: AsyncParsableCommand {
         let managerVariables = ServiceManager.takeVariables(from: &inherited)
         let environment = inherited
         let settings = try NodeSettings.load(flags, environment: environment)
-        let warnings = NodeArguments.warnings(CommandLine.arguments) + settings.warnings
+        let warnings = NodeArguments.warnings(ProcessArguments.all) + settings.warnings
         if self.showConfig {
             for warning in warnings where !self.json { Console.complain("warning: \(warning.shown())") }
             let effective = EffectiveConfiguration(settings)
@@ -222,8 +222,9 @@ struct NodeCommand: AsyncParsableCommand {
         let node = try NodeCommand.makeNode(tagged, hasLateCredentials: self.security.lateCredentials, logger: logger)
         tracing?.start(on: node)
         let services: NodeServices
+        let files: FileStore?
         do {
-            try FileService.start(on: node, configuration: settings.node.configuration)
+            files = try FileService.start(on: node, configuration: settings.node.configuration)
             services = try await NodeServices(start, on: node, environment: environment)
         } catch {
             await node.shutdown()
@@ -233,6 +234,7 @@ struct NodeCommand: AsyncParsableCommand {
         let http = try await NodeHTTP.start(on: node)
         let consul = try await NodeHTTP.startConsulAPI(on: node, services: services)
         services.confirmStart()
+        node.recordListeners(http: http?.address, dns: dns?.addresses, consul: consul?.address)
         NodeCommand.logDoors(node, logger, http: http?.address, dns: dns?.addresses, consul: consul?.address)
         let manager = ServiceManager(variables: managerVariables, node: node, logger: logger)
         let reload = ReloadService(settings: settings, node: node, sink: sink, logger: logger, manager: manager, services: services) {
@@ -256,10 +258,14 @@ struct NodeCommand: AsyncParsableCommand {
         if let dns { group.services.insert(.init(service: dns, serviceName: "dns"), at: 0) }
         if let consul { group.services.insert(.init(service: consul, serviceName: "consul"), at: 0) }
         if let http { group.services.insert(.init(service: http, serviceName: "http"), at: 0) }
+        let handlers = ScriptHandlers(node: node, environment: environment, logger: logger)
+        let process = NodeProcess(services: services, handlers: handlers, files: files, reloads: reload)
+        defer { withExtendedLifetime(process) {} }
         do {
-            try await ScriptHandlers(node: node, environment: environment, logger: logger).run {
+            try await handlers.run {
                 // The node joins while the group sets up its signal handlers.
                 try node.start()
+                node.attach(process: process)
                 let reports = manager.map { manager in Task { await manager.run() } }
                 defer {
                     manager?.reportStopping()
@@ -267,12 +273,13 @@ struct NodeCommand: AsyncParsableCommand {
                 }
                 try await ServiceGroup(configuration: group).run()
             }
-            await services.stop()
         } catch let error as GoferBrokeError {
             await services.stop()
             throw CommandFailure(NodeCommand.explained(error, settings))
         }
+        let serviceLoss = await services.stop()
         if let loss = node.storageFailure { throw CommandFailure(.failed, ClientFailure(loss).code, loss.description) }
+        if let serviceLoss { throw CommandFailure(serviceLoss) }
     }
 
     /// Who named no seed does not know whose refusal that is.
@@ -375,155 +382,6 @@ extension Logger.Level {
         case .warning: self = .warning
         case .error: self = .error
         case .critical: self = .critical
-        }
-    }
-}
-
-/// Signals that come after the node has begun to listen and before anybody waits for them: they must not end the process without a word.
-private enum EarlySignals {
-    private static let stop = Atomic<Int32>(0)
-    private static let reload = Atomic<Bool>(false)
-
-    /// Remembers them. The second one that asks for the end is heard at once: the node may still wait for a name server.
-    static func watch() {
-        // Made here, since a handler must not make anything.
-        self.stop.store(0, ordering: .relaxed)
-        self.reload.store(false, ordering: .relaxed)
-        for number in [SIGTERM, SIGINT, SIGUSR2] {
-            signal(number) { number in
-                if EarlySignals.stop.exchange(number, ordering: .relaxed) != 0 { _exit(128 + number) }
-            }
-        }
-        signal(SIGHUP) { _ in EarlySignals.reload.store(true, ordering: .relaxed) }
-    }
-
-    /// Sends them once more, to those who wait by now.
-    static func raiseAgain() {
-        let number = self.stop.exchange(0, ordering: .relaxed)
-        if number != 0 { kill(getpid(), number) }
-        if self.reload.exchange(false, ordering: .relaxed) { kill(getpid(), SIGHUP) }
-    }
-}
-
-extension NodeSettings {
-    /// Reads the layers again, for a node that runs.
-    ///
-    /// What came through a pipe is refused: it would be empty now, and every key at its default.
-    static func reload(_ flags: NodeFlags, environment: [String: String]) throws(CommandFailure) -> NodeSettings {
-        for file in [flags.configFile, flags.clusterConfigFile] {
-            var status = stat()
-            guard let file, stat(file, &status) == 0, status.st_mode & S_IFMT != S_IFREG else { continue }
-            throw CommandFailure(.configuration, .configuration, "cannot read \(file.quoted) again: it is not a regular file")
-        }
-        return try self.load(flags, environment: environment)
-    }
-}
-
-/// Reads the configuration again at each SIGHUP, applies what can change, and says what can't. It also takes SIGUSR2.
-struct ReloadService: Service {
-    let settings: NodeSettings
-    let node: GossipNode
-    let sink: LogSink
-    let logger: Logger
-    var manager: ServiceManager?
-    var services: NodeServices?
-    let load: @Sendable () throws(CommandFailure) -> NodeSettings
-
-    /// Lasts until the group shuts down.
-    func run() async throws {
-        var current = self.settings
-        let signals = await UnixSignalsSequence(trapping: .sighup, .sigusr2)
-        // The group traps its own before it runs anybody.
-        EarlySignals.raiseAgain()
-        for await signal in signals.cancelOnGracefulShutdown() {
-            if signal == .sigusr2 {
-                await self.services?.handOver()
-                // The rest is an ordinary stop.
-                kill(getpid(), SIGTERM)
-                continue
-            }
-            self.manager?.beginReload()
-            defer { self.manager?.endReload() }
-            do {
-                current = await self.apply(try self.load(), over: current)
-            } catch {
-                self.logger.error("configuration not reloaded", metadata: ["error": "\(error.description)"])
-            }
-        }
-    }
-
-    /// Applies what was read, and returns the settings to compare the next reload with.
-    func apply(_ read: NodeSettings, over current: NodeSettings) async -> NodeSettings {
-        var new = read
-        do {
-            // Also if no key has changed, because the files may have.
-            try self.node.setSecurity(from: new.node.configuration)
-        } catch {
-            self.logger.error("security settings not reloaded; the previous ones stay in force", metadata: ["error": "\(error.reason)"])
-            new.node.configuration = new.node.configuration.withSecurity(of: current.node.configuration)
-        }
-        do {
-            // All keys together, because a new service must not be offered before its check exists.
-            try await self.services?.configure(new.node.configuration)
-        } catch {
-            self.logger.error("services not reloaded; the previous ones stay in force", metadata: ["error": "\(error)"])
-            new.node.configuration.services = current.node.configuration.services
-        }
-        await self.apply(SettingsReload(from: current, to: new, startedWith: self.settings), new, over: current)
-        return new
-    }
-
-    private func apply(_ reload: SettingsReload, _ new: NodeSettings, over old: NodeSettings) async {
-        for warning in new.warnings {
-            self.logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
-        }
-        var applied: [ConfigurationDifference] = []
-        for difference in reload.applied {
-            do {
-                try await self.apply(difference.key, new, over: old)
-                applied.append(difference)
-            } catch {
-                self.logger.error("configuration key not changed", metadata: ["key": "\(difference.key.path)", "error": "\(error)"])
-            }
-        }
-        self.say("configuration key changed", applied)
-        self.say("configuration key takes effect after a restart", reload.postponed)
-        let (live, fixed) = (reload.clusters.filter { $0.key.change == .live }, reload.clusters.filter { $0.key.change == .restart })
-        self.say("configuration key is shared by the cluster; change it with gofer config set", live)
-        self.say("configuration key is shared by the cluster; it takes effect when a new cluster starts", fixed)
-        let count = applied.count + reload.postponed.count + reload.clusters.count
-        self.logger.info("configuration reloaded", metadata: ["differences": "\(count)"])
-    }
-
-    private func apply(_ key: ConfigurationKey, _ new: NodeSettings, over old: NodeSettings) async throws(GoferBrokeError) {
-        switch LiveKey(rawValue: key.path) {
-        case .seeds, .seedServers:
-            try self.node.setSeeds(new.seeds)
-            try self.node.setSeedSources(new.node.configuration.seedSources)
-        case .tags:
-            try await self.node.changeTags(
-                from: ConfiguredServices.otherTags(old.node.configuration),
-                to: ConfiguredServices.otherTags(new.node.configuration)
-            )
-        case .services, .checks, .checkInterval, .checkTimeout, .checkFailures, .checkSuccesses, .checkCAFile, .checkVerifyTLS,
-            .restartGrace:
-            break
-        case .logLevel: self.sink.level = Logger.Level(new.node.configuration.logLevel)
-        case .leaveTimeout: try self.node.setLeaveTimeout(new.node.configuration.leaveTimeout)
-        case nil where key.isSecurity: break
-        case nil: throw GoferBrokeError(code: .configuration, operation: "change \(key.path)", reason: "it takes effect after a restart")
-        }
-    }
-
-    private func say(_ message: Logger.Message, _ differences: [ConfigurationDifference]) {
-        for difference in differences {
-            var metadata: Logger.Metadata = ["key": "\(difference.key.path)"]
-            // Commands and URLs may hold passwords.
-            if !["Checks", "Handlers"].contains(difference.key.path) {
-                metadata["old"] = "\(difference.text)"
-                metadata["new"] = "\(difference.otherText)"
-            }
-            self.logger.notice(message, metadata: metadata)
         }
     }
 }

@@ -198,6 +198,8 @@ struct SettingsReload: Sendable {
     var applied: [ConfigurationDifference]
     /// Keys that count when the node is started again.
     var postponed: [ConfigurationDifference]
+    /// The same, with those that earlier reloads found.
+    var awaitingRestart: [ConfigurationDifference]
     /// Shared keys of the cluster document, which is the cluster's: `gofer config set` changes them.
     var clusters: [ConfigurationDifference]
 
@@ -208,7 +210,8 @@ struct SettingsReload: Sendable {
         let own = Self.own(old, new)
         self.applied = own.filter { $0.key.change == .live }
         let changed = Set(own.map(\.key.path))
-        self.postponed = Self.own(first, new).filter { $0.key.change == .restart && changed.contains($0.key.path) }
+        self.awaitingRestart = Self.own(first, new).filter { $0.key.change == .restart }
+        self.postponed = self.awaitingRestart.filter { changed.contains($0.key.path) }
     }
 
     private static func own(_ old: NodeSettings, _ new: NodeSettings) -> [ConfigurationDifference] {

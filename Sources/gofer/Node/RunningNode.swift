@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the ports of the node that a checked configuration is about to replace.
+// Finds the ports and the client socket of a node's process.
 
 internal import GoferBrokeAgent
 
@@ -42,6 +42,18 @@ enum RunningNode {
             if getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &process, &size) == 0 { return self.inspect(process) }
         #endif
         return .opaque
+    }
+
+    /// Nil if the process has no client socket, or the system does not show it.
+    static func socketPath(of process: pid_t) -> String? {
+        let files = self.openFiles(of: process)
+        let column = (flags: 3, inode: 6, path: 7)
+        let listeningFlag = "00010000"
+        let rows = KernelFile.rows("/proc/\(process)/net/unix") ?? []
+        let listeners = rows.filter { $0.count > column.path && $0[column.flags] == listeningFlag }
+        guard let row = listeners.first(where: { files.contains("socket:[\($0[column.inode])]") }) else { return nil }
+        let path = row[column.path...].joined(separator: " ")
+        return path.hasPrefix("/") ? path : "/proc/\(process)/cwd/\(path)"
     }
 
     private static func inspect(_ process: pid_t) -> RunningNode {

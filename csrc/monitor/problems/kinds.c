@@ -289,6 +289,14 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "correct the files or settings before you restart this node; it reloads "
                       "files by itself, and gofer node reloads settings on SIGHUP",
         },
+    [GB_PROBLEM_CONFIG_RELOAD_FAILED] =
+        {
+            .code = "config_reload_failed",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "new settings were refused; the previous ones stay in force",
+            .advice =
+                "correct the configuration and run gofer reload; until then a restart may fail",
+        },
     [GB_PROBLEM_CERTIFICATE_EXPIRING] =
         {
             .code = "certificate_expiring",

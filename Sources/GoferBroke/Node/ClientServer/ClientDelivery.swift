@@ -46,7 +46,8 @@ final class ClientDelivery: Sendable {
     /// Sends, and waits while the client reads too slowly. False where it can't be told any more: it has gone, or wants no more.
     func deliver(_ asker: ClientStream, payload: [UInt8], isLast: Bool) async -> Bool {
         var payload = payload
-        var pause = Duration.milliseconds(5)
+        // One binary message fills the backlog, so the first pause limits the speed of a transfer.
+        var pause: Duration = ClientBinaryMessage.isBinary(payload) ? .microseconds(100) : .milliseconds(5)
         while !Task.isCancelled, let backend = try? self.dispatcher.backend() {
             do throws(GoferBrokeError) {
                 try backend.sendToClient(link: asker.link, requestID: asker.requestID, payload: payload, isLast: isLast)

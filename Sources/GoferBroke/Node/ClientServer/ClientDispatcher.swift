@@ -10,7 +10,12 @@ final class ClientDispatcher: Sendable {
         weak var agent: (any ClientAgent)?
     }
 
+    private struct Running {
+        weak var process: (any ClientProcess)?
+    }
+
     let hasAgent: Bool
+    let backups = ClientBackups()
     let services = ClientServices()
     let binaryServer = Mutex<ClientBinaryMessage.Server?>(nil)
     /// The dispatcher is made with its node.
@@ -19,6 +24,7 @@ final class ClientDispatcher: Sendable {
     let begin = ContinuousClock.now
     private let state = Mutex(State())
     private let attached = Observed<Attached?>(nil)
+    private let running = Observed<Running?>(nil)
 
     init(hasAgent: Bool) {
         self.hasAgent = hasAgent
@@ -32,6 +38,10 @@ final class ClientDispatcher: Sendable {
         self.attached.update { $0 = Attached(agent: agent) }
     }
 
+    func attach(process: any ClientProcess) {
+        self.running.update { $0 = Running(process: process) }
+    }
+
     func backend() throws(ClientFailure) -> any ClientBackend {
         guard let backend = self.state.withLock({ $0.backend }) else { throw ClientFailure(.closed, "the node has stopped") }
         return backend
@@ -43,6 +53,14 @@ final class ClientDispatcher: Sendable {
         await self.attached.wait { $0 != nil }
         guard let agent = self.attached.read({ $0?.agent }) else { throw ClientFailure(.closed, "the node is starting or has stopped") }
         return agent
+    }
+
+    /// As ``agent()``.
+    func process() async throws(ClientFailure) -> (any ClientProcess)? {
+        guard self.hasAgent else { return nil }
+        await self.running.wait { $0 != nil }
+        guard let process = self.running.read({ $0?.process }) else { throw ClientFailure(.closed, "the node is starting or has stopped") }
+        return process
     }
 
     /// `origin` is nil for a request without a connection of the core.

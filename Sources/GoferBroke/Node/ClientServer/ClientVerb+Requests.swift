@@ -59,6 +59,8 @@ extension ClientVerb {
         case .servicesReport: Requests.ServicesReport.self
         case .servicesAwait: Requests.ServicesAwait.self
         case .servicesOutputs: Requests.ServicesOutputs.self
+        case .backup: Requests.Backup.self
+        case .reload: Requests.Reload.self
         }
     }
 

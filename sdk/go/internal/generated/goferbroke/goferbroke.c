@@ -478,6 +478,34 @@ bool gb_form_size(gb_slice text, uint64_t *out);
 const char *gb_form_show(gb_slice text, char out[GB_SHOWN_SIZE]);
 
 #endif
+#line 1 "csrc/platform/ipv4.h"
+
+
+
+
+
+
+#ifndef GB_PLATFORM_IPV4_H
+#define GB_PLATFORM_IPV4_H
+
+
+
+
+#define GB_IPV4_TEXT_SIZE sizeof "255.255.255.255"
+
+typedef enum gb_ipv4_form {
+    GB_IPV4_NONE,
+    GB_IPV4_CLEAR,
+    GB_IPV4_AMBIGUOUS,
+    GB_IPV4_IRREGULAR,
+} gb_ipv4_form;
+
+
+gb_ipv4_form gb_ipv4_read(gb_slice host, char *standard);
+
+gb_err gb_ipv4_check(gb_slice host, gb_err_info *info);
+
+#endif
 #line 1 "csrc/node/joins.h"
 
 
@@ -582,6 +610,46 @@ const gb_config_key *gb_cluster_key_find(gb_slice name);
 const gb_config_key *gb_cluster_key_at(uint32_t position);
 
 const char *gb_cluster_key_refusal(gb_slice name, gb_slice text);
+
+#endif
+#line 1 "include/goferbroke_backup.h"
+
+
+
+#ifndef GB_BACKUP_H
+#define GB_BACKUP_H
+
+
+
+
+#define GB_RESTORE_FOLDER "unfinished-restore"
+
+
+
+
+struct gb_backup;
+
+
+
+gb_err gb_bridge_backup_open(gb_node *node, struct gb_backup **out);
+void gb_backup_close(struct gb_backup *backup);
+
+
+
+const char *gb_backup_file(const struct gb_backup *backup, size_t index, uint64_t *size);
+
+gb_err gb_backup_read(struct gb_backup *backup, size_t index, uint8_t *out, size_t size);
+
+
+typedef bool gb_backup_lines_visitor(void *user, gb_slice lines);
+
+
+
+gb_err gb_backup_list_shared(gb_slice file, gb_slice group, gb_backup_lines_visitor *visit,
+                             void *user, gb_err_info *info);
+
+
+uint32_t gb_backup_checksum(uint32_t crc, const void *bytes, size_t size);
 
 #endif
 #line 1 "include/goferbroke_catalog.h"
@@ -708,6 +776,7 @@ const char *gb_service_tag_mistake(gb_tag tag);
 
 #ifndef GB_BRIDGE_H
 #define GB_BRIDGE_H
+
 
 
 
@@ -3255,6 +3324,7 @@ typedef enum gb_problem_id {
     GB_PROBLEM_CLIENT_PORT_OPEN,
     GB_PROBLEM_CLIENT_TOKEN_NOT_ENCRYPTED,
     GB_PROBLEM_TLS_RELOAD_FAILED,
+    GB_PROBLEM_CONFIG_RELOAD_FAILED,
     GB_PROBLEM_CERTIFICATE_EXPIRING,
     GB_PROBLEM_CERTIFICATE_EXPIRED,
     GB_PROBLEM_TLS_FILES_UNUSABLE,
@@ -3791,6 +3861,18 @@ typedef struct gb_journal_delta {
     uint64_t expires_ms;
 } gb_journal_delta;
 
+
+static inline uint32_t gb_journal_ttl_left_ms(const gb_journal_delta *delta, uint64_t now_ms)
+{
+    if (delta->expires_ms == 0) {
+        return 0;
+    }
+    uint64_t left_ms = delta->expires_ms > now_ms ? delta->expires_ms - now_ms : 1;
+
+    uint32_t ttl_ms = gb_record_ttl_ms(delta->record);
+    return left_ms > ttl_ms ? ttl_ms : (uint32_t)left_ms;
+}
+
 typedef struct gb_journal_content {
     gb_journal_delta *deltas;
     size_t count;
@@ -4003,6 +4085,7 @@ void gb_transients_cancel(gb_transients *set, const gb_record *record, gb_transi
 
 
 
+
 #ifndef GB_TRANSPORT_STORE_STORE_H
 #define GB_TRANSPORT_STORE_STORE_H
 
@@ -4094,6 +4177,10 @@ void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
 
 void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
 void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);
+
+struct gb_backup;
+
+gb_err gb_store_open_backup(const gb_store *store, struct gb_backup **out);
 
 
 
@@ -13856,7 +13943,8 @@ const char *gb_token_read_scope(gb_slice rules, char out[GB_CLIENT_SCOPE_SIZE_MA
 
 #define GB_SHARED_KEY_SIZE 32
 #define GB_SHARED_KEYS_MAX 16
-#define GB_TOKENS_MAX 256
+
+#define GB_TOKENS_MAX 1024
 
 typedef struct gb_shared_keys {
     size_t count;
@@ -14712,119 +14800,6 @@ void gb_backlog_prioritize(gb_buf *backlog);
 size_t gb_backlog_prefix(gb_slice entries, uint64_t size_max);
 
 #endif
-#line 1 "csrc/store/batch_line.h"
-
-
-#ifndef GB_STORE_BATCH_LINE_H
-#define GB_STORE_BATCH_LINE_H
-
-
-
-
-
-
-
-void gb_batch_line_append(gb_buf *out, const gb_shared_value *value);
-
-#endif
-#line 1 "csrc/store/inventory.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_STORE_INVENTORY_H
-#define GB_TRANSPORT_STORE_INVENTORY_H
-
-
-
-
-
-
-typedef struct gb_journal_file {
-
-    int (*read)(void *user, uint64_t at, uint8_t *out, size_t size);
-    int (*write)(void *user, uint64_t at, gb_slice bytes);
-    int (*truncate)(void *user, uint64_t size);
-    int (*sync)(void *user);
-    void *user;
-    uint64_t size;
-    gb_journal_kind kind;
-} gb_journal_file;
-
-#define GB_JOURNAL_HEAD_SIZE_MAX (GB_JOURNAL_ENTRY_FIXED_SIZE + GB_GROUP_SIZE_MAX + GB_KEY_SIZE_MAX)
-
-typedef struct gb_inventory_key {
-    gb_slice group;
-    gb_slice key;
-    uint64_t first_at;
-    uint64_t last_at;
-    size_t last_size;
-    uint64_t expires_ms;
-    bool is_deleted;
-    bool is_wanted;
-} gb_inventory_key;
-
-typedef struct gb_inventory_entry {
-    const gb_inventory_key *key;
-    uint64_t at;
-    size_t size;
-} gb_inventory_entry;
-
-typedef struct gb_inventory {
-    const gb_allocator *allocator;
-    const gb_journal_file *file;
-    const gb_journal_delta *values;
-    size_t value_count;
-    gb_journal_gap gap;
-    gb_hash_map keys;
-    gb_inventory_entry *entries;
-    size_t count;
-    size_t capacity;
-} gb_inventory;
-
-
-
-int gb_inventory_take(gb_inventory *inventory, const gb_allocator *allocator,
-                      const gb_journal_file *file, const gb_journal_delta *values,
-                      size_t value_count);
-void gb_inventory_deinit(gb_inventory *inventory);
-
-
-
-int gb_inventory_add_missing(const gb_inventory *inventory, gb_buf *backlog);
-
-#endif
-#line 1 "csrc/store/compact.h"
-
-
-
-
-
-
-
-
-#ifndef GB_TRANSPORT_STORE_COMPACT_H
-#define GB_TRANSPORT_STORE_COMPACT_H
-
-
-
-
-gb_journal_file gb_journal_file_of(gb_journal_kind kind, int *fd, uint64_t size);
-
-
-int gb_compact_recover(const gb_allocator *allocator, const gb_journal_file *file);
-
-
-
-
-
-int gb_compact(const gb_allocator *allocator, gb_journal_file *file, const gb_journal_delta *values,
-               size_t value_count, bool *has_gap);
-
-int gb_compact_replaced(const gb_allocator *allocator, gb_journal_file *file, bool *has_gap);
-
-#endif
 #line 1 "csrc/store/files.h"
 
 
@@ -14883,11 +14858,50 @@ gb_err gb_addresses_file_decode(gb_slice bytes, uint32_t *count, gb_slice *addre
 void gb_addresses_file_next(gb_slice *addresses, gb_slice *host, uint16_t *port);
 
 #endif
+#line 1 "csrc/store/snapshot.h"
+
+
+#ifndef GB_STORE_SNAPSHOT_H
+#define GB_STORE_SNAPSHOT_H
+
+
+
+
+typedef struct gb_journal_snapshot {
+    const gb_allocator *allocator;
+    gb_journal_kind kind;
+    gb_journal_delta *deltas;
+    size_t count;
+    size_t capacity;
+    uint64_t size;
+    size_t encoded_count;
+    uint64_t encoded_size;
+} gb_journal_snapshot;
+
+
+gb_err gb_store_snapshot(const gb_store *store, gb_journal_kind kind, gb_journal_snapshot *out);
+
+void gb_journal_snapshot_deinit(gb_journal_snapshot *snapshot);
+
+static inline uint64_t gb_journal_snapshot_file_size(const gb_journal_snapshot *snapshot)
+{
+    return GB_JOURNAL_EMPTY_SIZE + snapshot->size + GB_JOURNAL_ENTRY_FIXED_SIZE;
+}
+
+
+
+bool gb_journal_snapshot_encode(gb_journal_snapshot *snapshot, gb_buf *chunk);
+
+
+uint64_t gb_store_expiry_ms(const gb_record *record);
+
+#endif
 #line 1 "csrc/store/job.h"
 
 
 #ifndef GB_TRANSPORT_STORE_JOB_H
 #define GB_TRANSPORT_STORE_JOB_H
+
 
 
 
@@ -14905,10 +14919,7 @@ typedef struct store_job {
     bool is_rewrite;
     bool is_retry;
     bool was_behind;
-    gb_journal_delta *deltas;
-    size_t delta_count;
-    size_t delta_capacity;
-    uint64_t delta_size;
+    gb_journal_snapshot snapshot;
     uint64_t change_count;
     gb_buf addresses;
     gb_buf ids;
@@ -15020,12 +15031,6 @@ gb_err gb_store_check_journal(gb_store *store, store_journal *journal, gb_err_in
 
 void gb_store_mark(const gb_store *store, gb_journal_kind kind);
 
-
-
-gb_err gb_store_snapshot(const gb_store *store, store_journal *journal);
-
-uint64_t gb_store_expiry_ms(const gb_record *record);
-
 bool gb_store_journal_is_gone(const store_journal *journal);
 bool gb_store_has_work(const gb_store *store);
 
@@ -15034,6 +15039,122 @@ void gb_store_job_prepare(gb_store *store);
 void gb_store_job_run(void *user);
 
 void gb_store_job_finish(gb_store *store);
+
+#endif
+#line 1 "csrc/store/batch_line.h"
+
+
+#ifndef GB_STORE_BATCH_LINE_H
+#define GB_STORE_BATCH_LINE_H
+
+
+
+
+
+
+#define GB_BATCH_BUFFER_MAX (8 * GB_SHARED_VALUE_SIZE_MAX)
+
+
+
+void gb_batch_line_append(gb_buf *out, const gb_shared_value *value);
+
+#endif
+#line 1 "csrc/store/inventory.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_STORE_INVENTORY_H
+#define GB_TRANSPORT_STORE_INVENTORY_H
+
+
+
+
+
+
+typedef struct gb_journal_file {
+
+    int (*read)(void *user, uint64_t at, uint8_t *out, size_t size);
+    int (*write)(void *user, uint64_t at, gb_slice bytes);
+    int (*truncate)(void *user, uint64_t size);
+    int (*sync)(void *user);
+    void *user;
+    uint64_t size;
+    gb_journal_kind kind;
+} gb_journal_file;
+
+#define GB_JOURNAL_HEAD_SIZE_MAX (GB_JOURNAL_ENTRY_FIXED_SIZE + GB_GROUP_SIZE_MAX + GB_KEY_SIZE_MAX)
+
+typedef struct gb_inventory_key {
+    gb_slice group;
+    gb_slice key;
+    uint64_t first_at;
+    uint64_t last_at;
+    size_t last_size;
+    uint64_t expires_ms;
+    bool is_deleted;
+    bool is_wanted;
+} gb_inventory_key;
+
+typedef struct gb_inventory_entry {
+    const gb_inventory_key *key;
+    uint64_t at;
+    size_t size;
+} gb_inventory_entry;
+
+typedef struct gb_inventory {
+    const gb_allocator *allocator;
+    const gb_journal_file *file;
+    const gb_journal_delta *values;
+    size_t value_count;
+    gb_journal_gap gap;
+    gb_hash_map keys;
+    gb_inventory_entry *entries;
+    size_t count;
+    size_t capacity;
+} gb_inventory;
+
+
+
+int gb_inventory_take(gb_inventory *inventory, const gb_allocator *allocator,
+                      const gb_journal_file *file, const gb_journal_delta *values,
+                      size_t value_count);
+void gb_inventory_deinit(gb_inventory *inventory);
+
+
+
+int gb_inventory_add_missing(const gb_inventory *inventory, gb_buf *backlog);
+
+#endif
+#line 1 "csrc/store/compact.h"
+
+
+
+
+
+
+
+
+#ifndef GB_TRANSPORT_STORE_COMPACT_H
+#define GB_TRANSPORT_STORE_COMPACT_H
+
+
+
+
+gb_journal_file gb_journal_file_of(gb_journal_kind kind, int *fd, uint64_t size);
+
+
+int gb_compact_recover(const gb_allocator *allocator, const gb_journal_file *file);
+
+
+
+
+
+int gb_compact(const gb_allocator *allocator, gb_journal_file *file, const gb_journal_delta *values,
+               size_t value_count, bool *has_gap);
+
+int gb_compact_replaced(const gb_allocator *allocator, gb_journal_file *file, bool *has_gap);
 
 #endif
 #line 1 "csrc/tls/pem_text.h"
@@ -15440,6 +15561,7 @@ gb_err gb_event_as_string(const gb_event *event, char *out, size_t capacity, siz
 
 
 
+
 #include <stdio.h>
 #include <unistd.h>
 
@@ -15541,6 +15663,9 @@ static gb_err set_value__config(gb_config *config, const gb_config_key *key, con
     case GB_FORM_NAME:
         return set_string__config(key, field, typed, info);
     case GB_FORM_HOST:
+        if (gb_ipv4_check(text, info) != GB_OK) {
+            return GB_EINVAL;
+        }
         return gb_host_read(&text)
                    ? set_string__config(key, field, text, info)
                    : refuse__config(info, "a host name or an IP address without a port", text);
@@ -16429,6 +16554,7 @@ const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info)
 
 
 
+
 #define TAG_TEXT_MAX 1024
 
 static size_t separator_size__lists(gb_slice text, size_t at)
@@ -16524,6 +16650,9 @@ static gb_err take_endpoint__lists(gb_slice *text, bool are_seeds, gb_endpoint_l
                                count_max);
     }
     if (gb_endpoint_read(item, are_seeds, out->hosts[out->count], &out->ports[out->count])) {
+        if (gb_ipv4_check(gb_slice_from_str(out->hosts[out->count]), info) != GB_OK) {
+            return GB_EINVAL;
+        }
         out->count++;
         return GB_OK;
     }
@@ -16567,7 +16696,10 @@ gb_err gb_endpoint_list_read(gb_slice text, bool are_seeds, gb_endpoint_list *ou
     }
     gb_slice inner = gb_form_unwrap(text);
     inner = gb_form_is_in_brackets(inner) ? gb_form_part(inner, 1, inner.len - 1) : inner;
-    return read_endpoints__lists(inner, are_seeds, out, files, NULL) == GB_OK ? GB_OK : err;
+
+    bool is_list = gb_form_is_in_brackets(text) && gb_form_count(inner, ']') == 0;
+    return read_endpoints__lists(inner, are_seeds, out, files, is_list ? info : NULL) == GB_OK ? GB_OK
+                                                                                        : err;
 }
 
 
@@ -17982,6 +18114,7 @@ int gb_client_fd(const gb_client *client)
 
 
 
+
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -18143,6 +18276,9 @@ static gb_err connect_tcp__socket(const char *door, uint64_t deadline, int *fd, 
         return gb_err_info_set(info, GB_EINVAL, 0,
                                "connect to %.150s: expected HOST:PORT or the path of a socket",
                                door);
+    }
+    if (gb_ipv4_check(gb_slice_from_str(host), info) != GB_OK) {
+        return GB_EINVAL;
     }
     struct addrinfo hints;
     memset(&hints, 0, sizeof hints);
@@ -23798,6 +23934,7 @@ void gb_index_close(gb_engine *e)
 
 
 
+
 const char *gb_health_name(uint8_t health)
 {
     static const char *const words[] = {"healthy",  "warning", "starting",   "failing",
@@ -23906,44 +24043,6 @@ static bool is_host__instance_form(gb_slice text)
                              gb_form_count(text, ':') != 1 && gb_form_word(text, "0.0.0.0|::") < 0);
 }
 
-
-static bool is_number__instance_form(gb_slice text)
-{
-    bool is_valid = text.len <= strlen("4294967295");
-    bool is_hex = gb_form_take_prefix(&text, "0x");
-    for (size_t i = 0; is_valid && i < text.len; i++) {
-        uint8_t byte = gb_form_lower(text.base[i]);
-        is_valid = gb_form_is_digit(byte) || (is_hex && byte >= 'a' && byte <= 'f');
-    }
-    return is_valid;
-}
-
-static bool is_octet__instance_form(gb_slice number)
-{
-    uint64_t value = 0;
-    bool is_padded = number.len > 1 && number.base[0] == '0';
-    return !is_padded && gb_form_integer(number, &value) && value <= UINT8_MAX;
-}
-
-
-static bool is_mistyped_ipv4__instance_form(gb_slice host)
-{
-    if (host.len == 0) {
-        return false;
-    }
-    bool is_standard = gb_form_count(host, '.') == 3;
-    for (size_t at = 0; at <= host.len;) {
-        gb_slice part = gb_form_part(host, at, host.len);
-        part.len = gb_form_find(part, '.');
-        if (!is_number__instance_form(part)) {
-            return false;
-        }
-        is_standard = is_standard && is_octet__instance_form(part);
-        at += part.len + 1;
-    }
-    return !is_standard;
-}
-
 static gb_err validate_labels__instance_form(const gb_instance *in, gb_err_info *info)
 {
     for (uint32_t i = 0; i < in->tag_count; i++) {
@@ -24026,11 +24125,17 @@ static gb_err validate_published__instance_form(const gb_instance *in, gb_err_in
 gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info)
 {
     gb_err err = validate_published__instance_form(instance, info);
-    if (err == GB_OK && is_mistyped_ipv4__instance_form(instance->address)) {
-        return refuse_text__instance_form("an IPv4 address of four numbers from 0 to 255 without leading zeros",
+    if (err != GB_OK) {
+        return err;
+    }
+
+    char standard[GB_IPV4_TEXT_SIZE] = "";
+    if (gb_ipv4_read(instance->address, standard) == GB_IPV4_IRREGULAR ||
+        !is_host__instance_form(gb_slice_from_str(standard))) {
+        return refuse_text__instance_form("an IPv4 address of four numbers from 0 to 255 that others can dial",
                            instance->address, info);
     }
-    return err;
+    return gb_ipv4_check(instance->address, info);
 }
 
 bool gb_instance_is_acceptable(const gb_instance *instance)
@@ -24839,6 +24944,7 @@ bool gb_origin_is_here(const gb_engine *e, const gb_peer__peer *peer, gb_slice h
 
 
 
+
 void gb_own_open(const gb_engine *e, gb_catalog *c)
 {
     gb_list_init(&c->own);
@@ -25158,6 +25264,11 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
     in->id = in->id.len > 0 ? in->id : in->service;
     in->weight = in->weight != 0 ? in->weight : 1;
     in->warning_weight = in->warning_weight != 0 ? in->warning_weight : in->weight;
+
+    char standard[GB_IPV4_TEXT_SIZE];
+    if (gb_ipv4_read(in->address, standard) == GB_IPV4_CLEAR) {
+        in->address = gb_slice_from_str(standard);
+    }
     err = gb_instance_validate(in, info);
     if (err != GB_OK) {
         return err;
@@ -39789,8 +39900,6 @@ void zone_tree_free(const gb_engine *e, gb_zone_tree *tree)
 }
 #pragma pop_macro("DEGREE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("NO_ZONE")
 #pragma push_macro("ZONE_TAG")
@@ -40003,6 +40112,8 @@ void zones_work(gb_engine *e)
 #pragma pop_macro("NO_ZONE")
 #pragma pop_macro("ZONE_TAG")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("FLOW_BURST_TIME")
 #pragma push_macro("FLOW_LATE_MAX")
@@ -52356,8 +52467,6 @@ bool gb_legacy_read_stored(gb_delta *delta)
 #pragma pop_macro("MARK_HEADER_SIZE")
 #pragma pop_macro("PURGE_ROW_SIZE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("TRANSIT_ALLOWANCE")
 #pragma push_macro("WALK_PAUSE")
@@ -52536,6 +52645,8 @@ gb_time_us gb_lifetime_work(gb_engine *e)
 #pragma pop_macro("TRANSIT_ALLOWANCE")
 #pragma pop_macro("WALK_PAUSE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("BOOKKEEPING_KEPT")
 #pragma push_macro("PURGE_TURNS_MAX")
@@ -59341,6 +59452,14 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "correct the files or settings before you restart this node; it reloads "
                       "files by itself, and gofer node reloads settings on SIGHUP",
         },
+    [GB_PROBLEM_CONFIG_RELOAD_FAILED] =
+        {
+            .code = "config_reload_failed",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "new settings were refused; the previous ones stay in force",
+            .advice =
+                "correct the configuration and run gofer reload; until then a restart may fail",
+        },
     [GB_PROBLEM_CERTIFICATE_EXPIRING] =
         {
             .code = "certificate_expiring",
@@ -60531,6 +60650,7 @@ void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, cons
 
 
 
+
 #include <errno.h>
 #include <fcntl.h>
 #include <netdb.h>
@@ -60758,6 +60878,9 @@ static int listen_at__address(const struct addrinfo *address, int type, int *out
 static gb_err listen_on_host__address(const char *host, uint16_t port, int type, int *fd,
                              struct sockaddr_storage *tried, gb_err_info *info)
 {
+    if (gb_ipv4_check(gb_slice_from_str(host), info) != GB_OK) {
+        return GB_EINVAL;
+    }
     char text[GB_ERROR_TEXT_MAX + 1];
     gb_address_text(host, port, text, sizeof text);
     struct addrinfo *found = NULL;
@@ -63695,6 +63818,7 @@ void gb_race_close(gb_race *race)
 
 
 
+
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -63834,6 +63958,9 @@ static gb_err add_word__seed_list(gb_slice word, gb_endpoint_list *out, gb_err_i
         return gb_err_info_set(info, GB_EINVAL, 0, "expected HOST or HOST:PORT, found \"%s\"%s",
                                gb_form_show(word, shown), advice_for__seed_list(word));
     }
+    if (gb_ipv4_check(gb_slice_from_str(host), info) != GB_OK) {
+        return GB_EINVAL;
+    }
     gb_endpoint_list_add(out, host, port);
     return GB_OK;
 }
@@ -63943,6 +64070,7 @@ gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_
 #undef SRV_TIMEOUT_MS
 #undef SRV_TRIES
 #line 1 "csrc/net/srv.c"
+
 
 
 
@@ -64302,11 +64430,14 @@ static int targets_lookup__srv(struct ares_srv_reply *records, address_list__srv
         if (record == NULL) {
             break;
         }
-        int one = target_lookup__srv(record, list);
+        bool is_ambiguous =
+            gb_ipv4_read(gb_slice_from_str(record->host), NULL) == GB_IPV4_AMBIGUOUS;
+        int one = is_ambiguous ? UV_EAI_NONAME : target_lookup__srv(record, list);
         status = one == UV_EAI_NONAME ? status : one;
         if (one != 0 && i == 0) {
             (void)snprintf(reason, GB_LOOKUP_REASON_SIZE, "cannot resolve the SRV target %s: %s",
-                           record->host, gb_status_text(one));
+                           record->host,
+                           is_ambiguous ? "a leading zero can mean octal" : gb_status_text(one));
         }
         record->port = 0;
     }
@@ -64362,6 +64493,7 @@ int gb_name_lookup(const char *name, uint16_t port, uint64_t seed,
 #pragma push_macro("OWN_PAUSE_US")
 #undef OWN_PAUSE_US
 #line 1 "csrc/node/addresses.c"
+
 
 
 
@@ -64532,6 +64664,9 @@ static gb_err take_given_addresses__addresses(gb_node *node, const gb_node_optio
             return gb_err_info_set(info, GB_EINVAL, 0, "an advertised host must have 1 to %d bytes",
                                    GB_HOST_SIZE_MAX);
         }
+        if (gb_ipv4_check(gb_slice_from_str(endpoint->host), info) != GB_OK) {
+            return GB_EINVAL;
+        }
         gb_ip_text resolved;
         gb_host_resolve(endpoint->host, resolved.text, sizeof resolved.text);
         describe__addresses(&node->own.status.advertised[i], endpoint->host, resolved.text,
@@ -64661,6 +64796,9 @@ gb_err gb_node_check_seeds(const gb_node *node, const gb_endpoint *seeds, uint32
             return gb_err_info_set(info, GB_EINVAL, 0,
                                    "each seed needs a host of 1 to %d bytes and a port",
                                    GB_HOST_SIZE_MAX);
+        }
+        if (gb_ipv4_check(gb_slice_from_str(seeds[i].host), info) != GB_OK) {
+            return GB_EINVAL;
         }
         if (gb_node_seed_is_own(node, &seeds[i])) {
             continue;
@@ -65223,6 +65361,25 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
         return fail__authorize(failure, GB_EUNAUTHORIZED, GB_REFUSAL_CLIENT, "the token's rules have changed");
     }
     return err;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/node/backup.c"
+
+
+
+
+
+
+static gb_err run_backup_open__backup(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)now;
+    return node->store != NULL ? gb_store_open_backup(node->store, argument) : GB_EINVAL;
+}
+
+gb_err gb_bridge_backup_open(gb_node *node, struct gb_backup **out)
+{
+    return gb_command_run(node, run_backup_open__backup, out);
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -69721,18 +69878,6 @@ void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now)
 #include <time.h>
 
 
-static uint32_t ttl_left_ms__restore(const gb_journal_delta *delta, uint64_t now_ms)
-{
-    if (delta->expires_ms == 0) {
-        return 0;
-    }
-    uint64_t left_ms = delta->expires_ms > now_ms ? delta->expires_ms - now_ms : 1;
-
-    uint32_t ttl_ms = gb_record_ttl_ms(delta->record);
-    return left_ms > ttl_ms ? ttl_ms : (uint32_t)left_ms;
-}
-
-
 
 static gb_err restore_own__restore(gb_node *node, const gb_node_options *options, uint64_t now_ms,
                           gb_err_info *info)
@@ -69745,9 +69890,9 @@ static gb_err restore_own__restore(gb_node *node, const gb_node_options *options
     gb_engine_configure(node->engine, now, &settings);
     for (size_t i = 0; i < loaded->count; i++) {
         const gb_record *r = loaded->deltas[i].record;
-        gb_err err =
-            gb_engine_set(node->engine, now, GB_LANE_USER, gb_record_group(r), gb_record_key(r),
-                          r->type, gb_record_value(r), ttl_left_ms__restore(&loaded->deltas[i], now_ms));
+        gb_err err = gb_engine_set(node->engine, now, GB_LANE_USER, gb_record_group(r),
+                                   gb_record_key(r), r->type, gb_record_value(r),
+                                   gb_journal_ttl_left_ms(&loaded->deltas[i], now_ms));
         if (err != GB_OK) {
             return gb_err_info_set(info, err == GB_ENOMEM ? err : GB_ESTORE, 0,
                                    "open node: cannot restore the stored value %.*s:%.*s: %s",
@@ -69769,7 +69914,7 @@ static gb_err restore_shared__restore(gb_node *node, uint64_t now_ms, gb_err_inf
         const gb_journal_delta *stored = &loaded->deltas[i];
         const gb_delta delta = {.version = gb_record_ttl_ms(stored->record),
                                 .type = stored->record->type,
-                                .ttl_ms = ttl_left_ms__restore(stored, now_ms),
+                                .ttl_ms = gb_journal_ttl_left_ms(stored, now_ms),
                                 .group = gb_record_group(stored->record),
                                 .key = gb_record_key(stored->record),
                                 .value = gb_record_value(stored->record)};
@@ -73318,6 +73463,86 @@ gb_heap_node *gb_heap_pop(gb_heap *heap, uint64_t key_max)
     return node;
 }
 #pragma pop_macro("HEAP_CAPACITY_MIN")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/platform/ipv4.c"
+
+
+
+
+
+
+
+#include <stdio.h>
+
+
+static gb_ipv4_form ipv4_read_part__ipv4(gb_slice part, uint8_t *octet)
+{
+
+    if (part.len > strlen("4294967295")) {
+        return GB_IPV4_NONE;
+    }
+    bool is_hex = gb_form_take_prefix(&part, "0x");
+    uint64_t value = 0;
+    for (size_t at = 0; at < part.len; at++) {
+        uint8_t byte = gb_form_lower(part.base[at]);
+        if (gb_form_is_digit(byte)) {
+            value = value * (is_hex ? 16 : 10) + (uint64_t)(byte - '0');
+        } else if (is_hex && byte >= 'a' && byte <= 'f') {
+            value = value * 16 + (uint64_t)(byte - 'a' + 10);
+        } else {
+            return GB_IPV4_NONE;
+        }
+    }
+    if (!is_hex && value > 7 && part.base[0] == '0') {
+        return GB_IPV4_AMBIGUOUS;
+    }
+    *octet = (uint8_t)value;
+    return part.len > 0 && value <= UINT8_MAX ? GB_IPV4_CLEAR : GB_IPV4_IRREGULAR;
+}
+
+gb_ipv4_form gb_ipv4_read(gb_slice host, char *standard)
+{
+    if (host.len == 0) {
+        return GB_IPV4_NONE;
+    }
+    size_t count = gb_form_count(host, '.') + 1;
+    gb_ipv4_form form = count <= 4 ? GB_IPV4_CLEAR : GB_IPV4_IRREGULAR;
+    uint8_t octets[4] = {0};
+    for (size_t i = 0, at = 0; i < count; i++) {
+        gb_slice part = gb_form_part(host, at, host.len);
+        part.len = gb_form_find(part, '.');
+        at += part.len + 1;
+
+        gb_ipv4_form found = ipv4_read_part__ipv4(part, &octets[i < 3 && i + 1 < count ? i : 3]);
+        if (found == GB_IPV4_NONE) {
+            return GB_IPV4_NONE;
+        }
+        if (form == GB_IPV4_CLEAR || found == GB_IPV4_AMBIGUOUS) {
+            form = found;
+        }
+    }
+    if (form == GB_IPV4_CLEAR && count < 4 && octets[0] != 127) {
+        return GB_IPV4_IRREGULAR;
+    }
+    if (form == GB_IPV4_CLEAR && standard != NULL) {
+        (void)snprintf(standard, GB_IPV4_TEXT_SIZE, "%d.%d.%d.%d", octets[0], octets[1], octets[2],
+                       octets[3]);
+    }
+    return form;
+}
+
+gb_err gb_ipv4_check(gb_slice host, gb_err_info *info)
+{
+    if (gb_ipv4_read(host, NULL) != GB_IPV4_AMBIGUOUS) {
+        return GB_OK;
+    }
+    char shown[GB_SHOWN_SIZE];
+    return gb_err_info_set(info, GB_EINVAL, 0,
+                           "the address \"%s\" is ambiguous: a leading zero can mean an octal "
+                           "number; remove the leading zeros",
+                           gb_form_show(host, shown));
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/platform/key.c"
@@ -77297,8 +77522,6 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     return GB_OK;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/digest_select.c"
 
@@ -77727,6 +77950,8 @@ void gb_former_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/grave.c"
 
@@ -79957,6 +80182,245 @@ size_t gb_backlog_prefix(gb_slice entries, uint64_t size_max)
 #pragma pop_macro("SMALL_ENTRY_SIZE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("BACKUP_FILES_MAX")
+#undef BACKUP_FILES_MAX
+#line 1 "csrc/store/backup.c"
+
+
+
+
+
+
+
+
+#include <string.h>
+
+#define BACKUP_FILES_MAX (3 + GB_JOURNAL_KIND_COUNT)
+
+typedef struct backup_file__backup {
+    const char *name;
+    uint64_t size;
+    gb_buf chunk;
+    size_t chunk_read;
+    gb_journal_snapshot snapshot;
+} backup_file__backup;
+
+struct gb_backup {
+    const gb_allocator *allocator;
+    backup_file__backup files[BACKUP_FILES_MAX];
+    size_t count;
+};
+
+static backup_file__backup *backup_add__backup(struct gb_backup *backup, const char *name)
+{
+    GB_ASSERT(backup->count < BACKUP_FILES_MAX);
+    backup_file__backup *file = &backup->files[backup->count++];
+    file->name = name;
+    gb_buf_init(&file->chunk, backup->allocator, GB_JOURNAL_BUFFER_MAX);
+    return file;
+}
+
+static gb_err backup_add_small_files__backup(struct gb_backup *backup, const gb_store *store)
+{
+    gb_generation_encode(&backup_add__backup(backup, "generation")->chunk, store->generation,
+                         gb_slice_make(store->cluster, store->cluster_size),
+                         gb_slice_make(store->name, store->name_size));
+    if (store->ids.count > 0) {
+        gb_ids_file_encode(&backup_add__backup(backup, "cluster-id")->chunk, &store->ids);
+    }
+    if (store->addresses.len > 0) {
+        gb_buf_append_slice(&backup_add__backup(backup, "addresses")->chunk,
+                            gb_buf_slice(&store->addresses));
+    }
+    for (size_t i = 0; i < backup->count; i++) {
+        backup_file__backup *file = &backup->files[i];
+        if (file->chunk.err != GB_OK) {
+            return GB_ENOMEM;
+        }
+        file->size = file->chunk.len;
+    }
+    return GB_OK;
+}
+
+static gb_err backup_add_journal__backup(struct gb_backup *backup, const gb_store *store,
+                                 gb_journal_kind kind)
+{
+    gb_journal_snapshot snapshot;
+    gb_err err = gb_store_snapshot(store, kind, &snapshot);
+    if (err != GB_OK || (kind == GB_JOURNAL_SHARED && snapshot.count == 0)) {
+        gb_journal_snapshot_deinit(&snapshot);
+        return err;
+    }
+    backup_file__backup *file = backup_add__backup(backup, gb_journal_name(kind));
+    file->snapshot = snapshot;
+    file->size = gb_journal_snapshot_file_size(&snapshot);
+    return GB_OK;
+}
+
+gb_err gb_store_open_backup(const gb_store *store, struct gb_backup **out)
+{
+    struct gb_backup *backup = gb_alloc_zeroed(store->allocator, sizeof *backup);
+    if (backup == NULL) {
+        return GB_ENOMEM;
+    }
+    backup->allocator = store->allocator;
+    gb_err err = backup_add_small_files__backup(backup, store);
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT && err == GB_OK; kind++) {
+        err = backup_add_journal__backup(backup, store, (gb_journal_kind)kind);
+    }
+    if (err != GB_OK) {
+        gb_backup_close(backup);
+        return err;
+    }
+    *out = backup;
+    return GB_OK;
+}
+
+void gb_backup_close(struct gb_backup *backup)
+{
+    for (size_t i = 0; i < backup->count; i++) {
+        gb_buf_deinit(&backup->files[i].chunk);
+        gb_journal_snapshot_deinit(&backup->files[i].snapshot);
+    }
+    gb_free(backup->allocator, backup);
+}
+
+const char *gb_backup_file(const struct gb_backup *backup, size_t index, uint64_t *size)
+{
+    if (index >= backup->count) {
+        return NULL;
+    }
+    *size = backup->files[index].size;
+    return backup->files[index].name;
+}
+
+gb_err gb_backup_read(struct gb_backup *backup, size_t index, uint8_t *out, size_t size)
+{
+    GB_ASSERT(index < backup->count);
+    backup_file__backup *file = &backup->files[index];
+    while (size > 0) {
+        if (file->chunk_read == file->chunk.len) {
+            GB_ASSERT(file->snapshot.allocator != NULL && file->snapshot.encoded_size < file->size);
+            file->chunk_read = 0;
+            if (!gb_journal_snapshot_encode(&file->snapshot, &file->chunk)) {
+                return GB_ENOMEM;
+            }
+        }
+        size_t unread = file->chunk.len - file->chunk_read;
+        size_t step = size < unread ? size : unread;
+        memcpy(out, gb_buf_slice(&file->chunk).base + file->chunk_read, step);
+        file->chunk_read += step;
+        out += step;
+        size -= step;
+    }
+    return GB_OK;
+}
+
+uint32_t gb_backup_checksum(uint32_t crc, const void *bytes, size_t size)
+{
+    return gb_crc32c(crc, bytes, size);
+}
+#pragma pop_macro("BACKUP_FILES_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/store/backup_listing.c"
+
+
+
+
+
+
+
+
+
+
+#include <stdlib.h>
+
+
+static bool listing_has_user_group__backup_listing(const gb_record *record)
+{
+    gb_slice group = gb_record_group(record);
+    return gb_is_shared_group(group) && group.len > GB_SHARED_PREFIX_SIZE;
+}
+
+static int listing_compare__backup_listing(const void *left, const void *right)
+{
+    const gb_record *a = ((const gb_journal_delta *)left)->record;
+    const gb_record *b = ((const gb_journal_delta *)right)->record;
+    int order = gb_slice_compare(gb_record_group(a), gb_record_group(b));
+    return order != 0 ? order : gb_slice_compare(gb_record_key(a), gb_record_key(b));
+}
+
+static gb_err listing_load__backup_listing(gb_slice bytes, gb_journal_content *content, gb_err_info *info)
+{
+    if (bytes.len < GB_JOURNAL_EMPTY_SIZE) {
+        return gb_err_info_set(info, GB_ESTORE, 0, "shared: the file was cut short");
+    }
+    FILE *file = fmemopen((void *)(uintptr_t)bytes.base, bytes.len, "rb");
+    if (file == NULL) {
+        return gb_err_info_set(info, GB_ENOMEM, 0, "out of memory");
+    }
+    gb_err err =
+        gb_journal_load(gb_allocator_default(), file, GB_JOURNAL_SHARED, wall_ms(), content, info);
+    (void)fclose(file);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (content->torn_size > 0 || content->size < content->stated_size) {
+        return gb_err_info_set(info, GB_ESTORE, 0, "shared: the file was cut short");
+    }
+    for (size_t i = 0; i < content->count; i++) {
+        const gb_record *record = content->deltas[i].record;
+        if (listing_has_user_group__backup_listing(record) && !gb_write_is_valid(record)) {
+            return gb_err_info_set(info, GB_ESTORE, 0, "shared: a value is invalid");
+        }
+    }
+    return GB_OK;
+}
+
+static void listing_append__backup_listing(gb_buf *lines, const gb_journal_delta *delta, gb_slice group,
+                           uint64_t now_ms)
+{
+    bool has_expired = delta->expires_ms != 0 && delta->expires_ms <= now_ms;
+    if (has_expired || !listing_has_user_group__backup_listing(delta->record)) {
+        return;
+    }
+    gb_shared_value value;
+    gb_shared_view(delta->record, 0, &value);
+    value.ttl_ms = gb_journal_ttl_left_ms(delta, now_ms);
+    if (value.type < GB_VALUE_TYPE_COUNT &&
+        (group.len == 0 || gb_slice_equal(group, value.group))) {
+        gb_batch_line_append(lines, &value);
+    }
+}
+
+gb_err gb_backup_list_shared(gb_slice file, gb_slice group, gb_backup_lines_visitor *visit,
+                             void *user, gb_err_info *info)
+{
+    gb_journal_content content = {0};
+    gb_err err = listing_load__backup_listing(file, &content, info);
+    if (err == GB_OK && content.count > 0) {
+        qsort(content.deltas, content.count, sizeof *content.deltas, listing_compare__backup_listing);
+    }
+    gb_buf lines;
+    gb_buf_init(&lines, gb_allocator_default(), GB_BATCH_BUFFER_MAX);
+    uint64_t now_ms = wall_ms();
+    bool wants_more = true;
+    for (size_t i = 0; err == GB_OK && wants_more && i < content.count; i++) {
+        listing_append__backup_listing(&lines, &content.deltas[i], group, now_ms);
+        if (lines.err != GB_OK) {
+            err = gb_err_info_set(info, GB_ENOMEM, 0, "out of memory");
+        } else if (lines.len >= GB_CHUNK_SIZE || i + 1 == content.count) {
+            wants_more = visit(user, gb_buf_slice(&lines));
+            gb_buf_truncate(&lines, 0);
+        }
+    }
+    gb_buf_deinit(&lines);
+    gb_journal_content_deinit(gb_allocator_default(), &content);
+    return err;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/store/batch_line.c"
 
 
@@ -80438,9 +80902,7 @@ int gb_compact_replaced(const gb_allocator *allocator, gb_journal_file *file, bo
 #pragma pop_macro("SMALL_STEPS_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("DROPPED_BUFFER_MAX")
 #pragma push_macro("DROPPED_NAME_PATTERN")
-#undef DROPPED_BUFFER_MAX
 #undef DROPPED_NAME_PATTERN
 #line 1 "csrc/store/dropped.c"
 
@@ -80466,8 +80928,6 @@ int gb_compact_replaced(const gb_allocator *allocator, gb_journal_file *file, bo
 #include <unistd.h>
 
 #define DROPPED_NAME_PATTERN "????????T??????.???Z.jsonl"
-
-#define DROPPED_BUFFER_MAX (8 * GB_SHARED_VALUE_SIZE_MAX)
 
 
 
@@ -80558,7 +81018,7 @@ static uint64_t dropped_room__dropped(int folder, uint64_t size_max)
 static int dropped_write__dropped(int fd, const gb_dropped *dropped, uint64_t room, size_t *count)
 {
     gb_buf chunk;
-    gb_buf_init(&chunk, dropped->allocator, DROPPED_BUFFER_MAX);
+    gb_buf_init(&chunk, dropped->allocator, GB_BATCH_BUFFER_MAX);
     int status = 0;
     for (size_t i = 0; i < dropped->count && status == 0; i++) {
         size_t start = chunk.len;
@@ -80686,7 +81146,6 @@ bool gb_dropped_sweep(int directory, const char *kept_name, uint64_t wall_ms)
     }
     return listing.count > 0;
 }
-#pragma pop_macro("DROPPED_BUFFER_MAX")
 #pragma pop_macro("DROPPED_NAME_PATTERN")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -81429,28 +81888,14 @@ static int job_write_deltas__job(gb_store *store, store_journal *journal, int fd
     store_job *job = &journal->job;
     gb_buf chunk;
     gb_buf_init(&chunk, store->allocator, GB_JOURNAL_BUFFER_MAX);
-    gb_journal_append_header(&chunk, journal->kind);
-    uint8_t length[GB_JOURNAL_ENTRY_FIXED_SIZE];
-    gb_journal_encode_length(length, GB_JOURNAL_EMPTY_SIZE + job->delta_size);
-    gb_buf_append(&chunk, length, sizeof length);
     int status = 0;
-    uint64_t size = 0;
-    for (size_t i = 0; i < job->delta_count && status == 0; i++) {
-        gb_journal_append_set(&chunk, job->deltas[i].record, job->deltas[i].expires_ms);
-        if (chunk.len >= GB_CHUNK_SIZE && chunk.err == GB_OK) {
-            size += chunk.len;
-            status = gb_write_all(fd, gb_buf_slice(&chunk));
-            gb_buf_truncate(&chunk, 0);
-        }
+    while (status == 0 && gb_journal_snapshot_encode(&job->snapshot, &chunk)) {
+        status = gb_write_all(fd, gb_buf_slice(&chunk));
     }
-    gb_journal_append_seal(&chunk, size + chunk.len);
     if (chunk.err != GB_OK) {
         status = -ENOMEM;
     }
-    if (status == 0) {
-        job->journal_size = size + chunk.len;
-        status = gb_write_all(fd, gb_buf_slice(&chunk));
-    }
+    job->journal_size = job->snapshot.encoded_size;
     gb_buf_deinit(&chunk);
     return status;
 }
@@ -81469,7 +81914,7 @@ static int job_rewrite__job(gb_store *store, store_journal *journal)
     store_job *job = &journal->job;
     int dir = store->directory.fd;
     const char *new_name = gb_journal_new_name(journal->kind);
-    if (!has_room__job(dir, job->delta_size)) {
+    if (!has_room__job(dir, job->snapshot.size)) {
         return -ENOSPC;
     }
     int fd = gb_fd_open(dir, new_name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC);
@@ -81519,7 +81964,7 @@ static int journal_reopen__job(const gb_store *store, const store_journal *journ
 static int job_compact__job(gb_store *store, store_journal *journal)
 {
     store_job *job = &journal->job;
-    const store_contents before = {job->journal_size, job->change_count, job->delta_count};
+    const store_contents before = {job->journal_size, job->change_count, job->snapshot.count};
     const store_contents *tried = &journal->incompressible;
 
     if (!journal->has_gap && before.journal_size == tried->journal_size &&
@@ -81536,8 +81981,8 @@ static int job_compact__job(gb_store *store, store_journal *journal)
 
     bool keeps_keys = journal->kind == GB_JOURNAL_SHARED && (job->was_behind || job->bytes.len > 0);
     status = keeps_keys ? gb_compact_replaced(store->allocator, &file, &journal->has_gap)
-                        : gb_compact(store->allocator, &file, job->deltas, job->delta_count,
-                                     &journal->has_gap);
+                        : gb_compact(store->allocator, &file, job->snapshot.deltas,
+                                     job->snapshot.count, &journal->has_gap);
     (void)gb_fd_close(fd);
     job->journal_size = file.size;
     if (status == 0 && !had_gap && file.size == before.journal_size) {
@@ -81561,8 +82006,8 @@ static int job_catch_up__job(gb_store *store, store_journal *journal)
     }
     const gb_journal_file file = gb_journal_file_of(journal->kind, &fd, job->journal_size);
     gb_inventory inventory;
-    int status =
-        gb_inventory_take(&inventory, store->allocator, &file, job->deltas, job->delta_count);
+    int status = gb_inventory_take(&inventory, store->allocator, &file, job->snapshot.deltas,
+                                   job->snapshot.count);
     if (status == 0) {
         status = gb_inventory_add_missing(&inventory, &job->bytes);
     }
@@ -81653,10 +82098,7 @@ static void job_run__job(gb_store *store, store_journal *journal)
     } else {
         job_write_in_place__job(store, journal, job->status);
     }
-    for (size_t i = 0; i < job->delta_count; i++) {
-        gb_record_release(store->allocator, job->deltas[i].record);
-    }
-    gb_free(store->allocator, job->deltas);
+    gb_journal_snapshot_deinit(&job->snapshot);
 }
 
 static void job_run_drops__job(gb_store *store)
@@ -81707,7 +82149,8 @@ static void job_prepare__job(gb_store *store, store_journal *journal)
     job->new_fd = -1;
     job->journal_size = journal->size;
     job->wants_rewrite = wants_rewrite__job(store, journal);
-    job->is_rewrite = job->wants_rewrite && gb_store_snapshot(store, journal) == GB_OK;
+    job->is_rewrite =
+        job->wants_rewrite && gb_store_snapshot(store, journal->kind, &job->snapshot) == GB_OK;
     job->change_count = journal->change_count;
     job->is_retry = journal->status != 0;
     job->was_behind = journal->is_behind;
@@ -82612,9 +83055,9 @@ gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_inf
 
 
 
+
 typedef struct snapshot__snapshot {
-    const gb_allocator *allocator;
-    store_job *job;
+    gb_journal_snapshot *out;
     gb_err err;
 } snapshot__snapshot;
 
@@ -82632,21 +83075,21 @@ uint64_t gb_store_expiry_ms(const gb_record *record)
 static bool snapshot_add__snapshot(void *user, gb_record *record)
 {
     snapshot__snapshot *s = user;
-    store_job *job = s->job;
-    if (job->delta_count == job->delta_capacity) {
-        size_t capacity = 2 * job->delta_capacity + 64;
+    gb_journal_snapshot *out = s->out;
+    if (out->count == out->capacity) {
+        size_t capacity = 2 * out->capacity + 64;
         gb_journal_delta *deltas =
-            gb_realloc_array(s->allocator, job->deltas, capacity, sizeof *deltas);
+            gb_realloc_array(out->allocator, out->deltas, capacity, sizeof *deltas);
         if (deltas == NULL) {
             s->err = GB_ENOMEM;
             return false;
         }
-        job->deltas = deltas;
-        job->delta_capacity = capacity;
+        out->deltas = deltas;
+        out->capacity = capacity;
     }
-    job->deltas[job->delta_count++] =
+    out->deltas[out->count++] =
         (gb_journal_delta){gb_record_ref(record), gb_store_expiry_ms(record)};
-    job->delta_size += gb_journal_entry_size(record);
+    out->size += gb_journal_entry_size(record);
     return true;
 }
 
@@ -82677,19 +83120,58 @@ static void snapshot_own__snapshot(const gb_store *store, snapshot__snapshot *s)
     }
 }
 
-gb_err gb_store_snapshot(const gb_store *store, store_journal *journal)
+gb_err gb_store_snapshot(const gb_store *store, gb_journal_kind kind, gb_journal_snapshot *out)
 {
-    snapshot__snapshot s = {.allocator = store->allocator, .job = &journal->job};
-    if (journal->kind == GB_JOURNAL_SHARED) {
+    *out = (gb_journal_snapshot){.allocator = store->allocator, .kind = kind};
+    snapshot__snapshot s = {.out = out};
+    if (kind == GB_JOURNAL_SHARED) {
         gb_shared_visit_records(store->engine, snapshot_add__snapshot, &s);
     } else {
         snapshot_own__snapshot(store, &s);
     }
     return s.err;
 }
+
+void gb_journal_snapshot_deinit(gb_journal_snapshot *s)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        gb_record_release(s->allocator, s->deltas[i].record);
+    }
+    if (s->deltas != NULL) {
+        gb_free(s->allocator, s->deltas);
+    }
+    *s = (gb_journal_snapshot){0};
+}
+
+bool gb_journal_snapshot_encode(gb_journal_snapshot *s, gb_buf *chunk)
+{
+    gb_buf_truncate(chunk, 0);
+    if (s->encoded_size == gb_journal_snapshot_file_size(s)) {
+        return false;
+    }
+    uint64_t seal_at = GB_JOURNAL_EMPTY_SIZE + s->size;
+    if (s->encoded_size == 0) {
+        uint8_t length[GB_JOURNAL_ENTRY_FIXED_SIZE];
+        gb_journal_encode_length(length, seal_at);
+        gb_journal_append_header(chunk, s->kind);
+        gb_buf_append(chunk, length, sizeof length);
+    }
+    while (s->encoded_count < s->count && chunk->len < GB_CHUNK_SIZE) {
+        const gb_journal_delta *delta = &s->deltas[s->encoded_count++];
+        gb_journal_append_set(chunk, delta->record, delta->expires_ms);
+    }
+    if (s->encoded_count == s->count) {
+        GB_ASSERT(chunk->err != GB_OK || s->encoded_size + chunk->len == seal_at);
+        gb_journal_append_seal(chunk, seal_at);
+    }
+    s->encoded_size += chunk->len;
+    return chunk->err == GB_OK;
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/store/store.c"
+
+
 
 
 
@@ -82769,6 +83251,17 @@ static gb_err store_load_ids__store(gb_store *store)
     return GB_OK;
 }
 
+
+static gb_err store_check_restored__store(const gb_store *store, gb_err_info *info)
+{
+    if (faccessat(store->directory.fd, GB_RESTORE_FOLDER, F_OK, 0) != 0) {
+        return GB_OK;
+    }
+    return gb_err_info_set(info, GB_ESTORE, 0,
+                           "gofer restore has not finished; if it was stopped, empty the directory "
+                           "and run it again");
+}
+
 static gb_err store_load__store(gb_store *store, gb_err_info *info)
 {
     gb_err err = gb_directory_open(&store->directory, store->path, info);
@@ -82776,7 +83269,10 @@ static gb_err store_load__store(gb_store *store, gb_err_info *info)
         return err;
     }
     store->is_sweep_due = faccessat(store->directory.fd, GB_DROPPED_FOLDER, F_OK, 0) == 0;
-    err = store_load_generation__store(store, info);
+    err = store_check_restored__store(store, info);
+    if (err == GB_OK) {
+        err = store_load_generation__store(store, info);
+    }
     if (err == GB_OK) {
         err = store_load_ids__store(store);
     }
@@ -82798,7 +83294,10 @@ static gb_err store_inspect__store(gb_store *store, gb_err_info *info)
     if (err != GB_OK || store->directory.fd < 0) {
         return err;
     }
-    err = store_load_generation__store(store, info);
+    err = store_check_restored__store(store, info);
+    if (err == GB_OK) {
+        err = store_load_generation__store(store, info);
+    }
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT && err == GB_OK; kind++) {
         err = gb_store_check_journal(store, &store->journals[kind], info);
     }

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer backup
+
+internal import ArgumentParser
+internal import GoferBroke
+internal import GoferBrokeAgent
+internal import SystemPackage
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
+struct BackupCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup",
+        abstract: "Saves a running node's data in one archive.",
+        discussion: """
+            The archive has the node's own values, the shared values, the added services, the drains and the handlers' state, with \
+            every change that this node confirmed before the command began. It has no configuration files or credentials.
+
+            It can hold secrets, so the command needs full access to the node, and only you can read the file. An existing file \
+            is replaced only by a complete archive. gofer restore reads it.
+
+            Examples:
+
+              gofer backup web-3.tar
+              gofer backup web-3.tar --files --node web-3
+              gofer backup - | gzip > web-3.tar.gz
+            """
+    )
+
+    @Argument(help: "The file to write, or - for standard output.", completion: .file()) var archive: String
+    @Flag(name: .long, help: "Include the files of gofer file that this node holds.") var files = false
+    @Flag(name: .long, help: "Accept a node that is not synced, and so may lack shared values.") var stale = false
+    @OptionGroup var client: ClientOptions
+
+    func run() throws {
+        guard !self.archive.isEmpty else { throw CommandFailure.usage("the archive's name is empty") }
+        guard self.archive != "-" || isatty(Console.output) == 0 else {
+            throw CommandFailure.usage("standard output is a terminal; give the name of a file")
+        }
+        let session = try self.client.session(defaultTimeout: .seconds(30))
+        guard self.archive != "-" else {
+            _ = try self.receive(from: session) { bytes throws(CommandFailure) in try Console.write(Array(bytes)) }
+            return
+        }
+        let start = try Interruption.delayed {
+            try PartialArchive.replace(self.archive) { file in
+                try self.receive(from: session) { bytes throws(CommandFailure) in try file.write(bytes) }
+            }
+        }
+        try self.client.print(ClientJSON.encode(start)) { _ in
+            "saved \(start.backup.node.shown()) to \(self.archive.shown()): \(start.size) bytes\n"
+        }
+    }
+
+    private func receive(from session: NodeSession, write: (ArraySlice<UInt8>) throws(CommandFailure) -> Void) throws -> BackupStart {
+        let bar = ProgressBar(isShown: !self.client.json)
+        defer { bar.end() }
+        var start: BackupStart?
+        var size = 0
+        try session.readAll(Requests.Backup(files: self.files, stale: self.stale)) { payload throws(CommandFailure) in
+            guard let total = start?.size else {
+                start = try self.begin(payload)
+                return
+            }
+            let bytes: ArraySlice<UInt8>
+            do {
+                try Interruption.check()
+                bytes = try ClientBinaryMessage(payload: payload).bytes
+            } catch {
+                throw CommandFailure(any: error)
+            }
+            try write(bytes)
+            size += bytes.count
+            bar.show(Double(size) / Double(max(total, 1)))
+        }
+        guard let start, size == start.size else { throw CommandFailure(.failed, .badAnswer, "the node sent an incomplete archive") }
+        return start
+    }
+
+    private func begin(_ payload: [UInt8]) throws(CommandFailure) -> BackupStart {
+        let start: BackupStart = try NodeSession.decode(payload)
+        if start.backup.files == .omitted, !self.client.json { Console.complain("note: this node holds files; --files includes them") }
+        return start
+    }
+}

@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer restore
+
+internal import ArgumentParser
+internal import GoferBroke
+internal import GoferBrokeAgent
+internal import SystemPackage
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
+struct RestoreCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore",
+        abstract: "Makes a data directory from a backup, or lists its shared values.",
+        discussion: """
+            It needs no running node. The directory must be new or empty, and stays so unless the whole archive is intact. Then \
+            start a node there, with the node and cluster names of the backup. Never do that while the original node runs.
+
+            The node's own values return to the time of the backup, on every member. A shared value keeps any later change that a \
+            member knows. To undo such a change, list the old value and write it again.
+
+            Examples:
+
+              gofer restore web-3.tar --data-directory /var/lib/gofer
+              gofer restore web-3.tar --check
+              gofer restore web-3.tar --list-shared --group limits > limits.jsonl
+              gofer shared set --batch < limits.jsonl
+            """
+    )
+
+    /// Twice the largest `Cluster.MaxSharedSize`.
+    private static let sharedSizeMax = 2 << 30
+
+    @Argument(help: "A file of gofer backup, or - for standard input.", completion: .file()) var archive: String
+    @Option(name: .long, help: ArgumentHelp("The directory to make.", valueName: "directory"), completion: .directory)
+    var dataDirectory: String?
+    @Flag(name: .long, help: "Only check the archive, and describe it.") var check = false
+    @Flag(name: .long, help: "Only print the shared values that have not expired, for gofer shared set --batch.") var listShared = false
+    @Option(name: .long, help: "With --list-shared: only this group.") var group: String?
+    @Flag(name: .long, help: "Print results and errors as JSON.") var json = false
+
+    func run() throws {
+        guard [self.dataDirectory != nil, self.check, self.listShared].count(where: { $0 }) == 1 else {
+            throw CommandFailure.usage("give exactly one of --data-directory, --check and --list-shared")
+        }
+        guard self.group == nil || self.listShared else { throw CommandFailure.usage("--group needs --list-shared") }
+        guard self.group != "" else { throw CommandFailure.usage("--group is empty; omit it to list all groups") }
+        guard self.dataDirectory != "" else { throw CommandFailure.usage("--data-directory is empty") }
+        let input = try CommandFailure.trying("read", self.archive) {
+            self.archive == "-" ? FileDescriptor.standardInput : try FileDescriptor.open(self.archive, .readOnly)
+        }
+        if self.listShared { return try self.list(input) }
+        guard let path = self.dataDirectory else { return try self.print(self.read(input) { _ in }, "the archive is intact") }
+        let facts = try Interruption.delayed {
+            try RestoredDirectory.make(path) { directory in try self.read(input, handle: directory.add) }
+        }
+        try self.print(facts, "restored to \(path.shown()); start the node with these names")
+    }
+
+    private func list(_ input: FileDescriptor) throws {
+        var current = ""
+        var shared: [UInt8] = []
+        _ = try self.read(input) { event in
+            switch event {
+            case .file(let name): current = name
+            case .bytes(let bytes): if current == "shared" { shared += bytes }
+            }
+            guard shared.count <= Self.sharedSizeMax else { throw BackupFault.damaged("it has more shared values than a node can hold") }
+        }
+        var isEmpty = true
+        if !shared.isEmpty {
+            try StoredFiles.listShared(shared, group: self.group.map { DeltaLabel($0) }) { lines in
+                isEmpty = isEmpty && lines.isEmpty
+                try Console.write(lines)
+            }
+        }
+        guard isEmpty, let group = self.group else { return }
+        throw CommandFailure(.notFound, .notFound, "the archive has no shared value in the group \(group.quoted)")
+    }
+
+    private func read(_ input: FileDescriptor, handle: (BackupReader.Event) throws -> Void) throws -> BackupFacts {
+        var status = stat()
+        let total = fstat(input.rawValue, &status) == 0 && status.st_mode & S_IFMT == S_IFREG ? Int(status.st_size) : 0
+        let bar = ProgressBar(isShown: !self.json && total > 0)
+        defer { bar.end() }
+        let name = self.archive == "-" ? "standard input" : self.archive.quoted
+        var size = 0
+        func next(_ limit: Int) throws -> [UInt8] {
+            try Interruption.check()
+            var chunk = [UInt8](repeating: 0, count: limit)
+            let count = try Console.read(from: input.rawValue, named: name, into: &chunk)
+            chunk.removeLast(limit - count)
+            size += count
+            bar.show(Double(size) / Double(max(total, 1)))
+            return chunk
+        }
+        do {
+            return try ClientJSON.decode(BackupFacts.self, from: BackupReader.read(input: next, handle: handle))
+        } catch let fault as BackupFault {
+            throw CommandFailure(.failed, fault.code, "cannot use \(name): \(fault)")
+        } catch let failure as ClientFailure {
+            let fault = BackupFault.damaged("its description is invalid (\(failure.message))")
+            throw CommandFailure(.failed, fault.code, "cannot use \(name): \(fault)")
+        }
+    }
+
+    private func print(_ facts: BackupFacts, _ result: String) throws {
+        guard !self.json else { return try Console.write(line: ShownJSON.line(ClientJSON.encode(["backup": facts]))) }
+        try Console.write(
+            line: """
+                \(result)
+                node     \(facts.node.shown())
+                cluster  \(facts.cluster.shown())
+                created  \(facts.created.shown())
+                release  \(facts.release.shown())
+                files    \(facts.files.rawValue)
+                """
+        )
+    }
+}
+
+extension BackupFault {
+    fileprivate var code: ClientFailure.Code {
+        switch self {
+        case .foreign: ClientFailure.Code(rawValue: "not_a_backup")
+        case .newer: ClientFailure.Code(rawValue: "backup_too_new")
+        case .truncated: ClientFailure.Code(rawValue: "backup_truncated")
+        case .damaged: ClientFailure.Code(rawValue: "backup_damaged")
+        }
+    }
+}

@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+// Makes a data directory from the files of a backup.
+//
+// The directory may be a mount point, so it cannot be renamed into place. The files go into a folder inside it, and move up when all are
+// checked. A node refuses the directory while that folder exists.
+
+internal import GoferBroke
+internal import GoferBrokeAgent
+internal import GoferBrokeKit
+internal import SystemPackage
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+/// It changes the process's working directory, and possibly its user.
+final class RestoredDirectory {
+    private let path: String
+    private let staging = StoredFiles.restoreFolder
+    /// The files and folders at the top.
+    private var names = Set<String>()
+    private var current: FileDescriptor?
+
+    private init(path: String) {
+        self.path = path
+    }
+
+    /// After an error, the directory is absent or empty as before.
+    static func make(_ path: String, fill: (RestoredDirectory) throws -> BackupFacts) throws -> BackupFacts {
+        let directory = RestoredDirectory(path: path)
+        let isNew = try CommandFailure.trying("make", path) { try directory.enter() }
+        try CommandFailure.trying("restore to", path) { try directory.claim() }
+        do {
+            let facts = try fill(directory)
+            try CommandFailure.trying("restore to", path) { try directory.finish(facts, isNew: isNew) }
+            return facts
+        } catch {
+            directory.undo(isNew: isNew)
+            throw error
+        }
+    }
+
+    /// Returns whether it made the directory.
+    private func enter() throws -> Bool {
+        let isNew = mkdir(self.path, 0o700) == 0
+        try Self.require(isNew || errno == EEXIST)
+        try Self.require(chdir(self.path) == 0)
+        var status = stat()
+        try Self.require(stat(".", &status) == 0)
+        // The node's user must own the files, and could redirect root's writes in its own directory.
+        if geteuid() == 0, status.st_uid != 0, !isNew {
+            try Self.require(setgroups(0, nil) == 0 && setgid(status.st_gid) == 0 && setuid(status.st_uid) == 0)
+        }
+        return isNew
+    }
+
+    private func claim() throws {
+        try self.requireEmpty(except: nil)
+        try Self.require(mkdir(self.staging, 0o700) == 0)
+        do {
+            // A node may have started meanwhile.
+            try self.requireEmpty(except: self.staging)
+        } catch {
+            rmdir(self.staging)
+            throw error
+        }
+    }
+
+    private func requireEmpty(except own: String?) throws {
+        let found = try FileManager.default.contentsOfDirectory(atPath: ".").filter { $0 != "lost+found" && $0 != own }
+        if found.contains(self.staging) {
+            throw CommandFailure(.failed, .failed, "another restore has not finished there; if it was stopped, empty the directory")
+        }
+        guard let first = found.min() else { return }
+        throw CommandFailure(
+            .failed,
+            .failed,
+            "it is not empty (it has \(first.quoted)); stop its node and move it away, or choose another"
+        )
+    }
+
+    func add(_ event: BackupReader.Event) throws {
+        try CommandFailure.trying("write to", self.path) {
+            switch event {
+            case .bytes(let bytes): _ = try self.current?.writeAll(bytes)
+            case .file(let name): try self.create(name)
+            }
+        }
+    }
+
+    private func create(_ name: String) throws {
+        try self.closeCurrent()
+        let top = String(name.prefix { $0 != "/" })
+        if self.names.insert(top).inserted, top != name { try Self.require(mkdir("\(self.staging)/\(top)", 0o700) == 0) }
+        let options: FileDescriptor.OpenOptions = [.create, .exclusiveCreate]
+        self.current = try FileDescriptor.open("\(self.staging)/\(name)", .writeOnly, options: options, permissions: .ownerReadWrite)
+    }
+
+    private func closeCurrent() throws {
+        try self.current.take()?.close()
+    }
+
+    private func finish(_ facts: BackupFacts, isNew: Bool) throws {
+        try self.closeCurrent()
+        // A newer release can have put newer formats into the same container.
+        try StoredFiles.check(directory: self.staging, cluster: facts.cluster, node: facts.node, operation: "open the archive's data")
+        try NodeServices.check(directory: self.staging)
+        try FileStore.check(directory: self.staging + "/files")
+        for name in try FileManager.default.subpathsOfDirectory(atPath: self.staging) {
+            try Interruption.check()
+            try Self.sync("\(self.staging)/\(name)")
+        }
+        for name in self.names { try DurableFile.commit("\(self.staging)/\(name)", to: name) }
+        try Self.require(rmdir(self.staging) == 0)
+        try Self.sync(".")
+        if isNew, access("..", R_OK) == 0 { try Self.sync("..") }
+    }
+
+    private func undo(isNew: Bool) {
+        do {
+            // The folder goes last, so that no node starts with a part of the files.
+            for name in self.names.sorted() + [self.staging] where !DurableFile.isMissing(name) {
+                try FileManager.default.removeItem(atPath: name)
+            }
+            if isNew { try Self.require(rmdir(FileManager.default.currentDirectoryPath) == 0) }
+        } catch {
+            Console.complain("warning: cannot remove the unfinished restore in \(self.path.quoted): \(error)")
+        }
+    }
+
+    private static func sync(_ path: String) throws {
+        let file = try FileDescriptor.open(path, .readOnly)
+        try file.closeAfter { try DurableFile.sync(file.rawValue) }
+    }
+
+    private static func require(_ hasSucceeded: Bool) throws {
+        guard hasSucceeded else { throw Errno(rawValue: errno) }
+    }
+}

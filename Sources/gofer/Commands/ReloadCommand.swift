@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+// gofer reload
+
+internal import ArgumentParser
+internal import GoferBroke
+internal import GoferBrokeAgent
+internal import SystemPackage
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#elseif canImport(Darwin)
+    internal import Darwin
+#endif
+
+struct ReloadCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "reload",
+        abstract: "Makes a node read its configuration and credentials again.",
+        discussion: """
+            It lists the keys that changed, and those that need a restart. If the node refuses anything, the exit status is 78. \
+            The previous settings then stay in force, and the node reports a problem until a reload succeeds.
+
+            Examples:
+
+              gofer reload
+              gofer reload --node web-3 --json
+            """
+    )
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "For service managers: the node's process. If it has no client socket or an older release, it gets SIGHUP instead.",
+            valueName: "id"
+        )
+    )
+    var pid: Int32?
+    @OptionGroup var client: ClientOptions
+
+    func run() throws {
+        guard let process = self.pid else { return try self.reload(self.client) }
+        guard process > 0 else { throw CommandFailure.usage("--pid must be the id of a process") }
+        guard self.client.node == nil else { throw CommandFailure.usage("give --pid or --node, not both") }
+        var client = self.client
+        client.node = RunningNode.socketPath(of: process)
+        guard let path = client.node, access(path, F_OK) == 0 else { return try Self.signal(process, "no client socket was found") }
+        do throws(CommandFailure) {
+            try self.reload(client)
+        } catch {
+            guard error.failure.code == .unknownVerb else { throw error }
+            try Self.signal(process, "the node runs an older release")
+        }
+    }
+
+    private func reload(_ client: ClientOptions) throws(CommandFailure) {
+        var client = client
+        client.timeout = client.timeout ?? "30s"
+        var message = Requests.Reload()
+        let session = try client.session(forCall: &message)
+        let (answer, payload) = try session.ask(message, ReloadAnswer.self)
+        for warning in answer.warnings where !client.json { Console.complain("warning: \(warning.shown())") }
+        try client.print(payload) { _ in
+            var text = "reloaded \(session.node.shown())\n"
+            text += Self.line("changed", answer.applied)
+            text += Self.line("needs a restart", answer.afterRestart)
+            text += Self.line("ignored, because the cluster shares it (see gofer config set)", answer.ignored)
+            return text
+        }
+    }
+
+    private static func line(_ title: String, _ keys: [String]) -> String {
+        keys.isEmpty ? "" : "\(title): \(keys.joined(separator: ", ").shown())\n"
+    }
+
+    private static func signal(_ process: pid_t, _ reason: String) throws(CommandFailure) {
+        guard kill(process, SIGHUP) == 0 else {
+            let cause = Errno(rawValue: errno)
+            throw CommandFailure(.noNode, .noNode, "cannot signal process \(process): \(cause)")
+        }
+        Console.complain("warning: sent SIGHUP, because \(reason); the result is only in the node's log")
+    }
+}
