@@ -174,7 +174,7 @@ class SystemdTests(GuestCase):
         self.append("/etc/gofer/node.conf", "ClientTokenFile = /etc/gofer/only-for-root\n")
         self.sh("dpkg --install today.deb 2>&1", "was not restarted")
         self.assertEqual((self.unit("ActiveState"), self.unit("MainPID")), ("active", old))
-        self.assertIn("kill -HUP", self.unit("ExecReload"))
+        self.assertIn("gofer reload --pid", self.unit("ExecReload"))
 
     def test_no_request_fails_during_an_upgrade_from_0_4_or_a_restart(self) -> None:
         self.sh("dpkg --purge gofer; dpkg --install 0.4.deb")
@@ -198,6 +198,17 @@ class SystemdTests(GuestCase):
         self.sh("grep -v member-leave /run/test/events", status=1)
         self.sh("systemctl stop gofer")
         self.soon("grep failed /run/test/requests; grep service /run/test/events")
+
+    def test_the_documented_backup_restores_values_services_and_a_drain(self) -> None:
+        self.start()
+        self.sh("gofer services add api=9000 web=80; gofer services drain web")
+        self.sh(documented("docs/DEPLOYMENT.md", r"^gofer backup /var/backups/[^`]+"))
+        self.sh("stat -c '%U %a' /var/backups/gofer.tar", "^root 600$")
+        self.sh("gofer set g own later --sync; gofer services remove api; gofer services resume web")
+        self.sh(documented("docs/DEPLOYMENT.md", r"^gofer restore /var/backups/[^`]+"))
+        self.assert_values_are_kept()
+        self.soon("gofer services", r"api .* healthy.*\nweb .* draining")
+        self.sh("find /var/lib/gofer ! -user gofer", "^$")
 
     def test_the_node_returns_after_a_reboot(self) -> None:
         self.start(WEB)
@@ -228,7 +239,9 @@ class SystemdTests(GuestCase):
         self.sh("gofer keygen --out key; chown gofer: key; mv key /etc/gofer/cluster.key; gofer wait --timeout 90s")
         self.sh("echo 'Tags { role = reloaded }' >>/etc/gofer/node.conf; systemctl start gofer; systemctl reload gofer")
         self.soon("gofer members", "reloaded")
-        self.sh("echo 'Nonsense = 1' >>/etc/gofer/node.conf; systemctl reload gofer")
+        self.sh("echo 'Nonsense = 1' >>/etc/gofer/node.conf; systemctl reload gofer", status=1)
+        self.assertEqual(self.unit("ActiveState"), "active")
+        self.sh("gofer info --json", "config_reload_failed")
         self.assert_journal(self.unit("InvocationID"), "Nonsense")
         self.sh("gofer members", "reloaded")
         self.sh("systemctl restart gofer", status=1)
@@ -341,7 +354,7 @@ class DockerTests(GuestCase):
         self.soon("docker inspect -f '{{.State.Health.Status}}' web-1", "^healthy$")
         self.sh("docker exec web-1 cat /proc/1/status", r"Uid:(\t65532){4}")
         self.sh("docker exec web-1 touch /tmp/file", "Read-only file system", status=1)
-        self.sh("docker exec web-1 gofer set group key kept; docker kill --signal HUP web-1")
+        self.sh("docker exec web-1 gofer set group key kept; docker exec web-1 gofer reload; docker kill --signal HUP web-1")
         self.soon("docker logs web-1", "configuration reloaded")
         self.sh("docker stop web-1; docker wait web-1", "\n0$")
         self.sh("docker start web-1; docker exec web-1 gofer wait; docker exec web-1 gofer get node group key", "kept")

@@ -4,6 +4,7 @@
 A line that starts with "$ " is a command, "> " continues it, and other lines are its output. Every command must succeed.
 In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
 The command reference is compared with the help of the commands.
+RELEASE_0_4_GOFER and RELEASE_0_5_GOFER name the released executables for the rollback.
 
 With MANUAL_ON_HOST=1 the commands use the machine's own network. That suits the README on a disposable machine without namespaces.
 """
@@ -45,7 +46,7 @@ def matches(shown, output):
     return re.fullmatch(pattern, " ".join(output.split())) is not None
 
 
-class ManualTests(Case):
+class ShellCase(Case):
     def isolate(self):
         """The words that run a command in a network of its own, because the pages use fixed ports and addresses."""
         reason = network.obstacle()
@@ -103,6 +104,8 @@ class ManualTests(Case):
         for command, shown in commands:
             self.check(command, shown)
 
+
+class ManualTests(ShellCase):
     def test_the_readme(self):
         self.run_page("README.md")
 
@@ -128,7 +131,43 @@ class ManualTests(Case):
         self.run_page("docs/SECURITY.md")
 
     def test_the_deployment_page(self):
+        self.check("previous=gofer", [])
         self.run_page("docs/DEPLOYMENT.md")
+
+
+class ReleasedRollbackTests(ShellCase):
+    def roll_back(self, release):
+        released = os.environ.get(f"RELEASE_{release.replace('.', '_')}_GOFER")
+        if not released:
+            self.skipTest("tests with a released gofer run in scripts/test long mixed-releases")
+        self.check(f"previous={shlex.quote(os.path.abspath(released))}", [])
+        commands = commands_of("docs/DEPLOYMENT.md")
+        for command, shown in commands:
+            if command.startswith("kill -9"):
+                # With so many instances, the drain goes to services.journal.
+                self.check("gofer services add a{1..200}=7000 --tag large --node web-3 && gofer services drain a1 --node web-3", [])
+            self.check(command, shown)
+        self.assert_all_is_kept(release)
+
+        [start] = (command for command, _ in commands if command.startswith('"$previous" node'))
+        self.check("gofer leave --node web-3; wait $!", [])
+        self.check("rm -r web-3 && gofer restore rollback.tar --data-directory web-3", [])
+        self.check(start, [])
+        self.assert_all_is_kept(release)
+
+    def assert_all_is_kept(self, release):
+        self.check("gofer wait --node web-3 --members 3 --synced", [])
+        self.check(f"gofer get web-3 system version --node web-3 | grep -Fx {release}.0", ["…"])
+        self.check("gofer get web-3 limits rate --node web-3", ["100"])
+        self.check("gofer shared get limits total --node web-3", ["500"])
+        for health, count in (("healthy", "200"), ("draining", "2")):
+            self.check(f"gofer services --node web-3 | grep -c 'web-3 .* {health}'", [count])
+
+    def test_release_0_4(self):
+        self.roll_back("0.4")
+
+    def test_release_0_5(self):
+        self.roll_back("0.5")
 
 
 class CommandReferenceTests(unittest.TestCase):

@@ -47,6 +47,16 @@ class ConfigurationTests(Case):
         # The variable would override the user's node.conf.
         self.assertNotIn("GOFERBROKE_LEAVE_TIMEOUT", unit)
 
+    def test_the_reload_command_of_the_unit_fails_for_an_invalid_file(self):
+        node = self.place.found("a", "--config", self.place.file("node.conf", ""))
+        line = re.search(r"(?m)^ExecReload=/usr/bin/gofer (.*)$", (FOLDER / "gofer.service").read_text())[1]
+        command = line.replace("${MAINPID}", str(node.popen.pid)).split()
+        self.place.file("node.conf", "Nonsense = 1\n")
+        self.assert_exit(self.place.gofer(*command), 78, "Nonsense")
+        self.place.file("node.conf", "Tags { role = api }\n")
+        self.assert_exit(self.place.gofer(*command), 0)
+        self.assertEqual(node.ask("tags", "--json").json["tags"], {"role": "api"})
+
     def test_the_examples_are_valid(self):
         shown = self.check(*(re.sub(r"(?m)^#(?=\S)", "", (FOLDER / name).read_text()) for name in ("node.conf", "cluster.conf")))
         for pattern in (r"\bHost\W+10\.0\.0\.7", r"ClusterNetworkType\W+PRIVATE", r"HTTPPort\W+9081"):
