@@ -82,7 +82,7 @@ struct CommandFailure: Error, Sendable, CustomStringConvertible {
         do {
             return try body()
         } catch {
-            throw CommandFailure(.failed, .failed, "cannot \(verb) \(path.quoted): \(error)")
+            throw CommandFailure(.failed, (error as? CommandFailure)?.failure.code ?? .failed, "cannot \(verb) \(path.quoted): \(error)")
         }
     }
 

@@ -162,15 +162,19 @@ struct ServiceFile: Sendable {
         case .absent where changes.isEmpty: self.journal = .absent
         case .absent where !compacting && self.baseSize > Self.smallSize: self.journal = try self.append(changes, to: journal)
         case .open(let size) where !compacting && size < self.baseSize: self.journal = try self.append(changes, to: journal)
-        default:
+        case .open(let size) where size < Self.sizeMax / 2:
+            // So the journal never contradicts the new file. If the append fails, the rewrite has the changes.
+            let complete = try? self.append(changes, to: journal)
             let checksum = self.baseChecksum
+            self.isStored = complete != nil
             do {
                 try self.rewrite(drainedServices: drainedServices)
             } catch {
                 // A disk without room for a merge may still have room for the next lines.
-                if changes.isEmpty, try Self.read(self.directory + "/services").map(Self.checksum) == checksum { self.journal = journal }
+                if let complete, try Self.read(self.directory + "/services").map(Self.checksum) == checksum { self.journal = complete }
                 throw error
             }
+        default: try self.rewrite(drainedServices: drainedServices)
         }
         self.isStored = true
     }
@@ -200,6 +204,13 @@ struct ServiceFile: Sendable {
         return .open(size: Int(try DurableFile.write(line, to: self.journalPath, options: .append, sync: true)))
     }
 
+    /// A retry must not fill the disk, because the writes of values would then fail. Some file systems state no size.
+    private func hasRoom(for size: Int) -> Bool {
+        var disk = statvfs()
+        guard statvfs(self.directory, &disk) == 0, disk.f_blocks > 0, disk.f_frsize > 0 else { return true }
+        return UInt64(geteuid() == 0 ? disk.f_bfree : disk.f_bavail) > UInt64(size) / UInt64(disk.f_frsize)
+    }
+
     private mutating func rewrite(drainedServices: () -> [String]?) throws {
         if self.droppedCount > 0, !DurableFile.isMissing(self.journalPath) {
             try DurableFile.commit(self.journalPath, to: self.directory + "/" + Self.droppedName)
@@ -208,6 +219,7 @@ struct ServiceFile: Sendable {
         let new = self.merged(drainedServices: drainedServices())
         if new != self.base {
             let bytes = try Self.encode(new)
+            guard self.hasRoom(for: bytes.count) else { throw Errno.noSpace }
             // After an error, the file may have either contents.
             self.base = nil
             try DurableFile.replace("services", in: self.directory, with: bytes)

@@ -85,11 +85,7 @@ final class ServiceWriter: Sendable {
     func stop() async -> (any Error)? {
         await self.onQueue {
             self.merge.withLock { $0 = .stopped }
-            let error = self.write(compacting: true)
-            if error == nil, !self.file.withLock({ $0.isMerged }) {
-                self.node.logger.warning("cannot merge services.journal; release 0.4 would not see its changes")
-            }
-            return error
+            return self.write(compacting: true)
         }
     }
 
@@ -126,13 +122,29 @@ final class ServiceWriter: Sendable {
             do {
                 try file.write(compacting: compacting, drainedServices: self.drainedServices)
             } catch {
-                // A merge that fails loses nothing.
-                if !file.isStored { failure = error }
+                failure = error
             }
-            self.report(failure, in: file.directory)
-            if !file.isMerged { self.planMerge() }
-            return failure
+            guard let failure, file.isStored else {
+                self.report(failure, in: file.directory)
+                if !file.isMerged { self.planMerge(in: Self.mergeDelay) }
+                return failure
+            }
+            // Only the merge has failed, which loses nothing.
+            self.report(nil, in: file.directory)
+            self.reportUnmerged(failure)
+            self.planMerge(in: Self.mergeDelayMax)
+            return nil
         }
+    }
+
+    private func reportUnmerged(_ failure: any Error) {
+        self.node.runtime?.report(
+            Problem.Code(rawValue: "service_journal_not_merged"),
+            message: "cannot merge services.journal; release 0.4, and a copy without that file, would miss changes",
+            detail: "\(failure)",
+            advice: "free space in the data directory, or check its permissions",
+            quietTime: .seconds(20)
+        )
     }
 
     private func report(_ failure: (any Error)?, in directory: String) {
@@ -142,24 +154,27 @@ final class ServiceWriter: Sendable {
         self.node.setProblem(.dataDirectoryUnwritable, subject: "services", detail: isFull ? nil : detail)
     }
 
-    private func planMerge() {
-        let soon = DispatchTime.now() + Self.mergeDelay
+    private func planMerge(in delay: DispatchTimeInterval) {
+        let time = DispatchTime.now() + delay
         self.merge.withLock { merge in
             switch merge {
             case .stopped: break
-            case .planned(_, let latest): merge = .planned(at: min(soon, latest), atLatest: latest)
+            case .planned(_, let latest): merge = .planned(at: min(time, latest), atLatest: latest)
             case .unneeded:
-                merge = .planned(at: soon, atLatest: .now() + Self.mergeDelayMax)
-                self.queue.asyncAfter(deadline: soon) { self.mergeIfDue() }
+                merge = .planned(at: time, atLatest: .now() + Self.mergeDelayMax)
+                self.mergeWhenDue(time)
             }
         }
     }
 
-    private func mergeIfDue() {
-        guard case .planned(let time, _) = self.merge.withLock({ $0 }), !self.node.hasStopped else { return }
-        guard time <= .now() else { return self.queue.asyncAfter(deadline: time) { self.mergeIfDue() } }
-        self.merge.withLock { $0 = .unneeded }
-        _ = self.write(compacting: true)
+    /// It looks at least once in `mergeDelay`, because the plan can change.
+    private func mergeWhenDue(_ time: DispatchTime) {
+        self.queue.asyncAfter(deadline: min(time, .now() + Self.mergeDelay)) {
+            guard case .planned(let time, _) = self.merge.withLock({ $0 }), !self.node.hasStopped else { return }
+            guard time <= .now() else { return self.mergeWhenDue(time) }
+            self.merge.withLock { $0 = .unneeded }
+            _ = self.write(compacting: true)
+        }
     }
 
     /// Nil once the node has stopped.

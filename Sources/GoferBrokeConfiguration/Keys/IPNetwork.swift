@@ -22,7 +22,7 @@ package struct IPNetwork: Sendable, Hashable {
         let family = bytes.count == 4 ? AF_INET : AF_INET6
         // In a network, 127.1/16 would not mean 127.0.0.1/16.
         let address = parts[0].split(separator: ".").count == 4 ? IPv4Form.standardized(parts[0]) : parts[0]
-        guard inet_pton(family, address, &bytes) == 1,
+        guard IPv4Form.of(parts[0]) != .ambiguous, inet_pton(family, address, &bytes) == 1,
             let length = parts.count == 1 ? bytes.count * 8 : Endpoint.port(parts[1]).map({ Int($0) }), length <= bytes.count * 8
         else { return nil }
         let isMapped = length >= 96 && bytes.starts(with: [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF])

@@ -92,7 +92,8 @@ struct RestoreCommand: ParsableCommand {
         let name = self.archive == "-" ? "standard input" : self.archive.quoted
         var size = 0
         func next(_ limit: Int) throws -> [UInt8] {
-            try Interruption.check()
+            var wait = pollfd(fd: input.rawValue, events: Int16(POLLIN), revents: 0)
+            repeat { try Interruption.check() } while poll(&wait, 1, 100) == 0
             var chunk = [UInt8](repeating: 0, count: limit)
             let count = try Console.read(from: input.rawValue, named: name, into: &chunk)
             chunk.removeLast(limit - count)
@@ -111,6 +112,10 @@ struct RestoreCommand: ParsableCommand {
     }
 
     private func print(_ facts: BackupFacts, _ result: String) throws {
+        let numbers = { (release: String) in release.split(separator: ".").map { Int($0) ?? 0 } }
+        if self.check, numbers(GoferBrokeVersion.current).lexicographicallyPrecedes(numbers(facts.release)) {
+            Console.complain("warning: the newer release \(facts.release.shown()) wrote it, so this one may refuse to restore it")
+        }
         guard !self.json else { return try Console.write(line: ShownJSON.line(ClientJSON.encode(["backup": facts]))) }
         try Console.write(
             line: """

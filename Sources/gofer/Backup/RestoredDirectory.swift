@@ -112,10 +112,7 @@ final class RestoredDirectory {
 
     private func finish(_ facts: BackupFacts, isNew: Bool) throws {
         try self.closeCurrent()
-        // A newer release can have put newer formats into the same container.
-        try StoredFiles.check(directory: self.staging, cluster: facts.cluster, node: facts.node, operation: "open the archive's data")
-        try NodeServices.check(directory: self.staging)
-        try FileStore.check(directory: self.staging + "/files")
+        try self.checkFormats(facts)
         for name in try FileManager.default.subpathsOfDirectory(atPath: self.staging) {
             try Interruption.check()
             try Self.sync("\(self.staging)/\(name)")
@@ -124,6 +121,18 @@ final class RestoredDirectory {
         try Self.require(rmdir(self.staging) == 0)
         try Self.sync(".")
         if isNew, access("..", R_OK) == 0 { try Self.sync("..") }
+    }
+
+    /// A newer release can have put newer formats into the same container.
+    private func checkFormats(_ facts: BackupFacts) throws {
+        do {
+            try StoredFiles.check(directory: self.staging, cluster: facts.cluster, node: facts.node, operation: "")
+            try NodeServices.check(directory: self.staging)
+            try FileStore.check(directory: self.staging + "/files")
+        } catch {
+            let cause = "release \(GoferBrokeVersion.current) cannot open this data of release \(facts.release)"
+            throw CommandFailure(.failed, .dataDirectory, "\(cause), so restore it with that release (a node would say: \(error))")
+        }
     }
 
     private func undo(isNew: Bool) {

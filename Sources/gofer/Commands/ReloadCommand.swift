@@ -20,7 +20,7 @@ struct ReloadCommand: ParsableCommand {
         abstract: "Makes a node read its configuration and credentials again.",
         discussion: """
             It lists the keys that changed, and those that need a restart. If the node refuses anything, the exit status is 78. \
-            The previous settings then stay in force, and the node reports a problem until a reload succeeds.
+            The refused settings then keep their previous values, and the node reports a problem until a reload succeeds.
 
             Examples:
 
@@ -61,17 +61,7 @@ struct ReloadCommand: ParsableCommand {
         let session = try client.session(forCall: &message)
         let (answer, payload) = try session.ask(message, ReloadAnswer.self)
         for warning in answer.warnings where !client.json { Console.complain("warning: \(warning.shown())") }
-        try client.print(payload) { _ in
-            var text = "reloaded \(session.node.shown())\n"
-            text += Self.line("changed", answer.applied)
-            text += Self.line("needs a restart", answer.afterRestart)
-            text += Self.line("ignored, because the cluster shares it (see gofer config set)", answer.ignored)
-            return text
-        }
-    }
-
-    private static func line(_ title: String, _ keys: [String]) -> String {
-        keys.isEmpty ? "" : "\(title): \(keys.joined(separator: ", ").shown())\n"
+        try client.print(payload) { _ in (["reloaded \(session.node)"] + answer.lines).map { $0.shown() + "\n" }.joined() }
     }
 
     private static func signal(_ process: pid_t, _ reason: String) throws(CommandFailure) {
@@ -80,5 +70,16 @@ struct ReloadCommand: ParsableCommand {
             throw CommandFailure(.noNode, .noNode, "cannot signal process \(process): \(cause)")
         }
         Console.complain("warning: sent SIGHUP, because \(reason); the result is only in the node's log")
+    }
+}
+
+extension ReloadAnswer {
+    var lines: [String] {
+        let lists = [
+            ("changed", self.applied),
+            ("needs a restart", self.afterRestart),
+            ("ignored, because the cluster shares it (see gofer config set)", self.ignored),
+        ]
+        return lists.compactMap { title, keys in keys.isEmpty ? nil : "\(title): \(keys.joined(separator: ", "))" }
     }
 }

@@ -44,6 +44,8 @@ final class ReloadService: Service {
     }
 
     private static let queueLengthMax = 64
+    /// Every member can read problems, and an error may quote a password from the file.
+    private static let problemDetail = "gofer reload and the node's log name the cause"
 
     private let settings: NodeSettings
     private let node: GossipNode
@@ -109,7 +111,7 @@ final class ReloadService: Service {
         } catch {
             self.logger.error("configuration not reloaded", metadata: ["error": "\(error.description)"])
             // Settings that came through a pipe need no correction.
-            if error.status != .failed { self.node.setProblem(.configReloadFailed, detail: error.description) }
+            if error.status != .failed { self.node.setProblem(.configReloadFailed, detail: Self.problemDetail) }
             return Outcome(settings: current, verdict: .failure(ClientFailure(.configuration, "nothing was reloaded: \(error)")))
         }
     }
@@ -128,12 +130,17 @@ final class ReloadService: Service {
                 Self.revert(difference.key, in: &new, to: current)
             }
         }
-        self.node.setProblem(.configReloadFailed, detail: refusals.isEmpty ? nil : refusals.joined(separator: "; "))
-        let answer = self.report(SettingsReload(from: current, to: new, startedWith: self.settings), warnings: new.warnings)
+        self.node.setProblem(.configReloadFailed, detail: refusals.isEmpty ? nil : Self.problemDetail)
+        let reload = SettingsReload(from: current, to: new, startedWith: self.settings)
+        let answer = self.report(reload, warnings: new.warnings)
         refusals += securityRefusals
+        let count = reload.applied.count + reload.postponed.count + reload.clusters.count
+        self.logger.info(
+            refusals.isEmpty ? "configuration reloaded" : "configuration reloaded in part",
+            metadata: ["differences": "\(count)"]
+        )
         guard !refusals.isEmpty else { return Outcome(settings: new, verdict: .success(answer)) }
-        let applied = answer.applied.isEmpty ? "" : "; applied: \(answer.applied.joined(separator: ", "))"
-        let message = "not reloaded: \(refusals.joined(separator: "; "))\(applied)"
+        let message = "not reloaded: " + (refusals + answer.lines).joined(separator: "; ")
         return Outcome(settings: new, verdict: .failure(ClientFailure(.configuration, message)))
     }
 
@@ -171,8 +178,6 @@ final class ReloadService: Service {
         let (live, fixed) = (reload.clusters.filter { $0.key.change == .live }, reload.clusters.filter { $0.key.change == .restart })
         self.say("configuration key is shared by the cluster; change it with gofer config set", live)
         self.say("configuration key is shared by the cluster; it takes effect when a new cluster starts", fixed)
-        let count = reload.applied.count + reload.postponed.count + reload.clusters.count
-        self.logger.info("configuration reloaded", metadata: ["differences": "\(count)"])
         var answer = ReloadAnswer()
         answer.applied = reload.applied.map(\.key.path)
         answer.afterRestart = reload.awaitingRestart.map(\.key.path)
