@@ -43,6 +43,11 @@ struct BackupCommand: ParsableCommand {
         guard self.archive != "-" || isatty(Console.output) == 0 else {
             throw CommandFailure.usage("standard output is a terminal; give the name of a file")
         }
+        let folder = FilePath(self.archive).removingLastComponent()
+        let isDataDirectory = ["generation", "journal"].allSatisfy { access(folder.appending($0).string, F_OK) == 0 }
+        guard !isDataDirectory || self.archive == "-" || self.archive.hasSuffix(".tar") else {
+            throw CommandFailure.usage("\(self.archive.quoted) could be a file of the data directory that it is in; choose another folder")
+        }
         let session = try self.client.session(defaultTimeout: .seconds(30))
         guard self.archive != "-" else {
             _ = try self.receive(from: session) { bytes throws(CommandFailure) in try Console.write(Array(bytes)) }
@@ -54,7 +59,7 @@ struct BackupCommand: ParsableCommand {
             }
         }
         try self.client.print(ClientJSON.encode(start)) { _ in
-            "saved \(start.backup.node.shown()) to \(self.archive.shown()): \(start.size) bytes\n"
+            "saved \(start.backup.node.shown()) to \(self.archive.shown()): \(start.size) bytes, shared values: \(start.backup.shared)\n"
         }
     }
 

@@ -60,6 +60,9 @@ struct RestoreCommand: ParsableCommand {
         let facts = try Interruption.delayed {
             try RestoredDirectory.make(path) { directory in try self.read(input, handle: directory.add) }
         }
+        if facts.files == .omitted, !self.json {
+            Console.complain("note: the archive was made without --files, so the node will report its files as missing")
+        }
         try self.print(facts, "restored to \(path.shown()); start the node with these names")
     }
 
@@ -124,6 +127,7 @@ struct RestoreCommand: ParsableCommand {
                 cluster  \(facts.cluster.shown())
                 created  \(facts.created.shown())
                 release  \(facts.release.shown())
+                shared   \(facts.shared)\(facts.synced ? "" : " (the node was not synced)")
                 files    \(facts.files.rawValue)
                 """
         )

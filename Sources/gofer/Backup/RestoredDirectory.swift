@@ -53,6 +53,7 @@ final class RestoredDirectory {
     /// Returns whether it made the directory.
     private func enter() throws -> Bool {
         let isNew = mkdir(self.path, 0o700) == 0
+        guard isNew || errno != ENOENT else { throw CommandFailure(.failed, .failed, "its parent folder does not exist") }
         try Self.require(isNew || errno == EEXIST)
         try Self.require(chdir(self.path) == 0)
         var status = stat()

@@ -175,7 +175,9 @@ struct NodeSession {
         let lacksOption = !options.isEmpty && failure.failure.has(.unknownField)
         guard code == .unknownVerb || lacksOption else { return failure }
         let command = self.commands[message.verb] ?? (message.verb.isShared ? "shared " : "") + message.verb.action
-        guard lacksOption else { return self.oldRelease(node, lacks: command, code: code) }
+        guard lacksOption else {
+            return self.oldRelease(node, lacks: command, code: code, advice: self.advice[message.verb] ?? "upgrade the node")
+        }
         return self.oldRelease(
             node,
             lacks: "\(command) \(options)",
@@ -183,6 +185,10 @@ struct NodeSession {
             advice: "nothing was changed; upgrade the node or omit \(options)"
         )
     }
+
+    private static let advice: [ClientVerb: String] = [
+        .backup: "stop the node and copy its data directory instead", .reload: "send it SIGHUP instead",
+    ]
 
     /// The commands that are not named after their verb.
     private static let commands: [ClientVerb: String] = [

@@ -130,9 +130,10 @@ final class ReloadService: Service {
                 Self.revert(difference.key, in: &new, to: current)
             }
         }
-        self.node.setProblem(.configReloadFailed, detail: refusals.isEmpty ? nil : Self.problemDetail)
         let reload = SettingsReload(from: current, to: new, startedWith: self.settings)
-        let answer = self.report(reload, warnings: new.warnings)
+        if !reload.awaitingRestart.isEmpty { refusals += self.checkRestart(with: new) }
+        self.node.setProblem(.configReloadFailed, detail: refusals.isEmpty ? nil : Self.problemDetail)
+        let answer = self.report(reload, of: new)
         refusals += securityRefusals
         let count = reload.applied.count + reload.postponed.count + reload.clusters.count
         self.logger.info(
@@ -144,7 +145,17 @@ final class ReloadService: Service {
         return Outcome(settings: new, verdict: .failure(ClientFailure(.configuration, message)))
     }
 
-    /// These two return what was refused.
+    /// These three return what was refused.
+    private func checkRestart(with new: NodeSettings) -> [String] {
+        do {
+            try StartCheck.run(new, replacing: self.node)
+            return []
+        } catch {
+            self.logger.error("a restart with this configuration would fail", metadata: ["error": "\(error)"])
+            return ["a restart would fail: \(error)"]
+        }
+    }
+
     private func applySecurity(_ new: inout NodeSettings, over current: NodeSettings) -> [String] {
         do {
             // Also if no key has changed, because the files may have.
@@ -169,8 +180,8 @@ final class ReloadService: Service {
         }
     }
 
-    private func report(_ reload: SettingsReload, warnings: [String]) -> ReloadAnswer {
-        for warning in warnings {
+    private func report(_ reload: SettingsReload, of new: NodeSettings) -> ReloadAnswer {
+        for warning in new.warnings {
             self.logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
         }
         self.say("configuration key changed", reload.applied)
@@ -181,8 +192,9 @@ final class ReloadService: Service {
         var answer = ReloadAnswer()
         answer.applied = reload.applied.map(\.key.path)
         answer.afterRestart = reload.awaitingRestart.map(\.key.path)
-        answer.ignored = reload.clusters.map(\.key.path)
-        answer.warnings = warnings
+        let differing = self.node.configuration.differences(from: new.cluster.configuration).map(\.key.path)
+        answer.ignored = reload.clusters.map(\.key.path).filter(differing.contains)
+        answer.warnings = new.warnings
         return answer
     }
 

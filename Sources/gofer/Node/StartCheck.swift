@@ -39,6 +39,19 @@ enum StartCheck {
         return try SecurityOptions(node).tokenWarnings() + warnings
     }
 
+    /// For the keys that a reload cannot apply. It runs inside `running`, which has judged the others.
+    static func run(_ settings: NodeSettings, replacing running: GossipNode) throws {
+        let node = settings.node.configuration
+        let cluster = settings.cluster.configuration.name
+        try self.checkPorts(node)
+        try self.checkHTTPS(node, security: running.security)
+        if case .path(let path) = node.clientSocket { try self.checkSocket(path, dataDirectory: node.dataDirectory) }
+        _ = try self.checkListeners(node, socketPath: running.clientSocketPath)
+        let inUse = [running.nodeConfiguration.dataDirectory, running.cluster, running.name]
+        guard !node.dataDirectory.isEmpty, [node.dataDirectory, cluster, node.nodeName] != inUse else { return }
+        try StoredFiles.check(directory: node.dataDirectory, cluster: cluster, node: node.nodeName, operation: "start the node")
+    }
+
     /// For one file. What options or another machine may still supply is only a warning.
     static func run(file node: NodeConfiguration) throws -> [String] {
         try self.checkPorts(node)

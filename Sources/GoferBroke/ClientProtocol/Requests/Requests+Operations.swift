@@ -55,6 +55,9 @@ package struct BackupFacts: Codable, Sendable {
     package var created: String
     package var release: String
     package var files: Files
+    /// How many shared values the node had when the backup began.
+    package var shared: Int
+    package var synced: Bool
 }
 
 package struct BackupStart: Codable, Sendable {

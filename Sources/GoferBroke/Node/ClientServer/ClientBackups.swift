@@ -64,7 +64,7 @@ final class ClientBackups: Sendable {
         guard process != nil || !wantsFiles else {
             throw ClientFailure(.noHandler, "only gofer node can include files in a backup, and this node is inside an application")
         }
-        if request.stale != true { try await self.requireSynced(node) }
+        let isSynced = try await self.awaitSync(of: node, acceptsStale: request.stale == true)
         let now = ClientTime.now()
         // The keys that describe files must not be newer than the file store.
         var files = try await self.coreFiles(of: node)
@@ -74,17 +74,20 @@ final class ClientBackups: Sendable {
             cluster: node.cluster,
             created: now.description,
             release: GoferBrokeVersion.current,
-            files: process?.holdsFiles != true ? .empty : wantsFiles ? .included : .omitted
+            files: process?.holdsFiles != true ? .empty : wantsFiles ? .included : .omitted,
+            shared: try node.sharedStatistics().keyCount,
+            synced: isSynced
         )
         let writer = BackupWriter(facts: try ClientJSON.encode(facts), files: files, time: Int(now.milliseconds / 1_000))
         node.logger.info("sending a backup", metadata: ["bytes": "\(writer.size)"])
         return (BackupStart(backup: facts, size: writer.size), Stream(writer))
     }
 
-    /// Otherwise an archive without the cluster's shared values could replace a complete one.
-    private static func requireSynced(_ node: GossipNode) async throws {
+    /// Returns whether the node is synced. An archive without the cluster's shared values must not silently replace a complete one.
+    private static func awaitSync(of node: GossipNode, acceptsStale: Bool) async throws -> Bool {
+        let outcome = await node.syncWait.outcome(within: acceptsStale ? .seconds(1) : self.syncPatience, on: node.processRuntime)
         // The next step fails if the node has stopped.
-        guard await node.syncWait.outcome(within: self.syncPatience, on: node.processRuntime) == nil else { return }
+        if outcome != nil || acceptsStale { return outcome == .synced }
         throw ClientFailure(
             .notSynced,
             "the node is not synced, so it may lack shared values; try again later, or accept that with --stale"
