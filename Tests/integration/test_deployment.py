@@ -354,8 +354,9 @@ class DockerTests(GuestCase):
         self.soon("docker inspect -f '{{.State.Health.Status}}' web-1", "^healthy$")
         self.sh("docker exec web-1 cat /proc/1/status", r"Uid:(\t65532){4}")
         self.sh("docker exec web-1 touch /tmp/file", "Read-only file system", status=1)
-        self.sh("docker exec web-1 gofer set group key kept; docker exec web-1 gofer reload; docker kill --signal HUP web-1")
+        self.sh("docker exec web-1 gofer set group key kept; docker kill --signal HUP web-1")
         self.soon("docker logs web-1", "configuration reloaded")
+        self.sh("docker exec web-1 gofer reload", "^reloaded")
         self.sh("docker stop web-1; docker wait web-1", "\n0$")
         self.sh("docker start web-1; docker exec web-1 gofer wait; docker exec web-1 gofer get node group key", "kept")
 

@@ -145,7 +145,8 @@ class ReleasedRollbackTests(ShellCase):
         for command, shown in commands:
             if command.startswith("kill -9"):
                 # With so many instances, the drain goes to services.journal.
-                self.check("gofer services add a{1..200}=7000 --tag large --node web-3 && gofer services drain a1 --node web-3", [])
+                self.check(f"gofer services add a1=7000 {'a' * 50}{{2..300}}=7000 --node web-3", [])
+                self.check("test $(wc -c < web-3/services) -gt 16384 && gofer services drain a1 --node web-3", [])
             self.check(command, shown)
         self.assert_all_is_kept(release)
 
@@ -160,7 +161,7 @@ class ReleasedRollbackTests(ShellCase):
         self.check(f"gofer get web-3 system version --node web-3 | grep -Fx {release}.0", ["…"])
         self.check("gofer get web-3 limits rate --node web-3", ["100"])
         self.check("gofer shared get limits total --node web-3", ["500"])
-        for health, count in (("healthy", "200"), ("draining", "2")):
+        for health, count in (("healthy", "300"), ("draining", "2")):
             self.check(f"gofer services --node web-3 | grep -c 'web-3 .* {health}'", [count])
 
     def test_release_0_4(self):
