@@ -53,7 +53,7 @@ ADMINISTRATION = SERVICE_COMMANDS | {
     "config_show": NEVER, "leave": NEVER, "monitor": NEVER, "security": NEVER, "survey": NEVER, "trace": NEVER,
     "config_set": having(NEVER, key="Cluster.PhiThreshold", value="9"), "join": having(NEVER, addresses=[]),
     "forget": having(NEVER, node="n2"), "tags_set": having(NEVER, tags={"service.cart": "1"}),
-    "tags_delete": having(NEVER, keys=["offline.cart"]),
+    "tags_delete": having(NEVER, keys=["offline.cart"]), "backup": NEVER, "reload": NEVER,
 }
 CONFIRMATIONS = (
     [{"groups": [{"group": "carts", "keys": ["eu-1"]}], "wait": "all"}],
@@ -78,6 +78,7 @@ VERBS = ADMINISTRATION | {
     "withdraw": having(ALWAYS, id="cart-80"), "report_health": having(ALWAYS, id="cart-80", health="failing"),
 }
 ENDLESS = {"watch", "shared_watch", "services_watch", "user_events", "serve"}
+NOT_OVER_HTTP = {"announce", "announce_renew", "withdraw", "report_health", "capabilities", "backup", "reload", *SERVICE_COMMANDS}
 ROUTES = {
     "/healthz": 200, "/readyz": 200, "/metrics": 200, "*": 200,
     "/v1/openapi.json": 403, "/v1/prometheus-targets": 403, "/v1/prometheus-service-targets": 403,
@@ -162,7 +163,7 @@ class ScopedTokenTests(AccessCase):
         def ask(verb, fields):
             with contextlib.closing(send(self.node, f"/v1/{verb}", fields, CART)) as connection:
                 response = connection.getresponse()
-                if verb in ("announce", "announce_renew", "withdraw", "report_health", "capabilities", *SERVICE_COMMANDS):
+                if verb in NOT_OVER_HTTP:
                     self.assertIn(response.status, (400, 403, 404), "HTTP lacks this verb")
                     return [{"error": {"code": "forbidden"}} if fields in VERBS[verb][1] else {}]
                 if "event-stream" not in response.headers["Content-Type"]:

@@ -4,7 +4,7 @@
 import signal
 
 from consul_support import API, PASSING, Api, api_port
-from support import Case, interrupt
+from support import Case, interrupt, wait_until
 from test_service_instances import await_states, listed, states
 
 OPERATOR, CART = "0123456789abcdef0123", "abcdef0123456789abcd"
@@ -49,10 +49,16 @@ class OwnerTests(Case):
         journal = self.place.folder / "data/services.journal"
         for number in range(8):
             self.cart.register("cart", ID=f"c{number}", Tags=["t" * 3000])
+        wait_until(lambda: not journal.exists(), "the journal is merged")
+        # A directory with this name prevents the next merge.
+        journal.with_suffix(".tmp").mkdir()
+        self.cart.register("cart", ID="late")
         self.assert_exit(self.node.ask("services", "drain", "c7"), 0)
         before = states(self.node)
         self.assertTrue(journal.exists())
-        self.crash()
+        self.node.kill()
+        journal.with_suffix(".tmp").rmdir()
+        self.start()
         self.assertEqual(states(self.node), before)
         self.cart.put("agent/service/deregister/c0")
         interrupt(self.node)

@@ -234,7 +234,7 @@ stage_mixed-releases() {
         test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests test_confirmations.ReleasedTests \
         test_service_readers.ReleasedNodeTests test_service_instances.ReleasedTests test_mixed_detection \
         test_consul_registrations.Released || status=1
-    integration_tests test_consul_watches.ReleasedNodeTests test_manual.ReleasedRollbackTests || status=1
+    integration_tests test_consul_watches.ReleasedNodeTests test_backup.ReleasedTests test_manual.ReleasedRollbackTests || status=1
     build_asan && run_unit asan "test_node key_updates." || status=1
     return $status
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* test_durability.c: gb_node_sync, transient keys, and what a node stores when its disk is full. */
+#include <goferbroke_backup.h>
 #include <goferbroke_bridge.h>
 
 #include "kit/kit.h"
@@ -358,6 +359,44 @@ static int listed_count(gb_node *node)
 static bool lists_no_key(void *node)
 {
     return listed_count(node) == 0;
+}
+
+static void replace_journal(stored_node *s, struct gb_backup *backup)
+{
+    gb_test *t = s->kit.t;
+    size_t index = 0;
+    uint64_t size = 0;
+    while (strcmp(gb_backup_file(backup, index, &size), "journal") != 0) {
+        index++;
+    }
+    uint8_t bytes[1024];
+    expect_true(size <= sizeof bytes);
+    expect_ok(gb_backup_read(backup, index, bytes, (size_t)size));
+    FILE *file = fopen(s->journal, "wb");
+    expect_not_null(file);
+    expect_uint(fwrite(bytes, 1, (size_t)size, file), size);
+    expect_int(fclose(file), 0);
+}
+
+GB_TEST(transient, a_backup_has_neither_them_nor_later_changes)
+{
+    stored_node s;
+    stored_open(&s, t, kit_options("a"));
+    expect_ok(kit_set(s.node, "kept", "old"));
+    expect_ok(set_transient(s.node, "k"));
+    expect_ok(gb_node_sync(s.node, NULL));
+    struct gb_backup *backup = NULL;
+    expect_ok(gb_bridge_backup_open(s.node, &backup));
+    expect_ok(kit_set(s.node, "kept", "new"));
+    expect_ok(gb_node_close(s.node));
+    replace_journal(&s, backup);
+    gb_backup_close(backup);
+
+    s.node = NULL;
+    restart(&s);
+    expect_true(kit_has(s.node, "a", "kept", "old"));
+    expect_true(kit_has(s.node, "a", "k", NULL));
+    stored_close(&s);
 }
 
 GB_TEST(transient, without_a_data_directory_it_is_a_plain_set)
