@@ -7,6 +7,7 @@
 fuzz_runs() {
     case $1 in
     messages) echo 500000 ;;
+    backup) echo 5000 ;;
     parser) echo 30000 ;;
     identity | secrets) echo 50000 ;;
     *) echo 20000 ;;
@@ -35,6 +36,11 @@ build_fuzz_configuration() {
         -o "$c_scratch/fuzz/fuzz_configuration" "${sources[@]}" Tests/fuzz/ConfigurationFuzzer.swift
 }
 
+build_fuzz_backup() {
+    swiftc -O -wmo -swift-version 6 -parse-as-library -package-name goferbroke -module-name BackupFuzzer -sanitize=fuzzer -use-ld=lld \
+        -o "$c_scratch/fuzz/fuzz_backup" Sources/GoferBroke/ClientProtocol/Backup/Backup{Format,Reader}.swift Tests/fuzz/BackupFuzzer.swift
+}
+
 # The golden frames, samples of identities and secrets, and the documents that docs/CONFIGURATION.md shows; other programs begin with nothing.
 make_corpora() {
     local name
@@ -49,6 +55,10 @@ make_corpora() {
     printf '%016d read-only\n%016d read-write\n' 1 2 >"$corpora/secrets/tokens"
     printf '%s' '{"expected":[{"name":"b","version":{"generation":1,"user":2,"config":3}},{"name":"\u00e9"}]}' >"$corpora/inspection/check"
     printf '%s' '{"trace":"\ud83d\udc39\n","time":null,"age":7,"other":[{"a":-1.5e+3},true,false,[]]}' >"$corpora/inspection/trace"
+    head -c 2048 Tests/Compatibility/backup-1.tar >"$corpora/backup/archive"
+    printf 'data/%s\n' generation journal files/a.b >"$corpora/backup/names"
+    printf 'data/%s\n' a a-/b ../b >"$corpora/backup/parent"
+    printf 'data/%s\n' a b a >"$corpora/backup/repeated"
     awk -v folder="$corpora/configuration" '
         /^```conf/ { number++; is_in = 1; next }
         /^```/ { is_in = 0 }
@@ -60,13 +70,13 @@ stage_fuzz-build() {
     # The measured stack depth varies with the stack's random address, so it would make runs with the same seed differ.
     configure fuzz -DGB_FUZZ=ON -DGB_SANITIZE=address,undefined -DBUILD_TESTING=OFF \
         -DCMAKE_C_FLAGS=-fno-sanitize-coverage=stack-depth && cmake --build "$c_scratch/fuzz" || return 1
-    build_fuzz_configuration
+    build_fuzz_configuration && build_fuzz_backup
 }
 
 # All programs, two at a time.
 stage_fuzz() {
     local status=0 name names good=0 bad=0
-    names="configuration $(cd Tests/c/fuzz && printf '%s\n' fuzz_*.c | sed 's/^fuzz_//; s/\.c$//')"
+    names="backup configuration $(cd Tests/c/fuzz && printf '%s\n' fuzz_*.c | sed 's/^fuzz_//; s/\.c$//')"
     corpora=$(mktemp -d)
     make_corpora "$names" || return 1
     # shellcheck disable=SC2086
