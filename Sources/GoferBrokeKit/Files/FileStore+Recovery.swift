@@ -27,7 +27,7 @@ extension FileStore {
                 .fileDamaged,
                 message: "the content of stored files is missing",
                 detail: "\(first)" + (index.lost.count > 1 ? " and \(index.lost.count - 1) more" : "") + " in \(self.folder.path)",
-                advice: "Put the files again if no other member has them, and make sure that no other program writes to this folder.",
+                advice: "Put the files again if no other member has them. A restore without files, or another program, can cause this.",
                 quietTime: .seconds(600)
             )
         }

@@ -287,7 +287,7 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .message = "new credentials or security settings were refused; the previous ones stay "
                        "in force",
             .advice = "correct the files or settings before you restart this node; it reloads "
-                      "files by itself, and gofer node reloads settings on SIGHUP",
+                      "files by itself, and settings on gofer reload",
         },
     [GB_PROBLEM_CONFIG_RELOAD_FAILED] =
         {
@@ -335,7 +335,7 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "the configured certificate files cannot be used; running without TLS",
             .advice = "correct Internal.CACertFilePath, Internal.CertFilePath and "
-                      "Internal.KeyFilePath and send SIGHUP, or remove these keys",
+                      "Internal.KeyFilePath and run gofer reload, or remove these keys",
         },
     [GB_PROBLEM_ADDRESS_LOOPBACK] =
         {

@@ -26,7 +26,7 @@ struct BackupWriter: Sendable {
         self.time = time
     }
 
-    /// Appends the next part, which has at most `limit` bytes of a file. It may block.
+    /// Appends the next part, which has at most `limit` bytes of a file. It copies `out`, and may block.
     mutating func appendPart(to out: inout [UInt8], limit: Int) throws(ClientFailure) {
         let start = out.count
         defer { self.writtenSize += out.count - start }
@@ -34,13 +34,19 @@ struct BackupWriter: Sendable {
         let count = min(limit, file.size - self.offset)
         let isLast = self.offset + count == file.size
         if self.offset == 0 { out += TarHeader(name: file.name, size: file.size, time: self.time).block }
-        let contents = out.count..<out.count + count
-        out += repeatElement(0, count: count + (isLast ? BackupFormat.paddingSize(after: file.size) : 0))
+        let head = out
+        let offset = self.offset
         do {
-            try out.withUnsafeMutableBytes { [offset] in try file.read(UnsafeMutableRawBufferPointer(rebasing: $0[contents]), offset) }
+            out = try [UInt8](unsafeUninitializedCapacity: head.count + count + BackupFormat.blockSize) { buffer, size in
+                let bytes = UnsafeMutableRawBufferPointer(buffer)
+                bytes.copyBytes(from: head)
+                try file.read(UnsafeMutableRawBufferPointer(rebasing: bytes[head.count..<head.count + count]), offset)
+                size = head.count + count
+            }
         } catch {
             throw ClientFailure(.dataDirectory, "the node cannot read \(file.name): \(error)")
         }
+        if isLast { out += repeatElement(0, count: BackupFormat.paddingSize(after: file.size)) }
         self.checksum.add(out[start...])
         self.offset += count
         guard isLast else { return }
