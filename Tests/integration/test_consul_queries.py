@@ -3,7 +3,7 @@
 
 import os
 
-from consul_support import OPEN_API, Api, api_of, finish, index_of
+from consul_support import OPEN_API, PASSING, Api, api_of, finish, index_of
 from http_support import READER, WRITER
 from support import Case
 from tls_support import hang_up, replace
@@ -37,6 +37,21 @@ class QueryTests(Case):
         self.node.expect("consul keys listed.*count=0")
         # Each thread can begin a listing before the first has ended.
         self.assertLessEqual(self.node.text.count("consul keys listed"), 4 * os.cpu_count() + 2)
+
+    def test_health_does_not_make_a_watcher_list_the_services_again(self):
+        api = self.start("--log-level", "trace")
+        api.register("web", Check=PASSING)
+        query = api.watch("catalog/services")
+        for state in ("fail", "pass") * 10:
+            health = api.watch("health/service/web")
+            api.put(f"agent/check/{state}/service:web")
+            finish(health)
+        api.register("db")
+        self.assertEqual(list(finish(query).json), ["db", "web"])
+        # The log is complete up to this listing.
+        api.call("kv/none?keys")
+        self.node.expect("consul keys listed.*count=0")
+        self.assertEqual(sum("consul query woke" in line and "catalog/services" in line for _, line in self.node.lines), 1)
 
     def test_a_shared_listing_is_current_and_keeps_scopes_and_forms_apart(self):
         api = self.start()

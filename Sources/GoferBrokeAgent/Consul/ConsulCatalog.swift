@@ -21,6 +21,8 @@ final class ConsulCatalog: Sendable {
     private let waiters: ConsulWaiters
     private let history = ConsulHistory()
     private let state = Mutex(State())
+    /// Nil until a client reads the list of services.
+    private let checksums = Mutex<ConsulChecksums?>(nil)
 
     init(node: GossipNode, datacenter: String, waiters: ConsulWaiters) {
         (self.node, self.datacenter, self.waiters) = (node, datacenter, waiters)
@@ -33,14 +35,14 @@ final class ConsulCatalog: Sendable {
         let revisions = (nodesRevision, self.node.revision(ofService: read.service))
         if let cached, cached.revisions == revisions { return cached.answer }
         if let service = read.service { self.noteState(of: service) }
-        let instances = try read.instances(on: self.node)
-        var nodes: [DeltaLabel: ConsulNode] = [:]
-        if read.service == nil { nodes = read.access.seesCluster ? known : known.filter { $0.key == DeltaLabel(self.node.name) } }
+        let listing = read.kind == .services ? try self.listAll() : nil
+        let instances = try listing?.instances.filter { read.access.shows($0) } ?? read.instances(on: self.node)
+        var nodes = read.nodes(among: known, own: self.node.name)
         for instance in instances where nodes[DeltaLabel(instance.node)] == nil {
             // An instance can be listed before the event of its member has arrived.
             nodes[DeltaLabel(instance.node)] = known[DeltaLabel(instance.node)] ?? self.currentNode(named: instance.node)
         }
-        let answer = read.answer(nodes: nodes, instances: instances)
+        let answer = read.answer(nodes: nodes, instances: instances, checksums: listing?.checksums)
         // The service appeared during this read. Its revision is 0 again when it has gone, which would make this answer current.
         guard revisions.1 != 0 || instances.isEmpty else { return answer }
         let size = answer.response.body.count + read.size
@@ -58,10 +60,28 @@ final class ConsulCatalog: Sendable {
         return ConsulHistory.View(history: self.history) { read.access.allows(.init(.readService, .init($0))) }
     }
 
+    /// The list comes from the same read as the checksums. Otherwise they could miss a short-lived state that a watcher has seen.
+    private func listAll() throws -> (instances: [ServiceInstance], checksums: ConsulChecksums) {
+        try self.checksums.withLock { checksums in
+            var new = ConsulChecksums()
+            let instances = try new.update(nil, on: self.node)
+            if let checksums, checksums.sum != new.sum { self.waiters.wake([.registrations]) }
+            checksums = new
+            return (instances, new)
+        }
+    }
+
     private func noteState(of service: String) {
         do {
-            try self.history.note(Array(service.utf8)) { ConsulCatalogRead.checksum(try self.node.catalog.instances(of: service)) }
+            try self.checksums.withLock { checksums in
+                let before = checksums?.sum
+                _ = try checksums?.update(service, on: self.node)
+                let sum = checksums?.sum(of: service)
+                try self.history.note(Array(service.utf8)) { sum }
+                if checksums?.sum != before { self.waiters.wake([.registrations]) }
+            }
         } catch {
+            self.waiters.wake([.registrations])
             self.node.logger.debug("cannot read a changed service", metadata: ["service": "\(service)", "error": "\(error)"])
         }
     }

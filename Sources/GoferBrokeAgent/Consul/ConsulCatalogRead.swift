@@ -52,7 +52,13 @@ struct ConsulCatalogRead: Hashable, Sendable {
     var service: String? {
         [.service, .serviceHealth, .serviceChecks].contains(self.kind) ? ServiceInstance.service(ofConsulName: self.name) : nil
     }
-    var topic: ConsulWaiters.Topic { self.service.map { .service($0) } ?? ([.members, .nodes].contains(self.kind) ? .members : .catalog) }
+    var topic: ConsulWaiters.Topic {
+        switch self.kind {
+        case .members, .nodes: .members
+        case .services where self.nodeMetadata.isEmpty: .registrations
+        default: self.service.map { .service($0) } ?? .catalog
+        }
+    }
     /// About how many bytes it takes in a cache.
     var size: Int { ([self.name] + self.tags + self.nodeMetadata).reduce(2_048) { $0 + $1.utf8.count + 32 } }
 
@@ -67,18 +73,10 @@ struct ConsulCatalogRead: Hashable, Sendable {
         }
     }
 
-    /// Covers what was registered, and where. As in Consul, health does not wake a watcher of the list of services.
-    static func checksum(_ instances: [ServiceInstance]) -> UInt64 {
-        let checksums = instances.map { instance in
-            let place = ConsulJSON(texts: [instance.node, instance.host ?? ""])
-            return StoredLine.checksum(ConsulJSON(fields: instance.consulFields()).bytes, after: StoredLine.checksum(place.bytes))
-        }
-        return ConsulAnswer.checksum(ofAll: checksums)
-    }
-
-    func answer(nodes: [DeltaLabel: ConsulNode], instances: [ServiceInstance]) -> ConsulAnswer {
+    /// Only the list of services has `checksums`.
+    func answer(nodes: [DeltaLabel: ConsulNode], instances: [ServiceInstance], checksums: ConsulChecksums?) -> ConsulAnswer {
         let rows = self.rows(nodes, instances)
-        return ConsulAnswer(json: self.json(rows), content: self.kind == .services ? Self.checksum(rows.flatMap(\.instances)) : nil)
+        return ConsulAnswer(json: self.json(rows), content: checksums?.checksum(of: rows.flatMap(\.instances)))
     }
 
     private func json(_ rows: [Row]) -> ConsulJSON {
@@ -110,6 +108,14 @@ struct ConsulCatalogRead: Hashable, Sendable {
             return ConsulJSON(list: byNode.flatMap { checks in checks.sorted { $0.id < $1.id } }.map(\.json))
         case .nodeChecks, .state: return ConsulJSON(list: rows.flatMap(self.checks).map(\.json))
         }
+    }
+
+    /// The members that the answer can show even if they have no instance.
+    func nodes(among known: [DeltaLabel: ConsulNode], own: String) -> [DeltaLabel: ConsulNode] {
+        guard self.service == nil, self.kind != .services else { return [:] }
+        if self.access.seesCluster, !self.isAboutOneNode { return known }
+        let name = DeltaLabel(self.access.seesCluster ? self.name : own)
+        return known[name].map { [name: $0] } ?? [:]
     }
 
     private var isAboutOneNode: Bool { self.kind == .node || self.kind == .nodeChecks }

@@ -11,6 +11,8 @@ final class ConsulWaiters: Sendable {
         case prefix([UInt8])
         case service(String)
         case members
+        /// All instances, without their health.
+        case registrations
         /// Every service and every member.
         case catalog
     }
