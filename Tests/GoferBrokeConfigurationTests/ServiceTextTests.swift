@@ -59,7 +59,9 @@ import Testing
         var share = ConfigurationLimits()
         share.nodeCount /= 5_000
         share.totalSize /= 5_000
-        #expect(parseError(text, limits: share) == nil)
+        #expect(throws: Never.self) {
+            try ConfigurationDocument.parse(text.utf8, file: "test.conf", environment: [:], fileSystem: TestFiles([:]), limits: share)
+        }
     }
 
     @Test func aServiceMayHaveManyChecks() throws {

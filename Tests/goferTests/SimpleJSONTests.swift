@@ -28,6 +28,7 @@ struct SimpleJSONTests {
         #"{"type": "string", "value": "", "key": "key", "group": "g", "verb": "set"}"#,
         #"{"verb":"get","node":"n","group":"g","key":"k"}"#,
         #"{"verb":"delete","group":"g","key":"k"}"#,
+        #"{"verb":"shared_get","group":"g","key":"k"}"#,
         #"{"verb":"watch","group":"g"}"#,
         #"{"verb":"watch"}"#,
     ]

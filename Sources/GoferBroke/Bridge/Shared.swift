@@ -147,6 +147,18 @@ extension NodeHandle {
         }
     }
 
+    /// Nil, without a copy, if the value is larger. Also nil if it cannot be read.
+    func sharedValue(_ name: SharedName, sizeMax: Int) -> SharedEntry? {
+        let found = self.withCore { node -> SharedEntry? in
+            var view = gb_shared_value()
+            var record: OpaquePointer?
+            guard name.withC({ gb_node_get_shared(node, $0, $1, &view, &record) }) == GB_OK else { return nil }
+            defer { gb_node_record_release(node, record) }
+            return view.value.len <= sizeMax ? SharedEntry(view) : nil
+        }
+        return found ?? nil
+    }
+
     func readShared(_ name: SharedName) throws(GoferBrokeError) -> SharedEntry? {
         try self.withNode("read shared \(name)") { node throws(GoferBrokeError) in
             var view = gb_shared_value()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the common forms of get, set, delete, watch, shared_set and shared_delete without JSONDecoder.
+// Reads the common forms of get, set, delete, watch, shared_get, shared_set and shared_delete without JSONDecoder.
 //
 // It reports no errors. A request that it does not accept goes to JSONDecoder, which reads every form and names what is wrong.
 
@@ -114,7 +114,7 @@ private struct SimpleRequestReader {
         let named: Fields = [.verb, .group, .key]
         switch request.verb {
         case .get: return fields.subtracting(.node) == named
-        case .delete, .sharedDelete: return fields == named
+        case .delete, .sharedGet, .sharedDelete: return fields == named
         case .watch: return (fields == .verb || fields.union(.key) == named) && request.group?.bytes.isEmpty != true
         case .set, .sharedSet:
             let isFloat = request.type == .float64
@@ -177,6 +177,7 @@ private struct SimpleRequestReader {
         if self.skip("\"get\"") { return .get }
         if self.skip("\"delete\"") { return .delete }
         if self.skip("\"shared_set\"") { return .sharedSet }
+        if self.skip("\"shared_get\"") { return .sharedGet }
         if self.skip("\"shared_delete\"") { return .sharedDelete }
         return self.skip("\"watch\"") ? .watch : nil
     }

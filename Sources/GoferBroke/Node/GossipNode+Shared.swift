@@ -53,9 +53,11 @@ extension GossipNode: SharedBackend {
 
     package func subscribeShared(_ watch: SharedWatch) -> SharedFeed {
         let subscription = Subscription(self.hub.subscribe(watch), of: self.hub)
-        return SharedFeed(
+        var feed = SharedFeed(
             names: { group in withExtendedLifetime(subscription) { self.handle.sharedNames(group: group) } },
             read: { name throws(GoferBrokeError) in try self.handle.readShared(name) }
         )
+        feed.tables = self.hub.sharedNames
+        return feed
     }
 }

@@ -15,8 +15,10 @@ enum WatchUpdate<Change: Sendable>: Sendable {
 /// Collects the names of changed shared values for one consumer. It holds no values, because the consumer reads them itself.
 package final class SharedWatch: Sendable {
     enum Step: Sendable, Hashable {
-        /// List the keys, and pass them to ``check(_:)``.
+        /// List the keys, and call ``beginListed(count:)``.
         case list
+        /// Read the next key of that listing.
+        case readListed
         case read(SharedName)
         case synced
     }
@@ -25,16 +27,20 @@ package final class SharedWatch: Sendable {
     static let waitingCountMax = 65_536
 
     private struct Pending: MailboxContent {
+        private static let keptCapacityMax = 256
+
         var isListingDue = true
         /// `synced` follows the names of the next listing, or those in `taking`.
         var marksListing = false
         var marksBatch = false
+        /// The keys of the latest listing that are unread. They come before all other steps.
+        var listedCount = 0
         var waiting: Set<SharedName> = []
         /// Together a queue: `taking` is in reverse order, and is refilled from `added`.
         var added: [SharedName] = []
         var taking: [SharedName] = []
 
-        var isEmpty: Bool { !self.isListingDue && !self.marksBatch && self.waiting.isEmpty }
+        var isEmpty: Bool { !self.isListingDue && !self.marksBatch && self.listedCount == 0 && self.waiting.isEmpty }
 
         mutating func add(_ name: SharedName) {
             if self.waiting.insert(name).inserted { self.added.append(name) }
@@ -42,6 +48,10 @@ package final class SharedWatch: Sendable {
 
         /// A listing follows the names that waited when the last batch began, so neither can starve the other.
         mutating func take() -> Step? {
+            if self.listedCount > 0 {
+                self.listedCount -= 1
+                return .readListed
+            }
             if self.taking.isEmpty {
                 if self.marksBatch {
                     self.marksBatch = false
@@ -56,6 +66,8 @@ package final class SharedWatch: Sendable {
             }
             guard let name = self.taking.popLast() else { return nil }
             self.waiting.remove(name)
+            // Otherwise one burst would cost each watcher its memory for good.
+            if self.waiting.isEmpty, self.waiting.capacity > Self.keptCapacityMax { self.waiting = [] }
             return .read(name)
         }
     }
@@ -119,14 +131,11 @@ package final class SharedWatch: Sendable {
         await self.mailbox.next()
     }
 
-    /// Queues the names that a listing found, and those that the consumer believes to be set.
-    func check(_ names: [SharedName]) {
-        let listed = Set(names)
-        let reversed = Array(names.reversed())
+    /// The consumer keeps the keys of its listing. They and the names that wait now make the next batch.
+    func beginListed(count: Int) {
         self.mailbox.update { pending in
-            pending.added.removeAll(where: listed.contains)
-            pending.waiting = listed.union(pending.added)
-            pending.taking = pending.added.reversed() + reversed
+            pending.listedCount = count
+            pending.taking = pending.added.reversed() + pending.taking
             pending.added = []
         }
     }

@@ -63,7 +63,7 @@ extension ClusterNode {
             publish in
             let watch = SharedWatch(group: group, key: key)
             watch.markSynced()
-            var cursor = SharedCursor(feed: backend.subscribeShared(watch))
+            let cursor = SharedCursor(feed: backend.subscribeShared(watch), group: group, key: key)
             while let step = await watch.next() {
                 switch cursor.take(step, of: watch) {
                 case .change(let change): replica.set(change.key, to: change.entry)

@@ -34,7 +34,7 @@ public final class FollowedGroup: AsyncSequence, Sendable {
 
     /// Gives ``entries`` now and after each change. Any number of tasks can loop over this object.
     public func makeAsyncIterator() -> FollowedIterator<[DeltaLabel: SharedEntry]> {
-        self.replica.states({ self.entries }, identity: { $0.mapValues(SharedCursor.WriteID.init) })
+        self.replica.states({ self.entries }, identity: { $0.mapValues(SharedCursor.WriteID.init(_:)) })
     }
 
     /// A stream for one reader, which ends for good when that is cancelled. Loop over this object instead.

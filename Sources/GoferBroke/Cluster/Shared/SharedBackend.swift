@@ -20,6 +20,7 @@ package struct SharedFeed: Sendable {
     let names: @Sendable (DeltaLabel?) -> [SharedName]?
     /// As ``SharedBackend/readShared(_:)``.
     let read: @Sendable (SharedName) throws(GoferBrokeError) -> SharedEntry?
+    var tables = SharedNameTables()
 
     package init(
         names: @escaping @Sendable (DeltaLabel?) -> [SharedName]?,

@@ -22,13 +22,16 @@ public struct SharedChanges: AsyncSequence, Sendable {
     /// Begins to watch. Each iterator gets the current values first.
     public func makeAsyncIterator() -> Iterator {
         let watch = SharedWatch(group: self.group, key: self.key)
-        return Iterator(watch: watch, cursor: self.backend.map { SharedCursor(feed: $0.subscribeShared(watch)) })
+        return Iterator(
+            watch: watch,
+            cursor: self.backend.map { SharedCursor(feed: $0.subscribeShared(watch), group: self.group, key: self.key) }
+        )
     }
 
     /// Watches for as long as it exists.
     public struct Iterator: AsyncIteratorProtocol {
         let watch: SharedWatch
-        var cursor: SharedCursor?
+        let cursor: SharedCursor?
 
         /// Waits for the next change; nil at the end.
         public mutating func next(isolation actor: isolated (any Actor)? = #isolation) async -> SharedChange? {
@@ -41,61 +44,6 @@ public struct SharedChanges: AsyncSequence, Sendable {
             }
             return nil
         }
-    }
-}
-
-/// Turns the steps of a ``SharedWatch`` into changes, by comparing each key with what was reported last.
-struct SharedCursor: Sendable {
-    enum Outcome {
-        case change(SharedChange)
-        case unchanged
-        case synced
-        /// The node has stopped.
-        case ended
-    }
-
-    /// Identifies a write of a key. Two processes of one name can choose the same stamp, so stamp and writer are not enough.
-    struct WriteID: Equatable {
-        let stamp: UInt64
-        let digest: Int
-
-        init(_ entry: SharedEntry) {
-            self.stamp = entry.stamp
-            var hasher = Hasher()
-            hasher.combine(NodeName(entry.writer))
-            hasher.combine(entry.writtenMilliseconds)
-            hasher.combine(entry.type)
-            entry.bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
-            self.digest = hasher.finalize()
-        }
-    }
-
-    let feed: SharedFeed
-    /// The write that was reported last, for each key that is set.
-    var reported: [SharedName: WriteID] = [:]
-
-    mutating func take(_ step: SharedWatch.Step, of watch: SharedWatch) -> Outcome {
-        switch step {
-        case .list:
-            guard let names = watch.onlyName.map({ [$0] }) ?? self.feed.names(watch.group) else { return .ended }
-            watch.check(Set(names).union(self.reported.keys).sorted())
-            return .unchanged
-        case .read(let name): return self.read(name)
-        case .synced: return .synced
-        }
-    }
-
-    mutating func read(_ name: SharedName) -> Outcome {
-        var entry: SharedEntry?
-        do {
-            entry = try self.feed.read(name)
-        } catch {
-            guard error.code != .closed else { return .ended }
-        }
-        let write = entry.map(WriteID.init)
-        guard self.reported[name] != write else { return .unchanged }
-        self.reported[name] = write
-        return .change(SharedChange(group: name.group, key: name.key, entry: entry))
     }
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Serves get, set, delete, shared writes and the changes of watches on the loop's thread, without a hand-off.
+// Serves get, set and delete of own and shared values, and the changes of watches on the loop's thread, without a hand-off.
 //
 // Whatever is not simple is declined unchanged and takes the event queue to ClientDoor, which also words the errors.
 // docs/decisions/0022-client-fast-path.md has the reasons.
@@ -57,6 +57,10 @@ final class ClientFastPath: LoopServing {
         case .delete:
             guard self.handle.writeOnLoop(group: group, key: key, value: nil) != nil else { return nil }
             return KeyAnswer(node: self.handle.name, group: group, key: key, generation: self.handle.generation).json()
+        case .sharedGet:
+            // The answer for a missing key may have to wait for former members.
+            let entry = self.handle.sharedValue(SharedName(group: group, key: key), sizeMax: Self.valueSizeMax)
+            return entry.map { SharedValueAnswer($0).json() }
         case .sharedSet:
             let (type, time) = (message.type ?? .string, message.ttlMilliseconds.map { Duration.milliseconds($0) })
             guard let bytes = try? message.value?.bytes(of: type) else { return nil }

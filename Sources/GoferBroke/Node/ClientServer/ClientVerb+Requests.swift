@@ -85,6 +85,7 @@ extension SimpleRequest {
         case (.watch, let group, let key, _): return Requests.Watch(group: group, key: key)
         case (.delete, let group?, let key?, _): return Requests.Delete(group: group, key: key)
         case (.sharedDelete, let group?, let key?, _): return Requests.SharedDelete(group: group, key: key)
+        case (.sharedGet, let group?, let key?, _): return Requests.SharedGet(group: group, key: key)
         case (.get, let group?, let key?, _): return Requests.Get(node: self.node, group: group, key: key)
         case (.set, let group?, let key?, let value?):
             return Requests.SetValue(group: group, key: key, type: self.type, value: value, ttlMilliseconds: self.ttlMilliseconds)

@@ -7,7 +7,7 @@
 /// change, and it may decline any change.
 final class SharedWatcher: Sendable {
     private struct State {
-        var cursor: SharedCursor
+        let cursor: SharedCursor
         /// Whether all that ``next()`` has returned has been sent, so that the shortcut would not overtake it.
         var isWaiting = false
     }
@@ -21,15 +21,16 @@ final class SharedWatcher: Sendable {
     /// change to that stream before it asks for the next.
     init(group: DeltaLabel?, key: DeltaLabel?, of node: GossipNode, stream: ClientStream?, marksSynced: Bool) {
         let handle = node.handle
-        let feed = SharedFeed(
+        var feed = SharedFeed(
             names: { handle.sharedNames(group: $0) },
             read: { name throws(GoferBrokeError) in try handle.readShared(name) }
         )
-        let state = Mutex(State(cursor: SharedCursor(feed: feed)))
+        feed.tables = node.hub.sharedNames
+        let state = Mutex(State(cursor: SharedCursor(feed: feed, group: group, key: key)))
         self.state = state
         self.watch = SharedWatch(group: group, key: key) { name in
             guard let stream else { return false }
-            return state.withLockIfAvailable { $0.isWaiting && Self.send(name, to: stream, cursor: &$0.cursor, handle: handle) } == true
+            return state.withLockIfAvailable { $0.isWaiting && Self.send(name, to: stream, cursor: $0.cursor, handle: handle) } == true
         }
         self.subscription = Subscription(node.hub.subscribe(self.watch), of: node.hub)
         let watch = self.watch
@@ -57,18 +58,20 @@ final class SharedWatcher: Sendable {
     }
 
     /// Returns whether the client now has the key's current state.
-    private static func send(_ name: SharedName, to stream: ClientStream, cursor: inout SharedCursor, handle: NodeHandle) -> Bool {
-        let before = cursor.reported[name]
-        guard case .change(let change) = cursor.read(name) else { return true }
-        if change.entry?.bytes.count ?? 0 <= ClientFastPath.valueSizeMax {
-            let payload =
-                change.entry.map { SharedValueAnswer($0).json(event: "set") }
-                ?? SharedKeyAnswer(group: name.group, key: name.key).json(event: "deleted")
-            if (try? handle.sendToClient(link: stream.link, requestID: stream.requestID, payload: payload, isLast: false)) != nil {
-                return true
-            }
+    private static func send(_ name: SharedName, to stream: ClientStream, cursor: SharedCursor, handle: NodeHandle) -> Bool {
+        var isCurrent = true
+        _ = cursor.read(name) { change in
+            isCurrent = self.send(change, to: stream, handle: handle)
+            return isCurrent
         }
-        cursor.reported[name] = before
-        return false
+        return isCurrent
+    }
+
+    private static func send(_ change: SharedChange, to stream: ClientStream, handle: NodeHandle) -> Bool {
+        guard change.entry?.bytes.count ?? 0 <= ClientFastPath.valueSizeMax else { return false }
+        let payload =
+            change.entry.map { SharedValueAnswer($0).json(event: "set") }
+            ?? SharedKeyAnswer(group: change.group, key: change.key).json(event: "deleted")
+        return (try? handle.sendToClient(link: stream.link, requestID: stream.requestID, payload: payload, isLast: false)) != nil
     }
 }

@@ -85,6 +85,7 @@ final class Hub: Sendable {
     }
 
     let watchFeeds = WatchFeeds()
+    let sharedNames = SharedNameTables()
     let seedAttempts = SeedAttempts()
     private let state = Mutex(State())
     private let backlog = Mutex(Backlog())
