@@ -69,6 +69,8 @@ public final class GossipNode: Service {
     let awaitsFormerMembers: Bool
     /// When the node started a cluster, if it awaits former members.
     let foundedAt = Mutex<ContinuousClock.Instant?>(nil)
+    /// How many members that started before this node have been logged as joined.
+    let olderMemberCount = Mutex(0)
     let recordedListeners = Mutex(ListenersAnswer())
     /// Resolved at the start, because the application may change its working directory.
     let absoluteDataDirectory: String?
