@@ -171,14 +171,21 @@ struct Diagnosis {
     }
 
     private func failedDials() -> [Finding] {
+        var failedSources: [String: [String]] = [:]
+        for source in self.survey.reports {
+            let targets = Set((source.check?.dials ?? []).map(\.peer))
+            for target in targets where self.canDial(from: source, to: target) == false {
+                failedSources[target, default: []].append(source.node)
+            }
+        }
         var found: [Finding] = []
         for target in self.survey.reports.map(\.node) {
             var (oneWay, untested, neither): ([String], [String], [String]) = ([], [], [])
-            for source in self.survey.reports where self.canDial(from: source, to: target) == false {
-                switch self.reports[target].flatMap({ self.canDial(from: $0, to: source.node) }) {
-                case .some(true): oneWay.append(source.node)
-                case .some(false): if target < source.node { neither.append(source.node) }
-                case .none: untested.append(source.node)
+            for source in failedSources[target] ?? [] {
+                switch self.reports[target].flatMap({ self.canDial(from: $0, to: source) }) {
+                case .some(true): oneWay.append(source)
+                case .some(false): if target < source { neither.append(source) }
+                case .none: untested.append(source)
                 }
             }
             let place = "\(target) at \(self.address(of: target))"

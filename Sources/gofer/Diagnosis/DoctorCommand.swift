@@ -39,13 +39,15 @@ struct DoctorCommand: ParsableCommand {
         let instances = try session.instances(of: nil, members: members)
         let diagnosis = Diagnosis(survey: survey, members: members, instances: instances, versions: versions, security: security)
         let skipped = survey.reports.reduce(0) { $0 + Int($1.check?.skipped ?? 0) }
+        let unsampled = survey.unsampledCount
         let result = DoctorResult(
             cluster: members.cluster,
             checked: survey.reports.count,
             notChecked: survey.unsupported,
             findings: diagnosis.findings,
             notes: diagnosis.notes.isEmpty ? nil : diagnosis.notes,
-            skippedDials: skipped > 0 ? skipped : nil
+            skippedDials: skipped > 0 ? skipped : nil,
+            notSampled: unsampled > 0 ? unsampled : nil
         )
         try self.client.print(try ClientJSON.encode(result), result.text)
         let critical = result.findings.filter { $0.severity == .critical }.map(\.code)
@@ -64,11 +66,14 @@ struct DoctorResult: Encodable {
     var findings: [Finding]
     var notes: [Finding]?
     var skippedDials: Int?
+    /// The number of members that reported, but were not asked to compare their state and to dial.
+    var notSampled: Int?
 
     private enum CodingKeys: String, CodingKey {
         case cluster, checked, findings, notes
         case notChecked = "not_checked"
         case skippedDials = "skipped_dials"
+        case notSampled = "not_sampled"
     }
 
     func text(for terminal: Terminal) -> String {
@@ -86,6 +91,7 @@ struct DoctorResult: Encodable {
         let counts = "\(SurveyText.count(critical, "critical finding")), \(SurveyText.count(self.findings.count - critical, "warning"))"
         var summary = "cluster \(self.cluster)\(self.findings.isEmpty ? " is healthy" : " has \(counts)")"
         summary += "; \(SurveyText.count(self.checked, "member")) checked"
+        if let count = self.notSampled { summary += ", state and connections on a sample of \(self.checked - count)" }
         if let count = self.skippedDials { summary += "; \(SurveyText.count(count, "test dial")) skipped for lack of time" }
         if !self.notChecked.isEmpty { summary += "; not checked: \(SurveyText.reasons(self.notChecked))" }
         return text + SurveyText.paragraph(summary, for: terminal)

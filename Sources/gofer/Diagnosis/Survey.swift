@@ -13,6 +13,12 @@ struct Survey {
     /// Members whose software cannot answer: release 0.1, and C, Go or Python nodes of release 0.2. That is not a fault.
     var unsupported: [NoReplyAnswer] = []
 
+    /// After a survey with a check: the number of members that reported, and were not in the sample of the second round.
+    var unsampledCount: Int {
+        let failed = Set((self.failures + self.unsupported).map(\.node))
+        return self.reports.count { $0.check == nil && !failed.contains($0.node) }
+    }
+
     /// Connects and reads the whole stream. `command` is named in the error if the node is too old.
     static func take(
         _ request: some TimedRequest,

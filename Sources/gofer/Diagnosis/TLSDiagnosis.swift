@@ -24,6 +24,8 @@ struct TLSDiagnosis {
     /// Members that are dead or should have reported and did not.
     private let silent: Set<String>
     private var dials: [Pair<String>: NodeReport.Dial] = [:]
+    /// For each member, the dial to it that TLS refused. Of several, it is the one whose source is first by name.
+    private var firstRefusals: [String: (source: String, message: String)] = [:]
     private var obstacles: [Pair<TLSProfile>: TLSProfile.Obstacle] = [:]
     /// Nodes that have counted TLS refusals, and whose reports do not say why a dial failed.
     private var vague: Set<String> = []
@@ -64,6 +66,11 @@ struct TLSDiagnosis {
         }
         self.revokers = self.revokers.filter { profiles[$0.key]?.usesCertificate == true }
         self.obstacles = self.findObstacles()
+        for (pair, dial) in self.dials where byName[pair.source] != nil {
+            guard let tls = dial.tls else { continue }
+            if let known = self.firstRefusals[pair.target], known.source < pair.source { continue }
+            self.firstRefusals[pair.target] = (source: pair.source, message: tls.message)
+        }
     }
 
     /// The single cases. ``Diagnosis`` merges those of one kind.
@@ -99,16 +106,14 @@ struct TLSDiagnosis {
         let pair = Pair(source: self.asking, target: name)
         if let revokers = self.revokers[name] { return "its certificate is revoked on \(SurveyText.names(revokers.sorted()))" }
         if let expiry = self.expiry(pair) ?? self.expiry(pair.reversed) { return expiry }
-        let refusals = self.entries.lazy.compactMap { entry in
-            self.dials[Pair(source: entry.name, target: name)]?.tls.map { "a dial from \(entry.name) failed: \($0.message)" }
-        }
+        let refusal: String? = self.firstRefusals[name].map { "a dial from \($0.source) failed: \($0.message)" }
         // One working direction is enough for a link, unless a dial shows that the member runs and still has none.
-        guard refusals.first != nil || (self.obstacle(pair) != nil && self.obstacle(pair.reversed) != nil) else { return nil }
+        guard refusal != nil || (self.obstacle(pair) != nil && self.obstacle(pair.reversed) != nil) else { return nil }
         for direction in [pair.reversed, pair] {
             guard let obstacle = self.obstacle(direction), let profiles = self.profiles(of: direction) else { continue }
             return Self.describe(obstacle, profiles, sources: [direction.source], targets: [direction.target])
         }
-        return refusals.first
+        return refusal
     }
 
     // MARK: Modes, keys and CAs

@@ -12,11 +12,22 @@ struct Inspection: Codable, Sendable {
     static let key = RequestKey<[UInt8], [UInt8]>("gofer.inspect")
     /// The longest time that a member spends on a check, in which it may dial twice.
     static let checkTimeMax = Duration.seconds(5)
+    /// Each member that checks receives about 100 bytes for each live member. This holds their sum to about 100 MB.
+    private static let comparisonCountMax = 1_024 * 1_024
 
     /// Asks for a report with a check against the asking node's live members.
     var expected: [Expected]?
     /// Asks for a ``TraceHop`` for this mark.
     var trace: String?
+
+    /// The members that are asked for a check: all that have reported, or in a large cluster a sample of them.
+    /// The sample includes the asking node, and is evenly spaced in the order of names.
+    static func checkers(among reporters: [String], asking: String, liveCount: Int) -> Set<String> {
+        let names = reporters.sorted()
+        let count = min(names.count, self.comparisonCountMax / max(liveCount, 1))
+        let start = names.firstIndex(of: asking) ?? 0
+        return Set((0..<count).map { (place: Int) -> String in names[(start + place * names.count / count) % names.count] })
+    }
 }
 
 /// The answer to an ``Inspection`` that asks for a report.

@@ -19,7 +19,8 @@ extension ClientMessaging {
         guard isComplete, !first.isEmpty else { return isComplete }
         let live = try self.node().members.filter { $0.status < .dead }
         let inspection = Inspection(expected: live.map { .init(name: $0.name, version: first[NodeName($0.name)]?.version) })
-        let filter = MemberFilter(names: Set(first.keys.map(\.text)))
+        let asking = try self.node().name
+        let filter = MemberFilter(names: Inspection.checkers(among: first.keys.map(\.text), asking: asking, liveCount: live.count))
         let patience = min(timeout + Inspection.checkTimeMax, Call.timeoutMax)
         let isChecked = try await self.gather(inspection, from: filter, timeout: patience, send: send) { name, found in
             var report = found.report
@@ -28,7 +29,7 @@ extension ClientMessaging {
             return ClientItem("report", report)
         }
         guard isChecked else { return false }
-        // The problems of a member that failed the second round still matter.
+        // The problems of a member that failed the second round, or was not in its sample, still matter.
         for found in first.values {
             guard try await send(ClientItem("report", found.report)) else { return false }
         }
