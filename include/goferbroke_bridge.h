@@ -32,6 +32,9 @@ void gb_bridge_set_hook(gb_node *node, gb_bridge_hook *hook, void *user);
  * would delay it), and as gb_node_set and gb_node_delete. After an error nothing has changed. */
 gb_err gb_bridge_write(gb_node *node, gb_delta *change);
 
+/* How many members gb_node_members lists as alive. Any thread. */
+uint32_t gb_bridge_alive_count(gb_node *node);
+
 /* Work for the loop's thread. It must not wait or run application code. Inside it, the functions of
  * its node that otherwise wait for the loop do their work at once. */
 typedef void gb_bridge_job(void *user);

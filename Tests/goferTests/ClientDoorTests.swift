@@ -77,6 +77,8 @@ private final class FakeNode: ClientBackend {
         self.news.continuation.yield()
     }
 
+    func clientMember(node: String?) -> MembersAnswer { self.clientMembers() }
+
     func clientMembers() -> MembersAnswer {
         MembersAnswer(cluster: "c", selfName: "n", members: [Member(name: "n", generation: 1, isSelf: true)])
     }

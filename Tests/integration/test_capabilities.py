@@ -5,7 +5,7 @@ import json
 import re
 
 from client import StreamClient
-from support import ROOT, Case
+from support import ROOT, Case, wait_until
 
 
 class CapabilityTests(Case):
@@ -20,6 +20,15 @@ class CapabilityTests(Case):
         names = set(re.findall(r'(?:[`"]|### )(\w+)', (ROOT / "docs/CLIENT.md").read_text()))
         for verb, fields in self.verbs.items():
             self.assertEqual({verb, *fields} - names, set(), verb)
+
+    def test_members_can_select_one(self):
+        self.place.join("n2", self.node)
+
+        def names(**fields):
+            return [member["name"] for member in self.client.ask(verb="members", **fields)["members"]]
+
+        wait_until(lambda: names() == ["n1", "n2"], "n2 has joined")
+        self.assertEqual([names(node="n2"), names(node="n3"), names(only_self=True)], [["n2"], [], ["n1"]])
 
     def test_a_bad_request_has_a_cause(self):
         for verb, fields in self.verbs.items():

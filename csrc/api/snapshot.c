@@ -17,11 +17,12 @@ typedef struct snapshot_value {
 struct gb_snapshot {
     gb_node *node;
     gb_time_us time_us;
-    gb_members *members;
+    gb_member_list *members;
+    uint32_t member_cursor;
     snapshot_value *values;
     size_t value_count;
     size_t value_capacity;
-    size_t position; /* counts the members, and then the values */
+    size_t position; /* in `values` */
     gb_event event;  /* the one that is lent */
 };
 
@@ -77,8 +78,8 @@ static bool collect_shared(void *user, const gb_shared_value *listed)
 static gb_err collect_values(gb_snapshot *snapshot, gb_slice group)
 {
     value_collector collector = {.snapshot = snapshot, .group = group};
-    for (uint32_t i = 0; i < snapshot->members->count && collector.err == GB_OK; i++) {
-        collector.owner = &snapshot->members->members[i];
+    for (uint32_t at = 0; collector.err == GB_OK && (collector.owner = gb_member_list_next(
+                                                         snapshot->members, &at)) != NULL;) {
         gb_err err = gb_node_list(snapshot->node, collector.owner->name, GB_LANE_USER, collect_own,
                                   &collector, NULL);
         /* An unknown member was forgotten meanwhile. */
@@ -107,13 +108,13 @@ gb_err gb_node_snapshot(gb_node *node, const char *group, gb_snapshot **out)
     if (snapshot == NULL) {
         return GB_ENOMEM;
     }
-    /* In a large cluster, the published list can lack a member whose events were dropped. A node
+    /* Until the turn ends, the published list can lack a member whose events were dropped. A node
      * that has stopped refuses this, and its list is final. */
     gb_err err = gb_command_run(node, gb_node_refresh_members, NULL);
     snapshot->node = node;
     snapshot->time_us = gb_now();
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    snapshot->members = gb_members_ref(atomic_load(&node->members));
+    snapshot->members = gb_member_list_ref(atomic_load(&node->members));
     gb_epoch_exit(section);
     if (err == GB_OK || err == GB_ECLOSED) {
         err = collect_values(snapshot, gb_slice_from_str(group));
@@ -157,15 +158,15 @@ static gb_event value_event(snapshot_value value)
 
 const gb_event *gb_snapshot_next(gb_snapshot *snapshot)
 {
-    if (snapshot == NULL ||
-        snapshot->position == snapshot->members->count + snapshot->value_count) {
+    if (snapshot == NULL) {
         return NULL;
     }
-    size_t member_count = snapshot->members->count;
-    size_t position = snapshot->position++;
-    snapshot->event = position < member_count
-                          ? member_event(&snapshot->members->members[position])
-                          : value_event(snapshot->values[position - member_count]);
+    const gb_member *member = gb_member_list_next(snapshot->members, &snapshot->member_cursor);
+    if (member == NULL && snapshot->position == snapshot->value_count) {
+        return NULL;
+    }
+    snapshot->event =
+        member != NULL ? member_event(member) : value_event(snapshot->values[snapshot->position++]);
     snapshot->event.time_us = snapshot->time_us;
     return &snapshot->event;
 }
@@ -179,7 +180,7 @@ void gb_snapshot_free(gb_snapshot *snapshot)
     for (size_t i = 0; i < snapshot->value_count; i++) {
         gb_record_release(allocator, snapshot->values[i].record);
     }
-    gb_members_release(allocator, snapshot->members);
+    gb_member_list_release(allocator, snapshot->members);
     gb_free(allocator, snapshot->values);
     gb_free(allocator, snapshot);
 }

@@ -158,12 +158,10 @@ typedef struct gb_traversal_status {
 } gb_traversal_status;
 void gb_engine_read_traversal(const gb_engine *engine, gb_traversal_status *out);
 
-/* As gb_engine_member_in. `listed` is NULL, or the driver's copy of this slot's member as of
- * gb_engine_mark_listed. If its name and address still hold, `out` borrows them, which saves
- * finding and decoding the node record. */
-bool gb_engine_relist_member(const gb_engine *engine, uint32_t slot, const gb_member *listed,
-                             gb_member *out);
-/* The driver has just copied all members. */
+/* Advances `*slot` to the first slot from there on whose member may have come, gone or changed
+ * since gb_engine_mark_listed. Returns false if there is none. */
+bool gb_engine_next_unlisted(const gb_engine *engine, uint32_t *slot);
+/* The driver has just copied those members. */
 void gb_engine_mark_listed(gb_engine *engine);
 
 #endif

@@ -79,29 +79,26 @@ void gb_engine_read_stats(const gb_engine *e, gb_engine_stats *out)
     out->members_left = e->members.member_counts[GB_STATUS_LEFT];
 }
 
-bool gb_engine_relist_member(const gb_engine *e, uint32_t slot, const gb_member *listed,
-                             gb_member *out)
+bool gb_engine_next_unlisted(const gb_engine *e, uint32_t *slot)
+{
+    return gb_slot_set_next(&e->members.unlisted, slot);
+}
+
+void gb_engine_mark_listed(gb_engine *e)
+{
+    gb_slot_set_clear(&e->members.unlisted);
+    /* This node's entry depends on state outside its peer, so it always counts as changed. */
+    gb_slot_set_add(&e->members.unlisted, e->self->slot);
+}
+
+bool gb_engine_member_in(const gb_engine *e, uint32_t slot, gb_member *out)
 {
     const gb_peer *peer = peer_at(e, slot);
     if (peer == NULL || !peer->is_announced) {
         return false;
     }
-    peer_fill_member(e, peer, peer->is_address_listed ? listed : NULL, out);
+    peer_fill_member(e, peer, out);
     return true;
-}
-
-void gb_engine_mark_listed(gb_engine *e)
-{
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        if (e->members.peers[slot] != NULL) {
-            e->members.peers[slot]->is_address_listed = true;
-        }
-    }
-}
-
-bool gb_engine_member_in(const gb_engine *e, uint32_t slot, gb_member *out)
-{
-    return gb_engine_relist_member(e, slot, NULL, out);
 }
 
 bool gb_engine_member_at(const gb_engine *e, uint32_t position, gb_member *out)
@@ -112,7 +109,7 @@ bool gb_engine_member_at(const gb_engine *e, uint32_t position, gb_member *out)
             continue;
         }
         if (position == 0) {
-            peer_fill_member(e, peer, NULL, out);
+            peer_fill_member(e, peer, out);
             return true;
         }
         position--;

@@ -125,20 +125,10 @@ gb_err gb_node_leave(gb_node *node)
     return post_simple(node, GB_COMMAND_LEAVE);
 }
 
-typedef struct forget_check {
-    gb_slice name;
-    gb_err err;
-} forget_check;
-
-static bool check_forgettable(void *user, const gb_member *member)
+static void check_forgettable(void *user, const gb_member *member)
 {
-    forget_check *check = user;
-    if (!gb_slice_equal(member->name, check->name)) {
-        return true;
-    }
     bool is_gone = member->status == GB_STATUS_DEAD || member->status == GB_STATUS_LEFT;
-    check->err = is_gone && (member->flags & GB_MEMBER_IS_SELF) == 0 ? GB_OK : GB_EBUSY;
-    return false;
+    *(gb_err *)user = is_gone && (member->flags & GB_MEMBER_IS_SELF) == 0 ? GB_OK : GB_EBUSY;
 }
 
 gb_err gb_node_forget(gb_node *node, gb_slice name)
@@ -146,10 +136,10 @@ gb_err gb_node_forget(gb_node *node, gb_slice name)
     if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
-    forget_check check = {.name = name, .err = GB_EUNKNOWN_NODE};
-    gb_node_members(node, check_forgettable, &check);
-    if (check.err != GB_OK) {
-        return check.err;
+    gb_err refusal = GB_EUNKNOWN_NODE;
+    (void)gb_node_member(node, name, check_forgettable, &refusal);
+    if (refusal != GB_OK) {
+        return refusal;
     }
     gb_command *command = gb_command_make(node, GB_COMMAND_FORGET, name.len);
     if (command == NULL) {

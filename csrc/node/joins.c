@@ -219,16 +219,12 @@ void gb_node_joins_observe(gb_node *node, const gb_event *event)
     }
 }
 
-static bool match_member(void *user, const gb_member *member)
+static void match_member(void *user, const gb_member *member)
 {
     join_target *target = user;
-    if (!gb_slice_equal(member->name, gb_slice_from_str(target->member))) {
-        return true;
-    }
     if (member->status == GB_STATUS_ALIVE || member->status == GB_STATUS_SUSPECT) {
         target->state = TARGET_JOINED;
     }
-    return false;
 }
 
 /* Returns whether the call is over. */
@@ -237,7 +233,7 @@ static bool advance(gb_node *node, gb_join *join, gb_time_us now)
     const join_target *waiting = NULL;
     for (join_target *target = join->targets; target < join->targets + join->count; target++) {
         if (target->state == TARGET_ANSWERED && node->joins.is_joined) {
-            gb_node_members(node, match_member, target);
+            (void)gb_node_member(node, gb_slice_from_str(target->member), match_member, target);
         } else if (target->state == TARGET_USELESS) {
             gb_engine_remove_seed(node->engine, address_of(target));
             gb_node_mark_dirty(node);

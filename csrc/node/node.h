@@ -15,7 +15,7 @@
 #include "net/listener.h"
 #include "runtime/loop/fork.h"
 #include "runtime/loop/loop.h"
-#include "runtime/handoff/member_snapshot.h"
+#include "runtime/handoff/member_list.h"
 #include "runtime/handoff/pending.h"
 #include "runtime/handoff/event_queue.h"
 #include "monitor/problems/conditions.h"
@@ -277,7 +277,7 @@ struct gb_node {
     bool owns_loop;                    /* set by gb_node_start: closing the node closes its loop */
     _Atomic uint64_t pick_count;
     gb_epoch epoch;
-    _Atomic(gb_members *) members;
+    _Atomic(gb_member_list *) members;
     _Atomic(struct gb_config_snapshot *) config; /* NULL until the first GB_EVENT_CONFIG */
     gb_event_queue events;
     gb_problems problems;
@@ -325,7 +325,6 @@ struct gb_node {
     /* gb_node_watch found values whose owner is not a member yet. Atomic, so tests can set it. */
     _Atomic bool has_unlisted_values;
     _Atomic bool is_watching; /* the last gb_node_watch named a group */
-    gb_time_us members_at;    /* last picture */
     bool is_stats_dirty;
     gb_time_us stats_at;
     gb_time_us retry_at;     /* own changes that the engine did not take; UINT64_MAX: none */

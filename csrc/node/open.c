@@ -181,7 +181,7 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_health_deinit(&node->health);
     gb_node_free_scraper(node, atomic_load(&node->metrics.scraper));
     gb_free(node->allocator, node->metrics.data_directory);
-    gb_members_release(node->allocator, atomic_load(&node->members));
+    gb_member_list_release(node->allocator, atomic_load(&node->members));
     gb_free(node->allocator, atomic_load(&node->config));
     gb_epoch_deinit(&node->epoch);
     gb_event_queue_deinit(&node->events);
@@ -443,7 +443,7 @@ static gb_err node_publish_first(gb_node *node)
         gb_node_notify(node, effect.event);
     }
     gb_node_count_keys(node);
-    gb_node_publish_members(node, gb_now());
+    gb_node_publish_members(node);
     gb_engine_read_stats(node->engine, &node->stats);
     gb_problems_publish(&node->problems, gb_now(), &node->events);
     gb_event_queue_publish(&node->events);

@@ -144,12 +144,13 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now)
 {
     node->addresses_at = now + (gb_time_us)GB_STORED_ADDRESSES_PAUSE_MS * 1000;
     gb_node_store_identity(node);
-    const gb_members *members = atomic_load(&node->members);
+    const gb_member_list *members = atomic_load(&node->members);
     gb_buf encoded;
     gb_buf_init(&encoded, node->allocator, 64 * GB_KIB);
     uint32_t count = 0;
-    for (uint32_t i = 0; i < members->count && count < GB_STORED_ADDRESSES_MAX; i++) {
-        const gb_member *member = &members->members[i];
+    const gb_member *member;
+    for (uint32_t at = 0;
+         count < GB_STORED_ADDRESSES_MAX && (member = gb_member_list_next(members, &at)) != NULL;) {
         bool is_other = (member->flags & GB_MEMBER_IS_SELF) == 0;
         bool is_there = member->status == GB_STATUS_ALIVE || member->status == GB_STATUS_SUSPECT;
         if (is_other && is_there && member->host.len > 0 && member->port != 0) {

@@ -9,6 +9,7 @@
 #include "net/address.h"
 #include "node/commands.h"
 #include "platform/assert.h"
+#include "runtime/handoff/member_snapshot.h"
 #include "runtime/loop/cancel.h"
 #include "tls/loaded.h"
 
@@ -162,6 +163,19 @@ static void check_own_addresses(gb_node *node)
     node->checks.are_addresses_due = false;
 }
 
+static void check_member_types(gb_node *node, uint32_t type)
+{
+    _Static_assert(GB_BRIDGE_NETWORK_PUBLIC < GB_MEMBER_CLASS_COUNT, "the list counts each type");
+    const gb_member_list *list = atomic_load(&node->members);
+    gb_members *all;
+    if (!gb_has_misfit_members(list->class_counts, type)) {
+        gb_check_member_addresses(&node->problems, NULL, 0, type);
+    } else if (gb_members_open_sorted(node->allocator, node->engine, &all) == GB_OK) {
+        gb_check_member_addresses(&node->problems, all->members, all->count, type);
+        gb_members_release(node->allocator, all);
+    }
+}
+
 static void check_members(gb_node *node, gb_time_us now)
 {
     gb_problem_checks *checks = &node->checks;
@@ -172,14 +186,12 @@ static void check_members(gb_node *node, gb_time_us now)
     }
     /* Until then the type is the file's, which the cluster's may replace. */
     if (is_config_settled(node)) {
-        const gb_members *members = atomic_load(&node->members);
         /* A running cluster cannot change its type, so a rollout that allows any address must do
          * it through the type of each node. */
         bool allows_any = node->checks.host.own_network_type == GB_BRIDGE_NETWORK_DYNAMIC;
-        gb_check_member_addresses(&node->problems, members->members, members->count,
-                                  allows_any ? GB_BRIDGE_NETWORK_DYNAMIC : cluster_type(node));
+        check_member_types(node, allows_any ? GB_BRIDGE_NETWORK_DYNAMIC : cluster_type(node));
     }
-    /* The check reads every member, so it runs at most once a second. */
+    /* The check reads every member while one does not fit, so it runs at most once a second. */
     checks->members_from_us = now + SECOND_US;
     checks->members_at = node->is_members_dirty ? checks->members_from_us : UINT64_MAX;
 }

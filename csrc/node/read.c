@@ -243,21 +243,53 @@ gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
     return err;
 }
 
+static gb_member_list *acquire_members(gb_node *node)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_member_list *members = gb_member_list_ref(atomic_load(&node->members));
+    gb_epoch_exit(section);
+    return members;
+}
+
 void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *member), void *user)
 {
     GB_DEFER_CANCEL();
     if (gb_node_is_inherited(node)) {
         return;
     }
-    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    gb_members *members = gb_members_ref(atomic_load(&node->members));
-    gb_epoch_exit(section);
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (!visit(user, &members->members[i])) {
+    gb_member_list *members = acquire_members(node);
+    const gb_member *member;
+    for (uint32_t at = 0; (member = gb_member_list_next(members, &at)) != NULL;) {
+        if (!visit(user, member)) {
             break;
         }
     }
-    gb_members_release(node->allocator, members);
+    gb_member_list_release(node->allocator, members);
+}
+
+gb_err gb_node_member(gb_node *node, gb_slice name,
+                      void (*visit)(void *user, const gb_member *member), void *user)
+{
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
+    gb_member_list *members = acquire_members(node);
+    const gb_member *member = gb_member_list_find(members, name);
+    gb_err err = member == NULL ? GB_EUNKNOWN_NODE : GB_OK;
+    if (err == GB_OK) {
+        visit(user, member);
+    }
+    gb_member_list_release(node->allocator, members);
+    return err;
+}
+
+uint32_t gb_bridge_alive_count(gb_node *node)
+{
+    gb_member_list *members = acquire_members(node);
+    uint32_t count = members->alive_count;
+    gb_member_list_release(node->allocator, members);
+    return count;
 }
 
 void gb_node_read_stats(gb_node *node, gb_engine_stats *out)

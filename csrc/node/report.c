@@ -7,6 +7,7 @@
 
 #include "net/address.h"
 #include "node/problems.h"
+#include "runtime/handoff/member_snapshot.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,6 +3,7 @@
 #include "node/turn.h"
 
 #include "engine/driver.h"
+#include "monitor/problems/conditions.h"
 #include "net/address.h"
 #include "net/conn.h"
 #include "net/dialer.h"
@@ -41,6 +42,7 @@
 #define JOBS_PER_TURN_MAX 64
 #define STATS_PAUSE_US 250000
 #define STATS_AGE_MAX_US 500000
+#define MEMBERS_RETRY_US 20000 /* after a lack of memory */
 #define RECLAIM_PAUSE_US 5000
 #define SOCKET_PAUSE_US UINT64_C(5000000)
 #define SOCKET_REOPEN_US 100000
@@ -83,16 +85,15 @@ static void report_own_seeds(gb_node *node, const gb_command *command, gb_time_u
 
 static gb_err replace_members(gb_node *node)
 {
-    gb_members *members;
-    gb_err err =
-        gb_members_open(node->allocator, node->engine, atomic_load(&node->members), &members);
+    gb_member_list *members;
+    gb_err err = gb_member_list_open(node->allocator, node->engine, atomic_load(&node->members),
+                                     gb_member_network_type, &members);
     if (err != GB_OK) {
         return err;
     }
-    gb_engine_mark_listed(node->engine);
-    gb_members *before = atomic_exchange(&node->members, members);
+    gb_member_list *before = atomic_exchange(&node->members, members);
     if (before != NULL) {
-        gb_epoch_retire(&node->epoch, gb_members_release, before);
+        gb_epoch_retire(&node->epoch, gb_member_list_release, before);
     }
     return GB_OK;
 }
@@ -535,18 +536,9 @@ static void node_publish_stats(gb_node *node, gb_time_us now)
     node->stats_at = now;
 }
 
-void gb_node_publish_members(gb_node *node, gb_time_us now)
+void gb_node_publish_members(gb_node *node)
 {
-    gb_members *before = atomic_load(&node->members);
-    if (before != NULL && before->count > GB_MEMBERS_EAGER_MAX &&
-        now < node->members_at + (gb_time_us)GB_MEMBERS_PAUSE_MS * 1000) {
-        return;
-    }
-    if (replace_members(node) != GB_OK) {
-        return; /* tried again in the next turn */
-    }
-    node->members_at = now;
-    node->is_members_dirty = false;
+    node->is_members_dirty = replace_members(node) != GB_OK;
 }
 
 static void node_set_timer(gb_node *node, gb_time_us now)
@@ -564,7 +556,7 @@ static void node_set_timer(gb_node *node, gb_time_us now)
         at = earlier(at, node->stats_at + STATS_AGE_MAX_US);
     }
     if (node->is_members_dirty) {
-        at = earlier(at, now + (gb_time_us)GB_MEMBERS_PAUSE_MS * 1000);
+        at = earlier(at, now + MEMBERS_RETRY_US);
     }
     if (node->store != NULL) {
         at = earlier(at, node->addresses_at);
@@ -599,7 +591,7 @@ void gb_node_flush(gb_loop_task *task)
     /* Before the events: who is told of a member finds it. */
     bool was_behind = node->is_members_dirty;
     if (was_behind) {
-        gb_node_publish_members(node, now);
+        gb_node_publish_members(node);
     }
     gb_node_advance_joins(node, now);
     if (gb_engine_take_rewrite(node->engine)) {

@@ -167,11 +167,6 @@
  * stalled reader fills it. */
 #define GB_CLIENT_STREAM_BACKLOG_MAX (256 * GB_KIB)
 
-/* Members up to which each change is published in its turn; above it a picture costs enough to be
- * taken every GB_MEMBERS_PAUSE_MS at most. */
-#define GB_MEMBERS_EAGER_MAX 512
-#define GB_MEMBERS_PAUSE_MS 20
-
 /* Journal of own deltas: bytes that wait to be written, above which it is written anew from the
  * map; and the size below which it is not compacted. */
 #define GB_JOURNAL_BUFFER_MAX (16 * GB_MIB)

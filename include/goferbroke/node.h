@@ -329,10 +329,14 @@ GB_EXTERN gb_err gb_node_get(gb_node *node, gb_slice name, gb_lane lane, gb_slic
 GB_EXTERN gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
                               bool (*visit)(void *user, const gb_record *record), void *user,
                               uint64_t *generation);
-/* A consistent picture of the members, self included, on the caller's thread. Up to 512 members it
- * has what events told of; above that it may be 20 ms older. */
+/* A consistent list of the members, self included, on the caller's thread. It has every change
+ * that an event has reported. */
 GB_EXTERN void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *member),
                                void *user);
+/* Finds one member of that list without reading the others, and lends it to `visit`.
+ * Errors: GB_EUNKNOWN_NODE; `visit` is not called then. */
+GB_EXTERN gb_err gb_node_member(gb_node *node, gb_slice name,
+                                void (*visit)(void *user, const gb_member *member), void *user);
 /* Counters as of the loop's last turn (at most half a second old). */
 GB_EXTERN void gb_node_read_stats(gb_node *node, gb_engine_stats *out);
 /* Facts of this machine. The core count and the memory figures (bytes) are what this process may

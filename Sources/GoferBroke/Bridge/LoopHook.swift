@@ -101,27 +101,28 @@ extension NodeHandle {
 
     /// One member as the core lists it, without tags or suspicion. Nil if it is unknown or the node is closed.
     func member(named name: String) -> Member? {
-        struct Search {
-            let name: [UInt8]
-            var found: Member?
-        }
-        var search = Search(name: Array(name.utf8))
-        withUnsafeMutablePointer(to: &search) { search in
-            _ = self.withCore { node in
-                gb_node_members(
-                    node,
-                    { user, member in
-                        guard let search = user?.assumingMemoryBound(to: Search.self), let member = member?.pointee else { return false }
-                        guard UnsafeBufferPointer(start: member.name.base, count: member.name.len).elementsEqual(search.pointee.name) else {
-                            return true
-                        }
-                        search.pointee.found = Member(member)
-                        return false
-                    },
-                    search
-                )
+        var name = name
+        var found: Member?
+        name.withUTF8 { name in
+            withUnsafeMutablePointer(to: &found) { found in
+                _ = self.withCore { node in
+                    gb_node_member(
+                        node,
+                        gb_slice(name),
+                        { user, member in
+                            guard let user, let member else { return }
+                            user.assumingMemoryBound(to: Member?.self).pointee = Member(member.pointee)
+                        },
+                        found
+                    )
+                }
             }
         }
-        return search.found
+        return found
+    }
+
+    /// How many of ``members()`` are alive.
+    var aliveCount: Int {
+        Int(self.withCore { gb_bridge_alive_count($0) } ?? 0)
     }
 }

@@ -4,7 +4,26 @@
 extension GossipClient {
     /// A member by name; nil if no member has it.
     public func member(named name: String) async throws(GoferBrokeError) -> Member? {
-        try await self.members().first { NodeName($0.name) == NodeName(name) }
+        var request = Requests.Members()
+        request.node = name
+        return try await self.candidates(for: request).first { NodeName($0.name) == NodeName(name) }
+    }
+
+    func ownMember() async throws(GoferBrokeError) -> Member? {
+        var request = Requests.Members()
+        request.isOnlySelf = true
+        return try await self.candidates(for: request).first(where: \.isSelf)
+    }
+
+    /// Releases up to 0.5 can only list all members.
+    private func candidates(for request: Requests.Members) async throws(GoferBrokeError) -> [Member] {
+        do throws(GoferBrokeError) {
+            let answer = try await self.session.ask(request, for: MembersAnswer.self)
+            return answer.members.map { Member($0, isSelf: $0.name == answer.selfName) }
+        } catch {
+            guard error.code == .notSupported else { throw error }
+            return try await self.members()
+        }
     }
 
     /// As ``ClusterNode/liveValues(group:as:includingDeparted:)``. While the node is away, it keeps its last state, and then reports the difference.

@@ -12,6 +12,8 @@ public protocol ClusterNode: GossipDiscovery {
     var cluster: String { get }
     /// Everybody known, self included, in the order of the names' bytes.
     var members: [Member] { get }
+    /// A member by name; nil if no member has it. The default searches ``members``, so a type that wraps a node should ask that node.
+    func member(named name: String) -> Member?
     /// Carries the node's requests, queries, user events and receipts. The default is nil, which makes them throw `notSupported`.
     var messenger: Messenger? { get }
     /// The node's clock, tasks and random numbers. The default is nil. A type that wraps a node returns that node's runtime.

@@ -21,11 +21,9 @@ extension GossipNode {
         return self.hasStopped ? nil : members
     }
 
-    /// The core takes its picture of more than 512 members 20 ms after a change at the latest, and its events go ahead: what was read
-    /// before a death, and told after it, would never be put right. Neither would what changed in the very turn of the loop in which
-    /// events were dropped.
+    /// The core publishes its members before the events that name them. Only the notice of dropped events can come earlier.
     func waitForPicture() async {
-        if self.handle.members().count > 512 || self.logic.awaitsResynchronisation {
+        if self.logic.awaitsResynchronisation {
             try? await Task.sleep(for: Self.pictureAgeMax)
         }
     }
@@ -35,7 +33,7 @@ extension GossipNode {
 
     /// A member by name; nil if nobody has it.
     public func member(named name: String) -> Member? {
-        guard var member = self.handle.members().first(where: { NodeName($0.name) == NodeName(name) }) else { return nil }
+        guard var member = self.handle.member(named: name) else { return nil }
         member.tags = self.handle.tags(of: member)
         return member.completed(by: self.detector.report(of: name), ownLinks: self.handle.statistics().linksOpen)
     }

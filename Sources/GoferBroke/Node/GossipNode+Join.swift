@@ -66,7 +66,7 @@ extension GossipNode {
     ///
     /// - Throws: ``GoferBrokeError``: the reason why the node has stopped, or `cancelled`.
     public func waitForMembers(atLeast count: Int) async throws(GoferBrokeError) {
-        let isReached = await self.waitUntilJoined { members in members.count { $0.status == .alive } >= count }
+        let isReached = await self.waitUntilJoined { self.handle.aliveCount >= count }
         guard isReached else { throw self.lifetime.interruption(of: "wait for \(count) members") }
     }
 
@@ -93,17 +93,15 @@ extension GossipNode {
             let reason = "this is the node's own address; give the address of another node"
             return .failure(GoferBrokeError(code: .invalidArgument, operation: "join through \(seed)", reason: reason))
         }
-        let isMember = await self.waitUntilJoined { members in
-            members.contains { NodeName($0.name) == NodeName(name) && $0.status < .dead }
-        }
+        let isMember = await self.waitUntilJoined { (self.handle.member(named: name)?.status ?? .dead) < .dead }
         return isMember ? answer : nil
     }
 
     /// Returns false if the node stops or the task is cancelled first.
-    private func waitUntilJoined(and condition: ([Member]) -> Bool) async -> Bool {
+    private func waitUntilJoined(and condition: () -> Bool) async -> Bool {
         for await _ in self.events where self.isJoined {
             await self.waitForPicture()
-            if condition(self.handle.members()), !self.hasStopped { return true }
+            if condition(), !self.hasStopped { return true }
         }
         return false
     }

@@ -131,7 +131,7 @@ public final class BalancedServer: Sendable {
         try timeout.checkAsBalancingTime("the timeout", operation: "drain")
         let deadline = self.runtime.now + timeout
         try self.checkRunning("drain")
-        let wasDraining = self.node.members(matching: .tag("draining", "true")).contains(where: \.isSelf)
+        let wasDraining = self.node.member(named: self.node.name).map(MemberFilter.tag("draining", "true").matches) == true
         try await self.node.setTag("draining", to: "true")
         let isStopped = self.state.withLock { state in
             if !wasDraining { state.ownsTag = true }

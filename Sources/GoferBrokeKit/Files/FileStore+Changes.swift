@@ -106,7 +106,7 @@ extension FileStore {
         let isComplete = file != nil && own?.state == .complete && own?.id == view?.record.id
         let summary = file.map { Feed.Summary(id: $0.id, pin: $0.pin, isComplete: isComplete) }
         // A node that has stopped knows no members, which is not a removal.
-        guard file != nil || !self.node.members.isEmpty else { return nil }
+        guard file != nil || self.node.member(named: self.node.name) != nil else { return nil }
         let isNew = self.state.withLock { state -> Bool in
             defer { state.feeds[id]?.reported[name] = summary }
             return state.feeds[id]?.reported[name] != summary

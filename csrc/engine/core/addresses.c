@@ -74,7 +74,6 @@ static void follow_answered(gb_peer *peer, const gb_address *before, uint8_t bef
         peer->is_diallable = peer->is_diallable && place != 0;
     }
     peer->answered_at = place & 15u;
-    peer->is_address_listed = false;
 }
 
 void peer_take_addresses(gb_engine *e, gb_peer *peer, const gb_address *addresses, uint8_t count)
@@ -89,6 +88,7 @@ void peer_take_addresses(gb_engine *e, gb_peer *peer, const gb_address *addresse
     if (copy != NULL) {
         follow_answered(peer, present, present_count, addresses, count);
         gb_free(e->allocator, peer->addresses);
+        peer_mark_changed(e, peer);
         peer->addresses = copy;
         peer->address_count = count & 15u;
     }
@@ -101,7 +101,7 @@ void peer_keep_addresses(gb_engine *e, gb_peer *peer, const gb_record *record)
         return;
     }
     peer->address_count = 0;
-    peer->is_address_listed = false;
+    peer_mark_changed(e, peer);
     if (record == NULL) {
         record = node_record_of(e, peer);
     }

@@ -20,6 +20,7 @@
 #include "engine/core/continuity_state.h"
 #include "engine/core/dial_reason.h"
 #include "engine/core/shared_limits.h"
+#include "engine/core/slot_set.h"
 #include "platform/hash.h"
 #include "platform/list.h"
 #include "platform/rng.h"
@@ -297,6 +298,7 @@ struct gb_engine {
         uint32_t departed_count; /* other peers that are dead or left */
         gb_list accusers;        /* peers whose membership lane accuses somebody */
         gb_time_us limit_told_at;
+        gb_slot_set unlisted; /* see peer_mark_changed */
     } members;
 
     /* membership/retention.c */

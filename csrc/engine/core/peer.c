@@ -35,6 +35,7 @@ bool peer_is_live(const gb_peer *peer)
 
 void peer_free(gb_engine *e, gb_peer *peer)
 {
+    peer_mark_changed(e, peer);
     gb_list_remove(&peer->accuser_node);
     gb_free(e->allocator, peer->addresses);
     gb_free(e->allocator, peer->transfers);
@@ -57,11 +58,10 @@ static uint32_t nat_flags(const gb_peer *peer)
            (route == LINK_RELAYED ? GB_MEMBER_IS_RELAYED : 0);
 }
 
-void peer_fill_member(const gb_engine *e, const gb_peer *peer, const gb_member *listed,
-                      gb_member *out)
+void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out)
 {
     memset(out, 0, sizeof *out);
-    out->name = listed != NULL ? listed->name : peer_name(e, peer);
+    out->name = peer_name(e, peer);
     out->generation = peer->generation;
     out->incarnation = peer->incarnation;
     out->status = peer->status;
@@ -77,12 +77,6 @@ void peer_fill_member(const gb_engine *e, const gb_peer *peer, const gb_member *
     out->flags |= keeps_no_config ? GB_MEMBER_KEEPS_NO_CONFIG : 0;
     out->flags |= peer->may_have_tags ? GB_MEMBER_MAY_HAVE_TAGS : 0;
     out->flags |= is_self || peer->has_record ? 0 : GB_MEMBER_AWAITS_RECORD;
-    if (listed != NULL && !is_self) {
-        out->flags |= listed->flags & GB_MEMBER_IS_PUBLIC;
-        out->host = listed->host;
-        out->port = listed->port;
-        return;
-    }
     gb_node_record memory;
     const gb_address *addresses = e->addresses;
     uint8_t count = is_self ? e->address_count : peer_addresses(e, peer, &memory, &addresses);
@@ -99,7 +93,8 @@ void peer_fill_member(const gb_engine *e, const gb_peer *peer, const gb_member *
 void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change)
 {
     gb_member member;
-    peer_fill_member(e, peer, NULL, &member);
+    peer_fill_member(e, peer, &member);
+    peer_mark_changed(e, peer);
     engine_look_at_calls(e);
     gb_catalog_mark(e, peer->slot, change == GB_CHANGE_FORGOTTEN);
     if (change == GB_CHANGE_FORGOTTEN) {
@@ -131,7 +126,6 @@ void peer_proved_diallable(gb_engine *e, gb_peer *peer, const gb_link *link)
     if (peer->answered_at == 0 || link->purpose != PURPOSE_PROBE) {
         uint8_t place = peer_dialled_address(e, peer, link);
         peer->answered_at = (place != 0 ? place : peer->answered_at) & 15u;
-        peer->is_address_listed = false;
     }
     bool is_changed =
         !peer->is_diallable || shown != peer_preferred_address(peer, peer->address_count);
@@ -145,6 +139,7 @@ void peer_put_status(gb_engine *e, gb_peer *peer, uint8_t status)
 {
     e->members.member_counts[peer->status] -= peer->is_announced;
     peer->status = status & 3u;
+    peer_mark_changed(e, peer);
     e->members.member_counts[peer->status] += peer->is_announced;
 }
 

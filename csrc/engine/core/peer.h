@@ -53,7 +53,6 @@ typedef struct gb_peer {
     uint16_t news_ms;            /* when its parent link brought the last; tree.h's short clock */
     uint8_t dial_failures : 6;
     bool is_dial_delayed : 1;   /* plan_dial must not delay the next dial (again) */
-    bool is_address_listed : 1; /* unchanged since gb_engine_mark_listed */
     uint8_t record_flags : 3;   /* GB_NODE_RECORD_… */
     bool is_behind_nat : 1;     /* it publishes the fact ENGINE_NAT_GROUP */
     uint8_t answered_at : 4;    /* 1 + the index of the address at which this generation answered */
@@ -105,9 +104,13 @@ static inline bool incarnation_is_credible(uint64_t known, uint64_t incarnation)
 void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change);
 /* A WELCOME of this generation came on `link`, which this node dialled directly. */
 void peer_proved_diallable(gb_engine *e, gb_peer *peer, const gb_link *link);
-/* `listed` is NULL, or an earlier result whose name and address still hold. */
-void peer_fill_member(const gb_engine *e, const gb_peer *peer, const gb_member *listed,
-                      gb_member *out);
+void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out);
+/* Each change of what peer_fill_member reads needs this or peer_notify, or the node's published
+ * list keeps the old state. */
+static inline void peer_mark_changed(gb_engine *e, const gb_peer *peer)
+{
+    gb_slot_set_add(&e->members.unlisted, peer->slot);
+}
 /* The age of a departure travels with the name (gb_index_entry.departed), so that all forget at the
  * same time, whenever they learned of it. */
 uint64_t peer_departed(const gb_engine *e, const gb_peer *peer);

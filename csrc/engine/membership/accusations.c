@@ -32,6 +32,7 @@ static bool accusation_stands(const gb_peer *peer, const gb_record *record,
 /* Somebody began or ceased to accuse it, or its life or incarnation is another. */
 static void accusers_counted(gb_engine *e, gb_peer *peer, bool was_accused)
 {
+    peer_mark_changed(e, peer);
     if (was_accused && peer->accuser_count == 0 && peer_is_live(peer)) {
         peer->departed_at = GB_NO_TIME;
     }

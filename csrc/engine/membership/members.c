@@ -39,7 +39,6 @@ static void peer_begin_life(gb_engine *e, gb_peer *peer, uint64_t generation)
     peer->is_passed_over = false;
     peer->is_diallable = false;
     peer->answered_at = 0;
-    peer->is_address_listed = false;
     peer->is_link_lost = false;
     peer->is_behind_nat = false;
     peer->is_forget_requested = false;

@@ -66,6 +66,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
                            (GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_TAKES_CALLS)) != 0;
     bool is_restart = peer->is_announced && !peer->has_record;
     peer->has_record = true;
+    peer_mark_changed(e, peer);
     peer_has_returned(e, peer);
     e->join.has_met_member = true;
     peer->instance = record.instance;
@@ -108,6 +109,7 @@ static void on_nat_fact(gb_engine *e, gb_peer *peer, const gb_record *after)
     bool was_behind_nat = peer->is_behind_nat;
     peer->is_behind_nat = after != NULL && !gb_record_is_tombstone(after);
     e->nat.has_seen_nat = true;
+    peer_mark_changed(e, peer);
     engine_look_at_nat(e);
     if (peer->is_announced && peer_is_live(peer) && was_behind_nat != peer->is_behind_nat) {
         peer_notify(e, peer, GB_CHANGE_UPDATED);
@@ -127,6 +129,7 @@ static bool reports_tags_of(const gb_engine *e, const gb_peer *peer, const gb_ev
 static void on_tag(gb_engine *e, gb_peer *peer)
 {
     peer->may_have_tags = true;
+    peer_mark_changed(e, peer);
     if (!peer->has_record && !peer_is_self(e, peer)) {
         return; /* the member is reported when its record comes, which has its address */
     }

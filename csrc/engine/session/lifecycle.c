@@ -132,6 +132,7 @@ static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
     link->peer = NULL;
     if (peer->link == link) {
         peer->link = sibling;
+        peer_mark_changed(e, peer);
     }
     if (sibling != NULL) {
         /* If the one that was to stay has gone, those that remain settle it anew. */
@@ -269,6 +270,7 @@ void link_pong(gb_engine *e, gb_link *link, uint32_t request_id)
     if (link->duplicate_ping != 0 && request_id == link->duplicate_ping) {
         link->duplicate_ping = 0;
         link->peer->link = link;
+        peer_mark_changed(e, link->peer);
         engine_look_at_nat(e);
         ENGINE_EACH_LINK(e, other)
         {
@@ -337,6 +339,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     }
     if (old == NULL) {
         peer->link = link;
+        peer_mark_changed(e, peer);
         stalls_link_opened(e, peer);
         if (e->has_detector) {
             gb_event event = event_make(e, GB_EVENT_LINK_OPENED);

@@ -90,6 +90,10 @@ int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *st
 
 void gb_check_own_addresses(gb_problems *problems, const gb_network_status *status,
                             uint32_t own_type, uint32_t cluster_type);
+/* At most PUBLIC. UNDEFINED if the member is not checked. */
+uint32_t gb_member_network_type(const gb_member *member);
+/* Whether gb_check_member_addresses would find any among members with these types. */
+bool gb_has_misfit_members(const uint32_t *counts_by_type, uint32_t type);
 void gb_check_member_addresses(gb_problems *problems, const gb_member *members, uint32_t count,
                                uint32_t type);
 /* Describes how the advertised addresses contradict `type`. Returns false if they fit. */

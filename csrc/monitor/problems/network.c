@@ -150,8 +150,7 @@ static void copy_host(const gb_member *member, char out[GB_HOST_SIZE_MAX + 1])
     out[size] = '\0';
 }
 
-/* UNDEFINED if the member is not checked. */
-static uint32_t type_of_member(const gb_member *member)
+uint32_t gb_member_network_type(const gb_member *member)
 {
     if ((member->flags & GB_MEMBER_IS_SELF) != 0 || member->status >= GB_STATUS_DEAD) {
         return GB_BRIDGE_NETWORK_UNDEFINED;
@@ -168,13 +167,23 @@ static uint32_t type_of_member(const gb_member *member)
                                                       : GB_BRIDGE_NETWORK_PRIVATE;
 }
 
+bool gb_has_misfit_members(const uint32_t *counts_by_type, uint32_t type)
+{
+    for (uint32_t other = GB_BRIDGE_NETWORK_LOCAL; restricts_addresses(other); other++) {
+        if (other != type && counts_by_type[other] > 0) {
+            return restricts_addresses(type);
+        }
+    }
+    return false;
+}
+
 void gb_check_member_addresses(gb_problems *problems, const gb_member *members, uint32_t count,
                                uint32_t type)
 {
     const gb_member *first = NULL; /* by name, so that all nodes name the same member */
     uint32_t misfit_count = 0;
     for (uint32_t i = 0; i < count && restricts_addresses(type); i++) {
-        uint32_t found = type_of_member(&members[i]);
+        uint32_t found = gb_member_network_type(&members[i]);
         if (found != GB_BRIDGE_NETWORK_UNDEFINED && found != type) {
             misfit_count++;
             if (first == NULL || gb_slice_compare(members[i].name, first->name) < 0) {
@@ -198,6 +207,6 @@ void gb_check_member_addresses(gb_problems *problems, const gb_member *members, 
     (void)snprintf(detail, sizeof detail,
                    "the network type is %s, but member %.*s at %s advertises a %s address%s",
                    type_names[type], (int)first->name.len, (const char *)first->name.base, address,
-                   address_words[type_of_member(first)], others);
+                   address_words[gb_member_network_type(first)], others);
     gb_problems_observe(problems, GB_PROBLEM_NETWORK_TYPE_MISMATCH, "members", detail);
 }

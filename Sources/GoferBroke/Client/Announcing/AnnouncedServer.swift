@@ -122,9 +122,8 @@ private struct Announcer: Service {
     /// Nil if the node is away.
     private func expectedHost() async -> String? {
         if let address = self.definition.address, !address.isEmpty { return address }
-        var members = (self.discovery as? any ClusterNode)?.members
-        if let client = self.discovery as? GossipClient { members = try? await client.members() }
-        return members?.first(where: \.isSelf)?.address?.host
+        if let node = self.discovery as? any ClusterNode { return node.member(named: node.name)?.address?.host }
+        return try? await (self.discovery as? GossipClient)?.ownMember()?.address?.host
     }
 
     private func warnOfWait(_ outcome: LocalServer.Outcome) {

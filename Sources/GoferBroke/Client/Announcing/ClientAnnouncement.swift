@@ -123,7 +123,7 @@ final class ClientAnnouncement: AnnouncementBackend {
     }
 
     func nodeHost() async throws(GoferBrokeError) -> String? {
-        try await self.client.members().first(where: \.isSelf)?.address?.host
+        try await self.client.ownMember()?.address?.host
     }
 
     fileprivate func note(_ health: ServiceInstance.Health, output: String) throws(GoferBrokeError) {

@@ -53,7 +53,7 @@ private struct NodeAnnouncement: AnnouncementBackend {
     }
 
     func nodeHost() -> String? {
-        self.node.members.first(where: \.isSelf)?.address?.host
+        self.node.member(named: self.node.name)?.address?.host
     }
 
     private func endOnce() async {

@@ -18,7 +18,14 @@ extension Requests {
         package static let traits: ClientTraits = [.readOnly]
         package var need: ClientNeed { .nothing }
 
-        package enum CodingKeys: ClientFields {}
+        package var node: String?
+        package var isOnlySelf: Bool?
+
+        package enum CodingKeys: String, ClientFields {
+            case node
+            case isOnlySelf = "only_self"
+        }
+
         package init() {}
     }
 

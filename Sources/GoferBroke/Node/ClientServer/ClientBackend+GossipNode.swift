@@ -11,6 +11,12 @@ extension GossipNode: ClientBackend {
         return MembersAnswer(cluster: self.cluster, selfName: self.name, isJoined: isJoined, members: self.members)
     }
 
+    package func clientMember(node: String?) -> MembersAnswer {
+        let isJoined = self.isJoined
+        let members = self.member(named: node ?? self.name).map { [$0] } ?? []
+        return MembersAnswer(cluster: self.cluster, selfName: self.name, isJoined: isJoined, members: members)
+    }
+
     package func clientValue(node: String?, group: DeltaLabel, key: DeltaLabel) throws(ClientFailure) -> DeltaAnswer {
         try self.handle.clientValue(node: node, group: group, key: key)
     }

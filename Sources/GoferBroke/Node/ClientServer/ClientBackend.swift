@@ -8,6 +8,8 @@ package typealias ClientItems = @Sendable () async throws(ClientFailure) -> Clie
 package protocol ClientBackend: AnyObject, Sendable {
     /// Who is in the cluster.
     func clientMembers() -> MembersAnswer
+    /// The same with at most one member; `node` nil means this node.
+    func clientMember(node: String?) -> MembersAnswer
     /// One value; `node` nil means this node.
     func clientValue(node: String?, group: DeltaLabel, key: DeltaLabel) throws(ClientFailure) -> DeltaAnswer
     /// Sets an own value, and answers as it stands then.

@@ -166,8 +166,7 @@ package struct ClientMessaging: Sendable {
     /// An unknown name is refused, so that a typing mistake does not silently select fewer members.
     private static func filter(of message: some MulticastRequest, on node: GossipNode) throws(ClientFailure) -> MemberFilter {
         guard let nodes = message.nodes else { return MemberFilter(tags: message.tags ?? [:]) }
-        let known = Set(node.members.map(\.name))
-        if let name = nodes.first(where: { !known.contains($0) }) { throw GossipNode.unknown(name) }
+        if let name = nodes.first(where: { node.handle.member(named: $0) == nil }) { throw GossipNode.unknown(name) }
         return MemberFilter(names: Set(nodes), tags: message.tags ?? [:])
     }
 

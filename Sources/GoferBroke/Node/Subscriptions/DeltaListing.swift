@@ -99,8 +99,7 @@ struct ListCursor: Sendable {
     }
 
     private mutating func refreshStatuses() {
-        let statuses = Dictionary(self.handle.members().map { (NodeName($0.name), $0.status) }) { first, _ in first }
-        self.owners = self.owners.map { ($0.name, statuses[NodeName($0.name)] ?? $0.status) }
+        self.owners = self.owners.map { [handle = self.handle] in ($0.name, handle.member(named: $0.name)?.status ?? $0.status) }
     }
 
     private mutating func readPage() throws(GoferBrokeError) {
@@ -130,13 +129,10 @@ struct ListCursor: Sendable {
     }
 
     private func readOwners(isFirstPage: Bool) throws(GoferBrokeError) -> [(name: String, status: Member.Status)] {
-        var members = self.handle.members()
+        let members = self.owner.map { self.handle.member(named: $0).map { [$0] } ?? [] } ?? self.handle.members()
         guard self.handle.isOpen else { throw .closed("list values") }
-        if let owner {
-            members.removeAll { NodeName($0.name) != NodeName(owner) }
-            if members.isEmpty, isFirstPage {
-                throw GoferBrokeError(code: .unknownNode, operation: "list values", reason: "no member is named \(owner.clientQuoted)")
-            }
+        if let owner, members.isEmpty, isFirstPage {
+            throw GoferBrokeError(code: .unknownNode, operation: "list values", reason: "no member is named \(owner.clientQuoted)")
         }
         return members.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }.map { ($0.name, $0.status) }
     }

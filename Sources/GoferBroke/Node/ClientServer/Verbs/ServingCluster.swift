@@ -15,7 +15,9 @@ extension Requests.Capabilities: ServedRequest {
 
 extension Requests.Members: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
-        .answer(context.access.visiblePart(of: try context.backend().clientMembers()))
+        let backend = try context.backend()
+        let isOne = self.node != nil || self.isOnlySelf == true || !context.access.seesCluster
+        return .answer(context.access.visiblePart(of: isOne ? backend.clientMember(node: self.node) : backend.clientMembers()))
     }
 }
 

@@ -1,38 +1,62 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* test_member_snapshot.c: a snapshot that is built from the former one equals a fresh one. */
-#include "runtime/handoff/member_snapshot.h"
+/* test_member_list.c: a list that is built from the former one equals a fresh one. */
+#include "runtime/handoff/member_list.h"
 
+#include "runtime/handoff/member_snapshot.h"
 #include "unit/engine/world.h"
 
 #include <stdio.h>
+#include <string.h>
 
 typedef struct scene {
     world *w;
-    gb_members *members; /* the latest snapshot of node 0 */
+    gb_member_list *members; /* the latest snapshot of node 0 */
 } scene;
+
+static uint32_t status_of(const gb_member *member)
+{
+    return member->status;
+}
+
+static void expect_same(gb_test *t, const gb_member_list *list, const gb_members *fresh)
+{
+    uint32_t cursor = 0;
+    uint32_t counts[GB_MEMBER_CLASS_COUNT] = {0};
+    for (uint32_t i = 0; i < fresh->count; i++) {
+        const gb_member *expected = &fresh->members[i];
+        const gb_member *actual = gb_member_list_find(list, expected->name);
+        expect_true(actual != NULL && gb_slice_equal(actual->host, expected->host));
+        expect_uint(actual->port, expected->port);
+        expect_uint(actual->flags, expected->flags);
+        expect_uint(actual->status, expected->status);
+        expect_uint(actual->generation, expected->generation);
+        expect_uint(actual->incarnation, expected->incarnation);
+        expect_uint(actual->accusers, expected->accusers);
+        counts[expected->status]++;
+        const gb_member *next = gb_member_list_next(list, &cursor);
+        expect_true(next != NULL && gb_member_list_find(list, next->name) == next);
+    }
+    expect_true(gb_member_list_next(list, &cursor) == NULL);
+    expect_uint(list->alive_count, counts[GB_STATUS_ALIVE]);
+    expect_true(memcmp(list->class_counts, counts, sizeof counts) == 0);
+}
 
 static void take_snapshot(scene *s)
 {
     gb_test *t = s->w->test;
     gb_engine *engine = s->w->nodes[0].engine;
-    gb_members *former = s->members;
+    gb_member_list *former = s->members;
     gb_members *fresh;
-    expect_ok(gb_members_open(t->allocator, engine, former, &s->members));
-    expect_ok(gb_members_open(t->allocator, engine, NULL, &fresh));
-    gb_engine_mark_listed(engine);
-    gb_members_release(t->allocator, former);
-    expect_uint(s->members->count, fresh->count);
-    for (uint32_t i = 0; i < fresh->count; i++) {
-        const gb_member *actual = &s->members->members[i];
-        const gb_member *expected = &fresh->members[i];
-        expect_true(gb_slice_equal(actual->name, expected->name));
-        expect_true(gb_slice_equal(actual->host, expected->host));
-        expect_uint(actual->port, expected->port);
-        expect_uint(actual->flags, expected->flags);
-        expect_uint(actual->status, expected->status);
-        expect_uint(actual->generation, expected->generation);
-    }
+    expect_ok(gb_member_list_open(t->allocator, engine, former, status_of, &s->members));
+    expect_ok(gb_members_open_sorted(t->allocator, engine, &fresh));
+    gb_member_list_release(t->allocator, former);
+    expect_same(t, s->members, fresh);
     gb_members_release(t->allocator, fresh);
+}
+
+static const gb_member *listed(const scene *s, uint32_t index)
+{
+    return gb_member_list_find(s->members, gb_slice_from_str(s->w->nodes[index].name));
 }
 
 /* Takes a snapshot after each step, which is shorter than the latency of a message. */
@@ -46,7 +70,7 @@ static void follow(scene *s)
     take_snapshot(s);
 }
 
-/* Nodes 0 to 2 run, and each has its index as its position in the snapshot. */
+/* Nodes 0 to 2 run. */
 static scene scene_open(gb_test *t)
 {
     scene s = {.w = world_open(t, &(world_options){.node_count = 4, .has_detector = true})};
@@ -59,11 +83,11 @@ static scene scene_open(gb_test *t)
 
 static void scene_close(scene *s)
 {
-    gb_members_release(s->w->allocator, s->members);
+    gb_member_list_release(s->w->allocator, s->members);
     world_close(s->w);
 }
 
-GB_TEST(member_snapshot, follows_an_address_change)
+GB_TEST(member_list, follows_an_address_change)
 {
     scene s = scene_open(t);
     gb_address address = {GB_SCOPE_PUBLIC, gb_slice_from_str("moved"), 7001};
@@ -71,24 +95,24 @@ GB_TEST(member_snapshot, follows_an_address_change)
         expect_ok(gb_engine_advertise(s.w->nodes[i].engine, s.w->now, &address, 1));
         world_flush(s.w, i);
         follow(&s);
-        expect_true(gb_slice_equal(s.members->members[i].host, address.host));
+        expect_true(gb_slice_equal(listed(&s, i)->host, address.host));
     }
     scene_close(&s);
 }
 
-GB_TEST(member_snapshot, follows_a_restart_at_another_address)
+GB_TEST(member_list, follows_a_restart_at_another_address)
 {
     scene s = scene_open(t);
     world_kill(s.w, 1);
     (void)snprintf(s.w->nodes[1].host, sizeof s.w->nodes[1].host, "moved");
     world_start(s.w, 1, 0);
     follow(&s);
-    expect_uint(s.members->members[1].generation, 2);
-    expect_true(gb_slice_equal(s.members->members[1].host, gb_slice_from_str("moved")));
+    expect_uint(listed(&s, 1)->generation, 2);
+    expect_true(gb_slice_equal(listed(&s, 1)->host, gb_slice_from_str("moved")));
     scene_close(&s);
 }
 
-GB_TEST(member_snapshot, follows_the_reuse_of_a_slot)
+GB_TEST(member_list, follows_the_reuse_of_a_slot)
 {
     for (int sees_empty_slot = 0; sees_empty_slot < 2; sees_empty_slot++) {
         scene s = scene_open(t);
@@ -103,7 +127,7 @@ GB_TEST(member_snapshot, follows_the_reuse_of_a_slot)
         world_run(w, 5 * WORLD_S);
         if (sees_empty_slot) {
             take_snapshot(&s);
-            expect_uint(s.members->count, 2);
+            expect_true(listed(&s, 1) == NULL);
         }
         world_start(w, 3, 0);
         world_run(w, WORLD_S);
