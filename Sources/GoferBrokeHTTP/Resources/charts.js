@@ -85,19 +85,26 @@ export function renderGraph() {
   const radius = isSmall ? 116 : 104;
   places = new Map(members.map(({ name, status }, index) => {
     const angle = (2 * Math.PI * index) / members.length;
-    return [name, { name, status, x: +(radius * Math.sin(angle)).toFixed(1), y: +(-radius * Math.cos(angle)).toFixed(1) }];
+    return [name, { name, status, index, x: +(radius * Math.sin(angle)).toFixed(1), y: +(-radius * Math.cos(angle)).toFixed(1) }];
   }));
   // In a large ring, links bend inwards so that those between neighbours stay visible.
   const bend = isSmall ? 0.5 : 0.2;
   const edge = (a, b) => `M${a.x},${a.y}Q${((a.x + b.x) * bend).toFixed(1)},${((a.y + b.y) * bend).toFixed(1)} ${b.x},${b.y}`;
   const edges = new Set();
-  forEachLink((name, link) => edges.add(edge(...[name, link.peer].sort().map((end) => places.get(end)))));
+  const ring = [...places.values()];
+  forEachLink((name, link) => {
+    const [a, b] = [places.get(name).index, places.get(link.peer).index];
+    edges.add(Math.min(a, b) * ring.length + Math.max(a, b));
+  });
   // More lines than this only make a grey disc.
   const step = Math.ceil(edges.size / 600);
-  const background = [...edges].filter((_, index) => index % step === 0);
+  const background = [...edges].filter((_, index) => index % step === 0)
+    .map((pair) => edge(ring[Math.floor(pair / ring.length)], ring[pair % ring.length]));
+  // More dots than this only cover each other.
+  const dotStep = Math.ceil(ring.length / 600);
   const centre = places.get(cluster.selected);
   const links = linksOf(cluster.selected);
-  const failing = [...places.values()].filter((p) => p.status === "dead" || p.status === "suspect");
+  const failing = ring.filter((p) => p.status === "dead" || p.status === "suspect");
   const marked = new Set([centre, ...[...links.keys()].map((name) => places.get(name)), ...failing].filter(Boolean));
   const size = Math.max(1, Math.min(7, 240 / members.length));
   const dot = (p, r) => svg("circle", { cx: p.x, cy: p.y, r, class: p.status });
@@ -105,7 +112,7 @@ export function renderGraph() {
     svg("path", { d: background.join(""), opacity: isSmall ? 0.35 : 0.22, "stroke-width": background.length > 100 ? 0.4 : 1 }),
     svg("g", {}, [...links].map(([peer, link]) =>
       svg("path", { class: link.kind === "relayed" ? "chosen indirect" : "chosen", d: edge(centre, places.get(peer)) }))),
-    svg("g", {}, [...places.values()].filter((p) => !marked.has(p)).map((p) => dot(p, size))),
+    svg("g", {}, ring.filter((p) => !marked.has(p) && p.index % dotStep === 0).map((p) => dot(p, size))),
     svg("g", {}, [...marked].map((p) => dot(p, Math.max(size, 3.5)))),
     centre && svg("circle", { class: "halo", cx: centre.x, cy: centre.y, r: Math.max(size, 3.5) + 3 }),
     svg("g", {}, isSmall ? directLabels(centre, links) : sideLabels([...marked], links, radius)));

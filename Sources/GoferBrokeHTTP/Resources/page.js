@@ -70,7 +70,9 @@ async function poll(signal) {
 
 async function survey(signal) {
   const answers = new Map();
-  for await (const [answer] of stream("survey", { timeout_ms: 4000 }, within(30000, signal))) answers.set(answer.node, answer);
+  // The node reads a few kilobytes from each member.
+  const timeout = Math.max(4000, 2 * cluster.members.size);
+  for await (const [answer] of stream("survey", { timeout_ms: timeout }, within(7.5 * timeout, signal))) answers.set(answer.node, answer);
   applySurvey(answers);
   update();
   const { entries } = await get("config_show", {}, signal);

@@ -91,7 +91,8 @@ const pageOfMembers = pager("member", 15, () => renderMembers(problems()));
 function renderMembers(found) {
   const troubles = (name) => found.filter((p) => p.names.has(name) && !isStatus(p));
   const rank = (m) => (m.status === "dead" ? 0 : m.status === "suspect" ? 1 : troubles(m.name).length ? 2 : isLive(m) ? 3 : 4);
-  const sorted = [...cluster.members.values()].sort((a, b) => rank(a) - rank(b) || byName(a.name, b.name));
+  const ranks = new Map([...cluster.members.values()].map((m) => [m, rank(m)]));
+  const sorted = [...ranks.keys()].sort((a, b) => ranks.get(a) - ranks.get(b) || byName(a.name, b.name));
   const textOf = (m) => [
     m.name, m.status, m.address, m.reachability, versionOf(m.name), ...tagsOf(m).map((t) => t.join("=")), ...troubles(m.name).map((p) => p.code),
   ].join(" ");
