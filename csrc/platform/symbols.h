@@ -388,9 +388,6 @@
 #define tunnels_consume gb_internal_tunnels_consume
 #define tunnels_flush gb_internal_tunnels_flush
 #define verdict_is_current gb_internal_verdict_is_current
-#define zone_tree_choose_backups gb_internal_zone_tree_choose_backups
-#define zone_tree_free gb_internal_zone_tree_free
-#define zone_tree_search gb_internal_zone_tree_search
 #define zones_note_tag gb_internal_zones_note_tag
 #define zones_want_neighbours gb_internal_zones_want_neighbours
 #define zones_work gb_internal_zones_work

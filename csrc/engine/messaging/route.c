@@ -2,7 +2,7 @@
 #include "engine/messaging/route.h"
 
 #include "engine/overlay/rings.h"
-#include "engine/overlay/zone_tree.h"
+#include "engine/overlay/origin_tree.h"
 #include "engine/overlay/zones.h"
 #include "platform/alloc.h"
 
@@ -36,13 +36,17 @@ static void reach(search *s, uint16_t from, uint16_t to)
 static void follow_zones(search *s)
 {
     gb_engine *e = s->engine;
-    gb_zone_tree tree;
-    if (!zone_tree_search(e, e->self->slot, &tree)) {
+    gb_tree_graph graph;
+    if (!gb_origin_tree_graph(e, &graph)) {
         return;
     }
-    for (uint32_t i = 1; i < tree.count; i++) {
-        uint16_t to = tree.order[i];
-        uint16_t from = tree.places[to].parent;
+    gb_origin_tree *tree = gb_origin_tree_open(e->allocator, &graph, e->self->slot);
+    if (tree == NULL) {
+        return;
+    }
+    for (uint16_t to = gb_origin_tree_next(tree, (uint16_t)e->self->slot); to != RING_NONE;
+         to = gb_origin_tree_next(tree, to)) {
+        uint16_t from = gb_origin_tree_parent(tree, to);
         bool is_usable = from == e->self->slot ? link_takes_calls(peer_at(e, to)->link)
                                                : s->route->places[from].parent != ROUTE_NONE &&
                                                      peer_at(e, from)->status == GB_STATUS_ALIVE;
@@ -50,7 +54,7 @@ static void follow_zones(search *s)
             reach(s, from, to);
         }
     }
-    zone_tree_free(e, &tree);
+    gb_origin_tree_close(tree);
 }
 
 /* Breadth first, from the members that this node is linked to. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* route.h: a shortest-path tree over the links that the rings imply. Every node knows every member,
  * so the caller can compute the whole tree, and relays need not agree about the membership.
- * With zones, the route follows overlay/zone_tree.h, and shortest paths reach what that misses. */
+ * With zones, the route follows overlay/origin_tree.h, and shortest paths reach what that misses.
+ */
 #ifndef GB_ENGINE_MESSAGING_ROUTE_H
 #define GB_ENGINE_MESSAGING_ROUTE_H
 

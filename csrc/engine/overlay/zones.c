@@ -117,18 +117,18 @@ static bool link_ring(const gb_engine *e, gb_zones *zones, zone_entry *entries, 
         }
     }
     qsort(entries, count, sizeof *entries, compare_entries);
-    bool has_pair = false;
+    zones->zone_count = 0;
     for (uint32_t i = 0, first = 0; i < count; i++) {
         bool is_last = i + 1 == count || entries[i + 1].zone != entries[i].zone;
         uint16_t slot = entries[i].slot;
         uint16_t successor = entries[is_last ? first : i + 1].slot;
-        zones->members[slot].zone = (uint16_t)first;
+        zones->members[slot].zone = (uint16_t)zones->zone_count;
         zones->members[slot].neighbours[(size_t)2 * ring] = successor;
         zones->members[successor].neighbours[(size_t)2 * ring + 1] = slot;
-        has_pair = has_pair || !is_last;
+        zones->zone_count += is_last ? 1 : 0;
         first = is_last ? i + 1 : first;
     }
-    return has_pair;
+    return zones->zone_count < count;
 }
 
 /* NULL if every member is alone in its zone, because every link is a crossing then. */

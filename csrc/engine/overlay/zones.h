@@ -13,7 +13,7 @@
 #define ZONE_DEGREE ((size_t)2 * ZONE_RING_COUNT)
 
 typedef struct gb_zone_member {
-    uint16_t zone; /* equal for the members of one zone; RING_NONE: not on the rings */
+    uint16_t zone;                    /* less than `zone_count`; RING_NONE: not on the rings */
     uint16_t neighbours[ZONE_DEGREE]; /* the successor and the predecessor on each ring */
 } gb_zone_member;
 
@@ -21,6 +21,7 @@ typedef struct gb_zone_member {
 typedef struct gb_zones {
     uint16_t added[ZONE_DEGREE]; /* the members that only the zone's rings make this node's
                                     neighbours, or RING_NONE */
+    uint32_t zone_count;
     uint32_t slot_count;
     gb_zone_member members[]; /* by slot */
 } gb_zones;

@@ -7,18 +7,17 @@
  * leaf, and tree links carry updates in both directions, so these links reach every node after any
  * single link or relay has failed. All other links between neighbours are quiet.
  *
- * With zones, overlay/zone_tree.c computes the tree instead. The first copy of an update often
- * comes over a needless crossing, so PRUNE leaves that tree's links alone, and a GRAFT lasts only
- * as long as the fault of the node that sent it. */
+ * overlay/origin_tree.c computes the tree. With zones, the first copy of an update often comes over
+ * a needless crossing. So PRUNE leaves the tree's links alone then, and a GRAFT lasts only as long
+ * as the fault of the node that sent it. */
 #include "engine/replication/ring_tree.h"
 
 #include "codec/hello.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
 #include "engine/overlay/rings.h"
-#include "engine/overlay/zone_tree.h"
+#include "engine/overlay/origin_tree.h"
 #include "engine/overlay/zones.h"
-#include "platform/alloc.h"
 #include "platform/list.h"
 
 /* A node announces on all links for this long after a fault or a change of members. It exceeds
@@ -27,100 +26,48 @@
 /* In a smaller mesh, backups would need at least as many I-HAVEs as all links together. */
 #define MEMBERS_MIN 5u
 
-/* A member's place in one origin's tree. */
-typedef struct tree_place {
-    uint16_t parent; /* RING_NONE: not in the tree; the origin is its own parent */
-    uint16_t branch; /* the child of the origin that it descends from */
-    uint16_t queued; /* the search's queue, which is indexed by position and not by slot */
-    bool is_relay;
-} tree_place;
-
-static const uint16_t *neighbours_of(const gb_engine *e, uint16_t slot)
-{
-    return &e->rings.neighbours[slot * RING_DEGREE];
-}
-
-/* Breadth first, in the order of the rings. That order does not depend on a node's own slots.
- * No path leads through `avoided`, which may be RING_NONE. */
-static void search(const gb_engine *e, uint16_t origin, uint16_t avoided, tree_place *places)
-{
-    uint32_t slots = e->rings.neighbour_slots;
-    for (uint32_t slot = 0; slot < slots; slot++) {
-        bool is_child = e->rings.is_mesh && neighbours_of(e, (uint16_t)slot)[0] != RING_NONE;
-        places[slot] =
-            (tree_place){.parent = is_child ? origin : RING_NONE, .branch = (uint16_t)slot};
-    }
-    places[origin].parent = origin;
-    places[origin].is_relay = true;
-    places[0].queued = origin;
-    for (uint32_t next = 0, count = 1; next < count; next++) {
-        uint16_t from = places[next].queued;
-        for (size_t i = 0; i < RING_DEGREE; i++) {
-            uint16_t to = neighbours_of(e, from)[i];
-            if (places[to].parent == RING_NONE && to != avoided) {
-                places[to].parent = from;
-                places[to].branch = from == origin ? to : places[from].branch;
-                places[from].is_relay = true;
-                places[count++].queued = to;
-            }
-        }
-    }
-}
-
-/* Whether this node announces to `leaf`. The first suitable neighbour does, which is the same one
- * for most origins, so that their announcements share frames. If none is suitable, all do. */
-static bool is_backup_of(const gb_engine *e, const tree_place *places, uint16_t leaf)
-{
-    for (size_t i = 0; i < RING_DEGREE; i++) {
-        uint16_t other = neighbours_of(e, leaf)[i];
-        if (other != places[leaf].parent && places[other].branch != places[leaf].branch) {
-            return other == e->self->slot;
-        }
-    }
-    return true;
-}
-
-static bool is_on_table(const gb_engine *e, uint32_t slot)
-{
-    return slot < e->rings.neighbour_slots && neighbours_of(e, (uint16_t)slot)[0] != RING_NONE;
-}
-
-static bool needs_plan(const gb_link *link, uint32_t slot)
-{
-    return link_is_member(link) && know_plan_of(link, slot) == PLAN_NONE && link->peer->is_wanted;
-}
-
-/* NULL if the members have just changed, if the origin is not a live member, or without memory. The
- * caller frees the result. */
-static tree_place *compute_tree(gb_engine *e, uint32_t origin, uint16_t avoided)
-{
-    if (e->rings.is_ring_dirty || !ring_update_neighbours(e) || !is_on_table(e, origin)) {
-        return NULL;
-    }
-    tree_place *places = gb_alloc_array(e->allocator, e->rings.neighbour_slots, sizeof *places);
-    if (places != NULL) {
-        search(e, (uint16_t)origin, avoided, places);
-    }
-    return places;
-}
-
 uint16_t gb_ring_next_hop(gb_engine *e, uint16_t goal, uint16_t avoided)
 {
-    tree_place *places = compute_tree(e, goal, avoided);
-    uint16_t next = places == NULL ? RING_NONE : places[e->self->slot].parent;
-    gb_free(e->allocator, places);
+    gb_tree_graph graph;
+    if (!gb_origin_tree_graph(e, &graph)) {
+        return RING_NONE;
+    }
+    graph.zones = NULL;
+    graph.avoided = avoided;
+    gb_origin_tree *tree = gb_origin_tree_open(e->allocator, &graph, goal);
+    uint16_t next = tree == NULL ? RING_NONE : gb_origin_tree_parent(tree, (uint16_t)e->self->slot);
+    gb_origin_tree_close(tree);
     return next;
 }
 
-static gb_plan lazy_plan(const gb_link *link, bool is_backup)
+static gb_origin_tree *open_tree(gb_engine *e, uint32_t origin)
 {
-    return is_backup || (link->features & GB_FEATURE_QUIET_LINKS) == 0 ? PLAN_PLAIN : PLAN_QUIET;
+    gb_tree_graph graph;
+    return gb_origin_tree_graph(e, &graph) ? gb_origin_tree_open(e->allocator, &graph, origin)
+                                           : NULL;
 }
 
-/* Links outside the rings are planned too, because the origin would push on them. */
-static void plan_with_zones(gb_engine *e, uint32_t slot)
+static void plan_link(gb_engine *e, gb_origin_tree *tree, gb_link *link, uint32_t origin)
 {
-    gb_zone_tree tree = {0};
+    uint16_t self = (uint16_t)e->self->slot;
+    uint16_t peer = link->peer->slot;
+    uint16_t peer_parent = gb_origin_tree_parent(tree, peer);
+    if (peer_parent == RING_NONE) {
+        return;
+    }
+    if (peer_parent == self || gb_origin_tree_parent(tree, self) == peer) {
+        know_plan(e, link, origin, false, e->rings.zones != NULL ? PLAN_FIXED : PLAN_PLAIN);
+        return;
+    }
+    bool is_quiet = (link->features & GB_FEATURE_QUIET_LINKS) != 0 &&
+                    !gb_origin_tree_is_backup(tree, self, peer);
+    know_plan(e, link, origin, true, is_quiet ? PLAN_QUIET : PLAN_PLAIN);
+}
+
+void ring_tree_plan(gb_engine *e, uint32_t slot)
+{
+    bool has_zones = e->rings.zones != NULL;
+    gb_origin_tree *tree = NULL;
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
@@ -128,58 +75,22 @@ static void plan_with_zones(gb_engine *e, uint32_t slot)
             continue;
         }
         if (!link->peer->is_wanted) {
-            know_plan(e, link, slot, true, PLAN_PLAIN);
-            continue;
-        }
-        if (tree.places == NULL) {
-            if (!zone_tree_search(e, slot, &tree)) {
-                return;
+            if (has_zones) {
+                know_plan(e, link, slot, true, PLAN_PLAIN); /* or the origin would push on it */
             }
-            zone_tree_choose_backups(e, &tree);
-        }
-        const gb_zone_place *peer = &tree.places[link->peer->slot];
-        uint32_t self = e->self->slot;
-        if (peer->parent == self || tree.places[self].parent == link->peer->slot) {
-            know_plan(e, link, slot, false, PLAN_FIXED);
-        } else {
-            bool is_backup = !peer->is_relay && (peer->backup == self || peer->backup == RING_NONE);
-            know_plan(e, link, slot, true, lazy_plan(link, is_backup));
-        }
-    }
-    zone_tree_free(e, &tree);
-}
-
-void ring_tree_plan(gb_engine *e, uint32_t slot)
-{
-    if (e->rings.zones != NULL) {
-        plan_with_zones(e, slot);
-        return;
-    }
-    uint32_t self = e->self->slot;
-    tree_place *places = NULL;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link *link = link_of(node);
-        if (!needs_plan(link, slot)) {
             continue;
         }
-        if (slot == self) {
+        if (!has_zones && slot == e->self->slot) {
             know_plan(e, link, slot, false, PLAN_PLAIN);
             continue;
         }
-        places = places != NULL ? places : compute_tree(e, slot, RING_NONE);
-        if (places == NULL) {
+        tree = tree != NULL ? tree : open_tree(e, slot);
+        if (tree == NULL) {
             return;
         }
-        uint16_t peer = link->peer->slot;
-        if (!is_on_table(e, peer)) {
-            continue;
-        }
-        bool is_eager = places[peer].parent == self || places[self].parent == peer;
-        bool is_backup = !places[peer].is_relay && is_backup_of(e, places, peer);
-        know_plan(e, link, slot, !is_eager, is_eager ? PLAN_PLAIN : lazy_plan(link, is_backup));
+        plan_link(e, tree, link, slot);
     }
-    gb_free(e->allocator, places);
+    gb_origin_tree_close(tree);
 }
 
 void ring_tree_note_fault(gb_engine *e)
