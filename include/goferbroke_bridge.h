@@ -83,6 +83,21 @@ uint64_t gb_bridge_visit_changed(gb_node *node, gb_slice service, uint64_t since
                                  gb_changed_visitor *visit, void *user);
 void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user);
 
+/* Asks for the names of values, sorted by the bytes of group and key. */
+typedef struct gb_bridge_page {
+    gb_slice group;       /* empty: all groups */
+    gb_slice prefix;      /* of the key */
+    gb_slice after_group; /* with `after_key`, the previous page's last name; empty at first */
+    gb_slice after_key;
+    /* Returns false to end the page. It runs inside a read section, so it must not wait. */
+    bool (*visit)(void *user, gb_slice group, gb_slice key);
+    void *user;
+} gb_bridge_page;
+
+/* Neither waits for the loop. Errors: as gb_node_list. */
+gb_err gb_bridge_read_page(gb_node *node, gb_slice name, gb_lane lane, gb_bridge_page page);
+gb_err gb_bridge_read_shared_page(gb_node *node, gb_bridge_page page, bool *is_synced);
+
 /* As gb_node_check_token, but also for a scoped token. `flags` gets GB_CLIENT_…, and `scope` gets
  * the token's rules with a NUL. */
 bool gb_bridge_check_token(gb_node *node, gb_slice token, uint32_t *flags,

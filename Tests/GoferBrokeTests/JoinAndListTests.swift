@@ -63,7 +63,7 @@ struct JoinAndListTests {
                 handle: node.handle,
                 filter: ChangeFilter(group: nil, key: nil),
                 owner: nil,
-                allowance: ListAllowance(size: 0)
+                size: 0
             )
             let isCompleteInPages = try await places(DeltaListing(cursor: paged)) == expected
             #expect(isCompleteInPages)
@@ -71,6 +71,8 @@ struct JoinAndListTests {
             #expect(try await places(node.list(group: "a", owner: "n2")) == ["a z n2"])
             #expect(try await places(node.list(group: "a", key: "z")) == ["a z n1", "a z n2"])
             #expect(try await places(node.list(key: "z")) == ["a z n1", "a z n2"])
+            #expect(try await places(node.list(key: keys[1])) == ["b \(keys[1]) n1", "b \(keys[1]) n2"])
+            #expect(try await places(node.list(group: "")) == [])
             let unknown = await #expect(throws: GoferBrokeError.self) { try await places(node.list(owner: "n3")) }
             #expect(unknown?.code == .unknownNode)
             await node.shutdown()

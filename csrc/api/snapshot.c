@@ -28,7 +28,6 @@ struct gb_snapshot {
 
 typedef struct value_collector {
     gb_snapshot *snapshot;
-    gb_slice group; /* empty: all groups */
     const gb_member *owner;
     gb_err err;
 } value_collector;
@@ -56,9 +55,6 @@ static bool add_value(value_collector *collector, const gb_member *owner, gb_rec
 static bool collect_own(void *user, const gb_record *record)
 {
     value_collector *collector = user;
-    if (collector->group.len > 0 && !gb_slice_equal(gb_record_group(record), collector->group)) {
-        return true;
-    }
     /* Only the count of references is written. */
     return add_value(collector, collector->owner, gb_record_ref((gb_record *)record));
 }
@@ -77,11 +73,11 @@ static bool collect_shared(void *user, const gb_shared_value *listed)
 
 static gb_err collect_values(gb_snapshot *snapshot, gb_slice group)
 {
-    value_collector collector = {.snapshot = snapshot, .group = group};
+    value_collector collector = {.snapshot = snapshot};
     for (uint32_t at = 0; collector.err == GB_OK && (collector.owner = gb_member_list_next(
                                                          snapshot->members, &at)) != NULL;) {
-        gb_err err = gb_node_list(snapshot->node, collector.owner->name, GB_LANE_USER, collect_own,
-                                  &collector, NULL);
+        gb_err err = gb_node_list_prefix(snapshot->node, collector.owner->name, GB_LANE_USER, group,
+                                         gb_slice_make(NULL, 0), collect_own, &collector, NULL);
         /* An unknown member was forgotten meanwhile. */
         if (err != GB_OK && err != GB_EUNKNOWN_NODE) {
             return err;

@@ -7,6 +7,7 @@
 #include "node/turn.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
+#include "runtime/handoff/key_index.h"
 #include "runtime/loop/cancel.h"
 #include "state/map.h"
 
@@ -126,26 +127,59 @@ gb_err gb_node_get(gb_node *node, gb_slice name, gb_lane lane, gb_slice group, g
 /* ---- Lists
  * --------------------------------------------------------------------------------------- */
 
-/* Records of a lane, referenced: visitors run outside the read section, as slowly as they like. */
 typedef struct record_list {
     const gb_allocator *allocator;
-    gb_record **records;
+    gb_record **records; /* referenced */
     size_t count;
     size_t capacity;
     gb_err err;
-    gb_hash_map overlay; /* own changes that wait: they hide what the map has */
 } record_list;
 
-typedef struct record_key {
-    gb_slice group;
-    gb_slice key;
-} record_key;
+static bool record_list_add(void *user, const gb_record *record)
+{
+    record_list *list = user;
+    if (list->count == list->capacity) {
+        size_t capacity = list->capacity == 0 ? 64 : list->capacity * 2;
+        gb_record **records =
+            gb_realloc_array(list->allocator, list->records, capacity, sizeof(gb_record *));
+        if (records == NULL) {
+            list->err = GB_ENOMEM;
+            return false;
+        }
+        list->records = records;
+        list->capacity = capacity;
+    }
+    /* Only the reference count is written. */
+    list->records[list->count++] = gb_record_ref((gb_record *)(uintptr_t)record);
+    return true;
+}
 
-static bool record_is(void *user, const void *item, const void *key)
+static void record_list_deinit(record_list *list)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        gb_record_release(list->allocator, list->records[i]);
+    }
+    gb_free(list->allocator, list->records);
+}
+
+/* A read of a lane, merged with the own changes that have not reached it yet. */
+typedef struct lane_read {
+    gb_key_range range;
+    bool is_sorted;
+    bool (*visit)(void *user, const gb_record *record);
+    void *user;
+
+    gb_time_us now;
+    record_list waiting;
+    gb_hash_map overlay;  /* of `waiting`, which hides what the lane has */
+    size_t waiting_index; /* the next to visit */
+    bool is_stopped;
+} lane_read;
+
+static bool record_is(void *user, const void *item, const void *other)
 {
     (void)user;
-    const record_key *wanted = key;
-    return gb_record_has_key(item, wanted->group, wanted->key);
+    return gb_record_has_key(item, gb_record_group(other), gb_record_key(other));
 }
 
 static uint64_t record_key_hash(const gb_record *record)
@@ -154,58 +188,123 @@ static uint64_t record_key_hash(const gb_record *record)
                            gb_hash_bytes(5, gb_record_key(record)));
 }
 
-static bool collect(void *user, gb_record *record)
+static bool lane_read_hides(const lane_read *read, const gb_record *record)
 {
-    record_list *list = user;
-    if (list->overlay.count > 0) {
-        const record_key key = {gb_record_group(record), gb_record_key(record)};
-        if (gb_hash_map_find(&list->overlay, record_key_hash(record), &key) != NULL) {
-            return true;
-        }
-    }
-    if (list->count == list->capacity) {
-        size_t capacity = list->capacity == 0 ? 64 : list->capacity * 2;
-        gb_record **records =
-            gb_realloc_array(list->allocator, list->records, capacity, sizeof *records);
-        if (records == NULL) {
-            list->err = GB_ENOMEM;
-            return false;
-        }
-        list->records = records;
-        list->capacity = capacity;
-    }
-    list->records[list->count] = gb_record_ref(record);
-    list->count++;
-    return true;
+    return read->overlay.count > 0 &&
+           gb_hash_map_find(&read->overlay, record_key_hash(record), record) != NULL;
 }
 
-/* Those from `begin` on hide what is collected later. */
-static gb_err overlay_from(record_list *list, size_t begin)
+static bool lane_read_add_waiting(void *user, gb_record *record)
 {
-    gb_err err = list->err;
-    for (size_t i = begin; i < list->count && err == GB_OK; i++) {
-        err =
-            gb_hash_map_insert(&list->overlay, record_key_hash(list->records[i]), list->records[i]);
+    lane_read *read = user;
+    if (read->waiting.err == GB_OK && gb_key_range_has(&read->range, gb_key_name_of(record)) &&
+        !lane_read_hides(read, record) && record_list_add(&read->waiting, record)) {
+        read->waiting.err = gb_hash_map_insert(&read->overlay, record_key_hash(record), record);
     }
+    return read->waiting.err == GB_OK;
+}
+
+/* First the changes that wait for the loop, then those that wait for their version. */
+static gb_err lane_read_collect_waiting(lane_read *read, gb_node *node, gb_lane lane)
+{
+    record_list pending = {.allocator = node->allocator};
+    read->waiting.err = gb_pending_list(&node->pending, lane, &pending.records, &pending.count);
+    for (size_t i = 0; i < pending.count; i++) {
+        (void)lane_read_add_waiting(read, pending.records[i]);
+    }
+    record_list_deinit(&pending);
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_map_read_waiting_lane(node->map, lane, lane_read_add_waiting, read);
+    gb_epoch_exit(section);
+    if (read->is_sorted) {
+        gb_key_index_sort(read->waiting.records, read->waiting.count);
+    }
+    return read->waiting.err;
+}
+
+/* Visits the waiting changes that sort before `limit`, or with NULL all that are left. */
+static void lane_read_visit_waiting(lane_read *read, const gb_record *limit)
+{
+    for (; !read->is_stopped && read->waiting_index < read->waiting.count; read->waiting_index++) {
+        const gb_record *record = read->waiting.records[read->waiting_index];
+        if (limit != NULL &&
+            gb_key_name_compare(gb_key_name_of(record), gb_key_name_of(limit)) > 0) {
+            return;
+        }
+        read->is_stopped = !own_is_gone(record) && !read->visit(read->user, record);
+    }
+}
+
+static bool lane_read_visit(void *user, gb_record *record)
+{
+    lane_read *read = user;
+    lane_read_visit_waiting(read, read->is_sorted ? record : NULL);
+    if (!read->is_stopped && gb_record_is_visible(record, read->now) &&
+        !lane_read_hides(read, record)) {
+        read->is_stopped = !read->visit(read->user, record);
+    }
+    return !read->is_stopped;
+}
+
+static gb_record *lane_record_of(void *item)
+{
+    return item;
+}
+
+static gb_err lane_read_run(lane_read *read, gb_node *node, gb_slice name, gb_lane lane,
+                            uint64_t *generation)
+{
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
+    if (lane >= GB_LANE_COUNT) {
+        return GB_EINVAL;
+    }
+    read->waiting.allocator = node->allocator;
+    gb_hash_map_init(&read->overlay, node->allocator, record_is, NULL);
+    gb_err err = name_is_own(node, name) ? lane_read_collect_waiting(read, node, lane) : GB_OK;
+    if (err == GB_OK) {
+        read->now = gb_now();
+        _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+        const gb_table *table = gb_map_read_table(node->map, name, lane, generation);
+        const gb_key_source source = {node->allocator, node->map, table, lane_record_of};
+        if (table == NULL) {
+            err = GB_EUNKNOWN_NODE;
+        } else if (read->is_sorted) {
+            err = gb_key_index_read_sorted(&source, &read->range, lane_read_visit, read);
+        } else {
+            gb_key_index_read(&source, &read->range, lane_read_visit, read);
+        }
+        gb_epoch_exit(section);
+    }
+    if (err == GB_OK) {
+        lane_read_visit_waiting(read, NULL);
+    }
+    record_list_deinit(&read->waiting);
+    gb_hash_map_deinit(&read->overlay);
     return err;
 }
 
-/* The own changes that wait, as the beginning of the list: those for the loop, then those for their
- * version. */
-static gb_err collect_waiting(gb_node *node, gb_lane lane, record_list *list)
+/* The visitor runs outside the read section, so it may be slow. */
+gb_err gb_node_list_prefix(gb_node *node, gb_slice name, gb_lane lane, gb_slice group,
+                           gb_slice prefix, bool (*visit)(void *user, const gb_record *record),
+                           void *user, uint64_t *generation)
 {
-    gb_err err = gb_pending_list(&node->pending, lane, &list->records, &list->count);
-    list->capacity = list->count;
-    if (err == GB_OK) {
-        err = overlay_from(list, 0);
+    GB_DEFER_CANCEL();
+    record_list list = {.allocator = node->allocator};
+    lane_read read = {
+        .range = {.group = group, .prefix = prefix}, .visit = record_list_add, .user = &list};
+    gb_err err = lane_read_run(&read, node, name, lane, generation);
+    err = err == GB_OK ? list.err : err;
+    bool is_own = name_is_own(node, name);
+    bool goes_on = err == GB_OK;
+    for (size_t i = 0; i < list.count; i++) {
+        if (goes_on && !(is_own && own_is_gone(list.records[i]))) {
+            goes_on = visit(user, list.records[i]);
+        }
+        gb_record_release(node->allocator, list.records[i]);
     }
-    if (err == GB_OK) {
-        size_t begin = list->count;
-        _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-        gb_map_read_waiting_lane(node->map, lane, collect, list);
-        gb_epoch_exit(section);
-        err = overlay_from(list, begin);
-    }
+    gb_free(node->allocator, list.records);
     return err;
 }
 
@@ -213,34 +312,25 @@ gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
                     bool (*visit)(void *user, const gb_record *record), void *user,
                     uint64_t *generation)
 {
-    GB_DEFER_CANCEL();
-    if (gb_node_is_inherited(node)) {
-        return GB_ECLOSED;
-    }
-    if (lane >= GB_LANE_COUNT) {
-        return GB_EINVAL;
-    }
-    record_list list = {.allocator = node->allocator};
-    gb_hash_map_init(&list.overlay, node->allocator, record_is, NULL);
-    bool is_own = name_is_own(node, name);
-    gb_err err = is_own ? collect_waiting(node, lane, &list) : GB_OK;
-    if (err == GB_OK) {
-        _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-        err = gb_map_read_lane(node->map, name, lane, gb_now(), collect, &list, generation);
-        gb_epoch_exit(section);
-    }
-    err = err == GB_OK ? list.err : err;
-    bool goes_on = err == GB_OK;
-    for (size_t i = 0; i < list.count; i++) {
-        bool is_gone = is_own && own_is_gone(list.records[i]);
-        if (goes_on && !is_gone) {
-            goes_on = visit(user, list.records[i]);
-        }
-        gb_record_release(node->allocator, list.records[i]);
-    }
-    gb_free(node->allocator, list.records);
-    gb_hash_map_deinit(&list.overlay);
-    return err;
+    const gb_slice any = {0};
+    return gb_node_list_prefix(node, name, lane, any, any, visit, user, generation);
+}
+
+static bool page_visit_record(void *user, const gb_record *record)
+{
+    const gb_bridge_page *page = user;
+    return page->visit(page->user, gb_record_group(record), gb_record_key(record));
+}
+
+gb_err gb_bridge_read_page(gb_node *node, gb_slice name, gb_lane lane, gb_bridge_page page)
+{
+    lane_read read = {
+        .range = {page.group, page.prefix, {page.after_group, page.after_key}},
+        .is_sorted = true,
+        .visit = page_visit_record,
+        .user = &page,
+    };
+    return lane_read_run(&read, node, name, lane, NULL);
 }
 
 static gb_member_list *acquire_members(gb_node *node)

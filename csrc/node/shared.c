@@ -5,6 +5,7 @@
 #include "engine/shared/values.h"
 #include "node/commands.h"
 #include "platform/err_info.h"
+#include "runtime/handoff/key_index.h"
 #include "runtime/loop/cancel.h"
 
 #include <time.h>
@@ -80,16 +81,84 @@ gb_err gb_node_get_shared(gb_node *node, gb_slice group, gb_slice key, gb_shared
     return err;
 }
 
-bool gb_node_list_shared(gb_node *node, gb_slice group, gb_shared_visitor *visit, void *user)
+typedef struct shared_read {
+    gb_key_range range; /* with the groups as applications name them */
+    bool is_sorted;
+    gb_shared_visitor *visit;
+    void *user;
+    gb_time_us now;
+} shared_read;
+
+static bool shared_read_visit(void *user, gb_record *record)
+{
+    const shared_read *read = user;
+    gb_shared_value value;
+    return !gb_values_view_listed(record, read->now, &value) || read->visit(read->user, &value);
+}
+
+static gb_record *shared_record_of(void *entry)
+{
+    return gb_shared_record(entry);
+}
+
+static gb_err shared_read_run(shared_read *read, gb_node *node, bool *is_synced)
+{
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
+    uint8_t buffers[2][GB_GROUP_SIZE_MAX];
+    gb_key_range range = read->range;
+    range.group = gb_shared_group(range.group, buffers[0]);
+    range.after.group = gb_shared_group(range.after.group, buffers[1]);
+    read->now = gb_now();
+    gb_err err = GB_OK;
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    const gb_table *table = gb_values_read_table(node->engine, is_synced);
+    if (table != NULL && read->range.group.len <= GB_SHARED_GROUP_SIZE_MAX) {
+        const gb_key_source source = {node->allocator, node->map, table, shared_record_of};
+        if (read->is_sorted) {
+            err = gb_key_index_read_sorted(&source, &range, shared_read_visit, read);
+        } else if (range.group.len > 0 || range.prefix.len > 0) {
+            gb_key_index_read(&source, &range, shared_read_visit, read);
+        } else {
+            /* This walk prefetches. */
+            (void)gb_engine_list_shared(node->engine, read->now, range.group, read->visit,
+                                        read->user);
+        }
+    }
+    gb_epoch_exit(section);
+    return err;
+}
+
+bool gb_node_list_shared_prefix(gb_node *node, gb_slice group, gb_slice prefix,
+                                gb_shared_visitor *visit, void *user)
 {
     GB_DEFER_CANCEL();
-    if (gb_node_is_inherited(node)) {
-        return false;
-    }
-    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    bool is_synced = gb_engine_list_shared(node->engine, gb_now(), group, visit, user);
-    gb_epoch_exit(section);
-    return is_synced;
+    shared_read read = {.range = {.group = group, .prefix = prefix}, .visit = visit, .user = user};
+    bool is_synced = false;
+    return shared_read_run(&read, node, &is_synced) == GB_OK && is_synced;
+}
+
+bool gb_node_list_shared(gb_node *node, gb_slice group, gb_shared_visitor *visit, void *user)
+{
+    return gb_node_list_shared_prefix(node, group, gb_slice_make(NULL, 0), visit, user);
+}
+
+static bool page_visit_shared(void *user, const gb_shared_value *value)
+{
+    const gb_bridge_page *page = user;
+    return page->visit(page->user, value->group, value->key);
+}
+
+gb_err gb_bridge_read_shared_page(gb_node *node, gb_bridge_page page, bool *is_synced)
+{
+    shared_read read = {
+        .range = {page.group, page.prefix, {page.after_group, page.after_key}},
+        .is_sorted = true,
+        .visit = page_visit_shared,
+        .user = &page,
+    };
+    return shared_read_run(&read, node, is_synced);
 }
 
 static gb_err run_read(gb_node *node, void *out, gb_time_us now)

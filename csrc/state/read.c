@@ -45,19 +45,28 @@ gb_key_place gb_map_read_place(const gb_map *map, gb_slice name, gb_lane lane, g
                                             : GB_KEY_SET;
 }
 
-gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_us now,
-                        bool (*visit)(void *user, gb_record *record), void *user,
-                        uint64_t *generation)
+const gb_table *gb_map_read_table(const gb_map *map, gb_slice name, gb_lane lane,
+                                  uint64_t *generation)
 {
     const gb_participant *participant = gb_map_find_shown(map, name, lane);
     if (participant == NULL) {
-        return GB_EUNKNOWN_NODE;
+        return NULL;
     }
     if (generation != NULL) {
         *generation = participant->generation;
     }
-    const gb_lane_state *state = gb_map_lane(participant, lane);
-    gb_table_walk walk = gb_table_walk_start(&state->table);
+    return &gb_map_lane(participant, lane)->table;
+}
+
+gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_us now,
+                        bool (*visit)(void *user, gb_record *record), void *user,
+                        uint64_t *generation)
+{
+    const gb_table *table = gb_map_read_table(map, name, lane, generation);
+    if (table == NULL) {
+        return GB_EUNKNOWN_NODE;
+    }
+    gb_table_walk walk = gb_table_walk_start(table);
     for (gb_record *record; (record = gb_table_walk_next(&walk)) != NULL;) {
         if (gb_record_is_visible(record, now) && !visit(user, record)) {
             break;

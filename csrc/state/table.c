@@ -35,6 +35,68 @@ static void publish_item(gb_table *table, void *item)
     atomic_store_explicit(&table->root, root, memory_order_release);
 }
 
+/* 0, an observer, or GB_TABLE_MARKER in slots that were replaced without having one. */
+static _Atomic(uintptr_t) *observer_word(gb_table_slots *slots)
+{
+    GB_ASSERT(gb_table_is_large(slots));
+    return &slots->items[slots->mask + 1];
+}
+
+static gb_table_observer *observer_from(uintptr_t word)
+{
+    return word == GB_TABLE_MARKER ? NULL : (gb_table_observer *)word;
+}
+
+gb_table_observer *gb_table_observer_of(gb_table_slots *slots)
+{
+    return observer_from(atomic_load(observer_word(slots)));
+}
+
+gb_table_observer *gb_table_observe(gb_table_slots *slots, gb_table_observer *observer)
+{
+    uintptr_t word = 0;
+    bool is_taken =
+        atomic_compare_exchange_strong(observer_word(slots), &word, (uintptr_t)observer);
+    return is_taken ? observer : observer_from(word);
+}
+
+/* Returns the observer, or 0, after which none can be added. */
+static uintptr_t observer_seal(gb_table_slots *slots)
+{
+    uintptr_t word = 0;
+    if (gb_table_is_large(slots)) {
+        (void)atomic_compare_exchange_strong(observer_word(slots), &word, GB_TABLE_MARKER);
+    }
+    return word;
+}
+
+static void observer_retire(gb_table_observer *observer)
+{
+    observer->retire.retire(observer->retire.user, observer->release, observer);
+}
+
+/* Returns whether the observer stays. */
+static bool observer_tell(gb_table *table, uintptr_t word, void *item, bool is_present)
+{
+    gb_table_observer *observer = (gb_table_observer *)word;
+    if (observer->note(observer, item, is_present, table->count)) {
+        return true;
+    }
+    atomic_store(observer_word(slots_of(table)), 0);
+    observer_retire(observer);
+    return false;
+}
+
+/* Call it after a slot has changed. Adding 0 orders that change before a concurrent
+ * gb_table_observe, which a load would not do. */
+static void observer_tell_after(gb_table *table, gb_table_slots *slots, void *item, bool is_present)
+{
+    uintptr_t word = atomic_fetch_add(observer_word(slots), 0);
+    if (word != 0) {
+        (void)observer_tell(table, word, item, is_present);
+    }
+}
+
 void gb_table_init(gb_table *table)
 {
     atomic_init(&table->root, 0);
@@ -44,19 +106,24 @@ void gb_table_init(gb_table *table)
 
 void gb_table_deinit(gb_table *table, const gb_allocator *allocator)
 {
+    gb_table_observer *observer = observer_from(observer_seal(slots_of(table)));
+    if (observer != NULL) {
+        observer->release(allocator, observer);
+    }
     gb_free(allocator, slots_of(table));
     gb_table_init(table);
 }
 
 static gb_table_slots *slots_open(const gb_allocator *allocator, uint32_t capacity)
 {
+    uint32_t word_count = capacity + (capacity > GB_TABLE_SMALL_CAPACITY_MAX ? 1 : 0);
     gb_table_slots *slots = gb_alloc(allocator, offsetof(gb_table_slots, items) +
-                                                    (size_t)capacity * sizeof(slots->items[0]));
+                                                    (size_t)word_count * sizeof(slots->items[0]));
     if (slots == NULL) {
         return NULL;
     }
     slots->mask = capacity - 1;
-    for (uint32_t i = 0; i < capacity; i++) {
+    for (uint32_t i = 0; i < word_count; i++) {
         atomic_init(&slots->items[i], 0);
     }
     return slots;
@@ -134,7 +201,14 @@ static gb_err table_rebuild(gb_table *table, const gb_allocator *allocator, uint
     uint32_t moved = move_items(&walk, fresh, hash_of);
     GB_ASSERT(moved == table->count);
     table->marker_count = 0;
+    uintptr_t observer = observer_seal(old);
+    if (gb_table_is_large(fresh)) {
+        atomic_store_explicit(observer_word(fresh), observer, memory_order_relaxed);
+    }
     atomic_store_explicit(&table->root, (uintptr_t)fresh, memory_order_release);
+    if (observer != 0 && !gb_table_is_large(fresh)) {
+        observer_retire((gb_table_observer *)observer);
+    }
     if (old != NULL) {
         retire.retire(retire.user, slots_release, old);
     }
@@ -199,7 +273,17 @@ void gb_table_insert(gb_table *table, uint32_t hash, void *item)
     table->count++;
     /* An empty slot must remain, or a probe would not end early; reserve saw to it. */
     GB_ASSERT(table->count + table->marker_count <= slots->mask);
+    if (!gb_table_is_large(slots)) {
+        atomic_store_explicit(&slots->items[index], pack(item, hash), memory_order_release);
+        return;
+    }
+    /* The observer comes first, so that a reader who has found the key also lists it. */
+    uintptr_t observer = atomic_load(observer_word(slots));
+    bool is_noted = observer != 0 && observer_tell(table, observer, item, true);
     atomic_store_explicit(&slots->items[index], pack(item, hash), memory_order_release);
+    if (!is_noted) {
+        observer_tell_after(table, slots, item, true);
+    }
 }
 
 void gb_table_replace(gb_table *table, uint32_t hash, void *old, void *item)
@@ -229,10 +313,13 @@ void gb_table_remove(gb_table *table, uint32_t hash, void *item)
     if (atomic_load_explicit(&slots->items[following], memory_order_relaxed) == 0) {
         /* Nobody probes past this slot: it may be empty again. */
         atomic_store_explicit(&slots->items[index], 0, memory_order_release);
-        return;
+    } else {
+        table->marker_count++;
+        atomic_store_explicit(&slots->items[index], GB_TABLE_MARKER, memory_order_release);
     }
-    table->marker_count++;
-    atomic_store_explicit(&slots->items[index], GB_TABLE_MARKER, memory_order_release);
+    if (gb_table_is_large(slots)) {
+        observer_tell_after(table, slots, item, false);
+    }
 }
 
 void gb_table_swap(gb_table *table, gb_table *other)

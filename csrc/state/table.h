@@ -31,7 +31,7 @@ typedef struct gb_table_retire {
 
 typedef struct gb_table_slots {
     uint32_t mask;              /* capacity - 1, the capacity a power of two */
-    _Atomic(uintptr_t) items[]; /* gb_table_pack; 0: empty */
+    _Atomic(uintptr_t) items[]; /* 0: empty. In a large table, its observer follows them */
 } gb_table_slots;
 
 /* Linux and Darwin hand out addresses below 2^48 on these machines, unless they are asked for
@@ -67,7 +67,7 @@ typedef struct gb_table {
 #define GB_TABLE_MARKER ((uintptr_t)1)
 
 void gb_table_init(gb_table *table);
-/* Free the slots at once; the items are not touched. */
+/* Free the slots and the observer at once; the items are not touched. */
 void gb_table_deinit(gb_table *table, const gb_allocator *allocator);
 
 /* Would gb_table_reserve have nothing to do? */
@@ -165,6 +165,30 @@ static inline void *gb_table_walk_next(gb_table_walk *walk)
     walk->item = NULL;
     return item;
 }
+
+/* Walking so few slots takes microseconds, so only larger tables have room for an observer. */
+#define GB_TABLE_SMALL_CAPACITY_MAX 256u
+
+static inline bool gb_table_is_large(const gb_table_slots *slots)
+{
+    return slots != NULL && slots->mask >= GB_TABLE_SMALL_CAPACITY_MAX;
+}
+
+/* Learns of the keys that come and go. The table keeps it across rebuilds while it is large. */
+typedef struct gb_table_observer {
+    /* On the owner's thread. If it returns false, the table retires the observer. */
+    bool (*note)(struct gb_table_observer *observer, void *item, bool is_present,
+                 uint32_t item_count);
+    void (*release)(const gb_allocator *allocator, void *observer);
+    gb_table_retire retire;
+} gb_table_observer;
+
+/* Any thread, for the slots of a large table. NULL: it has none. */
+gb_table_observer *gb_table_observer_of(gb_table_slots *slots);
+/* Any thread. The table takes `observer` unless it has one, and each change is then either noted or
+ * seen by a later walk of `slots`. Returns the table's observer, or NULL if `slots` are outdated.
+ */
+gb_table_observer *gb_table_observe(gb_table_slots *slots, gb_table_observer *observer);
 
 /* Owner. Somebody is about to look for an item of this hash. */
 static inline void gb_table_prefetch(const gb_table *table, uint32_t hash)

@@ -269,10 +269,13 @@ GB_EXTERN gb_err gb_node_delete_shared(gb_node *node, gb_slice group, gb_slice k
  * slices of `out` point into that. */
 GB_EXTERN gb_err gb_node_get_shared(gb_node *node, gb_slice group, gb_slice key,
                                     gb_shared_value *out, gb_record **record);
-/* As gb_engine_list_shared, on the caller's thread; it never waits. Changes made meanwhile may or
- * may not be seen. `visit` must not call gb_node_close. */
+/* As gb_engine_list_shared, on the caller's thread; it never waits for the loop. Changes made
+ * meanwhile may or may not be seen. `visit` must not call gb_node_close. */
 GB_EXTERN bool gb_node_list_shared(gb_node *node, gb_slice group, gb_shared_visitor *visit,
                                    void *user);
+/* The same for the keys that begin with `prefix`. For the cost, see gb_node_list_prefix. */
+GB_EXTERN bool gb_node_list_shared_prefix(gb_node *node, gb_slice group, gb_slice prefix,
+                                          gb_shared_visitor *visit, void *user);
 /* As gb_engine_read_shared. It waits for the loop.
  * Further errors: GB_ECLOSED, GB_EBUSY (called from the loop's thread), GB_EFULL, GB_ENOMEM. */
 GB_EXTERN gb_err gb_node_read_shared(gb_node *node, gb_shared_stats *out);
@@ -329,6 +332,13 @@ GB_EXTERN gb_err gb_node_get(gb_node *node, gb_slice name, gb_lane lane, gb_slic
 GB_EXTERN gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
                               bool (*visit)(void *user, const gb_record *record), void *user,
                               uint64_t *generation);
+/* The same for the keys of `group` that begin with `prefix`, in no particular order. The first call
+ * sorts the lane's keys into an index, and later ones cost only what they select. An empty `group`
+ * means all groups, and walks all keys. */
+GB_EXTERN gb_err gb_node_list_prefix(gb_node *node, gb_slice name, gb_lane lane, gb_slice group,
+                                     gb_slice prefix,
+                                     bool (*visit)(void *user, const gb_record *record), void *user,
+                                     uint64_t *generation);
 /* A consistent list of the members, self included, on the caller's thread. It has every change
  * that an event has reported. */
 GB_EXTERN void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *member),

@@ -3,32 +3,10 @@
 
 internal import CGoferBroke
 
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#elseif canImport(Darwin)
-    internal import Darwin
-#endif
-
 /// A group and a key in borrowed memory. It must not outlive the call that provides it.
 struct BorrowedKey {
     let group: UnsafeBufferPointer<UInt8>
     let key: UnsafeBufferPointer<UInt8>
-
-    /// Orders by the group's bytes, then by the key's. The sign is that of `memcmp`.
-    func compare(_ other: BorrowedKey) -> Int {
-        let order = Self.compare(self.group, other.group)
-        return order != 0 ? order : Self.compare(self.key, other.key)
-    }
-
-    fileprivate static func compare(_ left: UnsafeBufferPointer<UInt8>, _ right: UnsafeBufferPointer<UInt8>) -> Int {
-        if let leftBase = left.baseAddress, let rightBase = right.baseAddress {
-            let order = memcmp(leftBase, rightBase, left.count < right.count ? left.count : right.count)
-            if order != 0 { return Int(order) }
-        }
-        return left.count - right.count
-    }
 }
 
 extension NodeHandle {
@@ -41,9 +19,11 @@ extension NodeHandle {
     /// - Throws: `closed` or `outOfMemory`.
     func forEachKey(of participant: String, lane: DeltaLane, group: DeltaLabel?, _ body: (BorrowedKey) -> Void) throws(GoferBrokeError) {
         let operation = "list the values of \(participant)"
-        let err = (group?.bytes ?? []).withUnsafeBufferPointer { wanted in
+        // The core reads an empty group as "all groups", but no value is in that group.
+        guard group?.bytes.isEmpty != true else { return }
+        let err = (group?.bytes ?? []).withUnsafeBufferPointer { group in
             withoutActuallyEscaping(body) { body in
-                self.walk(KeyWalk(group: group == nil ? nil : wanted, body: body), of: participant, lane: lane)
+                self.walk(KeyWalk(body: body), of: participant, lane: lane, group: gb_slice(group))
             }
         }
         guard let err else { throw .closed(operation) }
@@ -52,12 +32,12 @@ extension NodeHandle {
         }
     }
 
-    private func walk(_ walk: KeyWalk, of participant: String, lane: DeltaLane) -> gb_err? {
+    private func walk(_ walk: KeyWalk, of participant: String, lane: DeltaLane, group: gb_slice) -> gb_err? {
         var walk = walk
         return self.withCore { node in
             participant.slice.withUnsafeBufferPointer { name in
                 withUnsafeMutablePointer(to: &walk) { walk in
-                    gb_node_list(node, gb_slice(name), lane.rawValue, { KeyWalk.visit($0, $1) }, walk, nil)
+                    gb_node_list_prefix(node, gb_slice(name), lane.rawValue, group, gb_slice(), { KeyWalk.visit($0, $1) }, walk, nil)
                 }
             }
         }
@@ -65,7 +45,6 @@ extension NodeHandle {
 }
 
 private struct KeyWalk {
-    let group: UnsafeBufferPointer<UInt8>?
     let body: (BorrowedKey) -> Void
 
     static func visit(_ user: UnsafeMutableRawPointer?, _ record: OpaquePointer?) -> Bool {
@@ -73,7 +52,6 @@ private struct KeyWalk {
         var view = gb_delta()
         gb_record_view(record, &view)
         let group = UnsafeBufferPointer(start: view.group.base, count: view.group.len)
-        if let wanted = walk.pointee.group, BorrowedKey.compare(wanted, group) != 0 { return true }
         walk.pointee.body(BorrowedKey(group: group, key: UnsafeBufferPointer(start: view.key.base, count: view.key.len)))
         return true
     }

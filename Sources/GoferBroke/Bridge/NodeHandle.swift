@@ -610,7 +610,18 @@ final class NodeHandle: @unchecked Sendable {
                 var listing = Listing(participant: participant, lane: lane, group: group?.bytes)
                 var generation: UInt64 = 0
                 let err = withUnsafeMutablePointer(to: &listing) { listing in
-                    gb_node_list(node, name, lane.rawValue, { Listing.visit($0, $1) }, listing, &generation)
+                    (group?.bytes ?? []).withUnsafeBufferPointer { group in
+                        gb_node_list_prefix(
+                            node,
+                            name,
+                            lane.rawValue,
+                            gb_slice(group),
+                            gb_slice(),
+                            { Listing.visit($0, $1) },
+                            listing,
+                            &generation
+                        )
+                    }
                 }
                 guard err == GB_OK else { return nil }
                 return listing.deltas.map { delta in

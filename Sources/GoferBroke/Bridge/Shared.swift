@@ -177,7 +177,9 @@ extension NodeHandle {
     }
 
     /// Lends the name of each value in a group, or in all groups. Returns whether the node is synced.
-    func forEachSharedKey(group: DeltaLabel?, _ visit: @escaping (BorrowedKey) -> Void) throws(GoferBrokeError) -> Bool {
+    func forEachSharedKey(group: DeltaLabel?, prefix: [UInt8] = [], _ visit: @escaping (BorrowedKey) -> Void) throws(GoferBrokeError)
+        -> Bool
+    {
         func lend(_ view: gb_shared_value) {
             visit(
                 BorrowedKey(
@@ -186,8 +188,16 @@ extension NodeHandle {
                 )
             )
         }
-        return try self.withNode("list shared values") { node in
-            collectShared(group: group, lend) { gb_node_list_shared(node, $0, $1, $2) }.isSynced
+        return try self.visitShared(group: group, prefix: prefix, lend)
+    }
+
+    private func visitShared(group: DeltaLabel?, prefix: [UInt8], _ visit: @escaping (gb_shared_value) -> Void) throws(GoferBrokeError)
+        -> Bool
+    {
+        try self.withNode("list shared values") { node in
+            prefix.withUnsafeBufferPointer { prefix in
+                collectShared(group: group, visit) { gb_node_list_shared_prefix(node, $0, gb_slice(prefix), $1, $2) }.isSynced
+            }
         }
     }
 
@@ -196,13 +206,10 @@ extension NodeHandle {
         var keys: [DeltaLabel] = []
         var order: [(stamp: UInt64, index: Int)] = []
         func add(_ view: gb_shared_value) {
-            guard UnsafeBufferPointer(start: view.key.base, count: view.key.len).starts(with: prefix) else { return }
             order.append((view.stamp, keys.count))
             keys.append(DeltaLabel(bytes: view.key.bytes))
         }
-        let isSynced = try self.withNode("list shared values") { node in
-            collectShared(group: group, add) { gb_node_list_shared(node, $0, $1, $2) }.isSynced
-        }
+        let isSynced = try self.visitShared(group: group, prefix: prefix, add)
         return isSynced ? order.sorted { $0.stamp < $1.stamp }.map { keys[$0.index] } : nil
     }
 

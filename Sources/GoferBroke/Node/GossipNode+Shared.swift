@@ -8,9 +8,7 @@ extension GossipNode {
     /// The keys of a group that begin with `prefix`, in any order; nil if the node is not synced.
     package func sharedKeys(group: DeltaLabel, prefix: [UInt8]) throws(GoferBrokeError) -> [DeltaLabel]? {
         var keys: [DeltaLabel] = []
-        let isSynced = try self.handle.forEachSharedKey(group: group) { name in
-            if name.key.starts(with: prefix) { keys.append(DeltaLabel(bytes: Array(name.key))) }
-        }
+        let isSynced = try self.handle.forEachSharedKey(group: group, prefix: prefix) { keys.append(DeltaLabel(bytes: Array($0.key))) }
         return isSynced ? keys : nil
     }
 

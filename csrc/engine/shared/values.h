@@ -192,6 +192,10 @@ bool gb_values_has_flag(const gb_participant *member, const char *group_name, co
  * record is not referenced. */
 gb_err gb_values_get(const gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
                      gb_record **out);
+/* The table of gb_shared_entry, for a listing. NULL: there are no shared values yet. */
+const gb_table *gb_values_read_table(const gb_engine *e, bool *is_synced);
+/* As gb_shared_view. Returns whether a listing includes the record. */
+bool gb_values_view_listed(const gb_record *record, gb_time_us now, gb_shared_value *out);
 /* These four take the group of the delta. The version for a receipt of this node's latest write of
  * a key; 0: the key has no entry. */
 uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice key);

@@ -66,6 +66,19 @@ gb_err gb_engine_get_shared(const gb_engine *e, gb_time_us now, gb_slice group, 
     return err;
 }
 
+const gb_table *gb_values_read_table(const gb_engine *e, bool *is_synced)
+{
+    *is_synced = atomic_load(&e->shared.is_synced);
+    const gb_shared_values *v = gb_values_of(e);
+    return v != NULL ? &v->table.index : NULL;
+}
+
+bool gb_values_view_listed(const gb_record *record, gb_time_us now, gb_shared_value *out)
+{
+    gb_shared_view(record, now, out);
+    return out->type < GB_VALUE_TYPE_COUNT && gb_record_is_visible(record, now);
+}
+
 /* An entry that changes meanwhile is seen once, in either state. */
 bool gb_engine_list_shared(const gb_engine *e, gb_time_us now, gb_slice group,
                            gb_shared_visitor *visit, void *user)
@@ -74,10 +87,8 @@ bool gb_engine_list_shared(const gb_engine *e, gb_time_us now, gb_slice group,
     const gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
     for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
-        const gb_record *record = gb_shared_record(entry);
         gb_shared_value value;
-        gb_shared_view(record, now, &value);
-        bool is_listed = value.type < GB_VALUE_TYPE_COUNT && gb_record_is_visible(record, now) &&
+        bool is_listed = gb_values_view_listed(gb_shared_record(entry), now, &value) &&
                          (group.len == 0 || gb_slice_equal(value.group, group));
         if (is_listed && !visit(user, &value)) {
             break;

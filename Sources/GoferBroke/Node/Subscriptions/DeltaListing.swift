@@ -17,9 +17,8 @@ public struct ListedDelta: Sendable, Hashable {
 
 /// Current values, sorted by the bytes of group, key and owner.
 ///
-/// An iterator holds one value at a time, and a sorted index of key names: 512 KiB, and more out of 32 MiB that the listings of a
-/// process share. The listing is not a snapshot: a key that exists for the whole iteration appears exactly once, and a key that is added
-/// or deleted meanwhile may be missing.
+/// An iterator holds one value at a time, and about 256 KiB of key names, but at least one name for each owner. The listing is not a
+/// snapshot: a key that exists for the whole iteration appears exactly once, and a key that is added or deleted meanwhile may be missing.
 public struct DeltaListing: AsyncSequence, Sendable {
     /// A value and the status of its owner.
     public typealias Element = ListedDelta
@@ -59,7 +58,7 @@ extension GossipNode {
     }
 }
 
-/// Reads key names from a ``ListPage``, and each value when its turn comes.
+/// Merges the sorted key names of the owners, and reads each value when its turn comes.
 struct ListCursor: Sendable {
     /// After so many values the owners' statuses are read again.
     private static let statusInterval = 4_096
@@ -67,34 +66,53 @@ struct ListCursor: Sendable {
     private let handle: NodeHandle
     private let filter: ChangeFilter
     private let owner: String?
-    private let allowance: ListAllowance
-    /// The owners at the time of the page, sorted by name.
+    private let size: Int
+    /// The owners at the start, sorted by name.
     private var owners: [(name: String, status: Member.Status)] = []
-    private var page = ListPage()
+    /// One for each owner.
+    private var cursors: [KeyCursor] = []
+    /// A binary min-heap of the next name of each owner that has one.
+    private var heads: [(name: SharedName, owner: Int)] = []
+    private var hasStarted = false
     private var placeCount = 0
 
-    init(handle: NodeHandle, filter: ChangeFilter, owner: String?, allowance: ListAllowance = .process) {
+    /// The owners' pages share `size` bytes.
+    init(handle: NodeHandle, filter: ChangeFilter, owner: String?, size: Int = KeyCursor.listingSize) {
         self.handle = handle
         self.filter = filter
         self.owner = owner
-        self.allowance = allowance
+        self.size = size
     }
 
     mutating func next() throws(GoferBrokeError) -> ListedDelta? {
-        while true {
-            guard self.page.advance() else {
-                if self.page.isLast { return nil }
-                try self.readPage()
-                continue
+        if !self.hasStarted { try self.start() }
+        while let head = self.heads.first {
+            if let name = try self.cursors[head.owner].next(from: self.handle) {
+                self.heads[0].name = name
+            } else {
+                self.heads.swapAt(0, self.heads.count - 1)
+                self.heads.removeLast()
             }
+            self.siftDown()
             self.placeCount += 1
             if self.placeCount % Self.statusInterval == 0 { self.refreshStatuses() }
-            let place = self.page.place
-            let owner = self.owners[place.owner]
-            if let delta = self.handle.delta(lane: self.filter.lane, group: place.group, key: place.key, from: owner.name) {
+            let owner = self.owners[head.owner]
+            if let delta = self.handle.delta(lane: self.filter.lane, group: head.name.group, key: head.name.key, from: owner.name) {
                 return ListedDelta(delta: delta, ownerStatus: owner.status)
             }
             guard self.handle.isOpen else { throw .closed("list values") }
+        }
+        return nil
+    }
+
+    private mutating func siftDown() {
+        var parent = 0
+        while 2 * parent + 1 < self.heads.count {
+            var child = 2 * parent + 1
+            if child + 1 < self.heads.count, self.heads[child + 1] < self.heads[child] { child += 1 }
+            guard self.heads[child] < self.heads[parent] else { return }
+            self.heads.swapAt(parent, child)
+            parent = child
         }
     }
 
@@ -102,36 +120,24 @@ struct ListCursor: Sendable {
         self.owners = self.owners.map { [handle = self.handle] in ($0.name, handle.member(named: $0.name)?.status ?? $0.status) }
     }
 
-    private mutating func readPage() throws(GoferBrokeError) {
-        let last = self.placeCount == 0 ? nil : self.page.place
-        let lastOwner = last.map { self.owners[$0.owner].name } ?? ""
-        let owners = try self.readOwners(isFirstPage: last == nil)
-        let wantedKey = self.filter.key?.bytes
-        var builder = ListPage.Builder(allowance: self.allowance)
-        for (index, owner) in owners.enumerated() {
-            let isLaterOwner = lastOwner.utf8.lexicographicallyPrecedes(owner.name.utf8)
-            func visit(_ key: BorrowedKey) {
-                if let wantedKey, !key.key.elementsEqual(wantedKey) { return }
-                let order = last?.compare(key) ?? -1
-                if order < 0 || (order == 0 && isLaterOwner) { builder.offer(key, owner: index) }
-            }
-            if let group = self.filter.group, let wantedKey {
-                // A filter can be longer than any key, and than a page can hold.
-                guard group.bytes.count + wantedKey.count <= UInt16.max else { continue }
-                group.bytes.withUnsafeBufferPointer { group in
-                    wantedKey.withUnsafeBufferPointer { visit(BorrowedKey(group: group, key: $0)) }
-                }
-            } else {
-                try self.handle.forEachKey(of: owner.name, lane: self.filter.lane, group: self.filter.group, visit)
-            }
+    private mutating func start() throws(GoferBrokeError) {
+        self.owners = try self.readOwners()
+        (self.cursors, self.heads) = ([], [])
+        let (filter, pageSize) = (self.filter, self.size / max(self.owners.count, 1))
+        for (index, owner) in self.owners.enumerated() {
+            var cursor = KeyCursor(.member(owner.name, filter.lane), group: filter.group, key: filter.key, pageSize: pageSize)
+            if let name = try cursor.next(from: self.handle) { self.heads.append((name, index)) }
+            self.cursors.append(cursor)
         }
-        (self.owners, self.page) = (owners, builder.finish())
+        // A sorted array is a heap.
+        self.heads.sort { $0 < $1 }
+        self.hasStarted = true
     }
 
-    private func readOwners(isFirstPage: Bool) throws(GoferBrokeError) -> [(name: String, status: Member.Status)] {
+    private func readOwners() throws(GoferBrokeError) -> [(name: String, status: Member.Status)] {
         let members = self.owner.map { self.handle.member(named: $0).map { [$0] } ?? [] } ?? self.handle.members()
         guard self.handle.isOpen else { throw .closed("list values") }
-        if let owner, members.isEmpty, isFirstPage {
+        if let owner, members.isEmpty {
             throw GoferBrokeError(code: .unknownNode, operation: "list values", reason: "no member is named \(owner.clientQuoted)")
         }
         return members.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }.map { ($0.name, $0.status) }
