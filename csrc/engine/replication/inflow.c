@@ -22,6 +22,9 @@
 #define PATIENT_TIME (10 * ENGINE_S)
 /* A large value shows no progress until it is complete. It gets the time of 500 kbit/s. */
 #define LARGE_VALUE_US_PER_BYTE 16u
+/* A joiner searches for a member of its zone once for each paused lane. In a larger cluster it
+ * assumes one, which only delays the first member of a zone by its wait. */
+#define ZONE_SEARCH_MEMBERS_MAX 256u
 
 static bool is_any_link_ahead(const gb_engine *e, const gb_peer *peer, gb_lane lane)
 {
@@ -109,25 +112,39 @@ bool gb_inflow_awaits_tree(const gb_engine *e, const gb_link *link, const gb_pee
     return plan != PLAN_FIXED && plan != PLAN_NONE && gb_zones_differ(e, link->peer);
 }
 
+static bool is_in_own_zone(const gb_engine *e, const gb_peer *peer)
+{
+    return peer != NULL && !peer_is_self(e, peer) && peer->has_record && peer_is_live(peer) &&
+           !gb_zones_differ(e, peer);
+}
+
+static bool may_share_zone(const gb_engine *e)
+{
+    if (e->members.peer_count > ZONE_SEARCH_MEMBERS_MAX) {
+        return true;
+    }
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        if (is_in_own_zone(e, e->members.peers[slot])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool gb_inflow_awaits_own_zone(const gb_engine *e)
 {
     if (e->sync.is_synced || e->now >= e->inflows.own_zone_until) {
         return false;
     }
-    bool has_member = false;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer *peer = e->members.peers[slot];
-        if (peer == NULL || peer_is_self(e, peer) || !peer->has_record || !peer_is_live(peer) ||
-            gb_zones_differ(e, peer)) {
-            continue;
-        }
-        const gb_link *link = peer->link;
-        if (link != NULL && (link->exchange.was_exchanged || link->versions.is_agreed)) {
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        if ((link->exchange.was_exchanged || link->versions.is_agreed) &&
+            is_in_own_zone(e, link->peer) && link->peer->link == link) {
             return false;
         }
-        has_member = true;
     }
-    return has_member || !e->join.is_joined;
+    return !e->join.is_joined || may_share_zone(e);
 }
 
 void gb_inflow_note_waste(gb_engine *e, size_t size)
