@@ -333,6 +333,7 @@ void gb_engine_close(gb_engine *e)
     gb_free(e->allocator, e->scratch);
     gb_free(e->allocator, e->tree.grafts);
     gb_free(e->allocator, e->rings.neighbours);
+    gb_free(e->allocator, e->rings.order);
     gb_free(e->allocator, e->rings.zones);
     gb_free(e->allocator, e->addresses);
     gb_free(e->allocator, e->cluster);

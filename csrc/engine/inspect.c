@@ -269,6 +269,9 @@ void gb_engine_check(const gb_engine *e)
         members[peer->status] += peer->is_announced;
         GB_ASSERT(peer->slot == slot && peer->generation == p->generation);
         GB_ASSERT(peer->link == NULL || peer->link->peer == peer);
+        GB_ASSERT(!peer_may_be_absent(peer) || gb_slot_set_has(&e->members.absent, slot));
+        GB_ASSERT(!(peer->is_wanted || peer->is_dial_delayed) ||
+                  gb_slot_set_has(&e->rings.dialled, slot));
         peer_check_accusers(e, peer);
         gb_transfer_check(e, peer);
         GB_ASSERT(gb_list_node_is_linked(&peer->accuser_node) == (peer->accuse_count > 0));

@@ -2,6 +2,8 @@
 /* detection.c: runs the built-in failure detector between a node's engine and its event queue. */
 #include "node/detection.h"
 
+#include "state/map.h"
+
 gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {
     if (options->detector == NULL) {
@@ -31,7 +33,10 @@ bool gb_node_detect(gb_node *node, const gb_event *event)
 static void replay_members(gb_node *node, gb_time_us now)
 {
     gb_member member;
-    for (uint32_t i = 0; gb_engine_member_at(node->engine, i, &member); i++) {
+    for (uint32_t slot = 0; slot < gb_map_slot_end(node->map); slot++) {
+        if (!gb_engine_member_in(node->engine, slot, &member)) {
+            continue;
+        }
         const gb_event event = {.kind = GB_EVENT_MEMBER,
                                 .time_us = now,
                                 .name = member.name,

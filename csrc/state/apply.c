@@ -382,7 +382,9 @@ static void commit_completed(gb_map *map, gb_lane_state *lane)
     GB_ASSERT(staged->version > lane->version);
     keep_expiry(map, lane, staged);
     gb_copy_stop_timers(map, lane);
+    gb_map_uncount_lane(map, lane);
     lanes_swap(lane, staged);
+    gb_map_count_lane(map, lane);
     lane->extra->staged = NULL;
     participant->key_count = participant->key_count - staged->table.count + lane->table.count;
     lane->version = staged->version;
@@ -491,7 +493,9 @@ gb_err gb_map_apply(gb_map *map, gb_participant *participant, const gb_deltas *d
         gb_map_drop_staged(map, participant, deltas->lane);
         lane->extra->staged = target;
     }
+    gb_map_uncount_lane(map, lane);
     uint32_t record_count = commit_records(map, lane, target, records, now);
+    gb_map_count_lane(map, lane);
     if (plan.kind == APPLY_SERVED) {
         commit_served(map, lane, deltas);
     } else {

@@ -176,6 +176,8 @@ void gb_map_check(const gb_map *map)
     uint64_t hash = 0;
     uint32_t count = 0;
     size_t purge_count = 0;
+    uint64_t byte_total = 0;
+    uint64_t key_total = 0;
     for (uint32_t slot = 0; slot < map->slot_end; slot++) {
         const gb_participant *participant = map->slots[slot];
         if (participant == NULL) {
@@ -191,10 +193,13 @@ void gb_map_check(const gb_map *map)
         check_lanes(map, participant);
         for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
             purge_count += gb_lane_tombstone_oldest(gb_map_lane(participant, lane)) != NULL ? 1 : 0;
+            byte_total += gb_map_lane(participant, lane)->byte_count;
         }
+        key_total += participant->key_count;
         hash += participant->hash;
         count++;
     }
+    GB_ASSERT(map->byte_total == byte_total && map->key_total == key_total);
     GB_ASSERT(map->slot_end == 0 || map->slots[map->slot_end - 1] != NULL);
     GB_ASSERT(count == map->participants.count);
     GB_ASSERT(count <= map->options.participant_count_max);

@@ -46,7 +46,6 @@ void gb_map_touch(gb_map *map, gb_participant *participant)
     participant->hash = gb_participant_hash(participant);
     map->hash += participant->hash;
     participant->changed_no = ++map->change_no;
-    map->has_totals = false;
     if (map->changed_newest == participant) {
         return;
     }
@@ -65,7 +64,9 @@ void gb_map_untouch(gb_map *map, gb_participant *participant)
     changed_unlink(map, participant);
     map->hash -= participant->hash;
     participant->hash = 0;
-    map->has_totals = false;
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+        gb_map_uncount_lane(map, gb_map_lane(participant, lane));
+    }
 }
 
 uint64_t gb_map_hash(const gb_map *map)

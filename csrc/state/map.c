@@ -136,25 +136,8 @@ gb_err gb_map_lane_open(gb_map *map, gb_participant *participant, gb_lane lane, 
     return GB_OK;
 }
 
-static void count_totals(gb_map *map)
-{
-    map->byte_total = 0;
-    map->key_total = 0;
-    for (uint32_t slot = 0; slot < map->slot_end; slot++) {
-        const gb_participant *p = map->slots[slot];
-        for (gb_lane lane = 0; p != NULL && lane < GB_LANE_COUNT; lane++) {
-            map->byte_total += gb_map_lane(p, lane)->byte_count;
-        }
-        map->key_total += p != NULL ? p->key_count : 0;
-    }
-    map->has_totals = true;
-}
-
 void gb_map_totals(gb_map *map, uint64_t *byte_count, uint64_t *key_count)
 {
-    if (!map->has_totals) {
-        count_totals(map);
-    }
     *byte_count = map->byte_total;
     *key_count = map->key_total;
 }

@@ -38,9 +38,8 @@ struct gb_map {
     gb_participant *changed_oldest;
     uint64_t change_no;
     uint64_t hash;       /* sum of the participants' */
-    uint64_t byte_total; /* as the next: where has_totals */
+    uint64_t byte_total; /* this and the next: sums over all lanes that are not staged */
     uint64_t key_total;
-    bool has_totals; /* nothing has changed since they were counted */
     bool are_floors_held;
     gb_time_us purge_after_us;     /* no floor is raised by purging before it */
     gb_heap purge;                 /* lanes that have tombstones, by when the oldest came */
@@ -67,6 +66,18 @@ static inline gb_participant_rest *gb_participant_rest_of(const gb_participant *
 
 _Static_assert(sizeof(gb_participant_rest) + sizeof(gb_participant) <= 184,
                "a simulation holds millions of them");
+
+/* A change of a lane's records stands between these two calls. */
+static inline void gb_map_uncount_lane(gb_map *map, const gb_lane_state *lane)
+{
+    map->byte_total -= lane->byte_count;
+    map->key_total -= lane->table.count;
+}
+static inline void gb_map_count_lane(gb_map *map, const gb_lane_state *lane)
+{
+    map->byte_total += lane->byte_count;
+    map->key_total += lane->table.count;
+}
 
 /* The lane to change, made where it was not there. Errors: GB_ENOMEM. */
 gb_err gb_map_lane_open(gb_map *map, gb_participant *participant, gb_lane lane,

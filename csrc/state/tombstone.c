@@ -38,9 +38,10 @@ void gb_map_purge_update(gb_map *map, gb_lane_state *lane)
 static void tombstone_drop(gb_map *map, gb_lane_state *lane, gb_record *record)
 {
     GB_ASSERT(gb_record_is_tombstone(record));
+    gb_map_uncount_lane(map, lane);
     gb_lane_take(lane, record);
+    gb_map_count_lane(map, lane);
     gb_map_retire_record(map, record);
-    map->has_totals = false;
 }
 
 static void lane_shrink(gb_map *map, gb_lane_state *lane)
@@ -75,13 +76,14 @@ bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
     for (gb_record *record = state->oldest, *newer; record != NULL; record = newer) {
         newer = record->newer;
         if (is_selected(record)) {
+            gb_map_uncount_lane(map, state);
             gb_lane_take(state, record);
+            gb_map_count_lane(map, state);
             gb_copy_stop_timer(map, record);
             gb_map_tell(map, participant, lane, record, NULL);
             gb_map_retire_record(map, record);
         }
     }
-    map->has_totals = false;
     lane_shrink(map, state);
     return true;
 }

@@ -15,7 +15,9 @@ static void write_publish(gb_map *map, gb_lane_state *lane, gb_record *record)
 {
     gb_participant *self = lane->participant;
     GB_ASSERT(record->version == lane->version + 1);
+    gb_map_uncount_lane(map, lane);
     gb_record *before = gb_lane_put(lane, record);
+    gb_map_count_lane(map, lane);
     if (before != NULL && !gb_record_is_tombstone(before) && gb_record_ttl_ms(before) != 0) {
         gb_heap_remove(&map->expiry[lane->lane], &gb_record_expiry(before)->node);
     }

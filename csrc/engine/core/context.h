@@ -298,7 +298,10 @@ struct gb_engine {
         uint32_t departed_count; /* other peers that are dead or left */
         gb_list accusers;        /* peers whose membership lane accuses somebody */
         gb_time_us limit_told_at;
-        gb_slot_set unlisted; /* see peer_mark_changed */
+        gb_slot_set unlisted;       /* see peer_mark_changed */
+        gb_slot_set absent;         /* at least those for which peer_may_be_absent holds */
+        gb_slot_set accused_hashes; /* a Bloom filter of the generations that `accusers` name */
+        uint32_t new_hash_count;    /* since the filter was last rebuilt */
     } members;
 
     /* membership/retention.c */
@@ -388,9 +391,12 @@ struct gb_engine {
         uint16_t *neighbours;  /* see ring_update_neighbours */
         uint32_t neighbour_slots;
         bool are_neighbours_valid;
-        bool has_seen_zone;     /* a member, or this node, has had the tag */
-        bool ignores_zones;     /* for tests: it behaves like release 0.2 */
-        struct gb_zones *zones; /* NULL unless the trees follow zones; see overlay/zones.h */
+        bool has_seen_zone;          /* a member, or this node, has had the tag */
+        bool ignores_zones;          /* for tests: it behaves like release 0.2 */
+        struct gb_zones *zones;      /* NULL unless the trees follow zones; see overlay/zones.h */
+        struct gb_ring_order *order; /* NULL until it is needed */
+        gb_slot_set unordered;       /* changed since `order` was updated */
+        gb_slot_set dialled;         /* at least the peers with is_wanted or is_dial_delayed */
     } rings;
 
     /* traversal/ */

@@ -139,8 +139,21 @@ void peer_put_status(gb_engine *e, gb_peer *peer, uint8_t status)
 {
     e->members.member_counts[peer->status] -= peer->is_announced;
     peer->status = status & 3u;
+    gb_slot_set_add(&e->members.absent, peer->slot);
     peer_mark_changed(e, peer);
     e->members.member_counts[peer->status] += peer->is_announced;
+}
+
+bool gb_peer_next_absent(gb_engine *e, uint32_t *slot)
+{
+    while (gb_slot_set_next(&e->members.absent, slot)) {
+        const gb_peer *peer = peer_at(e, *slot);
+        if (peer != NULL && peer_may_be_absent(peer)) {
+            return true;
+        }
+        gb_slot_set_remove(&e->members.absent, *slot);
+    }
+    return false;
 }
 
 bool is_heard_of(const gb_participant *p)

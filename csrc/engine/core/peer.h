@@ -106,11 +106,18 @@ void peer_notify(gb_engine *e, gb_peer *peer, uint8_t change);
 void peer_proved_diallable(gb_engine *e, gb_peer *peer, const gb_link *link);
 void peer_fill_member(const gb_engine *e, const gb_peer *peer, gb_member *out);
 /* Each change of what peer_fill_member reads needs this or peer_notify, or the node's published
- * list keeps the old state. */
+ * list and the order of the rings keep the old state. */
 static inline void peer_mark_changed(gb_engine *e, const gb_peer *peer)
 {
     gb_slot_set_add(&e->members.unlisted, peer->slot);
+    gb_slot_set_add(&e->rings.unordered, peer->slot);
 }
+static inline bool peer_may_be_absent(const gb_peer *peer)
+{
+    return !peer_is_live(peer) || !peer->has_record || peer->is_unconfirmed;
+}
+/* Advances `*slot` to the first such peer from there on. Returns false if there is none. */
+bool gb_peer_next_absent(gb_engine *e, uint32_t *slot);
 /* The age of a departure travels with the name (gb_index_entry.departed), so that all forget at the
  * same time, whenever they learned of it. */
 uint64_t peer_departed(const gb_engine *e, const gb_peer *peer);

@@ -8,10 +8,14 @@
 #include "engine/core/peer.h"
 #include "engine/membership/verdicts.h"
 #include "platform/assert.h"
+#include "platform/hash.h"
 #include "platform/list.h"
 #include "platform/planted.h"
 #include "platform/utf8.h"
 #include "state/map.h"
+
+/* After this many additions, the outdated hashes are removed from `accused_hashes`. */
+#define NEW_HASHES_MAX 1024
 
 bool accusation_read(const gb_record *record, gb_accusation *accusation)
 {
@@ -97,6 +101,49 @@ void recount_accusations(gb_engine *e, gb_peer *peer)
     accusers_counted(e, peer, was_accused);
 }
 
+static uint32_t accused_hash(gb_slice name, uint64_t generation)
+{
+    return (uint32_t)(gb_hash_bytes(generation, name) % GB_PARTICIPANTS_MAX);
+}
+
+static void add_accused_hash(gb_engine *e, const gb_record *record, uint64_t generation)
+{
+    uint32_t hash = accused_hash(gb_record_key(record), generation);
+    e->members.new_hash_count += gb_slot_set_has(&e->members.accused_hashes, hash) ? 0 : 1;
+    gb_slot_set_add(&e->members.accused_hashes, hash);
+}
+
+static void rebuild_accused_hashes(gb_engine *e)
+{
+    gb_slot_set_clear(&e->members.accused_hashes);
+    GB_LIST_EACH(node, &e->members.accusers)
+    {
+        const gb_participant *p = peer_participant(e, GB_CONTAINER_OF(node, gb_peer, accuser_node));
+        for (const gb_record *r = gb_map_first(p, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+            gb_accusation accusation;
+            if (gb_slice_equal(gb_record_group(r), gb_slice_from_str("accuse")) &&
+                accusation_read(r, &accusation)) {
+                add_accused_hash(e, r, accusation.generation);
+            }
+        }
+    }
+    e->members.new_hash_count = 0;
+}
+
+void gb_count_early_accusations(gb_engine *e, gb_peer *peer)
+{
+    GB_ASSERT(peer->accuser_count == 0);
+    if (e->members.new_hash_count > NEW_HASHES_MAX) {
+        rebuild_accused_hashes(e);
+    }
+    uint32_t hash = accused_hash(peer_name(e, peer), peer->generation);
+    if (gb_slot_set_has(&e->members.accused_hashes, hash)) {
+        recount_accusations(e, peer);
+    } else {
+        accusers_counted(e, peer, false);
+    }
+}
+
 void incarnation_grew(gb_engine *e, gb_peer *peer)
 {
     if (!e->has_detector) {
@@ -159,6 +206,9 @@ static void count_accusation(gb_engine *e, gb_peer *accuser, const gb_record *be
 {
     gb_accusation accusation;
     bool is_said = accusation_read(after, &accusation);
+    if (is_said) {
+        add_accused_hash(e, after, accusation.generation);
+    }
     bool was_said = accusation_read(before, &accusation);
     if (is_said && !was_said) {
         accuser->accuse_count++;

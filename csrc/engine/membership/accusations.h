@@ -16,6 +16,8 @@ void peer_say_accusations(gb_engine *e, gb_peer *accuser);
 void peer_check_accusers(const gb_engine *e, const gb_peer *peer);
 bool accusation_read(const gb_record *record, gb_accusation *accusation);
 void recount_accusations(gb_engine *e, gb_peer *peer);
+/* The same for a generation that has just become known. It seldom reads all accusers. */
+void gb_count_early_accusations(gb_engine *e, gb_peer *peer);
 /* It refuted, as a rule all that was said: when a large split heals, that goes for thousands, each
  * of whom thousands accuse. */
 void incarnation_grew(gb_engine *e, gb_peer *peer);

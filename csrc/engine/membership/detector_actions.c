@@ -49,9 +49,9 @@ void gb_publish_due_verdicts(gb_engine *e)
     }
     e->own.verdicts_at = 0;
     e->own.has_spare_verdicts = !e->rings.is_mesh && e->rings.blind_count == 0;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_peer_next_absent(e, &slot); slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->status == GB_STATUS_DEAD &&
+        if (peer->status == GB_STATUS_DEAD &&
             (peer->verdict_count == 0 || !e->own.has_spare_verdicts)) {
             publish_verdict(e, peer);
         }

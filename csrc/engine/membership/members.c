@@ -15,6 +15,7 @@
 #include "engine/membership/accusations.h"
 #include "engine/membership/retention.h"
 #include "engine/membership/status.h"
+#include "engine/overlay/rings.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/list.h"
@@ -129,9 +130,10 @@ gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation)
         peer->dialling->dial.expected_generation = generation;
     }
     know_forget_slot(e, peer->slot);
+    const gb_peer before = *peer;
     peer_begin_life(e, peer, generation);
-    e->rings.is_ring_dirty = true;
-    recount_accusations(e, peer);
+    gb_ring_member_changed(e, &before, peer);
+    gb_count_early_accusations(e, peer);
     /* What we said of its former life is taken back when others have heard of this one. */
     e->retention.departed_check_at =
         earlier(e->retention.departed_check_at, e->now + ENGINE_RETRACT_PAUSE);
@@ -183,7 +185,7 @@ gb_peer *peer_learn(gb_engine *e, gb_slice name, uint64_t generation, uint64_t i
     if (!peer->awaits_refutation) {
         know_rebind(e, peer_participant(e, peer));
     }
-    recount_accusations(e, peer);
+    gb_count_early_accusations(e, peer);
     return peer;
 }
 

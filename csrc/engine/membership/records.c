@@ -17,6 +17,7 @@
 #include "engine/membership/accusations.h"
 #include "engine/membership/members.h"
 #include "engine/membership/status.h"
+#include "engine/overlay/rings.h"
 #include "engine/overlay/zones.h"
 #include "engine/shared/config.h"
 #include "engine/shared/values.h"
@@ -45,6 +46,7 @@ static void report_record_after_restart(gb_engine *e, gb_peer *peer)
 static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
                            const gb_record *after)
 {
+    peer_mark_changed(e, peer);
     gb_node_record record;
     if (after == NULL || gb_node_record_decode(gb_record_value(after), &record) != GB_OK) {
         e->stats.protocol_errors += after != NULL ? 1 : 0;
@@ -65,8 +67,8 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     bool concerns_rings = ((peer->record_flags ^ record.flags) &
                            (GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_TAKES_CALLS)) != 0;
     bool is_restart = peer->is_announced && !peer->has_record;
+    const gb_peer former = *peer;
     peer->has_record = true;
-    peer_mark_changed(e, peer);
     peer_has_returned(e, peer);
     e->join.has_met_member = true;
     peer->instance = record.instance;
@@ -76,7 +78,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     peer->holds_shared = holds_shared;
     peer->incarnation = record.incarnation;
     if (peer->is_announced && concerns_rings) {
-        e->rings.is_ring_dirty = true;
+        gb_ring_member_changed(e, &former, peer);
     }
     if (is_later) {
         peer->is_forget_requested = false;

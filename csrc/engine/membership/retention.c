@@ -340,6 +340,7 @@ static void return_from_absence(gb_engine *e)
         gb_peer *peer = e->members.peers[slot];
         if (peer != NULL && !peer_is_self(e, peer)) {
             peer->is_unconfirmed = true;
+            gb_slot_set_add(&e->members.absent, slot);
         }
     }
     /* What is waiting on these links was sent before the absence, and confirms nothing. */
@@ -413,9 +414,9 @@ static gb_time_us check_all_unconfirmed(gb_engine *e)
     bool is_any = false;
     gb_time_us next = e->now + ENGINE_CONFIRMATION_TIME;
     const gb_link *witness = find_witness(e, &next);
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_peer_next_absent(e, &slot); slot++) {
         gb_peer *peer = e->members.peers[slot];
-        if (peer == NULL || !peer->is_unconfirmed) {
+        if (!peer->is_unconfirmed) {
             continue;
         }
         is_any = true;
@@ -441,9 +442,9 @@ gb_time_us peer_forget_departed(gb_engine *e)
     /* Graves end at times of their own. */
     gb_time_us next = earlier(retract_outdated(e), e->now + e->settings.departed_retention_us);
     next = earlier(next, check_all_unconfirmed(e));
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_peer_next_absent(e, &slot); slot++) {
         gb_peer *peer = e->members.peers[slot];
-        if (peer == NULL || peer_is_self(e, peer)) {
+        if (peer_is_self(e, peer)) {
             continue;
         }
         if (!has_departed(peer)) {

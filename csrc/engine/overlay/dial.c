@@ -237,8 +237,11 @@ static gb_time_us dial_wanted(gb_engine *e, bool *has_all_neighbours)
 {
     *has_all_neighbours = true;
     gb_time_us next = GB_NO_TIME;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.dialled, &slot); slot++) {
         gb_peer *peer = e->members.peers[slot];
+        if (peer == NULL || !peer->is_wanted) {
+            gb_slot_set_remove(&e->rings.dialled, slot);
+        }
         if (peer == NULL) {
             continue;
         }

@@ -156,9 +156,10 @@ static void revive(gb_engine *e)
 {
     gb_peer *found[2] = {NULL, NULL}; /* dead, left */
     uint32_t seen[2] = {0, 0};
-    for (uint32_t slot = 0; e->members.departed_count > 0 && slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; e->members.departed_count > 0 && gb_peer_next_absent(e, &slot);
+         slot++) {
         gb_peer *peer = e->members.peers[slot];
-        if (peer == NULL || peer_is_live(peer) || peer->link != NULL || peer->dialling != NULL ||
+        if (peer_is_live(peer) || peer->link != NULL || peer->dialling != NULL ||
             peer->address_count == 0) {
             continue;
         }

@@ -7,6 +7,7 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/overlay/ring_order.h"
 #include "engine/overlay/zones.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -14,16 +15,10 @@
 #include "platform/list.h"
 #include "state/map.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 /* Rings along which everybody's news are pushed at first. */
 #define ENGINE_TRUNK_RINGS 2u
-
-static uint64_t place_of_hash(uint64_t name_hash, uint32_t ring)
-{
-    return gb_hash_mix(name_hash ^ (UINT64_C(0x9e3779b97f4a7c15) * (ring + 1)));
-}
 
 uint64_t gb_ring_place(gb_slice name, uint32_t ring)
 {
@@ -149,18 +144,6 @@ uint32_t gb_ring_neighbours(const gb_slice *names, uint32_t count, gb_slice targ
 /* ---- The neighbours of all members
  * ---------------------------------------------------------------- */
 
-typedef struct ring_entry {
-    uint64_t place;
-    uint16_t slot;
-} ring_entry;
-
-static int compare_entries(const void *a, const void *b)
-{
-    const ring_entry *x = a;
-    const ring_entry *y = b;
-    return x->place != y->place ? (x->place < y->place ? -1 : 1) : (int)x->slot - (int)y->slot;
-}
-
 bool ring_update_neighbours(gb_engine *e)
 {
     if (e->rings.are_neighbours_valid && !e->rings.is_ring_dirty) {
@@ -171,29 +154,20 @@ bool ring_update_neighbours(gb_engine *e)
     e->rings.are_neighbours_valid = false;
     uint16_t *table = gb_alloc_array(e->allocator, slots, RING_DEGREE * sizeof *table);
     e->rings.neighbours = table;
-    ring_entry *entries = gb_alloc_array(e->allocator, slots, sizeof *entries);
-    if (table == NULL || entries == NULL) {
-        gb_free(e->allocator, entries);
+    const gb_ring_order *order = gb_ring_order_update(e);
+    if (table == NULL || order == NULL) {
         return false;
     }
     memset(table, 0xff, slots * RING_DEGREE * sizeof *table);
-    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
-        uint32_t count = 0;
-        for (uint32_t slot = 0; slot < slots; slot++) {
-            const gb_peer *peer = e->members.peers[slot];
-            if (peer != NULL && ring_has(e, peer)) {
-                uint64_t place = place_of_hash(peer_participant(e, peer)->name_hash, ring);
-                entries[count++] = (ring_entry){place, (uint16_t)slot};
-            }
-        }
-        qsort(entries, count, sizeof *entries, compare_entries);
-        for (uint32_t i = 0; i < count; i++) {
-            uint16_t *row = &table[entries[i].slot * RING_DEGREE + (size_t)2 * ring];
-            row[0] = entries[(i + 1) % count].slot;
-            row[1] = entries[(i + count - 1) % count].slot;
+    for (size_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        uint16_t before = order->rings[ring][order->count - 1];
+        for (uint32_t i = 0; i < order->count; i++) {
+            uint16_t slot = order->rings[ring][i];
+            table[before * RING_DEGREE + 2 * ring] = slot;
+            table[slot * RING_DEGREE + 2 * ring + 1] = before;
+            before = slot;
         }
     }
-    gb_free(e->allocator, entries);
     e->rings.neighbour_slots = slots;
     e->rings.are_neighbours_valid = true;
     return true;
@@ -229,7 +203,7 @@ static void want_mesh(gb_engine *e)
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer *peer = e->members.peers[slot];
         if (is_other_live(e, peer)) {
-            peer->is_wanted = true;
+            ring_want(e, peer);
             peer->is_successor = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
         }
     }
@@ -255,9 +229,9 @@ static void want_ring(gb_engine *e, uint32_t ring, bool judges_only)
     }
     search_end(&search);
     if (search.after != UINT32_MAX) {
-        e->members.peers[search.after]->is_wanted = true;
+        ring_want(e, e->members.peers[search.after]);
         e->members.peers[search.after]->is_successor = true;
-        e->members.peers[search.before]->is_wanted = true;
+        ring_want(e, e->members.peers[search.before]);
     }
     if (!judges_only) {
         if (search.after != UINT32_MAX) {
@@ -280,7 +254,7 @@ static void want_ring(gb_engine *e, uint32_t ring, bool judges_only)
                        is_between(place, own_place, search.after_place) ||
                        is_between(place, search.before_place, own_place);
         if (is_mine) {
-            peer->is_wanted = true;
+            ring_want(e, peer);
             peer->is_successor = true;
         }
     }
@@ -298,7 +272,7 @@ static void want_judged_by_all(gb_engine *e)
         }
         bool is_judge = peer_has_detector(peer);
         if (judge_count + (is_judge ? 0 : 1) <= e->settings.full_mesh_max) {
-            peer->is_wanted = true;
+            ring_want(e, peer);
             peer->is_successor =
                 !is_judge || gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
         }
@@ -308,7 +282,7 @@ static void want_judged_by_all(gb_engine *e)
 /* Two members can follow each other on different rings. Only the lesser name dials at once then. */
 static void choose_one_dialler(gb_engine *e)
 {
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.dialled, &slot); slot++) {
         gb_peer *peer = e->members.peers[slot];
         for (uint32_t ring = 0; peer != NULL && peer->is_successor && ring < GB_RING_COUNT;
              ring++) {
@@ -422,8 +396,41 @@ void ring_left(gb_engine *e, const gb_peer *peer)
     e->rings.blind_count -= peer_has_detector(peer) ? 0 : 1;
 }
 
+/* Whether this node's neighbours stay the same if a distant member gains or loses its detector. */
+static bool is_among_detectors(const gb_engine *e)
+{
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.dialled, &slot); slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        if (peer != NULL && peer->is_wanted && !peer_has_detector(peer)) {
+            return false;
+        }
+    }
+    return e->rings.alive_count - e->rings.blind_count > ring_mesh_kept_max(e) + 1;
+}
+
+void gb_ring_member_changed(gb_engine *e, const gb_peer *before, const gb_peer *peer)
+{
+    if (e->rings.is_ring_dirty || e->rings.is_mesh || e->is_leaving || e->is_stopped ||
+        peer->is_wanted || peer->link != NULL || is_next_to_us(e, peer) ||
+        gb_zones_have_neighbour(e, peer) || !is_among_detectors(e)) {
+        e->rings.is_ring_dirty = true;
+        return;
+    }
+    if (is_other_live(e, before)) {
+        e->rings.alive_count--;
+        e->rings.blind_count -= peer_has_detector(before) ? 0 : 1;
+    }
+    if (is_other_live(e, peer)) {
+        e->rings.alive_count++;
+        e->rings.blind_count += peer_has_detector(peer) ? 0 : 1;
+    }
+    ring_note_change(e);
+    engine_look_at_nat(e);
+}
+
 void ring_check(const gb_engine *e)
 {
+    gb_ring_order_check(e);
     if (e->rings.is_ring_dirty || e->is_leaving || e->is_stopped) {
         return;
     }

@@ -9,22 +9,16 @@
 #include <goferbroke/messaging.h>
 
 #include "engine/core/link.h"
+#include "engine/overlay/ring_order.h"
 #include "engine/overlay/rings.h"
 #include "platform/alloc.h"
 #include "platform/hash.h"
 #include "state/map.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #define ZONE_TAG "zone"
 #define NO_ZONE 0u
-
-typedef struct zone_entry {
-    uint64_t zone;
-    uint64_t place;
-    uint16_t slot;
-} zone_entry;
 
 void zones_note_tag(gb_engine *e, const gb_peer *peer, gb_slice key)
 {
@@ -46,7 +40,7 @@ static gb_slice membership_value(const gb_participant *p, const char *group, con
 }
 
 /* Two zones with the same hash would count as one, on all nodes alike. */
-static uint64_t zone_of(const gb_participant *p)
+uint64_t gb_zone_of(const gb_participant *p)
 {
     gb_slice name = membership_value(p, GB_GROUP_TAGS, ZONE_TAG);
     return name.len == 0 ? NO_ZONE : gb_fnv1a(GB_FNV1A_BASIS, name);
@@ -54,74 +48,53 @@ static uint64_t zone_of(const gb_participant *p)
 
 bool gb_zones_differ(const gb_engine *e, const gb_peer *peer)
 {
-    return e->rings.has_seen_zone && zone_of(peer_participant(e, peer)) != zone_of(e->self);
+    return e->rings.has_seen_zone && gb_zone_of(peer_participant(e, peer)) != gb_zone_of(e->self);
 }
 
-static bool follows_zones(const gb_participant *p)
+bool gb_follows_zones(const gb_participant *p)
 {
     gb_node_record record;
     return gb_node_record_decode(membership_value(p, "node", "self"), &record) == GB_OK &&
            (record.flags & GB_NODE_RECORD_FOLLOWS_ZONES) != 0;
 }
 
-/* NULL: the slot is not on the rings. */
-static const gb_participant *member_at(const gb_engine *e, uint32_t slot)
+bool gb_zones_have_neighbour(const gb_engine *e, const gb_peer *peer)
 {
-    const gb_peer *peer = peer_at(e, slot);
-    return peer != NULL && ring_has(e, peer) ? peer_participant(e, peer) : NULL;
+    for (size_t i = 0; e->rings.zones != NULL && i < ZONE_DEGREE; i++) {
+        if (e->rings.zones->members[e->self->slot].neighbours[i] == peer->slot) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Whether there are at least two named zones, and every member computes its trees from them. */
-static bool members_use_zones(const gb_engine *e)
+static bool members_use_zones(const gb_ring_order *order)
 {
     uint64_t first = NO_ZONE;
     bool has_second = false;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_participant *p = member_at(e, slot);
-        if (p == NULL) {
-            continue;
-        }
-        if (!follows_zones(p)) {
+    for (uint32_t i = 0; i < order->count; i++) {
+        uint16_t slot = order->rings[0][i];
+        if (!order->follows_zones[slot]) {
             return false;
         }
-        uint64_t zone = zone_of(p);
+        uint64_t zone = order->zones[slot];
         first = first == NO_ZONE ? zone : first;
         has_second = has_second || (zone != NO_ZONE && zone != first);
     }
     return has_second;
 }
 
-static int compare_entries(const void *a, const void *b)
+/* Returns whether any zone has two members. */
+static bool link_ring(const gb_ring_order *order, gb_zones *zones, uint32_t ring)
 {
-    const zone_entry *x = a;
-    const zone_entry *y = b;
-    if (x->zone != y->zone) {
-        return x->zone < y->zone ? -1 : 1;
-    }
-    if (x->place != y->place) {
-        return x->place < y->place ? -1 : 1;
-    }
-    return (int)x->slot - (int)y->slot;
-}
-
-/* Orders each zone like the global ring of that number, so that the two share links. Returns
- * whether any zone has two members. */
-static bool link_ring(const gb_engine *e, gb_zones *zones, zone_entry *entries, uint32_t ring)
-{
-    uint32_t count = 0;
-    for (uint32_t slot = 0; slot < zones->slot_count; slot++) {
-        const gb_participant *p = member_at(e, slot);
-        if (p != NULL) {
-            entries[count++] = (zone_entry){zone_of(p), gb_ring_place(gb_participant_name(p), ring),
-                                            (uint16_t)slot};
-        }
-    }
-    qsort(entries, count, sizeof *entries, compare_entries);
+    const uint16_t *slots = order->rings[GB_RING_COUNT + ring];
+    uint32_t count = order->count;
     zones->zone_count = 0;
     for (uint32_t i = 0, first = 0; i < count; i++) {
-        bool is_last = i + 1 == count || entries[i + 1].zone != entries[i].zone;
-        uint16_t slot = entries[i].slot;
-        uint16_t successor = entries[is_last ? first : i + 1].slot;
+        uint16_t slot = slots[i];
+        bool is_last = i + 1 == count || order->zones[slots[i + 1]] != order->zones[slot];
+        uint16_t successor = slots[is_last ? first : i + 1];
         zones->members[slot].zone = (uint16_t)zones->zone_count;
         zones->members[slot].neighbours[(size_t)2 * ring] = successor;
         zones->members[successor].neighbours[(size_t)2 * ring + 1] = slot;
@@ -131,14 +104,17 @@ static bool link_ring(const gb_engine *e, gb_zones *zones, zone_entry *entries, 
     return zones->zone_count < count;
 }
 
-/* NULL if every member is alone in its zone, because every link is a crossing then. */
+/* NULL if the members use no zones, or if each is alone in its zone, so that every link crosses. */
 static gb_zones *make_zones(gb_engine *e)
 {
+    const gb_ring_order *order = gb_ring_order_update(e);
+    if (order != NULL && !members_use_zones(order)) {
+        return NULL;
+    }
     uint32_t slots = e->members.peer_count;
     size_t size = sizeof(gb_zones) + slots * sizeof(gb_zone_member);
     gb_zones *zones = gb_alloc(e->allocator, size);
-    zone_entry *entries = gb_alloc_array(e->allocator, slots, sizeof *entries);
-    bool is_useful = zones != NULL && entries != NULL;
+    bool is_useful = zones != NULL && order != NULL;
     if (is_useful) {
         memset(zones, 0xff, size); /* RING_NONE */
         zones->slot_count = slots;
@@ -146,9 +122,8 @@ static gb_zones *make_zones(gb_engine *e)
         ring_note_change(e); /* to try again */
     }
     for (uint32_t ring = 0; is_useful && ring < ZONE_RING_COUNT; ring++) {
-        is_useful = link_ring(e, zones, entries, ring);
+        is_useful = link_ring(order, zones, ring);
     }
-    gb_free(e->allocator, entries);
     if (!is_useful) {
         gb_free(e->allocator, zones);
         return NULL;
@@ -167,7 +142,7 @@ void zones_want_neighbours(gb_engine *e)
             continue;
         }
         zones->added[i] = peer->slot;
-        peer->is_wanted = true;
+        ring_want(e, peer);
         peer->is_successor = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
     }
 }
@@ -192,7 +167,7 @@ void zones_work(gb_engine *e)
     }
     bool had_zones = e->rings.zones != NULL;
     drop_zones(e);
-    e->rings.zones = members_use_zones(e) ? make_zones(e) : NULL;
+    e->rings.zones = make_zones(e);
     if (e->rings.zones != NULL) {
         zones_want_neighbours(e);
     }

@@ -51,6 +51,11 @@ static inline bool zones_separate(const gb_engine *e, const gb_peer *peer)
 /* Whether `peer` and this node have different tags `zone`. Unlike zones_separate, it also works
  * while the members change, but it costs two look-ups. */
 bool gb_zones_differ(const gb_engine *e, const gb_peer *peer);
+/* Whether `peer` was next to this node in its zone when the members last settled. */
+bool gb_zones_have_neighbour(const gb_engine *e, const gb_peer *peer);
+/* The hash of its tag `zone`, or 0. */
+uint64_t gb_zone_of(const gb_participant *p);
+bool gb_follows_zones(const gb_participant *p);
 /* The tag `key` of a member, or of this node, was set or deleted. */
 void zones_note_tag(gb_engine *e, const gb_peer *peer, gb_slice key);
 /* Rebuilds `rings.zones` when the members have settled. It runs before ring_tree_work in a flush.

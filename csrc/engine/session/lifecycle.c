@@ -157,6 +157,7 @@ static void link_detach_peer(gb_engine *e, gb_link *link, uint8_t cause)
         /* Dial a neighbour again at once: a link may break without its node. */
         peer->dial_at = e->now;
         peer->is_dial_delayed = true;
+        gb_slot_set_add(&e->rings.dialled, peer->slot);
         peer->dial_failures = 0;
     } else {
         ring_dial_failed(e, peer);

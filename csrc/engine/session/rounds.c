@@ -119,7 +119,7 @@ static void visit_random(gb_engine *e)
  * would, and trouble elsewhere is left to the nodes beside it. */
 static bool is_calm(const gb_engine *e)
 {
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.dialled, &slot); slot++) {
         const gb_peer *peer = e->members.peers[slot];
         if (peer != NULL && peer->is_wanted &&
             (peer->accuser_count > 0 || (peer->link == NULL && peer->dial_failures > 0))) {
