@@ -227,7 +227,7 @@ static void begin_generation(gb_detector *d, gb_fd_member *m, const gb_event *ev
     m->heard_at = m->suspect_at = d->now;
     m->awaited_since = d->host_time;
     m->reached_at = m->check_after = m->majority_at = 0;
-    d->are_rings_stale = true;
+    d->is_component_stale = true;
 }
 
 static void on_member(gb_detector *d, const gb_event *event)
@@ -237,6 +237,9 @@ static void on_member(gb_detector *d, const gb_event *event)
         /* This node's report stays: to others, a retraction would mean that the member is back. */
         if (m != NULL && m != d->self) {
             gb_fd_cancel_check(d, m);
+            m->has_detector = false;
+            gb_fd_rings_follow(d, m);
+            d->is_component_stale = d->is_component_stale || m->is_known;
             gb_fd_remove(d, m);
         }
         return;
@@ -253,12 +256,14 @@ static void on_member(gb_detector *d, const gb_event *event)
         begin_generation(d, m, event);
     }
     bool has_detector = (event->flags & GB_MEMBER_HAS_DETECTOR) != 0;
-    d->are_rings_stale = d->are_rings_stale || has_detector != m->has_detector;
+    d->is_component_stale = d->is_component_stale || has_detector != m->has_detector;
     m->has_detector = has_detector;
+    gb_fd_rings_follow(d, m);
     m->is_diallable = m->is_diallable || (event->flags & GB_MEMBER_IS_DIALLABLE) != 0;
     if ((event->flags & GB_MEMBER_IS_SELF) != 0 && d->self == NULL) {
         d->self = m;
         m->has_detector = true;
+        gb_fd_rings_follow(d, m);
         while (m->reports != NULL) {
             (void)gb_fd_report_drop(d, m, m->reports->by);
         }

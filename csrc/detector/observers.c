@@ -2,7 +2,13 @@
 /* observers.c: which members observe a member, and which of them this node can hear. */
 #include "detector/state.h"
 
+#include "platform/assert.h"
+
 #include <stdlib.h>
+#include <string.h>
+
+/* For a longer burst of joins, one sort is cheaper than the insertions. */
+#define INSERTIONS_MAX 128
 
 static int compare_places(const void *left, const void *right)
 {
@@ -20,6 +26,7 @@ static void sort_live_rings(gb_detector *d)
         return;
     }
     d->are_rings_stale = false;
+    d->insertion_count = 0;
     d->is_component_stale = true;
     gb_fd_place *end = d->live.places;
     for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
@@ -27,27 +34,14 @@ static void sort_live_rings(gb_detector *d)
         GB_LIST_EACH(at, &d->members)
         {
             gb_fd_member *m = GB_FD_MEMBER(at);
-            if (gb_fd_is_live(m) && m->has_detector) {
+            m->is_on_rings = gb_fd_is_live(m) && m->has_detector;
+            if (m->is_on_rings) {
                 *end++ = (gb_fd_place){gb_ring_place(m->name, ring), m};
             }
         }
         d->live.count = (uint32_t)(end - first);
         qsort(first, d->live.count, sizeof *first, compare_places);
     }
-}
-
-void gb_fd_rings_drop(gb_detector *d, const gb_fd_member *m)
-{
-    if (d->are_rings_stale) {
-        return;
-    }
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < d->live.count * GB_RING_COUNT; i++) {
-        if (d->live.places[i].member != m) {
-            d->live.places[kept++] = d->live.places[i];
-        }
-    }
-    d->live.count = kept / GB_RING_COUNT;
 }
 
 static bool contains(gb_fd_member *const *members, uint32_t count, const gb_fd_member *m)
@@ -82,6 +76,39 @@ static uint32_t position(const gb_fd_rings *rings, uint32_t ring, const gb_fd_me
         }
     }
     return low;
+}
+
+void gb_fd_rings_follow(gb_detector *d, gb_fd_member *m)
+{
+    bool belongs = gb_fd_is_live(m) && m->has_detector;
+    if (d->are_rings_stale || belongs == m->is_on_rings) {
+        return;
+    }
+    if (belongs && ++d->insertion_count > INSERTIONS_MAX) {
+        d->are_rings_stale = true;
+        return;
+    }
+    gb_fd_place *at[GB_RING_COUNT + 1]; /* its place on each ring, and the end of all rings */
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        at[ring] = d->live.places + (size_t)ring * d->live.count + position(&d->live, ring, m);
+    }
+    at[GB_RING_COUNT] = d->live.places + (size_t)GB_RING_COUNT * d->live.count;
+    if (belongs) {
+        for (uint32_t ring = GB_RING_COUNT; ring-- > 0;) {
+            memmove(at[ring] + ring + 1, at[ring], (size_t)(at[ring + 1] - at[ring]) * sizeof **at);
+            at[ring][ring] = (gb_fd_place){gb_ring_place(m->name, ring), m};
+        }
+        d->live.count++;
+    } else {
+        for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+            GB_ASSERT(at[ring]->member == m);
+            memmove(at[ring] - ring, at[ring] + 1,
+                    (size_t)(at[ring + 1] - at[ring] - 1) * sizeof **at);
+        }
+        d->live.count--;
+    }
+    m->is_on_rings = belongs;
+    d->is_component_stale = true;
 }
 
 /* The same members as gb_ring_neighbours gives, in O(log n). */
@@ -120,11 +147,52 @@ gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m)
                         : neighbours_on(&d->component, m);
 }
 
+/* As neighbours_on for the live rings, from `positions`. A neighbour may occur twice. */
+static gb_fd_group adjacent_members(const gb_detector *d, const gb_fd_member *m)
+{
+    uint32_t count = d->live.count;
+    if (count <= GB_FD_MESH_MAX || !m->is_on_rings) {
+        return neighbours_on(&d->live, m);
+    }
+    gb_fd_group group = {.count = 0};
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        const gb_fd_place *places = d->live.places + (size_t)ring * count;
+        group.members[group.count++] = places[(m->positions[ring] + 1) % count].member;
+        group.members[group.count++] = places[(m->positions[ring] + count - 1) % count].member;
+    }
+    return group;
+}
+
+/* Without a report on a live member, the component needs no search. Returns whether that is so. */
+static bool take_whole_rings(gb_detector *d)
+{
+    GB_LIST_EACH(at, &d->members)
+    {
+        gb_fd_member *m = GB_FD_MEMBER(at);
+        if (gb_fd_is_live(m) && gb_fd_is_reported(m)) {
+            return false;
+        }
+        m->is_in_component = m->is_on_rings;
+    }
+    d->component.count = d->live.count;
+    memcpy(d->component.places, d->live.places,
+           sizeof(gb_fd_place) * GB_RING_COUNT * d->live.count);
+    return d->self->is_on_rings;
+}
+
 /* The component is this node, the members that it reaches, and every member that has a neighbour in
  * the component which does not report it. A majority of all observers would wait for ever for
  * reports from the other side of a partition. */
 static void find_component(gb_detector *d)
 {
+    if (take_whole_rings(d)) {
+        return;
+    }
+    for (size_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        for (uint32_t i = 0; i < d->live.count; i++) {
+            d->live.places[ring * d->live.count + i].member->positions[ring] = i;
+        }
+    }
     uint32_t end = 0;
     GB_LIST_EACH(at, &d->members)
     {
@@ -136,7 +204,7 @@ static void find_component(gb_detector *d)
         }
     }
     for (uint32_t next = 0; next < end; next++) {
-        gb_fd_group group = neighbours_on(&d->live, d->frontier[next]);
+        gb_fd_group group = adjacent_members(d, d->frontier[next]);
         for (uint32_t i = 0; i < group.count; i++) {
             gb_fd_member *m = group.members[i];
             if (!m->is_in_component && gb_fd_reason(d, m, d->frontier[next]) == 0) {
@@ -154,31 +222,49 @@ static void find_component(gb_detector *d)
     d->component.count = (uint32_t)(kept / GB_RING_COUNT);
 }
 
+static void set_watched(const gb_detector *d, gb_fd_member *m, bool is_watched)
+{
+    m->watched_since = m->is_watched ? m->watched_since : d->now;
+    m->awaited_since = is_watched && !m->is_watched ? d->host_time : m->awaited_since;
+    m->is_watched = is_watched;
+}
+
+static void look_up_observers(const gb_detector *d, gb_fd_member *m)
+{
+    gb_fd_group group = neighbours_on(&d->live, m);
+    set_watched(d, m, contains(group.members, group.count, d->self));
+    /* A member without a detector is on no ring, so the search has not visited it. */
+    for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
+        const gb_fd_member *by = group.members[i];
+        m->is_in_component = by->is_in_component && gb_fd_reason(d, m, by) == 0;
+    }
+    if (m->is_buried || d->component.count != d->live.count) {
+        group = gb_fd_observers(d, m);
+    }
+    m->is_ours = contains(group.members, group.count, d->self);
+}
+
 void gb_fd_observers_update(gb_detector *d)
 {
     sort_live_rings(d);
+    d->insertion_count = 0;
     if (!d->is_component_stale) {
         return;
     }
     d->is_component_stale = false;
     find_component(d);
+    /* Two members of the same rings are each other's neighbours, or neither is. */
+    const gb_fd_group watched = neighbours_on(&d->live, d->self);
+    const gb_fd_group ours = neighbours_on(&d->component, d->self);
     GB_LIST_EACH(at, &d->members)
     {
         gb_fd_member *m = GB_FD_MEMBER(at);
-        gb_fd_group group = neighbours_on(&d->live, m);
-        m->watched_since = m->is_watched ? m->watched_since : d->now;
-        bool is_watched = contains(group.members, group.count, d->self);
-        m->awaited_since = is_watched && !m->is_watched ? d->host_time : m->awaited_since;
-        m->is_watched = is_watched;
-        /* A member without a detector is on no ring, so the search has not visited it. */
-        for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
-            const gb_fd_member *by = group.members[i];
-            m->is_in_component = by->is_in_component && gb_fd_reason(d, m, by) == 0;
+        if (m->is_on_rings && m->is_in_component && d->self->is_on_rings) {
+            set_watched(d, m, contains(watched.members, watched.count, m));
+            m->is_ours = m->is_buried || contains(ours.members, ours.count, m);
+        } else {
+            look_up_observers(d, m);
         }
-        if (m->is_buried || d->component.count != d->live.count) {
-            group = gb_fd_observers(d, m);
-        }
-        m->is_ours = contains(group.members, group.count, d->self);
     }
 }
 

@@ -42,11 +42,7 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, uint8_t status)
     m->backoff_us = 0;
     d->is_component_stale = true;
     if (was_live != gb_fd_is_live(m)) {
-        if (was_live) {
-            gb_fd_rings_drop(d, m);
-        } else {
-            d->are_rings_stale = true;
-        }
+        gb_fd_rings_follow(d, m);
         gb_fd_cancel_check(d, m);
     }
     gb_fd_owe(d, m, GB_FD_OWES_STATUS);

@@ -63,6 +63,8 @@ struct gb_fd_member {
     bool is_known; /* false: so far only a report names it */
     bool has_detector;
     bool is_diallable;
+    bool is_on_rings;                  /* valid unless gb_detector.are_rings_stale */
+    uint32_t positions[GB_RING_COUNT]; /* on the live rings, while the component is searched */
 
     bool is_linked;
     bool has_hung_up; /* its host closed the last link, and nothing was heard since */
@@ -154,6 +156,7 @@ struct gb_detector {
     gb_fd_rings live;      /* live members with a detector */
     gb_fd_rings component; /* those of them whose reports can reach this node */
     gb_fd_member **frontier;
+    uint32_t insertion_count; /* into `live`, since the last tick or sort */
     bool are_rings_stale;
     bool is_component_stale;
 
@@ -192,7 +195,7 @@ void gb_fd_table_deinit(gb_detector *d);
 gb_fd_member *gb_fd_find(const gb_detector *d, gb_slice name);
 /* Adds a member that is not known yet. NULL: out of memory. */
 gb_fd_member *gb_fd_add(gb_detector *d, gb_slice name);
-/* Frees the member, and the reports by it and against it. */
+/* Frees a member that is not on the rings, and the reports by it and against it. */
 void gb_fd_remove(gb_detector *d, gb_fd_member *m);
 void gb_fd_owe(gb_detector *d, gb_fd_member *m, uint8_t actions);
 /* Stores the report of a GB_EVENT_ACCUSATION. Returns its target, or NULL if it was dropped. */
@@ -207,12 +210,12 @@ bool gb_fd_is_reported(const gb_fd_member *m);
 
 /* ---- observers.c ----------------------------------------------------------------------------- */
 
-/* Brings the component up to date. O(n log n) after a change, otherwise O(1). */
+/* Brings the component up to date. O(n) after a change, otherwise O(1). */
 void gb_fd_observers_update(gb_detector *d);
 /* The neighbours of `m` among all live members. */
 gb_fd_group gb_fd_neighbours(gb_detector *d, const gb_fd_member *m);
-/* Takes a departed member off the live rings without sorting them again. */
-void gb_fd_rings_drop(gb_detector *d, const gb_fd_member *m);
+/* Call when `m` may have come onto the live rings, or left them. */
+void gb_fd_rings_follow(gb_detector *d, gb_fd_member *m);
 /* The members whose majority decides on `m`. Valid only in the tick that updated the component. */
 gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m);
 /* Fills d->helpers for the current check of `m`. */

@@ -112,7 +112,6 @@ void gb_fd_remove(gb_detector *d, gb_fd_member *m)
     }
     d->helper_count = 0;
     d->unknown_count -= m->is_known ? 0 : 1;
-    d->are_rings_stale = d->are_rings_stale || m->is_known;
     gb_list_remove(&m->in_table);
     (void)gb_hash_map_remove(&d->by_name, gb_hash_bytes(d->hash_seed, m->name), &m->name);
     gb_free(d->allocator, m);
