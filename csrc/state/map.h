@@ -287,7 +287,7 @@ gb_record *gb_map_select_first(const gb_participant *participant, gb_lane lane,
  * for an empty map. Departed participants count until they are removed. */
 uint64_t gb_map_hash(const gb_map *map);
 uint64_t gb_map_change_no(const gb_map *map);
-/* Memory of all records, and live keys; counted anew only where something has changed. */
+/* Memory of all records, and live keys. */
 void gb_map_totals(gb_map *map, uint64_t *byte_count, uint64_t *key_count);
 /* The participant changed last; go on with ->changed_older. */
 gb_participant *gb_map_changed_last(const gb_map *map);

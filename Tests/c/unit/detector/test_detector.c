@@ -810,6 +810,27 @@ GB_TEST(detector, observers_are_the_ring_neighbours_of_the_engine)
     }
 }
 
+GB_TEST(detector, single_changes_keep_the_rings_sorted)
+{
+    rig r;
+    rig_open(&r, t, PEERS_MAX);
+    for (uint32_t k = 1; k < PEERS_MAX; k++) {
+        tell(&r, k, (gb_event){.kind = GB_EVENT_MEMBER, .change = GB_CHANGE_FORGOTTEN});
+        update(&r, k / 2, 2, 0);
+        expect_false(r.d->are_rings_stale);
+        gb_fd_place kept[GB_RING_COUNT * PEERS_MAX];
+        uint32_t count = r.d->live.count;
+        memcpy(kept, r.d->live.places, sizeof *kept * GB_RING_COUNT * count);
+        r.d->are_rings_stale = true;
+        gb_fd_observers_update(r.d);
+        expect_uint(r.d->live.count, count);
+        for (uint32_t i = 0; i < GB_RING_COUNT * count; i++) {
+            expect_true(kept[i].member == r.d->live.places[i].member);
+        }
+    }
+    gb_detector_close(r.d);
+}
+
 static bool survive_a_failed_allocation(gb_test *t, const gb_allocator *allocator)
 {
     rig r;

@@ -656,6 +656,11 @@ static bool check_member(void *user, const gb_member *member)
     return true;
 }
 
+static void check_found(void *user, const gb_member *member)
+{
+    (void)check_member(user, member);
+}
+
 static void *hammer_read(void *argument)
 {
     hammer *h = argument;
@@ -672,6 +677,11 @@ static void *hammer_read(void *argument)
         if (i % 64 == 0) {
             (void)gb_node_list(h->node, owner, GB_LANE_USER, check_record, h, NULL);
             gb_node_members(h->node, check_member, h);
+            if (gb_node_member(h->node, owner, check_found, h) != GB_OK ||
+                gb_node_member(h->node, gb_slice_from_str("nobody"), check_found, h) !=
+                    GB_EUNKNOWN_NODE) {
+                atomic_fetch_add(&h->wrong, 1);
+            }
             gb_engine_stats stats;
             gb_node_read_stats(h->node, &stats);
         }

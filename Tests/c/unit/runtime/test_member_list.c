@@ -2,9 +2,13 @@
 /* test_member_list.c: a list that is built from the former one equals a fresh one. */
 #include "runtime/handoff/member_list.h"
 
+#include "engine/membership/members.h"
+#include "engine/membership/retention.h"
+#include "engine/membership/status.h"
 #include "runtime/handoff/member_snapshot.h"
 #include "unit/engine/world.h"
 
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -135,4 +139,103 @@ GB_TEST(member_list, follows_the_reuse_of_a_slot)
         take_snapshot(&s);
         scene_close(&s);
     }
+}
+
+GB_TEST(member_list, follows_reports_and_links)
+{
+    scene s = scene_open(t);
+    world_kill(s.w, 2);
+    follow(&s);
+    expect_uint(listed(&s, 2)->flags & GB_MEMBER_IS_LINKED, 0);
+    const gb_action report = {.kind = GB_ACT_ACCUSE,
+                              .name = gb_slice_from_str("node-2"),
+                              .generation = 1,
+                              .reason = GB_ACCUSE_SILENT};
+    gb_engine_act(s.w->nodes[1].engine, s.w->now, &report);
+    world_flush(s.w, 1);
+    follow(&s);
+    expect_uint(listed(&s, 2)->accusers, 1);
+    scene_close(&s);
+}
+
+/* Enough for hundreds of names to collide in the hash table. */
+#define CROWD_SIZE 4000
+
+static gb_peer *crowd_member(scene *s, uint32_t index)
+{
+    char name[16];
+    (void)snprintf(name, sizeof name, "crowd-%u", index);
+    return peer_learn(s->w->nodes[0].engine, gb_slice_from_str(name), 1, 0, false);
+}
+
+static scene crowd_open(gb_test *t)
+{
+    scene s = {.w = world_open(t, &(world_options){.node_count = 1,
+                                                   .has_detector = true,
+                                                   .participant_count_max = GB_PARTICIPANTS_MAX})};
+    world_start(s.w, 0, 0);
+    for (uint32_t i = 0; i < CROWD_SIZE; i++) {
+        announce(s.w->nodes[0].engine, crowd_member(&s, i), false);
+    }
+    take_snapshot(&s);
+    return s;
+}
+
+GB_TEST(member_list, a_change_copies_little_and_survives_a_lack_of_memory)
+{
+    scene s = crowd_open(t);
+    gb_engine *e = s.w->nodes[0].engine;
+    peer_set_status(e, crowd_member(&s, 7), GB_STATUS_DEAD);
+    gb_member_list *former = s.members;
+    gb_err err = GB_ENOMEM;
+    for (uint64_t allowed = 0; err != GB_OK && allowed < 32; allowed++) {
+        gb_failing_allocator_exhaust(&t->counted, allowed);
+        err = gb_member_list_open(t->allocator, e, former, status_of, &s.members);
+        gb_failing_allocator_relax(&t->counted);
+    }
+    expect_ok(err);
+    const gb_slice dead = gb_slice_from_str("crowd-7");
+    const gb_slice other = gb_slice_from_str("crowd-8");
+    expect_uint(gb_member_list_find(former, dead)->status, GB_STATUS_ALIVE);
+    expect_uint(gb_member_list_find(s.members, dead)->status, GB_STATUS_DEAD);
+    expect_true(gb_member_list_find(former, other) == gb_member_list_find(s.members, other));
+    gb_member_list_release(t->allocator, former);
+    take_snapshot(&s);
+    scene_close(&s);
+}
+
+/* Returns its argument if that list has the whole crowd alive. */
+static void *read_crowd(void *list)
+{
+    uint32_t count = 0;
+    const gb_member *member;
+    for (uint32_t at = 0; (member = gb_member_list_next(list, &at)) != NULL;) {
+        count +=
+            member->status == GB_STATUS_ALIVE && gb_member_list_find(list, member->name) == member;
+    }
+    return count == CROWD_SIZE + 1 ? list : NULL;
+}
+
+GB_TEST(member_list, a_reader_keeps_its_list_while_members_are_forgotten)
+{
+    scene s = crowd_open(t);
+    gb_engine *e = s.w->nodes[0].engine;
+    gb_member_list *held = gb_member_list_ref(s.members);
+    pthread_t reader;
+    expect_int(pthread_create(&reader, NULL, read_crowd, held), 0);
+    for (uint32_t round = 0; round < 4; round++) {
+        for (uint32_t i = round; i < CROWD_SIZE; i += 4) {
+            gb_peer *peer = crowd_member(&s, i);
+            peer_set_status(e, peer, GB_STATUS_LEFT);
+            expect_ok(gb_engine_forget(e, s.w->now, peer_name(e, peer)));
+        }
+        (void)peer_forget_departed(e);
+        take_snapshot(&s);
+        expect_uint(s.members->class_counts[GB_STATUS_LEFT], 0);
+    }
+    void *result;
+    expect_int(pthread_join(reader, &result), 0);
+    expect_true(result == held && read_crowd(held) == held);
+    gb_member_list_release(t->allocator, held);
+    scene_close(&s);
 }
