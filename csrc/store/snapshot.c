@@ -8,8 +8,13 @@
 #include "engine/driver.h"
 #include "engine/shared/storage.h"
 #include "platform/alloc.h"
+#include "platform/hints.h"
 #include "state/map.h"
 #include "store/job.h"
+
+#define SNAPSHOT_PREFETCH_DISTANCE 8
+#define SNAPSHOT_CACHE_LINE_SIZE 64
+#define SNAPSHOT_PREFETCH_SIZE 512
 
 typedef struct snapshot {
     gb_journal_snapshot *out;
@@ -87,9 +92,22 @@ gb_err gb_store_snapshot(const gb_store *store, gb_journal_kind kind, gb_journal
     return s.err;
 }
 
+/* The records are scattered in memory, so cache misses would take most of a walk's time. */
+static void snapshot_prefetch(const gb_journal_snapshot *s, size_t position, size_t size)
+{
+    if (position + SNAPSHOT_PREFETCH_DISTANCE >= s->count) {
+        return;
+    }
+    uintptr_t record = (uintptr_t)s->deltas[position + SNAPSHOT_PREFETCH_DISTANCE].record;
+    for (size_t at = 0; at < size; at += SNAPSHOT_CACHE_LINE_SIZE) {
+        GB_PREFETCH((const void *)(record + at));
+    }
+}
+
 void gb_journal_snapshot_deinit(gb_journal_snapshot *s)
 {
     for (size_t i = 0; i < s->count; i++) {
+        snapshot_prefetch(s, i, sizeof(gb_record));
         gb_record_release(s->allocator, s->deltas[i].record);
     }
     if (s->deltas != NULL) {
@@ -112,6 +130,7 @@ bool gb_journal_snapshot_encode(gb_journal_snapshot *s, gb_buf *chunk)
         gb_buf_append(chunk, length, sizeof length);
     }
     while (s->encoded_count < s->count && chunk->len < GB_CHUNK_SIZE) {
+        snapshot_prefetch(s, s->encoded_count, SNAPSHOT_PREFETCH_SIZE);
         const gb_journal_delta *delta = &s->deltas[s->encoded_count++];
         gb_journal_append_set(chunk, delta->record, delta->expires_ms);
     }

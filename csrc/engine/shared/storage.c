@@ -70,7 +70,8 @@ void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_re
     const gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
     bool wants_more = true;
-    for (const gb_shared_entry *entry; wants_more && (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (const gb_shared_entry *entry;
+         wants_more && (entry = gb_shared_walk_next(&walk)) != NULL;) {
         gb_record *stored = stored_record(e, gb_shared_record(entry));
         wants_more = stored == NULL || visit(user, stored);
         gb_record_release(e->allocator, stored);
