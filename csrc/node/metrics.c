@@ -40,11 +40,11 @@ void gb_node_note_progress(gb_node *node, gb_time_us now)
 static void read_peers(gb_node *node, gb_loop_readings *out)
 {
     out->peer_count = 0;
-    gb_member member;
-    for (uint32_t i = 0;
-         out->peer_count < GB_HEALTH_LINKS_MAX && gb_engine_member_at(node->engine, i, &member);
-         i++) {
-        if ((member.flags & (GB_MEMBER_IS_LINKED | GB_MEMBER_IS_SELF)) == GB_MEMBER_IS_LINKED) {
+    uint32_t slot_end = gb_map_slot_end(gb_engine_map(node->engine));
+    for (uint32_t slot = 0; slot < slot_end && out->peer_count < GB_HEALTH_LINKS_MAX; slot++) {
+        gb_member member;
+        if (gb_engine_member_in(node->engine, slot, &member) &&
+            (member.flags & (GB_MEMBER_IS_LINKED | GB_MEMBER_IS_SELF)) == GB_MEMBER_IS_LINKED) {
             gb_peer_reading *peer = &out->peers[out->peer_count++];
             peer->health = gb_health_of_link(&node->health, member.name);
             peer->name_size = member.name.len;
