@@ -78,7 +78,9 @@ gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out);
 gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size);
 gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
 gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user);
-/* These two do not wait for the loop. */
+/* These three do not wait for the loop. */
+gb_err gb_bridge_list_instances_on(gb_node *node, gb_slice member, gb_instance_visitor *visit,
+                                   void *user);
 uint64_t gb_bridge_visit_changed(gb_node *node, gb_slice service, uint64_t since,
                                  gb_changed_visitor *visit, void *user);
 void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user);

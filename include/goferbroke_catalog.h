@@ -70,6 +70,9 @@ gb_err gb_catalog_inherit(gb_engine *e, gb_time_us now, gb_slice snapshot);
 /* As the reading functions of services.h. Any thread, inside a read section. */
 gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit,
                        void *user);
+/* Lists the instances of one member. It walks the others, but neither sorts nor decodes them. */
+gb_err gb_catalog_list_on(const gb_engine *e, gb_slice member, gb_instance_visitor *visit,
+                          void *user);
 gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
                        gb_instance_visitor *visit, void *user);
 uint64_t gb_catalog_revision(const gb_engine *e, gb_slice service);

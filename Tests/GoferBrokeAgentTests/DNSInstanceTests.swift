@@ -134,6 +134,16 @@ private func instance(at address: String? = nil, _ change: (inout ServiceInstanc
         #expect(try self.data("0a000401.addr.gofer") == ["10.0.4.1"])
     }
 
+    @Test func aDeathListsALargeServiceOnlyForAQuery() throws {
+        let dns = try DNSFixture((0...DNSIndex.smallServiceSizeMax).map { dnsMember("web-\($0)", "10.0.3.\($0)") })
+        _ = try dns.ask(web)
+        let before = dns.catalog.listingCount.withLock { $0 }
+        dns.update(dnsMember("web-7", "10.0.3.7", status: .dead))
+        let after = dns.catalog.listingCount.withLock { $0 }
+        #expect(after == before)
+        #expect(try dns.ask("web-7.node.gofer").answers.isEmpty)
+    }
+
     @Test func aMistypedAddressOfAnOlderMemberIsNotResolved() async throws {
         self.dns.catalog.set([instance(at: "10.9.7"), instance(at: "db.example")], of: "a")
         _ = try self.dns.ask(web)

@@ -182,6 +182,19 @@ gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visit
     return err;
 }
 
+gb_err gb_bridge_list_instances_on(gb_node *node, gb_slice member, gb_instance_visitor *visit,
+                                   void *user)
+{
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_err err = gb_catalog_list_on(node->engine, member, visit, user);
+    gb_epoch_exit(section);
+    return err;
+}
+
 typedef struct gone_visit {
     gb_gone_visitor *visit;
     void *user;

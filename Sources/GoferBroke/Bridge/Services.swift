@@ -232,16 +232,16 @@ extension NodeHandle {
     }
 
     func instances(on member: String, where isWanted: @escaping (String, String) -> Bool) throws(GoferBrokeError) -> [ServiceInstance] {
-        typealias Filter = (member: String, isWanted: (String, String) -> Bool, visit: InstanceVisitor, user: UnsafeMutableRawPointer)
+        typealias Filter = (isWanted: (String, String) -> Bool, visit: InstanceVisitor, user: UnsafeMutableRawPointer)
         let visitMatch: InstanceVisitor = { user, core in
             guard let filter = user?.assumingMemoryBound(to: Filter.self).pointee, let core else { return false }
-            let isMatch = core.pointee.node.text == filter.member && filter.isWanted(core.pointee.service.text, core.pointee.id.text)
+            let isMatch = filter.isWanted(core.pointee.service.text, core.pointee.id.text)
             return !isMatch || filter.visit(filter.user, core)
         }
-        return try ServiceInstance.listing(nil) { name, visit, user in
-            var filter: Filter = (member, isWanted, visit, user)
+        return try ServiceInstance.listing(member) { name, visit, user in
+            var filter: Filter = (isWanted, visit, user)
             return withUnsafeMutablePointer(to: &filter) { filter in
-                self.withCore { gb_node_list_instances($0, name, visitMatch, filter) } ?? GB_ECLOSED
+                self.withCore { gb_bridge_list_instances_on($0, name, visitMatch, filter) } ?? GB_ECLOSED
             }
         }
     }

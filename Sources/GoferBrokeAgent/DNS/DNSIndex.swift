@@ -77,8 +77,11 @@ struct DNSIndex: Sendable {
     }
 
     mutating func update(_ member: Member) {
-        // Outdated instances would keep the member's name in the answers.
-        if member.status >= .dead { for service in self.hosts.services(atAddressOf: member) { self.refresh(service) } }
+        // Outdated instances would keep the member's name in the answers. A query for that name lists the postponed services.
+        if member.status >= .dead {
+            let changed = self.hosts.services(atAddressOf: member)
+            for service in self.postponeLarge(of: changed) { self.refresh(service) }
+        }
         let advertised = self.source.advertisedHosts(of: member.name).compactMap(DNSAddress.init)
         self.changeHosts { $0.update(member, advertised: advertised) }
     }

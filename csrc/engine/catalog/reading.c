@@ -20,10 +20,14 @@ typedef struct found {
     size_t capacity;
     gb_time_us now;
     uint64_t fallback_us; /* it also takes the instances that have been lost for less than this */
+    gb_slice member;      /* unless it is empty, it takes only the instances of this member */
 } found;
 
 static bool add_found(found *f, const gb_listed *listed)
 {
+    if (f->member.len > 0 && !gb_slice_equal(gb_record_group(listed->origin), f->member)) {
+        return true;
+    }
     if (f->count == f->capacity) {
         f->capacity = 2 * f->capacity + 16;
         void *items = gb_realloc_array(f->allocator, (void *)f->items, f->capacity, sizeof(void *));
@@ -153,9 +157,10 @@ void gb_catalog_visit_lost(const gb_engine *e, gb_time_us now, gb_slice service,
     }
 }
 
-gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit, void *user)
+static gb_err list_sorted(const gb_engine *e, gb_slice service, gb_slice member,
+                          gb_instance_visitor *visit, void *user)
 {
-    found f = {.allocator = e->allocator};
+    found f = {.allocator = e->allocator, .member = member};
     bool is_whole = service.len == 0 ? collect_all(&f, gb_catalog_of(e))
                                      : collect_service(&f, gb_index_service(e, service));
     if (is_whole && f.count > 1) {
@@ -171,6 +176,17 @@ gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor
     }
     gb_free(e->allocator, (void *)f.items);
     return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit, void *user)
+{
+    return list_sorted(e, service, gb_slice_make(NULL, 0), visit, user);
+}
+
+gb_err gb_catalog_list_on(const gb_engine *e, gb_slice member, gb_instance_visitor *visit,
+                          void *user)
+{
+    return member.len == 0 ? GB_OK : list_sorted(e, gb_slice_make(NULL, 0), member, visit, user);
 }
 
 /* The present state of an instance that the change log names. */
