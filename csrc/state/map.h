@@ -339,12 +339,6 @@ gb_key_place gb_map_read_place(const gb_map *map, gb_slice name, gb_lane lane, g
 /* Any thread, inside a read section: the records of a lane. NULL: no such participant. */
 const struct gb_table *gb_map_read_table(const gb_map *map, gb_slice name, gb_lane lane,
                                          uint64_t *generation);
-/* Any thread, inside a read section: calls `visit` for each live record of a lane, in no particular
- * order; `visit` returns false to stop. Records set or deleted meanwhile may or may not be seen.
- * Errors: GB_EUNKNOWN_NODE. */
-gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_us now,
-                        bool (*visit)(void *user, gb_record *record), void *user,
-                        uint64_t *generation);
 
 /* ---- For other tables of records, with the same readers -------------------------------------- */
 

@@ -57,20 +57,3 @@ const gb_table *gb_map_read_table(const gb_map *map, gb_slice name, gb_lane lane
     }
     return &gb_map_lane(participant, lane)->table;
 }
-
-gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_us now,
-                        bool (*visit)(void *user, gb_record *record), void *user,
-                        uint64_t *generation)
-{
-    const gb_table *table = gb_map_read_table(map, name, lane, generation);
-    if (table == NULL) {
-        return GB_EUNKNOWN_NODE;
-    }
-    gb_table_walk walk = gb_table_walk_start(table);
-    for (gb_record *record; (record = gb_table_walk_next(&walk)) != NULL;) {
-        if (gb_record_is_visible(record, now) && !visit(user, record)) {
-            break;
-        }
-    }
-    return GB_OK;
-}

@@ -10,6 +10,7 @@
 
 /* Records that a reader finds each time that it holds the mutex. */
 #define KEY_BATCH_COUNT 64u
+#define KEY_CACHE_LINE_SIZE 64u
 /* The log holds changes for a quarter of the keys, beyond which sorting anew is as cheap. The upper
  * bound keeps the owner's work of freeing it within milliseconds. */
 #define KEY_LOG_COUNT_MIN 256u
@@ -212,21 +213,56 @@ static gb_record *key_record_find(const gb_key_source *source, gb_key_name name)
     return NULL;
 }
 
+/* Moves to the first name of the range, or to the next one. Returns false at its end. */
+static bool key_range_step(const key_index *index, const gb_key_range *range, bool is_first,
+                           gb_key_cursor *cursor)
+{
+    gb_key_name from = {range->group, range->prefix};
+    from = is_first && gb_key_name_compare(from, range->after) < 0 ? range->after : from;
+    bool has_name =
+        is_first ? gb_key_set_seek(&index->names, from, cursor) : gb_key_set_next(cursor);
+    if (has_name && is_first && gb_key_name_compare(cursor->name, range->after) == 0) {
+        has_name = gb_key_set_next(cursor);
+    }
+    while (has_name && !key_range_selects(range, cursor->name)) {
+        has_name = range->group.len == 0 && gb_key_set_next(cursor);
+    }
+    return has_name;
+}
+
+/* Neighbours in the order are far apart in memory. This lets the cache misses of a batch overlap.
+ */
+static void key_index_prefetch(const key_index *index, const gb_key_source *source,
+                               const gb_key_range *range)
+{
+    gb_table_probe probes[KEY_BATCH_COUNT];
+    size_t count = 0;
+    gb_key_cursor cursor;
+    for (; count < KEY_BATCH_COUNT && key_range_step(index, range, count == 0, &cursor); count++) {
+        uint32_t hash = gb_map_key_hash(source->map, cursor.name.group, cursor.name.key);
+        probes[count] = gb_table_probe_start(source->table, hash);
+        if (probes[count].slots != NULL) {
+            GB_PREFETCH(&probes[count].slots->items[probes[count].index]);
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        uintptr_t item = (uintptr_t)gb_table_probe_next(&probes[i]);
+        GB_PREFETCH((const void *)item);
+        GB_PREFETCH((const void *)(item + KEY_CACHE_LINE_SIZE));
+    }
+}
+
 static size_t key_index_find_batch(const key_index *index, const gb_key_source *source,
                                    const gb_key_range *range, gb_record *batch[KEY_BATCH_COUNT])
 {
-    gb_key_name from = {range->group, range->prefix};
-    from = gb_key_name_compare(from, range->after) < 0 ? range->after : from;
+    key_index_prefetch(index, source, range);
     size_t count = 0;
     gb_key_cursor cursor;
-    for (bool has_name = gb_key_set_seek(&index->names, from, &cursor);
-         has_name && count < KEY_BATCH_COUNT; has_name = gb_key_set_next(&cursor)) {
-        if (gb_key_range_has(range, cursor.name)) {
-            batch[count] = key_record_find(source, cursor.name);
-            count += batch[count] != NULL ? 1 : 0;
-        } else if (range->group.len > 0 && !key_range_selects(range, cursor.name)) {
-            break;
-        }
+    for (bool is_first = true;
+         count < KEY_BATCH_COUNT && key_range_step(index, range, is_first, &cursor);
+         is_first = false) {
+        batch[count] = key_record_find(source, cursor.name);
+        count += batch[count] != NULL ? 1 : 0;
     }
     return count;
 }

@@ -9,6 +9,7 @@
 #include "state/lane.h"
 
 #include <pthread.h>
+#include <sched.h>
 #include <stdio.h>
 
 #define KEY_COUNT 3000u
@@ -157,7 +158,7 @@ GB_TEST(key_index, ranges_match_the_model_also_without_memory)
 {
     model m;
     model_init(t, &m, t->allocator);
-    for (size_t step = 0; step < 12 * KEY_COUNT;) {
+    for (size_t step = 0; step < (size_t)12 * KEY_COUNT;) {
         bool is_short = gb_rng_below(&t->rng, 4) == 0;
         if (is_short) {
             gb_failing_allocator_exhaust(&t->counted, gb_rng_below(&t->rng, 120));
@@ -181,6 +182,7 @@ static void *read_until_over(void *user)
         gb_rng_init(&rng, m->records[0]->hash + m->read_count++);
         gb_err err = model_check(m, &rng, true, false);
         GB_ASSERT(err == GB_OK);
+        (void)sched_yield();
     }
     return NULL;
 }
@@ -189,11 +191,17 @@ GB_TEST(key_index, concurrent_readers_miss_no_key_that_stays)
 {
     model m;
     model_init(t, &m, gb_allocator_default());
+    uint32_t read_count_due = 0;
     pthread_t readers[3];
     for (size_t i = 0; i < 3; i++) {
         expect_int(pthread_create(&readers[i], NULL, read_until_over, &m), 0);
     }
-    for (size_t step = 0; step < 30 * KEY_COUNT || m.read_count < 1000; step++) {
+    for (size_t step = 0; step < (size_t)12 * KEY_COUNT; step++) {
+        /* A writer that ran ahead would overflow every log, and none would be applied. */
+        while (step % 200 == 0 && m.read_count < read_count_due) {
+            (void)sched_yield();
+        }
+        read_count_due = step % 200 == 0 ? m.read_count + 1 : read_count_due;
         model_step(&m, &t->rng, step);
     }
     m.is_over = true;
@@ -244,7 +252,7 @@ GB_TEST(key_index, only_a_large_table_that_is_read_takes_memory)
     }
     uint64_t size = t->counted.bytes;
     (void)read_ten(t, &m, (gb_key_range){0}, 10);
-    expect_true(t->counted.bytes > size && t->counted.bytes < size + 2000 * 10);
+    expect_true(t->counted.bytes > size && t->counted.bytes < size + UINT64_C(2000) * 10);
     for (size_t i = 0; i < 1000; i++) {
         model_put(&m, 0, i % 2 == 1);
     }

@@ -5,6 +5,7 @@
 #define GB_TEST_STATE_SUPPORT_H
 
 #include "state/map.h"
+#include "state/table.h"
 
 #include "support/gb_test.h"
 
@@ -46,5 +47,23 @@ gb_err state_pull(gb_test *t, const gb_map *source_map, const gb_participant *so
 unsigned state_pull_all(gb_test *t, const gb_map *source_map, const gb_participant *source,
                         gb_map *target_map, gb_participant *target, size_t size_max,
                         gb_time_us now);
+
+/* Visits the live records of a lane, as a reader on any thread does. */
+static inline gb_err read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_us now,
+                               bool (*visit)(void *user, gb_record *record), void *user,
+                               uint64_t *generation)
+{
+    const gb_table *table = gb_map_read_table(map, name, lane, generation);
+    if (table == NULL) {
+        return GB_EUNKNOWN_NODE;
+    }
+    gb_table_walk walk = gb_table_walk_start(table);
+    for (gb_record *record; (record = gb_table_walk_next(&walk)) != NULL;) {
+        if (gb_record_is_visible(record, now) && !visit(user, record)) {
+            break;
+        }
+    }
+    return GB_OK;
+}
 
 #endif

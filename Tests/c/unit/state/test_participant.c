@@ -134,12 +134,12 @@ GB_TEST(participant, a_lane_of_which_nothing_came_is_not_there_and_reads_as_empt
         gb_map_drop_staged(map, self, lane);
         expect_err(gb_map_delete(map, self, lane, text, text, 0), GB_ENOTFOUND);
         expect_err(gb_map_read_value(map, name, lane, text, text, 0, &record, NULL), GB_ENOTFOUND);
-        expect_ok(gb_map_read_lane(map, name, lane, 0, count_visit, &count, NULL));
+        expect_ok(read_lane(map, name, lane, 0, count_visit, &count, NULL));
         expect_uint(count, 0);
         expect_null(gb_map_lane_there(self, lane));
         expect_ok(gb_map_set(map, self, lane, text, text, GB_VALUE_STRING, text, 0, 0));
         expect_null(gb_map_lane_there(self, lane)->extra);
-        expect_ok(gb_map_read_lane(map, name, lane, 0, count_visit, &count, NULL));
+        expect_ok(read_lane(map, name, lane, 0, count_visit, &count, NULL));
         expect_uint(count, 1);
         gb_map_check(map);
     }

@@ -79,8 +79,7 @@ GB_TEST(read, expired_keys_are_hidden)
             gb_record_release(t->allocator, record);
         }
         unsigned count = 0;
-        expect_ok(
-            gb_map_read_lane(map, name, GB_LANE_USER, cases[i].now, count_visit, &count, NULL));
+        expect_ok(read_lane(map, name, GB_LANE_USER, cases[i].now, count_visit, &count, NULL));
         expect_uint(count, cases[i].err == GB_OK ? 2 : 1);
     }
     gb_map_close(owner_map);
@@ -100,16 +99,15 @@ GB_TEST(read, lanes_are_visited_once_and_a_visit_may_stop)
     unsigned count = 0;
     uint64_t generation = 0;
     gb_slice name = gb_slice_from_str("a");
-    expect_ok(gb_map_read_lane(map, name, GB_LANE_USER, 0, count_visit, &count, &generation));
+    expect_ok(read_lane(map, name, GB_LANE_USER, 0, count_visit, &count, &generation));
     expect_uint(count, 2);
     expect_uint(generation, 1);
-    expect_ok(gb_map_read_lane(map, name, GB_LANE_USER, 0, first_visit, &count, NULL));
+    expect_ok(read_lane(map, name, GB_LANE_USER, 0, first_visit, &count, NULL));
     expect_uint(count, 3);
-    expect_ok(gb_map_read_lane(map, name, GB_LANE_CONFIG, 0, count_visit, &count, NULL));
+    expect_ok(read_lane(map, name, GB_LANE_CONFIG, 0, count_visit, &count, NULL));
     expect_uint(count, 3);
-    expect_err(
-        gb_map_read_lane(map, gb_slice_from_str("c"), GB_LANE_USER, 0, count_visit, &count, NULL),
-        GB_EUNKNOWN_NODE);
+    expect_err(read_lane(map, gb_slice_from_str("c"), GB_LANE_USER, 0, count_visit, &count, NULL),
+               GB_EUNKNOWN_NODE);
     gb_map_close(map);
 }
 
@@ -195,8 +193,7 @@ static void *reader(void *user)
             gb_record_release(gb_allocator_default(), record);
             atomic_fetch_add(&s->hits, 1);
         }
-        (void)gb_map_read_lane(s->map, gb_slice_from_str("n"), GB_LANE_USER, 0, check_visit, s,
-                               NULL);
+        (void)read_lane(s->map, gb_slice_from_str("n"), GB_LANE_USER, 0, check_visit, s, NULL);
     }
     return NULL;
 }
