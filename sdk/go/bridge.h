@@ -215,9 +215,11 @@ static inline gb_err bridge_pick(gb_node *node, _GoString_ service, _GoString_ t
                                       &visitor);
 }
 
-static inline bool bridge_list_shared(gb_node *node, _GoString_ group, uintptr_t visitor)
+static inline bool bridge_list_shared(gb_node *node, _GoString_ group, _GoString_ prefix,
+                                      uintptr_t visitor)
 {
-    return gb_node_list_shared(node, bridge_slice(group), bridge_visit_shared, &visitor);
+    return gb_node_list_shared_prefix(node, bridge_slice(group), bridge_slice(prefix),
+                                      bridge_visit_shared, &visitor);
 }
 
 static inline gb_err bridge_problems(gb_node *node, uintptr_t visitor)
@@ -225,11 +227,11 @@ static inline gb_err bridge_problems(gb_node *node, uintptr_t visitor)
     return gb_node_problems(node, bridge_visit_problem, &visitor);
 }
 
-static inline gb_err bridge_list(gb_node *node, _GoString_ member, gb_lane lane, uintptr_t visitor,
-                                 uint64_t *generation)
+static inline gb_err bridge_list(gb_node *node, _GoString_ member, gb_lane lane, _GoString_ group,
+                                 _GoString_ prefix, uintptr_t visitor, uint64_t *generation)
 {
-    return gb_node_list(node, bridge_member(node, member), lane, bridge_visit_record, &visitor,
-                        generation);
+    return gb_node_list_prefix(node, bridge_member(node, member), lane, bridge_slice(group),
+                               bridge_slice(prefix), bridge_visit_record, &visitor, generation);
 }
 
 static inline void bridge_members(gb_node *node, uintptr_t visitor)

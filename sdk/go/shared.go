@@ -147,7 +147,7 @@ func (n *Node) visitShared(op string, selector Selector, visit func(*C.gb_shared
 		}
 	})
 	defer visitor.Delete()
-	if !C.bridge_list_shared(n.c, selector.KeyGroup, C.uintptr_t(visitor)) {
+	if !C.bridge_list_shared(n.c, selector.KeyGroup, selector.prefix(), C.uintptr_t(visitor)) {
 		return &Error{op, ErrNotSynced, notSynced}
 	}
 	return nil

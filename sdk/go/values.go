@@ -42,6 +42,14 @@ func (s Selector) matches(member, group, key string) bool {
 		(s.Key == "" || s.Key == key) && strings.HasPrefix(key, s.KeyPrefix)
 }
 
+// prefix returns what every matching key begins with.
+func (s Selector) prefix() string {
+	if s.Key != "" {
+		return s.Key
+	}
+	return s.KeyPrefix
+}
+
 func keyOp(verb, group, key string) string {
 	return fmt.Sprintf("%s %.64q in group %.64q", verb, key, group)
 }
@@ -208,7 +216,8 @@ func (n *Node) list(member string, lane C.gb_lane, selector Selector) ([]Delta, 
 	})
 	defer visitor.Delete()
 	var generation C.uint64_t
-	if code := C.bridge_list(n.c, member, lane, C.uintptr_t(visitor), &generation); code != C.GB_OK {
+	code := C.bridge_list(n.c, member, lane, selector.KeyGroup, selector.prefix(), C.uintptr_t(visitor), &generation)
+	if code != C.GB_OK {
 		return nil, n.check(fmt.Sprintf("list the values of %.64q", member), code)
 	}
 	for i := range deltas {

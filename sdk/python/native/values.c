@@ -87,7 +87,8 @@ static PyObject *handle_records(handle *self, PyObject *args)
     list.records = PyList_New(0);
     gb_err err = list.records == NULL
                      ? GB_OK
-                     : gb_node_list(self->node, member, lane, visit_record, &list, NULL);
+                     : gb_node_list_prefix(self->node, member, lane, list.group,
+                                           gb_slice_make(NULL, 0), visit_record, &list, NULL);
     restore_collector(was_enabled);
     if (err != GB_OK || PyErr_Occurred() != NULL) {
         Py_XDECREF(list.records);

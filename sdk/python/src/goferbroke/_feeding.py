@@ -46,7 +46,8 @@ class Feed:
                     return
 
     def _is_node_synced(self) -> bool:
-        return list_shared(self._handle, b"system", False)[1]  # The listing of any group says it.
+        # Any listing says it. No group is this long, so the node reads and indexes no keys.
+        return list_shared(self._handle, b"x" * 256, False)[1]
 
     def _contact(self) -> Contact | None:
         return self._synced_contact() if self._is_synced else None
