@@ -15,6 +15,7 @@
 #include "engine/membership/accusations.h"
 #include "engine/messaging/state.h"
 #include "engine/overlay/rings.h"
+#include "engine/replication/ring_tree.h"
 #include "engine/replication/flow.h"
 #include "engine/session/continuity.h"
 #include "engine/shared/values.h"
@@ -253,6 +254,7 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(link->pull.pull_count == 0 || e->stall_at != GB_NO_TIME);
     }
     ring_check(e);
+    gb_ring_tree_check(e);
     GB_ASSERT(client_links == e->table.client_link_count);
     GB_ASSERT(clients == e->table.client_count);
     GB_ASSERT(dials == e->table.dial_count);

@@ -347,6 +347,7 @@ struct gb_engine {
         bool is_settled;         /* the members have not changed for RING_SETTLE_TIME */
         bool is_computed;        /* settled, and trees are computed from the rings */
         bool is_calm;            /* computed, and quiet links omit I-HAVE */
+        gb_slot_set treeless;    /* at least the peers that are not known to compute trees */
     } tree;
 
     /* core/transfer.c, replication/inflow.c, crossing.c, apply.c */

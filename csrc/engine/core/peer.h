@@ -111,6 +111,7 @@ static inline void peer_mark_changed(gb_engine *e, const gb_peer *peer)
 {
     gb_slot_set_add(&e->members.unlisted, peer->slot);
     gb_slot_set_add(&e->rings.unordered, peer->slot);
+    gb_slot_set_add(&e->tree.treeless, peer->slot);
 }
 static inline bool peer_may_be_absent(const gb_peer *peer)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/messaging/route.h"
 
-#include "engine/overlay/rings.h"
 #include "engine/overlay/origin_tree.h"
+#include "engine/overlay/rings.h"
 #include "engine/overlay/zones.h"
 #include "platform/alloc.h"
 

@@ -15,9 +15,10 @@
 #include "codec/hello.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
-#include "engine/overlay/rings.h"
 #include "engine/overlay/origin_tree.h"
+#include "engine/overlay/rings.h"
 #include "engine/overlay/zones.h"
+#include "platform/assert.h"
 #include "platform/list.h"
 
 /* A node announces on all links for this long after a fault or a change of members. It exceeds
@@ -107,19 +108,33 @@ void ring_tree_end_repairs(const gb_engine *e, gb_link *link)
     }
 }
 
+/* Release 0.1 computes no trees. Its node record shows that it takes no calls either. */
+static bool is_treeless(const gb_engine *e, const gb_peer *peer)
+{
+    return peer != NULL && !peer_is_self(e, peer) &&
+           (peer->record_flags & GB_NODE_RECORD_TAKES_CALLS) == 0;
+}
+
+void gb_ring_tree_check(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        GB_ASSERT(!is_treeless(e, peer_at(e, slot)) || gb_slot_set_has(&e->tree.treeless, slot));
+    }
+}
+
 /* Whether all members can be expected to compute the same trees as this node. */
-static bool members_agree_on_trees(const gb_engine *e)
+static bool members_agree_on_trees(gb_engine *e)
 {
     /* Just above the limit of a mesh, a node's history decides whether it keeps the mesh. */
     uint32_t count = e->rings.alive_count + 1;
     if (count > e->settings.full_mesh_max && count <= ring_mesh_kept_max(e)) {
         return false;
     }
-    /* Release 0.1 computes no trees. Its node record shows that it takes no calls either. */
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && ring_has(e, peer) && !peer_is_self(e, peer) &&
-            (peer->record_flags & GB_NODE_RECORD_TAKES_CALLS) == 0) {
+    for (uint32_t slot = 0; gb_slot_set_next(&e->tree.treeless, &slot); slot++) {
+        const gb_peer *peer = peer_at(e, slot);
+        if (!is_treeless(e, peer)) {
+            gb_slot_set_remove(&e->tree.treeless, slot);
+        } else if (ring_has(e, peer)) {
             return false;
         }
     }
@@ -128,7 +143,7 @@ static bool members_agree_on_trees(const gb_engine *e)
 
 static bool lacks_a_neighbour(const gb_engine *e)
 {
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.dialled, &slot); slot++) {
         const gb_peer *peer = e->members.peers[slot];
         if (peer != NULL && peer->is_wanted && peer->link == NULL) {
             return true;

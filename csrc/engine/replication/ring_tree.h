@@ -24,5 +24,7 @@ void ring_tree_end_repairs(const gb_engine *e, gb_link *link);
 /* Updates the state in `tree`, and asks the peers to begin or stop announcing everything. Due at
  * `tree.look_at`. */
 void ring_tree_work(gb_engine *e);
+/* Asserts the invariant of `tree.treeless`. */
+void gb_ring_tree_check(const gb_engine *e);
 
 #endif
