@@ -116,6 +116,19 @@ static inline void gb_list_move_back(gb_list *list, gb_list_node *node)
     gb_list_push_back(list, node);
 }
 
+/* Moves all nodes of `source` to the end of `list`. */
+static inline void gb_list_splice_back(gb_list *list, gb_list *source)
+{
+    if (gb_list_is_empty(source)) {
+        return;
+    }
+    source->head.next->prev = list->head.prev;
+    list->head.prev->next = source->head.next;
+    source->head.prev->next = &list->head;
+    list->head.prev = source->head.prev;
+    gb_list_init(source);
+}
+
 /* Walk over the nodes of `list`; the present node must not be unlinked. */
 #define GB_LIST_EACH(node, list)                                                                   \
     for (gb_list_node *node = (list)->head.next; node != &(list)->head; node = node->next)

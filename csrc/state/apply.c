@@ -182,18 +182,19 @@ static gb_err entry_check(const gb_map *map, const gb_deltas *deltas, const gb_d
                : GB_OK;
 }
 
-static gb_err record_open(const gb_map *map, const gb_delta *delta, gb_time_us now, gb_record **out)
+static gb_err record_open(const gb_map *map, gb_lane lane, const gb_delta *delta, gb_time_us now,
+                          gb_record **out)
 {
     bool is_tombstone = delta->type == GB_VALUE_TOMBSTONE;
     size_t trailer_size = is_tombstone         ? sizeof(gb_tombstone)
                           : delta->ttl_ms != 0 ? sizeof(gb_expiry)
                                                : 0;
-    gb_err err = gb_record_open_with(map->options.allocator, delta, trailer_size, out);
+    uint32_t hash = gb_lane_key_hash(map->options.hash_seed, delta->group, delta->key);
+    gb_err err = gb_map_open_record(map, lane, delta, hash, trailer_size, out);
     if (err != GB_OK) {
         return err;
     }
     gb_record *record = *out;
-    record->hash = gb_lane_key_hash(map->options.hash_seed, delta->group, delta->key);
     if (is_tombstone) {
         gb_record_tombstone(record)->since_us = now;
     } else if (delta->ttl_ms != 0) {
@@ -221,7 +222,7 @@ static gb_err records_open(const gb_map *map, const gb_deltas *deltas, gb_time_u
                 delta.ttl_ms = deltas->lane == GB_LANE_MEMBERSHIP ? 0 : delta.ttl_ms;
                 plan->ttl_count++;
             }
-            err = record_open(map, &delta, now, link);
+            err = record_open(map, deltas->lane, &delta, now, link);
         }
         if (err != GB_OK) {
             records_free(map, first);
@@ -500,6 +501,7 @@ gb_err gb_map_apply(gb_map *map, gb_participant *participant, const gb_deltas *d
         commit_served(map, lane, deltas);
     } else {
         commit_staged(map, &plan, deltas);
+        gb_twins_note_staged(map, participant->slot);
     }
     GB_ASSERT(version_before <= lane->version);
     if (version_before < lane->version) {

@@ -78,6 +78,11 @@ void gb_map_set_limits(gb_map *map, uint32_t key_count_max, uint32_t value_size_
  * limit of keys only as far as it leaves no room below those. It has copies that the host did not
  * set. */
 void gb_map_exempt_system_lane(gb_map *map);
+/* Returns the host's record of a key, or NULL. `hash` is that of gb_map_key_hash. */
+typedef const gb_record *gb_map_find_fn(void *user, uint32_t hash, gb_slice group, gb_slice key);
+/* From now on, a new record of a system lane borrows its bytes if `find` has the same key and
+ * value. NULL ends that. */
+void gb_map_share_bytes(gb_map *map, gb_map_find_fn *find, void *user);
 
 /* ---- Participants ---------------------------------------------------------------------------- */
 
@@ -166,6 +171,9 @@ void gb_map_hold_floors(gb_map *map, bool are_held);
  * those as deleted. The floor rises to the version. False: floors are held, and nothing changed. */
 bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
                          bool (*is_selected)(const gb_record *record));
+/* The same, but the selected records above version `until` stay. */
+bool gb_map_drop_records_until(gb_map *map, gb_participant *participant, gb_lane lane,
+                               bool (*is_selected)(const gb_record *record), uint64_t until);
 
 /* ---- Own changes that wait for a version (waiting.c) ------------------------------------------
  */

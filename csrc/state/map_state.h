@@ -21,6 +21,17 @@ typedef struct gb_waiting_set {
     uint64_t byte_count;
 } gb_waiting_set;
 
+/* Each costs a lookup for a new record. A further lane may get bytes of its own. */
+#define GB_TWINS_STAGED_MAX 16u
+
+/* Where new records of system lanes look for bytes to borrow (twins.c). */
+typedef struct gb_twins {
+    gb_map_find_fn *find; /* NULL: the host has no records */
+    void *user;
+    uint32_t staged_slots[GB_TWINS_STAGED_MAX]; /* their system lanes may be staged */
+    uint32_t staged_count;
+} gb_twins;
+
 struct gb_map {
     gb_map_options options; /* `allocator` is never NULL here */
     uint32_t own_key_count_max;
@@ -46,6 +57,7 @@ struct gb_map {
     gb_heap expiry[GB_LANE_COUNT]; /* self's records that have a TTL */
     gb_heap copy_expiry;           /* other participants' records that have yet to expire */
     gb_waiting_set waiting;
+    gb_twins twins;
     gb_hash_map graves;
     gb_list grave_order; /* by the end of their time */
 };
@@ -150,6 +162,27 @@ gb_err gb_map_reserve(gb_map *map, gb_lane_state *lane, uint32_t key_count, bool
 /* What gb_map_set refuses of a key of self; `is_new`: one key more. */
 gb_err gb_map_set_check(const gb_map *map, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
                         gb_slice value, bool is_new);
+
+/* ---- Equal records in several lanes (twins.c) ------------------------------------------------ */
+
+/* Call after each message for a participant's staged lane. */
+void gb_twins_note_staged(gb_map *map, uint32_t slot);
+/* A record with the group, key and value of `delta`, or NULL. */
+const gb_record *gb_twins_find(const gb_map *map, uint32_t hash, const gb_delta *delta);
+
+/* gb_record_open_with for a lane. `hash` is that of the key. */
+static inline gb_err gb_map_open_record(const gb_map *map, gb_lane lane, const gb_delta *delta,
+                                        uint32_t hash, size_t trailer_size, gb_record **out)
+{
+    const gb_allocator *allocator = map->options.allocator;
+    const gb_record *twin = lane == GB_LANE_SYSTEM ? gb_twins_find(map, hash, delta) : NULL;
+    gb_err err = twin != NULL ? gb_record_open_borrower(allocator, delta, twin, trailer_size, out)
+                              : gb_record_open_with(allocator, delta, trailer_size, out);
+    if (err == GB_OK) {
+        (*out)->hash = hash;
+    }
+    return err;
+}
 
 /* ---- Former generations (former.c) ----------------------------------------------------------- */
 

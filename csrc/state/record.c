@@ -13,14 +13,15 @@
 /* DESIGN: at most 96 bytes a delta beside its own. Here: the header, an allocator's word and its
  * rounding to 16 (8 on average), and a slot in a table that has just doubled (3/8 full). */
 #define RECORD_HEADER_SIZE offsetof(gb_record, bytes)
+#define RECORD_VALUE_SIZE_MASK ((1u << 29) - 1)
 _Static_assert(RECORD_HEADER_SIZE + 8 + 8 + 22 <= 96, "the overhead of a delta");
 _Static_assert(sizeof(gb_record) == RECORD_HEADER_SIZE && RECORD_HEADER_SIZE <= 40,
                "the header of a record");
 _Static_assert(GB_GROUP_SIZE_MAX <= UINT8_MAX && GB_KEY_SIZE_MAX <= UINT16_MAX &&
-                   GB_VALUE_SIZE_MAX <= INT32_MAX,
+                   GB_VALUE_SIZE_MAX <= RECORD_VALUE_SIZE_MASK,
                "sizes fit their fields");
 
-static size_t record_bytes_end(const gb_record *record)
+static size_t size_with_bytes(const gb_record *record)
 {
     return RECORD_HEADER_SIZE + gb_record_life_size(record) + record->group_size +
            (size_t)record->key_size + record->value_size;
@@ -37,38 +38,67 @@ static uint8_t *append(uint8_t *at, gb_slice bytes)
     return at + bytes.len;
 }
 
-gb_err gb_record_open_with(const gb_allocator *allocator, const gb_delta *delta,
-                           size_t trailer_size, gb_record **out)
+/* Leaves the `body_size` bytes after the header and the life undefined. NULL: no memory. */
+static GB_ALWAYS_INLINE gb_record *allocate(const gb_allocator *allocator, const gb_delta *delta,
+                                            size_t body_size, size_t trailer_size)
 {
     GB_ASSERT(delta->group.len <= GB_GROUP_SIZE_MAX && delta->key.len <= GB_KEY_SIZE_MAX);
     GB_ASSERT(delta->value.len <= GB_VALUE_SIZE_MAX && delta->ttl_ms <= UINT32_MAX);
     size_t life_size = delta->ttl_ms == 0 ? 0 : sizeof(gb_record_life);
-    size_t size =
-        RECORD_HEADER_SIZE + life_size + delta->group.len + delta->key.len + delta->value.len;
+    size_t size = RECORD_HEADER_SIZE + life_size + body_size;
     if (trailer_size > 0) {
         size = round_up(size) + trailer_size;
     }
     gb_record *record = gb_alloc(allocator, size);
     if (record == NULL) {
-        return GB_ENOMEM;
+        return NULL;
     }
     record->newer = NULL;
     record->older = NULL;
     record->version = delta->version;
     record->hash = 0;
     atomic_init(&record->refs, 1);
-    record->value_size = (uint32_t)delta->value.len & INT32_MAX / 2;
+    record->value_size = (uint32_t)delta->value.len & RECORD_VALUE_SIZE_MASK;
+    record->is_borrower = 0;
     record->is_expiry = 0;
     record->has_ttl = life_size > 0;
     record->key_size = (uint16_t)delta->key.len;
     record->group_size = (uint8_t)delta->group.len;
     record->type = delta->type;
-    uint8_t *at = record->bytes;
     if (life_size > 0) {
         gb_record_life life = {.expires_us = UINT64_MAX, .ttl_ms = (uint32_t)delta->ttl_ms};
-        memcpy(at, &life, sizeof life);
-        at += sizeof life;
+        memcpy(record->bytes, &life, sizeof life);
     }
+    return record;
+}
+
+gb_err gb_record_open_borrower(const gb_allocator *allocator, const gb_delta *delta,
+                               const gb_record *twin, size_t trailer_size, gb_record **out)
+{
+    GB_ASSERT(twin->group_size == delta->group.len && twin->key_size == delta->key.len &&
+              twin->value_size == delta->value.len);
+    gb_record *record = allocate(allocator, delta, sizeof(gb_record *), trailer_size);
+    if (record == NULL) {
+        return GB_ENOMEM;
+    }
+    /* Only the lender's reference count is written. */
+    gb_record *lender = twin->is_borrower ? gb_record_lender(twin) : (gb_record *)(uintptr_t)twin;
+    *(gb_record **)(void *)(record->bytes + gb_record_life_size(record)) = gb_record_ref(lender);
+    record->is_borrower = 1;
+    record->hash = twin->hash;
+    *out = record;
+    return GB_OK;
+}
+
+gb_err gb_record_open_with(const gb_allocator *allocator, const gb_delta *delta,
+                           size_t trailer_size, gb_record **out)
+{
+    size_t body_size = delta->group.len + delta->key.len + delta->value.len;
+    gb_record *record = allocate(allocator, delta, body_size, trailer_size);
+    if (record == NULL) {
+        return GB_ENOMEM;
+    }
+    uint8_t *at = record->bytes + gb_record_life_size(record);
     at = append(at, delta->group);
     at = append(at, delta->key);
     (void)append(at, delta->value);
@@ -89,12 +119,15 @@ void gb_record_set_expires_us(gb_record *record, uint64_t expires_us)
 
 void *gb_record_trailer(gb_record *record)
 {
-    return (uint8_t *)record + round_up(record_bytes_end(record));
+    size_t end = record->is_borrower
+                     ? RECORD_HEADER_SIZE + gb_record_life_size(record) + sizeof(gb_record *)
+                     : size_with_bytes(record);
+    return (uint8_t *)record + round_up(end);
 }
 
 uint64_t gb_record_size(const gb_record *record)
 {
-    return record_bytes_end(record);
+    return size_with_bytes(record);
 }
 
 gb_record *gb_record_ref(gb_record *record)
@@ -104,15 +137,21 @@ gb_record *gb_record_ref(gb_record *record)
     return record;
 }
 
-void gb_record_release(const gb_allocator *allocator, gb_record *record)
+static bool drop_reference(gb_record *record)
 {
-    if (record == NULL) {
-        return;
-    }
     /* Release: what this thread read of it came before; acquire: before the memory is reused. */
     uint32_t before = atomic_fetch_sub_explicit(&record->refs, 1, memory_order_acq_rel);
     GB_ASSERT(before > 0);
-    if (before == 1) {
-        gb_free(allocator, record);
+    return before == 1;
+}
+
+void gb_record_release(const gb_allocator *allocator, gb_record *record)
+{
+    if (record == NULL || !drop_reference(record)) {
+        return;
     }
+    if (GB_UNLIKELY(record->is_borrower) && drop_reference(gb_record_lender(record))) {
+        gb_free(allocator, gb_record_lender(record));
+    }
+    gb_free(allocator, record);
 }

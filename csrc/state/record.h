@@ -8,6 +8,8 @@
 #include <goferbroke/message.h>
 #include <goferbroke/types.h>
 
+#include "platform/hints.h"
+
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -16,16 +18,19 @@
 /* One allocation holds the record and its bytes (group, key, value, in this order): values and keys
  * are copied once. What readers of other threads look at never changes after publication; the links
  * are the lane's alone. The overhead beside the bytes is at most 96 bytes a delta, table slot and
- * allocator included; a _Static_assert in record.c holds it to that. */
+ * allocator included; a _Static_assert in record.c holds it to that.
+ *
+ * A record may instead borrow all its bytes from an equal one, its lender, which it references. */
 typedef struct gb_record {
     struct gb_record *newer; /* version order of the lane: towards the tail */
     struct gb_record *older;
     uint64_t version;
     uint32_t hash; /* of group and key */
     _Atomic uint32_t refs;
-    uint32_t value_size : 30;
-    uint32_t is_expiry : 1; /* an own tombstone that the end of a TTL has made */
-    uint32_t has_ttl : 1;   /* a gb_record_life stands before the group */
+    uint32_t value_size : 29;
+    uint32_t is_expiry : 1;   /* an own tombstone that the end of a TTL has made */
+    uint32_t has_ttl : 1;     /* a gb_record_life stands before the group */
+    uint32_t is_borrower : 1; /* a pointer to the lender stands in place of the bytes */
     uint16_t key_size;
     uint8_t group_size;
     uint8_t type; /* gb_value_type or GB_VALUE_TOMBSTONE */
@@ -73,18 +78,31 @@ static inline uint32_t gb_record_ttl_left_ms(const gb_record *r, gb_time_us now)
 /* Before its publication, of a record that has a TTL: asserted. */
 void gb_record_set_expires_us(gb_record *record, uint64_t expires_us);
 
+/* Only for a borrower. A lender never borrows. */
+static inline gb_record *gb_record_lender(const gb_record *r)
+{
+    return *(gb_record *const *)(const void *)(r->bytes + gb_record_life_size(r));
+}
+/* Where the group, the key and the value are. */
+static inline const uint8_t *gb_record_bytes(const gb_record *r)
+{
+    if (GB_UNLIKELY(r->has_ttl || r->is_borrower)) {
+        const gb_record *owner = r->is_borrower ? gb_record_lender(r) : r;
+        return owner->bytes + gb_record_life_size(owner);
+    }
+    return r->bytes;
+}
 static inline gb_slice gb_record_group(const gb_record *r)
 {
-    return (gb_slice){r->bytes + gb_record_life_size(r), r->group_size};
+    return (gb_slice){gb_record_bytes(r), r->group_size};
 }
 static inline gb_slice gb_record_key(const gb_record *r)
 {
-    return (gb_slice){r->bytes + gb_record_life_size(r) + r->group_size, r->key_size};
+    return (gb_slice){gb_record_bytes(r) + r->group_size, r->key_size};
 }
 static inline gb_slice gb_record_value(const gb_record *r)
 {
-    return (gb_slice){r->bytes + gb_record_life_size(r) + r->group_size + r->key_size,
-                      r->value_size};
+    return (gb_slice){gb_record_bytes(r) + r->group_size + r->key_size, r->value_size};
 }
 static inline bool gb_record_has_key(const gb_record *r, gb_slice group, gb_slice key)
 {
@@ -106,6 +124,10 @@ static inline bool gb_record_is_visible(const gb_record *r, gb_time_us now)
 
 /* Takes no ownership of what `delta` names: all is copied. The caller holds the one reference. */
 gb_err gb_record_open(const gb_allocator *allocator, const gb_delta *delta, gb_record **out);
+/* As gb_record_open_with, but borrows the bytes of `twin`, which has the group, key and value of
+ * `delta` and the same allocator. */
+gb_err gb_record_open_borrower(const gb_allocator *allocator, const gb_delta *delta,
+                               const gb_record *twin, size_t trailer_size, gb_record **out);
 /* May be called from any thread that holds a reference, or inside a read section (see map.h). */
 gb_record *gb_record_ref(gb_record *record);
 /* May be called from any thread. The last one frees. NULL is allowed. The allocator of a map whose

@@ -68,12 +68,19 @@ void gb_map_raise_floor(gb_map *map, gb_lane_state *lane, uint64_t floor)
 bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
                          bool (*is_selected)(const gb_record *record))
 {
+    return gb_map_drop_records_until(map, participant, lane, is_selected, UINT64_MAX);
+}
+
+bool gb_map_drop_records_until(gb_map *map, gb_participant *participant, gb_lane lane,
+                               bool (*is_selected)(const gb_record *record), uint64_t until)
+{
     gb_lane_state *state = gb_map_lane_there(participant, lane);
     if (state == NULL || map->are_floors_held) {
         return state == NULL;
     }
     gb_map_raise_floor(map, state, state->version);
-    for (gb_record *record = state->oldest, *newer; record != NULL; record = newer) {
+    for (gb_record *record = state->oldest, *newer; record != NULL && record->version <= until;
+         record = newer) {
         newer = record->newer;
         if (is_selected(record)) {
             gb_map_uncount_lane(map, state);

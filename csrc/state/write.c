@@ -87,12 +87,10 @@ gb_err gb_map_set(gb_map *map, gb_participant *self, gb_lane lane, gb_slice grou
                       .key = key,
                       .value = value};
     gb_record *record;
-    err = gb_record_open_with(map->options.allocator, &delta, ttl_ms == 0 ? 0 : sizeof(gb_expiry),
-                              &record);
+    err = gb_map_open_record(map, lane, &delta, hash, ttl_ms == 0 ? 0 : sizeof(gb_expiry), &record);
     if (err != GB_OK) {
         return err;
     }
-    record->hash = hash;
     if (ttl_ms != 0) {
         gb_record_set_expires_us(record, now + (uint64_t)ttl_ms * 1000);
         gb_expiry *timer = gb_record_expiry(record);

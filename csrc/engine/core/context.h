@@ -461,7 +461,8 @@ struct gb_engine {
         void (*drop_observer)(void *user, gb_record *const *records, size_t count);
         void *drop_observer_user;
         gb_shared_limits own_limits;
-        const struct gb_offer_table *offer_table; /* NULL while `values` is */
+        const struct gb_offer_table *offer_table;        /* NULL while `values` is */
+        struct gb_slot_set *member_marks[GB_LANE_COUNT]; /* of each lane's table, or NULL */
     } shared;
 
     /* catalog/ */

@@ -7,6 +7,7 @@
 #include "engine/core/catalog_marks.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
+#include "engine/core/holder_marks.h"
 #include "engine/core/link.h"
 #include "engine/core/peer_versions.h"
 #include "platform/alloc.h"
@@ -141,6 +142,7 @@ void peer_put_status(gb_engine *e, gb_peer *peer, uint8_t status)
     peer->status = status & 3u;
     gb_slot_set_add(&e->members.absent, peer->slot);
     peer_mark_changed(e, peer);
+    gb_holders_mark(e, peer->slot);
     e->members.member_counts[peer->status] += peer->is_announced;
 }
 

@@ -10,6 +10,7 @@
 #include "engine/core/catalog_marks.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
+#include "engine/core/holder_marks.h"
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
@@ -242,6 +243,7 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
     const gb_record *named = after != NULL ? after : before;
     gb_slice group = gb_record_group(named);
     gb_catalog_mark(e, peer->slot, false);
+    gb_holders_mark(e, peer->slot);
     if (gb_slice_equal(group, gb_slice_from_str("node"))) {
         if (!gb_slice_equal(gb_record_key(named), gb_slice_from_str("self"))) {
             return;

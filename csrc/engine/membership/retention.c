@@ -6,6 +6,7 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
+#include "engine/core/holder_marks.h"
 #include "engine/core/link.h"
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
@@ -48,6 +49,7 @@ static void peer_remove(gb_engine *e, gb_peer *peer)
     e->members.departed_count -= peer_is_live(peer) ? 0 : 1;
     e->members.member_counts[peer->status] -= peer->is_announced;
     e->members.peers[peer->slot] = NULL;
+    gb_holders_mark(e, peer->slot);
     /* After a revert, the member can return with this generation and lower versions. */
     if (peer->slot < e->sync.goal_count) {
         e->sync.goals[peer->slot] = (gb_sync_goal){0};

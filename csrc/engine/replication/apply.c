@@ -6,6 +6,7 @@
 #include "engine/core/catalog_marks.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
+#include "engine/core/holder_marks.h"
 #include "engine/core/link.h"
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
@@ -110,6 +111,9 @@ static void after_apply(gb_engine *e, gb_link *link, gb_peer *peer, gb_participa
         }
     }
     push_changed(e, p, lane, result->version_before, link);
+    if (lane == GB_LANE_SYSTEM && !peer_is_live(peer)) {
+        gb_holders_mark(e, p->slot); /* a lane that arrives empty needs a mark of departed.c too */
+    }
     if (lane != GB_LANE_USER && e->now < e->catalog.former_until) {
         gb_catalog_mark(e, p->slot, false); /* the map reports no deletion of an unknown key */
     }

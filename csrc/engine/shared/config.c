@@ -54,6 +54,7 @@ void gb_cluster_config_close(gb_engine *e)
 {
     if (e->config != NULL) {
         gb_founding_release_file(e);
+        gb_holders_deinit(e, &e->config->table);
         gb_shared_deinit(&e->config->table);
         gb_free(e->allocator, e->config);
         e->config = NULL;

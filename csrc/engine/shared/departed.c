@@ -97,8 +97,8 @@ static const gb_record *next_copy(const gb_engine *e, const gb_record *record, u
     return NULL;
 }
 
-/* These two return false if they must be called again. */
-static bool republish_dropped(gb_engine *e)
+/* Returns false if it must be called again. Subtracts its work from `*budget`. */
+static bool republish_dropped(gb_engine *e, uint32_t *budget)
 {
     uint64_t until = earlier(dropped_until(e, e->self), gb_map_version(e->self, GB_LANE_SYSTEM));
     const gb_record *next = next_copy(e, gb_map_first(e->self, GB_LANE_SYSTEM), until);
@@ -107,14 +107,14 @@ static bool republish_dropped(gb_engine *e)
                                  gb_slice_make(NULL, 0), RETURNED_TTL_MS) != GB_OK) {
         return false;
     }
-    while (next != NULL) {
+    for (; next != NULL && *budget > 0; --*budget) {
         const gb_shared_entry *entry = entry_carried_by(e, next);
         next = next_copy(e, next->newer, until); /* first, because publishing frees the record */
         if (entry != NULL && gb_holders_publish(e, &gb_values_of(e)->table, entry) != GB_OK) {
             return false;
         }
     }
-    return true;
+    return next == NULL;
 }
 
 /* Only the nodes whose clocks are behind a purged deletion keep it, and there may be just one. */
@@ -125,33 +125,74 @@ static bool lacks_holders(const gb_engine *e, gb_shared_entry *entry)
            !gb_id_set_has(&v->history.obsolete, gb_write_view(gb_shared_record(entry)).id);
 }
 
-static bool drop_copies(gb_engine *e, const gb_peer *peer)
+typedef enum drop_result {
+    DROP_DONE,
+    DROP_PARTIAL, /* a batch is gone, and the lane has more */
+    DROP_BLOCKED,
+} drop_result;
+
+/* Drops the oldest batch of a lane, if each of its entries has its holders. */
+static drop_result drop_copies(gb_engine *e, const gb_peer *peer, uint32_t *budget)
 {
     gb_participant *p = peer_participant(e, peer);
     uint64_t version = gb_map_version(p, GB_LANE_SYSTEM);
     bool may_return = peer->status == GB_STATUS_DEAD;
     if (may_return &&
         (version > UINT32_MAX || !gb_values_has_flag(p, GB_GROUP_SHARED, REPUBLISHES_FLAG))) {
-        return true;
+        return DROP_DONE;
     }
     const gb_record *returned = gb_map_get(p, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_SHARED),
                                            gb_slice_from_str(RETURNED_FLAG));
     if (may_return && returned != NULL && gb_record_is_visible(returned, e->now)) {
-        return false;
+        return DROP_BLOCKED;
     }
-    bool has_any = false;
-    for (const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM); r != NULL; r = r->newer) {
+    uint64_t until = 0;
+    const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM);
+    for (uint32_t count = 0; r != NULL && count < GB_HOLDERS_BATCH; r = r->newer) {
         gb_shared_entry *entry = entry_carried_by(e, r);
         if (entry != NULL && lacks_holders(e, entry)) {
-            return false;
+            return DROP_BLOCKED;
         }
-        has_any = has_any || is_shared_record(r);
+        if (is_shared_record(r)) {
+            until = r->version;
+            count++;
+            *budget -= *budget > 0 ? 1 : 0;
+        }
     }
     /* Also for a lane that arrived empty, because its mark may not have. */
     if (may_return && dropped_until(e, p) < version && put_mark(e, p, (uint32_t)version) != GB_OK) {
-        return false;
+        return DROP_BLOCKED;
     }
-    return !has_any || gb_map_drop_records(e->map, p, GB_LANE_SYSTEM, is_shared_record);
+    if (until != 0 &&
+        !gb_map_drop_records_until(e->map, p, GB_LANE_SYSTEM, is_shared_record, until)) {
+        return DROP_BLOCKED;
+    }
+    return r == NULL ? DROP_DONE : DROP_PARTIAL;
+}
+
+/* Goes on with the pass over the departed members, until its end or that of the budget. */
+static void drop_departed(gb_engine *e, uint32_t *budget)
+{
+    gb_departed *d = &gb_values_of(e)->departed;
+    gb_slot_set *pending = &gb_values_of(e)->table.candidates.departed;
+    while (*budget > 0) {
+        uint32_t slot = d->next_slot;
+        if (!gb_slot_set_next(pending, &slot)) {
+            d->next_slot = 0;
+            return;
+        }
+        --*budget;
+        const gb_peer *peer = peer_at(e, slot);
+        drop_result result = DROP_DONE;
+        if (peer != NULL && !peer_is_live(peer) && !peer_is_self(e, peer)) {
+            result = gb_lane_is_in_transfer(e, peer, GB_LANE_SYSTEM) ? DROP_BLOCKED
+                                                                     : drop_copies(e, peer, budget);
+        }
+        if (result == DROP_DONE) {
+            gb_slot_set_remove(pending, slot);
+        }
+        d->next_slot = result == DROP_PARTIAL ? slot : slot + 1;
+    }
 }
 
 gb_time_us gb_departed_work(gb_engine *e)
@@ -164,15 +205,14 @@ gb_time_us gb_departed_work(gb_engine *e)
     if (e->now < d->look_at) {
         return d->look_at;
     }
-    bool is_done = republish_dropped(e);
+    uint32_t budget = GB_HOLDERS_BATCH;
+    bool is_done = republish_dropped(e, &budget);
     bool may_drop = !gb_holders_is_cut_off(e) && !GB_PLANTED(GB_PLANTED_DEPARTED_COPIES_KEPT);
-    for (uint32_t slot = 0; slot < e->members.peer_count && may_drop; slot++) {
-        const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && !peer_is_live(peer) && !peer_is_self(e, peer)) {
-            is_done =
-                !gb_lane_is_in_transfer(e, peer, GB_LANE_SYSTEM) && drop_copies(e, peer) && is_done;
-        }
+    if (may_drop) {
+        drop_departed(e, &budget);
+        is_done = is_done && !gb_candidates_has_any(&gb_values_of(e)->table.candidates.departed);
     }
-    d->look_at = is_done ? GB_NO_TIME : e->now + DROP_PAUSE;
+    d->look_at =
+        is_done ? GB_NO_TIME : e->now + (budget == 0 ? GB_HOLDERS_BATCH_PAUSE : DROP_PAUSE);
     return d->look_at;
 }

@@ -12,6 +12,7 @@
 typedef struct gb_departed {
     gb_time_us look_at; /* GB_NO_TIME: no departed member has copies */
     uint64_t epoch;     /* gb_engine.calls.epoch at the last look */
+    uint32_t next_slot; /* where the pass over the departed members goes on */
     bool is_announced;
 } gb_departed;
 

@@ -2,12 +2,12 @@
 /* holders.c: chooses which members publish the entries of a shared table. */
 #include "engine/shared/holders.h"
 
-#include <goferbroke/messaging.h>
-
+#include "codec/inventory.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/replication/admission.h"
+#include "engine/shared/copies.h"
 #include "engine/shared/lifetime.h"
 #include "platform/hash.h"
 #include "platform/planted.h"
@@ -17,45 +17,22 @@
 /* The member whose turn it is may not know the entry, so each later one waits this much longer. */
 #define HOLDER_TURN ENGINE_S
 #define HOLDER_TURNS_MAX 30u
-/* An outage: one member in OUTAGE_SHARE, and at least OUTAGE_MEMBERS_MIN, failed in OUTAGE_ONSET.
- */
-#define OUTAGE_SHARE 4u
-#define OUTAGE_MEMBERS_MIN 3u
-#define OUTAGE_ONSET (10 * ENGINE_S)
 #define OUTAGE_WAIT (HOLDER_TURNS_MAX * HOLDER_TURN)
 /* After a late copy, the next one may take as long again, up to this. */
 #define SLOW_GAP_MAX (5 * ENGINE_S)
 /* Late copies of other entries put off an entry's turns for at most this long. */
 #define SLOW_WAIT_MAX (600 * ENGINE_S)
+/* A step is a look at one candidate. A lookup in a table or lane takes about this many. */
+#define LOOKUP_STEPS 256u
+#define FLUSH_STEPS_MAX ((uint64_t)GB_HOLDERS_BATCH * LOOKUP_STEPS)
 
 /* ---- Candidates ------------------------------------------------------------------------------ */
-
-/* NULL: the slot has no other live member that keeps the table. */
-static const gb_participant *candidate_at(const gb_engine *e, const gb_shared_table *table,
-                                          uint32_t slot)
-{
-    const gb_peer *peer = peer_at(e, slot);
-    bool is_candidate =
-        peer != NULL && slot != e->self->slot && peer_is_live(peer) && table->rules->can_hold(peer);
-    return is_candidate ? peer_participant(e, peer) : NULL;
-}
-
-/* A hash of the member's zone; 0: it has none. */
-static uint64_t zone_of(const gb_engine *e, const gb_participant *p)
-{
-    const gb_record *tag = p->is_self || peer_at(e, p->slot)->may_have_tags
-                               ? gb_map_get(p, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS),
-                                            gb_slice_from_str("zone"))
-                               : NULL;
-    return tag != NULL && tag->value_size > 0 ? gb_fnv1a(GB_FNV1A_BASIS, gb_record_value(tag)) | 1
-                                              : 0;
-}
 
 /* Two holders must be in different failure domains: zones if there are any, and otherwise members.
  * 0: this member is in none, so its copy does not count. */
 static uint64_t domain_of(const gb_engine *e, const gb_shared_table *table, const gb_participant *p)
 {
-    return table->has_zones ? zone_of(e, p) : (uint64_t)p->slot + 1;
+    return table->candidates.has_zones ? gb_candidate_zone(e, p) : (uint64_t)p->slot + 1;
 }
 
 /* Counts different domains, up to HOLDERS_WANTED. */
@@ -78,48 +55,6 @@ static void add_work(gb_shared_table *table, gb_shared_entry *entry, gb_time_us 
     table->changed_at = earlier(table->changed_at, at);
 }
 
-static bool is_outage_beginning(const gb_engine *e)
-{
-    uint32_t failed = e->members.member_counts[GB_STATUS_SUSPECT];
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer *peer = peer_at(e, slot);
-        bool is_dead = peer != NULL && peer->status == GB_STATUS_DEAD;
-        failed += is_dead && e->now - peer->departed_at < OUTAGE_ONSET ? 1 : 0;
-    }
-    return failed >= OUTAGE_MEMBERS_MIN &&
-           failed * OUTAGE_SHARE >= failed + e->members.member_counts[GB_STATUS_ALIVE];
-}
-
-/* Most changes of members and links leave the candidates as they are. */
-static void follow_members(const gb_engine *e, gb_shared_table *table)
-{
-    uint64_t hash = 0;
-    domain_set zones = {0, 0};
-    table->is_alone = true;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_participant *p = slot == e->self->slot ? e->self : candidate_at(e, table, slot);
-        if (p != NULL) {
-            uint64_t zone = zone_of(e, p);
-            hash += gb_hash_mix(p->name_hash ^ gb_hash_mix(p->generation + zone));
-            add_domain(&zones, zone);
-            table->is_alone = table->is_alone && p->is_self;
-        }
-    }
-    table->epoch = e->calls.epoch;
-    if (hash == table->candidates_hash) {
-        return;
-    }
-    table->candidates_hash = hash;
-    table->has_zones = zones.count == HOLDERS_WANTED;
-    if (table->rules->is_spread && e->now > table->outage_until && is_outage_beginning(e)) {
-        table->outage_until = e->now + OUTAGE_WAIT;
-    }
-    gb_table_walk walk = gb_table_walk_start(&table->index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        add_work(table, entry, e->now);
-    }
-}
-
 /* All nodes must compute the same number for a key. */
 static uint64_t spread_of(const gb_shared_table *table, const gb_shared_entry *entry)
 {
@@ -137,11 +72,11 @@ static bool is_before(const gb_engine *e, uint64_t spread, const gb_participant 
     return gb_hash_mix(spread ^ p->name_hash) < gb_hash_mix(spread ^ e->self->name_hash);
 }
 
-uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table)
+uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table, uint32_t most)
 {
     uint32_t place = 0;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_participant *p = candidate_at(e, table, slot);
+    for (uint32_t slot = 0; slot < e->members.peer_count && place < most; slot++) {
+        const gb_participant *p = gb_candidate_at(e, table, slot);
         place += p != NULL && is_before(e, 0, p) ? 1 : 0;
     }
     return place;
@@ -179,34 +114,14 @@ static bool has_copy(const gb_engine *e, const gb_shared_table *table, const gb_
     return is_copy(e, table, entry, p, record_of(p, table, entry));
 }
 
-static uint32_t copy_position(const gb_shared_entry *entry, uint32_t slot)
-{
-    uint32_t at = 0;
-    while (at < entry->copy_count && entry->copies[at] != slot) {
-        at++;
-    }
-    return at;
-}
-
-static void add_copy(gb_shared_entry *entry, uint32_t slot)
-{
-    if (entry->copy_count < GB_SHARED_COPIES_NOTED) {
-        entry->copies[entry->copy_count++] = (uint16_t)slot;
-    } else {
-        entry->has_more_copies = true;
-    }
-}
-
 void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry *entry,
                      const gb_participant *publisher, const gb_record *record)
 {
     if (publisher != NULL && publisher->slot != e->self->slot) {
-        uint32_t at = copy_position(entry, publisher->slot);
-        if (at < entry->copy_count) {
-            entry->copies[at] = entry->copies[--entry->copy_count];
-        }
         if (is_copy(e, table, entry, publisher, record)) {
-            add_copy(entry, publisher->slot);
+            gb_copies_add(entry, table->allocator, publisher->slot);
+        } else {
+            gb_copies_remove(entry, table->allocator, publisher->slot);
         }
     }
     add_work(table, entry, e->now + table->rules->delay_us);
@@ -215,14 +130,13 @@ void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry
 /* Finds the copies again, those of live members first. */
 static void recount(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
 {
-    entry->copy_count = 0;
-    entry->has_more_copies = false;
+    gb_copies_clear(entry, table->allocator);
     for (int wants_live = 1; wants_live >= 0; wants_live--) {
         for (uint32_t slot = 0; slot < e->members.peer_count && !entry->has_more_copies; slot++) {
             const gb_participant *p = slot != e->self->slot ? gb_map_at(e->map, slot) : NULL;
-            if (p != NULL && (candidate_at(e, table, slot) != NULL) == wants_live &&
+            if (p != NULL && (gb_candidate_at(e, table, slot) != NULL) == wants_live &&
                 has_copy(e, table, entry, p)) {
-                add_copy(entry, slot);
+                gb_copies_add(entry, table->allocator, slot);
             }
         }
     }
@@ -241,7 +155,7 @@ static other_holders noted_holders(const gb_engine *e, const gb_shared_table *ta
     uint64_t own_domain = domain_of(e, table, e->self);
     other_holders others = {.is_own_domain_taken = own_domain == 0};
     for (uint32_t i = 0; i < entry->copy_count; i++) {
-        const gb_participant *p = candidate_at(e, table, entry->copies[i]);
+        const gb_participant *p = gb_candidate_at(e, table, gb_copies_of(entry)[i]);
         uint64_t domain = p != NULL ? domain_of(e, table, p) : 0;
         others.count += p != NULL ? 1 : 0;
         add_domain(&others.domains, domain);
@@ -264,7 +178,7 @@ uint32_t gb_holders_count(const gb_engine *e, const gb_shared_table *table, gb_s
 bool gb_holders_are_enough(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
 {
     uint32_t count = gb_holders_count(e, table, entry) + has_copy(e, table, entry, e->self);
-    return count >= (table->is_alone ? 1 : HOLDERS_WANTED);
+    return count >= (table->candidates.count == 1 ? 1 : HOLDERS_WANTED);
 }
 
 bool gb_holders_misses_member(const gb_engine *e)
@@ -298,40 +212,61 @@ gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
     return is_published ? GB_OK : gb_holders_publish(e, table, entry);
 }
 
-bool gb_holders_has_new_link(const gb_engine *e)
+/* Links with any of `ignored_features` do not count. */
+static bool has_new_link(const gb_engine *e, uint64_t ignored_features)
 {
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
-        if (link_is_member(link) && !link->exchange.was_exchanged && !link->versions.is_agreed) {
+        if (link_is_member(link) && !link->exchange.was_exchanged && !link->versions.is_agreed &&
+            (link->features & ignored_features) == 0) {
             return true;
         }
     }
     return false;
 }
 
-/* How many members should publish the entry before this node does; at most `most`. */
-static uint32_t place_for(const gb_engine *e, const gb_shared_table *table,
-                          const gb_shared_entry *entry, uint64_t spread, uint64_t taken_domain,
-                          uint32_t most)
+bool gb_holders_has_new_link(const gb_engine *e)
+{
+    return has_new_link(e, 0);
+}
+
+/* How many members should publish the entry before this node does; at most `most`. So it
+ * looks at about `most` * (1 + ln(members / `most`)) candidates. */
+static uint32_t place_for(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry,
+                          uint64_t spread, uint64_t taken_domain, uint32_t most)
 {
     uint64_t domain = domain_of(e, table, e->self);
     uint32_t place = domain == 0 || domain == taken_domain ? most : 0;
-    for (uint32_t slot = 0; slot < e->members.peer_count && place < most; slot++) {
-        const gb_participant *p = candidate_at(e, table, slot);
-        if (p != NULL && is_before(e, spread, p) &&
-            copy_position(entry, slot) == entry->copy_count) {
-            domain = domain_of(e, table, p);
-            place += domain != 0 && domain != taken_domain ? 1 : 0;
+    const gb_candidates *c = &table->candidates;
+    uint64_t own_rank = spread != 0 ? gb_hash_mix(spread ^ e->self->name_hash) : UINT64_MAX;
+    uint32_t end = (uint32_t)earlier(c->slot_count, gb_map_slot_end(e->map));
+    uint32_t slot = 0;
+    for (; slot < end && place < most; slot++) {
+        const gb_candidate *candidate = &c->by_slot[slot];
+        if (!candidate->is_present || gb_hash_mix(spread ^ candidate->name_hash) > own_rank ||
+            slot == e->self->slot) {
+            continue;
         }
+        domain = c->has_zones ? candidate->zone : (uint64_t)slot + 1;
+        bool would_count = domain != 0 && domain != taken_domain && !gb_copies_has(entry, slot);
+        place += would_count && is_before(e, spread, gb_map_at(e->map, slot)) ? 1 : 0;
     }
+    table->step_count += slot;
     return place;
+}
+
+static gb_time_us short_since(const gb_engine *e, const gb_shared_entry *entry)
+{
+    GB_ASSERT(entry->is_short);
+    uint64_t now_ms = e->now / ENGINE_MS;
+    return (now_ms - (uint32_t)(now_ms - entry->short_since_ms)) * ENGINE_MS;
 }
 
 /* Call when other members have given an entry its holders. */
 static void note_lateness(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry)
 {
-    uint64_t waited = entry->short_since != GB_NO_TIME ? e->now - entry->short_since : 0;
+    uint64_t waited = entry->is_short ? e->now - short_since(e, entry) : 0;
     gb_time_us until = e->now + earlier(waited, SLOW_GAP_MAX);
     if (table->rules->is_spread && waited >= HOLDER_TURN / 2 && until > table->slow_until) {
         table->slow_until = until;
@@ -340,25 +275,24 @@ static void note_lateness(const gb_engine *e, gb_shared_table *table, const gb_s
 
 /* While copies arrive late, a slow link explains a missing one, and more would only load that link.
  * An entry without a live holder does not wait, because the earlier members may never get it. */
-static gb_time_us turns_begin_at(const gb_shared_table *table, const gb_shared_entry *entry,
-                                 const other_holders *others)
+static gb_time_us turns_begin_at(const gb_engine *e, const gb_shared_table *table,
+                                 const gb_shared_entry *entry, const other_holders *others)
 {
-    if (others->count == 0 || table->slow_until < entry->short_since) {
-        return entry->short_since;
+    if (others->count == 0 || table->slow_until < short_since(e, entry)) {
+        return short_since(e, entry);
     }
-    return earlier(table->slow_until, entry->short_since + SLOW_WAIT_MAX);
+    return earlier(table->slow_until, short_since(e, entry) + SLOW_WAIT_MAX);
 }
 
 /* When this node has to publish an entry that lacks holders. The first candidates go at once. */
-static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
-                          const gb_shared_entry *entry, uint64_t spread,
-                          const other_holders *others)
+static gb_time_us turn_at(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry,
+                          uint64_t spread, const other_holders *others)
 {
     uint32_t missing = HOLDERS_WANTED - others->domains.count;
     uint32_t place =
         place_for(e, table, entry, spread, others->domains.first, HOLDER_TURNS_MAX + missing - 1);
     if (GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD)) {
-        return others->count > 0 ? GB_NO_TIME : entry->short_since + (place + 1) * HOLDER_TURN;
+        return others->count > 0 ? GB_NO_TIME : short_since(e, entry) + (place + 1) * HOLDER_TURN;
     }
     /* Nobody would get the copy now, and after an outage each member would send the whole table.
      * An outdated copy of its own is replaced all the same. */
@@ -378,7 +312,7 @@ static gb_time_us turn_at(const gb_engine *e, const gb_shared_table *table,
     if (others->count >= HOLDERS_WANTED && (domain == 0 || domain == others->domains.first)) {
         return GB_NO_TIME; /* one more copy here would not help */
     }
-    return turns_begin_at(table, entry, others) + (place - missing + 1) * HOLDER_TURN;
+    return turns_begin_at(e, table, entry, others) + (place - missing + 1) * HOLDER_TURN;
 }
 
 static gb_time_us act_on(gb_engine *e, gb_shared_table *table, gb_shared_entry *entry)
@@ -389,6 +323,7 @@ static gb_time_us act_on(gb_engine *e, gb_shared_table *table, gb_shared_entry *
     other_holders others = noted_holders(e, table, entry, spread);
     if (entry->has_more_copies && (is_holder || others.domains.count < HOLDERS_WANTED)) {
         recount(e, table, entry);
+        table->step_count += (uint64_t)gb_map_slot_end(e->map) * LOOKUP_STEPS / 8;
         others = noted_holders(e, table, entry, spread);
     }
     bool has_enough = others.domains.count == HOLDERS_WANTED;
@@ -397,7 +332,7 @@ static gb_time_us act_on(gb_engine *e, gb_shared_table *table, gb_shared_entry *
         note_lateness(e, table, entry);
     }
     if (is_holder || has_enough) {
-        entry->short_since = GB_NO_TIME;
+        entry->is_short = false;
         entry->has_own_copy_expired = false;
         /* The first holders of the first two domains never withdraw, so not all can at once. */
         if (own != NULL && has_enough &&
@@ -411,10 +346,13 @@ static gb_time_us act_on(gb_engine *e, gb_shared_table *table, gb_shared_entry *
                entry->copy_count > others.count) {
         /* A live member and a departed one have copies. If a cut has separated them, each new copy
          * would cross the link when it heals, and be withdrawn again. */
-        entry->short_since = GB_NO_TIME;
+        entry->is_short = false;
         return table->outage_until;
     } else {
-        entry->short_since = earlier(entry->short_since, e->now);
+        if (!entry->is_short) {
+            entry->is_short = true;
+            entry->short_since_ms = (uint32_t)(e->now / ENGINE_MS);
+        }
         gb_time_us at = turn_at(e, table, entry, spread, &others);
         if (at > e->now) {
             return at;
@@ -424,6 +362,75 @@ static gb_time_us act_on(gb_engine *e, gb_shared_table *table, gb_shared_entry *
         err = has_room ? gb_holders_publish(e, table, entry) : GB_EKEYS;
     }
     return err == GB_OK ? GB_NO_TIME : e->now + HOLDER_TURN;
+}
+
+/* ---- Which entries to review ----------------------------------------------------------------- */
+
+/* What act_on decides for a settled entry depends only on its publishers, on this node and on
+ * whether zones count (Tests/model/holders.pml). A member that restarts or is forgotten loses its
+ * lane, and gb_holders_note hears of each record. */
+static gb_err follow_members(gb_engine *e, gb_shared_table *table)
+{
+    gb_candidates_change change;
+    if (gb_candidates_follow(e, table, &change) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    if (change == GB_CANDIDATES_ALL) {
+        gb_list_splice_back(&table->changed, &table->settled);
+    }
+    if (change != GB_CANDIDATES_SAME && table->rules->is_spread && e->now > table->outage_until &&
+        gb_candidates_detect_outage(e, &table->candidates)) {
+        table->outage_until = e->now + OUTAGE_WAIT;
+    }
+    /* A new link cannot wait; see turn_at. */
+    if (change != GB_CANDIDATES_SAME || table->epoch != e->calls.epoch) {
+        table->waiting_at = e->now;
+    }
+    table->epoch = e->calls.epoch;
+    return GB_OK;
+}
+
+static bool is_sweeping(const gb_shared_table *table)
+{
+    return table->sweep_next != NULL || gb_candidates_has_any(&table->candidates.changed);
+}
+
+/* The record with which the sweep goes on, or NULL at the end of a lane. */
+static gb_record *resume_sweep(const gb_engine *e, gb_shared_table *table)
+{
+    gb_record *kept = table->sweep_next;
+    if (kept == NULL) {
+        table->sweep_slot = 0;
+        (void)gb_slot_set_next(&table->candidates.changed, &table->sweep_slot);
+        gb_slot_set_remove(&table->candidates.changed, table->sweep_slot);
+    }
+    const gb_participant *p = gb_map_at(e->map, table->sweep_slot);
+    const gb_lane_state *lane = p != NULL ? gb_map_lane(p, table->rules->lane) : NULL;
+    gb_record *next = lane != NULL ? lane->oldest : NULL;
+    if (lane != NULL && kept != NULL) {
+        bool is_in_lane =
+            gb_lane_find(lane, kept->hash, gb_record_group(kept), gb_record_key(kept)) == kept;
+        next = is_in_lane ? kept : gb_lane_after(lane, kept->version - 1);
+    }
+    table->sweep_next = NULL;
+    gb_record_release(table->allocator, kept);
+    return next;
+}
+
+/* Adds a batch of the entries in the lanes of the members that have changed. */
+static void sweep_lanes(const gb_engine *e, gb_shared_table *table)
+{
+    for (uint32_t left = GB_HOLDERS_BATCH; left > 0 && is_sweeping(table);) {
+        gb_record *record = resume_sweep(e, table);
+        for (; record != NULL && left > 0; record = record->newer, left--) {
+            gb_shared_entry *entry =
+                gb_record_is_tombstone(record) ? NULL : gb_shared_find_for(table, record);
+            if (entry != NULL) {
+                add_work(table, entry, e->now);
+            }
+        }
+        table->sweep_next = record != NULL ? gb_record_ref(record) : NULL;
+    }
 }
 
 /* In a large table, looking up this node's copy would miss the cache for each entry. */
@@ -437,35 +444,81 @@ static void prefetch_next_copy(const gb_engine *e, const gb_shared_table *table,
     }
 }
 
-gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table)
+/* A joiner relies on turn_at to publish at once, unless an inventory shows it what it lacks. */
+static bool may_pause(const gb_engine *e, const gb_shared_table *table)
 {
-    /* A new link cannot wait; see turn_at. */
-    bool is_urgent = table->epoch != e->calls.epoch;
-    if (is_urgent) {
-        follow_members(e, table);
-    }
-    if (is_urgent || e->now >= table->waiting_at) {
-        for (gb_list_node *node; (node = gb_list_first(&table->waiting)) != NULL;) {
-            gb_list_move_back(&table->changed, node);
-        }
-        table->waiting_at = GB_NO_TIME;
-        table->changed_at = e->now;
-    }
-    if (e->now < table->changed_at) {
-        return earlier(table->changed_at, table->waiting_at);
-    }
+    return table->rules->lane == GB_LANE_SYSTEM && !has_new_link(e, GB_FEATURE_INVENTORY);
+}
+
+static void review_changed(gb_engine *e, gb_shared_table *table)
+{
+    uint64_t step_end = table->step_count + FLUSH_STEPS_MAX;
     for (gb_list_node *node; (node = gb_list_first(&table->changed)) != NULL;) {
+        if (table->step_count >= step_end) {
+            if (may_pause(e, table)) {
+                return;
+            }
+            step_end = UINT64_MAX;
+        }
+        table->step_count += LOOKUP_STEPS;
         prefetch_next_copy(e, table, node);
         gb_time_us at = act_on(e, table, GB_CONTAINER_OF(node, gb_shared_entry, in_work));
-        gb_list_remove(node); /* only now, because what it publishes adds it again */
+        /* Only now, because what it publishes adds it again. */
+        gb_list_move_back(at == GB_NO_TIME ? &table->settled : &table->waiting, node);
         if (at != GB_NO_TIME) {
             gb_time_us soonest = e->now + table->rules->delay_us;
-            gb_list_push_back(&table->waiting, node);
             table->waiting_at = earlier(table->waiting_at, at > soonest ? at : soonest);
         }
     }
-    table->changed_at = GB_NO_TIME;
-    return table->waiting_at;
+}
+
+gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table)
+{
+    bool may_have_changed =
+        table->epoch != e->calls.epoch || gb_candidates_has_any(&table->candidates.marked);
+    if (may_have_changed && follow_members(e, table) != GB_OK) {
+        table->changed_at = e->now + ENGINE_RETRY;
+        return table->changed_at;
+    }
+    if (e->now >= table->waiting_at) {
+        gb_list_splice_back(&table->changed, &table->waiting);
+        table->waiting_at = GB_NO_TIME;
+        table->changed_at = e->now;
+    }
+    if (e->now >= table->changed_at) {
+        sweep_lanes(e, table);
+        review_changed(e, table);
+        bool has_more = is_sweeping(table) || !gb_list_is_empty(&table->changed);
+        table->changed_at = has_more ? e->now + GB_HOLDERS_BATCH_PAUSE : GB_NO_TIME;
+    }
+    return earlier(table->changed_at, table->waiting_at);
+}
+
+void gb_holders_deinit(gb_engine *e, gb_shared_table *table)
+{
+    gb_record_release(table->allocator, table->sweep_next);
+    gb_candidates_deinit(e, table);
+}
+
+void gb_holders_check(const gb_engine *e, const gb_shared_table *table)
+{
+    GB_ASSERT(table->changed_at != GB_NO_TIME ||
+              (!is_sweeping(table) && gb_list_is_empty(&table->changed)));
+    if (!gb_candidates_check(e, table) || is_sweeping(table)) {
+        return;
+    }
+    uint64_t own_domain = domain_of(e, table, e->self);
+    GB_LIST_EACH(node, &table->settled)
+    {
+        const gb_shared_entry *entry = GB_CONTAINER_OF(node, gb_shared_entry, in_work);
+        const other_holders others = noted_holders(e, table, entry, 0);
+        bool would_add_domain = others.domains.count < HOLDERS_WANTED && own_domain != 0 &&
+                                own_domain != others.domains.first;
+        bool needs_copy = others.count < HOLDERS_WANTED || would_add_domain;
+        GB_ASSERT(!needs_copy || entry->has_more_copies ||
+                  record_of(e->self, table, entry) != NULL ||
+                  GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD));
+    }
 }
 
 bool gb_holders_have_all(const gb_shared_table *table)

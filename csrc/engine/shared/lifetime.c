@@ -82,7 +82,7 @@ gb_err gb_lifetime_put(gb_engine *e, gb_shared_entry **entry, const gb_record *r
                             .key = gb_record_key(record),
                             .value = gb_record_value(record)};
     gb_record *own = NULL;
-    gb_err err = gb_values_open_record(e, &delta, &own);
+    gb_err err = gb_record_open_borrower(e->allocator, &delta, record, 0, &own);
     if (err == GB_OK) {
         gb_record_set_expires_us(own, life.hides_at > e->now ? life.hides_at : 0);
         err = gb_values_put(e, entry, own);

@@ -169,7 +169,7 @@ static void publish_full_summary(gb_engine *e)
 static gb_time_us own_turn_at(const gb_engine *e)
 {
     uint64_t turn_us = 2 * e->settings.heartbeat_interval_us + e->settings.gossip_interval_us;
-    uint64_t place = earlier(gb_holders_place(e, &gb_values_of(e)->table), PURGE_TURNS_MAX);
+    uint64_t place = gb_holders_place(e, &gb_values_of(e)->table, PURGE_TURNS_MAX);
     return e->now + (place + 1) * turn_us;
 }
 

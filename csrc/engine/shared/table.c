@@ -3,6 +3,7 @@
 #include "engine/shared/table.h"
 
 #include "engine/core/context.h"
+#include "engine/shared/copies.h"
 #include "platform/alloc.h"
 #include "platform/planted.h"
 
@@ -21,11 +22,13 @@ void gb_shared_init(gb_shared_table *table, const gb_engine *e, const gb_shared_
     gb_table_init(&table->index);
     gb_list_init(&table->changed);
     gb_list_init(&table->waiting);
+    gb_list_init(&table->settled);
 }
 
 static void release_entry(const gb_allocator *allocator, void *entry)
 {
     gb_record_release(allocator, gb_shared_record(entry));
+    gb_copies_clear(entry, allocator);
     gb_free(allocator, entry);
 }
 
@@ -86,6 +89,12 @@ gb_shared_entry *gb_shared_find(const gb_shared_table *table, gb_slice group, gb
 gb_shared_entry *gb_shared_find_for(const gb_shared_table *table, const gb_record *record)
 {
     return find(table, record->hash, gb_record_group(record), gb_record_key(record));
+}
+
+const gb_record *gb_shared_find_record(void *table, uint32_t hash, gb_slice group, gb_slice key)
+{
+    const gb_shared_entry *entry = find(table, hash, group, key);
+    return entry != NULL ? gb_shared_record(entry) : NULL;
 }
 
 bool gb_shared_wins(const gb_shared_entry *entry, const gb_stamped *value)
@@ -162,9 +171,8 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
     gb_record *before =
         atomic_exchange(&(*entry)->record, gb_record_ref((gb_record *)(uintptr_t)record));
     if (before == NULL || !gb_slice_equal(gb_record_value(before), gb_record_value(record))) {
-        (*entry)->short_since = GB_NO_TIME;
-        (*entry)->copy_count = 0;
-        (*entry)->has_more_copies = false;
+        (*entry)->is_short = false;
+        gb_copies_clear(*entry, table->allocator);
         (*entry)->is_adopted = false;
         (*entry)->has_repeated_id = false;
         (*entry)->written_s = 0;

@@ -10,31 +10,39 @@
 #define GB_ENGINE_SHARED_TABLE_H
 
 #include "engine/core/base.h"
+#include "engine/shared/candidates.h"
 #include "engine/shared/stamped.h"
 #include "platform/list.h"
 #include "state/map.h"
 #include "state/table.h"
 
-#define GB_SHARED_COPIES_NOTED 4u
+#define GB_SHARED_COPIES_INLINE 4u
+#define GB_SHARED_COPIES_NOTED 64u
 
 typedef struct gb_shared_entry {
     _Atomic(gb_record *) record; /* referenced: the first delta that carried the winner */
 
     /* holders.c */
-    gb_list_node in_work;   /* in the table's `changed` or `waiting`, or in neither */
-    gb_time_us short_since; /* when it began to have too few holders; GB_NO_TIME: it has enough */
-    uint16_t copies[GB_SHARED_COPIES_NOTED]; /* slots of other participants that publish it */
+    gb_list_node in_work; /* in the table's `changed`, `waiting` or `settled` */
+    union {
+        uint16_t few[GB_SHARED_COPIES_INLINE];
+        uint16_t *many;      /* owned, while `copy_count` exceeds GB_SHARED_COPIES_INLINE */
+    } copies;                /* see copies.h */
+    uint32_t short_since_ms; /* when `is_short` was set, modulo 2^32 */
     uint8_t copy_count;
-    bool has_more_copies;      /* `copies` was full when one came */
-    bool has_own_copy_expired; /* and its tombstone has no holder yet */
+    bool is_short : 1;             /* it has too few holders, and the members' turns have begun */
+    bool has_more_copies : 1;      /* `copies` had no room when one came */
+    bool has_own_copy_expired : 1; /* and its tombstone has no holder yet */
 
     /* Only for shared values. */
-    bool is_adopted;           /* for a summary (adoption.h); cleared when the winner changes */
-    bool has_lost_blind_write; /* see gb_values_lost_blind_write */
-    bool has_repeated_id;      /* see gb_reissue_note_repeated */
-    uint16_t written_s;        /* gb_reissue_second of a write of this process; 0 for any other */
-    gb_time_us ends_at;        /* see lifetime.h; 0: when the record expires */
+    bool is_adopted : 1;           /* for a summary (adoption.h); cleared when the winner changes */
+    bool has_lost_blind_write : 1; /* see gb_values_lost_blind_write */
+    bool has_repeated_id : 1;      /* see gb_reissue_note_repeated */
+    uint16_t written_s; /* gb_reissue_second of a write of this process; 0 for any other */
+    gb_time_us ends_at; /* see lifetime.h; 0: when the record expires */
 } gb_shared_entry;
+
+_Static_assert(sizeof(gb_shared_entry) <= 48, "every node has one for each key");
 
 typedef struct gb_shared_rules {
     gb_lane lane;
@@ -61,12 +69,15 @@ typedef struct gb_shared_table {
     gb_time_us changed_at;
     gb_list waiting; /* entries that lack holders, and for which it is another member's turn */
     gb_time_us waiting_at;
-    gb_time_us slow_until;    /* copies are arriving late, and more are expected until then */
-    uint64_t epoch;           /* gb_engine.calls.epoch when the members were last looked at */
-    uint64_t candidates_hash; /* of the members that can hold entries, and their zones */
-    gb_time_us outage_until;  /* many members have failed at once, and may be back by then */
-    bool is_alone;            /* this node is the only one */
-    bool has_zones;           /* they are in at least two */
+    gb_time_us slow_until;   /* copies are arriving late, and more are expected until then */
+    uint64_t epoch;          /* gb_engine.calls.epoch when the members were last looked at */
+    gb_time_us outage_until; /* many members have failed at once, and may be back by then */
+    gb_list settled; /* entries for which this node has nothing to do until their holders change */
+    gb_candidates candidates;
+    gb_record
+        *sweep_next; /* referenced: where the review of a lane goes on; NULL: none is under way */
+    uint32_t sweep_slot;
+    uint64_t step_count; /* the work done so far, by which a flush limits its own */
 } gb_shared_table;
 
 /* Borrows `rules`. The table must not be moved afterwards. */
@@ -90,6 +101,8 @@ static inline gb_stamped gb_shared_winner(const gb_shared_entry *entry)
 gb_shared_entry *gb_shared_find(const gb_shared_table *table, gb_slice group, gb_slice key);
 /* The same for the key of a record of the map, which saves hashing it. */
 gb_shared_entry *gb_shared_find_for(const gb_shared_table *table, const gb_record *record);
+/* A gb_map_find_fn for the winners of a table. */
+const gb_record *gb_shared_find_record(void *table, uint32_t hash, gb_slice group, gb_slice key);
 /* Whether `value` would replace the winner of `entry`, which may be NULL. */
 bool gb_shared_wins(const gb_shared_entry *entry, const gb_stamped *value);
 /* Ensures that the next new key needs no memory. Errors: GB_EKEYS, GB_ENOMEM. */

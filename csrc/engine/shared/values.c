@@ -126,6 +126,7 @@ gb_err gb_values_open(gb_engine *e)
     atomic_store(&e->shared.values, v);
     e->shared.offer_table = &offer_table;
     gb_map_exempt_system_lane(e->map);
+    gb_map_share_bytes(e->map, gb_shared_find_record, &v->table);
     gb_values_follow_config(e);
     return GB_OK;
 }
@@ -134,6 +135,8 @@ void gb_values_close(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
     if (v != NULL) {
+        gb_map_share_bytes(e->map, NULL, NULL);
+        gb_holders_deinit(e, &v->table);
         gb_shared_deinit(&v->table);
         gb_history_deinit(&v->history);
         gb_report_deinit(&v->report);

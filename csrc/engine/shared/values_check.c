@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* values_check.c: the invariants of the table of shared values, for gb_engine_check. */
+#include "engine/shared/holders.h"
 #include "engine/shared/values.h"
 #include "platform/assert.h"
 
@@ -12,6 +13,7 @@ static void check_entries(const gb_engine *e, const gb_shared_values *v)
         const gb_record *record = gb_shared_record(entry);
         const gb_write write = gb_write_view(record);
         GB_ASSERT(gb_shared_find_for(&v->table, record) == entry);
+        GB_ASSERT(gb_list_node_is_linked(&entry->in_work));
         GB_ASSERT(entry->copy_count <= GB_SHARED_COPIES_NOTED);
         GB_ASSERT(!entry->is_adopted || gb_write_is_bookkeeping(&write));
         GB_ASSERT(!gb_history_excludes(e, record, &write) || v->history.review_at != GB_NO_TIME);
@@ -50,6 +52,7 @@ void gb_values_check(const gb_engine *e)
     GB_ASSERT(v->history.obsolete.err == GB_OK && gb_id_set_is_normalized(&v->history.obsolete));
     GB_ASSERT(v->history.losers.len == 0 || v->history.review_at != GB_NO_TIME);
     check_entries(e, v);
+    gb_holders_check(e, &v->table);
     if (v->needs_rescan || v->table.count == GB_SHARED_ENTRIES_MAX) {
         return;
     }
