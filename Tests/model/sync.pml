@@ -155,20 +155,19 @@ inline write(n, of_key)
 
 /* ---- Departed members (departed.c) ---- */
 
-/* The lane keeps its version, so the joiner still has to receive it, and it arrives empty. */
-inline drop_copies(n)
+/* The lane keeps its version, so the joiner still has to receive it, and it arrives empty. A large lane is dropped in
+ * batches, so each key has its own step. */
+inline drop_copy(n, of_key)
 {
     missing = false;
-    for (k : 0 .. KEYS - 1) {
-        holders = HOLDERS(k, lane[n] & KEY(k));
-        for (i : 0 .. MEMBERS - 1) {
-            missing = missing || (IS_LIVE(i) && (lane[n] & ENTRY(i, k)) && !ARE_TWO(holders))
-        }
+    holders = HOLDERS(of_key, lane[n] & KEY(of_key));
+    for (i : 0 .. MEMBERS - 1) {
+        missing = missing || (IS_LIVE(i) && (lane[n] & ENTRY(i, of_key)) && !ARE_TWO(holders))
     }
     if
     :: !missing ->
-        TELL(n, "has departed, and the members drop its copies");
-        lane[n] = 0
+        TELL(n, "has departed, and the members drop its copy");
+        lane[n] = lane[n] & ~KEY(of_key)
     :: else
     fi
 }
@@ -356,7 +355,7 @@ active proctype cluster()
         if
         :: d_step { IS_LIVE(actor) && MAY_HOLD(actor) -> act_as_holder(actor, key); skip }
         :: d_step { IS_MEMBER(actor) && write_count < WRITES -> write(actor, key); skip }
-        :: d_step { !IS_LIVE(actor) && lane[actor] -> drop_copies(actor); skip }
+        :: d_step { !IS_LIVE(actor) && (lane[actor] & KEY(key)) -> drop_copy(actor, key); skip }
         :: d_step { actor != JOINER && links && (unseen[actor] & BIT(key)) -> receive(actor, key) }
         :: d_step { is_synced && IS_MEMBER(actor) -> leave(actor); skip }
         :: !is_synced && key == 0 ->
