@@ -111,8 +111,8 @@ uint32_t gb_lane_hash_of(const void *record);
 uint32_t gb_lane_key_hash(uint64_t seed, gb_slice group, gb_slice key);
 
 /* Any thread. NULL: no such key. The tombstone of a key is found as well. */
-static inline gb_record *gb_lane_find(const gb_lane_state *lane, uint32_t hash, gb_slice group,
-                                      gb_slice key)
+static GB_ALWAYS_INLINE gb_record *gb_lane_find(const gb_lane_state *lane, uint32_t hash,
+                                                gb_slice group, gb_slice key)
 {
     gb_table_probe probe = gb_table_probe_start(&lane->table, hash);
     for (gb_record *record; (record = gb_table_probe_next(&probe)) != NULL;) {

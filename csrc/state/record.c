@@ -145,13 +145,24 @@ static bool drop_reference(gb_record *record)
     return before == 1;
 }
 
+/* Not inlined, so that the release of any other record saves no registers. */
+static __attribute__((noinline)) void free_borrower(const gb_allocator *allocator,
+                                                    gb_record *record)
+{
+    if (drop_reference(gb_record_lender(record))) {
+        gb_free(allocator, gb_record_lender(record));
+    }
+    gb_free(allocator, record);
+}
+
 void gb_record_release(const gb_allocator *allocator, gb_record *record)
 {
     if (record == NULL || !drop_reference(record)) {
         return;
     }
-    if (GB_UNLIKELY(record->is_borrower) && drop_reference(gb_record_lender(record))) {
-        gb_free(allocator, gb_record_lender(record));
+    if (record->is_borrower) {
+        free_borrower(allocator, record);
+    } else {
+        gb_free(allocator, record);
     }
-    gb_free(allocator, record);
 }

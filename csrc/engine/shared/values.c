@@ -369,6 +369,10 @@ static gb_err merge_bookkeeping(gb_engine *e, const gb_record *record, const gb_
     }
     if (write->type == GB_WRITE_MARK && gb_is_lane_mark(write)) {
         gb_departed_note(e);
+        /* Each death brings one. A review walks the table, and reads marks only for what waits. */
+        if (gb_values_of(e)->history.waiting_count == 0) {
+            return GB_OK;
+        }
     }
     if (head.kind == GB_SUMMARY_FULL) {
         gb_history_review_soon(e);

@@ -76,6 +76,20 @@ GB_TEST(holders, a_death_reviews_only_the_entries_of_that_member)
     world_close(w);
 }
 
+GB_TEST(holders, the_mark_of_a_dropped_lane_causes_no_review_of_the_history)
+{
+    world *w = open_cluster(t, 4, 4);
+    fill(w, 0, 20);
+    gb_time_us reviewed_at = gb_values_of(engine(w, 3))->history.reviewed_at;
+    world_kill(w, 0);
+    act_on(w, 1, 0, GB_ACT_DEAD);
+    act_on(w, 2, 0, GB_ACT_DEAD);
+    world_run(w, 40 * WORLD_S);
+    expect_uint(table_of(w, 3)->count, 21);
+    expect_uint(gb_values_of(engine(w, 3))->history.reviewed_at, reviewed_at);
+    world_close(w);
+}
+
 GB_TEST(holders, copies_follow_each_change_of_zones)
 {
     world *w = open_cluster(t, 3, 4);
