@@ -29,7 +29,7 @@ SAVED_LINES_MAX = 10_000
 SAVED_LINE_LENGTH_MAX = 2_000
 
 
-def wait_until(condition, what, seconds=PATIENCE):
+def wait_until(condition, what, seconds=PATIENCE, interval=0.01):
     """The first truthy answer of `condition`; an AssertionError that says `what` where there is none in time."""
     deadline = time.monotonic() + seconds
     while True:
@@ -38,7 +38,7 @@ def wait_until(condition, what, seconds=PATIENCE):
             return result
         if time.monotonic() > deadline:
             raise AssertionError(f"waited {seconds:g} s in vain until {what() if callable(what) else what}")
-        time.sleep(0.01)
+        time.sleep(interval)
 
 
 def is_stopped(pid):

@@ -13,13 +13,13 @@ readonly default_plan=(
 )
 readonly ci_plan=(
     'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks conformance examples compat fuzz
-     | @integration consul-api hosts networks new-python servers bindings
+     | @integration consul-api hosts networks new-python servers bindings growth
      | idle format layers sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
      | idle @gofer swift-build simulate costs'
 )
 readonly long_only_plan=(
     'swift-quick c-portable cross swiftbuild arm64 newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
-     dns-load catalog-load shared-load event-load slow-link service-recipes large-cluster thousand soak'
+     dns-load catalog-load shared-load event-load slow-link service-recipes large-cluster thousand ten-thousand soak'
     'consul consul-migration shop hummingbird languages applications neighbour docs release-install package package-install deployment
      kubernetes kubernetes-shop'
 )
@@ -71,6 +71,7 @@ needs c-install        c-build                  ninja-build
 needs fuzz             fuzz-build               python3
 needs simulate         gofer                    ''
 needs costs            gofer                    "$core_packages ninja-build valgrind"
+needs growth           gofer                    "$namespace_packages gcc valgrind"
 needs integration      gofer                    "$namespace_packages bind9-dnsutils gcc haproxy openssl serf strace"
 needs tls              gofer                    "$namespace_packages openssl"
 needs tls-load         gofer                    "$namespace_packages openssl"
@@ -107,6 +108,7 @@ needs catalog-load     'gofer c-build'          'python3 bind9-dnsutils'
 needs service-recipes  gofer                    "$namespace_packages bind9-dnsutils caddy curl dnsmasq-base haproxy nginx-light unbound"
 needs large-cluster    gofer                    'python3 openssl'
 needs thousand         gofer                    python3
+needs ten-thousand     gofer                    "$namespace_packages $browser_packages bind9-dnsutils gcc"
 needs soak             gofer                    "$namespace_packages bind9-dnsutils openssl"
 needs consul           gofer                    "$namespace_packages bind9-dnsutils openssl"
 needs consul-migration gofer                    "$namespace_packages bind9-dnsutils curl jq libnginx-mod-http-js nginx-light"

@@ -99,6 +99,12 @@ stage_large-cluster() { integration_tests test_large_cluster; }
 # The same for a thousand processes without TLS.
 stage_thousand() { integration_tests test_thousand; }
 
+# Four real nodes among 10,000 played members: the commands, DNS, the Consul API, the metrics and the page.
+stage_ten-thousand() { integration_tests test_ten_thousand; }
+
+# The instructions for one read or change must not grow with the members or the keys.
+stage_growth() { integration_tests test_growth; }
+
 # The recipes of docs/SERVICES.md with real proxies and resolvers. Only in a long run.
 stage_service-recipes() {
     local unpacked=$c_scratch/systemd-resolved package
