@@ -97,7 +97,7 @@ spec:
           # There is no CPU limit, because a throttled node sends its heartbeats late.
           # The memory covers a full table of shared values; docs/DEPLOYMENT.md has the figures for smaller ones.
           resources:
-            requests: {cpu: 50m, memory: 512Mi}
+            requests: {cpu: 50m, memory: 320Mi}
             limits: {memory: 768Mi}
           securityContext:
             allowPrivilegeEscalation: false
