@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Four real nodes among 10,000 played members, used as an operator would. CROWD_MEMBERS changes that number.
 
-It needs a release build. Elapsed times are printed and not asserted. The page's screenshot goes to the file CROWD_SCREENSHOT, if set.
+It needs a release build and a machine that does nothing else. Elapsed times are printed and not asserted.
+The page's screenshot goes to the file CROWD_SCREENSHOT, if set.
 """
 
 import base64
@@ -42,6 +43,11 @@ def cpu_seconds(node):
 def longest_turn_ms(node, after):
     found = (re.search(r"loop turn us=(\d+)", line) for when, line in list(node.lines) if when >= after)
     return max((int(match[1]) / 1000 for match in found if match), default=0)
+
+
+def instance_count(health):
+    """Parsing megabytes of JSON would hold the interpreter's lock, and so freeze the crowd."""
+    return health.text.count('"Checks":')
 
 
 class TenThousandTests(CrowdCase):
@@ -165,7 +171,7 @@ class TenThousandTests(CrowdCase):
         watch = api.watch("health/service/web?passing")
         (player,) = self.pick(1)
         self.crowd.set_health(player, FAILING)
-        self.assertEqual(len(finish(watch).json), PLAYED + REAL - 1)
+        self.assertEqual(instance_count(finish(watch)), PLAYED + REAL - 1)
         self.crowd.set_health(player, HEALTHY)
 
     def scrape_metrics(self):
@@ -200,7 +206,7 @@ class TenThousandTests(CrowdCase):
         self.crowd.crash(*self.pick(100))
         self.await_all()
         api = api_of(self.first)
-        becomes(lambda: len(api.get("health/service/web?passing")), self.crowd.running_count())
+        becomes(lambda: instance_count(api.call("health/service/web?passing")), self.crowd.running_count())
 
     def open_page(self):
         if not browser.IS_INSTALLED:

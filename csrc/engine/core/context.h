@@ -344,6 +344,8 @@ struct gb_engine {
         uint32_t graft_capacity;
         gb_time_us look_at;      /* when ring_tree_work is due */
         gb_time_us faulty_until; /* a recent fault counts until then */
+        gb_time_us searched_at;  /* when a large cluster last needed an origin's tree */
+        uint32_t search_count;   /* how many it needed at that time */
         bool is_settled;         /* the members have not changed for RING_SETTLE_TIME */
         bool is_computed;        /* settled, and trees are computed from the rings */
         bool is_calm;            /* computed, and quiet links omit I-HAVE */

@@ -65,6 +65,23 @@ static void plan_link(gb_engine *e, gb_origin_tree *tree, gb_link *link, uint32_
     know_plan(e, link, origin, true, is_quiet ? PLAN_QUIET : PLAN_PLAIN);
 }
 
+/* Among 10,000 members a search takes about 0.1 ms, and one read can bring the first updates of a
+ * thousand origins. The links of an origin that gets no search stay as they are, and announce. */
+#define LARGE_CLUSTER_SIZE 1024u
+#define SEARCHES_PER_EVENT_MAX 64u
+
+static bool admit_search(gb_engine *e, uint32_t slot)
+{
+    if (e->members.peer_count <= LARGE_CLUSTER_SIZE || slot == e->self->slot) {
+        return true;
+    }
+    if (e->tree.searched_at != e->now) {
+        e->tree.searched_at = e->now;
+        e->tree.search_count = 0;
+    }
+    return e->tree.search_count++ < SEARCHES_PER_EVENT_MAX;
+}
+
 void ring_tree_plan(gb_engine *e, uint32_t slot)
 {
     bool has_zones = e->rings.zones != NULL;
@@ -85,7 +102,9 @@ void ring_tree_plan(gb_engine *e, uint32_t slot)
             know_plan(e, link, slot, false, PLAN_PLAIN);
             continue;
         }
-        tree = tree != NULL ? tree : open_tree(e, slot);
+        if (tree == NULL && admit_search(e, slot)) {
+            tree = open_tree(e, slot);
+        }
         if (tree == NULL) {
             return;
         }
