@@ -15,6 +15,7 @@
 #include "engine/overlay/rings.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
+#include "platform/hints.h"
 
 #include <string.h>
 
@@ -152,6 +153,7 @@ static void reach(gb_origin_tree *tree, zone_queue *queue, uint16_t parent, uint
         tree->places[queue->tail].next = child;
     }
     queue->tail = child;
+    GB_PREFETCH(&tree->graph.neighbours[child * RING_DEGREE]);
     set_place(tree, queue, parent, child);
     tree->places[parent].has_child = true;
     tree->ranks[child] = tree->reached_count++;
