@@ -120,7 +120,7 @@ static void list_zone_neighbours(gb_origin_tree *tree, uint16_t member, slot_lis
         /* The zone's rings are ordered like the first global rings, so those add no neighbour. */
         for (size_t i = ZONE_DEGREE; i < RING_DEGREE; i++) {
             out->slots[count] = global[i];
-            count += zones->members[global[i]].zone == own->zone;
+            count += (uint32_t)own->inner_links >> i & 1u;
         }
     }
     out->count = count;
@@ -154,6 +154,9 @@ static void reach(gb_origin_tree *tree, zone_queue *queue, uint16_t parent, uint
     }
     queue->tail = child;
     GB_PREFETCH(&tree->graph.neighbours[child * RING_DEGREE]);
+    if (tree->graph.zones != NULL) {
+        GB_PREFETCH(&tree->graph.zones->members[child]);
+    }
     set_place(tree, queue, parent, child);
     tree->places[parent].has_child = true;
     tree->ranks[child] = tree->reached_count++;
@@ -183,12 +186,32 @@ uint16_t gb_origin_tree_next(gb_origin_tree *tree, uint16_t member)
     return member == queue->tail ? queue->next_entry : tree->places[member].next;
 }
 
+/* With more zones than bits, it names all. */
+static uint8_t bits_of_empty_zones(const gb_origin_tree *tree)
+{
+    uint32_t zone_count = tree->graph.zones->zone_count;
+    if (zone_count > 8) {
+        return UINT8_MAX;
+    }
+    uint8_t bits = 0;
+    for (uint32_t zone = 0; zone < zone_count; zone++) {
+        if (tree->queues[zone].entry == RING_NONE) {
+            bits |= gb_zone_bit(zone);
+        }
+    }
+    return bits;
+}
+
 static void enter_other_zones(gb_origin_tree *tree)
 {
     uint32_t empty_count = tree->graph.zones->zone_count - 1;
+    uint8_t empty_bits = bits_of_empty_zones(tree);
     zone_queue *latest = queue_of(tree, tree->origin);
     for (uint16_t from = tree->origin; empty_count > 0; from = gb_origin_tree_next(tree, from)) {
         GB_ASSERT(from != RING_NONE); /* each global ring passes through all zones */
+        if ((tree->graph.zones->members[from].near_zones & empty_bits) == 0) {
+            continue;
+        }
         slot_list near;
         list_neighbours(tree, from, &near);
         for (uint32_t i = ZONE_DEGREE; i < near.count; i++) {
@@ -198,6 +221,7 @@ static void enter_other_zones(gb_origin_tree *tree)
                 latest->next_entry = queue->entry;
                 latest = queue;
                 empty_count--;
+                empty_bits = bits_of_empty_zones(tree);
             }
         }
     }

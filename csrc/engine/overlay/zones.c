@@ -114,7 +114,7 @@ static gb_zones *make_zones(gb_engine *e)
     uint32_t slots = e->members.peer_count;
     size_t size = sizeof(gb_zones) + slots * sizeof(gb_zone_member);
     gb_zones *zones = gb_alloc(e->allocator, size);
-    bool is_useful = zones != NULL && order != NULL;
+    bool is_useful = zones != NULL && order != NULL && ring_update_neighbours(e);
     if (is_useful) {
         memset(zones, 0xff, size); /* RING_NONE */
         zones->slot_count = slots;
@@ -128,7 +128,25 @@ static gb_zones *make_zones(gb_engine *e)
         gb_free(e->allocator, zones);
         return NULL;
     }
+    gb_zones_note_neighbours(zones, e->rings.neighbours);
     return zones;
+}
+
+void gb_zones_note_neighbours(gb_zones *zones, const uint16_t *neighbours)
+{
+    _Static_assert(RING_DEGREE <= 8, "inner_links has a bit for each neighbour");
+    for (uint32_t slot = 0; slot < zones->slot_count; slot++) {
+        gb_zone_member *member = &zones->members[slot];
+        member->near_zones = 0;
+        member->inner_links = 0;
+        for (size_t i = 0; member->zone != RING_NONE && i < RING_DEGREE; i++) {
+            uint16_t other = neighbours[slot * RING_DEGREE + i];
+            GB_ASSERT(other < zones->slot_count);
+            uint16_t zone = zones->members[other].zone;
+            member->near_zones |= gb_zone_bit(zone);
+            member->inner_links |= (uint8_t)(zone == member->zone ? 1u << i : 0);
+        }
+    }
 }
 
 void zones_want_neighbours(gb_engine *e)

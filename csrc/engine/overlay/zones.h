@@ -15,7 +15,16 @@
 typedef struct gb_zone_member {
     uint16_t zone;                    /* less than `zone_count`; RING_NONE: not on the rings */
     uint16_t neighbours[ZONE_DEGREE]; /* the successor and the predecessor on each ring */
+    /* About its neighbours on the global rings, so that a search need not read their rows. */
+    uint8_t near_zones;  /* the gb_zone_bit of each */
+    uint8_t inner_links; /* bit i: neighbour i is in this member's zone */
 } gb_zone_member;
+
+/* Several zones can have the same bit. */
+static inline uint8_t gb_zone_bit(uint32_t zone)
+{
+    return (uint8_t)(1u << zone % 8);
+}
 
 /* The zones when the members last settled. Members without a zone count as one more zone. */
 typedef struct gb_zones {
@@ -53,6 +62,8 @@ static inline bool zones_separate(const gb_engine *e, const gb_peer *peer)
 bool gb_zones_differ(const gb_engine *e, const gb_peer *peer);
 /* Whether `peer` was next to this node in its zone when the members last settled. */
 bool gb_zones_have_neighbour(const gb_engine *e, const gb_peer *peer);
+/* Sets `near_zones` and `inner_links` from the table of ring_update_neighbours. */
+void gb_zones_note_neighbours(gb_zones *zones, const uint16_t *neighbours);
 /* The hash of its tag `zone`, or 0. */
 uint64_t gb_zone_of(const gb_participant *p);
 bool gb_follows_zones(const gb_participant *p);

@@ -84,6 +84,7 @@ static cluster *cluster_open(gb_test *t, uint64_t seed, uint32_t count, uint32_t
     for (size_t ring = 0; ring < GB_RING_COUNT; ring++) {
         link_random_ring(c, ring);
     }
+    gb_zones_note_neighbours(c->zones, c->neighbours);
     c->graph = (gb_tree_graph){.neighbours = c->neighbours,
                                .zones = zone_count > 1 ? c->zones : NULL,
                                .slot_count = slots,
