@@ -16,7 +16,8 @@ import Testing
         let names = (10_000..<20_000).map { "n\($0)" }
         let sample = Inspection.checkers(among: names, asking: "n17777", liveCount: names.count)
         let hundreds = Set(sample.map { String($0.prefix(4)) })
-        #expect(sample.count == 104)
+        #expect((104...105).contains(sample.count))
+        #expect((0..<5).contains { _ in Inspection.checkers(among: names, asking: "n17777", liveCount: names.count) != sample })
         #expect(sample.contains("n17777"))
         #expect(hundreds.count == 100)
     }

@@ -18,7 +18,7 @@ struct KeyCursor: Sendable {
     private let source: Source
     private let group: [UInt8]
     private let key: [UInt8]?
-    private let pageSize: Int
+    var pageSize: Int
     private var page: [SharedName] = []
     private var position = 0
     private var isLastPage = false

@@ -63,8 +63,8 @@ final class ConsulCatalog: Sendable {
     /// The list comes from the same read as the checksums. Otherwise they could miss a short-lived state that a watcher has seen.
     private func listAll() throws -> (instances: [ServiceInstance], checksums: ConsulChecksums) {
         try self.checksums.withLock { checksums in
-            var new = ConsulChecksums()
-            let instances = try new.update(nil, on: self.node)
+            var new = checksums ?? ConsulChecksums()
+            let instances = try new.listAll(on: self.node)
             if let checksums, checksums.sum != new.sum { self.waiters.wake([.registrations]) }
             checksums = new
             return (instances, new)
@@ -74,11 +74,12 @@ final class ConsulCatalog: Sendable {
     private func noteState(of service: String) {
         do {
             try self.checksums.withLock { checksums in
-                let before = checksums?.sum
+                let before = (checksums?.sum, self.history.replacementCount)
                 _ = try checksums?.update(service, on: self.node)
                 let sum = checksums?.sum(of: service)
                 try self.history.note(Array(service.utf8)) { sum }
-                if checksums?.sum != before { self.waiters.wake([.registrations]) }
+                // A listing may have taken a change into the checksums before the history had it.
+                if (checksums?.sum, self.history.replacementCount) != before { self.waiters.wake([.registrations]) }
             }
         } catch {
             self.waiters.wake([.registrations])
@@ -130,6 +131,8 @@ final class ConsulCatalog: Sendable {
             state.nodes?[DeltaLabel(name)] = new
             state.nodesRevision += 1
         }
-        self.waiters.wake(((try? self.node.instances(on: name)) ?? []).map { .service($0.service) } + [.members, .catalog])
+        // Finding a member's services walks the catalog.
+        let instances = self.waiters.watchesAnyService ? (try? self.node.instances(on: name)) ?? [] : []
+        self.waiters.wake(instances.map { .service($0.service) } + [.members, .catalog])
     }
 }

@@ -22,6 +22,7 @@ struct ConsulChecksums: Sendable {
 
     private var reader = CatalogReader()
     private var services: [String: Service] = [:]
+    private var listing: (revision: UInt64, instances: [ServiceInstance])?
     /// Of all services. These sums are compared only within this process.
     private(set) var sum: UInt64 = 0
 
@@ -32,9 +33,19 @@ struct ConsulChecksums: Sendable {
         ConsulAnswer.checksum(ofAll: instances.map { self.services[$0.service]?.instances[Place(node: $0.node, id: $0.id)] ?? 0 })
     }
 
+    /// All instances. Watchers that wake together share one read.
+    mutating func listAll(on node: GossipNode) throws(GoferBrokeError) -> [ServiceInstance] {
+        let revision = node.revision(ofService: nil)
+        if let listing = self.listing, listing.revision == revision, revision != 0 { return listing.instances }
+        let instances = try self.update(nil, on: node)
+        self.listing = (revision, instances)
+        return instances
+    }
+
     /// Reads what has changed in a service, and returns those instances. For nil, it reads and returns all.
     mutating func update(_ service: String?, on node: GossipNode) throws(GoferBrokeError) -> [ServiceInstance] {
         let (scope, entries) = try self.reader.read(service, on: node)
+        if self.listing?.revision != node.revision(ofService: nil) { self.listing = nil }
         switch scope {
         case .catalog:
             self.services = [:]

@@ -49,6 +49,9 @@ final class ConsulHistory: Sendable {
     /// Take it before reading an answer.
     var position: UInt64 { self.state.withLock { $0.position } }
 
+    /// Changes whenever an answer may have returned.
+    var replacementCount: Int { self.state.withLock { $0.replacements.count } }
+
     /// Call it before waking the item's queries, and when a client reads the item, because reports of changes can be merged.
     /// `read` gives the checksum of the item. It runs under the lock, which keeps the states in order, and only while the history is in use.
     func note(_ item: [UInt8], read: () throws -> UInt64?) throws {

@@ -49,6 +49,10 @@ final class ConsulWaiters: Sendable {
         }
     }
 
+    var watchesAnyService: Bool {
+        self.state.withLock { state in state.waiting.keys.contains { if case .service = $0 { true } else { false } } }
+    }
+
     func isWaiting(_ ticket: Ticket) -> Bool {
         self.state.withLock { $0.waiting[ticket.topic]?[ticket.id] != nil }
     }

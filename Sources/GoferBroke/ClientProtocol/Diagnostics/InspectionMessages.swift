@@ -21,12 +21,13 @@ struct Inspection: Codable, Sendable {
     var trace: String?
 
     /// The members that are asked for a check: all that have reported, or in a large cluster a sample of them.
-    /// The sample includes the asking node, and is evenly spaced in the order of names.
+    /// The sample includes the asking node, and is evenly spaced in the order of names. It differs from run to run.
     static func checkers(among reporters: [String], asking: String, liveCount: Int) -> Set<String> {
         let names = reporters.sorted()
         let count = min(names.count, self.comparisonCountMax / max(liveCount, 1))
-        let start = names.firstIndex(of: asking) ?? 0
-        return Set((0..<count).map { (place: Int) -> String in names[(start + place * names.count / count) % names.count] })
+        let start = names.indices.randomElement() ?? 0
+        let sample = (0..<count).map { (place: Int) -> String in names[(start + place * names.count / count) % names.count] }
+        return Set(sample + names.filter { $0 == asking })
     }
 }
 

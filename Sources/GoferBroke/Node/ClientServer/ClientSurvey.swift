@@ -20,15 +20,26 @@ extension ClientMessaging {
         let live = try self.node().members.filter { $0.status < .dead }
         let inspection = Inspection(expected: live.map { .init(name: $0.name, version: first[NodeName($0.name)]?.version) })
         let asking = try self.node().name
-        let filter = MemberFilter(names: Inspection.checkers(among: first.keys.map(\.text), asking: asking, liveCount: live.count))
+        let sample = Inspection.checkers(among: first.keys.map(\.text), asking: asking, liveCount: live.count)
         let patience = min(timeout + Inspection.checkTimeMax, Call.timeoutMax)
-        let isChecked = try await self.gather(inspection, from: filter, timeout: patience, send: send) { name, found in
+        var unreached = Set<String>()
+        func checked(_ name: String, _ found: InspectionReport) -> ClientItem? {
             var report = found.report
             // The first round is quicker, so it bounds the skew more tightly.
             report.clockSkew = first.removeValue(forKey: NodeName(name))?.report.clockSkew
+            for dial in report.check?.dials ?? [] where dial.outcome != "answered" { unreached.insert(dial.peer) }
             return ClientItem("report", report)
         }
-        guard isChecked else { return false }
+        guard try await self.gather(inspection, from: MemberFilter(names: sample), timeout: patience, send: send, item: checked) else {
+            return false
+        }
+        // Only the other end of a failed dial can show that both directions fail.
+        let others = Set(unreached.subtracting(sample).filter { first[NodeName($0)] != nil }.prefix(sample.count))
+        if !others.isEmpty {
+            guard try await self.gather(inspection, from: MemberFilter(names: others), timeout: patience, send: send, item: checked) else {
+                return false
+            }
+        }
         // The problems of a member that failed the second round, or was not in its sample, still matter.
         for found in first.values {
             guard try await send(ClientItem("report", found.report)) else { return false }

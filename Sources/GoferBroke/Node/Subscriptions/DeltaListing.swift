@@ -17,7 +17,7 @@ public struct ListedDelta: Sendable, Hashable {
 
 /// Current values, sorted by the bytes of group, key and owner.
 ///
-/// An iterator holds one value at a time, and about 256 KiB of key names, but at least one name for each owner. The listing is not a
+/// An iterator holds one value at a time, and about 256 KiB of key names, or 1 KiB for each of many owners. The listing is not a
 /// snapshot: a key that exists for the whole iteration appears exactly once, and a key that is added or deleted meanwhile may be missing.
 public struct DeltaListing: AsyncSequence, Sendable {
     /// A value and the status of its owner.
@@ -62,6 +62,7 @@ extension GossipNode {
 struct ListCursor: Sendable {
     /// After so many values the owners' statuses are read again.
     private static let statusInterval = 4_096
+    private static let shareCountMax = 256
 
     private let handle: NodeHandle
     private let filter: ChangeFilter
@@ -122,13 +123,17 @@ struct ListCursor: Sendable {
 
     private mutating func start() throws(GoferBrokeError) {
         self.owners = try self.readOwners()
-        (self.cursors, self.heads) = ([], [])
+        self.cursors = []
+        self.heads = []
         let (filter, pageSize) = (self.filter, self.size / max(self.owners.count, 1))
         for (index, owner) in self.owners.enumerated() {
             var cursor = KeyCursor(.member(owner.name, filter.lane), group: filter.group, key: filter.key, pageSize: pageSize)
             if let name = try cursor.next(from: self.handle) { self.heads.append((name, index)) }
             self.cursors.append(cursor)
         }
+        // Each page of a small table costs a walk, so it should have more than a few names.
+        let laterSize = self.size / min(max(self.heads.count, 1), Self.shareCountMax)
+        for head in self.heads { self.cursors[head.owner].pageSize = laterSize }
         // A sorted array is a heap.
         self.heads.sort { $0 < $1 }
         self.hasStarted = true
