@@ -517,12 +517,13 @@ GB_TEST(emit, a_leave_does_not_wait_for_a_suspect)
     chat c;
     world *w = chat_open(&c, t, (world_options){.node_count = 4, .has_detector = true}, 0);
     w->nodes[3].is_frozen = true;
-    for (uint32_t i = 0; member_of(&c, 3).status != GB_STATUS_SUSPECT; i++) {
-        expect_true(i < 30000);
-        world_run(w, WORLD_MS);
-    }
+    /* One report is no majority, so the member stays a suspect while the others probe it. */
+    watcher_act(&w->nodes[0], GB_ACT_ACCUSE, w->nodes[3].name, GB_ACCUSE_SILENT);
+    world_flush(w, 0);
+    expect_uint(member_of(&c, 3).status, GB_STATUS_SUSPECT);
     emit(&c, 1, EVENT_SIZE);
     expect_true(leave(&c) < 50 * WORLD_MS);
+    expect_uint(member_of(&c, 3).status, GB_STATUS_SUSPECT);
     expect_all_received(&c);
     world_close(w);
 }
