@@ -5,7 +5,7 @@
 
 gb_json_reader gb_json_read(gb_slice text)
 {
-    return (gb_json_reader){.text = text, .has_failed = !gb_utf8_is_valid(text)};
+    return (gb_json_reader){.text = text};
 }
 
 static void require(gb_json_reader *r, bool condition)
@@ -34,13 +34,19 @@ static int take_any(gb_json_reader *r)
     return byte;
 }
 
-static void skip_space(gb_json_reader *r)
+static bool is_space(int byte)
 {
-    while (take(r, ' ') || take(r, '\n') || take(r, '\r') || take(r, '\t')) {
+    return byte == ' ' || byte == '\n' || byte == '\r' || byte == '\t';
+}
+
+static inline void skip_space(gb_json_reader *r)
+{
+    while (is_space(peek(r))) {
+        r->at++;
     }
 }
 
-static bool take_token(gb_json_reader *r, const char *token)
+static inline bool take_token(gb_json_reader *r, const char *token)
 {
     skip_space(r);
     size_t size = strlen(token);
@@ -106,11 +112,33 @@ static size_t encode_utf8(uint32_t character, uint8_t out[4])
     return last + 1;
 }
 
+/* Takes the ASCII characters that need no decoding. Most strings have no others. */
+static size_t take_plain(gb_json_reader *r, uint8_t *out, size_t capacity)
+{
+    const gb_slice text = r->text;
+    size_t size = 0;
+    for (size_t at = r->at; at < text.len; at++, size++) {
+        uint8_t byte = text.base[at];
+        if (byte < 0x20 || byte >= 0x80 || byte == '"' || byte == '\\') {
+            break;
+        }
+        if (size < capacity) {
+            out[size] = byte;
+        }
+    }
+    r->at += size;
+    return size;
+}
+
 /* Returns the decoded size, and writes as much as fits. */
 static size_t take_string(gb_json_reader *r, uint8_t *out, size_t capacity)
 {
     require(r, take_token(r, "\""));
-    size_t size = 0;
+    size_t size = r->has_failed ? 0 : take_plain(r, out, capacity);
+    if (take(r, '"')) {
+        return size;
+    }
+    size_t rest = r->at;
     while (!r->has_failed && !take(r, '"')) {
         int byte = take_any(r);
         require(r, byte >= 0x20);
@@ -122,6 +150,9 @@ static size_t take_string(gb_json_reader *r, uint8_t *out, size_t capacity)
             }
         }
     }
+    /* Outside of strings, the grammar allows only ASCII. */
+    require(r,
+            !r->has_failed && gb_utf8_is_valid(gb_slice_make(r->text.base + rest, r->at - rest)));
     return size;
 }
 
@@ -134,9 +165,14 @@ gb_slice gb_json_get_string(gb_json_reader *r, uint8_t *out, size_t capacity)
 
 /* ---- Numbers --------------------------------------------------------------------------------- */
 
+static bool is_digit(int byte)
+{
+    return byte >= '0' && byte <= '9';
+}
+
 static bool is_at_digit(const gb_json_reader *r)
 {
-    return peek(r) >= '0' && peek(r) <= '9';
+    return is_digit(peek(r));
 }
 
 /* A fraction or an exponent fails later, in place of the comma or bracket that must follow. */
@@ -144,15 +180,20 @@ uint64_t gb_json_get_uint(gb_json_reader *r)
 {
     skip_space(r);
     require(r, is_at_digit(r));
-    if (take(r, '0')) {
+    if (r->has_failed || take(r, '0')) {
         return 0;
     }
     uint64_t value = 0;
-    while (is_at_digit(r)) {
-        uint64_t digit = (uint64_t)(take_any(r) - '0');
-        require(r, value <= (UINT64_MAX - digit) / 10);
-        value = r->has_failed ? 0 : value * 10 + digit;
+    size_t at = r->at;
+    for (; at < r->text.len && is_digit(r->text.base[at]); at++) {
+        uint64_t digit = (uint64_t)(r->text.base[at] - '0');
+        if (value >= UINT64_MAX / 10 && value > (UINT64_MAX - digit) / 10) {
+            r->has_failed = true;
+            return 0;
+        }
+        value = value * 10 + digit;
     }
+    r->at = at;
     return value;
 }
 
@@ -188,7 +229,7 @@ void gb_json_enter(gb_json_reader *r, char bracket)
     r->is_first = true;
 }
 
-static bool next(gb_json_reader *r, const char *closing)
+static inline bool next(gb_json_reader *r, const char *closing)
 {
     bool was_first = r->is_first;
     r->is_first = false;
@@ -214,12 +255,6 @@ bool gb_json_next_field(gb_json_reader *r)
         }
     }
     return false;
-}
-
-bool gb_json_is_field(const gb_json_reader *r, const char *key)
-{
-    return r->key_size <= sizeof r->key &&
-           gb_slice_equal(gb_slice_make(r->key, r->key_size), gb_slice_from_str(key));
 }
 
 void gb_json_skip(gb_json_reader *r)

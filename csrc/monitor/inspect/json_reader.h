@@ -8,6 +8,8 @@
 
 #include <goferbroke/types.h>
 
+#include <string.h>
+
 /* The nesting of a value that is skipped. */
 #define GB_JSON_DEPTH_MAX 32
 
@@ -32,7 +34,11 @@ void gb_json_enter(gb_json_reader *r, char bracket);
 bool gb_json_next_item(gb_json_reader *r);
 bool gb_json_next_field(gb_json_reader *r);
 /* Whether that field has this key, which must fit into `r->key`. */
-bool gb_json_is_field(const gb_json_reader *r, const char *key);
+static inline bool gb_json_is_field(const gb_json_reader *r, const char *key)
+{
+    size_t size = strlen(key);
+    return size <= sizeof r->key && r->key_size == size && memcmp(r->key, key, size) == 0;
+}
 
 /* Decodes a string into `out`, and fails if it is longer than `capacity`. */
 gb_slice gb_json_get_string(gb_json_reader *r, uint8_t *out, size_t capacity);

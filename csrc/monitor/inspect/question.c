@@ -4,10 +4,13 @@
 #include <goferbroke/limits.h>
 
 #include "platform/alloc.h"
+#include "platform/assert.h"
 #include "platform/utf8.h"
 #include "monitor/inspect/json_reader.h"
 
 #include <stdlib.h>
+
+#define MEMBER_TEXT_SIZE_MIN (sizeof "{\"name\":\"a\"}" - 1)
 
 static gb_state_version read_version(gb_json_reader *r)
 {
@@ -45,45 +48,56 @@ static gb_expected read_member(gb_json_reader *r, uint8_t name[GB_NAME_SIZE_MAX]
     return member;
 }
 
-/* Validates the list, and returns the bytes that its names need. */
-static size_t measure_members(gb_json_reader *r, size_t *count)
-{
-    uint8_t name[GB_NAME_SIZE_MAX];
-    size_t names_size = 0;
-    gb_json_enter(r, '[');
-    for (*count = 0; gb_json_next_item(r); (*count)++) {
-        names_size += read_member(r, name).name.len;
-        r->has_failed = r->has_failed || *count == GB_PARTICIPANTS_MAX;
-    }
-    return names_size;
-}
-
 static int compare_names(const void *a, const void *b)
 {
     return gb_slice_compare(((const gb_expected *)a)->name, ((const gb_expected *)b)->name);
 }
 
-/* `r` is at a list that measure_members has accepted. */
-static gb_err copy_members(const gb_allocator *allocator, gb_json_reader *r, size_t count,
-                           size_t names_size, gb_question *out)
+static bool is_strictly_sorted(const gb_question *question)
 {
-    gb_expected *members = gb_alloc(allocator, count * sizeof *members + names_size);
-    if (members == NULL) {
+    for (size_t i = 1; i < question->expected_count; i++) {
+        if (compare_names(&question->expected[i - 1], &question->expected[i]) >= 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void sort_without_duplicates(gb_question *question)
+{
+    gb_expected *members = question->expected;
+    qsort(members, question->expected_count, sizeof *members, compare_names);
+    size_t kept = 0;
+    for (size_t i = 0; i < question->expected_count; i++) {
+        if (i == 0 || compare_names(&members[kept - 1], &members[i]) != 0) {
+            members[kept++] = members[i];
+        }
+    }
+    question->expected_count = kept;
+}
+
+/* The size of the text bounds the members and their names, so one pass is enough.
+ * Errors: GB_ENOMEM. An invalid list makes the reader fail. */
+static gb_err read_members(const gb_allocator *allocator, gb_json_reader *r, gb_question *out)
+{
+    size_t capacity = r->text.len / MEMBER_TEXT_SIZE_MIN;
+    capacity = capacity < GB_PARTICIPANTS_MAX ? capacity : GB_PARTICIPANTS_MAX;
+    out->expected = gb_alloc(allocator, capacity * sizeof *out->expected + r->text.len);
+    if (out->expected == NULL) {
         return GB_ENOMEM;
     }
-    uint8_t *names = (uint8_t *)(members + count);
+    uint8_t *names = (uint8_t *)(out->expected + capacity);
+    size_t names_size = 0;
     gb_json_enter(r, '[');
-    for (size_t i = 0; i < count && gb_json_next_item(r); i++) {
+    while (gb_json_next_item(r)) {
         uint8_t name[GB_NAME_SIZE_MAX];
-        members[i] = read_member(r, name);
-        members[i].name.base = memcpy(names, name, members[i].name.len);
-        names += members[i].name.len;
-    }
-    qsort(members, count, sizeof *members, compare_names);
-    out->expected = members;
-    for (size_t i = 0; i < count; i++) {
-        if (i == 0 || compare_names(&members[out->expected_count - 1], &members[i]) != 0) {
-            members[out->expected_count++] = members[i];
+        gb_expected member = read_member(r, name);
+        r->has_failed = r->has_failed || out->expected_count == capacity;
+        if (!r->has_failed) {
+            GB_ASSERT(names_size + member.name.len <= r->text.len);
+            member.name.base = memcpy(names + names_size, name, member.name.len);
+            names_size += member.name.len;
+            out->expected[out->expected_count++] = member;
         }
     }
     return GB_OK;
@@ -93,9 +107,6 @@ gb_err gb_question_decode(const gb_allocator *allocator, gb_slice text, gb_quest
 {
     *out = (gb_question){.kind = GB_QUESTION_REPORT};
     gb_json_reader r = gb_json_read(text);
-    gb_json_reader list = r;
-    size_t count = 0;
-    size_t names_size = 0;
     gb_json_enter(&r, '{');
     while (gb_json_next_field(&r)) {
         gb_question_kind kind = gb_json_is_field(&r, "time")       ? GB_QUESTION_TIME
@@ -108,17 +119,22 @@ gb_err gb_question_decode(const gb_allocator *allocator, gb_slice text, gb_quest
         }
         out->kind = kind;
         if (kind == GB_QUESTION_CHECK) {
-            list = r;
-            names_size = measure_members(&r, &count);
+            if (read_members(allocator, &r, out) != GB_OK) {
+                return GB_ENOMEM;
+            }
         } else {
             out->mark_size = gb_json_get_string(&r, out->mark, sizeof out->mark).len;
         }
     }
-    if (!gb_json_finish(&r)) {
-        return GB_EMALFORMED;
+    bool is_valid = gb_json_finish(&r);
+    if (!is_valid || out->kind != GB_QUESTION_CHECK) {
+        gb_free(allocator, out->expected);
+        out->expected = NULL;
+        out->expected_count = 0;
+    } else if (!is_strictly_sorted(out)) {
+        sort_without_duplicates(out);
     }
-    return out->kind == GB_QUESTION_CHECK ? copy_members(allocator, &list, count, names_size, out)
-                                          : GB_OK;
+    return is_valid ? GB_OK : GB_EMALFORMED;
 }
 
 const gb_expected *gb_question_find(const gb_question *question, gb_slice name)

@@ -85,6 +85,15 @@ GB_TEST(inspect_json, questions_may_have_escapes_nulls_and_unknown_fields)
     gb_free(gb_allocator_default(), question.expected);
 }
 
+GB_TEST(inspect_json, a_greater_kind_discards_the_members)
+{
+    gb_question question;
+    expect_ok(decode("{\"expected\":[{\"name\":\"a\"}],\"time\":\"x\xC3\xA9y\"}", &question));
+    expect_slice(gb_question_mark(&question), S("x\xC3\xA9y"));
+    expect_true(question.expected == NULL);
+    expect_uint(question.expected_count, 0);
+}
+
 GB_TEST(inspect_json, invalid_questions_are_refused)
 {
     static const char *const texts[] = {
@@ -93,6 +102,9 @@ GB_TEST(inspect_json, invalid_questions_are_refused)
         "{",
         "{}x",
         "{,}",
+        "{\"a\xC3\":1}",
+        "{\"a\":\xC3\xA9}",
+        "{\"expected\":[{\"name\":\"a\"},{\"name\":\"b",
         "{\"a\":1,}",
         "{\"a\":[1,]}",
         "{\"a\":[1}}",
@@ -112,6 +124,7 @@ GB_TEST(inspect_json, invalid_questions_are_refused)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         gb_question question;
         expect_err(decode(texts[i], &question), GB_EMALFORMED);
+        expect_true(question.expected == NULL);
     }
 }
 
