@@ -164,4 +164,14 @@ bool gb_engine_next_unlisted(const gb_engine *engine, uint32_t *slot);
 /* The driver has just copied those members. */
 void gb_engine_mark_listed(gb_engine *engine);
 
+/* The part of a member that is known without decoding its node record. */
+typedef struct gb_member_outline {
+    gb_slice name;  /* lent until the engine changes */
+    uint8_t status; /* as gb_engine_show_member gives it */
+    bool is_linked;
+} gb_member_outline;
+
+/* False if the slot has no member. */
+bool gb_engine_outline_member(const gb_engine *e, uint32_t slot, gb_member_outline *out);
+
 #endif

@@ -124,6 +124,20 @@ bool gb_engine_member(const gb_engine *e, gb_slice name, gb_member *out)
     return p != NULL && gb_engine_member_in(e, p->slot, out);
 }
 
+bool gb_engine_outline_member(const gb_engine *e, uint32_t slot, gb_member_outline *out)
+{
+    const gb_peer *peer = peer_at(e, slot);
+    if (peer == NULL || !peer->is_announced) {
+        return false;
+    }
+    gb_member member = {.name = peer_name(e, peer), .status = peer->status};
+    member.flags = peer_is_self(e, peer) || peer->has_record ? 0 : GB_MEMBER_AWAITS_RECORD;
+    gb_engine_show_member(e, &member);
+    *out = (gb_member_outline){
+        .name = member.name, .status = member.status, .is_linked = peer->link != NULL};
+    return true;
+}
+
 void gb_engine_show_member(const gb_engine *e, gb_member *member)
 {
     const gb_participant *shown = gb_member_is_provisional(member->flags, member->status)

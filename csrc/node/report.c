@@ -248,16 +248,23 @@ static void write_network(const gb_node *node, gb_json_writer *w)
     gb_json_close(w, '}');
 }
 
+static bool is_linked(const void *user, const gb_member_outline *member)
+{
+    (void)user;
+    return member->is_linked;
+}
+
 static void write_links(gb_node *node, gb_json_writer *w)
 {
-    gb_members *all;
-    if (gb_members_open_sorted(node->allocator, node->engine, &all) != GB_OK) {
+    gb_members *linked;
+    if (gb_members_open_matching(node->allocator, node->engine, is_linked, NULL, &linked) !=
+        GB_OK) {
         w->err = GB_ENOMEM;
         return;
     }
     gb_json_open(w, "links", '[');
-    for (uint32_t i = 0, count = 0; i < all->count && count < GB_HEALTH_LINKS_MAX; i++) {
-        const gb_member *member = &all->members[i];
+    for (uint32_t i = 0, count = 0; i < linked->count && count < GB_HEALTH_LINKS_MAX; i++) {
+        const gb_member *member = &linked->members[i];
         if ((member->flags & (GB_MEMBER_IS_LINKED | GB_MEMBER_IS_SELF)) != GB_MEMBER_IS_LINKED) {
             continue;
         }
@@ -276,7 +283,7 @@ static void write_links(gb_node *node, gb_json_writer *w)
         count++;
     }
     gb_json_close(w, ']');
-    gb_members_release(node->allocator, all);
+    gb_members_release(node->allocator, linked);
 }
 
 /* ---- The report ------------------------------------------------------------------------------ */

@@ -8,6 +8,8 @@
 #include "state/map.h"
 #include "runtime/handoff/member_snapshot.h"
 
+#include <stdlib.h>
+
 /* Names in one list of the answer, and neighbours that are dialled. */
 #define LISTED_MAX ((size_t)16)
 /* Dials to members that did not report. */
@@ -86,9 +88,9 @@ static gb_slice name_of(const gb_test_dial *dial)
     return gb_slice_make(dial->name, dial->name_size);
 }
 
-static bool has_reported(const gb_inspection *check, const gb_member *member)
+static bool has_reported(const gb_inspection *check, gb_slice name)
 {
-    const gb_expected *expected = gb_question_find(&check->question, member->name);
+    const gb_expected *expected = gb_question_find(&check->question, name);
     return expected != NULL && expected->has_reported;
 }
 
@@ -115,61 +117,92 @@ static void plan_dial(gb_inspection *check, const gb_member *member, bool is_abs
     memcpy(dial->name, member->name.base, member->name.len);
 }
 
-/* The members that are nearest in the order of names, so that most of them also dial this node. */
-static void plan_neighbours(gb_inspection *check, const gb_members *all)
+static int compare_dials(const void *a, const void *b)
 {
-    size_t count = 0;
-    size_t own = 0;
-    for (uint32_t i = 0; i < all->count; i++) {
-        own = is_self(&all->members[i]) ? count : own;
-        count += is_self(&all->members[i]) || has_reported(check, &all->members[i]) ? 1 : 0;
+    return gb_slice_compare(name_of(a), name_of(b));
+}
+
+/* False if the member does not count as a neighbour. One behind NAT counts, but is not dialled. */
+static bool plan_neighbour(const gb_inspector *inspector, gb_inspection *check, size_t place,
+                           size_t distance)
+{
+    const gb_expected *expected = &check->question.expected[place % check->question.expected_count];
+    gb_member member;
+    if (!expected->has_reported || !gb_engine_member(inspector->engine, expected->name, &member) ||
+        is_self(&member)) {
+        return false;
     }
-    size_t place = 0;
-    for (uint32_t i = 0; i < all->count && check->dial_count < LISTED_MAX; i++) {
-        const gb_member *member = &all->members[i];
-        if (!is_self(member) && !has_reported(check, member)) {
-            continue;
+    gb_engine_show_member(inspector->engine, &member);
+    if (can_dial(&member)) {
+        plan_dial(check, &member, false, distance);
+    }
+    return true;
+}
+
+/* The members that are nearest in the order of names, so that most of them also dial this node. */
+static void plan_neighbours(const gb_inspector *inspector, gb_inspection *check)
+{
+    const gb_question *question = &check->question;
+    size_t next = 0;
+    while (next < question->expected_count &&
+           gb_slice_compare(question->expected[next].name, inspector->name) < 0) {
+        next++;
+    }
+    /* The list is a ring that is cut open at this node. Each distance takes a member from each end.
+     */
+    size_t end = next + question->expected_count;
+    for (size_t distance = 1; distance <= LISTED_MAX / 2; distance++) {
+        for (bool is_found = false; !is_found && next < end; next++) {
+            is_found = plan_neighbour(inspector, check, next, distance);
         }
-        size_t distance = place > own ? place - own : own - place;
-        distance = distance < count - distance ? distance : count - distance;
-        place++;
-        if (can_dial(member) && distance <= LISTED_MAX / 2) {
-            plan_dial(check, member, false, distance);
+        for (bool is_found = false; !is_found && next < end; end--) {
+            is_found = plan_neighbour(inspector, check, end - 1, distance);
         }
     }
+    qsort(check->dials, check->dial_count, sizeof *check->dials, compare_dials);
+}
+
+static bool is_absent_member(const void *check, const gb_member_outline *member)
+{
+    return member->status != GB_STATUS_LEFT && !has_reported(check, member->name);
 }
 
 /* A TLS refusal shows that such a member runs, and why it is cut off. Each node begins at another
  * place, so that together they cover more members. */
-static void plan_absent(gb_inspection *check, const gb_members *all)
+static gb_err plan_absent(const gb_inspector *inspector, gb_inspection *check)
 {
+    gb_members *absent;
+    gb_err err = gb_members_open_matching(inspector->allocator, inspector->engine, is_absent_member,
+                                          check, &absent);
+    if (err != GB_OK) {
+        return err;
+    }
     size_t end = check->dial_count + ABSENT_MAX;
-    uint32_t first = (uint32_t)(gb_hash_mix(check->begun_at) % all->count);
-    for (uint32_t i = 0; i < all->count && check->dial_count < end; i++) {
-        const gb_member *member = &all->members[(first + i) % all->count];
-        if (can_dial(member) && member->status != GB_STATUS_LEFT && !has_reported(check, member)) {
+    uint64_t first = (uint32_t)gb_hash_mix(check->begun_at);
+    for (uint32_t i = 0; i < absent->count && check->dial_count < end; i++) {
+        const gb_member *member = &absent->members[(first + i) % absent->count];
+        if (can_dial(member)) {
             plan_dial(check, member, true, 0);
         }
     }
+    gb_members_release(inspector->allocator, absent);
+    return GB_OK;
 }
 
 gb_err gb_check_begin(const gb_inspector *inspector, gb_inspection *check)
 {
-    gb_members *all;
-    gb_err err = gb_members_open_sorted(inspector->allocator, inspector->engine, &all);
-    if (err != GB_OK) {
-        return err;
-    }
     check->dials =
         gb_alloc_array(inspector->allocator, LISTED_MAX + ABSENT_MAX, sizeof *check->dials);
-    if (check->dials != NULL) {
-        plan_neighbours(check, all);
-        if (inspector->hooks->has_tls(inspector->user) && all->count > 0) {
-            plan_absent(check, all);
-        }
+    if (check->dials == NULL) {
+        return GB_ENOMEM;
     }
-    gb_members_release(inspector->allocator, all);
-    return check->dials == NULL ? GB_ENOMEM : GB_OK;
+    plan_neighbours(inspector, check);
+    gb_err err = inspector->hooks->has_tls(inspector->user) ? plan_absent(inspector, check) : GB_OK;
+    if (err != GB_OK) {
+        gb_free(inspector->allocator, check->dials);
+        check->dials = NULL;
+    }
+    return err;
 }
 
 static gb_test_dial *find_open(const gb_inspection *check, gb_slice name, uint64_t generation)
@@ -277,12 +310,13 @@ bool gb_check_advance(const gb_inspector *inspector, gb_inspection *check, gb_ti
         is_dialling = is_dialling || dial->state == DIAL_OPEN;
     }
     const gb_question *question = &check->question;
-    for (size_t i = 0;
-         i < question->expected_count && now < check->begun_at + GB_INSPECTION_PATIENCE_US; i++) {
-        if (is_behind(inspector, &question->expected[i])) {
+    while (check->caught_up_count < question->expected_count &&
+           now < check->begun_at + GB_INSPECTION_PATIENCE_US) {
+        if (is_behind(inspector, &question->expected[check->caught_up_count])) {
             check->due_at = now + POLL_INTERVAL_US;
             return false;
         }
+        check->caught_up_count++;
     }
     check->due_at = check->begun_at + CHECK_TIME_MAX_US;
     return !is_dialling || now >= check->due_at;
@@ -308,10 +342,11 @@ static void write_disputed(const gb_inspector *inspector, const gb_question *que
 {
     gb_json_open(w, "disputed", '{');
     for (size_t i = 0, count = 0; i < question->expected_count && count < LISTED_MAX; i++) {
-        gb_member member;
+        const gb_participant *p =
+            gb_map_find(gb_engine_map(inspector->engine), question->expected[i].name);
+        gb_member_outline member;
         const char *status = "unknown";
-        if (gb_engine_member(inspector->engine, question->expected[i].name, &member)) {
-            gb_engine_show_member(inspector->engine, &member);
+        if (p != NULL && gb_engine_outline_member(inspector->engine, p->slot, &member)) {
             if (member.status < GB_STATUS_DEAD) {
                 continue;
             }
@@ -324,12 +359,18 @@ static void write_disputed(const gb_inspector *inspector, const gb_question *que
     gb_json_close(w, '}');
 }
 
-static void write_unexpected(const gb_question *question, const gb_members *all, gb_json_writer *w)
+static bool is_unexpected(const gb_question *question, gb_slice name, uint8_t status)
+{
+    return status < GB_STATUS_DEAD && gb_question_find(question, name) == NULL;
+}
+
+static void write_unexpected(const gb_question *question, const gb_members *candidates,
+                             gb_json_writer *w)
 {
     gb_json_open(w, "unexpected", '[');
-    for (size_t i = 0, count = 0; i < all->count && count < LISTED_MAX; i++) {
-        const gb_member *member = &all->members[i];
-        if (member->status < GB_STATUS_DEAD && gb_question_find(question, member->name) == NULL) {
+    for (size_t i = 0, count = 0; i < candidates->count && count < LISTED_MAX; i++) {
+        const gb_member *member = &candidates->members[i];
+        if (is_unexpected(question, member->name, member->status)) {
             gb_json_put_slice(w, NULL, member->name);
             count++;
         }
@@ -391,14 +432,14 @@ static bool is_revoked(const gb_inspector *inspector, gb_slice name, gb_time_us 
 }
 
 /* Live members come first, so that the limit does not hide them. */
-static void write_revoked(const gb_inspector *inspector, const gb_members *all, gb_json_writer *w,
-                          gb_time_us now)
+static void write_revoked(const gb_inspector *inspector, const gb_members *candidates,
+                          gb_json_writer *w, gb_time_us now)
 {
     gb_json_open(w, "revoked", '[');
     size_t count = 0;
     for (int status = GB_STATUS_ALIVE; status <= GB_STATUS_DEAD; status++) {
-        for (uint32_t i = 0; i < all->count && count < LISTED_MAX; i++) {
-            const gb_member *member = &all->members[i];
+        for (uint32_t i = 0; i < candidates->count && count < LISTED_MAX; i++) {
+            const gb_member *member = &candidates->members[i];
             if (member->status == status && is_revoked(inspector, member->name, now)) {
                 gb_json_put_slice(w, NULL, member->name);
                 count++;
@@ -408,20 +449,35 @@ static void write_revoked(const gb_inspector *inspector, const gb_members *all, 
     gb_json_close(w, ']');
 }
 
+typedef struct answer_context {
+    const gb_inspector *inspector;
+    const gb_question *question;
+    gb_time_us now;
+} answer_context;
+
+static bool is_unexpected_or_revoked(const void *user, const gb_member_outline *member)
+{
+    const answer_context *context = user;
+    return is_unexpected(context->question, member->name, member->status) ||
+           is_revoked(context->inspector, member->name, context->now);
+}
+
 void gb_check_write(const gb_inspector *inspector, const gb_inspection *check, gb_json_writer *w,
                     gb_time_us now)
 {
-    gb_members *all;
-    if (gb_members_open_sorted(inspector->allocator, inspector->engine, &all) != GB_OK) {
+    const answer_context context = {inspector, &check->question, now};
+    gb_members *candidates;
+    if (gb_members_open_matching(inspector->allocator, inspector->engine, is_unexpected_or_revoked,
+                                 &context, &candidates) != GB_OK) {
         w->err = GB_ENOMEM;
         return;
     }
     gb_json_open(w, "check", '{');
     write_behind(inspector, &check->question, w);
     write_disputed(inspector, &check->question, w);
-    write_unexpected(&check->question, all, w);
+    write_unexpected(&check->question, candidates, w);
     write_dials(check, w);
-    write_revoked(inspector, all, w, now);
+    write_revoked(inspector, candidates, w, now);
     gb_json_close(w, '}');
-    gb_members_release(inspector->allocator, all);
+    gb_members_release(inspector->allocator, candidates);
 }

@@ -27,6 +27,7 @@ typedef struct gb_inspection {
     gb_question question;
     struct gb_test_dial *dials; /* of a check */
     size_t dial_count;
+    size_t caught_up_count; /* the first expected members, whose versions this node has reached */
     gb_hop hop;
 } gb_inspection;
 

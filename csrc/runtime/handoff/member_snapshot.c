@@ -26,6 +26,12 @@ static int compare_names(const void *a, const void *b)
 gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
                               gb_members **out)
 {
+    return gb_members_open_matching(allocator, engine, NULL, NULL, out);
+}
+
+gb_err gb_members_open_matching(const gb_allocator *allocator, const gb_engine *engine,
+                                gb_member_matches_fn *matches, const void *user, gb_members **out)
+{
     uint32_t slot_end = gb_map_slot_end(gb_engine_map(engine));
     gb_member *found = gb_alloc_array(allocator, slot_end + 1, sizeof *found);
     if (found == NULL) {
@@ -34,7 +40,10 @@ gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *en
     uint32_t count = 0;
     size_t bytes = 0;
     for (uint32_t slot = 0; slot < slot_end; slot++) {
-        if (gb_engine_member_in(engine, slot, &found[count])) {
+        gb_member_outline outline;
+        bool is_wanted = matches == NULL || (gb_engine_outline_member(engine, slot, &outline) &&
+                                             matches(user, &outline));
+        if (is_wanted && gb_engine_member_in(engine, slot, &found[count])) {
             gb_engine_show_member(engine, &found[count]);
             bytes += found[count].name.len + found[count].host.len;
             count++;

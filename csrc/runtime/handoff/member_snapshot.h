@@ -5,15 +5,22 @@
 
 #include <goferbroke/engine.h>
 
+#include "engine/driver.h"
+
 /* Names and hosts are copied too, so the engine may change meanwhile. */
 typedef struct gb_members {
     uint32_t count;
     gb_member members[];
 } gb_members;
 
+typedef bool gb_member_matches_fn(const void *user, const gb_member_outline *member);
+
 /* The engine's thread. In the order of the names' bytes. Errors: GB_ENOMEM. */
 gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
                               gb_members **out);
+/* The same, but only the members that match are decoded, copied and sorted. NULL matches all. */
+gb_err gb_members_open_matching(const gb_allocator *allocator, const gb_engine *engine,
+                                gb_member_matches_fn *matches, const void *user, gb_members **out);
 /* NULL is allowed. */
 void gb_members_release(const gb_allocator *allocator, gb_members *members);
 

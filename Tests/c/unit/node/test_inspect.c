@@ -8,6 +8,7 @@
 
 #include <netinet/in.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -135,6 +136,47 @@ GB_TEST(inspect, a_check_compares_views_and_dials)
                     "\"disputed\":{\"c\":\"unknown\",\"d\":\"unknown\"},\"unexpected\":[\"b\"],"
                     "\"dials\":[{\"peer\":\"a\",\"outcome\":\"answered\"}],\"revoked\":[]}");
     expect_host_saw_nothing(&p);
+    pair_close(&p);
+}
+
+GB_TEST(inspect, a_check_dials_eight_members_on_each_side_of_its_name)
+{
+    pair p;
+    pair_open(&p, t, kit_options("a"), kit_options("b"));
+    const gb_endpoint seed = {"127.0.0.1", gb_node_port(p.a)};
+    gb_node *others['t' - 'b'];
+    char question[1024] = "{\"expected\":[{\"name\":\"d\"}"; /* has not reported */
+    for (char name[] = "a"; name[0] <= 't'; name[0]++) {
+        if (name[0] >= 'c') {
+            gb_node_options options = kit_options(name);
+            options.seeds = &seed;
+            options.seed_count = 1;
+            others[name[0] - 'c'] = kit_node(&p.k, &options);
+            expect_ok(gb_node_join(others[name[0] - 'c']));
+        }
+        if (name[0] != 'd') {
+            size_t size = strlen(question);
+            (void)snprintf(question + size, sizeof question - size,
+                           ",{\"name\":\"%s\",\"version\":{}}%s", name, name[0] == 't' ? "]}" : "");
+        }
+    }
+    kit_wait_members(&p.k, p.b, GB_STATUS_ALIVE, 20);
+    expect_ok(ask(&p, "b", question));
+    /* A busy host may skip some of the planned dials. */
+    const char *skipped = strstr(p.answer, "\"skipped\":");
+    size_t planned = skipped == NULL ? 0 : strtoul(strchr(skipped, ':') + 1, NULL, 10);
+    for (char name = 'a'; name <= 't'; name++) {
+        char dial[32];
+        (void)snprintf(dial, sizeof dial, "\"%c\",\"outcome\"", name);
+        if (strstr(p.answer, dial) != NULL) {
+            expect_true(strchr("bdlm", name) == NULL);
+            planned++;
+        }
+    }
+    expect_uint(planned, 16);
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        expect_ok(gb_node_close(others[i]));
+    }
     pair_close(&p);
 }
 
