@@ -725,6 +725,9 @@ gb_err gb_catalog_inherit(gb_engine *e, gb_time_us now, gb_slice snapshot);
 
 gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit,
                        void *user);
+
+gb_err gb_catalog_list_on(const gb_engine *e, gb_slice member, gb_instance_visitor *visit,
+                          void *user);
 gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
                        gb_instance_visitor *visit, void *user);
 uint64_t gb_catalog_revision(const gb_engine *e, gb_slice service);
@@ -806,6 +809,9 @@ void gb_bridge_set_hook(gb_node *node, gb_bridge_hook *hook, void *user);
 gb_err gb_bridge_write(gb_node *node, gb_delta *change);
 
 
+uint32_t gb_bridge_alive_count(gb_node *node);
+
+
 
 typedef void gb_bridge_job(void *user);
 
@@ -849,9 +855,26 @@ gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, 
 gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
 gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user);
 
+gb_err gb_bridge_list_instances_on(gb_node *node, gb_slice member, gb_instance_visitor *visit,
+                                   void *user);
 uint64_t gb_bridge_visit_changed(gb_node *node, gb_slice service, uint64_t since,
                                  gb_changed_visitor *visit, void *user);
 void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user);
+
+
+typedef struct gb_bridge_page {
+    gb_slice group;
+    gb_slice prefix;
+    gb_slice after_group;
+    gb_slice after_key;
+
+    bool (*visit)(void *user, gb_slice group, gb_slice key);
+    void *user;
+} gb_bridge_page;
+
+
+gb_err gb_bridge_read_page(gb_node *node, gb_slice name, gb_lane lane, gb_bridge_page page);
+gb_err gb_bridge_read_shared_page(gb_node *node, gb_bridge_page page, bool *is_synced);
 
 
 
@@ -1606,11 +1629,6 @@ gb_heap_node *gb_heap_pop(gb_heap *heap, uint64_t key_max);
 
 
 
-#define GB_MEMBERS_EAGER_MAX 512
-#define GB_MEMBERS_PAUSE_MS 20
-
-
-
 #define GB_JOURNAL_BUFFER_MAX (16 * GB_MIB)
 #define GB_JOURNAL_COMPACT_MIN (64 * GB_KIB)
 #define GB_JOURNAL_SYNC_MS 100
@@ -1771,6 +1789,19 @@ static inline void gb_list_move_back(gb_list *list, gb_list_node *node)
 {
     gb_list_remove(node);
     gb_list_push_back(list, node);
+}
+
+
+static inline void gb_list_splice_back(gb_list *list, gb_list *source)
+{
+    if (gb_list_is_empty(source)) {
+        return;
+    }
+    source->head.next->prev = list->head.prev;
+    list->head.prev->next = source->head.next;
+    source->head.prev->next = &list->head;
+    list->head.prev = source->head.prev;
+    gb_list_init(source);
 }
 
 
@@ -2353,35 +2384,65 @@ gb_err gb_listener_start(gb_listener *listener, gb_conn_set *set, const gb_liste
 void gb_listener_stop(gb_listener *listener);
 
 #endif
-#line 1 "csrc/runtime/handoff/member_snapshot.h"
+#line 1 "csrc/runtime/handoff/member_list.h"
 
 
-#ifndef GB_TRANSPORT_HANDOFF_MEMBER_SNAPSHOT_H
-#define GB_TRANSPORT_HANDOFF_MEMBER_SNAPSHOT_H
+
+#ifndef GB_RUNTIME_HANDOFF_MEMBER_LIST_H
+#define GB_RUNTIME_HANDOFF_MEMBER_LIST_H
 
 
 
 #include <stdatomic.h>
 
+#define GB_MEMBER_CLASS_COUNT 4
 
-typedef struct gb_members {
+typedef struct gb_member_list {
     _Atomic uint32_t refs;
-    uint32_t count;
-    uint16_t *slots;
-    gb_member members[];
-} gb_members;
+    uint32_t alive_count;
+    uint32_t class_counts[GB_MEMBER_CLASS_COUNT];
+    uint64_t hash_seed;
+    void *by_slot;
+    void *by_name;
+} gb_member_list;
+
+
+typedef uint32_t gb_member_class_fn(const gb_member *member);
 
 
 
-gb_err gb_members_open(const gb_allocator *allocator, const gb_engine *engine,
-                       const gb_members *former, gb_members **out);
+gb_err gb_member_list_open(const gb_allocator *allocator, gb_engine *engine,
+                           const gb_member_list *former, gb_member_class_fn *class_of,
+                           gb_member_list **out);
 
-gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
-                              gb_members **out);
+gb_member_list *gb_member_list_ref(gb_member_list *list);
 
-gb_members *gb_members_ref(gb_members *members);
+void gb_member_list_release(const gb_allocator *allocator, void *list);
 
-void gb_members_release(const gb_allocator *allocator, void *members);
+
+const gb_member *gb_member_list_find(const gb_member_list *list, gb_slice name);
+const gb_member *gb_member_list_next(const gb_member_list *list, uint32_t *cursor);
+
+#endif
+#line 1 "csrc/platform/hints.h"
+
+
+#ifndef GB_PLATFORM_HINTS_H
+#define GB_PLATFORM_HINTS_H
+
+#if defined(__GNUC__)
+
+#define GB_PREFETCH(address) __builtin_prefetch(address)
+
+
+#define GB_ALWAYS_INLINE inline __attribute__((always_inline))
+
+#define GB_UNLIKELY(condition) __builtin_expect(!!(condition), 0)
+#else
+#define GB_UNLIKELY(condition) (condition)
+#define GB_PREFETCH(address) ((void)(address))
+#define GB_ALWAYS_INLINE inline
+#endif
 
 #endif
 #line 1 "csrc/state/record.h"
@@ -2389,6 +2450,8 @@ void gb_members_release(const gb_allocator *allocator, void *members);
 
 #ifndef GB_STATE_RECORD_H
 #define GB_STATE_RECORD_H
+
+
 
 
 
@@ -2404,15 +2467,18 @@ void gb_members_release(const gb_allocator *allocator, void *members);
 
 
 
+
+
 typedef struct gb_record {
     struct gb_record *newer;
     struct gb_record *older;
     uint64_t version;
     uint32_t hash;
     _Atomic uint32_t refs;
-    uint32_t value_size : 30;
+    uint32_t value_size : 29;
     uint32_t is_expiry : 1;
     uint32_t has_ttl : 1;
+    uint32_t is_borrower : 1;
     uint16_t key_size;
     uint8_t group_size;
     uint8_t type;
@@ -2460,18 +2526,31 @@ static inline uint32_t gb_record_ttl_left_ms(const gb_record *r, gb_time_us now)
 
 void gb_record_set_expires_us(gb_record *record, uint64_t expires_us);
 
+
+static inline gb_record *gb_record_lender(const gb_record *r)
+{
+    return *(gb_record *const *)(const void *)(r->bytes + gb_record_life_size(r));
+}
+
+static inline const uint8_t *gb_record_bytes(const gb_record *r)
+{
+    if (GB_UNLIKELY(r->has_ttl || r->is_borrower)) {
+        const gb_record *owner = r->is_borrower ? gb_record_lender(r) : r;
+        return owner->bytes + gb_record_life_size(owner);
+    }
+    return r->bytes;
+}
 static inline gb_slice gb_record_group(const gb_record *r)
 {
-    return (gb_slice){r->bytes + gb_record_life_size(r), r->group_size};
+    return (gb_slice){gb_record_bytes(r), r->group_size};
 }
 static inline gb_slice gb_record_key(const gb_record *r)
 {
-    return (gb_slice){r->bytes + gb_record_life_size(r) + r->group_size, r->key_size};
+    return (gb_slice){gb_record_bytes(r) + r->group_size, r->key_size};
 }
 static inline gb_slice gb_record_value(const gb_record *r)
 {
-    return (gb_slice){r->bytes + gb_record_life_size(r) + r->group_size + r->key_size,
-                      r->value_size};
+    return (gb_slice){gb_record_bytes(r) + r->group_size + r->key_size, r->value_size};
 }
 static inline bool gb_record_has_key(const gb_record *r, gb_slice group, gb_slice key)
 {
@@ -2494,31 +2573,14 @@ static inline bool gb_record_is_visible(const gb_record *r, gb_time_us now)
 
 gb_err gb_record_open(const gb_allocator *allocator, const gb_delta *delta, gb_record **out);
 
+
+gb_err gb_record_open_borrower(const gb_allocator *allocator, const gb_delta *delta,
+                               const gb_record *twin, size_t trailer_size, gb_record **out);
+
 gb_record *gb_record_ref(gb_record *record);
 
 
 void gb_record_release(const gb_allocator *allocator, gb_record *record);
-
-#endif
-#line 1 "csrc/platform/hints.h"
-
-
-#ifndef GB_PLATFORM_HINTS_H
-#define GB_PLATFORM_HINTS_H
-
-#if defined(__GNUC__)
-
-#define GB_PREFETCH(address) __builtin_prefetch(address)
-
-
-#define GB_ALWAYS_INLINE inline __attribute__((always_inline))
-
-#define GB_UNLIKELY(condition) __builtin_expect(!!(condition), 0)
-#else
-#define GB_UNLIKELY(condition) (condition)
-#define GB_PREFETCH(address) ((void)(address))
-#define GB_ALWAYS_INLINE inline
-#endif
 
 #endif
 #line 1 "csrc/state/table.h"
@@ -2691,6 +2753,30 @@ static inline void *gb_table_walk_next(gb_table_walk *walk)
 }
 
 
+#define GB_TABLE_SMALL_CAPACITY_MAX 256u
+
+static inline bool gb_table_is_large(const gb_table_slots *slots)
+{
+    return slots != NULL && slots->mask >= GB_TABLE_SMALL_CAPACITY_MAX;
+}
+
+
+typedef struct gb_table_observer {
+
+    bool (*note)(struct gb_table_observer *observer, void *item, bool is_present,
+                 uint32_t item_count);
+    void (*release)(const gb_allocator *allocator, void *observer);
+    gb_table_retire retire;
+} gb_table_observer;
+
+
+gb_table_observer *gb_table_observer_of(gb_table_slots *slots);
+
+
+
+gb_table_observer *gb_table_observe(gb_table_slots *slots, gb_table_observer *observer);
+
+
 static inline void gb_table_prefetch(const gb_table *table, uint32_t hash)
 {
     const gb_table_slots *slots =
@@ -2790,6 +2876,11 @@ void gb_map_set_limits(gb_map *map, uint32_t key_count_max, uint32_t value_size_
 
 void gb_map_exempt_system_lane(gb_map *map);
 
+typedef const gb_record *gb_map_find_fn(void *user, uint32_t hash, gb_slice group, gb_slice key);
+
+
+void gb_map_share_bytes(gb_map *map, gb_map_find_fn *find, void *user);
+
 
 
 
@@ -2877,6 +2968,9 @@ void gb_map_hold_floors(gb_map *map, bool are_held);
 
 bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
                          bool (*is_selected)(const gb_record *record));
+
+bool gb_map_drop_records_until(gb_map *map, gb_participant *participant, gb_lane lane,
+                               bool (*is_selected)(const gb_record *record), uint64_t until);
 
 
 
@@ -3048,11 +3142,8 @@ typedef enum gb_key_place {
 gb_key_place gb_map_read_place(const gb_map *map, gb_slice name, gb_lane lane, gb_slice group,
                                gb_slice key);
 
-
-
-gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_us now,
-                        bool (*visit)(void *user, gb_record *record), void *user,
-                        uint64_t *generation);
+const struct gb_table *gb_map_read_table(const gb_map *map, gb_slice name, gb_lane lane,
+                                         uint64_t *generation);
 
 
 
@@ -3657,6 +3748,10 @@ int64_t gb_check_credentials(gb_problems *problems, const gb_security_status *st
 
 void gb_check_own_addresses(gb_problems *problems, const gb_network_status *status,
                             uint32_t own_type, uint32_t cluster_type);
+
+uint32_t gb_member_network_type(const gb_member *member);
+
+bool gb_has_misfit_members(const uint32_t *counts_by_type, uint32_t type);
 void gb_check_member_addresses(gb_problems *problems, const gb_member *members, uint32_t count,
                                uint32_t type);
 
@@ -4586,7 +4681,7 @@ struct gb_node {
     bool owns_loop;
     _Atomic uint64_t pick_count;
     gb_epoch epoch;
-    _Atomic(gb_members *) members;
+    _Atomic(gb_member_list *) members;
     _Atomic(struct gb_config_snapshot *) config;
     gb_event_queue events;
     gb_problems problems;
@@ -4634,7 +4729,6 @@ struct gb_node {
 
     _Atomic bool has_unlisted_values;
     _Atomic bool is_watching;
-    gb_time_us members_at;
     bool is_stats_dirty;
     gb_time_us stats_at;
     gb_time_us retry_at;
@@ -4720,7 +4814,7 @@ void gb_node_flush(gb_loop_task *task);
 
 void gb_node_notify(gb_node *node, const gb_event *event);
 
-void gb_node_publish_members(gb_node *node, gb_time_us now);
+void gb_node_publish_members(gb_node *node);
 
 gb_err gb_node_refresh_members(gb_node *node, void *unused, gb_time_us now);
 
@@ -5228,9 +5322,6 @@ typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling 
 #define tunnels_consume gb_internal_tunnels_consume
 #define tunnels_flush gb_internal_tunnels_flush
 #define verdict_is_current gb_internal_verdict_is_current
-#define zone_tree_choose_backups gb_internal_zone_tree_choose_backups
-#define zone_tree_free gb_internal_zone_tree_free
-#define zone_tree_search gb_internal_zone_tree_search
 #define zones_note_tag gb_internal_zones_note_tag
 #define zones_want_neighbours gb_internal_zones_want_neighbours
 #define zones_work gb_internal_zones_work
@@ -5383,6 +5474,59 @@ typedef enum gb_dial_reason {
 } gb_dial_reason;
 
 #endif
+#line 1 "csrc/engine/core/slot_set.h"
+
+
+#ifndef GB_ENGINE_CORE_SLOT_SET_H
+#define GB_ENGINE_CORE_SLOT_SET_H
+
+
+
+#include <stdbool.h>
+#include <stdint.h>
+
+typedef struct gb_slot_set {
+    uint32_t word_end;
+    uint64_t words[GB_PARTICIPANTS_MAX / 64];
+} gb_slot_set;
+
+static inline bool gb_slot_set_has(const gb_slot_set *set, uint32_t slot)
+{
+    return (set->words[slot / 64] >> slot % 64 & 1) != 0;
+}
+
+static inline void gb_slot_set_add(gb_slot_set *set, uint32_t slot)
+{
+    set->words[slot / 64] |= UINT64_C(1) << slot % 64;
+    set->word_end = slot / 64 < set->word_end ? set->word_end : slot / 64 + 1;
+}
+
+static inline void gb_slot_set_remove(gb_slot_set *set, uint32_t slot)
+{
+    set->words[slot / 64] &= ~(UINT64_C(1) << slot % 64);
+}
+
+static inline void gb_slot_set_clear(gb_slot_set *set)
+{
+    while (set->word_end > 0) {
+        set->words[--set->word_end] = 0;
+    }
+}
+
+
+static inline bool gb_slot_set_next(const gb_slot_set *set, uint32_t *slot)
+{
+    for (uint32_t at = *slot; at / 64 < set->word_end; at = (at | 63) + 1) {
+        uint64_t rest = set->words[at / 64] >> at % 64;
+        if (rest != 0) {
+            *slot = at + (uint32_t)__builtin_ctzll(rest);
+            return true;
+        }
+    }
+    return false;
+}
+
+#endif
 #line 1 "csrc/platform/rng.h"
 
 
@@ -5420,6 +5564,7 @@ uint64_t gb_rng_below(gb_rng *rng, uint64_t bound);
 
 #ifndef GB_ENGINE_CORE_CONTEXT_H
 #define GB_ENGINE_CORE_CONTEXT_H
+
 
 
 
@@ -5706,6 +5851,10 @@ struct gb_engine {
         uint32_t departed_count;
         gb_list accusers;
         gb_time_us limit_told_at;
+        gb_slot_set unlisted;
+        gb_slot_set absent;
+        gb_slot_set accused_hashes;
+        uint32_t new_hash_count;
     } members;
 
 
@@ -5748,9 +5897,12 @@ struct gb_engine {
         uint32_t graft_capacity;
         gb_time_us look_at;
         gb_time_us faulty_until;
+        gb_time_us searched_at;
+        uint32_t search_count;
         bool is_settled;
         bool is_computed;
         bool is_calm;
+        gb_slot_set treeless;
     } tree;
 
 
@@ -5798,6 +5950,9 @@ struct gb_engine {
         bool has_seen_zone;
         bool ignores_zones;
         struct gb_zones *zones;
+        struct gb_ring_order *order;
+        gb_slot_set unordered;
+        gb_slot_set dialled;
     } rings;
 
 
@@ -5862,6 +6017,7 @@ struct gb_engine {
         void *drop_observer_user;
         gb_shared_limits own_limits;
         const struct gb_offer_table *offer_table;
+        struct gb_slot_set *member_marks[GB_LANE_COUNT];
     } shared;
 
 
@@ -6501,7 +6657,6 @@ typedef struct gb_peer {
     uint16_t news_ms;
     uint8_t dial_failures : 6;
     bool is_dial_delayed : 1;
-    bool is_address_listed : 1;
     uint8_t record_flags : 3;
     bool is_behind_nat : 1;
     uint8_t answered_at : 4;
@@ -6553,9 +6708,21 @@ static inline bool incarnation_is_credible(uint64_t known, uint64_t incarnation)
 void peer_notify(gb_engine *e, gb_peer__peer *peer, uint8_t change);
 
 void peer_proved_diallable(gb_engine *e, gb_peer__peer *peer, const gb_link *link);
+void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, gb_member *out);
 
-void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, const gb_member *listed,
-                      gb_member *out);
+
+static inline void peer_mark_changed(gb_engine *e, const gb_peer__peer *peer)
+{
+    gb_slot_set_add(&e->members.unlisted, peer->slot);
+    gb_slot_set_add(&e->rings.unordered, peer->slot);
+    gb_slot_set_add(&e->tree.treeless, peer->slot);
+}
+static inline bool peer_may_be_absent(const gb_peer__peer *peer)
+{
+    return !peer_is_live(peer) || !peer->has_record || peer->is_unconfirmed;
+}
+
+bool gb_peer_next_absent(gb_engine *e, uint32_t *slot);
 
 
 uint64_t peer_departed(const gb_engine *e, const gb_peer__peer *peer);
@@ -6766,11 +6933,19 @@ void gb_engine_read_traversal(const gb_engine *engine, gb_traversal_status *out)
 
 
 
-
-bool gb_engine_relist_member(const gb_engine *engine, uint32_t slot, const gb_member *listed,
-                             gb_member *out);
+bool gb_engine_next_unlisted(const gb_engine *engine, uint32_t *slot);
 
 void gb_engine_mark_listed(gb_engine *engine);
+
+
+typedef struct gb_member_outline {
+    gb_slice name;
+    uint8_t status;
+    bool is_linked;
+} gb_member_outline;
+
+
+bool gb_engine_outline_member(const gb_engine *e, uint32_t slot, gb_member_outline *out);
 
 #endif
 #line 1 "csrc/engine/shared/completeness.h"
@@ -6810,6 +6985,7 @@ bool gb_completeness_awaits_member(const gb_engine *e);
 typedef struct gb_departed {
     gb_time_us look_at;
     uint64_t epoch;
+    uint32_t next_slot;
     bool is_announced;
 } gb_departed;
 
@@ -7485,6 +7661,76 @@ void gb_history_review_soon(gb_engine *e);
 gb_err gb_history_review(gb_engine *e, gb_review_moment moment);
 
 #endif
+#line 1 "csrc/engine/shared/candidates.h"
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_CANDIDATES_H
+#define GB_ENGINE_SHARED_CANDIDATES_H
+
+
+
+
+
+#define GB_ZONE_HASH_BITS 63
+
+struct gb_shared_table;
+
+
+typedef struct gb_candidate {
+    uint64_t name_hash;
+    uint64_t zone : GB_ZONE_HASH_BITS;
+    uint64_t is_present : 1;
+} gb_candidate;
+
+
+typedef struct gb_candidates {
+    gb_candidate *by_slot;
+    uint32_t slot_count;
+    uint32_t count;
+    uint32_t zoned_count;
+
+    uint16_t zone_bit_counts[GB_ZONE_HASH_BITS];
+    bool has_zones;
+    uint64_t own_generation;
+    uint32_t recent_deaths_max;
+
+    gb_slot_set marked;
+    gb_slot_set changed;
+    gb_slot_set departed;
+} gb_candidates;
+
+typedef enum gb_candidates_change {
+    GB_CANDIDATES_SAME,
+    GB_CANDIDATES_SOME,
+    GB_CANDIDATES_ALL,
+} gb_candidates_change;
+
+static inline bool gb_candidates_has_any(const gb_slot_set *set)
+{
+    uint32_t slot = 0;
+    return gb_slot_set_next(set, &slot);
+}
+
+
+gb_err gb_candidates_follow(gb_engine *e, struct gb_shared_table *table, gb_candidates_change *out);
+void gb_candidates_deinit(gb_engine *e, struct gb_shared_table *table);
+
+bool gb_candidates_detect_outage(const gb_engine *e, gb_candidates *candidates);
+
+bool gb_candidates_check(const gb_engine *e, const struct gb_shared_table *table);
+
+
+
+
+const gb_participant *gb_candidate_at(const gb_engine *e, const struct gb_shared_table *table,
+                                      uint32_t slot);
+
+uint64_t gb_candidate_zone(const gb_engine *e, const gb_participant *p);
+
+#endif
 #line 1 "csrc/engine/shared/table.h"
 
 
@@ -7503,26 +7749,34 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment);
 
 
 
-#define GB_SHARED_COPIES_NOTED 4u
+
+#define GB_SHARED_COPIES_INLINE 4u
+#define GB_SHARED_COPIES_NOTED 64u
 
 typedef struct gb_shared_entry {
     _Atomic(gb_record *) record;
 
 
     gb_list_node in_work;
-    gb_time_us short_since;
-    uint16_t copies[GB_SHARED_COPIES_NOTED];
+    union {
+        uint16_t few[GB_SHARED_COPIES_INLINE];
+        uint16_t *many;
+    } copies;
+    uint32_t short_since_ms;
     uint8_t copy_count;
-    bool has_more_copies;
-    bool has_own_copy_expired;
+    bool is_short : 1;
+    bool has_more_copies : 1;
+    bool has_own_copy_expired : 1;
 
 
-    bool is_adopted;
-    bool has_lost_blind_write;
-    bool has_repeated_id;
+    bool is_adopted : 1;
+    bool has_lost_blind_write : 1;
+    bool has_repeated_id : 1;
     uint16_t written_s;
     gb_time_us ends_at;
 } gb_shared_entry;
+
+_Static_assert(sizeof(gb_shared_entry) <= 48, "every node has one for each key");
 
 typedef struct gb_shared_rules {
     gb_lane lane;
@@ -7551,10 +7805,13 @@ typedef struct gb_shared_table {
     gb_time_us waiting_at;
     gb_time_us slow_until;
     uint64_t epoch;
-    uint64_t candidates_hash;
     gb_time_us outage_until;
-    bool is_alone;
-    bool has_zones;
+    gb_list settled;
+    gb_candidates candidates;
+    gb_record
+        *sweep_next;
+    uint32_t sweep_slot;
+    uint64_t step_count;
 } gb_shared_table;
 
 
@@ -7578,6 +7835,8 @@ static inline gb_stamped gb_shared_winner(const gb_shared_entry *entry)
 gb_shared_entry *gb_shared_find(const gb_shared_table *table, gb_slice group, gb_slice key);
 
 gb_shared_entry *gb_shared_find_for(const gb_shared_table *table, const gb_record *record);
+
+const gb_record *gb_shared_find_record(void *table, uint32_t hash, gb_slice group, gb_slice key);
 
 bool gb_shared_wins(const gb_shared_entry *entry, const gb_stamped *value);
 
@@ -8034,6 +8293,10 @@ bool gb_values_has_flag(const gb_participant *member, const char *group_name, co
 
 gb_err gb_values_get(const gb_engine *e, gb_time_us now, gb_slice group, gb_slice key,
                      gb_record **out);
+
+const gb_table *gb_values_read_table(const gb_engine *e, bool *is_synced);
+
+bool gb_values_view_listed(const gb_record *record, gb_time_us now, gb_shared_value *out);
 
 
 uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice key);
@@ -8964,6 +9227,8 @@ struct gb_fd_member {
     bool is_known;
     bool has_detector;
     bool is_diallable;
+    bool is_on_rings;
+    uint32_t positions[GB_RING_COUNT];
 
     bool is_linked;
     bool has_hung_up;
@@ -9055,6 +9320,7 @@ struct gb_detector {
     gb_fd_rings live;
     gb_fd_rings component;
     gb_fd_member **frontier;
+    uint32_t insertion_count;
     bool are_rings_stale;
     bool is_component_stale;
 
@@ -9113,7 +9379,7 @@ void gb_fd_observers_update(gb_detector *d);
 
 gb_fd_group gb_fd_neighbours(gb_detector *d, const gb_fd_member *m);
 
-void gb_fd_rings_drop(gb_detector *d, const gb_fd_member *m);
+void gb_fd_rings_follow(gb_detector *d, gb_fd_member *m);
 
 gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m);
 
@@ -9881,8 +10147,8 @@ uint32_t gb_lane_hash_of(const void *record);
 uint32_t gb_lane_key_hash(uint64_t seed, gb_slice group, gb_slice key);
 
 
-static inline gb_record *gb_lane_find(const gb_lane_state *lane, uint32_t hash, gb_slice group,
-                                      gb_slice key)
+static GB_ALWAYS_INLINE gb_record *gb_lane_find(const gb_lane_state *lane, uint32_t hash,
+                                                gb_slice group, gb_slice key)
 {
     gb_table_probe probe = gb_table_probe_start(&lane->table, hash);
     for (gb_record *record; (record = gb_table_probe_next(&probe)) != NULL;) {
@@ -10838,6 +11104,27 @@ void rx_set(gb_link__link *link, uint32_t index, uint32_t slot);
 void rx_set_loose(gb_engine *e, gb_link__link *link, gb_loose_index loose);
 
 #endif
+#line 1 "csrc/engine/core/holder_marks.h"
+
+
+#ifndef GB_ENGINE_CORE_HOLDER_MARKS_H
+#define GB_ENGINE_CORE_HOLDER_MARKS_H
+
+
+
+
+
+static inline void gb_holders_mark(gb_engine *e, uint32_t slot)
+{
+    if (e->shared.member_marks[GB_LANE_CONFIG] != NULL) {
+        gb_slot_set_add(e->shared.member_marks[GB_LANE_CONFIG], slot);
+    }
+    if (e->shared.member_marks[GB_LANE_SYSTEM] != NULL) {
+        gb_slot_set_add(e->shared.member_marks[GB_LANE_SYSTEM], slot);
+    }
+}
+
+#endif
 #line 1 "csrc/engine/core/overload.h"
 
 
@@ -11354,11 +11641,21 @@ void ring_race_end(gb_engine *e, gb_peer__peer *peer, gb_link__link *winner);
 
 
 
+
 #define RING_DEGREE ((size_t)2 * GB_RING_COUNT)
 #define RING_NONE UINT16_MAX
 
 #define RING_SETTLE_TIME ENGINE_S
 
+static inline uint64_t place_of_hash(uint64_t name_hash, uint32_t ring)
+{
+    return gb_hash_mix(name_hash ^ (UINT64_C(0x9e3779b97f4a7c15) * (ring + 1)));
+}
+static inline void ring_want(gb_engine *e, gb_peer__peer *peer)
+{
+    peer->is_wanted = true;
+    gb_slot_set_add(&e->rings.dialled, peer->slot);
+}
 
 static inline bool ring_has(const gb_engine *e, const gb_peer__peer *peer)
 {
@@ -11380,6 +11677,8 @@ void ring_note_change(gb_engine *e);
 
 void ring_joined(gb_engine *e, const gb_peer__peer *peer);
 void ring_left(gb_engine *e, const gb_peer__peer *peer);
+
+void gb_ring_member_changed(gb_engine *e, const gb_peer__peer *before, const gb_peer__peer *peer);
 
 void ring_check(const gb_engine *e);
 
@@ -11431,12 +11730,22 @@ void join_deinit(gb_engine *e);
 typedef struct gb_zone_member {
     uint16_t zone;
     uint16_t neighbours[ZONE_DEGREE];
+
+    uint8_t near_zones;
+    uint8_t inner_links;
 } gb_zone_member;
+
+
+static inline uint8_t gb_zone_bit(uint32_t zone)
+{
+    return (uint8_t)(1u << zone % 8);
+}
 
 
 typedef struct gb_zones {
     uint16_t added[ZONE_DEGREE];
 
+    uint32_t zone_count;
     uint32_t slot_count;
     gb_zone_member members[];
 } gb_zones;
@@ -11466,6 +11775,13 @@ static inline bool zones_separate(const gb_engine *e, const gb_peer__peer *peer)
 
 
 bool gb_zones_differ(const gb_engine *e, const gb_peer__peer *peer);
+
+bool gb_zones_have_neighbour(const gb_engine *e, const gb_peer__peer *peer);
+
+void gb_zones_note_neighbours(gb_zones *zones, const uint16_t *neighbours);
+
+uint64_t gb_zone_of(const gb_participant *p);
+bool gb_follows_zones(const gb_participant *p);
 
 void zones_note_tag(gb_engine *e, const gb_peer__peer *peer, gb_slice key);
 
@@ -11599,6 +11915,8 @@ void ring_tree_end_repairs(const gb_engine *e, gb_link__link *link);
 
 
 void ring_tree_work(gb_engine *e);
+
+void gb_ring_tree_check(const gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/replication/send_queue.h"
@@ -11930,6 +12248,8 @@ void peer_check_accusers(const gb_engine *e, const gb_peer__peer *peer);
 bool accusation_read(const gb_record *record, gb_accusation *accusation);
 void recount_accusations(gb_engine *e, gb_peer__peer *peer);
 
+void gb_count_early_accusations(gb_engine *e, gb_peer__peer *peer);
+
 
 void incarnation_grew(gb_engine *e, gb_peer__peer *peer);
 void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record *before,
@@ -12056,6 +12376,7 @@ gb_time_us gb_drain_ends_at(const gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/messaging/route.h"
+
 
 
 
@@ -12460,38 +12781,47 @@ void sending_timed_out(gb_engine *e, const gb_outbound *call);
 void sending_cancel(gb_engine *e, gb_outbound *call);
 
 #endif
-#line 1 "csrc/engine/overlay/zone_tree.h"
-
-
-#ifndef GB_ENGINE_OVERLAY_ZONE_TREE_H
-#define GB_ENGINE_OVERLAY_ZONE_TREE_H
+#line 1 "csrc/engine/overlay/origin_tree.h"
 
 
 
 
 
-
-typedef struct gb_zone_place {
-    uint16_t parent;
-    uint16_t branch;
-    uint16_t limb;
-    uint16_t backup;
-    bool is_relay;
-    bool is_guarded;
-} gb_zone_place;
-
-typedef struct gb_zone_tree {
-    gb_zone_place *places;
-    uint16_t *order;
-    uint32_t count;
-} gb_zone_tree;
+#ifndef GB_ENGINE_OVERLAY_ORIGIN_TREE_H
+#define GB_ENGINE_OVERLAY_ORIGIN_TREE_H
 
 
 
-bool zone_tree_search(gb_engine *e, uint32_t origin, gb_zone_tree *out);
 
-void zone_tree_choose_backups(const gb_engine *e, gb_zone_tree *tree);
-void zone_tree_free(const gb_engine *e, gb_zone_tree *tree);
+
+
+typedef struct gb_tree_graph {
+    const uint16_t *neighbours;
+    const gb_zones *zones;
+    uint32_t slot_count;
+    uint16_t avoided;
+    bool is_mesh;
+} gb_tree_graph;
+
+typedef struct gb_origin_tree gb_origin_tree;
+
+
+
+bool gb_origin_tree_graph(gb_engine *e, gb_tree_graph *out);
+
+
+gb_origin_tree *gb_origin_tree_open(const gb_allocator *allocator, const gb_tree_graph *graph,
+                                    uint32_t origin);
+
+void gb_origin_tree_close(gb_origin_tree *tree);
+
+uint16_t gb_origin_tree_parent(gb_origin_tree *tree, uint16_t slot);
+
+bool gb_origin_tree_is_backup(gb_origin_tree *tree, uint16_t sender, uint16_t member);
+
+uint16_t gb_origin_tree_next(gb_origin_tree *tree, uint16_t member);
+
+uint32_t gb_origin_tree_visit_count(const gb_origin_tree *tree);
 
 #endif
 #line 1 "csrc/engine/shared/holders.h"
@@ -12510,6 +12840,15 @@ void zone_tree_free(const gb_engine *e, gb_zone_tree *tree);
 
 
 #define GB_HOLDERS_LANE_KEYS_MAX 850000u
+
+#define GB_HOLDERS_BATCH 2048u
+
+#define GB_HOLDERS_BATCH_PAUSE 1u
+
+
+void gb_holders_deinit(gb_engine *e, gb_shared_table *table);
+
+void gb_holders_check(const gb_engine *e, const gb_shared_table *table);
 
 
 
@@ -12540,7 +12879,8 @@ bool gb_holders_have_all(const gb_shared_table *table);
 
 bool gb_holders_has_new_link(const gb_engine *e);
 
-uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table);
+
+uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table, uint32_t most);
 
 #endif
 #line 1 "csrc/engine/shared/inventory.h"
@@ -12566,6 +12906,32 @@ uint64_t gb_inventory_missing_count(const gb_engine *e);
 void gb_inventory_ask_for_ids(gb_engine *e, gb_link__link *link);
 
 void gb_inventory_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame);
+
+#endif
+#line 1 "csrc/engine/overlay/ring_order.h"
+
+
+
+#ifndef GB_ENGINE_OVERLAY_RING_ORDER_H
+#define GB_ENGINE_OVERLAY_RING_ORDER_H
+
+
+
+
+
+typedef struct gb_ring_order {
+    uint32_t slot_count;
+    uint32_t count;
+
+
+    uint16_t *rings[GB_RING_COUNT + ZONE_RING_COUNT];
+    uint64_t *zones;
+    bool *follows_zones;
+} gb_ring_order;
+
+
+const gb_ring_order *gb_ring_order_update(gb_engine *e);
+void gb_ring_order_check(const gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/overlay/sweep.h"
@@ -13154,6 +13520,26 @@ bool gb_legacy_read_stored(gb_delta *delta);
 gb_err gb_support_settle(gb_adoption *adoption);
 
 #endif
+#line 1 "csrc/engine/shared/copies.h"
+
+
+#ifndef GB_ENGINE_SHARED_COPIES_H
+#define GB_ENGINE_SHARED_COPIES_H
+
+
+
+
+static inline const uint16_t *gb_copies_of(const gb_shared_entry *entry)
+{
+    return entry->copy_count > GB_SHARED_COPIES_INLINE ? entry->copies.many : entry->copies.few;
+}
+bool gb_copies_has(const gb_shared_entry *entry, uint32_t slot);
+
+void gb_copies_add(gb_shared_entry *entry, const gb_allocator *allocator, uint32_t slot);
+void gb_copies_remove(gb_shared_entry *entry, const gb_allocator *allocator, uint32_t slot);
+void gb_copies_clear(gb_shared_entry *entry, const gb_allocator *allocator);
+
+#endif
 #line 1 "csrc/engine/shared/radix_sort.h"
 
 
@@ -13296,6 +13682,7 @@ typedef struct gb_inspection {
     gb_question question;
     struct gb_test_dial *dials;
     size_t dial_count;
+    size_t caught_up_count;
     gb_hop hop;
 } gb_inspection;
 
@@ -13327,6 +13714,34 @@ void gb_hop_write_age(const gb_inspector *inspector, gb_slice mark, gb_json_writ
                       gb_time_us now);
 
 #endif
+#line 1 "csrc/runtime/handoff/member_snapshot.h"
+
+
+#ifndef GB_TRANSPORT_HANDOFF_MEMBER_SNAPSHOT_H
+#define GB_TRANSPORT_HANDOFF_MEMBER_SNAPSHOT_H
+
+
+
+
+
+
+typedef struct gb_members {
+    uint32_t count;
+    gb_member members[];
+} gb_members;
+
+typedef bool gb_member_matches_fn(const void *user, const gb_member_outline *member);
+
+
+gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
+                              gb_members **out);
+
+gb_err gb_members_open_matching(const gb_allocator *allocator, const gb_engine *engine,
+                                gb_member_matches_fn *matches, const void *user, gb_members **out);
+
+void gb_members_release(const gb_allocator *allocator, gb_members *members);
+
+#endif
 #line 1 "csrc/monitor/inspect/json_reader.h"
 
 
@@ -13337,6 +13752,8 @@ void gb_hop_write_age(const gb_inspector *inspector, gb_slice mark, gb_json_writ
 #define GB_TRANSPORT_INSPECT_JSON_READER_H
 
 
+
+#include <string.h>
 
 
 #define GB_JSON_DEPTH_MAX 32
@@ -13362,7 +13779,11 @@ void gb_json_enter(gb_json_reader *r, char bracket);
 bool gb_json_next_item(gb_json_reader *r);
 bool gb_json_next_field(gb_json_reader *r);
 
-bool gb_json_is_field(const gb_json_reader *r, const char *key);
+static inline bool gb_json_is_field(const gb_json_reader *r, const char *key)
+{
+    size_t size = strlen(key);
+    return size <= sizeof r->key && r->key_size == size && memcmp(r->key, key, size) == 0;
+}
 
 
 gb_slice gb_json_get_string(gb_json_reader *r, uint8_t *out, size_t capacity);
@@ -14498,6 +14919,117 @@ void gb_node_on_synced(void *user, int status, int shared_status);
 gb_record *gb_node_find_waiting(gb_node *node, gb_lane lane, gb_slice group, gb_slice key);
 
 #endif
+#line 1 "csrc/state/key_set.h"
+
+
+
+
+
+#ifndef GB_STATE_KEY_SET_H
+#define GB_STATE_KEY_SET_H
+
+
+
+
+
+typedef struct gb_key_name {
+    gb_slice group;
+    gb_slice key;
+} gb_key_name;
+
+static inline gb_key_name gb_key_name_of(const gb_record *record)
+{
+    return (gb_key_name){gb_record_group(record), gb_record_key(record)};
+}
+
+
+static inline int gb_key_name_compare(gb_key_name a, gb_key_name b)
+{
+    int order = gb_slice_compare(a.group, b.group);
+    return order != 0 ? order : gb_slice_compare(a.key, b.key);
+}
+
+typedef struct gb_key_block gb_key_block;
+
+
+typedef struct gb_key_set {
+    const gb_allocator *allocator;
+    gb_key_block **blocks;
+    size_t block_count;
+    size_t block_capacity;
+} gb_key_set;
+
+
+void gb_key_set_clear(gb_key_set *set);
+
+
+gb_err gb_key_set_fill(gb_key_set *set, gb_record *const *records, size_t count);
+
+gb_err gb_key_set_put(gb_key_set *set, gb_key_name name, bool is_present);
+
+
+typedef struct gb_key_cursor {
+    const gb_key_set *set;
+    size_t block_index;
+    size_t offset;
+    gb_key_name name;
+    uint8_t bytes[GB_GROUP_SIZE_MAX + GB_KEY_SIZE_MAX];
+} gb_key_cursor;
+
+
+bool gb_key_set_seek(const gb_key_set *set, gb_key_name from, gb_key_cursor *cursor);
+bool gb_key_set_next(gb_key_cursor *cursor);
+
+#endif
+#line 1 "csrc/runtime/handoff/key_index.h"
+
+
+
+
+
+
+
+
+
+
+#ifndef GB_RUNTIME_HANDOFF_KEY_INDEX_H
+#define GB_RUNTIME_HANDOFF_KEY_INDEX_H
+
+
+
+
+
+
+typedef struct gb_key_range {
+    gb_slice group;
+    gb_slice prefix;
+    gb_key_name after;
+} gb_key_range;
+
+bool gb_key_range_has(const gb_key_range *range, gb_key_name name);
+
+typedef struct gb_key_source {
+    const gb_allocator *allocator;
+    const gb_map *map;
+    const gb_table *table;
+    gb_record *(*record_of)(void *item);
+} gb_key_source;
+
+
+typedef bool gb_key_visitor(void *user, gb_record *record);
+
+
+
+
+gb_err gb_key_index_read_sorted(const gb_key_source *source, const gb_key_range *range,
+                                gb_key_visitor *visit, void *user);
+
+void gb_key_index_read(const gb_key_source *source, const gb_key_range *range,
+                       gb_key_visitor *visit, void *user);
+
+void gb_key_index_sort(gb_record **records, size_t count);
+
+#endif
 #line 1 "csrc/tls/published.h"
 
 
@@ -14594,6 +15126,17 @@ typedef struct gb_waiting_set {
     uint64_t byte_count;
 } gb_waiting_set;
 
+
+#define GB_TWINS_STAGED_MAX 16u
+
+
+typedef struct gb_twins {
+    gb_map_find_fn *find;
+    void *user;
+    uint32_t staged_slots[GB_TWINS_STAGED_MAX];
+    uint32_t staged_count;
+} gb_twins;
+
 struct gb_map {
     gb_map_options options;
     uint32_t own_key_count_max;
@@ -14613,13 +15156,13 @@ struct gb_map {
     uint64_t hash;
     uint64_t byte_total;
     uint64_t key_total;
-    bool has_totals;
     bool are_floors_held;
     gb_time_us purge_after_us;
     gb_heap purge;
     gb_heap expiry[GB_LANE_COUNT];
     gb_heap copy_expiry;
     gb_waiting_set waiting;
+    gb_twins twins;
     gb_hash_map graves;
     gb_list grave_order;
 };
@@ -14640,6 +15183,18 @@ static inline gb_participant_rest *gb_participant_rest_of(const gb_participant *
 
 _Static_assert(sizeof(gb_participant_rest) + sizeof(gb_participant) <= 184,
                "a simulation holds millions of them");
+
+
+static inline void gb_map_uncount_lane(gb_map *map, const gb_lane_state *lane)
+{
+    map->byte_total -= lane->byte_count;
+    map->key_total -= lane->table.count;
+}
+static inline void gb_map_count_lane(gb_map *map, const gb_lane_state *lane)
+{
+    map->byte_total += lane->byte_count;
+    map->key_total += lane->table.count;
+}
 
 
 gb_err gb_map_lane_open(gb_map *map, gb_participant *participant, gb_lane lane,
@@ -14712,6 +15267,27 @@ gb_err gb_map_reserve(gb_map *map, gb_lane_state *lane, uint32_t key_count, bool
 
 gb_err gb_map_set_check(const gb_map *map, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
                         gb_slice value, bool is_new);
+
+
+
+
+void gb_twins_note_staged(gb_map *map, uint32_t slot);
+
+const gb_record *gb_twins_find(const gb_map *map, uint32_t hash, const gb_delta *delta);
+
+
+static inline gb_err gb_map_open_record(const gb_map *map, gb_lane lane, const gb_delta *delta,
+                                        uint32_t hash, size_t trailer_size, gb_record **out)
+{
+    const gb_allocator *allocator = map->options.allocator;
+    const gb_record *twin = lane == GB_LANE_SYSTEM ? gb_twins_find(map, hash, delta) : NULL;
+    gb_err err = twin != NULL ? gb_record_open_borrower(allocator, delta, twin, trailer_size, out)
+                              : gb_record_open_with(allocator, delta, trailer_size, out);
+    if (err == GB_OK) {
+        (*out)->hash = hash;
+    }
+    return err;
+}
 
 
 
@@ -16897,7 +17473,8 @@ typedef struct snapshot_value__snapshot {
 struct gb_snapshot {
     gb_node *node;
     gb_time_us time_us;
-    gb_members *members;
+    gb_member_list *members;
+    uint32_t member_cursor;
     snapshot_value__snapshot *values;
     size_t value_count;
     size_t value_capacity;
@@ -16907,7 +17484,6 @@ struct gb_snapshot {
 
 typedef struct value_collector__snapshot {
     gb_snapshot *snapshot;
-    gb_slice group;
     const gb_member *owner;
     gb_err err;
 } value_collector__snapshot;
@@ -16935,9 +17511,6 @@ static bool add_value__snapshot(value_collector__snapshot *collector, const gb_m
 static bool collect_own__snapshot(void *user, const gb_record *record)
 {
     value_collector__snapshot *collector = user;
-    if (collector->group.len > 0 && !gb_slice_equal(gb_record_group(record), collector->group)) {
-        return true;
-    }
 
     return add_value__snapshot(collector, collector->owner, gb_record_ref((gb_record *)record));
 }
@@ -16956,11 +17529,11 @@ static bool collect_shared__snapshot(void *user, const gb_shared_value *listed)
 
 static gb_err collect_values__snapshot(gb_snapshot *snapshot, gb_slice group)
 {
-    value_collector__snapshot collector = {.snapshot = snapshot, .group = group};
-    for (uint32_t i = 0; i < snapshot->members->count && collector.err == GB_OK; i++) {
-        collector.owner = &snapshot->members->members[i];
-        gb_err err = gb_node_list(snapshot->node, collector.owner->name, GB_LANE_USER, collect_own__snapshot,
-                                  &collector, NULL);
+    value_collector__snapshot collector = {.snapshot = snapshot};
+    for (uint32_t at = 0; collector.err == GB_OK && (collector.owner = gb_member_list_next(
+                                                         snapshot->members, &at)) != NULL;) {
+        gb_err err = gb_node_list_prefix(snapshot->node, collector.owner->name, GB_LANE_USER, group,
+                                         gb_slice_make(NULL, 0), collect_own__snapshot, &collector, NULL);
 
         if (err != GB_OK && err != GB_EUNKNOWN_NODE) {
             return err;
@@ -16993,7 +17566,7 @@ gb_err gb_node_snapshot(gb_node *node, const char *group, gb_snapshot **out)
     snapshot->node = node;
     snapshot->time_us = gb_now();
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    snapshot->members = gb_members_ref(atomic_load(&node->members));
+    snapshot->members = gb_member_list_ref(atomic_load(&node->members));
     gb_epoch_exit(section);
     if (err == GB_OK || err == GB_ECLOSED) {
         err = collect_values__snapshot(snapshot, gb_slice_from_str(group));
@@ -17037,15 +17610,15 @@ static gb_event value_event__snapshot(snapshot_value__snapshot value)
 
 const gb_event *gb_snapshot_next(gb_snapshot *snapshot)
 {
-    if (snapshot == NULL ||
-        snapshot->position == snapshot->members->count + snapshot->value_count) {
+    if (snapshot == NULL) {
         return NULL;
     }
-    size_t member_count = snapshot->members->count;
-    size_t position = snapshot->position++;
-    snapshot->event = position < member_count
-                          ? member_event__snapshot(&snapshot->members->members[position])
-                          : value_event__snapshot(snapshot->values[position - member_count]);
+    const gb_member *member = gb_member_list_next(snapshot->members, &snapshot->member_cursor);
+    if (member == NULL && snapshot->position == snapshot->value_count) {
+        return NULL;
+    }
+    snapshot->event =
+        member != NULL ? member_event__snapshot(member) : value_event__snapshot(snapshot->values[snapshot->position++]);
     snapshot->event.time_us = snapshot->time_us;
     return &snapshot->event;
 }
@@ -17059,7 +17632,7 @@ void gb_snapshot_free(gb_snapshot *snapshot)
     for (size_t i = 0; i < snapshot->value_count; i++) {
         gb_record_release(allocator, snapshot->values[i].record);
     }
-    gb_members_release(allocator, snapshot->members);
+    gb_member_list_release(allocator, snapshot->members);
     gb_free(allocator, snapshot->values);
     gb_free(allocator, snapshot);
 }
@@ -21524,7 +22097,7 @@ static void begin_generation__detector(gb_detector *d, gb_fd_member *m, const gb
     m->heard_at = m->suspect_at = d->now;
     m->awaited_since = d->host_time;
     m->reached_at = m->check_after = m->majority_at = 0;
-    d->are_rings_stale = true;
+    d->is_component_stale = true;
 }
 
 static void on_member__detector(gb_detector *d, const gb_event *event)
@@ -21534,6 +22107,9 @@ static void on_member__detector(gb_detector *d, const gb_event *event)
 
         if (m != NULL && m != d->self) {
             gb_fd_cancel_check(d, m);
+            m->has_detector = false;
+            gb_fd_rings_follow(d, m);
+            d->is_component_stale = d->is_component_stale || m->is_known;
             gb_fd_remove(d, m);
         }
         return;
@@ -21550,12 +22126,14 @@ static void on_member__detector(gb_detector *d, const gb_event *event)
         begin_generation__detector(d, m, event);
     }
     bool has_detector = (event->flags & GB_MEMBER_HAS_DETECTOR) != 0;
-    d->are_rings_stale = d->are_rings_stale || has_detector != m->has_detector;
+    d->is_component_stale = d->is_component_stale || has_detector != m->has_detector;
     m->has_detector = has_detector;
+    gb_fd_rings_follow(d, m);
     m->is_diallable = m->is_diallable || (event->flags & GB_MEMBER_IS_DIALLABLE) != 0;
     if ((event->flags & GB_MEMBER_IS_SELF) != 0 && d->self == NULL) {
         d->self = m;
         m->has_detector = true;
+        gb_fd_rings_follow(d, m);
         while (m->reports != NULL) {
             (void)gb_fd_report_drop(d, m, m->reports->by);
         }
@@ -21865,12 +22443,20 @@ void gb_detector_follow_config(gb_detector *d, const gb_engine *engine)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("INSERTIONS_MAX")
+#undef INSERTIONS_MAX
 #line 1 "csrc/detector/observers.c"
 
 
 
 
+
+
 #include <stdlib.h>
+#include <string.h>
+
+
+#define INSERTIONS_MAX 128
 
 static int compare_places__observers(const void *left, const void *right)
 {
@@ -21888,6 +22474,7 @@ static void sort_live_rings__observers(gb_detector *d)
         return;
     }
     d->are_rings_stale = false;
+    d->insertion_count = 0;
     d->is_component_stale = true;
     gb_fd_place *end = d->live.places;
     for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
@@ -21895,27 +22482,14 @@ static void sort_live_rings__observers(gb_detector *d)
         GB_LIST_EACH(at, &d->members)
         {
             gb_fd_member *m = GB_FD_MEMBER__state(at);
-            if (gb_fd_is_live(m) && m->has_detector) {
+            m->is_on_rings = gb_fd_is_live(m) && m->has_detector;
+            if (m->is_on_rings) {
                 *end++ = (gb_fd_place){gb_ring_place(m->name, ring), m};
             }
         }
         d->live.count = (uint32_t)(end - first);
         qsort(first, d->live.count, sizeof *first, compare_places__observers);
     }
-}
-
-void gb_fd_rings_drop(gb_detector *d, const gb_fd_member *m)
-{
-    if (d->are_rings_stale) {
-        return;
-    }
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < d->live.count * GB_RING_COUNT; i++) {
-        if (d->live.places[i].member != m) {
-            d->live.places[kept++] = d->live.places[i];
-        }
-    }
-    d->live.count = kept / GB_RING_COUNT;
 }
 
 static bool contains__observers(gb_fd_member *const *members, uint32_t count, const gb_fd_member *m)
@@ -21950,6 +22524,39 @@ static uint32_t position__observers(const gb_fd_rings *rings, uint32_t ring, con
         }
     }
     return low;
+}
+
+void gb_fd_rings_follow(gb_detector *d, gb_fd_member *m)
+{
+    bool belongs = gb_fd_is_live(m) && m->has_detector;
+    if (d->are_rings_stale || belongs == m->is_on_rings) {
+        return;
+    }
+    if (belongs && ++d->insertion_count > INSERTIONS_MAX) {
+        d->are_rings_stale = true;
+        return;
+    }
+    gb_fd_place *at[GB_RING_COUNT + 1];
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        at[ring] = d->live.places + (size_t)ring * d->live.count + position__observers(&d->live, ring, m);
+    }
+    at[GB_RING_COUNT] = d->live.places + (size_t)GB_RING_COUNT * d->live.count;
+    if (belongs) {
+        for (uint32_t ring = GB_RING_COUNT; ring-- > 0;) {
+            memmove(at[ring] + ring + 1, at[ring], (size_t)(at[ring + 1] - at[ring]) * sizeof **at);
+            at[ring][ring] = (gb_fd_place){gb_ring_place(m->name, ring), m};
+        }
+        d->live.count++;
+    } else {
+        for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+            GB_ASSERT(at[ring]->member == m);
+            memmove(at[ring] - ring, at[ring] + 1,
+                    (size_t)(at[ring + 1] - at[ring] - 1) * sizeof **at);
+        }
+        d->live.count--;
+    }
+    m->is_on_rings = belongs;
+    d->is_component_stale = true;
 }
 
 
@@ -21989,10 +22596,51 @@ gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m)
 }
 
 
+static gb_fd_group adjacent_members__observers(const gb_detector *d, const gb_fd_member *m)
+{
+    uint32_t count = d->live.count;
+    if (count <= GB_FD_MESH_MAX || !m->is_on_rings) {
+        return neighbours_on__observers(&d->live, m);
+    }
+    gb_fd_group group = {.count = 0};
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        const gb_fd_place *places = d->live.places + (size_t)ring * count;
+        group.members[group.count++] = places[(m->positions[ring] + 1) % count].member;
+        group.members[group.count++] = places[(m->positions[ring] + count - 1) % count].member;
+    }
+    return group;
+}
+
+
+static bool take_whole_rings__observers(gb_detector *d)
+{
+    GB_LIST_EACH(at, &d->members)
+    {
+        gb_fd_member *m = GB_FD_MEMBER__state(at);
+        if (gb_fd_is_live(m) && gb_fd_is_reported(m)) {
+            return false;
+        }
+        m->is_in_component = m->is_on_rings;
+    }
+    d->component.count = d->live.count;
+    memcpy(d->component.places, d->live.places,
+           sizeof(gb_fd_place) * GB_RING_COUNT * d->live.count);
+    return d->self->is_on_rings;
+}
+
+
 
 
 static void find_component__observers(gb_detector *d)
 {
+    if (take_whole_rings__observers(d)) {
+        return;
+    }
+    for (size_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        for (uint32_t i = 0; i < d->live.count; i++) {
+            d->live.places[ring * d->live.count + i].member->positions[ring] = i;
+        }
+    }
     uint32_t end = 0;
     GB_LIST_EACH(at, &d->members)
     {
@@ -22004,7 +22652,7 @@ static void find_component__observers(gb_detector *d)
         }
     }
     for (uint32_t next = 0; next < end; next++) {
-        gb_fd_group group = neighbours_on__observers(&d->live, d->frontier[next]);
+        gb_fd_group group = adjacent_members__observers(d, d->frontier[next]);
         for (uint32_t i = 0; i < group.count; i++) {
             gb_fd_member *m = group.members[i];
             if (!m->is_in_component && gb_fd_reason(d, m, d->frontier[next]) == 0) {
@@ -22022,31 +22670,49 @@ static void find_component__observers(gb_detector *d)
     d->component.count = (uint32_t)(kept / GB_RING_COUNT);
 }
 
+static void set_watched__observers(const gb_detector *d, gb_fd_member *m, bool is_watched)
+{
+    m->watched_since = m->is_watched ? m->watched_since : d->now;
+    m->awaited_since = is_watched && !m->is_watched ? d->host_time : m->awaited_since;
+    m->is_watched = is_watched;
+}
+
+static void look_up_observers__observers(const gb_detector *d, gb_fd_member *m)
+{
+    gb_fd_group group = neighbours_on__observers(&d->live, m);
+    set_watched__observers(d, m, contains__observers(group.members, group.count, d->self));
+
+    for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
+        const gb_fd_member *by = group.members[i];
+        m->is_in_component = by->is_in_component && gb_fd_reason(d, m, by) == 0;
+    }
+    if (m->is_buried || d->component.count != d->live.count) {
+        group = gb_fd_observers(d, m);
+    }
+    m->is_ours = contains__observers(group.members, group.count, d->self);
+}
+
 void gb_fd_observers_update(gb_detector *d)
 {
     sort_live_rings__observers(d);
+    d->insertion_count = 0;
     if (!d->is_component_stale) {
         return;
     }
     d->is_component_stale = false;
     find_component__observers(d);
+
+    const gb_fd_group watched = neighbours_on__observers(&d->live, d->self);
+    const gb_fd_group ours = neighbours_on__observers(&d->component, d->self);
     GB_LIST_EACH(at, &d->members)
     {
         gb_fd_member *m = GB_FD_MEMBER__state(at);
-        gb_fd_group group = neighbours_on__observers(&d->live, m);
-        m->watched_since = m->is_watched ? m->watched_since : d->now;
-        bool is_watched = contains__observers(group.members, group.count, d->self);
-        m->awaited_since = is_watched && !m->is_watched ? d->host_time : m->awaited_since;
-        m->is_watched = is_watched;
-
-        for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
-            const gb_fd_member *by = group.members[i];
-            m->is_in_component = by->is_in_component && gb_fd_reason(d, m, by) == 0;
+        if (m->is_on_rings && m->is_in_component && d->self->is_on_rings) {
+            set_watched__observers(d, m, contains__observers(watched.members, watched.count, m));
+            m->is_ours = m->is_buried || contains__observers(ours.members, ours.count, m);
+        } else {
+            look_up_observers__observers(d, m);
         }
-        if (m->is_buried || d->component.count != d->live.count) {
-            group = gb_fd_observers(d, m);
-        }
-        m->is_ours = contains__observers(group.members, group.count, d->self);
     }
 }
 
@@ -22091,6 +22757,7 @@ void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
         }
     }
 }
+#pragma pop_macro("INSERTIONS_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ROW_COUNT")
@@ -22269,11 +22936,7 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, uint8_t status)
     m->backoff_us = 0;
     d->is_component_stale = true;
     if (was_live != gb_fd_is_live(m)) {
-        if (was_live) {
-            gb_fd_rings_drop(d, m);
-        } else {
-            d->are_rings_stale = true;
-        }
+        gb_fd_rings_follow(d, m);
         gb_fd_cancel_check(d, m);
     }
     gb_fd_owe(d, m, GB_FD_OWES_STATUS);
@@ -22840,7 +23503,6 @@ void gb_fd_remove(gb_detector *d, gb_fd_member *m)
     }
     d->helper_count = 0;
     d->unknown_count -= m->is_known ? 0 : 1;
-    d->are_rings_stale = d->are_rings_stale || m->is_known;
     gb_list_remove(&m->in_table);
     (void)gb_hash_map_remove(&d->by_name, gb_hash_bytes(d->hash_seed, m->name), &m->name);
     gb_free(d->allocator, m);
@@ -25491,10 +26153,14 @@ typedef struct found__reading {
     size_t capacity;
     gb_time_us now;
     uint64_t fallback_us;
+    gb_slice member;
 } found__reading;
 
 static bool add_found__reading(found__reading *f, const gb_listed *listed)
 {
+    if (f->member.len > 0 && !gb_slice_equal(gb_record_group(listed->origin), f->member)) {
+        return true;
+    }
     if (f->count == f->capacity) {
         f->capacity = 2 * f->capacity + 16;
         void *items = gb_realloc_array(f->allocator, (void *)f->items, f->capacity, sizeof(void *));
@@ -25624,9 +26290,10 @@ void gb_catalog_visit_lost(const gb_engine *e, gb_time_us now, gb_slice service,
     }
 }
 
-gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit, void *user)
+static gb_err list_sorted__reading(const gb_engine *e, gb_slice service, gb_slice member,
+                          gb_instance_visitor *visit, void *user)
 {
-    found__reading f = {.allocator = e->allocator};
+    found__reading f = {.allocator = e->allocator, .member = member};
     bool is_whole = service.len == 0 ? collect_all__reading(&f, gb_catalog_of(e))
                                      : collect_service__reading(&f, gb_index_service(e, service));
     if (is_whole && f.count > 1) {
@@ -25642,6 +26309,17 @@ gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor
     }
     gb_free(e->allocator, (void *)f.items);
     return is_whole ? GB_OK : GB_ENOMEM;
+}
+
+gb_err gb_catalog_list(const gb_engine *e, gb_slice service, gb_instance_visitor *visit, void *user)
+{
+    return list_sorted__reading(e, service, gb_slice_make(NULL, 0), visit, user);
+}
+
+gb_err gb_catalog_list_on(const gb_engine *e, gb_slice member, gb_instance_visitor *visit,
+                          void *user)
+{
+    return member.len == 0 ? GB_OK : list_sorted__reading(e, gb_slice_make(NULL, 0), member, visit, user);
 }
 
 
@@ -27408,7 +28086,6 @@ static void follow_answered__addresses(gb_peer__peer *peer, const gb_address *be
         peer->is_diallable = peer->is_diallable && place != 0;
     }
     peer->answered_at = place & 15u;
-    peer->is_address_listed = false;
 }
 
 void peer_take_addresses(gb_engine *e, gb_peer__peer *peer, const gb_address *addresses, uint8_t count)
@@ -27423,6 +28100,7 @@ void peer_take_addresses(gb_engine *e, gb_peer__peer *peer, const gb_address *ad
     if (copy != NULL) {
         follow_answered__addresses(peer, present, present_count, addresses, count);
         gb_free(e->allocator, peer->addresses);
+        peer_mark_changed(e, peer);
         peer->addresses = copy;
         peer->address_count = count & 15u;
     }
@@ -27435,7 +28113,7 @@ void peer_keep_addresses(gb_engine *e, gb_peer__peer *peer, const gb_record *rec
         return;
     }
     peer->address_count = 0;
-    peer->is_address_listed = false;
+    peer_mark_changed(e, peer);
     if (record == NULL) {
         record = node_record_of__addresses(e, peer);
     }
@@ -27623,8 +28301,6 @@ void self_refute(gb_engine *e, uint64_t incarnation)
 }
 #pragma pop_macro("ENGINE_TICK_PHASES")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #pragma push_macro("BATCH_GROWTH_MAX")
 #pragma push_macro("ENGINE_STREAM_BYTES")
@@ -27900,6 +28576,8 @@ void effects_deinit(gb_engine *e)
 #pragma pop_macro("BATCH_GROWTH_MAX")
 #pragma pop_macro("ENGINE_STREAM_BYTES")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link.c"
 
@@ -28450,6 +29128,7 @@ void gb_offer_list_deinit(gb_offer_list *list, const gb_allocator *allocator)
 
 
 
+
 #include <string.h>
 
 gb_slice peer_name(const gb_engine *e, const gb_peer__peer *peer)
@@ -28471,6 +29150,7 @@ bool peer_is_live(const gb_peer__peer *peer)
 
 void peer_free(gb_engine *e, gb_peer__peer *peer)
 {
+    peer_mark_changed(e, peer);
     gb_list_remove(&peer->accuser_node);
     gb_free(e->allocator, peer->addresses);
     gb_free(e->allocator, peer->transfers);
@@ -28493,11 +29173,10 @@ static uint32_t nat_flags__peer(const gb_peer__peer *peer)
            (route == LINK_RELAYED ? GB_MEMBER_IS_RELAYED : 0);
 }
 
-void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, const gb_member *listed,
-                      gb_member *out)
+void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, gb_member *out)
 {
     memset(out, 0, sizeof *out);
-    out->name = listed != NULL ? listed->name : peer_name(e, peer);
+    out->name = peer_name(e, peer);
     out->generation = peer->generation;
     out->incarnation = peer->incarnation;
     out->status = peer->status;
@@ -28513,12 +29192,6 @@ void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, const gb_me
     out->flags |= keeps_no_config ? GB_MEMBER_KEEPS_NO_CONFIG : 0;
     out->flags |= peer->may_have_tags ? GB_MEMBER_MAY_HAVE_TAGS : 0;
     out->flags |= is_self || peer->has_record ? 0 : GB_MEMBER_AWAITS_RECORD;
-    if (listed != NULL && !is_self) {
-        out->flags |= listed->flags & GB_MEMBER_IS_PUBLIC;
-        out->host = listed->host;
-        out->port = listed->port;
-        return;
-    }
     gb_node_record memory;
     const gb_address *addresses = e->addresses;
     uint8_t count = is_self ? e->address_count : peer_addresses(e, peer, &memory, &addresses);
@@ -28535,7 +29208,8 @@ void peer_fill_member(const gb_engine *e, const gb_peer__peer *peer, const gb_me
 void peer_notify(gb_engine *e, gb_peer__peer *peer, uint8_t change)
 {
     gb_member member;
-    peer_fill_member(e, peer, NULL, &member);
+    peer_fill_member(e, peer, &member);
+    peer_mark_changed(e, peer);
     engine_look_at_calls(e);
     gb_catalog_mark(e, peer->slot, change == GB_CHANGE_FORGOTTEN);
     if (change == GB_CHANGE_FORGOTTEN) {
@@ -28567,7 +29241,6 @@ void peer_proved_diallable(gb_engine *e, gb_peer__peer *peer, const gb_link__lin
     if (peer->answered_at == 0 || link->purpose != PURPOSE_PROBE) {
         uint8_t place = peer_dialled_address(e, peer, link);
         peer->answered_at = (place != 0 ? place : peer->answered_at) & 15u;
-        peer->is_address_listed = false;
     }
     bool is_changed =
         !peer->is_diallable || shown != peer_preferred_address(peer, peer->address_count);
@@ -28581,7 +29254,22 @@ void peer_put_status(gb_engine *e, gb_peer__peer *peer, uint8_t status)
 {
     e->members.member_counts[peer->status] -= peer->is_announced;
     peer->status = status & 3u;
+    gb_slot_set_add(&e->members.absent, peer->slot);
+    peer_mark_changed(e, peer);
+    gb_holders_mark(e, peer->slot);
     e->members.member_counts[peer->status] += peer->is_announced;
+}
+
+bool gb_peer_next_absent(gb_engine *e, uint32_t *slot)
+{
+    while (gb_slot_set_next(&e->members.absent, slot)) {
+        const gb_peer__peer *peer = peer_at(e, *slot);
+        if (peer != NULL && peer_may_be_absent(peer)) {
+            return true;
+        }
+        gb_slot_set_remove(&e->members.absent, *slot);
+    }
+    return false;
 }
 
 bool is_heard_of(const gb_participant *p)
@@ -30009,6 +30697,7 @@ void gb_engine_close(gb_engine *e)
     gb_free(e->allocator, e->scratch);
     gb_free(e->allocator, e->tree.grafts);
     gb_free(e->allocator, e->rings.neighbours);
+    gb_free(e->allocator, e->rings.order);
     gb_free(e->allocator, e->rings.zones);
     gb_free(e->allocator, e->addresses);
     gb_free(e->allocator, e->cluster);
@@ -30445,6 +31134,7 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 
 
 
+
 #include <string.h>
 
 struct gb_map *gb_engine_map(const gb_engine *e)
@@ -30500,29 +31190,26 @@ void gb_engine_read_stats(const gb_engine *e, gb_engine_stats *out)
     out->members_left = e->members.member_counts[GB_STATUS_LEFT];
 }
 
-bool gb_engine_relist_member(const gb_engine *e, uint32_t slot, const gb_member *listed,
-                             gb_member *out)
+bool gb_engine_next_unlisted(const gb_engine *e, uint32_t *slot)
+{
+    return gb_slot_set_next(&e->members.unlisted, slot);
+}
+
+void gb_engine_mark_listed(gb_engine *e)
+{
+    gb_slot_set_clear(&e->members.unlisted);
+
+    gb_slot_set_add(&e->members.unlisted, e->self->slot);
+}
+
+bool gb_engine_member_in(const gb_engine *e, uint32_t slot, gb_member *out)
 {
     const gb_peer__peer *peer = peer_at(e, slot);
     if (peer == NULL || !peer->is_announced) {
         return false;
     }
-    peer_fill_member(e, peer, peer->is_address_listed ? listed : NULL, out);
+    peer_fill_member(e, peer, out);
     return true;
-}
-
-void gb_engine_mark_listed(gb_engine *e)
-{
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        if (e->members.peers[slot] != NULL) {
-            e->members.peers[slot]->is_address_listed = true;
-        }
-    }
-}
-
-bool gb_engine_member_in(const gb_engine *e, uint32_t slot, gb_member *out)
-{
-    return gb_engine_relist_member(e, slot, NULL, out);
 }
 
 bool gb_engine_member_at(const gb_engine *e, uint32_t position, gb_member *out)
@@ -30533,7 +31220,7 @@ bool gb_engine_member_at(const gb_engine *e, uint32_t position, gb_member *out)
             continue;
         }
         if (position == 0) {
-            peer_fill_member(e, peer, NULL, out);
+            peer_fill_member(e, peer, out);
             return true;
         }
         position--;
@@ -30545,6 +31232,20 @@ bool gb_engine_member(const gb_engine *e, gb_slice name, gb_member *out)
 {
     const gb_participant *p = gb_map_find(e->map, name);
     return p != NULL && gb_engine_member_in(e, p->slot, out);
+}
+
+bool gb_engine_outline_member(const gb_engine *e, uint32_t slot, gb_member_outline *out)
+{
+    const gb_peer__peer *peer = peer_at(e, slot);
+    if (peer == NULL || !peer->is_announced) {
+        return false;
+    }
+    gb_member member = {.name = peer_name(e, peer), .status = peer->status};
+    member.flags = peer_is_self(e, peer) || peer->has_record ? 0 : GB_MEMBER_AWAITS_RECORD;
+    gb_engine_show_member(e, &member);
+    *out = (gb_member_outline){
+        .name = member.name, .status = member.status, .is_linked = peer->link != NULL};
+    return true;
 }
 
 void gb_engine_show_member(const gb_engine *e, gb_member *member)
@@ -30677,6 +31378,7 @@ void gb_engine_check(const gb_engine *e)
         GB_ASSERT(link->pull.pull_count == 0 || e->stall_at != GB_NO_TIME);
     }
     ring_check(e);
+    gb_ring_tree_check(e);
     GB_ASSERT(client_links == e->table.client_link_count);
     GB_ASSERT(clients == e->table.client_count);
     GB_ASSERT(dials == e->table.dial_count);
@@ -30693,6 +31395,9 @@ void gb_engine_check(const gb_engine *e)
         members[peer->status] += peer->is_announced;
         GB_ASSERT(peer->slot == slot && peer->generation == p->generation);
         GB_ASSERT(peer->link == NULL || peer->link->peer == peer);
+        GB_ASSERT(!peer_may_be_absent(peer) || gb_slot_set_has(&e->members.absent, slot));
+        GB_ASSERT(!(peer->is_wanted || peer->is_dial_delayed) ||
+                  gb_slot_set_has(&e->rings.dialled, slot));
         peer_check_accusers(e, peer);
         gb_transfer_check(e, peer);
         GB_ASSERT(gb_list_node_is_linked(&peer->accuser_node) == (peer->accuse_count > 0));
@@ -30885,6 +31590,8 @@ uint64_t gb_engine_overdue_total(const gb_engine *e)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("NEW_HASHES_MAX")
+#undef NEW_HASHES_MAX
 #line 1 "csrc/engine/membership/accusations.c"
 
 
@@ -30900,6 +31607,10 @@ uint64_t gb_engine_overdue_total(const gb_engine *e)
 
 
 
+
+
+
+#define NEW_HASHES_MAX 1024
 
 bool accusation_read(const gb_record *record, gb_accusation *accusation)
 {
@@ -30920,6 +31631,7 @@ static bool accusation_stands__accusations(const gb_peer__peer *peer, const gb_r
 
 static void accusers_counted__accusations(gb_engine *e, gb_peer__peer *peer, bool was_accused)
 {
+    peer_mark_changed(e, peer);
     if (was_accused && peer->accuser_count == 0 && peer_is_live(peer)) {
         peer->departed_at = GB_NO_TIME;
     }
@@ -30984,6 +31696,49 @@ void recount_accusations(gb_engine *e, gb_peer__peer *peer)
     accusers_counted__accusations(e, peer, was_accused);
 }
 
+static uint32_t accused_hash__accusations(gb_slice name, uint64_t generation)
+{
+    return (uint32_t)(gb_hash_bytes(generation, name) % GB_PARTICIPANTS_MAX);
+}
+
+static void add_accused_hash__accusations(gb_engine *e, const gb_record *record, uint64_t generation)
+{
+    uint32_t hash = accused_hash__accusations(gb_record_key(record), generation);
+    e->members.new_hash_count += gb_slot_set_has(&e->members.accused_hashes, hash) ? 0 : 1;
+    gb_slot_set_add(&e->members.accused_hashes, hash);
+}
+
+static void rebuild_accused_hashes__accusations(gb_engine *e)
+{
+    gb_slot_set_clear(&e->members.accused_hashes);
+    GB_LIST_EACH(node, &e->members.accusers)
+    {
+        const gb_participant *p = peer_participant(e, GB_CONTAINER_OF(node, gb_peer__peer, accuser_node));
+        for (const gb_record *r = gb_map_first(p, GB_LANE_MEMBERSHIP); r != NULL; r = r->newer) {
+            gb_accusation accusation;
+            if (gb_slice_equal(gb_record_group(r), gb_slice_from_str("accuse")) &&
+                accusation_read(r, &accusation)) {
+                add_accused_hash__accusations(e, r, accusation.generation);
+            }
+        }
+    }
+    e->members.new_hash_count = 0;
+}
+
+void gb_count_early_accusations(gb_engine *e, gb_peer__peer *peer)
+{
+    GB_ASSERT(peer->accuser_count == 0);
+    if (e->members.new_hash_count > NEW_HASHES_MAX) {
+        rebuild_accused_hashes__accusations(e);
+    }
+    uint32_t hash = accused_hash__accusations(peer_name(e, peer), peer->generation);
+    if (gb_slot_set_has(&e->members.accused_hashes, hash)) {
+        recount_accusations(e, peer);
+    } else {
+        accusers_counted__accusations(e, peer, false);
+    }
+}
+
 void incarnation_grew(gb_engine *e, gb_peer__peer *peer)
 {
     if (!e->has_detector) {
@@ -31046,6 +31801,9 @@ static void count_accusation__accusations(gb_engine *e, gb_peer__peer *accuser, 
 {
     gb_accusation accusation;
     bool is_said = accusation_read(after, &accusation);
+    if (is_said) {
+        add_accused_hash__accusations(e, after, accusation.generation);
+    }
     bool was_said = accusation_read(before, &accusation);
     if (is_said && !was_said) {
         accuser->accuse_count++;
@@ -31167,6 +31925,7 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
     }
     count_accuser__accusations(e, peer, before, after);
 }
+#pragma pop_macro("NEW_HASHES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_TICK_MAX")
@@ -31229,9 +31988,9 @@ void gb_publish_due_verdicts(gb_engine *e)
     }
     e->own.verdicts_at = 0;
     e->own.has_spare_verdicts = !e->rings.is_mesh && e->rings.blind_count == 0;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_peer_next_absent(e, &slot); slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->status == GB_STATUS_DEAD &&
+        if (peer->status == GB_STATUS_DEAD &&
             (peer->verdict_count == 0 || !e->own.has_spare_verdicts)) {
             publish_verdict__detector_actions(e, peer);
         }
@@ -31532,6 +32291,7 @@ void know_index(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor)
 
 
 
+
 static void peer_begin_life__members(gb_engine *e, gb_peer__peer *peer, uint64_t generation)
 {
     gb_transfer_forget(e, peer);
@@ -31551,7 +32311,6 @@ static void peer_begin_life__members(gb_engine *e, gb_peer__peer *peer, uint64_t
     peer->is_passed_over = false;
     peer->is_diallable = false;
     peer->answered_at = 0;
-    peer->is_address_listed = false;
     peer->is_link_lost = false;
     peer->is_behind_nat = false;
     peer->is_forget_requested = false;
@@ -31642,9 +32401,10 @@ gb_err peer_renew(gb_engine *e, gb_peer__peer *peer, uint64_t generation)
         peer->dialling->dial.expected_generation = generation;
     }
     know_forget_slot(e, peer->slot);
+    const gb_peer__peer before = *peer;
     peer_begin_life__members(e, peer, generation);
-    e->rings.is_ring_dirty = true;
-    recount_accusations(e, peer);
+    gb_ring_member_changed(e, &before, peer);
+    gb_count_early_accusations(e, peer);
 
     e->retention.departed_check_at =
         earlier(e->retention.departed_check_at, e->now + ENGINE_RETRACT_PAUSE);
@@ -31696,7 +32456,7 @@ gb_peer__peer *peer_learn(gb_engine *e, gb_slice name, uint64_t generation, uint
     if (!peer->awaits_refutation) {
         know_rebind(e, peer_participant(e, peer));
     }
-    recount_accusations(e, peer);
+    gb_count_early_accusations(e, peer);
     return peer;
 }
 
@@ -32753,6 +33513,8 @@ void probe_result(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 
 
 
+
+
 static void on_own_record__records(gb_engine *e, gb_peer__peer *peer, const gb_record *after)
 {
     if (!peer->is_announced) {
@@ -32775,6 +33537,7 @@ static void report_record_after_restart__records(gb_engine *e, gb_peer__peer *pe
 static void on_node_record__records(gb_engine *e, gb_peer__peer *peer, const gb_record *before,
                            const gb_record *after)
 {
+    peer_mark_changed(e, peer);
     gb_node_record record;
     if (after == NULL || gb_node_record_decode(gb_record_value(after), &record) != GB_OK) {
         e->stats.protocol_errors += after != NULL ? 1 : 0;
@@ -32795,6 +33558,7 @@ static void on_node_record__records(gb_engine *e, gb_peer__peer *peer, const gb_
     bool concerns_rings = ((peer->record_flags ^ record.flags) &
                            (GB_NODE_RECORD_HAS_DETECTOR | GB_NODE_RECORD_TAKES_CALLS)) != 0;
     bool is_restart = peer->is_announced && !peer->has_record;
+    const gb_peer__peer former = *peer;
     peer->has_record = true;
     peer_has_returned(e, peer);
     e->join.has_met_member = true;
@@ -32805,7 +33569,7 @@ static void on_node_record__records(gb_engine *e, gb_peer__peer *peer, const gb_
     peer->holds_shared = holds_shared;
     peer->incarnation = record.incarnation;
     if (peer->is_announced && concerns_rings) {
-        e->rings.is_ring_dirty = true;
+        gb_ring_member_changed(e, &former, peer);
     }
     if (is_later) {
         peer->is_forget_requested = false;
@@ -32838,6 +33602,7 @@ static void on_nat_fact__records(gb_engine *e, gb_peer__peer *peer, const gb_rec
     bool was_behind_nat = peer->is_behind_nat;
     peer->is_behind_nat = after != NULL && !gb_record_is_tombstone(after);
     e->nat.has_seen_nat = true;
+    peer_mark_changed(e, peer);
     engine_look_at_nat(e);
     if (peer->is_announced && peer_is_live(peer) && was_behind_nat != peer->is_behind_nat) {
         peer_notify(e, peer, GB_CHANGE_UPDATED);
@@ -32857,6 +33622,7 @@ static bool reports_tags_of__records(const gb_engine *e, const gb_peer__peer *pe
 static void on_tag__records(gb_engine *e, gb_peer__peer *peer)
 {
     peer->may_have_tags = true;
+    peer_mark_changed(e, peer);
     if (!peer->has_record && !peer_is_self(e, peer)) {
         return;
     }
@@ -32967,6 +33733,7 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
     const gb_record *named = after != NULL ? after : before;
     gb_slice group = gb_record_group(named);
     gb_catalog_mark(e, peer->slot, false);
+    gb_holders_mark(e, peer->slot);
     if (gb_slice_equal(group, gb_slice_from_str("node"))) {
         if (!gb_slice_equal(gb_record_key(named), gb_slice_from_str("self"))) {
             return;
@@ -33030,6 +33797,7 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
 
 
 
+
 #define ENGINE_GIVING_WAY_PART 256u
 
 #define ENGINE_RECORD_PATIENCE (10 * ENGINE_S)
@@ -33054,6 +33822,7 @@ static void peer_remove__retention(gb_engine *e, gb_peer__peer *peer)
     e->members.departed_count -= peer_is_live(peer) ? 0 : 1;
     e->members.member_counts[peer->status] -= peer->is_announced;
     e->members.peers[peer->slot] = NULL;
+    gb_holders_mark(e, peer->slot);
 
     if (peer->slot < e->sync.goal_count) {
         e->sync.goals[peer->slot] = (gb_sync_goal){0};
@@ -33346,6 +34115,7 @@ static void return_from_absence__retention(gb_engine *e)
         gb_peer__peer *peer = e->members.peers[slot];
         if (peer != NULL && !peer_is_self(e, peer)) {
             peer->is_unconfirmed = true;
+            gb_slot_set_add(&e->members.absent, slot);
         }
     }
 
@@ -33419,9 +34189,9 @@ static gb_time_us check_all_unconfirmed__retention(gb_engine *e)
     bool is_any = false;
     gb_time_us next = e->now + ENGINE_CONFIRMATION_TIME;
     const gb_link__link *witness = find_witness__retention(e, &next);
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_peer_next_absent(e, &slot); slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
-        if (peer == NULL || !peer->is_unconfirmed) {
+        if (!peer->is_unconfirmed) {
             continue;
         }
         is_any = true;
@@ -33447,9 +34217,9 @@ gb_time_us peer_forget_departed(gb_engine *e)
 
     gb_time_us next = earlier(retract_outdated__retention(e), e->now + e->settings.departed_retention_us);
     next = earlier(next, check_all_unconfirmed__retention(e));
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_peer_next_absent(e, &slot); slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
-        if (peer == NULL || peer_is_self(e, peer)) {
+        if (peer_is_self(e, peer)) {
             continue;
         }
         if (!has_departed__retention(peer)) {
@@ -37214,13 +37984,17 @@ static void reach__route(search__route *s, uint16_t from, uint16_t to)
 static void follow_zones__route(search__route *s)
 {
     gb_engine *e = s->engine;
-    gb_zone_tree tree;
-    if (!zone_tree_search(e, e->self->slot, &tree)) {
+    gb_tree_graph graph;
+    if (!gb_origin_tree_graph(e, &graph)) {
         return;
     }
-    for (uint32_t i = 1; i < tree.count; i++) {
-        uint16_t to = tree.order[i];
-        uint16_t from = tree.places[to].parent;
+    gb_origin_tree *tree = gb_origin_tree_open(e->allocator, &graph, e->self->slot);
+    if (tree == NULL) {
+        return;
+    }
+    for (uint16_t to = gb_origin_tree_next(tree, (uint16_t)e->self->slot); to != RING_NONE;
+         to = gb_origin_tree_next(tree, to)) {
+        uint16_t from = gb_origin_tree_parent(tree, to);
         bool is_usable = from == e->self->slot ? link_takes_calls(peer_at(e, to)->link)
                                                : s->route->places[from].parent != ROUTE_NONE &&
                                                      peer_at(e, from)->status == GB_STATUS_ALIVE;
@@ -37228,7 +38002,7 @@ static void follow_zones__route(search__route *s)
             reach__route(s, from, to);
         }
     }
-    zone_tree_free(e, &tree);
+    gb_origin_tree_close(tree);
 }
 
 
@@ -38535,8 +39309,11 @@ static gb_time_us dial_wanted__dial(gb_engine *e, bool *has_all_neighbours)
 {
     *has_all_neighbours = true;
     gb_time_us next = GB_NO_TIME;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.dialled, &slot); slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
+        if (peer == NULL || !peer->is_wanted) {
+            gb_slot_set_remove(&e->rings.dialled, slot);
+        }
         if (peer == NULL) {
             continue;
         }
@@ -38616,6 +39393,480 @@ gb_time_us ring_due(gb_engine *e)
 #pragma pop_macro("ENGINE_SEED_GRACE")
 #pragma pop_macro("ENGINE_SETTLED_LINKS")
 #pragma pop_macro("ENGINE_UNWANTED_GRACE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("RANK_FORESEEN")
+#pragma push_macro("RANK_UNKNOWN")
+#pragma push_macro("STEPS_PER_ATTEMPT")
+#undef RANK_FORESEEN
+#undef RANK_UNKNOWN
+#undef STEPS_PER_ATTEMPT
+#line 1 "csrc/engine/overlay/origin_tree.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#include <string.h>
+
+
+#define RANK_UNKNOWN UINT16_MAX
+#define RANK_FORESEEN (UINT16_MAX - 1)
+
+#define STEPS_PER_ATTEMPT 32u
+
+typedef struct tree_place__origin_tree {
+    uint16_t parent;
+    uint16_t branch;
+    uint16_t limb;
+    uint16_t next;
+    bool has_child;
+} tree_place__origin_tree;
+
+
+typedef struct zone_queue__origin_tree {
+    uint16_t entry;
+    uint16_t head;
+    uint16_t tail;
+    uint16_t next_entry;
+} zone_queue__origin_tree;
+
+struct gb_origin_tree {
+    const gb_allocator *allocator;
+    gb_tree_graph graph;
+    uint16_t origin;
+    uint16_t reached_count;
+    uint32_t visit_count;
+    zone_queue__origin_tree *queues;
+    uint16_t *ranks;
+    tree_place__origin_tree places[];
+};
+
+typedef struct slot_list__origin_tree {
+    uint32_t count;
+    uint16_t slots[ZONE_DEGREE + RING_DEGREE];
+} slot_list__origin_tree;
+
+
+
+bool gb_origin_tree_graph(gb_engine *e, gb_tree_graph *out)
+{
+    if (e->rings.is_ring_dirty || !ring_update_neighbours(e)) {
+        return false;
+    }
+    *out = (gb_tree_graph){.neighbours = e->rings.neighbours,
+                           .zones = e->rings.zones,
+                           .slot_count = e->rings.neighbour_slots,
+                           .avoided = RING_NONE,
+                           .is_mesh = e->rings.is_mesh};
+    return true;
+}
+
+static bool graph_has__origin_tree(const gb_tree_graph *graph, uint32_t slot)
+{
+    const gb_zones *zones = graph->zones;
+    if (zones != NULL && (slot >= zones->slot_count || zones->members[slot].zone == RING_NONE)) {
+        return false;
+    }
+    return slot < graph->slot_count && slot != graph->avoided &&
+           graph->neighbours[slot * RING_DEGREE] != RING_NONE;
+}
+
+static zone_queue__origin_tree *queue_of__origin_tree(const gb_origin_tree *tree, uint16_t member)
+{
+    const gb_zones *zones = tree->graph.zones;
+    return &tree->queues[zones == NULL ? 0 : zones->members[member].zone];
+}
+
+
+static void list_neighbours__origin_tree(gb_origin_tree *tree, uint16_t member, slot_list__origin_tree *out)
+{
+    tree->visit_count++;
+    out->count = 0;
+    for (size_t i = 0; tree->graph.zones != NULL && i < ZONE_DEGREE; i++) {
+        out->slots[out->count++] = tree->graph.zones->members[member].neighbours[i];
+    }
+    for (size_t i = 0; i < RING_DEGREE; i++) {
+        out->slots[out->count++] = tree->graph.neighbours[member * RING_DEGREE + i];
+    }
+}
+
+
+static void list_zone_neighbours__origin_tree(gb_origin_tree *tree, uint16_t member, slot_list__origin_tree *out)
+{
+    tree->visit_count++;
+    const uint16_t *global = &tree->graph.neighbours[member * RING_DEGREE];
+    const gb_zones *zones = tree->graph.zones;
+    uint32_t count = 0;
+    if (zones == NULL) {
+        for (size_t i = 0; i < RING_DEGREE; i++) {
+            out->slots[count] = global[i];
+            count += global[i] != tree->graph.avoided;
+        }
+    } else {
+        const gb_zone_member *own = &zones->members[member];
+        memcpy(out->slots, own->neighbours, sizeof own->neighbours);
+        count = ZONE_DEGREE;
+
+        for (size_t i = ZONE_DEGREE; i < RING_DEGREE; i++) {
+            out->slots[count] = global[i];
+            count += (uint32_t)own->inner_links >> i & 1u;
+        }
+    }
+    out->count = count;
+}
+
+
+
+static bool is_reached__origin_tree(const gb_origin_tree *tree, uint16_t member)
+{
+    return tree->ranks[member] < RANK_FORESEEN;
+}
+
+static void set_place__origin_tree(gb_origin_tree *tree, const zone_queue__origin_tree *queue, uint16_t parent,
+                      uint16_t child)
+{
+    bool starts_limb = child == queue->entry || parent == queue->entry;
+    tree->places[child] =
+        (tree_place__origin_tree){.parent = parent,
+                     .branch = parent == tree->origin ? child : tree->places[parent].branch,
+                     .limb = starts_limb ? child : tree->places[parent].limb,
+                     .next = RING_NONE};
+}
+
+static void reach__origin_tree(gb_origin_tree *tree, zone_queue__origin_tree *queue, uint16_t parent, uint16_t child)
+{
+    if (queue->entry == RING_NONE) {
+        queue->entry = child;
+        queue->head = child;
+    } else {
+        tree->places[queue->tail].next = child;
+    }
+    queue->tail = child;
+    GB_PREFETCH(&tree->graph.neighbours[child * RING_DEGREE]);
+    if (tree->graph.zones != NULL) {
+        GB_PREFETCH(&tree->graph.zones->members[child]);
+    }
+    set_place__origin_tree(tree, queue, parent, child);
+    tree->places[parent].has_child = true;
+    tree->ranks[child] = tree->reached_count++;
+}
+
+
+static void step__origin_tree(gb_origin_tree *tree, zone_queue__origin_tree *queue)
+{
+    uint16_t parent = queue->head;
+    slot_list__origin_tree near;
+    list_zone_neighbours__origin_tree(tree, parent, &near);
+    for (uint32_t i = 0; i < near.count; i++) {
+        if (!is_reached__origin_tree(tree, near.slots[i])) {
+            reach__origin_tree(tree, queue, parent, near.slots[i]);
+        }
+    }
+    queue->head = tree->places[parent].next;
+}
+
+uint16_t gb_origin_tree_next(gb_origin_tree *tree, uint16_t member)
+{
+    GB_ASSERT(is_reached__origin_tree(tree, member));
+    zone_queue__origin_tree *queue = queue_of__origin_tree(tree, member);
+    while (member == queue->tail && queue->head != RING_NONE) {
+        step__origin_tree(tree, queue);
+    }
+    return member == queue->tail ? queue->next_entry : tree->places[member].next;
+}
+
+
+static uint8_t bits_of_empty_zones__origin_tree(const gb_origin_tree *tree)
+{
+    uint32_t zone_count = tree->graph.zones->zone_count;
+    if (zone_count > 8) {
+        return UINT8_MAX;
+    }
+    uint8_t bits = 0;
+    for (uint32_t zone = 0; zone < zone_count; zone++) {
+        if (tree->queues[zone].entry == RING_NONE) {
+            bits |= gb_zone_bit(zone);
+        }
+    }
+    return bits;
+}
+
+static void enter_other_zones__origin_tree(gb_origin_tree *tree)
+{
+    uint32_t empty_count = tree->graph.zones->zone_count - 1;
+    uint8_t empty_bits = bits_of_empty_zones__origin_tree(tree);
+    zone_queue__origin_tree *latest = queue_of__origin_tree(tree, tree->origin);
+    for (uint16_t from = tree->origin; empty_count > 0; from = gb_origin_tree_next(tree, from)) {
+        GB_ASSERT(from != RING_NONE);
+        if ((tree->graph.zones->members[from].near_zones & empty_bits) == 0) {
+            continue;
+        }
+        slot_list__origin_tree near;
+        list_neighbours__origin_tree(tree, from, &near);
+        for (uint32_t i = ZONE_DEGREE; i < near.count; i++) {
+            zone_queue__origin_tree *queue = queue_of__origin_tree(tree, near.slots[i]);
+            if (queue->entry == RING_NONE) {
+                reach__origin_tree(tree, queue, from, near.slots[i]);
+                latest->next_entry = queue->entry;
+                latest = queue;
+                empty_count--;
+                empty_bits = bits_of_empty_zones__origin_tree(tree);
+            }
+        }
+    }
+}
+
+static void make_star__origin_tree(gb_origin_tree *tree)
+{
+    for (uint32_t slot = 0; slot < tree->graph.slot_count; slot++) {
+        if (slot != tree->origin && graph_has__origin_tree(&tree->graph, slot)) {
+            reach__origin_tree(tree, tree->queues, tree->origin, (uint16_t)slot);
+        }
+    }
+}
+
+gb_origin_tree *gb_origin_tree_open(const gb_allocator *allocator, const gb_tree_graph *graph,
+                                    uint32_t origin)
+{
+    GB_ASSERT(graph->slot_count < RANK_FORESEEN);
+    GB_ASSERT(graph->zones == NULL || graph->avoided == RING_NONE);
+    if (!graph_has__origin_tree(graph, origin)) {
+        return NULL;
+    }
+    uint32_t zone_count = graph->zones == NULL ? 1 : graph->zones->zone_count;
+    size_t places_size = graph->slot_count * sizeof(tree_place__origin_tree);
+    size_t queues_size = zone_count * sizeof(zone_queue__origin_tree);
+    size_t ranks_size = graph->slot_count * sizeof(uint16_t);
+    gb_origin_tree *tree =
+        gb_alloc(allocator, sizeof *tree + places_size + queues_size + ranks_size);
+    if (tree == NULL) {
+        return NULL;
+    }
+    *tree = (gb_origin_tree){.allocator = allocator, .graph = *graph, .origin = (uint16_t)origin};
+    tree->queues = (zone_queue__origin_tree *)(tree->places + graph->slot_count);
+    tree->ranks = (uint16_t *)(tree->queues + zone_count);
+    memset(tree->queues, 0xff, queues_size);
+    memset(tree->ranks, 0xff, ranks_size);
+    reach__origin_tree(tree, queue_of__origin_tree(tree, tree->origin), tree->origin, tree->origin);
+    if (graph->zones != NULL) {
+        enter_other_zones__origin_tree(tree);
+    } else if (graph->is_mesh) {
+        make_star__origin_tree(tree);
+    }
+    return tree;
+}
+
+void gb_origin_tree_close(gb_origin_tree *tree)
+{
+    if (tree != NULL) {
+        gb_free(tree->allocator, tree);
+    }
+}
+
+uint32_t gb_origin_tree_visit_count(const gb_origin_tree *tree)
+{
+    return tree->visit_count;
+}
+
+
+
+
+static uint16_t earliest_of__origin_tree(const gb_origin_tree *tree, const slot_list__origin_tree *list)
+{
+    uint32_t least = UINT32_MAX;
+    for (uint32_t i = 0; i < list->count; i++) {
+        uint32_t key = (uint32_t)tree->ranks[list->slots[i]] << 16 | list->slots[i];
+        least = key < least ? key : least;
+    }
+    return (uint16_t)least;
+}
+
+
+static uint16_t first_neighbour_in__origin_tree(gb_origin_tree *tree, uint16_t member, const slot_list__origin_tree *list)
+{
+    slot_list__origin_tree near;
+    list_zone_neighbours__origin_tree(tree, member, &near);
+    for (uint32_t i = 0;; i++) {
+        GB_ASSERT(i < near.count);
+        for (uint32_t k = 0; k < list->count; k++) {
+            if (near.slots[i] == list->slots[k]) {
+                return near.slots[i];
+            }
+        }
+    }
+}
+
+static void foresee__origin_tree(gb_origin_tree *tree, uint16_t parent, uint16_t child)
+{
+    GB_ASSERT(!is_reached__origin_tree(tree, child));
+    set_place__origin_tree(tree, queue_of__origin_tree(tree, child), parent, child);
+    tree->ranks[child] = RANK_FORESEEN;
+}
+
+
+
+static bool look_back__origin_tree(gb_origin_tree *tree, uint16_t member)
+{
+    slot_list__origin_tree near;
+    list_zone_neighbours__origin_tree(tree, member, &near);
+    uint16_t parent = earliest_of__origin_tree(tree, &near);
+    if (!is_reached__origin_tree(tree, parent)) {
+        slot_list__origin_tree candidates = {.count = near.count};
+        for (uint32_t i = 0; i < near.count; i++) {
+            slot_list__origin_tree far;
+            list_zone_neighbours__origin_tree(tree, near.slots[i], &far);
+            candidates.slots[i] = earliest_of__origin_tree(tree, &far);
+        }
+        uint16_t grandparent = earliest_of__origin_tree(tree, &candidates);
+        if (!is_reached__origin_tree(tree, grandparent)) {
+            return false;
+        }
+        parent = first_neighbour_in__origin_tree(tree, grandparent, &near);
+        foresee__origin_tree(tree, grandparent, parent);
+    }
+    foresee__origin_tree(tree, parent, member);
+    return true;
+}
+
+static const tree_place__origin_tree *place_of__origin_tree(gb_origin_tree *tree, uint16_t member)
+{
+    while (tree->ranks[member] == RANK_UNKNOWN && !look_back__origin_tree(tree, member)) {
+        zone_queue__origin_tree *queue = queue_of__origin_tree(tree, member);
+        GB_ASSERT(queue->head != RING_NONE);
+        for (uint32_t i = 0; i < STEPS_PER_ATTEMPT && queue->head != RING_NONE; i++) {
+            step__origin_tree(tree, queue);
+        }
+    }
+    return &tree->places[member];
+}
+
+uint16_t gb_origin_tree_parent(gb_origin_tree *tree, uint16_t slot)
+{
+    return graph_has__origin_tree(&tree->graph, slot) ? place_of__origin_tree(tree, slot)->parent : RING_NONE;
+}
+
+
+
+static bool is_leaf__origin_tree(gb_origin_tree *tree, uint16_t member)
+{
+    if (place_of__origin_tree(tree, member)->has_child) {
+        return false;
+    }
+    slot_list__origin_tree near;
+    list_zone_neighbours__origin_tree(tree, member, &near);
+    for (uint32_t i = 0; i < near.count; i++) {
+        if (place_of__origin_tree(tree, near.slots[i])->parent == member) {
+            return false;
+        }
+    }
+    return true;
+}
+
+typedef enum backup_kind__origin_tree {
+    BACKUP_NEAR_ORIGIN__origin_tree,
+    BACKUP_OTHER_BRANCH__origin_tree,
+    BACKUP_OTHER_LIMB__origin_tree,
+} backup_kind__origin_tree;
+
+static bool is_of_kind__origin_tree(gb_origin_tree *tree, uint16_t leaf, uint16_t other, backup_kind__origin_tree kind)
+{
+    const tree_place__origin_tree *own = place_of__origin_tree(tree, leaf);
+    if (other == own->parent) {
+        return false;
+    }
+    if (kind == BACKUP_OTHER_LIMB__origin_tree) {
+        return queue_of__origin_tree(tree, other) == queue_of__origin_tree(tree, leaf) &&
+               place_of__origin_tree(tree, other)->limb != own->limb;
+    }
+    if (kind == BACKUP_NEAR_ORIGIN__origin_tree && queue_of__origin_tree(tree, other) != queue_of__origin_tree(tree, tree->origin)) {
+        return false;
+    }
+    return place_of__origin_tree(tree, other)->branch != own->branch;
+}
+
+
+
+static uint16_t find_backup__origin_tree(gb_origin_tree *tree, uint16_t leaf, backup_kind__origin_tree kind)
+{
+    slot_list__origin_tree near;
+    list_neighbours__origin_tree(tree, leaf, &near);
+    for (uint32_t i = 0; i < near.count; i++) {
+        if (is_of_kind__origin_tree(tree, leaf, near.slots[i], kind)) {
+            return near.slots[i];
+        }
+    }
+    return RING_NONE;
+}
+
+static uint16_t choose_backup__origin_tree(gb_origin_tree *tree, uint16_t leaf, backup_kind__origin_tree preferred)
+{
+    uint16_t backup = find_backup__origin_tree(tree, leaf, preferred);
+    return backup != RING_NONE ? backup : find_backup__origin_tree(tree, leaf, BACKUP_OTHER_BRANCH__origin_tree);
+}
+
+
+static uint16_t find_leaf__origin_tree(gb_origin_tree *tree, uint16_t limb, backup_kind__origin_tree kind)
+{
+    zone_queue__origin_tree *queue = queue_of__origin_tree(tree, limb);
+    for (uint16_t member = queue->entry; member != RING_NONE; member = tree->places[member].next) {
+        if (member == queue->head) {
+            step__origin_tree(tree, queue);
+        }
+        const tree_place__origin_tree *place = &tree->places[member];
+        if (!place->has_child && place->limb == limb &&
+            find_backup__origin_tree(tree, member, kind) != RING_NONE) {
+            return member;
+        }
+    }
+    return RING_NONE;
+}
+
+
+
+
+static uint16_t find_guard__origin_tree(gb_origin_tree *tree, uint16_t limb)
+{
+    uint16_t guard = find_leaf__origin_tree(tree, limb, BACKUP_NEAR_ORIGIN__origin_tree);
+    return guard != RING_NONE ? guard : find_leaf__origin_tree(tree, limb, BACKUP_OTHER_BRANCH__origin_tree);
+}
+
+bool gb_origin_tree_is_backup(gb_origin_tree *tree, uint16_t sender, uint16_t member)
+{
+    GB_ASSERT(graph_has__origin_tree(&tree->graph, member) && tree->graph.avoided == RING_NONE);
+    uint16_t usual = choose_backup__origin_tree(tree, member, BACKUP_OTHER_LIMB__origin_tree);
+    if (usual == RING_NONE) {
+        return is_leaf__origin_tree(tree, member);
+    }
+
+
+    uint16_t as_guard = choose_backup__origin_tree(tree, member, BACKUP_NEAR_ORIGIN__origin_tree);
+    if (as_guard != RING_NONE && (as_guard == sender) == (usual == sender)) {
+        return usual == sender && is_leaf__origin_tree(tree, member);
+    }
+    if (!is_leaf__origin_tree(tree, member)) {
+        return false;
+    }
+    uint16_t guard = find_guard__origin_tree(tree, place_of__origin_tree(tree, member)->limb);
+    return guard == RING_NONE || sender == (guard == member ? as_guard : usual);
+}
+#pragma pop_macro("RANK_FORESEEN")
+#pragma pop_macro("RANK_UNKNOWN")
+#pragma pop_macro("STEPS_PER_ATTEMPT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_FRESH_DEATH")
@@ -38783,9 +40034,10 @@ static void revive__revive(gb_engine *e)
 {
     gb_peer__peer *found[2] = {NULL, NULL};
     uint32_t seen[2] = {0, 0};
-    for (uint32_t slot = 0; e->members.departed_count > 0 && slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; e->members.departed_count > 0 && gb_peer_next_absent(e, &slot);
+         slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
-        if (peer == NULL || peer_is_live(peer) || peer->link != NULL || peer->dialling != NULL ||
+        if (peer_is_live(peer) || peer->link != NULL || peer->dialling != NULL ||
             peer->address_count == 0) {
             continue;
         }
@@ -38864,6 +40116,186 @@ gb_time_us gb_revive_due(gb_engine *e)
 #pragma pop_macro("ENGINE_SEED_REVISIT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/engine/overlay/ring_order.c"
+
+
+
+
+
+
+
+
+#include <stdlib.h>
+#include <string.h>
+
+typedef struct order_key__ring_order {
+    uint64_t zone;
+    uint64_t place;
+    uint16_t slot;
+} order_key__ring_order;
+
+static int compare_order_keys__ring_order(const void *a, const void *b)
+{
+    const order_key__ring_order *x = a;
+    const order_key__ring_order *y = b;
+    if (x->zone != y->zone) {
+        return x->zone < y->zone ? -1 : 1;
+    }
+    if (x->place != y->place) {
+        return x->place < y->place ? -1 : 1;
+    }
+    return (int)x->slot - (int)y->slot;
+}
+
+static order_key__ring_order order_key_of__ring_order(const gb_engine *e, uint32_t ring, uint16_t slot)
+{
+    return (order_key__ring_order){ring < GB_RING_COUNT ? 0 : e->rings.order->zones[slot],
+                       place_of_hash(gb_map_at(e->map, slot)->name_hash, ring % GB_RING_COUNT),
+                       slot};
+}
+
+static uint32_t ordered_ring_count__ring_order(const gb_engine *e)
+{
+    return GB_RING_COUNT + (e->rings.has_seen_zone ? ZONE_RING_COUNT : 0);
+}
+
+static bool order_fits__ring_order(const gb_engine *e)
+{
+    const gb_ring_order *order = e->rings.order;
+    return order != NULL && order->slot_count == e->members.peer_count &&
+           (order->zones != NULL) == e->rings.has_seen_zone;
+}
+
+static bool order_start_over__ring_order(gb_engine *e)
+{
+    uint32_t slots = e->members.peer_count;
+    size_t zone_slots = e->rings.has_seen_zone ? slots : 0;
+    gb_free(e->allocator, e->rings.order);
+    gb_ring_order *order = e->rings.order =
+        gb_alloc(e->allocator, sizeof *order + zone_slots * (sizeof(uint64_t) + sizeof(bool)) +
+                                   sizeof(uint16_t) * slots * ordered_ring_count__ring_order(e));
+    if (order == NULL) {
+        return false;
+    }
+    *order = (gb_ring_order){.slot_count = slots};
+    uint64_t *zones = (uint64_t *)(order + 1);
+    uint16_t *rest = (uint16_t *)(zones + zone_slots);
+    for (uint32_t ring = 0; ring < ordered_ring_count__ring_order(e); ring++, rest += slots) {
+        order->rings[ring] = rest;
+    }
+    if (e->rings.has_seen_zone) {
+        order->zones = zones;
+        order->follows_zones = (bool *)rest;
+    }
+    for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
+        gb_slot_set_add(&e->rings.unordered, slot);
+    }
+    return true;
+}
+
+
+static uint32_t reorder_ring__ring_order(const gb_engine *e, uint32_t ring, order_key__ring_order *keys, uint32_t key_count)
+{
+    uint16_t *slots = e->rings.order->rings[ring];
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < e->rings.order->count; i++) {
+        if (!gb_slot_set_has(&e->rings.unordered, slots[i])) {
+            slots[kept++] = slots[i];
+        }
+    }
+    for (uint32_t i = 0; i < key_count; i++) {
+        keys[i] = order_key_of__ring_order(e, ring, keys[i].slot);
+    }
+    qsort(keys, key_count, sizeof *keys, compare_order_keys__ring_order);
+    for (uint32_t left = key_count, end = kept; left > 0; left--) {
+        uint32_t low = 0;
+        for (uint32_t high = end; low < high;) {
+            uint32_t middle = low + (high - low) / 2;
+            order_key__ring_order other = order_key_of__ring_order(e, ring, slots[middle]);
+            if (compare_order_keys__ring_order(&other, &keys[left - 1]) < 0) {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        memmove(&slots[low + left], &slots[low], (end - low) * sizeof *slots);
+        slots[low + left - 1] = keys[left - 1].slot;
+        end = low;
+    }
+    return kept + key_count;
+}
+
+const gb_ring_order *gb_ring_order_update(gb_engine *e)
+{
+    if (!order_fits__ring_order(e) && !order_start_over__ring_order(e)) {
+        return NULL;
+    }
+    gb_ring_order *order = e->rings.order;
+    gb_slot_set_add(&e->rings.unordered, e->self->slot);
+    uint32_t count = 0;
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.unordered, &slot); slot++) {
+        count++;
+    }
+    order_key__ring_order *keys = gb_alloc_array(e->allocator, count, sizeof *keys);
+    if (keys == NULL) {
+        return NULL;
+    }
+    uint32_t key_count = 0;
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.unordered, &slot); slot++) {
+        const gb_peer__peer *peer = peer_at(e, slot);
+        if (peer == NULL || !ring_has(e, peer)) {
+            continue;
+        }
+        keys[key_count++].slot = (uint16_t)slot;
+        if (order->zones != NULL) {
+            order->zones[slot] = gb_zone_of(peer_participant(e, peer));
+            order->follows_zones[slot] = gb_follows_zones(peer_participant(e, peer));
+        }
+    }
+    for (uint32_t ring = 0; ring < ordered_ring_count__ring_order(e); ring++) {
+        count = reorder_ring__ring_order(e, ring, keys, key_count);
+    }
+    order->count = count;
+    gb_slot_set_clear(&e->rings.unordered);
+    gb_free(e->allocator, keys);
+    return order;
+}
+
+void gb_ring_order_check(const gb_engine *e)
+{
+    if (!order_fits__ring_order(e)) {
+        return;
+    }
+    const gb_ring_order *order = e->rings.order;
+    uint32_t unchanged_count = 0;
+    for (uint32_t slot = 0; slot < order->slot_count; slot++) {
+        const gb_peer__peer *peer = peer_at(e, slot);
+        if (peer == NULL || !ring_has(e, peer) || gb_slot_set_has(&e->rings.unordered, slot)) {
+            continue;
+        }
+        unchanged_count++;
+        const gb_participant *p = peer_participant(e, peer);
+        if (order->zones != NULL && !p->is_self) {
+            GB_ASSERT(order->follows_zones[slot] == gb_follows_zones(p));
+            GB_ASSERT(!order->follows_zones[slot] || order->zones[slot] == gb_zone_of(p));
+        }
+    }
+    for (uint32_t ring = 0; ring < ordered_ring_count__ring_order(e); ring++) {
+        order_key__ring_order before = {0};
+        uint32_t count = 0;
+        for (uint32_t i = 0; i < order->count; i++) {
+            if (!gb_slot_set_has(&e->rings.unordered, order->rings[ring][i])) {
+                order_key__ring_order key = order_key_of__ring_order(e, ring, order->rings[ring][i]);
+                GB_ASSERT(count == 0 || compare_order_keys__ring_order(&before, &key) < 0);
+                before = key;
+                count++;
+            }
+        }
+        GB_ASSERT(count == unchanged_count);
+    }
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("ENGINE_TRUNK_RINGS")
 #undef ENGINE_TRUNK_RINGS
 #line 1 "csrc/engine/overlay/rings.c"
@@ -38883,20 +40315,15 @@ gb_time_us gb_revive_due(gb_engine *e)
 
 
 
-#include <stdlib.h>
+
 #include <string.h>
 
 
 #define ENGINE_TRUNK_RINGS 2u
 
-static uint64_t place_of_hash__rings(uint64_t name_hash, uint32_t ring)
-{
-    return gb_hash_mix(name_hash ^ (UINT64_C(0x9e3779b97f4a7c15) * (ring + 1)));
-}
-
 uint64_t gb_ring_place(gb_slice name, uint32_t ring)
 {
-    return place_of_hash__rings(gb_fnv1a(GB_FNV1A_BASIS, name), ring);
+    return place_of_hash(gb_fnv1a(GB_FNV1A_BASIS, name), ring);
 }
 
 
@@ -39018,18 +40445,6 @@ uint32_t gb_ring_neighbours(const gb_slice *names, uint32_t count, gb_slice targ
 
 
 
-typedef struct ring_entry__rings {
-    uint64_t place;
-    uint16_t slot;
-} ring_entry__rings;
-
-static int compare_entries__rings(const void *a, const void *b)
-{
-    const ring_entry__rings *x = a;
-    const ring_entry__rings *y = b;
-    return x->place != y->place ? (x->place < y->place ? -1 : 1) : (int)x->slot - (int)y->slot;
-}
-
 bool ring_update_neighbours(gb_engine *e)
 {
     if (e->rings.are_neighbours_valid && !e->rings.is_ring_dirty) {
@@ -39040,29 +40455,20 @@ bool ring_update_neighbours(gb_engine *e)
     e->rings.are_neighbours_valid = false;
     uint16_t *table = gb_alloc_array(e->allocator, slots, RING_DEGREE * sizeof *table);
     e->rings.neighbours = table;
-    ring_entry__rings *entries = gb_alloc_array(e->allocator, slots, sizeof *entries);
-    if (table == NULL || entries == NULL) {
-        gb_free(e->allocator, entries);
+    const gb_ring_order *order = gb_ring_order_update(e);
+    if (table == NULL || order == NULL) {
         return false;
     }
     memset(table, 0xff, slots * RING_DEGREE * sizeof *table);
-    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
-        uint32_t count = 0;
-        for (uint32_t slot = 0; slot < slots; slot++) {
-            const gb_peer__peer *peer = e->members.peers[slot];
-            if (peer != NULL && ring_has(e, peer)) {
-                uint64_t place = place_of_hash__rings(peer_participant(e, peer)->name_hash, ring);
-                entries[count++] = (ring_entry__rings){place, (uint16_t)slot};
-            }
-        }
-        qsort(entries, count, sizeof *entries, compare_entries__rings);
-        for (uint32_t i = 0; i < count; i++) {
-            uint16_t *row = &table[entries[i].slot * RING_DEGREE + (size_t)2 * ring];
-            row[0] = entries[(i + 1) % count].slot;
-            row[1] = entries[(i + count - 1) % count].slot;
+    for (size_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        uint16_t before = order->rings[ring][order->count - 1];
+        for (uint32_t i = 0; i < order->count; i++) {
+            uint16_t slot = order->rings[ring][i];
+            table[before * RING_DEGREE + 2 * ring] = slot;
+            table[slot * RING_DEGREE + 2 * ring + 1] = before;
+            before = slot;
         }
     }
-    gb_free(e->allocator, entries);
     e->rings.neighbour_slots = slots;
     e->rings.are_neighbours_valid = true;
     return true;
@@ -39098,7 +40504,7 @@ static void want_mesh__rings(gb_engine *e)
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
         if (is_other_live__rings(e, peer)) {
-            peer->is_wanted = true;
+            ring_want(e, peer);
             peer->is_successor = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
         }
     }
@@ -39112,21 +40518,21 @@ static bool is_between__rings(uint64_t place, uint64_t from, uint64_t to)
 
 static void want_ring__rings(gb_engine *e, uint32_t ring, bool judges_only)
 {
-    uint64_t own_place = place_of_hash__rings(e->self->name_hash, ring);
+    uint64_t own_place = place_of_hash(e->self->name_hash, ring);
     ring_search__rings search;
     search_begin__rings(&search, own_place, engine_name(e));
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
         if (is_other_live__rings(e, peer) && (!judges_only || peer_has_detector__rings(peer))) {
             const gb_participant *p = peer_participant(e, peer);
-            search_offer__rings(&search, slot, place_of_hash__rings(p->name_hash, ring), gb_participant_name(p));
+            search_offer__rings(&search, slot, place_of_hash(p->name_hash, ring), gb_participant_name(p));
         }
     }
     search_end__rings(&search);
     if (search.after != UINT32_MAX) {
-        e->members.peers[search.after]->is_wanted = true;
+        ring_want(e, e->members.peers[search.after]);
         e->members.peers[search.after]->is_successor = true;
-        e->members.peers[search.before]->is_wanted = true;
+        ring_want(e, e->members.peers[search.before]);
     }
     if (!judges_only) {
         if (search.after != UINT32_MAX) {
@@ -39144,12 +40550,12 @@ static void want_ring__rings(gb_engine *e, uint32_t ring, bool judges_only)
         if (!is_other_live__rings(e, peer) || peer_has_detector__rings(peer)) {
             continue;
         }
-        uint64_t place = place_of_hash__rings(peer_participant(e, peer)->name_hash, ring);
+        uint64_t place = place_of_hash(peer_participant(e, peer)->name_hash, ring);
         bool is_mine = search.after == UINT32_MAX ||
                        is_between__rings(place, own_place, search.after_place) ||
                        is_between__rings(place, search.before_place, own_place);
         if (is_mine) {
-            peer->is_wanted = true;
+            ring_want(e, peer);
             peer->is_successor = true;
         }
     }
@@ -39167,7 +40573,7 @@ static void want_judged_by_all__rings(gb_engine *e)
         }
         bool is_judge = peer_has_detector__rings(peer);
         if (judge_count + (is_judge ? 0 : 1) <= e->settings.full_mesh_max) {
-            peer->is_wanted = true;
+            ring_want(e, peer);
             peer->is_successor =
                 !is_judge || gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
         }
@@ -39177,11 +40583,11 @@ static void want_judged_by_all__rings(gb_engine *e)
 
 static void choose_one_dialler__rings(gb_engine *e)
 {
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.dialled, &slot); slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
         for (uint32_t ring = 0; peer != NULL && peer->is_successor && ring < GB_RING_COUNT;
              ring++) {
-            uint64_t place = place_of_hash__rings(peer_participant(e, peer)->name_hash, ring);
+            uint64_t place = place_of_hash(peer_participant(e, peer)->name_hash, ring);
             if (place == e->rings.ring_before[ring]) {
                 peer->is_successor = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
             }
@@ -39247,8 +40653,8 @@ static bool is_next_to_us__rings(const gb_engine *e, const gb_peer__peer *peer)
 {
     uint64_t name_hash = peer_participant(e, peer)->name_hash;
     for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
-        uint64_t own = place_of_hash__rings(e->self->name_hash, ring);
-        uint64_t place = place_of_hash__rings(name_hash, ring);
+        uint64_t own = place_of_hash(e->self->name_hash, ring);
+        uint64_t place = place_of_hash(name_hash, ring);
         bool is_far = place != own && place != e->rings.ring_after[ring] &&
                       place != e->rings.ring_before[ring] &&
                       !is_between__rings(place, own, e->rings.ring_after[ring]) &&
@@ -39291,8 +40697,41 @@ void ring_left(gb_engine *e, const gb_peer__peer *peer)
     e->rings.blind_count -= peer_has_detector__rings(peer) ? 0 : 1;
 }
 
+
+static bool is_among_detectors__rings(const gb_engine *e)
+{
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.dialled, &slot); slot++) {
+        const gb_peer__peer *peer = e->members.peers[slot];
+        if (peer != NULL && peer->is_wanted && !peer_has_detector__rings(peer)) {
+            return false;
+        }
+    }
+    return e->rings.alive_count - e->rings.blind_count > ring_mesh_kept_max(e) + 1;
+}
+
+void gb_ring_member_changed(gb_engine *e, const gb_peer__peer *before, const gb_peer__peer *peer)
+{
+    if (e->rings.is_ring_dirty || e->rings.is_mesh || e->is_leaving || e->is_stopped ||
+        peer->is_wanted || peer->link != NULL || is_next_to_us__rings(e, peer) ||
+        gb_zones_have_neighbour(e, peer) || !is_among_detectors__rings(e)) {
+        e->rings.is_ring_dirty = true;
+        return;
+    }
+    if (is_other_live__rings(e, before)) {
+        e->rings.alive_count--;
+        e->rings.blind_count -= peer_has_detector__rings(before) ? 0 : 1;
+    }
+    if (is_other_live__rings(e, peer)) {
+        e->rings.alive_count++;
+        e->rings.blind_count += peer_has_detector__rings(peer) ? 0 : 1;
+    }
+    ring_note_change(e);
+    engine_look_at_nat(e);
+}
+
 void ring_check(const gb_engine *e)
 {
+    gb_ring_order_check(e);
     if (e->rings.is_ring_dirty || e->is_leaving || e->is_stopped) {
         return;
     }
@@ -39751,156 +41190,6 @@ gb_time_us join_due(gb_engine *e)
 #pragma pop_macro("ENGINE_SWEEP_PAUSE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("DEGREE")
-#undef DEGREE
-#line 1 "csrc/engine/overlay/zone_tree.c"
-
-
-
-
-
-
-
-
-
-
-
-
-
-#define DEGREE (ZONE_DEGREE + RING_DEGREE)
-
-
-static uint16_t neighbour_of__zone_tree(const gb_engine *e, uint16_t slot, size_t i)
-{
-    return i < ZONE_DEGREE ? e->rings.zones->members[slot].neighbours[i]
-                           : e->rings.neighbours[slot * RING_DEGREE + i - ZONE_DEGREE];
-}
-
-static bool share_zone__zone_tree(const gb_engine *e, uint16_t a, uint16_t b)
-{
-    return e->rings.zones->members[a].zone == e->rings.zones->members[b].zone;
-}
-
-static void attach__zone_tree(gb_zone_tree *tree, uint16_t from, uint16_t to, bool starts_limb)
-{
-    gb_zone_place *parent = &tree->places[from];
-    tree->places[to] = (gb_zone_place){.parent = from,
-                                       .branch = parent->parent == from ? to : parent->branch,
-                                       .limb = starts_limb ? to : parent->limb,
-                                       .backup = RING_NONE};
-    parent->is_relay = true;
-    tree->order[tree->count++] = to;
-}
-
-
-static void fill_zone__zone_tree(const gb_engine *e, gb_zone_tree *tree)
-{
-    uint16_t entry = tree->order[tree->count - 1];
-    for (uint32_t next = tree->count - 1; next < tree->count; next++) {
-        uint16_t from = tree->order[next];
-        for (size_t i = 0; i < DEGREE; i++) {
-            uint16_t to = neighbour_of__zone_tree(e, from, i);
-            if (tree->places[to].parent == RING_NONE && share_zone__zone_tree(e, from, to)) {
-                attach__zone_tree(tree, from, to, from == entry);
-            }
-        }
-    }
-}
-
-bool zone_tree_search(gb_engine *e, uint32_t origin, gb_zone_tree *out)
-{
-    *out = (gb_zone_tree){0};
-    const gb_zones *zones = e->rings.zones;
-    if (e->rings.is_ring_dirty || origin >= zones->slot_count ||
-        zones->members[origin].zone == RING_NONE || !ring_update_neighbours(e)) {
-        return false;
-    }
-    uint32_t slots = e->members.peer_count;
-    out->places = gb_alloc_array(e->allocator, slots, sizeof *out->places);
-    out->order = gb_alloc_array(e->allocator, slots, sizeof *out->order);
-    if (out->places == NULL || out->order == NULL) {
-        zone_tree_free(e, out);
-        return false;
-    }
-    for (uint32_t slot = 0; slot < slots; slot++) {
-        out->places[slot] = (gb_zone_place){.parent = RING_NONE};
-    }
-    out->places[origin].parent = (uint16_t)origin;
-    attach__zone_tree(out, (uint16_t)origin, (uint16_t)origin, true);
-    fill_zone__zone_tree(e, out);
-    for (uint32_t next = 0; next < out->count; next++) {
-        uint16_t from = out->order[next];
-        for (size_t i = ZONE_DEGREE; i < DEGREE; i++) {
-            uint16_t to = neighbour_of__zone_tree(e, from, i);
-            if (out->places[to].parent == RING_NONE) {
-                attach__zone_tree(out, from, to, true);
-                fill_zone__zone_tree(e, out);
-            }
-        }
-    }
-    return true;
-}
-
-typedef enum backup_kind__zone_tree {
-    BACKUP_NEAR_ORIGIN__zone_tree,
-    BACKUP_OTHER_BRANCH__zone_tree,
-    BACKUP_OTHER_LIMB__zone_tree,
-} backup_kind__zone_tree;
-
-
-static uint16_t find_backup__zone_tree(const gb_engine *e, const gb_zone_tree *tree, uint16_t leaf,
-                            backup_kind__zone_tree kind)
-{
-    const gb_zone_place *own = &tree->places[leaf];
-    for (size_t i = 0; i < DEGREE; i++) {
-        uint16_t other = neighbour_of__zone_tree(e, leaf, i);
-        bool fits = kind == BACKUP_OTHER_LIMB__zone_tree
-                        ? share_zone__zone_tree(e, leaf, other) && tree->places[other].limb != own->limb
-                        : tree->places[other].branch != own->branch &&
-                              (kind == BACKUP_OTHER_BRANCH__zone_tree || share_zone__zone_tree(e, other, tree->order[0]));
-        if (fits && other != own->parent) {
-            return other;
-        }
-    }
-    return RING_NONE;
-}
-
-
-
-static void assign_backups__zone_tree(const gb_engine *e, gb_zone_tree *tree, backup_kind__zone_tree kind,
-                           bool in_guarded_limbs)
-{
-    for (uint32_t i = 0; i < tree->count; i++) {
-        gb_zone_place *place = &tree->places[tree->order[i]];
-        gb_zone_place *limb = &tree->places[place->limb];
-        if (!place->is_relay && place->backup == RING_NONE &&
-            limb->is_guarded == in_guarded_limbs) {
-            place->backup = find_backup__zone_tree(e, tree, tree->order[i], kind);
-            limb->is_guarded = limb->is_guarded || place->backup != RING_NONE;
-        }
-    }
-}
-
-
-
-
-void zone_tree_choose_backups(const gb_engine *e, gb_zone_tree *tree)
-{
-    assign_backups__zone_tree(e, tree, BACKUP_NEAR_ORIGIN__zone_tree, false);
-    assign_backups__zone_tree(e, tree, BACKUP_OTHER_BRANCH__zone_tree, false);
-    assign_backups__zone_tree(e, tree, BACKUP_OTHER_LIMB__zone_tree, true);
-    assign_backups__zone_tree(e, tree, BACKUP_OTHER_BRANCH__zone_tree, true);
-}
-
-void zone_tree_free(const gb_engine *e, gb_zone_tree *tree)
-{
-    gb_free(e->allocator, tree->places);
-    gb_free(e->allocator, tree->order);
-    *tree = (gb_zone_tree){0};
-}
-#pragma pop_macro("DEGREE")
-#pragma GCC diagnostic pop
-#pragma GCC diagnostic push
 #pragma push_macro("NO_ZONE")
 #pragma push_macro("ZONE_TAG")
 #undef NO_ZONE
@@ -39922,17 +41211,11 @@ void zone_tree_free(const gb_engine *e, gb_zone_tree *tree)
 
 
 
-#include <stdlib.h>
+
 #include <string.h>
 
 #define ZONE_TAG "zone"
 #define NO_ZONE 0u
-
-typedef struct zone_entry__zones {
-    uint64_t zone;
-    uint64_t place;
-    uint16_t slot;
-} zone_entry__zones;
 
 void zones_note_tag(gb_engine *e, const gb_peer__peer *peer, gb_slice key)
 {
@@ -39954,7 +41237,7 @@ static gb_slice membership_value__zones(const gb_participant *p, const char *gro
 }
 
 
-static uint64_t zone_of__zones(const gb_participant *p)
+uint64_t gb_zone_of(const gb_participant *p)
 {
     gb_slice name = membership_value__zones(p, GB_GROUP_TAGS, ZONE_TAG);
     return name.len == 0 ? NO_ZONE : gb_fnv1a(GB_FNV1A_BASIS, name);
@@ -39962,91 +41245,73 @@ static uint64_t zone_of__zones(const gb_participant *p)
 
 bool gb_zones_differ(const gb_engine *e, const gb_peer__peer *peer)
 {
-    return e->rings.has_seen_zone && zone_of__zones(peer_participant(e, peer)) != zone_of__zones(e->self);
+    return e->rings.has_seen_zone && gb_zone_of(peer_participant(e, peer)) != gb_zone_of(e->self);
 }
 
-static bool follows_zones__zones(const gb_participant *p)
+bool gb_follows_zones(const gb_participant *p)
 {
     gb_node_record record;
     return gb_node_record_decode(membership_value__zones(p, "node", "self"), &record) == GB_OK &&
            (record.flags & GB_NODE_RECORD_FOLLOWS_ZONES) != 0;
 }
 
-
-static const gb_participant *member_at__zones(const gb_engine *e, uint32_t slot)
+bool gb_zones_have_neighbour(const gb_engine *e, const gb_peer__peer *peer)
 {
-    const gb_peer__peer *peer = peer_at(e, slot);
-    return peer != NULL && ring_has(e, peer) ? peer_participant(e, peer) : NULL;
+    for (size_t i = 0; e->rings.zones != NULL && i < ZONE_DEGREE; i++) {
+        if (e->rings.zones->members[e->self->slot].neighbours[i] == peer->slot) {
+            return true;
+        }
+    }
+    return false;
 }
 
 
-static bool members_use_zones__zones(const gb_engine *e)
+static bool members_use_zones__zones(const gb_ring_order *order)
 {
     uint64_t first = NO_ZONE;
     bool has_second = false;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_participant *p = member_at__zones(e, slot);
-        if (p == NULL) {
-            continue;
-        }
-        if (!follows_zones__zones(p)) {
+    for (uint32_t i = 0; i < order->count; i++) {
+        uint16_t slot = order->rings[0][i];
+        if (!order->follows_zones[slot]) {
             return false;
         }
-        uint64_t zone = zone_of__zones(p);
+        uint64_t zone = order->zones[slot];
         first = first == NO_ZONE ? zone : first;
         has_second = has_second || (zone != NO_ZONE && zone != first);
     }
     return has_second;
 }
 
-static int compare_entries__zones(const void *a, const void *b)
+
+static bool link_ring__zones(const gb_ring_order *order, gb_zones *zones, uint32_t ring)
 {
-    const zone_entry__zones *x = a;
-    const zone_entry__zones *y = b;
-    if (x->zone != y->zone) {
-        return x->zone < y->zone ? -1 : 1;
-    }
-    if (x->place != y->place) {
-        return x->place < y->place ? -1 : 1;
-    }
-    return (int)x->slot - (int)y->slot;
-}
-
-
-
-static bool link_ring__zones(const gb_engine *e, gb_zones *zones, zone_entry__zones *entries, uint32_t ring)
-{
-    uint32_t count = 0;
-    for (uint32_t slot = 0; slot < zones->slot_count; slot++) {
-        const gb_participant *p = member_at__zones(e, slot);
-        if (p != NULL) {
-            entries[count++] = (zone_entry__zones){zone_of__zones(p), gb_ring_place(gb_participant_name(p), ring),
-                                            (uint16_t)slot};
-        }
-    }
-    qsort(entries, count, sizeof *entries, compare_entries__zones);
-    bool has_pair = false;
+    const uint16_t *slots = order->rings[GB_RING_COUNT + ring];
+    uint32_t count = order->count;
+    zones->zone_count = 0;
     for (uint32_t i = 0, first = 0; i < count; i++) {
-        bool is_last = i + 1 == count || entries[i + 1].zone != entries[i].zone;
-        uint16_t slot = entries[i].slot;
-        uint16_t successor = entries[is_last ? first : i + 1].slot;
-        zones->members[slot].zone = (uint16_t)first;
+        uint16_t slot = slots[i];
+        bool is_last = i + 1 == count || order->zones[slots[i + 1]] != order->zones[slot];
+        uint16_t successor = slots[is_last ? first : i + 1];
+        zones->members[slot].zone = (uint16_t)zones->zone_count;
         zones->members[slot].neighbours[(size_t)2 * ring] = successor;
         zones->members[successor].neighbours[(size_t)2 * ring + 1] = slot;
-        has_pair = has_pair || !is_last;
+        zones->zone_count += is_last ? 1 : 0;
         first = is_last ? i + 1 : first;
     }
-    return has_pair;
+    return zones->zone_count < count;
 }
 
 
 static gb_zones *make_zones__zones(gb_engine *e)
 {
+    const gb_ring_order *order = gb_ring_order_update(e);
+    if (order != NULL && !members_use_zones__zones(order)) {
+        return NULL;
+    }
     uint32_t slots = e->members.peer_count;
     size_t size = sizeof(gb_zones) + slots * sizeof(gb_zone_member);
     gb_zones *zones = gb_alloc(e->allocator, size);
-    zone_entry__zones *entries = gb_alloc_array(e->allocator, slots, sizeof *entries);
-    bool is_useful = zones != NULL && entries != NULL;
+    bool is_useful = zones != NULL && order != NULL && ring_update_neighbours(e);
     if (is_useful) {
         memset(zones, 0xff, size);
         zones->slot_count = slots;
@@ -40054,14 +41319,31 @@ static gb_zones *make_zones__zones(gb_engine *e)
         ring_note_change(e);
     }
     for (uint32_t ring = 0; is_useful && ring < ZONE_RING_COUNT; ring++) {
-        is_useful = link_ring__zones(e, zones, entries, ring);
+        is_useful = link_ring__zones(order, zones, ring);
     }
-    gb_free(e->allocator, entries);
     if (!is_useful) {
         gb_free(e->allocator, zones);
         return NULL;
     }
+    gb_zones_note_neighbours(zones, e->rings.neighbours);
     return zones;
+}
+
+void gb_zones_note_neighbours(gb_zones *zones, const uint16_t *neighbours)
+{
+    _Static_assert(RING_DEGREE <= 8, "inner_links has a bit for each neighbour");
+    for (uint32_t slot = 0; slot < zones->slot_count; slot++) {
+        gb_zone_member *member = &zones->members[slot];
+        member->near_zones = 0;
+        member->inner_links = 0;
+        for (size_t i = 0; member->zone != RING_NONE && i < RING_DEGREE; i++) {
+            uint16_t other = neighbours[slot * RING_DEGREE + i];
+            GB_ASSERT(other < zones->slot_count);
+            uint16_t zone = zones->members[other].zone;
+            member->near_zones |= gb_zone_bit(zone);
+            member->inner_links |= (uint8_t)(zone == member->zone ? 1u << i : 0);
+        }
+    }
 }
 
 void zones_want_neighbours(gb_engine *e)
@@ -40075,7 +41357,7 @@ void zones_want_neighbours(gb_engine *e)
             continue;
         }
         zones->added[i] = peer->slot;
-        peer->is_wanted = true;
+        ring_want(e, peer);
         peer->is_successor = gb_slice_compare(engine_name(e), peer_name(e, peer)) < 0;
     }
 }
@@ -40100,7 +41382,7 @@ void zones_work(gb_engine *e)
     }
     bool had_zones = e->rings.zones != NULL;
     drop_zones__zones(e);
-    e->rings.zones = members_use_zones__zones(e) ? make_zones__zones(e) : NULL;
+    e->rings.zones = make_zones__zones(e);
     if (e->rings.zones != NULL) {
         zones_want_neighbours(e);
     }
@@ -40373,6 +41655,7 @@ void admit_all(gb_engine *e)
 
 
 
+
 static void on_gap__apply(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
 {
     e->stats.gaps++;
@@ -40459,6 +41742,9 @@ static void after_apply__apply(gb_engine *e, gb_link__link *link, gb_peer__peer 
         }
     }
     push_changed(e, p, lane, result->version_before, link);
+    if (lane == GB_LANE_SYSTEM && !peer_is_live(peer)) {
+        gb_holders_mark(e, p->slot);
+    }
     if (lane != GB_LANE_USER && e->now < e->catalog.former_until) {
         gb_catalog_mark(e, p->slot, false);
     }
@@ -42199,11 +43485,13 @@ void handover_work(gb_engine *e)
 #pragma push_macro("PATIENT_TIME")
 #pragma push_macro("PAUSE_FACTOR")
 #pragma push_macro("WASTE_MAX")
+#pragma push_macro("ZONE_SEARCH_MEMBERS_MAX")
 #undef LARGE_VALUE_US_PER_BYTE
 #undef NEAR_PATIENCE
 #undef PATIENT_TIME
 #undef PAUSE_FACTOR
 #undef WASTE_MAX
+#undef ZONE_SEARCH_MEMBERS_MAX
 #line 1 "csrc/engine/replication/inflow.c"
 
 
@@ -42229,6 +43517,9 @@ void handover_work(gb_engine *e)
 #define PATIENT_TIME (10 * ENGINE_S)
 
 #define LARGE_VALUE_US_PER_BYTE 16u
+
+
+#define ZONE_SEARCH_MEMBERS_MAX 256u
 
 static bool is_any_link_ahead__inflow(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
 {
@@ -42316,25 +43607,39 @@ bool gb_inflow_awaits_tree(const gb_engine *e, const gb_link__link *link, const 
     return plan != PLAN_FIXED && plan != PLAN_NONE && gb_zones_differ(e, link->peer);
 }
 
+static bool is_in_own_zone__inflow(const gb_engine *e, const gb_peer__peer *peer)
+{
+    return peer != NULL && !peer_is_self(e, peer) && peer->has_record && peer_is_live(peer) &&
+           !gb_zones_differ(e, peer);
+}
+
+static bool may_share_zone__inflow(const gb_engine *e)
+{
+    if (e->members.peer_count > ZONE_SEARCH_MEMBERS_MAX) {
+        return true;
+    }
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        if (is_in_own_zone__inflow(e, e->members.peers[slot])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool gb_inflow_awaits_own_zone(const gb_engine *e)
 {
     if (e->sync.is_synced || e->now >= e->inflows.own_zone_until) {
         return false;
     }
-    bool has_member = false;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer == NULL || peer_is_self(e, peer) || !peer->has_record || !peer_is_live(peer) ||
-            gb_zones_differ(e, peer)) {
-            continue;
-        }
-        const gb_link__link *link = peer->link;
-        if (link != NULL && (link->exchange.was_exchanged || link->versions.is_agreed)) {
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        if ((link->exchange.was_exchanged || link->versions.is_agreed) &&
+            is_in_own_zone__inflow(e, link->peer) && link->peer->link == link) {
             return false;
         }
-        has_member = true;
     }
-    return has_member || !e->join.is_joined;
+    return !e->join.is_joined || may_share_zone__inflow(e);
 }
 
 void gb_inflow_note_waste(gb_engine *e, size_t size)
@@ -42393,6 +43698,7 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
 #pragma pop_macro("PATIENT_TIME")
 #pragma pop_macro("PAUSE_FACTOR")
 #pragma pop_macro("WASTE_MAX")
+#pragma pop_macro("ZONE_SEARCH_MEMBERS_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ACCUSATION_PAUSE_MAX")
@@ -43719,9 +45025,13 @@ void push_own(gb_engine *e, gb_lane lane)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ANNOUNCE_TIME")
+#pragma push_macro("LARGE_CLUSTER_SIZE")
 #pragma push_macro("MEMBERS_MIN")
+#pragma push_macro("SEARCHES_PER_EVENT_MAX")
 #undef ANNOUNCE_TIME
+#undef LARGE_CLUSTER_SIZE
 #undef MEMBERS_MIN
+#undef SEARCHES_PER_EVENT_MAX
 #line 1 "csrc/engine/replication/ring_tree.c"
 
 
@@ -43752,100 +45062,65 @@ void push_own(gb_engine *e, gb_lane lane)
 
 #define MEMBERS_MIN 5u
 
-
-typedef struct tree_place__ring_tree {
-    uint16_t parent;
-    uint16_t branch;
-    uint16_t queued;
-    bool is_relay;
-} tree_place__ring_tree;
-
-static const uint16_t *neighbours_of__ring_tree(const gb_engine *e, uint16_t slot)
-{
-    return &e->rings.neighbours[slot * RING_DEGREE];
-}
-
-
-
-static void search__ring_tree(const gb_engine *e, uint16_t origin, uint16_t avoided, tree_place__ring_tree *places)
-{
-    uint32_t slots = e->rings.neighbour_slots;
-    for (uint32_t slot = 0; slot < slots; slot++) {
-        bool is_child = e->rings.is_mesh && neighbours_of__ring_tree(e, (uint16_t)slot)[0] != RING_NONE;
-        places[slot] =
-            (tree_place__ring_tree){.parent = is_child ? origin : RING_NONE, .branch = (uint16_t)slot};
-    }
-    places[origin].parent = origin;
-    places[origin].is_relay = true;
-    places[0].queued = origin;
-    for (uint32_t next = 0, count = 1; next < count; next++) {
-        uint16_t from = places[next].queued;
-        for (size_t i = 0; i < RING_DEGREE; i++) {
-            uint16_t to = neighbours_of__ring_tree(e, from)[i];
-            if (places[to].parent == RING_NONE && to != avoided) {
-                places[to].parent = from;
-                places[to].branch = from == origin ? to : places[from].branch;
-                places[from].is_relay = true;
-                places[count++].queued = to;
-            }
-        }
-    }
-}
-
-
-
-static bool is_backup_of__ring_tree(const gb_engine *e, const tree_place__ring_tree *places, uint16_t leaf)
-{
-    for (size_t i = 0; i < RING_DEGREE; i++) {
-        uint16_t other = neighbours_of__ring_tree(e, leaf)[i];
-        if (other != places[leaf].parent && places[other].branch != places[leaf].branch) {
-            return other == e->self->slot;
-        }
-    }
-    return true;
-}
-
-static bool is_on_table__ring_tree(const gb_engine *e, uint32_t slot)
-{
-    return slot < e->rings.neighbour_slots && neighbours_of__ring_tree(e, (uint16_t)slot)[0] != RING_NONE;
-}
-
-static bool needs_plan__ring_tree(const gb_link__link *link, uint32_t slot)
-{
-    return link_is_member(link) && know_plan_of(link, slot) == PLAN_NONE && link->peer->is_wanted;
-}
-
-
-
-static tree_place__ring_tree *compute_tree__ring_tree(gb_engine *e, uint32_t origin, uint16_t avoided)
-{
-    if (e->rings.is_ring_dirty || !ring_update_neighbours(e) || !is_on_table__ring_tree(e, origin)) {
-        return NULL;
-    }
-    tree_place__ring_tree *places = gb_alloc_array(e->allocator, e->rings.neighbour_slots, sizeof *places);
-    if (places != NULL) {
-        search__ring_tree(e, (uint16_t)origin, avoided, places);
-    }
-    return places;
-}
-
 uint16_t gb_ring_next_hop(gb_engine *e, uint16_t goal, uint16_t avoided)
 {
-    tree_place__ring_tree *places = compute_tree__ring_tree(e, goal, avoided);
-    uint16_t next = places == NULL ? RING_NONE : places[e->self->slot].parent;
-    gb_free(e->allocator, places);
+    gb_tree_graph graph;
+    if (!gb_origin_tree_graph(e, &graph)) {
+        return RING_NONE;
+    }
+    graph.zones = NULL;
+    graph.avoided = avoided;
+    gb_origin_tree *tree = gb_origin_tree_open(e->allocator, &graph, goal);
+    uint16_t next = tree == NULL ? RING_NONE : gb_origin_tree_parent(tree, (uint16_t)e->self->slot);
+    gb_origin_tree_close(tree);
     return next;
 }
 
-static gb_plan lazy_plan__ring_tree(const gb_link__link *link, bool is_backup)
+static gb_origin_tree *open_tree__ring_tree(gb_engine *e, uint32_t origin)
 {
-    return is_backup || (link->features & GB_FEATURE_QUIET_LINKS) == 0 ? PLAN_PLAIN : PLAN_QUIET;
+    gb_tree_graph graph;
+    return gb_origin_tree_graph(e, &graph) ? gb_origin_tree_open(e->allocator, &graph, origin)
+                                           : NULL;
+}
+
+static void plan_link__ring_tree(gb_engine *e, gb_origin_tree *tree, gb_link__link *link, uint32_t origin)
+{
+    uint16_t self = (uint16_t)e->self->slot;
+    uint16_t peer = link->peer->slot;
+    uint16_t peer_parent = gb_origin_tree_parent(tree, peer);
+    if (peer_parent == RING_NONE) {
+        return;
+    }
+    if (peer_parent == self || gb_origin_tree_parent(tree, self) == peer) {
+        know_plan(e, link, origin, false, e->rings.zones != NULL ? PLAN_FIXED : PLAN_PLAIN);
+        return;
+    }
+    bool is_quiet = (link->features & GB_FEATURE_QUIET_LINKS) != 0 &&
+                    !gb_origin_tree_is_backup(tree, self, peer);
+    know_plan(e, link, origin, true, is_quiet ? PLAN_QUIET : PLAN_PLAIN);
 }
 
 
-static void plan_with_zones__ring_tree(gb_engine *e, uint32_t slot)
+
+#define LARGE_CLUSTER_SIZE 1024u
+#define SEARCHES_PER_EVENT_MAX 64u
+
+static bool admit_search__ring_tree(gb_engine *e, uint32_t slot)
 {
-    gb_zone_tree tree = {0};
+    if (e->members.peer_count <= LARGE_CLUSTER_SIZE || slot == e->self->slot) {
+        return true;
+    }
+    if (e->tree.searched_at != e->now) {
+        e->tree.searched_at = e->now;
+        e->tree.search_count = 0;
+    }
+    return e->tree.search_count++ < SEARCHES_PER_EVENT_MAX;
+}
+
+void ring_tree_plan(gb_engine *e, uint32_t slot)
+{
+    bool has_zones = e->rings.zones != NULL;
+    gb_origin_tree *tree = NULL;
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
@@ -43853,58 +45128,24 @@ static void plan_with_zones__ring_tree(gb_engine *e, uint32_t slot)
             continue;
         }
         if (!link->peer->is_wanted) {
-            know_plan(e, link, slot, true, PLAN_PLAIN);
-            continue;
-        }
-        if (tree.places == NULL) {
-            if (!zone_tree_search(e, slot, &tree)) {
-                return;
+            if (has_zones) {
+                know_plan(e, link, slot, true, PLAN_PLAIN);
             }
-            zone_tree_choose_backups(e, &tree);
-        }
-        const gb_zone_place *peer = &tree.places[link->peer->slot];
-        uint32_t self = e->self->slot;
-        if (peer->parent == self || tree.places[self].parent == link->peer->slot) {
-            know_plan(e, link, slot, false, PLAN_FIXED);
-        } else {
-            bool is_backup = !peer->is_relay && (peer->backup == self || peer->backup == RING_NONE);
-            know_plan(e, link, slot, true, lazy_plan__ring_tree(link, is_backup));
-        }
-    }
-    zone_tree_free(e, &tree);
-}
-
-void ring_tree_plan(gb_engine *e, uint32_t slot)
-{
-    if (e->rings.zones != NULL) {
-        plan_with_zones__ring_tree(e, slot);
-        return;
-    }
-    uint32_t self = e->self->slot;
-    tree_place__ring_tree *places = NULL;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link__link *link = link_of(node);
-        if (!needs_plan__ring_tree(link, slot)) {
             continue;
         }
-        if (slot == self) {
+        if (!has_zones && slot == e->self->slot) {
             know_plan(e, link, slot, false, PLAN_PLAIN);
             continue;
         }
-        places = places != NULL ? places : compute_tree__ring_tree(e, slot, RING_NONE);
-        if (places == NULL) {
+        if (tree == NULL && admit_search__ring_tree(e, slot)) {
+            tree = open_tree__ring_tree(e, slot);
+        }
+        if (tree == NULL) {
             return;
         }
-        uint16_t peer = link->peer->slot;
-        if (!is_on_table__ring_tree(e, peer)) {
-            continue;
-        }
-        bool is_eager = places[peer].parent == self || places[self].parent == peer;
-        bool is_backup = !places[peer].is_relay && is_backup_of__ring_tree(e, places, peer);
-        know_plan(e, link, slot, !is_eager, is_eager ? PLAN_PLAIN : lazy_plan__ring_tree(link, is_backup));
+        plan_link__ring_tree(e, tree, link, slot);
     }
-    gb_free(e->allocator, places);
+    gb_origin_tree_close(tree);
 }
 
 void ring_tree_note_fault(gb_engine *e)
@@ -43922,18 +45163,32 @@ void ring_tree_end_repairs(const gb_engine *e, gb_link__link *link)
 }
 
 
-static bool members_agree_on_trees__ring_tree(const gb_engine *e)
+static bool is_treeless__ring_tree(const gb_engine *e, const gb_peer__peer *peer)
+{
+    return peer != NULL && !peer_is_self(e, peer) &&
+           (peer->record_flags & GB_NODE_RECORD_TAKES_CALLS) == 0;
+}
+
+void gb_ring_tree_check(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        GB_ASSERT(!is_treeless__ring_tree(e, peer_at(e, slot)) || gb_slot_set_has(&e->tree.treeless, slot));
+    }
+}
+
+
+static bool members_agree_on_trees__ring_tree(gb_engine *e)
 {
 
     uint32_t count = e->rings.alive_count + 1;
     if (count > e->settings.full_mesh_max && count <= ring_mesh_kept_max(e)) {
         return false;
     }
-
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && ring_has(e, peer) && !peer_is_self(e, peer) &&
-            (peer->record_flags & GB_NODE_RECORD_TAKES_CALLS) == 0) {
+    for (uint32_t slot = 0; gb_slot_set_next(&e->tree.treeless, &slot); slot++) {
+        const gb_peer__peer *peer = peer_at(e, slot);
+        if (!is_treeless__ring_tree(e, peer)) {
+            gb_slot_set_remove(&e->tree.treeless, slot);
+        } else if (ring_has(e, peer)) {
             return false;
         }
     }
@@ -43942,7 +45197,7 @@ static bool members_agree_on_trees__ring_tree(const gb_engine *e)
 
 static bool lacks_a_neighbour__ring_tree(const gb_engine *e)
 {
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.dialled, &slot); slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
         if (peer != NULL && peer->is_wanted && peer->link == NULL) {
             return true;
@@ -44005,7 +45260,9 @@ void ring_tree_work(gb_engine *e)
     }
 }
 #pragma pop_macro("ANNOUNCE_TIME")
+#pragma pop_macro("LARGE_CLUSTER_SIZE")
 #pragma pop_macro("MEMBERS_MIN")
+#pragma pop_macro("SEARCHES_PER_EVENT_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("PAPER_COUNT_MAX")
@@ -48678,6 +49935,7 @@ static void link_detach_peer__lifecycle(gb_engine *e, gb_link__link *link, uint8
     link->peer = NULL;
     if (peer->link == link) {
         peer->link = sibling;
+        peer_mark_changed(e, peer);
     }
     if (sibling != NULL) {
 
@@ -48702,6 +49960,7 @@ static void link_detach_peer__lifecycle(gb_engine *e, gb_link__link *link, uint8
 
         peer->dial_at = e->now;
         peer->is_dial_delayed = true;
+        gb_slot_set_add(&e->rings.dialled, peer->slot);
         peer->dial_failures = 0;
     } else {
         ring_dial_failed(e, peer);
@@ -48815,6 +50074,7 @@ void link_pong(gb_engine *e, gb_link__link *link, uint32_t request_id)
     if (link->duplicate_ping != 0 && request_id == link->duplicate_ping) {
         link->duplicate_ping = 0;
         link->peer->link = link;
+        peer_mark_changed(e, link->peer);
         engine_look_at_nat(e);
         ENGINE_EACH_LINK(e, other)
         {
@@ -48883,6 +50143,7 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     }
     if (old == NULL) {
         peer->link = link;
+        peer_mark_changed(e, peer);
         stalls_link_opened(e, peer);
         if (e->has_detector) {
             gb_event event = event_make(e, GB_EVENT_LINK_OPENED);
@@ -49145,7 +50406,7 @@ static void visit_random__rounds(gb_engine *e)
 
 static bool is_calm__rounds(const gb_engine *e)
 {
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+    for (uint32_t slot = 0; gb_slot_set_next(&e->rings.dialled, &slot); slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
         if (peer != NULL && peer->is_wanted &&
             (peer->accuser_count > 0 || (peer->link == NULL && peer->dial_failures > 0))) {
@@ -49621,6 +50882,207 @@ void gb_adoption_close(gb_adoption *adoption)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("OUTAGE_MEMBERS_MIN")
+#pragma push_macro("OUTAGE_ONSET")
+#pragma push_macro("OUTAGE_SHARE")
+#pragma push_macro("ZONE_MASK")
+#undef OUTAGE_MEMBERS_MIN
+#undef OUTAGE_ONSET
+#undef OUTAGE_SHARE
+#undef ZONE_MASK
+#line 1 "csrc/engine/shared/candidates.c"
+
+
+
+
+
+
+
+
+
+
+
+
+#define ZONE_MASK ((UINT64_C(1) << GB_ZONE_HASH_BITS) - 1)
+
+
+#define OUTAGE_SHARE 4u
+#define OUTAGE_MEMBERS_MIN 3u
+#define OUTAGE_ONSET (10 * ENGINE_S)
+
+const gb_participant *gb_candidate_at(const gb_engine *e, const gb_shared_table *table,
+                                      uint32_t slot)
+{
+    const gb_peer__peer *peer = peer_at(e, slot);
+    bool is_candidate =
+        peer != NULL && slot != e->self->slot && peer_is_live(peer) && table->rules->can_hold(peer);
+    return is_candidate ? peer_participant(e, peer) : NULL;
+}
+
+uint64_t gb_candidate_zone(const gb_engine *e, const gb_participant *p)
+{
+    const gb_record *tag = p->is_self || peer_at(e, p->slot)->may_have_tags
+                               ? gb_map_get(p, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS),
+                                            gb_slice_from_str("zone"))
+                               : NULL;
+    if (tag == NULL || tag->value_size == 0) {
+        return 0;
+    }
+    return (gb_fnv1a(GB_FNV1A_BASIS, gb_record_value(tag)) | 1) & ZONE_MASK;
+}
+
+static gb_candidate read_slot__candidates(const gb_engine *e, const gb_shared_table *table, uint32_t slot)
+{
+    const gb_participant *p = slot == e->self->slot ? e->self : gb_candidate_at(e, table, slot);
+    if (p == NULL) {
+        return (gb_candidate){0};
+    }
+    return (gb_candidate){
+        .name_hash = p->name_hash, .zone = gb_candidate_zone(e, p) & ZONE_MASK, .is_present = 1};
+}
+
+static bool is_same__candidates(gb_candidate a, gb_candidate b)
+{
+    return a.is_present == b.is_present && a.name_hash == b.name_hash && a.zone == b.zone;
+}
+
+static void count_candidate__candidates(gb_candidates *c, gb_candidate candidate, int sign)
+{
+    c->count += candidate.is_present ? (uint32_t)sign : 0;
+    uint64_t zone = candidate.zone;
+    if (zone == 0) {
+        return;
+    }
+    c->zoned_count += (uint32_t)sign;
+    c->has_zones = false;
+    for (uint32_t bit = 0; bit < GB_ZONE_HASH_BITS; bit++) {
+        uint16_t count = (uint16_t)(c->zone_bit_counts[bit] + sign * (int)(zone >> bit & 1));
+        c->zone_bit_counts[bit] = count;
+        c->has_zones = c->has_zones || (count != 0 && count != c->zoned_count);
+    }
+}
+
+
+static bool follow_slot__candidates(const gb_engine *e, gb_shared_table *table, uint32_t slot)
+{
+    gb_candidates *c = &table->candidates;
+    GB_ASSERT(slot < c->slot_count);
+    table->step_count++;
+    const gb_peer__peer *peer = peer_at(e, slot);
+    if (peer != NULL && !peer_is_live(peer)) {
+        gb_slot_set_add(&c->departed, slot);
+        c->recent_deaths_max += peer->status == GB_STATUS_DEAD ? 1 : 0;
+    }
+    const gb_candidate candidate = read_slot__candidates(e, table, slot);
+    if (is_same__candidates(candidate, c->by_slot[slot])) {
+        return false;
+    }
+    count_candidate__candidates(c, c->by_slot[slot], -1);
+    count_candidate__candidates(c, candidate, 1);
+    c->by_slot[slot] = candidate;
+    return true;
+}
+
+static gb_err reserve__candidates(gb_engine *e, gb_shared_table *table)
+{
+    gb_candidates *c = &table->candidates;
+    uint32_t count = e->members.peer_count;
+    if (count <= c->slot_count) {
+        return GB_OK;
+    }
+    gb_candidate *by_slot = gb_realloc_array(e->allocator, c->by_slot, count, sizeof *by_slot);
+    if (by_slot == NULL) {
+        return GB_ENOMEM;
+    }
+    memset(by_slot + c->slot_count, 0, (count - c->slot_count) * sizeof *by_slot);
+    for (uint32_t slot = c->slot_count; slot < gb_map_slot_end(e->map); slot++) {
+        gb_slot_set_add(&c->marked, slot);
+    }
+    c->by_slot = by_slot;
+    c->slot_count = count;
+    e->shared.member_marks[table->rules->lane] = &c->marked;
+    return GB_OK;
+}
+
+gb_err gb_candidates_follow(gb_engine *e, gb_shared_table *table, gb_candidates_change *out)
+{
+    gb_candidates *c = &table->candidates;
+    if (reserve__candidates(e, table) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    bool had_zones = c->has_zones;
+    bool has_self_changed =
+        follow_slot__candidates(e, table, e->self->slot) || c->own_generation != e->self->generation;
+    c->own_generation = e->self->generation;
+    *out = GB_CANDIDATES_SAME;
+    for (uint32_t slot = 0; gb_slot_set_next(&c->marked, &slot); slot++) {
+        if (follow_slot__candidates(e, table, slot)) {
+            gb_slot_set_add(&c->changed, slot);
+            *out = GB_CANDIDATES_SOME;
+        }
+    }
+    gb_slot_set_clear(&c->marked);
+    if (has_self_changed || had_zones != c->has_zones) {
+        gb_slot_set_clear(&c->changed);
+        *out = GB_CANDIDATES_ALL;
+    }
+    return GB_OK;
+}
+
+void gb_candidates_deinit(gb_engine *e, gb_shared_table *table)
+{
+    e->shared.member_marks[table->rules->lane] = NULL;
+    gb_free(e->allocator, table->candidates.by_slot);
+}
+
+static bool is_outage__candidates(const gb_engine *e, uint32_t recent_deaths)
+{
+    uint32_t failed = e->members.member_counts[GB_STATUS_SUSPECT] + recent_deaths;
+    return failed >= OUTAGE_MEMBERS_MIN &&
+           failed * OUTAGE_SHARE >= failed + e->members.member_counts[GB_STATUS_ALIVE];
+}
+
+bool gb_candidates_detect_outage(const gb_engine *e, gb_candidates *candidates)
+{
+    if (!is_outage__candidates(e, candidates->recent_deaths_max)) {
+        return false;
+    }
+    uint32_t deaths = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = peer_at(e, slot);
+        bool is_dead = peer != NULL && peer->status == GB_STATUS_DEAD;
+        deaths += is_dead && e->now - peer->departed_at < OUTAGE_ONSET ? 1 : 0;
+    }
+    candidates->recent_deaths_max = deaths;
+    return is_outage__candidates(e, deaths);
+}
+
+bool gb_candidates_check(const gb_engine *e, const gb_shared_table *table)
+{
+    const gb_candidates *c = &table->candidates;
+    if (c->by_slot == NULL || gb_candidates_has_any(&c->marked) ||
+        c->own_generation != e->self->generation) {
+        return false;
+    }
+    uint32_t count = 0;
+    uint64_t first_zone = 0;
+    bool has_zones = false;
+    for (uint32_t slot = 0; slot < c->slot_count; slot++) {
+        const gb_candidate candidate = read_slot__candidates(e, table, slot);
+        GB_ASSERT(is_same__candidates(candidate, c->by_slot[slot]));
+        count += candidate.is_present ? 1 : 0;
+        first_zone = first_zone != 0 ? first_zone : candidate.zone;
+        has_zones = has_zones || (candidate.zone != 0 && candidate.zone != first_zone);
+    }
+    GB_ASSERT(count == c->count && has_zones == c->has_zones);
+    return true;
+}
+#pragma pop_macro("OUTAGE_MEMBERS_MIN")
+#pragma pop_macro("OUTAGE_ONSET")
+#pragma pop_macro("OUTAGE_SHARE")
+#pragma pop_macro("ZONE_MASK")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("FLAG_RETRY")
 #pragma push_macro("RESTORED_FLAG")
 #undef FLAG_RETRY
@@ -49724,6 +51186,7 @@ void gb_cluster_config_close(gb_engine *e)
 {
     if (e->config != NULL) {
         gb_founding_release_file(e);
+        gb_holders_deinit(e, &e->config->table);
         gb_shared_deinit(&e->config->table);
         gb_free(e->allocator, e->config);
         e->config = NULL;
@@ -50459,6 +51922,90 @@ void gb_engine_read_settings(const gb_engine *e, gb_engine_settings *out)
 #pragma pop_macro("LINK_TIMEOUT_HEARTBEATS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/engine/shared/copies.c"
+
+
+
+
+
+
+static uint16_t *slots_of__copies(gb_shared_entry *entry)
+{
+    return entry->copy_count > GB_SHARED_COPIES_INLINE ? entry->copies.many : entry->copies.few;
+}
+
+static uint32_t position_of__copies(const gb_shared_entry *entry, uint32_t slot)
+{
+    const uint16_t *slots = gb_copies_of(entry);
+    uint32_t at = 0;
+    while (at < entry->copy_count && slots[at] != slot) {
+        at++;
+    }
+    return at;
+}
+
+bool gb_copies_has(const gb_shared_entry *entry, uint32_t slot)
+{
+    return position_of__copies(entry, slot) < entry->copy_count;
+}
+
+
+static bool make_room__copies(gb_shared_entry *entry, const gb_allocator *allocator)
+{
+    size_t count = entry->copy_count;
+    if (count < GB_SHARED_COPIES_INLINE || (count & (count - 1)) != 0) {
+        return true;
+    }
+    uint16_t *many =
+        count < GB_SHARED_COPIES_NOTED ? gb_alloc(allocator, 2 * count * sizeof *many) : NULL;
+    if (many == NULL) {
+        return false;
+    }
+    memcpy(many, slots_of__copies(entry), count * sizeof *many);
+    if (count > GB_SHARED_COPIES_INLINE) {
+        gb_free(allocator, entry->copies.many);
+    }
+    entry->copies.many = many;
+    return true;
+}
+
+void gb_copies_add(gb_shared_entry *entry, const gb_allocator *allocator, uint32_t slot)
+{
+    if (gb_copies_has(entry, slot)) {
+        return;
+    }
+    if (!make_room__copies(entry, allocator)) {
+        entry->has_more_copies = true;
+        return;
+    }
+    entry->copy_count++;
+    slots_of__copies(entry)[entry->copy_count - 1] = (uint16_t)slot;
+}
+
+void gb_copies_remove(gb_shared_entry *entry, const gb_allocator *allocator, uint32_t slot)
+{
+    uint32_t at = position_of__copies(entry, slot);
+    if (at == entry->copy_count) {
+        return;
+    }
+    uint16_t *slots = slots_of__copies(entry);
+    slots[at] = slots[--entry->copy_count];
+    if (entry->copy_count == GB_SHARED_COPIES_INLINE) {
+        memcpy(entry->copies.few, slots, sizeof entry->copies.few);
+        gb_free(allocator, slots);
+    }
+}
+
+void gb_copies_clear(gb_shared_entry *entry, const gb_allocator *allocator)
+{
+    if (entry->copy_count > GB_SHARED_COPIES_INLINE) {
+        gb_free(allocator, entry->copies.many);
+    }
+    entry->copy_count = 0;
+    entry->has_more_copies = false;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("DROP_PAUSE")
 #pragma push_macro("REPUBLISHES_FLAG")
 #pragma push_macro("RETURNED_FLAG")
@@ -50568,7 +52115,7 @@ static const gb_record *next_copy__departed(const gb_engine *e, const gb_record 
 }
 
 
-static bool republish_dropped__departed(gb_engine *e)
+static bool republish_dropped__departed(gb_engine *e, uint32_t *budget)
 {
     uint64_t until = earlier(dropped_until__departed(e, e->self), gb_map_version(e->self, GB_LANE_SYSTEM));
     const gb_record *next = next_copy__departed(e, gb_map_first(e->self, GB_LANE_SYSTEM), until);
@@ -50577,14 +52124,14 @@ static bool republish_dropped__departed(gb_engine *e)
                                  gb_slice_make(NULL, 0), RETURNED_TTL_MS) != GB_OK) {
         return false;
     }
-    while (next != NULL) {
+    for (; next != NULL && *budget > 0; --*budget) {
         const gb_shared_entry *entry = entry_carried_by__departed(e, next);
         next = next_copy__departed(e, next->newer, until);
         if (entry != NULL && gb_holders_publish(e, &gb_values_of(e)->table, entry) != GB_OK) {
             return false;
         }
     }
-    return true;
+    return next == NULL;
 }
 
 
@@ -50595,33 +52142,74 @@ static bool lacks_holders__departed(const gb_engine *e, gb_shared_entry *entry)
            !gb_id_set_has(&v->history.obsolete, gb_write_view(gb_shared_record(entry)).id);
 }
 
-static bool drop_copies__departed(gb_engine *e, const gb_peer__peer *peer)
+typedef enum drop_result__departed {
+    DROP_DONE__departed,
+    DROP_PARTIAL__departed,
+    DROP_BLOCKED__departed,
+} drop_result__departed;
+
+
+static drop_result__departed drop_copies__departed(gb_engine *e, const gb_peer__peer *peer, uint32_t *budget)
 {
     gb_participant *p = peer_participant(e, peer);
     uint64_t version = gb_map_version(p, GB_LANE_SYSTEM);
     bool may_return = peer->status == GB_STATUS_DEAD;
     if (may_return &&
         (version > UINT32_MAX || !gb_values_has_flag(p, GB_GROUP_SHARED, REPUBLISHES_FLAG))) {
-        return true;
+        return DROP_DONE__departed;
     }
     const gb_record *returned = gb_map_get(p, GB_LANE_SYSTEM, gb_slice_from_str(GB_GROUP_SHARED),
                                            gb_slice_from_str(RETURNED_FLAG));
     if (may_return && returned != NULL && gb_record_is_visible(returned, e->now)) {
-        return false;
+        return DROP_BLOCKED__departed;
     }
-    bool has_any = false;
-    for (const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM); r != NULL; r = r->newer) {
+    uint64_t until = 0;
+    const gb_record *r = gb_map_first(p, GB_LANE_SYSTEM);
+    for (uint32_t count = 0; r != NULL && count < GB_HOLDERS_BATCH; r = r->newer) {
         gb_shared_entry *entry = entry_carried_by__departed(e, r);
         if (entry != NULL && lacks_holders__departed(e, entry)) {
-            return false;
+            return DROP_BLOCKED__departed;
         }
-        has_any = has_any || is_shared_record__departed(r);
+        if (is_shared_record__departed(r)) {
+            until = r->version;
+            count++;
+            *budget -= *budget > 0 ? 1 : 0;
+        }
     }
 
     if (may_return && dropped_until__departed(e, p) < version && put_mark__departed(e, p, (uint32_t)version) != GB_OK) {
-        return false;
+        return DROP_BLOCKED__departed;
     }
-    return !has_any || gb_map_drop_records(e->map, p, GB_LANE_SYSTEM, is_shared_record__departed);
+    if (until != 0 &&
+        !gb_map_drop_records_until(e->map, p, GB_LANE_SYSTEM, is_shared_record__departed, until)) {
+        return DROP_BLOCKED__departed;
+    }
+    return r == NULL ? DROP_DONE__departed : DROP_PARTIAL__departed;
+}
+
+
+static void drop_departed__departed(gb_engine *e, uint32_t *budget)
+{
+    gb_departed *d = &gb_values_of(e)->departed;
+    gb_slot_set *pending = &gb_values_of(e)->table.candidates.departed;
+    while (*budget > 0) {
+        uint32_t slot = d->next_slot;
+        if (!gb_slot_set_next(pending, &slot)) {
+            d->next_slot = 0;
+            return;
+        }
+        --*budget;
+        const gb_peer__peer *peer = peer_at(e, slot);
+        drop_result__departed result = DROP_DONE__departed;
+        if (peer != NULL && !peer_is_live(peer) && !peer_is_self(e, peer)) {
+            result = gb_lane_is_in_transfer(e, peer, GB_LANE_SYSTEM) ? DROP_BLOCKED__departed
+                                                                     : drop_copies__departed(e, peer, budget);
+        }
+        if (result == DROP_DONE__departed) {
+            gb_slot_set_remove(pending, slot);
+        }
+        d->next_slot = result == DROP_PARTIAL__departed ? slot : slot + 1;
+    }
 }
 
 gb_time_us gb_departed_work(gb_engine *e)
@@ -50634,16 +52222,15 @@ gb_time_us gb_departed_work(gb_engine *e)
     if (e->now < d->look_at) {
         return d->look_at;
     }
-    bool is_done = republish_dropped__departed(e);
+    uint32_t budget = GB_HOLDERS_BATCH;
+    bool is_done = republish_dropped__departed(e, &budget);
     bool may_drop = !gb_holders_is_cut_off(e) && !GB_PLANTED(GB_PLANTED_DEPARTED_COPIES_KEPT);
-    for (uint32_t slot = 0; slot < e->members.peer_count && may_drop; slot++) {
-        const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && !peer_is_live(peer) && !peer_is_self(e, peer)) {
-            is_done =
-                !gb_lane_is_in_transfer(e, peer, GB_LANE_SYSTEM) && drop_copies__departed(e, peer) && is_done;
-        }
+    if (may_drop) {
+        drop_departed__departed(e, &budget);
+        is_done = is_done && !gb_candidates_has_any(&gb_values_of(e)->table.candidates.departed);
     }
-    d->look_at = is_done ? GB_NO_TIME : e->now + DROP_PAUSE;
+    d->look_at =
+        is_done ? GB_NO_TIME : e->now + (budget == 0 ? GB_HOLDERS_BATCH_PAUSE : DROP_PAUSE);
     return d->look_at;
 }
 #pragma pop_macro("DROP_PAUSE")
@@ -51213,21 +52800,19 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
 #pragma pop_macro("SHORT_PAUSE_US_PER_ENTRY")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("FLUSH_STEPS_MAX")
 #pragma push_macro("HOLDERS_WANTED")
 #pragma push_macro("HOLDER_TURN")
 #pragma push_macro("HOLDER_TURNS_MAX")
-#pragma push_macro("OUTAGE_MEMBERS_MIN")
-#pragma push_macro("OUTAGE_ONSET")
-#pragma push_macro("OUTAGE_SHARE")
+#pragma push_macro("LOOKUP_STEPS")
 #pragma push_macro("OUTAGE_WAIT")
 #pragma push_macro("SLOW_GAP_MAX")
 #pragma push_macro("SLOW_WAIT_MAX")
+#undef FLUSH_STEPS_MAX
 #undef HOLDERS_WANTED
 #undef HOLDER_TURN
 #undef HOLDER_TURNS_MAX
-#undef OUTAGE_MEMBERS_MIN
-#undef OUTAGE_ONSET
-#undef OUTAGE_SHARE
+#undef LOOKUP_STEPS
 #undef OUTAGE_WAIT
 #undef SLOW_GAP_MAX
 #undef SLOW_WAIT_MAX
@@ -51251,45 +52836,22 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
 
 #define HOLDER_TURN ENGINE_S
 #define HOLDER_TURNS_MAX 30u
-
-
-#define OUTAGE_SHARE 4u
-#define OUTAGE_MEMBERS_MIN 3u
-#define OUTAGE_ONSET (10 * ENGINE_S)
 #define OUTAGE_WAIT (HOLDER_TURNS_MAX * HOLDER_TURN)
 
 #define SLOW_GAP_MAX (5 * ENGINE_S)
 
 #define SLOW_WAIT_MAX (600 * ENGINE_S)
 
+#define LOOKUP_STEPS 256u
+#define FLUSH_STEPS_MAX ((uint64_t)GB_HOLDERS_BATCH * LOOKUP_STEPS)
 
 
-
-static const gb_participant *candidate_at__holders(const gb_engine *e, const gb_shared_table *table,
-                                          uint32_t slot)
-{
-    const gb_peer__peer *peer = peer_at(e, slot);
-    bool is_candidate =
-        peer != NULL && slot != e->self->slot && peer_is_live(peer) && table->rules->can_hold(peer);
-    return is_candidate ? peer_participant(e, peer) : NULL;
-}
-
-
-static uint64_t zone_of__holders(const gb_engine *e, const gb_participant *p)
-{
-    const gb_record *tag = p->is_self || peer_at(e, p->slot)->may_have_tags
-                               ? gb_map_get(p, GB_LANE_MEMBERSHIP, gb_slice_from_str(GB_GROUP_TAGS),
-                                            gb_slice_from_str("zone"))
-                               : NULL;
-    return tag != NULL && tag->value_size > 0 ? gb_fnv1a(GB_FNV1A_BASIS, gb_record_value(tag)) | 1
-                                              : 0;
-}
 
 
 
 static uint64_t domain_of__holders(const gb_engine *e, const gb_shared_table *table, const gb_participant *p)
 {
-    return table->has_zones ? zone_of__holders(e, p) : (uint64_t)p->slot + 1;
+    return table->candidates.has_zones ? gb_candidate_zone(e, p) : (uint64_t)p->slot + 1;
 }
 
 
@@ -51312,48 +52874,6 @@ static void add_work__holders(gb_shared_table *table, gb_shared_entry *entry, gb
     table->changed_at = earlier(table->changed_at, at);
 }
 
-static bool is_outage_beginning__holders(const gb_engine *e)
-{
-    uint32_t failed = e->members.member_counts[GB_STATUS_SUSPECT];
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer__peer *peer = peer_at(e, slot);
-        bool is_dead = peer != NULL && peer->status == GB_STATUS_DEAD;
-        failed += is_dead && e->now - peer->departed_at < OUTAGE_ONSET ? 1 : 0;
-    }
-    return failed >= OUTAGE_MEMBERS_MIN &&
-           failed * OUTAGE_SHARE >= failed + e->members.member_counts[GB_STATUS_ALIVE];
-}
-
-
-static void follow_members__holders(const gb_engine *e, gb_shared_table *table)
-{
-    uint64_t hash = 0;
-    domain_set__holders zones = {0, 0};
-    table->is_alone = true;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_participant *p = slot == e->self->slot ? e->self : candidate_at__holders(e, table, slot);
-        if (p != NULL) {
-            uint64_t zone = zone_of__holders(e, p);
-            hash += gb_hash_mix(p->name_hash ^ gb_hash_mix(p->generation + zone));
-            add_domain__holders(&zones, zone);
-            table->is_alone = table->is_alone && p->is_self;
-        }
-    }
-    table->epoch = e->calls.epoch;
-    if (hash == table->candidates_hash) {
-        return;
-    }
-    table->candidates_hash = hash;
-    table->has_zones = zones.count == HOLDERS_WANTED;
-    if (table->rules->is_spread && e->now > table->outage_until && is_outage_beginning__holders(e)) {
-        table->outage_until = e->now + OUTAGE_WAIT;
-    }
-    gb_table_walk walk = gb_table_walk_start(&table->index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        add_work__holders(table, entry, e->now);
-    }
-}
-
 
 static uint64_t spread_of__holders(const gb_shared_table *table, const gb_shared_entry *entry)
 {
@@ -51371,11 +52891,11 @@ static bool is_before__holders(const gb_engine *e, uint64_t spread, const gb_par
     return gb_hash_mix(spread ^ p->name_hash) < gb_hash_mix(spread ^ e->self->name_hash);
 }
 
-uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table)
+uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table, uint32_t most)
 {
     uint32_t place = 0;
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_participant *p = candidate_at__holders(e, table, slot);
+    for (uint32_t slot = 0; slot < e->members.peer_count && place < most; slot++) {
+        const gb_participant *p = gb_candidate_at(e, table, slot);
         place += p != NULL && is_before__holders(e, 0, p) ? 1 : 0;
     }
     return place;
@@ -51413,34 +52933,14 @@ static bool has_copy__holders(const gb_engine *e, const gb_shared_table *table, 
     return is_copy__holders(e, table, entry, p, record_of__holders(p, table, entry));
 }
 
-static uint32_t copy_position__holders(const gb_shared_entry *entry, uint32_t slot)
-{
-    uint32_t at = 0;
-    while (at < entry->copy_count && entry->copies[at] != slot) {
-        at++;
-    }
-    return at;
-}
-
-static void add_copy__holders(gb_shared_entry *entry, uint32_t slot)
-{
-    if (entry->copy_count < GB_SHARED_COPIES_NOTED) {
-        entry->copies[entry->copy_count++] = (uint16_t)slot;
-    } else {
-        entry->has_more_copies = true;
-    }
-}
-
 void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry *entry,
                      const gb_participant *publisher, const gb_record *record)
 {
     if (publisher != NULL && publisher->slot != e->self->slot) {
-        uint32_t at = copy_position__holders(entry, publisher->slot);
-        if (at < entry->copy_count) {
-            entry->copies[at] = entry->copies[--entry->copy_count];
-        }
         if (is_copy__holders(e, table, entry, publisher, record)) {
-            add_copy__holders(entry, publisher->slot);
+            gb_copies_add(entry, table->allocator, publisher->slot);
+        } else {
+            gb_copies_remove(entry, table->allocator, publisher->slot);
         }
     }
     add_work__holders(table, entry, e->now + table->rules->delay_us);
@@ -51449,14 +52949,13 @@ void gb_holders_note(const gb_engine *e, gb_shared_table *table, gb_shared_entry
 
 static void recount__holders(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
 {
-    entry->copy_count = 0;
-    entry->has_more_copies = false;
+    gb_copies_clear(entry, table->allocator);
     for (int wants_live = 1; wants_live >= 0; wants_live--) {
         for (uint32_t slot = 0; slot < e->members.peer_count && !entry->has_more_copies; slot++) {
             const gb_participant *p = slot != e->self->slot ? gb_map_at(e->map, slot) : NULL;
-            if (p != NULL && (candidate_at__holders(e, table, slot) != NULL) == wants_live &&
+            if (p != NULL && (gb_candidate_at(e, table, slot) != NULL) == wants_live &&
                 has_copy__holders(e, table, entry, p)) {
-                add_copy__holders(entry, slot);
+                gb_copies_add(entry, table->allocator, slot);
             }
         }
     }
@@ -51475,7 +52974,7 @@ static other_holders__holders noted_holders__holders(const gb_engine *e, const g
     uint64_t own_domain = domain_of__holders(e, table, e->self);
     other_holders__holders others = {.is_own_domain_taken = own_domain == 0};
     for (uint32_t i = 0; i < entry->copy_count; i++) {
-        const gb_participant *p = candidate_at__holders(e, table, entry->copies[i]);
+        const gb_participant *p = gb_candidate_at(e, table, gb_copies_of(entry)[i]);
         uint64_t domain = p != NULL ? domain_of__holders(e, table, p) : 0;
         others.count += p != NULL ? 1 : 0;
         add_domain__holders(&others.domains, domain);
@@ -51498,7 +52997,7 @@ uint32_t gb_holders_count(const gb_engine *e, const gb_shared_table *table, gb_s
 bool gb_holders_are_enough(const gb_engine *e, const gb_shared_table *table, gb_shared_entry *entry)
 {
     uint32_t count = gb_holders_count(e, table, entry) + has_copy__holders(e, table, entry, e->self);
-    return count >= (table->is_alone ? 1 : HOLDERS_WANTED);
+    return count >= (table->candidates.count == 1 ? 1 : HOLDERS_WANTED);
 }
 
 bool gb_holders_misses_member(const gb_engine *e)
@@ -51532,40 +53031,61 @@ gb_err gb_holders_ensure_copy(gb_engine *e, const gb_shared_table *table,
     return is_published ? GB_OK : gb_holders_publish(e, table, entry);
 }
 
-bool gb_holders_has_new_link(const gb_engine *e)
+
+static bool has_new_link__holders(const gb_engine *e, uint64_t ignored_features)
 {
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link__link *link = link_of(node);
-        if (link_is_member(link) && !link->exchange.was_exchanged && !link->versions.is_agreed) {
+        if (link_is_member(link) && !link->exchange.was_exchanged && !link->versions.is_agreed &&
+            (link->features & ignored_features) == 0) {
             return true;
         }
     }
     return false;
 }
 
+bool gb_holders_has_new_link(const gb_engine *e)
+{
+    return has_new_link__holders(e, 0);
+}
 
-static uint32_t place_for__holders(const gb_engine *e, const gb_shared_table *table,
-                          const gb_shared_entry *entry, uint64_t spread, uint64_t taken_domain,
-                          uint32_t most)
+
+
+static uint32_t place_for__holders(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry,
+                          uint64_t spread, uint64_t taken_domain, uint32_t most)
 {
     uint64_t domain = domain_of__holders(e, table, e->self);
     uint32_t place = domain == 0 || domain == taken_domain ? most : 0;
-    for (uint32_t slot = 0; slot < e->members.peer_count && place < most; slot++) {
-        const gb_participant *p = candidate_at__holders(e, table, slot);
-        if (p != NULL && is_before__holders(e, spread, p) &&
-            copy_position__holders(entry, slot) == entry->copy_count) {
-            domain = domain_of__holders(e, table, p);
-            place += domain != 0 && domain != taken_domain ? 1 : 0;
+    const gb_candidates *c = &table->candidates;
+    uint64_t own_rank = spread != 0 ? gb_hash_mix(spread ^ e->self->name_hash) : UINT64_MAX;
+    uint32_t end = (uint32_t)earlier(c->slot_count, gb_map_slot_end(e->map));
+    uint32_t slot = 0;
+    for (; slot < end && place < most; slot++) {
+        const gb_candidate *candidate = &c->by_slot[slot];
+        if (!candidate->is_present || gb_hash_mix(spread ^ candidate->name_hash) > own_rank ||
+            slot == e->self->slot) {
+            continue;
         }
+        domain = c->has_zones ? candidate->zone : (uint64_t)slot + 1;
+        bool would_count = domain != 0 && domain != taken_domain && !gb_copies_has(entry, slot);
+        place += would_count && is_before__holders(e, spread, gb_map_at(e->map, slot)) ? 1 : 0;
     }
+    table->step_count += slot;
     return place;
+}
+
+static gb_time_us short_since__holders(const gb_engine *e, const gb_shared_entry *entry)
+{
+    GB_ASSERT(entry->is_short);
+    uint64_t now_ms = e->now / ENGINE_MS;
+    return (now_ms - (uint32_t)(now_ms - entry->short_since_ms)) * ENGINE_MS;
 }
 
 
 static void note_lateness__holders(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry)
 {
-    uint64_t waited = entry->short_since != GB_NO_TIME ? e->now - entry->short_since : 0;
+    uint64_t waited = entry->is_short ? e->now - short_since__holders(e, entry) : 0;
     gb_time_us until = e->now + earlier(waited, SLOW_GAP_MAX);
     if (table->rules->is_spread && waited >= HOLDER_TURN / 2 && until > table->slow_until) {
         table->slow_until = until;
@@ -51574,25 +53094,24 @@ static void note_lateness__holders(const gb_engine *e, gb_shared_table *table, c
 
 
 
-static gb_time_us turns_begin_at__holders(const gb_shared_table *table, const gb_shared_entry *entry,
-                                 const other_holders__holders *others)
+static gb_time_us turns_begin_at__holders(const gb_engine *e, const gb_shared_table *table,
+                                 const gb_shared_entry *entry, const other_holders__holders *others)
 {
-    if (others->count == 0 || table->slow_until < entry->short_since) {
-        return entry->short_since;
+    if (others->count == 0 || table->slow_until < short_since__holders(e, entry)) {
+        return short_since__holders(e, entry);
     }
-    return earlier(table->slow_until, entry->short_since + SLOW_WAIT_MAX);
+    return earlier(table->slow_until, short_since__holders(e, entry) + SLOW_WAIT_MAX);
 }
 
 
-static gb_time_us turn_at__holders(const gb_engine *e, const gb_shared_table *table,
-                          const gb_shared_entry *entry, uint64_t spread,
-                          const other_holders__holders *others)
+static gb_time_us turn_at__holders(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry,
+                          uint64_t spread, const other_holders__holders *others)
 {
     uint32_t missing = HOLDERS_WANTED - others->domains.count;
     uint32_t place =
         place_for__holders(e, table, entry, spread, others->domains.first, HOLDER_TURNS_MAX + missing - 1);
     if (GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD)) {
-        return others->count > 0 ? GB_NO_TIME : entry->short_since + (place + 1) * HOLDER_TURN;
+        return others->count > 0 ? GB_NO_TIME : short_since__holders(e, entry) + (place + 1) * HOLDER_TURN;
     }
 
 
@@ -51612,7 +53131,7 @@ static gb_time_us turn_at__holders(const gb_engine *e, const gb_shared_table *ta
     if (others->count >= HOLDERS_WANTED && (domain == 0 || domain == others->domains.first)) {
         return GB_NO_TIME;
     }
-    return turns_begin_at__holders(table, entry, others) + (place - missing + 1) * HOLDER_TURN;
+    return turns_begin_at__holders(e, table, entry, others) + (place - missing + 1) * HOLDER_TURN;
 }
 
 static gb_time_us act_on__holders(gb_engine *e, gb_shared_table *table, gb_shared_entry *entry)
@@ -51623,6 +53142,7 @@ static gb_time_us act_on__holders(gb_engine *e, gb_shared_table *table, gb_share
     other_holders__holders others = noted_holders__holders(e, table, entry, spread);
     if (entry->has_more_copies && (is_holder || others.domains.count < HOLDERS_WANTED)) {
         recount__holders(e, table, entry);
+        table->step_count += (uint64_t)gb_map_slot_end(e->map) * LOOKUP_STEPS / 8;
         others = noted_holders__holders(e, table, entry, spread);
     }
     bool has_enough = others.domains.count == HOLDERS_WANTED;
@@ -51631,7 +53151,7 @@ static gb_time_us act_on__holders(gb_engine *e, gb_shared_table *table, gb_share
         note_lateness__holders(e, table, entry);
     }
     if (is_holder || has_enough) {
-        entry->short_since = GB_NO_TIME;
+        entry->is_short = false;
         entry->has_own_copy_expired = false;
 
         if (own != NULL && has_enough &&
@@ -51645,10 +53165,13 @@ static gb_time_us act_on__holders(gb_engine *e, gb_shared_table *table, gb_share
                entry->copy_count > others.count) {
 
 
-        entry->short_since = GB_NO_TIME;
+        entry->is_short = false;
         return table->outage_until;
     } else {
-        entry->short_since = earlier(entry->short_since, e->now);
+        if (!entry->is_short) {
+            entry->is_short = true;
+            entry->short_since_ms = (uint32_t)(e->now / ENGINE_MS);
+        }
         gb_time_us at = turn_at__holders(e, table, entry, spread, &others);
         if (at > e->now) {
             return at;
@@ -51658,6 +53181,75 @@ static gb_time_us act_on__holders(gb_engine *e, gb_shared_table *table, gb_share
         err = has_room ? gb_holders_publish(e, table, entry) : GB_EKEYS;
     }
     return err == GB_OK ? GB_NO_TIME : e->now + HOLDER_TURN;
+}
+
+
+
+
+
+
+static gb_err follow_members__holders(gb_engine *e, gb_shared_table *table)
+{
+    gb_candidates_change change;
+    if (gb_candidates_follow(e, table, &change) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    if (change == GB_CANDIDATES_ALL) {
+        gb_list_splice_back(&table->changed, &table->settled);
+    }
+    if (change != GB_CANDIDATES_SAME && table->rules->is_spread && e->now > table->outage_until &&
+        gb_candidates_detect_outage(e, &table->candidates)) {
+        table->outage_until = e->now + OUTAGE_WAIT;
+    }
+
+    if (change != GB_CANDIDATES_SAME || table->epoch != e->calls.epoch) {
+        table->waiting_at = e->now;
+    }
+    table->epoch = e->calls.epoch;
+    return GB_OK;
+}
+
+static bool is_sweeping__holders(const gb_shared_table *table)
+{
+    return table->sweep_next != NULL || gb_candidates_has_any(&table->candidates.changed);
+}
+
+
+static gb_record *resume_sweep__holders(const gb_engine *e, gb_shared_table *table)
+{
+    gb_record *kept = table->sweep_next;
+    if (kept == NULL) {
+        table->sweep_slot = 0;
+        (void)gb_slot_set_next(&table->candidates.changed, &table->sweep_slot);
+        gb_slot_set_remove(&table->candidates.changed, table->sweep_slot);
+    }
+    const gb_participant *p = gb_map_at(e->map, table->sweep_slot);
+    const gb_lane_state *lane = p != NULL ? gb_map_lane(p, table->rules->lane) : NULL;
+    gb_record *next = lane != NULL ? lane->oldest : NULL;
+    if (lane != NULL && kept != NULL) {
+        bool is_in_lane =
+            gb_lane_find(lane, kept->hash, gb_record_group(kept), gb_record_key(kept)) == kept;
+        next = is_in_lane ? kept : gb_lane_after(lane, kept->version - 1);
+    }
+    table->sweep_next = NULL;
+    gb_record_release(table->allocator, kept);
+    return next;
+}
+
+
+static void sweep_lanes__holders(const gb_engine *e, gb_shared_table *table)
+{
+    for (uint32_t left = GB_HOLDERS_BATCH; left > 0 && is_sweeping__holders(table);) {
+        gb_record *record = resume_sweep__holders(e, table);
+        for (; record != NULL && left > 0; record = record->newer, left--) {
+            gb_shared_entry *entry =
+                gb_record_is_tombstone(record) ? NULL : gb_shared_find_for(table, record);
+            if (entry != NULL) {
+                add_work__holders(table, entry, e->now);
+            }
+        }
+        table->sweep_next = record != NULL ? gb_record_ref(record) : NULL;
+    }
 }
 
 
@@ -51671,35 +53263,81 @@ static void prefetch_next_copy__holders(const gb_engine *e, const gb_shared_tabl
     }
 }
 
-gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table)
-{
 
-    bool is_urgent = table->epoch != e->calls.epoch;
-    if (is_urgent) {
-        follow_members__holders(e, table);
-    }
-    if (is_urgent || e->now >= table->waiting_at) {
-        for (gb_list_node *node; (node = gb_list_first(&table->waiting)) != NULL;) {
-            gb_list_move_back(&table->changed, node);
-        }
-        table->waiting_at = GB_NO_TIME;
-        table->changed_at = e->now;
-    }
-    if (e->now < table->changed_at) {
-        return earlier(table->changed_at, table->waiting_at);
-    }
+static bool may_pause__holders(const gb_engine *e, const gb_shared_table *table)
+{
+    return table->rules->lane == GB_LANE_SYSTEM && !has_new_link__holders(e, GB_FEATURE_INVENTORY);
+}
+
+static void review_changed__holders(gb_engine *e, gb_shared_table *table)
+{
+    uint64_t step_end = table->step_count + FLUSH_STEPS_MAX;
     for (gb_list_node *node; (node = gb_list_first(&table->changed)) != NULL;) {
+        if (table->step_count >= step_end) {
+            if (may_pause__holders(e, table)) {
+                return;
+            }
+            step_end = UINT64_MAX;
+        }
+        table->step_count += LOOKUP_STEPS;
         prefetch_next_copy__holders(e, table, node);
         gb_time_us at = act_on__holders(e, table, GB_CONTAINER_OF(node, gb_shared_entry, in_work));
-        gb_list_remove(node);
+
+        gb_list_move_back(at == GB_NO_TIME ? &table->settled : &table->waiting, node);
         if (at != GB_NO_TIME) {
             gb_time_us soonest = e->now + table->rules->delay_us;
-            gb_list_push_back(&table->waiting, node);
             table->waiting_at = earlier(table->waiting_at, at > soonest ? at : soonest);
         }
     }
-    table->changed_at = GB_NO_TIME;
-    return table->waiting_at;
+}
+
+gb_time_us gb_holders_act(gb_engine *e, gb_shared_table *table)
+{
+    bool may_have_changed =
+        table->epoch != e->calls.epoch || gb_candidates_has_any(&table->candidates.marked);
+    if (may_have_changed && follow_members__holders(e, table) != GB_OK) {
+        table->changed_at = e->now + ENGINE_RETRY;
+        return table->changed_at;
+    }
+    if (e->now >= table->waiting_at) {
+        gb_list_splice_back(&table->changed, &table->waiting);
+        table->waiting_at = GB_NO_TIME;
+        table->changed_at = e->now;
+    }
+    if (e->now >= table->changed_at) {
+        sweep_lanes__holders(e, table);
+        review_changed__holders(e, table);
+        bool has_more = is_sweeping__holders(table) || !gb_list_is_empty(&table->changed);
+        table->changed_at = has_more ? e->now + GB_HOLDERS_BATCH_PAUSE : GB_NO_TIME;
+    }
+    return earlier(table->changed_at, table->waiting_at);
+}
+
+void gb_holders_deinit(gb_engine *e, gb_shared_table *table)
+{
+    gb_record_release(table->allocator, table->sweep_next);
+    gb_candidates_deinit(e, table);
+}
+
+void gb_holders_check(const gb_engine *e, const gb_shared_table *table)
+{
+    GB_ASSERT(table->changed_at != GB_NO_TIME ||
+              (!is_sweeping__holders(table) && gb_list_is_empty(&table->changed)));
+    if (!gb_candidates_check(e, table) || is_sweeping__holders(table)) {
+        return;
+    }
+    uint64_t own_domain = domain_of__holders(e, table, e->self);
+    GB_LIST_EACH(node, &table->settled)
+    {
+        const gb_shared_entry *entry = GB_CONTAINER_OF(node, gb_shared_entry, in_work);
+        const other_holders__holders others = noted_holders__holders(e, table, entry, 0);
+        bool would_add_domain = others.domains.count < HOLDERS_WANTED && own_domain != 0 &&
+                                own_domain != others.domains.first;
+        bool needs_copy = others.count < HOLDERS_WANTED || would_add_domain;
+        GB_ASSERT(!needs_copy || entry->has_more_copies ||
+                  record_of__holders(e->self, table, entry) != NULL ||
+                  GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD));
+    }
 }
 
 bool gb_holders_have_all(const gb_shared_table *table)
@@ -51726,12 +53364,11 @@ void gb_holders_hand_over(gb_engine *e, gb_shared_table *table)
         }
     }
 }
+#pragma pop_macro("FLUSH_STEPS_MAX")
 #pragma pop_macro("HOLDERS_WANTED")
 #pragma pop_macro("HOLDER_TURN")
 #pragma pop_macro("HOLDER_TURNS_MAX")
-#pragma pop_macro("OUTAGE_MEMBERS_MIN")
-#pragma pop_macro("OUTAGE_ONSET")
-#pragma pop_macro("OUTAGE_SHARE")
+#pragma pop_macro("LOOKUP_STEPS")
 #pragma pop_macro("OUTAGE_WAIT")
 #pragma pop_macro("SLOW_GAP_MAX")
 #pragma pop_macro("SLOW_WAIT_MAX")
@@ -52557,7 +54194,7 @@ gb_err gb_lifetime_put(gb_engine *e, gb_shared_entry **entry, const gb_record *r
                             .key = gb_record_key(record),
                             .value = gb_record_value(record)};
     gb_record *own = NULL;
-    gb_err err = gb_values_open_record(e, &delta, &own);
+    gb_err err = gb_record_open_borrower(e->allocator, &delta, record, 0, &own);
     if (err == GB_OK) {
         gb_record_set_expires_us(own, life.hides_at > e->now ? life.hides_at : 0);
         err = gb_values_put(e, entry, own);
@@ -52645,8 +54282,6 @@ gb_time_us gb_lifetime_work(gb_engine *e)
 #pragma pop_macro("TRANSIT_ALLOWANCE")
 #pragma pop_macro("WALK_PAUSE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("BOOKKEEPING_KEPT")
 #pragma push_macro("PURGE_TURNS_MAX")
@@ -52828,7 +54463,7 @@ static void publish_full_summary__purge(gb_engine *e)
 static gb_time_us own_turn_at__purge(const gb_engine *e)
 {
     uint64_t turn_us = 2 * e->settings.heartbeat_interval_us + e->settings.gossip_interval_us;
-    uint64_t place = earlier(gb_holders_place(e, &gb_values_of(e)->table), PURGE_TURNS_MAX);
+    uint64_t place = gb_holders_place(e, &gb_values_of(e)->table, PURGE_TURNS_MAX);
     return e->now + (place + 1) * turn_us;
 }
 
@@ -52883,6 +54518,8 @@ void gb_purge_hand_over(gb_engine *e)
 #pragma pop_macro("SHARE_PAUSE_US_PER_ENTRY")
 #pragma pop_macro("WAITING_KEPT")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("LATER_WRITE_AGE_S")
 #pragma push_macro("MARKER_PAUSE")
@@ -53456,7 +55093,8 @@ void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_re
     const gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
     bool wants_more = true;
-    for (const gb_shared_entry *entry; wants_more && (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (const gb_shared_entry *entry;
+         wants_more && (entry = gb_shared_walk_next(&walk)) != NULL;) {
         gb_record *stored = stored_record__storage(e, gb_shared_record(entry));
         wants_more = stored == NULL || visit(user, stored);
         gb_record_release(e->allocator, stored);
@@ -53927,6 +55565,7 @@ gb_err gb_support_settle(gb_adoption *adoption)
 
 
 
+
 #define WALK_PREFETCH_SLOTS 24u
 #define WALK_CACHE_LINE_SIZE 64u
 
@@ -53941,11 +55580,13 @@ void gb_shared_init(gb_shared_table *table, const gb_engine *e, const gb_shared_
     gb_table_init(&table->index);
     gb_list_init(&table->changed);
     gb_list_init(&table->waiting);
+    gb_list_init(&table->settled);
 }
 
 static void release_entry__table(const gb_allocator *allocator, void *entry)
 {
     gb_record_release(allocator, gb_shared_record(entry));
+    gb_copies_clear(entry, allocator);
     gb_free(allocator, entry);
 }
 
@@ -54006,6 +55647,12 @@ gb_shared_entry *gb_shared_find(const gb_shared_table *table, gb_slice group, gb
 gb_shared_entry *gb_shared_find_for(const gb_shared_table *table, const gb_record *record)
 {
     return find__table(table, record->hash, gb_record_group(record), gb_record_key(record));
+}
+
+const gb_record *gb_shared_find_record(void *table, uint32_t hash, gb_slice group, gb_slice key)
+{
+    const gb_shared_entry *entry = find__table(table, hash, group, key);
+    return entry != NULL ? gb_shared_record(entry) : NULL;
 }
 
 bool gb_shared_wins(const gb_shared_entry *entry, const gb_stamped *value)
@@ -54082,9 +55729,8 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
     gb_record *before =
         atomic_exchange(&(*entry)->record, gb_record_ref((gb_record *)(uintptr_t)record));
     if (before == NULL || !gb_slice_equal(gb_record_value(before), gb_record_value(record))) {
-        (*entry)->short_since = GB_NO_TIME;
-        (*entry)->copy_count = 0;
-        (*entry)->has_more_copies = false;
+        (*entry)->is_short = false;
+        gb_copies_clear(*entry, table->allocator);
         (*entry)->is_adopted = false;
         (*entry)->has_repeated_id = false;
         (*entry)->written_s = 0;
@@ -54370,6 +56016,7 @@ gb_err gb_values_open(gb_engine *e)
     atomic_store(&e->shared.values, v);
     e->shared.offer_table = &offer_table__values;
     gb_map_exempt_system_lane(e->map);
+    gb_map_share_bytes(e->map, gb_shared_find_record, &v->table);
     gb_values_follow_config(e);
     return GB_OK;
 }
@@ -54378,6 +56025,8 @@ void gb_values_close(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
     if (v != NULL) {
+        gb_map_share_bytes(e->map, NULL, NULL);
+        gb_holders_deinit(e, &v->table);
         gb_shared_deinit(&v->table);
         gb_history_deinit(&v->history);
         gb_report_deinit(&v->report);
@@ -54610,6 +56259,10 @@ static gb_err merge_bookkeeping__values(gb_engine *e, const gb_record *record, c
     }
     if (write->type == GB_WRITE_MARK && gb_is_lane_mark(write)) {
         gb_departed_note(e);
+
+        if (gb_values_of(e)->history.waiting_count == 0) {
+            return GB_OK;
+        }
     }
     if (head.kind == GB_SUMMARY_FULL) {
         gb_history_review_soon(e);
@@ -54842,6 +56495,7 @@ void gb_values_hand_over(gb_engine *e)
 
 
 
+
 static void check_entries__values_check(const gb_engine *e, const gb_shared_values *v)
 {
     gb_shared_values counted = {0};
@@ -54851,6 +56505,7 @@ static void check_entries__values_check(const gb_engine *e, const gb_shared_valu
         const gb_record *record = gb_shared_record(entry);
         const gb_write write = gb_write_view(record);
         GB_ASSERT(gb_shared_find_for(&v->table, record) == entry);
+        GB_ASSERT(gb_list_node_is_linked(&entry->in_work));
         GB_ASSERT(entry->copy_count <= GB_SHARED_COPIES_NOTED);
         GB_ASSERT(!entry->is_adopted || gb_write_is_bookkeeping(&write));
         GB_ASSERT(!gb_history_excludes(e, record, &write) || v->history.review_at != GB_NO_TIME);
@@ -54889,6 +56544,7 @@ void gb_values_check(const gb_engine *e)
     GB_ASSERT(v->history.obsolete.err == GB_OK && gb_id_set_is_normalized(&v->history.obsolete));
     GB_ASSERT(v->history.losers.len == 0 || v->history.review_at != GB_NO_TIME);
     check_entries__values_check(e, v);
+    gb_holders_check(e, &v->table);
     if (v->needs_rescan || v->table.count == GB_SHARED_ENTRIES_MAX) {
         return;
     }
@@ -54970,6 +56626,19 @@ gb_err gb_engine_get_shared(const gb_engine *e, gb_time_us now, gb_slice group, 
     return err;
 }
 
+const gb_table *gb_values_read_table(const gb_engine *e, bool *is_synced)
+{
+    *is_synced = atomic_load(&e->shared.is_synced);
+    const gb_shared_values *v = gb_values_of(e);
+    return v != NULL ? &v->table.index : NULL;
+}
+
+bool gb_values_view_listed(const gb_record *record, gb_time_us now, gb_shared_value *out)
+{
+    gb_shared_view(record, now, out);
+    return out->type < GB_VALUE_TYPE_COUNT && gb_record_is_visible(record, now);
+}
+
 
 bool gb_engine_list_shared(const gb_engine *e, gb_time_us now, gb_slice group,
                            gb_shared_visitor *visit, void *user)
@@ -54978,10 +56647,8 @@ bool gb_engine_list_shared(const gb_engine *e, gb_time_us now, gb_slice group,
     const gb_shared_values *v = gb_values_of(e);
     gb_table_walk walk = v != NULL ? gb_table_walk_start(&v->table.index) : (gb_table_walk){0};
     for (const gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
-        const gb_record *record = gb_shared_record(entry);
         gb_shared_value value;
-        gb_shared_view(record, now, &value);
-        bool is_listed = value.type < GB_VALUE_TYPE_COUNT && gb_record_is_visible(record, now) &&
+        bool is_listed = gb_values_view_listed(gb_shared_record(entry), now, &value) &&
                          (group.len == 0 || gb_slice_equal(value.group, group));
         if (is_listed && !visit(user, &value)) {
             break;
@@ -56754,6 +58421,8 @@ void gb_engine_read_traversal(const gb_engine *e, gb_traversal_status *out)
 
 
 
+#include <stdlib.h>
+
 
 #define LISTED_MAX ((size_t)16)
 
@@ -56832,9 +58501,9 @@ static gb_slice name_of__check(const gb_test_dial__check *dial)
     return gb_slice_make(dial->name, dial->name_size);
 }
 
-static bool has_reported__check(const gb_inspection *check, const gb_member *member)
+static bool has_reported__check(const gb_inspection *check, gb_slice name)
 {
-    const gb_expected *expected = gb_question_find(&check->question, member->name);
+    const gb_expected *expected = gb_question_find(&check->question, name);
     return expected != NULL && expected->has_reported;
 }
 
@@ -56861,61 +58530,92 @@ static void plan_dial__check(gb_inspection *check, const gb_member *member, bool
     memcpy(dial->name, member->name.base, member->name.len);
 }
 
-
-static void plan_neighbours__check(gb_inspection *check, const gb_members *all)
+static int compare_dials__check(const void *a, const void *b)
 {
-    size_t count = 0;
-    size_t own = 0;
-    for (uint32_t i = 0; i < all->count; i++) {
-        own = is_self__check(&all->members[i]) ? count : own;
-        count += is_self__check(&all->members[i]) || has_reported__check(check, &all->members[i]) ? 1 : 0;
+    return gb_slice_compare(name_of__check(a), name_of__check(b));
+}
+
+
+static bool plan_neighbour__check(const gb_inspector *inspector, gb_inspection *check, size_t place,
+                           size_t distance)
+{
+    const gb_expected *expected = &check->question.expected[place % check->question.expected_count];
+    gb_member member;
+    if (!expected->has_reported || !gb_engine_member(inspector->engine, expected->name, &member) ||
+        is_self__check(&member)) {
+        return false;
     }
-    size_t place = 0;
-    for (uint32_t i = 0; i < all->count && check->dial_count < LISTED_MAX; i++) {
-        const gb_member *member = &all->members[i];
-        if (!is_self__check(member) && !has_reported__check(check, member)) {
-            continue;
+    gb_engine_show_member(inspector->engine, &member);
+    if (can_dial__check(&member)) {
+        plan_dial__check(check, &member, false, distance);
+    }
+    return true;
+}
+
+
+static void plan_neighbours__check(const gb_inspector *inspector, gb_inspection *check)
+{
+    const gb_question *question = &check->question;
+    size_t next = 0;
+    while (next < question->expected_count &&
+           gb_slice_compare(question->expected[next].name, inspector->name) < 0) {
+        next++;
+    }
+
+
+    size_t end = next + question->expected_count;
+    for (size_t distance = 1; distance <= LISTED_MAX / 2; distance++) {
+        for (bool is_found = false; !is_found && next < end; next++) {
+            is_found = plan_neighbour__check(inspector, check, next, distance);
         }
-        size_t distance = place > own ? place - own : own - place;
-        distance = distance < count - distance ? distance : count - distance;
-        place++;
-        if (can_dial__check(member) && distance <= LISTED_MAX / 2) {
-            plan_dial__check(check, member, false, distance);
+        for (bool is_found = false; !is_found && next < end; end--) {
+            is_found = plan_neighbour__check(inspector, check, end - 1, distance);
         }
     }
+    qsort(check->dials, check->dial_count, sizeof *check->dials, compare_dials__check);
+}
+
+static bool is_absent_member__check(const void *check, const gb_member_outline *member)
+{
+    return member->status != GB_STATUS_LEFT && !has_reported__check(check, member->name);
 }
 
 
 
-static void plan_absent__check(gb_inspection *check, const gb_members *all)
+static gb_err plan_absent__check(const gb_inspector *inspector, gb_inspection *check)
 {
+    gb_members *absent;
+    gb_err err = gb_members_open_matching(inspector->allocator, inspector->engine, is_absent_member__check,
+                                          check, &absent);
+    if (err != GB_OK) {
+        return err;
+    }
     size_t end = check->dial_count + ABSENT_MAX;
-    uint32_t first = (uint32_t)(gb_hash_mix(check->begun_at) % all->count);
-    for (uint32_t i = 0; i < all->count && check->dial_count < end; i++) {
-        const gb_member *member = &all->members[(first + i) % all->count];
-        if (can_dial__check(member) && member->status != GB_STATUS_LEFT && !has_reported__check(check, member)) {
+    uint64_t first = (uint32_t)gb_hash_mix(check->begun_at);
+    for (uint32_t i = 0; i < absent->count && check->dial_count < end; i++) {
+        const gb_member *member = &absent->members[(first + i) % absent->count];
+        if (can_dial__check(member)) {
             plan_dial__check(check, member, true, 0);
         }
     }
+    gb_members_release(inspector->allocator, absent);
+    return GB_OK;
 }
 
 gb_err gb_check_begin(const gb_inspector *inspector, gb_inspection *check)
 {
-    gb_members *all;
-    gb_err err = gb_members_open_sorted(inspector->allocator, inspector->engine, &all);
-    if (err != GB_OK) {
-        return err;
-    }
     check->dials =
         gb_alloc_array(inspector->allocator, LISTED_MAX + ABSENT_MAX, sizeof *check->dials);
-    if (check->dials != NULL) {
-        plan_neighbours__check(check, all);
-        if (inspector->hooks->has_tls(inspector->user) && all->count > 0) {
-            plan_absent__check(check, all);
-        }
+    if (check->dials == NULL) {
+        return GB_ENOMEM;
     }
-    gb_members_release(inspector->allocator, all);
-    return check->dials == NULL ? GB_ENOMEM : GB_OK;
+    plan_neighbours__check(inspector, check);
+    gb_err err = inspector->hooks->has_tls(inspector->user) ? plan_absent__check(inspector, check) : GB_OK;
+    if (err != GB_OK) {
+        gb_free(inspector->allocator, check->dials);
+        check->dials = NULL;
+    }
+    return err;
 }
 
 static gb_test_dial__check *find_open__check(const gb_inspection *check, gb_slice name, uint64_t generation)
@@ -57023,12 +58723,13 @@ bool gb_check_advance(const gb_inspector *inspector, gb_inspection *check, gb_ti
         is_dialling = is_dialling || dial->state == DIAL_OPEN__check;
     }
     const gb_question *question = &check->question;
-    for (size_t i = 0;
-         i < question->expected_count && now < check->begun_at + GB_INSPECTION_PATIENCE_US; i++) {
-        if (is_behind__check(inspector, &question->expected[i])) {
+    while (check->caught_up_count < question->expected_count &&
+           now < check->begun_at + GB_INSPECTION_PATIENCE_US) {
+        if (is_behind__check(inspector, &question->expected[check->caught_up_count])) {
             check->due_at = now + POLL_INTERVAL_US;
             return false;
         }
+        check->caught_up_count++;
     }
     check->due_at = check->begun_at + CHECK_TIME_MAX_US;
     return !is_dialling || now >= check->due_at;
@@ -57054,10 +58755,11 @@ static void write_disputed__check(const gb_inspector *inspector, const gb_questi
 {
     gb_json_open(w, "disputed", '{');
     for (size_t i = 0, count = 0; i < question->expected_count && count < LISTED_MAX; i++) {
-        gb_member member;
+        const gb_participant *p =
+            gb_map_find(gb_engine_map(inspector->engine), question->expected[i].name);
+        gb_member_outline member;
         const char *status = "unknown";
-        if (gb_engine_member(inspector->engine, question->expected[i].name, &member)) {
-            gb_engine_show_member(inspector->engine, &member);
+        if (p != NULL && gb_engine_outline_member(inspector->engine, p->slot, &member)) {
             if (member.status < GB_STATUS_DEAD) {
                 continue;
             }
@@ -57070,12 +58772,18 @@ static void write_disputed__check(const gb_inspector *inspector, const gb_questi
     gb_json_close(w, '}');
 }
 
-static void write_unexpected__check(const gb_question *question, const gb_members *all, gb_json_writer *w)
+static bool is_unexpected__check(const gb_question *question, gb_slice name, uint8_t status)
+{
+    return status < GB_STATUS_DEAD && gb_question_find(question, name) == NULL;
+}
+
+static void write_unexpected__check(const gb_question *question, const gb_members *candidates,
+                             gb_json_writer *w)
 {
     gb_json_open(w, "unexpected", '[');
-    for (size_t i = 0, count = 0; i < all->count && count < LISTED_MAX; i++) {
-        const gb_member *member = &all->members[i];
-        if (member->status < GB_STATUS_DEAD && gb_question_find(question, member->name) == NULL) {
+    for (size_t i = 0, count = 0; i < candidates->count && count < LISTED_MAX; i++) {
+        const gb_member *member = &candidates->members[i];
+        if (is_unexpected__check(question, member->name, member->status)) {
             gb_json_put_slice(w, NULL, member->name);
             count++;
         }
@@ -57137,14 +58845,14 @@ static bool is_revoked__check(const gb_inspector *inspector, gb_slice name, gb_t
 }
 
 
-static void write_revoked__check(const gb_inspector *inspector, const gb_members *all, gb_json_writer *w,
-                          gb_time_us now)
+static void write_revoked__check(const gb_inspector *inspector, const gb_members *candidates,
+                          gb_json_writer *w, gb_time_us now)
 {
     gb_json_open(w, "revoked", '[');
     size_t count = 0;
     for (int status = GB_STATUS_ALIVE; status <= GB_STATUS_DEAD; status++) {
-        for (uint32_t i = 0; i < all->count && count < LISTED_MAX; i++) {
-            const gb_member *member = &all->members[i];
+        for (uint32_t i = 0; i < candidates->count && count < LISTED_MAX; i++) {
+            const gb_member *member = &candidates->members[i];
             if (member->status == status && is_revoked__check(inspector, member->name, now)) {
                 gb_json_put_slice(w, NULL, member->name);
                 count++;
@@ -57154,22 +58862,37 @@ static void write_revoked__check(const gb_inspector *inspector, const gb_members
     gb_json_close(w, ']');
 }
 
+typedef struct answer_context__check {
+    const gb_inspector *inspector;
+    const gb_question *question;
+    gb_time_us now;
+} answer_context__check;
+
+static bool is_unexpected_or_revoked__check(const void *user, const gb_member_outline *member)
+{
+    const answer_context__check *context = user;
+    return is_unexpected__check(context->question, member->name, member->status) ||
+           is_revoked__check(context->inspector, member->name, context->now);
+}
+
 void gb_check_write(const gb_inspector *inspector, const gb_inspection *check, gb_json_writer *w,
                     gb_time_us now)
 {
-    gb_members *all;
-    if (gb_members_open_sorted(inspector->allocator, inspector->engine, &all) != GB_OK) {
+    const answer_context__check context = {inspector, &check->question, now};
+    gb_members *candidates;
+    if (gb_members_open_matching(inspector->allocator, inspector->engine, is_unexpected_or_revoked__check,
+                                 &context, &candidates) != GB_OK) {
         w->err = GB_ENOMEM;
         return;
     }
     gb_json_open(w, "check", '{');
     write_behind__check(inspector, &check->question, w);
     write_disputed__check(inspector, &check->question, w);
-    write_unexpected__check(&check->question, all, w);
+    write_unexpected__check(&check->question, candidates, w);
     write_dials__check(check, w);
-    write_revoked__check(inspector, all, w, now);
+    write_revoked__check(inspector, candidates, w, now);
     gb_json_close(w, '}');
-    gb_members_release(inspector->allocator, all);
+    gb_members_release(inspector->allocator, candidates);
 }
 #pragma pop_macro("ABSENT_MAX")
 #pragma pop_macro("CHECK_TIME_MAX_US")
@@ -57557,7 +59280,7 @@ void gb_inspector_run(gb_inspector *inspector, gb_time_us now)
 
 gb_json_reader gb_json_read(gb_slice text)
 {
-    return (gb_json_reader){.text = text, .has_failed = !gb_utf8_is_valid(text)};
+    return (gb_json_reader){.text = text};
 }
 
 static void require__json_reader(gb_json_reader *r, bool condition)
@@ -57586,13 +59309,19 @@ static int take_any__json_reader(gb_json_reader *r)
     return byte;
 }
 
-static void skip_space__json_reader(gb_json_reader *r)
+static bool is_space__json_reader(int byte)
 {
-    while (take__json_reader(r, ' ') || take__json_reader(r, '\n') || take__json_reader(r, '\r') || take__json_reader(r, '\t')) {
+    return byte == ' ' || byte == '\n' || byte == '\r' || byte == '\t';
+}
+
+static inline void skip_space__json_reader(gb_json_reader *r)
+{
+    while (is_space__json_reader(peek__json_reader(r))) {
+        r->at++;
     }
 }
 
-static bool take_token__json_reader(gb_json_reader *r, const char *token)
+static inline bool take_token__json_reader(gb_json_reader *r, const char *token)
 {
     skip_space__json_reader(r);
     size_t size = strlen(token);
@@ -57659,10 +59388,32 @@ static size_t encode_utf8__json_reader(uint32_t character, uint8_t out[4])
 }
 
 
+static size_t take_plain__json_reader(gb_json_reader *r, uint8_t *out, size_t capacity)
+{
+    const gb_slice text = r->text;
+    size_t size = 0;
+    for (size_t at = r->at; at < text.len; at++, size++) {
+        uint8_t byte = text.base[at];
+        if (byte < 0x20 || byte >= 0x80 || byte == '"' || byte == '\\') {
+            break;
+        }
+        if (size < capacity) {
+            out[size] = byte;
+        }
+    }
+    r->at += size;
+    return size;
+}
+
+
 static size_t take_string__json_reader(gb_json_reader *r, uint8_t *out, size_t capacity)
 {
     require__json_reader(r, take_token__json_reader(r, "\""));
-    size_t size = 0;
+    size_t size = r->has_failed ? 0 : take_plain__json_reader(r, out, capacity);
+    if (take__json_reader(r, '"')) {
+        return size;
+    }
+    size_t rest = r->at;
     while (!r->has_failed && !take__json_reader(r, '"')) {
         int byte = take_any__json_reader(r);
         require__json_reader(r, byte >= 0x20);
@@ -57674,6 +59425,9 @@ static size_t take_string__json_reader(gb_json_reader *r, uint8_t *out, size_t c
             }
         }
     }
+
+    require__json_reader(r,
+            !r->has_failed && gb_utf8_is_valid(gb_slice_make(r->text.base + rest, r->at - rest)));
     return size;
 }
 
@@ -57686,9 +59440,14 @@ gb_slice gb_json_get_string(gb_json_reader *r, uint8_t *out, size_t capacity)
 
 
 
+static bool is_digit__json_reader(int byte)
+{
+    return byte >= '0' && byte <= '9';
+}
+
 static bool is_at_digit__json_reader(const gb_json_reader *r)
 {
-    return peek__json_reader(r) >= '0' && peek__json_reader(r) <= '9';
+    return is_digit__json_reader(peek__json_reader(r));
 }
 
 
@@ -57696,15 +59455,20 @@ uint64_t gb_json_get_uint(gb_json_reader *r)
 {
     skip_space__json_reader(r);
     require__json_reader(r, is_at_digit__json_reader(r));
-    if (take__json_reader(r, '0')) {
+    if (r->has_failed || take__json_reader(r, '0')) {
         return 0;
     }
     uint64_t value = 0;
-    while (is_at_digit__json_reader(r)) {
-        uint64_t digit = (uint64_t)(take_any__json_reader(r) - '0');
-        require__json_reader(r, value <= (UINT64_MAX - digit) / 10);
-        value = r->has_failed ? 0 : value * 10 + digit;
+    size_t at = r->at;
+    for (; at < r->text.len && is_digit__json_reader(r->text.base[at]); at++) {
+        uint64_t digit = (uint64_t)(r->text.base[at] - '0');
+        if (value >= UINT64_MAX / 10 && value > (UINT64_MAX - digit) / 10) {
+            r->has_failed = true;
+            return 0;
+        }
+        value = value * 10 + digit;
     }
+    r->at = at;
     return value;
 }
 
@@ -57740,7 +59504,7 @@ void gb_json_enter(gb_json_reader *r, char bracket)
     r->is_first = true;
 }
 
-static bool next__json_reader(gb_json_reader *r, const char *closing)
+static inline bool next__json_reader(gb_json_reader *r, const char *closing)
 {
     bool was_first = r->is_first;
     r->is_first = false;
@@ -57766,12 +59530,6 @@ bool gb_json_next_field(gb_json_reader *r)
         }
     }
     return false;
-}
-
-bool gb_json_is_field(const gb_json_reader *r, const char *key)
-{
-    return r->key_size <= sizeof r->key &&
-           gb_slice_equal(gb_slice_make(r->key, r->key_size), gb_slice_from_str(key));
 }
 
 void gb_json_skip(gb_json_reader *r)
@@ -57972,6 +59730,8 @@ void gb_json_put_time(gb_json_writer *w, const char *key, int64_t time_ms)
 #pragma pop_macro("YEAR_1_MS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("MEMBER_TEXT_SIZE_MIN")
+#undef MEMBER_TEXT_SIZE_MIN
 #line 1 "csrc/monitor/inspect/question.c"
 
 
@@ -57982,7 +59742,10 @@ void gb_json_put_time(gb_json_writer *w, const char *key, int64_t time_ms)
 
 
 
+
 #include <stdlib.h>
+
+#define MEMBER_TEXT_SIZE_MIN (sizeof "{\"name\":\"a\"}" - 1)
 
 static gb_state_version read_version__question(gb_json_reader *r)
 {
@@ -58020,45 +59783,56 @@ static gb_expected read_member__question(gb_json_reader *r, uint8_t name[GB_NAME
     return member;
 }
 
-
-static size_t measure_members__question(gb_json_reader *r, size_t *count)
-{
-    uint8_t name[GB_NAME_SIZE_MAX];
-    size_t names_size = 0;
-    gb_json_enter(r, '[');
-    for (*count = 0; gb_json_next_item(r); (*count)++) {
-        names_size += read_member__question(r, name).name.len;
-        r->has_failed = r->has_failed || *count == GB_PARTICIPANTS_MAX;
-    }
-    return names_size;
-}
-
 static int compare_names__question(const void *a, const void *b)
 {
     return gb_slice_compare(((const gb_expected *)a)->name, ((const gb_expected *)b)->name);
 }
 
-
-static gb_err copy_members__question(const gb_allocator *allocator, gb_json_reader *r, size_t count,
-                           size_t names_size, gb_question *out)
+static bool is_strictly_sorted__question(const gb_question *question)
 {
-    gb_expected *members = gb_alloc(allocator, count * sizeof *members + names_size);
-    if (members == NULL) {
+    for (size_t i = 1; i < question->expected_count; i++) {
+        if (compare_names__question(&question->expected[i - 1], &question->expected[i]) >= 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void sort_without_duplicates__question(gb_question *question)
+{
+    gb_expected *members = question->expected;
+    qsort(members, question->expected_count, sizeof *members, compare_names__question);
+    size_t kept = 0;
+    for (size_t i = 0; i < question->expected_count; i++) {
+        if (i == 0 || compare_names__question(&members[kept - 1], &members[i]) != 0) {
+            members[kept++] = members[i];
+        }
+    }
+    question->expected_count = kept;
+}
+
+
+
+static gb_err read_members__question(const gb_allocator *allocator, gb_json_reader *r, gb_question *out)
+{
+    size_t capacity = r->text.len / MEMBER_TEXT_SIZE_MIN;
+    capacity = capacity < GB_PARTICIPANTS_MAX ? capacity : GB_PARTICIPANTS_MAX;
+    out->expected = gb_alloc(allocator, capacity * sizeof *out->expected + r->text.len);
+    if (out->expected == NULL) {
         return GB_ENOMEM;
     }
-    uint8_t *names = (uint8_t *)(members + count);
+    uint8_t *names = (uint8_t *)(out->expected + capacity);
+    size_t names_size = 0;
     gb_json_enter(r, '[');
-    for (size_t i = 0; i < count && gb_json_next_item(r); i++) {
+    while (gb_json_next_item(r)) {
         uint8_t name[GB_NAME_SIZE_MAX];
-        members[i] = read_member__question(r, name);
-        members[i].name.base = memcpy(names, name, members[i].name.len);
-        names += members[i].name.len;
-    }
-    qsort(members, count, sizeof *members, compare_names__question);
-    out->expected = members;
-    for (size_t i = 0; i < count; i++) {
-        if (i == 0 || compare_names__question(&members[out->expected_count - 1], &members[i]) != 0) {
-            members[out->expected_count++] = members[i];
+        gb_expected member = read_member__question(r, name);
+        r->has_failed = r->has_failed || out->expected_count == capacity;
+        if (!r->has_failed) {
+            GB_ASSERT(names_size + member.name.len <= r->text.len);
+            member.name.base = memcpy(names + names_size, name, member.name.len);
+            names_size += member.name.len;
+            out->expected[out->expected_count++] = member;
         }
     }
     return GB_OK;
@@ -58068,9 +59842,6 @@ gb_err gb_question_decode(const gb_allocator *allocator, gb_slice text, gb_quest
 {
     *out = (gb_question){.kind = GB_QUESTION_REPORT};
     gb_json_reader r = gb_json_read(text);
-    gb_json_reader list = r;
-    size_t count = 0;
-    size_t names_size = 0;
     gb_json_enter(&r, '{');
     while (gb_json_next_field(&r)) {
         gb_question_kind kind = gb_json_is_field(&r, "time")       ? GB_QUESTION_TIME
@@ -58083,17 +59854,22 @@ gb_err gb_question_decode(const gb_allocator *allocator, gb_slice text, gb_quest
         }
         out->kind = kind;
         if (kind == GB_QUESTION_CHECK) {
-            list = r;
-            names_size = measure_members__question(&r, &count);
+            if (read_members__question(allocator, &r, out) != GB_OK) {
+                return GB_ENOMEM;
+            }
         } else {
             out->mark_size = gb_json_get_string(&r, out->mark, sizeof out->mark).len;
         }
     }
-    if (!gb_json_finish(&r)) {
-        return GB_EMALFORMED;
+    bool is_valid = gb_json_finish(&r);
+    if (!is_valid || out->kind != GB_QUESTION_CHECK) {
+        gb_free(allocator, out->expected);
+        out->expected = NULL;
+        out->expected_count = 0;
+    } else if (!is_strictly_sorted__question(out)) {
+        sort_without_duplicates__question(out);
     }
-    return out->kind == GB_QUESTION_CHECK ? copy_members__question(allocator, &list, count, names_size, out)
-                                          : GB_OK;
+    return is_valid ? GB_OK : GB_EMALFORMED;
 }
 
 const gb_expected *gb_question_find(const gb_question *question, gb_slice name)
@@ -58120,6 +59896,7 @@ bool gb_question_decode_age(gb_slice text, uint64_t *age_us)
     }
     return gb_json_finish(&r) && has_age;
 }
+#pragma pop_macro("MEMBER_TEXT_SIZE_MIN")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/monitor/metrics/counts.c"
@@ -60026,8 +61803,7 @@ static void copy_host__network(const gb_member *member, char out[GB_HOST_SIZE_MA
     out[size] = '\0';
 }
 
-
-static uint32_t type_of_member__network(const gb_member *member)
+uint32_t gb_member_network_type(const gb_member *member)
 {
     if ((member->flags & GB_MEMBER_IS_SELF) != 0 || member->status >= GB_STATUS_DEAD) {
         return GB_BRIDGE_NETWORK_UNDEFINED;
@@ -60044,13 +61820,23 @@ static uint32_t type_of_member__network(const gb_member *member)
                                                       : GB_BRIDGE_NETWORK_PRIVATE;
 }
 
+bool gb_has_misfit_members(const uint32_t *counts_by_type, uint32_t type)
+{
+    for (uint32_t other = GB_BRIDGE_NETWORK_LOCAL; restricts_addresses__network(other); other++) {
+        if (other != type && counts_by_type[other] > 0) {
+            return restricts_addresses__network(type);
+        }
+    }
+    return false;
+}
+
 void gb_check_member_addresses(gb_problems *problems, const gb_member *members, uint32_t count,
                                uint32_t type)
 {
     const gb_member *first = NULL;
     uint32_t misfit_count = 0;
     for (uint32_t i = 0; i < count && restricts_addresses__network(type); i++) {
-        uint32_t found = type_of_member__network(&members[i]);
+        uint32_t found = gb_member_network_type(&members[i]);
         if (found != GB_BRIDGE_NETWORK_UNDEFINED && found != type) {
             misfit_count++;
             if (first == NULL || gb_slice_compare(members[i].name, first->name) < 0) {
@@ -60074,7 +61860,7 @@ void gb_check_member_addresses(gb_problems *problems, const gb_member *members, 
     (void)snprintf(detail, sizeof detail,
                    "the network type is %s, but member %.*s at %s advertises a %s address%s",
                    type_names__network[type], (int)first->name.len, (const char *)first->name.base, address,
-                   address_words__network[type_of_member__network(first)], others);
+                   address_words__network[gb_member_network_type(first)], others);
     gb_problems_observe(problems, GB_PROBLEM_NETWORK_TYPE_MISMATCH, "members", detail);
 }
 #pragma GCC diagnostic pop
@@ -64864,8 +66650,6 @@ bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *add
 }
 #pragma pop_macro("OWN_PAUSE_US")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/admission.c"
 
@@ -65363,6 +67147,8 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
     return err;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/backup.c"
 
@@ -66260,20 +68046,10 @@ gb_err gb_node_leave(gb_node *node)
     return post_simple__commands(node, GB_COMMAND_LEAVE);
 }
 
-typedef struct forget_check__commands {
-    gb_slice name;
-    gb_err err;
-} forget_check__commands;
-
-static bool check_forgettable__commands(void *user, const gb_member *member)
+static void check_forgettable__commands(void *user, const gb_member *member)
 {
-    forget_check__commands *check = user;
-    if (!gb_slice_equal(member->name, check->name)) {
-        return true;
-    }
     bool is_gone = member->status == GB_STATUS_DEAD || member->status == GB_STATUS_LEFT;
-    check->err = is_gone && (member->flags & GB_MEMBER_IS_SELF) == 0 ? GB_OK : GB_EBUSY;
-    return false;
+    *(gb_err *)user = is_gone && (member->flags & GB_MEMBER_IS_SELF) == 0 ? GB_OK : GB_EBUSY;
 }
 
 gb_err gb_node_forget(gb_node *node, gb_slice name)
@@ -66281,10 +68057,10 @@ gb_err gb_node_forget(gb_node *node, gb_slice name)
     if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
-    forget_check__commands check = {.name = name, .err = GB_EUNKNOWN_NODE};
-    gb_node_members(node, check_forgettable__commands, &check);
-    if (check.err != GB_OK) {
-        return check.err;
+    gb_err refusal = GB_EUNKNOWN_NODE;
+    (void)gb_node_member(node, name, check_forgettable__commands, &refusal);
+    if (refusal != GB_OK) {
+        return refusal;
     }
     gb_command *command = gb_command_make(node, GB_COMMAND_FORGET, name.len);
     if (command == NULL) {
@@ -66729,6 +68505,8 @@ void gb_node_init_conns(gb_node *node)
 
 
 
+
+
 gb_err gb_node_open_detector(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {
     if (options->detector == NULL) {
@@ -66758,7 +68536,10 @@ bool gb_node_detect(gb_node *node, const gb_event *event)
 static void replay_members__detection(gb_node *node, gb_time_us now)
 {
     gb_member member;
-    for (uint32_t i = 0; gb_engine_member_at(node->engine, i, &member); i++) {
+    for (uint32_t slot = 0; slot < gb_map_slot_end(node->map); slot++) {
+        if (!gb_engine_member_in(node->engine, slot, &member)) {
+            continue;
+        }
         const gb_event event = {.kind = GB_EVENT_MEMBER,
                                 .time_us = now,
                                 .name = member.name,
@@ -67346,16 +69127,12 @@ void gb_node_joins_observe(gb_node *node, const gb_event *event)
     }
 }
 
-static bool match_member__joins(void *user, const gb_member *member)
+static void match_member__joins(void *user, const gb_member *member)
 {
     join_target__joins *target = user;
-    if (!gb_slice_equal(member->name, gb_slice_from_str(target->member))) {
-        return true;
-    }
     if (member->status == GB_STATUS_ALIVE || member->status == GB_STATUS_SUSPECT) {
         target->state = TARGET_JOINED__joins;
     }
-    return false;
 }
 
 
@@ -67364,7 +69141,7 @@ static bool advance__joins(gb_node *node, gb_join__joins *join, gb_time_us now)
     const join_target__joins *waiting = NULL;
     for (join_target__joins *target = join->targets; target < join->targets + join->count; target++) {
         if (target->state == TARGET_ANSWERED__joins && node->joins.is_joined) {
-            gb_node_members(node, match_member__joins, target);
+            (void)gb_node_member(node, gb_slice_from_str(target->member), match_member__joins, target);
         } else if (target->state == TARGET_USELESS__joins) {
             gb_engine_remove_seed(node->engine, address_of__joins(target));
             gb_node_mark_dirty(node);
@@ -67504,11 +69281,11 @@ void gb_node_note_progress(gb_node *node, gb_time_us now)
 static void read_peers__metrics(gb_node *node, gb_loop_readings *out)
 {
     out->peer_count = 0;
-    gb_member member;
-    for (uint32_t i = 0;
-         out->peer_count < GB_HEALTH_LINKS_MAX && gb_engine_member_at(node->engine, i, &member);
-         i++) {
-        if ((member.flags & (GB_MEMBER_IS_LINKED | GB_MEMBER_IS_SELF)) == GB_MEMBER_IS_LINKED) {
+    uint32_t slot_end = gb_map_slot_end(gb_engine_map(node->engine));
+    for (uint32_t slot = 0; slot < slot_end && out->peer_count < GB_HEALTH_LINKS_MAX; slot++) {
+        gb_member member;
+        if (gb_engine_member_in(node->engine, slot, &member) &&
+            (member.flags & (GB_MEMBER_IS_LINKED | GB_MEMBER_IS_SELF)) == GB_MEMBER_IS_LINKED) {
             gb_peer_reading *peer = &out->peers[out->peer_count++];
             peer->health = gb_health_of_link(&node->health, member.name);
             peer->name_size = member.name.len;
@@ -68012,7 +69789,7 @@ static gb_err node_deinit__open(gb_node *node, gb_err_info *info)
     gb_health_deinit(&node->health);
     gb_node_free_scraper(node, atomic_load(&node->metrics.scraper));
     gb_free(node->allocator, node->metrics.data_directory);
-    gb_members_release(node->allocator, atomic_load(&node->members));
+    gb_member_list_release(node->allocator, atomic_load(&node->members));
     gb_free(node->allocator, atomic_load(&node->config));
     gb_epoch_deinit(&node->epoch);
     gb_event_queue_deinit(&node->events);
@@ -68274,7 +70051,7 @@ static gb_err node_publish_first__open(gb_node *node)
         gb_node_notify(node, effect.event);
     }
     gb_node_count_keys(node);
-    gb_node_publish_members(node, gb_now());
+    gb_node_publish_members(node);
     gb_engine_read_stats(node->engine, &node->stats);
     gb_problems_publish(&node->problems, gb_now(), &node->events);
     gb_event_queue_publish(&node->events);
@@ -68720,12 +70497,13 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now)
 {
     node->addresses_at = now + (gb_time_us)GB_STORED_ADDRESSES_PAUSE_MS * 1000;
     gb_node_store_identity(node);
-    const gb_members *members = atomic_load(&node->members);
+    const gb_member_list *members = atomic_load(&node->members);
     gb_buf encoded;
     gb_buf_init(&encoded, node->allocator, 64 * GB_KIB);
     uint32_t count = 0;
-    for (uint32_t i = 0; i < members->count && count < GB_STORED_ADDRESSES_MAX; i++) {
-        const gb_member *member = &members->members[i];
+    const gb_member *member;
+    for (uint32_t at = 0;
+         count < GB_STORED_ADDRESSES_MAX && (member = gb_member_list_next(members, &at)) != NULL;) {
         bool is_other = (member->flags & GB_MEMBER_IS_SELF) == 0;
         bool is_there = member->status == GB_STATUS_ALIVE || member->status == GB_STATUS_SUSPECT;
         if (is_other && is_there && member->host.len > 0 && member->port != 0) {
@@ -68752,6 +70530,7 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now)
 #undef DEFAULT_SEED_PORT
 #undef SECOND_US
 #line 1 "csrc/node/problems.c"
+
 
 
 
@@ -68916,6 +70695,19 @@ static void check_own_addresses__problems(gb_node *node)
     node->checks.are_addresses_due = false;
 }
 
+static void check_member_types__problems(gb_node *node, uint32_t type)
+{
+    _Static_assert(GB_BRIDGE_NETWORK_PUBLIC < GB_MEMBER_CLASS_COUNT, "the list counts each type");
+    const gb_member_list *list = atomic_load(&node->members);
+    gb_members *all;
+    if (!gb_has_misfit_members(list->class_counts, type)) {
+        gb_check_member_addresses(&node->problems, NULL, 0, type);
+    } else if (gb_members_open_sorted(node->allocator, node->engine, &all) == GB_OK) {
+        gb_check_member_addresses(&node->problems, all->members, all->count, type);
+        gb_members_release(node->allocator, all);
+    }
+}
+
 static void check_members__problems(gb_node *node, gb_time_us now)
 {
     gb_problem_checks *checks = &node->checks;
@@ -68926,12 +70718,10 @@ static void check_members__problems(gb_node *node, gb_time_us now)
     }
 
     if (is_config_settled__problems(node)) {
-        const gb_members *members = atomic_load(&node->members);
 
 
         bool allows_any = node->checks.host.own_network_type == GB_BRIDGE_NETWORK_DYNAMIC;
-        gb_check_member_addresses(&node->problems, members->members, members->count,
-                                  allows_any ? GB_BRIDGE_NETWORK_DYNAMIC : cluster_type__problems(node));
+        check_member_types__problems(node, allows_any ? GB_BRIDGE_NETWORK_DYNAMIC : cluster_type__problems(node));
     }
 
     checks->members_from_us = now + SECOND_US;
@@ -69223,6 +71013,7 @@ bool gb_bridge_publish_problems(gb_node *node)
 
 
 
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -69339,26 +71130,59 @@ gb_err gb_node_get(gb_node *node, gb_slice name, gb_lane lane, gb_slice group, g
 
 
 
-
 typedef struct record_list__read {
     const gb_allocator *allocator;
     gb_record **records;
     size_t count;
     size_t capacity;
     gb_err err;
-    gb_hash_map overlay;
 } record_list__read;
 
-typedef struct record_key__read {
-    gb_slice group;
-    gb_slice key;
-} record_key__read;
+static bool record_list_add__read(void *user, const gb_record *record)
+{
+    record_list__read *list = user;
+    if (list->count == list->capacity) {
+        size_t capacity = list->capacity == 0 ? 64 : list->capacity * 2;
+        gb_record **records =
+            gb_realloc_array(list->allocator, list->records, capacity, sizeof(gb_record *));
+        if (records == NULL) {
+            list->err = GB_ENOMEM;
+            return false;
+        }
+        list->records = records;
+        list->capacity = capacity;
+    }
 
-static bool record_is__read(void *user, const void *item, const void *key)
+    list->records[list->count++] = gb_record_ref((gb_record *)(uintptr_t)record);
+    return true;
+}
+
+static void record_list_deinit__read(record_list__read *list)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        gb_record_release(list->allocator, list->records[i]);
+    }
+    gb_free(list->allocator, list->records);
+}
+
+
+typedef struct lane_read__read {
+    gb_key_range range;
+    bool is_sorted;
+    bool (*visit)(void *user, const gb_record *record);
+    void *user;
+
+    gb_time_us now;
+    record_list__read waiting;
+    gb_hash_map overlay;
+    size_t waiting_index;
+    bool is_stopped;
+} lane_read__read;
+
+static bool record_is__read(void *user, const void *item, const void *other)
 {
     (void)user;
-    const record_key__read *wanted = key;
-    return gb_record_has_key(item, wanted->group, wanted->key);
+    return gb_record_has_key(item, gb_record_group(other), gb_record_key(other));
 }
 
 static uint64_t record_key_hash__read(const gb_record *record)
@@ -69367,58 +71191,123 @@ static uint64_t record_key_hash__read(const gb_record *record)
                            gb_hash_bytes(5, gb_record_key(record)));
 }
 
-static bool collect__read(void *user, gb_record *record)
+static bool lane_read_hides__read(const lane_read__read *read, const gb_record *record)
 {
-    record_list__read *list = user;
-    if (list->overlay.count > 0) {
-        const record_key__read key = {gb_record_group(record), gb_record_key(record)};
-        if (gb_hash_map_find(&list->overlay, record_key_hash__read(record), &key) != NULL) {
-            return true;
-        }
+    return read->overlay.count > 0 &&
+           gb_hash_map_find(&read->overlay, record_key_hash__read(record), record) != NULL;
+}
+
+static bool lane_read_add_waiting__read(void *user, gb_record *record)
+{
+    lane_read__read *read = user;
+    if (read->waiting.err == GB_OK && gb_key_range_has(&read->range, gb_key_name_of(record)) &&
+        !lane_read_hides__read(read, record) && record_list_add__read(&read->waiting, record)) {
+        read->waiting.err = gb_hash_map_insert(&read->overlay, record_key_hash__read(record), record);
     }
-    if (list->count == list->capacity) {
-        size_t capacity = list->capacity == 0 ? 64 : list->capacity * 2;
-        gb_record **records =
-            gb_realloc_array(list->allocator, list->records, capacity, sizeof *records);
-        if (records == NULL) {
-            list->err = GB_ENOMEM;
-            return false;
-        }
-        list->records = records;
-        list->capacity = capacity;
-    }
-    list->records[list->count] = gb_record_ref(record);
-    list->count++;
-    return true;
+    return read->waiting.err == GB_OK;
 }
 
 
-static gb_err overlay_from__read(record_list__read *list, size_t begin)
+static gb_err lane_read_collect_waiting__read(lane_read__read *read, gb_node *node, gb_lane lane)
 {
-    gb_err err = list->err;
-    for (size_t i = begin; i < list->count && err == GB_OK; i++) {
-        err =
-            gb_hash_map_insert(&list->overlay, record_key_hash__read(list->records[i]), list->records[i]);
+    record_list__read pending = {.allocator = node->allocator};
+    read->waiting.err = gb_pending_list(&node->pending, lane, &pending.records, &pending.count);
+    for (size_t i = 0; i < pending.count; i++) {
+        (void)lane_read_add_waiting__read(read, pending.records[i]);
     }
+    record_list_deinit__read(&pending);
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_map_read_waiting_lane(node->map, lane, lane_read_add_waiting__read, read);
+    gb_epoch_exit(section);
+    if (read->is_sorted) {
+        gb_key_index_sort(read->waiting.records, read->waiting.count);
+    }
+    return read->waiting.err;
+}
+
+
+static void lane_read_visit_waiting__read(lane_read__read *read, const gb_record *limit)
+{
+    for (; !read->is_stopped && read->waiting_index < read->waiting.count; read->waiting_index++) {
+        const gb_record *record = read->waiting.records[read->waiting_index];
+        if (limit != NULL &&
+            gb_key_name_compare(gb_key_name_of(record), gb_key_name_of(limit)) > 0) {
+            return;
+        }
+        read->is_stopped = !own_is_gone__read(record) && !read->visit(read->user, record);
+    }
+}
+
+static bool lane_read_visit__read(void *user, gb_record *record)
+{
+    lane_read__read *read = user;
+    lane_read_visit_waiting__read(read, read->is_sorted ? record : NULL);
+    if (!read->is_stopped && gb_record_is_visible(record, read->now) &&
+        !lane_read_hides__read(read, record)) {
+        read->is_stopped = !read->visit(read->user, record);
+    }
+    return !read->is_stopped;
+}
+
+static gb_record *lane_record_of__read(void *item)
+{
+    return item;
+}
+
+static gb_err lane_read_run__read(lane_read__read *read, gb_node *node, gb_slice name, gb_lane lane,
+                            uint64_t *generation)
+{
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
+    if (lane >= GB_LANE_COUNT) {
+        return GB_EINVAL;
+    }
+    read->waiting.allocator = node->allocator;
+    gb_hash_map_init(&read->overlay, node->allocator, record_is__read, NULL);
+    gb_err err = name_is_own__read(node, name) ? lane_read_collect_waiting__read(read, node, lane) : GB_OK;
+    if (err == GB_OK) {
+        read->now = gb_now();
+        _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+        const gb_table *table = gb_map_read_table(node->map, name, lane, generation);
+        const gb_key_source source = {node->allocator, node->map, table, lane_record_of__read};
+        if (table == NULL) {
+            err = GB_EUNKNOWN_NODE;
+        } else if (read->is_sorted) {
+            err = gb_key_index_read_sorted(&source, &read->range, lane_read_visit__read, read);
+        } else {
+            gb_key_index_read(&source, &read->range, lane_read_visit__read, read);
+        }
+        gb_epoch_exit(section);
+    }
+    if (err == GB_OK) {
+        lane_read_visit_waiting__read(read, NULL);
+    }
+    record_list_deinit__read(&read->waiting);
+    gb_hash_map_deinit(&read->overlay);
     return err;
 }
 
 
-
-static gb_err collect_waiting__read(gb_node *node, gb_lane lane, record_list__read *list)
+gb_err gb_node_list_prefix(gb_node *node, gb_slice name, gb_lane lane, gb_slice group,
+                           gb_slice prefix, bool (*visit)(void *user, const gb_record *record),
+                           void *user, uint64_t *generation)
 {
-    gb_err err = gb_pending_list(&node->pending, lane, &list->records, &list->count);
-    list->capacity = list->count;
-    if (err == GB_OK) {
-        err = overlay_from__read(list, 0);
+    GB_DEFER_CANCEL();
+    record_list__read list = {.allocator = node->allocator};
+    lane_read__read read = {
+        .range = {.group = group, .prefix = prefix}, .visit = record_list_add__read, .user = &list};
+    gb_err err = lane_read_run__read(&read, node, name, lane, generation);
+    err = err == GB_OK ? list.err : err;
+    bool is_own = name_is_own__read(node, name);
+    bool goes_on = err == GB_OK;
+    for (size_t i = 0; i < list.count; i++) {
+        if (goes_on && !(is_own && own_is_gone__read(list.records[i]))) {
+            goes_on = visit(user, list.records[i]);
+        }
+        gb_record_release(node->allocator, list.records[i]);
     }
-    if (err == GB_OK) {
-        size_t begin = list->count;
-        _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-        gb_map_read_waiting_lane(node->map, lane, collect__read, list);
-        gb_epoch_exit(section);
-        err = overlay_from__read(list, begin);
-    }
+    gb_free(node->allocator, list.records);
     return err;
 }
 
@@ -69426,34 +71315,33 @@ gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
                     bool (*visit)(void *user, const gb_record *record), void *user,
                     uint64_t *generation)
 {
-    GB_DEFER_CANCEL();
-    if (gb_node_is_inherited(node)) {
-        return GB_ECLOSED;
-    }
-    if (lane >= GB_LANE_COUNT) {
-        return GB_EINVAL;
-    }
-    record_list__read list = {.allocator = node->allocator};
-    gb_hash_map_init(&list.overlay, node->allocator, record_is__read, NULL);
-    bool is_own = name_is_own__read(node, name);
-    gb_err err = is_own ? collect_waiting__read(node, lane, &list) : GB_OK;
-    if (err == GB_OK) {
-        _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-        err = gb_map_read_lane(node->map, name, lane, gb_now(), collect__read, &list, generation);
-        gb_epoch_exit(section);
-    }
-    err = err == GB_OK ? list.err : err;
-    bool goes_on = err == GB_OK;
-    for (size_t i = 0; i < list.count; i++) {
-        bool is_gone = is_own && own_is_gone__read(list.records[i]);
-        if (goes_on && !is_gone) {
-            goes_on = visit(user, list.records[i]);
-        }
-        gb_record_release(node->allocator, list.records[i]);
-    }
-    gb_free(node->allocator, list.records);
-    gb_hash_map_deinit(&list.overlay);
-    return err;
+    const gb_slice any = {0};
+    return gb_node_list_prefix(node, name, lane, any, any, visit, user, generation);
+}
+
+static bool page_visit_record__read(void *user, const gb_record *record)
+{
+    const gb_bridge_page *page = user;
+    return page->visit(page->user, gb_record_group(record), gb_record_key(record));
+}
+
+gb_err gb_bridge_read_page(gb_node *node, gb_slice name, gb_lane lane, gb_bridge_page page)
+{
+    lane_read__read read = {
+        .range = {page.group, page.prefix, {page.after_group, page.after_key}},
+        .is_sorted = true,
+        .visit = page_visit_record__read,
+        .user = &page,
+    };
+    return lane_read_run__read(&read, node, name, lane, NULL);
+}
+
+static gb_member_list *acquire_members__read(gb_node *node)
+{
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_member_list *members = gb_member_list_ref(atomic_load(&node->members));
+    gb_epoch_exit(section);
+    return members;
 }
 
 void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *member), void *user)
@@ -69462,15 +71350,39 @@ void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *m
     if (gb_node_is_inherited(node)) {
         return;
     }
-    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    gb_members *members = gb_members_ref(atomic_load(&node->members));
-    gb_epoch_exit(section);
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (!visit(user, &members->members[i])) {
+    gb_member_list *members = acquire_members__read(node);
+    const gb_member *member;
+    for (uint32_t at = 0; (member = gb_member_list_next(members, &at)) != NULL;) {
+        if (!visit(user, member)) {
             break;
         }
     }
-    gb_members_release(node->allocator, members);
+    gb_member_list_release(node->allocator, members);
+}
+
+gb_err gb_node_member(gb_node *node, gb_slice name,
+                      void (*visit)(void *user, const gb_member *member), void *user)
+{
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
+    gb_member_list *members = acquire_members__read(node);
+    const gb_member *member = gb_member_list_find(members, name);
+    gb_err err = member == NULL ? GB_EUNKNOWN_NODE : GB_OK;
+    if (err == GB_OK) {
+        visit(user, member);
+    }
+    gb_member_list_release(node->allocator, members);
+    return err;
+}
+
+uint32_t gb_bridge_alive_count(gb_node *node)
+{
+    gb_member_list *members = acquire_members__read(node);
+    uint32_t count = members->alive_count;
+    gb_member_list_release(node->allocator, members);
+    return count;
 }
 
 void gb_node_read_stats(gb_node *node, gb_engine_stats *out)
@@ -69548,6 +71460,7 @@ void gb_event_release(gb_node *node, const gb_event *event)
 #pragma push_macro("NAME_OF")
 #undef NAME_OF
 #line 1 "csrc/node/report.c"
+
 
 
 
@@ -69797,16 +71710,23 @@ static void write_network__report(const gb_node *node, gb_json_writer *w)
     gb_json_close(w, '}');
 }
 
+static bool is_linked__report(const void *user, const gb_member_outline *member)
+{
+    (void)user;
+    return member->is_linked;
+}
+
 static void write_links__report(gb_node *node, gb_json_writer *w)
 {
-    gb_members *all;
-    if (gb_members_open_sorted(node->allocator, node->engine, &all) != GB_OK) {
+    gb_members *linked;
+    if (gb_members_open_matching(node->allocator, node->engine, is_linked__report, NULL, &linked) !=
+        GB_OK) {
         w->err = GB_ENOMEM;
         return;
     }
     gb_json_open(w, "links", '[');
-    for (uint32_t i = 0, count = 0; i < all->count && count < GB_HEALTH_LINKS_MAX; i++) {
-        const gb_member *member = &all->members[i];
+    for (uint32_t i = 0, count = 0; i < linked->count && count < GB_HEALTH_LINKS_MAX; i++) {
+        const gb_member *member = &linked->members[i];
         if ((member->flags & (GB_MEMBER_IS_LINKED | GB_MEMBER_IS_SELF)) != GB_MEMBER_IS_LINKED) {
             continue;
         }
@@ -69825,7 +71745,7 @@ static void write_links__report(gb_node *node, gb_json_writer *w)
         count++;
     }
     gb_json_close(w, ']');
-    gb_members_release(node->allocator, all);
+    gb_members_release(node->allocator, linked);
 }
 
 
@@ -70662,6 +72582,19 @@ gb_err gb_node_list_instances(gb_node *node, gb_slice service, gb_instance_visit
     return err;
 }
 
+gb_err gb_bridge_list_instances_on(gb_node *node, gb_slice member, gb_instance_visitor *visit,
+                                   void *user)
+{
+    GB_DEFER_CANCEL();
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    gb_err err = gb_catalog_list_on(node->engine, member, visit, user);
+    gb_epoch_exit(section);
+    return err;
+}
+
 typedef struct gone_visit__services {
     gb_gone_visitor *visit;
     void *user;
@@ -70757,6 +72690,7 @@ uint64_t gb_node_service_revision(gb_node *node, gb_slice service)
 
 
 
+
 #include <time.h>
 
 void gb_node_set_clock(gb_node *node)
@@ -70830,16 +72764,84 @@ gb_err gb_node_get_shared(gb_node *node, gb_slice group, gb_slice key, gb_shared
     return err;
 }
 
-bool gb_node_list_shared(gb_node *node, gb_slice group, gb_shared_visitor *visit, void *user)
+typedef struct shared_read__shared {
+    gb_key_range range;
+    bool is_sorted;
+    gb_shared_visitor *visit;
+    void *user;
+    gb_time_us now;
+} shared_read__shared;
+
+static bool shared_read_visit__shared(void *user, gb_record *record)
+{
+    const shared_read__shared *read = user;
+    gb_shared_value value;
+    return !gb_values_view_listed(record, read->now, &value) || read->visit(read->user, &value);
+}
+
+static gb_record *shared_record_of__shared(void *entry)
+{
+    return gb_shared_record(entry);
+}
+
+static gb_err shared_read_run__shared(shared_read__shared *read, gb_node *node, bool *is_synced)
+{
+    if (gb_node_is_inherited(node)) {
+        return GB_ECLOSED;
+    }
+    uint8_t buffers[2][GB_GROUP_SIZE_MAX];
+    gb_key_range range = read->range;
+    range.group = gb_shared_group(range.group, buffers[0]);
+    range.after.group = gb_shared_group(range.after.group, buffers[1]);
+    read->now = gb_now();
+    gb_err err = GB_OK;
+    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
+    const gb_table *table = gb_values_read_table(node->engine, is_synced);
+    if (table != NULL && read->range.group.len <= GB_SHARED_GROUP_SIZE_MAX) {
+        const gb_key_source source = {node->allocator, node->map, table, shared_record_of__shared};
+        if (read->is_sorted) {
+            err = gb_key_index_read_sorted(&source, &range, shared_read_visit__shared, read);
+        } else if (range.group.len > 0 || range.prefix.len > 0) {
+            gb_key_index_read(&source, &range, shared_read_visit__shared, read);
+        } else {
+
+            (void)gb_engine_list_shared(node->engine, read->now, range.group, read->visit,
+                                        read->user);
+        }
+    }
+    gb_epoch_exit(section);
+    return err;
+}
+
+bool gb_node_list_shared_prefix(gb_node *node, gb_slice group, gb_slice prefix,
+                                gb_shared_visitor *visit, void *user)
 {
     GB_DEFER_CANCEL();
-    if (gb_node_is_inherited(node)) {
-        return false;
-    }
-    _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    bool is_synced = gb_engine_list_shared(node->engine, gb_now(), group, visit, user);
-    gb_epoch_exit(section);
-    return is_synced;
+    shared_read__shared read = {.range = {.group = group, .prefix = prefix}, .visit = visit, .user = user};
+    bool is_synced = false;
+    return shared_read_run__shared(&read, node, &is_synced) == GB_OK && is_synced;
+}
+
+bool gb_node_list_shared(gb_node *node, gb_slice group, gb_shared_visitor *visit, void *user)
+{
+    return gb_node_list_shared_prefix(node, group, gb_slice_make(NULL, 0), visit, user);
+}
+
+static bool page_visit_shared__shared(void *user, const gb_shared_value *value)
+{
+    const gb_bridge_page *page = user;
+    return page->visit(page->user, value->group, value->key);
+}
+
+gb_err gb_bridge_read_shared_page(gb_node *node, gb_bridge_page page, bool *is_synced)
+{
+    shared_read__shared read = {
+        .range = {page.group, page.prefix, {page.after_group, page.after_key}},
+        .is_sorted = true,
+        .visit = page_visit_shared__shared,
+        .user = &page,
+    };
+    return shared_read_run__shared(&read, node, is_synced);
 }
 
 static gb_err run_read__shared(gb_node *node, void *out, gb_time_us now)
@@ -71126,6 +73128,7 @@ void gb_node_traversal_effect(gb_node *node, gb_effect *effect)
 #pragma push_macro("FLUSH_AGAIN_SIZE")
 #pragma push_macro("FLUSH_ROUNDS_MAX")
 #pragma push_macro("JOBS_PER_TURN_MAX")
+#pragma push_macro("MEMBERS_RETRY_US")
 #pragma push_macro("RECLAIM_PAUSE_US")
 #pragma push_macro("SOCKET_PAUSE_US")
 #pragma push_macro("SOCKET_REOPEN_US")
@@ -71134,12 +73137,14 @@ void gb_node_traversal_effect(gb_node *node, gb_effect *effect)
 #undef FLUSH_AGAIN_SIZE
 #undef FLUSH_ROUNDS_MAX
 #undef JOBS_PER_TURN_MAX
+#undef MEMBERS_RETRY_US
 #undef RECLAIM_PAUSE_US
 #undef SOCKET_PAUSE_US
 #undef SOCKET_REOPEN_US
 #undef STATS_AGE_MAX_US
 #undef STATS_PAUSE_US
 #line 1 "csrc/node/turn.c"
+
 
 
 
@@ -71183,6 +73188,7 @@ void gb_node_traversal_effect(gb_node *node, gb_effect *effect)
 #define JOBS_PER_TURN_MAX 64
 #define STATS_PAUSE_US 250000
 #define STATS_AGE_MAX_US 500000
+#define MEMBERS_RETRY_US 20000
 #define RECLAIM_PAUSE_US 5000
 #define SOCKET_PAUSE_US UINT64_C(5000000)
 #define SOCKET_REOPEN_US 100000
@@ -71225,16 +73231,15 @@ static void report_own_seeds__turn(gb_node *node, const gb_command *command, gb_
 
 static gb_err replace_members__turn(gb_node *node)
 {
-    gb_members *members;
-    gb_err err =
-        gb_members_open(node->allocator, node->engine, atomic_load(&node->members), &members);
+    gb_member_list *members;
+    gb_err err = gb_member_list_open(node->allocator, node->engine, atomic_load(&node->members),
+                                     gb_member_network_type, &members);
     if (err != GB_OK) {
         return err;
     }
-    gb_engine_mark_listed(node->engine);
-    gb_members *before = atomic_exchange(&node->members, members);
+    gb_member_list *before = atomic_exchange(&node->members, members);
     if (before != NULL) {
-        gb_epoch_retire(&node->epoch, gb_members_release, before);
+        gb_epoch_retire(&node->epoch, gb_member_list_release, before);
     }
     return GB_OK;
 }
@@ -71677,18 +73682,9 @@ static void node_publish_stats__turn(gb_node *node, gb_time_us now)
     node->stats_at = now;
 }
 
-void gb_node_publish_members(gb_node *node, gb_time_us now)
+void gb_node_publish_members(gb_node *node)
 {
-    gb_members *before = atomic_load(&node->members);
-    if (before != NULL && before->count > GB_MEMBERS_EAGER_MAX &&
-        now < node->members_at + (gb_time_us)GB_MEMBERS_PAUSE_MS * 1000) {
-        return;
-    }
-    if (replace_members__turn(node) != GB_OK) {
-        return;
-    }
-    node->members_at = now;
-    node->is_members_dirty = false;
+    node->is_members_dirty = replace_members__turn(node) != GB_OK;
 }
 
 static void node_set_timer__turn(gb_node *node, gb_time_us now)
@@ -71706,7 +73702,7 @@ static void node_set_timer__turn(gb_node *node, gb_time_us now)
         at = earlier(at, node->stats_at + STATS_AGE_MAX_US);
     }
     if (node->is_members_dirty) {
-        at = earlier(at, now + (gb_time_us)GB_MEMBERS_PAUSE_MS * 1000);
+        at = earlier(at, now + MEMBERS_RETRY_US);
     }
     if (node->store != NULL) {
         at = earlier(at, node->addresses_at);
@@ -71741,7 +73737,7 @@ void gb_node_flush(gb_loop_task *task)
 
     bool was_behind = node->is_members_dirty;
     if (was_behind) {
-        gb_node_publish_members(node, now);
+        gb_node_publish_members(node);
     }
     gb_node_advance_joins(node, now);
     if (gb_engine_take_rewrite(node->engine)) {
@@ -71819,6 +73815,7 @@ static void node_begin_close__turn(gb_node *node)
 #pragma pop_macro("FLUSH_AGAIN_SIZE")
 #pragma pop_macro("FLUSH_ROUNDS_MAX")
 #pragma pop_macro("JOBS_PER_TURN_MAX")
+#pragma pop_macro("MEMBERS_RETRY_US")
 #pragma pop_macro("RECLAIM_PAUSE_US")
 #pragma pop_macro("SOCKET_PAUSE_US")
 #pragma pop_macro("SOCKET_REOPEN_US")
@@ -74709,8 +76706,669 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
 #pragma pop_macro("KEPT_SIZE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#line 1 "csrc/runtime/handoff/member_snapshot.c"
+#pragma push_macro("KEY_BATCH_COUNT")
+#pragma push_macro("KEY_CACHE_LINE_SIZE")
+#pragma push_macro("KEY_LOG_COUNT_MAX")
+#pragma push_macro("KEY_LOG_COUNT_MIN")
+#undef KEY_BATCH_COUNT
+#undef KEY_CACHE_LINE_SIZE
+#undef KEY_LOG_COUNT_MAX
+#undef KEY_LOG_COUNT_MIN
+#line 1 "csrc/runtime/handoff/key_index.c"
 
+
+
+
+
+
+
+#include <pthread.h>
+#include <stdlib.h>
+
+
+#define KEY_BATCH_COUNT 64u
+#define KEY_CACHE_LINE_SIZE 64u
+
+
+#define KEY_LOG_COUNT_MIN 256u
+#define KEY_LOG_COUNT_MAX 65536u
+
+typedef struct key_change__key_index {
+    struct key_change__key_index *next;
+    uint16_t key_size;
+    uint8_t group_size;
+    bool is_present;
+    uint8_t bytes[];
+} key_change__key_index;
+
+typedef struct key_index__key_index {
+    gb_table_observer observer;
+    const gb_allocator *allocator;
+    gb_record *(*record_of)(void *item);
+    _Atomic(key_change__key_index *) log;
+    _Atomic uint32_t change_count;
+
+    pthread_mutex_t mutex;
+    key_change__key_index *taken;
+    gb_key_set names;
+    bool is_built;
+} key_index__key_index;
+
+static bool key_range_selects__key_index(const gb_key_range *range, gb_key_name name)
+{
+    return (range->group.len == 0 || gb_slice_equal(name.group, range->group)) &&
+           name.key.len >= range->prefix.len &&
+           gb_slice_equal(gb_slice_make(name.key.base, range->prefix.len), range->prefix);
+}
+
+bool gb_key_range_has(const gb_key_range *range, gb_key_name name)
+{
+    return key_range_selects__key_index(range, name) &&
+           (range->after.group.len == 0 || gb_key_name_compare(name, range->after) > 0);
+}
+
+
+
+static bool key_index_note__key_index(gb_table_observer *observer, void *item, bool is_present,
+                           uint32_t item_count)
+{
+    key_index__key_index *index = (key_index__key_index *)observer;
+    uint32_t count = atomic_fetch_add_explicit(&index->change_count, 1, memory_order_relaxed);
+    if (count >= KEY_LOG_COUNT_MAX || count >= KEY_LOG_COUNT_MIN + item_count / 4) {
+        return false;
+    }
+    const gb_key_name name = gb_key_name_of(index->record_of(item));
+    key_change__key_index *change = gb_alloc(index->allocator, sizeof *change + name.group.len + name.key.len);
+    if (change == NULL) {
+        return false;
+    }
+    change->key_size = (uint16_t)name.key.len;
+    change->group_size = (uint8_t)name.group.len;
+    change->is_present = is_present;
+    memcpy(change->bytes, name.group.base, name.group.len);
+    memcpy(change->bytes + name.group.len, name.key.base, name.key.len);
+    key_change__key_index *newest = atomic_load(&index->log);
+    do {
+        change->next = newest;
+    } while (!atomic_compare_exchange_weak(&index->log, &newest, change));
+    return true;
+}
+
+static void key_changes_free__key_index(const gb_allocator *allocator, key_change__key_index *change)
+{
+    for (key_change__key_index *next; change != NULL; change = next) {
+        next = change->next;
+        gb_free(allocator, change);
+    }
+}
+
+static void key_index_close__key_index(const gb_allocator *allocator, void *object)
+{
+    key_index__key_index *index = object;
+    key_changes_free__key_index(allocator, atomic_load(&index->log));
+    key_changes_free__key_index(allocator, index->taken);
+    gb_key_set_clear(&index->names);
+    (void)pthread_mutex_destroy(&index->mutex);
+    gb_free(allocator, index);
+}
+
+
+
+static key_index__key_index *key_index_open__key_index(const gb_key_source *source)
+{
+    key_index__key_index *index = gb_alloc_zeroed(source->allocator, sizeof *index);
+    if (index == NULL || pthread_mutex_init(&index->mutex, NULL) != 0) {
+        gb_free(source->allocator, index);
+        return NULL;
+    }
+    index->observer =
+        (gb_table_observer){key_index_note__key_index, key_index_close__key_index, gb_map_table_retire(source->map)};
+    index->allocator = source->allocator;
+    index->record_of = source->record_of;
+    index->names.allocator = source->allocator;
+    return index;
+}
+
+static int key_records_compare__key_index(const void *a, const void *b)
+{
+    return gb_key_name_compare(gb_key_name_of(*(gb_record *const *)a),
+                               gb_key_name_of(*(gb_record *const *)b));
+}
+
+void gb_key_index_sort(gb_record **records, size_t count)
+{
+    if (count > 1) {
+        qsort(records, count, sizeof(gb_record *), key_records_compare__key_index);
+    }
+}
+
+
+static size_t key_records_collect__key_index(const gb_key_source *source, gb_table_walk walk,
+                                  const gb_key_range *range, gb_record **records)
+{
+    size_t count = 0;
+    for (void *item; (item = gb_table_walk_next(&walk)) != NULL;) {
+        gb_record *record = source->record_of(item);
+        if (gb_key_range_has(range, gb_key_name_of(record))) {
+            records[count++] = record;
+        }
+    }
+    gb_key_index_sort(records, count);
+
+    size_t kept = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (kept == 0 || key_records_compare__key_index(&records[kept - 1], &records[i]) != 0) {
+            records[kept++] = records[i];
+        }
+    }
+    return kept;
+}
+
+
+static gb_err key_index_build__key_index(key_index__key_index *index, const gb_key_source *source, gb_table_slots *slots)
+{
+    gb_record **records =
+        gb_alloc_array(index->allocator, (size_t)slots->mask + 1, sizeof(gb_record *));
+    if (records == NULL) {
+        return GB_ENOMEM;
+    }
+    const gb_key_range all = {0};
+    size_t count = key_records_collect__key_index(source, (gb_table_walk){.slots = slots}, &all, records);
+    gb_err err = gb_key_set_fill(&index->names, records, count);
+    gb_free(index->allocator, records);
+    index->is_built = err == GB_OK;
+    return err;
+}
+
+static gb_err key_index_apply_taken__key_index(key_index__key_index *index)
+{
+    for (key_change__key_index *change; (change = index->taken) != NULL;) {
+        const gb_key_name name = {
+            gb_slice_make(change->bytes, change->group_size),
+            gb_slice_make(change->bytes + change->group_size, change->key_size)};
+        gb_err err = gb_key_set_put(&index->names, name, change->is_present);
+        if (err != GB_OK) {
+            return err;
+        }
+        index->taken = change->next;
+        gb_free(index->allocator, change);
+        atomic_fetch_sub_explicit(&index->change_count, 1, memory_order_relaxed);
+    }
+    return GB_OK;
+}
+
+
+static gb_err key_index_update__key_index(key_index__key_index *index, const gb_key_source *source, gb_table_slots *slots)
+{
+    gb_err err =
+        index->is_built ? key_index_apply_taken__key_index(index) : key_index_build__key_index(index, source, slots);
+    if (err != GB_OK) {
+        return err;
+    }
+    GB_ASSERT(index->taken == NULL);
+    for (key_change__key_index *change = atomic_exchange(&index->log, NULL), *older; change != NULL;
+         change = older) {
+        older = change->next;
+        change->next = index->taken;
+        index->taken = change;
+    }
+    return key_index_apply_taken__key_index(index);
+}
+
+
+
+static gb_record *key_record_find__key_index(const gb_key_source *source, gb_key_name name)
+{
+    gb_table_probe probe =
+        gb_table_probe_start(source->table, gb_map_key_hash(source->map, name.group, name.key));
+    for (void *item; (item = gb_table_probe_next(&probe)) != NULL;) {
+        gb_record *record = source->record_of(item);
+        if (gb_record_has_key(record, name.group, name.key)) {
+            return record;
+        }
+    }
+    return NULL;
+}
+
+
+static bool key_range_step__key_index(const key_index__key_index *index, const gb_key_range *range, bool is_first,
+                           gb_key_cursor *cursor)
+{
+    gb_key_name from = {range->group, range->prefix};
+    from = is_first && gb_key_name_compare(from, range->after) < 0 ? range->after : from;
+    bool has_name =
+        is_first ? gb_key_set_seek(&index->names, from, cursor) : gb_key_set_next(cursor);
+    if (has_name && is_first && gb_key_name_compare(cursor->name, range->after) == 0) {
+        has_name = gb_key_set_next(cursor);
+    }
+    while (has_name && !key_range_selects__key_index(range, cursor->name)) {
+        has_name = range->group.len == 0 && gb_key_set_next(cursor);
+    }
+    return has_name;
+}
+
+
+
+static void key_index_prefetch__key_index(const key_index__key_index *index, const gb_key_source *source,
+                               const gb_key_range *range)
+{
+    gb_table_probe probes[KEY_BATCH_COUNT];
+    size_t count = 0;
+    gb_key_cursor cursor;
+    for (; count < KEY_BATCH_COUNT && key_range_step__key_index(index, range, count == 0, &cursor); count++) {
+        uint32_t hash = gb_map_key_hash(source->map, cursor.name.group, cursor.name.key);
+        probes[count] = gb_table_probe_start(source->table, hash);
+        if (probes[count].slots != NULL) {
+            GB_PREFETCH(&probes[count].slots->items[probes[count].index]);
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        uintptr_t item = (uintptr_t)gb_table_probe_next(&probes[i]);
+        GB_PREFETCH((const void *)item);
+        GB_PREFETCH((const void *)(item + KEY_CACHE_LINE_SIZE));
+    }
+}
+
+static size_t key_index_find_batch__key_index(const key_index__key_index *index, const gb_key_source *source,
+                                   const gb_key_range *range, gb_record *batch[KEY_BATCH_COUNT])
+{
+    key_index_prefetch__key_index(index, source, range);
+    size_t count = 0;
+    gb_key_cursor cursor;
+    for (bool is_first = true;
+         count < KEY_BATCH_COUNT && key_range_step__key_index(index, range, is_first, &cursor);
+         is_first = false) {
+        batch[count] = key_record_find__key_index(source, cursor.name);
+        count += batch[count] != NULL ? 1 : 0;
+    }
+    return count;
+}
+
+static bool key_records_visit__key_index(gb_record **records, size_t count, gb_key_visitor *visit, void *user)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (!visit(user, records[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static gb_err key_index_visit__key_index(key_index__key_index *index, const gb_key_source *source, gb_table_slots *slots,
+                              gb_key_range range, gb_key_visitor *visit, void *user)
+{
+    (void)pthread_mutex_lock(&index->mutex);
+    gb_err err = key_index_update__key_index(index, source, slots);
+    (void)pthread_mutex_unlock(&index->mutex);
+    while (err == GB_OK) {
+        gb_record *batch[KEY_BATCH_COUNT];
+        (void)pthread_mutex_lock(&index->mutex);
+        size_t count = key_index_find_batch__key_index(index, source, &range, batch);
+        (void)pthread_mutex_unlock(&index->mutex);
+        if (!key_records_visit__key_index(batch, count, visit, user) || count < KEY_BATCH_COUNT) {
+            break;
+        }
+        range.after = gb_key_name_of(batch[count - 1]);
+    }
+    return err;
+}
+
+gb_err gb_key_index_read_sorted(const gb_key_source *source, const gb_key_range *range,
+                                gb_key_visitor *visit, void *user)
+{
+    gb_table_walk walk = gb_table_walk_start(source->table);
+    if (!gb_table_is_large(walk.slots)) {
+        gb_record *records[GB_TABLE_SMALL_CAPACITY_MAX];
+        size_t count = key_records_collect__key_index(source, walk, range, records);
+        (void)key_records_visit__key_index(records, count, visit, user);
+        return GB_OK;
+    }
+    key_index__key_index *index = (key_index__key_index *)gb_table_observer_of(walk.slots);
+    if (index != NULL) {
+        return key_index_visit__key_index(index, source, walk.slots, *range, visit, user);
+    }
+    key_index__key_index *fresh = key_index_open__key_index(source);
+    if (fresh == NULL) {
+        return GB_ENOMEM;
+    }
+
+    index = (key_index__key_index *)gb_table_observe(walk.slots, &fresh->observer);
+    gb_err err =
+        key_index_visit__key_index(index != NULL ? index : fresh, source, walk.slots, *range, visit, user);
+    if (index != fresh) {
+        key_index_close__key_index(source->allocator, fresh);
+    }
+    return err;
+}
+
+void gb_key_index_read(const gb_key_source *source, const gb_key_range *range,
+                       gb_key_visitor *visit, void *user)
+{
+    gb_table_walk walk = gb_table_walk_start(source->table);
+    if (range->group.len > 0 && gb_table_is_large(walk.slots) &&
+        gb_key_index_read_sorted(source, range, visit, user) == GB_OK) {
+        return;
+    }
+    for (void *item; (item = gb_table_walk_next(&walk)) != NULL;) {
+        gb_record *record = source->record_of(item);
+        if (gb_key_range_has(range, gb_key_name_of(record)) && !visit(user, record)) {
+            return;
+        }
+    }
+}
+#pragma pop_macro("KEY_BATCH_COUNT")
+#pragma pop_macro("KEY_CACHE_LINE_SIZE")
+#pragma pop_macro("KEY_LOG_COUNT_MAX")
+#pragma pop_macro("KEY_LOG_COUNT_MIN")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("ARRAY_HEIGHT")
+#pragma push_macro("ARRAY_LENGTH")
+#pragma push_macro("BRANCH_BITS")
+#pragma push_macro("BRANCH_WIDTH")
+#undef ARRAY_HEIGHT
+#undef ARRAY_LENGTH
+#undef BRANCH_BITS
+#undef BRANCH_WIDTH
+#line 1 "csrc/runtime/handoff/member_list.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+#include <string.h>
+
+#define BRANCH_BITS 3u
+#define BRANCH_WIDTH (1u << BRANCH_BITS)
+#define ARRAY_HEIGHT 5u
+#define ARRAY_LENGTH (1u << (BRANCH_BITS * ARRAY_HEIGHT))
+_Static_assert(ARRAY_LENGTH >= 2 * GB_PARTICIPANTS_MAX, "the hash table is at most half full");
+
+
+typedef struct listed_entry__member_list {
+    _Atomic uint32_t refs;
+    uint16_t home;
+    uint16_t class_index;
+    gb_member member;
+    uint8_t bytes[];
+} listed_entry__member_list;
+
+typedef struct listed_branch__member_list {
+    _Atomic uint32_t refs;
+    void *parts[BRANCH_WIDTH];
+} listed_branch__member_list;
+
+
+
+static void *part_ref__member_list(void *part)
+{
+    if (part != NULL) {
+        _Atomic uint32_t *refs = part;
+        uint32_t before = atomic_fetch_add_explicit(refs, 1, memory_order_relaxed);
+        GB_ASSERT(before > 0 && before < UINT32_MAX);
+    }
+    return part;
+}
+
+static bool drop_is_last__member_list(_Atomic uint32_t *refs)
+{
+    uint32_t before = atomic_fetch_sub_explicit(refs, 1, memory_order_acq_rel);
+    GB_ASSERT(before > 0);
+    return before == 1;
+}
+
+static void part_release__member_list(const gb_allocator *allocator, void *part, uint32_t height)
+{
+    if (part == NULL || !drop_is_last__member_list(part)) {
+        return;
+    }
+    for (uint32_t i = 0; height > 0 && i < BRANCH_WIDTH; i++) {
+        part_release__member_list(allocator, ((listed_branch__member_list *)part)->parts[i], height - 1);
+    }
+    gb_free(allocator, part);
+}
+
+static void **part_below__member_list(listed_branch__member_list *branch, uint32_t height, uint32_t index)
+{
+    return &branch->parts[(index >> (BRANCH_BITS * (height - 1))) % BRANCH_WIDTH];
+}
+
+
+static listed_entry__member_list *array_get__member_list(void *part, uint32_t index)
+{
+    for (uint32_t height = ARRAY_HEIGHT; height > 0 && part != NULL; height--) {
+        part = *part_below__member_list(part, height, index);
+    }
+    return part;
+}
+
+
+static bool branch_unshare__member_list(const gb_allocator *allocator, void **place, uint32_t height)
+{
+    listed_branch__member_list *old = *place;
+    if (old != NULL && atomic_load(&old->refs) == 1) {
+        return true;
+    }
+    listed_branch__member_list *copy = gb_alloc(allocator, sizeof *copy);
+    if (copy == NULL) {
+        return false;
+    }
+    atomic_init(&copy->refs, 1);
+    for (uint32_t i = 0; i < BRANCH_WIDTH; i++) {
+        copy->parts[i] = old == NULL ? NULL : part_ref__member_list(old->parts[i]);
+    }
+    part_release__member_list(allocator, old, height);
+    *place = copy;
+    return true;
+}
+
+
+static bool array_put__member_list(const gb_allocator *allocator, void **place, uint32_t height, uint32_t index,
+                      listed_entry__member_list *entry)
+{
+    if (height == 0) {
+        part_release__member_list(allocator, *place, 0);
+        *place = part_ref__member_list(entry);
+        return true;
+    }
+    if (!branch_unshare__member_list(allocator, place, height) ||
+        !array_put__member_list(allocator, part_below__member_list(*place, height, index), height - 1, index, entry)) {
+        return false;
+    }
+    const listed_branch__member_list *branch = *place;
+    for (uint32_t i = 0; i < BRANCH_WIDTH; i++) {
+        if (branch->parts[i] != NULL) {
+            return true;
+        }
+    }
+    part_release__member_list(allocator, *place, height);
+    *place = NULL;
+    return true;
+}
+
+
+
+static uint16_t home_of_name__member_list(const gb_member_list *list, gb_slice name)
+{
+    return (uint16_t)(gb_hash_bytes(list->hash_seed, name) % ARRAY_LENGTH);
+}
+
+static bool names_add__member_list(const gb_allocator *allocator, gb_member_list *list, listed_entry__member_list *entry)
+{
+    uint32_t index = entry->home;
+    while (array_get__member_list(list->by_name, index) != NULL) {
+        index++;
+    }
+    return array_put__member_list(allocator, &list->by_name, ARRAY_HEIGHT, index, entry);
+}
+
+static bool names_remove__member_list(const gb_allocator *allocator, gb_member_list *list,
+                         const listed_entry__member_list *entry)
+{
+    uint32_t gap = entry->home;
+    while (array_get__member_list(list->by_name, gap) != entry) {
+        gap++;
+        GB_ASSERT(gap < 2 * ARRAY_LENGTH);
+    }
+
+    listed_entry__member_list *later;
+    for (uint32_t index = gap + 1; (later = array_get__member_list(list->by_name, index)) != NULL; index++) {
+        if ((index - later->home) % ARRAY_LENGTH >= index - gap) {
+            if (!array_put__member_list(allocator, &list->by_name, ARRAY_HEIGHT, gap, later)) {
+                return false;
+            }
+            gap = index;
+        }
+    }
+    return array_put__member_list(allocator, &list->by_name, ARRAY_HEIGHT, gap, NULL);
+}
+
+static bool put_listed__member_list(const gb_allocator *allocator, gb_member_list *list, uint32_t slot,
+                       listed_entry__member_list *entry)
+{
+    const listed_entry__member_list *old = array_get__member_list(list->by_slot, slot);
+    if (old != NULL) {
+        list->alive_count -= old->member.status == GB_STATUS_ALIVE ? 1 : 0;
+        list->class_counts[old->class_index]--;
+    }
+    if (entry != NULL) {
+        list->alive_count += entry->member.status == GB_STATUS_ALIVE ? 1 : 0;
+        list->class_counts[entry->class_index]++;
+    }
+    return (entry == NULL || names_add__member_list(allocator, list, entry)) &&
+           (old == NULL || names_remove__member_list(allocator, list, old)) &&
+           array_put__member_list(allocator, &list->by_slot, ARRAY_HEIGHT, slot, entry);
+}
+
+static bool is_listed_as__member_list(const gb_member *a, const gb_member *b)
+{
+    return a->generation == b->generation && a->incarnation == b->incarnation &&
+           a->status == b->status && a->flags == b->flags && a->accusers == b->accusers &&
+           a->port == b->port && gb_slice_equal(a->name, b->name) &&
+           gb_slice_equal(a->host, b->host);
+}
+
+static bool relist_slot__member_list(const gb_allocator *allocator, gb_member_list *list,
+                        const gb_engine *engine, uint32_t slot, gb_member_class_fn *class_of)
+{
+    const listed_entry__member_list *old = array_get__member_list(list->by_slot, slot);
+    gb_member member;
+    if (!gb_engine_member_in(engine, slot, &member)) {
+        return old == NULL || put_listed__member_list(allocator, list, slot, NULL);
+    }
+    gb_engine_show_member(engine, &member);
+    if (old != NULL && is_listed_as__member_list(&old->member, &member)) {
+        return true;
+    }
+    listed_entry__member_list *entry = gb_alloc(allocator, sizeof *entry + member.name.len + member.host.len);
+    if (entry == NULL) {
+        return false;
+    }
+    atomic_init(&entry->refs, 1);
+    entry->home = home_of_name__member_list(list, member.name);
+    entry->class_index = (uint16_t)class_of(&member);
+    GB_ASSERT(entry->class_index < GB_MEMBER_CLASS_COUNT);
+    entry->member = member;
+    entry->member.name.base = memcpy(entry->bytes, member.name.base, member.name.len);
+    entry->member.host.base = entry->bytes + member.name.len;
+    if (member.host.len > 0) {
+        memcpy(entry->bytes + member.name.len, member.host.base, member.host.len);
+    }
+    bool is_done = put_listed__member_list(allocator, list, slot, entry);
+    part_release__member_list(allocator, entry, 0);
+    return is_done;
+}
+
+
+
+gb_err gb_member_list_open(const gb_allocator *allocator, gb_engine *engine,
+                           const gb_member_list *former, gb_member_class_fn *class_of,
+                           gb_member_list **out)
+{
+    gb_member_list *list = gb_alloc_zeroed(allocator, sizeof *list);
+    if (list == NULL) {
+        return GB_ENOMEM;
+    }
+    atomic_init(&list->refs, 1);
+    if (former == NULL) {
+        list->hash_seed = gb_map_self(gb_engine_map(engine))->table_hash;
+    } else {
+        list->hash_seed = former->hash_seed;
+        list->alive_count = former->alive_count;
+        memcpy(list->class_counts, former->class_counts, sizeof list->class_counts);
+        list->by_slot = part_ref__member_list(former->by_slot);
+        list->by_name = part_ref__member_list(former->by_name);
+    }
+    for (uint32_t slot = 0; gb_engine_next_unlisted(engine, &slot); slot++) {
+        if (!relist_slot__member_list(allocator, list, engine, slot, class_of)) {
+            gb_member_list_release(allocator, list);
+            return GB_ENOMEM;
+        }
+    }
+    gb_engine_mark_listed(engine);
+    *out = list;
+    return GB_OK;
+}
+
+gb_member_list *gb_member_list_ref(gb_member_list *list)
+{
+    (void)part_ref__member_list(&list->refs);
+    return list;
+}
+
+void gb_member_list_release(const gb_allocator *allocator, void *object)
+{
+    gb_member_list *list = object;
+    if (list != NULL && drop_is_last__member_list(&list->refs)) {
+        part_release__member_list(allocator, list->by_slot, ARRAY_HEIGHT);
+        part_release__member_list(allocator, list->by_name, ARRAY_HEIGHT);
+        gb_free(allocator, list);
+    }
+}
+
+const gb_member *gb_member_list_find(const gb_member_list *list, gb_slice name)
+{
+    const listed_entry__member_list *entry;
+    for (uint32_t i = home_of_name__member_list(list, name); (entry = array_get__member_list(list->by_name, i)) != NULL;
+         i++) {
+        if (gb_slice_equal(entry->member.name, name)) {
+            return &entry->member;
+        }
+    }
+    return NULL;
+}
+
+const gb_member *gb_member_list_next(const gb_member_list *list, uint32_t *cursor)
+{
+    while (*cursor < GB_PARTICIPANTS_MAX) {
+        void *part = list->by_slot;
+        uint32_t height = ARRAY_HEIGHT;
+        for (; height > 0 && part != NULL; height--) {
+            part = *part_below__member_list(part, height, *cursor);
+        }
+        *cursor += 1u << (BRANCH_BITS * height);
+        if (part != NULL) {
+            return &((const listed_entry__member_list *)part)->member;
+        }
+    }
+    return NULL;
+}
+#pragma pop_macro("ARRAY_HEIGHT")
+#pragma pop_macro("ARRAY_LENGTH")
+#pragma pop_macro("BRANCH_BITS")
+#pragma pop_macro("BRANCH_WIDTH")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/runtime/handoff/member_snapshot.c"
 
 
 
@@ -74731,55 +77389,6 @@ static void copy_slice__member_snapshot(gb_slice *slice, uint8_t **at)
     *at += slice->len;
 }
 
-
-
-static uint32_t look_at_all__member_snapshot(const gb_engine *engine, const gb_members *former, uint32_t slot_end,
-                            gb_member *out, uint16_t *slots, size_t *bytes)
-{
-    uint32_t count = 0;
-    *bytes = 0;
-    for (uint32_t slot = 0, next = 0; slot < slot_end; slot++) {
-        bool was_listed = former != NULL && next < former->count && former->slots[next] == slot;
-        const gb_member *listed = was_listed ? &former->members[next++] : NULL;
-        if (gb_engine_relist_member(engine, slot, listed, &out[count])) {
-            slots[count] = (uint16_t)slot;
-            gb_engine_show_member(engine, &out[count]);
-            *bytes += out[count].name.len + out[count].host.len;
-            count++;
-        }
-    }
-    return count;
-}
-
-gb_err gb_members_open(const gb_allocator *allocator, const gb_engine *engine,
-                       const gb_members *former, gb_members **out)
-{
-    uint32_t slot_end = gb_map_slot_end(gb_engine_map(engine));
-    gb_member *found = gb_alloc_array(allocator, slot_end + 1, sizeof *found + sizeof(uint16_t));
-    if (found == NULL) {
-        return GB_ENOMEM;
-    }
-    size_t bytes;
-    uint16_t *slots = (uint16_t *)&found[slot_end];
-    uint32_t count = look_at_all__member_snapshot(engine, former, slot_end, found, slots, &bytes);
-    gb_members *members =
-        gb_alloc(allocator, sizeof *members + count * (sizeof *found + sizeof *slots) + bytes);
-    if (members != NULL) {
-        atomic_init(&members->refs, 1);
-        members->count = count;
-        members->slots = memcpy(&members->members[count], slots, count * sizeof *slots);
-        uint8_t *at = (uint8_t *)&members->slots[count];
-        for (uint32_t i = 0; i < count; i++) {
-            copy_slice__member_snapshot(&found[i].name, &at);
-            copy_slice__member_snapshot(&found[i].host, &at);
-            members->members[i] = found[i];
-        }
-        *out = members;
-    }
-    gb_free(allocator, found);
-    return members == NULL ? GB_ENOMEM : GB_OK;
-}
-
 static int compare_names__member_snapshot(const void *a, const void *b)
 {
     return gb_slice_compare(((const gb_member *)a)->name, ((const gb_member *)b)->name);
@@ -74788,31 +77397,48 @@ static int compare_names__member_snapshot(const void *a, const void *b)
 gb_err gb_members_open_sorted(const gb_allocator *allocator, const gb_engine *engine,
                               gb_members **out)
 {
-    gb_err err = gb_members_open(allocator, engine, NULL, out);
-    if (err == GB_OK) {
-        qsort((*out)->members, (*out)->count, sizeof(gb_member), compare_names__member_snapshot);
-    }
-    return err;
+    return gb_members_open_matching(allocator, engine, NULL, NULL, out);
 }
 
-gb_members *gb_members_ref(gb_members *members)
+gb_err gb_members_open_matching(const gb_allocator *allocator, const gb_engine *engine,
+                                gb_member_matches_fn *matches, const void *user, gb_members **out)
 {
-    uint32_t before = atomic_fetch_add_explicit(&members->refs, 1, memory_order_relaxed);
-    GB_ASSERT(before > 0 && before < UINT32_MAX);
-    return members;
+    uint32_t slot_end = gb_map_slot_end(gb_engine_map(engine));
+    gb_member *found = gb_alloc_array(allocator, slot_end + 1, sizeof *found);
+    if (found == NULL) {
+        return GB_ENOMEM;
+    }
+    uint32_t count = 0;
+    size_t bytes = 0;
+    for (uint32_t slot = 0; slot < slot_end; slot++) {
+        gb_member_outline outline;
+        bool is_wanted = matches == NULL || (gb_engine_outline_member(engine, slot, &outline) &&
+                                             matches(user, &outline));
+        if (is_wanted && gb_engine_member_in(engine, slot, &found[count])) {
+            gb_engine_show_member(engine, &found[count]);
+            bytes += found[count].name.len + found[count].host.len;
+            count++;
+        }
+    }
+    gb_members *members = gb_alloc(allocator, sizeof *members + count * sizeof *found + bytes);
+    if (members != NULL) {
+        members->count = count;
+        uint8_t *at = (uint8_t *)&members->members[count];
+        for (uint32_t i = 0; i < count; i++) {
+            copy_slice__member_snapshot(&found[i].name, &at);
+            copy_slice__member_snapshot(&found[i].host, &at);
+            members->members[i] = found[i];
+        }
+        qsort(members->members, count, sizeof *found, compare_names__member_snapshot);
+        *out = members;
+    }
+    gb_free(allocator, found);
+    return members == NULL ? GB_ENOMEM : GB_OK;
 }
 
-void gb_members_release(const gb_allocator *allocator, void *object)
+void gb_members_release(const gb_allocator *allocator, gb_members *members)
 {
-    gb_members *members = object;
-    if (members == NULL) {
-        return;
-    }
-    uint32_t before = atomic_fetch_sub_explicit(&members->refs, 1, memory_order_acq_rel);
-    GB_ASSERT(before > 0);
-    if (before == 1) {
-        gb_free(allocator, members);
-    }
+    gb_free(allocator, members);
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -76856,18 +79482,19 @@ static gb_err entry_check__apply(const gb_map *map, const gb_deltas *deltas, con
                : GB_OK;
 }
 
-static gb_err record_open__apply(const gb_map *map, const gb_delta *delta, gb_time_us now, gb_record **out)
+static gb_err record_open__apply(const gb_map *map, gb_lane lane, const gb_delta *delta, gb_time_us now,
+                          gb_record **out)
 {
     bool is_tombstone = delta->type == GB_VALUE_TOMBSTONE;
     size_t trailer_size = is_tombstone         ? sizeof(gb_tombstone)
                           : delta->ttl_ms != 0 ? sizeof(gb_expiry)
                                                : 0;
-    gb_err err = gb_record_open_with(map->options.allocator, delta, trailer_size, out);
+    uint32_t hash = gb_lane_key_hash(map->options.hash_seed, delta->group, delta->key);
+    gb_err err = gb_map_open_record(map, lane, delta, hash, trailer_size, out);
     if (err != GB_OK) {
         return err;
     }
     gb_record *record = *out;
-    record->hash = gb_lane_key_hash(map->options.hash_seed, delta->group, delta->key);
     if (is_tombstone) {
         gb_record_tombstone(record)->since_us = now;
     } else if (delta->ttl_ms != 0) {
@@ -76895,7 +79522,7 @@ static gb_err records_open__apply(const gb_map *map, const gb_deltas *deltas, gb
                 delta.ttl_ms = deltas->lane == GB_LANE_MEMBERSHIP ? 0 : delta.ttl_ms;
                 plan->ttl_count++;
             }
-            err = record_open__apply(map, &delta, now, link);
+            err = record_open__apply(map, deltas->lane, &delta, now, link);
         }
         if (err != GB_OK) {
             records_free__apply(map, first);
@@ -77056,7 +79683,9 @@ static void commit_completed__apply(gb_map *map, gb_lane_state *lane)
     GB_ASSERT(staged->version > lane->version);
     keep_expiry__apply(map, lane, staged);
     gb_copy_stop_timers(map, lane);
+    gb_map_uncount_lane(map, lane);
     lanes_swap__apply(lane, staged);
+    gb_map_count_lane(map, lane);
     lane->extra->staged = NULL;
     participant->key_count = participant->key_count - staged->table.count + lane->table.count;
     lane->version = staged->version;
@@ -77165,11 +79794,14 @@ gb_err gb_map_apply(gb_map *map, gb_participant *participant, const gb_deltas *d
         gb_map_drop_staged(map, participant, deltas->lane);
         lane->extra->staged = target;
     }
+    gb_map_uncount_lane(map, lane);
     uint32_t record_count = commit_records__apply(map, lane, target, records, now);
+    gb_map_count_lane(map, lane);
     if (plan.kind == APPLY_SERVED__apply) {
         commit_served__apply(map, lane, deltas);
     } else {
         commit_staged__apply(map, &plan, deltas);
+        gb_twins_note_staged(map, participant->slot);
     }
     GB_ASSERT(version_before <= lane->version);
     if (version_before < lane->version) {
@@ -77362,6 +79994,8 @@ void gb_map_check(const gb_map *map)
     uint64_t hash = 0;
     uint32_t count = 0;
     size_t purge_count = 0;
+    uint64_t byte_total = 0;
+    uint64_t key_total = 0;
     for (uint32_t slot = 0; slot < map->slot_end; slot++) {
         const gb_participant *participant = map->slots[slot];
         if (participant == NULL) {
@@ -77377,10 +80011,13 @@ void gb_map_check(const gb_map *map)
         check_lanes__check(map, participant);
         for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
             purge_count += gb_lane_tombstone_oldest(gb_map_lane(participant, lane)) != NULL ? 1 : 0;
+            byte_total += gb_map_lane(participant, lane)->byte_count;
         }
+        key_total += participant->key_count;
         hash += participant->hash;
         count++;
     }
+    GB_ASSERT(map->byte_total == byte_total && map->key_total == key_total);
     GB_ASSERT(map->slot_end == 0 || map->slots[map->slot_end - 1] != NULL);
     GB_ASSERT(count == map->participants.count);
     GB_ASSERT(count <= map->options.participant_count_max);
@@ -77572,7 +80209,6 @@ void gb_map_touch(gb_map *map, gb_participant *participant)
     participant->hash = gb_participant_hash(participant);
     map->hash += participant->hash;
     participant->changed_no = ++map->change_no;
-    map->has_totals = false;
     if (map->changed_newest == participant) {
         return;
     }
@@ -77591,7 +80227,9 @@ void gb_map_untouch(gb_map *map, gb_participant *participant)
     changed_unlink__digest_select(map, participant);
     map->hash -= participant->hash;
     participant->hash = 0;
-    map->has_totals = false;
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+        gb_map_uncount_lane(map, gb_map_lane(participant, lane));
+    }
 }
 
 uint64_t gb_map_hash(const gb_map *map)
@@ -78140,6 +80778,258 @@ void gb_map_graves_check(const gb_map *map)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("KEY_BLOCK_NAMES_MAX")
+#undef KEY_BLOCK_NAMES_MAX
+#line 1 "csrc/state/key_set.c"
+
+
+
+
+
+
+
+
+
+#define KEY_BLOCK_NAMES_MAX 32u
+
+
+typedef struct key_header__key_set {
+    uint16_t key_size;
+    uint8_t group_size;
+    uint8_t repeated_size;
+} key_header__key_set;
+
+struct gb_key_block {
+    uint32_t size;
+    uint32_t name_count;
+    uint8_t bytes[];
+};
+
+
+
+static gb_key_name key_name_at__key_set(const uint8_t *bytes, key_header__key_set header)
+{
+    return (gb_key_name){gb_slice_make(bytes, header.group_size),
+                         gb_slice_make(bytes + header.group_size, header.key_size)};
+}
+
+
+static void key_set_find_block__key_set(const gb_key_set *set, gb_key_name name, gb_key_cursor *cursor)
+{
+    size_t low = 0;
+    for (size_t high = set->block_count; high - low > 1;) {
+        size_t middle = low + (high - low) / 2;
+        const uint8_t *first = set->blocks[middle]->bytes;
+        key_header__key_set header;
+        memcpy(&header, first, sizeof header);
+        if (gb_key_name_compare(key_name_at__key_set(first + sizeof header, header), name) <= 0) {
+            low = middle;
+        } else {
+            high = middle;
+        }
+    }
+    cursor->set = set;
+    cursor->block_index = low;
+    cursor->offset = 0;
+}
+
+bool gb_key_set_next(gb_key_cursor *cursor)
+{
+    if (cursor->block_index == cursor->set->block_count) {
+        return false;
+    }
+    const gb_key_block *block = cursor->set->blocks[cursor->block_index];
+    const uint8_t *at = block->bytes + cursor->offset;
+    key_header__key_set header;
+    memcpy(&header, at, sizeof header);
+    size_t added_size = (size_t)header.group_size + header.key_size - header.repeated_size;
+    memcpy(cursor->bytes + header.repeated_size, at + sizeof header, added_size);
+    cursor->name = key_name_at__key_set(cursor->bytes, header);
+    cursor->offset += sizeof header + added_size;
+    GB_ASSERT(cursor->offset <= block->size);
+    if (cursor->offset == block->size) {
+        cursor->block_index++;
+        cursor->offset = 0;
+    }
+    return true;
+}
+
+bool gb_key_set_seek(const gb_key_set *set, gb_key_name from, gb_key_cursor *cursor)
+{
+    key_set_find_block__key_set(set, from, cursor);
+    while (gb_key_set_next(cursor)) {
+        if (gb_key_name_compare(cursor->name, from) >= 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+
+
+void gb_key_set_clear(gb_key_set *set)
+{
+    for (size_t i = 0; i < set->block_count; i++) {
+        gb_free(set->allocator, set->blocks[i]);
+    }
+    gb_free(set->allocator, set->blocks);
+    *set = (gb_key_set){.allocator = set->allocator};
+}
+
+
+static bool key_set_reserve__key_set(gb_key_set *set)
+{
+    if (set->block_count < set->block_capacity) {
+        return true;
+    }
+    size_t capacity = set->block_capacity + set->block_capacity / 2 + 2;
+    gb_key_block **blocks =
+        gb_realloc_array(set->allocator, set->blocks, capacity, sizeof(gb_key_block *));
+    if (blocks == NULL) {
+        return false;
+    }
+    set->blocks = blocks;
+    set->block_capacity = capacity;
+    return true;
+}
+
+
+typedef struct key_writer__key_set {
+    gb_key_set *set;
+    gb_buf block;
+    uint32_t name_count;
+    uint32_t name_count_max;
+    size_t previous_size;
+    uint8_t previous[UINT8_MAX];
+} key_writer__key_set;
+
+static void key_writer_init__key_set(key_writer__key_set *writer, gb_key_set *set, uint32_t name_count_max)
+{
+    GB_ASSERT(set->block_count == 0);
+    *writer = (key_writer__key_set){.set = set, .name_count_max = name_count_max};
+    gb_buf_init(&writer->block, set->allocator, UINT32_MAX);
+}
+
+static void key_writer_end_block__key_set(key_writer__key_set *writer)
+{
+    if (writer->name_count == 0 || writer->block.err != GB_OK) {
+        return;
+    }
+    gb_key_set *set = writer->set;
+    gb_key_block *block =
+        key_set_reserve__key_set(set) ? gb_alloc(set->allocator, sizeof *block + writer->block.len) : NULL;
+    if (block == NULL) {
+        writer->block.err = GB_ENOMEM;
+        return;
+    }
+    block->size = (uint32_t)writer->block.len;
+    block->name_count = writer->name_count;
+    memcpy(block->bytes, writer->block.base, block->size);
+    set->blocks[set->block_count++] = block;
+    gb_buf_truncate(&writer->block, 0);
+    writer->name_count = 0;
+    writer->previous_size = 0;
+}
+
+static void key_writer_add__key_set(key_writer__key_set *writer, gb_key_name name)
+{
+    GB_ASSERT(name.group.len <= GB_GROUP_SIZE_MAX && name.key.len <= GB_KEY_SIZE_MAX);
+    uint8_t bytes[GB_GROUP_SIZE_MAX + GB_KEY_SIZE_MAX];
+    memcpy(bytes, name.group.base, name.group.len);
+    memcpy(bytes + name.group.len, name.key.base, name.key.len);
+    size_t size = name.group.len + name.key.len;
+    size_t same = 0;
+    while (same < size && same < writer->previous_size && bytes[same] == writer->previous[same]) {
+        same++;
+    }
+    const key_header__key_set header = {(uint16_t)name.key.len, (uint8_t)name.group.len, (uint8_t)same};
+    gb_buf_append(&writer->block, &header, sizeof header);
+    gb_buf_append(&writer->block, bytes + same, size - same);
+    writer->previous_size = size < sizeof writer->previous ? size : sizeof writer->previous;
+    memcpy(writer->previous, bytes, writer->previous_size);
+    if (++writer->name_count == writer->name_count_max) {
+        key_writer_end_block__key_set(writer);
+    }
+}
+
+
+static gb_err key_writer_finish__key_set(key_writer__key_set *writer)
+{
+    key_writer_end_block__key_set(writer);
+    gb_err err = writer->block.err;
+    gb_buf_deinit(&writer->block);
+    if (err != GB_OK) {
+        gb_key_set_clear(writer->set);
+    }
+    return err;
+}
+
+gb_err gb_key_set_fill(gb_key_set *set, gb_record *const *records, size_t count)
+{
+    key_writer__key_set writer;
+    key_writer_init__key_set(&writer, set, KEY_BLOCK_NAMES_MAX);
+    for (size_t i = 0; i < count; i++) {
+        key_writer_add__key_set(&writer, gb_key_name_of(records[i]));
+    }
+    return key_writer_finish__key_set(&writer);
+}
+
+
+static void key_set_splice__key_set(gb_key_set *set, size_t index, gb_key_set *fresh)
+{
+    size_t following_count = 0;
+    if (set->block_count > 0) {
+        gb_free(set->allocator, set->blocks[index]);
+        following_count = set->block_count - index - 1;
+    }
+    set->block_count = index + fresh->block_count + following_count;
+    GB_ASSERT(set->block_count <= set->block_capacity);
+    if (fresh->block_count != 1) {
+        memmove(set->blocks + index + fresh->block_count, set->blocks + index + 1,
+                following_count * sizeof(gb_key_block *));
+    }
+    for (size_t i = 0; i < fresh->block_count; i++) {
+        set->blocks[index + i] = fresh->blocks[i];
+    }
+    gb_free(set->allocator, fresh->blocks);
+}
+
+gb_err gb_key_set_put(gb_key_set *set, gb_key_name name, bool is_present)
+{
+    if (!key_set_reserve__key_set(set)) {
+        return GB_ENOMEM;
+    }
+    gb_key_cursor cursor;
+    key_set_find_block__key_set(set, name, &cursor);
+    size_t index = cursor.block_index;
+    bool is_split =
+        is_present && set->block_count > 0 && set->blocks[index]->name_count == KEY_BLOCK_NAMES_MAX;
+    gb_key_set fresh = {.allocator = set->allocator};
+    key_writer__key_set writer;
+    key_writer_init__key_set(&writer, &fresh, is_split ? KEY_BLOCK_NAMES_MAX / 2 + 1 : KEY_BLOCK_NAMES_MAX);
+    bool is_due = is_present;
+    while (cursor.block_index == index && gb_key_set_next(&cursor)) {
+        int order = gb_key_name_compare(cursor.name, name);
+        if (is_due && order >= 0) {
+            key_writer_add__key_set(&writer, name);
+            is_due = false;
+        }
+        if (order != 0) {
+            key_writer_add__key_set(&writer, cursor.name);
+        }
+    }
+    if (is_due) {
+        key_writer_add__key_set(&writer, name);
+    }
+    gb_err err = key_writer_finish__key_set(&writer);
+    if (err == GB_OK) {
+        key_set_splice__key_set(set, index, &fresh);
+    }
+    return err;
+}
+#pragma pop_macro("KEY_BLOCK_NAMES_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/state/lane.c"
 
 
@@ -78510,25 +81400,8 @@ gb_err gb_map_lane_open(gb_map *map, gb_participant *participant, gb_lane lane, 
     return GB_OK;
 }
 
-static void count_totals__map(gb_map *map)
-{
-    map->byte_total = 0;
-    map->key_total = 0;
-    for (uint32_t slot = 0; slot < map->slot_end; slot++) {
-        const gb_participant *p = map->slots[slot];
-        for (gb_lane lane = 0; p != NULL && lane < GB_LANE_COUNT; lane++) {
-            map->byte_total += gb_map_lane(p, lane)->byte_count;
-        }
-        map->key_total += p != NULL ? p->key_count : 0;
-    }
-    map->has_totals = true;
-}
-
 void gb_map_totals(gb_map *map, uint64_t *byte_count, uint64_t *key_count)
 {
-    if (!map->has_totals) {
-        count_totals__map(map);
-    }
     *byte_count = map->byte_total;
     *key_count = map->key_total;
 }
@@ -78932,30 +81805,24 @@ gb_key_place gb_map_read_place(const gb_map *map, gb_slice name, gb_lane lane, g
                                             : GB_KEY_SET;
 }
 
-gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_us now,
-                        bool (*visit)(void *user, gb_record *record), void *user,
-                        uint64_t *generation)
+const gb_table *gb_map_read_table(const gb_map *map, gb_slice name, gb_lane lane,
+                                  uint64_t *generation)
 {
     const gb_participant *participant = gb_map_find_shown(map, name, lane);
     if (participant == NULL) {
-        return GB_EUNKNOWN_NODE;
+        return NULL;
     }
     if (generation != NULL) {
         *generation = participant->generation;
     }
-    const gb_lane_state *state = gb_map_lane(participant, lane);
-    gb_table_walk walk = gb_table_walk_start(&state->table);
-    for (gb_record *record; (record = gb_table_walk_next(&walk)) != NULL;) {
-        if (gb_record_is_visible(record, now) && !visit(user, record)) {
-            break;
-        }
-    }
-    return GB_OK;
+    return &gb_map_lane(participant, lane)->table;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("RECORD_HEADER_SIZE")
+#pragma push_macro("RECORD_VALUE_SIZE_MASK")
 #undef RECORD_HEADER_SIZE
+#undef RECORD_VALUE_SIZE_MASK
 #line 1 "csrc/state/record.c"
 
 
@@ -78972,14 +81839,15 @@ gb_err gb_map_read_lane(const gb_map *map, gb_slice name, gb_lane lane, gb_time_
 
 
 #define RECORD_HEADER_SIZE offsetof(gb_record, bytes)
+#define RECORD_VALUE_SIZE_MASK ((1u << 29) - 1)
 _Static_assert(RECORD_HEADER_SIZE + 8 + 8 + 22 <= 96, "the overhead of a delta");
 _Static_assert(sizeof(gb_record) == RECORD_HEADER_SIZE && RECORD_HEADER_SIZE <= 40,
                "the header of a record");
 _Static_assert(GB_GROUP_SIZE_MAX <= UINT8_MAX && GB_KEY_SIZE_MAX <= UINT16_MAX &&
-                   GB_VALUE_SIZE_MAX <= INT32_MAX,
+                   GB_VALUE_SIZE_MAX <= RECORD_VALUE_SIZE_MASK,
                "sizes fit their fields");
 
-static size_t record_bytes_end__record(const gb_record *record)
+static size_t size_with_bytes__record(const gb_record *record)
 {
     return RECORD_HEADER_SIZE + gb_record_life_size(record) + record->group_size +
            (size_t)record->key_size + record->value_size;
@@ -78996,38 +81864,67 @@ static uint8_t *append__record(uint8_t *at, gb_slice bytes)
     return at + bytes.len;
 }
 
-gb_err gb_record_open_with(const gb_allocator *allocator, const gb_delta *delta,
-                           size_t trailer_size, gb_record **out)
+
+static GB_ALWAYS_INLINE gb_record *allocate__record(const gb_allocator *allocator, const gb_delta *delta,
+                                            size_t body_size, size_t trailer_size)
 {
     GB_ASSERT(delta->group.len <= GB_GROUP_SIZE_MAX && delta->key.len <= GB_KEY_SIZE_MAX);
     GB_ASSERT(delta->value.len <= GB_VALUE_SIZE_MAX && delta->ttl_ms <= UINT32_MAX);
     size_t life_size = delta->ttl_ms == 0 ? 0 : sizeof(gb_record_life);
-    size_t size =
-        RECORD_HEADER_SIZE + life_size + delta->group.len + delta->key.len + delta->value.len;
+    size_t size = RECORD_HEADER_SIZE + life_size + body_size;
     if (trailer_size > 0) {
         size = round_up__record(size) + trailer_size;
     }
     gb_record *record = gb_alloc(allocator, size);
     if (record == NULL) {
-        return GB_ENOMEM;
+        return NULL;
     }
     record->newer = NULL;
     record->older = NULL;
     record->version = delta->version;
     record->hash = 0;
     atomic_init(&record->refs, 1);
-    record->value_size = (uint32_t)delta->value.len & INT32_MAX / 2;
+    record->value_size = (uint32_t)delta->value.len & RECORD_VALUE_SIZE_MASK;
+    record->is_borrower = 0;
     record->is_expiry = 0;
     record->has_ttl = life_size > 0;
     record->key_size = (uint16_t)delta->key.len;
     record->group_size = (uint8_t)delta->group.len;
     record->type = delta->type;
-    uint8_t *at = record->bytes;
     if (life_size > 0) {
         gb_record_life life = {.expires_us = UINT64_MAX, .ttl_ms = (uint32_t)delta->ttl_ms};
-        memcpy(at, &life, sizeof life);
-        at += sizeof life;
+        memcpy(record->bytes, &life, sizeof life);
     }
+    return record;
+}
+
+gb_err gb_record_open_borrower(const gb_allocator *allocator, const gb_delta *delta,
+                               const gb_record *twin, size_t trailer_size, gb_record **out)
+{
+    GB_ASSERT(twin->group_size == delta->group.len && twin->key_size == delta->key.len &&
+              twin->value_size == delta->value.len);
+    gb_record *record = allocate__record(allocator, delta, sizeof(gb_record *), trailer_size);
+    if (record == NULL) {
+        return GB_ENOMEM;
+    }
+
+    gb_record *lender = twin->is_borrower ? gb_record_lender(twin) : (gb_record *)(uintptr_t)twin;
+    *(gb_record **)(void *)(record->bytes + gb_record_life_size(record)) = gb_record_ref(lender);
+    record->is_borrower = 1;
+    record->hash = twin->hash;
+    *out = record;
+    return GB_OK;
+}
+
+gb_err gb_record_open_with(const gb_allocator *allocator, const gb_delta *delta,
+                           size_t trailer_size, gb_record **out)
+{
+    size_t body_size = delta->group.len + delta->key.len + delta->value.len;
+    gb_record *record = allocate__record(allocator, delta, body_size, trailer_size);
+    if (record == NULL) {
+        return GB_ENOMEM;
+    }
+    uint8_t *at = record->bytes + gb_record_life_size(record);
     at = append__record(at, delta->group);
     at = append__record(at, delta->key);
     (void)append__record(at, delta->value);
@@ -79048,12 +81945,15 @@ void gb_record_set_expires_us(gb_record *record, uint64_t expires_us)
 
 void *gb_record_trailer(gb_record *record)
 {
-    return (uint8_t *)record + round_up__record(record_bytes_end__record(record));
+    size_t end = record->is_borrower
+                     ? RECORD_HEADER_SIZE + gb_record_life_size(record) + sizeof(gb_record *)
+                     : size_with_bytes__record(record);
+    return (uint8_t *)record + round_up__record(end);
 }
 
 uint64_t gb_record_size(const gb_record *record)
 {
-    return record_bytes_end__record(record);
+    return size_with_bytes__record(record);
 }
 
 gb_record *gb_record_ref(gb_record *record)
@@ -79063,19 +81963,37 @@ gb_record *gb_record_ref(gb_record *record)
     return record;
 }
 
-void gb_record_release(const gb_allocator *allocator, gb_record *record)
+static bool drop_reference__record(gb_record *record)
 {
-    if (record == NULL) {
-        return;
-    }
 
     uint32_t before = atomic_fetch_sub_explicit(&record->refs, 1, memory_order_acq_rel);
     GB_ASSERT(before > 0);
-    if (before == 1) {
+    return before == 1;
+}
+
+
+static __attribute__((noinline)) void free_borrower__record(const gb_allocator *allocator,
+                                                    gb_record *record)
+{
+    if (drop_reference__record(gb_record_lender(record))) {
+        gb_free(allocator, gb_record_lender(record));
+    }
+    gb_free(allocator, record);
+}
+
+void gb_record_release(const gb_allocator *allocator, gb_record *record)
+{
+    if (record == NULL || !drop_reference__record(record)) {
+        return;
+    }
+    if (record->is_borrower) {
+        free_borrower__record(allocator, record);
+    } else {
         gb_free(allocator, record);
     }
 }
 #pragma pop_macro("RECORD_HEADER_SIZE")
+#pragma pop_macro("RECORD_VALUE_SIZE_MASK")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("BATCH_COUNT")
@@ -79122,6 +82040,68 @@ static void publish_item__table(gb_table *table, void *item)
     atomic_store_explicit(&table->root, root, memory_order_release);
 }
 
+
+static _Atomic(uintptr_t) *observer_word__table(gb_table_slots *slots)
+{
+    GB_ASSERT(gb_table_is_large(slots));
+    return &slots->items[slots->mask + 1];
+}
+
+static gb_table_observer *observer_from__table(uintptr_t word)
+{
+    return word == GB_TABLE_MARKER ? NULL : (gb_table_observer *)word;
+}
+
+gb_table_observer *gb_table_observer_of(gb_table_slots *slots)
+{
+    return observer_from__table(atomic_load(observer_word__table(slots)));
+}
+
+gb_table_observer *gb_table_observe(gb_table_slots *slots, gb_table_observer *observer)
+{
+    uintptr_t word = 0;
+    bool is_taken =
+        atomic_compare_exchange_strong(observer_word__table(slots), &word, (uintptr_t)observer);
+    return is_taken ? observer : observer_from__table(word);
+}
+
+
+static uintptr_t observer_seal__table(gb_table_slots *slots)
+{
+    uintptr_t word = 0;
+    if (gb_table_is_large(slots)) {
+        (void)atomic_compare_exchange_strong(observer_word__table(slots), &word, GB_TABLE_MARKER);
+    }
+    return word;
+}
+
+static void observer_retire__table(gb_table_observer *observer)
+{
+    observer->retire.retire(observer->retire.user, observer->release, observer);
+}
+
+
+static bool observer_tell__table(gb_table *table, uintptr_t word, void *item, bool is_present)
+{
+    gb_table_observer *observer = (gb_table_observer *)word;
+    if (observer->note(observer, item, is_present, table->count)) {
+        return true;
+    }
+    atomic_store(observer_word__table(slots_of__table(table)), 0);
+    observer_retire__table(observer);
+    return false;
+}
+
+
+
+static void observer_tell_after__table(gb_table *table, gb_table_slots *slots, void *item, bool is_present)
+{
+    uintptr_t word = atomic_fetch_add(observer_word__table(slots), 0);
+    if (word != 0) {
+        (void)observer_tell__table(table, word, item, is_present);
+    }
+}
+
 void gb_table_init(gb_table *table)
 {
     atomic_init(&table->root, 0);
@@ -79131,19 +82111,24 @@ void gb_table_init(gb_table *table)
 
 void gb_table_deinit(gb_table *table, const gb_allocator *allocator)
 {
+    gb_table_observer *observer = observer_from__table(observer_seal__table(slots_of__table(table)));
+    if (observer != NULL) {
+        observer->release(allocator, observer);
+    }
     gb_free(allocator, slots_of__table(table));
     gb_table_init(table);
 }
 
 static gb_table_slots *slots_open__table(const gb_allocator *allocator, uint32_t capacity)
 {
+    uint32_t word_count = capacity + (capacity > GB_TABLE_SMALL_CAPACITY_MAX ? 1 : 0);
     gb_table_slots *slots = gb_alloc(allocator, offsetof(gb_table_slots, items) +
-                                                    (size_t)capacity * sizeof(slots->items[0]));
+                                                    (size_t)word_count * sizeof(slots->items[0]));
     if (slots == NULL) {
         return NULL;
     }
     slots->mask = capacity - 1;
-    for (uint32_t i = 0; i < capacity; i++) {
+    for (uint32_t i = 0; i < word_count; i++) {
         atomic_init(&slots->items[i], 0);
     }
     return slots;
@@ -79221,7 +82206,14 @@ static gb_err table_rebuild__table(gb_table *table, const gb_allocator *allocato
     uint32_t moved = move_items__table(&walk, fresh, hash_of);
     GB_ASSERT(moved == table->count);
     table->marker_count = 0;
+    uintptr_t observer = observer_seal__table(old);
+    if (gb_table_is_large(fresh)) {
+        atomic_store_explicit(observer_word__table(fresh), observer, memory_order_relaxed);
+    }
     atomic_store_explicit(&table->root, (uintptr_t)fresh, memory_order_release);
+    if (observer != 0 && !gb_table_is_large(fresh)) {
+        observer_retire__table((gb_table_observer *)observer);
+    }
     if (old != NULL) {
         retire.retire(retire.user, slots_release__table, old);
     }
@@ -79286,7 +82278,17 @@ void gb_table_insert(gb_table *table, uint32_t hash, void *item)
     table->count++;
 
     GB_ASSERT(table->count + table->marker_count <= slots->mask);
+    if (!gb_table_is_large(slots)) {
+        atomic_store_explicit(&slots->items[index], pack__table(item, hash), memory_order_release);
+        return;
+    }
+
+    uintptr_t observer = atomic_load(observer_word__table(slots));
+    bool is_noted = observer != 0 && observer_tell__table(table, observer, item, true);
     atomic_store_explicit(&slots->items[index], pack__table(item, hash), memory_order_release);
+    if (!is_noted) {
+        observer_tell_after__table(table, slots, item, true);
+    }
 }
 
 void gb_table_replace(gb_table *table, uint32_t hash, void *old, void *item)
@@ -79316,10 +82318,13 @@ void gb_table_remove(gb_table *table, uint32_t hash, void *item)
     if (atomic_load_explicit(&slots->items[following], memory_order_relaxed) == 0) {
 
         atomic_store_explicit(&slots->items[index], 0, memory_order_release);
-        return;
+    } else {
+        table->marker_count++;
+        atomic_store_explicit(&slots->items[index], GB_TABLE_MARKER, memory_order_release);
     }
-    table->marker_count++;
-    atomic_store_explicit(&slots->items[index], GB_TABLE_MARKER, memory_order_release);
+    if (gb_table_is_large(slots)) {
+        observer_tell_after__table(table, slots, item, false);
+    }
 }
 
 void gb_table_swap(gb_table *table, gb_table *other)
@@ -79382,9 +82387,10 @@ void gb_map_purge_update(gb_map *map, gb_lane_state *lane)
 static void tombstone_drop__tombstone(gb_map *map, gb_lane_state *lane, gb_record *record)
 {
     GB_ASSERT(gb_record_is_tombstone(record));
+    gb_map_uncount_lane(map, lane);
     gb_lane_take(lane, record);
+    gb_map_count_lane(map, lane);
     gb_map_retire_record(map, record);
-    map->has_totals = false;
 }
 
 static void lane_shrink__tombstone(gb_map *map, gb_lane_state *lane)
@@ -79411,21 +82417,29 @@ void gb_map_raise_floor(gb_map *map, gb_lane_state *lane, uint64_t floor)
 bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
                          bool (*is_selected)(const gb_record *record))
 {
+    return gb_map_drop_records_until(map, participant, lane, is_selected, UINT64_MAX);
+}
+
+bool gb_map_drop_records_until(gb_map *map, gb_participant *participant, gb_lane lane,
+                               bool (*is_selected)(const gb_record *record), uint64_t until)
+{
     gb_lane_state *state = gb_map_lane_there(participant, lane);
     if (state == NULL || map->are_floors_held) {
         return state == NULL;
     }
     gb_map_raise_floor(map, state, state->version);
-    for (gb_record *record = state->oldest, *newer; record != NULL; record = newer) {
+    for (gb_record *record = state->oldest, *newer; record != NULL && record->version <= until;
+         record = newer) {
         newer = record->newer;
         if (is_selected(record)) {
+            gb_map_uncount_lane(map, state);
             gb_lane_take(state, record);
+            gb_map_count_lane(map, state);
             gb_copy_stop_timer(map, record);
             gb_map_tell(map, participant, lane, record, NULL);
             gb_map_retire_record(map, record);
         }
     }
-    map->has_totals = false;
     lane_shrink__tombstone(map, state);
     return true;
 }
@@ -79497,6 +82511,66 @@ gb_time_us gb_map_purge(gb_map *map, gb_time_us now, uint32_t count_max)
     return UINT64_MAX;
 }
 #pragma pop_macro("STRIDES_PER_GRACE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/state/twins.c"
+
+
+
+
+
+
+
+void gb_map_share_bytes(gb_map *map, gb_map_find_fn *find, void *user)
+{
+    map->twins.find = find;
+    map->twins.user = user;
+}
+
+static const gb_lane_state *staged_at__twins(const gb_map *map, uint32_t slot)
+{
+    const gb_participant *participant = gb_map_at(map, slot);
+    return participant != NULL ? gb_lane_staged(gb_map_lane(participant, GB_LANE_SYSTEM)) : NULL;
+}
+
+void gb_twins_note_staged(gb_map *map, uint32_t slot)
+{
+    gb_twins *twins = &map->twins;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < twins->staged_count; i++) {
+        uint32_t other = twins->staged_slots[i];
+        if (other != slot && staged_at__twins(map, other) != NULL) {
+            twins->staged_slots[count++] = other;
+        }
+    }
+    if (count < GB_TWINS_STAGED_MAX && staged_at__twins(map, slot) != NULL) {
+        twins->staged_slots[count++] = slot;
+    }
+    twins->staged_count = count;
+}
+
+static bool has_value__twins(const gb_record *record, gb_slice value)
+{
+    return record != NULL && gb_slice_equal(gb_record_value(record), value);
+}
+
+const gb_record *gb_twins_find(const gb_map *map, uint32_t hash, const gb_delta *delta)
+{
+    const gb_twins *twins = &map->twins;
+    if (delta->value.len == 0) {
+        return NULL;
+    }
+    const gb_record *record =
+        twins->find != NULL ? twins->find(twins->user, hash, delta->group, delta->key) : NULL;
+    for (uint32_t i = 0; !has_value__twins(record, delta->value); i++) {
+        if (i == twins->staged_count) {
+            return NULL;
+        }
+        const gb_lane_state *staged = staged_at__twins(map, twins->staged_slots[i]);
+        record = staged != NULL ? gb_lane_find(staged, hash, delta->group, delta->key) : NULL;
+    }
+    return record;
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/state/waiting.c"
@@ -79847,7 +82921,9 @@ static void write_publish__write(gb_map *map, gb_lane_state *lane, gb_record *re
 {
     gb_participant *self = lane->participant;
     GB_ASSERT(record->version == lane->version + 1);
+    gb_map_uncount_lane(map, lane);
     gb_record *before = gb_lane_put(lane, record);
+    gb_map_count_lane(map, lane);
     if (before != NULL && !gb_record_is_tombstone(before) && gb_record_ttl_ms(before) != 0) {
         gb_heap_remove(&map->expiry[lane->lane], &gb_record_expiry(before)->node);
     }
@@ -79917,12 +82993,10 @@ gb_err gb_map_set(gb_map *map, gb_participant *self, gb_lane lane, gb_slice grou
                       .key = key,
                       .value = value};
     gb_record *record;
-    err = gb_record_open_with(map->options.allocator, &delta, ttl_ms == 0 ? 0 : sizeof(gb_expiry),
-                              &record);
+    err = gb_map_open_record(map, lane, &delta, hash, ttl_ms == 0 ? 0 : sizeof(gb_expiry), &record);
     if (err != GB_OK) {
         return err;
     }
-    record->hash = hash;
     if (ttl_ms != 0) {
         gb_record_set_expires_us(record, now + (uint64_t)ttl_ms * 1000);
         gb_expiry *timer = gb_record_expiry(record);
@@ -83042,6 +86116,12 @@ gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_inf
 #pragma pop_macro("CHECK_ATTEMPTS_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("SNAPSHOT_CACHE_LINE_SIZE")
+#pragma push_macro("SNAPSHOT_PREFETCH_DISTANCE")
+#pragma push_macro("SNAPSHOT_PREFETCH_SIZE")
+#undef SNAPSHOT_CACHE_LINE_SIZE
+#undef SNAPSHOT_PREFETCH_DISTANCE
+#undef SNAPSHOT_PREFETCH_SIZE
 #line 1 "csrc/store/snapshot.c"
 
 
@@ -83055,6 +86135,11 @@ gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_inf
 
 
 
+
+
+#define SNAPSHOT_PREFETCH_DISTANCE 8
+#define SNAPSHOT_CACHE_LINE_SIZE 64
+#define SNAPSHOT_PREFETCH_SIZE 512
 
 typedef struct snapshot__snapshot {
     gb_journal_snapshot *out;
@@ -83132,9 +86217,22 @@ gb_err gb_store_snapshot(const gb_store *store, gb_journal_kind kind, gb_journal
     return s.err;
 }
 
+
+static void snapshot_prefetch__snapshot(const gb_journal_snapshot *s, size_t position, size_t size)
+{
+    if (position + SNAPSHOT_PREFETCH_DISTANCE >= s->count) {
+        return;
+    }
+    uintptr_t record = (uintptr_t)s->deltas[position + SNAPSHOT_PREFETCH_DISTANCE].record;
+    for (size_t at = 0; at < size; at += SNAPSHOT_CACHE_LINE_SIZE) {
+        GB_PREFETCH((const void *)(record + at));
+    }
+}
+
 void gb_journal_snapshot_deinit(gb_journal_snapshot *s)
 {
     for (size_t i = 0; i < s->count; i++) {
+        snapshot_prefetch__snapshot(s, i, sizeof(gb_record));
         gb_record_release(s->allocator, s->deltas[i].record);
     }
     if (s->deltas != NULL) {
@@ -83157,6 +86255,7 @@ bool gb_journal_snapshot_encode(gb_journal_snapshot *s, gb_buf *chunk)
         gb_buf_append(chunk, length, sizeof length);
     }
     while (s->encoded_count < s->count && chunk->len < GB_CHUNK_SIZE) {
+        snapshot_prefetch__snapshot(s, s->encoded_count, SNAPSHOT_PREFETCH_SIZE);
         const gb_journal_delta *delta = &s->deltas[s->encoded_count++];
         gb_journal_append_set(chunk, delta->record, delta->expires_ms);
     }
@@ -83167,6 +86266,9 @@ bool gb_journal_snapshot_encode(gb_journal_snapshot *s, gb_buf *chunk)
     s->encoded_size += chunk->len;
     return chunk->err == GB_OK;
 }
+#pragma pop_macro("SNAPSHOT_CACHE_LINE_SIZE")
+#pragma pop_macro("SNAPSHOT_PREFETCH_DISTANCE")
+#pragma pop_macro("SNAPSHOT_PREFETCH_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/store/store.c"

@@ -2646,6 +2646,9 @@ GB_EXTERN gb_err gb_node_get_shared(gb_node *node, gb_slice group, gb_slice key,
 GB_EXTERN bool gb_node_list_shared(gb_node *node, gb_slice group, gb_shared_visitor *visit,
                                    void *user);
 
+GB_EXTERN bool gb_node_list_shared_prefix(gb_node *node, gb_slice group, gb_slice prefix,
+                                          gb_shared_visitor *visit, void *user);
+
 
 GB_EXTERN gb_err gb_node_read_shared(gb_node *node, gb_shared_stats *out);
 
@@ -2703,8 +2706,19 @@ GB_EXTERN gb_err gb_node_list(gb_node *node, gb_slice name, gb_lane lane,
                               uint64_t *generation);
 
 
+
+GB_EXTERN gb_err gb_node_list_prefix(gb_node *node, gb_slice name, gb_lane lane, gb_slice group,
+                                     gb_slice prefix,
+                                     bool (*visit)(void *user, const gb_record *record), void *user,
+                                     uint64_t *generation);
+
+
 GB_EXTERN void gb_node_members(gb_node *node, bool (*visit)(void *user, const gb_member *member),
                                void *user);
+
+
+GB_EXTERN gb_err gb_node_member(gb_node *node, gb_slice name,
+                                void (*visit)(void *user, const gb_member *member), void *user);
 
 GB_EXTERN void gb_node_read_stats(gb_node *node, gb_engine_stats *out);
 
