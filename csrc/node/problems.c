@@ -8,8 +8,9 @@
 #include "engine/shared/storage.h"
 #include "net/address.h"
 #include "node/commands.h"
+#include "platform/alloc.h"
 #include "platform/assert.h"
-#include "runtime/handoff/member_snapshot.h"
+#include "runtime/handoff/member_list.h"
 #include "runtime/loop/cancel.h"
 #include "tls/loaded.h"
 
@@ -163,17 +164,36 @@ static void check_own_addresses(gb_node *node)
     node->checks.are_addresses_due = false;
 }
 
+static bool is_misfit_type(uint32_t member_type, uint32_t type)
+{
+    return member_type != GB_BRIDGE_NETWORK_UNDEFINED && member_type != type;
+}
+
 static void check_member_types(gb_node *node, uint32_t type)
 {
     _Static_assert(GB_BRIDGE_NETWORK_PUBLIC < GB_MEMBER_CLASS_COUNT, "the list counts each type");
     const gb_member_list *list = atomic_load(&node->members);
-    gb_members *all;
     if (!gb_has_misfit_members(list->class_counts, type)) {
         gb_check_member_addresses(&node->problems, NULL, 0, type);
-    } else if (gb_members_open_sorted(node->allocator, node->engine, &all) == GB_OK) {
-        gb_check_member_addresses(&node->problems, all->members, all->count, type);
-        gb_members_release(node->allocator, all);
+        return;
     }
+    uint32_t count = 0;
+    for (uint32_t other = 0; other < GB_MEMBER_CLASS_COUNT; other++) {
+        count += is_misfit_type(other, type) ? list->class_counts[other] : 0;
+    }
+    gb_member *misfits = gb_alloc_array(node->allocator, count, sizeof *misfits);
+    if (misfits == NULL) {
+        return;
+    }
+    for (uint32_t found = 0, cursor = 0; found < count;) {
+        const gb_member *member = gb_member_list_next(list, &cursor);
+        GB_ASSERT(member != NULL);
+        if (is_misfit_type(gb_member_list_class(member), type)) {
+            misfits[found++] = *member;
+        }
+    }
+    gb_check_member_addresses(&node->problems, misfits, count, type);
+    gb_free(node->allocator, misfits);
 }
 
 static void check_members(gb_node *node, gb_time_us now)

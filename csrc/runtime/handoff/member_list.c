@@ -289,3 +289,9 @@ const gb_member *gb_member_list_next(const gb_member_list *list, uint32_t *curso
     }
     return NULL;
 }
+
+uint32_t gb_member_list_class(const gb_member *member)
+{
+    const void *entry = (const uint8_t *)member - offsetof(listed_entry, member);
+    return ((const listed_entry *)entry)->class_index;
+}

@@ -35,5 +35,7 @@ void gb_member_list_release(const gb_allocator *allocator, void *list);
 /* Both lend a member for as long as the list lives, or return NULL. `*cursor` starts at 0. */
 const gb_member *gb_member_list_find(const gb_member_list *list, gb_slice name);
 const gb_member *gb_member_list_next(const gb_member_list *list, uint32_t *cursor);
+/* For a member that a list has lent: the index in `class_counts` under which it counts. */
+uint32_t gb_member_list_class(const gb_member *member);
 
 #endif
