@@ -92,14 +92,17 @@ static bool visit_shared(void *user, const gb_shared_value *shared)
 static PyObject *handle_list_shared(handle *self, PyObject *args)
 {
     gb_slice group;
+    gb_slice prefix;
     listing list = {0};
-    if (!PyArg_ParseTuple(args, "O&p", bytes_slice, &group, &list.has_values) || !is_usable(self)) {
+    if (!PyArg_ParseTuple(args, "O&O&p", bytes_slice, &group, bytes_slice, &prefix,
+                          &list.has_values) ||
+        !is_usable(self)) {
         return NULL;
     }
     int was_enabled = PyGC_Disable();
     list.found = PyList_New(0);
-    bool is_synced =
-        list.found != NULL && gb_node_list_shared(self->node, group, visit_shared, &list);
+    bool is_synced = list.found != NULL &&
+                     gb_node_list_shared_prefix(self->node, group, prefix, visit_shared, &list);
     restore_collector(was_enabled);
     if (PyErr_Occurred() != NULL) {
         Py_XDECREF(list.found);

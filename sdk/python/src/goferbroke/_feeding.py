@@ -76,7 +76,8 @@ class Feed:
     def _read_shared(self, followed: FollowedShared[Any], item: Place | str | Lagged) -> None:
         group = name_bytes(followed._group)
         if not isinstance(item, tuple):
-            entries = (shared.entry() for shared in list_shared(self._handle, group, True)[0])
+            prefix = name_bytes(followed._key or "")
+            entries = (shared.entry() for shared in list_shared(self._handle, group, True, prefix)[0])
             followed._replace({entry.key: entry.value for entry in entries if followed._key in (None, entry.key)}, self._contact())
         elif item[0] == group and followed._key in (None, key := item[1].decode(errors="surrogateescape")):
             found = self._handle.get_shared(*item)

@@ -58,9 +58,9 @@ class RawShared(NamedTuple):
         return SharedEntry(*_names(self.place), value, ValueType(self.kind), self.writer, written, self.stamp, ttl)
 
 
-def list_shared(handle: Handle, group: bytes | None, has_values: bool) -> tuple[list[RawShared], bool]:
+def list_shared(handle: Handle, group: bytes | None, has_values: bool, prefix: bytes = b"") -> tuple[list[RawShared], bool]:
     """Also returns whether the node is synced."""
-    found, is_synced = handle.list_shared(group or b"", has_values)
+    found, is_synced = handle.list_shared(group or b"", prefix, has_values)
     return [RawShared._make(fields) for fields in found if group in (None, fields[0])], is_synced
 
 
@@ -107,7 +107,7 @@ class SharedBuffer(Source[SharedChange]):
 
     def _next_place(self) -> Place | None:
         if self._needs_listing and not self._listed:
-            found, _ = list_shared(self._handle, self._group, False)
+            found, _ = list_shared(self._handle, self._group, False, self._key or b"")
             present = {shared.place: shared.version for shared in found if self._wants(shared.place)}
             self._listed = deque(sorted({place for place, _ in present.items() ^ self._sent.items()}))
             self._needs_listing = False
