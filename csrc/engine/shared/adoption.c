@@ -71,7 +71,10 @@ static void read_table(const gb_engine *e, gb_adoption *adoption, gb_buf *marked
         if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&adoption->held, write.id);
             held_count++;
-        } else if (gb_legacy_only_marks(&write)) {
+            continue;
+        }
+        gb_buf_append(&adoption->bookkeeping, (const void *)&entry, sizeof(gb_shared_entry *));
+        if (gb_legacy_only_marks(&write)) {
             gb_legacy_add_marked(&write, marked);
         } else {
             add_claim(adoption, entry, &write);
@@ -107,9 +110,11 @@ gb_err gb_adoption_open(const gb_engine *e, const gb_buf *obsolete, gb_review_mo
     gb_id_set_init(&out->held, e->allocator);
     gb_id_set_init(&out->repeated, e->allocator);
     gb_buf_init(&out->claims, e->allocator, GB_SHARED_ENTRIES_MAX * sizeof(gb_claim));
+    gb_buf_init(&out->bookkeeping, e->allocator, GB_SHARED_ENTRIES_MAX * sizeof(gb_shared_entry *));
     read_table(e, out, &marked);
     gb_err err = out->held.err != GB_OK ? out->held.err : out->claims.err;
     err = err != GB_OK ? err : out->repeated.err;
+    err = err != GB_OK ? err : out->bookkeeping.err;
     for (size_t i = 0; i < gb_adoption_count(out) && err == GB_OK; i++) {
         gb_claim *claim = gb_adoption_at(out, i);
         bool is_too_early = moment == GB_REVIEW_CATCHING_UP && is_purge_record(claim);
@@ -132,6 +137,7 @@ void gb_adoption_close(gb_adoption *adoption)
         gb_buf_deinit(&gb_adoption_at(adoption, i)->missing);
     }
     gb_buf_deinit(&adoption->claims);
+    gb_buf_deinit(&adoption->bookkeeping);
     gb_buf_deinit(&adoption->held);
     gb_buf_deinit(&adoption->repeated);
 }

@@ -25,9 +25,10 @@ typedef struct gb_claim {
 } gb_claim;
 
 typedef struct gb_adoption {
-    gb_buf held;     /* the ids of the table's values and deletions */
-    gb_buf repeated; /* those of them that two entries have */
-    gb_buf claims;   /* of gb_claim */
+    gb_buf held;        /* the ids of the table's values and deletions */
+    gb_buf repeated;    /* those of them that two entries have */
+    gb_buf claims;      /* of gb_claim */
+    gb_buf bookkeeping; /* of gb_shared_entry *: all that are not in `held`, in the table's order */
 } gb_adoption;
 
 /* Changes nothing in the engine. `obsolete` has the losers. Close `out` also after an error.

@@ -278,6 +278,30 @@ static void count_revived(gb_engine *e, const review *r)
     }
 }
 
+static void sweep_entry(gb_engine *e, const review *r, gb_shared_entry *entry)
+{
+    gb_history *h = &gb_values_of(e)->history;
+    const gb_write write = gb_write_view(gb_shared_record(entry));
+    bool is_named = gb_history_names(e, &write);
+    if (is_named && gb_history_excludes(e, gb_shared_record(entry), &write)) {
+        gb_values_remove(e, entry);
+    } else if (is_named || (!gb_write_is_bookkeeping(&write) &&
+                            gb_id_set_has(&r->adoption.repeated, write.id))) {
+        gb_reissue_note_repeated(e, entry);
+    } else if (gb_write_is_value(&write)) {
+        h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
+    } else if (gb_write_is_bookkeeping(&write) && !gb_legacy_only_marks(&write)) {
+        h->waiting_count += entry->is_adopted ? 0 : 1;
+    }
+}
+
+/* Whether sweep_entry can have any effect on a value or a deletion. */
+static bool concerns_held_writes(const gb_history *h, const review *r)
+{
+    return r->adoption.repeated.len > 0 || gb_id_set_has_any(&h->obsolete, &r->adoption.held) ||
+           gb_id_set_has_any(&r->doubted, &r->adoption.held);
+}
+
 /* Removes the obsolete entries, and counts what stays. */
 static void sweep(gb_engine *e, const review *r)
 {
@@ -285,20 +309,16 @@ static void sweep(gb_engine *e, const review *r)
     gb_history *h = &v->history;
     h->waiting_count = 0;
     h->outdated_count = 0;
+    if (!concerns_held_writes(h, r)) {
+        const gb_buf *entries = &r->adoption.bookkeeping;
+        for (size_t i = 0; i < entries->len / sizeof(gb_shared_entry *); i++) {
+            sweep_entry(e, r, ((gb_shared_entry *const *)(const void *)entries->base)[i]);
+        }
+        return;
+    }
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        bool is_named = gb_history_names(e, &write);
-        if (is_named && gb_history_excludes(e, gb_shared_record(entry), &write)) {
-            gb_values_remove(e, entry);
-        } else if (is_named || (!gb_write_is_bookkeeping(&write) &&
-                                gb_id_set_has(&r->adoption.repeated, write.id))) {
-            gb_reissue_note_repeated(e, entry);
-        } else if (gb_write_is_value(&write)) {
-            h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
-        } else if (gb_write_is_bookkeeping(&write) && !gb_legacy_only_marks(&write)) {
-            h->waiting_count += entry->is_adopted ? 0 : 1;
-        }
+        sweep_entry(e, r, entry);
     }
 }
 

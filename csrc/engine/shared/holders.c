@@ -538,7 +538,7 @@ bool gb_holders_have_all(const gb_shared_table *table)
 void gb_holders_hand_over(gb_engine *e, gb_shared_table *table)
 {
     gb_table_walk walk = gb_table_walk_start(&table->index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         if (!GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD) && gb_holders_count(e, table, entry) == 0 &&
             !has_copy(e, table, entry, e->self)) {
             (void)gb_holders_publish(e, table, entry); /* a leave cannot wait for memory */

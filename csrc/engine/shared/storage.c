@@ -72,7 +72,12 @@ void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_re
     bool wants_more = true;
     for (const gb_shared_entry *entry;
          wants_more && (entry = gb_shared_walk_next(&walk)) != NULL;) {
-        gb_record *stored = stored_record(e, gb_shared_record(entry));
+        gb_record *record = gb_shared_record(entry);
+        if (record->group_size > GB_SHARED_PREFIX_SIZE) {
+            wants_more = visit(user, record); /* only bookkeeping is stored in another form */
+            continue;
+        }
+        gb_record *stored = stored_record(e, record);
         wants_more = stored == NULL || visit(user, stored);
         gb_record_release(e->allocator, stored);
     }

@@ -7,8 +7,9 @@
 #include "platform/alloc.h"
 #include "platform/planted.h"
 
-/* How many slots before its turn a record is prefetched. Its entry is, twice as early. */
-#define WALK_PREFETCH_SLOTS 24u
+/* A walk prefetches the records of the next block of this many slots, and the entries of the block
+ * after it. A power of two. */
+#define WALK_PREFETCH_SLOTS 32u
 #define WALK_CACHE_LINE_SIZE 64u
 
 void gb_shared_init(gb_shared_table *table, const gb_engine *e, const gb_shared_rules *rules)
@@ -43,25 +44,28 @@ void gb_shared_deinit(gb_shared_table *table)
     gb_free(table->allocator, table->spare);
 }
 
-/* NULL if the slot has none. */
-static const gb_shared_entry *entry_in_slot(gb_table_slots *slots, uint32_t index)
+/* `fallback` if the slot has none. It has no branch, because no processor could predict it. */
+static const gb_shared_entry *entry_in_slot(gb_table_slots *slots, uint32_t index,
+                                            const gb_shared_entry *fallback)
 {
     uintptr_t word = atomic_load_explicit(&slots->items[index & slots->mask], memory_order_acquire);
-    return word == GB_TABLE_MARKER ? NULL : gb_table_unpack(word);
+    const gb_shared_entry *choices[] = {fallback, gb_table_unpack(word)};
+    return choices[word > GB_TABLE_MARKER];
 }
 
 gb_shared_entry *gb_shared_walk_next(gb_table_walk *walk)
 {
     uint32_t index = walk->index;
     gb_shared_entry *next = gb_table_walk_next(walk);
-    for (; walk->slots != NULL && index < walk->index; index++) {
-        const gb_shared_entry *later = entry_in_slot(walk->slots, index + 2 * WALK_PREFETCH_SLOTS);
-        const gb_shared_entry *sooner = entry_in_slot(walk->slots, index + WALK_PREFETCH_SLOTS);
-        if (later != NULL) {
-            GB_PREFETCH(&later->record);
-        }
-        if (sooner != NULL) {
-            uintptr_t record = (uintptr_t)gb_shared_record(sooner);
+    if (next == NULL || !gb_table_is_large(walk->slots)) {
+        return next;
+    }
+    /* Once for each block that the walk has entered. */
+    for (index += -index % WALK_PREFETCH_SLOTS; index < walk->index; index += WALK_PREFETCH_SLOTS) {
+        for (uint32_t i = 0; i < WALK_PREFETCH_SLOTS; i++) {
+            uint32_t slot = index + WALK_PREFETCH_SLOTS + i;
+            GB_PREFETCH(entry_in_slot(walk->slots, slot + WALK_PREFETCH_SLOTS, next));
+            uintptr_t record = (uintptr_t)gb_shared_record(entry_in_slot(walk->slots, slot, next));
             GB_PREFETCH((const void *)record);
             GB_PREFETCH((const void *)(record + WALK_CACHE_LINE_SIZE));
         }
