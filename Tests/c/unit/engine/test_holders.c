@@ -2,11 +2,14 @@
 /* What a change of members costs the holders, and how much memory their copies take. */
 #include "shared_world.h"
 
+#include "codec/inventory.h"
+#include "engine/core/link.h"
 #include "engine/shared/copies.h"
 #include "engine/shared/holders.h"
 
 /* The steps that the review of one entry takes at least. */
 #define REVIEW UINT64_C(256)
+#define OVER_A_BATCH (GB_HOLDERS_BATCH + 100)
 
 static gb_shared_table *table_of(world *w, uint32_t index)
 {
@@ -132,6 +135,149 @@ GB_TEST(holders, a_large_lane_is_taken_over_in_batches_whatever_becomes_of_its_m
         expect_true(fate != STAYS_DEAD || world_participant(w, 1, 0)->key_count < 10);
         world_close(w);
     }
+}
+
+GB_TEST(holders, all_entries_are_reviewed_when_the_own_zone_changes_or_zones_begin_to_count)
+{
+    world *w = open_cluster(t, 2, 3);
+    fill(w, 0, 50);
+    uint64_t before = table_of(w, 0)->step_count;
+    set_zone(w, 0, "a");
+    expect_two_holders(w, 50);
+    expect_true(table_of(w, 0)->step_count - before >= 50 * REVIEW);
+
+    before = table_of(w, 0)->step_count;
+    start(w, 2, 0, (start_options){.zone = "b"});
+    for (gb_time_us end = w->now + WORLD_S; !table_of(w, 0)->candidates.has_zones;) {
+        expect_true(w->now < end);
+        world_run(w, 100);
+    }
+    expect_true(table_of(w, 0)->step_count - before >= 50 * REVIEW);
+    world_close(w);
+}
+
+/* Node 1 has reviewed one batch of the lane of node 0, which is dead. */
+static world *open_during_takeover(gb_test *t)
+{
+    world *w = open_cluster(t, 3, 3);
+    fill(w, 0, OVER_A_BATCH);
+    world_kill(w, 0);
+    act_on(w, 1, 0, GB_ACT_DEAD);
+    expect_true(table_of(w, 1)->sweep_next != NULL);
+    return w;
+}
+
+static bool is_any_record(const gb_record *record)
+{
+    (void)record;
+    return true;
+}
+
+GB_TEST(holders, a_review_goes_on_after_its_next_record_has_left_the_lane)
+{
+    world *w = open_during_takeover(t);
+    expect_false(gb_holders_have_all(table_of(w, 1)));
+    expect_true(gb_map_drop_records_until(engine(w, 1)->map, world_participant(w, 1, 0),
+                                          GB_LANE_SYSTEM, is_any_record,
+                                          table_of(w, 1)->sweep_next->version));
+    act_on(w, 2, 0, GB_ACT_DEAD);
+    expect_two_holders(w, OVER_A_BATCH);
+    world_close(w);
+}
+
+/* Returns how many records of node 0 that removes on node 1. */
+static uint32_t drop_once(world *w)
+{
+    uint32_t before = world_participant(w, 1, 0)->key_count;
+    gb_values_of(engine(w, 1))->departed.look_at = 0;
+    (void)gb_departed_work(engine(w, 1));
+    return before - world_participant(w, 1, 0)->key_count;
+}
+
+GB_TEST(holders, only_a_batch_that_has_its_holders_is_dropped)
+{
+    world *w = open_during_takeover(t);
+    expect_uint(drop_once(w), 0);
+    act_on(w, 2, 0, GB_ACT_DEAD);
+    world_run(w, 300 * WORLD_MS);
+    expect_uint(drop_once(w), GB_HOLDERS_BATCH);
+    world_close(w);
+}
+
+GB_TEST(holders, a_member_that_returns_publishes_every_dropped_batch_again)
+{
+    const uint32_t count = OVER_A_BATCH;
+    world *w = open_cluster(t, 3, 3);
+    fill(w, 0, count);
+    w->nodes[0].part = 1;
+    separate_parts(w);
+    world_run(w, 5 * WORLD_S);
+    expect_true(world_participant(w, 1, 0)->key_count < 10);
+    w->nodes[0].part = 0;
+    for (gb_time_us end = w->now + 120 * WORLD_S; world_participant(w, 1, 0)->key_count < 10;) {
+        expect_true(w->now < end);
+        world_run(w, 10 * WORLD_MS);
+    }
+    world_run(w, 300 * WORLD_MS);
+    expect_true(world_participant(w, 1, 0)->key_count >= count);
+    world_close(w);
+}
+
+GB_TEST(holders, a_late_record_of_a_dead_member_makes_its_lane_due_again)
+{
+    world *w = open_cluster(t, 3, 3);
+    fill(w, 1, 1);
+    act_on(w, 1, 0, GB_ACT_DEAD);
+    world_run(w, 40 * WORLD_S);
+    gb_slot_set *due = &table_of(w, 1)->candidates.departed;
+    gb_slot_set_clear(due);
+    set(w, 0, "late", "v");
+    for (gb_time_us end = w->now + 60 * WORLD_S; !gb_slice_equal(get(w, 1, "late"), TEXT("v"));) {
+        expect_true(w->now < end);
+        world_run(w, 10 * WORLD_MS);
+    }
+    expect_true(gb_candidates_has_any(due));
+    world_close(w);
+}
+
+GB_TEST(holders, a_review_does_not_pause_while_a_member_without_inventories_joins)
+{
+    world *w = open_cluster(t, 2, 2);
+    fill(w, 0, OVER_A_BATCH);
+    gb_link *link = link_of(gb_list_first(&engine(w, 0)->table.links));
+    link->features &= ~(uint64_t)GB_FEATURE_INVENTORY;
+    link->exchange.was_exchanged = false;
+    link->versions.is_agreed = false;
+    uint64_t before = table_of(w, 0)->step_count;
+    set_zone(w, 0, "a");
+    expect_true(table_of(w, 0)->step_count - before >= OVER_A_BATCH * REVIEW);
+    world_close(w);
+}
+
+GB_TEST(holders, copies_that_an_entry_could_not_note_are_found_again)
+{
+    world *w = open_cluster(t, 2, 2);
+    fill(w, 0, 1);
+    gb_shared_table *table = table_of(w, 0);
+    gb_shared_entry *entry = gb_shared_find(table, TEXT("shared/g"), TEXT(numbered(0)));
+    gb_copies_clear(entry, table->allocator);
+    entry->has_more_copies = true;
+    set_zone(w, 0, "a");
+    expect_uint(entry->copy_count, 1);
+    world_close(w);
+}
+
+GB_TEST(holders, deaths_without_a_suspicion_count_as_an_outage)
+{
+    world *w = open_cluster(t, 5, 5);
+    fill(w, 0, 1);
+    for (uint32_t i = 2; i < 5; i++) {
+        expect_true(table_of(w, 0)->outage_until < w->now);
+        world_kill(w, i);
+        act_on(w, 0, i, GB_ACT_DEAD);
+    }
+    expect_true(table_of(w, 0)->outage_until > w->now);
+    world_close(w);
 }
 
 GB_TEST(holders, an_entry_notes_many_copies_and_says_when_it_misses_one)
