@@ -149,6 +149,7 @@ GB_TEST(shared_summary, the_largest_group_that_supports_itself_is_adopted)
         gb_id_set_init(&adoption.held, t->allocator);
         gb_id_set_init(&adoption.repeated, t->allocator);
         gb_buf_init(&adoption.claims, t->allocator, CLAIMS * sizeof(gb_claim));
+        gb_buf_init(&adoption.bookkeeping, t->allocator, sizeof(gb_shared_entry *));
         for (uint32_t i = 0; i < CLAIMS; i++) {
             gb_claim claim = {.state = GB_CLAIM_ADOPTED_NOW};
             gb_summary_init(&claim.summary, GB_SUMMARY_REPORT, t->allocator);
