@@ -2423,6 +2423,8 @@ void gb_member_list_release(const gb_allocator *allocator, void *list);
 const gb_member *gb_member_list_find(const gb_member_list *list, gb_slice name);
 const gb_member *gb_member_list_next(const gb_member_list *list, uint32_t *cursor);
 
+uint32_t gb_member_list_class(const gb_member *member);
+
 #endif
 #line 1 "csrc/platform/hints.h"
 
@@ -13426,6 +13428,7 @@ typedef struct gb_adoption {
     gb_buf held;
     gb_buf repeated;
     gb_buf claims;
+    gb_buf bookkeeping;
 } gb_adoption;
 
 
@@ -41394,8 +41397,6 @@ void zones_work(gb_engine *e)
 #pragma pop_macro("NO_ZONE")
 #pragma pop_macro("ZONE_TAG")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("FLOW_BURST_TIME")
 #pragma push_macro("FLOW_LATE_MAX")
@@ -41627,6 +41628,8 @@ void admit_all(gb_engine *e)
 #pragma pop_macro("FLOW_LATE_MAX")
 #pragma pop_macro("FLOW_PAUSE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/apply.c"
 
@@ -50816,7 +50819,10 @@ static void read_table__adoption(const gb_engine *e, gb_adoption *adoption, gb_b
         if (!gb_write_is_bookkeeping(&write)) {
             gb_id_set_add(&adoption->held, write.id);
             held_count++;
-        } else if (gb_legacy_only_marks(&write)) {
+            continue;
+        }
+        gb_buf_append(&adoption->bookkeeping, (const void *)&entry, sizeof(gb_shared_entry *));
+        if (gb_legacy_only_marks(&write)) {
             gb_legacy_add_marked(&write, marked);
         } else {
             add_claim__adoption(adoption, entry, &write);
@@ -50852,9 +50858,11 @@ gb_err gb_adoption_open(const gb_engine *e, const gb_buf *obsolete, gb_review_mo
     gb_id_set_init(&out->held, e->allocator);
     gb_id_set_init(&out->repeated, e->allocator);
     gb_buf_init(&out->claims, e->allocator, GB_SHARED_ENTRIES_MAX * sizeof(gb_claim__adoption));
+    gb_buf_init(&out->bookkeeping, e->allocator, GB_SHARED_ENTRIES_MAX * sizeof(gb_shared_entry *));
     read_table__adoption(e, out, &marked);
     gb_err err = out->held.err != GB_OK ? out->held.err : out->claims.err;
     err = err != GB_OK ? err : out->repeated.err;
+    err = err != GB_OK ? err : out->bookkeeping.err;
     for (size_t i = 0; i < gb_adoption_count(out) && err == GB_OK; i++) {
         gb_claim__adoption *claim = gb_adoption_at(out, i);
         bool is_too_early = moment == GB_REVIEW_CATCHING_UP && is_purge_record__adoption(claim);
@@ -50877,6 +50885,7 @@ void gb_adoption_close(gb_adoption *adoption)
         gb_buf_deinit(&gb_adoption_at(adoption, i)->missing);
     }
     gb_buf_deinit(&adoption->claims);
+    gb_buf_deinit(&adoption->bookkeeping);
     gb_buf_deinit(&adoption->held);
     gb_buf_deinit(&adoption->repeated);
 }
@@ -52724,6 +52733,30 @@ static void count_revived__history(gb_engine *e, const review__history *r)
     }
 }
 
+static void sweep_entry__history(gb_engine *e, const review__history *r, gb_shared_entry *entry)
+{
+    gb_history *h = &gb_values_of(e)->history;
+    const gb_write write = gb_write_view(gb_shared_record(entry));
+    bool is_named = gb_history_names(e, &write);
+    if (is_named && gb_history_excludes(e, gb_shared_record(entry), &write)) {
+        gb_values_remove(e, entry);
+    } else if (is_named || (!gb_write_is_bookkeeping(&write) &&
+                            gb_id_set_has(&r->adoption.repeated, write.id))) {
+        gb_reissue_note_repeated(e, entry);
+    } else if (gb_write_is_value(&write)) {
+        h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
+    } else if (gb_write_is_bookkeeping(&write) && !gb_legacy_only_marks(&write)) {
+        h->waiting_count += entry->is_adopted ? 0 : 1;
+    }
+}
+
+
+static bool concerns_held_writes__history(const gb_history *h, const review__history *r)
+{
+    return r->adoption.repeated.len > 0 || gb_id_set_has_any(&h->obsolete, &r->adoption.held) ||
+           gb_id_set_has_any(&r->doubted, &r->adoption.held);
+}
+
 
 static void sweep__history(gb_engine *e, const review__history *r)
 {
@@ -52731,20 +52764,16 @@ static void sweep__history(gb_engine *e, const review__history *r)
     gb_history *h = &v->history;
     h->waiting_count = 0;
     h->outdated_count = 0;
+    if (!concerns_held_writes__history(h, r)) {
+        const gb_buf *entries = &r->adoption.bookkeeping;
+        for (size_t i = 0; i < entries->len / sizeof(gb_shared_entry *); i++) {
+            sweep_entry__history(e, r, ((gb_shared_entry *const *)(const void *)entries->base)[i]);
+        }
+        return;
+    }
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
-        const gb_write write = gb_write_view(gb_shared_record(entry));
-        bool is_named = gb_history_names(e, &write);
-        if (is_named && gb_history_excludes(e, gb_shared_record(entry), &write)) {
-            gb_values_remove(e, entry);
-        } else if (is_named || (!gb_write_is_bookkeeping(&write) &&
-                                gb_id_set_has(&r->adoption.repeated, write.id))) {
-            gb_reissue_note_repeated(e, entry);
-        } else if (gb_write_is_value(&write)) {
-            h->outdated_count += gb_id_set_has(&r->doubted, write.id) ? 1 : 0;
-        } else if (gb_write_is_bookkeeping(&write) && !gb_legacy_only_marks(&write)) {
-            h->waiting_count += entry->is_adopted ? 0 : 1;
-        }
+        sweep_entry__history(e, r, entry);
     }
 }
 
@@ -53357,7 +53386,7 @@ bool gb_holders_have_all(const gb_shared_table *table)
 void gb_holders_hand_over(gb_engine *e, gb_shared_table *table)
 {
     gb_table_walk walk = gb_table_walk_start(&table->index);
-    for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
+    for (gb_shared_entry *entry; (entry = gb_shared_walk_next(&walk)) != NULL;) {
         if (!GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD) && gb_holders_count(e, table, entry) == 0 &&
             !has_copy__holders(e, table, entry, e->self)) {
             (void)gb_holders_publish(e, table, entry);
@@ -55095,7 +55124,12 @@ void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_re
     bool wants_more = true;
     for (const gb_shared_entry *entry;
          wants_more && (entry = gb_shared_walk_next(&walk)) != NULL;) {
-        gb_record *stored = stored_record__storage(e, gb_shared_record(entry));
+        gb_record *record = gb_shared_record(entry);
+        if (record->group_size > GB_SHARED_PREFIX_SIZE) {
+            wants_more = visit(user, record);
+            continue;
+        }
+        gb_record *stored = stored_record__storage(e, record);
         wants_more = stored == NULL || visit(user, stored);
         gb_record_release(e->allocator, stored);
     }
@@ -55566,7 +55600,8 @@ gb_err gb_support_settle(gb_adoption *adoption)
 
 
 
-#define WALK_PREFETCH_SLOTS 24u
+
+#define WALK_PREFETCH_SLOTS 32u
 #define WALK_CACHE_LINE_SIZE 64u
 
 void gb_shared_init(gb_shared_table *table, const gb_engine *e, const gb_shared_rules *rules)
@@ -55602,24 +55637,27 @@ void gb_shared_deinit(gb_shared_table *table)
 }
 
 
-static const gb_shared_entry *entry_in_slot__table(gb_table_slots *slots, uint32_t index)
+static const gb_shared_entry *entry_in_slot__table(gb_table_slots *slots, uint32_t index,
+                                            const gb_shared_entry *fallback)
 {
     uintptr_t word = atomic_load_explicit(&slots->items[index & slots->mask], memory_order_acquire);
-    return word == GB_TABLE_MARKER ? NULL : gb_table_unpack(word);
+    const gb_shared_entry *choices[] = {fallback, gb_table_unpack(word)};
+    return choices[word > GB_TABLE_MARKER];
 }
 
 gb_shared_entry *gb_shared_walk_next(gb_table_walk *walk)
 {
     uint32_t index = walk->index;
     gb_shared_entry *next = gb_table_walk_next(walk);
-    for (; walk->slots != NULL && index < walk->index; index++) {
-        const gb_shared_entry *later = entry_in_slot__table(walk->slots, index + 2 * WALK_PREFETCH_SLOTS);
-        const gb_shared_entry *sooner = entry_in_slot__table(walk->slots, index + WALK_PREFETCH_SLOTS);
-        if (later != NULL) {
-            GB_PREFETCH(&later->record);
-        }
-        if (sooner != NULL) {
-            uintptr_t record = (uintptr_t)gb_shared_record(sooner);
+    if (next == NULL || !gb_table_is_large(walk->slots)) {
+        return next;
+    }
+
+    for (index += -index % WALK_PREFETCH_SLOTS; index < walk->index; index += WALK_PREFETCH_SLOTS) {
+        for (uint32_t i = 0; i < WALK_PREFETCH_SLOTS; i++) {
+            uint32_t slot = index + WALK_PREFETCH_SLOTS + i;
+            GB_PREFETCH(entry_in_slot__table(walk->slots, slot + WALK_PREFETCH_SLOTS, next));
+            uintptr_t record = (uintptr_t)gb_shared_record(entry_in_slot__table(walk->slots, slot, next));
             GB_PREFETCH((const void *)record);
             GB_PREFETCH((const void *)(record + WALK_CACHE_LINE_SIZE));
         }
@@ -70545,6 +70583,7 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now)
 
 
 
+
 #include <stdio.h>
 #include <string.h>
 
@@ -70695,17 +70734,36 @@ static void check_own_addresses__problems(gb_node *node)
     node->checks.are_addresses_due = false;
 }
 
+static bool is_misfit_type__problems(uint32_t member_type, uint32_t type)
+{
+    return member_type != GB_BRIDGE_NETWORK_UNDEFINED && member_type != type;
+}
+
 static void check_member_types__problems(gb_node *node, uint32_t type)
 {
     _Static_assert(GB_BRIDGE_NETWORK_PUBLIC < GB_MEMBER_CLASS_COUNT, "the list counts each type");
     const gb_member_list *list = atomic_load(&node->members);
-    gb_members *all;
     if (!gb_has_misfit_members(list->class_counts, type)) {
         gb_check_member_addresses(&node->problems, NULL, 0, type);
-    } else if (gb_members_open_sorted(node->allocator, node->engine, &all) == GB_OK) {
-        gb_check_member_addresses(&node->problems, all->members, all->count, type);
-        gb_members_release(node->allocator, all);
+        return;
     }
+    uint32_t count = 0;
+    for (uint32_t other = 0; other < GB_MEMBER_CLASS_COUNT; other++) {
+        count += is_misfit_type__problems(other, type) ? list->class_counts[other] : 0;
+    }
+    gb_member *misfits = gb_alloc_array(node->allocator, count, sizeof *misfits);
+    if (misfits == NULL) {
+        return;
+    }
+    for (uint32_t found = 0, cursor = 0; found < count;) {
+        const gb_member *member = gb_member_list_next(list, &cursor);
+        GB_ASSERT(member != NULL);
+        if (is_misfit_type__problems(gb_member_list_class(member), type)) {
+            misfits[found++] = *member;
+        }
+    }
+    gb_check_member_addresses(&node->problems, misfits, count, type);
+    gb_free(node->allocator, misfits);
 }
 
 static void check_members__problems(gb_node *node, gb_time_us now)
@@ -77361,6 +77419,12 @@ const gb_member *gb_member_list_next(const gb_member_list *list, uint32_t *curso
         }
     }
     return NULL;
+}
+
+uint32_t gb_member_list_class(const gb_member *member)
+{
+    const void *entry = (const uint8_t *)member - offsetof(listed_entry__member_list, member);
+    return ((const listed_entry__member_list *)entry)->class_index;
 }
 #pragma pop_macro("ARRAY_HEIGHT")
 #pragma pop_macro("ARRAY_LENGTH")
