@@ -23,7 +23,7 @@
 #define RANK_UNKNOWN UINT16_MAX
 #define RANK_FORESEEN (UINT16_MAX - 1) /* looking back has found its place */
 /* The search takes so many steps between two attempts to look back, which cost about 9 each. */
-#define STEPS_PER_ATTEMPT 32u
+#define STEPS_PER_ATTEMPT 16u
 
 typedef struct tree_place {
     uint16_t parent;
@@ -102,7 +102,8 @@ static void list_neighbours(gb_origin_tree *tree, uint16_t member, slot_list *ou
 }
 
 /* The same order, but only inside the member's zone. */
-static void list_zone_neighbours(gb_origin_tree *tree, uint16_t member, slot_list *out)
+static GB_ALWAYS_INLINE void list_zone_neighbours(gb_origin_tree *tree, uint16_t member,
+                                                  slot_list *out)
 {
     tree->visit_count++;
     const uint16_t *global = &tree->graph.neighbours[member * RING_DEGREE];
@@ -168,7 +169,16 @@ static void step(gb_origin_tree *tree, zone_queue *queue)
     uint16_t parent = queue->head;
     slot_list near;
     list_zone_neighbours(tree, parent, &near);
+    /* Without a branch, because no processor can predict which neighbours are new. */
+    uint32_t new_count = 0;
     for (uint32_t i = 0; i < near.count; i++) {
+        uint16_t other = near.slots[i];
+        GB_PREFETCH(&tree->places[other]);
+        near.slots[new_count] = other;
+        new_count += !is_reached(tree, other);
+    }
+    for (uint32_t i = 0; i < new_count; i++) {
+        /* Two rings can have the same neighbour. */
         if (!is_reached(tree, near.slots[i])) {
             reach(tree, queue, parent, near.slots[i]);
         }
