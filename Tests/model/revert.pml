@@ -24,6 +24,7 @@
 #define NO_LOSS 1
 #define KEEPS_OWN_WRITES 2
 #define CONVERGES 4
+#define STAYS_REPLACED 8
 /* A reissue can violate this, so it is checked only on request. */
 #define STAYS_DELETED 256
 
@@ -80,6 +81,7 @@ Node nodes[NODES + 1];
 mtype = { BEFORE_SNAPSHOT, LOST_TIMELINE, REVERTED, LINKED_AGAIN };
 mtype phase = BEFORE_SNAPSHOT;
 int unconfirmed;            /* the records that A has made, and that no PONG has confirmed */
+int replaced;               /* the unconfirmed writes that have lost on A */
 byte lost[2 * WRITES + SUMMARIES]; /* the ids that A issued in the lost timeline, in order */
 byte lost_count, repeated_count;
 bool has_evidence;          /* a member has received a record of the lost timeline */
@@ -200,6 +202,7 @@ inline merge_write(n, which)
         nodes[n].beaten = nodes[n].beaten |
             ((CHECKED & STAYS_DELETED) && (loser & WITH_STAMP(i)) && !(entry & WITH_STAMP(i)) -> WITH_STAMP(i) : 0)
     }
+    replaced = replaced | (n == A && phase != LOST_TIMELINE -> loser & unconfirmed : 0);
     find_ids(entry);
     entry = ids;
     find_ids(loser);
@@ -297,6 +300,7 @@ inline drop(n)
     }
     nodes[n].adopted = nodes[n].adopted & nodes[n].table;
     nodes[n].own_report = (nodes[n].table & BIT(nodes[n].own_report) -> nodes[n].own_report : 0);
+    CHECK(STAYS_REPLACED, n != A || !(nodes[A].table & replaced));
     CHECK(STAYS_DELETED, n == A || !(nodes[n].table & VALUES & nodes[n].beaten))
 }
 
@@ -346,6 +350,13 @@ inline find_whether_shared(n)
 #define WANTS(n, record) \
     ((OFFERED & ~nodes[n].table & BIT(record)) && !IS_EXCLUDED(n, record) && CHANGES(n, record))
 
+/* A recognises the write itself, although it has forgotten that its id is obsolete (replaced.c). */
+#ifdef WITHOUT_RECOGNITION
+#define RECOGNISES(n, record) false
+#else
+#define RECOGNISES(n, record) (n == A && (replaced & BIT(record)) && BIT(record) > (nodes[A].table & KEY_OF(record)))
+#endif
+
 inline deliver(n, which)
 {
     TELL(n, "receives", which);
@@ -356,7 +367,8 @@ inline deliver(n, which)
         has_evidence = has_evidence || lost[i] == which
     }
     if
-    :: which < FIRST_REPORT -> merge_write(n, which)
+    :: RECOGNISES(n, which) -> nodes[A].obsolete = nodes[A].obsolete | ID(which)
+    :: !RECOGNISES(n, which) && which < FIRST_REPORT -> merge_write(n, which)
     :: else -> merge_summary(n, which)
     fi
 }
@@ -426,7 +438,7 @@ inline link_again(has_noticed)
     nodes[A].own_report = 0;
     if
     :: has_noticed -> TELL_A("compares its lane, and finds another timeline"); reissue_unconfirmed()
-    :: else -> TELL_A("compares its lane, and finds nothing")
+    :: else -> TELL_A("compares its lane, and finds nothing"); replaced = 0
     fi;
     unconfirmed = 0
 }
@@ -540,7 +552,7 @@ active proctype cluster()
         }
         :: actor == A && chosen == 0 ->
             if
-            :: d_step { phase == BEFORE_SNAPSHOT && unconfirmed -> TELL_A("receives a PONG"); unconfirmed = 0 }
+            :: d_step { phase == BEFORE_SNAPSHOT && unconfirmed -> TELL_A("receives a PONG"); unconfirmed = 0; replaced = 0 }
             :: d_step { phase == BEFORE_SNAPSHOT -> TELL_A("is saved in a snapshot"); copy_node(SNAPSHOT, A); phase = LOST_TIMELINE }
             :: d_step { phase == LOST_TIMELINE -> revert() }
 #ifndef WITHOUT_FIRST_DEFENCE

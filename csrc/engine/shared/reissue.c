@@ -21,11 +21,13 @@ void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator)
 {
     *reissue = (gb_reissue){.needs_process = true};
     gb_id_set_init(&reissue->unconfirmed, allocator);
+    gb_replaced_init(&reissue->replaced, allocator);
 }
 
 void gb_reissue_deinit(gb_reissue *reissue)
 {
     gb_buf_deinit(&reissue->unconfirmed);
+    gb_replaced_deinit(&reissue->replaced);
 }
 
 void gb_reissue_change_process(gb_engine *e)
@@ -134,6 +136,7 @@ void gb_reissue_confirm(gb_engine *e)
         gb_buf_consume(&r->unconfirmed, sizeof *first);
     }
     r->confirmed = r->asked;
+    gb_replaced_confirm(&r->replaced, r->confirmed);
     e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
 }
 
@@ -245,6 +248,7 @@ gb_err gb_reissue_unconfirmed(gb_engine *e)
     if (err != GB_OK) {
         return err;
     }
+    gb_replaced_doubt(&r->replaced);
     gb_report_restart(&v->report);
     gb_buf_consume(&r->unconfirmed, r->doubted_count * sizeof(gb_id_range));
     r->doubted_count = 0;

@@ -14,13 +14,15 @@
 #define GB_ENGINE_SHARED_REISSUE_H
 
 #include "engine/shared/id_set.h"
+#include "engine/shared/replaced.h"
 #include "engine/shared/table.h"
 
 typedef struct gb_reissue {
     gb_buf unconfirmed;    /* own ids in the order of their use; not normalized */
     gb_write_id asked;     /* the last of them when the open PING was sent; number 0: none */
     gb_write_id confirmed; /* the last id that was confirmed */
-    bool needs_process;    /* the next write gets a new process id */
+    gb_replaced replaced;
+    bool needs_process; /* the next write gets a new process id */
 
     /* While e->continuity.is_reissuing: numbers of ranges at the front of `unconfirmed`. */
     size_t doubted_count; /* whose writes get new ids */
@@ -47,6 +49,13 @@ typedef enum gb_reissue_scope {
 static inline uint16_t gb_reissue_second(gb_time_us at)
 {
     return (uint16_t)(at / ENGINE_S | 1);
+}
+
+/* Whether the id is in the scope of GB_REISSUE_SENT. */
+static inline bool gb_reissue_is_sent_id(const gb_reissue *reissue, gb_write_id id)
+{
+    return id.process == reissue->confirmed.process && id.number > reissue->confirmed.number &&
+           reissue->confirmed.number != 0;
 }
 
 void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator);

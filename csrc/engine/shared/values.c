@@ -315,12 +315,17 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
         return GB_OK;
     }
     /* A value and the deletion that its expiry makes have the same id. */
-    const gb_write_id rival =
-        *entry != NULL ? gb_write_view(gb_shared_record(*entry)).id : write->id;
+    const gb_write held = *entry != NULL ? gb_write_view(gb_shared_record(*entry)) : *write;
+    const gb_write_id rival = held.id;
     bool has_rival = !gb_write_id_equal(rival, write->id);
     bool wins = *entry == NULL || beats(record, write, *entry);
     if (!wins) {
         return has_rival && !is_obsolete ? note_loser(e, write->id, rival, false) : GB_OK;
+    }
+    gb_reissue *reissue = &gb_values_of(e)->reissue;
+    if (reissue->replaced.doubted.len > 0 && gb_history_was_purged(e, record, write) &&
+        gb_replaced_is_doubted(&reissue->replaced, write, record->hash)) {
+        return gb_history_add_loser(e, write->id);
     }
     if (*entry != NULL && (*entry)->written_s != 0 &&
         gb_reissue_overtakes(e, *entry, record, write)) {
@@ -331,6 +336,9 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
         has_own_times ? gb_lifetime_put(e, entry, record, life) : gb_values_put(e, entry, record);
     if (err != GB_OK) {
         return err;
+    }
+    if (has_rival && gb_reissue_is_sent_id(reissue, rival)) {
+        gb_replaced_add(&reissue->replaced, &held, record->hash);
     }
     if (is_obsolete || gb_values_of(e)->history.waiting_count > 0) {
         gb_history_review_later(e);

@@ -692,6 +692,59 @@ GB_TEST(revert, a_new_member_on_the_cut_off_side_brings_back_no_deleted_value)
     close_lab(&l);
 }
 
+/* The others have the value but no lane of the node, so it cannot rule out a revert. */
+GB_TEST(revert, what_a_cut_off_node_has_deleted_and_purged_stays_deleted)
+{
+    for (int is_rewritten = 0; is_rewritten <= 1; is_rewritten++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        write_now(w, "other", "value");
+        world_run(w, 5 * WORLD_MS);
+        write_now(w, "lock", "held"); /* it arrives, but the cut comes before the next PING */
+        world_run(w, 5 * WORLD_MS);
+        w->nodes[VM].part = 1;
+        separate_parts(w);
+        stop_machine(w);
+        forget(w, 0, VM);
+        w->nodes[VM].is_frozen = false;
+        world_run(w, 20 * WORLD_S);
+        if (is_rewritten) {
+            set(w, VM, "lock", "renewed");
+        }
+        set(w, VM, "lock", NULL);
+        force_purge(w, VM);
+        raise_common_floor(w);
+        w->nodes[VM].part = 0;
+        world_run(w, 90 * WORLD_S);
+        expect_everywhere(w, "lock", "not set");
+        expect_everywhere(w, "other", "value");
+        close_lab(&l);
+    }
+}
+
+/* The deletion is earlier than the other timeline's value, which has the deleted value's id. */
+GB_TEST(revert, a_purged_value_is_not_mistaken_for_another_with_its_id)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    world_run(w, 200 * WORLD_S);
+    set(w, VM, "lock", "confirmed");
+    write_lost_timeline(w);
+    w->nodes[VM].part = 1;
+    revert(&l, true);
+    write_now(w, "lock", "held");
+    rewrite_heartbeat(w, 60);
+    write_now(w, "lock", NULL);
+    world_run(w, 20 * WORLD_S);
+    force_purge(w, VM);
+    raise_common_floor(w);
+    w->nodes[VM].part = 0;
+    world_run(w, 90 * WORLD_S);
+    expect_everywhere(w, "lock", "confirmed");
+    expect_lost_timeline(w);
+    close_lab(&l);
+}
+
 GB_TEST(revert, a_frozen_member_does_not_make_a_new_link_a_break)
 {
     for (uint32_t frozen = 0; frozen < VM; frozen++) {
