@@ -9,12 +9,15 @@
 /* For the inner steps of loops over thousands of entries, where a call costs as much as the step.
  */
 #define GB_ALWAYS_INLINE inline __attribute__((always_inline))
+/* For a rare step, so that its caller saves no registers for it. */
+#define GB_NOINLINE __attribute__((noinline))
 /* For what hardly ever holds: its code is put out of the way of the rest. */
 #define GB_UNLIKELY(condition) __builtin_expect(!!(condition), 0)
 #else
 #define GB_UNLIKELY(condition) (condition)
 #define GB_PREFETCH(address) ((void)(address))
 #define GB_ALWAYS_INLINE inline
+#define GB_NOINLINE
 #endif
 
 #endif

@@ -146,8 +146,7 @@ static bool drop_reference(gb_record *record)
 }
 
 /* Not inlined, so that the release of any other record saves no registers. */
-static __attribute__((noinline)) void free_borrower(const gb_allocator *allocator,
-                                                    gb_record *record)
+static GB_NOINLINE void free_borrower(const gb_allocator *allocator, gb_record *record)
 {
     if (drop_reference(gb_record_lender(record))) {
         gb_free(allocator, gb_record_lender(record));

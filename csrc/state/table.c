@@ -4,6 +4,7 @@
 
 #include "platform/alloc.h"
 #include "platform/assert.h"
+#include "platform/hints.h"
 
 #define CAPACITY_MIN 4u
 #define CAPACITY_MAX (UINT32_C(1) << 30)
@@ -76,7 +77,7 @@ static void observer_retire(gb_table_observer *observer)
 }
 
 /* Returns whether the observer stays. */
-static bool observer_tell(gb_table *table, uintptr_t word, void *item, bool is_present)
+static GB_NOINLINE bool observer_tell(gb_table *table, uintptr_t word, void *item, bool is_present)
 {
     gb_table_observer *observer = (gb_table_observer *)word;
     if (observer->note(observer, item, is_present, table->count)) {
@@ -257,6 +258,18 @@ void gb_table_shrink(gb_table *table, const gb_allocator *allocator, gb_table_ha
     (void)table_rebuild(table, allocator, wanted, hash_of, retire);
 }
 
+/* The observer comes first, so that a reader who has found the key also lists it. */
+static GB_NOINLINE void insert_observed(gb_table *table, uint32_t hash, void *item, uint32_t index,
+                                        uintptr_t observer)
+{
+    gb_table_slots *slots = slots_of(table);
+    bool is_noted = observer_tell(table, observer, item, true);
+    atomic_store_explicit(&slots->items[index], pack(item, hash), memory_order_release);
+    if (!is_noted) {
+        observer_tell_after(table, slots, item, true);
+    }
+}
+
 void gb_table_insert(gb_table *table, uint32_t hash, void *item)
 {
     gb_table_slots *slots = slots_of(table);
@@ -277,13 +290,13 @@ void gb_table_insert(gb_table *table, uint32_t hash, void *item)
         atomic_store_explicit(&slots->items[index], pack(item, hash), memory_order_release);
         return;
     }
-    /* The observer comes first, so that a reader who has found the key also lists it. */
     uintptr_t observer = atomic_load(observer_word(slots));
-    bool is_noted = observer != 0 && observer_tell(table, observer, item, true);
-    atomic_store_explicit(&slots->items[index], pack(item, hash), memory_order_release);
-    if (!is_noted) {
-        observer_tell_after(table, slots, item, true);
+    if (observer != 0) {
+        insert_observed(table, hash, item, index, observer);
+        return;
     }
+    atomic_store_explicit(&slots->items[index], pack(item, hash), memory_order_release);
+    observer_tell_after(table, slots, item, true);
 }
 
 void gb_table_replace(gb_table *table, uint32_t hash, void *old, void *item)

@@ -2439,11 +2439,14 @@ uint32_t gb_member_list_class(const gb_member *member);
 
 #define GB_ALWAYS_INLINE inline __attribute__((always_inline))
 
+#define GB_NOINLINE __attribute__((noinline))
+
 #define GB_UNLIKELY(condition) __builtin_expect(!!(condition), 0)
 #else
 #define GB_UNLIKELY(condition) (condition)
 #define GB_PREFETCH(address) ((void)(address))
 #define GB_ALWAYS_INLINE inline
+#define GB_NOINLINE
 #endif
 
 #endif
@@ -7935,6 +7938,36 @@ gb_time_us gb_purge_work(gb_engine *e);
 void gb_purge_hand_over(gb_engine *e);
 
 #endif
+#line 1 "csrc/engine/shared/replaced.h"
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_REPLACED_H
+#define GB_ENGINE_SHARED_REPLACED_H
+
+
+
+
+typedef struct gb_replaced {
+    gb_buf unconfirmed;
+    gb_buf doubted;
+} gb_replaced;
+
+void gb_replaced_init(gb_replaced *replaced, const gb_allocator *allocator);
+void gb_replaced_deinit(gb_replaced *replaced);
+
+
+void gb_replaced_add(gb_replaced *replaced, const gb_write *write, uint32_t key_hash);
+
+void gb_replaced_confirm(gb_replaced *replaced, gb_write_id last);
+
+void gb_replaced_doubt(gb_replaced *replaced);
+bool gb_replaced_is_doubted(const gb_replaced *replaced, const gb_write *write, uint32_t key_hash);
+
+#endif
 #line 1 "csrc/engine/shared/reissue.h"
 
 
@@ -7954,10 +7987,12 @@ void gb_purge_hand_over(gb_engine *e);
 
 
 
+
 typedef struct gb_reissue {
     gb_buf unconfirmed;
     gb_write_id asked;
     gb_write_id confirmed;
+    gb_replaced replaced;
     bool needs_process;
 
 
@@ -7985,6 +8020,13 @@ typedef enum gb_reissue_scope {
 static inline uint16_t gb_reissue_second(gb_time_us at)
 {
     return (uint16_t)(at / ENGINE_S | 1);
+}
+
+
+static inline bool gb_reissue_is_sent_id(const gb_reissue *reissue, gb_write_id id)
+{
+    return id.process == reissue->confirmed.process && id.number > reissue->confirmed.number &&
+           reissue->confirmed.number != 0;
 }
 
 void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator);
@@ -8101,6 +8143,7 @@ void gb_report_publish(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/shared/values.h"
+
 
 
 
@@ -28579,8 +28622,6 @@ void effects_deinit(gb_engine *e)
 #pragma pop_macro("BATCH_GROWTH_MAX")
 #pragma pop_macro("ENGINE_STREAM_BYTES")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link.c"
 
@@ -28728,6 +28769,8 @@ gb_slice link_observed_host(const gb_link__link *link)
     return is_valid ? host : gb_slice_from_str("");
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link_table.c"
 
@@ -39430,7 +39473,7 @@ gb_time_us ring_due(gb_engine *e)
 #define RANK_UNKNOWN UINT16_MAX
 #define RANK_FORESEEN (UINT16_MAX - 1)
 
-#define STEPS_PER_ATTEMPT 32u
+#define STEPS_PER_ATTEMPT 16u
 
 typedef struct tree_place__origin_tree {
     uint16_t parent;
@@ -39509,7 +39552,8 @@ static void list_neighbours__origin_tree(gb_origin_tree *tree, uint16_t member, 
 }
 
 
-static void list_zone_neighbours__origin_tree(gb_origin_tree *tree, uint16_t member, slot_list__origin_tree *out)
+static GB_ALWAYS_INLINE void list_zone_neighbours__origin_tree(gb_origin_tree *tree, uint16_t member,
+                                                  slot_list__origin_tree *out)
 {
     tree->visit_count++;
     const uint16_t *global = &tree->graph.neighbours[member * RING_DEGREE];
@@ -39575,7 +39619,16 @@ static void step__origin_tree(gb_origin_tree *tree, zone_queue__origin_tree *que
     uint16_t parent = queue->head;
     slot_list__origin_tree near;
     list_zone_neighbours__origin_tree(tree, parent, &near);
+
+    uint32_t new_count = 0;
     for (uint32_t i = 0; i < near.count; i++) {
+        uint16_t other = near.slots[i];
+        GB_PREFETCH(&tree->places[other]);
+        near.slots[new_count] = other;
+        new_count += !is_reached__origin_tree(tree, other);
+    }
+    for (uint32_t i = 0; i < new_count; i++) {
+
         if (!is_reached__origin_tree(tree, near.slots[i])) {
             reach__origin_tree(tree, queue, parent, near.slots[i]);
         }
@@ -54578,11 +54631,13 @@ void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator)
 {
     *reissue = (gb_reissue){.needs_process = true};
     gb_id_set_init(&reissue->unconfirmed, allocator);
+    gb_replaced_init(&reissue->replaced, allocator);
 }
 
 void gb_reissue_deinit(gb_reissue *reissue)
 {
     gb_buf_deinit(&reissue->unconfirmed);
+    gb_replaced_deinit(&reissue->replaced);
 }
 
 void gb_reissue_change_process(gb_engine *e)
@@ -54691,6 +54746,7 @@ void gb_reissue_confirm(gb_engine *e)
         gb_buf_consume(&r->unconfirmed, sizeof *first);
     }
     r->confirmed = r->asked;
+    gb_replaced_confirm(&r->replaced, r->confirmed);
     e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
 }
 
@@ -54802,6 +54858,7 @@ gb_err gb_reissue_unconfirmed(gb_engine *e)
     if (err != GB_OK) {
         return err;
     }
+    gb_replaced_doubt(&r->replaced);
     gb_report_restart(&v->report);
     gb_buf_consume(&r->unconfirmed, r->doubted_count * sizeof(gb_id_range));
     r->doubted_count = 0;
@@ -54929,6 +54986,108 @@ gb_err gb_reissue_marked(gb_engine *e)
 }
 #pragma pop_macro("LATER_WRITE_AGE_S")
 #pragma pop_macro("MARKER_PAUSE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("REPLACED_MAX")
+#undef REPLACED_MAX
+#line 1 "csrc/engine/shared/replaced.c"
+
+
+
+
+#include <stdlib.h>
+#include <string.h>
+
+#define REPLACED_MAX 16384u
+
+typedef struct replaced_write__replaced {
+    uint64_t stamp;
+    uint64_t process;
+    uint32_t number;
+    uint32_t key_hash;
+} replaced_write__replaced;
+
+_Static_assert(sizeof(replaced_write__replaced) == 24, "memcmp must find no padding");
+
+static replaced_write__replaced describe_replaced__replaced(const gb_write *write, uint32_t key_hash)
+{
+    return (replaced_write__replaced){write->stamp, write->id.process, write->id.number, key_hash};
+}
+
+static int compare_replaced__replaced(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(replaced_write__replaced));
+}
+
+static void init_replaced_list__replaced(gb_buf *list, const gb_allocator *allocator)
+{
+    gb_buf_init(list, allocator, REPLACED_MAX * sizeof(replaced_write__replaced));
+}
+
+static void clear_replaced_list__replaced(gb_buf *list)
+{
+    const gb_allocator *allocator = list->allocator;
+    gb_buf_deinit(list);
+    init_replaced_list__replaced(list, allocator);
+}
+
+void gb_replaced_init(gb_replaced *replaced, const gb_allocator *allocator)
+{
+    init_replaced_list__replaced(&replaced->unconfirmed, allocator);
+    init_replaced_list__replaced(&replaced->doubted, allocator);
+}
+
+void gb_replaced_deinit(gb_replaced *replaced)
+{
+    gb_buf_deinit(&replaced->unconfirmed);
+    gb_buf_deinit(&replaced->doubted);
+}
+
+void gb_replaced_add(gb_replaced *replaced, const gb_write *write, uint32_t key_hash)
+{
+    const replaced_write__replaced item = describe_replaced__replaced(write, key_hash);
+    gb_buf_append(&replaced->unconfirmed, &item, sizeof item);
+    replaced->unconfirmed.err = GB_OK;
+}
+
+void gb_replaced_confirm(gb_replaced *replaced, gb_write_id last)
+{
+    replaced_write__replaced *items = (replaced_write__replaced *)(void *)replaced->unconfirmed.base;
+    size_t kept = 0;
+    for (size_t i = 0; i < replaced->unconfirmed.len / sizeof *items; i++) {
+        if (items[i].process == last.process && items[i].number > last.number) {
+            items[kept++] = items[i];
+        }
+    }
+    if (kept == 0) {
+        clear_replaced_list__replaced(&replaced->unconfirmed);
+    } else {
+        gb_buf_truncate(&replaced->unconfirmed, kept * sizeof *items);
+    }
+}
+
+void gb_replaced_doubt(gb_replaced *replaced)
+{
+    gb_buf *doubted = &replaced->doubted;
+    if (replaced->unconfirmed.len == 0) {
+        return;
+    }
+    gb_buf_append_slice(&replaced->unconfirmed, gb_buf_slice(doubted));
+    gb_buf_deinit(doubted);
+    *doubted = replaced->unconfirmed;
+    init_replaced_list__replaced(&replaced->unconfirmed, doubted->allocator);
+    qsort(doubted->base, doubted->len / sizeof(replaced_write__replaced), sizeof(replaced_write__replaced),
+          compare_replaced__replaced);
+}
+
+bool gb_replaced_is_doubted(const gb_replaced *replaced, const gb_write *write, uint32_t key_hash)
+{
+    const replaced_write__replaced wanted = describe_replaced__replaced(write, key_hash);
+    size_t count = replaced->doubted.len / sizeof wanted;
+    return count > 0 &&
+           bsearch(&wanted, replaced->doubted.base, count, sizeof wanted, compare_replaced__replaced) != NULL;
+}
+#pragma pop_macro("REPLACED_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("REPORT_RANGES_MAX")
@@ -56243,12 +56402,17 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
         return GB_OK;
     }
 
-    const gb_write_id rival =
-        *entry != NULL ? gb_write_view(gb_shared_record(*entry)).id : write->id;
+    const gb_write held = *entry != NULL ? gb_write_view(gb_shared_record(*entry)) : *write;
+    const gb_write_id rival = held.id;
     bool has_rival = !gb_write_id_equal(rival, write->id);
     bool wins = *entry == NULL || beats__values(record, write, *entry);
     if (!wins) {
         return has_rival && !is_obsolete ? note_loser__values(e, write->id, rival, false) : GB_OK;
+    }
+    gb_reissue *reissue = &gb_values_of(e)->reissue;
+    if (reissue->replaced.doubted.len > 0 && gb_history_was_purged(e, record, write) &&
+        gb_replaced_is_doubted(&reissue->replaced, write, record->hash)) {
+        return gb_history_add_loser(e, write->id);
     }
     if (*entry != NULL && (*entry)->written_s != 0 &&
         gb_reissue_overtakes(e, *entry, record, write)) {
@@ -56259,6 +56423,9 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
         has_own_times ? gb_lifetime_put(e, entry, record, life) : gb_values_put(e, entry, record);
     if (err != GB_OK) {
         return err;
+    }
+    if (has_rival && gb_reissue_is_sent_id(reissue, rival)) {
+        gb_replaced_add(&reissue->replaced, &held, record->hash);
     }
     if (is_obsolete || gb_values_of(e)->history.waiting_count > 0) {
         gb_history_review_later(e);
@@ -82036,8 +82203,7 @@ static bool drop_reference__record(gb_record *record)
 }
 
 
-static __attribute__((noinline)) void free_borrower__record(const gb_allocator *allocator,
-                                                    gb_record *record)
+static GB_NOINLINE void free_borrower__record(const gb_allocator *allocator, gb_record *record)
 {
     if (drop_reference__record(gb_record_lender(record))) {
         gb_free(allocator, gb_record_lender(record));
@@ -82067,6 +82233,7 @@ void gb_record_release(const gb_allocator *allocator, gb_record *record)
 #undef CAPACITY_MAX
 #undef CAPACITY_MIN
 #line 1 "csrc/state/table.c"
+
 
 
 
@@ -82145,7 +82312,7 @@ static void observer_retire__table(gb_table_observer *observer)
 }
 
 
-static bool observer_tell__table(gb_table *table, uintptr_t word, void *item, bool is_present)
+static GB_NOINLINE bool observer_tell__table(gb_table *table, uintptr_t word, void *item, bool is_present)
 {
     gb_table_observer *observer = (gb_table_observer *)word;
     if (observer->note(observer, item, is_present, table->count)) {
@@ -82326,6 +82493,18 @@ void gb_table_shrink(gb_table *table, const gb_allocator *allocator, gb_table_ha
     (void)table_rebuild__table(table, allocator, wanted, hash_of, retire);
 }
 
+
+static GB_NOINLINE void insert_observed__table(gb_table *table, uint32_t hash, void *item, uint32_t index,
+                                        uintptr_t observer)
+{
+    gb_table_slots *slots = slots_of__table(table);
+    bool is_noted = observer_tell__table(table, observer, item, true);
+    atomic_store_explicit(&slots->items[index], pack__table(item, hash), memory_order_release);
+    if (!is_noted) {
+        observer_tell_after__table(table, slots, item, true);
+    }
+}
+
 void gb_table_insert(gb_table *table, uint32_t hash, void *item)
 {
     gb_table_slots *slots = slots_of__table(table);
@@ -82346,13 +82525,13 @@ void gb_table_insert(gb_table *table, uint32_t hash, void *item)
         atomic_store_explicit(&slots->items[index], pack__table(item, hash), memory_order_release);
         return;
     }
-
     uintptr_t observer = atomic_load(observer_word__table(slots));
-    bool is_noted = observer != 0 && observer_tell__table(table, observer, item, true);
-    atomic_store_explicit(&slots->items[index], pack__table(item, hash), memory_order_release);
-    if (!is_noted) {
-        observer_tell_after__table(table, slots, item, true);
+    if (observer != 0) {
+        insert_observed__table(table, hash, item, index, observer);
+        return;
     }
+    atomic_store_explicit(&slots->items[index], pack__table(item, hash), memory_order_release);
+    observer_tell_after__table(table, slots, item, true);
 }
 
 void gb_table_replace(gb_table *table, uint32_t hash, void *old, void *item)
