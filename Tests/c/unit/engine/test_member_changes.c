@@ -38,7 +38,7 @@ GB_TEST(member_changes, the_rings_stay_sorted)
     gb_engine *e = w->nodes[0].engine;
     for (uint32_t round = 0; round < 30; round++) {
         for (uint32_t i = 0; i < round; i++) {
-            gb_peer *peer = learn(e, (uint32_t)gb_rng_below(&w->rng, 2 * COUNT), 1);
+            gb_peer *peer = learn(e, (uint32_t)gb_rng_below(&w->rng, UINT64_C(2) * COUNT), 1);
             announce(e, peer, false);
             peer_set_status(e, peer, i % 2 == 0 ? GB_STATUS_DEAD : GB_STATUS_ALIVE);
         }

@@ -165,7 +165,7 @@ GB_TEST(inspect, a_check_dials_eight_members_on_each_side_of_its_name)
     /* A busy host may skip some of the planned dials. */
     const char *skipped = strstr(p.answer, "\"skipped\":");
     size_t planned = skipped == NULL ? 0 : strtoul(strchr(skipped, ':') + 1, NULL, 10);
-    for (char name = 'a'; name <= 't'; name++) {
+    for (int name = 'a'; name <= 't'; name++) {
         char dial[32];
         (void)snprintf(dial, sizeof dial, "\"%c\",\"outcome\"", name);
         if (strstr(p.answer, dial) != NULL) {
