@@ -320,6 +320,7 @@ void gb_engine_close(gb_engine *e)
     join_deinit(e);
     effects_deinit(e);
     self_release_kept(e);
+    gb_free(e->allocator, e->tombstones.purged);
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         if (e->members.peers[slot] != NULL) {
             peer_free(e, e->members.peers[slot]);

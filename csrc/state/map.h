@@ -163,6 +163,9 @@ gb_time_us gb_map_expire(gb_map *map, gb_time_us now, uint32_t count_max, uint8_
  * In strides: for a sixteenth of the grace after a purge nothing more is purged, so that floors do
  * not rise all the time under transfers. Returns when to call again (UINT64_MAX: no tombstones). */
 gb_time_us gb_map_purge(gb_map *map, gb_time_us now, uint32_t count_max);
+/* gb_map_purge calls it before it drops a tombstone of the own user lane. */
+typedef void gb_map_purge_fn(void *user, const gb_record *tombstone);
+void gb_map_watch_purges(gb_map *map, gb_map_purge_fn *on_purge, void *user);
 /* While floors are held nothing is purged, and what others tell of floors is not followed: a reset
  * that leaves in pieces needs the tombstones behind its place. Only a lane that is replaced as a
  * whole takes its new floor. */

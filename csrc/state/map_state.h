@@ -56,6 +56,8 @@ struct gb_map {
     gb_heap purge;                 /* lanes that have tombstones, by when the oldest came */
     gb_heap expiry[GB_LANE_COUNT]; /* self's records that have a TTL */
     gb_heap copy_expiry;           /* other participants' records that have yet to expire */
+    gb_map_purge_fn *on_purge;
+    void *on_purge_user;
     gb_waiting_set waiting;
     gb_twins twins;
     gb_hash_map graves;

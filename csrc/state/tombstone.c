@@ -107,9 +107,14 @@ static uint32_t lane_purge(gb_map *map, gb_lane_state *lane, gb_time_us now, uin
     uint64_t grace_us = map->options.tombstone_grace_us;
     uint32_t count = 0;
     gb_lane_extra *extra = lane->extra;
+    bool is_watched = map->on_purge != NULL && map->self != NULL &&
+                      lane == gb_map_lane_there(map->self, GB_LANE_USER);
     while (extra->tombstone_oldest != NULL && count < count_max &&
            is_over(since_of(extra->tombstone_oldest), grace_us, now)) {
         gb_record *record = extra->tombstone_oldest;
+        if (is_watched) {
+            map->on_purge(map->on_purge_user, record);
+        }
         lane->floor = record->version > lane->floor ? record->version : lane->floor;
         tombstone_drop(map, lane, record);
         count++;
@@ -121,6 +126,12 @@ static uint32_t lane_purge(gb_map *map, gb_lane_state *lane, gb_time_us now, uin
     }
     lane_shrink(map, lane);
     return count;
+}
+
+void gb_map_watch_purges(gb_map *map, gb_map_purge_fn *on_purge, void *user)
+{
+    map->on_purge = on_purge;
+    map->on_purge_user = user;
 }
 
 void gb_map_hold_floors(gb_map *map, bool are_held)

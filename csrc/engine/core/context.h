@@ -494,8 +494,9 @@ struct gb_engine {
     /* replication/tombstones.c */
     struct {
         gb_time_us purge_at;
-        gb_time_us floors_held_since; /* GB_NO_TIME: floors rise as they should */
-        gb_time_us reset_sent_at;     /* of the latest chunk of a reset that lacked END */
+        gb_time_us floors_held_since;  /* GB_NO_TIME: floors rise as they should */
+        gb_time_us reset_sent_at;      /* of the latest chunk of a reset that lacked END */
+        struct gb_purged_keys *purged; /* NULL until the first one */
     } tombstones;
 
     /* membership/verdicts.c */

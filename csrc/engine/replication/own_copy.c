@@ -10,6 +10,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/replication/admission.h"
 #include "engine/replication/send_queue.h"
+#include "engine/replication/tombstones.h"
 #include "platform/assert.h"
 
 uint64_t gb_own_copy_version(const gb_engine *e, const gb_link *link, gb_lane lane)
@@ -140,6 +141,7 @@ static gb_err adopt_value(gb_engine *e, const gb_delta *delta)
     uint64_t before_break = e->continuity.before_break[GB_LANE_USER];
     bool is_changed_here =
         (own != NULL && own->version > before_break && !own->is_expiry) ||
+        (own == NULL && gb_tombstones_was_purged(e, delta->group, delta->key)) ||
         gb_map_waiting_get(e->map, GB_LANE_USER, delta->group, delta->key) != NULL;
     if (delta->version <= before_break || is_changed_here) {
         return GB_OK;

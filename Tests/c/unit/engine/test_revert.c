@@ -554,6 +554,52 @@ GB_TEST(revert, the_expiry_of_an_old_own_value_does_not_remove_its_successor)
     close_lab(&l);
 }
 
+static void set_and_delete_own(world *w, const char *key)
+{
+    gb_test *t = w->test;
+    world_set(w, VM, key, "brief");
+    expect_ok(gb_engine_delete(engine(w, VM), w->now, GB_LANE_USER, GROUP, TEXT(key)));
+    world_flush(w, VM);
+}
+
+GB_TEST(revert, a_later_deletion_stays_although_it_is_purged_before_the_node_notices)
+{
+    /* The second count is more than the node remembers. */
+    for (uint32_t count = 0; count <= 5000; count += 5000) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        gb_engine_settings settings = w->options.settings;
+        settings.tombstone_grace_us = 5 * WORLD_S;
+        gb_engine_configure(engine(w, VM), w->now, &settings);
+        set_and_delete_own(w, "again");
+        expect_ok(gb_engine_set(engine(w, VM), w->now, GB_LANE_USER, GROUP, TEXT("expired"),
+                                GB_VALUE_STRING, TEXT("before"), 5000));
+        world_flush(w, VM);
+        world_run(w, WORLD_S);
+        save_machine(&l);
+        world_set(w, VM, "again", "abandoned");
+        world_set(w, VM, "expired", "abandoned");
+        world_set(w, VM, "deleted", "abandoned");
+        world_set(w, VM, "kept", "abandoned");
+        world_run(w, WORLD_S);
+        w->nodes[VM].part = 1;
+        revert(&l, false);
+        for (uint32_t i = 0; i < count; i++) {
+            set_and_delete_own(w, numbered(i));
+        }
+        set_and_delete_own(w, "deleted");
+        world_run(w, 20 * WORLD_S);
+        const gb_participant *self = engine(w, VM)->self;
+        expect_uint(gb_map_floor(self, GB_LANE_USER), gb_map_version(self, GB_LANE_USER));
+        w->nodes[VM].part = 0;
+        world_run(w, 40 * WORLD_S);
+        expect_own(w, "again", "abandoned");
+        expect_own(w, "expired", "abandoned");
+        expect_own(w, "deleted", "");
+        close_lab(&l);
+    }
+}
+
 GB_TEST(revert, a_member_that_was_cut_off_shows_the_revert_later)
 {
     /* Fewer writes were lost than the node has made since, and more. */
