@@ -2966,6 +2966,9 @@ gb_time_us gb_map_expire(gb_map *map, gb_time_us now, uint32_t count_max, uint8_
 
 gb_time_us gb_map_purge(gb_map *map, gb_time_us now, uint32_t count_max);
 
+typedef void gb_map_purge_fn(void *user, const gb_record *tombstone);
+void gb_map_watch_purges(gb_map *map, gb_map_purge_fn *on_purge, void *user);
+
 
 
 void gb_map_hold_floors(gb_map *map, bool are_held);
@@ -6054,6 +6057,7 @@ struct gb_engine {
         gb_time_us purge_at;
         gb_time_us floors_held_since;
         gb_time_us reset_sent_at;
+        struct gb_purged_keys *purged;
     } tombstones;
 
 
@@ -12015,6 +12019,9 @@ void engine_purge(gb_engine *e);
 
 void gb_tombstones_note_reset(gb_engine *e);
 
+
+bool gb_tombstones_was_purged(const gb_engine *e, gb_slice group, gb_slice key);
+
 #endif
 #line 1 "csrc/engine/replication/tree.h"
 
@@ -15207,6 +15214,8 @@ struct gb_map {
     gb_heap purge;
     gb_heap expiry[GB_LANE_COUNT];
     gb_heap copy_expiry;
+    gb_map_purge_fn *on_purge;
+    void *on_purge_user;
     gb_waiting_set waiting;
     gb_twins twins;
     gb_hash_map graves;
@@ -30730,6 +30739,7 @@ void gb_engine_close(gb_engine *e)
     join_deinit(e);
     effects_deinit(e);
     self_release_kept(e);
+    gb_free(e->allocator, e->tombstones.purged);
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         if (e->members.peers[slot] != NULL) {
             peer_free(e, e->members.peers[slot]);
@@ -44385,6 +44395,7 @@ gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *wh
 
 
 
+
 uint64_t gb_own_copy_version(const gb_engine *e, const gb_link__link *link, gb_lane lane)
 {
     uint64_t version;
@@ -44513,6 +44524,7 @@ static gb_err adopt_value__own_copy(gb_engine *e, const gb_delta *delta)
     uint64_t before_break = e->continuity.before_break[GB_LANE_USER];
     bool is_changed_here =
         (own != NULL && own->version > before_break && !own->is_expiry) ||
+        (own == NULL && gb_tombstones_was_purged(e, delta->group, delta->key)) ||
         gb_map_waiting_get(e->map, GB_LANE_USER, delta->group, delta->key) != NULL;
     if (delta->version <= before_break || is_changed_here) {
         return GB_OK;
@@ -46122,11 +46134,15 @@ void feed_link(gb_engine *e, gb_link__link *link)
 #pragma GCC diagnostic push
 #pragma push_macro("HOLD_AFTER_CHUNK")
 #pragma push_macro("HOLD_MAX")
+#pragma push_macro("PURGED_KEYS_MAX")
 #pragma push_macro("PURGE_BATCH")
 #undef HOLD_AFTER_CHUNK
 #undef HOLD_MAX
+#undef PURGED_KEYS_MAX
 #undef PURGE_BATCH
 #line 1 "csrc/engine/replication/tombstones.c"
+
+
 
 
 
@@ -46144,6 +46160,61 @@ void feed_link(gb_engine *e, gb_link__link *link)
 
 #define HOLD_MAX (3600 * ENGINE_S)
 #define PURGE_BATCH 10000u
+#define PURGED_KEYS_MAX 4096u
+
+typedef struct purged_key__tombstones {
+    uint64_t hash;
+    uint64_t version;
+} purged_key__tombstones;
+
+
+typedef struct gb_purged_keys {
+    uint64_t added_count;
+    purged_key__tombstones keys[PURGED_KEYS_MAX];
+} gb_purged_keys__tombstones;
+
+
+static uint64_t purged_key_hash__tombstones(const gb_engine *e, gb_slice group, gb_slice key)
+{
+    return gb_hash_bytes(gb_hash_bytes(e->self->generation, group), key);
+}
+
+static void remember_purged__tombstones(void *user, const gb_record *tombstone)
+{
+    gb_engine *e = user;
+    const gb_continuity *c = &e->continuity;
+
+    const uint64_t *settled =
+        c->before_break[GB_LANE_MEMBERSHIP] > 0 ? c->before_break : c->confirmed;
+    if (tombstone->is_expiry || tombstone->version <= settled[GB_LANE_USER]) {
+        return;
+    }
+    gb_purged_keys__tombstones *purged = e->tombstones.purged;
+    if (purged == NULL) {
+        purged = gb_alloc(e->allocator, sizeof *purged);
+        if (purged == NULL) {
+            return;
+        }
+        purged->added_count = 0;
+        e->tombstones.purged = purged;
+    }
+    purged->keys[purged->added_count++ % PURGED_KEYS_MAX] =
+        (purged_key__tombstones){purged_key_hash__tombstones(e, gb_record_group(tombstone), gb_record_key(tombstone)),
+                     tombstone->version};
+}
+
+bool gb_tombstones_was_purged(const gb_engine *e, gb_slice group, gb_slice key)
+{
+    const gb_purged_keys__tombstones *purged = e->tombstones.purged;
+    uint64_t hash = purged_key_hash__tombstones(e, group, key);
+    for (size_t i = 0; purged != NULL && i < purged->added_count && i < PURGED_KEYS_MAX; i++) {
+        if (purged->keys[i].hash == hash &&
+            purged->keys[i].version > e->continuity.before_break[GB_LANE_USER]) {
+            return true;
+        }
+    }
+    return false;
+}
 
 void gb_tombstones_note_reset(gb_engine *e)
 {
@@ -46185,12 +46256,14 @@ void engine_purge(gb_engine *e)
     }
     e->tombstones.floors_held_since = GB_NO_TIME;
     gb_map_hold_floors(e->map, false);
+    gb_map_watch_purges(e->map, remember_purged__tombstones, e);
     gb_time_us next = gb_map_purge(e->map, e->now, count_max);
     e->tombstones.purge_at =
         next <= e->now ? e->now + ENGINE_MS : GB_NO_TIME;
 }
 #pragma pop_macro("HOLD_AFTER_CHUNK")
 #pragma pop_macro("HOLD_MAX")
+#pragma pop_macro("PURGED_KEYS_MAX")
 #pragma pop_macro("PURGE_BATCH")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -82699,9 +82772,14 @@ static uint32_t lane_purge__tombstone(gb_map *map, gb_lane_state *lane, gb_time_
     uint64_t grace_us = map->options.tombstone_grace_us;
     uint32_t count = 0;
     gb_lane_extra *extra = lane->extra;
+    bool is_watched = map->on_purge != NULL && map->self != NULL &&
+                      lane == gb_map_lane_there(map->self, GB_LANE_USER);
     while (extra->tombstone_oldest != NULL && count < count_max &&
            is_over__tombstone(since_of__tombstone(extra->tombstone_oldest), grace_us, now)) {
         gb_record *record = extra->tombstone_oldest;
+        if (is_watched) {
+            map->on_purge(map->on_purge_user, record);
+        }
         lane->floor = record->version > lane->floor ? record->version : lane->floor;
         tombstone_drop__tombstone(map, lane, record);
         count++;
@@ -82713,6 +82791,12 @@ static uint32_t lane_purge__tombstone(gb_map *map, gb_lane_state *lane, gb_time_
     }
     lane_shrink__tombstone(map, lane);
     return count;
+}
+
+void gb_map_watch_purges(gb_map *map, gb_map_purge_fn *on_purge, void *user)
+{
+    map->on_purge = on_purge;
+    map->on_purge_user = user;
 }
 
 void gb_map_hold_floors(gb_map *map, bool are_held)
