@@ -84,6 +84,17 @@ class OutputTests(DataCase):
 
 
 class RefusalTests(DataCase):
+    def test_an_empty_seed_does_not_replace_an_archive_with_shared_values(self):
+        full, empty = (self.place.found(name, "--data-directory", str(self.place.folder / name)) for name in ("full", "empty"))
+        archive = self.place.folder / "kept.tar"
+        self.assert_exit(full.ask("shared", "set", "g", "k", "v"), 0)
+        self.assert_exit(full.ask("backup", archive), 0)
+        before = archive.read_bytes()
+        self.assert_exit(empty.ask("backup", archive), 1, "was kept")
+        self.assertEqual(archive.read_bytes(), before)
+        self.assert_exit(empty.ask("backup", archive, "--stale"), 0)
+        self.assert_exit(empty.ask("backup", archive), 0)
+
     def test_only_an_operator_may_back_up_or_reload(self):
         scoped = "scoped-0123456789abcdef"
         tokens = replace(self.place.folder / "tokens", f"{WRITER} read-write\n{READER} read-only\n{scoped} write:value:* write:service:*\n")

@@ -131,8 +131,13 @@ final class ConsulCatalog: Sendable {
             state.nodes?[DeltaLabel(name)] = new
             state.nodesRevision += 1
         }
-        // Finding a member's services walks the catalog.
-        let instances = self.waiters.watchesAnyService ? (try? self.node.instances(on: name)) ?? [] : []
-        self.waiters.wake(instances.map { .service($0.service) } + [.members, .catalog])
+        do {
+            // Finding a member's services walks the catalog.
+            let instances = self.waiters.watchesAnyService ? try self.node.instances(on: name) : []
+            self.waiters.wake(instances.map { .service($0.service) } + [.members, .catalog])
+        } catch {
+            // Each query reads again, and reports an error that lasts.
+            self.waiters.wakeAll()
+        }
     }
 }

@@ -35,7 +35,7 @@ struct BackupCommand: ParsableCommand {
 
     @Argument(help: "The file to write, or - for standard output.", completion: .file()) var archive: String
     @Flag(name: .long, help: "Include the files of gofer file that this node holds.") var files = false
-    @Flag(name: .long, help: "Accept a node that is not synced, and so may lack shared values.") var stale = false
+    @Flag(name: .long, help: "Accept a node that is not synced, or has no shared values although the old archive does.") var stale = false
     @OptionGroup var client: ClientOptions
 
     func run() throws {
@@ -88,8 +88,23 @@ struct BackupCommand: ParsableCommand {
         return start
     }
 
+    private func previousFacts() throws -> BackupFacts {
+        let file = try FileDescriptor.open(self.archive, .readOnly)
+        func next(_ limit: Int) throws -> [UInt8] {
+            var chunk = [UInt8](repeating: 0, count: limit)
+            let count = try chunk.withUnsafeMutableBytes { try file.read(into: $0) }
+            return Array(chunk[..<count])
+        }
+        return try file.closeAfter { try ClientJSON.decode(BackupFacts.self, from: BackupReader.facts(input: next)) }
+    }
+
     private func begin(_ payload: [UInt8]) throws(CommandFailure) -> BackupStart {
         let start: BackupStart = try NodeSession.decode(payload)
+        // After the loss of all nodes, an empty seed counts as synced. A file that is no readable archive needs no protection.
+        if start.backup.shared == 0, !self.stale, self.archive != "-", let old = try? self.previousFacts(), old.shared > 0 {
+            let cause = "it has \(old.shared) shared values, and the node has none"
+            throw CommandFailure(.failed, .failed, "\(self.archive.quoted) was kept: \(cause); choose another file, or pass --stale")
+        }
         if start.backup.files == .omitted, !self.client.json { Console.complain("note: this node holds files; --files includes them") }
         return start
     }

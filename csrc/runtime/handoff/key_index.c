@@ -11,8 +11,8 @@
 /* Records that a reader finds each time that it holds the mutex. */
 #define KEY_BATCH_COUNT 64u
 #define KEY_CACHE_LINE_SIZE 64u
-/* The log holds changes for a quarter of the keys, beyond which sorting anew is as cheap. The upper
- * bound keeps the owner's work of freeing it within milliseconds. */
+/* The log is limited to a quarter of the key count, because applying more changes costs as much as
+ * sorting again. The maximum lets the loop free the log in a few milliseconds. */
 #define KEY_LOG_COUNT_MIN 256u
 #define KEY_LOG_COUNT_MAX 65536u
 

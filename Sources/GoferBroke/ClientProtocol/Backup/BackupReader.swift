@@ -63,6 +63,12 @@ package struct BackupReader {
         return facts
     }
 
+    /// Reads only the JSON of the facts, which stays unchecked.
+    package static func facts(input: @escaping (Int) throws -> [UInt8]) throws -> [UInt8] {
+        var reader = BackupReader(input: input)
+        return try reader.readFacts()
+    }
+
     private init(input: @escaping (Int) throws -> [UInt8]) {
         self.input = input
     }

@@ -125,7 +125,8 @@ struct ListCursor: Sendable {
         self.owners = try self.readOwners()
         self.cursors = []
         self.heads = []
-        let (filter, pageSize) = (self.filter, self.size / max(self.owners.count, 1))
+        let filter = self.filter
+        let pageSize = self.size / max(self.owners.count, 1)
         for (index, owner) in self.owners.enumerated() {
             var cursor = KeyCursor(.member(owner.name, filter.lane), group: filter.group, key: filter.key, pageSize: pageSize)
             if let name = try cursor.next(from: self.handle) { self.heads.append((name, index)) }
