@@ -35,6 +35,10 @@ class CommandOutputTests(Case):
         self.assertRegex(node.ask("members", "--verbose").output, r"GENERATION +INC +PHI +LINKS +TAGS\n.*connection refused")
         self.assertIn("connection refused", node.ask("members", "--json").output)
 
+    def test_members_shows_the_asked_nodes_version_without_host_facts(self):
+        node = self.place.found("a", within=("env", "GOFERBROKE_CLUSTER_SYSTEM_FACTS=false"))
+        self.assertIn(node.ask("info", "--json").json["version"], node.ask("members").output)
+
     def test_info_shows_the_bound_ports_and_the_data_directory(self):
         flags = ("--client-port", "0", "--http", "0", "--dns", "0", "--consul-api", "0", "--data-directory", "data")
         node = self.place.found("a", *flags, within=("sh", "-c", 'cd "$0" && exec "$@"', str(self.place.folder)))

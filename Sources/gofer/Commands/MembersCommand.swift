@@ -52,10 +52,19 @@ struct MembersCommand: ParsableCommand {
         shown.members.removeAll { member in tags.contains { member.tags?[$0.key] != $0.value } }
         shown.members.removeAll { !statuses.isEmpty && !statuses.contains($0.status) }
         // The members are still worth showing if the versions cannot be read, as with a scoped token.
-        let versions: [String: String]? = self.client.json ? nil : try? session.memberVersions()
+        let versions: [String: String]? = self.client.json ? nil : try? Self.versions(in: session, selfName: answer.selfName)
         try self.client.print(statuses.isEmpty && tags.isEmpty ? payload : try ClientJSON.encode(shown)) {
             MembersText.text(answer, showing: shown.members, versions: versions ?? [:], isVerbose: self.verbose, for: $0)
         }
+    }
+
+    private static func versions(in session: NodeSession, selfName: String) throws -> [String: String] {
+        var versions = try session.memberVersions()
+        // A node publishes its host facts up to a second after its start, or never if they are turned off.
+        if versions[selfName] == nil {
+            versions[selfName] = try session.ask(Requests.Info(), InfoAnswer.self).answer.version
+        }
+        return versions
     }
 
     private func statuses() throws(CommandFailure) -> [String] {
