@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Debian package in dist/ under real systemd, and the files of deploy/container under real Docker, in an emulated machine.
 
-RELEASE_0_3_DEB and RELEASE_0_4_DEB name the packages of those releases.
+RELEASE_0_3_DEB and RELEASE_0_5_DEB name the packages of those releases.
 """
 
 import ipaddress
@@ -78,7 +78,7 @@ class SystemdTests(GuestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.boot({f"0.{minor}.deb": pathlib.Path(os.environ[f"RELEASE_0_{minor}_DEB"]) for minor in (3, 4)})
+        cls.boot({f"0.{minor}.deb": pathlib.Path(os.environ[f"RELEASE_0_{minor}_DEB"]) for minor in (3, 5)})
 
     def setUp(self) -> None:
         self.sh("""
@@ -176,9 +176,9 @@ class SystemdTests(GuestCase):
         self.assertEqual((self.unit("ActiveState"), self.unit("MainPID")), ("active", old))
         self.assertIn("gofer reload --pid", self.unit("ExecReload"))
 
-    def test_no_request_fails_during_an_upgrade_from_0_4_or_a_restart(self) -> None:
-        self.sh("dpkg --purge gofer; dpkg --install 0.4.deb")
-        self.sh("gofer version", r"\b0\.4\.0\b")
+    def test_no_request_fails_during_an_upgrade_from_0_5_or_a_restart(self) -> None:
+        self.sh("dpkg --purge gofer; dpkg --install 0.5.deb")
+        self.sh("gofer version", r"\b0\.5\.0\b")
         self.start(WEB + RESTART_GRACE)
         self.sh("gofer wait --service web")
         self.start_peer()
