@@ -365,10 +365,8 @@ final class Simulation {
                 self.violate(.init(kind: .spinning, observer: place.name, text: "the engine and its host are in an endless loop"))
                 return
             }
-            if self.options.checks.covers(place.slot), engine.changeNumber != place.checkedNumber {
-                // What has gone out now may be superseded by what the host answers to it.
-                self.history.note(place, engine)
-            }
+            // What has gone out now may be superseded by what the host answers to it.
+            self.recordOwnWrites(of: place, engine)
             engine.actForBuiltInDetector(now: place.clock(self.now))
             self.carryOut(place, engine)
         }
@@ -377,6 +375,12 @@ final class Simulation {
         self.onTurn?(place, engine)
         self.planSharedSave(at: place, engine)
         self.planTick(place)
+    }
+
+    /// Adds a node's latest writes to the history, before later writes replace them in its map.
+    func recordOwnWrites(of place: NodePlace, _ engine: EngineHandle) {
+        guard self.options.checks.covers(place.slot), engine.changeNumber != place.checkedNumber else { return }
+        self.history.note(place, engine)
     }
 
     private func carryOut(_ place: NodePlace, _ engine: EngineHandle) {

@@ -7,6 +7,10 @@ internal import GoferBrokeMembership
 
 extension Simulation: EngineDriver {
     func engineSends(_ bytes: UnsafeRawBufferPointer, on link: UInt64) {
+        if self.options.usesTraversal, let place = self.current, let engine = place.engine {
+            // The engine reads its relayed links between effects, so it may replace these records before the flush ends.
+            self.recordOwnWrites(of: place, engine)
+        }
         guard let place = self.current, let at = place.links[link], self.isUsed(at.connection, at.use) else {
             // The other end is gone, and the engine will hear of it: the bytes are dropped with the link.
             self.current?.dirtyLinks.append((link, bytes.count))
