@@ -27,6 +27,7 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.10.0"),
     ],
     targets: [
+        .executableTarget(name: "Hello", dependencies: [.product(name: "GoferBroke", package: "goferbroke")]),
         .executableTarget(
             name: "TenLines",
             dependencies: [
@@ -34,7 +35,7 @@ let package = Package(
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ]
-        )
+        ),
     ] + useTargets,
     swiftLanguageModes: [.v6]
 )

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """The examples join clusters of `gofer` nodes, set, read and watch; three C nodes alone are a cluster too.
 
-Where they are: C_NODE, with `member` beside it, and the folder SWIFT_EXAMPLES (scripts/test builds and names them).
+Where they are: C_NODE, with `member` beside it, the folder SWIFT_EXAMPLES, and POLL (scripts/test builds and names them).
 """
 
 import os
 import re
+import shlex
 import signal
 import socket
 import subprocess
@@ -14,11 +15,13 @@ import time
 import unittest
 
 from support import ROOT, Case, alive, interrupt, wait_until
+from test_manual import ShellCase, commands_of
 
 C_NODE = [os.environ.get("C_NODE", "")]
 C_MEMBER = os.path.join(os.path.dirname(C_NODE[0]), "member")
 SWIFT_EXAMPLES = os.environ.get("SWIFT_EXAMPLES", "")
 TEN_LINES = os.path.join(SWIFT_EXAMPLES, "TenLines")
+POLL = os.environ.get("POLL", "")
 
 
 @unittest.skipUnless(C_NODE[0], "C_NODE is not set")
@@ -235,6 +238,34 @@ class SwiftTests(Case):
         node = self.place.run([TEN_LINES])
         node.expect(r"web-1 has 1 visitors")
         self.assertEqual(interrupt(node), 0)
+
+
+@unittest.skipUnless(SWIFT_EXAMPLES, "SWIFT_EXAMPLES is not set")
+class ReadmeTests(ShellCase):
+    hello = shlex.quote(os.path.abspath(os.path.join(SWIFT_EXAMPLES, "Hello")))
+
+    def test_the_program_joins_the_cluster_of_the_transcript(self):
+        for command, shown in commands_of("README.md"):
+            if not command.startswith("gofer leave"):
+                self.check(command, shown)
+        status, output = self.execute(self.hello)
+        self.assertEqual(status, 0, output)
+        line = r"[\w-]+ has \d+ visitors"
+        self.assertCountEqual(re.findall(line, output), re.findall(line, (ROOT / "README.md").read_text()))
+        self.check("gofer get app shop visitors --node web-2 2>/dev/null", ["3"])
+
+    def test_the_program_reports_an_error_without_a_trap(self):
+        self.check("gofer node --cluster other --name seed > seed.log &", [])
+        self.check("gofer wait", [])
+        status, output = self.execute(self.hello)
+        self.assertEqual(status, 1, output)
+
+
+@unittest.skipUnless(POLL, "POLL is not set")
+class GuideTests(ShellCase):
+    def test_the_transcripts(self):
+        self.check(f"PATH=$PATH:{shlex.quote(os.path.dirname(os.path.abspath(POLL)))}", [])
+        self.run_page("docs/GUIDE.md")
 
 
 @unittest.skipUnless(SWIFT_EXAMPLES, "SWIFT_EXAMPLES is not set")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the `console` blocks of the README, the guide and the pages on shared values, security and deployment, each page in one shell.
+"""Runs the `console` blocks of the README and of pages in docs, each page in one shell. test_examples.py runs those of the guide.
 
 A line that starts with "$ " is a command, "> " continues it, and other lines are its output. Every command must succeed.
 In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
@@ -20,7 +20,7 @@ import unittest
 import network
 from support import GOFER, ROOT, Case, wait_until
 
-# The machines of the guide. Here they are addresses of one host in a network namespace.
+# The machines of the manual. Here they are addresses of one host in a network namespace.
 ADDRESSES = ("10.0.0.7", "10.0.0.8", "10.0.0.9")
 PAGE_SECONDS = 240
 
@@ -51,7 +51,7 @@ class ShellCase(Case):
         """The words that run a command in a network of its own, because the pages use fixed ports and addresses."""
         reason = network.obstacle()
         if reason:
-            self.skipTest(f"the commands of the README and the guide are not run: {reason}")
+            self.skipTest(f"the commands of the manual are not run: {reason}")
         hosts = network.Network(1)
         self.addCleanup(hosts.close)
         for address in ADDRESSES:
@@ -121,8 +121,8 @@ class ManualTests(ShellCase):
         url = re.search(r"http://\S+", text)[0]
         self.check(f"no_proxy=localhost python3 -c '{fetch}' {url}", ["text/html"])
 
-    def test_the_guide(self):
-        self.run_page("docs/GUIDE.md")
+    def test_the_page_on_the_command_line(self):
+        self.run_page("docs/COMMAND-LINE.md")
 
     def test_the_page_on_shared_values(self):
         self.run_page("docs/SHARED-VALUES.md")
@@ -169,6 +169,21 @@ class ReleasedRollbackTests(ShellCase):
 
     def test_release_0_5(self):
         self.roll_back("0.5")
+
+
+class ListingTests(unittest.TestCase):
+    """The Swift code on a page is that of an example, which the stage `examples` builds and runs."""
+
+    def assert_shows(self, page, *files):
+        shown = re.findall(r"^```swift\n(.*?)^```$", (ROOT / page).read_text(), re.M | re.S)
+        self.assertEqual(shown, [re.sub(r"// SPDX.*\n", "", (ROOT / "Examples" / file).read_text()).lstrip() for file in files])
+
+    def test_the_readme(self):
+        self.assert_shows("README.md", "swift/Sources/Hello/main.swift")
+
+    def test_the_guide(self):
+        files = ("Package.swift", "Sources/Tally.swift", "Sources/main.swift", "Tests/TallyTests.swift")
+        self.assert_shows("docs/GUIDE.md", *(f"poll/{file}" for file in files))
 
 
 class CommandReferenceTests(unittest.TestCase):
