@@ -31,10 +31,6 @@ import Testing
     @Test func twoReadersOfANodeOrAClientBothGetEverything() async throws {
         try await ClientFixture.run { fixture, client in
             let node = try await fixture.start()
-            try await Self.check(node.userEvents(Self.tick), number: \.payload) { try await node.emit(Self.tick, $0) }
-            let other = EventKey<Int>("other")
-            let events: UserEvents<Int> = try await client.userEvents(other)
-            try await Self.check(events, number: \.payload) { try await client.emit(other, $0) }
             let shared = SharedKey<Int>("flags", "n")
             try await Self.check(client.follow(shared, default: 0), number: \.self) { try await node.shared.set(shared, to: $0) }
             let key = DeltaKey<Int>("a", "k")
@@ -45,6 +41,35 @@ import Testing
             try await Self.check(client.liveMembers(), number: { $0.first?.tags["n"].flatMap { Int($0) } }) {
                 try await node.setTag("n", to: "\($0)")
             }
+        }
+    }
+
+    /// A pool of workers relies on this to handle each event once.
+    @Test func iteratorsOfOneSequenceShareItsEvents() async throws {
+        try await withCluster(of: 1) { cluster in
+            let events = cluster.nodes[0].userEvents(Self.tick)
+            var first = events.makeAsyncIterator()
+            var second = events.makeAsyncIterator()
+            for value in 1...3 { try await cluster.nodes[0].emit(Self.tick, value) }
+            #expect(await first.next()?.payload == 1)
+            #expect(await second.next()?.payload == 2)
+            #expect(await first.next()?.payload == 3)
+        }
+    }
+
+    @Test(arguments: [(1, 16_384), (16_384, 4_096), (1 << 20, 1_024)])
+    func aClientKeepsItsOldestEventsAndReportsTheGapAfterThem(size: Int, keptCount: Int) async throws {
+        try await withCluster(of: 1) { cluster in
+            var events = cluster.nodes[0].userEvents(Self.tick).makeAsyncIterator()
+            try await cluster.nodes[0].emit(Self.tick, 1)
+            let call = IncomingCall(from: try #require(await events.next()).sender, payload: [UInt8](repeating: 0, count: size))
+            var buffer = UserEventBuffer()
+            for _ in 0..<keptCount + 3 { buffer.appendIfRoom(call) }
+            var lostCounts = [buffer.take()?.lostCount]
+            buffer.appendIfRoom(call)
+            while let taken = buffer.take() { lostCounts.append(taken.lostCount) }
+            let expected: [Int?] = Array(repeating: 0, count: keptCount) + [3]
+            #expect(lostCounts == expected)
         }
     }
 

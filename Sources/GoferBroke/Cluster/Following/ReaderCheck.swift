@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Notices a second reader of a stream that cannot serve two.
 
-/// An `AsyncStream` gives each element to one of its readers. The released calls that return one cannot change their type, so they log
-/// the mistake instead.
+/// An `AsyncStream` and ``UserEvents`` give each element to one of their readers. Released programs may rely on that, but it is more
+/// often a mistake, so it is logged once.
 final class ReaderCheck: Sendable {
     private struct State {
         var readerCount = 0

@@ -59,30 +59,50 @@ struct OutcomeBuffer: MailboxContent {
     }
 }
 
-/// The user events that one subscriber has not read yet. When it is full, the oldest are dropped and counted.
+/// The user events that one subscriber has not read yet.
 struct UserEventBuffer: MailboxContent {
     /// Three seconds of 5,000 events a second, so that a reader on a busy machine loses none.
     static let countMax = 16_384
+    /// A client promises to keep this many events, whatever their size.
+    static let promisedCount = 1_024
 
-    private var events = Fifo<IncomingCall>()
+    private var events = Fifo<(event: IncomingCall, lostCount: Int)>()
     private var byteCount = 0
+    /// Reported with the next event that is taken.
     var lostCount = 0
+    /// Reported with the next event that is appended.
+    var lostAfterNewest = 0
 
     var isEmpty: Bool { self.events.count == 0 }
 
+    /// For a node, which drops the oldest events when the buffer is full.
     mutating func append(_ event: IncomingCall) {
-        self.events.append(event)
-        self.byteCount += event.payload.count
-        while self.events.count > Self.countMax || self.byteCount > Call.byteCountMax, let dropped = self.events.popFirst() {
-            self.byteCount -= dropped.payload.count
-            self.lostCount += 1
+        self.store(event)
+        while self.events.count > Self.countMax || self.byteCount > Call.byteCountMax, let dropped = self.take() {
+            self.lostCount = dropped.lostCount &+ 1
         }
     }
 
+    /// For a client, which drops the new event when the buffer is full.
+    mutating func appendIfRoom(_ event: IncomingCall) {
+        let fits = self.events.count < Self.countMax && self.byteCount + event.payload.count <= Call.byteCountMax
+        if fits || self.events.count < Self.promisedCount {
+            self.store(event)
+        } else {
+            self.lostAfterNewest &+= 1
+        }
+    }
+
+    private mutating func store(_ event: IncomingCall) {
+        self.events.append((event, self.lostAfterNewest))
+        self.lostAfterNewest = 0
+        self.byteCount += event.payload.count
+    }
+
     mutating func take() -> (event: IncomingCall, lostCount: Int)? {
-        guard let event = self.events.popFirst() else { return nil }
-        self.byteCount -= event.payload.count
+        guard let oldest = self.events.popFirst() else { return nil }
+        self.byteCount -= oldest.event.payload.count
         defer { self.lostCount = 0 }
-        return (event, self.lostCount)
+        return (oldest.event, self.lostCount &+ oldest.lostCount)
     }
 }

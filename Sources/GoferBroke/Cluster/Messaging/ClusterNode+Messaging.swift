@@ -103,8 +103,7 @@ extension ClusterNode {
     /// The user events with this key's name that arrive from now on. The name `*` selects all user events.
     public func userEvents<Payload: DeltaValue>(_ key: EventKey<Payload>) -> UserEvents<Payload> {
         guard let messenger = self.messenger else { return UserEvents(source: nil) }
-        let subscribe: UserEventSource.Subscribe = { [weak messenger] in messenger?.subscribe(key.name) }
-        return UserEvents(source: UserEventSource(first: messenger.subscribe(key.name), log: messenger.log, subscribe: subscribe))
+        return UserEvents(source: UserEventSource(messenger.subscribe(key.name), log: messenger.log))
     }
 
     // MARK: Receipts

@@ -32,87 +32,53 @@ public struct UserEvent<Payload: DeltaValue>: Sendable {
 
 /// The user events that arrive from the moment this sequence was made. It ends when the node stops or the task is cancelled.
 ///
-/// A reader continues where the previous one stopped. One that begins while another is reading gets all events from then on too.
+/// Each event goes to one reader, and a reader continues where the previous one stopped. So call `userEvents` once for each task that
+/// needs all events. The node logs a warning when two tasks read one sequence at once.
 ///
-/// At most 16,384 events and 64 MiB wait for each reader. Beyond that the oldest are dropped, and ``UserEvent/lostCount`` counts them.
+/// At most 16,384 events and 64 MiB wait to be read. Beyond that the oldest are dropped, and ``UserEvent/lostCount`` counts them.
 /// An event that does not decode is counted too, and logged at most once in 10 s for each name.
 public struct UserEvents<Payload: DeltaValue>: AsyncSequence, Sendable {
     /// Iterates over the events.
     public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
-        fileprivate let reader: UserEventSource.Reader?
+        fileprivate let source: UserEventSource?
 
         /// Waits for the next event.
         public mutating func next() async -> UserEvent<Payload>? {
-            var lostCount = 0
-            while let taken = await self.reader?.subscription.queue.next() {
-                lostCount += taken.lostCount
-                if let payload = Payload(deltaBytes: taken.event.payload) {
-                    return UserEvent(sender: taken.event.sender, payload: payload, lostCount: lostCount)
-                }
-                self.reader?.source.log.noteUndecodable(taken.event, expected: Payload.self)
-                lostCount += 1
-            }
-            return nil
+            await self.source?.next(as: Payload.self)
         }
     }
 
     let source: UserEventSource?
 
-    /// Begins to read.
+    /// Makes an iterator. Iterators of one sequence share its events.
     public func makeAsyncIterator() -> AsyncIterator {
-        AsyncIterator(reader: self.source?.makeReader())
+        AsyncIterator(source: self.source)
     }
 }
 
-/// The subscriptions of one ``UserEvents``. It keeps one while nobody reads, so that the next reader misses nothing.
-final class UserEventSource: Sendable {
-    /// Returns nil if the node or the client is gone.
-    typealias Subscribe = @Sendable () -> UserEventSubscription?
+/// Decodes the events of a node's or a client's subscription.
+struct UserEventSource: Sendable {
+    private let subscription: UserEventSubscription
+    private let log: ApplicationLog
+    private let readers: ReaderCheck
 
-    /// Has a subscription to itself for as long as it exists.
-    fileprivate final class Reader: Sendable {
-        let source: UserEventSource
-        let subscription: UserEventSubscription
-
-        init(_ subscription: UserEventSubscription, of source: UserEventSource) {
-            self.source = source
-            self.subscription = subscription
-        }
-
-        deinit {
-            self.source.takeBack(self.subscription)
-        }
-    }
-
-    private struct State {
-        var idle: UserEventSubscription?
-        var readerCount = 0
-    }
-
-    fileprivate let log: ApplicationLog
-    private let subscribe: Subscribe
-    private let state: Mutex<State>
-
-    init(first: UserEventSubscription, log: ApplicationLog, subscribe: @escaping Subscribe) {
-        self.state = Mutex(State(idle: first))
+    init(_ subscription: UserEventSubscription, log: ApplicationLog) {
+        self.subscription = subscription
         self.log = log
-        self.subscribe = subscribe
+        self.readers = ReaderCheck(log: log, stream: "userEvents")
     }
 
-    fileprivate func makeReader() -> Reader? {
-        let idle = self.state.withLock { state in
-            state.readerCount += 1
-            return state.idle.take()
+    func next<Payload: DeltaValue>(as _: Payload.Type) async -> UserEvent<Payload>? {
+        var lostCount = 0
+        while let taken = await self.readers.read({ await self.subscription.queue.next() }) {
+            lostCount += taken.lostCount
+            if let payload = Payload(deltaBytes: taken.event.payload) {
+                return UserEvent(sender: taken.event.sender, payload: payload, lostCount: lostCount)
+            }
+            self.log.noteUndecodable(taken.event, expected: Payload.self)
+            lostCount += 1
         }
-        return (idle ?? self.subscribe()).map { Reader($0, of: self) }
-    }
-
-    /// Only the last reader's subscription is kept. Any other would repeat events that the last one has read.
-    private func takeBack(_ subscription: UserEventSubscription) {
-        self.state.withLock { state in
-            state.readerCount -= 1
-            if state.readerCount == 0 { state.idle = subscription }
-        }
+        return nil
     }
 }
 
