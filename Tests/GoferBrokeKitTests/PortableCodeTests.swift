@@ -7,7 +7,7 @@ import Logging
 import Testing
 
 @Suite struct PortableCodeTests {
-    static func application(_ a: any ClusterNode, _ b: any ClusterNode) async throws {
+    static func application(_ a: any ClusterNode, _ b: any ClusterNode & GossipDiscovery) async throws {
         let key = DeltaKey<Int>("shop", "visitors")
         for await members in a.liveMembers() where members.count == 2 { break }
         #expect(a.member(named: b.name)?.status == .alive)

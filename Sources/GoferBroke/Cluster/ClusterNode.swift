@@ -4,8 +4,8 @@
 /// A node, as application logic sees it: ``GossipNode``, or a node of a simulated cluster.
 ///
 /// Write application code against `any ClusterNode`. It then runs unchanged in a process and, for tests, in a simulation with a
-/// clock of its own (`GoferBrokeSimulation`).
-public protocol ClusterNode: GossipDiscovery {
+/// clock of its own (`GoferBrokeSimulation`). Code that announces a server takes `any ClusterNode & GossipDiscovery`.
+public protocol ClusterNode: Sendable {
     /// The node's name.
     var name: String { get }
     /// The cluster's name.

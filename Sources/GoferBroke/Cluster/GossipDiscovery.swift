@@ -3,7 +3,7 @@
 
 /// Announces services, and follows services and shared values. See <doc:UsingAClient>.
 ///
-/// Code that takes `some GossipDiscovery` runs on a ``GossipClient``, a ``FakeClient`` and every ``ClusterNode``.
+/// Code that takes `some GossipDiscovery` runs on a ``GossipClient``, a ``GossipNode``, a simulated node and a ``FakeClient``.
 public protocol GossipDiscovery: Sendable {
     /// Offers an instance until it is withdrawn. The default id is `SERVICE-PORT` or `SERVICE-ADDRESS-PORT`.
     ///

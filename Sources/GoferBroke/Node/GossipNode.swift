@@ -331,7 +331,7 @@ struct WeakNode: Sendable {
     }
 }
 
-extension GossipNode: ClusterNode {}
+extension GossipNode: ClusterNode, GossipDiscovery {}
 
 extension GossipNode {
     /// Lends the core's `gb_node` for the call, to those who measure what programs of other languages get; nil where the node was closed.
