@@ -143,7 +143,7 @@ class TenThousandTests(CrowdCase):
 
     def run_doctor(self):
         before = self.crowd.calls.received_size
-        answer = self.first.ask("doctor", "--json", *TIMEOUT, seconds=STEP_SECONDS)
+        answer = self.first.ask("doctor", "--sample", "--json", *TIMEOUT, seconds=STEP_SECONDS)
         megabytes = (self.crowd.calls.received_size - before) // 10**6
         print(f"ten-thousand: doctor's questions to all played members and relays: {megabytes} MB")
         self.assertTrue(answer.output, answer)

@@ -76,7 +76,7 @@ enum VerbFields {
             return try ClientJSON.encode(["base64": Data(bytes).base64EncodedString()])
         }
         if name == "timeout_ms", let number = UInt64(text) { return Array(String(number).utf8) }
-        if ["check", "mark_synced", "lost", "only_self"].contains(name), Bool(text) != nil { return bytes }
+        if ["check", "sample", "mark_synced", "lost", "only_self"].contains(name), Bool(text) != nil { return bytes }
         return try ClientJSON.encode(text)
     }
 

@@ -22,6 +22,9 @@ struct DoctorCommand: ParsableCommand {
             The check has two rounds, and --timeout applies to each. The exit status is 1 if a finding is critical, and 0 if there \
             are only warnings.
 
+            The second round sends each member about 100 bytes for each member, which is 10 GB among 10,000. With thousands of \
+            members, use --sample.
+
             Examples:
 
               gofer doctor
@@ -29,10 +32,12 @@ struct DoctorCommand: ParsableCommand {
             """
     )
 
+    @Flag(name: .long, help: "Above 1,024 members, let only some compare their state and dial.") var sample = false
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let (survey, session) = try Survey.take(Requests.Survey(check: true), command: "doctor", client: self.client)
+        let request = Requests.Survey(check: true, sample: self.sample ? true : nil)
+        let (survey, session) = try Survey.take(request, command: "doctor", client: self.client)
         let members = try session.ask(Requests.Members(), MembersAnswer.self).answer
         let security = try session.ask(Requests.Security(), SecurityAnswer.self).answer
         let versions = try session.memberVersions()

@@ -237,15 +237,18 @@ extension Requests {
 
         /// Whether the members also compare their state and dial each other.
         package var check: Bool?
+        /// Whether only some members of a large cluster do so.
+        package var sample: Bool?
         package var timeoutMilliseconds: UInt64?
 
         package enum CodingKeys: String, ClientFields {
-            case check
+            case check, sample
             case timeoutMilliseconds = "timeout_ms"
         }
 
-        package init(check: Bool?) {
+        package init(check: Bool?, sample: Bool? = nil) {
             self.check = check
+            self.sample = sample
         }
     }
 

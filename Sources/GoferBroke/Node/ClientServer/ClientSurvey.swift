@@ -20,7 +20,8 @@ extension ClientMessaging {
         let live = try self.node().members.filter { $0.status < .dead }
         let inspection = Inspection(expected: live.map { .init(name: $0.name, version: first[NodeName($0.name)]?.version) })
         let asking = try self.node().name
-        let sample = Inspection.checkers(among: first.keys.map(\.text), asking: asking, liveCount: live.count)
+        let reporters = first.keys.map(\.text)
+        let sample = message.sample == true ? Inspection.checkers(among: reporters, asking: asking, liveCount: live.count) : Set(reporters)
         let patience = min(timeout + Inspection.checkTimeMax, Call.timeoutMax)
         var unreached = Set<String>()
         func checked(_ name: String, _ found: InspectionReport) -> ClientItem? {
