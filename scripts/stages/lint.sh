@@ -46,13 +46,15 @@ check_exempt_list() {
 }
 
 # A header is checked as a file of its own. So clang-tidy needs no header filter, and it stays silent about exempt headers.
+# Without carets, the compiler does not print a count of the ignored warnings for each file, which would bury the findings.
 # A caller may set the array tidy_options.
 lint_c() {
     # CI runs every check, but stops the static analyser earlier in each function, which takes a quarter of the time.
     local depth=(-Xclang -analyzer-config -Xclang max-nodes=15000)
     [ "${is_long:?}" = no ] || depth=()
     printf '%s\0' "$@" | xargs -0 -r -P "$(nproc)" -I FILE clang-tidy --quiet "${tidy_options[@]}" FILE -- -x c -std=gnu11 "${depth[@]}" \
-        -D_GNU_SOURCE -I include -I csrc -I Tests/c -I Sources/CGoferBrokeBench -I Sources/CGoferBrokeBench/include -DGB_VECTORS_DIR='""'
+        -fno-caret-diagnostics -D_GNU_SOURCE -I include -I csrc -I Tests/c \
+        -I Sources/CGoferBrokeBench -I Sources/CGoferBrokeBench/include -DGB_VECTORS_DIR='""'
 }
 
 # The C parts of the packages need Python's headers, and the string type that cgo defines.

@@ -43,7 +43,10 @@ static gb_err copy_file(gb_engine *e, const gb_config_entry *entries, uint32_t c
 {
     gb_cluster_config *c = e->config;
     c->file = gb_alloc_array(e->allocator, count + 1, sizeof(gb_record *));
-    gb_err err = c->file == NULL ? GB_ENOMEM : GB_OK;
+    if (c->file == NULL) {
+        return GB_ENOMEM;
+    }
+    gb_err err = GB_OK;
     for (uint32_t i = 0; err == GB_OK && i < count; i++) {
         const gb_delta delta = {.type = GB_VALUE_BYTES,
                                 .group = gb_slice_from_str(GB_GROUP_CONFIG),
