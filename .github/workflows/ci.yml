@@ -49,7 +49,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: brew install bash pkgconf libuv c-ares openssl@3 ldns
       - run: scripts/demo
-      - name: The cluster, service and shared value of the README
+      - name: The cluster of the README
         run: GOFER=$PWD/.build-demo/release/gofer python3 Tests/integration/run.py test_manual.ManualTests.test_the_readme
         env:
           MANUAL_ON_HOST: 1

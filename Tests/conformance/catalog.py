@@ -17,7 +17,7 @@ def all_tests():
     modules = [importlib.import_module(f"scenarios.{path.stem}") for path in sorted(FOLDER.glob("scenarios/*.py"))]
     classes = [item for module in modules for item in vars(module).values() if getattr(item, "__module__", "") == module.__name__]
     tests = []
-    for kind in (item for item in [*classes, GuideTable] if isinstance(item, type) and issubclass(item, unittest.TestCase)):
+    for kind in (item for item in [*classes, LanguageTable] if isinstance(item, type) and issubclass(item, unittest.TestCase)):
         for name in unittest.defaultTestLoader.getTestCaseNames(kind):
             for language in getattr(kind, "languages", [None]):
                 tests.append(kind(name))
@@ -25,7 +25,7 @@ def all_tests():
     return tests
 
 
-class GuideTable(unittest.TestCase):
+class LanguageTable(unittest.TestCase):
     def setUp(self):
         table = re.search(r"(?s)<!-- languages -->\n(.*)<!-- end: languages -->", (ROOT / "docs/LANGUAGES.md").read_text())[1]
         header, _, *rows = ([cell.strip() for cell in line.strip("|").split("|")] for line in table.splitlines())

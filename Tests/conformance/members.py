@@ -297,7 +297,7 @@ class ClusterCase(Case):
 
 
 class Scenario(ClusterCase):
-    """The tests of one row of the table in docs/GUIDE.md. run.py runs each of them once for every language."""
+    """The tests of one row of the table in docs/LANGUAGES.md. run.py runs each of them once for every language."""
 
     feature = ""
     languages = LANGUAGES

@@ -10,9 +10,11 @@ import pathlib
 import re
 import signal
 import struct
+import subprocess
 import sys
 import unittest
 
+from recipes import recipes_of
 from support import ROOT, Case, wait_until
 
 BINDINGS = pathlib.Path(os.environ.get("BINDINGS", ""))
@@ -160,6 +162,18 @@ class PageTests(MemberCase):
         member.expect(r"^sale: true$")
         self.assertEqual(seed.ask("request", "m", "greet", "Ada").output.strip(), "hello, Ada")
         self.assert_leaves(member, seed, "m")
+
+
+class RustPageTests(PageTests):
+    def setUp(self):
+        super().setUp()
+        package = self.place.folder / "member"
+        subprocess.run(["cargo", "new", "--quiet", "--edition", "2021", package], check=True)
+        recipes = recipes_of("docs/OTHER-LANGUAGES.md")
+        for name in ("build.rs", "src/gb.rs", "src/main.rs"):
+            (package / name).write_text(recipes[name])
+        subprocess.run(["cargo", "rustc", "--quiet", "--offline", "--", "-D", "warnings"], cwd=package, check=True)
+        self.command = (str(package / "target/debug/member"),)
 
 
 @needs_bindings

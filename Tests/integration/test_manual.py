@@ -18,6 +18,7 @@ import threading
 import unittest
 
 import network
+from recipes import recipes_of
 from support import GOFER, ROOT, Case, wait_until
 
 # The machines of the manual. Here they are addresses of one host in a network namespace.
@@ -98,9 +99,9 @@ class ShellCase(Case):
         else:
             self.assertTrue(succeeds(), f"$ {command}\n{last}")
 
-    def run_page(self, page):
+    def run_page(self, page, more_than=10):
         commands = commands_of(page)
-        self.assertGreater(len(commands), 10)
+        self.assertGreater(len(commands), more_than)
         for command, shown in commands:
             self.check(command, shown)
 
@@ -126,6 +127,20 @@ class ManualTests(ShellCase):
 
     def test_the_page_on_shared_values(self):
         self.run_page("docs/SHARED-VALUES.md")
+
+    def test_the_services_page(self):
+        self.run_page("docs/SERVICES.md")
+
+    def test_the_first_request_of_the_client_protocol(self):
+        program = self.place.file("first.py", recipes_of("docs/CLIENT.md")["first.py"])
+        self.check("gofer node --name web-1 --client-socket ./node.sock > web-1.log &", [])
+        self.check(f"python3 {program}", ["web-1"])
+
+    def test_the_dns_page(self):
+        self.run_page("docs/DNS.md", more_than=3)
+
+    def test_the_handlers_page(self):
+        self.run_page("docs/HANDLERS.md", more_than=3)
 
     def test_the_security_page(self):
         self.run_page("docs/SECURITY.md")

@@ -50,7 +50,7 @@ needs swift-logic      swift-build              elfutils
 needs swift-quick      ''                       "$swift_packages openssl elfutils"
 needs generated        ''                       python3
 needs swarms           swift-build              ''
-needs processes        swift-build              "$namespace_packages bind9-dnsutils"
+needs processes        swift-build              "$namespace_packages bind9-dnsutils procps"
 needs demo             swift-build              "$namespace_packages"
 needs sdks             'swift-build sdks-build' 'haproxy openssl'
 
@@ -84,7 +84,7 @@ needs servers          'gofer swift-build drivers-build'           ''
 needs new-python       'gofer sdks-build'       'haproxy openssl'
 needs bindings         'gofer c-build'          'luajit lua-luv python3-cffi'
 needs conformance      'gofer swift-build drivers-build'           'openssl prometheus strace'
-needs examples         'gofer swift-build c-build'                 'ninja-build openssl python3'
+needs examples         'gofer swift-build c-build'                 "$namespace_packages ninja-build openssl python3"
 needs compat           'gofer swift-build sdks-build compat-build' "$namespace_packages abigail-tools"
 
 # scripts/test long

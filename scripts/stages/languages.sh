@@ -51,6 +51,6 @@ stage_languages() {
     check "the C++ example builds" build_cpp_example || status=1
     check "the Node.js example builds" build_node_example || status=1
     check "the Rust example builds" build_rust_example || status=1
-    binding_tests CppTests NodeTests RustTests PageTests || status=1
+    binding_tests CppTests NodeTests RustTests PageTests RustPageTests || status=1
     return $status
 }

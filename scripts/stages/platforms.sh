@@ -45,7 +45,7 @@ stage_cross() {
         check "the core compiles for $target" cross_compile "$target" || status=1
     done
     check_for_macos . || status=1
-    for package in Examples/swift Examples/applications Examples/shop/prices; do
+    for package in Examples/swift Examples/poll Examples/applications Examples/shop/prices; do
         cp Package.resolved "$package" && check_for_macos "$package" || status=1
     done
     return $status

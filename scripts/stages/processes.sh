@@ -128,9 +128,10 @@ stage_examples() {
         programs=$swift_scratch/release
         cp Package.resolved Examples/swift/ && build_swift --package-path Examples/swift -c release "${swift_options[@]}" || return 1
     fi
+    build_dependent_package Examples/poll --build-tests && swift_test_package=poll swift_tests "$plain_scratch/release" || return 1
     local library
     library=$(find "$c_scratch/installed" -name libgoferbroke.so.0.1 | head -n 1)
-    C_NODE="$c_scratch/example/node" SWIFT_EXAMPLES=$programs \
+    C_NODE="$c_scratch/example/node" SWIFT_EXAMPLES=$programs POLL=$(plain_path Poll) \
         GOFERBROKE_LIBRARY="$library" run_suite integration 600 test_examples || return 1
     # A long run has a stage for these.
     [ "$is_long" = yes ] || simulate_applications
