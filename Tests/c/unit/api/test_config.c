@@ -413,7 +413,9 @@ GB_TEST(config, each_key_of_gofer_node_is_the_same_or_unsupported)
 {
     char *page = read_page(t, "../../docs/CONFIGURATION.md");
     const char *tables = strstr(page, "<!-- keys: cluster -->");
-    expect_not_null(tables);
+    char *end = strstr(page, "<!-- end: node -->");
+    expect_true(tables != NULL && end != NULL);
+    *end = '\0';
     uint32_t shared_count = 0;
     for (const char *at = next_row(tables); at != NULL; at = next_row(at)) {
         gb_err_info info;
