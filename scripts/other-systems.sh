@@ -25,6 +25,7 @@ make             -             make               command -v make
 nftables         -             nftables           command -v nft
 ninja-build      ninja         ninja-build        command -v ninja
 openssl          openssl@3     openssl            command -v openssl
+procps           -             procps-ng          command -v ps
 python3          python        python3            command -v python3
 python3-dev      python        python3-devel      command -v python3-config
 python3-venv     python        python3            python3 -m ensurepip --version
