@@ -2,13 +2,13 @@
 # Stages of scripts/test for Swift programs that use the library beside other packages.
 # shellcheck shell=bash
 
-# The tests of Examples/applications in the simulator. They do not need Hummingbird, so it is not built.
+# The tests of Examples/applications in the simulator.
 simulate_applications() {
     build_dependent_package Examples/applications --product applicationsPackageTests || return 1
     FIRST_SEED=${GB_TEST_SEED:?} swift_test_package=applications swift_tests "${plain_scratch:?}/release"
 }
 
-# The same with more seeds, and the servers as real processes and in browsers. Only in a long run.
+# Those tests, and the servers as real processes and in browsers. Only in a long run.
 stage_applications() {
     local status=0
     build_dependent_package Examples/applications || return 1

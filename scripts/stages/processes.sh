@@ -132,9 +132,7 @@ stage_examples() {
     local library
     library=$(find "$c_scratch/installed" -name libgoferbroke.so.0.1 | head -n 1)
     C_NODE="$c_scratch/example/node" SWIFT_EXAMPLES=$programs POLL=$(plain_path Poll) \
-        GOFERBROKE_LIBRARY="$library" run_suite integration 600 test_examples || return 1
-    # A long run has a stage for these.
-    [ "$is_long" = yes ] || simulate_applications
+        GOFERBROKE_LIBRARY="$library" run_suite integration 600 test_examples
 }
 
 # Examples/shop through restarts, scaling and kills. Only in a long run.
