@@ -11,11 +11,13 @@ configure() {
 
 # run_unit FOLDER PROGRAM…: runs test programs, each perhaps with names of tests behind it, and counts their tests
 run_unit() {
-    local folder=$1 program output status=0 words
+    local folder=$1 program output status=0 words seconds=600
     shift
+    # The engine's tests alone compute for several minutes in an emulator.
+    [ -z "${GB_TEST_EMULATOR:-}" ] || seconds=1500
     for program in "$@"; do
         read -ra words <<<"$program"
-        output=$(timeout 600 ${GB_TEST_EMULATOR:+"$GB_TEST_EMULATOR"} "$c_scratch/$folder/${words[0]}" "${words[@]:1}" 2>&1) || status=1
+        output=$(timeout "$seconds" ${GB_TEST_EMULATOR:+"$GB_TEST_EMULATOR"} "$c_scratch/$folder/${words[0]}" "${words[@]:1}" 2>&1) || status=1
         printf '%s: %s\n' "$program" "$output"
         # "N passed, N failed" of the program itself; one that broke off has none and counts as failed.
         if [[ $output =~ ([0-9]+)\ passed,\ ([0-9]+)\ failed ]]; then
