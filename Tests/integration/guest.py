@@ -118,7 +118,8 @@ class Guest:
                 command += ["-drive", f"file={disk},format=raw,if=virtio"]
             command += ["-serial", f"file:{self.console}", "-chardev", f"socket,id=port,fd={theirs.fileno()}", "-serial", "chardev:port"]
             descriptors = [theirs.fileno()] if tap is None else [theirs.fileno(), tap]
-            qemu = subprocess.Popen(command, stdin=subprocess.DEVNULL, pass_fds=descriptors)
+            # A test run that is terminated skips its cleanups, and the machine would keep a core busy.
+            qemu = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], stdin=subprocess.DEVNULL, pass_fds=descriptors)
             ours.settimeout(450)
             self.port = ours.makefile("rwb")
         for cleanup in (self.port.close, qemu.wait, qemu.kill):
