@@ -16,7 +16,7 @@ class Result(unittest.TestResult):
     def __init__(self):
         super().__init__()
         self.passed = 0
-        self.begin = 0.0
+        self.begin = time.monotonic()
         self.reasons = set()
 
     def startTest(self, test):
