@@ -43,11 +43,10 @@ def fill_context(context):
     (context / "gofer").mkdir()
     (context / "gofer/THIRD-PARTY-NOTICES").touch()
     assert not foreign_libraries(GOFER), "GOFER must come from scripts/package, which links Swift's runtime in"
+    assert not foreign_libraries(os.environ["PRICES"]), "PRICES must be built with --static-swift-stdlib"
     output("strip", "-o", context / "gofer/gofer", GOFER)
     for name in ("storefront", "prices"):
         output("strip", "-o", context / "shop/out/shop" / name, os.environ[name.upper()])
-    for library in foreign_libraries(os.environ["PRICES"]):
-        copy(library, context / f"shop/out{library}")
     copy(shutil.which("coredns"), context / "coredns")
     (context / "pause.c").write_text(PAUSE)
     output("gcc", "-static", "-s", "-o", context / "pause", context / "pause.c")

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The Kubernetes stages of scripts/test long: deploy/kubernetes and the steps of docs/KUBERNETES.md on a real cluster.
-# PACKAGED_GOFER may name an executable from scripts/package, which saves its build.
+# PACKAGED_GOFER may name an executable from scripts/package, which is then not linked again.
 # shellcheck shell=bash
 
 readonly kubernetes_version=1.34.3
@@ -18,17 +18,23 @@ find_kubernetes() {
     PATH=$folder/bin:$PATH
 }
 
+# Builds the service as its Dockerfile does, from the modules of scripts/package.
+# Without optimisation, its health checks alone take so much of the emulated CPU that they can time out.
+build_shipped_prices() {
+    [ ! -e Package.resolved ] || cp Package.resolved Examples/shop/prices/ || return 1
+    build_swift --package-path Examples/shop/prices "${package_options[@]:?}" --product Prices
+}
+
 # kubernetes_tests MODULE…
 kubernetes_tests() {
     local python=python3
-    local -x GOFER PRICES STOREFRONT=${c_scratch:?}/storefront
-    PRICES=$(plain_path Prices)
+    local -x GOFER PRICES=${package_scratch:?}/release/Prices STOREFRONT=${c_scratch:?}/storefront
     # Only Debian's Python sees python3-yaml, and another one may come first on the PATH.
     "$python" -c 'import yaml' 2>/dev/null || python=/usr/bin/python3
     find_kubernetes || die "cannot install Kubernetes; put micromamba on the PATH, or else Kubernetes' programs, etcd and coredns"
     # The image has no Swift runtime, so it needs the executable that is shipped.
     GOFER=${PACKAGED_GOFER:-$(scripts/package --build-only)} || return 1
-    build_dependent_package Examples/shop/prices --product Prices || return 1
+    build_shipped_prices || return 1
     (cd Examples/shop/storefront && CGO_ENABLED=0 go build -buildvcs=false -o "$STOREFRONT") || return 1
     run_suite integration 1800 "$@"
 }
