@@ -33,6 +33,20 @@ typedef bool gb_backup_lines_visitor(void *user, gb_slice lines);
 gb_err gb_backup_list_shared(gb_slice file, gb_slice group, gb_backup_lines_visitor *visit,
                              void *user, gb_err_info *info);
 
+/* Visits each HOST:PORT that a node in `directory` would dial beside its seeds, without a newline.
+ * Like the node, it ignores a damaged file. Blocks. Errors: GB_ESTORE, GB_EACCES, GB_EIO,
+ * GB_ENOMEM. */
+gb_err gb_backup_list_addresses(const char *directory, gb_backup_lines_visitor *visit, void *user,
+                                gb_err_info *info);
+
+/* Gives a directory that no node uses to other names, of 1 to GB_NAME_SIZE_MAX bytes. It then opens
+ * only with those. Blocks. Errors: GB_EINVAL, GB_ESTORE, GB_EACCES, GB_EIO, GB_ENOMEM. */
+gb_err gb_backup_rename(const char *directory, const char *cluster, const char *name,
+                        const char *new_cluster, const char *new_name, gb_err_info *info);
+
+/* Whether two files `cluster-id` are intact, and belong to the same unnamed cluster. */
+bool gb_backup_ids_match(gb_slice file, gb_slice other_file);
+
 /* Continues a CRC-32C, which begins as 0. */
 uint32_t gb_backup_checksum(uint32_t crc, const void *bytes, size_t size);
 
