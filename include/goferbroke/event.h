@@ -85,7 +85,8 @@ enum {
                              payload */
     GB_EVENT_CALL_DONE = 54, /* an own call has ended: call, code, count (members that succeeded),
                                 reason (its GB_CALL_… kind), duration_us (since it was started);
-                                of a request also name, generation and payload */
+                                of a request also name, generation and payload; of a receipt or a
+                                user event also dead_count and needed */
     /* --- the cluster configuration (cluster_config.h) --- */
     GB_EVENT_CONFIG = 60, /* its entries have changed or are settled now: read them again. A host
                              without a configuration file gets none while there are no entries */
@@ -242,6 +243,11 @@ typedef struct gb_event {
     gb_record *before;
     uint64_t call;
     gb_slice context;
+    /* The members that a call left out because they were dead when it selected the others. A node
+     * that is alone also counts those that it knows of but does not list; see docs/GUARANTEES.md.
+     */
+    uint32_t dead_count;
+    uint32_t needed; /* gb_call.needed, or the other members that a majority needed */
 } gb_event;
 
 /* What a host's detector answers. */

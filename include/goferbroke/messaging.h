@@ -102,6 +102,11 @@ enum {
 #define GB_CALL_IS_QUERY 0x02u
 /* gb_event.flags of GB_EVENT_CALL_DONE; see GB_CALLS_OVERDUE_MAX. */
 #define GB_CALL_WAS_OVERDUE 0x04u
+/* gb_call.flags of a receipt: it succeeds when more than half of the members that have not left
+ * have the change. This node and dead members count. The number is fixed when the call selects its
+ * members. `needed` and `filter` must be zero. This is no consensus: a failure does not undo the
+ * change, and a concurrent write can replace it. */
+#define GB_CALL_NEEDS_MAJORITY 0x08u
 
 /* Everything is copied. May grow at the end; see goferbroke.h. */
 typedef struct gb_call {
