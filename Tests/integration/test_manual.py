@@ -4,7 +4,7 @@
 A line that starts with "$ " is a command, "> " continues it, and other lines are its output. Every command must succeed.
 In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
 The command reference is compared with the help of the commands.
-RELEASE_0_4_GOFER and RELEASE_0_5_GOFER name the released executables for the rollback.
+RELEASE_0_4_GOFER to RELEASE_0_6_GOFER name the released executables for the rollback.
 
 With MANUAL_ON_HOST=1 the commands use the machine's own network. That suits the README on a disposable machine without namespaces.
 """
@@ -184,6 +184,9 @@ class ReleasedRollbackTests(ShellCase):
 
     def test_release_0_5(self):
         self.roll_back("0.5")
+
+    def test_release_0_6(self):
+        self.roll_back("0.6")
 
 
 class ListingTests(unittest.TestCase):

@@ -3,6 +3,7 @@
 
 UPGRADE_FROM_GOFER names a `gofer` of release 0.2 (commit 6a68d4a), and SHARED_VALUES_GOFER one of release 0.3 (commit 5a3caa1).
 RELEASE_0_4_GOFER names one of release 0.4 (commit 764f594), and RELEASE_0_5_GOFER one of release 0.5 (commit ca7ab86).
+RELEASE_0_6_GOFER names one of release 0.6 (commit 222addd).
 """
 
 import contextlib
@@ -24,6 +25,7 @@ UPGRADE_FROM_GOFER = os.environ.get("UPGRADE_FROM_GOFER", "")
 SHARED_VALUES_GOFER = os.environ.get("SHARED_VALUES_GOFER", "")
 RELEASE_0_4_GOFER = os.environ.get("RELEASE_0_4_GOFER", "")
 RELEASE_0_5_GOFER = os.environ.get("RELEASE_0_5_GOFER", "")
+RELEASE_0_6_GOFER = os.environ.get("RELEASE_0_6_GOFER", "")
 HOUR_MS = 3_600_000
 TOMBSTONES_MAX = 8
 LOAD_KEYS = 500
@@ -238,6 +240,11 @@ class SharedValuesFrom05Tests(SharedValueUpgrade, Case):
     released = os.path.abspath(RELEASE_0_5_GOFER)
 
 
+@unittest.skipUnless(RELEASE_0_6_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class SharedValuesFrom06Tests(SharedValueUpgrade, Case):
+    released = os.path.abspath(RELEASE_0_6_GOFER)
+
+
 class ConfirmedWriter:
     """Adds, rewrites and deletes own and shared values through one node. Another member must confirm each change."""
 
@@ -286,8 +293,7 @@ class ConfirmedWriter:
             self.values[key] = value
 
 
-@unittest.skipUnless(RELEASE_0_5_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
-class ConfirmedWritesFrom05Tests(PurgingCluster, Case):
+class ConfirmedWriteUpgrade(PurgingCluster):
     """All running nodes write throughout the upgrade, so each leave and each sync meets changes and purges on their way."""
 
     names = NAMES[:4]
@@ -315,7 +321,7 @@ class ConfirmedWritesFrom05Tests(PurgingCluster, Case):
 
     def upgrade(self, order, erases_shared):
         for name in self.names:
-            self.start(name, os.path.abspath(RELEASE_0_5_GOFER))
+            self.start(name, self.released)
         for name, writer in self.writers.items():
             writer.start(self.pool, self.nodes[name])
         self.keep_writing()
@@ -350,6 +356,16 @@ class ConfirmedWritesFrom05Tests(PurgingCluster, Case):
 
     def test_every_value_is_kept_if_each_node_must_fetch_the_shared_values_again(self):
         self.upgrade(reversed(self.names), erases_shared=True)
+
+
+@unittest.skipUnless(RELEASE_0_5_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class ConfirmedWritesFrom05Tests(ConfirmedWriteUpgrade, Case):
+    released = os.path.abspath(RELEASE_0_5_GOFER)
+
+
+@unittest.skipUnless(RELEASE_0_6_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class ConfirmedWritesFrom06Tests(ConfirmedWriteUpgrade, Case):
+    released = os.path.abspath(RELEASE_0_6_GOFER)
 
 
 @unittest.skipUnless(SHARED_VALUES_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")

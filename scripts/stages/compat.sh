@@ -6,8 +6,8 @@
 # Set by scripts/lib.sh.
 : "${root:?}" "${c_scratch:?}"
 
-declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a [0.3]=5a3caa1 [0.4]=764f594 [0.5]=ca7ab86)
-readonly latest_release=0.5
+declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a [0.3]=5a3caa1 [0.4]=764f594 [0.5]=ca7ab86 [0.6]=222addd)
+readonly latest_release=0.6
 # The sources and builds of each release. They never change, so they are made once.
 readonly releases=$root/.build-releases
 readonly compat_scratch=$c_scratch/compat
@@ -133,9 +133,9 @@ run_go_program() {
         (use_sdk_library && CC=gcc go_in "$folder" build -race -buildvcs=false -o program && prints ok "$folder/program")
 }
 
-# The program of 0.5 starts gunicorn and uvicorn. It borrows those of the servers stage, which saves an installation.
+# The programs of 0.5 and 0.6 start gunicorn and uvicorn. They borrow those of the servers stage, which saves an installation.
 run_python_program() (
-    if [ "$version" = 0.5 ]; then
+    if [[ $version = 0.[56] ]]; then
         need_web_servers
         PYTHONPATH=$("$c_scratch/web-servers/bin/python" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
         export PYTHONPATH
@@ -145,10 +145,10 @@ run_python_program() (
 
 in_own_network() { unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$@"; }
 
-# A stored directory has the addresses of former members, and the node must not reach another test's node there.
-check_data_directory() {
-    local folder=$compat_scratch/data-directory-$version isolated=(in_own_network)
-    cp -R "Tests/Compatibility/$version/data-directory" "$folder" || return 1
+# run_data_check FOLDER: stored data has the addresses of former members, and the node must not reach another test's node there.
+run_data_check() {
+    local folder=$compat_scratch/$1-$version isolated=(in_own_network)
+    cp -R "Tests/Compatibility/$version/$1" "$folder" || return 1
     if ! "${isolated[@]}" true 2>/dev/null; then
         isolated=()
         rm -f "$folder"/*/addresses
@@ -175,12 +175,21 @@ check_release() {
     [ "$version" != 0.1 ] || return $status
     check "$version: Go program" run_go_program || status=1
     check "$version: Python program" run_python_program || status=1
-    if [[ $version != 0.[23] ]] && ! in_own_network true 2>/dev/null; then
-        say "skipped: the data directory of $version has fixed ports, so its check needs a network namespace"
-        counted 0 0 1
-        return $status
-    fi
-    check "$version: data directory" check_data_directory || status=1
+    return $status
+}
+
+# test_compatibility opens the directory of 0.1.
+check_stored_data() {
+    local script version kind status=0
+    for script in Tests/Compatibility/0.[2-9]/*/check; do
+        IFS=/ read -r _ _ version kind _ <<<"$script"
+        if [[ $version = 0.[23] ]] || in_own_network true 2>/dev/null; then
+            check "$version: ${kind/-/ }" run_data_check "$kind" || status=1
+        else
+            say "skipped: the ${kind/-/ } of $version has fixed ports, so its check needs a network namespace"
+            counted 0 0 1
+        fi
+    done
     return $status
 }
 
@@ -195,12 +204,16 @@ stage_compat-build() {
 }
 
 stage_compat() {
-    local status=0 released_node=
+    local status=0 data_process released_node=
     GOFER=$(optimised_gofer)
     export GOFER
     rm -rf "$compat_scratch"
     cmake --install "$c_scratch/user" --prefix "$today" && git_works || return 1
 
+    # These mostly wait, so they run while the programs compile.
+    check_stored_data >"$compat_scratch/stored-data.log" 2>&1 &
+    data_process=$!
+    check_release 0.6 || status=1
     check_release 0.5 || status=1
     check_release 0.4 || status=1
     check_release 0.3 || status=1
@@ -210,6 +223,8 @@ stage_compat() {
         run_swift_program Tests/Compatibility/name-clash/swift NameClash 'name clash ok' || status=1
     # Last, because its Swift program turns on a trait of swift-configuration, and each switch compiles that package again.
     check_release 0.1 || status=1
+    wait "$data_process" || status=1
+    cat "$compat_scratch/stored-data.log"
     [ ! -x "$releases/0.1/node" ] || released_node=$releases/0.1/node
     RELEASED_C_NODE=$released_node run_suite integration 600 test_compatibility || status=1
     return $status
@@ -224,11 +239,12 @@ stage_mixed-releases() {
         build_released_gofer || return 1
     done
     export RELEASED_GOFER=$releases/0.1/gofer UPGRADE_FROM_GOFER=$releases/0.2/gofer SHARED_VALUES_GOFER=$releases/0.3/gofer
-    export RELEASE_0_4_GOFER=$releases/0.4/gofer RELEASE_0_5_GOFER=$releases/0.5/gofer
+    export RELEASE_0_4_GOFER=$releases/0.4/gofer RELEASE_0_5_GOFER=$releases/0.5/gofer RELEASE_0_6_GOFER=$releases/0.6/gofer
     # Each of these waits for dozens of purges, so it gets a time limit of its own.
     integration_tests test_rolling_upgrade.SharedValuesFrom03Tests || status=1
     integration_tests test_rolling_upgrade.SharedValuesFrom04Tests || status=1
     integration_tests test_rolling_upgrade.{SharedValuesFrom05Tests,ConfirmedWritesFrom05Tests} || status=1
+    integration_tests test_rolling_upgrade.{SharedValuesFrom06Tests,ConfirmedWritesFrom06Tests} || status=1
     integration_tests test_rolling_upgrade.{RollingUpgradeTests,MixedDNSTests} || status=1
     integration_tests test_doctor.MixedClusterTests test_tls_migration.{CertificateTests,ReleasedKeyTests} \
         test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests test_confirmations.ReleasedTests \
