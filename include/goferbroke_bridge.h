@@ -48,6 +48,27 @@ gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
  * pending, or that waits for flow control, will get a greater one. */
 uint64_t gb_bridge_own_version(gb_node *node);
 
+#define GB_BRIDGE_OWNERS_MAX 3
+
+typedef struct gb_bridge_owner {
+    gb_slice name;
+    uint64_t size; /* 0: there is no further owner */
+} gb_bridge_owner;
+
+/* Bytes of own values, as Cluster.MaxOwnSize counts them. */
+typedef struct gb_bridge_own_sizes {
+    uint64_t total;                                /* of all members, also dead and departed ones */
+    uint64_t local;                                /* of this node */
+    uint64_t local_max;                            /* 0: no limit */
+    gb_bridge_owner largest[GB_BRIDGE_OWNERS_MAX]; /* in descending order */
+} gb_bridge_own_sizes;
+
+/* Only on the loop, as inside a job. The names are lent until the engine's next call. */
+gb_bridge_own_sizes gb_bridge_read_own_sizes(gb_node *node);
+/* For the simulator, whose engines have no node. `limit` is Cluster.MaxOwnSize, and `write` has
+ * valid sizes. Errors: GB_EKEYS (a node would refuse to set this own value). */
+gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit);
+
 /* gb_call.flags of a receipt: it also covers the keys in `payload`. Each is a group and a key, and
  * each of those is a be16 size and its bytes. The call fails with GB_EAGAIN if it would have to
  * wait for the first sync, and with GB_ETOO_OLD if a member has ignored the list. The host then
