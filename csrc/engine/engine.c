@@ -268,7 +268,6 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->copies_expire_at = GB_NO_TIME;
     e->handover_at = GB_NO_TIME;
     e->tombstones.purge_at = GB_NO_TIME;
-    e->tombstones.floors_held_since = GB_NO_TIME;
     e->retention.departed_check_at = GB_NO_TIME;
     e->adoption.verdict_check_at = GB_NO_TIME;
 
@@ -320,6 +319,7 @@ void gb_engine_close(gb_engine *e)
     join_deinit(e);
     effects_deinit(e);
     self_release_kept(e);
+    gb_free(e->allocator, e->floor_holds.items);
     gb_free(e->allocator, e->tombstones.purged);
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         if (e->members.peers[slot] != NULL) {

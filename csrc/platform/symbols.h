@@ -91,7 +91,6 @@
 #define feed_enqueue gb_internal_feed_enqueue
 #define feed_has_room gb_internal_feed_has_room
 #define feed_is_empty gb_internal_feed_is_empty
-#define feed_is_resetting gb_internal_feed_is_resetting
 #define feed_link gb_internal_feed_link
 #define find_peer gb_internal_find_peer
 #define flow_answer gb_internal_flow_answer

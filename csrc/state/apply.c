@@ -306,7 +306,7 @@ static void commit_served(gb_map *map, gb_lane_state *lane, const gb_deltas *del
     GB_ASSERT(deltas->to > lane->version && deltas->floor <= lane->version);
     lane->version = deltas->to;
     gb_map_purge_update(map, lane);
-    if (!map->are_floors_held) {
+    if (deltas->floor <= gb_lane_floor_limit(lane)) {
         gb_map_raise_floor(map, lane, deltas->floor);
     }
     const gb_lane_state *staged = gb_lane_staged(lane);

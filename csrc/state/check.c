@@ -63,7 +63,7 @@ static void check_tombstones(const gb_lane_state *lane)
         return;
     }
     GB_ASSERT(gb_heap_node_is_linked(&extra->purge_node) == (count > 0));
-    if (count > 0) {
+    if (count > 0 && extra->tombstone_oldest->version <= extra->floor_limit) {
         GB_ASSERT(extra->purge_node.key <= gb_record_tombstone(extra->tombstone_oldest)->since_us);
     }
 }

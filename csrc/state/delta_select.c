@@ -74,6 +74,20 @@ static void selection_begin(const gb_lane_state *lane, gb_selection *selection)
     }
 }
 
+/* A reset states the floor that the lane would have without its hold. The floor can then rise that
+ * far when the older transfers end, so that overlapping transfers do not hold it for ever. A higher
+ * floor is safe, because it promises fewer tombstones. */
+static uint64_t floor_to_state(const gb_map *map, const gb_lane_state *lane,
+                               const gb_selection *selection)
+{
+    if ((selection->flags & GB_DELTAS_RESET) == 0) {
+        return lane->floor;
+    }
+    uint64_t floor = selection->from == 0 ? gb_map_unheld_floor(map, lane, selection->now)
+                                          : selection->stated_floor;
+    return floor > lane->floor && floor <= lane->version ? floor : lane->floor;
+}
+
 gb_record *gb_map_select_first(const gb_participant *participant, gb_lane lane,
                                const gb_selection *selection)
 {
@@ -89,9 +103,10 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     const gb_lane_state *state = gb_map_lane(participant, lane);
     gb_selection chosen = *selection;
     selection_begin(state, &chosen);
+    chosen.stated_floor = floor_to_state(map, state, &chosen);
 
     gb_deltas_writer writer;
-    gb_deltas_begin(&writer, out, index, lane, chosen.from, state->floor, size_max);
+    gb_deltas_begin(&writer, out, index, lane, chosen.from, chosen.stated_floor, size_max);
     gb_record *last = NULL;
     gb_record *record = gb_lane_after(state, chosen.from);
     chosen.count = 0;

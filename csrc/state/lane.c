@@ -22,6 +22,7 @@ gb_err gb_lane_extend(gb_lane_state *lane, const gb_allocator *allocator)
         return GB_ENOMEM;
     }
     extra->lane = lane;
+    extra->floor_limit = UINT64_MAX;
     gb_heap_node_init(&extra->purge_node);
     lane->extra = extra;
     return GB_OK;

@@ -42,12 +42,14 @@ struct gb_lane_extra {
      * leaves out what it knows a later version of, so below this version keys may be missing here.
      */
     uint64_t version_most;
+    uint64_t floor_limit;   /* see gb_map_hold_floor; UINT64_MAX: none */
+    uint64_t refused_floor; /* of the latest gb_map_drop_records that the limit refused */
     uint32_t tombstone_count;
     uint8_t cursor_next;
     gb_record *tombstone_oldest; /* in version order, linked in their trailers */
     gb_record *tombstone_newest;
     gb_heap_node purge_node; /* in the map's heap while there is a tombstone; key: at most since
-                                when the oldest is there */
+                                when the oldest is there, unless `floor_limit` keeps that */
     gb_record *cursors[GB_LANE_CURSOR_COUNT]; /* NULL or linked: the last one that was sent */
 };
 

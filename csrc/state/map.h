@@ -166,12 +166,15 @@ gb_time_us gb_map_purge(gb_map *map, gb_time_us now, uint32_t count_max);
 /* gb_map_purge calls it before it drops a tombstone of the own user lane. */
 typedef void gb_map_purge_fn(void *user, const gb_record *tombstone);
 void gb_map_watch_purges(gb_map *map, gb_map_purge_fn *on_purge, void *user);
-/* While floors are held nothing is purged, and what others tell of floors is not followed: a reset
- * that leaves in pieces needs the tombstones behind its place. Only a lane that is replaced as a
- * whole takes its new floor. */
-void gb_map_hold_floors(gb_map *map, bool are_held);
+/* Keeps the lane's floor from rising above `limit`, by a purge or by another node's floor. Of
+ * several limits the lowest counts. Only a lane that is replaced as a whole takes its new floor. It
+ * has no effect on a lane that never had a tombstone and was never sent in chunks. */
+void gb_map_hold_floor(const gb_participant *participant, gb_lane lane, uint64_t limit);
+/* Removes all limits of the lane. */
+void gb_map_release_floor(gb_map *map, const gb_participant *participant, gb_lane lane);
 /* Removes the tombstones and the selected records from another participant's lane, and reports
- * those as deleted. The floor rises to the version. False: floors are held, and nothing changed. */
+ * those as deleted. The floor rises to the version. False: it is held lower, and nothing changed.
+ */
 bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
                          bool (*is_selected)(const gb_record *record));
 /* The same, but the selected records above version `until` stay. */
@@ -263,9 +266,11 @@ void gb_map_drop_staged(gb_map *map, gb_participant *participant, gb_lane lane);
 /* ---- Sending --------------------------------------------------------------------------------- */
 
 typedef struct gb_selection {
-    uint64_t from;      /* in: what the receiver knows; out: where the message really began */
-    uint64_t floor;     /* in: the receiver's purge floor (a PULL states it), else 0 */
-    uint64_t to;        /* out: what the receiver knows afterwards */
+    uint64_t from;  /* in: what the receiver knows; out: where the message really began */
+    uint64_t floor; /* in: the receiver's purge floor (a PULL states it), else 0 */
+    uint64_t to;    /* out: what the receiver knows afterwards */
+    /* in: what the earlier chunks of a reset stated, or 0; out: the floor in the message */
+    uint64_t stated_floor;
     uint8_t flags;      /* in: GB_DELTAS_PULLED, and GB_DELTAS_RESET to go on with a reset */
                         /* out: the flags of the message */
     uint32_t count_max; /* in: at most so many deltas; 0: as many as fit */

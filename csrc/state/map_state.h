@@ -51,7 +51,6 @@ struct gb_map {
     uint64_t hash;       /* sum of the participants' */
     uint64_t byte_total; /* this and the next: sums over all lanes that are not staged */
     uint64_t key_total;
-    bool are_floors_held;
     gb_time_us purge_after_us;     /* no floor is raised by purging before it */
     gb_heap purge;                 /* lanes that have tombstones, by when the oldest came */
     gb_heap expiry[GB_LANE_COUNT]; /* self's records that have a TTL */
@@ -239,6 +238,13 @@ void gb_map_untouch(gb_map *map, gb_participant *participant);
 void gb_map_purge_update(gb_map *map, gb_lane_state *lane);
 /* Raise the floor; tombstones up to it go. `floor` <= version. */
 void gb_map_raise_floor(gb_map *map, gb_lane_state *lane, uint64_t floor);
+/* The floor that the lane would have now without its hold. */
+uint64_t gb_map_unheld_floor(const gb_map *map, const gb_lane_state *lane, gb_time_us now);
+/* The lane's floor must not rise above this; see gb_map_hold_floor. */
+static inline uint64_t gb_lane_floor_limit(const gb_lane_state *lane)
+{
+    return lane->extra != NULL ? lane->extra->floor_limit : UINT64_MAX;
+}
 
 /* ---- Graves (grave.c) -------------------------------------------------------------------------
  */

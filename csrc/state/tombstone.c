@@ -18,6 +18,13 @@ static gb_time_us since_of(gb_record *record)
     return gb_record_tombstone(record)->since_us;
 }
 
+/* When the lane's oldest tombstone came; UINT64_MAX while a hold keeps it. */
+static gb_time_us purge_key_of(const gb_lane_extra *extra)
+{
+    bool is_held = extra->tombstone_oldest->version > extra->floor_limit;
+    return is_held ? UINT64_MAX : since_of(extra->tombstone_oldest);
+}
+
 void gb_map_purge_update(gb_map *map, gb_lane_state *lane)
 {
     GB_ASSERT(!lane->is_staged);
@@ -28,9 +35,8 @@ void gb_map_purge_update(gb_map *map, gb_lane_state *lane)
     if (extra->tombstone_oldest == NULL) {
         gb_heap_remove(&map->purge, &extra->purge_node);
     } else if (!gb_heap_node_is_linked(&extra->purge_node) ||
-               extra->purge_node.key > since_of(extra->tombstone_oldest)) {
-        gb_err err =
-            gb_heap_set(&map->purge, &extra->purge_node, since_of(extra->tombstone_oldest));
+               extra->purge_node.key > purge_key_of(extra)) {
+        gb_err err = gb_heap_set(&map->purge, &extra->purge_node, purge_key_of(extra));
         GB_ASSERT(err == GB_OK);
     }
 }
@@ -75,8 +81,12 @@ bool gb_map_drop_records_until(gb_map *map, gb_participant *participant, gb_lane
                                bool (*is_selected)(const gb_record *record), uint64_t until)
 {
     gb_lane_state *state = gb_map_lane_there(participant, lane);
-    if (state == NULL || map->are_floors_held) {
-        return state == NULL;
+    if (state == NULL) {
+        return true;
+    }
+    if (state->version > gb_lane_floor_limit(state)) {
+        state->extra->refused_floor = state->version;
+        return false;
     }
     gb_map_raise_floor(map, state, state->version);
     for (gb_record *record = state->oldest, *newer; record != NULL && record->version <= until;
@@ -110,7 +120,7 @@ static uint32_t lane_purge(gb_map *map, gb_lane_state *lane, gb_time_us now, uin
     bool is_watched = map->on_purge != NULL && map->self != NULL &&
                       lane == gb_map_lane_there(map->self, GB_LANE_USER);
     while (extra->tombstone_oldest != NULL && count < count_max &&
-           is_over(since_of(extra->tombstone_oldest), grace_us, now)) {
+           is_over(purge_key_of(extra), grace_us, now)) {
         gb_record *record = extra->tombstone_oldest;
         if (is_watched) {
             map->on_purge(map->on_purge_user, record);
@@ -122,7 +132,7 @@ static uint32_t lane_purge(gb_map *map, gb_lane_state *lane, gb_time_us now, uin
     if (extra->tombstone_oldest == NULL) {
         gb_heap_remove(&map->purge, &extra->purge_node);
     } else {
-        (void)gb_heap_set(&map->purge, &extra->purge_node, since_of(extra->tombstone_oldest));
+        (void)gb_heap_set(&map->purge, &extra->purge_node, purge_key_of(extra));
     }
     lane_shrink(map, lane);
     return count;
@@ -134,21 +144,44 @@ void gb_map_watch_purges(gb_map *map, gb_map_purge_fn *on_purge, void *user)
     map->on_purge_user = user;
 }
 
-void gb_map_hold_floors(gb_map *map, bool are_held)
+void gb_map_hold_floor(const gb_participant *participant, gb_lane lane, uint64_t limit)
 {
-    map->are_floors_held = are_held;
+    gb_lane_extra *extra = gb_map_lane(participant, lane)->extra;
+    if (extra != NULL && limit < extra->floor_limit) {
+        extra->floor_limit = limit;
+    }
+}
+
+void gb_map_release_floor(gb_map *map, const gb_participant *participant, gb_lane lane)
+{
+    gb_lane_extra *extra = gb_map_lane(participant, lane)->extra;
+    if (extra != NULL) {
+        extra->floor_limit = UINT64_MAX;
+        gb_map_purge_update(map, extra->lane);
+    }
+}
+
+uint64_t gb_map_unheld_floor(const gb_map *map, const gb_lane_state *lane, gb_time_us now)
+{
+    uint64_t floor = lane->floor;
+    if (gb_lane_floor_limit(lane) == UINT64_MAX) {
+        return floor;
+    }
+    for (gb_record *record = lane->extra->tombstone_oldest;
+         record != NULL && is_over(since_of(record), map->options.tombstone_grace_us, now);
+         record = gb_record_tombstone(record)->newer) {
+        floor = record->version;
+    }
+    return floor > lane->extra->refused_floor ? floor : lane->extra->refused_floor;
 }
 
 gb_time_us gb_map_purge(gb_map *map, gb_time_us now, uint32_t count_max)
 {
-    if (map->are_floors_held) {
-        return UINT64_MAX;
-    }
     uint64_t grace_us = map->options.tombstone_grace_us;
     uint32_t count = 0;
     for (gb_heap_node *node; (node = gb_heap_min(&map->purge)) != NULL;) {
         gb_lane_extra *extra = GB_CONTAINER_OF(node, gb_lane_extra, purge_node);
-        gb_time_us since = since_of(extra->tombstone_oldest);
+        gb_time_us since = purge_key_of(extra);
         if (since != node->key) {
             (void)gb_heap_set(&map->purge, node, since);
             continue;

@@ -28,7 +28,7 @@
     X(GB_EVALUE_SIZE, -8, "the value exceeds its size limit")                                      \
     X(GB_EKEYS, -9,                                                                                \
       "key limit reached (MaxKeysPerParticipant); deleted keys count "                             \
-      "until TombstoneGrace has passed")                                                           \
+      "until TombstoneGrace has passed, and while a transfer to a member needs them")              \
     X(GB_EPARTICIPANTS, -10, "member table is full (MaxNumberOfNodes)")                            \
     X(GB_ETYPE, -11, "the value is not valid for its type")                                        \
     X(GB_ENOTFOUND, -12, "not found")                                                              \

@@ -491,11 +491,15 @@ struct gb_engine {
         gb_time_us alert_until; /* see pace_alert */
     } rounds;
 
+    /* replication/floor_holds.c */
+    struct {
+        struct gb_floor_hold *items;
+        uint32_t count;
+    } floor_holds;
+
     /* replication/tombstones.c */
     struct {
         gb_time_us purge_at;
-        gb_time_us floors_held_since;  /* GB_NO_TIME: floors rise as they should */
-        gb_time_us reset_sent_at;      /* of the latest chunk of a reset that lacked END */
         struct gb_purged_keys *purged; /* NULL until the first one */
     } tombstones;
 

@@ -11,12 +11,12 @@
 #include "engine/core/peer_versions.h"
 #include "engine/core/transfer.h"
 #include "engine/overlay/zones.h"
+#include "engine/replication/floor_holds.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/offers.h"
 #include "engine/replication/own_copy.h"
 #include "engine/replication/partial.h"
 #include "engine/replication/push.h"
-#include "engine/replication/tombstones.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/limits.h"
@@ -81,28 +81,6 @@ static bool has_nothing_ready(const gb_link *link)
 bool feed_is_empty(const gb_link *link)
 {
     return has_nothing_ready(link) && link->offers.waiting.count == 0;
-}
-
-static bool queue_is_resetting(const gb_link *link, const gb_feed_queue *queue, gb_lane lane)
-{
-    for (uint32_t i = 0; i < queue->count; i++) {
-        const gb_know *know = know_find(link, queue->items[queue->head + i]);
-        if (know != NULL && (know->resetting & GB_LANE_BIT(lane)) != 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool feed_is_resetting(const gb_link *link)
-{
-    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        if (queue_is_resetting(link, &link->sending.feed[lane], (gb_lane)lane) ||
-            queue_is_resetting(link, &link->sending.feed_bulk[lane], (gb_lane)lane)) {
-            return true;
-        }
-    }
-    return queue_is_resetting(link, &link->offers.waiting, GB_LANE_SYSTEM);
 }
 
 bool feed_enqueue(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
@@ -297,6 +275,7 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
         .from = from,
         .now = e->now,
         .floor = is_pulled && know->is_wide ? know->as.wide->pull_floor[lane] : 0,
+        .stated_floor = is_resetting ? gb_floor_holds_stated(e, link, p, lane) : 0,
         .flags =
             (uint8_t)((is_pulled ? GB_DELTAS_PULLED : 0) | (is_resetting ? GB_DELTAS_RESET : 0)),
     };
@@ -332,9 +311,8 @@ static bool feed_item(gb_engine *e, gb_link *link, gb_lane lane, uint32_t slot)
         know->resetting &= (uint8_t)~bit;
     }
     /* A pull that continues a reset is answered without the flag RESET. */
-    bool may_be_staged = (know->resetting & bit) != 0 || (is_pulled && gb_map_floor(p, lane) > 0);
-    if (may_be_staged && !is_end) {
-        gb_tombstones_note_reset(e);
+    if (is_pulled || (selection.flags & GB_DELTAS_RESET) != 0) {
+        gb_floor_holds_note_chunk(e, link, p, lane, &selection);
     }
     return is_end;
 }

@@ -20,8 +20,6 @@ void gb_feed_send_paused(gb_engine *e, gb_link *link, const gb_participant *p, g
 /* Handles OFFER-ACK: the lane that has waited longest returns to the feed. */
 void gb_feed_offer_answered(gb_engine *e, gb_link *link, const gb_frame *frame);
 bool feed_is_empty(const gb_link *link);
-/* Has its peer got a part of a reset, and waits for the rest? */
-bool feed_is_resetting(const gb_link *link);
 bool feed_has_room(const gb_engine *e, const gb_link *link, gb_lane lane);
 /* So much has left: the window follows the network. */
 void feed_drained(const gb_engine *e, gb_link *link, size_t byte_count);

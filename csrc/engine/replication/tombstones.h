@@ -9,9 +9,6 @@
 
 /* Purge tombstones whose time is over: with each round, and soon again where there were many. */
 void engine_purge(gb_engine *e);
-/* A chunk of a reset was sent, and more follow. A purge would make the receiver start again, so the
- * floors are held. */
-void gb_tombstones_note_reset(gb_engine *e);
 /* Whether the node has deleted this key of its user lane since its latest break, and has purged the
  * tombstone. It remembers only the latest such keys. */
 bool gb_tombstones_was_purged(const gb_engine *e, gb_slice group, gb_slice key);

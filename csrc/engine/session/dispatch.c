@@ -14,6 +14,7 @@
 #include "engine/replication/apply.h"
 #include "engine/replication/crossing.h"
 #include "engine/replication/exchange.h"
+#include "engine/replication/floor_holds.h"
 #include "engine/replication/offers.h"
 #include "engine/replication/partial.h"
 #include "engine/replication/pull.h"
@@ -191,6 +192,7 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
         if (link->leave.ping != 0 && frame->request_id == link->leave.ping) {
             gb_leave_answered(e, link);
         }
+        gb_floor_holds_pong(e, link, frame->request_id);
         probe_pong(e, link, frame->request_id);
         return;
     case GB_FRAME_HEARTBEAT:

@@ -3,6 +3,9 @@
  * deleted all the time. */
 #include "shared_world.h"
 
+#include "engine/core/peer.h"
+#include "engine/replication/send_queue.h"
+
 #define GRACE (3 * WORLD_S)
 #define RATE 50000u
 #define VALUE_SIZE 1000u
@@ -146,5 +149,88 @@ GB_TEST(short_grace, a_reset_that_never_ends_holds_the_floor_for_an_hour)
         world_run(w, 100 * WORLD_MS);
     }
     expect_true(w->now > begin + HOUR - 10 * WORLD_S);
+    world_close(w);
+}
+
+static uint32_t tombstones_of_writer(world *w)
+{
+    uint32_t count = 0;
+    for (const gb_record *r = gb_map_first(engine(w, WRITER)->self, GB_LANE_USER); r != NULL;
+         r = r->newer) {
+        count += r->type == GB_VALUE_TOMBSTONE ? 1 : 0;
+    }
+    return count;
+}
+
+/* The writer has no tombstones beyond those of the grace period, of `held_us`, and of a round. */
+static void expect_purged(world *w, uint64_t held_us)
+{
+    gb_test *t = w->test;
+    expect_true(tombstones_of_writer(w) <= (GRACE + held_us + 2 * WORLD_S) / (50 * WORLD_MS));
+}
+
+GB_TEST(short_grace, a_finished_transfer_holds_nothing)
+{
+    world *w = open_join(t, GB_LANE_USER, false);
+    w->options.bottleneck_rate = 100 * TABLE_SIZE;
+    for (uint32_t i = 0; i < 5; i++) {
+        churn(w, GB_LANE_USER, 6 * WORLD_S);
+        expect_true(engine(w, JOINER)->sync.is_synced);
+        expect_purged(w, 0);
+        leave(w, JOINER);
+        start(w, JOINER, WRITER, (start_options){0});
+    }
+    world_close(w);
+}
+
+GB_TEST(short_grace, a_receiver_that_has_left_holds_nothing)
+{
+    world *w = open_join(t, GB_LANE_USER, false);
+    churn(w, GB_LANE_USER, COPY_TIME / 4);
+    leave(w, JOINER);
+    churn(w, GB_LANE_USER, 2 * WORLD_S);
+    expect_purged(w, 0);
+    world_close(w);
+}
+
+/* The writer has handed over the last chunk, but the network loses it. */
+GB_TEST(short_grace, a_reset_continues_after_its_last_chunk_was_lost)
+{
+    world *w = open_join(t, GB_LANE_USER, false);
+    churn(w, GB_LANE_USER, COPY_TIME / 2);
+    uint32_t slot = world_participant(w, WRITER, JOINER)->slot;
+    while (!feed_is_empty(peer_at(engine(w, WRITER), slot)->link)) {
+        churn(w, GB_LANE_USER, 1);
+    }
+    w->nodes[JOINER].part = 1;
+    expect_true(world_cut_link(w, WRITER, JOINER));
+    churn(w, GB_LANE_USER, 2 * GRACE);
+    w->nodes[JOINER].part = 0;
+    meet(w, JOINER, WRITER);
+    expect_sync(w, GB_LANE_USER, TABLE_SIZE * 6 / 5);
+}
+
+/* Two nodes take turns to join, so that a reset is always under way. None may start again. */
+GB_TEST(short_grace, overlapping_transfers_do_not_add_up)
+{
+    world *w = open_join(t, GB_LANE_USER, false);
+    w->options.bottleneck_rate = UINT64_C(4) * RATE;
+    churn(w, GB_LANE_USER, COPY_TIME / 8);
+    w->nodes[RELAY].is_far = true;
+    w->nodes[RELAY].lan = 1;
+    for (uint32_t turn = 0; turn < 8; turn++) {
+        uint32_t older = turn % 2 == 0 ? JOINER : RELAY;
+        uint32_t newer = turn % 2 == 0 ? RELAY : JOINER;
+        w->nodes[newer].bytes_received = 0;
+        start(w, newer, WRITER, (start_options){0});
+        while (!engine(w, older)->sync.is_synced) {
+            churn(w, GB_LANE_USER, WORLD_S / 4);
+            expect_purged(w, COPY_TIME * 3 / 4);
+        }
+        expect_true(!engine(w, newer)->sync.is_synced);
+        expect_true(w->nodes[older].bytes_received < TABLE_SIZE * 6 / 5);
+        leave(w, older);
+    }
+    world_check(w);
     world_close(w);
 }

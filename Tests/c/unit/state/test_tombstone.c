@@ -131,3 +131,57 @@ GB_TEST(tombstone, a_clock_that_steps_back_breaks_no_order)
     expect_uint(gb_map_purge(map, 900 + STATE_GRACE_US, 10), UINT64_MAX);
     gb_map_close(map);
 }
+
+static bool is_any_record(const gb_record *record)
+{
+    return record != NULL;
+}
+
+static uint64_t floor_of_a_new_reset(gb_test *t, const gb_map *map, const gb_participant *p)
+{
+    gb_out out;
+    gb_out_init(&out, t->allocator);
+    gb_selection selection = {.now = STATE_GRACE_US};
+    expect_ok(gb_map_select(map, p, GB_LANE_USER, 0, 1, &selection, &out));
+    gb_out_deinit(&out);
+    return selection.stated_floor;
+}
+
+GB_TEST(tombstone, a_hold_limits_the_purge_the_adoption_and_the_drop_of_one_lane)
+{
+    gb_participant *owner;
+    gb_participant *relay;
+    gb_map *owner_map = state_open_owner(t, "o", &owner);
+    gb_map *map = state_open_owner(t, "r", &relay);
+    gb_participant *copy = state_add(t, map, "o", 1);
+    for (size_t i = 0; i < 2; i++) {
+        const char *key = i == 0 ? "a" : "b";
+        state_set(t, owner_map, owner, key, "", 0);
+        state_delete(t, owner_map, owner, key, 0);
+        state_set(t, map, relay, key, "", 0);
+        state_delete(t, map, relay, key, 0);
+    }
+    state_pull_all(t, owner_map, owner, map, copy, 1000, 0);
+    gb_map_hold_floor(copy, GB_LANE_USER, 2);
+    gb_map_hold_floor(copy, GB_LANE_USER, 4);
+    gb_map_purge(map, STATE_GRACE_US, 10);
+    gb_map_check(map);
+    expect_uint(gb_map_floor(relay, GB_LANE_USER), 4);
+    expect_uint(gb_map_floor(copy, GB_LANE_USER), 2);
+    expect_uint(floor_of_a_new_reset(t, map, copy), 4);
+
+    gb_map_purge(owner_map, STATE_GRACE_US, 10);
+    state_set(t, owner_map, owner, "c", "1", 0);
+    state_pull_all(t, owner_map, owner, map, copy, 1000, 0);
+    expect_uint(gb_map_floor(copy, GB_LANE_USER), 2);
+
+    /* A transfer that begins after a refused drop does not refuse it again. */
+    expect_true(!gb_map_drop_records(map, copy, GB_LANE_USER, is_any_record));
+    uint64_t stated = floor_of_a_new_reset(t, map, copy);
+    gb_map_release_floor(map, copy, GB_LANE_USER);
+    gb_map_hold_floor(copy, GB_LANE_USER, stated);
+    expect_true(gb_map_drop_records(map, copy, GB_LANE_USER, is_any_record));
+    gb_map_check(map);
+    gb_map_close(map);
+    gb_map_close(owner_map);
+}
