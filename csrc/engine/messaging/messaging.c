@@ -171,6 +171,13 @@ static gb_err check_content(const gb_call *call, gb_err_info *info)
     return check_name(call->topic, "topic", info);
 }
 
+static bool is_for_everyone(const gb_call *call)
+{
+    const gb_member_filter *filter = &call->filter;
+    return call->needed == 0 && filter->statuses == 0 && filter->name_count == 0 &&
+           filter->tag_count == 0;
+}
+
 static gb_err copy_checked(const gb_call *given, gb_call *call, gb_err_info *info)
 {
     gb_err err =
@@ -179,10 +186,16 @@ static gb_err copy_checked(const gb_call *given, gb_call *call, gb_err_info *inf
         return err;
     }
     bool is_receipt = call->kind == GB_CALL_RECEIPT || call->kind == GB_CALL_SHARED_RECEIPT;
-    uint32_t known_flags = GB_CALL_IS_BULK | (is_receipt ? GB_CALL_HAS_KEYS : 0);
+    uint32_t known_flags =
+        GB_CALL_IS_BULK | GB_CALL_NEEDS_MAJORITY | (is_receipt ? GB_CALL_HAS_KEYS : 0);
     if (call->kind < GB_CALL_REQUEST || call->kind > GB_CALL_SHARED_RECEIPT ||
         (call->flags & ~known_flags) != 0) {
         return gb_err_info_set(info, GB_EINVAL, 0, "call: unknown kind or flag");
+    }
+    if ((call->flags & GB_CALL_NEEDS_MAJORITY) != 0 && !(is_receipt && is_for_everyone(call))) {
+        return gb_err_info_set(
+            info, GB_EINVAL, 0,
+            "call: only a receipt without a filter or a count can wait for a majority");
     }
     if (call->timeout_us == 0 || call->timeout_us > GB_CALL_TIMEOUT_MAX_US) {
         return gb_err_info_set(info, GB_EINVAL, 0,

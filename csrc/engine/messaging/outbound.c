@@ -113,6 +113,8 @@ static void finish(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payloa
     event.code = code;
     event.flags = call->place == PLACE_OVERDUE ? GB_CALL_WAS_OVERDUE : 0;
     event.count = call->success_count;
+    event.dead_count = call->dead_count;
+    event.needed = call->needed;
     event.reason = call->message.kind;
     event.duration_us = e->now - call->started_at;
     event.payload = payload;
@@ -240,6 +242,17 @@ static bool is_early(const gb_engine *e, gb_sync_stage stage, bool is_shared, ui
     return stage < (has_enough ? SYNC_JOINED : SYNC_KNOWS_MEMBERS);
 }
 
+/* Call once the targets are selected. A member that dies, leaves or returns later changes nothing.
+ */
+static void count_members(const gb_engine *e, gb_outbound *call, const gb_member_filter *filter)
+{
+    call->dead_count = gb_selection_dead_count(e, filter);
+    if (call->needs_majority) {
+        uint32_t member_count = 1 + call->target_count + call->dead_count;
+        call->needed = member_count / 2; /* this node makes it more than half */
+    }
+}
+
 static gb_err select_late(gb_engine *e, gb_outbound *call)
 {
     GB_ASSERT(call->target_count == 0);
@@ -276,6 +289,7 @@ static void start_early_receipt(gb_engine *e, gb_outbound *call)
         finish(e, call, err, gb_slice_make(NULL, 0));
         return;
     }
+    count_members(e, call, call->early_filter);
     gb_free(e->allocator, call->early_filter);
     call->early_filter = NULL;
     e->calls.state->early_count--;
@@ -541,6 +555,7 @@ static gb_outbound *call_make_with(gb_engine *e, const gb_call *request,
     call->started_at = e->now;
     call->deadline = e->now + request->timeout_us;
     call->needed = request->needed;
+    call->needs_majority = (request->flags & GB_CALL_NEEDS_MAJORITY) != 0;
     call->target_count = list->count;
     call->open_count = list->count;
     call->is_bulk = request->kind == GB_CALL_REQUEST && (request->flags & GB_CALL_IS_BULK) != 0;
@@ -604,6 +619,9 @@ static gb_outbound *call_make_selected(gb_engine *e, const gb_call *request)
     gb_outbound *call =
         selection_make(e, request, &list) ? call_make(e, request, &list, false) : NULL;
     selection_free(e, &list);
+    if (call != NULL && (request->kind == GB_CALL_RECEIPT || request->kind == GB_CALL_EVENT)) {
+        count_members(e, call, &request->filter);
+    }
     return call;
 }
 

@@ -31,11 +31,13 @@ typedef struct gb_outbound {
     bool is_shared; /* a receipt for a shared value */
     bool is_paced;  /* a receipt whose write has no version yet; message.version is the least one */
     bool has_list;  /* a receipt for many keys */
-    size_t list_offset; /* while it is paced, the keys before this have their versions */
-    uint32_t edition;   /* e->continuity.edition when a receipt read its versions */
-    uint64_t epoch;     /* e->calls.epoch when the targets were last looked at */
-    gb_time_us look_at; /* when they must be looked at in any case */
+    size_t list_offset;  /* while it is paced, the keys before this have their versions */
+    uint32_t edition;    /* e->continuity.edition when a receipt read its versions */
+    uint64_t epoch;      /* e->calls.epoch when the targets were last looked at */
+    gb_time_us look_at;  /* when they must be looked at in any case */
+    bool needs_majority; /* `needed` is set when it selects its members */
     uint32_t needed;
+    uint32_t dead_count; /* members that it left out */
     uint32_t open_count;
     uint32_t success_count;
     uint32_t failure_count; /* without members that are too old */

@@ -31,16 +31,16 @@ static bool has_tag(const gb_participant *p, const gb_tag *tag)
            gb_slice_equal(gb_record_value(record), tag->value);
 }
 
-static bool matches(const gb_engine *e, const gb_call *call, const gb_peer *peer)
+static bool takes_status(const gb_member_filter *filter, uint8_t status)
 {
-    const gb_member_filter *filter = &call->filter;
     uint32_t statuses = filter->statuses != 0    ? filter->statuses
                         : filter->name_count > 0 ? UINT32_MAX
                                                  : LIVE_STATUSES;
-    if ((statuses & (1u << peer->status)) == 0 ||
-        (call->kind == GB_CALL_RECEIPT && peer_is_self(e, peer))) {
-        return false;
-    }
+    return (statuses & (1u << status)) != 0;
+}
+
+static bool takes_tags(const gb_engine *e, const gb_member_filter *filter, const gb_peer *peer)
+{
     for (uint32_t i = 0; i < filter->tag_count; i++) {
         if (!has_tag(gb_map_find_shown(e->map, peer_name(e, peer), GB_LANE_MEMBERSHIP),
                      &filter->tags[i])) {
@@ -48,6 +48,13 @@ static bool matches(const gb_engine *e, const gb_call *call, const gb_peer *peer
         }
     }
     return true;
+}
+
+static bool matches(const gb_engine *e, const gb_call *call, const gb_peer *peer)
+{
+    bool is_writer = call->kind == GB_CALL_RECEIPT && peer_is_self(e, peer);
+    return !is_writer && takes_status(&call->filter, peer->status) &&
+           takes_tags(e, &call->filter, peer);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -106,6 +113,53 @@ void selection_free(const gb_engine *e, gb_selection_list *list)
     if (list->targets != &list->only) {
         gb_free(e->allocator, list->targets);
     }
+}
+
+static bool takes_name(const gb_member_filter *filter, gb_slice name)
+{
+    for (uint32_t i = 0; i < filter->name_count; i++) {
+        if (gb_slice_equal(filter->names[i], name)) {
+            return true;
+        }
+    }
+    return filter->name_count == 0;
+}
+
+/* A node that is cut off loses its member list when it restarts, or when it reaps the others. It
+ * must not pass for a cluster of one then. The count is 0 as soon as it meets a member. */
+static uint32_t count_unlisted(const gb_engine *e)
+{
+    if (e->join.has_met_member) {
+        return e->members.reaped_alone_count;
+    }
+    if (e->identity.former_count > 0) {
+        return e->identity.former_count; /* its seeds are probably among these */
+    }
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        count += seed->is_own || seed->is_self ? 0 : 1;
+    }
+    return count;
+}
+
+uint32_t gb_selection_dead_count(const gb_engine *e, const gb_member_filter *filter)
+{
+    if (takes_status(filter, GB_STATUS_DEAD) || !takes_status(filter, GB_STATUS_ALIVE)) {
+        return 0;
+    }
+    if (filter->name_count == 0 && filter->tag_count == 0) {
+        return e->members.member_counts[GB_STATUS_DEAD] + count_unlisted(e);
+    }
+    uint32_t count = 0;
+    for (uint32_t slot = 0; e->members.departed_count > 0 && slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        bool is_dead = is_member(e, peer) && peer->status == GB_STATUS_DEAD;
+        if (is_dead && takes_name(filter, peer_name(e, peer)) && takes_tags(e, filter, peer)) {
+            count++;
+        }
+    }
+    return count;
 }
 
 size_t gb_selection_size(const gb_selection_list *list)
