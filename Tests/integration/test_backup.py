@@ -83,6 +83,35 @@ class OutputTests(DataCase):
         self.assert_exit(self.node.ask("backup", self.directory / "journal"), 64, "data directory")
 
 
+class WarningTests(DataCase):
+    def stored(self, name: str) -> tuple[str, str]:
+        return "--data-directory", str(self.place.folder / name)
+
+    def test_a_name_that_promises_compression(self) -> None:
+        node = self.start()
+        for name in ("a.tar.gz", "a.TGZ", "a.tar.zst", "a.tar.xz"):
+            self.assert_exit(node.ask("backup", name), 0, "is not compressed")
+        self.assertEqual(node.ask("backup", "a.gz.tar").error, "")
+
+    def test_replacing_the_archive_of_another_cluster(self) -> None:
+        shop = self.place.found("shop", *self.stored("shop"), cluster="shop")
+        node = self.start()
+        self.back_up(shop)
+        self.assertIn('replaced the backup of node "shop" of the cluster "shop"', self.back_up(node).error)
+        self.assertEqual(self.back_up(node).error, "")
+
+    def test_unnamed_clusters_are_told_apart(self) -> None:
+        a, b = (self.place.found(name, *self.stored(name), cluster="default") for name in "ab")
+        self.back_up(b)
+        self.assertIn("an unnamed cluster that may be another one", self.back_up(a).error)
+        beside_a = self.place.join("c", a, arguments=self.stored("c"), cluster="default")
+        self.place.join("d", b, cluster="default")
+        wait_until(lambda: all((self.place.folder / name / "cluster-id").exists() for name in "abc"), "the nodes store their ids")
+        for node in (a, beside_a):
+            self.assertEqual(self.back_up(node).error, "")
+        self.assertIn("another unnamed cluster", self.back_up(b).error)
+
+
 class RefusalTests(DataCase):
     def test_an_empty_seed_does_not_replace_an_archive_with_shared_values(self):
         full, empty = (self.place.found(name, "--data-directory", str(self.place.folder / name)) for name in ("full", "empty"))

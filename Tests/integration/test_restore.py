@@ -97,6 +97,37 @@ class ArchiveTests(DataCase):
             self.assert_refused(changed_fixture(changes), "backup_damaged", "header")
 
 
+class RepackedTests(DataCase):
+    def setUp(self) -> None:
+        super().setUp()
+        self.unpacked = self.place.folder / "unpacked"
+        self.unpacked.mkdir()
+        self.names = self.tar("-xvmf", str(FIXTURE)).decode().split()
+
+    def tar(self, *arguments: str) -> bytes:
+        return subprocess.run(["tar", *arguments], cwd=self.unpacked, capture_output=True, check=True).stdout
+
+    def test_a_repacked_archive_is_named_with_the_way_to_use_it(self) -> None:
+        archives = [self.tar("-cf", "-", f"--format={kind}", *self.names) for kind in ("ustar", "gnu", "pax", "v7")]
+        archives += [self.tar("-cf", "-", *names) for names in (["."], ["data"], ["-C", "..", "unpacked"], self.names[::-1])]
+        whole = FIXTURE.read_bytes()
+        with_folder = whole[:1024] + entry("data", (tarfile.DIRTYPE, "")) + whole[1024:]
+        reordered = whole[:1024] + whole[2048:3072] + whole[1024:2048] + whole[3072:]
+        for archive in (*archives, with_folder, reordered):
+            answer = self.place.gofer("restore", "-", "--data-directory", self.directory, "--json", data=archive)
+            self.assert_exit(answer, 1, "repacked", "tar xf", "--data-directory")
+            self.assertEqual(answer.error_json["code"], "not_a_backup")
+            self.assertFalse(self.directory.exists())
+
+    def test_an_unpacked_archive_is_named_as_a_data_directory(self) -> None:
+        for folder in ("unpacked", "unpacked/data/"):
+            self.assert_exit(self.place.gofer("restore", folder, "--check"), 1, '"unpacked/data" needs no restore')
+        self.assert_exit(self.place.gofer("restore", "run", "--check"), 1, "it is a folder", "give the file")
+        node = self.start(directory=self.unpacked / "data")
+        self.assertEqual(values(node, "shared", "list", "g"), {"shared": 2})
+        self.assertEqual(states(node), {"web": "healthy", "api": "draining"})
+
+
 class DirectoryTests(DataCase):
     def restore(self):
         return self.place.gofer("restore", FIXTURE, "--data-directory", self.directory)

@@ -45,7 +45,7 @@ extension NodeHandle {
     }
 }
 
-/// Reads the core's files without a node.
+/// Works on the core's files without a node.
 package enum StoredFiles {
     private struct Listing {
         let write: ([UInt8]) throws -> Void
@@ -60,6 +60,34 @@ package enum StoredFiles {
         var info = gb_err_info()
         let err = gb_bridge_check_store(directory, cluster, node, &info)
         try GoferBrokeError.check(err, info, operation)
+    }
+
+    /// Makes the directory open only with the new names.
+    package static func rename(directory: String, from old: (cluster: String, node: String), to new: (cluster: String, node: String))
+        throws(GoferBrokeError)
+    {
+        var info = gb_err_info()
+        let err = gb_backup_rename(directory, old.cluster, old.node, new.cluster, new.node, &info)
+        try GoferBrokeError.check(err, info, "store the new names")
+    }
+
+    /// Each `HOST:PORT` that a node in the directory would dial beside its seeds.
+    package static func addresses(directory: String) throws(GoferBrokeError) -> [String] {
+        let visit: @convention(c) (UnsafeMutableRawPointer?, gb_slice) -> Bool = { user, text in
+            let address = String(decoding: UnsafeBufferPointer(start: text.base, count: text.len), as: UTF8.self)
+            user?.assumingMemoryBound(to: [String].self).pointee.append(address)
+            return true
+        }
+        var addresses: [String] = []
+        var info = gb_err_info()
+        let err = withUnsafeMutablePointer(to: &addresses) { gb_backup_list_addresses(directory, visit, $0, &info) }
+        try GoferBrokeError.check(err, info, "read the stored addresses")
+        return addresses
+    }
+
+    /// Whether two files `cluster-id` belong to the same unnamed cluster.
+    package static func idsMatch(_ file: [UInt8], _ other: [UInt8]) -> Bool {
+        file.withUnsafeBufferPointer { file in other.withUnsafeBufferPointer { gb_backup_ids_match(gb_slice(file), gb_slice($0)) } }
     }
 
     /// Writes the values of a backup's file `shared` as lines for `gofer shared set --batch`.

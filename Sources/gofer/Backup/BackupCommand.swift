@@ -33,6 +33,8 @@ struct BackupCommand: ParsableCommand {
             """
     )
 
+    private static let compressedEndings = [".gz", ".tgz", ".zst", ".zstd", ".tzst", ".xz", ".txz", ".bz2", ".tbz2", ".lz4", ".zip"]
+
     @Argument(help: "The file to write, or - for standard output.", completion: .file()) var archive: String
     @Flag(name: .long, help: "Include the files of gofer file that this node holds.") var files = false
     @Flag(name: .long, help: "Accept a node that is not synced, or has no shared values although the old archive does.") var stale = false
@@ -50,27 +52,44 @@ struct BackupCommand: ParsableCommand {
         }
         let session = try self.client.session(defaultTimeout: .seconds(30))
         guard self.archive != "-" else {
-            _ = try self.receive(from: session) { bytes throws(CommandFailure) in try Console.write(Array(bytes)) }
+            _ = try self.receive(from: session, replacing: nil) { bytes throws(CommandFailure) in try Console.write(Array(bytes)) }
             return
         }
-        let start = try Interruption.delayed {
-            try PartialArchive.replace(self.archive) { file in
-                try self.receive(from: session) { bytes throws(CommandFailure) in try file.write(bytes) }
+        var old: ArchiveOrigin?
+        let start: BackupStart = try Interruption.delayed {
+            try PartialArchive.replace(self.archive) { file -> BackupStart in
+                // A file that is no readable archive needs no protection.
+                old = try? ArchiveOrigin(path: self.archive)
+                return try self.receive(from: session, replacing: old?.facts) { bytes throws(CommandFailure) in try file.write(bytes) }
             }
         }
+        self.warn(afterReplacing: old)
         try self.client.print(ClientJSON.encode(start)) { _ in
             "saved \(start.backup.node.shown()) to \(self.archive.shown()): \(start.size) bytes, shared values: \(start.backup.shared)\n"
         }
     }
 
-    private func receive(from session: NodeSession, write: (ArraySlice<UInt8>) throws(CommandFailure) -> Void) throws -> BackupStart {
+    private func warn(afterReplacing old: ArchiveOrigin?) {
+        if let old, let new = try? ArchiveOrigin(path: self.archive), let cluster = old.cluster(ifNotThatOf: new) {
+            let replaced = "the backup of node \(old.facts.node.quoted) of \(cluster)"
+            Console.complain("warning: replaced \(replaced) in \(self.archive.quoted); give each cluster its own file")
+        }
+        if Self.compressedEndings.contains(where: { self.archive.lowercased().hasSuffix($0) }) {
+            let advice = "to compress, use a pipe: gofer backup - | gzip > NAME.tar.gz"
+            Console.complain("warning: \(self.archive.quoted) is not compressed, despite its name; \(advice)")
+        }
+    }
+
+    private func receive(from session: NodeSession, replacing old: BackupFacts?, write: (ArraySlice<UInt8>) throws(CommandFailure) -> Void)
+        throws -> BackupStart
+    {
         let bar = ProgressBar(isShown: !self.client.json)
         defer { bar.end() }
         var start: BackupStart?
         var size = 0
         try session.readAll(Requests.Backup(files: self.files, stale: self.stale)) { payload throws(CommandFailure) in
             guard let total = start?.size else {
-                start = try self.begin(payload)
+                start = try self.begin(payload, replacing: old)
                 return
             }
             let bytes: ArraySlice<UInt8>
@@ -88,20 +107,10 @@ struct BackupCommand: ParsableCommand {
         return start
     }
 
-    private func previousFacts() throws -> BackupFacts {
-        let file = try FileDescriptor.open(self.archive, .readOnly)
-        func next(_ limit: Int) throws -> [UInt8] {
-            var chunk = [UInt8](repeating: 0, count: limit)
-            let count = try chunk.withUnsafeMutableBytes { try file.read(into: $0) }
-            return Array(chunk[..<count])
-        }
-        return try file.closeAfter { try ClientJSON.decode(BackupFacts.self, from: BackupReader.facts(input: next)) }
-    }
-
-    private func begin(_ payload: [UInt8]) throws(CommandFailure) -> BackupStart {
+    private func begin(_ payload: [UInt8], replacing old: BackupFacts?) throws(CommandFailure) -> BackupStart {
         let start: BackupStart = try NodeSession.decode(payload)
-        // After the loss of all nodes, an empty seed counts as synced. A file that is no readable archive needs no protection.
-        if start.backup.shared == 0, !self.stale, self.archive != "-", let old = try? self.previousFacts(), old.shared > 0 {
+        // After the loss of all nodes, an empty seed counts as synced.
+        if start.backup.shared == 0, !self.stale, let old, old.shared > 0 {
             let cause = "it has \(old.shared) shared values, and the node has none"
             throw CommandFailure(.failed, .failed, "\(self.archive.quoted) was kept: \(cause); choose another file, or pass --stale")
         }

@@ -20,14 +20,19 @@ struct RestoreCommand: ParsableCommand {
         abstract: "Makes a data directory from a backup, or lists its shared values.",
         discussion: """
             It needs no running node. The directory must be new or empty, and stays so unless the whole archive is intact. Then \
-            start a node there, with the node and cluster names of the backup. Never do that while the original node runs.
+            start a node there, with the node and cluster names of the backup. Never do that while the original node runs. The node \
+            also dials the members that it remembers, so it rejoins the original cluster whatever its seeds are.
 
-            The node's own values return to the time of the backup, on every member. A shared value keeps any later change that a \
-            member knows. To undo such a change, list the old value and write it again.
+            To rehearse a restore or to fill a staging cluster, make a copy with --cluster. A copy has the values and files, but no \
+            addresses, services or handlers' state. It dials only its seeds, and the original cluster refuses it.
+
+            In the original cluster, the node's own values return to the time of the backup. A shared value keeps any later change \
+            that a member knows. To undo such a change, list the old value and write it again.
 
             Examples:
 
               gofer restore web-3.tar --data-directory /var/lib/gofer
+              gofer restore web-3.tar --data-directory copy --cluster staging
               gofer restore web-3.tar --check
               gofer restore web-3.tar --list-shared --group limits > limits.jsonl
               gofer shared set --batch < limits.jsonl
@@ -40,6 +45,8 @@ struct RestoreCommand: ParsableCommand {
     @Argument(help: "A file of gofer backup, or - for standard input.", completion: .file()) var archive: String
     @Option(name: .long, help: ArgumentHelp("The directory to make.", valueName: "directory"), completion: .directory)
     var dataDirectory: String?
+    @Option(name: .long, help: "Make a copy for this cluster, whose name must differ from the archive's.") var cluster: String?
+    @Option(name: .long, help: "With --cluster: the copy's node name. The default is the archive's.") var name: String?
     @Flag(name: .long, help: "Only check the archive, and describe it.") var check = false
     @Flag(name: .long, help: "Only print the shared values that have not expired, for gofer shared set --batch.") var listShared = false
     @Option(name: .long, help: "With --list-shared: only this group.") var group: String?
@@ -52,18 +59,29 @@ struct RestoreCommand: ParsableCommand {
         guard self.group == nil || self.listShared else { throw CommandFailure.usage("--group needs --list-shared") }
         guard self.group != "" else { throw CommandFailure.usage("--group is empty; omit it to list all groups") }
         guard self.dataDirectory != "" else { throw CommandFailure.usage("--data-directory is empty") }
-        let input = try CommandFailure.trying("read", self.archive) {
-            self.archive == "-" ? FileDescriptor.standardInput : try FileDescriptor.open(self.archive, .readOnly)
+        guard self.dataDirectory != nil || (self.cluster == nil && self.name == nil) else {
+            throw CommandFailure.usage("--cluster and --name need --data-directory")
         }
+        let copy = try CopyNames.parse(cluster: self.cluster, node: self.name)
+        let input = try self.openArchive()
         if self.listShared { return try self.list(input) }
-        guard let path = self.dataDirectory else { return try self.print(self.read(input) { _ in }, "the archive is intact") }
-        let facts = try Interruption.delayed {
-            try RestoredDirectory.make(path) { directory in try self.read(input, handle: directory.add) }
+        guard let path = self.dataDirectory else { return try self.printChecked(self.read(input) { _ in }) }
+        let outcome = try Interruption.delayed {
+            try RestoredDirectory.make(path, as: copy) { directory in try self.read(input, handle: directory.add) }
         }
-        if facts.files == .omitted, !self.json {
-            Console.complain("note: the archive was made without --files, so the node will report its files as missing")
+        try self.printRestored(outcome, to: path, isCopy: copy != nil)
+    }
+
+    private func openArchive() throws -> FileDescriptor {
+        guard self.archive != "-" else { return .standardInput }
+        let path = FilePath(self.archive)
+        let isFolder = !path.isEmpty && access(self.archive + "/", F_OK) == 0
+        guard isFolder else { return try CommandFailure.trying("read", self.archive) { try FileDescriptor.open(path, .readOnly) } }
+        var advice = "give the file that gofer backup wrote"
+        if let data = [path.appending("data"), path].first(where: { access($0.appending("journal").string, F_OK) == 0 }) {
+            advice = "\(data.string.quoted) needs no restore: start the original node with it as --data-directory"
         }
-        try self.print(facts, "restored to \(path.shown()); start the node with these names")
+        throw CommandFailure(.failed, .failed, "cannot use \(self.archive.quoted): it is a folder, not an archive; \(advice)")
     }
 
     private func list(_ input: FileDescriptor) throws {
@@ -114,17 +132,37 @@ struct RestoreCommand: ParsableCommand {
         }
     }
 
-    private func print(_ facts: BackupFacts, _ result: String) throws {
+    private func printChecked(_ facts: BackupFacts) throws {
         let numbers = { (release: String) in release.split(separator: ".").map { Int($0) ?? 0 } }
-        if self.check, numbers(GoferBrokeVersion.current).lexicographicallyPrecedes(numbers(facts.release)) {
+        if numbers(GoferBrokeVersion.current).lexicographicallyPrecedes(numbers(facts.release)) {
             Console.complain("warning: the newer release \(facts.release.shown()) wrote it, so this one may refuse to restore it")
         }
         guard !self.json else { return try Console.write(line: ShownJSON.line(ClientJSON.encode(["backup": facts]))) }
+        try self.describe(facts, node: facts.node, cluster: facts.cluster, result: "the archive is intact")
+    }
+
+    private func printRestored(_ outcome: RestoredDirectory.Outcome, to path: String, isCopy: Bool) throws {
+        guard !self.json else { return try Console.write(line: ShownJSON.line(ClientJSON.encode(outcome))) }
+        let result = "restored \(isCopy ? "a copy " : "")to \(path.shown()); start the node with these names"
+        try self.describe(outcome.backup, node: outcome.node, cluster: outcome.cluster, result: result)
+        let stored = outcome.addresses.joined(separator: ", ").shown()
+        try Console.write(line: outcome.addresses.isEmpty ? "dials    only its seeds" : "dials    its seeds, and \(stored)")
+        if isCopy {
+            Console.complain("note: a copy has no added services, drains or handlers' state, because they name the original's hosts")
+        } else if !outcome.addresses.isEmpty {
+            Console.complain("note: the node will rejoin its cluster whatever its seeds are; for a separate copy, restore with --cluster")
+        }
+        if outcome.backup.files == .omitted {
+            Console.complain("note: the archive was made without --files, so the node will report its files as missing")
+        }
+    }
+
+    private func describe(_ facts: BackupFacts, node: String, cluster: String, result: String) throws {
         try Console.write(
             line: """
                 \(result)
-                node     \(facts.node.shown())
-                cluster  \(facts.cluster.shown())
+                node     \(node.shown())
+                cluster  \(cluster.shown())
                 created  \(facts.created.shown())
                 release  \(facts.release.shown())
                 shared   \(facts.shared)\(facts.synced ? "" : " (the node was not synced)")
@@ -137,7 +175,7 @@ struct RestoreCommand: ParsableCommand {
 extension BackupFault {
     fileprivate var code: ClientFailure.Code {
         switch self {
-        case .foreign: ClientFailure.Code(rawValue: "not_a_backup")
+        case .foreign, .repacked: ClientFailure.Code(rawValue: "not_a_backup")
         case .newer: ClientFailure.Code(rawValue: "backup_too_new")
         case .truncated: ClientFailure.Code(rawValue: "backup_truncated")
         case .damaged: ClientFailure.Code(rawValue: "backup_damaged")

@@ -25,6 +25,20 @@ internal import SystemPackage
 
 /// It changes the process's working directory, and possibly its user.
 final class RestoredDirectory {
+    /// The command's JSON.
+    struct Outcome: Encodable {
+        let backup: BackupFacts
+        /// The node must start with this name and `cluster`.
+        let node: String
+        let cluster: String
+        /// The node dials these beside its seeds.
+        let addresses: [String]
+    }
+
+    /// The other files lead back to the original cluster: its addresses and ids, instances and checks that name its hosts, and
+    /// members that handlers would report as failed.
+    private static let namesInCopy: Set<String> = ["generation", "journal", "shared", "files"]
+
     private let path: String
     private let staging = StoredFiles.restoreFolder
     /// The files and folders at the top.
@@ -36,14 +50,18 @@ final class RestoredDirectory {
     }
 
     /// After an error, the directory is absent or empty as before.
-    static func make(_ path: String, fill: (RestoredDirectory) throws -> BackupFacts) throws -> BackupFacts {
+    static func make(_ path: String, as copy: CopyNames?, fill: (RestoredDirectory) throws -> BackupFacts) throws -> Outcome {
         let directory = RestoredDirectory(path: path)
         let isNew = try CommandFailure.trying("make", path) { try directory.enter() }
         try CommandFailure.trying("restore to", path) { try directory.claim() }
         do {
             let facts = try fill(directory)
-            try CommandFailure.trying("restore to", path) { try directory.finish(facts, isNew: isNew) }
-            return facts
+            try copy?.requireOtherCluster(than: facts)
+            return try CommandFailure.trying("restore to", path) { () throws -> Outcome in
+                let outcome = try directory.prepare(facts, as: copy)
+                try directory.commit(isNew: isNew)
+                return outcome
+            }
         } catch {
             directory.undo(isNew: isNew)
             throw error
@@ -111,9 +129,20 @@ final class RestoredDirectory {
         try self.current.take()?.close()
     }
 
-    private func finish(_ facts: BackupFacts, isNew: Bool) throws {
+    private func prepare(_ facts: BackupFacts, as copy: CopyNames?) throws -> Outcome {
         try self.closeCurrent()
         try self.checkFormats(facts)
+        let node = copy?.node ?? facts.node
+        let cluster = copy?.cluster ?? facts.cluster
+        if copy != nil {
+            for name in self.names.subtracting(Self.namesInCopy) { try FileManager.default.removeItem(atPath: "\(self.staging)/\(name)") }
+            self.names.formIntersection(Self.namesInCopy)
+            try StoredFiles.rename(directory: self.staging, from: (facts.cluster, facts.node), to: (cluster, node))
+        }
+        return Outcome(backup: facts, node: node, cluster: cluster, addresses: try StoredFiles.addresses(directory: self.staging))
+    }
+
+    private func commit(isNew: Bool) throws {
         for name in try FileManager.default.subpathsOfDirectory(atPath: self.staging) {
             try Interruption.check()
             try Self.sync("\(self.staging)/\(name)")

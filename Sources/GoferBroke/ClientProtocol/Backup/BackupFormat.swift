@@ -48,6 +48,8 @@ struct TarHeader {
         static let magic = 257..<265
     }
 
+    private static let space = UInt8(ascii: " ")
+    private static let linkTypes = [UInt8(ascii: "1"), UInt8(ascii: "2")]
     private static let octalLimit = 1 << 33
     /// Marks a larger number, which is big-endian as in GNU tar.
     private static let binaryMark: [UInt8] = [0x80, 0, 0, 0, 0]
@@ -68,10 +70,22 @@ struct TarHeader {
         put(Self.encode(self.time), into: Field.time)
         put("0".utf8, into: Field.type)
         put("ustar\u{0}00".utf8, into: Field.magic)
-        put(repeatElement(UInt8(ascii: " "), count: Field.checksum.count), into: Field.checksum)
-        let sum = block.reduce(0) { $0 + Int($1) }
-        put(BackupFormat.digits(sum, radix: 8, width: 6) + [0], into: Field.checksum)
+        put(BackupFormat.digits(Self.sum(of: block), radix: 8, width: 6) + [0, Self.space], into: Field.checksum)
         return block
+    }
+
+    /// Whether any tar program could have written this header for a backup's files, among which are no links.
+    static func isIntact(_ block: [UInt8]) -> Bool {
+        guard block.count == BackupFormat.blockSize, !block[Field.type].contains(where: self.linkTypes.contains) else { return false }
+        let digits = block[Field.checksum].filter { $0 != 0 && $0 != self.space }
+        return Int(String(decoding: digits, as: UTF8.self), radix: 8) == self.sum(of: block)
+    }
+
+    /// The checksum's own field counts as spaces.
+    private static func sum(of block: [UInt8]) -> Int {
+        var summed = block
+        for index in Field.checksum { summed[index] = self.space }
+        return summed.reduce(0) { $0 + Int($1) }
     }
 
     private static func encode(_ number: Int) -> [UInt8] {

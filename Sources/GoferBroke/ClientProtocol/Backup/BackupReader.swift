@@ -4,6 +4,8 @@
 /// What is wrong with an archive.
 package enum BackupFault: Error, Equatable, CustomStringConvertible {
     case foreign
+    /// A tar archive that another program wrote.
+    case repacked
     case newer(version: Int)
     case truncated(size: Int)
     case damaged(String)
@@ -11,6 +13,11 @@ package enum BackupFault: Error, Equatable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .foreign: "it is not an archive of gofer backup; if it was compressed or encrypted, undo that first"
+        case .repacked:
+            """
+            another program packed this tar file, so it was repacked or is not an archive of gofer backup; to use it unverified, unpack it \
+            with tar xf, and start the original node with the folder that has the file "journal" ("data" in a backup) as --data-directory
+            """
         case .newer(let version): "it has format version \(version), and this release reads only version 1; use a newer release"
         case .truncated(let size): "it is truncated: it ends after \(size) bytes"
         case .damaged(let cause): "it is damaged: \(cause)"
@@ -63,10 +70,12 @@ package struct BackupReader {
         return facts
     }
 
-    /// Reads only the JSON of the facts, which stays unchecked.
-    package static func facts(input: @escaping (Int) throws -> [UInt8]) throws -> [UInt8] {
+    /// Reads only the JSON of the facts and the file `cluster-id`, which stay unchecked.
+    package static func head(input: @escaping (Int) throws -> [UInt8]) throws -> (facts: [UInt8], clusterIDs: [UInt8]?) {
         var reader = BackupReader(input: input)
-        return try reader.readFacts()
+        let facts = try reader.readFacts()
+        // The facts count even if the rest is damaged.
+        return (facts, try? reader.readClusterIDs())
     }
 
     private init(input: @escaping (Int) throws -> [UInt8]) {
@@ -75,8 +84,10 @@ package struct BackupReader {
 
     private mutating func readFacts() throws -> [UInt8] {
         let prefix = Array(BackupFormat.factsPrefix.utf8)
-        let start = try self.take(upTo: prefix.count)
-        guard prefix.starts(with: start) else { throw BackupFault.foreign }
+        let start = try self.take(upTo: BackupFormat.blockSize)
+        guard prefix.starts(with: start.prefix(prefix.count)) else {
+            throw TarHeader.isIntact(start) ? BackupFault.repacked : BackupFault.foreign
+        }
         let header = try self.readHeader(after: start)
         if let version = Int(header.name.dropFirst(prefix.count).prefix { $0 != "." }), version > 1 {
             throw BackupFault.newer(version: version)
@@ -87,11 +98,23 @@ package struct BackupReader {
         return facts
     }
 
-    private mutating func readHeader(after start: [UInt8] = []) throws -> TarHeader {
-        guard let header = TarHeader(block: try start + self.take(BackupFormat.blockSize - start.count)) else {
-            throw BackupFault.damaged("the header at byte \(self.offset - BackupFormat.blockSize) is not one that gofer backup wrote")
+    /// That file directly follows `generation`.
+    private mutating func readClusterIDs() throws -> [UInt8]? {
+        var contents: [UInt8] = []
+        for name in ["generation", "cluster-id"] {
+            let header = try self.readHeader()
+            guard header.name == BackupFormat.dataPrefix + name, header.size <= BackupFormat.factsSizeMax else { return nil }
+            contents = []
+            try self.readContents(of: header) { contents += $0 }
         }
-        return header
+        return contents
+    }
+
+    private mutating func readHeader(after start: [UInt8] = []) throws -> TarHeader {
+        let block = try start + self.take(BackupFormat.blockSize - start.count)
+        if let header = TarHeader(block: block) { return header }
+        if TarHeader.isIntact(block) { throw BackupFault.repacked }
+        throw BackupFault.damaged("the header at byte \(self.offset - BackupFormat.blockSize) is not one that gofer backup wrote")
     }
 
     private mutating func readContents(of header: TarHeader, _ body: ([UInt8]) throws -> Void) throws {
@@ -107,11 +130,14 @@ package struct BackupReader {
         guard header.size == self.entries.reduce(0, { $0 + $1.checksumLine.count }) else {
             throw BackupFault.damaged("its checksums are for other files than it has")
         }
-        for entry in self.entries {
-            guard try self.take(entry.checksumLine.count) == entry.checksumLine else {
-                throw BackupFault.damaged("the checksum of \(entry.name) is wrong")
-            }
+        let stated = try self.take(header.size)
+        guard !stated.elementsEqual(self.entries.flatMap(\.checksumLine)) else { return }
+        let lines = Set(stated.split(separator: UInt8(ascii: "\n")))
+        if let wrong = self.entries.first(where: { !lines.contains($0.checksumLine.dropLast()) }) {
+            throw BackupFault.damaged("the checksum of \(wrong.name) is wrong")
         }
+        // Only the order of the entries has changed.
+        throw BackupFault.repacked
     }
 
     /// Tools that copy in blocks may have added zeros.
