@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* revert.pml: node A is reverted to a snapshot of its memory, and issues its write ids again. README.md describes the searches.
+ * With ONLY_CUT_OFF, it just loses its links. With FORGOTTEN, the peer that it meets afterwards has no copy of its lane.
  *
  * The steps are those of rules.pml, with the same names. But a record is not its id here, and two records can have the same id. */
 #include "common.pml"
@@ -21,12 +22,25 @@
 #define WRITERS 1
 #endif
 
+/* The losses that `accept_risks` allows. A search shows each of them by leaving it out. */
+#define OWN_WRITE 1
+#define BEATEN_VALUE 2
+#define BELOW_PURGE 4
+#ifndef RISKS
+#define RISKS (OWN_WRITE | BEATEN_VALUE | BELOW_PURGE)
+#endif
+
 #define NO_LOSS 1
 #define KEEPS_OWN_WRITES 2
 #define CONVERGES 4
-#define STAYS_REPLACED 8
-/* A reissue can violate this, so it is checked only on request. */
+/* A reissue can violate these, so after a revert they are checked only on request. */
+#ifdef ONLY_CUT_OFF
+#define STAYS_DELETED 8
+#define NO_REISSUE 16
+#else
 #define STAYS_DELETED 256
+#define NO_REISSUE 512
+#endif
 
 /* ---- Records ----
  * A record is one bit. From the lowest bit:
@@ -76,20 +90,24 @@ typedef Node {
 }
 Node nodes[NODES + 1];
 #define A 0
+#define PEER 1
 #define SNAPSHOT NODES
 
-mtype = { BEFORE_SNAPSHOT, LOST_TIMELINE, REVERTED, LINKED_AGAIN };
+mtype = { BEFORE_SNAPSHOT, LOST_TIMELINE, UNLINKED, LINKED_AGAIN };
 mtype phase = BEFORE_SNAPSHOT;
 int unconfirmed;            /* the records that A has made, and that no PONG has confirmed */
-int replaced;               /* the unconfirmed writes that have lost on A */
+int removed;                /* the writes up to the greatest stamp that A has removed from its table */
+int at_risk;                /* the writes that a revert without evidence may cost */
+int lost_records;           /* the records that A made in the lost timeline */
 byte lost[2 * WRITES + SUMMARIES]; /* the ids that A issued in the lost timeline, in order */
 byte lost_count, repeated_count;
 bool has_evidence;          /* a member has received a record of the lost timeline */
+bool has_foreign_write;     /* A has received a write with its own process id that it cannot have made */
 bool is_in_doubt;           /* A has received something on a link that it has not compared yet */
 bool has_floor_risen;       /* the common floor is above every stamp */
 
 byte actor, chosen;
-hidden int i, j, record, ids, entry, loser, candidates, named, blocked, fresh, is_settled, is_shared, member, deleted;
+hidden int i, j, record, ids, entry, loser, candidates, named, blocked, fresh, is_settled, is_shared, member, deleted, awaited;
 
 #ifdef TRACE
 inline print_record(which)
@@ -129,13 +147,13 @@ inline issue_id(n, which)
     made = made | BIT(which);
     id_of[which] = which;
     if
-    :: n == A && phase == LOST_TIMELINE -> lost[lost_count] = which; lost_count++
-    :: n == A && phase == REVERTED && repeated_count < lost_count -> id_of[which] = lost[repeated_count]; repeated_count++
+    :: n == A && phase == LOST_TIMELINE -> lost[lost_count] = which; lost_count++; lost_records = lost_records | BIT(which)
+    :: n == A && phase == UNLINKED && repeated_count < lost_count -> id_of[which] = lost[repeated_count]; repeated_count++
     :: else
     fi;
     with_id[id_of[which]] = with_id[id_of[which]] | BIT(which);
 #ifndef WITHOUT_FIRST_DEFENCE
-    unconfirmed = unconfirmed | (n == A && (phase == BEFORE_SNAPSHOT || phase == REVERTED) -> BIT(which) : 0)
+    unconfirmed = unconfirmed | (n == A && (phase == BEFORE_SNAPSHOT || phase == UNLINKED) -> BIT(which) : 0)
 #endif
 }
 
@@ -181,6 +199,7 @@ inline reissue(n, which)
     assert(STAMP(fresh) == STAMP(which));
     issue_id(n, fresh);
     TELL(n, "reissues", fresh);
+    CHECK(NO_REISSUE, false);
     nodes[n].table = nodes[n].table & ~BIT(which) | BIT(fresh)
 }
 
@@ -202,7 +221,6 @@ inline merge_write(n, which)
         nodes[n].beaten = nodes[n].beaten |
             ((CHECKED & STAYS_DELETED) && (loser & WITH_STAMP(i)) && !(entry & WITH_STAMP(i)) -> WITH_STAMP(i) : 0)
     }
-    replaced = replaced | (n == A && phase != LOST_TIMELINE -> loser & unconfirmed : 0);
     find_ids(entry);
     entry = ids;
     find_ids(loser);
@@ -285,6 +303,13 @@ inline find_deleted()
     skip
 }
 
+/* Release 0.6 also remembers the writes that have lost on A. The model leaves that out, so only another node may show its fault. */
+#ifdef GUESSES
+#define CHECKS_A false
+#else
+#define CHECKS_A true
+#endif
+
 inline drop(n)
 {
     find_deleted();
@@ -292,16 +317,18 @@ inline drop(n)
         if
         :: (nodes[n].table & BIT(i)) && IS_EXCLUDED(n, i) ->
             TELL(n, "drops", i);
-            CHECK(NO_LOSS, n == A || !(BIT(i) & VALUES & ~deleted));
-            CHECK(KEEPS_OWN_WRITES, n != A || !(BIT(i) & VALUES & ~deleted));
+            CHECK(NO_LOSS, n == A || !(BIT(i) & VALUES & ~deleted & ~at_risk));
+            CHECK(KEEPS_OWN_WRITES, n != A || !(BIT(i) & VALUES & ~deleted & ~at_risk));
+#if defined(FORGOTTEN) && !defined(WITHOUT_REMOVED_STAMP)
+            removed = removed | (n == A && phase != LOST_TIMELINE && i < FIRST_REPORT -> UP_TO_STAMP(STAMP(i)) : 0);
+#endif
             nodes[n].table = nodes[n].table & ~BIT(i)
         :: else
         fi
     }
     nodes[n].adopted = nodes[n].adopted & nodes[n].table;
     nodes[n].own_report = (nodes[n].table & BIT(nodes[n].own_report) -> nodes[n].own_report : 0);
-    CHECK(STAYS_REPLACED, n != A || !(nodes[A].table & replaced));
-    CHECK(STAYS_DELETED, n == A || !(nodes[n].table & VALUES & nodes[n].beaten))
+    CHECK(STAYS_DELETED, (n == A && !CHECKS_A) || !(nodes[n].table & VALUES & nodes[n].beaten))
 }
 
 inline publish_full_summary(n)
@@ -338,7 +365,7 @@ inline find_whether_shared(n)
 #if defined(WITHOUT_FIRST_DEFENCE) || defined(WITHOUT_SEND_BARRIER)
 #define A_MAY_SEND true
 #else
-#define A_MAY_SEND (phase != REVERTED)
+#define A_MAY_SEND (phase != UNLINKED)
 #endif
 #define MAY_REVIEW(n) (n != A || !is_in_doubt)
 
@@ -350,25 +377,37 @@ inline find_whether_shared(n)
 #define WANTS(n, record) \
     ((OFFERED & ~nodes[n].table & BIT(record)) && !IS_EXCLUDED(n, record) && CHANGES(n, record))
 
-/* A recognises the write itself, although it has forgotten that its id is obsolete (replaced.c). */
-#ifdef WITHOUT_RECOGNITION
-#define RECOGNISES(n, record) false
+/* The records with A's process id and a number above the confirmed one. */
+#if !defined(FORGOTTEN) || defined(WITHOUT_FOREIGN_WRITES) || defined(GUESSES)
+#define WITH_OPEN_ID 0
+#elif defined(WITHOUT_IDLE_PROCESS)
+#define WITH_OPEN_ID (unconfirmed -> unconfirmed | lost_records : 0)
 #else
-#define RECOGNISES(n, record) (n == A && (replaced & BIT(record)) && BIT(record) > (nodes[A].table & KEY_OF(record)))
+#define WITH_OPEN_ID (unconfirmed | lost_records)
+#endif
+/* A write that A has made is in its table, or has lost against a write that is there or was removed. */
+#define IS_FOREIGN(record) \
+    (phase == UNLINKED && (BIT(record) & WITH_OPEN_ID & ALL_WRITES & ~removed) && \
+     BIT(COPIES * STAMP(record)) > (nodes[A].table & KEY_OF(record)))
+/* A examines a write even if it then refuses it. */
+#ifdef WITHOUT_REFUSED_EVIDENCE
+#define REFUSES_EVIDENCE(record) false
+#else
+#define REFUSES_EVIDENCE(record) (!has_foreign_write && (OFFERED & BIT(record)) && IS_FOREIGN(record) && IS_EXCLUDED(A, record))
 #endif
 
 inline deliver(n, which)
 {
     TELL(n, "receives", which);
 #if !defined(WITHOUT_FIRST_DEFENCE) && !defined(WITHOUT_REVIEW_BARRIER)
-    is_in_doubt = is_in_doubt || (n == A && phase == REVERTED);
+    is_in_doubt = is_in_doubt || (n == A && phase == UNLINKED);
 #endif
-    for (i : 0 .. lost_count - 1) {
-        has_evidence = has_evidence || lost[i] == which
-    }
+#ifndef FORGOTTEN
+    has_evidence = has_evidence || (lost_records & BIT(which));
+#endif
+    has_foreign_write = has_foreign_write || (n == A && IS_FOREIGN(which));
     if
-    :: RECOGNISES(n, which) -> nodes[A].obsolete = nodes[A].obsolete | ID(which)
-    :: !RECOGNISES(n, which) && which < FIRST_REPORT -> merge_write(n, which)
+    :: which < FIRST_REPORT -> merge_write(n, which)
     :: else -> merge_summary(n, which)
     fi
 }
@@ -385,14 +424,21 @@ inline copy_node(to, from)
     nodes[to].own_report = nodes[from].own_report
 }
 
+/* A peer with a waiting summary lacks a part of the lost timeline, which only MISSES allows for a forgotten node. */
+#if defined(FORGOTTEN) && !defined(MISSES)
+#define MAY_REVERT (!(nodes[PEER].table & ~ALL_WRITES & ~nodes[PEER].adopted))
+#else
+#define MAY_REVERT true
+#endif
+
 inline revert()
 {
     TELL_A("is reverted to the snapshot");
     copy_node(A, SNAPSHOT);
-    phase = REVERTED
+    phase = UNLINKED
 }
 
-/* ---- The first defence (continuity.c) ---- */
+/* ---- The first defence ---- */
 
 /* The old ids do not become obsolete, because other nodes may have other writes with them. */
 inline reissue_unconfirmed()
@@ -423,12 +469,25 @@ inline reissue_unconfirmed()
 #endif
 }
 
-/* With MISSES, the first peer may be one that lacks the lost timeline. Any peer may have forgotten the node. */
+/* With MISSES, the first peer may be one that lacks the lost timeline. */
 #ifdef MISSES
 #define MAY_MISS true
 #else
 #define MAY_MISS (!has_evidence)
 #endif
+
+/* Without evidence, and below a common floor: an unconfirmed write, what it beats, and a lost write that A took for one of its own. */
+inline accept_risks()
+{
+#if defined(FORGOTTEN) && defined(COMMON_FLOOR) && !defined(ONLY_CUT_OFF)
+    for (i : 0 .. FIRST_REPORT - 1) {
+        at_risk = at_risk | (RISKS & OWN_WRITE -> unconfirmed & BIT(i) : 0);
+        at_risk = at_risk | ((RISKS & BEATEN_VALUE) && (unconfirmed & BIT(i)) -> (BIT(i) - 1) & KEY_OF(i) : 0);
+        at_risk = at_risk | ((RISKS & BELOW_PURGE) && (lost_records & removed & BIT(i)) -> UP_TO_STAMP(STAMP(i)) & KEY_OF(i) : 0)
+    }
+#endif
+    skip
+}
 
 /* From now on, the node has a new process id. */
 inline link_again(has_noticed)
@@ -437,10 +496,32 @@ inline link_again(has_noticed)
     is_in_doubt = false;
     nodes[A].own_report = 0;
     if
-    :: has_noticed -> TELL_A("compares its lane, and finds another timeline"); reissue_unconfirmed()
-    :: else -> TELL_A("compares its lane, and finds nothing"); replaced = 0
+    :: has_noticed -> TELL_A("concludes that it was reverted"); reissue_unconfirmed()
+    :: else -> TELL_A("finds no evidence of a revert"); accept_risks()
     fi;
     unconfirmed = 0
+}
+
+/* The peer has no copy of A's lane, so A waits for the peer's table. Release 0.6 asks whether the peer knows an unconfirmed id. */
+inline link_as_forgotten()
+{
+#ifdef GUESSES
+    find_ids(nodes[PEER].table);
+    named = ids | nodes[PEER].obsolete;
+    find_ids(unconfirmed);
+    link_again(named & ids)
+#else
+    awaited = 0;
+#ifndef WITHOUT_WAIT_FOR_TABLE
+    for (record : 0 .. RECORDS - 1) {
+        awaited = awaited | (WANTS(A, record) || REFUSES_EVIDENCE(record) -> nodes[PEER].table & BIT(record) : 0)
+    }
+#endif
+    if
+    :: has_foreign_write || !awaited -> link_again(has_foreign_write)
+    :: else
+    fi
+#endif
 }
 
 /* ---- Properties of a state ---- */
@@ -456,7 +537,7 @@ inline find_whether_settled()
     skip
 }
 
-/* While a node has something to share, the nodes need to agree only on the values that nobody deleted. */
+/* While a node has something to share, the nodes need to agree only on the values that nobody deleted or put at risk. */
 inline check_convergence()
 {
     find_whether_settled();
@@ -464,7 +545,7 @@ inline check_convergence()
     candidates = VALUES;
     for (member : 0 .. NODES - 1) {
         find_whether_shared(member);
-        candidates = candidates & (is_shared -> VALUES : ~deleted)
+        candidates = candidates & (is_shared -> VALUES : ~deleted & ~at_risk)
     }
     for (member : 1 .. NODES - 1) {
         CHECK(CONVERGES, !is_settled || ((nodes[member].table ^ nodes[A].table) & candidates) == 0)
@@ -490,7 +571,7 @@ inline raise_common_floor()
 inline forget_what_cannot_matter()
 {
     if
-    :: phase == REVERTED || phase == LINKED_AGAIN ->
+    :: phase == UNLINKED || phase == LINKED_AGAIN ->
         nodes[SNAPSHOT].table = 0;
         nodes[SNAPSHOT].adopted = 0;
         nodes[SNAPSHOT].obsolete = 0;
@@ -506,6 +587,9 @@ inline forget_what_cannot_matter()
         }
         lost_count = 0;
         repeated_count = 0;
+        lost_records = 0;
+        removed = 0;
+        has_foreign_write = false;
         has_evidence = false
     :: else
     fi
@@ -540,6 +624,7 @@ active proctype cluster()
         if
         :: d_step { MAY_CHOOSE(actor, chosen) && MAY_WRITE(actor, chosen) -> write(actor, chosen); skip }
         :: d_step { WANTS(actor, chosen) -> deliver(actor, chosen); skip }
+        :: d_step { actor == A && REFUSES_EVIDENCE(chosen) -> TELL(A, "refuses", chosen); has_foreign_write = true }
         :: d_step { MAY_REVIEW(actor) && NEEDS_REISSUE(actor, chosen) && HAS_ROOM_FOR_COPY(chosen) -> reissue_after_review(actor, chosen) }
         :: d_step { MAY_SUMMARIZE(actor) && (nodes[actor].table & TOMBSTONES & BIT(chosen)) -> purge(actor, chosen) }
         :: d_step { MAY_SUMMARIZE(actor) && chosen == 0 && nodes[actor].obsolete ->
@@ -552,12 +637,20 @@ active proctype cluster()
         }
         :: actor == A && chosen == 0 ->
             if
-            :: d_step { phase == BEFORE_SNAPSHOT && unconfirmed -> TELL_A("receives a PONG"); unconfirmed = 0; replaced = 0 }
+            :: d_step { phase == BEFORE_SNAPSHOT && unconfirmed -> TELL_A("receives a PONG"); unconfirmed = 0 }
+#ifdef ONLY_CUT_OFF
+            :: d_step { phase == BEFORE_SNAPSHOT -> TELL_A("is cut off"); phase = UNLINKED }
+#else
             :: d_step { phase == BEFORE_SNAPSHOT -> TELL_A("is saved in a snapshot"); copy_node(SNAPSHOT, A); phase = LOST_TIMELINE }
-            :: d_step { phase == LOST_TIMELINE -> revert() }
-#ifndef WITHOUT_FIRST_DEFENCE
-            :: d_step { phase == REVERTED -> link_again(true) }
-            :: d_step { phase == REVERTED && MAY_MISS -> link_again(false) }
+            :: d_step { phase == LOST_TIMELINE && MAY_REVERT -> revert() }
+#endif
+#ifdef FORGOTTEN
+            :: d_step { phase == UNLINKED -> link_as_forgotten(); skip }
+#elif !defined(WITHOUT_FIRST_DEFENCE)
+#ifndef ONLY_CUT_OFF
+            :: d_step { phase == UNLINKED -> link_again(true) }
+#endif
+            :: d_step { phase == UNLINKED && MAY_MISS -> link_again(false) }
 #endif
 #ifdef RISING_FLOOR
             :: d_step { phase == LINKED_AGAIN && !has_floor_risen -> raise_common_floor(); skip }
