@@ -27,7 +27,8 @@
     X(GB_EKEY_SIZE, -7, "the key exceeds its size limit (MaxKeySize)")                             \
     X(GB_EVALUE_SIZE, -8, "the value exceeds its size limit")                                      \
     X(GB_EKEYS, -9,                                                                                \
-      "key limit reached (MaxKeysPerParticipant); deleted keys count "                             \
+      "size limit reached (MaxOwnSize), or key limit reached (MaxKeysPerParticipant), "            \
+      "for which deleted keys count "                                                              \
       "until TombstoneGrace has passed, and while a transfer to a member needs them")              \
     X(GB_EPARTICIPANTS, -10, "member table is full (MaxNumberOfNodes)")                            \
     X(GB_ETYPE, -11, "the value is not valid for its type")                                        \

@@ -209,7 +209,8 @@ GB_EXTERN gb_err gb_node_read_security(gb_node *node, gb_security_status *out);
  * Time in suspend counts.
  *
  * Errors: GB_EINVAL (lane, ttl_ms), GB_EGROUP (empty, too long, or GB_GROUP_SYSTEM in
- * GB_LANE_USER), GB_EKEY_SIZE, GB_EVALUE_SIZE, GB_ETYPE, GB_EKEYS (this would be one key too many),
+ * GB_LANE_USER), GB_EKEY_SIZE, GB_EVALUE_SIZE, GB_ETYPE, GB_EKEYS (this would be one key too many,
+ * or would add bytes beyond Cluster.MaxOwnSize),
  * GB_EFULL (100,000 distinct keys wait already: try again later), GB_ECLOSED, GB_ENOMEM. Nothing
  * changed then. What is taken before the node leaves is told to the others. */
 GB_EXTERN gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key,
