@@ -58,7 +58,7 @@ def main():
     apart += ("test_consul", "test_consul_answers", "test_consul_load", "test_consul_migration", "test_consul_programs")
     apart += ("test_consul_registrations", "test_consul_migration_guards")
     apart += ("test_consul_wakes", "test_consul_watches")
-    apart += ("test_bindings", "test_growth", "test_ten_thousand")
+    apart += ("test_bindings", "test_growth", "test_long_use", "test_ten_thousand")
     apart += ("test_consul_dns", "test_consul_cluster")
     apart += ("test_applications", "test_neighbour")
     names = sys.argv[1:]

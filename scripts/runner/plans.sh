@@ -19,7 +19,7 @@ readonly ci_plan=(
 )
 readonly long_only_plan=(
     'swift-quick c-portable cross swiftbuild arm64 newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
-     dns-load catalog-load shared-load event-load slow-link service-recipes large-cluster thousand ten-thousand soak'
+     dns-load catalog-load shared-load event-load slow-link service-recipes large-cluster thousand ten-thousand soak long-use'
     'consul consul-migration shop hummingbird languages applications neighbour docs release-install package package-install deployment
      kubernetes kubernetes-shop'
 )
@@ -110,6 +110,7 @@ needs large-cluster    gofer                    'python3 openssl'
 needs thousand         gofer                    python3
 needs ten-thousand     gofer                    "$namespace_packages $browser_packages bind9-dnsutils gcc"
 needs soak             gofer                    "$namespace_packages bind9-dnsutils openssl"
+needs long-use         gofer                    python3
 needs consul           gofer                    "$namespace_packages bind9-dnsutils openssl"
 needs consul-migration gofer                    "$namespace_packages bind9-dnsutils curl jq libnginx-mod-http-js nginx-light"
 needs hummingbird      gofer                    python3
