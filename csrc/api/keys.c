@@ -56,6 +56,7 @@ const gb_config_key gb_config_keys[] = {
     {"Cluster.MaxConnections", GB_FORM_INTEGER, FIELD(node.link_count_max), "1024", "64", "1024"},
     GB_CLUSTER_KEYS(SETTING, FIELD),
     GB_SHARED_LIMIT_KEYS(SHARED_LIMIT),
+    GB_OWN_SIZE_KEY(FIELD(own_size_max)),
     {NULL, GB_FORM_STRING, 0, 0, NULL, NULL, NULL},
 };
 

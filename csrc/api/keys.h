@@ -22,6 +22,7 @@ struct gb_config {
     gb_security_options security;
     gb_detector_options detector;
     gb_shared_limits shared_limits;
+    uint64_t own_size_max;
     bool has_detector;
     bool has_fast_crash_detection;
     bool has_traversal;

@@ -8,6 +8,7 @@
 #include "engine/shared/values.h"
 #include "engine/shared/values.h"
 #include "node/commands.h"
+#include "node/own_size.h"
 #include "node/node.h"
 #include "node/own_changes.h"
 #include "node/turn.h"
@@ -113,10 +114,18 @@ void gb_start_options_make(const gb_config *config, gb_start_options *out)
     node->settings.leave_timeout_us = greatest(node->settings.leave_timeout_us, 1);
 }
 
-static gb_err set_shared_limits(gb_node *node, void *limits, gb_time_us now)
+typedef struct value_limits {
+    gb_shared_limits shared;
+    uint64_t own_size_max;
+} value_limits;
+
+static gb_err set_value_limits(gb_node *node, void *argument, gb_time_us now)
 {
     (void)now;
-    gb_values_set_limits(node->engine, limits);
+    const value_limits *limits = argument;
+    gb_values_set_limits(node->engine, &limits->shared);
+    node->own_size.given_limit = limits->own_size_max;
+    gb_node_follow_own_limit(node);
     return GB_OK;
 }
 
@@ -152,8 +161,8 @@ gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
         return err;
     }
     node->owns_loop = true;
-    gb_shared_limits limits = config->shared_limits;
-    err = gb_command_run(node, set_shared_limits, &limits);
+    value_limits limits = {.shared = config->shared_limits, .own_size_max = config->own_size_max};
+    err = gb_command_run(node, set_value_limits, &limits);
     if (err == GB_OK) {
         err = config->seed_files.count > 0
                   ? gb_node_follow_seed_files(node, &config->seed_files, config->is_seed)

@@ -5,6 +5,7 @@
 
 #include "engine/shared/values.h"
 #include "node/commands.h"
+#include "node/own_size.h"
 #include "platform/alloc.h"
 #include "runtime/loop/cancel.h"
 
@@ -61,6 +62,18 @@ static bool replace_snapshot(gb_node *node)
     return true;
 }
 
+static bool stop_at_once(void *user, const gb_config_entry *entry)
+{
+    (void)user;
+    (void)entry;
+    return false;
+}
+
+bool gb_node_is_config_settled(const gb_node *node)
+{
+    return gb_engine_visit_config(node->engine, stop_at_once, NULL);
+}
+
 static void follow_limits(gb_node *node)
 {
     gb_engine_settings settings;
@@ -70,6 +83,7 @@ static void follow_limits(gb_node *node)
                  (uint32_t)gb_values_limit(node->engine, GB_LIMIT_KEY_SIZE, 0));
     atomic_store(&node->group_size_max,
                  (uint32_t)gb_values_limit(node->engine, GB_LIMIT_GROUP_SIZE, 0));
+    gb_node_follow_own_limit(node);
 }
 
 void gb_node_follow_settings(gb_node *node)
@@ -119,7 +133,11 @@ static gb_err use_file(gb_node *node, void *argument, gb_time_us now)
 {
     (void)now;
     const config_file *file = argument;
-    return gb_engine_use_config_file(node->engine, file->entries, file->count);
+    gb_err err = gb_engine_use_config_file(node->engine, file->entries, file->count);
+    if (err == GB_OK) {
+        gb_node_use_own_limit(node, file->entries, file->count);
+    }
+    return err;
 }
 
 gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count)

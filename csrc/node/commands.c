@@ -9,6 +9,7 @@
 #include "platform/alloc.h"
 #include "runtime/loop/cancel.h"
 #include "state/map.h"
+#include "state/own_size.h"
 
 #include <string.h>
 
@@ -287,7 +288,7 @@ gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uin
 /* ---- Own deltas
  * ---------------------------------------------------------------------------------- */
 
-static gb_key_place own_place(void *user, gb_lane lane, gb_slice group, gb_slice key)
+static gb_key_place own_place(void *user, gb_lane lane, gb_slice group, gb_slice key, int32_t *size)
 {
     gb_node *node = user;
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
@@ -295,11 +296,12 @@ static gb_key_place own_place(void *user, gb_lane lane, gb_slice group, gb_slice
     if (record != NULL) {
         gb_epoch_exit(section);
         gb_key_place waiting = gb_record_is_tombstone(record) ? GB_KEY_DELETED : GB_KEY_SET;
+        *size = gb_own_size_of(record);
         gb_record_release(node->allocator, record);
         return waiting;
     }
-    gb_key_place place =
-        gb_map_read_place(node->map, gb_slice_make(node->name, node->name_size), lane, group, key);
+    gb_key_place place = gb_map_read_place(node->map, gb_slice_make(node->name, node->name_size),
+                                           lane, group, key, size);
     gb_epoch_exit(section);
     return place;
 }
@@ -360,6 +362,7 @@ static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool i
         .key_count_max = atomic_load(&node->key_count_max),
         .is_ordered = kind == OWN_ORDERED,
         .is_transient = kind == OWN_TRANSIENT,
+        .own_size_max = atomic_load(&node->own_size_max),
     };
     err = gb_pending_put(&node->pending, lane, record, &map);
     if (err != GB_OK) {

@@ -70,6 +70,10 @@ static gb_err run_refresh(gb_node *node, void *argument, gb_time_us now)
         scraper->readings.dials[i] = gb_bridge_dial_count(node->engine, i);
     }
     scraper->readings.duplicate_bytes = gb_engine_duplicate_bytes(node->engine);
+    const gb_bridge_own_sizes sizes = gb_bridge_read_own_sizes(node);
+    scraper->readings.own_size_total = sizes.total;
+    scraper->readings.own_size = sizes.local;
+    scraper->readings.own_size_max = sizes.local_max;
     read_peers(node, &scraper->readings);
     scraper->is_posted = false;
     scraper->refresh_count++;

@@ -230,6 +230,17 @@ typedef struct gb_problem_checks {
     int64_t dates_until;
 } gb_problem_checks;
 
+/* own_size.c. A limit is a Cluster.MaxOwnSize, or 0. */
+typedef struct gb_own_size_watch {
+    uint64_t given_limit; /* from gb_config; it applies unless the cluster has one */
+    uint64_t file_limit;  /* it applies until the cluster configuration is settled */
+    bool was_near_limit;
+    gb_time_us check_at; /* of all owners */
+    uint64_t intake_due; /* the gb_map_intake_size that makes that check due earlier */
+    gb_memory_limit memory;
+    gb_time_us memory_until; /* from then on, a check reads it again */
+} gb_own_size_watch;
+
 struct gb_node {
     /* ---- never change over the life of the loop, or belong to it ---- */
     gb_loop *loop;
@@ -270,6 +281,7 @@ struct gb_node {
     _Atomic uint32_t value_size_max;
     _Atomic uint32_t key_size_max;
     _Atomic uint32_t group_size_max;
+    _Atomic uint64_t own_size_max; /* 0: no limit */
     /* The limits that the host gave last, which the cluster configuration may have replaced. */
     _Atomic uint32_t given_key_count_max;
     _Atomic uint32_t given_value_size_max;
@@ -312,6 +324,7 @@ struct gb_node {
     gb_node_inspection inspection;
     gb_own_network own;
     gb_problem_checks checks;
+    gb_own_size_watch own_size;
     gb_node_joins joins;
     struct gb_seed_files *seed_files; /* NULL: the node has none */
     gb_conn_set net;

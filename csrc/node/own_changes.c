@@ -4,6 +4,7 @@
 
 #include "engine/driver.h"
 #include "state/map.h"
+#include "state/own_size.h"
 
 #include <stdio.h>
 
@@ -77,6 +78,7 @@ static gb_err apply_change(gb_node *node, const gb_pending_change *change, gb_ti
 
 void gb_node_count_keys(gb_node *node)
 {
+    gb_pending_note_size(&node->pending, gb_map_own_size(node->map));
     gb_pending_count_keys(&node->pending, gb_map_own_key_count(node->map),
                           gb_map_own_config_key_count(node->map));
 }

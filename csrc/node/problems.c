@@ -7,7 +7,9 @@
 #include "engine/messaging/sync.h"
 #include "engine/shared/storage.h"
 #include "net/address.h"
+#include "node/cluster_config.h"
 #include "node/commands.h"
+#include "node/own_size.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "runtime/handoff/member_list.h"
@@ -124,18 +126,6 @@ void gb_node_check_security(gb_node *node, const gb_err_info *reload)
 
 /* ---- Addresses and members ------------------------------------------------------------------- */
 
-static bool stop_at_once(void *user, const gb_config_entry *entry)
-{
-    (void)user;
-    (void)entry;
-    return false;
-}
-
-static bool is_config_settled(const gb_node *node)
-{
-    return gb_engine_visit_config(node->engine, stop_at_once, NULL);
-}
-
 /* The default, LOCAL, applies only to a host with a configuration file. Other hosts cannot state a
  * type, so they accept every address until the cluster has one. */
 static uint32_t cluster_type(const gb_node *node)
@@ -146,7 +136,7 @@ static uint32_t cluster_type(const gb_node *node)
         uint32_t type = (uint32_t)entry;
         return type != GB_BRIDGE_NETWORK_UNDEFINED ? type : GB_BRIDGE_NETWORK_LOCAL;
     }
-    return file_type != GB_BRIDGE_NETWORK_UNDEFINED && is_config_settled(node)
+    return file_type != GB_BRIDGE_NETWORK_UNDEFINED && gb_node_is_config_settled(node)
                ? GB_BRIDGE_NETWORK_LOCAL
                : file_type;
 }
@@ -205,7 +195,7 @@ static void check_members(gb_node *node, gb_time_us now)
         gb_check_member_count(&node->problems, alive, awaited);
     }
     /* Until then the type is the file's, which the cluster's may replace. */
-    if (is_config_settled(node)) {
+    if (gb_node_is_config_settled(node)) {
         /* A running cluster cannot change its type, so a rollout that allows any address must do
          * it through the type of each node. */
         bool allows_any = node->checks.host.own_network_type == GB_BRIDGE_NETWORK_DYNAMIC;
@@ -304,6 +294,8 @@ void gb_node_start_checks(gb_node *node)
     node->checks.pacing_at = UINT64_MAX;
     node->checks.shared_at = UINT64_MAX;
     node->checks.shared_from_us = UINT64_MAX;
+    node->own_size.check_at = UINT64_MAX;
+    node->own_size.intake_due = GB_MIB; /* less is no problem with any memory */
     gb_shared_visit_records(node->engine, note_restored, node);
     gb_node_check_security(node, NULL);
     check_own_addresses(node);
@@ -384,6 +376,7 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     }
     check_sync(node, now);
     check_own_keys(node);
+    gb_node_check_own_sizes(node, now);
     if (now >= checks->shared_from_us) {
         check_shared(node, now);
     }
@@ -401,7 +394,8 @@ gb_time_us gb_node_checks_deadline(const gb_node *node)
 {
     const gb_problem_checks *checks = &node->checks;
     gb_time_us joining_at = earlier(checks->members_at, checks->sync_at);
-    return earlier(earlier(earlier(joining_at, checks->pacing_at), checks->shared_at),
+    gb_time_us values_at = earlier(checks->shared_at, node->own_size.check_at);
+    return earlier(earlier(earlier(joining_at, checks->pacing_at), values_at),
                    earlier(checks->dates_at, atomic_load(&node->problems.due_at)));
 }
 

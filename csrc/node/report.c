@@ -87,6 +87,24 @@ static void write_statistics(const gb_node *node, gb_json_writer *w)
     write_traffic(w, &stats);
 }
 
+static void write_own_sizes(gb_node *node, gb_json_writer *w)
+{
+    const gb_bridge_own_sizes sizes = gb_bridge_read_own_sizes(node);
+    gb_json_open(w, "own_values", '{');
+    gb_json_put_uint(w, "bytes", sizes.total);
+    gb_json_put_uint(w, "local_bytes", sizes.local);
+    gb_json_put_uint(w, "max_local_bytes", sizes.local_max);
+    gb_json_open(w, "largest", '[');
+    for (size_t i = 0; i < GB_BRIDGE_OWNERS_MAX && sizes.largest[i].size > 0; i++) {
+        gb_json_open(w, NULL, '{');
+        gb_json_put_slice(w, "node", sizes.largest[i].name);
+        gb_json_put_uint(w, "bytes", sizes.largest[i].size);
+        gb_json_close(w, '}');
+    }
+    gb_json_close(w, ']');
+    gb_json_close(w, '}');
+}
+
 static void write_shared(const gb_node *node, gb_json_writer *w)
 {
     gb_shared_stats stats = {.size = sizeof stats};
@@ -310,6 +328,7 @@ void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now)
     gb_json_put_bool(w, "joined", node->checks.has_joined);
     gb_json_put_text(w, "version", gb_version_string());
     write_statistics(node, w);
+    write_own_sizes(node, w);
     write_shared(node, w);
     write_problems(node, w);
     write_security(node, w);

@@ -182,7 +182,7 @@ static gb_err entry_check(const gb_map *map, const gb_deltas *deltas, const gb_d
                : GB_OK;
 }
 
-static gb_err record_open(const gb_map *map, gb_lane lane, const gb_delta *delta, gb_time_us now,
+static gb_err record_open(gb_map *map, gb_lane lane, const gb_delta *delta, gb_time_us now,
                           gb_record **out)
 {
     bool is_tombstone = delta->type == GB_VALUE_TOMBSTONE;
@@ -206,7 +206,7 @@ static gb_err record_open(const gb_map *map, gb_lane lane, const gb_delta *delta
 
 /* Check all entries; those that are not known yet become records, linked by ->newer, whose keys
  * will be looked for in `target` (NULL: in an empty lane). */
-static gb_err records_open(const gb_map *map, const gb_deltas *deltas, gb_time_us now,
+static gb_err records_open(gb_map *map, const gb_deltas *deltas, gb_time_us now,
                            const gb_lane_state *target, apply_plan *plan, gb_record **out)
 {
     gb_record *first = NULL;
@@ -365,6 +365,7 @@ static void lanes_swap(gb_lane_state *served, gb_lane_state *staged)
     served->extra->tombstone_oldest = staged->extra->tombstone_oldest;
     served->extra->tombstone_newest = staged->extra->tombstone_newest;
     served->extra->tombstone_count = staged->extra->tombstone_count;
+    served->extra->tombstone_size = staged->extra->tombstone_size;
     served->extra->cursor_next = 0;
     memset(served->extra->cursors, 0, sizeof served->extra->cursors);
 
@@ -374,6 +375,7 @@ static void lanes_swap(gb_lane_state *served, gb_lane_state *staged)
     staged->extra->tombstone_oldest = tombs.tombstone_oldest;
     staged->extra->tombstone_newest = tombs.tombstone_newest;
     staged->extra->tombstone_count = tombs.tombstone_count;
+    staged->extra->tombstone_size = tombs.tombstone_size;
 }
 
 static void commit_completed(gb_map *map, gb_lane_state *lane)

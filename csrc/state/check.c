@@ -83,6 +83,7 @@ static void check_lane(const gb_map *map, const gb_lane_state *lane, uint32_t *e
 {
     uint64_t byte_count = 0;
     uint32_t count = 0;
+    uint64_t tombstone_size = 0;
     uint32_t tombstone_count = 0;
     gb_record *previous = NULL;
     for (gb_record *record = lane->oldest; record != NULL; record = record->newer) {
@@ -98,6 +99,7 @@ static void check_lane(const gb_map *map, const gb_lane_state *lane, uint32_t *e
             GB_ASSERT(record->value_size == 0 && gb_record_ttl_ms(record) == 0 &&
                       gb_record_expires_us(record) == UINT64_MAX);
             tombstone_count++;
+            tombstone_size += gb_record_size(record);
         } else {
             GB_ASSERT((gb_record_ttl_ms(record) == 0) ==
                       (gb_record_expires_us(record) == UINT64_MAX));
@@ -120,6 +122,7 @@ static void check_lane(const gb_map *map, const gb_lane_state *lane, uint32_t *e
     GB_ASSERT(lane->newest == previous);
     GB_ASSERT(lane->table.count == count && lane->byte_count == byte_count);
     GB_ASSERT(tombstone_count == (lane->extra == NULL ? 0 : lane->extra->tombstone_count));
+    GB_ASSERT(tombstone_size == (lane->extra == NULL ? 0 : lane->extra->tombstone_size));
     check_table(&lane->table, gb_lane_hash_of);
     check_tombstones(lane);
     check_cursors(lane);

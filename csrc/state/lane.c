@@ -112,6 +112,7 @@ static void tombstone_append(gb_lane_extra *extra, gb_record *record)
     }
     extra->tombstone_newest = record;
     extra->tombstone_count++;
+    extra->tombstone_size += gb_record_size(record);
 }
 
 static void tombstone_unlink(gb_lane_extra *extra, gb_record *record)
@@ -130,6 +131,7 @@ static void tombstone_unlink(gb_lane_extra *extra, gb_record *record)
         extra->tombstone_newest = tombstone->older;
     }
     extra->tombstone_count--;
+    extra->tombstone_size -= gb_record_size(record);
 }
 
 /* ---- Putting and taking ---------------------------------------------------------------------- */

@@ -42,8 +42,9 @@ struct gb_lane_extra {
      * leaves out what it knows a later version of, so below this version keys may be missing here.
      */
     uint64_t version_most;
-    uint64_t floor_limit;   /* see gb_map_hold_floor; UINT64_MAX: none */
-    uint64_t refused_floor; /* of the latest gb_map_drop_records that the limit refused */
+    uint64_t floor_limit;    /* see gb_map_hold_floor; UINT64_MAX: none */
+    uint64_t refused_floor;  /* of the latest gb_map_drop_records that the limit refused */
+    uint64_t tombstone_size; /* their part of the lane's byte_count */
     uint32_t tombstone_count;
     uint8_t cursor_next;
     gb_record *tombstone_oldest; /* in version order, linked in their trailers */

@@ -349,9 +349,10 @@ typedef enum gb_key_place {
     GB_KEY_SET,
 } gb_key_place;
 
-/* Any thread, inside a read section: whether a participant has a key in a lane. */
+/* Any thread, inside a read section: whether a participant has a key in a lane. `size` gets
+ * its gb_own_size_of. */
 gb_key_place gb_map_read_place(const gb_map *map, gb_slice name, gb_lane lane, gb_slice group,
-                               gb_slice key);
+                               gb_slice key, int32_t *size);
 /* Any thread, inside a read section: the records of a lane. NULL: no such participant. */
 const struct gb_table *gb_map_read_table(const gb_map *map, gb_slice name, gb_lane lane,
                                          uint64_t *generation);

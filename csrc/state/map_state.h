@@ -19,6 +19,7 @@ typedef struct gb_waiting_set {
     uint32_t count;
     uint32_t new_count; /* keys that their lanes don't have */
     uint64_t byte_count;
+    int64_t growth; /* what they will add to the size of self's user lane; see own_size.h */
 } gb_waiting_set;
 
 /* Each costs a lookup for a new record. A further lane may get bytes of its own. */
@@ -51,6 +52,7 @@ struct gb_map {
     uint64_t hash;       /* sum of the participants' */
     uint64_t byte_total; /* this and the next: sums over all lanes that are not staged */
     uint64_t key_total;
+    uint64_t intake_size;          /* see gb_map_intake_size */
     gb_time_us purge_after_us;     /* no floor is raised by purging before it */
     gb_heap purge;                 /* lanes that have tombstones, by when the oldest came */
     gb_heap expiry[GB_LANE_COUNT]; /* self's records that have a TTL */
@@ -172,7 +174,7 @@ void gb_twins_note_staged(gb_map *map, uint32_t slot);
 const gb_record *gb_twins_find(const gb_map *map, uint32_t hash, const gb_delta *delta);
 
 /* gb_record_open_with for a lane. `hash` is that of the key. */
-static inline gb_err gb_map_open_record(const gb_map *map, gb_lane lane, const gb_delta *delta,
+static inline gb_err gb_map_open_record(gb_map *map, gb_lane lane, const gb_delta *delta,
                                         uint32_t hash, size_t trailer_size, gb_record **out)
 {
     const gb_allocator *allocator = map->options.allocator;
@@ -181,6 +183,8 @@ static inline gb_err gb_map_open_record(const gb_map *map, gb_lane lane, const g
                               : gb_record_open_with(allocator, delta, trailer_size, out);
     if (err == GB_OK) {
         (*out)->hash = hash;
+        map->intake_size += sizeof(gb_record) + sizeof(gb_record_life) + delta->group.len +
+                            delta->key.len + delta->value.len;
     }
     return err;
 }
@@ -219,6 +223,8 @@ void gb_copy_inherit_expiry(gb_map *map, gb_record *record, const gb_record *bef
 
 void gb_waiting_init(gb_waiting_set *set);
 void gb_waiting_deinit(gb_waiting_set *set, const gb_allocator *allocator);
+/* `record` is now in self's user lane, so a change that waits for its key will replace that one. */
+void gb_waiting_note_published(gb_map *map, const gb_record *record);
 void gb_waiting_check(const gb_map *map);
 
 /* ---- Digests (digest_select.c) ----------------------------------------------------------------

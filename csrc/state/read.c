@@ -5,6 +5,7 @@
  * that they hand out. The map's own reference of what they can see is given up through reclaim, so
  * the count they raise is above zero as long as their section lasts. */
 #include "state/map_state.h"
+#include "state/own_size.h"
 
 gb_record *gb_map_get(const gb_participant *participant, gb_lane lane, gb_slice group, gb_slice key)
 {
@@ -34,12 +35,13 @@ gb_err gb_map_read_value(const gb_map *map, gb_slice name, gb_lane lane, gb_slic
 }
 
 gb_key_place gb_map_read_place(const gb_map *map, gb_slice name, gb_lane lane, gb_slice group,
-                               gb_slice key)
+                               gb_slice key, int32_t *size)
 {
     const gb_participant *participant = gb_map_find_shown(map, name, lane);
     uint32_t hash = gb_lane_key_hash(map->options.hash_seed, group, key);
     const gb_record *record =
         participant == NULL ? NULL : gb_lane_find(gb_map_lane(participant, lane), hash, group, key);
+    *size = gb_own_size_of(record);
     return record == NULL                   ? GB_KEY_ABSENT
            : gb_record_is_tombstone(record) ? GB_KEY_DELETED
                                             : GB_KEY_SET;

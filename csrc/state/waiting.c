@@ -7,11 +7,13 @@
 #include "state/map_state.h"
 
 #include "platform/assert.h"
+#include "state/own_size.h"
 
 /* Behind the bytes of a record that waits. */
 typedef struct gb_waiting {
     gb_lane lane;
-    bool is_new; /* one key more for its lane, where it stands not even as a tombstone */
+    bool is_new;    /* one key more for its lane, where it stands not even as a tombstone */
+    int32_t growth; /* its part of gb_waiting_set.growth */
 } gb_waiting;
 
 static gb_waiting *waiting_of(gb_record *record)
@@ -59,11 +61,13 @@ static void waiting_count(gb_waiting_set *set, gb_record *added, gb_record *remo
         set->count++;
         set->new_count += waiting_of(added)->is_new ? 1 : 0;
         set->byte_count += gb_record_size(added);
+        set->growth += waiting_of(added)->growth;
     }
     if (removed != NULL) {
         set->count--;
         set->new_count -= waiting_of(removed)->is_new ? 1 : 0;
         set->byte_count -= gb_record_size(removed);
+        set->growth -= waiting_of(removed)->growth;
     }
 }
 
@@ -127,12 +131,28 @@ static gb_err waiting_put(gb_map *map, gb_lane lane, const gb_delta *delta, uint
         gb_record_set_expires_us(record, now + delta->ttl_ms * 1000);
     }
     *waiting_of(record) = (gb_waiting){.lane = lane, .is_new = is_new};
+    if (lane == GB_LANE_USER) {
+        const gb_record *published =
+            gb_lane_find(gb_map_lane(map->self, lane), hash, delta->group, delta->key);
+        waiting_of(record)->growth = gb_own_size_of(record) - gb_own_size_of(published);
+    }
     if (before != NULL) {
         waiting_replace(map, before, record);
     } else {
         waiting_append(map, record);
     }
     return GB_OK;
+}
+
+void gb_waiting_note_published(gb_map *map, const gb_record *record)
+{
+    gb_record *change = waiting_find(map, GB_LANE_USER, record->hash, gb_record_group(record),
+                                     gb_record_key(record));
+    if (change != NULL) {
+        int32_t growth = gb_own_size_of(change) - gb_own_size_of(record);
+        map->waiting.growth += growth - waiting_of(change)->growth;
+        waiting_of(change)->growth = growth;
+    }
 }
 
 gb_err gb_map_wait(gb_map *map, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
@@ -302,6 +322,7 @@ void gb_waiting_check(const gb_map *map)
     uint32_t count = 0;
     uint32_t new_count = 0;
     uint64_t byte_count = 0;
+    int64_t growth = 0;
     gb_record *previous = NULL;
     for (gb_record *record = set->oldest; record != NULL; record = record->newer) {
         gb_slice group = gb_record_group(record);
@@ -312,11 +333,13 @@ void gb_waiting_check(const gb_map *map)
         GB_ASSERT(waiting_find(map, lane, record->hash, group, key) == record);
         new_count += waiting_of(record)->is_new ? 1 : 0;
         byte_count += gb_record_size(record);
+        growth += waiting_of(record)->growth;
         previous = record;
         count++;
     }
     GB_ASSERT(set->newest == previous);
     GB_ASSERT(set->count == count && set->new_count == new_count && set->byte_count == byte_count);
+    GB_ASSERT(set->growth == growth);
     uint32_t table_count = 0;
     for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         table_count += set->tables[lane].count;

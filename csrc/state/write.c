@@ -21,6 +21,9 @@ static void write_publish(gb_map *map, gb_lane_state *lane, gb_record *record)
     if (before != NULL && !gb_record_is_tombstone(before) && gb_record_ttl_ms(before) != 0) {
         gb_heap_remove(&map->expiry[lane->lane], &gb_record_expiry(before)->node);
     }
+    if (map->waiting.count > 0 && lane->lane == GB_LANE_USER) {
+        gb_waiting_note_published(map, record);
+    }
     lane->version = record->version;
     gb_map_purge_update(map, lane);
     gb_map_touch(map, self);

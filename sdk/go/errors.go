@@ -24,7 +24,7 @@ const (
 	ErrGroup         Code = C.GB_EGROUP                // a key group is empty, too long or reserved
 	ErrKeySize       Code = C.GB_EKEY_SIZE             // a key is too long
 	ErrValueSize     Code = C.GB_EVALUE_SIZE           // a value or payload is too large
-	ErrTooManyKeys   Code = C.GB_EKEYS                 // a limit of keys, tags, instances or shared values is reached
+	ErrTooManyKeys   Code = C.GB_EKEYS                 // a limit of keys, tags, instances or the values' total size is reached
 	ErrType          Code = C.GB_ETYPE                 // the value has another or an unsupported type
 	ErrNotFound      Code = C.GB_ENOTFOUND             // there is no such key, tag or instance
 	ErrNotSynced     Code = C.GB_EAGAIN                // shared values or instances may be missing, because the node is not synced yet

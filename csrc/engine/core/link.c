@@ -72,6 +72,12 @@ void link_fail(gb_engine *e, gb_link *link, gb_err code, const char *text)
     gb_notice notice = {.code = code, .text = gb_slice_from_str(text)};
     (void)gb_notice_encode(&link->out, GB_FRAME_ERROR, 0, &notice);
     link_doom(link, code == GB_ENOMEM ? GB_CLOSE_BY_US : GB_CLOSE_PROTOCOL);
+    if (code == GB_ENOMEM) {
+        gb_event event = event_make(e, GB_EVENT_LIMIT);
+        event.code = code;
+        event.text = gb_slice_from_str("closed a connection for lack of memory");
+        effect_notify(e, &event);
+    }
 }
 
 bool link_encoded(gb_engine *e, gb_link *link, gb_err err)

@@ -14,6 +14,7 @@
 static const gb_config_key keys[] = {
     GB_CLUSTER_KEYS(ENGINE_FIELD, NO_FIELD),
     GB_SHARED_LIMIT_KEYS(NO_FIELD),
+    GB_OWN_SIZE_KEY(0, 0),
     {"Cluster.MaxKeySize", GB_FORM_SIZE, 0, 0, "1KiB", "1", "1KiB"},
     {"Cluster.MaxKeyGroupSize", GB_FORM_SIZE, 0, 0, "255", "1", "255"},
     /* Only Swift nodes act on these. They are checked here, so that an invalid entry cannot

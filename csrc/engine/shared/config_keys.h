@@ -63,6 +63,9 @@
     {"Cluster.MaxSharedKeys", GB_FORM_INTEGER, LIMIT(keys), "200000", "1", "400000"}, \
     {"Cluster.MaxSharedSize", GB_FORM_SIZE, LIMIT(bytes), "64MiB", "1KiB", "1GiB"}, \
     {"Cluster.MaxSharedTombstones", GB_FORM_INTEGER, LIMIT(tombstones), "100000", "2", "200000"}
+/* The row of the limit that the node enforces. The arguments are its offset and size. */
+#define GB_LIMIT_OWN_SIZE "Cluster.MaxOwnSize"
+#define GB_OWN_SIZE_KEY(...) {GB_LIMIT_OWN_SIZE, GB_FORM_SIZE, __VA_ARGS__, "0", "0", "512GiB"}
 /* clang-format on */
 
 /* NULL for a key that this release does not know. Only the exact spelling counts, because all

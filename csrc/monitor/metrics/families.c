@@ -344,6 +344,16 @@ static void expose_calls(gb_exposition *text, const gb_counts *own,
                     "Handlers of requests and queries that have not returned.");
 }
 
+static void expose_own_sizes(gb_exposition *text, const gb_loop_readings *r)
+{
+    gb_expose_gauge(text, "own_values_bytes", r->own_size_total,
+                    "The size of all members' own values, including dead and departed members.");
+    gb_expose_gauge(text, "own_values_local_bytes", r->own_size,
+                    "The size of this node's own values.");
+    gb_expose_gauge(text, "own_values_local_bytes_limit", r->own_size_max,
+                    "The setting Cluster.MaxOwnSize; 0 if there is no limit.");
+}
+
 static void expose_shared(gb_exposition *text, const gb_shared_stats *s)
 {
     gb_expose_gauge(text, "shared_keys", s->key_count, "Shared values that are set.");
@@ -400,6 +410,7 @@ void gb_expose_readings(gb_exposition *text, const gb_readings *r)
     }
     expose_calls(text, &r->loop.counts, &r->loop.handlers);
     expose_events(text, &r->loop.emits);
+    expose_own_sizes(text, &r->loop);
     expose_shared(text, &r->loop.shared);
     gb_expose_instances(text, &r->instances);
     if (r->has_storage) {

@@ -30,6 +30,9 @@ typedef struct gb_loop_readings {
     gb_shared_stats shared;
     uint64_t dials[DIAL_REASON_COUNT];
     uint64_t duplicate_bytes;
+    uint64_t own_size_total;
+    uint64_t own_size;
+    uint64_t own_size_max;
     size_t peer_count;
     gb_peer_reading peers[GB_HEALTH_LINKS_MAX];
 } gb_loop_readings;

@@ -7,6 +7,7 @@
 #include <goferbroke_bridge.h>
 
 #include "monitor/problems/problems.h"
+#include "runtime/memory_limit.h"
 #include "store/dropped.h"
 
 /* Room for "[HOST]:PORT" and a NUL. */
@@ -56,6 +57,14 @@ static inline bool gb_is_held_back(const gb_engine_stats *stats)
 {
     return stats->is_pacing && stats->pending_count > 0;
 }
+
+/* ---- own_size.c ------------------------------------------------------------------------------ */
+
+/* The bytes of all members' own values at which own_values_large begins. */
+uint64_t gb_own_warning_size(gb_memory_limit memory);
+/* Returns whether the problem may exist. */
+bool gb_check_own_sizes(gb_problems *problems, const gb_bridge_own_sizes *sizes,
+                        uint64_t warning_size);
 
 /* ---- shared.c -------------------------------------------------------------------------------- */
 

@@ -199,6 +199,34 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "check that this node is synced, because it purges no deletions before; "
                       "otherwise reuse keys, or lower Cluster.MaxSharedTombstones",
         },
+    [GB_PROBLEM_OWN_VALUES_LARGE] =
+        {
+            .code = "own_values_large",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the members' own values take much memory on every node",
+            .advice = "delete values on the largest owners, or run gofer forget NAME for an owner "
+                      "that is gone; limit each writer with gofer config set Cluster.MaxOwnSize "
+                      "SIZE; if the size is intended, give each node a memory limit of five times "
+                      "as much",
+        },
+    [GB_PROBLEM_OWN_SIZE_NEAR_LIMIT] =
+        {
+            .code = "own_size_near_limit",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node's own values are near or over their size limit, beyond which it "
+                       "refuses writes that add bytes",
+            .advice = "delete or shrink own values of this node, or raise Cluster.MaxOwnSize with "
+                      "gofer config set",
+        },
+    [GB_PROBLEM_OUT_OF_MEMORY] =
+        {
+            .code = "out_of_memory",
+            .severity = GB_SEVERITY_ERROR,
+            .message = "this node ran out of memory, so its data may be incomplete",
+            .advice = "give the process more memory, or remove data; gofer info shows the largest "
+                      "owners, and gofer forget NAME removes one that is gone",
+            .quiet_us = SECONDS(120),
+        },
     [GB_PROBLEM_KEYS_NEAR_LIMIT] =
         {
             .code = "keys_near_limit",

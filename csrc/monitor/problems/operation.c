@@ -58,7 +58,9 @@ void gb_check_limit(gb_problems *problems, const gb_event *event)
     char detail[1024];
     (void)snprintf(detail, sizeof detail, "%s%.*s%s%.*s", has_member ? "member " : "",
                    SHOWN(event->name), has_member ? ": " : "", SHOWN(reason));
-    gb_problems_observe(problems, GB_PROBLEM_LIMIT_REACHED, gb_err_name(event->code), detail);
+    gb_problem_id id =
+        event->code == GB_ENOMEM ? GB_PROBLEM_OUT_OF_MEMORY : GB_PROBLEM_LIMIT_REACHED;
+    gb_problems_observe(problems, id, gb_err_name(event->code), detail);
 }
 
 bool gb_check_use(gb_problems *problems, gb_problem_id id, uint64_t used, uint64_t limit,

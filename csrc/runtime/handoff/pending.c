@@ -6,6 +6,7 @@
 #include "platform/assert.h"
 #include "platform/hash.h"
 #include "platform/limits.h"
+#include "state/own_size.h"
 
 #include <string.h>
 
@@ -137,6 +138,17 @@ static void pending_replace(gb_pending *pending, gb_pending_change *change, gb_r
     gb_list_move_back(&pending->open->order, &change->node);
 }
 
+static int32_t pending_growth(gb_lane lane, const gb_record *record, int32_t size_before)
+{
+    return lane == GB_LANE_USER ? gb_own_size_of(record) - size_before : 0;
+}
+
+static bool exceeds_own_size(const gb_pending *pending, const gb_pending_map *map, int32_t growth)
+{
+    int64_t size = (int64_t)pending->own_size + pending->applying->growth + pending->open->growth;
+    return gb_own_size_refuses(map->own_size_max, size, growth);
+}
+
 static gb_err put_locked(gb_pending *pending, const pending_key *key, gb_record *record,
                          const gb_pending_map *map)
 {
@@ -148,17 +160,24 @@ static gb_err put_locked(gb_pending *pending, const pending_key *key, gb_record 
         if (is_delete && gb_record_is_tombstone(waiting->record)) {
             return GB_ENOTFOUND;
         }
+        int32_t growth = pending_growth(key->lane, record, gb_own_size_of(waiting->record));
+        if (exceeds_own_size(pending, map, growth)) {
+            return GB_EKEYS;
+        }
         if (size - record_size(waiting->record) > pending->size_max) {
             return GB_EFULL;
         }
         pending_replace(pending, waiting, record);
+        pending->open->growth += growth;
         waiting->is_ordered = waiting->is_ordered || map->is_ordered;
         waiting->persistence =
             (uint8_t)persistence_after((gb_persistence)waiting->persistence, record, map);
         return GB_OK;
     }
     gb_pending_change *taken = gb_hash_map_find(&pending->applying->table, hash, key);
-    gb_key_place place = taken == NULL ? map->place(map->user, key->lane, key->group, key->key)
+    int32_t size_before = taken == NULL ? 0 : gb_own_size_of(taken->record);
+    gb_key_place place = taken == NULL
+                             ? map->place(map->user, key->lane, key->group, key->key, &size_before)
                          : gb_record_is_tombstone(taken->record) ? GB_KEY_DELETED
                                                                  : GB_KEY_SET;
     if (is_delete && place != GB_KEY_SET) {
@@ -171,11 +190,17 @@ static gb_err put_locked(gb_pending *pending, const pending_key *key, gb_record 
     if (is_new && (uint64_t)pending->key_count[of] + pending->new_count[of] >= most) {
         return GB_EKEYS;
     }
+    int32_t growth = pending_growth(key->lane, record, size_before);
+    if (exceeds_own_size(pending, map, growth)) {
+        return GB_EKEYS;
+    }
     if (atomic_load(&pending->count) >= pending->count_max ||
         (size > pending->size_max && atomic_load(&pending->count) > 0)) {
         return GB_EFULL;
     }
-    return pending_insert(pending, key, hash, record, is_new, map);
+    gb_err err = pending_insert(pending, key, hash, record, is_new, map);
+    pending->open->growth += err == GB_OK ? growth : 0;
+    return err;
 }
 
 gb_err gb_pending_put(gb_pending *pending, gb_lane lane, gb_record *record,
@@ -288,6 +313,9 @@ static bool pending_settle(gb_pending *pending)
         pending->new_count[i] -= new_count[i];
         pending->key_count[i] = pending->key_count_seen[i];
     }
+    set->growth = 0;
+    pending->own_size = pending->own_size_seen;
+    pending->is_count_due = false;
     atomic_fetch_sub(&pending->count, count);
     (void)pthread_mutex_unlock(&pending->mutex);
 
@@ -322,6 +350,7 @@ void gb_pending_count_keys(gb_pending *pending, uint32_t key_count, uint32_t con
         pending->is_count_due = false;
         pending->key_count[0] = key_count;
         pending->key_count[1] = config_key_count;
+        pending->own_size = pending->own_size_seen;
         (void)pthread_mutex_unlock(&pending->mutex);
     }
 }

@@ -34,8 +34,9 @@ typedef struct gb_pending_change {
 
 typedef struct gb_pending_set {
     gb_hash_map table;
-    gb_list order; /* the order in which they were made */
-    size_t size;   /* bytes of keys and values */
+    gb_list order;  /* the order in which they were made */
+    size_t size;    /* bytes of keys and values */
+    int64_t growth; /* what its changes add to the size of the own values */
 } gb_pending_set;
 
 typedef struct gb_pending {
@@ -52,10 +53,12 @@ typedef struct gb_pending {
     uint32_t new_count[2];      /* under the mutex: keys that the map does not have */
     uint32_t key_count[2];      /* under the mutex: those it has, all batches put away included */
     uint32_t key_count_seen[2]; /* the loop's: as of now */
-    bool is_count_due;          /* the loop's: key_count is not yet in line with it */
-    gb_list_node *next;         /* the loop's place in `applying` */
-    uint64_t batch_count;       /* the loop's: batches that are completely applied */
-    _Atomic uint32_t count;     /* all that wait; 0 spares readers the lock */
+    uint64_t own_size;      /* under the mutex: gb_map_own_size without the changes of both sets */
+    uint64_t own_size_seen; /* the loop's: as of now */
+    bool is_count_due;      /* the loop's: key_count or own_size is behind */
+    gb_list_node *next;     /* the loop's place in `applying` */
+    uint64_t batch_count;   /* the loop's: batches that are completely applied */
+    _Atomic uint32_t count; /* all that wait; 0 spares readers the lock */
 } gb_pending;
 
 /* Borrows `allocator`, thread-safe. Errors: GB_ENOMEM. */
@@ -63,13 +66,14 @@ gb_err gb_pending_init(gb_pending *pending, const gb_allocator *allocator, uint6
                        uint32_t count_max, size_t size_max);
 void gb_pending_deinit(gb_pending *pending);
 
-/* What the map says of an own key (called under the mutex), and the limit on their number. */
+/* What the map says of an own key (called under the mutex), and the limits. */
 typedef struct gb_pending_map {
-    gb_key_place (*place)(void *user, gb_lane lane, gb_slice group, gb_slice key);
+    gb_key_place (*place)(void *user, gb_lane lane, gb_slice group, gb_slice key, int32_t *size);
     void *user;
     uint32_t key_count_max;
-    bool is_ordered;   /* the change that is put is an ordered write */
-    bool is_transient; /* it is a transient set */
+    bool is_ordered;       /* the change that is put is an ordered write */
+    bool is_transient;     /* it is a transient set */
+    uint64_t own_size_max; /* of the user lane; 0: no limit */
 } gb_pending_map;
 
 /* Any thread. Takes `record` on success: a set, or a tombstone for a delete.
@@ -88,6 +92,12 @@ gb_err gb_pending_list(gb_pending *pending, gb_lane lane, gb_record ***out, size
 /* The loop: the next change to apply, NULL: none, or somebody holds the lock at this moment
  * (`*is_busy`). Lent until gb_pending_applied. */
 gb_pending_change *gb_pending_next(gb_pending *pending, bool *is_busy);
+/* The loop: this is gb_map_own_size now. It takes effect with the next gb_pending_count_keys. */
+static inline void gb_pending_note_size(gb_pending *pending, uint64_t own_size)
+{
+    pending->is_count_due = pending->is_count_due || own_size != pending->own_size_seen;
+    pending->own_size_seen = own_size;
+}
 /* The loop: the map holds so many own keys now, and so many of the configuration. Before
  * gb_pending_applied, and now and then: keys also go by themselves. */
 void gb_pending_count_keys(gb_pending *pending, uint32_t key_count, uint32_t config_key_count);

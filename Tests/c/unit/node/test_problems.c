@@ -154,6 +154,31 @@ GB_TEST(conditions, shared_values_near_a_limit_are_one_problem_while_they_hover)
     gb_problems_deinit(&p);
 }
 
+GB_TEST(conditions, own_values_are_large_at_a_quarter_of_the_memory_limit_or_at_256_mib)
+{
+    const uint64_t mib = 1 << 20;
+    expect_uint(gb_own_warning_size((gb_memory_limit){8000 * mib, 4000 * mib}), 1000 * mib);
+    expect_uint(gb_own_warning_size((gb_memory_limit){8000 * mib, INT64_MAX}), 256 * mib);
+    expect_uint(gb_own_warning_size((gb_memory_limit){400 * mib, UINT64_MAX}), 100 * mib);
+    gb_problems p;
+    open_virtual(t, &p);
+    gb_bridge_own_sizes sizes = {.total = 100 * mib - 1,
+                                 .largest = {{gb_slice_from_str("a"), 90 * mib},
+                                             {gb_slice_from_str("b"), 9 * mib},
+                                             {gb_slice_from_str("c"), 100}}};
+    expect_true(gb_check_own_sizes(&p, &sizes, 100 * mib));
+    expect_at(t, &p, 0, "", "");
+    sizes.total = 100 * mib;
+    expect_true(gb_check_own_sizes(&p, &sizes, 100 * mib));
+    sizes.total = 85 * mib;
+    expect_true(gb_check_own_sizes(&p, &sizes, 100 * mib));
+    expect_at(t, &p, 1, "own_values_large", "largest owners: a with 90 MiB, b with 9 MiB)");
+    sizes.total--;
+    expect_false(gb_check_own_sizes(&p, &sizes, 100 * mib));
+    expect_at(t, &p, 2, "", "");
+    gb_problems_deinit(&p);
+}
+
 GB_TEST(conditions, each_limit_on_new_shared_keys_is_a_problem_of_its_own)
 {
     gb_problems p;

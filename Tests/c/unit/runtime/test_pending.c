@@ -8,6 +8,8 @@
 typedef struct fake_map {
     const char *key;     /* the only one it has */
     const char *deleted; /* of that one there is a tombstone */
+    int32_t size;        /* of `key` */
+    uint64_t own_size_max;
 } fake_map;
 
 static bool is_key(gb_slice key, const char *name)
@@ -15,9 +17,11 @@ static bool is_key(gb_slice key, const char *name)
     return name != NULL && gb_slice_equal(key, gb_slice_from_str(name));
 }
 
-static gb_key_place fake_place(void *user, gb_lane lane, gb_slice group, gb_slice key)
+static gb_key_place fake_place(void *user, gb_lane lane, gb_slice group, gb_slice key,
+                               int32_t *size)
 {
     const fake_map *map = user;
+    *size = is_key(key, map->key) ? map->size : 0;
     (void)lane;
     (void)group;
     return is_key(key, map->key)       ? GB_KEY_SET
@@ -36,7 +40,7 @@ static gb_err put_in(gb_test *t, gb_pending *pending, gb_lane lane, fake_map *fa
     };
     gb_record *record;
     expect_ok(gb_record_open(t->allocator, &delta, &record));
-    const gb_pending_map map = {fake_place, fake, key_count_max, false, false};
+    const gb_pending_map map = {fake_place, fake, key_count_max, false, false, fake->own_size_max};
     gb_err err = gb_pending_put(pending, lane, record, &map);
     if (err != GB_OK) {
         gb_record_release(t->allocator, record);
@@ -189,6 +193,35 @@ GB_TEST(pending, more_than_it_may_hold_is_refused)
     gb_pending_deinit(&pending);
 }
 
+GB_TEST(pending, each_change_counts_once_against_the_size_limit_wherever_it_waits)
+{
+    const uint32_t empty = offsetof(gb_record, bytes) + 2; /* with its group and key */
+    gb_pending pending;
+    fake_map map = {.key = "m", .size = (int32_t)empty + 4, .own_size_max = 2 * empty + 6};
+    expect_ok(gb_pending_init(&pending, t->allocator, 1, 100, 10000));
+    gb_pending_note_size(&pending, empty + 4);
+    gb_pending_count_keys(&pending, 1, 0);
+    expect_err(put(t, &pending, &map, 9, "a", "123"), GB_EKEYS);
+    expect_ok(put(t, &pending, &map, 9, "a", "12"));
+    expect_err(put(t, &pending, &map, 9, "a", "123"), GB_EKEYS);
+    expect_ok(put(t, &pending, &map, 9, "m", "1"));
+    expect_ok(put(t, &pending, &map, 9, "a", "1234"));
+
+    /* One byte is left, also while the map has half of the batch. */
+    expect_applied(t, &pending, "m", "1");
+    gb_pending_note_size(&pending, empty + 1);
+    gb_pending_count_keys(&pending, 1, 0);
+    expect_err(put(t, &pending, &map, 9, "a", "123456"), GB_EKEYS);
+    expect_ok(put(t, &pending, &map, 9, "a", "12345"));
+    gb_pending_note_size(&pending, 2 * empty + 5);
+    expect_applied(t, &pending, "a", "1234");
+    expect_err(put(t, &pending, &map, 9, "a", "123456"), GB_EKEYS);
+    expect_ok(put(t, &pending, &map, 9, "a", NULL));
+    expect_ok(put(t, &pending, &map, 9, "b", "12345"));
+    expect_ok(put_in(t, &pending, GB_LANE_SYSTEM, &map, 9, "c", "is not an own value"));
+    gb_pending_deinit(&pending);
+}
+
 GB_TEST(pending, the_list_has_the_newest_of_each_key)
 {
     gb_pending pending;
@@ -221,7 +254,7 @@ static bool attempt_put(gb_test *t, const gb_allocator *allocator)
                             .key = gb_slice_from_str("k"),
                             .value = gb_slice_from_str("v")};
     fake_map fake = {0};
-    const gb_pending_map map = {fake_place, &fake, 10, false, false};
+    const gb_pending_map map = {fake_place, &fake, 10, false, false, 0};
     gb_record *record = NULL;
     gb_err err = gb_record_open(allocator, &delta, &record);
     if (err == GB_OK) {
