@@ -176,6 +176,14 @@ class InstallTests(Case):
         self.debian.run("getent", "group", "gofer-clients")
         self.assertTrue((self.debian.path / "usr/lib/systemd/system/gofer.service.d/clients.conf").is_file())
 
+    def test_only_a_first_installation_limits_own_values(self):
+        drop_in = self.debian.path / "etc/systemd/system/gofer.service.d/own-size.conf"
+        self.install("gofer")
+        self.assertIn("GOFERBROKE_CLUSTER_MAX_OWN_SIZE=64MiB", drop_in.read_text())
+        drop_in.unlink()
+        self.debian.run("dpkg", "--install", f"/dist/{shipped('gofer_*.deb').name}")
+        self.assertFalse(drop_in.exists())
+
     def test_packaged_nodes_form_a_cluster(self):
         self.assertIn(f"VERSION_CODENAME={self.suite}", self.debian.run("cat", "/etc/os-release"))
         self.install("gofer")

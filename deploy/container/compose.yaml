@@ -20,6 +20,8 @@ x-node: &node
     GOFERBROKE_CLUSTER_NAME: demo
     # Docker's address pools need not be private.
     GOFERBROKE_CLUSTER_CLUSTER_NETWORK_TYPE: DYNAMIC
+    # Every node holds each member's own values, so this keeps one faulty program from filling them all.
+    GOFERBROKE_CLUSTER_MAX_OWN_SIZE: 64MiB
     GOFERBROKE_DATA_DIRECTORY: /var/lib/gofer
     GOFERBROKE_HOST: 0.0.0.0
     GOFERBROKE_SEEDS: gofer-1,gofer-2,gofer-3

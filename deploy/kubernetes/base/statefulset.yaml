@@ -76,6 +76,8 @@ spec:
             - {name: GOFERBROKE_LEAVE_TIMEOUT, value: 20s}
             # Files share the volume with the node's values. The default quota is larger than the volume.
             - {name: GOFERBROKE_FILE_QUOTA, value: 512MiB}
+            # Every node holds each member's own values, so this keeps one faulty program from filling them all.
+            - {name: GOFERBROKE_CLUSTER_MAX_OWN_SIZE, value: 64MiB}
           ports:
             - {name: gossip, containerPort: 8081}
             - {name: http, containerPort: 9081}
