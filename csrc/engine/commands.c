@@ -404,7 +404,5 @@ gb_err gb_engine_advertise(gb_engine *e, gb_time_us now, const gb_address *addre
 
 bool gb_engine_take_rewrite(gb_engine *e)
 {
-    bool is_outdated = e->continuity.is_store_outdated;
-    e->continuity.is_store_outdated = false;
-    return is_outdated;
+    return gb_timeline_take_rewrite(&e->timeline);
 }

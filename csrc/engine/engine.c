@@ -80,7 +80,7 @@ static bool is_unsettled(const gb_engine *e)
         e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
-    return e->table.has_doomed || e->catalog.is_dirty || e->continuity.is_dirty ||
+    return e->table.has_doomed || e->catalog.is_dirty || e->timeline.checks == CHECKS_CHANGED ||
            (e->config != NULL && e->config->is_dirty) ||
            (e->shared.is_used && gb_values_are_dirty(e));
 }
@@ -235,7 +235,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->nat.due_at = GB_NO_TIME;
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
-    e->continuity.generation = options->generation;
+    gb_timeline_init(&e->timeline, options->generation);
     e->has_detector = options->has_detector;
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;

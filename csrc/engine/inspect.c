@@ -17,7 +17,6 @@
 #include "engine/overlay/rings.h"
 #include "engine/replication/ring_tree.h"
 #include "engine/replication/flow.h"
-#include "engine/session/continuity.h"
 #include "engine/shared/values.h"
 #include "platform/assert.h"
 #include "platform/hash.h"
@@ -241,7 +240,7 @@ void gb_engine_check(const gb_engine *e)
 {
     gb_map_check(e->map);
     gb_values_check(e);
-    gb_continuity_check(e);
+    gb_timeline_check(e);
     gb_catalog_check(e);
     check_link_lists(e);
     uint32_t client_links = 0;

@@ -17,7 +17,7 @@
 #include "codec/cluster_ids.h"
 #include "engine/core/authorizer.h"
 #include "engine/core/base.h"
-#include "engine/core/continuity_state.h"
+#include "engine/core/timeline.h"
 #include "engine/core/dial_reason.h"
 #include "engine/core/shared_limits.h"
 #include "engine/core/slot_set.h"
@@ -268,7 +268,7 @@ struct gb_engine {
         size_t kept_at;
     } own;
 
-    gb_continuity continuity; /* session/continuity.c */
+    gb_timeline timeline; /* core/timeline.c */
 
     /* overlay/seeds.c, revive.c */
     struct {

@@ -225,7 +225,7 @@ static void set_version(gb_engine *e, gb_outbound *call, uint64_t version)
 {
     GB_ASSERT(!call->is_paced);
     call->message.version = version;
-    call->edition = e->continuity.edition;
+    call->edition = e->timeline.edition;
     call->is_paced =
         !call->is_shared && (call->has_list || version > gb_map_version(e->self, GB_LANE_USER));
     e->calls.state->paced_count += call->is_paced ? 1 : 0;
@@ -316,10 +316,10 @@ static void advance_early_receipt(gb_engine *e, gb_outbound *call, gb_sync_stage
 /* After a revert, a member may have another write with the receipt's version or a greater stamp. */
 static bool must_wait_for_timeline(const gb_engine *e, const gb_outbound *call)
 {
-    const gb_continuity *c = &e->continuity;
+    const gb_timeline *t = &e->timeline;
     return call->message.kind == GB_CALL_RECEIPT && !e->is_leaving &&
-           (c->is_in_doubt ||
-            (call->is_shared && c->timeline == TIMELINE_RECOVERING && e->rings.alive_count > 0));
+           (gb_timeline_is_in_doubt(t) ||
+            (call->is_shared && gb_timeline_is_catching_up(t) && e->rings.alive_count > 0));
 }
 
 /* Members remember the versions under the call's number, so it gets a new one. */
@@ -455,7 +455,7 @@ void outbound_advance(gb_engine *e, gb_outbound *call)
         }
         call->look_at = call->deadline;
     } else {
-        if (call->message.kind == GB_CALL_RECEIPT && call->edition != e->continuity.edition &&
+        if (call->message.kind == GB_CALL_RECEIPT && call->edition != e->timeline.edition &&
             e->own.kept == NULL) {
             read_versions_again(e, call);
         }

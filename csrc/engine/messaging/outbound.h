@@ -32,7 +32,7 @@ typedef struct gb_outbound {
     bool is_paced;  /* a receipt whose write has no version yet; message.version is the least one */
     bool has_list;  /* a receipt for many keys */
     size_t list_offset;  /* while it is paced, the keys before this have their versions */
-    uint32_t edition;    /* e->continuity.edition when a receipt read its versions */
+    uint32_t edition;    /* e->timeline.edition when a receipt read its versions */
     uint64_t epoch;      /* e->calls.epoch when the targets were last looked at */
     gb_time_us look_at;  /* when they must be looked at in any case */
     bool needs_majority; /* `needed` is set when it selects its members */

@@ -18,7 +18,6 @@
 #include "engine/replication/digest_out.h"
 #include "engine/replication/graft.h"
 #include "engine/replication/inflow.h"
-#include "engine/replication/own_copy.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
 #include "engine/replication/scuttlebutt.h"
@@ -172,7 +171,7 @@ static uint32_t learn_digest(gb_engine *e, gb_link *link, const gb_digest *diges
         if (p->is_self) {
             for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
                 if (entry.version[lane] > gb_map_version(p, (gb_lane)lane)) {
-                    gb_own_copy_is_ahead(e, link);
+                    gb_timeline_on_peer_ahead(e, link);
                 }
             }
             continue;

@@ -4,7 +4,6 @@
 
 #include <goferbroke/shared.h>
 
-#include "codec/inventory.h"
 #include "codec/transfers.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
@@ -17,18 +16,6 @@ uint64_t gb_own_copy_version(const gb_engine *e, const gb_link *link, gb_lane la
 {
     uint64_t version;
     return know_version(link, e->self, lane, &version) ? version : gb_map_version(e->self, lane);
-}
-
-void gb_own_copy_is_ahead(gb_engine *e, gb_link *link)
-{
-    e->continuity.has_open_checks = true;
-    e->continuity.is_in_doubt = true;
-    if (link->continuity.check == CHECK_COMPARING) {
-        e->continuity.timeline = TIMELINE_FORKED;
-    } else {
-        link->continuity.check = CHECK_OPEN;
-        link->continuity.is_ahead = true;
-    }
 }
 
 /* ---- Asking ---------------------------------------------------------------------------------- */
@@ -56,24 +43,24 @@ static void pull_rest(gb_engine *e, gb_link *link, gb_lane lane)
     }
 }
 
-void gb_own_copy_request(gb_engine *e, gb_link *link)
+void gb_own_copy_request(gb_engine *e, gb_link *link, gb_link_check check)
 {
     gb_link_continuity *c = &link->continuity;
-    bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
-    GB_ASSERT(c->compared_lanes == 0);
+    bool is_forked = e->timeline.state == TIMELINE_FORKED;
+    uint8_t lanes = 0;
     link->peer->is_unsampled = false;
     for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
-        c->compared_to[lane] = e->continuity.before_break[lane];
-        if (lane == GB_LANE_USER && e->continuity.adopted_to > c->compared_to[lane]) {
-            c->compared_to[lane] = e->continuity.adopted_to;
+        c->compared_to[lane] = e->timeline.before_break.version[lane];
+        if (lane == GB_LANE_USER && e->timeline.adoption.resume_after > c->compared_to[lane]) {
+            c->compared_to[lane] = e->timeline.adoption.resume_after;
         }
         if (gb_own_copy_version(e, link, lane) > c->compared_to[lane] &&
             (lane == GB_LANE_USER || !is_forked)) {
-            c->compared_lanes |= GB_LANE_BIT(lane);
+            lanes |= GB_LANE_BIT(lane);
             pull_rest(e, link, lane);
         }
     }
-    c->check = c->compared_lanes != 0 ? CHECK_COMPARING : CHECK_COMPARED;
+    gb_timeline_on_lanes_requested(link, check, lanes);
     c->until = e->now + e->settings.link_timeout_us;
 }
 
@@ -97,7 +84,7 @@ static bool is_superseded(const gb_engine *e, gb_lane lane, const gb_record *own
                           const gb_delta *delta)
 {
     /* The node replaces only a marker that is confirmed. */
-    if (is_marker(lane, delta) && delta->version > e->continuity.confirmed[lane]) {
+    if (is_marker(lane, delta) && delta->version > e->timeline.confirmed.version[lane]) {
         return false;
     }
     return own != NULL ? own->version > delta->version
@@ -138,7 +125,7 @@ static bool differs(const gb_engine *e, const gb_deltas *deltas, uint64_t after)
 static gb_err adopt_value(gb_engine *e, const gb_delta *delta)
 {
     const gb_record *own = gb_map_get(e->self, GB_LANE_USER, delta->group, delta->key);
-    uint64_t before_break = e->continuity.before_break[GB_LANE_USER];
+    uint64_t before_break = e->timeline.before_break.version[GB_LANE_USER];
     bool is_changed_here =
         (own != NULL && own->version > before_break && !own->is_expiry) ||
         (own == NULL && gb_tombstones_was_purged(e, delta->group, delta->key)) ||
@@ -146,7 +133,6 @@ static gb_err adopt_value(gb_engine *e, const gb_delta *delta)
     if (delta->version <= before_break || is_changed_here) {
         return GB_OK;
     }
-    e->continuity.is_store_outdated = true;
     return delta->type == GB_VALUE_TOMBSTONE
                ? self_delete(e, GB_LANE_USER, delta->group, delta->key)
                : self_set(e, GB_LANE_USER, delta->group, delta->key, delta->type, delta->value,
@@ -167,20 +153,12 @@ static void adopt_values(gb_engine *e, gb_link *link, const gb_deltas *deltas)
     gb_map_set_limits(e->map, e->settings.key_count_max, e->settings.value_size_max, grace_us);
 }
 
-void gb_own_copy_end(gb_link *link, uint8_t bit)
-{
-    gb_link_continuity *c = &link->continuity;
-    GB_ASSERT((c->compared_lanes & bit) != 0);
-    c->compared_lanes &= (uint8_t)~bit;
-    c->check = c->compared_lanes != 0 ? CHECK_COMPARING : CHECK_COMPARED;
-}
-
 void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas)
 {
     gb_link_continuity *c = &link->continuity;
     gb_lane lane = (gb_lane)deltas->lane;
     bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
-    GB_ASSERT(c->check == CHECK_COMPARING && (c->compared_lanes & GB_LANE_BIT(lane)) != 0);
+    GB_ASSERT((c->compared_lanes & GB_LANE_BIT(lane)) != 0);
     c->until = e->now + e->settings.link_timeout_us;
     /* A digest or an I-HAVE of this node makes the peer skip what it believes this node has. */
     if (deltas->from > c->compared_to[lane]) {
@@ -190,29 +168,22 @@ void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas)
         return;
     }
     if (differs(e, deltas, c->compared_to[lane])) {
-        e->continuity.timeline = TIMELINE_FORKED;
+        gb_timeline_on_evidence(&e->timeline);
     }
-    /* Releases up to 0.5 drop the marker with the copies of a dead member. */
-    if (lane == GB_LANE_SYSTEM && deltas->floor > c->compared_to[lane] &&
-        (link->features & GB_FEATURE_INVENTORY) == 0) {
-        c->is_inconclusive = true;
-    }
-    bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
+    bool is_forked = e->timeline.state == TIMELINE_FORKED;
     if (is_forked && lane == GB_LANE_USER) {
         adopt_values(e, link, deltas);
+        gb_timeline_on_adopted(&e->timeline, deltas->to, is_end && !link->is_doomed);
         if (link->is_doomed) {
             return;
-        }
-        if (is_end && deltas->to > e->continuity.finished_at_version) {
-            e->continuity.finished_at_version = deltas->to;
         }
     }
     c->compared_to[lane] = deltas->to > c->compared_to[lane] ? deltas->to : c->compared_to[lane];
     if (is_end) {
-        gb_own_copy_end(link, GB_LANE_BIT(lane));
-    } else if (is_forked ? lane != GB_LANE_USER : c->is_sample) {
+        gb_timeline_on_lanes_compared(link, GB_LANE_BIT(lane));
+    } else if (is_forked ? lane != GB_LANE_USER : c->check == CHECK_SAMPLING) {
         send_entry(e, link, GB_FRAME_PULL_CANCEL, (gb_lane_entry){.lane = (uint8_t)lane});
-        gb_own_copy_end(link, GB_LANE_BIT(lane));
+        gb_timeline_on_lanes_compared(link, GB_LANE_BIT(lane));
     }
 }
 
@@ -220,7 +191,7 @@ void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas)
 
 bool gb_own_copy_holds(const gb_engine *e, const gb_link *link, gb_lane lane)
 {
-    const gb_continuity *own = &e->continuity;
+    const gb_timeline *t = &e->timeline;
     const gb_link_continuity *c = &link->continuity;
     if (e->is_leaving) {
         return false; /* this may be the only copy */
@@ -228,15 +199,16 @@ bool gb_own_copy_holds(const gb_engine *e, const gb_link *link, gb_lane lane)
     if ((c->compared_lanes & GB_LANE_BIT(lane)) != 0) {
         return true;
     }
-    bool is_checked = c->check == CHECK_COMPARED || c->check == CHECK_VOUCHED;
-    bool is_in_doubt = !is_checked || own->timeline == TIMELINE_FORKED;
+    bool are_versions_in_doubt = t->state == TIMELINE_FORKED ||
+                                 !(gb_link_check_is_done(c->check) || c->check == CHECK_TABLE);
     if (lane == GB_LANE_SYSTEM) {
-        return (is_in_doubt || own->is_reissuing) && own->has_unconfirmed_ids;
+        return t->has_unconfirmed_ids &&
+               (are_versions_in_doubt || c->check == CHECK_TABLE || t->state == TIMELINE_REISSUING);
     }
     /* The peer would skip the versions that it has from the other timeline, and so break the order
      * of writes. A round of classic Scuttlebutt mode cannot wait for the check. */
-    return lane == GB_LANE_USER && is_in_doubt && !engine_is_paper(e) &&
-           gb_map_version(e->self, lane) > own->confirmed[lane];
+    return lane == GB_LANE_USER && are_versions_in_doubt && !engine_is_paper(e) &&
+           gb_map_version(e->self, lane) > t->confirmed.version[lane];
 }
 
 void gb_own_copy_release(gb_engine *e, gb_link *link)

@@ -10,16 +10,12 @@
 
 /* The version of an own lane at the link's peer. One that it has not stated is this node's. */
 uint64_t gb_own_copy_version(const gb_engine *e, const gb_link *link, gb_lane lane);
-/* Asks for what the peer has beyond the versions before the break. The link's check becomes
- * CHECK_COMPARING, or CHECK_COMPARED if there is nothing. */
-void gb_own_copy_request(gb_engine *e, gb_link *link);
-/* Takes DELTAS of a lane that is being compared. A difference sets TIMELINE_FORKED. The node adopts
+/* Asks for what the peer has beyond the versions before the break. `check` is CHECK_COMPARING or
+ * CHECK_SAMPLING. */
+void gb_own_copy_request(gb_engine *e, gb_link *link, gb_link_check check);
+/* Takes DELTAS of a lane that is being compared. A difference shows a revert. The node adopts
  * the other timeline's user values, except for the keys that it has changed itself. */
 void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas);
-/* One of the link's `compared_lanes` is done. */
-void gb_own_copy_end(gb_link *link, uint8_t bit);
-/* The peer has stated a version of an own lane that this process has not reached. */
-void gb_own_copy_is_ahead(gb_engine *e, gb_link *link);
 
 /* Whether an own lane must not be sent on the link yet. */
 bool gb_own_copy_holds(const gb_engine *e, const gb_link *link, gb_lane lane);

@@ -32,10 +32,10 @@ static uint64_t purged_key_hash(const gb_engine *e, gb_slice group, gb_slice key
 static void remember_purged(void *user, const gb_record *tombstone)
 {
     gb_engine *e = user;
-    const gb_continuity *c = &e->continuity;
+    const gb_timeline *t = &e->timeline;
     /* After a break, a member that the node has yet to meet can still show a revert. */
     const uint64_t *settled =
-        c->before_break[GB_LANE_MEMBERSHIP] > 0 ? c->before_break : c->confirmed;
+        gb_timeline_has_had_break(t) ? t->before_break.version : t->confirmed.version;
     if (tombstone->is_expiry || tombstone->version <= settled[GB_LANE_USER]) {
         return;
     }
@@ -59,7 +59,7 @@ bool gb_tombstones_was_purged(const gb_engine *e, gb_slice group, gb_slice key)
     uint64_t hash = purged_key_hash(e, group, key);
     for (size_t i = 0; purged != NULL && i < purged->added_count && i < PURGED_KEYS_MAX; i++) {
         if (purged->keys[i].hash == hash &&
-            purged->keys[i].version > e->continuity.before_break[GB_LANE_USER]) {
+            purged->keys[i].version > e->timeline.before_break.version[GB_LANE_USER]) {
             return true;
         }
     }

@@ -9,42 +9,27 @@
 #include "engine/messaging/sync.h"
 #include "engine/replication/own_copy.h"
 #include "engine/replication/push.h"
-#include "engine/shared/inventory.h"
 #include "engine/shared/reissue.h"
 #include "engine/shared/values.h"
-#include "platform/assert.h"
-
-#include <string.h>
 
 /* Between two PINGs for own writes. A write that precedes a snapshot by less than this, plus a
  * round trip, counts as made after the revert. */
 #define CONFIRM_PAUSE (100 * ENGINE_MS)
 /* The first PING takes one link. After this, all others get it too. */
 #define REPEAT_PAUSE (500 * ENGINE_MS)
-/* A needless break costs a comparison and a process id, and may cost a reissue. Own values that are
- * held do not wait that long. */
+/* A needless break costs a comparison and a process id. Own values that are held do not wait that
+ * long. */
 #define VOUCH_PATIENCE (2 * ENGINE_S)
 #define VOUCH_PATIENCE_WITH_VALUES (250 * ENGINE_MS)
 
-/* A node that is alone for good must review its table again some time. */
-#define UNCHECKED_TIME (600 * ENGINE_S)
-/* After a broken adoption, the new generation waits so long for another link. */
-#define ADOPTION_PATIENCE (60 * ENGINE_S)
-
-static bool is_checked(const gb_link *link)
-{
-    gb_link_check check = link->continuity.check;
-    return link_is_member(link) && (check == CHECK_COMPARED || check == CHECK_VOUCHED);
-}
-
-/* The checked link that was heard last, apart from `except`; or NULL. */
+/* The verified link that was heard last, apart from `except`; or NULL. */
 static gb_link *find_witness(const gb_engine *e, const gb_link *except)
 {
     gb_link *best = NULL;
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
-        if (is_checked(link) && link != except &&
+        if (gb_timeline_has_verified(link) && link != except &&
             (best == NULL || link->heard_at > best->heard_at)) {
             best = link;
         }
@@ -52,57 +37,10 @@ static gb_link *find_witness(const gb_engine *e, const gb_link *except)
     return best;
 }
 
-static bool is_vouched_for(const gb_engine *e, const gb_link *link)
-{
-    return link->established_at <= e->continuity.confirmed_at && e->continuity.confirmed_at != 0;
-}
-
-void gb_continuity_link_opened(gb_engine *e, gb_link *link)
-{
-    link->continuity = (gb_link_continuity){.check = CHECK_OPEN};
-    e->continuity.has_open_checks = true;
-    e->continuity.is_in_doubt = true;
-}
-
-/* A check has no result, so the node protects its ids as if it had gone back in time. */
-static void assume_revert(gb_engine *e)
-{
-    if (e->continuity.timeline == TIMELINE_STEADY) {
-        e->continuity.timeline = TIMELINE_RECOVERING;
-    }
-    e->continuity.has_open_checks = true;
-    gb_reissue_begin(e, GB_REISSUE_SENT);
-}
-
-static void note_broken_adoption(gb_engine *e, const gb_link *link)
-{
-    gb_continuity *c = &e->continuity;
-    bool is_adopting = (link->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) != 0;
-    uint64_t version = gb_own_copy_version(e, link, GB_LANE_USER);
-    if (is_adopting && version > c->adopt_until) {
-        c->adopt_until = version;
-    }
-    if (is_adopting && link->continuity.compared_to[GB_LANE_USER] > c->adopted_to) {
-        c->adopted_to = link->continuity.compared_to[GB_LANE_USER];
-    }
-    if (is_adopting) {
-        c->adopt_by = e->now + ADOPTION_PATIENCE;
-    }
-}
-
 void gb_continuity_link_lost(gb_engine *e, const gb_link *link)
 {
-    gb_link_check check = link->continuity.check;
-    bool has_brought_data =
-        check == CHECK_COMPARING || (check == CHECK_OPEN && !link_awaits_members(link));
-    if (has_brought_data && !is_vouched_for(e, link)) {
-        e->continuity.unchecked_until = e->now + UNCHECKED_TIME;
-    }
-    if (e->continuity.timeline == TIMELINE_FORKED) {
-        note_broken_adoption(e, link);
-    }
-    e->continuity.is_dirty = e->continuity.has_open_checks;
-    /* What the node writes alone can be in no other table, and keeps its ids. */
+    gb_timeline_on_link_lost(e, link, gb_own_copy_version(e, link, GB_LANE_USER));
+    /* A reverted node loses its links, and then repeats no further id. */
     if (link->continuity.check != CHECK_OPEN && find_witness(e, link) == NULL) {
         gb_reissue_change_process(e);
     }
@@ -112,16 +50,9 @@ void gb_continuity_link_lost(gb_engine *e, const gb_link *link)
 
 void gb_continuity_pong(gb_engine *e, const gb_link *link, uint32_t request_id)
 {
-    gb_continuity *c = &e->continuity;
-    if (c->ping == 0 || request_id != c->ping || c->timeline == TIMELINE_FORKED ||
-        c->generation != e->self->generation || !is_checked(link)) {
-        return;
+    if (gb_timeline_on_pong(e, link, request_id)) {
+        gb_reissue_confirm(e);
     }
-    c->ping = 0;
-    c->unchecked_until = 0;
-    c->confirmed_at = c->asked_at;
-    memcpy(c->confirmed, c->asked, sizeof c->confirmed);
-    gb_reissue_confirm(e);
 }
 
 static bool awaits_voucher(const gb_engine *e)
@@ -129,8 +60,8 @@ static bool awaits_voucher(const gb_engine *e)
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
-        if (link_is_member(link) && link->continuity.check == CHECK_OPEN &&
-            !is_vouched_for(e, link)) {
+        if (link_is_member(link) && gb_link_check_is_waiting(link->continuity.check) &&
+            !gb_timeline_vouches_for(&e->timeline, link)) {
             return true;
         }
     }
@@ -139,91 +70,80 @@ static bool awaits_voucher(const gb_engine *e)
 
 static void send_ping(gb_engine *e, gb_link *link)
 {
-    link->continuity.ping = e->continuity.ping;
-    (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, e->continuity.ping));
+    link->continuity.ping = e->timeline.ping;
+    (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, e->timeline.ping));
 }
 
 static gb_time_us repeat_ping(gb_engine *e)
 {
-    gb_continuity *c = &e->continuity;
-    if (e->now >= c->asked_at + REPEAT_PAUSE) {
-        GB_LIST_EACH(node, &e->table.links)
-        {
-            /* A link that has it already answers it, or is closed for its silence. */
-            gb_link *link = link_of(node);
-            if (is_checked(link) && link->continuity.ping != c->ping) {
-                send_ping(e, link);
-            }
-        }
-        return GB_NO_TIME;
+    const gb_timeline *t = &e->timeline;
+    if (e->now < t->asked.at + REPEAT_PAUSE) {
+        return t->asked.at + REPEAT_PAUSE;
     }
-    return c->asked_at + REPEAT_PAUSE;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        /* A link that has it already answers it, or is closed for its silence. */
+        gb_link *link = link_of(node);
+        if (gb_timeline_has_verified(link) && link->continuity.ping != t->ping) {
+            send_ping(e, link);
+        }
+    }
+    return GB_NO_TIME;
+}
+
+/* When the next PING is due; GB_NO_TIME: nothing needs one. */
+static gb_time_us ping_due_at(const gb_engine *e)
+{
+    const gb_timeline *t = &e->timeline;
+    if (t->state == TIMELINE_INTERRUPTED || (t->checks != CHECKS_DONE && awaits_voucher(e))) {
+        return e->now;
+    }
+    bool has_writes = gb_map_version(e->self, GB_LANE_USER) > t->confirmed.version[GB_LANE_USER] ||
+                      (e->shared.is_used && gb_reissue_is_unconfirmed(e));
+    return has_writes ? t->asked.at + CONFIRM_PAUSE : GB_NO_TIME;
 }
 
 gb_time_us gb_continuity_confirm(gb_engine *e)
 {
-    gb_continuity *c = &e->continuity;
-    if (e->is_leaving || c->timeline == TIMELINE_FORKED || c->generation != e->self->generation) {
+    const gb_timeline *t = &e->timeline;
+    if (e->is_leaving || t->state == TIMELINE_FORKED || t->generation != e->self->generation) {
         return GB_NO_TIME;
     }
     gb_time_us mark_at = e->shared.is_used ? gb_reissue_mark(e) : GB_NO_TIME;
-    if (c->ping != 0) {
+    if (t->ping != 0) {
         return earlier(mark_at, repeat_ping(e));
     }
-    bool has_writes = gb_map_version(e->self, GB_LANE_USER) > c->confirmed[GB_LANE_USER] ||
-                      (e->shared.is_used && gb_reissue_is_unconfirmed(e));
-    bool is_urgent = c->has_open_checks && awaits_voucher(e);
-    if (!is_urgent && !has_writes) {
-        return mark_at;
-    }
-    if (!is_urgent && e->now < c->asked_at + CONFIRM_PAUSE) {
-        return earlier(mark_at, c->asked_at + CONFIRM_PAUSE);
+    gb_time_us ping_at = ping_due_at(e);
+    if (e->now < ping_at) {
+        return earlier(mark_at, ping_at);
     }
     gb_link *witness = find_witness(e, NULL);
     if (witness == NULL) {
         return mark_at;
     }
-    c->ping = engine_request_no(e);
-    c->asked_at = e->now;
-    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
-        c->asked[lane] = gb_map_version(e->self, lane);
-    }
+    gb_timeline_on_ping(e, engine_request_no(e));
     gb_reissue_ask(e);
     send_ping(e, witness);
     return earlier(mark_at, e->now + REPEAT_PAUSE);
 }
 
-/* ---- Checking a link ------------------------------------------------------------------------- */
+/* ---- Checking a link. Each step returns when to look at the link again ----------------------- */
 
 /* The first members that the node meets may lack the other timeline's changes. So each of the
  * others is sampled when it next becomes a neighbour. */
 static void note_break(gb_engine *e)
 {
-    gb_continuity *c = &e->continuity;
     gb_reissue_change_process(e);
-    memcpy(c->before_break, c->confirmed, sizeof c->before_break);
-    for (uint32_t slot = 0; c->confirmed_at != 0 && slot < e->members.peer_count; slot++) {
+    gb_timeline_on_break(&e->timeline);
+    if (!gb_timeline_has_had_break(&e->timeline)) {
+        return; /* this is the join */
+    }
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer *peer = e->members.peers[slot];
         if (peer != NULL && (peer->link == NULL || peer->link->continuity.check == CHECK_OPEN)) {
             peer->is_unsampled = true;
         }
     }
-}
-
-/* A peer that has forgotten this node has no copy of its lanes, but may have its shared values. A
- * new member looks the same, so the node asks whether the peer's table has ids in doubt. */
-static void ask_for_ids(gb_engine *e, gb_link *link)
-{
-    if (gb_own_copy_version(e, link, GB_LANE_SYSTEM) > 0 || !gb_reissue_has_sent_ids(e)) {
-        return;
-    }
-    if ((link->features & GB_FEATURE_INVENTORY) == 0) {
-        link->continuity.is_inconclusive = link->peer->holds_shared || !link->peer->has_record;
-        return;
-    }
-    gb_inventory_ask_for_ids(e, link);
-    link->continuity.compared_lanes |= COMPARED_IDS;
-    link->continuity.check = CHECK_COMPARING;
 }
 
 static bool is_peer_ahead(const gb_engine *e, const gb_link *link)
@@ -233,12 +153,7 @@ static bool is_peer_ahead(const gb_engine *e, const gb_link *link)
             return true;
         }
     }
-    return link->continuity.is_ahead;
-}
-
-static bool has_had_break(const gb_engine *e)
-{
-    return e->continuity.before_break[GB_LANE_MEMBERSHIP] > 0;
+    return false;
 }
 
 /* Until when an older link may still vouch for this one; 0 if there is none. */
@@ -251,41 +166,53 @@ static gb_time_us voucher_due_at(gb_engine *e, const gb_link *link)
 
 static void accept_vouched(gb_engine *e, gb_link *link)
 {
-    link->continuity.check = CHECK_VOUCHED;
-    if (link->peer->is_unsampled && link->peer->is_wanted && has_had_break(e)) {
-        link->continuity.is_sample = true;
-        gb_own_copy_request(e, link);
+    const gb_peer *peer = link->peer;
+    if (peer->is_unsampled && peer->is_wanted && gb_timeline_has_had_break(&e->timeline)) {
+        gb_own_copy_request(e, link, CHECK_SAMPLING);
+    } else {
+        gb_timeline_on_verified(link, CHECK_VOUCHED);
     }
 }
 
-/* Returns when to look at the link again. */
 static gb_time_us advance_open(gb_engine *e, gb_link *link)
 {
-    gb_continuity *c = &e->continuity;
-    bool is_ahead = is_peer_ahead(e, link);
-    if (!is_ahead && link_awaits_members(link)) {
+    if (is_peer_ahead(e, link)) {
+        gb_timeline_on_peer_ahead(e, link);
         return GB_NO_TIME;
     }
-    if (c->timeline != TIMELINE_FORKED) {
-        /* If an older link vouches for a peer that is ahead, the revert was an earlier break. */
-        bool is_new_break = is_ahead && !has_had_break(e);
-        if (is_new_break || !is_vouched_for(e, link)) {
-            gb_time_us until = is_new_break ? 0 : voucher_due_at(e, link);
-            if (e->now < until) {
-                return until;
-            }
-            note_break(e);
-        } else if (!is_ahead) {
+    if (link_awaits_members(link)) {
+        return GB_NO_TIME;
+    }
+    if (e->timeline.state != TIMELINE_FORKED) {
+        if (gb_timeline_vouches_for(&e->timeline, link)) {
             accept_vouched(e, link);
             return GB_NO_TIME;
         }
+        gb_time_us until = voucher_due_at(e, link);
+        if (e->now < until) {
+            return until;
+        }
+        note_break(e);
     }
-    if (is_ahead && c->timeline != TIMELINE_FORKED) {
-        c->timeline = TIMELINE_FORKED;
-        c->is_dirty = true;
+    gb_own_copy_request(e, link, CHECK_COMPARING);
+    return GB_NO_TIME;
+}
+
+/* The revert is certain. If an older link vouches for this one, it happened at an earlier break. */
+static gb_time_us advance_ahead(gb_engine *e, gb_link *link)
+{
+    gb_timeline *t = &e->timeline;
+    bool may_be_earlier = gb_timeline_has_had_break(t);
+    bool is_earlier = may_be_earlier && gb_timeline_vouches_for(t, link);
+    if (t->state != TIMELINE_FORKED && !is_earlier) {
+        gb_time_us until = may_be_earlier ? voucher_due_at(e, link) : 0;
+        if (e->now < until) {
+            return until;
+        }
+        note_break(e);
     }
-    gb_own_copy_request(e, link);
-    ask_for_ids(e, link);
+    gb_timeline_on_evidence(t);
+    gb_own_copy_request(e, link, CHECK_COMPARING);
     return GB_NO_TIME;
 }
 
@@ -295,22 +222,104 @@ static gb_time_us advance_comparing(gb_engine *e, gb_link *link)
         return link->continuity.until;
     }
     /* Without evidence the next link asks again. With it, the new generation must not wait. */
-    if (e->continuity.timeline == TIMELINE_FORKED) {
-        link->continuity.compared_lanes = 0;
-        link->continuity.check = CHECK_COMPARED;
+    if (e->timeline.state == TIMELINE_FORKED) {
+        gb_timeline_on_lanes_compared(link, link->continuity.compared_lanes);
     } else {
         link_doom(link, GB_CLOSE_TIMED_OUT);
     }
     return GB_NO_TIME;
 }
 
-/* ---- The timeline ---------------------------------------------------------------------------- */
+/* Whether the peer's copy of the system lane could not show a revert. A later generation replaces
+ * it, a peer loses it by restarting or by forgetting this node, and releases up to 0.5 drop the
+ * marker from it. */
+static bool has_lost_own_lane(const gb_engine *e, const gb_link *link)
+{
+    const gb_timeline *t = &e->timeline;
+    bool was_published = t->before_break.version[GB_LANE_SYSTEM] > 0;
+    bool is_kept = gb_own_copy_version(e, link, GB_LANE_SYSTEM) > 0 &&
+                   (link->features & GB_FEATURE_INVENTORY) != 0;
+    return t->state == TIMELINE_SUPERSEDED || (was_published && !is_kept);
+}
+
+/* A stalled pull is no transfer, so the versions that the peer has stated count too. */
+static bool lacks_table_of(const gb_engine *e, const gb_link *link)
+{
+    for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
+        const gb_participant *p = gb_map_at(e->map, slot);
+        uint64_t stated;
+        if (p != NULL && know_version(link, p, GB_LANE_SYSTEM, &stated) &&
+            stated > gb_map_version(p, GB_LANE_SYSTEM)) {
+            return true;
+        }
+    }
+    return gb_sync_is_arriving(e, GB_LANE_SYSTEM);
+}
+
+/* Shared values outlive their writer's lane, so they can show a revert when that is gone. The wait
+ * for them has an end, because two nodes that have forgotten each other both hold theirs back. */
+static gb_time_us advance_table(gb_engine *e, gb_link *link)
+{
+    gb_timeline *t = &e->timeline;
+    if (gb_reissue_has_evidence(e)) {
+        gb_timeline_on_evidence(t);
+    }
+    bool may_repeat_ids =
+        t->has_unconfirmed_ids && t->state != TIMELINE_FORKED && !gb_timeline_vouches_for(t, link);
+    if (may_repeat_ids && has_lost_own_lane(e, link) && e->now < link->continuity.until &&
+        lacks_table_of(e, link)) {
+        return link->continuity.until;
+    }
+    gb_timeline_on_verified(link, CHECK_COMPARED);
+    return GB_NO_TIME;
+}
+
+static gb_time_us advance_check(gb_engine *e, gb_link *link)
+{
+    switch (link->continuity.check) {
+    case CHECK_OPEN:
+        return advance_open(e, link);
+    case CHECK_AHEAD:
+        return advance_ahead(e, link);
+    case CHECK_COMPARING:
+    case CHECK_SAMPLING:
+        return advance_comparing(e, link);
+    case CHECK_TABLE:
+        return advance_table(e, link);
+    case CHECK_COMPARED:
+    case CHECK_VOUCHED:
+        break;
+    }
+    return GB_NO_TIME;
+}
+
+/* A step of one link can end the wait of another, so it goes on until none moves. */
+static gb_time_us advance_checks(gb_engine *e)
+{
+    gb_time_us due_at = GB_NO_TIME;
+    for (bool has_moved = true; has_moved;) {
+        has_moved = false;
+        due_at = GB_NO_TIME;
+        GB_LIST_EACH(node, &e->table.links)
+        {
+            gb_link *link = link_of(node);
+            gb_link_check before = link->continuity.check;
+            if (link_is_member(link)) {
+                due_at = earlier(due_at, advance_check(e, link));
+            }
+            has_moved = has_moved || link->continuity.check != before;
+        }
+    }
+    return due_at;
+}
+
+/* ---- The node -------------------------------------------------------------------------------- */
 
 /* The new generation replaces the user lane everywhere, so it first takes the other timeline's
  * values from some peer. */
 static gb_time_us advance_fork(gb_engine *e)
 {
-    const gb_continuity *c = &e->continuity;
+    const gb_timeline *t = &e->timeline;
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
@@ -319,129 +328,63 @@ static gb_time_us advance_fork(gb_engine *e)
             return GB_NO_TIME;
         }
     }
-    if (c->adopt_until > c->finished_at_version && e->now < c->adopt_by) {
-        return c->adopt_by;
+    if (t->adoption.goal > t->adoption.completed && e->now < t->adoption.until) {
+        return t->adoption.until;
     }
     engine_want_generation(e, e->self->generation + 1);
     return GB_NO_TIME;
 }
 
-/* Any new generation may follow a revert: the other timeline may have restarted. */
-static void follow_generation(gb_engine *e)
+static bool has_peers_values(const gb_engine *e)
 {
-    gb_continuity *c = &e->continuity;
-    *c = (gb_continuity){.timeline = TIMELINE_RECOVERING,
-                         .generation = e->self->generation,
-                         .has_open_checks = true,
-                         .has_forked = c->has_forked || c->timeline == TIMELINE_FORKED,
-                         .has_unconfirmed_ids = c->has_unconfirmed_ids,
-                         .is_store_outdated = c->is_store_outdated,
-                         .edition = c->edition + 1};
-    gb_reissue_begin(e, GB_REISSUE_ALL);
-    engine_look_at_calls(e);
+    bool is_merged = !e->shared.is_used || !gb_values_are_dirty(e);
+    return is_merged && e->timeline.checks == CHECKS_DONE && e->own.kept == NULL &&
+           find_witness(e, NULL) != NULL && !gb_sync_is_arriving(e, GB_LANE_SYSTEM);
 }
 
-static void end_recovery(gb_engine *e)
+static gb_time_us advance_timeline(gb_engine *e)
 {
-    if (e->continuity.has_forked && (e->own.kept != NULL || gb_reissue_above_floors(e) != GB_OK)) {
-        return; /* the next flush tries again */
-    }
-    e->continuity.has_forked = false;
-    e->continuity.timeline = TIMELINE_STEADY;
-    e->continuity.edition++;
-    engine_look_at_calls(e);
-}
-
-static gb_time_us check_links(gb_engine *e)
-{
-    gb_continuity *c = &e->continuity;
-    gb_time_us due_at = GB_NO_TIME;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link *link = link_of(node);
-        if (link_is_member(link) && link->continuity.check == CHECK_OPEN) {
-            due_at = earlier(due_at, advance_open(e, link));
+    switch (e->timeline.state) {
+    case TIMELINE_STEADY:
+    case TIMELINE_INTERRUPTED:
+        break;
+    case TIMELINE_SUPERSEDED:
+        if (has_peers_values(e)) {
+            gb_timeline_on_caught_up(e);
         }
-        if (link_is_member(link) && link->continuity.check == CHECK_COMPARING) {
-            due_at = earlier(due_at, advance_comparing(e, link));
+        break;
+    case TIMELINE_FORKED:
+        return e->is_leaving ? GB_NO_TIME : advance_fork(e);
+    case TIMELINE_REISSUING:
+        if (gb_reissue_unconfirmed(e) != GB_OK) {
+            return e->now + ENGINE_RETRY;
         }
-        if (link->continuity.is_inconclusive && !link->continuity.is_sample) {
-            link->continuity.is_inconclusive = false;
-            assume_revert(e);
+        gb_timeline_on_reissued(&e->timeline);
+        break;
+    case TIMELINE_RECOVERING:
+        if (has_peers_values(e) && gb_reissue_above_floors(e) == GB_OK) {
+            gb_timeline_on_caught_up(e);
         }
+        break;
     }
-    if (c->timeline == TIMELINE_FORKED) {
-        due_at = earlier(due_at, advance_fork(e));
-    }
-    return due_at;
-}
-
-/* Sums up the links. */
-static void take_stock(gb_engine *e)
-{
-    gb_continuity *c = &e->continuity;
-    bool has_open_checks = false;
-    bool is_in_doubt = c->timeline == TIMELINE_FORKED;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link *link = link_of(node);
-        if (link_is_member(link) && !is_checked(link)) {
-            has_open_checks = true;
-            is_in_doubt = is_in_doubt || link->continuity.check == CHECK_COMPARING ||
-                          !is_vouched_for(e, link);
-        }
-    }
-    if (c->timeline == TIMELINE_RECOVERING && !has_open_checks && find_witness(e, NULL) != NULL &&
-        !gb_sync_is_arriving(e, GB_LANE_SYSTEM)) {
-        end_recovery(e);
-    }
-    if (c->is_in_doubt && !is_in_doubt) {
-        engine_look_at_calls(e);
-    }
-    c->is_in_doubt = is_in_doubt;
-    c->has_open_checks = has_open_checks || c->timeline != TIMELINE_STEADY || c->is_reissuing;
+    return GB_NO_TIME;
 }
 
 gb_time_us gb_continuity_work(gb_engine *e)
 {
-    gb_continuity *c = &e->continuity;
-    if (c->generation != e->self->generation) {
-        follow_generation(e);
+    if (e->timeline.generation != e->self->generation) {
+        gb_timeline_on_generation(e);
+        gb_reissue_follow_generation(e);
     }
-    c->is_dirty = false;
-    if (!c->has_open_checks) {
+    if (gb_timeline_is_calm(&e->timeline)) {
         return GB_NO_TIME;
     }
-    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : check_links(e);
-    if (c->is_reissuing && gb_reissue_unconfirmed(e) != GB_OK) {
-        due_at = earlier(due_at, e->now + ENGINE_RETRY);
-    }
-    take_stock(e);
+    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : advance_checks(e);
+    gb_timeline_sum_up(e);
+    due_at = earlier(due_at, advance_timeline(e));
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_own_copy_release(e, link_of(node));
     }
     return due_at;
-}
-
-void gb_continuity_check(const gb_engine *e)
-{
-    const gb_continuity *c = &e->continuity;
-    bool is_current = c->generation == e->self->generation;
-    for (gb_lane lane = 0; is_current && lane < GB_LANE_COUNT; lane++) {
-        GB_ASSERT(c->before_break[lane] <= c->confirmed[lane]);
-        GB_ASSERT(c->confirmed[lane] <= gb_map_version(e->self, lane));
-    }
-    GB_ASSERT(c->has_open_checks || (c->timeline == TIMELINE_STEADY && !c->is_in_doubt));
-    GB_ASSERT(!c->is_reissuing || c->has_unconfirmed_ids);
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        const gb_link *link = link_of(node);
-        const gb_link_continuity *own = &link->continuity;
-        GB_ASSERT((own->check == CHECK_COMPARING) == (own->compared_lanes != 0));
-        GB_ASSERT((own->held_pulls & ~own->held_lanes) == 0);
-        /* Otherwise nothing would finish the check, or send the held lanes. */
-        GB_ASSERT(!link_is_member(link) || c->has_open_checks ||
-                  (is_checked(link) && own->held_lanes == 0));
-    }
 }

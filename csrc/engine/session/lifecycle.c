@@ -298,7 +298,7 @@ void link_established(gb_engine *e, gb_link *link, gb_peer *peer, const gb_hello
     link->peer = peer;
     link->instance = hello->instance;
     link->features = hello->features & e->features;
-    gb_continuity_link_opened(e, link);
+    gb_timeline_on_link_opened(e, link);
     link->heartbeat.peer_hash = hello->map_hash;
     e->join.has_met_cluster =
         e->join.has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;

@@ -3,7 +3,6 @@
 #include "engine/shared/inventory.h"
 
 #include "codec/inventory.h"
-#include "engine/replication/own_copy.h"
 #include "engine/shared/legacy.h"
 #include "engine/shared/values.h"
 #include "platform/assert.h"
@@ -19,7 +18,7 @@
  * be missing, so its recent writes are not listed. */
 #define UNREPORTED_AGE_MS 60000u
 
-/* The request ids of SEEN. */
+/* The request ids of SEEN. Only release 0.6 asks for ids, to look for a revert of its machine. */
 enum { ASKED_FOR_SYNC, ASKED_FOR_IDS };
 
 /* Returns false if the link has failed. */
@@ -69,31 +68,6 @@ static void answer(gb_engine *e, gb_link *link, uint32_t request_id, const gb_bu
     gb_summary_deinit(&list);
 }
 
-/* ---- A node that may have gone back in time -------------------------------------------------- */
-
-void gb_inventory_ask_for_ids(gb_engine *e, gb_link *link)
-{
-    const gb_shared_values *v = gb_values_of(e);
-    gb_summary seen;
-    gb_summary_init(&seen, GB_SUMMARY_REPORT, e->allocator);
-    /* The peer's whole table is a short list unless many of its keys were rewritten. */
-    gb_id_set_add_range(&seen.obsolete, (gb_id_range){v->reissue.confirmed.process, 0,
-                                                      v->reissue.confirmed.number});
-    (void)send_summary(e, link, GB_FRAME_SEEN, ASKED_FOR_IDS, &seen);
-    gb_summary_deinit(&seen);
-}
-
-static void take_ids(gb_engine *e, gb_link *link, const gb_buf *listed)
-{
-    if ((link->continuity.compared_lanes & COMPARED_IDS) == 0) {
-        e->stats.frames_ignored++;
-        return;
-    }
-    const gb_write_id confirmed = gb_values_of(e)->reissue.confirmed;
-    link->continuity.is_inconclusive = gb_id_set_last(listed, confirmed.process) > confirmed.number;
-    gb_own_copy_end(link, COMPARED_IDS);
-}
-
 /* ---- The joining node ------------------------------------------------------------------------ */
 
 static void take_list(gb_engine *e, gb_link *link, gb_buf *listed)
@@ -122,8 +96,6 @@ void gb_inventory_receive(gb_engine *e, gb_link *link, const gb_frame *frame)
         link_fail(e, link, GB_ENOMEM, "out of memory");
     } else if (frame->type == GB_FRAME_SEEN) {
         answer(e, link, frame->request_id, &summary.obsolete);
-    } else if (frame->request_id == ASKED_FOR_IDS) {
-        take_ids(e, link, &summary.needed);
     } else {
         take_list(e, link, &summary.needed);
     }

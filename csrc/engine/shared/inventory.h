@@ -15,9 +15,6 @@
 bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at);
 /* The number of listed writes that were missing at the latest comparison, summed over all peers. */
 uint64_t gb_inventory_missing_count(const gb_engine *e);
-/* Asks whether the peer's table has ids that follow this node's last confirmed one. The answer ends
- * COMPARED_IDS, and makes the link's check inconclusive if it has. */
-void gb_inventory_ask_for_ids(gb_engine *e, gb_link *link);
 /* Handles SEEN and INVENTORY. */
 void gb_inventory_receive(gb_engine *e, gb_link *link, const gb_frame *frame);
 

@@ -45,6 +45,11 @@ static bool is_over_limits(const gb_shared_values *v)
            v->bookkeeping_weight > v->plan.lasting_weight + BOOKKEEPING_KEPT + v->table.count / 16;
 }
 
+bool gb_purge_is_needed(const gb_engine *e)
+{
+    return is_over_limits(gb_values_of(e));
+}
+
 /* ---- The summary ----------------------------------------------------------------------------- */
 
 static int compare_stamps(const void *a, const void *b)

@@ -20,6 +20,8 @@ void gb_purge_init(gb_purge_plan *plan, const gb_allocator *allocator);
 void gb_purge_deinit(gb_purge_plan *plan);
 /* Call when another purge has arrived: the members begin their turns again. */
 void gb_purge_postpone(gb_purge_plan *plan);
+/* Whether the table has more deletions or summaries than it may keep. */
+bool gb_purge_is_needed(const gb_engine *e);
 /* Returns when to call it again if nothing changes before. */
 gb_time_us gb_purge_work(gb_engine *e);
 /* Before a leave: shares what only this node knows. */

@@ -21,13 +21,11 @@ void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator)
 {
     *reissue = (gb_reissue){.needs_process = true};
     gb_id_set_init(&reissue->unconfirmed, allocator);
-    gb_replaced_init(&reissue->replaced, allocator);
 }
 
 void gb_reissue_deinit(gb_reissue *reissue)
 {
     gb_buf_deinit(&reissue->unconfirmed);
-    gb_replaced_deinit(&reissue->replaced);
 }
 
 void gb_reissue_change_process(gb_engine *e)
@@ -69,7 +67,7 @@ void gb_reissue_note_write(gb_engine *e, gb_write_id id)
     gb_id_set_add(&r->unconfirmed, id);
     GB_ASSERT(r->unconfirmed.err == GB_OK);
     r->is_marker_due = true;
-    e->continuity.has_unconfirmed_ids = true;
+    gb_timeline_note_unconfirmed_ids(&e->timeline, true);
 }
 
 gb_time_us gb_reissue_mark(gb_engine *e)
@@ -77,7 +75,7 @@ gb_time_us gb_reissue_mark(gb_engine *e)
     gb_reissue *r = reissue_of(e);
     /* A peer's unconfirmed marker must then be the one that this process has. */
     if (r == NULL || !r->is_marker_due || e->own.kept != NULL ||
-        r->marker_version > e->continuity.confirmed[GB_LANE_SYSTEM]) {
+        r->marker_version > e->timeline.confirmed.version[GB_LANE_SYSTEM]) {
         return GB_NO_TIME;
     }
     if (r->marker_version != 0 && e->now < r->marked_at + MARKER_PAUSE) {
@@ -99,14 +97,14 @@ gb_time_us gb_reissue_mark(gb_engine *e)
 /* While the abandoned timeline's writes arrive, the unconfirmed ids tell which writes are later. */
 static bool may_confirm_ids(const gb_engine *e)
 {
-    return e->continuity.timeline == TIMELINE_STEADY && !e->continuity.is_reissuing;
+    return e->timeline.state == TIMELINE_STEADY;
 }
 
 bool gb_reissue_is_unconfirmed(const gb_engine *e)
 {
     const gb_reissue *r = reissue_of(e);
     return r != NULL && ((r->unconfirmed.len > 0 && may_confirm_ids(e)) ||
-                         r->marker_version > e->continuity.confirmed[GB_LANE_SYSTEM]);
+                         r->marker_version > e->timeline.confirmed.version[GB_LANE_SYSTEM]);
 }
 
 void gb_reissue_ask(gb_engine *e)
@@ -135,9 +133,7 @@ void gb_reissue_confirm(gb_engine *e)
     if (first->after == first->last) {
         gb_buf_consume(&r->unconfirmed, sizeof *first);
     }
-    r->confirmed = r->asked;
-    gb_replaced_confirm(&r->replaced, r->confirmed);
-    e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
+    gb_timeline_note_unconfirmed_ids(&e->timeline, r->unconfirmed.len > 0);
 }
 
 /* ---- Publishing a write again ---------------------------------------------------------------- */
@@ -157,16 +153,54 @@ static gb_err publish_again(gb_engine *e, gb_shared_entry *entry, uint64_t stamp
     return err;
 }
 
-/* ---- After a revert -------------------------------------------------------------------------- */
+/* ---- Evidence of a revert -------------------------------------------------------------------- */
 
-bool gb_reissue_has_sent_ids(const gb_engine *e)
+void gb_reissue_note_removal(gb_engine *e, const gb_shared_entry *entry)
 {
-    const gb_reissue *r = reissue_of(e);
-    return r != NULL && r->unconfirmed.len > 0 &&
-           gb_id_set_ranges(&r->unconfirmed)[0].process == r->confirmed.process;
+    gb_reissue *r = reissue_of(e);
+    const gb_write write = gb_write_view(gb_shared_record(entry));
+    if (!gb_write_is_bookkeeping(&write)) {
+        r->removed_until = gb_later_stamp(r->removed_until, write.stamp);
+    }
 }
 
-void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
+static bool has_unconfirmed_process(const gb_reissue *r, uint64_t process)
+{
+    for (size_t i = 0; i < gb_id_set_count(&r->unconfirmed); i++) {
+        if (gb_id_set_ranges(&r->unconfirmed)[i].process == process) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Each write of this process has entered its table. The stamp of a key's entry only rises until the
+ * entry is removed. So this process has not made a write that is above both. */
+void gb_reissue_examine(gb_engine *e, const gb_shared_entry *entry, const gb_record *record)
+{
+    gb_reissue *r = reissue_of(e);
+    const gb_write write = gb_write_view(record);
+    /* A write before the end of the check would continue the current process. */
+    bool can_be_repeated = write.id.process == gb_values_of(e)->last_id.process ||
+                           has_unconfirmed_process(r, write.id.process);
+    if (gb_write_is_bookkeeping(&write) || !can_be_repeated) {
+        return;
+    }
+    bool is_above_entry = entry == NULL || write.stamp > gb_shared_winner(entry).stamp;
+    if (is_above_entry && write.stamp > r->removed_until) {
+        r->forked_process = write.id.process;
+    }
+}
+
+bool gb_reissue_has_evidence(const gb_engine *e)
+{
+    const gb_reissue *r = reissue_of(e);
+    return r != NULL && has_unconfirmed_process(r, r->forked_process);
+}
+
+/* ---- After a revert -------------------------------------------------------------------------- */
+
+void gb_reissue_follow_generation(gb_engine *e)
 {
     gb_reissue *r = reissue_of(e);
     if (r == NULL) {
@@ -174,16 +208,9 @@ void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
     }
     r->needs_process = true;
     r->asked = (gb_write_id){0};
-    r->began_at = e->now;
-    r->known_count = gb_id_set_count(&r->unconfirmed);
-    if (scope == GB_REISSUE_ALL) {
-        r->doubted_count = r->known_count;
-        /* The versions begin again, and the new generation's first PONG confirms the marker. */
-        r->marker_version = r->marker_version != 0 ? 1 : 0;
-    } else if (r->doubted_count == 0 && gb_reissue_has_sent_ids(e)) {
-        r->doubted_count = 1;
-    }
-    e->continuity.is_reissuing = r->doubted_count > 0;
+    r->doubted_count = gb_id_set_count(&r->unconfirmed);
+    /* The versions begin again, and the new generation's first PONG confirms the marker. */
+    r->marker_version = r->marker_version != 0 ? 1 : 0;
 }
 
 /* Takes a doubted id out of the own lane. Any own summary may name one. */
@@ -193,7 +220,7 @@ static gb_err replace_record(gb_engine *e, const gb_record *own)
     const gb_reissue *r = &v->reissue;
     const gb_write write = gb_write_view(own);
     bool is_summary = write.type == GB_WRITE_SUMMARY;
-    if (!lists(&r->unconfirmed, is_summary ? r->known_count : r->doubted_count, write.id)) {
+    if (!lists(&r->unconfirmed, r->doubted_count, write.id)) {
         return GB_OK;
     }
     gb_shared_entry *entry = gb_shared_find_for(&v->table, own);
@@ -234,8 +261,12 @@ static gb_err each_own_write(gb_engine *e, gb_err (*act)(gb_engine *e, const gb_
 gb_err gb_reissue_unconfirmed(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
+    GB_ASSERT(e->timeline.state == TIMELINE_REISSUING);
+    if (v == NULL || v->reissue.doubted_count == 0) {
+        return GB_OK;
+    }
     gb_reissue *r = &v->reissue;
-    GB_ASSERT(r->doubted_count > 0 && r->doubted_count <= gb_id_set_count(&r->unconfirmed));
+    GB_ASSERT(r->doubted_count <= gb_id_set_count(&r->unconfirmed));
     if (e->own.kept != NULL || each_own_write(e, replace_record) != GB_OK) {
         return GB_ENOMEM;
     }
@@ -248,13 +279,10 @@ gb_err gb_reissue_unconfirmed(gb_engine *e)
     if (err != GB_OK) {
         return err;
     }
-    gb_replaced_doubt(&r->replaced);
     gb_report_restart(&v->report);
     gb_buf_consume(&r->unconfirmed, r->doubted_count * sizeof(gb_id_range));
     r->doubted_count = 0;
-    e->continuity.is_reissuing = false;
-    e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
-    e->continuity.is_store_outdated = true;
+    gb_timeline_note_unconfirmed_ids(&e->timeline, r->unconfirmed.len > 0);
     return GB_OK;
 }
 
@@ -264,13 +292,22 @@ gb_err gb_reissue_unconfirmed(gb_engine *e)
 static bool may_be_later(const gb_engine *e, const gb_shared_entry *entry)
 {
     const gb_reissue *r = reissue_of(e);
-    bool has_noticed = e->continuity.timeline == TIMELINE_RECOVERING;
-    uint16_t noticed_s = gb_reissue_second(has_noticed ? r->began_at : e->now);
+    bool has_noticed = gb_timeline_is_catching_up(&e->timeline);
+    uint16_t noticed_s = gb_reissue_second(has_noticed ? e->timeline.renewed_at : e->now);
     /* Before the node has noticed the revert, its later writes have reached no other member. */
     return entry->written_s != 0 && (has_noticed || entry->copy_count == 0) &&
            (int16_t)(uint16_t)(noticed_s - entry->written_s) <= LATER_WRITE_AGE_S &&
            lists(&r->unconfirmed, gb_id_set_count(&r->unconfirmed),
                  gb_write_view(gb_shared_record(entry)).id);
+}
+
+static void report_beaten(const gb_engine *e, const gb_shared_entry *entry)
+{
+    gb_record *record = gb_shared_record(entry);
+    const gb_write write = gb_write_view(record);
+    if (gb_write_is_value(&write)) {
+        gb_values_report_drops(e, &record, 1);
+    }
 }
 
 bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
@@ -290,6 +327,14 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
                                                                         gb_record_value(record)));
     if (is_own_write || stamp <= gb_shared_winner(entry).stamp || stamp >= GB_STAMP_MAX ||
         !may_be_later(e, entry)) {
+        return false;
+    }
+    /* The name alone is no evidence: this may be a restart with a clock that is behind. */
+    bool has_other_timeline = gb_values_is_own(e, write->id) ||
+                              e->timeline.state == TIMELINE_FORKED ||
+                              gb_timeline_is_catching_up(&e->timeline);
+    if (!has_other_timeline) {
+        report_beaten(e, entry);
         return false;
     }
     r->rival_stamp = stamp;

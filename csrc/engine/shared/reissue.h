@@ -4,8 +4,8 @@
  * A summary names writes by id alone, so an id that two writes have could remove the wrong one.
  * A write is *reissued* by publishing it again under a new id. That happens in three cases:
  *
- *   - The node has gone back in time, or cannot tell. It reissues its unconfirmed writes before
- *     they leave, and forgets what it has concluded from their ids.
+ *   - A peer has shown that the node has gone back in time. It reissues its unconfirmed writes
+ *     before they leave, and forgets what it has concluded from their ids.
  *   - A write of the abandoned timeline would beat a later one of this node, because the clock has
  *     gone back too. The later one gets a greater stamp.
  *   - A review finds an entry whose id belongs to another write as well. Any node reissues it.
@@ -14,21 +14,16 @@
 #define GB_ENGINE_SHARED_REISSUE_H
 
 #include "engine/shared/id_set.h"
-#include "engine/shared/replaced.h"
 #include "engine/shared/table.h"
 
 typedef struct gb_reissue {
-    gb_buf unconfirmed;    /* own ids in the order of their use; not normalized */
-    gb_write_id asked;     /* the last of them when the open PING was sent; number 0: none */
-    gb_write_id confirmed; /* the last id that was confirmed */
-    gb_replaced replaced;
+    gb_buf unconfirmed; /* own ids in the order of their use; not normalized */
+    gb_write_id asked;  /* the last of them when the open PING was sent; number 0: none */
     bool needs_process; /* the next write gets a new process id */
 
-    /* While e->continuity.is_reissuing: numbers of ranges at the front of `unconfirmed`. */
-    size_t doubted_count; /* whose writes get new ids */
-    size_t known_count;   /* whose summaries may name those */
-
-    gb_time_us began_at; /* of the latest gb_reissue_begin */
+    uint64_t removed_until;  /* the greatest stamp of a write that has left the table unreplaced */
+    uint64_t forked_process; /* of an own id on a write that this process has not made; 0: none */
+    size_t doubted_count;    /* in TIMELINE_REISSUING: the ranges of `unconfirmed` to replace */
 
     uint64_t rival_stamp; /* of the write that gb_reissue_overtakes has last kept out; 0: none */
 
@@ -40,22 +35,10 @@ typedef struct gb_reissue {
     gb_time_us marked_at;
 } gb_reissue;
 
-typedef enum gb_reissue_scope {
-    GB_REISSUE_SENT, /* not those that the node made under a new process id, after its last link */
-    GB_REISSUE_ALL,
-} gb_reissue_scope;
-
 /* A short clock for gb_shared_entry.written_s, which is never 0. */
 static inline uint16_t gb_reissue_second(gb_time_us at)
 {
     return (uint16_t)(at / ENGINE_S | 1);
-}
-
-/* Whether the id is in the scope of GB_REISSUE_SENT. */
-static inline bool gb_reissue_is_sent_id(const gb_reissue *reissue, gb_write_id id)
-{
-    return id.process == reissue->confirmed.process && id.number > reissue->confirmed.number &&
-           reissue->confirmed.number != 0;
 }
 
 void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator);
@@ -65,7 +48,13 @@ void gb_reissue_deinit(gb_reissue *reissue);
 gb_err gb_reissue_reserve(gb_engine *e);
 void gb_reissue_note_write(gb_engine *e, gb_write_id id);
 
-/* The functions from here to gb_reissue_begin also work while the node has no table. */
+/* Call before an entry is removed. */
+void gb_reissue_note_removal(gb_engine *e, const gb_shared_entry *entry);
+/* Looks for evidence of a revert in a valid write from another member's lane, before it is merged.
+ * `entry` is that of its key, or NULL. */
+void gb_reissue_examine(gb_engine *e, const gb_shared_entry *entry, const gb_record *record);
+
+/* The functions from here to gb_reissue_unconfirmed also work while the node has no table. */
 
 /* Later writes get a process id that depends on the moment of the first. */
 void gb_reissue_change_process(gb_engine *e);
@@ -80,15 +69,17 @@ bool gb_reissue_is_unconfirmed(const gb_engine *e);
 void gb_reissue_ask(gb_engine *e);
 void gb_reissue_confirm(gb_engine *e);
 
-/* Whether GB_REISSUE_SENT would have any writes. */
-bool gb_reissue_has_sent_ids(const gb_engine *e);
-/* Sets e->continuity.is_reissuing if there are unconfirmed writes. */
-void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope);
-/* Reissues them, and clears that flag. Errors (call it again): GB_ENOMEM. */
+/* Whether gb_reissue_examine has found that another timeline shares the unconfirmed ids. */
+bool gb_reissue_has_evidence(const gb_engine *e);
+/* Call after gb_timeline_on_generation. */
+void gb_reissue_follow_generation(gb_engine *e);
+/* In TIMELINE_REISSUING: gives the unconfirmed writes new ids. Errors (call it again): GB_ENOMEM.
+ */
 gb_err gb_reissue_unconfirmed(gb_engine *e);
 
 /* Whether `record`, which would beat the entry, is from an abandoned timeline of this process and
- * the entry is a later write. The entry then stays, and the next rescan finds the record again. */
+ * the entry is a later write. The entry then stays, and the next rescan finds the record again.
+ * If nothing shows which of the two is later, the entry loses, and is reported as dropped. */
 bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
                           const gb_write *write);
 /* In a rescan, right after that: gives the entry a stamp above the record's. Errors: GB_ENOMEM. */

@@ -252,6 +252,7 @@ static void advance_clock(gb_engine *e, uint64_t stamp)
 void gb_values_remove(gb_engine *e, gb_shared_entry *entry)
 {
     gb_shared_values *v = gb_values_of(e);
+    gb_reissue_note_removal(e, entry);
     on_change(e, gb_shared_record(entry), NULL);
     gb_shared_remove(&v->table, entry);
     v->needs_rescan = true; /* which withdraws this node's copy */
@@ -322,11 +323,6 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     if (!wins) {
         return has_rival && !is_obsolete ? note_loser(e, write->id, rival, false) : GB_OK;
     }
-    gb_reissue *reissue = &gb_values_of(e)->reissue;
-    if (reissue->replaced.doubted.len > 0 && gb_history_was_purged(e, record, write) &&
-        gb_replaced_is_doubted(&reissue->replaced, write, record->hash)) {
-        return gb_history_add_loser(e, write->id);
-    }
     if (*entry != NULL && (*entry)->written_s != 0 &&
         gb_reissue_overtakes(e, *entry, record, write)) {
         return GB_OK;
@@ -336,9 +332,6 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
         has_own_times ? gb_lifetime_put(e, entry, record, life) : gb_values_put(e, entry, record);
     if (err != GB_OK) {
         return err;
-    }
-    if (has_rival && gb_reissue_is_sent_id(reissue, rival)) {
-        gb_replaced_add(&reissue->replaced, &held, record->hash);
     }
     if (is_obsolete || gb_values_of(e)->history.waiting_count > 0) {
         gb_history_review_later(e);
@@ -430,9 +423,13 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
     }
     gb_shared_values *v = gb_values_of(e);
     gb_shared_entry *entry = gb_shared_find_for(&v->table, after != NULL ? after : before);
-    gb_err err = after != NULL && gb_write_is_valid(after)
-                     ? gb_values_merge(e, after, gb_lifetime_of_copy(publisher, after), &entry)
-                     : GB_EMALFORMED;
+    gb_err err = GB_EMALFORMED;
+    if (after != NULL && gb_write_is_valid(after)) {
+        if (e->timeline.checks != CHECKS_DONE && !publisher->is_self) {
+            gb_reissue_examine(e, entry, after);
+        }
+        err = gb_values_merge(e, after, gb_lifetime_of_copy(publisher, after), &entry);
+    }
     if (err == GB_OK) {
         watch_clock(e, publisher, after);
     }
@@ -515,9 +512,13 @@ bool gb_values_is_pulling(const gb_engine *e)
 /* A summary of an abandoned timeline would be applied to this one's writes. */
 static bool must_defer_review(const gb_engine *e)
 {
-    const gb_continuity *c = &e->continuity;
-    bool is_unchecked = c->is_in_doubt || c->is_reissuing || e->now < c->unchecked_until;
-    return is_unchecked && c->has_unconfirmed_ids && !e->is_leaving;
+    const gb_timeline *t = &e->timeline;
+    if (!t->has_unconfirmed_ids || e->is_leaving) {
+        return false;
+    }
+    /* No further link may ever come, so this wait ends when memory needs a purge. */
+    bool awaits_next_link = t->state == TIMELINE_INTERRUPTED || t->state == TIMELINE_SUPERSEDED;
+    return gb_timeline_is_in_doubt(t) || (awaits_next_link && !gb_purge_is_needed(e));
 }
 
 gb_err gb_values_review(gb_engine *e)
@@ -545,7 +546,8 @@ gb_err gb_values_finish_sync(gb_engine *e)
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
 {
     /* During a change of generation, the former lane is still being published again. */
-    if (gb_values_open(e) != GB_OK || e->own.kept != NULL || e->continuity.is_reissuing) {
+    if (gb_values_open(e) != GB_OK || e->own.kept != NULL ||
+        e->timeline.state == TIMELINE_REISSUING) {
         return e->now + ENGINE_RETRY;
     }
     gb_shared_values *v = gb_values_of(e);

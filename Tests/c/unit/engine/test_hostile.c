@@ -2,6 +2,8 @@
 /* Peers that are broken or mean well with nobody: one engine, and frames made by hand. */
 #include "foe.h"
 
+#include "engine/core/link.h"
+
 #include "engine/membership/verdicts.h"
 
 #include <stdio.h>
@@ -1071,4 +1073,22 @@ GB_TEST(hostile, options_that_no_frame_could_carry_are_refused)
     options.seed_count = 1;
     expect_err(gb_engine_open(&options, 0, &engine, NULL), GB_EINVAL);
     expect_null(engine);
+}
+
+GB_TEST(hostile, a_peer_that_never_answers_the_pull_of_the_own_lanes_is_reported)
+{
+    foe f;
+    foe_open(t, &f, NULL);
+    for (int attempt = 0; attempt < 4; attempt++) {
+        greet(&f, "evil", 1);
+        link_find(f.engine, f.link)->exchange.was_exchanged = true;
+        for (int second = 0; second < 17 && !f.is_closed; second++) {
+            expect_ok(gb_empty_encode(&f.out, GB_FRAME_PING, 1));
+            say(&f);
+            wait(&f, WORLD_S);
+        }
+        expect_true(f.is_closed);
+    }
+    expect_uint(f.events[GB_EVENT_LINK_STALLED], 1);
+    foe_close(&f);
 }

@@ -1,0 +1,322 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What counts as evidence of a revert, and what a node does with and without it. */
+#include "revert_lab.h"
+
+#include "engine/session/continuity.h"
+#include "engine/shared/storage.h"
+
+/* The writes arrive, but the next PING is not yet due. */
+static void write_unconfirmed(world *w)
+{
+    gb_test *t = w->test;
+    write_now(w, "first", "value");
+    world_run(w, 5 * WORLD_MS);
+    write_now(w, "lock", "held");
+    write_now(w, "last", "value");
+    world_run(w, 5 * WORLD_MS);
+    expect_true(engine(w, VM)->timeline.has_unconfirmed_ids);
+}
+
+static void restart_servers(world *w)
+{
+    directory stored[VM];
+    for (uint32_t i = 0; i < VM; i++) {
+        stored[i] = save(w, i);
+        world_kill(w, i);
+    }
+    for (uint32_t i = 0; i < VM; i++) {
+        start(w, i, 0, (start_options){.stored = &stored[i]});
+        discard(&stored[i]);
+    }
+    world_run(w, 10 * WORLD_S);
+}
+
+/* Another process has the machine's name for a while. */
+static void run_stand_in(world *w, const char *key, const char *value)
+{
+    gb_engine *saved = engine(w, VM);
+    w->nodes[VM].engine = NULL;
+    w->nodes[VM].allocator = NULL;
+    w->nodes[VM].is_frozen = false;
+    join(w, VM, 0, (start_options){0});
+    set(w, VM, key, value);
+    world_run(w, 3 * WORLD_S);
+    act_on(w, 0, VM, GB_ACT_DEAD);
+    act_on(w, 1, VM, GB_ACT_DEAD);
+    world_kill(w, VM);
+    w->nodes[VM].engine = saved;
+    w->nodes[VM].is_frozen = true;
+}
+
+typedef enum lane_loss {
+    FORGOTTEN,
+    SERVERS_RESTARTED,
+    RELEASE_0_5,
+    STAND_IN,
+    LOSS_COUNT
+} lane_loss;
+
+static world *open_lab_for(lab *l, gb_test *t, lane_loss loss)
+{
+    return open_lab(l, t, loss == RELEASE_0_5 ? GB_FEATURE_INVENTORY : 0);
+}
+
+static void lose_lane(world *w, lane_loss loss)
+{
+    if (loss == FORGOTTEN) {
+        forget(w, 0, VM);
+    } else if (loss == SERVERS_RESTARTED) {
+        restart_servers(w);
+    } else if (loss == STAND_IN) {
+        run_stand_in(w, "stand-in", "value");
+    }
+}
+
+static void wake(world *w)
+{
+    w->nodes[VM].is_frozen = false;
+    world_revert(w, VM, false);
+}
+
+GB_TEST(evidence, a_node_that_only_slept_keeps_its_ids_and_revives_nothing)
+{
+    for (lane_loss loss = 0; loss < LOSS_COUNT; loss++) {
+        lab l;
+        world *w = open_lab_for(&l, t, loss);
+        write_unconfirmed(w);
+        const gb_write_id id = id_of(w, VM, "last");
+        stop_machine(w);
+        set(w, 0, "lock", NULL);
+        force_purge(w, 0);
+        lose_lane(w, loss);
+        wake(w);
+        world_run(w, 60 * WORLD_S);
+        expect_everywhere(w, "lock", "not set");
+        expect_true(gb_write_id_equal(id_of(w, 0, "last"), id));
+        expect_true(!gb_engine_take_rewrite(engine(w, VM)));
+        expect_true(gb_timeline_is_calm(&engine(w, VM)->timeline));
+        close_lab(&l);
+    }
+}
+
+GB_TEST(evidence, shared_values_show_a_revert_when_the_lane_is_gone)
+{
+    for (lane_loss loss = 0; loss < LOSS_COUNT; loss++) {
+        lab l;
+        world *w = open_lab_for(&l, t, loss);
+        write_lost_timeline(w);
+        stop_machine(w);
+        lose_lane(w, loss);
+        raise_common_floor(w);
+        w->options.byte_rate = 20000;
+        revert(&l, true);
+        rewrite_heartbeat(w, 600);
+        world_run(w, 90 * WORLD_S);
+        expect_lost_timeline(w);
+        expect_everywhere(w, "heartbeat", "last");
+        close_lab(&l);
+    }
+}
+
+static bool has_lost_timeline(world *w, void *user)
+{
+    (void)user;
+    return stats(w, VM).key_count > LOST_COUNT + 1;
+}
+
+GB_TEST(evidence, it_counts_although_it_arrives_before_the_first_new_write)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    write_lost_timeline(w);
+    stop_machine(w);
+    forget(w, 0, VM);
+    raise_common_floor(w);
+    revert(&l, true);
+    /* The old link to node 1 seems alive, so the check waits for it. */
+    w->nodes[1].is_frozen = true;
+    peer_at(engine(w, VM), world_participant(w, VM, 1)->slot)->link->heard_at = w->now;
+    expect_true(world_run_until(w, has_lost_timeline, NULL, 30 * WORLD_S));
+    world_run(w, 100 * WORLD_MS);
+    rewrite_heartbeat(w, 60);
+    world_run(w, 5 * WORLD_S);
+    w->nodes[1].is_frozen = false;
+    world_run(w, 60 * WORLD_S);
+    expect_uint(engine(w, VM)->self->generation, l.generation + 1);
+    expect_lost_timeline(w);
+    close_lab(&l);
+}
+
+static bool has_late_write(world *w, void *user)
+{
+    (void)user;
+    return gb_slice_equal(get(w, 0, "late"), TEXT("value"));
+}
+
+static bool is_linked(world *w, void *user)
+{
+    (void)user;
+    return world_links(w, VM) > 0;
+}
+
+GB_TEST(evidence, the_look_at_a_table_takes_only_as_long_as_its_transfer)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    stop_machine(w);
+    forget(w, 0, VM);
+    set(w, 0, "meanwhile", "value");
+    w->nodes[VM].part = 1;
+    wake(w);
+    world_run(w, 20 * WORLD_S);
+    write_now(w, "late", "value");
+    w->nodes[VM].part = 0;
+    expect_true(world_run_until(w, is_linked, NULL, 60 * WORLD_S));
+    expect_true(world_run_until(w, has_late_write, NULL, 100 * WORLD_MS));
+    close_lab(&l);
+}
+
+GB_TEST(evidence, two_nodes_that_forgot_each_other_do_not_wait_for_ever)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    set(w, 0, "early", "value");
+    leave(w, 1);
+    world_run(w, 3 * WORLD_S);
+    w->nodes[VM].part = 1;
+    separate_parts(w);
+    forget(w, 0, VM);
+    forget(w, VM, 0);
+    set(w, 0, "other", "value");
+    set(w, VM, "late", "value");
+    w->nodes[VM].part = 0;
+    expect_true(world_run_until(w, is_linked, NULL, 60 * WORLD_S));
+    world_run(w, engine(w, VM)->settings.link_timeout_us + WORLD_S);
+    expect_everywhere(w, "other", "value");
+    expect_everywhere(w, "late", "value");
+    close_lab(&l);
+}
+
+/* ---- Losses are reported --------------------------------------------------------------------- */
+
+static void count_late_drops(void *user, gb_record *const *records, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        *(uint32_t *)user += gb_slice_equal(gb_record_key(records[i]), TEXT("late")) ? 1 : 0;
+    }
+}
+
+/* Nothing is left of the other timeline but an obsolete id, as after a sleep. */
+GB_TEST(evidence, a_write_that_an_unseen_revert_loses_is_reported)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    set(w, VM, "gone", "value");
+    stop_machine(w);
+    set(w, 0, "gone", NULL);
+    force_purge(w, 0);
+    forget(w, 0, VM);
+    revert(&l, true);
+    uint32_t drop_count = 0;
+    gb_shared_observe_drops(engine(w, VM), count_late_drops, &drop_count);
+    write_now(w, "late", "value");
+    raise_common_floor(w);
+    world_run(w, 60 * WORLD_S);
+    expect_everywhere(w, "late", "not set");
+    expect_uint(drop_count, 1);
+    expect_everywhere(w, "sale", "on");
+    close_lab(&l);
+}
+
+GB_TEST(evidence, a_rival_with_only_the_nodes_name_wins_and_the_loser_is_reported)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    stop_machine(w);
+    world_run(w, 100 * WORLD_S);
+    run_stand_in(w, "late", "stand-in");
+    restart_servers(w);
+    revert(&l, false);
+    uint32_t drop_count = 0;
+    gb_shared_observe_drops(engine(w, VM), count_late_drops, &drop_count);
+    write_now(w, "late", "value");
+    world_run(w, 60 * WORLD_S);
+    expect_everywhere(w, "late", "stand-in");
+    expect_uint(drop_count, 1);
+    close_lab(&l);
+}
+
+/* ---- Single rules ---------------------------------------------------------------------------- */
+
+/* The kernel's buffers are in the snapshot too, so an earlier answer can arrive after a revert. */
+GB_TEST(evidence, only_the_answer_to_the_open_ping_confirms_a_write)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    gb_engine *e = engine(w, VM);
+    const gb_link *link = peer_at(e, world_participant(w, VM, 0)->slot)->link;
+    write_now(w, "late", "value");
+    gb_continuity_pong(e, link, e->timeline.ping - 1);
+    expect_true(e->timeline.has_unconfirmed_ids);
+    gb_continuity_pong(e, link, e->timeline.ping);
+    expect_true(!e->timeline.has_unconfirmed_ids);
+    close_lab(&l);
+}
+
+GB_TEST(evidence, the_data_directory_is_written_again_after_a_reissue)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    write_lost_timeline(w);
+    revert(&l, true);
+    rewrite_heartbeat(w, 3);
+    expect_true(!gb_engine_take_rewrite(engine(w, VM)));
+    world_run(w, 40 * WORLD_S);
+    expect_true(gb_engine_take_rewrite(engine(w, VM)));
+    close_lab(&l);
+}
+
+/* A backup may have the first id, and no purge would name that after a reissue. */
+GB_TEST(evidence, a_write_that_other_members_hold_keeps_its_id_after_a_revert)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    write_unconfirmed(w);
+    const gb_write_id id = id_of(w, VM, "last");
+    save_machine(&l);
+    write_lost_timeline(w);
+    stop_machine(w);
+    forget(w, 0, VM);
+    revert(&l, false);
+    world_run(w, 60 * WORLD_S);
+    expect_true(gb_engine_take_rewrite(engine(w, VM)));
+    expect_true(gb_write_id_equal(id_of(w, 0, "last"), id));
+    close_lab(&l);
+}
+
+static bool is_checking(world *w, void *user)
+{
+    (void)user;
+    const gb_link *link = peer_at(engine(w, VM), world_participant(w, VM, 0)->slot)->link;
+    return link != NULL && link->exchange.was_exchanged && !gb_timeline_has_verified(link);
+}
+
+GB_TEST(evidence, a_node_that_stays_alone_after_an_interrupted_check_still_purges)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    w->nodes[1].is_frozen = true;
+    (void)world_cut_link(w, VM, 0);
+    write_now(w, "late", "value");
+    expect_true(world_run_until(w, is_checking, NULL, WORLD_S));
+    w->nodes[VM].part = 1;
+    separate_parts(w);
+    expect_uint(engine(w, VM)->timeline.state, TIMELINE_INTERRUPTED);
+    force_purge(w, VM);
+    w->nodes[1].is_frozen = false;
+    w->nodes[VM].part = 0;
+    world_run(w, 60 * WORLD_S);
+    expect_true(gb_timeline_is_calm(&engine(w, VM)->timeline));
+    expect_everywhere(w, "late", "value");
+    close_lab(&l);
+}
