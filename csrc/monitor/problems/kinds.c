@@ -161,7 +161,7 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
         {
             .code = "shared_values_dropped",
             .severity = GB_SEVERITY_WARNING,
-            .message = "dropped shared values that other members report as deleted",
+            .message = "dropped shared values that other members report as deleted or replaced",
             .advice = "this is normal after a node was stopped or cut off; if a value should have "
                       "stayed, set it again; gofer shared set --batch reads saved lines",
         },
