@@ -48,6 +48,7 @@
 #include "engine/session/lifecycle.h"
 #include "engine/session/rounds.h"
 #include "engine/shared/config.h"
+#include "engine/shared/inventory.h"
 #include "engine/shared/values.h"
 #include "engine/traversal/punch.h"
 #include "engine/traversal/traversal.h"
@@ -581,6 +582,9 @@ static void flush_work(gb_engine *e)
     at = earlier(at, gb_continuity_work(e));
     if (e->config != NULL) {
         at = earlier(at, config_due(e));
+    }
+    if (e->inventory.has_requests) {
+        at = earlier(at, gb_inventory_answer_due(e));
     }
     if (e->shared.is_used) {
         at = earlier(at, gb_values_work(e, gb_sync_has_lanes(e, GB_LANE_SYSTEM)));

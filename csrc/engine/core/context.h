@@ -469,6 +469,12 @@ struct gb_engine {
         struct gb_slot_set *member_marks[GB_LANE_COUNT]; /* of each lane's table, or NULL */
     } shared;
 
+    /* shared/inventory.c */
+    struct {
+        bool has_requests;  /* a link may have an unanswered SEEN */
+        gb_time_us paid_at; /* when the pauses for all answers so far are over */
+    } inventory;
+
     /* catalog/ */
     struct {
         _Atomic(struct gb_catalog *) state; /* NULL until the first service */

@@ -60,6 +60,8 @@ typedef struct gb_link_inventory {
     uint32_t doublings; /* of the pause before the next question */
     gb_time_us ask_at;
     gb_buf missing; /* an id set */
+    struct gb_seen_request
+        *requests[2]; /* owned: the peer's unanswered SEEN of each kind, or NULL */
 } gb_link_inventory;
 
 typedef struct gb_know_page gb_know_page; /* core/peer_versions.h */
@@ -101,6 +103,7 @@ typedef struct gb_link {
     gb_time_us activity_at;
     gb_time_us unwanted_since;  /* GB_NO_TIME: wanted */
     gb_time_us delta_at;        /* last DELTAS sent or received, or I-HAVE omitted */
+    gb_time_us walks_paid_at;   /* see session/dispatch.c */
     uint32_t asked_probe_count; /* PROBE_FOR_PEER of this peer */
 
     uint32_t requests_open;  /* of a client: without an answer yet */

@@ -32,6 +32,24 @@
 #include "platform/assert.h"
 #include "platform/limits.h"
 
+/* A digest, or the PING of a leaver, makes this node walk all members. Each walk costs its link
+ * this time, which is well above the real one. Among 10,000 members, that allows 250 at once and
+ * 100 a second. A correct peer waits for each answer, and sends a few in a gossip round. */
+#define MEMBER_WALK_US_PER_MEMBER UINT64_C(1)
+#define MEMBER_WALK_CREDIT (2500 * ENGINE_MS)
+
+/* Returns false, and fails the link, if its peer has used up its credit. */
+static bool charge_member_walk(gb_engine *e, gb_link *link)
+{
+    gb_time_us from = link->walks_paid_at > e->now ? link->walks_paid_at : e->now;
+    link->walks_paid_at = from + e->members.peer_count * MEMBER_WALK_US_PER_MEMBER;
+    if (link->walks_paid_at > e->now + MEMBER_WALK_CREDIT) {
+        link_fail(e, link, GB_EFULL, "the peer sends digests or PINGs too often");
+        return false;
+    }
+    return true;
+}
+
 /* Other bytes than heartbeats count as life too; told now and then, not for each read. */
 static void note_activity(gb_engine *e, gb_link *link)
 {
@@ -157,6 +175,9 @@ static void answer_ping(gb_engine *e, gb_link *link, uint32_t request_id)
 static void receive_ping(gb_engine *e, gb_link *link, uint32_t request_id)
 {
     bool is_leaver = link_is_member(link) && link->peer->status == GB_STATUS_LEFT;
+    if (is_leaver && !charge_member_walk(e, link)) {
+        return;
+    }
     bool is_pulling = is_leaver && gb_pull_from_leaver(e, link);
     /* Up to release 0.4, a leaver stops at the PONG although it has pulls left to serve. */
     if (is_pulling && (link->features & GB_FEATURE_PAUSE) == 0) {
@@ -217,7 +238,9 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
     case GB_FRAME_SYN:
     case GB_FRAME_SYN_ACK:
     case GB_FRAME_ACK:
-        gossip_digest(e, link, frame);
+        if (charge_member_walk(e, link)) {
+            gossip_digest(e, link, frame);
+        }
         return;
     case GB_FRAME_INDEX:
     case GB_FRAME_PRUNE:

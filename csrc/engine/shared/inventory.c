@@ -5,11 +5,18 @@
 #include "codec/inventory.h"
 #include "engine/shared/legacy.h"
 #include "engine/shared/values.h"
+#include "platform/alloc.h"
 #include "platform/assert.h"
+
+#include <string.h>
 
 /* A comparison walks the table, so the pause between two grows with it. */
 #define COMPARE_PAUSE (5 * ENGINE_MS)
 #define COMPARE_PAUSE_US_PER_ENTRY UINT64_C(5)
+/* So does an answer. Its pause holds for all links, because many members may join together. Pauses
+ * add up to the credit before anything waits, so a small table delays no join. */
+#define ANSWER_PAUSE_US_PER_ENTRY UINT64_C(1)
+#define ANSWER_CREDIT (10 * ENGINE_MS)
 /* A listed write may be replaced on the peer and never arrive, so the node asks again. The pause
  * doubles, because under steady writes each list needs some time to be met. */
 #define ASK_PAUSE ENGINE_S
@@ -20,6 +27,24 @@
 
 /* The request ids of SEEN. Only release 0.6 asks for ids, to look for a revert of its machine. */
 enum { ASKED_FOR_SYNC, ASKED_FOR_IDS };
+
+typedef struct gb_seen_request {
+    gb_time_us received_at;
+    uint32_t request_id;
+    size_t size;
+    uint8_t summary[]; /* valid */
+} gb_seen_request;
+
+/* Returns false if the link has failed. */
+static bool decode_summary_from(gb_engine *e, gb_link *link, gb_slice bytes, gb_summary *out)
+{
+    gb_summary_decode(bytes, out);
+    if (gb_summary_error(out) != GB_OK) {
+        link_fail(e, link, GB_ENOMEM, "out of memory");
+        return false;
+    }
+    return true;
+}
 
 /* Returns false if the link has failed. */
 static bool send_summary(gb_engine *e, gb_link *link, uint8_t type, uint32_t request_id,
@@ -68,6 +93,73 @@ static void answer(gb_engine *e, gb_link *link, uint32_t request_id, const gb_bu
     gb_summary_deinit(&list);
 }
 
+/* It replaces an unanswered one of its kind. */
+static void keep_seen(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    gb_seen_request *request = gb_alloc(e->allocator, sizeof *request + frame->payload.len);
+    if (request == NULL) {
+        link_fail(e, link, GB_ENOMEM, "out of memory");
+        return;
+    }
+    request->received_at = e->now;
+    request->request_id = frame->request_id;
+    request->size = frame->payload.len;
+    memcpy(request->summary, frame->payload.base, request->size);
+    size_t kind = frame->request_id == ASKED_FOR_IDS ? ASKED_FOR_IDS : ASKED_FOR_SYNC;
+    gb_free(e->allocator, link->inventory.requests[kind]);
+    link->inventory.requests[kind] = request;
+    e->inventory.has_requests = true;
+}
+
+/* Returns the place of the oldest request and sets `*asker`, or returns NULL. */
+static gb_seen_request **find_oldest_seen(const gb_engine *e, gb_link **asker)
+{
+    gb_seen_request **oldest = NULL;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        for (size_t kind = 0; kind <= ASKED_FOR_IDS && link_is_member(link); kind++) {
+            gb_seen_request **place = &link->inventory.requests[kind];
+            if (*place != NULL &&
+                (oldest == NULL || (*place)->received_at < (*oldest)->received_at)) {
+                oldest = place;
+                *asker = link;
+            }
+        }
+    }
+    return oldest;
+}
+
+static void serve_seen(gb_engine *e, gb_link *link, const gb_seen_request *request)
+{
+    gb_summary seen;
+    gb_summary_init(&seen, GB_SUMMARY_REPORT, e->allocator);
+    if (decode_summary_from(e, link, gb_slice_make(request->summary, request->size), &seen)) {
+        answer(e, link, request->request_id, &seen.obsolete);
+    }
+    gb_summary_deinit(&seen);
+
+    const gb_shared_values *v = gb_values_of(e);
+    uint64_t pause = v != NULL ? v->table.count * ANSWER_PAUSE_US_PER_ENTRY : 0;
+    e->inventory.paid_at = (e->inventory.paid_at > e->now ? e->inventory.paid_at : e->now) + pause;
+}
+
+gb_time_us gb_inventory_answer_due(gb_engine *e)
+{
+    while (e->inventory.paid_at <= e->now + ANSWER_CREDIT) {
+        gb_link *link = NULL;
+        gb_seen_request **place = find_oldest_seen(e, &link);
+        if (place == NULL) {
+            e->inventory.has_requests = false;
+            return GB_NO_TIME;
+        }
+        serve_seen(e, link, *place);
+        gb_free(e->allocator, *place);
+        *place = NULL;
+    }
+    return e->inventory.paid_at - ANSWER_CREDIT;
+}
+
 /* ---- The joining node ------------------------------------------------------------------------ */
 
 static void take_list(gb_engine *e, gb_link *link, gb_buf *listed)
@@ -91,12 +183,9 @@ void gb_inventory_receive(gb_engine *e, gb_link *link, const gb_frame *frame)
         link_fail(e, link, GB_EMALFORMED, "malformed SEEN or INVENTORY");
         return;
     }
-    gb_summary_decode(frame->payload, &summary);
-    if (gb_summary_error(&summary) != GB_OK) {
-        link_fail(e, link, GB_ENOMEM, "out of memory");
-    } else if (frame->type == GB_FRAME_SEEN) {
-        answer(e, link, frame->request_id, &summary.obsolete);
-    } else {
+    if (frame->type == GB_FRAME_SEEN) {
+        keep_seen(e, link, frame);
+    } else if (decode_summary_from(e, link, frame->payload, &summary)) {
         take_list(e, link, &summary.needed);
     }
     gb_summary_deinit(&summary);

@@ -15,7 +15,10 @@
 bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at);
 /* The number of listed writes that were missing at the latest comparison, summed over all peers. */
 uint64_t gb_inventory_missing_count(const gb_engine *e);
-/* Handles SEEN and INVENTORY. */
+/* Answers the oldest SEEN frames, at a pace that leaves the loop most of its time. Returns the time
+ * for the next call, or GB_NO_TIME. */
+gb_time_us gb_inventory_answer_due(gb_engine *e);
+/* Handles INVENTORY, and keeps a SEEN for gb_inventory_answer_due. */
 void gb_inventory_receive(gb_engine *e, gb_link *link, const gb_frame *frame);
 
 #endif

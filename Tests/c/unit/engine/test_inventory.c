@@ -303,3 +303,21 @@ GB_TEST(inventory, a_joiner_that_was_cut_off_catches_up_again)
     expect_all_keys(w);
     world_close(w);
 }
+
+/* The flush closes the link only after it has asked whether the node is synced. */
+GB_TEST(inventory, a_link_that_has_just_failed_does_not_count_as_met)
+{
+    world *w = open_holders(t, 0);
+    w->options.bottleneck_rate = UINT64_C(8) * RATE;
+    start(w, JOINER, 0, (start_options){0});
+    world_run(w, 500 * WORLD_MS);
+    (void)plant(w, 0, GB_PROCESS_RECORDS_ALL | 7, 1);
+    world_run(w, 5 * WORLD_S);
+    gb_engine *e = engine(w, JOINER);
+    ENGINE_EACH_LINK(e, link)
+    {
+        link_fail(e, link, GB_ENOMEM, "out of memory");
+    }
+    expect_false(says_synced(w));
+    world_close(w);
+}
