@@ -349,6 +349,7 @@ if(GB_FUZZ)
         target_link_options(fuzz_${stem} PRIVATE -fsanitize=fuzzer)
         target_link_libraries(fuzz_${stem} PRIVATE gb_api)
     endforeach()
+    target_sources(fuzz_cluster PRIVATE "${GB_ROOT}/Tests/c/unit/engine/world.c")
 endif()
 
 # --- Costs -----------------------------------------------------------------------------------

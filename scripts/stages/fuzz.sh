@@ -7,6 +7,7 @@
 fuzz_runs() {
     case $1 in
     messages) echo 500000 ;;
+    cluster) echo 400 ;;
     backup) echo 5000 ;;
     parser) echo 30000 ;;
     identity | secrets) echo 50000 ;;
@@ -22,6 +23,7 @@ fuzz_one() {
     [ -n "$fuzz_seconds" ] || limit=(-runs="$(fuzz_runs "$1")" -len_control=0 -use_cmp=0)
     # Swift seeds its hash tables at random, which changes the coverage that guides the configuration fuzzer.
     local -x SWIFT_DETERMINISTIC_HASHING=1
+    local -x LLVM_PROFILE_FILE=$corpora/$1.profraw
     # -reload=0: rereading the corpus on a timer would make runs with the same seed differ.
     timeout $((${fuzz_seconds:-0} + 300)) "$c_scratch/fuzz/fuzz_$1" "${limit[@]}" -seed="$GB_TEST_SEED" -reload=0 -print_final_stats=1 \
         -timeout=20 -rss_limit_mb=1024 -artifact_prefix="$logs/fuzz-$1-" "$corpora/$1" >"$logs/fuzz-$1.log" 2>&1
@@ -46,8 +48,7 @@ make_corpora() {
     local name
     for name in $1; do mkdir -p "$corpora/$name"; done
     python3 Tests/c/fuzz/seed.py Tests/Vectors "$corpora/parser" "$corpora/messages"
-    # An offer in each direction, with its answer and a reference.
-    printf '\200R\001\000R\002\003\001R\002C\001R\001D' >"$corpora/engine/offers"
+    python3 Tests/c/fuzz/engine_seeds.py "$corpora/engine" "$corpora/cluster"
     printf '\001.\002.svc\ntest\na\na.test.svc' >"$corpora/identity/dns"
     printf '\001.svc\ntest\na\n*.svc' >"$corpora/identity/wildcard"
     printf '\003\002/\001\na.b\na b\ns://a.b/a%%20b' >"$corpora/identity/uri"
@@ -67,10 +68,19 @@ make_corpora() {
 
 # Builds ahead for the fuzz stage, whose time limits do not allow an idle lane.
 stage_fuzz-build() {
+    # Only fuzz_one keeps a profile.
+    local coverage="-fprofile-instr-generate=/dev/null -fcoverage-mapping '-fprofile-list=$PWD/Tests/c/fuzz/covered.txt'"
     # The measured stack depth varies with the stack's random address, so it would make runs with the same seed differ.
     configure fuzz -DGB_FUZZ=ON -DGB_SANITIZE=address,undefined -DBUILD_TESTING=OFF \
-        -DCMAKE_C_FLAGS=-fno-sanitize-coverage=stack-depth && cmake --build "$c_scratch/fuzz" || return 1
+        -DCMAKE_C_FLAGS="-fno-sanitize-coverage=stack-depth $coverage" && cmake --build "$c_scratch/fuzz" || return 1
     build_fuzz_configuration && build_fuzz_backup
+}
+
+# The format of a profile depends on the compiler, so the tools are its own.
+check_fuzz_coverage() {
+    "$("$CC" -print-prog-name=llvm-profdata)" merge -o "$corpora/profile" "$corpora"/{engine,cluster}.profraw || return 1
+    "$("$CC" -print-prog-name=llvm-cov)" export -format=lcov -instr-profile="$corpora/profile" "$c_scratch/fuzz/fuzz_cluster" |
+        python3 Tests/c/fuzz/coverage.py
 }
 
 # All programs, two at a time.
@@ -95,6 +105,11 @@ fuzz_one NAME || echo failed >\"\$logs/fuzz-NAME.failed\""
         fi
         echo "fuzz_$name: $(awk '/stat::number_of_executed_units/ { print $2 }' "$logs/fuzz-$name.log") inputs"
     done
+    if check_fuzz_coverage; then
+        good=$((good + 1))
+    else
+        bad=$((bad + 1)) status=1
+    fi
     rm -rf "$corpora"
     counted $good $bad 0
     return $status

@@ -22,6 +22,8 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/shared/values.h"
+#include "fuzz_bytes.h"
+#include "fuzz_memory.h"
 
 #define LINKS_MAX 8
 #define NAMES 6
@@ -30,6 +32,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 typedef struct fuzz_state {
     gb_engine *engine;
+    fuzz_memory memory;
     gb_time_us now;
     uint64_t links[LINKS_MAX]; /* numbers that the engine gave: accepted or dialled */
     uint32_t link_count;
@@ -38,21 +41,6 @@ typedef struct fuzz_state {
     uint64_t call_id;  /* of the latest own call */
     uint64_t asked_id; /* of the latest GB_EVENT_CALL */
 } fuzz_state;
-
-/* Numbers out of an argument, 0 where it ends. */
-typedef struct fuzz_bytes {
-    const uint8_t *at;
-    size_t left;
-} fuzz_bytes;
-
-static uint8_t take_u8(fuzz_bytes *b)
-{
-    if (b->left == 0) {
-        return 0;
-    }
-    b->left--;
-    return *b->at++;
-}
 
 /* Mostly small, now and then at the end of the range. */
 static uint64_t take_number(fuzz_bytes *b)
@@ -147,7 +135,7 @@ static void make_hello(fuzz_state *s, uint8_t type, fuzz_bytes *b)
 {
     /* Statements, because the order in which initializers are evaluated is unspecified. */
     gb_hello hello = {.protocol_min = 1, .protocol_max = 1, .cluster = gb_slice_from_str("test")};
-    hello.role = (uint8_t)(GB_ROLE_MEMBER + take_u8(b) % 2);
+    hello.role = (uint8_t)(GB_ROLE_MEMBER + take_u8(b) % 3);
     hello.name = take_name(b);
     hello.flags = take_u8(b) & (GB_HELLO_HAS_DETECTOR | GB_HELLO_IS_ESTABLISHED);
     hello.generation = take_number(b) | 1;
@@ -157,7 +145,7 @@ static void make_hello(fuzz_state *s, uint8_t type, fuzz_bytes *b)
     hello.role = more % 16 == 15 ? GB_ROLE_BULK : hello.role;
     hello.features =
         (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS | GB_FEATURE_PAUSE |
-         GB_FEATURE_OUTDATED | GB_FEATURE_OFFERS | GB_FEATURE_INVENTORY) &
+         GB_FEATURE_OUTDATED | GB_FEATURE_OFFERS | GB_FEATURE_INVENTORY | GB_FEATURE_QUIET_LINKS) &
         ~(uint64_t)(more >> 6);
     hello.address_count = more % 3;
     for (uint8_t i = 0; i < hello.address_count; i++) {
@@ -185,7 +173,7 @@ static void make_value(fuzz_bytes *b, gb_out *value)
 {
     uint8_t kind = take_u8(b) % 3;
     if (kind == 0) {
-        gb_node_record record = {.flags = take_u8(b) & 7,
+        gb_node_record record = {.flags = take_u8(b),
                                  .instance = take_u8(b),
                                  .incarnation = take_number(b),
                                  .address_count = take_u8(b) % 2};
@@ -587,7 +575,7 @@ static void use_offers(fuzz_state *s, fuzz_bytes *b)
 {
     uint8_t choice = take_u8(b);
     uint32_t index = choice >> 6;
-    switch (choice % 8) {
+    switch (choice % 4) {
     case 0:
         provoke_offer(s, index, b);
         break;
@@ -597,29 +585,47 @@ static void use_offers(fuzz_state *s, fuzz_bytes *b)
     case 2:
         make_reference(s, index, b);
         break;
-    case 3: {
+    default: {
         uint8_t bits = take_u8(b);
         (void)gb_offer_ack_encode(&s->out, gb_slice_make(&bits, 1));
         break;
     }
-    case 4:
-        raw_frame(s, GB_FRAME_OFFER, b);
-        break;
-    case 5:
-        raw_frame(s, GB_FRAME_SEEN, b);
-        break;
-    case 6:
-        raw_frame(s, GB_FRAME_INVENTORY, b);
-        break;
-    default:
-        raw_frame(s, GB_FRAME_OFFER_ACK, b);
-        break;
     }
+}
+
+static void make_inventory(fuzz_state *s, uint8_t type, fuzz_bytes *b)
+{
+    uint32_t request_id = take_u8(b) % 3u;
+    gb_summary summary;
+    gb_summary_init(&summary, GB_SUMMARY_REPORT, gb_allocator_default());
+    while (b->left > 0) {
+        gb_write_id id = {.process = take_number(b)};
+        id.number = (uint32_t)take_number(b);
+        gb_id_set_add(type == GB_FRAME_SEEN ? &summary.obsolete : &summary.needed, id);
+    }
+    gb_summary_normalize(&summary);
+    gb_buf bytes;
+    gb_buf_init(&bytes, gb_allocator_default(), GB_FRAME_PAYLOAD_MAX);
+    gb_summary_encode(&summary, &bytes);
+    (void)gb_inventory_encode(&s->out, type, request_id, gb_buf_slice(&bytes));
+    gb_buf_deinit(&bytes);
+    gb_summary_deinit(&summary);
 }
 
 static void command(fuzz_state *s, uint8_t what, fuzz_bytes *b)
 {
-    switch (what % 28) {
+    switch (what % 32) {
+    case 28:
+        s->memory.successes_left = take_u8(b) % 32u;
+        s->memory.failures_left = 1 + take_u8(b) % 8u;
+        break;
+    case 29:
+        raw_frame(s, take_u8(b), b);
+        break;
+    case 30:
+    case 31:
+        make_inventory(s, what % 2 == 0 ? GB_FRAME_SEEN : GB_FRAME_INVENTORY, b);
+        break;
     case 26:
     case 27:
         use_offers(s, b);
@@ -719,9 +725,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return -1;
     }
     fuzz_state s = {.now = 1000000};
+    memory_init(&s.memory);
     gb_address own = {.scope = GB_SCOPE_LOCAL, .host = gb_slice_from_str("here"), .port = 1};
     gb_address seed = {.scope = GB_SCOPE_LOCAL, .host = gb_slice_from_str("seed"), .port = 1};
     gb_engine_options options = {.size = sizeof options,
+                                 .allocator = &s.memory.allocator,
                                  .cluster = gb_slice_from_str("test"),
                                  .name = gb_slice_from_str("victim"),
                                  .generation = 5,
@@ -760,7 +768,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         rest.at += argument.left;
         rest.left -= argument.left;
         if (what < 64) {
-            raw_frame(&s, what % (GB_FRAME_MESSAGE + 1), &argument);
+            raw_frame(&s, what % (GB_FRAME_INVENTORY + 1), &argument);
         } else {
             command(&s, what, &argument);
         }
@@ -768,6 +776,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     gb_engine_check(s.engine);
     gb_engine_close(s.engine);
+    memory_deinit(&s.memory);
     gb_out_deinit(&s.out);
     return 0;
 }

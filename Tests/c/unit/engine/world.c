@@ -691,7 +691,9 @@ void world_run(world *w, uint64_t us)
         } else {
             gb_engine_tick(who->engine, w->now);
             node_flush(who);
-            GB_ASSERT(gb_engine_deadline(who->engine) > w->now); /* else it would spin */
+            bool is_due_again = gb_engine_deadline(who->engine) <= w->now;
+            who->repeated_ticks = is_due_again ? who->repeated_ticks + 1 : 0;
+            GB_ASSERT(who->repeated_ticks <= w->options.repeated_ticks_max);
         }
         tick = next_deadline(w, &who);
     }

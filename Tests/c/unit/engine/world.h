@@ -57,6 +57,7 @@ typedef struct world_node {
     uint32_t hint_count;             /* the last so many seeds are stored addresses */
     gb_cluster_ids stored_ids;       /* as if from a data directory */
     uint32_t recent_connections[32]; /* by link id modulo 32; saves searching in large worlds */
+    uint32_t repeated_ticks;
     uint64_t bytes_received;
     uint32_t wake_ups;   /* the distinct times at which it has handled anything */
     gb_time_us awake_at; /* the latest of them */
@@ -82,6 +83,8 @@ typedef struct world_options {
     gb_engine_settings settings;
     const gb_allocator *engine_allocator; /* NULL: the test's */
     bool may_fail;                        /* engine_allocator fails: a flush need not be complete */
+    /* So many ticks in a row may leave an engine due again at once. One more counts as a spin. */
+    uint32_t repeated_ticks_max;
     /* Sees each event of each node, and may act on its engine. */
     void (*on_event)(world_node *node, const gb_event *event, void *user);
     /* Sees the bytes that one node sends to another. It gets `on_event_user` too. */

@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: Apache-2.0
+"""engine_seeds.py ENGINE_CORPUS CLUSTER_CORPUS: writes the first inputs of fuzz_engine and fuzz_cluster.
+
+They alone satisfy coverage.py, so its result does not depend on the fuzzer's luck.
+"""
+
+import pathlib
+import random
+import sys
+
+# A step of fuzz_cluster.c is written as its letter, its node, and up to two arguments.
+LOST_TIMELINE = "s2,48,5 o2,48,5 t0,20 S2 s2,114,6 o2,114,6 s2,2,7 o2,0,0 o2,12,1 t0,20"
+NEW_TIMELINE = "s2,33,8 s2,1,9 s2,14,1 o2,17,8 o2,3,0 c2,3,1"
+STORIES = {
+    "purge": "s0,112,5 s1,116,6 t0,20 s2,112,0 t0,200 t3,40 s3,8,7 s0,8,8 t0,1 L0 t1,40",
+    "join": "s0,112,254 o0,48,255 o0,0,0 t0,60 t3,0,20 " + "s0,17,5 t0,0,2 " * 12 + "t0,60 F0,32 F3,33 F0,32,1",
+    "events": "e0,19,5 t0,1 e0,9,255 t0,2 P2,1 e0,3,5 e0,3,5 K1 e0,1,5 t1,20 e0,1,5 M0,1 e0,19,5 L0 t1,100",
+    "calls": "o0,1,5 c0,0,1 c0,1,1 c0,2,1 c0,3,1 c0,4,1 c0,128,1 t0,20 X0,1 e0,1,5 e0,1,5 t0,20",
+    "revert": f"{LOST_TIMELINE} R2 {NEW_TIMELINE} t0,200 t3,40",
+    "silent-revert": f"{LOST_TIMELINE} R2,1 {NEW_TIMELINE} s2,112,3 s2,112,4 o2,112,3 o2,112,4 t0,250 t0,250",
+    "revert-after-purge": f"{LOST_TIMELINE} s0,112,0 t0,200 R2 {NEW_TIMELINE} t0,200",
+    "revert-after-restart": f"{LOST_TIMELINE} K2 t2,40 K2 R2 {NEW_TIMELINE} t0,200",
+    "forgotten-revert": f"{LOST_TIMELINE} P2,1 R2,1 {NEW_TIMELINE} D2 t0,60 D2,1 P2,0 t0,250 t0,250",
+    "broken-revert": f"{LOST_TIMELINE} o2,48,255 t0,20 R2 {NEW_TIMELINE} t0,0,14 P2,1 t0,250 P2,0 t0,250",
+    "absence": "s2,48,5 o2,48,5 t0,0,3 P2,1 X2,0 X2,1 D2 s2,5,5 s0,48,0 t0,200 P2,0 t0,200 X2,0 s2,1,2 t0,60",
+}
+# Combinations of the OPTION_ bits of fuzz_cluster.c.
+OPTIONS = (0, 1, 2 | 32, 4 | 8 | 32, 16)
+DELTAS = 9
+FRAME_TYPE_COUNT = 34
+
+# Commands of fuzz_engine.c.
+HELLO, LISTS, SMALL, CONNECTED, ACCEPT, OFFERS, ANY_FRAME, SEEN, INVENTORY = (64 + number for number in (0, 8, 11, 15, 17, 26, 29, 30, 31))
+WITH_SEED, WITH_MEMBER = b"\x04", b"\x80"
+
+
+def encode_step(text: str) -> bytes:
+    return (text[0].encode() + bytes(map(int, text[1:].split(",")))).ljust(4, b"\0")
+
+
+def add_faults(steps: list[str], choices: random.Random) -> list[str]:
+    """Adds failing allocations and damaged frames."""
+    result = list(steps)
+    for _ in range(4):
+        frame = choices.choice([DELTAS, choices.randrange(FRAME_TYPE_COUNT)]) + FRAME_TYPE_COUNT * choices.randrange(7)
+        for letter, argument in (("M", choices.randrange(40)), ("F", frame)):
+            result.insert(choices.randrange(len(result)), f"{letter}{choices.randrange(3)},{argument},{choices.randrange(256)}")
+    return result
+
+
+def cluster_seeds() -> dict[str, bytes]:
+    choices = random.Random(1)
+    seeds = {}
+    for name, story in STORIES.items():
+        for options in OPTIONS:
+            for variant, steps in (("plain", story.split()), ("faulty", add_faults(story.split(), choices))):
+                seeds[f"{name}-{options}-{variant}"] = bytes([options]) + b"".join(map(encode_step, steps))
+    return seeds
+
+
+def command(number: int, *argument: int) -> bytes:
+    return bytes([number, len(argument), *argument])
+
+
+def engine_seeds() -> dict[str, bytes]:
+    client = WITH_MEMBER + command(ACCEPT, 7) + command(HELLO, 0, 2)
+    seeds = {
+        # An offer in each direction, with its answer and a reference.
+        "offers": WITH_MEMBER + command(OFFERS, 0) + command(OFFERS, 3, 1) + command(OFFERS, 65, 1) + command(OFFERS, 66),
+        "reject": WITH_SEED + command(CONNECTED) + command(SMALL, 0, 1, 0, 3),
+    }
+    for request_id in (0, 1):
+        seeds[f"seen-{request_id}"] = WITH_MEMBER + command(OFFERS, 0) + command(SEEN, request_id, 1, 1) + command(INVENTORY, request_id)
+    for frame_type in (*range(FRAME_TYPE_COUNT), *range(64, 68)):
+        seeds[f"member-{frame_type}"] = WITH_MEMBER + command(ANY_FRAME, frame_type)
+        seeds[f"client-{frame_type}"] = client + command(ANY_FRAME, frame_type)
+    for kind in (0, 1, 2, 3, 4, 130, 131, 132):
+        seeds[f"list-{kind}"] = WITH_MEMBER + command(LISTS, kind, 0, 1, 1, 1)
+    return seeds
+
+
+def main() -> None:
+    for folder, seeds in zip(sys.argv[1:], (engine_seeds(), cluster_seeds()), strict=True):
+        for name, data in seeds.items():
+            pathlib.Path(folder, name).write_bytes(data)
+
+
+if __name__ == "__main__":
+    main()
