@@ -157,10 +157,15 @@ static inline void expect_lost_timeline(world *w)
     }
 }
 
-static inline gb_write_id id_of(world *w, uint32_t index, const char *key)
+static inline gb_write write_of(world *w, uint32_t index, const char *key)
 {
     const gb_shared_table *table = &gb_values_of(engine(w, index))->table;
-    return gb_write_view(gb_shared_record(gb_shared_find(table, TEXT("shared/g"), TEXT(key)))).id;
+    return gb_write_view(gb_shared_record(gb_shared_find(table, TEXT("shared/g"), TEXT(key))));
+}
+
+static inline gb_write_id id_of(world *w, uint32_t index, const char *key)
+{
+    return write_of(w, index, key).id;
 }
 
 #endif

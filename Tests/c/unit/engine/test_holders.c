@@ -3,6 +3,7 @@
 #include "shared_world.h"
 
 #include "codec/inventory.h"
+#include "engine/core/transfer.h"
 #include "engine/core/link.h"
 #include "engine/shared/copies.h"
 #include "engine/shared/holders.h"
@@ -200,6 +201,21 @@ GB_TEST(holders, only_a_batch_that_has_its_holders_is_dropped)
     expect_uint(drop_once(w), 0);
     act_on(w, 2, 0, GB_ACT_DEAD);
     world_run(w, 300 * WORLD_MS);
+    expect_uint(drop_once(w), GB_HOLDERS_BATCH);
+    world_close(w);
+}
+
+GB_TEST(holders, a_lane_that_is_still_arriving_is_not_dropped)
+{
+    world *w = open_during_takeover(t);
+    act_on(w, 2, 0, GB_ACT_DEAD);
+    world_run(w, 300 * WORLD_MS);
+    gb_engine *e = engine(w, 1);
+    gb_peer *dead = peer_at(e, world_participant(w, 1, 0)->slot);
+    gb_link *source = peer_at(e, world_participant(w, 1, 2)->slot)->link;
+    expect_true(gb_transfer_on_pull(e, source, dead, GB_LANE_SYSTEM));
+    expect_uint(drop_once(w), 0);
+    (void)gb_transfer_on_pull_ended(e, dead, GB_LANE_SYSTEM);
     expect_uint(drop_once(w), GB_HOLDERS_BATCH);
     world_close(w);
 }

@@ -294,6 +294,60 @@ GB_TEST(evidence, a_write_that_other_members_hold_keeps_its_id_after_a_revert)
     close_lab(&l);
 }
 
+GB_TEST(evidence, a_new_write_is_stamped_above_a_purged_deletion_of_the_other_timeline)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    world_run(w, 100 * WORLD_S);
+    set(w, VM, "sale", NULL);
+    uint64_t deleted_at = write_of(w, VM, "sale").stamp;
+    force_purge(w, 0);
+    revert(&l, false);
+    write_now(w, "sale", "off");
+    world_run(w, 40 * WORLD_S);
+    expect_everywhere(w, "sale", "off");
+    expect_true(write_of(w, 0, "sale").stamp > deleted_at);
+    close_lab(&l);
+}
+
+GB_TEST(evidence, a_reissue_does_not_forget_what_other_members_have_reported)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    const gb_write_id id = id_of(w, VM, "sale");
+    set(w, 0, "sale", NULL);
+    force_purge(w, 0);
+    gb_buf ids;
+    gb_id_set_init(&ids, t->allocator);
+    gb_id_set_add(&ids, id);
+    expect_ok(gb_history_forget(engine(w, VM), &ids));
+    gb_buf_deinit(&ids);
+    world_flush(w, VM);
+    expect_true(gb_id_set_has(&gb_values_of(engine(w, VM))->history.obsolete, id));
+    close_lab(&l);
+}
+
+GB_TEST(evidence, a_restarted_process_that_passes_its_predecessor_suspects_nothing)
+{
+    world *w = open_world(t, 2);
+    start(w, 0, 0, (start_options){0});
+    w->nodes[1].generation = 100;
+    join(w, 1, 0, (start_options){0});
+    leave(w, 1);
+    w->nodes[1].generation = 0;
+    start(w, 1, 0, (start_options){0});
+    expect_ok(try_set(w, 1, "early", "value", 0, NULL));
+    const gb_write_id id = id_of(w, 1, "early");
+    for (gb_time_us end = w->now + 60 * WORLD_S; !engine(w, 1)->sync.is_synced;) {
+        expect_true(w->now < end && !gb_timeline_is_catching_up(&engine(w, 1)->timeline));
+        world_run(w, 100);
+    }
+    world_run(w, WORLD_S);
+    expect_uint(w->nodes[1].events[GB_EVENT_GENERATION], 1);
+    expect_true(gb_write_id_equal(id_of(w, 0, "early"), id));
+    world_close(w);
+}
+
 static bool is_checking(world *w, void *user)
 {
     (void)user;

@@ -2,6 +2,7 @@
 /* Shared values beside nodes with wrong clocks or incomplete tables, and what departures cost. */
 #include "shared_world.h"
 
+#include "codec/inventory.h"
 #include "engine/shared/storage.h"
 
 #define YEAR (HOUR * 24 * 365)
@@ -259,6 +260,80 @@ GB_TEST(shared_sick, a_replaced_value_stays_until_its_replacement_arrives)
     expect_everywhere(w, "k", "new");
     expect_uint(w->nodes[1].events[GB_EVENT_SHARED], 2);
     expect_uint(gb_shared_take_doubts(engine(w, 1)).outdated_count, 0);
+    world_close(w);
+}
+
+GB_TEST(shared_sick, a_summary_that_waits_outlasts_the_next_purge)
+{
+    world *w = open_cluster(t, 2, 3);
+    set(w, 0, "deleted", "old");
+    w->nodes[1].part = w->nodes[2].part = 1;
+    separate_parts(w);
+    set(w, 0, "needed", "v");
+    set(w, 0, "deleted", NULL);
+    force_purge(w, 0);
+    directory whole = save(w, 0);
+    directory part = without(&whole, "needed");
+    start(w, 2, 1, (start_options){.stored = &part});
+    world_run(w, 10 * WORLD_S);
+    force_purge(w, 1);
+    expect_slice(get(w, 1, "deleted"), TEXT("old"));
+    leave(w, 2);
+    directory rest = {.allocator = w->allocator};
+    add_key(&rest, &whole, "needed");
+    start(w, 2, 1, (start_options){.stored = &rest});
+    discard(&whole);
+    discard(&rest);
+    world_run(w, 10 * WORLD_S);
+    expect_everywhere(w, "deleted", "not set");
+    world_close(w);
+}
+
+static void note_stored_deletion(void *user, const gb_record *record)
+{
+    if (gb_slice_equal(gb_record_key(record), TEXT("k"))) {
+        *(bool *)user = gb_write_view(record).type == GB_VALUE_TOMBSTONE;
+    }
+}
+
+/* The early write puts off the first review, and a peer of release 0.5 causes no further one. */
+GB_TEST(shared_sick, a_purged_value_leaves_the_table_and_the_directory_before_the_sync)
+{
+    world *w = open_cluster(t, 2, 2);
+    set(w, 0, "k", "old");
+    directory stored = save(w, 1);
+    leave(w, 1);
+    set(w, 0, "k", NULL);
+    force_purge(w, 0);
+    engine(w, 0)->features &= ~(uint64_t)GB_FEATURE_INVENTORY;
+    start(w, 1, 0, (start_options){.stored = &stored});
+    discard(&stored);
+    bool is_deletion_stored = false;
+    gb_shared_observe(engine(w, 1), note_stored_deletion, &is_deletion_stored);
+    expect_ok(try_set(w, 1, "early", "v", 0, NULL));
+    /* As if earlier links had closed, one during its check and one with a PING under way. */
+    engine(w, 1)->timeline.state = TIMELINE_INTERRUPTED;
+    gb_timeline_on_ping(engine(w, 1), engine_request_no(engine(w, 1)));
+    for (gb_time_us end = w->now + 60 * WORLD_S; !engine(w, 1)->sync.is_synced;) {
+        expect_true(w->now < end);
+        world_run(w, 100);
+    }
+    expect_slice(get(w, 1, "k"), TEXT("not set"));
+    expect_true(is_deletion_stored);
+    world_close(w);
+}
+
+GB_TEST(shared_sick, a_joiner_without_an_inventory_waits_for_restored_values)
+{
+    world *w = open_cluster(t, 1, 2);
+    set(w, 0, "k", "v");
+    directory stored = save(w, 0);
+    world_kill(w, 0);
+    start(w, 0, 1, (start_options){.stored = &stored});
+    discard(&stored);
+    engine(w, 0)->features &= ~(uint64_t)GB_FEATURE_INVENTORY;
+    join(w, 1, 0, (start_options){0});
+    expect_slice(get(w, 1, "k"), TEXT("v"));
     world_close(w);
 }
 
