@@ -125,6 +125,10 @@ public struct ClusterConfiguration: KeyedConfiguration {
     public var maxSharedSize = 64 << 20
     /// The most deletions of shared values that are remembered before the older half is purged.
     public var maxSharedTombstones = 100_000
+    /// The most bytes in the own values of one member; 0 means no limit. The writing node checks it.
+    ///
+    /// A value counts with its group, its key and 40 bytes, or 56 if it expires.
+    public var maxOwnSize = 0
     /// Whether this node runs only with credentials and in the TLS mode `require`. It is never taken from other nodes.
     public var isNodeMTLSRequired = false
     /// Whether this node's client port accepts only clients with a certificate or the shared key. It is never taken from other nodes.
@@ -407,6 +411,13 @@ public struct ClusterConfiguration: KeyedConfiguration {
             2...200_000,
             .live,
             "Number of deleted shared values that are remembered before the older half is purged"
+        ),
+        .size(
+            "Cluster.MaxOwnSize",
+            \.maxOwnSize,
+            0...(512 << 30),
+            .live,
+            "Maximum total size of one member's own values; 0 means no limit"
         ),
     ]
 

@@ -157,8 +157,8 @@ import Testing
             #expect(bound(path, .node) == limits[name], "\(path) and \(name)")
         }
         let bounded = ConfigurationKeys.cluster.filter { $0.path.hasPrefix("Cluster.Max") && !$0.isMeaningless }.map(\.path)
-        // The three limits on shared values have no constant. Another test compares them with the rows of config_keys.c.
-        #expect(bounded.count == 7 + 3, "a bound that is new belongs into the list above")
+        // MaxOwnSize and the three limits on shared values have no constant. Another test compares them with the rows of config_keys.c.
+        #expect(bounded.count == 7 + 4, "a bound that is new belongs into the list above")
         #expect(NodeConfiguration.seedCountMax == limits["GB_SEEDS_MAX"])
     }
 }

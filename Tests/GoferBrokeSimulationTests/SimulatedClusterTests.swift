@@ -379,6 +379,20 @@ import Testing
         #expect(await code { try await a.set(group: "g", key: "k", type: .bytes, bytes: [UInt8](repeating: 0, count: size)) } == .valueSize)
     }
 
+    @Test func aSimulatedNodeKeepsToMaxOwnSize() async throws {
+        var options = SimulatedCluster.Options(seed: 1)
+        options.configuration.maxOwnSize = 100
+        let cluster = SimulatedCluster(options)
+        let node = try await self.joined(cluster, ["a"])[0]
+        let bytes = [UInt8](repeating: 0, count: 58)
+        try await node.set(group: "g", key: "a", type: .bytes, bytes: bytes)
+        let refusal = await #expect(throws: GoferBrokeError.self) { try await node.set(group: "g", key: "b", type: .bytes, bytes: []) }
+        #expect(refusal?.code == .tooManyKeys)
+        await #expect(throws: GoferBrokeError.self) { try await node.setOrdered(group: "g", key: "a", type: .bytes, bytes: bytes + [0]) }
+        try await node.delete(group: "g", key: "a")
+        try await node.set(group: "g", key: "b", type: .bytes, bytes: bytes)
+    }
+
     /// The baseline buries a whole cluster when its own process stalls; what real nodes use does not.
     @Test(arguments: [true, false]) func detectorsCanBeCompared(isPlain: Bool) async throws {
         var options = SimulatedCluster.Options(seed: 18)

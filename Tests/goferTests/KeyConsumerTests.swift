@@ -41,6 +41,10 @@ struct KeyConsumerTests {
         let given = cluster.differences(from: ClusterConfiguration()).map(\.key.path).filter { $0.hasPrefix("Cluster.MaxShared") }
         return String(describing: ParsedConfiguration(cluster, givenKeys: given).sharedEntries)
     }
+    /// It is such an entry too. The conformance tests show its effect.
+    private static let ownSize: Consumer = { cluster, _ in
+        String(describing: ParsedConfiguration(cluster, givenKeys: ["Cluster.MaxOwnSize"]).sharedEntries)
+    }
     /// What the node tells of its machine in two minutes.
     private static let facts: Consumer = { cluster, node in
         var facts = SystemFacts()
@@ -140,6 +144,7 @@ struct KeyConsumerTests {
         "cluster Cluster.MaxSharedKeys": sharedLimits,
         "cluster Cluster.MaxSharedSize": sharedLimits,
         "cluster Cluster.MaxSharedTombstones": sharedLimits,
+        "cluster Cluster.MaxOwnSize": ownSize,
         "cluster Cluster.NodeMTLSRequired": security,
         "cluster Cluster.ClientMTLSRequired": security,
         "node Name": options,

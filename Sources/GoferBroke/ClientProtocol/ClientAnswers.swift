@@ -307,6 +307,8 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
     package var dataDirectory: String?
     /// Nodes of release 0.5 and earlier do not send them.
     package var listeners: ListenersAnswer?
+    /// Nodes of release 0.6 and earlier do not send them.
+    package var ownValues: OwnSizes?
 
     /// Makes an answer from the counters of a node.
     package init(
@@ -367,6 +369,7 @@ package struct InfoAnswer: Codable, Sendable, Hashable {
         case isJoined = "joined"
         case version, members, links, clients, map, load, traffic, problems, security, network, shared, listeners
         case dataDirectory = "data_directory"
+        case ownValues = "own_values"
     }
 }
 

@@ -128,7 +128,7 @@ extension GoferBrokeError.Code {
     public static let keySize = Self("key-size")
     /// A value over the size limit.
     public static let valueSize = Self("value-size")
-    /// One key too many for a participant, or a limit on shared values is reached.
+    /// One key too many for a participant, or `Cluster.MaxOwnSize` or a limit on shared values is reached.
     public static let tooManyKeys = Self("too-many-keys")
     /// One participant too many for the cluster map.
     public static let tooManyParticipants = Self("too-many-participants")

@@ -86,6 +86,12 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let sharedNearLimit = Self(rawValue: "shared_near_limit")
         /// This node's own keys, including recently deleted ones, have reached 90% of `Cluster.MaxKeysPerParticipant`.
         public static let keysNearLimit = Self(rawValue: "keys_near_limit")
+        /// All members' own values take a quarter of this node's memory limit, or 256 MiB if it has none.
+        public static let ownValuesLarge = Self(rawValue: "own_values_large")
+        /// This node's own values have reached 90% of `Cluster.MaxOwnSize`.
+        public static let ownSizeNearLimit = Self(rawValue: "own_size_near_limit")
+        /// In the last two minutes, this node closed a connection or dropped a change because it had no memory.
+        public static let outOfMemory = Self(rawValue: "out_of_memory")
         /// A tag of this node looks like a service, but describes no instance.
         public static let serviceTagInvalid = Self(rawValue: "service_tag_invalid")
         /// The node keeps shared values that were deleted or replaced, because writes that it needs to remove them have not arrived.

@@ -68,6 +68,8 @@ package struct SettingsInForce: Sendable {
 
 /// Sizes that `set` checks before the core does, so that the error names the configured limit.
 package struct SizeLimits: Sendable {
+    /// `Cluster.MaxOwnSize`. Only the core can check it, because it knows the other values.
+    package let ownSize: Int
     let group: Int
     let key: Int
     let value: Int
@@ -75,6 +77,7 @@ package struct SizeLimits: Sendable {
     static let timeToLiveMax = Duration.milliseconds(Int64(UInt32.max))
 
     package init(_ cluster: ClusterConfiguration) {
+        self.ownSize = cluster.maxOwnSize
         self.group = cluster.maxKeyGroupSize
         self.key = cluster.maxKeySize
         self.value = cluster.maxValueSize

@@ -31,6 +31,7 @@ extension SimulatedNode {
     ) async throws(GoferBrokeError) {
         try self.write("set \(group):\(key)") { engine, limits, now throws(GoferBrokeError) in
             let millis = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
+            try engine.checkOwnSize(group: group, key: key, bytes: bytes, timeToLive: millis, limit: limits.ownSize)
             try engine.setOrdered(group: group, key: key, type: type, bytes: bytes, timeToLive: millis, now: now)
         }
     }
@@ -65,6 +66,7 @@ extension SimulatedNode: DataNode {
         try self.write("update \(group):\(key)") { engine, limits, now throws(GoferBrokeError) -> Bool in
             let millis = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
             guard engine.delta(lane: .user, group: group, key: key, from: self.name)?.bytes == expected else { return false }
+            try engine.checkOwnSize(group: group, key: key, bytes: bytes, timeToLive: millis, limit: limits.ownSize)
             try engine.set(lane: .user, group: group, key: key, type: type, bytes: bytes, timeToLive: millis, now: now)
             return true
         }

@@ -97,6 +97,7 @@ public final class SimulatedNode: ClusterNode, GossipDiscovery {
             let place = try host.awake(self.slot, "set \(group):\(key)")
             let limits = SizeLimits(place.configuration.configuration)
             let millis = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
+            try place.engine?.checkOwnSize(group: group, key: key, bytes: bytes, timeToLive: millis, limit: limits.ownSize)
             let timeToLive = millis == 0 ? nil : Duration.milliseconds(Int64(millis))
             try host.simulation.set(place, group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)
         }

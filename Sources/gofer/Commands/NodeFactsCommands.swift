@@ -64,6 +64,7 @@ enum InfoText {
         ]
         facts += activity
         if let id = self.clusterID(info) { facts.insert(("cluster id", id), at: 2) }
+        facts += info.ownValues.map(self.ownValueFacts) ?? []
         if let shared = info.shared {
             let size = "\(self.size(shared.bytes)) of \(self.size(shared.bytesMax))"
             facts.append(
@@ -93,6 +94,13 @@ enum InfoText {
         var facts: [(String, String)] = servers.map { name, address in (name, address ?? "off") }
         facts.append(("data directory", info.dataDirectory ?? "none"))
         return facts
+    }
+
+    private static func ownValueFacts(_ sizes: OwnSizes) -> [(String, String)] {
+        let limit = sizes.localBytesMax == 0 ? "no limit" : "limit \(self.size(sizes.localBytesMax))"
+        let total = ("own values", "\(self.size(sizes.bytes)) in all; this node has \(self.size(sizes.localBytes)), \(limit)")
+        let owners = sizes.largest.map { "\($0.node) with \(self.size($0.bytes))" }
+        return owners.isEmpty ? [total] : [total, ("largest owners", owners.joined(separator: ", "))]
     }
 
     /// Nil for a node of a release that does not send the id.

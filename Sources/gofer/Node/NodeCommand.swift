@@ -203,6 +203,7 @@ struct NodeCommand: AsyncParsableCommand {
         }
         // Before the first line of the log, after files that may be pipes.
         EarlySignals.watch()
+        OutOfMemory.watch()
         let sink = LogSink(settings.node.configuration)
         defer { sink.flush() }
         let logger = sink.logger(label: "gofer")

@@ -88,6 +88,18 @@ class Expiry(Scenario):
             self.assertIsNone(subject.value(owner, "g", "lease"))
 
 
+class OwnSize(Scenario):
+    feature = "values of all types"
+
+    def test_a_write_beyond_the_size_limit_names_it_and_a_deletion_makes_room(self):
+        limit = self.place.file("cluster.conf", "Cluster.MaxOwnSize = 1KiB\n")
+        subject = self.subject(self.place.found("founder", "--cluster-config", limit))
+        subject.set("g", "first", "x" * 600)
+        self.assertIn("MaxOwnSize", self.assert_refused("too-many-keys", subject.set, "g", "second", "x" * 600).message)
+        subject.do("delete", "g", "first")
+        subject.set("g", "second", "x" * 600)
+
+
 class OrderedWrites(Scenario):
     feature = "ordered writes"
 

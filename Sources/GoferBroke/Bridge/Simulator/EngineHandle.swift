@@ -284,6 +284,23 @@ package final class EngineHandle {
         }
     }
 
+    /// Throws `tooManyKeys` if a node whose `Cluster.MaxOwnSize` is `limit` would refuse this own value.
+    package func checkOwnSize(group: DeltaLabel, key: DeltaLabel, bytes: [UInt8], timeToLive: UInt64, limit: Int) throws(GoferBrokeError) {
+        let operation = { "set \(group):\(key) of \(bytes.count) bytes" }
+        try withSlice(group.bytes) { group throws(GoferBrokeError) in
+            try withSlice(key.bytes) { key throws(GoferBrokeError) in
+                try withSlice(bytes) { value throws(GoferBrokeError) in
+                    var write = gb_delta()
+                    write.group = group
+                    write.key = key
+                    write.value = value
+                    write.ttl_ms = timeToLive
+                    try GoferBrokeError.check(gb_bridge_check_own_size(self.engine, &write, UInt64(clamping: limit)), operation())
+                }
+            }
+        }
+    }
+
     package func delete(lane: DeltaLane, group: DeltaLabel, key: DeltaLabel, now: UInt64) throws(GoferBrokeError) {
         let operation = { "delete \(group):\(key)" }
         try withSlice(group.bytes) { group throws(GoferBrokeError) in

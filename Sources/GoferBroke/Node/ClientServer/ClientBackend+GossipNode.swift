@@ -117,6 +117,7 @@ extension GossipNode: ClientBackend {
         }
         answer.shared = shared.flatMap(SharedInfoAnswer.init)
         answer.shared?.stored = self.clientHasDataDirectory
+        answer.ownValues = try? await self.handle.ownSizes()
         return answer
     }
 
