@@ -17,7 +17,8 @@ from support import Case, Node
 
 SECONDS = round(60 * float(os.environ.get("LONG_USE_MINUTES", "30")))
 SECONDS_PER_JOIN = 4
-KEYS_PER_CLIENT = 15
+# A node remembers its latest 4,096 calls and 8,192 purged shared keys. This rate fills both in the first ten minutes.
+KEYS_PER_CLIENT = 8
 SETTINGS = {
     "GOFERBROKE_CLUSTER_TOMBSTONE_GRACE": "10s",
     "GOFERBROKE_CLUSTER_DEAD_MEMBER_RETENTION": "10s",
@@ -25,8 +26,8 @@ SETTINGS = {
 }
 # Between the medians of the last two sixths. In 30 minutes, a leak of 20 bytes for each key exceeds it.
 GROWTH_KIB_MAX = 256
-# A minute's new keys.
-HELD_KEYS_MAX = 60 * 3 * KEYS_PER_CLIENT
+# A minute's new keys of three clients: the own ones, and the shared ones on two holders.
+HELD_KEYS_MAX = 60 * 3 * 3 * KEYS_PER_CLIENT
 
 
 def private_kib(node: Node) -> int:
@@ -46,9 +47,11 @@ class LongUse(Case):
             self.ask(client, verb="wait_synced", timeout_ms=15_000)
             client.send({"verb": "watch", "group": name})
             for number in range(KEYS_PER_CLIENT):
-                self.ask(client, verb="set", group=name, key=f"{name}-{number}", value="session", ttl_ms=1000)
-            self.ask(client, verb="shared_set", group=name, key=name, value="flag")
-            self.ask(client, verb="shared_delete", group=name, key=name)
+                key = f"{name}-{number}"
+                self.ask(client, verb="set", group=name, key=key, value="session", ttl_ms=1000)
+                self.ask(client, verb="shared_set", group=name, key=key, value="flag")
+                self.ask(client, verb="shared_delete", group=name, key=key)
+                self.ask(client, verb="event", name=key, payload="hello")
             self.ask(client, verb="announce", instance={"service": name, "port": 8000})
             self.ask(client, verb="withdraw", id=name)
             self.ask(client, verb="emit", name=name, payload="hello")

@@ -9,6 +9,7 @@
 #include "platform/assert.h"
 #include "platform/list.h"
 
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
