@@ -32,7 +32,7 @@ struct Gofer: AsyncParsableCommand {
               gofer wait --service web
               gofer members
               gofer services
-              gofer shared set flags sale on --wait all
+              gofer shared set flags sale on --wait majority
               gofer shared get flags sale --node web-2
 
             Then open the cluster's web page at http://localhost:8080/ in a browser.

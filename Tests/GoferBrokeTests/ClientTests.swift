@@ -63,6 +63,7 @@ final class ClientFixture: Sendable {
             let (list, large) = (DeltaKey<[String]>("g", "list"), SharedKey<UInt64>(group: "g", key: DeltaLabel(bytes: [255])))
             try await client.set(list, to: ["a", "b"], visibleOn: .all)
             #expect(node.value(of: list) == ["a", "b"])
+            try await client.set(list, to: ["a", "b"], visibleOn: .majority)
             #expect(try await client.values(of: list).map(\.value) == [["a", "b"]])
             #expect(await self.code { try await client.value(of: DeltaKey<Int>("g", "list")) } == .wrongType)
             var changes = client.changes(of: list).makeAsyncIterator()

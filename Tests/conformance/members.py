@@ -202,6 +202,11 @@ class Member(Driver):
     def shared_receipt(self, group, key):
         return self._outcomes("shared-receipt", group, key, TIMEOUT_MS)
 
+    def confirm(self, verb, group, key, whom):
+        """Runs "confirm" or "shared-confirm". Returns whether it is complete, how many confirmed, and the number of dead members."""
+        *answers, (is_complete, dead) = self.do(verb, group, key, whom, TIMEOUT_MS)
+        return is_complete == "true", sum(kind == "ok" for _, kind, _ in answers), int(dead)
+
     def _outcomes(self, *words):
         return {name: bytes.fromhex(payload) if kind == "ok" else kind for name, kind, payload in self.do(*words)}
 

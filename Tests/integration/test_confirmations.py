@@ -24,6 +24,46 @@ def count_of(node, *kind):
     return len(lines_of(node.ask(*kind, "list", "g", "--json")))
 
 
+class MajorityTests(SharedCase):
+    def changes(self, node, whom):
+        """Runs each command that has --wait."""
+        for kind in KINDS:
+            yield node.ask(*kind, "set", "g", "k", "v", "--wait", whom)
+            yield node.ask(*kind, "delete", "g", "k", "--wait", whom)
+            yield node.ask(*kind, "set", "--batch", "--wait", whom, data=batch(100))
+        yield node.ask("shared", "delete", "g", "--all", "--wait", whom)
+        yield node.ask("file", "put", self.place.file("content", os.urandom(8).hex()), "--wait", whom)
+
+    def test_commands_warn_of_dead_members_and_a_majority_counts_them(self):
+        a = self.place.found("a", *self.directory("a"), *HTTP, *token_arguments(self.place))
+        b, c = (self.place.join(name, a, arguments=self.directory(name)) for name in "bc")
+        self.assert_exit(a.ask("wait", "--members", "3", "--synced"), 0)
+        for done in self.changes(a, "majority"):
+            self.assertEqual((done.code, done.error), (0, ""))
+        c.kill()
+        wait_until(lambda: a.status_of("c") == "dead", "c is dead")
+        receipt = fetch(a, "/v1/shared_set", {"group": "g", "key": "k", "value": "v", "wait": "majority"}, token=WRITER).json["receipt"]
+        self.assertEqual(receipt, {"complete": True, "confirmed": ["b"], "too_old": [], "missing": {}, "dead": 1, "needed": 1})
+        b.kill()
+        wait_until(lambda: a.status_of("b") == "dead", "b is dead")
+        for done in (*self.changes(a, "all"), a.ask("event", "deploy")):
+            self.assertEqual((done.code, done.error.count("2 dead")), (0, 1), done)
+        for done in self.changes(a, "majority"):
+            self.assert_exit(done, 1, "2 dead")
+        failed = a.ask("set", "g", "k", "v", "--wait", "majority", "--json")
+        self.assertEqual((failed.json["receipt"]["dead"], failed.error_json["code"]), (2, "not_visible"))
+
+    def test_a_seed_that_restarts_without_its_members_is_no_majority(self):
+        a = self.place.found("a", *self.directory("a"))
+        self.assert_exit(a.ask("set", "g", "k", "v", "--wait", "majority"), 0)
+        b = self.place.join("b", a)
+        wait_until(lambda: os.path.exists(os.path.join(self.directory("a")[1], "addresses")), "a has stored the address of b")
+        a.kill()
+        b.kill()
+        a = self.place.found("a", *self.directory("a"))
+        self.assert_exit(a.ask("shared", "set", "g", "k", "v", "--wait", "majority"), 1, "1 dead")
+
+
 class BatchTests(SharedCase):
     def test_confirmed_lines_outlive_their_writer(self):
         for kind in KINDS:
@@ -236,6 +276,11 @@ class ReleasedTests(SharedCase):
         new = self.place.join("new", old)
         self.assert_exit(old.ask("wait", "--members", "2"), 0)
         for kind in KINDS:
+            self.assert_exit(old.ask(*kind, "set", "g", "k", "v", "--wait", "majority"), 1, "older release")
+            self.assert_exit(old.ask(*kind, "set", "--batch", "--wait", "majority", data=batch(2)), 1, "older release")
+            self.assertEqual(count_of(old, *kind), 0)
+            self.assert_exit(new.ask(*kind, "set", "other", "k", "v", "--wait", "majority"), 0)
+            self.assert_exit(new.ask(*kind, "delete", "other", "k", "--wait", "majority"), 0)
             self.assert_exit(old.ask(*kind, "set", "--batch", "--wait", "all", "--sync", data=batch(70, sync=False)), 0)
             self.assertEqual(count_of(new, *kind), 70)
             done = new.ask(*kind, "set", "--batch", "--wait", "all", data=batch(200, value="new"))

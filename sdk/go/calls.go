@@ -21,7 +21,21 @@ type Target struct {
 	Names []string          // if not nil, only these members; an empty slice is ErrInvalid
 	Tags  map[string]string // only members with all of these tags
 	// Needed ends a query or a receipt as soon as so many members have succeeded. 0 means all.
+	// A receipt also accepts Majority.
 	Needed int
+}
+
+// Majority as Target.Needed makes a receipt wait until more than half of the members that have not
+// left have the change. This node and dead members count, and Names and Tags must be nil. It is no
+// consensus: a failure does not undo the change, and a concurrent write can replace it.
+const Majority = -2
+
+// A Receipt says which members have a change, and how many were not asked.
+type Receipt struct {
+	Answers []Answer
+	// Dead counts the members that were left out because this node considers them dead. They may be
+	// running behind a partition.
+	Dead int
 }
 
 // An Answer is the outcome of a call for one member.
@@ -92,6 +106,12 @@ func (n *Node) WaitReceipt(ctx context.Context, group, key string, target Target
 	return n.call(ctx, callSpec{op: "receipt", kind: C.GB_CALL_RECEIPT, group: group, key: key, target: target})
 }
 
+// Confirm is WaitReceipt with a result that also counts the dead members. The Receipt comes with
+// ErrIncomplete too.
+func (n *Node) Confirm(ctx context.Context, group, key string, target Target) (Receipt, error) {
+	return n.callForReceipt(ctx, callSpec{op: "receipt", kind: C.GB_CALL_RECEIPT, group: group, key: key, target: target})
+}
+
 type callSpec struct {
 	op                    string
 	kind                  C.uint8_t
@@ -100,12 +120,13 @@ type callSpec struct {
 	target                Target
 }
 
-// Node.mu guards answers, count and err.
+// Node.mu guards answers, count, dead and err.
 type pendingCall struct {
 	op        string
 	isRequest bool
 	answers   []Answer
 	count     int
+	dead      int
 	err       error
 	done      chan struct{}
 }
@@ -119,14 +140,21 @@ func (s *callSpec) toC(memory *arena, timeoutUs C.uint64_t) C.gb_call {
 	for key, value := range s.target.Tags {
 		tags = append(tags, C.gb_tag{key: memory.slice(key), value: memory.slice(value)})
 	}
+	var flags, needed C.uint32_t
+	if s.target.Needed == Majority {
+		flags = C.GB_CALL_NEEDS_MAJORITY
+	} else {
+		needed = C.uint32_t(s.target.Needed)
+	}
 	return C.gb_call{
+		flags:      flags,
 		kind:       s.kind,
 		timeout_us: timeoutUs,
 		topic:      memory.slice(s.topic),
 		to:         memory.slice(s.to),
 		group:      memory.slice(s.group),
 		key:        memory.slice(s.key),
-		needed:     C.uint32_t(s.target.Needed),
+		needed:     needed,
 		filter: C.gb_member_filter{
 			name_count: C.uint32_t(len(names)),
 			names:      arenaArray(memory, names),
@@ -140,8 +168,8 @@ func (n *Node) checkCall(ctx context.Context, spec *callSpec) error {
 	if err := n.checkWait(ctx, spec.op); err != nil {
 		return err
 	}
-	if spec.target.Needed < 0 || spec.target.Needed > math.MaxInt32 {
-		return &Error{spec.op, ErrInvalid, fmt.Sprintf("Needed is %d; give a number of members, or 0 for all", spec.target.Needed)}
+	if (spec.target.Needed < 0 && spec.target.Needed != Majority) || spec.target.Needed > math.MaxInt32 {
+		return &Error{spec.op, ErrInvalid, fmt.Sprintf("Needed is %d; give a number of members, Majority, or 0 for all", spec.target.Needed)}
 	}
 	if spec.target.Names != nil && len(spec.target.Names) == 0 {
 		return &Error{spec.op, ErrInvalid, "Names is empty; use nil to select every member"}
@@ -150,13 +178,19 @@ func (n *Node) checkCall(ctx context.Context, spec *callSpec) error {
 }
 
 func (n *Node) call(ctx context.Context, spec callSpec) ([]Answer, error) {
+	receipt, err := n.callForReceipt(ctx, spec)
+	return receipt.Answers, err
+}
+
+func (n *Node) callForReceipt(ctx context.Context, spec callSpec) (Receipt, error) {
 	if err := n.checkCall(ctx, &spec); err != nil {
-		return nil, err
+		return Receipt{}, err
 	}
 	pending := &pendingCall{op: spec.op, isRequest: spec.kind == C.GB_CALL_REQUEST}
-	return n.runCall(ctx, pending, func(memory *arena, timeoutUs C.uint64_t, id *C.uint64_t, info *C.gb_err_info) C.gb_err {
+	answers, err := n.runCall(ctx, pending, func(memory *arena, timeoutUs C.uint64_t, id *C.uint64_t, info *C.gb_err_info) C.gb_err {
 		return C.bridge_call(n.c, spec.toC(memory, timeoutUs), lend(spec.payload), id, info)
 	})
+	return Receipt{Answers: answers, Dead: pending.dead}, err
 }
 
 // A callStarter calls a function of the library that ends with GB_EVENT_CALL_DONE.
@@ -247,6 +281,7 @@ func (n *Node) dispatchAnswer(e *C.gb_event) {
 	}
 	if e.kind == C.GB_EVENT_CALL_DONE {
 		pending.count, pending.err = int(e.count), answer.Err
+		pending.dead = int(e.dead_count)
 		delete(n.calls, e.call)
 		close(pending.done)
 	}

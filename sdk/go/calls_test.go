@@ -142,6 +142,7 @@ func TestQuery(t *testing.T) {
 	equal(t, query(Target{Tags: map[string]string{"role": "web"}}, nil), []string{"b!"})
 	equal(t, query(Target{Names: []string{"a"}}, nil), []string{"a!"})
 	query(Target{Needed: -1}, ErrInvalid)
+	query(Target{Needed: Majority}, ErrInvalid)
 
 	handler, _ := blocking()
 	must(t, b.Handle("echo", handler))

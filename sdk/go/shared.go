@@ -160,6 +160,11 @@ func (n *Node) WaitSharedReceipt(ctx context.Context, group, key string, target 
 	return n.call(ctx, callSpec{op: "shared receipt", kind: C.GB_CALL_SHARED_RECEIPT, group: group, key: key, target: target})
 }
 
+// ConfirmShared is WaitSharedReceipt with the result of Confirm.
+func (n *Node) ConfirmShared(ctx context.Context, group, key string, target Target) (Receipt, error) {
+	return n.callForReceipt(ctx, callSpec{op: "shared receipt", kind: C.GB_CALL_SHARED_RECEIPT, group: group, key: key, target: target})
+}
+
 // SyncShared waits until the shared values that this node has now are on its disk. Without a data
 // directory it returns ErrInvalid.
 func (n *Node) SyncShared(ctx context.Context) error {

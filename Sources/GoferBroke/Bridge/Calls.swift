@@ -27,6 +27,8 @@ package struct Call: Sendable {
     package var key: DeltaLabel
     /// The call succeeds as soon as so many members have. 0: all must.
     package var needed: Int
+    /// Whether the core sets `needed` to a majority. Only for a receipt.
+    package var needsMajority = false
     package var isBulk: Bool
     package var context: [UInt8] = []
     /// Whether the payload lists further keys of a receipt.
@@ -101,6 +103,7 @@ package struct Call: Sendable {
         c.size = MemoryLayout<gb_call>.stride
         c.kind = UInt8(self.kind.c)
         c.flags = self.isBulk ? UInt32(GB_CALL_IS_BULK) : 0
+        if self.needsMajority { c.flags |= UInt32(GB_CALL_NEEDS_MAJORITY) }
         if self.hasKeys { c.flags |= UInt32(GB_BRIDGE_CALL_HAS_KEYS) }
         c.timeout_us = self.timeout > .zero ? max(1, self.timeout.clampedMicroseconds) : 0
         c.topic = pool.slice(self.topic.slice)
@@ -202,6 +205,13 @@ package struct IncomingCall: Sendable {
     }
 }
 
+/// What the core counted when a receipt or a user event selected its members.
+struct CallCounts: Sendable {
+    var dead = 0
+    /// 0 if all selected members were needed.
+    var needed = 0
+}
+
 /// The outcome of an own call for one member, or for the call as a whole.
 package struct CallOutcome: Sendable {
     package var id: UInt64
@@ -210,11 +220,13 @@ package struct CallOutcome: Sendable {
     package var generation: UInt64
     /// The answer, or an error whose operation is empty.
     package var result: Result<[UInt8], GoferBrokeError>
+    var counts: CallCounts
 
     fileprivate init(_ event: gb_event, name: String) {
         self.id = event.call
         self.member = name
         self.generation = event.generation
+        self.counts = CallCounts(dead: Int(event.dead_count), needed: Int(event.needed))
         if event.code == GB_OK.rawValue {
             self.result = .success(event.payload.bytes)
         } else if event.code == GB_EHANDLER.rawValue, event.payload.len > 0 {

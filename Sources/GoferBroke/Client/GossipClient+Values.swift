@@ -169,10 +169,14 @@ extension ClientSession {
         message.sync = sync ? true : nil
         if let visibility, visibility.count != 0 {
             guard visibility.filter == .live else {
-                let reason = "a client can wait for all members or for a number of them, but not for a filter"
+                let reason = "a client can wait for all members, a majority or a number of them, but not for a filter"
                 throw GoferBrokeError(code: .notSupported, operation: message.verb.rawValue, reason: reason)
             }
-            message.wait = visibility.count.map { .count(Int32(clamping: $0)) } ?? .all
+            switch visibility.quota {
+            case .all: message.wait = .all
+            case .majority: message.wait = .majority
+            case .atLeast(let count): message.wait = .count(Int32(clamping: count))
+            }
         }
         let answer = try await self.ask(message, for: Written.self, timeout: message.wait == nil ? nil : self.configuration.timeout)
         guard let visibility, let receipt = answer.receipt, !receipt.complete else { return }

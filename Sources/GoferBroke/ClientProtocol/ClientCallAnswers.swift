@@ -30,16 +30,27 @@ package struct ClientPayload: Codable, Sendable, Hashable {
 package enum ClientWait: Codable, Sendable, Hashable {
     /// Every other live member, except those that are too old.
     case all
+    /// More than half of the members that have not left, including the node.
+    case majority
     /// This many other members. It is at least 1.
     case count(Int32)
 
-    static let expected = "\"all\" or a number of members from 1 to \(Int32.max)"
+    /// Nil if it depends on the members.
+    package var count: Int? {
+        guard case .count(let count) = self else { return nil }
+        return Int(count)
+    }
 
-    /// Reads `"all"` or a number.
+    static let expected = "\"all\", \"majority\" or a number of members from 1 to \(Int32.max)"
+
+    /// Reads `"all"`, `"majority"` or a number.
     package init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
-        if (try? container.decode(String.self)) == "all" {
+        let word = try? container.decode(String.self)
+        if word == "all" {
             self = .all
+        } else if word == "majority" {
+            self = .majority
         } else if let count = try? container.decode(Int32.self), count > 0 {
             self = .count(count)
         } else {
@@ -47,11 +58,12 @@ package enum ClientWait: Codable, Sendable, Hashable {
         }
     }
 
-    /// Writes `"all"` or a number.
+    /// Writes `"all"`, `"majority"` or a number.
     package func encode(to encoder: any Encoder) throws {
         var container = encoder.singleValueContainer()
         switch self {
         case .all: try container.encode("all")
+        case .majority: try container.encode("majority")
         case .count(let count): try container.encode(count)
         }
     }
@@ -67,9 +79,13 @@ package struct ReceiptAnswer: Codable, Sendable, Hashable {
     package var tooOld: [String] = []
     /// The error code for each other member.
     package var missing: [String: String] = [:]
+    /// The number of dead members that were left out. Nil if there are none.
+    package var dead: Int?
+    /// The number of other members that a majority needed. Nil for other waits.
+    package var needed: Int?
 
     private enum CodingKeys: String, CodingKey {
-        case complete, confirmed, missing
+        case complete, confirmed, missing, dead, needed
         case tooOld = "too_old"
     }
 }
@@ -80,7 +96,9 @@ extension ReceiptAnswer {
             complete: receipt.isComplete,
             confirmed: receipt.confirmed.sorted(),
             tooOld: receipt.tooOld.sorted(),
-            missing: receipt.missing.mapValues { ClientFailure.Code($0).rawValue }
+            missing: receipt.missing.mapValues { ClientFailure.Code($0).rawValue },
+            dead: receipt.deadCount > 0 ? receipt.deadCount : nil,
+            needed: receipt.neededForMajority
         )
     }
 
@@ -91,7 +109,9 @@ extension ReceiptAnswer {
             complete: self.complete && earlier.complete,
             confirmed: Set(self.confirmed).intersection(earlier.confirmed).sorted(),
             tooOld: Set(self.tooOld).union(earlier.tooOld).sorted(),
-            missing: earlier.missing.merging(self.missing) { first, _ in first }
+            missing: earlier.missing.merging(self.missing) { first, _ in first },
+            dead: [self.dead, earlier.dead].compactMap(\.self).max(),
+            needed: [self.needed, earlier.needed].compactMap(\.self).max()
         )
     }
 }

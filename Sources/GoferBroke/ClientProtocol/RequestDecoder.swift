@@ -88,7 +88,7 @@ final class RequestDecoder {
         case let given as ClientValue where given.isNumber:
             let type = try? self.fields.decode(String.self, forKey: JSONField("type"))
             return try self.numbers.value(of: field, isFloat: type == DeltaValueType.float64.description) as? Value ?? value
-        case let wait as ClientWait where wait != .all: try self.numbers.requireWhole(field)
+        case let wait as ClientWait where wait.count != nil: try self.numbers.requireWhole(field)
         case is UInt64: return try self.numbers.requireWhole(field) as? Value ?? value
         case is ClientInstance:
             try self.fields.nestedContainer(keyedBy: JSONField.self, forKey: field).refuseFields(

@@ -1,34 +1,52 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which members must confirm a write, and which did.
 
-/// The members that must have a value. The writing node is never counted.
+/// How many of the selected members a wait needs.
+package enum MemberQuota: Sendable, Hashable {
+    case all
+    case majority
+    case atLeast(Int)
+
+    /// Nil if it depends on the members.
+    package var count: Int? {
+        guard case .atLeast(let count) = self else { return nil }
+        return count
+    }
+}
+
+/// The members that must have a value. The writing node counts only towards ``majority``.
 public struct Visibility: Sendable, Hashable {
     let filter: MemberFilter
-    /// Nil: all members that the filter selects.
-    let count: Int?
+    let quota: MemberQuota
 
-    package init(filter: MemberFilter, count: Int?) {
-        self.filter = filter
-        self.count = count
-    }
+    var count: Int? { self.quota.count }
 
     /// Every other member that is alive or suspect now, except those whose release is too old to confirm.
-    public static let all = Visibility(filter: .live, count: nil)
+    ///
+    /// It also succeeds on a node that is cut off and considers the others dead; see ``Receipt/deadCount``.
+    public static let all = Visibility(filter: .live, quota: .all)
+
+    /// More than half of the members that have not left, including this node and dead members.
+    ///
+    /// It fails on the smaller side of a partition. It is no consensus: a failure does not undo the write, and a concurrent write can
+    /// replace the value.
+    public static let majority = Visibility(filter: .live, quota: .majority)
 
     /// Any `count` other members. The count must not be negative.
     public static func atLeast(_ count: Int) -> Visibility {
-        Visibility(filter: .live, count: count)
+        Visibility(filter: .live, quota: .atLeast(count))
     }
 
     /// Every other member that the filter selects now, except those whose release is too old to confirm.
     public static func matching(_ filter: MemberFilter) -> Visibility {
-        Visibility(filter: filter, count: nil)
+        Visibility(filter: filter, quota: .all)
     }
 }
 
 /// Which members confirmed a write or a user event.
 ///
-/// ``Visibility/atLeast(_:)`` stops waiting once enough members have confirmed, so its receipt may not list the others.
+/// ``Visibility/atLeast(_:)`` and ``Visibility/majority`` stop waiting once enough members have confirmed, so their receipts may not
+/// list the others.
 public struct Receipt: Sendable, Hashable {
     /// The members that confirmed, sorted by name.
     public let confirmed: [String]
@@ -38,13 +56,21 @@ public struct Receipt: Sendable, Hashable {
     public let missing: [String: GoferBrokeError.Code]
     /// Whether all required members confirmed.
     public let isComplete: Bool
+    /// The members that were not asked because the node considers them dead. They may be running behind a partition.
+    ///
+    /// It is 0 for a client whose node runs release 0.6 or earlier.
+    public let deadCount: Int
+    /// The other members that ``Visibility/majority`` needed. Nil for other receipts.
+    package let neededForMajority: Int?
 
     /// Says why the receipt is not complete, and names at most 20 members.
     func shortfall(of visibility: Visibility) -> String {
-        let required = visibility.count ?? self.confirmed.count + self.missing.count
+        let needed = visibility.count ?? self.neededForMajority
+        let required = needed ?? self.confirmed.count + self.missing.count
         var causes = self.missing.keys.sorted().map { "\($0) (\(self.missing[$0] ?? .timedOut))" }
-        if visibility.count != nil { causes += self.tooOld.map { "\($0) (\(GoferBrokeError.Code.peerTooOld))" } }
-        let summary = "the value was written, but only \(self.confirmed.count) of \(required) required members confirmed it"
+        if needed != nil { causes += self.tooOld.map { "\($0) (\(GoferBrokeError.Code.peerTooOld))" } }
+        var summary = "the value was written, but only \(self.confirmed.count) of \(required) required members confirmed it"
+        if self.deadCount > 0 { summary += "; dead members: \(self.deadCount)" }
         guard !causes.isEmpty else { return "\(summary); there are no other live members" }
         let rest = causes.count > 20 ? " and \(causes.count - 20) more" : ""
         return "\(summary); missing: \(causes.prefix(20).joined(separator: ", "))\(rest)"

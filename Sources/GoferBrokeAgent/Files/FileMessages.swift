@@ -144,14 +144,18 @@ package struct FileReceipt: Codable, Sendable {
     package var confirmed: [String]
     package var tooOld: [String]
     package var missing: [String: String]
+    package var dead: Int?
+    package var needed: Int?
 
     private enum CodingKeys: String, CodingKey {
-        case complete, confirmed, missing
+        case complete, confirmed, missing, dead, needed
         case tooOld = "too_old"
     }
 
     init(_ receipt: FileStore.HolderReceipt) {
         (self.complete, self.confirmed, self.tooOld) = (receipt.isComplete, receipt.confirmed, receipt.tooOld)
+        self.dead = receipt.deadCount > 0 ? receipt.deadCount : nil
+        self.needed = receipt.neededForMajority
         self.missing = receipt.missing.mapValues { ClientFailure(GoferBrokeError(code: $0, operation: "", reason: "")).code.rawValue }
     }
 }

@@ -140,8 +140,12 @@ package final class FileService: Sendable {
     }
 
     private func wait(_ request: FileRequest) async throws -> FileFacts {
-        var holders = FileStore.Holders.all
-        if case .count(let count) = try Self.required(request.wait, "wait") { holders = .atLeast(Int(count)) }
+        let holders: FileStore.Holders
+        switch try Self.required(request.wait, "wait") {
+        case .all: holders = .all
+        case .majority: holders = .majority
+        case .count(let count): holders = .atLeast(Int(count))
+        }
         let timeout = Duration.milliseconds(try Self.required(request.timeoutMilliseconds, "timeout_ms"))
         let receipt = try await self.store.waitForHolders(holders, of: self.version(request), timeout: timeout)
         var facts = FileFacts(try self.version(request))

@@ -6,19 +6,25 @@ public import GoferBroke
 extension FileStore {
     /// The other members that must hold a file. A holder is a live member that has the whole file verified and on its disk.
     public struct Holders: Sendable, Hashable {
-        /// Nil means all.
-        let count: Int?
+        let quota: MemberQuota
+
+        var count: Int? { self.quota.count }
 
         /// With a pin, every other live member that has the tag. Without one, every other live member that runs a store.
         ///
         /// The members are selected when the wait begins. If there is none, the wait succeeds.
-        public static let all = Holders(count: nil)
+        public static let all = Holders(quota: .all)
+
+        /// As ``atLeast(_:)``, with the number of other members that `Visibility.majority` needs. This node must hold the file.
+        ///
+        /// It is a majority of the whole cluster, also with a pin.
+        public static let majority = Holders(quota: .majority)
 
         /// Any `count` other members. The count must not be negative.
         ///
         /// With a pin, only members that have the tag fetch the file. Without one, the store chooses `count` members to fetch it.
         public static func atLeast(_ count: Int) -> Holders {
-            Holders(count: count)
+            Holders(quota: .atLeast(count))
         }
     }
 
@@ -33,6 +39,10 @@ extension FileStore {
         public let missing: [String: GoferBrokeError.Code]
         /// Whether all required members have the file.
         public let isComplete: Bool
+        /// The members that were not asked because this node considers them dead. With a pin, only those with the tag count.
+        public internal(set) var deadCount = 0
+        /// The other members that ``Holders/majority`` needed. Nil for other receipts.
+        package var neededForMajority: Int?
     }
 
     /// As ``put(_:bytes:pin:)``, and then waits as ``waitForHolders(_:of:timeout:)`` does.
@@ -64,14 +74,32 @@ extension FileStore {
     {
         try await self.perform("wait for holders of file \(file.name)") {
             try Self.check(holders, timeout)
-            let (name, members) = (try Self.label(file.name), self.node.members)
+            let name = try Self.label(file.name)
+            let deadline = self.runtime.now + timeout
+            let majority = holders == .majority ? try await self.majority(for: name, timeout: timeout) : nil
+            let members = self.node.members
             guard let view = self.view(of: name, members: members), view.record.id.hex == file.id else { throw Self.superseded }
             let candidates = Self.others(in: members, pinnedBy: view.record.pin).map(\.name)
             // In random order, so that files without a pin do not all go to the same members.
             let order = candidates.map { ($0, self.runtime.random()) }.sorted { $0.1 < $1.1 }.map(\.0)
-            let wait = HolderWait(candidates: order, count: holders.count, isPinned: view.record.pin != nil)
-            return try await self.follow(wait, of: view, until: self.runtime.now + timeout)
+            let wait = HolderWait(candidates: order, count: majority ?? holders.count, isPinned: view.record.pin != nil)
+            var receipt = try await self.follow(wait, of: view, until: deadline)
+            var dead = view.record.pin.map { MemberFilter.tag($0.tag, $0.value) } ?? .live
+            dead.statuses = [.dead]
+            receipt.deadCount = members.count(where: dead.matches)
+            receipt.neededForMajority = majority
+            return receipt
         }
+    }
+
+    /// The core decides how many other members make a majority, in a receipt for this node's record of the file.
+    private func majority(for name: DeltaLabel, timeout: Duration) async throws -> Int? {
+        guard let own = self.record(of: name), own.state == .complete, own.id == self.view(of: name, members: self.node.members)?.record.id
+        else {
+            throw GoferBrokeError(file: .notFound, "only a node that holds the file can wait for a majority; fetch it first")
+        }
+        let timeout = max(timeout, .milliseconds(1))
+        return try await self.node.receipt(group: self.group, key: name, visibleOn: .majority, timeout: timeout).neededForMajority
     }
 
     private func put(_ name: String, heldBy holders: Holders, timeout: Duration, _ put: () async throws -> File)
@@ -82,7 +110,7 @@ extension FileStore {
             let file = try await put()
             let receipt = try await self.waitForHolders(holders, of: file, timeout: timeout)
             if receipt.isComplete { return self.file(named: name).flatMap { $0.id == file.id ? $0 : nil } ?? file }
-            let required = holders.count ?? receipt.confirmed.count + receipt.missing.count
+            let required = holders.count ?? receipt.neededForMajority ?? receipt.confirmed.count + receipt.missing.count
             let causes = receipt.missing.sorted { $0.key < $1.key }.map { "\($0.key) (\($0.value))" }
             let all = causes + receipt.tooOld.map { "\($0) (\(GoferBrokeError.Code.peerTooOld))" }
             let rest = all.count > 20 ? " and \(all.count - 20) more" : ""

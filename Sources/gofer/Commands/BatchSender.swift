@@ -42,6 +42,7 @@ struct BatchSender {
         self.session =
             if let timeout { try client.session(timeout: timeout + .seconds(30)) } else { try client.session(defaultTimeout: .seconds(30)) }
         if let timeout { self.options = ["wait": #""all""#, "timeout_ms": "\(timeout.wholeMilliseconds)"] }
+        if wait == .majority { self.options["wait"] = #""majority""# }
         if case .count(let count)? = wait { self.options["wait"] = "\(count)" }
         self.waitOptions = self.options
         if wait != nil { self.receipts = client.json ? .forEachLine : .forFirstLines }
@@ -112,6 +113,9 @@ struct BatchSender {
         guard let wait, let receipt else { return "" }
         return ReceiptText.lines(ofMany: receipt, wait: wait)
     }
+
+    /// The most dead members that any line has left out.
+    var deadCount: Int? { self.receipt?.dead }
 
     /// Why `--wait` has failed, if it has.
     var shortfall: String? {

@@ -14,12 +14,13 @@ struct ChangeOptions: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Return only when all other live members, or this many, have the change. Otherwise name those that lack it and exit with 1; "
-                + "the change stays in effect. Members that are too old to confirm are listed and do not fail all. "
+            "Return only when all other live members, a majority, or this many others have the change. Otherwise name those that lack it "
+                + "and exit with 1; the change stays in effect. Members that are dead or too old to confirm do not fail all, so it also "
+                + "succeeds on a node that is cut off. A majority is more than half of the members that have not left, including dead ones. "
                 + "A node that has just started first waits until it has joined, and for a shared value until it is synced.",
-            valueName: "all|n"
+            valueName: "all|majority|n"
         ),
-        completion: .list(["all"])
+        completion: .list(["all", "majority"])
     )
     var wait: String?
 
@@ -38,6 +39,7 @@ struct ChangeOptions: ParsableArguments {
         let isMany = message.verb == .sharedDeleteMany
         let isTimed = !isMany || (client.timeout != nil && message.wait == nil)
         let (answer, payload) = try self.ask(message, Answer.self, in: session, isTimed: isTimed)
+        if !client.json, answer.receipt?.complete == true { ReceiptText.warn(ofDead: answer.receipt?.dead) }
         if isMany, let wait = message.wait, let receipt = answer.receipt {
             try client.print(payload) { _ in done(answer) + ReceiptText.lines(ofMany: receipt, wait: wait) }
             if receipt.complete { return }
@@ -53,12 +55,15 @@ struct ChangeOptions: ParsableArguments {
             throw CommandFailure(.failed, .badAnswer, "the change is in effect, but the node did not report which members have it")
         }
         var count = ""
-        if case .count(let needed) = wait { count = "only \(receipt.confirmed.count) of the \(needed) required other members confirmed it" }
+        if let needed = wait.count ?? receipt.needed {
+            count = "only \(receipt.confirmed.count) of the \(needed) required other members confirmed it"
+        }
         let missing = receipt.missing.isEmpty ? "" : "these members have not confirmed it: \(ReceiptText.missing(receipt))"
         throw CommandFailure(
             .failed,
             .notVisible,
             "the change is in effect, but \([count, missing].filter { !$0.isEmpty }.joined(separator: "; "))"
+                + ReceiptText.clause(onDead: receipt.dead)
         )
     }
 
@@ -79,8 +84,9 @@ struct ChangeOptions: ParsableArguments {
     static func members(_ wait: String?) throws(CommandFailure) -> ClientWait? {
         guard let wait else { return nil }
         if wait.lowercased() == "all" { return .all }
+        if wait.lowercased() == "majority" { return .majority }
         guard let count = Quantity.integer(wait).flatMap({ Int32(exactly: $0) }), count > 0 else {
-            throw .usage("--wait \(wait.quoted) must be all, or a number of other members from 1 up; --timeout sets the time")
+            throw .usage("--wait \(wait.quoted) must be all, majority, or a number of other members from 1 up; --timeout sets the time")
         }
         return .count(count)
     }
@@ -88,6 +94,21 @@ struct ChangeOptions: ParsableArguments {
 
 /// Receipts as people read them.
 enum ReceiptText {
+    /// Warns of the members that a complete receipt left out, if there are any.
+    static func warn(ofDead count: Int?) {
+        guard let count else { return }
+        Console.complain("gofer: warning: did not wait for \(self.dead(count))")
+    }
+
+    /// The same as the end of an error message, because a failure prints only one line.
+    static func clause(onDead count: Int?) -> String {
+        count.map { "; the node counts \(self.dead($0))" } ?? ""
+    }
+
+    private static func dead(_ count: Int) -> String {
+        "\(InfoText.count(count, "dead or unreachable member")); check with gofer members whether this node is cut off"
+    }
+
     /// The members that have confirmed, and those that are too old.
     static func lines(_ receipt: ReceiptAnswer, tooOld label: String) -> String {
         self.lines(confirmed: receipt.confirmed, tooOld: receipt.tooOld, label: label)
@@ -102,16 +123,19 @@ enum ReceiptText {
     /// The confirmation of many changes; empty if it is incomplete. With a count, different members may have confirmed each change.
     static func lines(ofMany receipt: ReceiptAnswer, wait: ClientWait) -> String {
         guard receipt.complete else { return "" }
-        guard case .count(let count) = wait else { return self.lines(receipt, tooOld: "too old to confirm") }
-        return "each confirmed by at least \(InfoText.count(count, "member"))\n"
+        switch wait {
+        case .all: return self.lines(receipt, tooOld: "too old to confirm")
+        case .majority: return "each confirmed by a majority\n"
+        case .count(let count): return "each confirmed by at least \(InfoText.count(count, "member"))\n"
+        }
     }
 
     /// Why the receipt of many changes is incomplete.
     static func shortfall(ofMany receipt: ReceiptAnswer, wait: ClientWait) -> String {
         var required = "every other member"
-        if case .count(let count) = wait { required = InfoText.count(count, "other member") }
+        if let count = wait.count ?? receipt.needed { required = InfoText.count(count, "other member") }
         let cause = receipt.missing.isEmpty ? "too few members can confirm" : "missing: \(self.missing(receipt))"
-        return "the changes are in effect, but not all were confirmed by \(required); \(cause)"
+        return "the changes are in effect, but not all were confirmed by \(required); \(cause)" + self.clause(onDead: receipt.dead)
     }
 
     /// Each member that has not confirmed, with the reason.

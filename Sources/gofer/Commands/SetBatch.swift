@@ -45,6 +45,7 @@ struct SetBatch {
     /// Returns at the end of the input. It throws if any line has failed.
     mutating func run(_ input: LineReader) throws(CommandFailure) {
         defer { self.typeChanges.warn() }
+        defer { if !self.isJSON, self.sender.shortfall == nil { ReceiptText.warn(ofDead: self.sender.deadCount) } }
         // Lines are sent as soon as they are read, so that the input may be a pipe that stays open.
         self.wait(for: input)
         while let lines = try input.nextLines() {
@@ -180,6 +181,7 @@ struct SetBatch {
                     self.forbiddenCount += 1
                 }
                 if failure.code == .unknownVerb { throw NodeSession.oldRelease(self.session.node, lacks: "shared set", code: failure.code) }
+                if failure.isUnknownWait { throw NodeSession.lacksMajority(self.session.node) }
                 if self.sender.options.keys.contains(where: failure.isReleasedNode(lacking:)) {
                     throw NodeSession.oldRelease(self.session.node, lacks: "set --wait|--sync", code: failure.code)
                 }

@@ -41,7 +41,7 @@ struct SharedCommand: ParsableCommand {
 
                   gofer shared set flags checkout true --type bool
                   gofer shared set blocked 203.0.113.7 "too many logins" --ttl 1h
-                  gofer shared set routes table --file routes.json --wait all --sync
+                  gofer shared set routes table --file routes.json --wait majority --sync
                   gofer shared set --batch --wait all < backup.jsonl
                 """
         )

@@ -166,6 +166,7 @@ struct NodeSession {
     static func explainingOldRelease(_ failure: CommandFailure, of message: any ClientRequestMessage, node: String) -> CommandFailure {
         let code = failure.failure.code
         let change = message as? any ChangeRequest
+        if failure.failure.isUnknownWait { return self.lacksMajority(node) }
         let options = [
             ("--ordered", (message as? Requests.SetValue)?.ordered != nil), ("--sync", change?.sync != nil),
             ("--wait", change?.wait != nil),
@@ -184,6 +185,11 @@ struct NodeSession {
             code: code,
             advice: "nothing was changed; upgrade the node or omit \(options)"
         )
+    }
+
+    static func lacksMajority(_ node: String) -> CommandFailure {
+        let advice = "nothing was changed; upgrade the node or give --wait a number"
+        return CommandFailure(.failed, .badRequest, "node \(node.quoted) runs an older release without --wait majority; \(advice)")
     }
 
     private static let advice: [ClientVerb: String] = [

@@ -34,7 +34,7 @@ struct FileCommand: ParsableCommand {
                 --pin removes the pin of the file that it replaces.
 
                 With --pin, --wait all means every other live member with that tag. Without it, --wait makes members fetch the \
-                file: all that have a file store, or N of them. --timeout limits the wait, and is 5m by default.
+                file: all that have a file store, a majority of the cluster, or N of them. --timeout limits the wait, and is 5m by default.
 
                 Examples:
 
@@ -51,11 +51,11 @@ struct FileCommand: ParsableCommand {
         @Option(
             name: .long,
             help: ArgumentHelp(
-                "Return only when all other members, or this many, have the whole file on disk. Otherwise name those that lack it and "
-                    + "exit with 1; the file stays published.",
-                valueName: "all|n"
+                "Return only when all other members, a majority, or this many others have the whole file on disk. Otherwise name "
+                    + "those that lack it and exit with 1; the file stays published.",
+                valueName: "all|majority|n"
             ),
-            completion: .list(["all"])
+            completion: .list(["all", "majority"])
         )
         var wait: String?
         @OptionGroup var client: ClientOptions
@@ -68,15 +68,17 @@ struct FileCommand: ParsableCommand {
             let file = try FileCommand.transfer("published", self.client) {
                 try $0.put(self.path, name: name, pin: pin, wait: wait, bar: $1)
             }
+            if !self.client.json, file.receipt?.complete == true { ReceiptText.warn(ofDead: file.receipt?.dead) }
             guard let wait, file.receipt?.complete != true else { return }
             var causes: [String] = []
-            if case .count(let needed) = wait {
+            if let needed = wait.count ?? file.receipt?.needed {
                 causes.append("only \(file.receipt?.confirmed.count ?? 0) of the \(needed) required other members hold it")
             }
             if let missing = file.receipt?.missing, !missing.isEmpty {
                 causes.append("these members lack it: \(ReceiptText.missing(missing))")
             }
-            throw CommandFailure(.failed, .notVisible, "the file is published, but \(causes.joined(separator: "; "))")
+            let dead = ReceiptText.clause(onDead: file.receipt?.dead)
+            throw CommandFailure(.failed, .notVisible, "the file is published, but \(causes.joined(separator: "; "))\(dead)")
         }
     }
 

@@ -183,6 +183,19 @@ class Receipts(Scenario):
         self.assertIn(subject.receipt("g", "k", timeout_ms=300), ({"peer": "timed-out"}, {"peer": "member-died"}))
         peer.kill()
 
+    def test_a_receipt_counts_dead_members_and_a_majority_includes_them(self):
+        subject, peer = self.pair()
+        subject.set("g", "k", "v")
+        subject.set_shared("g", "k", "v")
+        verbs = ("confirm", "shared-confirm")
+        for verb in verbs:
+            self.assertEqual(subject.confirm(verb, "g", "k", "majority"), (True, 1, 0))
+        peer.kill()
+        subject.expect_status("peer", "dead")
+        for verb in verbs:
+            self.assertEqual(subject.confirm(verb, "g", "k", "all"), (True, 0, 1))
+            self.assertEqual(subject.confirm(verb, "g", "k", "majority"), (False, 0, 1))
+
 
 class Sync(Scenario):
     feature = "waiting until synced"

@@ -6,6 +6,21 @@ import (
 	"time"
 )
 
+func TestMajority(t *testing.T) {
+	ctx, a, _, node := twoNodes(t)
+	receipt, err := a.SetShared(ctx, "g", "k", "v", &WriteOptions{Wait: Majority})
+	check(t, err)
+	equal(t, []any{receipt.Confirmed, receipt.Dead}, []any{[]string{"b"}, 0})
+	events, err := a.Events(ctx)
+	check(t, err)
+	check(t, errorOf(events.Next()))
+	check(t, node.process.Kill())
+	until(t, events, func(e Event) bool { return e.Kind == "member_dead" })
+	receipt, err = a.SetShared(ctx, "g", "k", "v", &WriteOptions{Wait: Majority})
+	fails(t, err, ErrIncomplete)
+	equal(t, receipt.Dead, 1)
+}
+
 func TestSharedValues(t *testing.T) {
 	ctx, a, b, _ := twoNodes(t)
 	before := time.Now().Add(-time.Second)

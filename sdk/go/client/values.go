@@ -75,6 +75,9 @@ type Receipt struct {
 	TooOld []string `json:"too_old"`
 	// Missing has the error code of each other member, such as "timed_out".
 	Missing map[string]string `json:"missing"`
+	// Dead counts the members that were left out because the node considers them dead. They may be running
+	// behind a partition. Nodes of release 0.6 and earlier report none.
+	Dead int `json:"dead,omitempty"`
 }
 
 func (r *Receipt) err() error {
@@ -82,13 +85,19 @@ func (r *Receipt) err() error {
 		return failure(ErrProtocol, "the node's answer has no receipt")
 	}
 	if !r.Complete {
-		return failure(ErrIncomplete, "too few members confirmed: confirmed %v, missing %v", r.Confirmed, r.Missing)
+		return failure(ErrIncomplete, "too few members confirmed: confirmed %v, missing %v, dead %d", r.Confirmed, r.Missing, r.Dead)
 	}
 	return nil
 }
 
 // AllMembers as WriteOptions.Wait means every other member that is alive or suspect.
+// It also succeeds on a node that is cut off; see Receipt.Dead.
 const AllMembers = -1
+
+// Majority as WriteOptions.Wait means more than half of the members that have not left, including the node and dead
+// members. It is no consensus: a concurrent write can still replace the value. A node of release 0.6 or earlier
+// answers ErrBadRequest and changes nothing.
+const Majority = -2
 
 // WriteOptions are the options of Set, Delete, SetShared and DeleteShared. They may be nil.
 type WriteOptions struct {
@@ -98,8 +107,8 @@ type WriteOptions struct {
 	Sync bool
 	// Ordered makes a member that sees this value also see the node's earlier changes. Only for Set.
 	Ordered bool
-	// Wait is the number of other members that must have the change, or AllMembers. If too few confirm, the
-	// result with its Receipt comes together with ErrIncomplete. The change is in effect and keeps spreading.
+	// Wait is the number of other members that must have the change, AllMembers or Majority. If too few confirm,
+	// the result with its Receipt comes together with ErrIncomplete. The change is in effect and keeps spreading.
 	Wait int
 	// Timeout limits Wait, as CallOptions.Timeout does.
 	Timeout time.Duration
@@ -124,9 +133,13 @@ func (c *Client) write(ctx context.Context, verb string, fields request, o *Writ
 		}
 		return ask[Entry](ctx, c, classPlain, verb, fields)
 	}
-	fields["wait"] = o.Wait
-	if o.Wait == AllMembers {
+	switch o.Wait {
+	case AllMembers:
 		fields["wait"] = "all"
+	case Majority:
+		fields["wait"] = "majority"
+	default:
+		fields["wait"] = o.Wait
 	}
 	entry, err := ask[Entry](ctx, c, classCall, verb, fields.withTimeout(ctx, o.Timeout))
 	if err == nil {

@@ -27,14 +27,14 @@ static PyObject *handle_next_event(handle *self, PyObject *unused)
     int was_enabled = PyGC_Disable();
     bool is_delta = event->kind == GB_EVENT_DELTA;
     PyObject *fields = Py_BuildValue(
-        "INKiiiIKKiNNiNNNKNiN", (unsigned)event->kind, to_text(event->name),
+        "INKiiiIKKiNNiNNNKNiNI", (unsigned)event->kind, to_text(event->name),
         (unsigned long long)event->generation, (int)event->status, (int)event->change,
         (int)event->lane, (unsigned)event->flags, (unsigned long long)event->duration_us,
         (unsigned long long)event->count, (int)event->code, to_text(event->text),
         to_text(event->host), (int)event->port, to_bytes(event->payload),
         to_record(is_delta ? event->record : NULL), to_record(is_delta ? event->before : NULL),
         (unsigned long long)event->call, to_bytes(event->context), (int)event->reason,
-        to_shared_key(event));
+        to_shared_key(event), (unsigned)event->dead_count);
     gb_event_release(self->node, event);
     restore_collector(was_enabled);
     return fields;

@@ -10,6 +10,16 @@ from support import PATIENCE
 
 
 class SharedValues(ClientTest):
+    def test_a_majority_counts_dead_members(self):
+        first = self.start("a")
+        second = self.start("b", seed=first)
+        client = self.client("b")
+        self.assertEqual(client.set_shared("g", "k", 1, wait="majority").answers, {"a": b""})
+        self.kill(first)
+        self.until(lambda: any(member.status == gb.Status.DEAD for member in client.members()))
+        self.assertEqual(client.set_shared("g", "k", 2, wait="all").dead, 1)
+        self.assertRaises(gb.IncompleteError, client.set_shared, "g", "k", 3, wait="majority")
+
     def test_set_read_watch_and_delete(self):
         a, b = self.two_clients()
         self.assertEqual(b.set_shared("g", "k", -7, type=T.INT16, ttl=3600, wait="all").answers, {"a": b""})

@@ -133,7 +133,14 @@ extension Member {
 extension Receipt {
     init(_ answer: ReceiptAnswer) {
         let missing = answer.missing.mapValues(GoferBrokeError.Code.init(word:))
-        self.init(confirmed: answer.confirmed, tooOld: answer.tooOld, missing: missing, isComplete: answer.complete)
+        self.init(
+            confirmed: answer.confirmed,
+            tooOld: answer.tooOld,
+            missing: missing,
+            isComplete: answer.complete,
+            deadCount: answer.dead ?? 0,
+            neededForMajority: answer.needed
+        )
     }
 }
 

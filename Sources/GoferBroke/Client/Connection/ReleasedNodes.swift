@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All that the client and the commands guess about nodes of release 0.5 and earlier, which send no causes and list no capabilities.
+// All that the client and the commands guess about nodes of earlier releases. Up to 0.5, they send no causes and list no capabilities.
 //
 // The messages of those releases cannot change any more, so they can be matched. Those of later releases never are.
 
@@ -19,6 +19,9 @@ extension ClientFailure {
     package func isReleasedNode(lacking field: String) -> Bool {
         self.isBadRequestOfReleasedNode && self.message.hasPrefix("unknown field \"\(field)\"")
     }
+
+    /// How releases 0.2 to 0.6 refuse to wait for a majority.
+    package var isUnknownWait: Bool { self.code == .badRequest && self.message.contains("\"all\" or a number of members") }
 
     /// How release 0.3 refuses an operation of the topic `gofer.services`.
     package var isUnknownServiceOperation: Bool { self.isBadRequestOfReleasedNode && self.message.hasSuffix("not valid JSON") }

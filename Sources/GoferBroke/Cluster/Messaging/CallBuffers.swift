@@ -26,7 +26,7 @@ private struct Fifo<Element: Sendable>: Sendable {
 struct OutcomeBuffer: MailboxContent {
     enum Step: Sendable {
         case answer(member: String, Result<[UInt8], GoferBrokeError>)
-        case end(Result<[UInt8], GoferBrokeError>)
+        case end(Result<[UInt8], GoferBrokeError>, CallCounts = CallCounts())
     }
 
     private var steps = Fifo<Step>()

@@ -192,6 +192,7 @@ extension Call {
         // The core reads a count of 0 as "all", so a receipt that needs no member asks none.
         let filter = visibility.count == 0 ? MemberFilter(names: []) : visibility.filter
         self.init(kind, timeout: timeout, filter: filter, group: group, key: key, needed: visibility.count ?? 0)
+        self.needsMajority = visibility == .majority
         guard self.needed >= 0 else {
             let reason = "the number of members must not be negative, but is \(self.needed)"
             throw GoferBrokeError(code: .invalidArgument, operation: self.operation, reason: reason)

@@ -74,7 +74,7 @@ public final class Messenger: Sendable {
             queue?.update { $0.append(.answer(member: outcome.member, outcome.result)) }
         case .done(let outcome, _):
             let queue = self.state.withLock { $0.open.removeValue(forKey: outcome.id) }
-            queue?.update { $0.append(.end(outcome.result)) }
+            queue?.update { $0.append(.end(outcome.result, outcome.counts)) }
             queue?.finish()
         }
     }

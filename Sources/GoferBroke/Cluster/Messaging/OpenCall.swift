@@ -33,13 +33,13 @@ final class OpenCall: Sendable {
         switch step {
         case .answer(let member, let result)?:
             return .answer(member: member, result.mapError { self.named($0, "\(self.operation) to \(member)") })
-        case .end(.success(let bytes))?:
+        case .end(.success(let bytes), let counts)?:
             self.endSpan(nil)
-            return .end(.success(bytes))
-        case .end(.failure(let error))?:
+            return .end(.success(bytes), counts)
+        case .end(.failure(let error), let counts)?:
             let error = self.named(error, self.operation)
             self.endSpan(error)
-            return .end(.failure(error))
+            return .end(.failure(error), counts)
         case nil:
             self.messenger.cancel(self.id)
             let error = GoferBrokeError(code: .cancelled, operation: self.operation, reason: "the task was cancelled")
@@ -51,7 +51,7 @@ final class OpenCall: Sendable {
     /// Waits for the end of a request or of a wait for the first sync.
     func result() async throws(GoferBrokeError) -> [UInt8] {
         while true {
-            if case .end(let result) = await self.next() { return try result.get() }
+            if case .end(let result, _) = await self.next() { return try result.get() }
         }
     }
 
@@ -69,13 +69,20 @@ final class OpenCall: Sendable {
                 } else {
                     missing[member] = error.code
                 }
-            case .end(let result):
+            case .end(let result, let counts):
                 var isComplete = true
                 if case .failure(let error) = result {
                     guard error.code == .incomplete else { throw error }
                     isComplete = false
                 }
-                return Receipt(confirmed: confirmed.sorted(), tooOld: tooOld.sorted(), missing: missing, isComplete: isComplete)
+                return Receipt(
+                    confirmed: confirmed.sorted(),
+                    tooOld: tooOld.sorted(),
+                    missing: missing,
+                    isComplete: isComplete,
+                    deadCount: counts.dead,
+                    neededForMajority: self.call.needsMajority ? counts.needed : nil
+                )
             }
         }
     }

@@ -66,7 +66,7 @@ public struct QueryAnswers<Output: DeltaValue>: AsyncSequence, Sendable {
             case .answer(let member, let result):
                 let output = result.flatMap { Output.decodeAnswer($0, operation: "\(call.operation) to \(member)") }
                 return QueryAnswer(member: member, result: output)
-            case .end(let result):
+            case .end(let result, _):
                 self.call = nil
                 if case .failure(let error) = result, error.code != .incomplete { throw error }
                 return nil

@@ -94,7 +94,10 @@ extension ClientMessaging {
 
 extension ClientWait {
     var visibility: Visibility {
-        guard case .count(let count) = self else { return .all }
-        return .atLeast(Int(count))
+        switch self {
+        case .all: .all
+        case .majority: .majority
+        case .count(let count): .atLeast(Int(count))
+        }
     }
 }

@@ -40,6 +40,7 @@ static struct open_call {
     unsigned long command;
     uint8_t kind;
 } open_calls[OPEN_MAX];
+static unsigned long confirm_command; /* the latest */
 
 /* ---- Words ----------------------------------------------------------------------------------- */
 
@@ -389,6 +390,15 @@ static void call_many(unsigned long command, uint8_t kind, char **word)
     start_call(command, kind, call, word[4]);
 }
 
+/* The words are GROUP KEY all|majority TIMEOUT. */
+static void confirm(unsigned long command, uint8_t kind, char **word)
+{
+    gb_call call = {.group = gb_slice_from_str(word[0]), .key = gb_slice_from_str(word[1])};
+    call.flags = strcmp(word[2], "majority") == 0 ? GB_CALL_NEEDS_MAJORITY : 0;
+    confirm_command = command;
+    start_call(command, kind, call, word[3]);
+}
+
 static void on_call_done(const gb_event *event)
 {
     struct open_call *open = find_call(event->call);
@@ -397,6 +407,9 @@ static void on_call_done(const gb_event *event)
         end_with_hex(event->payload);
     } else if (event->code == GB_OK && open->kind == 0) {
         printf("%lu item %" PRIu64 "\n", open->command, event->count);
+    } else if (open->command == confirm_command) {
+        printf("%lu item %s %" PRIu32 "\n", open->command, event->code == GB_OK ? "true" : "false",
+               event->dead_count);
     }
     finish_with(open->command, event->code == GB_EINCOMPLETE ? GB_OK : event->code, event->payload);
     open->call = 0;
@@ -503,6 +516,10 @@ static bool begin(unsigned long command, gb_slice verb, char **word)
     } else if (is(verb, "shared-receipt")) {
         gb_call call = {.group = first, .key = second};
         start_call(command, GB_CALL_SHARED_RECEIPT, call, word[2]);
+    } else if (is(verb, "confirm")) {
+        confirm(command, GB_CALL_RECEIPT, word);
+    } else if (is(verb, "shared-confirm")) {
+        confirm(command, GB_CALL_SHARED_RECEIPT, word);
     } else if (is(verb, "synced")) {
         start_call(command, GB_CALL_SYNC, (gb_call){0}, word[0]);
     } else if (is(verb, "join")) {

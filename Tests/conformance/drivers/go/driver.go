@@ -230,6 +230,28 @@ func call(verb string, word []string, item func(...any)) error {
 	return err
 }
 
+func confirm(verb string, word []string, item func(...any)) error {
+	ctx, cancel := context.WithTimeout(context.Background(), milliseconds(word[3]))
+	defer cancel()
+	var target goferbroke.Target
+	if word[2] == "majority" {
+		target.Needed = goferbroke.Majority
+	}
+	wait := node.Confirm
+	if verb == "shared-confirm" {
+		wait = node.ConfirmShared
+	}
+	receipt, err := wait(ctx, word[0], word[1], target)
+	if err != nil && !errors.Is(err, goferbroke.ErrIncomplete) {
+		return err
+	}
+	for _, answer := range receipt.Answers {
+		item(answer.Member, errorWord(answer.Err), "")
+	}
+	item(err == nil, receipt.Dead)
+	return nil
+}
+
 func perform(verb string, word []string, item func(...any)) error {
 	ctx := context.Background()
 	switch verb {
@@ -300,6 +322,8 @@ func perform(verb string, word []string, item func(...any)) error {
 		close(released)
 	case "request", "query", "event", "emit", "receipt", "shared-receipt", "synced":
 		return call(verb, word, item)
+	case "confirm", "shared-confirm":
+		return confirm(verb, word, item)
 	case "problems":
 		for _, problem := range node.Problems() {
 			item(problem.Code, problem.Severity, problem.Since.UnixMilli(), toHex(problem.Summary), toHex(problem.Advice))

@@ -134,6 +134,13 @@ def call(node, words, timeout):
                 return outcomes(wait(group, key, timeout=timeout))
             except goferbroke.IncompleteError as error:
                 return outcomes(error.report)
+        case ["confirm" | "shared-confirm" as verb, group, key, whom]:
+            wait = node.wait_receipt if verb == "confirm" else node.wait_shared_receipt
+            try:
+                report = wait(group, key, needed=None if whom == "all" else whom, timeout=timeout)
+            except goferbroke.IncompleteError as error:
+                report = error.report
+            return [*outcomes(report), (str(report.is_complete).lower(), report.dead)]
         case _:
             raise ValueError(f"unknown command {words}")
     return []

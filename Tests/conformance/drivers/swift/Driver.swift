@@ -266,6 +266,15 @@ final class Driver: Sendable {
                 guard let receipt = error.receipt else { throw error }
                 return Self.items(receipt)
             }
+        case "confirm", "shared-confirm":
+            let group = DeltaLabel(word[0])
+            let key = DeltaLabel(word[1])
+            let wanted: Visibility = word[2] == "majority" ? .majority : .all
+            let receipt =
+                verb == "confirm"
+                ? try await self.node.receipt(group: group, key: key, visibleOn: wanted, timeout: timeout)
+                : try await self.node.shared.receipt(group: group, key: key, visibleOn: wanted, timeout: timeout)
+            return Self.items(receipt) + [["\(receipt.isComplete)", "\(receipt.deadCount)"]]
         case "shared-receipt":
             return Self.items(try await self.node.shared.receipt(group: DeltaLabel(word[0]), key: DeltaLabel(word[1]), timeout: timeout))
         default:

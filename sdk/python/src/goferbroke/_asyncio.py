@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any
 
 from ._base import BaseNode
-from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SHARED_RECEIPT, SYNC, Call, Join, deadline_after, time_until
+from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SHARED_RECEIPT, SYNC, Call, Join, Needed, deadline_after, time_until
 from ._following import Contact, FollowedGroup, FollowedService, FollowedValue, V
 from ._process import close_file, open_duplicate
 from ._serving import Job
@@ -198,7 +198,7 @@ class AsyncNode(BaseNode):
 
     async def wait_receipt(
         self, group: str, key: str, *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
-        needed: int | None = None, timeout: float = 5,
+        needed: Needed = None, timeout: float = 5,
     ) -> Report:
         """See Node.wait_receipt."""
         return await self._run(Call(RECEIPT, timeout, group=group, key=key, members=members, tags=tags, needed=needed))
@@ -209,7 +209,7 @@ class AsyncNode(BaseNode):
 
     async def wait_shared_receipt(
         self, group: str, key: str, *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
-        needed: int | None = None, timeout: float = 5,
+        needed: Needed = None, timeout: float = 5,
     ) -> Report:
         """See Node.wait_shared_receipt."""
         return await self._run(Call(SHARED_RECEIPT, timeout, group=group, key=key, members=members, tags=tags, needed=needed))

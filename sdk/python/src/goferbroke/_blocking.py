@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 
 from ._base import BaseNode
-from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SHARED_RECEIPT, SYNC, Call, Join, deadline_after, time_until
+from ._calls import EVENT, JOIN, QUERY, RECEIPT, REQUEST, SHARED_RECEIPT, SYNC, Call, Join, Needed, deadline_after, time_until
 from ._following import FollowedGroup, FollowedService, FollowedValue, V
 from ._process import close_file, open_duplicate, open_pipe
 from ._serving import Job
@@ -120,9 +120,13 @@ class Node(BaseNode):
 
     def wait_receipt(
         self, group: str, key: str, *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
-        needed: int | None = None, timeout: float = 5,
+        needed: Needed = None, timeout: float = 5,
     ) -> Report:
-        """Waits until the other members have this node's latest change of a key. Raises IncompleteError if too few confirm."""
+        """Waits until the other members have this node's latest change of a key. Raises IncompleteError if too few confirm.
+
+        By default, dead members are left out, and the report counts them. `needed="majority"` requires more than half of the members
+        that have not left, including this node and dead members. It takes no `members` or `tags`, and is no consensus.
+        """
         return self._run(Call(RECEIPT, timeout, group=group, key=key, members=members, tags=tags, needed=needed))
 
     def flush_shared(self) -> None:
@@ -131,7 +135,7 @@ class Node(BaseNode):
 
     def wait_shared_receipt(
         self, group: str, key: str, *, members: Iterable[str] | None = None, tags: Mapping[str, str] | None = None,
-        needed: int | None = None, timeout: float = 5,
+        needed: Needed = None, timeout: float = 5,
     ) -> Report:
         """As wait_receipt(), for a shared value or its deletion. A member of a release without them has the error GB_ETOO_OLD.
 

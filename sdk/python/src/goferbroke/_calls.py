@@ -6,6 +6,7 @@ import threading
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from typing import Literal, TypeAlias
 
 from ._errors import EINCOMPLETE, EINVAL, EOVERLOADED, Error, IncompleteError, error_for
 from ._events import Kind, RawEvent
@@ -16,6 +17,10 @@ from ._waiting import Outcome
 
 REQUEST, QUERY, EVENT, RECEIPT, SYNC, SHARED_RECEIPT = range(1, 7)
 JOIN = 0  # not a kind of gb_call
+_IS_BULK = 0x01
+_NEEDS_MAJORITY = 0x08
+
+Needed: TypeAlias = Literal["majority"] | int | None
 
 _Arguments = tuple[int, int, int, str, bytes, bytes, str, tuple[str, ...], tuple[str, ...], str, str, int]
 
@@ -46,7 +51,7 @@ class Call:
     to: str = ""
     members: Iterable[str] | None = None
     tags: Mapping[str, str] | None = None
-    needed: int | None = None
+    needed: Needed = None
     group: str = ""
     key: str = ""
     bulk: bool = False
@@ -67,15 +72,17 @@ class Call:
         names = (self.members,) if isinstance(self.members, str) else tuple(self.members or ())
         if self.members is not None and not names:
             raise error_for(EINVAL, "members is empty; pass None to select every member")
-        if self.needed is not None and not 1 <= self.needed < 2**32:
-            raise error_for(EINVAL, f"needed must be a number of members from 1 up, or None for all, not {self.needed}")
+        flags = _IS_BULK if self.bulk else 0
+        needed = self.needed
+        if needed == "majority":
+            flags |= _NEEDS_MAJORITY
+            needed = None
+        if isinstance(needed, str) or (needed is not None and not 1 <= needed < 2**32):
+            raise error_for(EINVAL, f'needed must be a number of members from 1 up, "majority", or None for all, not {needed!r}')
         tags = tuple(text for pair in pairs_of("tags", self.tags) for text in pair)
         timeout_us = _timeout_us(self.timeout)
         payload, context = payload_bytes(self.payload), payload_bytes(self.context)
-        return (
-            self.kind, bool(self.bulk), timeout_us, self.topic, payload, context, self.to, names, tags, self.group, self.key,
-            self.needed or 0,
-        )
+        return self.kind, flags, timeout_us, self.topic, payload, context, self.to, names, tags, self.group, self.key, needed or 0
 
 
 @dataclass
@@ -108,7 +115,8 @@ class OpenCall(Outcome[Report]):
 
     def _finish(self, event: RawEvent) -> None:
         call, self.count = self._call, event.number
-        report = Report(event.code == 0, {call.to: event.payload} if call.kind == REQUEST else self._answers, self._errors)
+        answers = {call.to: event.payload} if call.kind == REQUEST else self._answers
+        report = Report(event.code == 0, answers, self._errors, event.dead_count)
         if event.code == 0 or (event.code == EINCOMPLETE and call.kind in (QUERY, EVENT)):
             self.succeed(report)
             return

@@ -57,6 +57,7 @@ class RawEvent(NamedTuple):
     context: bytes
     reason: int
     shared: tuple[bytes, bytes] | None  # the group and key of a shared value
+    dead_count: int = 0
 
 
 _LINES: dict[int, tuple[int, str]] = {

@@ -156,8 +156,10 @@ class Report:
     """The outcome of a query, user event or receipt, by member name. Only queries have payloads in `answers`.
 
     `is_complete` says whether `needed` members succeeded, or without `needed`, all that run a release with calls.
+    `dead` counts the members that a receipt or user event left out as dead. They may be running behind a partition.
     """
 
     is_complete: bool
     answers: dict[str, bytes]
     errors: dict[str, Error]
+    dead: int = field(default=0, compare=False)

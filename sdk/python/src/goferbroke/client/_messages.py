@@ -21,7 +21,7 @@ from ._wire import PAYLOAD_MAX
 
 T = TypeVar("T")
 Json: TypeAlias = dict[str, Any]
-Wait: TypeAlias = Literal["all"] | int | None
+Wait: TypeAlias = Literal["all", "majority"] | int | None
 
 _to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
 # The node writes the float -0.0 as -0, which would lose its sign as an integer.
@@ -225,7 +225,8 @@ def query_outcome(item: Json) -> tuple[str, bytes | Error] | None:
 def receipt(answer: Json) -> Report:
     fields = answer["receipt"]
     codes = dict.fromkeys(fields["too_old"], "peer_too_old") | fields["missing"]
-    return Report(fields["complete"], dict.fromkeys(fields["confirmed"], b""), {name: node_error(code) for name, code in codes.items()})
+    errors = {name: node_error(code) for name, code in codes.items()}
+    return Report(fields["complete"], dict.fromkeys(fields["confirmed"], b""), errors, fields.get("dead", 0))
 
 
 def complete_receipt(answer: Json) -> Report:

@@ -297,7 +297,7 @@ class Operations:
         """Sets one of the node's values, for `ttl` seconds or until it is deleted. Types are as for Node.set.
 
         With `ordered`, a member that sees the value also sees the node's earlier changes. `sync` waits for the node's disk.
-        `wait` is "all" or the number of other members that must have the change. The method then returns their report, or
+        `wait` is "all", "majority" or the number of other members that must have the change. The method then returns their report, or
         raises IncompleteError. Neither that error nor a timeout undoes the change.
         """
         fields = _messages.place(group, key) | _messages.typed_value(value, type) | {"ordered": bool(ordered) or None}
