@@ -297,8 +297,9 @@ struct gb_engine {
         uint32_t member_counts[GB_STATUS_LEFT + 1];
         uint32_t departed_count; /* other peers that are dead or left */
         gb_list accusers;        /* peers whose membership lane accuses somebody */
-        /* Dead members whose retention ended while no other was live. 0 once it meets a member. */
-        uint32_t reaped_alone_count;
+        /* The size of the cluster when this node began to reap dead members without a live
+         * majority. 0 once more than half of that number are live. */
+        uint32_t size_before_reaping;
         gb_time_us limit_told_at;
         gb_slot_set unlisted;       /* see peer_mark_changed */
         gb_slot_set absent;         /* at least those for which peer_may_be_absent holds */

@@ -72,7 +72,6 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
     peer->has_record = true;
     peer_has_returned(e, peer);
     e->join.has_met_member = true;
-    e->members.reaped_alone_count = 0;
     peer->instance = record.instance;
     peer->record_flags = record.flags & 7u;
     peer->keeps_no_config = keeps_no_config;

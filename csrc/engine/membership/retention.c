@@ -152,12 +152,6 @@ bool peer_is_over(gb_engine *e, const gb_index_entry *entry)
     return true;
 }
 
-static bool is_only_live_member(const gb_engine *e)
-{
-    const uint32_t *counts = e->members.member_counts;
-    return counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] <= 1;
-}
-
 static bool forget(gb_engine *e, gb_peer *peer)
 {
     gb_participant *p = peer_participant(e, peer);
@@ -175,8 +169,8 @@ static bool forget(gb_engine *e, gb_peer *peer)
     }
     if (peer->is_forget_requested) {
         forget_forward(e, peer);
-    } else if (peer->is_announced && peer->status == GB_STATUS_DEAD && is_only_live_member(e)) {
-        e->members.reaped_alone_count++;
+    } else if (peer->is_announced && peer->status == GB_STATUS_DEAD) {
+        gb_status_note_reaping(e);
     }
     ENGINE_EACH_LINK(e, link)
     {

@@ -8,6 +8,27 @@
 #include "engine/overlay/rings.h"
 #include "engine/overlay/revive.h"
 
+uint32_t gb_status_live_count(const gb_engine *e)
+{
+    return e->members.member_counts[GB_STATUS_ALIVE] + e->members.member_counts[GB_STATUS_SUSPECT];
+}
+
+static void end_minority_if_over(gb_engine *e)
+{
+    if (2 * gb_status_live_count(e) > e->members.size_before_reaping) {
+        e->members.size_before_reaping = 0;
+    }
+}
+
+void gb_status_note_reaping(gb_engine *e)
+{
+    if (e->members.size_before_reaping == 0) {
+        e->members.size_before_reaping =
+            gb_status_live_count(e) + e->members.member_counts[GB_STATUS_DEAD];
+        end_minority_if_over(e);
+    }
+}
+
 void plan_forgetting(gb_engine *e, const gb_peer *peer)
 {
     uint64_t age = e->now - peer->departed_at;
@@ -24,6 +45,7 @@ void peer_set_status(gb_engine *e, gb_peer *peer, uint8_t status)
     }
     bool was_live = peer_is_live(peer);
     peer_put_status(e, peer, status);
+    end_minority_if_over(e);
     bool is_live = peer_is_live(peer);
     e->members.departed_count += (was_live ? 1u : 0u) - (is_live ? 1u : 0u);
     if (was_live && !is_live) {
@@ -67,6 +89,7 @@ void announce(gb_engine *e, gb_peer *peer, bool is_changed)
     }
     peer->is_announced = true;
     e->members.member_counts[peer->status]++;
+    end_minority_if_over(e);
     if (!peer_is_self(e, peer) && peer_is_live(peer)) {
         ring_joined(e, peer); /* the rings go by who is announced */
     }

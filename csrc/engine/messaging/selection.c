@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/messaging/selection.h"
 
+#include "engine/membership/status.h"
 #include "platform/alloc.h"
 #include "state/record.h"
 
@@ -130,7 +131,9 @@ static bool takes_name(const gb_member_filter *filter, gb_slice name)
 static uint32_t count_unlisted(const gb_engine *e)
 {
     if (e->join.has_met_member) {
-        return e->members.reaped_alone_count;
+        uint32_t listed = 1 + e->members.member_counts[GB_STATUS_DEAD];
+        uint32_t size = e->members.size_before_reaping;
+        return gb_status_live_count(e) == 1 && size > listed ? size - listed : 0;
     }
     if (e->identity.former_count > 0) {
         return e->identity.former_count; /* its seeds are probably among these */

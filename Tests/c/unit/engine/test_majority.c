@@ -189,6 +189,25 @@ GB_TEST(majority, fails_on_a_lone_node_that_has_reaped_the_others)
     world_close(w);
 }
 
+GB_TEST(majority, fails_on_a_minority_that_has_reaped_the_others)
+{
+    gb_event end;
+    world *w = open_members(t, 5, &end);
+    cut_off_first(w, 2);
+    world_run(w, 3 * RETENTION);
+    expect_err(confirm(w, 0, MAJORITY), GB_EINCOMPLETE);
+    expect_uint(end.dead_count, 3);
+    expect_ok(confirm(w, 2, MAJORITY));
+    w->nodes[0].part = w->nodes[1].part = 0;
+    meet(w, 0, 2);
+    for (uint32_t i = 2; i < 5; i++) {
+        leave(w, i);
+    }
+    expect_ok(confirm(w, 0, MAJORITY));
+    expect_uint(end.needed, 1);
+    world_close(w);
+}
+
 GB_TEST(majority, fails_on_a_seed_that_restarts_while_it_is_cut_off)
 {
     gb_event end;
