@@ -242,6 +242,17 @@ void gb_timeline_on_lanes_compared(gb_link *link, uint8_t lanes)
     }
 }
 
+void gb_timeline_on_table_progress(gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link_continuity *c = &link_of(node)->continuity;
+        if (c->check == CHECK_TABLE) {
+            c->until = e->now + e->settings.link_timeout_us;
+        }
+    }
+}
+
 void gb_timeline_on_verified(gb_link *link, gb_link_check result)
 {
     GB_ASSERT(gb_link_check_is_done(result));

@@ -2,8 +2,8 @@
 /* timeline.h: the state machine that says whether this process has gone back in time.
  *
  * Only timeline.c changes the state. session/continuity.c gathers the evidence and reports events.
- * The invariant: unconfirmed writes get new ids only in REISSUING, and each path to that state
- * begins with evidence of a revert. docs/ALGORITHM.md, "Going back in time", has the diagram. */
+ * The invariant: each path to REISSUING, where the unconfirmed writes get new ids, begins with
+ * evidence of a revert. docs/ALGORITHM.md, "Going back in time", has the diagram. */
 #ifndef GB_ENGINE_CORE_TIMELINE_H
 #define GB_ENGINE_CORE_TIMELINE_H
 
@@ -157,6 +157,8 @@ void gb_timeline_on_peer_ahead(gb_engine *e, gb_link *link);
 /* The node has asked for these lanes, or for none. `check` is CHECK_COMPARING or CHECK_SAMPLING. */
 void gb_timeline_on_lanes_requested(gb_link *link, gb_link_check check, uint8_t lanes);
 void gb_timeline_on_lanes_compared(gb_link *link, uint8_t lanes);
+/* A requested part of some member's system lane has arrived, on any link. */
+void gb_timeline_on_table_progress(gb_engine *e);
 /* `result` is CHECK_COMPARED or CHECK_VOUCHED. */
 void gb_timeline_on_verified(gb_link *link, gb_link_check result);
 

@@ -229,6 +229,11 @@ static void apply_frame(gb_engine *e, gb_link *link, const gb_frame *frame, gb_o
         if (is_source(link, peer, lane)) {
             link->pull.pull_at = e->now; /* by nothing less is the next source put off */
         }
+        /* Steady small updates are no progress of a transfer. */
+        if (lane == GB_LANE_SYSTEM && e->timeline.checks != CHECKS_DONE &&
+            (!is_end || is_source(link, peer, lane))) {
+            gb_timeline_on_table_progress(e);
+        }
         after_apply(e, link, peer, p, &deltas, &result);
         break;
     case GB_EDUPLICATE:

@@ -257,7 +257,7 @@ static bool lacks_table_of(const gb_engine *e, const gb_link *link)
 }
 
 /* Shared values outlive their writer's lane, so they can show a revert when that is gone. The wait
- * for them has an end, because two nodes that have forgotten each other both hold theirs back. */
+ * ends without progress, because two nodes that have forgotten each other both hold theirs back. */
 static gb_time_us advance_table(gb_engine *e, gb_link *link)
 {
     gb_timeline *t = &e->timeline;

@@ -57,14 +57,20 @@ gb_err gb_reissue_reserve(gb_engine *e)
     return err == GB_OK ? GB_OK : GB_ENOMEM;
 }
 
-void gb_reissue_note_write(gb_engine *e, gb_write_id id)
+void gb_reissue_note_write(gb_engine *e, const gb_write *write)
 {
     gb_reissue *r = reissue_of(e);
     r->needs_process = false;
     if (r->is_copying) {
         return;
     }
-    gb_id_set_add(&r->unconfirmed, id);
+    if (r->unconfirmed.len == 0) {
+        r->least_stamp = UINT64_MAX;
+    }
+    if (!gb_write_is_bookkeeping(write) && write->stamp < r->least_stamp) {
+        r->least_stamp = write->stamp;
+    }
+    gb_id_set_add(&r->unconfirmed, write->id);
     GB_ASSERT(r->unconfirmed.err == GB_OK);
     r->is_marker_due = true;
     gb_timeline_note_unconfirmed_ids(&e->timeline, true);
@@ -164,38 +170,50 @@ void gb_reissue_note_removal(gb_engine *e, const gb_shared_entry *entry)
     }
 }
 
-static bool has_unconfirmed_process(const gb_reissue *r, uint64_t process)
+/* NULL if no id of the process is unconfirmed. Its ids are consecutive, so they are one range. */
+static const gb_id_range *find_unconfirmed(const gb_reissue *r, uint64_t process)
 {
     for (size_t i = 0; i < gb_id_set_count(&r->unconfirmed); i++) {
         if (gb_id_set_ranges(&r->unconfirmed)[i].process == process) {
-            return true;
+            return &gb_id_set_ranges(&r->unconfirmed)[i];
         }
     }
-    return false;
+    return NULL;
 }
 
-/* Each write of this process has entered its table. The stamp of a key's entry only rises until the
- * entry is removed. So this process has not made a write that is above both. */
+/* Whether the write has an id of this process that is unconfirmed or still unused, although this
+ * process cannot have made it. */
+static bool is_foreign_write(const gb_shared_values *v, const gb_shared_entry *entry,
+                             const gb_write *write)
+{
+    const gb_reissue *r = &v->reissue;
+    const gb_id_range *unconfirmed = find_unconfirmed(r, write->id.process);
+    if (unconfirmed == NULL) {
+        return write->id.process == v->last_id.process && write->id.number > v->last_id.number;
+    }
+    if (write->id.number <= unconfirmed->after) {
+        return false;
+    }
+    bool is_unused_id = write->id.number > unconfirmed->last;
+    bool is_too_early = write->stamp < r->least_stamp;
+    /* Each own write has entered the table, where a key's stamp only rises until it is removed. */
+    bool is_too_late = write->stamp > r->removed_until &&
+                       (entry == NULL || write->stamp > gb_shared_winner(entry).stamp);
+    return is_unused_id || is_too_early || is_too_late;
+}
+
 void gb_reissue_examine(gb_engine *e, const gb_shared_entry *entry, const gb_record *record)
 {
-    gb_reissue *r = reissue_of(e);
     const gb_write write = gb_write_view(record);
-    /* A write before the end of the check would continue the current process. */
-    bool can_be_repeated = write.id.process == gb_values_of(e)->last_id.process ||
-                           has_unconfirmed_process(r, write.id.process);
-    if (gb_write_is_bookkeeping(&write) || !can_be_repeated) {
-        return;
-    }
-    bool is_above_entry = entry == NULL || write.stamp > gb_shared_winner(entry).stamp;
-    if (is_above_entry && write.stamp > r->removed_until) {
-        r->forked_process = write.id.process;
+    if (!gb_write_is_bookkeeping(&write) && is_foreign_write(gb_values_of(e), entry, &write)) {
+        reissue_of(e)->forked_process = write.id.process;
     }
 }
 
 bool gb_reissue_has_evidence(const gb_engine *e)
 {
     const gb_reissue *r = reissue_of(e);
-    return r != NULL && has_unconfirmed_process(r, r->forked_process);
+    return r != NULL && find_unconfirmed(r, r->forked_process) != NULL;
 }
 
 /* ---- After a revert -------------------------------------------------------------------------- */
@@ -301,6 +319,25 @@ static bool may_be_later(const gb_engine *e, const gb_shared_entry *entry)
                  gb_write_view(gb_shared_record(entry)).id);
 }
 
+/* For a write of another process with this node's name. The name alone is no evidence: that process
+ * may have stood in while this one slept, or this one may have restarted with a slow clock. */
+static bool has_gone_back_behind(const gb_engine *e, const gb_write *write)
+{
+    switch (e->timeline.state) {
+    case TIMELINE_STEADY:
+    case TIMELINE_INTERRUPTED:
+        return false;
+    case TIMELINE_SUPERSEDED:
+        /* Its own successor has written at a time that this process has yet to reach. */
+        return write->written_ms > gb_values_wall_us(e) / 1000;
+    case TIMELINE_FORKED:
+    case TIMELINE_REISSUING:
+    case TIMELINE_RECOVERING:
+        return true;
+    }
+    return false;
+}
+
 static void report_beaten(const gb_engine *e, const gb_shared_entry *entry)
 {
     gb_record *record = gb_shared_record(entry);
@@ -329,11 +366,7 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
         !may_be_later(e, entry)) {
         return false;
     }
-    /* The name alone is no evidence: this may be a restart with a clock that is behind. */
-    bool has_other_timeline = gb_values_is_own(e, write->id) ||
-                              e->timeline.state == TIMELINE_FORKED ||
-                              gb_timeline_is_catching_up(&e->timeline);
-    if (!has_other_timeline) {
+    if (!gb_values_is_own(e, write->id) && !has_gone_back_behind(e, write)) {
         report_beaten(e, entry);
         return false;
     }

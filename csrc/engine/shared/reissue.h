@@ -21,6 +21,7 @@ typedef struct gb_reissue {
     gb_write_id asked;  /* the last of them when the open PING was sent; number 0: none */
     bool needs_process; /* the next write gets a new process id */
 
+    uint64_t least_stamp;    /* no unconfirmed value or deletion has a lower one */
     uint64_t removed_until;  /* the greatest stamp of a write that has left the table unreplaced */
     uint64_t forked_process; /* of an own id on a write that this process has not made; 0: none */
     size_t doubted_count;    /* in TIMELINE_REISSUING: the ranges of `unconfirmed` to replace */
@@ -46,7 +47,7 @@ void gb_reissue_deinit(gb_reissue *reissue);
 
 /* Call before and after publishing an own write. Errors of the first: GB_ENOMEM. */
 gb_err gb_reissue_reserve(gb_engine *e);
-void gb_reissue_note_write(gb_engine *e, gb_write_id id);
+void gb_reissue_note_write(gb_engine *e, const gb_write *write);
 
 /* Call before an entry is removed. */
 void gb_reissue_note_removal(gb_engine *e, const gb_shared_entry *entry);

@@ -87,7 +87,7 @@ gb_err gb_values_publish(gb_engine *e, gb_slice group, gb_slice key, const gb_wr
     }
     if (err == GB_OK) {
         gb_values_of(e)->last_id = write->id;
-        gb_reissue_note_write(e, write->id);
+        gb_reissue_note_write(e, write);
     }
     gb_free(e->allocator, large);
     return err;

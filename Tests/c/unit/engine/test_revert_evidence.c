@@ -118,6 +118,87 @@ GB_TEST(evidence, shared_values_show_a_revert_when_the_lane_is_gone)
     }
 }
 
+GB_TEST(evidence, a_node_that_only_slept_does_not_undo_the_write_of_its_stand_in)
+{
+    for (int is_deleted = 0; is_deleted <= 1; is_deleted++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        write_unconfirmed(w);
+        stop_machine(w);
+        run_stand_in(w, "lock", is_deleted ? NULL : "newer");
+        wake(w);
+        world_run(w, 60 * WORLD_S);
+        expect_everywhere(w, "lock", is_deleted ? "not set" : "newer");
+        close_lab(&l);
+    }
+}
+
+static void forget_lost_timeline(world *w)
+{
+    write_lost_timeline(w);
+    stop_machine(w);
+    forget(w, 0, VM);
+    raise_common_floor(w);
+}
+
+GB_TEST(evidence, it_is_awaited_behind_a_large_table_on_a_slow_link)
+{
+    static char value[2001];
+    memset(value, 'x', sizeof value - 1);
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    for (uint32_t i = 0; i < 1000; i++) {
+        expect_ok(try_set(w, i % 2, numbered(1000 + i), value, 0, NULL));
+    }
+    world_run(w, 3 * WORLD_S);
+    forget_lost_timeline(w);
+    w->options.byte_rate = 20000;
+    revert(&l, true);
+    rewrite_heartbeat(w, 600);
+    world_run(w, 300 * WORLD_S);
+    expect_lost_timeline(w);
+    close_lab(&l);
+}
+
+/* With a corrected clock, the old writes are too early. Otherwise some have unused ids. */
+GB_TEST(evidence, a_purge_of_the_reverted_node_does_not_hide_it)
+{
+    for (int is_corrected = 0; is_corrected <= 1; is_corrected++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        world_run(w, WORLD_S);
+        forget_lost_timeline(w);
+        w->nodes[VM].part = 1;
+        revert(&l, true);
+        gb_values_of(engine(w, VM))->history.floors.common = 0;
+        if (is_corrected) {
+            gb_engine_set_clock(engine(w, VM), w->now, EPOCH + w->now);
+        }
+        rewrite_heartbeat(w, is_corrected ? 600 : 60);
+        world_run(w, 20 * WORLD_S);
+        force_purge(w, VM);
+        w->nodes[VM].part = 0;
+        world_run(w, 120 * WORLD_S);
+        expect_lost_timeline(w);
+        close_lab(&l);
+    }
+}
+
+/* The old writes have used ids and are not too early, but the node's table has never had them. */
+GB_TEST(evidence, a_clock_that_went_back_does_not_hide_it)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    world_run(w, WORLD_S);
+    forget_lost_timeline(w);
+    revert(&l, true);
+    gb_values_of(engine(w, VM))->history.floors.common = 0;
+    rewrite_heartbeat(w, 600);
+    world_run(w, 60 * WORLD_S);
+    expect_lost_timeline(w);
+    close_lab(&l);
+}
+
 static bool has_lost_timeline(world *w, void *user)
 {
     (void)user;
