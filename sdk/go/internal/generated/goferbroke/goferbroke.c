@@ -297,6 +297,7 @@ struct gb_config {
     gb_security_options security;
     gb_detector_options detector;
     gb_shared_limits shared_limits;
+    uint64_t own_size_max;
     bool has_detector;
     bool has_fast_crash_detection;
     bool has_traversal;
@@ -602,6 +603,9 @@ void gb_node_free_joins(gb_node *node);
     {"Cluster.MaxSharedSize", GB_FORM_SIZE, LIMIT(bytes), "64MiB", "1KiB", "1GiB"}, \
     {"Cluster.MaxSharedTombstones", GB_FORM_INTEGER, LIMIT(tombstones), "100000", "2", "200000"}
 
+#define GB_LIMIT_OWN_SIZE "Cluster.MaxOwnSize"
+#define GB_OWN_SIZE_KEY(...) {GB_LIMIT_OWN_SIZE, GB_FORM_SIZE, __VA_ARGS__, "0", "0", "512GiB"}
+
 
 
 
@@ -647,6 +651,20 @@ typedef bool gb_backup_lines_visitor(void *user, gb_slice lines);
 
 gb_err gb_backup_list_shared(gb_slice file, gb_slice group, gb_backup_lines_visitor *visit,
                              void *user, gb_err_info *info);
+
+
+
+
+gb_err gb_backup_list_addresses(const char *directory, gb_backup_lines_visitor *visit, void *user,
+                                gb_err_info *info);
+
+
+
+gb_err gb_backup_rename(const char *directory, const char *cluster, const char *name,
+                        const char *new_cluster, const char *new_name, gb_err_info *info);
+
+
+bool gb_backup_ids_match(gb_slice file, gb_slice other_file);
 
 
 uint32_t gb_backup_checksum(uint32_t crc, const void *bytes, size_t size);
@@ -823,6 +841,27 @@ gb_err gb_bridge_post_job(gb_node *node, gb_bridge_job *job, void *user);
 
 
 uint64_t gb_bridge_own_version(gb_node *node);
+
+#define GB_BRIDGE_OWNERS_MAX 3
+
+typedef struct gb_bridge_owner {
+    gb_slice name;
+    uint64_t size;
+} gb_bridge_owner;
+
+
+typedef struct gb_bridge_own_sizes {
+    uint64_t total;
+    uint64_t local;
+    uint64_t local_max;
+    gb_bridge_owner largest[GB_BRIDGE_OWNERS_MAX];
+} gb_bridge_own_sizes;
+
+
+gb_bridge_own_sizes gb_bridge_read_own_sizes(gb_node *node);
+
+
+gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit);
 
 
 
@@ -2971,7 +3010,10 @@ void gb_map_watch_purges(gb_map *map, gb_map_purge_fn *on_purge, void *user);
 
 
 
-void gb_map_hold_floors(gb_map *map, bool are_held);
+void gb_map_hold_floor(const gb_participant *participant, gb_lane lane, uint64_t limit);
+
+void gb_map_release_floor(gb_map *map, const gb_participant *participant, gb_lane lane);
+
 
 
 bool gb_map_drop_records(gb_map *map, gb_participant *participant, gb_lane lane,
@@ -3068,6 +3110,8 @@ typedef struct gb_selection {
     uint64_t from;
     uint64_t floor;
     uint64_t to;
+
+    uint64_t stated_floor;
     uint8_t flags;
 
     uint32_t count_max;
@@ -3147,8 +3191,9 @@ typedef enum gb_key_place {
 } gb_key_place;
 
 
+
 gb_key_place gb_map_read_place(const gb_map *map, gb_slice name, gb_lane lane, gb_slice group,
-                               gb_slice key);
+                               gb_slice key, int32_t *size);
 
 const struct gb_table *gb_map_read_table(const gb_map *map, gb_slice name, gb_lane lane,
                                          uint64_t *generation);
@@ -3209,6 +3254,7 @@ typedef struct gb_pending_set {
     gb_hash_map table;
     gb_list order;
     size_t size;
+    int64_t growth;
 } gb_pending_set;
 
 typedef struct gb_pending {
@@ -3225,6 +3271,8 @@ typedef struct gb_pending {
     uint32_t new_count[2];
     uint32_t key_count[2];
     uint32_t key_count_seen[2];
+    uint64_t own_size;
+    uint64_t own_size_seen;
     bool is_count_due;
     gb_list_node *next;
     uint64_t batch_count;
@@ -3238,11 +3286,12 @@ void gb_pending_deinit(gb_pending *pending);
 
 
 typedef struct gb_pending_map {
-    gb_key_place (*place)(void *user, gb_lane lane, gb_slice group, gb_slice key);
+    gb_key_place (*place)(void *user, gb_lane lane, gb_slice group, gb_slice key, int32_t *size);
     void *user;
     uint32_t key_count_max;
     bool is_ordered;
     bool is_transient;
+    uint64_t own_size_max;
 } gb_pending_map;
 
 
@@ -3261,6 +3310,12 @@ gb_err gb_pending_list(gb_pending *pending, gb_lane lane, gb_record ***out, size
 
 
 gb_pending_change *gb_pending_next(gb_pending *pending, bool *is_busy);
+
+static inline void gb_pending_note_size(gb_pending *pending, uint64_t own_size)
+{
+    pending->is_count_due = pending->is_count_due || own_size != pending->own_size_seen;
+    pending->own_size_seen = own_size;
+}
 
 
 void gb_pending_count_keys(gb_pending *pending, uint32_t key_count, uint32_t config_key_count);
@@ -3449,6 +3504,9 @@ typedef enum gb_problem_id {
     GB_PROBLEM_SHARED_VALUES_REVIVED,
     GB_PROBLEM_KEYS_NEAR_LIMIT,
     GB_PROBLEM_SYNC_STALLED,
+    GB_PROBLEM_OWN_VALUES_LARGE,
+    GB_PROBLEM_OWN_SIZE_NEAR_LIMIT,
+    GB_PROBLEM_OUT_OF_MEMORY,
     GB_PROBLEM_CODE_COUNT,
 
     GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
@@ -3602,6 +3660,24 @@ gb_err gb_problems_visit(gb_problems *problems,
                          bool (*visit)(void *user, const gb_problem *problem), void *user);
 
 #endif
+#line 1 "csrc/runtime/memory_limit.h"
+
+
+#ifndef GB_RUNTIME_MEMORY_LIMIT_H
+#define GB_RUNTIME_MEMORY_LIMIT_H
+
+#include <stdint.h>
+
+
+typedef struct gb_memory_limit {
+    uint64_t machine;
+    uint64_t process;
+} gb_memory_limit;
+
+
+gb_memory_limit gb_memory_limit_read(void);
+
+#endif
 #line 1 "csrc/store/dropped.h"
 
 
@@ -3676,6 +3752,7 @@ bool gb_dropped_sweep(int directory, const char *kept_name, uint64_t wall_ms);
 
 
 
+
 #define GB_ENDPOINT_TEXT_SIZE (GB_HOST_SIZE_MAX + 9)
 
 
@@ -3722,6 +3799,14 @@ static inline bool gb_is_held_back(const gb_engine_stats *stats)
 {
     return stats->is_pacing && stats->pending_count > 0;
 }
+
+
+
+
+uint64_t gb_own_warning_size(gb_memory_limit memory);
+
+bool gb_check_own_sizes(gb_problems *problems, const gb_bridge_own_sizes *sizes,
+                        uint64_t warning_size);
 
 
 
@@ -4642,6 +4727,17 @@ typedef struct gb_problem_checks {
     int64_t dates_until;
 } gb_problem_checks;
 
+
+typedef struct gb_own_size_watch {
+    uint64_t given_limit;
+    uint64_t file_limit;
+    bool was_near_limit;
+    gb_time_us check_at;
+    uint64_t intake_due;
+    gb_memory_limit memory;
+    gb_time_us memory_until;
+} gb_own_size_watch;
+
 struct gb_node {
 
     gb_loop *loop;
@@ -4682,6 +4778,7 @@ struct gb_node {
     _Atomic uint32_t value_size_max;
     _Atomic uint32_t key_size_max;
     _Atomic uint32_t group_size_max;
+    _Atomic uint64_t own_size_max;
 
     _Atomic uint32_t given_key_count_max;
     _Atomic uint32_t given_value_size_max;
@@ -4724,6 +4821,7 @@ struct gb_node {
     gb_node_inspection inspection;
     gb_own_network own;
     gb_problem_checks checks;
+    gb_own_size_watch own_size;
     gb_node_joins joins;
     struct gb_seed_files *seed_files;
     gb_conn_set net;
@@ -5033,7 +5131,6 @@ typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling 
 #define feed_enqueue gb_internal_feed_enqueue
 #define feed_has_room gb_internal_feed_has_room
 #define feed_is_empty gb_internal_feed_is_empty
-#define feed_is_resetting gb_internal_feed_is_resetting
 #define feed_link gb_internal_feed_link
 #define find_peer gb_internal_find_peer
 #define flow_answer gb_internal_flow_answer
@@ -5385,77 +5482,170 @@ static inline bool lane_is_data(gb_lane lane)
 }
 
 #endif
-#line 1 "csrc/engine/core/continuity_state.h"
+#line 1 "csrc/engine/core/timeline.h"
 
 
-#ifndef GB_ENGINE_CORE_CONTINUITY_STATE_H
-#define GB_ENGINE_CORE_CONTINUITY_STATE_H
+
+
+
+
+#ifndef GB_ENGINE_CORE_TIMELINE_H
+#define GB_ENGINE_CORE_TIMELINE_H
 
 
 
 
 #define ENGINE_MARKER_KEY "timeline"
 
+
+
+typedef enum gb_timeline_state {
+    TIMELINE_STEADY,
+    TIMELINE_INTERRUPTED,
+    TIMELINE_SUPERSEDED,
+    TIMELINE_FORKED,
+    TIMELINE_REISSUING,
+    TIMELINE_RECOVERING,
+} gb_timeline_state;
+
+
+typedef enum gb_checks {
+    CHECKS_DONE,
+    CHECKS_VOUCHED,
+    CHECKS_IN_DOUBT,
+    CHECKS_CHANGED,
+} gb_checks;
+
+
+typedef struct gb_timeline_point {
+    gb_time_us at;
+    uint64_t version[GB_LANE_COUNT];
+} gb_timeline_point;
+
+typedef struct gb_timeline {
+    gb_timeline_state state;
+    gb_checks checks;
+    uint64_t generation;
+    gb_time_us renewed_at;
+    uint32_t edition;
+
+    uint32_t ping;
+    gb_timeline_point asked;
+    gb_timeline_point confirmed;
+    gb_timeline_point before_break;
+
+
+    struct {
+        uint64_t resume_after;
+        uint64_t goal;
+        uint64_t completed;
+        gb_time_us until;
+    } adoption;
+
+    bool has_unconfirmed_ids;
+    bool is_store_outdated;
+} gb_timeline;
+
+static inline bool gb_timeline_is_calm(const gb_timeline *t)
+{
+    return t->state == TIMELINE_STEADY && t->checks == CHECKS_DONE;
+}
+
+
+static inline bool gb_timeline_is_in_doubt(const gb_timeline *t)
+{
+    return t->checks >= CHECKS_IN_DOUBT || t->state == TIMELINE_FORKED ||
+           t->state == TIMELINE_REISSUING;
+}
+
+
+static inline bool gb_timeline_is_catching_up(const gb_timeline *t)
+{
+    return t->state == TIMELINE_SUPERSEDED || t->state == TIMELINE_REISSUING ||
+           t->state == TIMELINE_RECOVERING;
+}
+
+static inline bool gb_timeline_has_had_break(const gb_timeline *t)
+{
+    return t->before_break.at != 0;
+}
+
+static inline void gb_timeline_note_unconfirmed_ids(gb_timeline *t, bool has_any)
+{
+    t->has_unconfirmed_ids = has_any;
+}
+
+void gb_timeline_init(gb_timeline *t, uint64_t generation);
+
+void gb_timeline_on_ping(gb_engine *e, uint32_t request_id);
+
+bool gb_timeline_on_pong(gb_engine *e, const gb_link *link, uint32_t request_id);
+
+void gb_timeline_on_break(gb_timeline *t);
+
+void gb_timeline_on_evidence(gb_timeline *t);
+
+void gb_timeline_on_adopted(gb_timeline *t, uint64_t version, bool is_end);
+
+void gb_timeline_on_generation(gb_engine *e);
+void gb_timeline_on_reissued(gb_timeline *t);
+
+void gb_timeline_on_caught_up(gb_engine *e);
+
+void gb_timeline_sum_up(gb_engine *e);
+
+bool gb_timeline_take_rewrite(gb_timeline *t);
+
+void gb_timeline_check(const gb_engine *e);
+
+
+
 typedef enum gb_link_check {
     CHECK_OPEN,
+    CHECK_AHEAD,
     CHECK_COMPARING,
+    CHECK_SAMPLING,
+    CHECK_TABLE,
     CHECK_COMPARED,
     CHECK_VOUCHED,
 } gb_link_check;
-
-
-#define COMPARED_IDS GB_LANE_BIT(GB_LANE_COUNT)
 
 typedef struct gb_link_continuity {
     gb_link_check check;
     uint8_t compared_lanes;
     uint8_t held_lanes;
     uint8_t held_pulls;
-    bool is_ahead;
-    bool is_sample;
-    bool is_inconclusive;
     uint32_t ping;
     gb_time_us until;
     uint64_t compared_to[GB_LANE_COUNT];
 } gb_link_continuity;
 
-typedef enum gb_timeline {
-    TIMELINE_STEADY,
-    TIMELINE_FORKED,
-    TIMELINE_RECOVERING,
-} gb_timeline;
+static inline bool gb_link_check_is_done(gb_link_check check)
+{
+    return check == CHECK_COMPARED || check == CHECK_VOUCHED;
+}
 
-typedef struct gb_continuity {
-    gb_timeline timeline;
-    uint64_t generation;
+static inline bool gb_link_check_is_waiting(gb_link_check check)
+{
+    return check == CHECK_OPEN || check == CHECK_AHEAD;
+}
 
-    uint64_t confirmed[GB_LANE_COUNT];
-    gb_time_us confirmed_at;
-    uint64_t before_break[GB_LANE_COUNT];
+bool gb_timeline_has_verified(const gb_link *link);
 
-    uint32_t ping;
-    uint64_t asked[GB_LANE_COUNT];
-    gb_time_us asked_at;
+bool gb_timeline_vouches_for(const gb_timeline *t, const gb_link *link);
 
+void gb_timeline_on_link_opened(gb_engine *e, gb_link *link);
 
+void gb_timeline_on_link_lost(gb_engine *e, const gb_link *link, uint64_t user_version);
 
-    gb_time_us unchecked_until;
+void gb_timeline_on_peer_ahead(gb_engine *e, gb_link *link);
 
+void gb_timeline_on_lanes_requested(gb_link *link, gb_link_check check, uint8_t lanes);
+void gb_timeline_on_lanes_compared(gb_link *link, uint8_t lanes);
 
-    uint64_t adopted_to;
-    uint64_t adopt_until;
-    uint64_t finished_at_version;
-    gb_time_us adopt_by;
+void gb_timeline_on_table_progress(gb_engine *e);
 
-    bool has_open_checks;
-    bool is_dirty;
-    bool is_in_doubt;
-    bool has_unconfirmed_ids;
-    bool has_forked;
-    bool is_reissuing;
-    bool is_store_outdated;
-    uint32_t edition;
-} gb_continuity;
+void gb_timeline_on_verified(gb_link *link, gb_link_check result);
 
 #endif
 #line 1 "csrc/engine/core/dial_reason.h"
@@ -5829,7 +6019,7 @@ struct gb_engine {
         size_t kept_at;
     } own;
 
-    gb_continuity continuity;
+    gb_timeline timeline;
 
 
     struct {
@@ -5858,6 +6048,9 @@ struct gb_engine {
         uint32_t member_counts[GB_STATUS_LEFT + 1];
         uint32_t departed_count;
         gb_list accusers;
+
+
+        uint32_t size_before_reaping;
         gb_time_us limit_told_at;
         gb_slot_set unlisted;
         gb_slot_set absent;
@@ -6030,6 +6223,12 @@ struct gb_engine {
 
 
     struct {
+        bool has_requests;
+        gb_time_us paid_at;
+    } inventory;
+
+
+    struct {
         _Atomic(struct gb_catalog *) state;
         struct gb_catalog_marks *marks;
         gb_time_us due_at;
@@ -6054,9 +6253,13 @@ struct gb_engine {
 
 
     struct {
+        struct gb_floor_hold *items;
+        uint32_t count;
+    } floor_holds;
+
+
+    struct {
         gb_time_us purge_at;
-        gb_time_us floors_held_since;
-        gb_time_us reset_sent_at;
         struct gb_purged_keys *purged;
     } tombstones;
 
@@ -6299,6 +6502,8 @@ typedef struct gb_link_inventory {
     uint32_t doublings;
     gb_time_us ask_at;
     gb_buf missing;
+    struct gb_seen_request
+        *requests[2];
 } gb_link_inventory;
 
 typedef struct gb_know_page gb_know_page;
@@ -6340,6 +6545,7 @@ typedef struct gb_link {
     gb_time_us activity_at;
     gb_time_us unwanted_since;
     gb_time_us delta_at;
+    gb_time_us walks_paid_at;
     uint32_t asked_probe_count;
 
     uint32_t requests_open;
@@ -7937,39 +8143,11 @@ void gb_purge_deinit(gb_purge_plan *plan);
 
 void gb_purge_postpone(gb_purge_plan *plan);
 
+bool gb_purge_is_needed(const gb_engine *e);
+
 gb_time_us gb_purge_work(gb_engine *e);
 
 void gb_purge_hand_over(gb_engine *e);
-
-#endif
-#line 1 "csrc/engine/shared/replaced.h"
-
-
-
-
-
-
-#ifndef GB_ENGINE_SHARED_REPLACED_H
-#define GB_ENGINE_SHARED_REPLACED_H
-
-
-
-
-typedef struct gb_replaced {
-    gb_buf unconfirmed;
-    gb_buf doubted;
-} gb_replaced;
-
-void gb_replaced_init(gb_replaced *replaced, const gb_allocator *allocator);
-void gb_replaced_deinit(gb_replaced *replaced);
-
-
-void gb_replaced_add(gb_replaced *replaced, const gb_write *write, uint32_t key_hash);
-
-void gb_replaced_confirm(gb_replaced *replaced, gb_write_id last);
-
-void gb_replaced_doubt(gb_replaced *replaced);
-bool gb_replaced_is_doubted(const gb_replaced *replaced, const gb_write *write, uint32_t key_hash);
 
 #endif
 #line 1 "csrc/engine/shared/reissue.h"
@@ -7991,19 +8169,15 @@ bool gb_replaced_is_doubted(const gb_replaced *replaced, const gb_write *write, 
 
 
 
-
 typedef struct gb_reissue {
     gb_buf unconfirmed;
     gb_write_id asked;
-    gb_write_id confirmed;
-    gb_replaced replaced;
     bool needs_process;
 
-
+    uint64_t least_stamp;
+    uint64_t removed_until;
+    uint64_t forked_process;
     size_t doubted_count;
-    size_t known_count;
-
-    gb_time_us began_at;
 
     uint64_t rival_stamp;
 
@@ -8015,22 +8189,10 @@ typedef struct gb_reissue {
     gb_time_us marked_at;
 } gb_reissue;
 
-typedef enum gb_reissue_scope {
-    GB_REISSUE_SENT,
-    GB_REISSUE_ALL,
-} gb_reissue_scope;
-
 
 static inline uint16_t gb_reissue_second(gb_time_us at)
 {
     return (uint16_t)(at / ENGINE_S | 1);
-}
-
-
-static inline bool gb_reissue_is_sent_id(const gb_reissue *reissue, gb_write_id id)
-{
-    return id.process == reissue->confirmed.process && id.number > reissue->confirmed.number &&
-           reissue->confirmed.number != 0;
 }
 
 void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator);
@@ -8038,7 +8200,13 @@ void gb_reissue_deinit(gb_reissue *reissue);
 
 
 gb_err gb_reissue_reserve(gb_engine *e);
-void gb_reissue_note_write(gb_engine *e, gb_write_id id);
+void gb_reissue_note_write(gb_engine *e, const gb_write *write);
+
+
+void gb_reissue_note_removal(gb_engine *e, const gb_shared_entry *entry);
+
+
+void gb_reissue_examine(gb_engine *e, const gb_shared_entry *entry, const gb_record *record);
 
 
 
@@ -8056,11 +8224,13 @@ void gb_reissue_ask(gb_engine *e);
 void gb_reissue_confirm(gb_engine *e);
 
 
-bool gb_reissue_has_sent_ids(const gb_engine *e);
+bool gb_reissue_has_evidence(const gb_engine *e);
 
-void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope);
+void gb_reissue_follow_generation(gb_engine *e);
+
 
 gb_err gb_reissue_unconfirmed(gb_engine *e);
+
 
 
 
@@ -8147,7 +8317,6 @@ void gb_report_publish(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/shared/values.h"
-
 
 
 
@@ -8356,6 +8525,25 @@ bool gb_values_lost_blind_write(const gb_engine *e, gb_slice group, gb_slice key
 bool gb_values_is_written_by(const gb_engine *e, uint64_t instance, gb_slice group, gb_slice key);
 bool gb_values_confirm(const gb_engine *e, gb_slice caller, uint64_t instance, gb_slice group,
                        gb_slice key, uint64_t version);
+
+#endif
+#line 1 "csrc/node/own_size.h"
+
+
+#ifndef GB_NODE_OWN_SIZE_H
+#define GB_NODE_OWN_SIZE_H
+
+
+
+
+
+
+void gb_node_follow_own_limit(gb_node *node);
+
+void gb_node_use_own_limit(gb_node *node, const gb_config_entry *entries, uint32_t count);
+
+
+void gb_node_check_own_sizes(gb_node *node, gb_time_us now);
 
 #endif
 #line 1 "csrc/node/own_changes.h"
@@ -10127,6 +10315,9 @@ struct gb_lane_extra {
 
 
     uint64_t version_most;
+    uint64_t floor_limit;
+    uint64_t refused_floor;
+    uint64_t tombstone_size;
     uint32_t tombstone_count;
     uint8_t cursor_next;
     gb_record *tombstone_oldest;
@@ -10638,6 +10829,11 @@ void peer_set_status(gb_engine *e, gb_peer__peer *peer, uint8_t status);
 
 void plan_forgetting(gb_engine *e, const gb_peer__peer *peer);
 void announce(gb_engine *e, gb_peer__peer *peer, bool is_changed);
+
+uint32_t gb_status_live_count(const gb_engine *e);
+
+
+void gb_status_note_reaping(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/replication/flow.h"
@@ -11991,8 +12187,6 @@ void gb_feed_send_paused(gb_engine *e, gb_link__link *link, const gb_participant
 
 void gb_feed_offer_answered(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 bool feed_is_empty(const gb_link__link *link);
-
-bool feed_is_resetting(const gb_link__link *link);
 bool feed_has_room(const gb_engine *e, const gb_link__link *link, gb_lane lane);
 
 void feed_drained(const gb_engine *e, gb_link__link *link, size_t byte_count);
@@ -12015,9 +12209,6 @@ static inline size_t feed_chunk_size(const gb_link__link *link)
 
 
 void engine_purge(gb_engine *e);
-
-
-void gb_tombstones_note_reset(gb_engine *e);
 
 
 bool gb_tombstones_was_purged(const gb_engine *e, gb_slice group, gb_slice key);
@@ -12061,12 +12252,12 @@ void on_duplicate(gb_engine *e, gb_link__link *link, const gb_participant *p, co
 
 
 
+
 #ifndef GB_ENGINE_SESSION_CONTINUITY_H
 #define GB_ENGINE_SESSION_CONTINUITY_H
 
 
 
-void gb_continuity_link_opened(gb_engine *e, gb_link__link *link);
 
 void gb_continuity_link_lost(gb_engine *e, const gb_link__link *link);
 void gb_continuity_pong(gb_engine *e, const gb_link__link *link, uint32_t request_id);
@@ -12074,8 +12265,6 @@ void gb_continuity_pong(gb_engine *e, const gb_link__link *link, uint32_t reques
 gb_time_us gb_continuity_work(gb_engine *e);
 
 gb_time_us gb_continuity_confirm(gb_engine *e);
-
-void gb_continuity_check(const gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/session/dispatch.h"
@@ -12226,6 +12415,31 @@ bool make_room(gb_engine *e, uint8_t role);
 void gossip_round(gb_engine *e);
 
 gb_time_us gossip_due(gb_engine *e);
+
+#endif
+#line 1 "csrc/engine/shared/inventory.h"
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_SHARED_INVENTORY_H
+#define GB_ENGINE_SHARED_INVENTORY_H
+
+
+
+
+
+bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at);
+
+uint64_t gb_inventory_missing_count(const gb_engine *e);
+
+
+gb_time_us gb_inventory_answer_due(gb_engine *e);
+
+void gb_inventory_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 
 #endif
 #line 1 "csrc/engine/traversal/punch.h"
@@ -12510,7 +12724,9 @@ typedef struct gb_outbound {
     uint32_t edition;
     uint64_t epoch;
     gb_time_us look_at;
+    bool needs_majority;
     uint32_t needed;
+    uint32_t dead_count;
     uint32_t open_count;
     uint32_t success_count;
     uint32_t failure_count;
@@ -12611,6 +12827,8 @@ typedef struct gb_selection_list {
 
 bool selection_make(const gb_engine *e, const gb_call *call, gb_selection_list *out);
 void selection_free(const gb_engine *e, gb_selection_list *list);
+
+uint32_t gb_selection_dead_count(const gb_engine *e, const gb_member_filter *filter);
 
 size_t gb_selection_size(const gb_selection_list *list);
 
@@ -12935,31 +13153,6 @@ bool gb_holders_has_new_link(const gb_engine *e);
 uint32_t gb_holders_place(const gb_engine *e, const gb_shared_table *table, uint32_t most);
 
 #endif
-#line 1 "csrc/engine/shared/inventory.h"
-
-
-
-
-
-
-
-#ifndef GB_ENGINE_SHARED_INVENTORY_H
-#define GB_ENGINE_SHARED_INVENTORY_H
-
-
-
-
-
-bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at);
-
-uint64_t gb_inventory_missing_count(const gb_engine *e);
-
-
-void gb_inventory_ask_for_ids(gb_engine *e, gb_link__link *link);
-
-void gb_inventory_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame);
-
-#endif
 #line 1 "csrc/engine/overlay/ring_order.h"
 
 
@@ -13195,14 +13388,10 @@ gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *wh
 uint64_t gb_own_copy_version(const gb_engine *e, const gb_link__link *link, gb_lane lane);
 
 
-void gb_own_copy_request(gb_engine *e, gb_link__link *link);
+void gb_own_copy_request(gb_engine *e, gb_link__link *link, gb_link_check check);
 
 
 void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *deltas);
-
-void gb_own_copy_end(gb_link__link *link, uint8_t bit);
-
-void gb_own_copy_is_ahead(gb_engine *e, gb_link__link *link);
 
 
 bool gb_own_copy_holds(const gb_engine *e, const gb_link__link *link, gb_lane lane);
@@ -13325,6 +13514,27 @@ void paper_round(gb_engine *e);
 void paper_begin(gb_engine *e, gb_link__link *link);
 
 void paper_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame, const gb_digest *digest);
+
+#endif
+#line 1 "csrc/engine/replication/floor_holds.h"
+
+
+
+#ifndef GB_ENGINE_REPLICATION_FLOOR_HOLDS_H
+#define GB_ENGINE_REPLICATION_FLOOR_HOLDS_H
+
+
+
+
+
+uint64_t gb_floor_holds_stated(const gb_engine *e, const gb_link__link *link, const gb_participant *p,
+                               gb_lane lane);
+
+void gb_floor_holds_note_chunk(gb_engine *e, const gb_link__link *link, const gb_participant *p,
+                               gb_lane lane, const gb_selection *chunk);
+void gb_floor_holds_pong(gb_engine *e, const gb_link__link *link, uint32_t request_id);
+
+void gb_floor_holds_review(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/replication/partial.h"
@@ -13971,6 +14181,9 @@ typedef struct gb_loop_readings {
     gb_shared_stats shared;
     uint64_t dials[DIAL_REASON_COUNT];
     uint64_t duplicate_bytes;
+    uint64_t own_size_total;
+    uint64_t own_size;
+    uint64_t own_size_max;
     size_t peer_count;
     gb_peer_reading peers[GB_HEALTH_LINKS_MAX];
 } gb_loop_readings;
@@ -14716,6 +14929,8 @@ void gb_node_follow_settings(gb_node *node);
 
 void gb_node_follow_config(gb_node *node, gb_time_us now);
 
+bool gb_node_is_config_settled(const gb_node *node);
+
 #endif
 #line 1 "csrc/node/test_hooks.h"
 
@@ -14728,6 +14943,46 @@ void gb_node_follow_config(gb_node *node, gb_time_us now);
 
 
 gb_err gb_node_test_drop_link(gb_node *node, uint32_t position);
+
+#endif
+#line 1 "csrc/state/own_size.h"
+
+
+
+
+
+#ifndef GB_STATE_OWN_SIZE_H
+#define GB_STATE_OWN_SIZE_H
+
+
+
+
+static inline int32_t gb_own_size_of(const gb_record *record)
+{
+    if (record == NULL || gb_record_is_tombstone(record)) {
+        return 0;
+    }
+    return (int32_t)(offsetof(gb_record, bytes) + gb_record_life_size(record) + record->group_size +
+                     record->key_size + record->value_size);
+}
+
+
+
+static inline bool gb_own_size_refuses(uint64_t limit, int64_t size, int32_t growth)
+{
+    return limit != 0 && growth > 0 && size + growth > (int64_t)limit;
+}
+
+
+
+
+uint64_t gb_map_own_size(const gb_map *map);
+
+int32_t gb_map_own_growth(const gb_map *map, const gb_delta *write);
+
+uint64_t gb_map_owner_size(const gb_map *map, const gb_participant *owner);
+
+uint64_t gb_map_intake_size(const gb_map *map);
 
 #endif
 #line 1 "csrc/node/conn_owner.h"
@@ -15177,6 +15432,7 @@ typedef struct gb_waiting_set {
     uint32_t count;
     uint32_t new_count;
     uint64_t byte_count;
+    int64_t growth;
 } gb_waiting_set;
 
 
@@ -15209,7 +15465,7 @@ struct gb_map {
     uint64_t hash;
     uint64_t byte_total;
     uint64_t key_total;
-    bool are_floors_held;
+    uint64_t intake_size;
     gb_time_us purge_after_us;
     gb_heap purge;
     gb_heap expiry[GB_LANE_COUNT];
@@ -15331,7 +15587,7 @@ void gb_twins_note_staged(gb_map *map, uint32_t slot);
 const gb_record *gb_twins_find(const gb_map *map, uint32_t hash, const gb_delta *delta);
 
 
-static inline gb_err gb_map_open_record(const gb_map *map, gb_lane lane, const gb_delta *delta,
+static inline gb_err gb_map_open_record(gb_map *map, gb_lane lane, const gb_delta *delta,
                                         uint32_t hash, size_t trailer_size, gb_record **out)
 {
     const gb_allocator *allocator = map->options.allocator;
@@ -15340,6 +15596,8 @@ static inline gb_err gb_map_open_record(const gb_map *map, gb_lane lane, const g
                               : gb_record_open_with(allocator, delta, trailer_size, out);
     if (err == GB_OK) {
         (*out)->hash = hash;
+        map->intake_size += sizeof(gb_record) + sizeof(gb_record_life) + delta->group.len +
+                            delta->key.len + delta->value.len;
     }
     return err;
 }
@@ -15378,6 +15636,8 @@ void gb_copy_inherit_expiry(gb_map *map, gb_record *record, const gb_record *bef
 
 void gb_waiting_init(gb_waiting_set *set);
 void gb_waiting_deinit(gb_waiting_set *set, const gb_allocator *allocator);
+
+void gb_waiting_note_published(gb_map *map, const gb_record *record);
 void gb_waiting_check(const gb_map *map);
 
 
@@ -15397,6 +15657,13 @@ void gb_map_untouch(gb_map *map, gb_participant *participant);
 void gb_map_purge_update(gb_map *map, gb_lane_state *lane);
 
 void gb_map_raise_floor(gb_map *map, gb_lane_state *lane, uint64_t floor);
+
+uint64_t gb_map_unheld_floor(const gb_map *map, const gb_lane_state *lane, gb_time_us now);
+
+static inline uint64_t gb_lane_floor_limit(const gb_lane_state *lane)
+{
+    return lane->extra != NULL ? lane->extra->floor_limit : UINT64_MAX;
+}
 
 
 
@@ -16980,6 +17247,7 @@ const gb_config_key gb_config_keys[] = {
     {"Cluster.MaxConnections", GB_FORM_INTEGER, FIELD(node.link_count_max), "1024", "64", "1024"},
     GB_CLUSTER_KEYS(SETTING, FIELD),
     GB_SHARED_LIMIT_KEYS(SHARED_LIMIT),
+    GB_OWN_SIZE_KEY(FIELD(own_size_max)),
     {NULL, GB_FORM_STRING, 0, 0, NULL, NULL, NULL},
 };
 
@@ -17718,6 +17986,7 @@ void gb_snapshot_free(gb_snapshot *snapshot)
 
 
 
+
 #include <poll.h>
 #include <stdio.h>
 
@@ -17817,10 +18086,18 @@ void gb_start_options_make(const gb_config *config, gb_start_options *out)
     node->settings.leave_timeout_us = greatest__start(node->settings.leave_timeout_us, 1);
 }
 
-static gb_err set_shared_limits__start(gb_node *node, void *limits, gb_time_us now)
+typedef struct value_limits__start {
+    gb_shared_limits shared;
+    uint64_t own_size_max;
+} value_limits__start;
+
+static gb_err set_value_limits__start(gb_node *node, void *argument, gb_time_us now)
 {
     (void)now;
-    gb_values_set_limits(node->engine, limits);
+    const value_limits__start *limits = argument;
+    gb_values_set_limits(node->engine, &limits->shared);
+    node->own_size.given_limit = limits->own_size_max;
+    gb_node_follow_own_limit(node);
     return GB_OK;
 }
 
@@ -17856,8 +18133,8 @@ gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
         return err;
     }
     node->owns_loop = true;
-    gb_shared_limits limits = config->shared_limits;
-    err = gb_command_run(node, set_shared_limits__start, &limits);
+    value_limits__start limits = {.shared = config->shared_limits, .own_size_max = config->own_size_max};
+    err = gb_command_run(node, set_value_limits__start, &limits);
     if (err == GB_OK) {
         err = config->seed_files.count > 0
                   ? gb_node_follow_seed_files(node, &config->seed_files, config->is_seed)
@@ -28058,9 +28335,7 @@ gb_err gb_engine_advertise(gb_engine *e, gb_time_us now, const gb_address *addre
 
 bool gb_engine_take_rewrite(gb_engine *e)
 {
-    bool is_outdated = e->continuity.is_store_outdated;
-    e->continuity.is_store_outdated = false;
-    return is_outdated;
+    return gb_timeline_take_rewrite(&e->timeline);
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -28707,6 +28982,12 @@ void link_fail(gb_engine *e, gb_link__link *link, gb_err code, const char *text)
     gb_notice notice = {.code = code, .text = gb_slice_from_str(text)};
     (void)gb_notice_encode(&link->out, GB_FRAME_ERROR, 0, &notice);
     link_doom(link, code == GB_ENOMEM ? GB_CLOSE_BY_US : GB_CLOSE_PROTOCOL);
+    if (code == GB_ENOMEM) {
+        gb_event event = event_make(e, GB_EVENT_LIMIT);
+        event.code = code;
+        event.text = gb_slice_from_str("closed a connection for lack of memory");
+        effect_notify(e, &event);
+    }
 }
 
 bool link_encoded(gb_engine *e, gb_link__link *link, gb_err err)
@@ -28778,8 +29059,6 @@ gb_slice link_observed_host(const gb_link__link *link)
     return is_valid ? host : gb_slice_from_str("");
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link_table.c"
 
@@ -28919,6 +29198,8 @@ void link_free(gb_engine *e, gb_link__link *link)
     gb_free(e->allocator, link->tree.i_have_slots);
     know_deinit(e, link);
     gb_free(e->allocator, link->inventory.missing.base);
+    gb_free(e->allocator, link->inventory.requests[0]);
+    gb_free(e->allocator, link->inventory.requests[1]);
     gb_free(e->allocator, link->handshake.held);
     gb_free(e->allocator, link->handshake.held_bytes);
     gb_free(e->allocator, link->handshake.remote_host);
@@ -28953,6 +29234,8 @@ void feed_deinit(gb_engine *e, gb_link__link *link)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/name_index.c"
 
@@ -29912,6 +30195,320 @@ void engine_fill_settings(gb_engine_settings *s)
 #pragma pop_macro("ENGINE_VALUE_SIZE_MIN")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("ADOPTION_PATIENCE")
+#undef ADOPTION_PATIENCE
+#line 1 "csrc/engine/core/timeline.c"
+
+
+
+
+
+
+
+
+
+
+#define ADOPTION_PATIENCE (60 * ENGINE_S)
+
+
+
+static bool timeline_may_follow__timeline(gb_timeline_state from, gb_timeline_state to)
+{
+    switch (to) {
+    case TIMELINE_STEADY:
+        return from == TIMELINE_INTERRUPTED || from == TIMELINE_SUPERSEDED ||
+               from == TIMELINE_RECOVERING;
+    case TIMELINE_INTERRUPTED:
+        return from == TIMELINE_STEADY;
+    case TIMELINE_SUPERSEDED:
+        return from == TIMELINE_STEADY || from == TIMELINE_INTERRUPTED;
+    case TIMELINE_FORKED:
+        return from != TIMELINE_FORKED;
+    case TIMELINE_REISSUING:
+        return from == TIMELINE_FORKED;
+    case TIMELINE_RECOVERING:
+        return from == TIMELINE_REISSUING;
+    }
+    return false;
+}
+
+static void timeline_enter__timeline(gb_timeline *t, gb_timeline_state state)
+{
+    GB_ASSERT(timeline_may_follow__timeline(t->state, state));
+    t->state = state;
+}
+
+static bool link_check_may_follow__timeline(gb_link_check from, gb_link_check to)
+{
+    bool is_comparing = from == CHECK_COMPARING || from == CHECK_SAMPLING;
+    switch (to) {
+    case CHECK_OPEN:
+        return false;
+    case CHECK_AHEAD:
+        return !is_comparing;
+    case CHECK_COMPARING:
+        return gb_link_check_is_waiting(from);
+    case CHECK_SAMPLING:
+    case CHECK_VOUCHED:
+        return from == CHECK_OPEN;
+    case CHECK_TABLE:
+        return is_comparing;
+    case CHECK_COMPARED:
+        return from == CHECK_TABLE;
+    }
+    return false;
+}
+
+static void link_check_enter__timeline(gb_link__link *link, gb_link_check check)
+{
+    GB_ASSERT(link_check_may_follow__timeline(link->continuity.check, check));
+    link->continuity.check = check;
+}
+
+void gb_timeline_init(gb_timeline *t, uint64_t generation)
+{
+    *t = (gb_timeline){.state = TIMELINE_STEADY, .checks = CHECKS_DONE, .generation = generation};
+}
+
+bool gb_timeline_has_verified(const gb_link__link *link)
+{
+    return link_is_member(link) && gb_link_check_is_done(link->continuity.check);
+}
+
+bool gb_timeline_vouches_for(const gb_timeline *t, const gb_link__link *link)
+{
+    return t->confirmed.at != 0 && link->established_at <= t->confirmed.at;
+}
+
+
+
+void gb_timeline_on_ping(gb_engine *e, uint32_t request_id)
+{
+    gb_timeline *t = &e->timeline;
+    GB_ASSERT(t->ping == 0 && t->state != TIMELINE_FORKED);
+    t->ping = request_id;
+    t->asked.at = e->now;
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
+        t->asked.version[lane] = gb_map_version(e->self, lane);
+    }
+}
+
+bool gb_timeline_on_pong(gb_engine *e, const gb_link__link *link, uint32_t request_id)
+{
+    gb_timeline *t = &e->timeline;
+
+    bool is_answer = t->ping != 0 && request_id == t->ping;
+    if (!is_answer || t->generation != e->self->generation || !gb_timeline_has_verified(link)) {
+        return false;
+    }
+    t->ping = 0;
+    t->confirmed = t->asked;
+    if (t->state == TIMELINE_INTERRUPTED) {
+        timeline_enter__timeline(t, TIMELINE_STEADY);
+    }
+    return true;
+}
+
+void gb_timeline_on_break(gb_timeline *t)
+{
+    GB_ASSERT(t->state != TIMELINE_FORKED);
+    t->before_break = t->confirmed;
+}
+
+void gb_timeline_on_evidence(gb_timeline *t)
+{
+    if (t->state != TIMELINE_FORKED) {
+        timeline_enter__timeline(t, TIMELINE_FORKED);
+        t->ping = 0;
+    }
+}
+
+static void raise_version__timeline(uint64_t *version, uint64_t least)
+{
+    if (*version < least) {
+        *version = least;
+    }
+}
+
+void gb_timeline_on_adopted(gb_timeline *t, uint64_t version, bool is_end)
+{
+    GB_ASSERT(t->state == TIMELINE_FORKED);
+    t->is_store_outdated = true;
+    if (is_end) {
+        raise_version__timeline(&t->adoption.completed, version);
+    }
+}
+
+void gb_timeline_on_generation(gb_engine *e)
+{
+    gb_timeline *t = &e->timeline;
+    GB_ASSERT(t->generation < e->self->generation);
+
+    *t = (gb_timeline){.state = t->state,
+                       .checks = CHECKS_CHANGED,
+                       .generation = e->self->generation,
+                       .renewed_at = e->now,
+                       .edition = t->edition + 1,
+                       .has_unconfirmed_ids = t->has_unconfirmed_ids,
+                       .is_store_outdated = t->is_store_outdated};
+
+    bool has_passed_successor = e->sync.is_synced;
+    if (t->state == TIMELINE_FORKED) {
+        timeline_enter__timeline(t, TIMELINE_REISSUING);
+    } else if (has_passed_successor && !gb_timeline_is_catching_up(t)) {
+        timeline_enter__timeline(t, TIMELINE_SUPERSEDED);
+    }
+    engine_look_at_calls(e);
+}
+
+void gb_timeline_on_reissued(gb_timeline *t)
+{
+    timeline_enter__timeline(t, TIMELINE_RECOVERING);
+    t->checks = CHECKS_CHANGED;
+
+    t->is_store_outdated = true;
+}
+
+void gb_timeline_on_caught_up(gb_engine *e)
+{
+    GB_ASSERT(gb_timeline_is_catching_up(&e->timeline));
+    timeline_enter__timeline(&e->timeline, TIMELINE_STEADY);
+    e->timeline.edition++;
+    engine_look_at_calls(e);
+}
+
+bool gb_timeline_take_rewrite(gb_timeline *t)
+{
+    bool is_outdated = t->is_store_outdated;
+    t->is_store_outdated = false;
+    return is_outdated;
+}
+
+
+
+void gb_timeline_on_link_opened(gb_engine *e, gb_link__link *link)
+{
+    link->continuity = (gb_link_continuity){.check = CHECK_OPEN};
+    e->timeline.checks = CHECKS_CHANGED;
+}
+
+void gb_timeline_on_link_lost(gb_engine *e, const gb_link__link *link, uint64_t user_version)
+{
+    gb_timeline *t = &e->timeline;
+    const gb_link_continuity *c = &link->continuity;
+    if (gb_timeline_is_calm(t)) {
+        return;
+    }
+    t->checks = CHECKS_CHANGED;
+    bool is_trusted = gb_link_check_is_done(c->check) || gb_timeline_vouches_for(t, link);
+    bool has_brought_data = link->exchange.was_exchanged || link->versions.is_agreed;
+    if (t->state == TIMELINE_STEADY && has_brought_data && !is_trusted) {
+        timeline_enter__timeline(t, TIMELINE_INTERRUPTED);
+    }
+    if (t->state == TIMELINE_FORKED && (c->compared_lanes & GB_LANE_BIT(GB_LANE_USER)) != 0) {
+        raise_version__timeline(&t->adoption.goal, user_version);
+        raise_version__timeline(&t->adoption.resume_after, c->compared_to[GB_LANE_USER]);
+        t->adoption.until = e->now + ADOPTION_PATIENCE;
+    }
+}
+
+void gb_timeline_on_peer_ahead(gb_engine *e, gb_link__link *link)
+{
+    e->timeline.checks = CHECKS_CHANGED;
+    if (link->continuity.compared_lanes != 0) {
+        gb_timeline_on_evidence(&e->timeline);
+    } else {
+
+        link_check_enter__timeline(link, CHECK_AHEAD);
+    }
+}
+
+void gb_timeline_on_lanes_requested(gb_link__link *link, gb_link_check check, uint8_t lanes)
+{
+    link_check_enter__timeline(link, check);
+    link->continuity.compared_lanes = lanes;
+    if (lanes == 0) {
+        link_check_enter__timeline(link, CHECK_TABLE);
+    }
+}
+
+void gb_timeline_on_lanes_compared(gb_link__link *link, uint8_t lanes)
+{
+    gb_link_continuity *c = &link->continuity;
+    GB_ASSERT(lanes != 0 && (c->compared_lanes & lanes) == lanes);
+    c->compared_lanes &= (uint8_t)~lanes;
+    if (c->compared_lanes == 0) {
+        link_check_enter__timeline(link, CHECK_TABLE);
+    }
+}
+
+void gb_timeline_on_table_progress(gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link_continuity *c = &link_of(node)->continuity;
+        if (c->check == CHECK_TABLE) {
+            c->until = e->now + e->settings.link_timeout_us;
+        }
+    }
+}
+
+void gb_timeline_on_verified(gb_link__link *link, gb_link_check result)
+{
+    GB_ASSERT(gb_link_check_is_done(result));
+    link_check_enter__timeline(link, result);
+}
+
+
+
+static gb_checks checks_of_link__timeline(const gb_timeline *t, const gb_link__link *link)
+{
+    if (!link_is_member(link) || gb_link_check_is_done(link->continuity.check)) {
+        return CHECKS_DONE;
+    }
+    bool is_vouched = link->continuity.check == CHECK_OPEN && gb_timeline_vouches_for(t, link);
+    return is_vouched ? CHECKS_VOUCHED : CHECKS_IN_DOUBT;
+}
+
+void gb_timeline_sum_up(gb_engine *e)
+{
+    gb_timeline *t = &e->timeline;
+    bool was_in_doubt = gb_timeline_is_in_doubt(t);
+    t->checks = CHECKS_DONE;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_checks checks = checks_of_link__timeline(t, link_of(node));
+        t->checks = checks > t->checks ? checks : t->checks;
+    }
+    if (was_in_doubt && !gb_timeline_is_in_doubt(t)) {
+        engine_look_at_calls(e);
+    }
+}
+
+void gb_timeline_check(const gb_engine *e)
+{
+    const gb_timeline *t = &e->timeline;
+    bool is_current = t->generation == e->self->generation;
+    for (gb_lane lane = 0; is_current && lane < GB_LANE_COUNT; lane++) {
+        GB_ASSERT(t->before_break.version[lane] <= t->confirmed.version[lane]);
+        GB_ASSERT(t->confirmed.version[lane] <= gb_map_version(e->self, lane));
+    }
+    GB_ASSERT(t->state == TIMELINE_FORKED ? t->ping == 0 : t->adoption.goal == 0);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        const gb_link_continuity *c = &link->continuity;
+        bool is_comparing = c->check == CHECK_COMPARING || c->check == CHECK_SAMPLING;
+        GB_ASSERT(is_comparing == (c->compared_lanes != 0));
+        GB_ASSERT((c->held_pulls & ~c->held_lanes) == 0);
+
+        GB_ASSERT(checks_of_link__timeline(t, link) <= t->checks);
+        GB_ASSERT(!link_is_member(link) || !gb_timeline_is_calm(t) || c->held_lanes == 0);
+    }
+}
+#pragma pop_macro("ADOPTION_PATIENCE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("REFUSED_PAUSE")
 #undef REFUSED_PAUSE
 #line 1 "csrc/engine/core/transfer.c"
@@ -30483,6 +31080,7 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 
 
 
+
 #include <string.h>
 
 
@@ -30499,7 +31097,7 @@ static bool is_unsettled__engine(const gb_engine *e)
         e->own.renew_generation > e->self->generation || e->now >= self_refutation_due(e)) {
         return true;
     }
-    return e->table.has_doomed || e->catalog.is_dirty || e->continuity.is_dirty ||
+    return e->table.has_doomed || e->catalog.is_dirty || e->timeline.checks == CHECKS_CHANGED ||
            (e->config != NULL && e->config->is_dirty) ||
            (e->shared.is_used && gb_values_are_dirty(e));
 }
@@ -30654,7 +31252,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->nat.due_at = GB_NO_TIME;
     gb_list_init(&e->members.accusers);
     e->instance = options->instance;
-    e->continuity.generation = options->generation;
+    gb_timeline_init(&e->timeline, options->generation);
     e->has_detector = options->has_detector;
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
@@ -30687,7 +31285,6 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->copies_expire_at = GB_NO_TIME;
     e->handover_at = GB_NO_TIME;
     e->tombstones.purge_at = GB_NO_TIME;
-    e->tombstones.floors_held_since = GB_NO_TIME;
     e->retention.departed_check_at = GB_NO_TIME;
     e->adoption.verdict_check_at = GB_NO_TIME;
 
@@ -30739,6 +31336,7 @@ void gb_engine_close(gb_engine *e)
     join_deinit(e);
     effects_deinit(e);
     self_release_kept(e);
+    gb_free(e->allocator, e->floor_holds.items);
     gb_free(e->allocator, e->tombstones.purged);
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         if (e->members.peers[slot] != NULL) {
@@ -31001,6 +31599,9 @@ static void flush_work__engine(gb_engine *e)
     if (e->config != NULL) {
         at = earlier(at, config_due__engine(e));
     }
+    if (e->inventory.has_requests) {
+        at = earlier(at, gb_inventory_answer_due(e));
+    }
     if (e->shared.is_used) {
         at = earlier(at, gb_values_work(e, gb_sync_has_lanes(e, GB_LANE_SYSTEM)));
     }
@@ -31164,7 +31765,6 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/inspect.c"
-
 
 
 
@@ -31407,7 +32007,7 @@ void gb_engine_check(const gb_engine *e)
 {
     gb_map_check(e->map);
     gb_values_check(e);
-    gb_continuity_check(e);
+    gb_timeline_check(e);
     gb_catalog_check(e);
     check_link_lists__inspect(e);
     uint32_t client_links = 0;
@@ -33998,6 +34598,8 @@ static bool forget__retention(gb_engine *e, gb_peer__peer *peer)
     }
     if (peer->is_forget_requested) {
         forget_forward(e, peer);
+    } else if (peer->is_announced && peer->status == GB_STATUS_DEAD) {
+        gb_status_note_reaping(e);
     }
     ENGINE_EACH_LINK(e, link)
     {
@@ -34603,6 +35205,27 @@ void self_settle(gb_engine *e)
 
 
 
+uint32_t gb_status_live_count(const gb_engine *e)
+{
+    return e->members.member_counts[GB_STATUS_ALIVE] + e->members.member_counts[GB_STATUS_SUSPECT];
+}
+
+static void end_minority_if_over__status(gb_engine *e)
+{
+    if (2 * gb_status_live_count(e) > e->members.size_before_reaping) {
+        e->members.size_before_reaping = 0;
+    }
+}
+
+void gb_status_note_reaping(gb_engine *e)
+{
+    if (e->members.size_before_reaping == 0) {
+        e->members.size_before_reaping =
+            gb_status_live_count(e) + e->members.member_counts[GB_STATUS_DEAD];
+        end_minority_if_over__status(e);
+    }
+}
+
 void plan_forgetting(gb_engine *e, const gb_peer__peer *peer)
 {
     uint64_t age = e->now - peer->departed_at;
@@ -34619,6 +35242,7 @@ void peer_set_status(gb_engine *e, gb_peer__peer *peer, uint8_t status)
     }
     bool was_live = peer_is_live(peer);
     peer_put_status(e, peer, status);
+    end_minority_if_over__status(e);
     bool is_live = peer_is_live(peer);
     e->members.departed_count += (was_live ? 1u : 0u) - (is_live ? 1u : 0u);
     if (was_live && !is_live) {
@@ -34662,6 +35286,7 @@ void announce(gb_engine *e, gb_peer__peer *peer, bool is_changed)
     }
     peer->is_announced = true;
     e->members.member_counts[peer->status]++;
+    end_minority_if_over__status(e);
     if (!peer_is_self(e, peer) && peer_is_live(peer)) {
         ring_joined(e, peer);
     }
@@ -36811,6 +37436,13 @@ static gb_err check_content__messaging(const gb_call *call, gb_err_info *info)
     return check_name__messaging(call->topic, "topic", info);
 }
 
+static bool is_for_everyone__messaging(const gb_call *call)
+{
+    const gb_member_filter *filter = &call->filter;
+    return call->needed == 0 && filter->statuses == 0 && filter->name_count == 0 &&
+           filter->tag_count == 0;
+}
+
 static gb_err copy_checked__messaging(const gb_call *given, gb_call *call, gb_err_info *info)
 {
     gb_err err =
@@ -36819,10 +37451,16 @@ static gb_err copy_checked__messaging(const gb_call *given, gb_call *call, gb_er
         return err;
     }
     bool is_receipt = call->kind == GB_CALL_RECEIPT || call->kind == GB_CALL_SHARED_RECEIPT;
-    uint32_t known_flags = GB_CALL_IS_BULK | (is_receipt ? GB_CALL_HAS_KEYS : 0);
+    uint32_t known_flags =
+        GB_CALL_IS_BULK | GB_CALL_NEEDS_MAJORITY | (is_receipt ? GB_CALL_HAS_KEYS : 0);
     if (call->kind < GB_CALL_REQUEST || call->kind > GB_CALL_SHARED_RECEIPT ||
         (call->flags & ~known_flags) != 0) {
         return gb_err_info_set(info, GB_EINVAL, 0, "call: unknown kind or flag");
+    }
+    if ((call->flags & GB_CALL_NEEDS_MAJORITY) != 0 && !(is_receipt && is_for_everyone__messaging(call))) {
+        return gb_err_info_set(
+            info, GB_EINVAL, 0,
+            "call: only a receipt without a filter or a count can wait for a majority");
     }
     if (call->timeout_us == 0 || call->timeout_us > GB_CALL_TIMEOUT_MAX_US) {
         return gb_err_info_set(info, GB_EINVAL, 0,
@@ -37086,6 +37724,8 @@ static void finish__outbound(gb_engine *e, gb_outbound *call, gb_err code, gb_sl
     event.code = code;
     event.flags = call->place == PLACE_OVERDUE ? GB_CALL_WAS_OVERDUE : 0;
     event.count = call->success_count;
+    event.dead_count = call->dead_count;
+    event.needed = call->needed;
     event.reason = call->message.kind;
     event.duration_us = e->now - call->started_at;
     event.payload = payload;
@@ -37196,7 +37836,7 @@ static void set_version__outbound(gb_engine *e, gb_outbound *call, uint64_t vers
 {
     GB_ASSERT(!call->is_paced);
     call->message.version = version;
-    call->edition = e->continuity.edition;
+    call->edition = e->timeline.edition;
     call->is_paced =
         !call->is_shared && (call->has_list || version > gb_map_version(e->self, GB_LANE_USER));
     e->calls.state->paced_count += call->is_paced ? 1 : 0;
@@ -37211,6 +37851,21 @@ static bool is_early__outbound(const gb_engine *e, gb_sync_stage stage, bool is_
 
     bool has_enough = needed > 0 && e->members.member_counts[GB_STATUS_ALIVE] > needed;
     return stage < (has_enough ? SYNC_JOINED : SYNC_KNOWS_MEMBERS);
+}
+
+
+
+static void count_members__outbound(const gb_engine *e, gb_outbound *call, const gb_member_filter *filter)
+{
+    call->dead_count = gb_selection_dead_count(e, filter);
+    if (call->needs_majority) {
+        uint32_t member_count = 1 + call->target_count + call->dead_count;
+        if (member_count < e->members.size_before_reaping) {
+            call->dead_count += e->members.size_before_reaping - member_count;
+            member_count = e->members.size_before_reaping;
+        }
+        call->needed = member_count / 2;
+    }
 }
 
 static gb_err select_late__outbound(gb_engine *e, gb_outbound *call)
@@ -37249,6 +37904,7 @@ static void start_early_receipt__outbound(gb_engine *e, gb_outbound *call)
         finish__outbound(e, call, err, gb_slice_make(NULL, 0));
         return;
     }
+    count_members__outbound(e, call, call->early_filter);
     gb_free(e->allocator, call->early_filter);
     call->early_filter = NULL;
     e->calls.state->early_count--;
@@ -37275,10 +37931,10 @@ static void advance_early_receipt__outbound(gb_engine *e, gb_outbound *call, gb_
 
 static bool must_wait_for_timeline__outbound(const gb_engine *e, const gb_outbound *call)
 {
-    const gb_continuity *c = &e->continuity;
+    const gb_timeline *t = &e->timeline;
     return call->message.kind == GB_CALL_RECEIPT && !e->is_leaving &&
-           (c->is_in_doubt ||
-            (call->is_shared && c->timeline == TIMELINE_RECOVERING && e->rings.alive_count > 0));
+           (gb_timeline_is_in_doubt(t) ||
+            (call->is_shared && gb_timeline_is_catching_up(t) && e->rings.alive_count > 0));
 }
 
 
@@ -37414,7 +38070,7 @@ void outbound_advance(gb_engine *e, gb_outbound *call)
         }
         call->look_at = call->deadline;
     } else {
-        if (call->message.kind == GB_CALL_RECEIPT && call->edition != e->continuity.edition &&
+        if (call->message.kind == GB_CALL_RECEIPT && call->edition != e->timeline.edition &&
             e->own.kept == NULL) {
             read_versions_again__outbound(e, call);
         }
@@ -37514,6 +38170,7 @@ static gb_outbound *call_make_with__outbound(gb_engine *e, const gb_call *reques
     call->started_at = e->now;
     call->deadline = e->now + request->timeout_us;
     call->needed = request->needed;
+    call->needs_majority = (request->flags & GB_CALL_NEEDS_MAJORITY) != 0;
     call->target_count = list->count;
     call->open_count = list->count;
     call->is_bulk = request->kind == GB_CALL_REQUEST && (request->flags & GB_CALL_IS_BULK) != 0;
@@ -37577,6 +38234,9 @@ static gb_outbound *call_make_selected__outbound(gb_engine *e, const gb_call *re
     gb_outbound *call =
         selection_make(e, request, &list) ? call_make__outbound(e, request, &list, false) : NULL;
     selection_free(e, &list);
+    if (call != NULL && (request->kind == GB_CALL_RECEIPT || request->kind == GB_CALL_EVENT)) {
+        count_members__outbound(e, call, &request->filter);
+    }
     return call;
 }
 
@@ -38161,6 +38821,7 @@ void route_free(const gb_engine *e, gb_route *route)
 
 
 
+
 #include <stdlib.h>
 
 #define LIVE_STATUSES ((1u << GB_STATUS_ALIVE) | (1u << GB_STATUS_SUSPECT))
@@ -38188,16 +38849,16 @@ static bool has_tag__selection(const gb_participant *p, const gb_tag *tag)
            gb_slice_equal(gb_record_value(record), tag->value);
 }
 
-static bool matches__selection(const gb_engine *e, const gb_call *call, const gb_peer__peer *peer)
+static bool takes_status__selection(const gb_member_filter *filter, uint8_t status)
 {
-    const gb_member_filter *filter = &call->filter;
     uint32_t statuses = filter->statuses != 0    ? filter->statuses
                         : filter->name_count > 0 ? UINT32_MAX
                                                  : LIVE_STATUSES;
-    if ((statuses & (1u << peer->status)) == 0 ||
-        (call->kind == GB_CALL_RECEIPT && peer_is_self(e, peer))) {
-        return false;
-    }
+    return (statuses & (1u << status)) != 0;
+}
+
+static bool takes_tags__selection(const gb_engine *e, const gb_member_filter *filter, const gb_peer__peer *peer)
+{
     for (uint32_t i = 0; i < filter->tag_count; i++) {
         if (!has_tag__selection(gb_map_find_shown(e->map, peer_name(e, peer), GB_LANE_MEMBERSHIP),
                      &filter->tags[i])) {
@@ -38205,6 +38866,13 @@ static bool matches__selection(const gb_engine *e, const gb_call *call, const gb
         }
     }
     return true;
+}
+
+static bool matches__selection(const gb_engine *e, const gb_call *call, const gb_peer__peer *peer)
+{
+    bool is_writer = call->kind == GB_CALL_RECEIPT && peer_is_self(e, peer);
+    return !is_writer && takes_status__selection(&call->filter, peer->status) &&
+           takes_tags__selection(e, &call->filter, peer);
 }
 
 static int compare_names__selection(const void *a, const void *b)
@@ -38263,6 +38931,55 @@ void selection_free(const gb_engine *e, gb_selection_list *list)
     if (list->targets != &list->only) {
         gb_free(e->allocator, list->targets);
     }
+}
+
+static bool takes_name__selection(const gb_member_filter *filter, gb_slice name)
+{
+    for (uint32_t i = 0; i < filter->name_count; i++) {
+        if (gb_slice_equal(filter->names[i], name)) {
+            return true;
+        }
+    }
+    return filter->name_count == 0;
+}
+
+
+
+static uint32_t count_unlisted__selection(const gb_engine *e)
+{
+    if (e->join.has_met_member) {
+        uint32_t listed = 1 + e->members.member_counts[GB_STATUS_DEAD];
+        uint32_t size = e->members.size_before_reaping;
+        return gb_status_live_count(e) == 1 && size > listed ? size - listed : 0;
+    }
+    if (e->identity.former_count > 0) {
+        return e->identity.former_count;
+    }
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        count += seed->is_own || seed->is_self ? 0 : 1;
+    }
+    return count;
+}
+
+uint32_t gb_selection_dead_count(const gb_engine *e, const gb_member_filter *filter)
+{
+    if (takes_status__selection(filter, GB_STATUS_DEAD) || !takes_status__selection(filter, GB_STATUS_ALIVE)) {
+        return 0;
+    }
+    if (filter->name_count == 0 && filter->tag_count == 0) {
+        return e->members.member_counts[GB_STATUS_DEAD] + count_unlisted__selection(e);
+    }
+    uint32_t count = 0;
+    for (uint32_t slot = 0; e->members.departed_count > 0 && slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = e->members.peers[slot];
+        bool is_dead = is_member__selection(e, peer) && peer->status == GB_STATUS_DEAD;
+        if (is_dead && takes_name__selection(filter, peer_name(e, peer)) && takes_tags__selection(e, filter, peer)) {
+            count++;
+        }
+    }
+    return count;
 }
 
 size_t gb_selection_size(const gb_selection_list *list)
@@ -41775,7 +42492,7 @@ static void on_own_lane__apply(gb_engine *e, gb_link__link *link, const gb_parti
     if ((link->continuity.compared_lanes & GB_LANE_BIT(deltas->lane)) != 0) {
         gb_own_copy_compare(e, link, deltas);
     } else if (deltas->to > gb_map_version(p, (gb_lane)deltas->lane)) {
-        gb_own_copy_is_ahead(e, link);
+        gb_timeline_on_peer_ahead(e, link);
     } else {
         on_duplicate(e, link, p, deltas);
     }
@@ -41925,6 +42642,11 @@ static void apply_frame__apply(gb_engine *e, gb_link__link *link, const gb_frame
     case GB_OK:
         if (is_source__apply(link, peer, lane)) {
             link->pull.pull_at = e->now;
+        }
+
+        if (lane == GB_LANE_SYSTEM && e->timeline.checks != CHECKS_DONE &&
+            (!is_end || is_source__apply(link, peer, lane))) {
+            gb_timeline_on_table_progress(e);
         }
         after_apply__apply(e, link, peer, p, &deltas, &result);
         break;
@@ -42404,7 +43126,6 @@ void gossip_want_elsewhere(gb_engine *e, uint64_t except)
 
 
 
-
 #include <string.h>
 
 
@@ -42551,7 +43272,7 @@ static uint32_t learn_digest__exchange(gb_engine *e, gb_link__link *link, const 
         if (p->is_self) {
             for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
                 if (entry.version[lane] > gb_map_version(p, (gb_lane)lane)) {
-                    gb_own_copy_is_ahead(e, link);
+                    gb_timeline_on_peer_ahead(e, link);
                 }
             }
             continue;
@@ -42755,6 +43476,225 @@ void gossip_digest(gb_engine *e, gb_link__link *link, const gb_frame *frame)
         know_agreed(e, link);
     }
 }
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("HOLD_AFTER_CHUNK")
+#pragma push_macro("HOLD_COUNT_MAX")
+#pragma push_macro("HOLD_TIME_MAX")
+#undef HOLD_AFTER_CHUNK
+#undef HOLD_COUNT_MAX
+#undef HOLD_TIME_MAX
+#line 1 "csrc/engine/replication/floor_holds.c"
+
+
+
+
+
+
+
+
+
+#define HOLD_AFTER_CHUNK (30 * ENGINE_S)
+
+#define HOLD_TIME_MAX (3600 * ENGINE_S)
+
+#define HOLD_COUNT_MAX 4096u
+
+typedef enum floor_hold_state__floor_holds {
+    HOLD_SENDING__floor_holds,
+    HOLD_SENT__floor_holds,
+    HOLD_PINGED__floor_holds,
+    HOLD_DELIVERED__floor_holds,
+} floor_hold_state__floor_holds;
+
+typedef struct gb_floor_hold {
+    uint64_t receiver_generation;
+    uint64_t owner_generation;
+    uint32_t receiver_slot;
+    uint32_t owner_slot;
+    gb_lane lane;
+    floor_hold_state__floor_holds state;
+    uint32_t ping;
+    uint64_t link;
+    uint64_t from;
+    uint64_t floor;
+    gb_time_us began_at;
+    gb_time_us chunk_at;
+} gb_floor_hold__floor_holds;
+
+static gb_floor_hold__floor_holds *floor_hold_find__floor_holds(const gb_engine *e, const gb_peer__peer *receiver,
+                                      const gb_participant *owner, gb_lane lane)
+{
+    for (uint32_t i = 0; i < e->floor_holds.count; i++) {
+        gb_floor_hold__floor_holds *hold = &e->floor_holds.items[i];
+        bool is_receiver = hold->receiver_slot == receiver->slot &&
+                           hold->receiver_generation == receiver->generation;
+        bool is_owner =
+            hold->owner_slot == owner->slot && hold->owner_generation == owner->generation;
+        if (is_receiver && is_owner && hold->lane == lane) {
+            return hold;
+        }
+    }
+    return NULL;
+}
+
+
+static gb_floor_hold__floor_holds *floor_hold_add__floor_holds(gb_engine *e)
+{
+    if (e->floor_holds.count == HOLD_COUNT_MAX) {
+        return NULL;
+    }
+    gb_floor_hold__floor_holds *items = gb_realloc_array(e->allocator, e->floor_holds.items,
+                                            e->floor_holds.count + 1, sizeof *items);
+    if (items == NULL) {
+        return NULL;
+    }
+    e->floor_holds.items = items;
+    return &items[e->floor_holds.count++];
+}
+
+
+static const gb_participant *floor_hold_owner__floor_holds(const gb_engine *e, const gb_floor_hold__floor_holds *hold)
+{
+    const gb_participant *owner = gb_map_at(e->map, hold->owner_slot);
+    return owner != NULL && owner->generation == hold->owner_generation ? owner : NULL;
+}
+
+
+static void floor_hold_apply__floor_holds(const gb_engine *e, const gb_floor_hold__floor_holds *hold)
+{
+    uint64_t limit = hold->from > hold->floor ? hold->from : hold->floor;
+    gb_map_hold_floor(floor_hold_owner__floor_holds(e, hold), hold->lane, limit);
+}
+
+uint64_t gb_floor_holds_stated(const gb_engine *e, const gb_link__link *link, const gb_participant *p,
+                               gb_lane lane)
+{
+    const gb_floor_hold__floor_holds *hold = floor_hold_find__floor_holds(e, link->peer, p, lane);
+    return hold != NULL ? hold->floor : 0;
+}
+
+void gb_floor_holds_note_chunk(gb_engine *e, const gb_link__link *link, const gb_participant *p,
+                               gb_lane lane, const gb_selection *chunk)
+{
+    if (chunk->stated_floor == 0) {
+        return;
+    }
+    gb_floor_hold__floor_holds *hold = floor_hold_find__floor_holds(e, link->peer, p, lane);
+    bool is_last = (chunk->flags & GB_DELTAS_END) != 0;
+    bool is_first = hold == NULL || hold->state != HOLD_SENDING__floor_holds || chunk->from == 0;
+    if (is_first && is_last) {
+        return;
+    }
+    hold = hold != NULL ? hold : floor_hold_add__floor_holds(e);
+    if (hold == NULL) {
+        return;
+    }
+    if (is_first) {
+        *hold = (gb_floor_hold__floor_holds){.receiver_generation = link->peer->generation,
+                                .receiver_slot = link->peer->slot,
+                                .owner_generation = p->generation,
+                                .owner_slot = p->slot,
+                                .lane = lane,
+                                .from = chunk->from,
+                                .floor = chunk->stated_floor,
+                                .began_at = e->now};
+    }
+    hold->state = is_last ? HOLD_SENT__floor_holds : HOLD_SENDING__floor_holds;
+    hold->link = link->id;
+    hold->from = earlier(hold->from, chunk->from);
+    hold->floor = earlier(hold->floor, chunk->stated_floor);
+    hold->chunk_at = e->now;
+    floor_hold_apply__floor_holds(e, hold);
+}
+
+void gb_floor_holds_pong(gb_engine *e, const gb_link__link *link, uint32_t request_id)
+{
+    for (uint32_t i = 0; i < e->floor_holds.count; i++) {
+        gb_floor_hold__floor_holds *hold = &e->floor_holds.items[i];
+        if (hold->state == HOLD_PINGED__floor_holds && hold->link == link->id && hold->ping == request_id) {
+            hold->state = HOLD_DELIVERED__floor_holds;
+        }
+    }
+}
+
+
+static gb_link__link *floor_hold_link__floor_holds(const gb_engine *e, const gb_floor_hold__floor_holds *hold)
+{
+    gb_link__link *link = link_find(e, hold->link);
+    return link != NULL && link_is_member(link) ? link : NULL;
+}
+
+static bool floor_hold_has_receiver__floor_holds(const gb_engine *e, const gb_floor_hold__floor_holds *hold)
+{
+    const gb_peer__peer *receiver = peer_at(e, hold->receiver_slot);
+    return receiver != NULL && receiver->generation == hold->receiver_generation &&
+           receiver->status != GB_STATUS_LEFT;
+}
+
+static bool floor_hold_is_queued__floor_holds(const gb_engine *e, const gb_floor_hold__floor_holds *hold)
+{
+    const gb_link__link *link = floor_hold_link__floor_holds(e, hold);
+    const gb_know *know = link != NULL ? know_find(link, hold->owner_slot) : NULL;
+    return hold->state == HOLD_SENDING__floor_holds && know != NULL &&
+           (know->queued & GB_LANE_BIT(hold->lane)) != 0;
+}
+
+static bool floor_hold_is_needed__floor_holds(const gb_engine *e, const gb_floor_hold__floor_holds *hold)
+{
+    if (hold->state == HOLD_DELIVERED__floor_holds || !floor_hold_has_receiver__floor_holds(e, hold)) {
+        return false;
+    }
+    uint64_t grace = e->settings.tombstone_grace_us;
+    uint64_t age = e->now - hold->began_at;
+    if (age >= HOLD_TIME_MAX && age >= grace) {
+        return false;
+    }
+    uint64_t pause = e->now - hold->chunk_at;
+    return pause < HOLD_AFTER_CHUNK || (pause < grace && floor_hold_is_queued__floor_holds(e, hold));
+}
+
+static void floor_hold_ask_for_delivery__floor_holds(gb_engine *e, gb_floor_hold__floor_holds *hold)
+{
+    gb_link__link *link = floor_hold_link__floor_holds(e, hold);
+
+    if (link == NULL || e->is_leaving) {
+        return;
+    }
+    hold->state = HOLD_PINGED__floor_holds;
+    hold->ping = engine_request_no(e);
+    (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, hold->ping));
+}
+
+void gb_floor_holds_review(gb_engine *e)
+{
+    gb_floor_hold__floor_holds *holds = e->floor_holds.items;
+    uint32_t kept_count = 0;
+    for (uint32_t i = 0; i < e->floor_holds.count; i++) {
+        const gb_participant *owner = floor_hold_owner__floor_holds(e, &holds[i]);
+        if (owner == NULL) {
+            continue;
+        }
+        gb_map_release_floor(e->map, owner, holds[i].lane);
+        if (floor_hold_is_needed__floor_holds(e, &holds[i])) {
+            holds[kept_count++] = holds[i];
+        }
+    }
+    e->floor_holds.count = kept_count;
+    for (uint32_t i = 0; i < kept_count; i++) {
+        floor_hold_apply__floor_holds(e, &holds[i]);
+        if (holds[i].state == HOLD_SENT__floor_holds) {
+            floor_hold_ask_for_delivery__floor_holds(e, &holds[i]);
+        }
+    }
+    if (kept_count == 0 && holds != NULL) {
+        gb_free(e->allocator, holds);
+        e->floor_holds.items = NULL;
+    }
+}
+#pragma pop_macro("HOLD_AFTER_CHUNK")
+#pragma pop_macro("HOLD_COUNT_MAX")
+#pragma pop_macro("HOLD_TIME_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("FLOW_CALM_COUNT")
@@ -44395,23 +45335,10 @@ gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *wh
 
 
 
-
 uint64_t gb_own_copy_version(const gb_engine *e, const gb_link__link *link, gb_lane lane)
 {
     uint64_t version;
     return know_version(link, e->self, lane, &version) ? version : gb_map_version(e->self, lane);
-}
-
-void gb_own_copy_is_ahead(gb_engine *e, gb_link__link *link)
-{
-    e->continuity.has_open_checks = true;
-    e->continuity.is_in_doubt = true;
-    if (link->continuity.check == CHECK_COMPARING) {
-        e->continuity.timeline = TIMELINE_FORKED;
-    } else {
-        link->continuity.check = CHECK_OPEN;
-        link->continuity.is_ahead = true;
-    }
 }
 
 
@@ -44439,24 +45366,24 @@ static void pull_rest__own_copy(gb_engine *e, gb_link__link *link, gb_lane lane)
     }
 }
 
-void gb_own_copy_request(gb_engine *e, gb_link__link *link)
+void gb_own_copy_request(gb_engine *e, gb_link__link *link, gb_link_check check)
 {
     gb_link_continuity *c = &link->continuity;
-    bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
-    GB_ASSERT(c->compared_lanes == 0);
+    bool is_forked = e->timeline.state == TIMELINE_FORKED;
+    uint8_t lanes = 0;
     link->peer->is_unsampled = false;
     for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
-        c->compared_to[lane] = e->continuity.before_break[lane];
-        if (lane == GB_LANE_USER && e->continuity.adopted_to > c->compared_to[lane]) {
-            c->compared_to[lane] = e->continuity.adopted_to;
+        c->compared_to[lane] = e->timeline.before_break.version[lane];
+        if (lane == GB_LANE_USER && e->timeline.adoption.resume_after > c->compared_to[lane]) {
+            c->compared_to[lane] = e->timeline.adoption.resume_after;
         }
         if (gb_own_copy_version(e, link, lane) > c->compared_to[lane] &&
             (lane == GB_LANE_USER || !is_forked)) {
-            c->compared_lanes |= GB_LANE_BIT(lane);
+            lanes |= GB_LANE_BIT(lane);
             pull_rest__own_copy(e, link, lane);
         }
     }
-    c->check = c->compared_lanes != 0 ? CHECK_COMPARING : CHECK_COMPARED;
+    gb_timeline_on_lanes_requested(link, check, lanes);
     c->until = e->now + e->settings.link_timeout_us;
 }
 
@@ -44480,7 +45407,7 @@ static bool is_superseded__own_copy(const gb_engine *e, gb_lane lane, const gb_r
                           const gb_delta *delta)
 {
 
-    if (is_marker__own_copy(lane, delta) && delta->version > e->continuity.confirmed[lane]) {
+    if (is_marker__own_copy(lane, delta) && delta->version > e->timeline.confirmed.version[lane]) {
         return false;
     }
     return own != NULL ? own->version > delta->version
@@ -44521,7 +45448,7 @@ static bool differs__own_copy(const gb_engine *e, const gb_deltas *deltas, uint6
 static gb_err adopt_value__own_copy(gb_engine *e, const gb_delta *delta)
 {
     const gb_record *own = gb_map_get(e->self, GB_LANE_USER, delta->group, delta->key);
-    uint64_t before_break = e->continuity.before_break[GB_LANE_USER];
+    uint64_t before_break = e->timeline.before_break.version[GB_LANE_USER];
     bool is_changed_here =
         (own != NULL && own->version > before_break && !own->is_expiry) ||
         (own == NULL && gb_tombstones_was_purged(e, delta->group, delta->key)) ||
@@ -44529,7 +45456,6 @@ static gb_err adopt_value__own_copy(gb_engine *e, const gb_delta *delta)
     if (delta->version <= before_break || is_changed_here) {
         return GB_OK;
     }
-    e->continuity.is_store_outdated = true;
     return delta->type == GB_VALUE_TOMBSTONE
                ? self_delete(e, GB_LANE_USER, delta->group, delta->key)
                : self_set(e, GB_LANE_USER, delta->group, delta->key, delta->type, delta->value,
@@ -44550,20 +45476,12 @@ static void adopt_values__own_copy(gb_engine *e, gb_link__link *link, const gb_d
     gb_map_set_limits(e->map, e->settings.key_count_max, e->settings.value_size_max, grace_us);
 }
 
-void gb_own_copy_end(gb_link__link *link, uint8_t bit)
-{
-    gb_link_continuity *c = &link->continuity;
-    GB_ASSERT((c->compared_lanes & bit) != 0);
-    c->compared_lanes &= (uint8_t)~bit;
-    c->check = c->compared_lanes != 0 ? CHECK_COMPARING : CHECK_COMPARED;
-}
-
 void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *deltas)
 {
     gb_link_continuity *c = &link->continuity;
     gb_lane lane = (gb_lane)deltas->lane;
     bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
-    GB_ASSERT(c->check == CHECK_COMPARING && (c->compared_lanes & GB_LANE_BIT(lane)) != 0);
+    GB_ASSERT((c->compared_lanes & GB_LANE_BIT(lane)) != 0);
     c->until = e->now + e->settings.link_timeout_us;
 
     if (deltas->from > c->compared_to[lane]) {
@@ -44573,29 +45491,22 @@ void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *del
         return;
     }
     if (differs__own_copy(e, deltas, c->compared_to[lane])) {
-        e->continuity.timeline = TIMELINE_FORKED;
+        gb_timeline_on_evidence(&e->timeline);
     }
-
-    if (lane == GB_LANE_SYSTEM && deltas->floor > c->compared_to[lane] &&
-        (link->features & GB_FEATURE_INVENTORY) == 0) {
-        c->is_inconclusive = true;
-    }
-    bool is_forked = e->continuity.timeline == TIMELINE_FORKED;
+    bool is_forked = e->timeline.state == TIMELINE_FORKED;
     if (is_forked && lane == GB_LANE_USER) {
         adopt_values__own_copy(e, link, deltas);
+        gb_timeline_on_adopted(&e->timeline, deltas->to, is_end && !link->is_doomed);
         if (link->is_doomed) {
             return;
-        }
-        if (is_end && deltas->to > e->continuity.finished_at_version) {
-            e->continuity.finished_at_version = deltas->to;
         }
     }
     c->compared_to[lane] = deltas->to > c->compared_to[lane] ? deltas->to : c->compared_to[lane];
     if (is_end) {
-        gb_own_copy_end(link, GB_LANE_BIT(lane));
-    } else if (is_forked ? lane != GB_LANE_USER : c->is_sample) {
+        gb_timeline_on_lanes_compared(link, GB_LANE_BIT(lane));
+    } else if (is_forked ? lane != GB_LANE_USER : c->check == CHECK_SAMPLING) {
         send_entry__own_copy(e, link, GB_FRAME_PULL_CANCEL, (gb_lane_entry){.lane = (uint8_t)lane});
-        gb_own_copy_end(link, GB_LANE_BIT(lane));
+        gb_timeline_on_lanes_compared(link, GB_LANE_BIT(lane));
     }
 }
 
@@ -44603,7 +45514,7 @@ void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *del
 
 bool gb_own_copy_holds(const gb_engine *e, const gb_link__link *link, gb_lane lane)
 {
-    const gb_continuity *own = &e->continuity;
+    const gb_timeline *t = &e->timeline;
     const gb_link_continuity *c = &link->continuity;
     if (e->is_leaving) {
         return false;
@@ -44611,15 +45522,16 @@ bool gb_own_copy_holds(const gb_engine *e, const gb_link__link *link, gb_lane la
     if ((c->compared_lanes & GB_LANE_BIT(lane)) != 0) {
         return true;
     }
-    bool is_checked = c->check == CHECK_COMPARED || c->check == CHECK_VOUCHED;
-    bool is_in_doubt = !is_checked || own->timeline == TIMELINE_FORKED;
+    bool are_versions_in_doubt = t->state == TIMELINE_FORKED ||
+                                 !(gb_link_check_is_done(c->check) || c->check == CHECK_TABLE);
     if (lane == GB_LANE_SYSTEM) {
-        return (is_in_doubt || own->is_reissuing) && own->has_unconfirmed_ids;
+        return t->has_unconfirmed_ids &&
+               (are_versions_in_doubt || c->check == CHECK_TABLE || t->state == TIMELINE_REISSUING);
     }
 
 
-    return lane == GB_LANE_USER && is_in_doubt && !engine_is_paper(e) &&
-           gb_map_version(e->self, lane) > own->confirmed[lane];
+    return lane == GB_LANE_USER && are_versions_in_doubt && !engine_is_paper(e) &&
+           gb_map_version(e->self, lane) > t->confirmed.version[lane];
 }
 
 void gb_own_copy_release(gb_engine *e, gb_link__link *link)
@@ -45733,28 +46645,6 @@ bool feed_is_empty(const gb_link__link *link)
     return has_nothing_ready__send_queue(link) && link->offers.waiting.count == 0;
 }
 
-static bool queue_is_resetting__send_queue(const gb_link__link *link, const gb_feed_queue *queue, gb_lane lane)
-{
-    for (uint32_t i = 0; i < queue->count; i++) {
-        const gb_know *know = know_find(link, queue->items[queue->head + i]);
-        if (know != NULL && (know->resetting & GB_LANE_BIT(lane)) != 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool feed_is_resetting(const gb_link__link *link)
-{
-    for (uint8_t lane = 0; lane < GB_LANE_COUNT; lane++) {
-        if (queue_is_resetting__send_queue(link, &link->sending.feed[lane], (gb_lane)lane) ||
-            queue_is_resetting__send_queue(link, &link->sending.feed_bulk[lane], (gb_lane)lane)) {
-            return true;
-        }
-    }
-    return queue_is_resetting__send_queue(link, &link->offers.waiting, GB_LANE_SYSTEM);
-}
-
 bool feed_enqueue(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane,
                   bool is_pulled, uint64_t floor)
 {
@@ -45947,6 +46837,7 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
         .from = from,
         .now = e->now,
         .floor = is_pulled && know->is_wide ? know->as.wide->pull_floor[lane] : 0,
+        .stated_floor = is_resetting ? gb_floor_holds_stated(e, link, p, lane) : 0,
         .flags =
             (uint8_t)((is_pulled ? GB_DELTAS_PULLED : 0) | (is_resetting ? GB_DELTAS_RESET : 0)),
     };
@@ -45982,9 +46873,8 @@ static bool feed_item__send_queue(gb_engine *e, gb_link__link *link, gb_lane lan
         know->resetting &= (uint8_t)~bit;
     }
 
-    bool may_be_staged = (know->resetting & bit) != 0 || (is_pulled && gb_map_floor(p, lane) > 0);
-    if (may_be_staged && !is_end) {
-        gb_tombstones_note_reset(e);
+    if (is_pulled || (selection.flags & GB_DELTAS_RESET) != 0) {
+        gb_floor_holds_note_chunk(e, link, p, lane, &selection);
     }
     return is_end;
 }
@@ -46132,12 +47022,8 @@ void feed_link(gb_engine *e, gb_link__link *link)
 #pragma pop_macro("SAMPLE_VALUE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("HOLD_AFTER_CHUNK")
-#pragma push_macro("HOLD_MAX")
 #pragma push_macro("PURGED_KEYS_MAX")
 #pragma push_macro("PURGE_BATCH")
-#undef HOLD_AFTER_CHUNK
-#undef HOLD_MAX
 #undef PURGED_KEYS_MAX
 #undef PURGE_BATCH
 #line 1 "csrc/engine/replication/tombstones.c"
@@ -46152,13 +47038,6 @@ void feed_link(gb_engine *e, gb_link__link *link)
 
 
 
-
-
-
-
-#define HOLD_AFTER_CHUNK (30 * ENGINE_S)
-
-#define HOLD_MAX (3600 * ENGINE_S)
 #define PURGE_BATCH 10000u
 #define PURGED_KEYS_MAX 4096u
 
@@ -46182,10 +47061,10 @@ static uint64_t purged_key_hash__tombstones(const gb_engine *e, gb_slice group, 
 static void remember_purged__tombstones(void *user, const gb_record *tombstone)
 {
     gb_engine *e = user;
-    const gb_continuity *c = &e->continuity;
+    const gb_timeline *t = &e->timeline;
 
     const uint64_t *settled =
-        c->before_break[GB_LANE_MEMBERSHIP] > 0 ? c->before_break : c->confirmed;
+        gb_timeline_has_had_break(t) ? t->before_break.version : t->confirmed.version;
     if (tombstone->is_expiry || tombstone->version <= settled[GB_LANE_USER]) {
         return;
     }
@@ -46209,34 +47088,7 @@ bool gb_tombstones_was_purged(const gb_engine *e, gb_slice group, gb_slice key)
     uint64_t hash = purged_key_hash__tombstones(e, group, key);
     for (size_t i = 0; purged != NULL && i < purged->added_count && i < PURGED_KEYS_MAX; i++) {
         if (purged->keys[i].hash == hash &&
-            purged->keys[i].version > e->continuity.before_break[GB_LANE_USER]) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void gb_tombstones_note_reset(gb_engine *e)
-{
-    e->tombstones.reset_sent_at = e->now;
-    if (e->tombstones.floors_held_since == GB_NO_TIME) {
-        e->tombstones.floors_held_since = e->now;
-        gb_map_hold_floors(e->map, true);
-    }
-}
-
-static bool is_reset_making_progress__tombstones(const gb_engine *e)
-{
-    uint64_t pause = e->now - e->tombstones.reset_sent_at;
-    if (pause < HOLD_AFTER_CHUNK) {
-        return true;
-    }
-    if (pause >= e->settings.tombstone_grace_us) {
-        return false;
-    }
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        if (feed_is_resetting(link_of(node))) {
+            purged->keys[i].version > e->timeline.before_break.version[GB_LANE_USER]) {
             return true;
         }
     }
@@ -46245,24 +47097,12 @@ static bool is_reset_making_progress__tombstones(const gb_engine *e)
 
 void engine_purge(gb_engine *e)
 {
-    uint32_t count_max = PURGE_BATCH;
-    if (e->tombstones.floors_held_since != GB_NO_TIME && is_reset_making_progress__tombstones(e)) {
-        uint64_t held = e->now - e->tombstones.floors_held_since;
-        if (held < HOLD_MAX || held < e->settings.tombstone_grace_us) {
-            e->tombstones.purge_at = GB_NO_TIME;
-            return;
-        }
-        count_max = UINT32_MAX;
-    }
-    e->tombstones.floors_held_since = GB_NO_TIME;
-    gb_map_hold_floors(e->map, false);
+    gb_floor_holds_review(e);
     gb_map_watch_purges(e->map, remember_purged__tombstones, e);
-    gb_time_us next = gb_map_purge(e->map, e->now, count_max);
+    gb_time_us next = gb_map_purge(e->map, e->now, PURGE_BATCH);
     e->tombstones.purge_at =
         next <= e->now ? e->now + ENGINE_MS : GB_NO_TIME;
 }
-#pragma pop_macro("HOLD_AFTER_CHUNK")
-#pragma pop_macro("HOLD_MAX")
 #pragma pop_macro("PURGED_KEYS_MAX")
 #pragma pop_macro("PURGE_BATCH")
 #pragma GCC diagnostic pop
@@ -47098,16 +47938,12 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("ADOPTION_PATIENCE")
 #pragma push_macro("CONFIRM_PAUSE")
 #pragma push_macro("REPEAT_PAUSE")
-#pragma push_macro("UNCHECKED_TIME")
 #pragma push_macro("VOUCH_PATIENCE")
 #pragma push_macro("VOUCH_PATIENCE_WITH_VALUES")
-#undef ADOPTION_PATIENCE
 #undef CONFIRM_PAUSE
 #undef REPEAT_PAUSE
-#undef UNCHECKED_TIME
 #undef VOUCH_PATIENCE
 #undef VOUCH_PATIENCE_WITH_VALUES
 #line 1 "csrc/engine/session/continuity.c"
@@ -47127,10 +47963,6 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 
 
 
-#include <string.h>
-
-
-
 #define CONFIRM_PAUSE (100 * ENGINE_MS)
 
 #define REPEAT_PAUSE (500 * ENGINE_MS)
@@ -47140,24 +47972,13 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 #define VOUCH_PATIENCE_WITH_VALUES (250 * ENGINE_MS)
 
 
-#define UNCHECKED_TIME (600 * ENGINE_S)
-
-#define ADOPTION_PATIENCE (60 * ENGINE_S)
-
-static bool is_checked__continuity(const gb_link__link *link)
-{
-    gb_link_check check = link->continuity.check;
-    return link_is_member(link) && (check == CHECK_COMPARED || check == CHECK_VOUCHED);
-}
-
-
 static gb_link__link *find_witness__continuity(const gb_engine *e, const gb_link__link *except)
 {
     gb_link__link *best = NULL;
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
-        if (is_checked__continuity(link) && link != except &&
+        if (gb_timeline_has_verified(link) && link != except &&
             (best == NULL || link->heard_at > best->heard_at)) {
             best = link;
         }
@@ -47165,56 +47986,9 @@ static gb_link__link *find_witness__continuity(const gb_engine *e, const gb_link
     return best;
 }
 
-static bool is_vouched_for__continuity(const gb_engine *e, const gb_link__link *link)
-{
-    return link->established_at <= e->continuity.confirmed_at && e->continuity.confirmed_at != 0;
-}
-
-void gb_continuity_link_opened(gb_engine *e, gb_link__link *link)
-{
-    link->continuity = (gb_link_continuity){.check = CHECK_OPEN};
-    e->continuity.has_open_checks = true;
-    e->continuity.is_in_doubt = true;
-}
-
-
-static void assume_revert__continuity(gb_engine *e)
-{
-    if (e->continuity.timeline == TIMELINE_STEADY) {
-        e->continuity.timeline = TIMELINE_RECOVERING;
-    }
-    e->continuity.has_open_checks = true;
-    gb_reissue_begin(e, GB_REISSUE_SENT);
-}
-
-static void note_broken_adoption__continuity(gb_engine *e, const gb_link__link *link)
-{
-    gb_continuity *c = &e->continuity;
-    bool is_adopting = (link->continuity.compared_lanes & GB_LANE_BIT(GB_LANE_USER)) != 0;
-    uint64_t version = gb_own_copy_version(e, link, GB_LANE_USER);
-    if (is_adopting && version > c->adopt_until) {
-        c->adopt_until = version;
-    }
-    if (is_adopting && link->continuity.compared_to[GB_LANE_USER] > c->adopted_to) {
-        c->adopted_to = link->continuity.compared_to[GB_LANE_USER];
-    }
-    if (is_adopting) {
-        c->adopt_by = e->now + ADOPTION_PATIENCE;
-    }
-}
-
 void gb_continuity_link_lost(gb_engine *e, const gb_link__link *link)
 {
-    gb_link_check check = link->continuity.check;
-    bool has_brought_data =
-        check == CHECK_COMPARING || (check == CHECK_OPEN && !link_awaits_members(link));
-    if (has_brought_data && !is_vouched_for__continuity(e, link)) {
-        e->continuity.unchecked_until = e->now + UNCHECKED_TIME;
-    }
-    if (e->continuity.timeline == TIMELINE_FORKED) {
-        note_broken_adoption__continuity(e, link);
-    }
-    e->continuity.is_dirty = e->continuity.has_open_checks;
+    gb_timeline_on_link_lost(e, link, gb_own_copy_version(e, link, GB_LANE_USER));
 
     if (link->continuity.check != CHECK_OPEN && find_witness__continuity(e, link) == NULL) {
         gb_reissue_change_process(e);
@@ -47225,16 +47999,9 @@ void gb_continuity_link_lost(gb_engine *e, const gb_link__link *link)
 
 void gb_continuity_pong(gb_engine *e, const gb_link__link *link, uint32_t request_id)
 {
-    gb_continuity *c = &e->continuity;
-    if (c->ping == 0 || request_id != c->ping || c->timeline == TIMELINE_FORKED ||
-        c->generation != e->self->generation || !is_checked__continuity(link)) {
-        return;
+    if (gb_timeline_on_pong(e, link, request_id)) {
+        gb_reissue_confirm(e);
     }
-    c->ping = 0;
-    c->unchecked_until = 0;
-    c->confirmed_at = c->asked_at;
-    memcpy(c->confirmed, c->asked, sizeof c->confirmed);
-    gb_reissue_confirm(e);
 }
 
 static bool awaits_voucher__continuity(const gb_engine *e)
@@ -47242,8 +48009,8 @@ static bool awaits_voucher__continuity(const gb_engine *e)
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link__link *link = link_of(node);
-        if (link_is_member(link) && link->continuity.check == CHECK_OPEN &&
-            !is_vouched_for__continuity(e, link)) {
+        if (link_is_member(link) && gb_link_check_is_waiting(link->continuity.check) &&
+            !gb_timeline_vouches_for(&e->timeline, link)) {
             return true;
         }
     }
@@ -47252,55 +48019,58 @@ static bool awaits_voucher__continuity(const gb_engine *e)
 
 static void send_ping__continuity(gb_engine *e, gb_link__link *link)
 {
-    link->continuity.ping = e->continuity.ping;
-    (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, e->continuity.ping));
+    link->continuity.ping = e->timeline.ping;
+    (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, e->timeline.ping));
 }
 
 static gb_time_us repeat_ping__continuity(gb_engine *e)
 {
-    gb_continuity *c = &e->continuity;
-    if (e->now >= c->asked_at + REPEAT_PAUSE) {
-        GB_LIST_EACH(node, &e->table.links)
-        {
-
-            gb_link__link *link = link_of(node);
-            if (is_checked__continuity(link) && link->continuity.ping != c->ping) {
-                send_ping__continuity(e, link);
-            }
-        }
-        return GB_NO_TIME;
+    const gb_timeline *t = &e->timeline;
+    if (e->now < t->asked.at + REPEAT_PAUSE) {
+        return t->asked.at + REPEAT_PAUSE;
     }
-    return c->asked_at + REPEAT_PAUSE;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+
+        gb_link__link *link = link_of(node);
+        if (gb_timeline_has_verified(link) && link->continuity.ping != t->ping) {
+            send_ping__continuity(e, link);
+        }
+    }
+    return GB_NO_TIME;
+}
+
+
+static gb_time_us ping_due_at__continuity(const gb_engine *e)
+{
+    const gb_timeline *t = &e->timeline;
+    if (t->state == TIMELINE_INTERRUPTED || (t->checks != CHECKS_DONE && awaits_voucher__continuity(e))) {
+        return e->now;
+    }
+    bool has_writes = gb_map_version(e->self, GB_LANE_USER) > t->confirmed.version[GB_LANE_USER] ||
+                      (e->shared.is_used && gb_reissue_is_unconfirmed(e));
+    return has_writes ? t->asked.at + CONFIRM_PAUSE : GB_NO_TIME;
 }
 
 gb_time_us gb_continuity_confirm(gb_engine *e)
 {
-    gb_continuity *c = &e->continuity;
-    if (e->is_leaving || c->timeline == TIMELINE_FORKED || c->generation != e->self->generation) {
+    const gb_timeline *t = &e->timeline;
+    if (e->is_leaving || t->state == TIMELINE_FORKED || t->generation != e->self->generation) {
         return GB_NO_TIME;
     }
     gb_time_us mark_at = e->shared.is_used ? gb_reissue_mark(e) : GB_NO_TIME;
-    if (c->ping != 0) {
+    if (t->ping != 0) {
         return earlier(mark_at, repeat_ping__continuity(e));
     }
-    bool has_writes = gb_map_version(e->self, GB_LANE_USER) > c->confirmed[GB_LANE_USER] ||
-                      (e->shared.is_used && gb_reissue_is_unconfirmed(e));
-    bool is_urgent = c->has_open_checks && awaits_voucher__continuity(e);
-    if (!is_urgent && !has_writes) {
-        return mark_at;
-    }
-    if (!is_urgent && e->now < c->asked_at + CONFIRM_PAUSE) {
-        return earlier(mark_at, c->asked_at + CONFIRM_PAUSE);
+    gb_time_us ping_at = ping_due_at__continuity(e);
+    if (e->now < ping_at) {
+        return earlier(mark_at, ping_at);
     }
     gb_link__link *witness = find_witness__continuity(e, NULL);
     if (witness == NULL) {
         return mark_at;
     }
-    c->ping = engine_request_no(e);
-    c->asked_at = e->now;
-    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
-        c->asked[lane] = gb_map_version(e->self, lane);
-    }
+    gb_timeline_on_ping(e, engine_request_no(e));
     gb_reissue_ask(e);
     send_ping__continuity(e, witness);
     return earlier(mark_at, e->now + REPEAT_PAUSE);
@@ -47312,31 +48082,17 @@ gb_time_us gb_continuity_confirm(gb_engine *e)
 
 static void note_break__continuity(gb_engine *e)
 {
-    gb_continuity *c = &e->continuity;
     gb_reissue_change_process(e);
-    memcpy(c->before_break, c->confirmed, sizeof c->before_break);
-    for (uint32_t slot = 0; c->confirmed_at != 0 && slot < e->members.peer_count; slot++) {
+    gb_timeline_on_break(&e->timeline);
+    if (!gb_timeline_has_had_break(&e->timeline)) {
+        return;
+    }
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         gb_peer__peer *peer = e->members.peers[slot];
         if (peer != NULL && (peer->link == NULL || peer->link->continuity.check == CHECK_OPEN)) {
             peer->is_unsampled = true;
         }
     }
-}
-
-
-
-static void ask_for_ids__continuity(gb_engine *e, gb_link__link *link)
-{
-    if (gb_own_copy_version(e, link, GB_LANE_SYSTEM) > 0 || !gb_reissue_has_sent_ids(e)) {
-        return;
-    }
-    if ((link->features & GB_FEATURE_INVENTORY) == 0) {
-        link->continuity.is_inconclusive = link->peer->holds_shared || !link->peer->has_record;
-        return;
-    }
-    gb_inventory_ask_for_ids(e, link);
-    link->continuity.compared_lanes |= COMPARED_IDS;
-    link->continuity.check = CHECK_COMPARING;
 }
 
 static bool is_peer_ahead__continuity(const gb_engine *e, const gb_link__link *link)
@@ -47346,12 +48102,7 @@ static bool is_peer_ahead__continuity(const gb_engine *e, const gb_link__link *l
             return true;
         }
     }
-    return link->continuity.is_ahead;
-}
-
-static bool has_had_break__continuity(const gb_engine *e)
-{
-    return e->continuity.before_break[GB_LANE_MEMBERSHIP] > 0;
+    return false;
 }
 
 
@@ -47364,41 +48115,53 @@ static gb_time_us voucher_due_at__continuity(gb_engine *e, const gb_link__link *
 
 static void accept_vouched__continuity(gb_engine *e, gb_link__link *link)
 {
-    link->continuity.check = CHECK_VOUCHED;
-    if (link->peer->is_unsampled && link->peer->is_wanted && has_had_break__continuity(e)) {
-        link->continuity.is_sample = true;
-        gb_own_copy_request(e, link);
+    const gb_peer__peer *peer = link->peer;
+    if (peer->is_unsampled && peer->is_wanted && gb_timeline_has_had_break(&e->timeline)) {
+        gb_own_copy_request(e, link, CHECK_SAMPLING);
+    } else {
+        gb_timeline_on_verified(link, CHECK_VOUCHED);
     }
 }
 
-
 static gb_time_us advance_open__continuity(gb_engine *e, gb_link__link *link)
 {
-    gb_continuity *c = &e->continuity;
-    bool is_ahead = is_peer_ahead__continuity(e, link);
-    if (!is_ahead && link_awaits_members(link)) {
+    if (is_peer_ahead__continuity(e, link)) {
+        gb_timeline_on_peer_ahead(e, link);
         return GB_NO_TIME;
     }
-    if (c->timeline != TIMELINE_FORKED) {
-
-        bool is_new_break = is_ahead && !has_had_break__continuity(e);
-        if (is_new_break || !is_vouched_for__continuity(e, link)) {
-            gb_time_us until = is_new_break ? 0 : voucher_due_at__continuity(e, link);
-            if (e->now < until) {
-                return until;
-            }
-            note_break__continuity(e);
-        } else if (!is_ahead) {
+    if (link_awaits_members(link)) {
+        return GB_NO_TIME;
+    }
+    if (e->timeline.state != TIMELINE_FORKED) {
+        if (gb_timeline_vouches_for(&e->timeline, link)) {
             accept_vouched__continuity(e, link);
             return GB_NO_TIME;
         }
+        gb_time_us until = voucher_due_at__continuity(e, link);
+        if (e->now < until) {
+            return until;
+        }
+        note_break__continuity(e);
     }
-    if (is_ahead && c->timeline != TIMELINE_FORKED) {
-        c->timeline = TIMELINE_FORKED;
-        c->is_dirty = true;
+    gb_own_copy_request(e, link, CHECK_COMPARING);
+    return GB_NO_TIME;
+}
+
+
+static gb_time_us advance_ahead__continuity(gb_engine *e, gb_link__link *link)
+{
+    gb_timeline *t = &e->timeline;
+    bool may_be_earlier = gb_timeline_has_had_break(t);
+    bool is_earlier = may_be_earlier && gb_timeline_vouches_for(t, link);
+    if (t->state != TIMELINE_FORKED && !is_earlier) {
+        gb_time_us until = may_be_earlier ? voucher_due_at__continuity(e, link) : 0;
+        if (e->now < until) {
+            return until;
+        }
+        note_break__continuity(e);
     }
-    gb_own_copy_request(e, link);
-    ask_for_ids__continuity(e, link);
+    gb_timeline_on_evidence(t);
+    gb_own_copy_request(e, link, CHECK_COMPARING);
     return GB_NO_TIME;
 }
 
@@ -47408,9 +48171,8 @@ static gb_time_us advance_comparing__continuity(gb_engine *e, gb_link__link *lin
         return link->continuity.until;
     }
 
-    if (e->continuity.timeline == TIMELINE_FORKED) {
-        link->continuity.compared_lanes = 0;
-        link->continuity.check = CHECK_COMPARED;
+    if (e->timeline.state == TIMELINE_FORKED) {
+        gb_timeline_on_lanes_compared(link, link->continuity.compared_lanes);
     } else {
         link_doom(link, GB_CLOSE_TIMED_OUT);
     }
@@ -47420,10 +48182,93 @@ static gb_time_us advance_comparing__continuity(gb_engine *e, gb_link__link *lin
 
 
 
+static bool has_lost_own_lane__continuity(const gb_engine *e, const gb_link__link *link)
+{
+    const gb_timeline *t = &e->timeline;
+    bool was_published = t->before_break.version[GB_LANE_SYSTEM] > 0;
+    bool is_kept = gb_own_copy_version(e, link, GB_LANE_SYSTEM) > 0 &&
+                   (link->features & GB_FEATURE_INVENTORY) != 0;
+    return t->state == TIMELINE_SUPERSEDED || (was_published && !is_kept);
+}
+
+
+static bool lacks_table_of__continuity(const gb_engine *e, const gb_link__link *link)
+{
+    for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
+        const gb_participant *p = gb_map_at(e->map, slot);
+        uint64_t stated;
+        if (p != NULL && know_version(link, p, GB_LANE_SYSTEM, &stated) &&
+            stated > gb_map_version(p, GB_LANE_SYSTEM)) {
+            return true;
+        }
+    }
+    return gb_sync_is_arriving(e, GB_LANE_SYSTEM);
+}
+
+
+
+static gb_time_us advance_table__continuity(gb_engine *e, gb_link__link *link)
+{
+    gb_timeline *t = &e->timeline;
+    if (gb_reissue_has_evidence(e)) {
+        gb_timeline_on_evidence(t);
+    }
+    bool may_repeat_ids =
+        t->has_unconfirmed_ids && t->state != TIMELINE_FORKED && !gb_timeline_vouches_for(t, link);
+    if (may_repeat_ids && has_lost_own_lane__continuity(e, link) && e->now < link->continuity.until &&
+        lacks_table_of__continuity(e, link)) {
+        return link->continuity.until;
+    }
+    gb_timeline_on_verified(link, CHECK_COMPARED);
+    return GB_NO_TIME;
+}
+
+static gb_time_us advance_check__continuity(gb_engine *e, gb_link__link *link)
+{
+    switch (link->continuity.check) {
+    case CHECK_OPEN:
+        return advance_open__continuity(e, link);
+    case CHECK_AHEAD:
+        return advance_ahead__continuity(e, link);
+    case CHECK_COMPARING:
+    case CHECK_SAMPLING:
+        return advance_comparing__continuity(e, link);
+    case CHECK_TABLE:
+        return advance_table__continuity(e, link);
+    case CHECK_COMPARED:
+    case CHECK_VOUCHED:
+        break;
+    }
+    return GB_NO_TIME;
+}
+
+
+static gb_time_us advance_checks__continuity(gb_engine *e)
+{
+    gb_time_us due_at = GB_NO_TIME;
+    for (bool has_moved = true; has_moved;) {
+        has_moved = false;
+        due_at = GB_NO_TIME;
+        GB_LIST_EACH(node, &e->table.links)
+        {
+            gb_link__link *link = link_of(node);
+            gb_link_check before = link->continuity.check;
+            if (link_is_member(link)) {
+                due_at = earlier(due_at, advance_check__continuity(e, link));
+            }
+            has_moved = has_moved || link->continuity.check != before;
+        }
+    }
+    return due_at;
+}
+
+
+
+
 
 static gb_time_us advance_fork__continuity(gb_engine *e)
 {
-    const gb_continuity *c = &e->continuity;
+    const gb_timeline *t = &e->timeline;
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link__link *link = link_of(node);
@@ -47432,136 +48277,68 @@ static gb_time_us advance_fork__continuity(gb_engine *e)
             return GB_NO_TIME;
         }
     }
-    if (c->adopt_until > c->finished_at_version && e->now < c->adopt_by) {
-        return c->adopt_by;
+    if (t->adoption.goal > t->adoption.completed && e->now < t->adoption.until) {
+        return t->adoption.until;
     }
     engine_want_generation(e, e->self->generation + 1);
     return GB_NO_TIME;
 }
 
-
-static void follow_generation__continuity(gb_engine *e)
+static bool has_peers_values__continuity(const gb_engine *e)
 {
-    gb_continuity *c = &e->continuity;
-    *c = (gb_continuity){.timeline = TIMELINE_RECOVERING,
-                         .generation = e->self->generation,
-                         .has_open_checks = true,
-                         .has_forked = c->has_forked || c->timeline == TIMELINE_FORKED,
-                         .has_unconfirmed_ids = c->has_unconfirmed_ids,
-                         .is_store_outdated = c->is_store_outdated,
-                         .edition = c->edition + 1};
-    gb_reissue_begin(e, GB_REISSUE_ALL);
-    engine_look_at_calls(e);
+    bool is_merged = !e->shared.is_used || !gb_values_are_dirty(e);
+    return is_merged && e->timeline.checks == CHECKS_DONE && e->own.kept == NULL &&
+           find_witness__continuity(e, NULL) != NULL && !gb_sync_is_arriving(e, GB_LANE_SYSTEM);
 }
 
-static void end_recovery__continuity(gb_engine *e)
+static gb_time_us advance_timeline__continuity(gb_engine *e)
 {
-    if (e->continuity.has_forked && (e->own.kept != NULL || gb_reissue_above_floors(e) != GB_OK)) {
-        return;
-    }
-    e->continuity.has_forked = false;
-    e->continuity.timeline = TIMELINE_STEADY;
-    e->continuity.edition++;
-    engine_look_at_calls(e);
-}
-
-static gb_time_us check_links__continuity(gb_engine *e)
-{
-    gb_continuity *c = &e->continuity;
-    gb_time_us due_at = GB_NO_TIME;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link__link *link = link_of(node);
-        if (link_is_member(link) && link->continuity.check == CHECK_OPEN) {
-            due_at = earlier(due_at, advance_open__continuity(e, link));
+    switch (e->timeline.state) {
+    case TIMELINE_STEADY:
+    case TIMELINE_INTERRUPTED:
+        break;
+    case TIMELINE_SUPERSEDED:
+        if (has_peers_values__continuity(e)) {
+            gb_timeline_on_caught_up(e);
         }
-        if (link_is_member(link) && link->continuity.check == CHECK_COMPARING) {
-            due_at = earlier(due_at, advance_comparing__continuity(e, link));
+        break;
+    case TIMELINE_FORKED:
+        return e->is_leaving ? GB_NO_TIME : advance_fork__continuity(e);
+    case TIMELINE_REISSUING:
+        if (gb_reissue_unconfirmed(e) != GB_OK) {
+            return e->now + ENGINE_RETRY;
         }
-        if (link->continuity.is_inconclusive && !link->continuity.is_sample) {
-            link->continuity.is_inconclusive = false;
-            assume_revert__continuity(e);
+        gb_timeline_on_reissued(&e->timeline);
+        break;
+    case TIMELINE_RECOVERING:
+        if (has_peers_values__continuity(e) && gb_reissue_above_floors(e) == GB_OK) {
+            gb_timeline_on_caught_up(e);
         }
+        break;
     }
-    if (c->timeline == TIMELINE_FORKED) {
-        due_at = earlier(due_at, advance_fork__continuity(e));
-    }
-    return due_at;
-}
-
-
-static void take_stock__continuity(gb_engine *e)
-{
-    gb_continuity *c = &e->continuity;
-    bool has_open_checks = false;
-    bool is_in_doubt = c->timeline == TIMELINE_FORKED;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link__link *link = link_of(node);
-        if (link_is_member(link) && !is_checked__continuity(link)) {
-            has_open_checks = true;
-            is_in_doubt = is_in_doubt || link->continuity.check == CHECK_COMPARING ||
-                          !is_vouched_for__continuity(e, link);
-        }
-    }
-    if (c->timeline == TIMELINE_RECOVERING && !has_open_checks && find_witness__continuity(e, NULL) != NULL &&
-        !gb_sync_is_arriving(e, GB_LANE_SYSTEM)) {
-        end_recovery__continuity(e);
-    }
-    if (c->is_in_doubt && !is_in_doubt) {
-        engine_look_at_calls(e);
-    }
-    c->is_in_doubt = is_in_doubt;
-    c->has_open_checks = has_open_checks || c->timeline != TIMELINE_STEADY || c->is_reissuing;
+    return GB_NO_TIME;
 }
 
 gb_time_us gb_continuity_work(gb_engine *e)
 {
-    gb_continuity *c = &e->continuity;
-    if (c->generation != e->self->generation) {
-        follow_generation__continuity(e);
+    if (e->timeline.generation != e->self->generation) {
+        gb_timeline_on_generation(e);
+        gb_reissue_follow_generation(e);
     }
-    c->is_dirty = false;
-    if (!c->has_open_checks) {
+    if (gb_timeline_is_calm(&e->timeline)) {
         return GB_NO_TIME;
     }
-    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : check_links__continuity(e);
-    if (c->is_reissuing && gb_reissue_unconfirmed(e) != GB_OK) {
-        due_at = earlier(due_at, e->now + ENGINE_RETRY);
-    }
-    take_stock__continuity(e);
+    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : advance_checks__continuity(e);
+    gb_timeline_sum_up(e);
+    due_at = earlier(due_at, advance_timeline__continuity(e));
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_own_copy_release(e, link_of(node));
     }
     return due_at;
 }
-
-void gb_continuity_check(const gb_engine *e)
-{
-    const gb_continuity *c = &e->continuity;
-    bool is_current = c->generation == e->self->generation;
-    for (gb_lane lane = 0; is_current && lane < GB_LANE_COUNT; lane++) {
-        GB_ASSERT(c->before_break[lane] <= c->confirmed[lane]);
-        GB_ASSERT(c->confirmed[lane] <= gb_map_version(e->self, lane));
-    }
-    GB_ASSERT(c->has_open_checks || (c->timeline == TIMELINE_STEADY && !c->is_in_doubt));
-    GB_ASSERT(!c->is_reissuing || c->has_unconfirmed_ids);
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        const gb_link__link *link = link_of(node);
-        const gb_link_continuity *own = &link->continuity;
-        GB_ASSERT((own->check == CHECK_COMPARING) == (own->compared_lanes != 0));
-        GB_ASSERT((own->held_pulls & ~own->held_lanes) == 0);
-
-        GB_ASSERT(!link_is_member(link) || c->has_open_checks ||
-                  (is_checked__continuity(link) && own->held_lanes == 0));
-    }
-}
-#pragma pop_macro("ADOPTION_PATIENCE")
 #pragma pop_macro("CONFIRM_PAUSE")
 #pragma pop_macro("REPEAT_PAUSE")
-#pragma pop_macro("UNCHECKED_TIME")
 #pragma pop_macro("VOUCH_PATIENCE")
 #pragma pop_macro("VOUCH_PATIENCE_WITH_VALUES")
 #pragma GCC diagnostic pop
@@ -47797,6 +48574,10 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
 #pragma pop_macro("FORMER_VALUES_WAIT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("MEMBER_WALK_CREDIT")
+#pragma push_macro("MEMBER_WALK_US_PER_MEMBER")
+#undef MEMBER_WALK_CREDIT
+#undef MEMBER_WALK_US_PER_MEMBER
 #line 1 "csrc/engine/session/dispatch.c"
 
 
@@ -47830,6 +48611,25 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
 
 
 
+
+
+
+
+
+#define MEMBER_WALK_US_PER_MEMBER UINT64_C(1)
+#define MEMBER_WALK_CREDIT (2500 * ENGINE_MS)
+
+
+static bool charge_member_walk__dispatch(gb_engine *e, gb_link__link *link)
+{
+    gb_time_us from = link->walks_paid_at > e->now ? link->walks_paid_at : e->now;
+    link->walks_paid_at = from + e->members.peer_count * MEMBER_WALK_US_PER_MEMBER;
+    if (link->walks_paid_at > e->now + MEMBER_WALK_CREDIT) {
+        link_fail(e, link, GB_EFULL, "the peer sends digests or PINGs too often");
+        return false;
+    }
+    return true;
+}
 
 
 static void note_activity__dispatch(gb_engine *e, gb_link__link *link)
@@ -47956,6 +48756,9 @@ static void answer_ping__dispatch(gb_engine *e, gb_link__link *link, uint32_t re
 static void receive_ping__dispatch(gb_engine *e, gb_link__link *link, uint32_t request_id)
 {
     bool is_leaver = link_is_member(link) && link->peer->status == GB_STATUS_LEFT;
+    if (is_leaver && !charge_member_walk__dispatch(e, link)) {
+        return;
+    }
     bool is_pulling = is_leaver && gb_pull_from_leaver(e, link);
 
     if (is_pulling && (link->features & GB_FEATURE_PAUSE) == 0) {
@@ -47991,6 +48794,7 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
         if (link->leave.ping != 0 && frame->request_id == link->leave.ping) {
             gb_leave_answered(e, link);
         }
+        gb_floor_holds_pong(e, link, frame->request_id);
         probe_pong(e, link, frame->request_id);
         return;
     case GB_FRAME_HEARTBEAT:
@@ -48015,7 +48819,9 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
     case GB_FRAME_SYN:
     case GB_FRAME_SYN_ACK:
     case GB_FRAME_ACK:
-        gossip_digest(e, link, frame);
+        if (charge_member_walk__dispatch(e, link)) {
+            gossip_digest(e, link, frame);
+        }
         return;
     case GB_FRAME_INDEX:
     case GB_FRAME_PRUNE:
@@ -48198,6 +49004,8 @@ void receive_bytes(gb_engine *e, gb_link__link *link, gb_slice bytes)
         }
     }
 }
+#pragma pop_macro("MEMBER_WALK_CREDIT")
+#pragma pop_macro("MEMBER_WALK_US_PER_MEMBER")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("GENERATION_LEAP_TEXT")
@@ -50230,7 +51038,7 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
     link->peer = peer;
     link->instance = hello->instance;
     link->features = hello->features & e->features;
-    gb_continuity_link_opened(e, link);
+    gb_timeline_on_link_opened(e, link);
     link->heartbeat.peer_hash = hello->map_hash;
     e->join.has_met_cluster =
         e->join.has_met_cluster || (hello->flags & GB_HELLO_IS_IN_CLUSTER) != 0;
@@ -50835,7 +51643,8 @@ void stalls_link_closed(gb_engine *e, const gb_link__link *link, const gb_link__
     gb_stall_streak *streak = streak_find__stalls(e, link->peer);
     bool has_worked =
         link->versions.is_agreed || link->heard_at > link->established_at + STALL_HEALTHY_AGE;
-    if (streak != NULL && has_worked) {
+
+    if (streak != NULL && has_worked && link->continuity.compared_lanes == 0) {
         streak->count = 0;
         streak = NULL;
     }
@@ -51889,6 +52698,7 @@ gb_time_us gb_founding_work(gb_engine *e, bool has_lanes)
 static const gb_config_key keys__config_keys[] = {
     GB_CLUSTER_KEYS(ENGINE_FIELD, NO_FIELD),
     GB_SHARED_LIMIT_KEYS(NO_FIELD),
+    GB_OWN_SIZE_KEY(0, 0),
     {"Cluster.MaxKeySize", GB_FORM_SIZE, 0, 0, "1KiB", "1", "1KiB"},
     {"Cluster.MaxKeyGroupSize", GB_FORM_SIZE, 0, 0, "255", "1", "255"},
 
@@ -53755,11 +54565,15 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 #pragma pop_macro("ID_SET_SIZE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("ANSWER_CREDIT")
+#pragma push_macro("ANSWER_PAUSE_US_PER_ENTRY")
 #pragma push_macro("ASK_DOUBLINGS_MAX")
 #pragma push_macro("ASK_PAUSE")
 #pragma push_macro("COMPARE_PAUSE")
 #pragma push_macro("COMPARE_PAUSE_US_PER_ENTRY")
 #pragma push_macro("UNREPORTED_AGE_MS")
+#undef ANSWER_CREDIT
+#undef ANSWER_PAUSE_US_PER_ENTRY
 #undef ASK_DOUBLINGS_MAX
 #undef ASK_PAUSE
 #undef COMPARE_PAUSE
@@ -53776,9 +54590,15 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 
 
 
+#include <string.h>
+
 
 #define COMPARE_PAUSE (5 * ENGINE_MS)
 #define COMPARE_PAUSE_US_PER_ENTRY UINT64_C(5)
+
+
+#define ANSWER_PAUSE_US_PER_ENTRY UINT64_C(1)
+#define ANSWER_CREDIT (10 * ENGINE_MS)
 
 
 #define ASK_PAUSE ENGINE_S
@@ -53789,6 +54609,24 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 
 
 enum { ASKED_FOR_SYNC__inventory, ASKED_FOR_IDS__inventory };
+
+typedef struct gb_seen_request {
+    gb_time_us received_at;
+    uint32_t request_id;
+    size_t size;
+    uint8_t summary[];
+} gb_seen_request__inventory;
+
+
+static bool decode_summary_from__inventory(gb_engine *e, gb_link__link *link, gb_slice bytes, gb_summary *out)
+{
+    gb_summary_decode(bytes, out);
+    if (gb_summary_error(out) != GB_OK) {
+        link_fail(e, link, GB_ENOMEM, "out of memory");
+        return false;
+    }
+    return true;
+}
 
 
 static bool send_summary__inventory(gb_engine *e, gb_link__link *link, uint8_t type, uint32_t request_id,
@@ -53838,28 +54676,70 @@ static void answer__inventory(gb_engine *e, gb_link__link *link, uint32_t reques
 }
 
 
-
-void gb_inventory_ask_for_ids(gb_engine *e, gb_link__link *link)
+static void keep_seen__inventory(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 {
-    const gb_shared_values *v = gb_values_of(e);
-    gb_summary seen;
-    gb_summary_init(&seen, GB_SUMMARY_REPORT, e->allocator);
-
-    gb_id_set_add_range(&seen.obsolete, (gb_id_range){v->reissue.confirmed.process, 0,
-                                                      v->reissue.confirmed.number});
-    (void)send_summary__inventory(e, link, GB_FRAME_SEEN, ASKED_FOR_IDS__inventory, &seen);
-    gb_summary_deinit(&seen);
-}
-
-static void take_ids__inventory(gb_engine *e, gb_link__link *link, const gb_buf *listed)
-{
-    if ((link->continuity.compared_lanes & COMPARED_IDS) == 0) {
-        e->stats.frames_ignored++;
+    gb_seen_request__inventory *request = gb_alloc(e->allocator, sizeof *request + frame->payload.len);
+    if (request == NULL) {
+        link_fail(e, link, GB_ENOMEM, "out of memory");
         return;
     }
-    const gb_write_id confirmed = gb_values_of(e)->reissue.confirmed;
-    link->continuity.is_inconclusive = gb_id_set_last(listed, confirmed.process) > confirmed.number;
-    gb_own_copy_end(link, COMPARED_IDS);
+    request->received_at = e->now;
+    request->request_id = frame->request_id;
+    request->size = frame->payload.len;
+    memcpy(request->summary, frame->payload.base, request->size);
+    size_t kind = frame->request_id == ASKED_FOR_IDS__inventory ? ASKED_FOR_IDS__inventory : ASKED_FOR_SYNC__inventory;
+    gb_free(e->allocator, link->inventory.requests[kind]);
+    link->inventory.requests[kind] = request;
+    e->inventory.has_requests = true;
+}
+
+
+static gb_seen_request__inventory **find_oldest_seen__inventory(const gb_engine *e, gb_link__link **asker)
+{
+    gb_seen_request__inventory **oldest = NULL;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        for (size_t kind = 0; kind <= ASKED_FOR_IDS__inventory && link_is_member(link); kind++) {
+            gb_seen_request__inventory **place = &link->inventory.requests[kind];
+            if (*place != NULL &&
+                (oldest == NULL || (*place)->received_at < (*oldest)->received_at)) {
+                oldest = place;
+                *asker = link;
+            }
+        }
+    }
+    return oldest;
+}
+
+static void serve_seen__inventory(gb_engine *e, gb_link__link *link, const gb_seen_request__inventory *request)
+{
+    gb_summary seen;
+    gb_summary_init(&seen, GB_SUMMARY_REPORT, e->allocator);
+    if (decode_summary_from__inventory(e, link, gb_slice_make(request->summary, request->size), &seen)) {
+        answer__inventory(e, link, request->request_id, &seen.obsolete);
+    }
+    gb_summary_deinit(&seen);
+
+    const gb_shared_values *v = gb_values_of(e);
+    uint64_t pause = v != NULL ? v->table.count * ANSWER_PAUSE_US_PER_ENTRY : 0;
+    e->inventory.paid_at = (e->inventory.paid_at > e->now ? e->inventory.paid_at : e->now) + pause;
+}
+
+gb_time_us gb_inventory_answer_due(gb_engine *e)
+{
+    while (e->inventory.paid_at <= e->now + ANSWER_CREDIT) {
+        gb_link__link *link = NULL;
+        gb_seen_request__inventory **place = find_oldest_seen__inventory(e, &link);
+        if (place == NULL) {
+            e->inventory.has_requests = false;
+            return GB_NO_TIME;
+        }
+        serve_seen__inventory(e, link, *place);
+        gb_free(e->allocator, *place);
+        *place = NULL;
+    }
+    return e->inventory.paid_at - ANSWER_CREDIT;
 }
 
 
@@ -53885,14 +54765,9 @@ void gb_inventory_receive(gb_engine *e, gb_link__link *link, const gb_frame *fra
         link_fail(e, link, GB_EMALFORMED, "malformed SEEN or INVENTORY");
         return;
     }
-    gb_summary_decode(frame->payload, &summary);
-    if (gb_summary_error(&summary) != GB_OK) {
-        link_fail(e, link, GB_ENOMEM, "out of memory");
-    } else if (frame->type == GB_FRAME_SEEN) {
-        answer__inventory(e, link, frame->request_id, &summary.obsolete);
-    } else if (frame->request_id == ASKED_FOR_IDS__inventory) {
-        take_ids__inventory(e, link, &summary.needed);
-    } else {
+    if (frame->type == GB_FRAME_SEEN) {
+        keep_seen__inventory(e, link, frame);
+    } else if (decode_summary_from__inventory(e, link, frame->payload, &summary)) {
         take_list__inventory(e, link, &summary.needed);
     }
     gb_summary_deinit(&summary);
@@ -54003,6 +54878,8 @@ uint64_t gb_inventory_missing_count(const gb_engine *e)
     }
     return count;
 }
+#pragma pop_macro("ANSWER_CREDIT")
+#pragma pop_macro("ANSWER_PAUSE_US_PER_ENTRY")
 #pragma pop_macro("ASK_DOUBLINGS_MAX")
 #pragma pop_macro("ASK_PAUSE")
 #pragma pop_macro("COMPARE_PAUSE")
@@ -54497,6 +55374,11 @@ static bool is_over_limits__purge(const gb_shared_values *v)
            v->bookkeeping_weight > v->plan.lasting_weight + BOOKKEEPING_KEPT + v->table.count / 16;
 }
 
+bool gb_purge_is_needed(const gb_engine *e)
+{
+    return is_over_limits__purge(gb_values_of(e));
+}
+
 
 
 static int compare_stamps__purge(const void *a, const void *b)
@@ -54707,13 +55589,11 @@ void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator)
 {
     *reissue = (gb_reissue){.needs_process = true};
     gb_id_set_init(&reissue->unconfirmed, allocator);
-    gb_replaced_init(&reissue->replaced, allocator);
 }
 
 void gb_reissue_deinit(gb_reissue *reissue)
 {
     gb_buf_deinit(&reissue->unconfirmed);
-    gb_replaced_deinit(&reissue->replaced);
 }
 
 void gb_reissue_change_process(gb_engine *e)
@@ -54745,17 +55625,23 @@ gb_err gb_reissue_reserve(gb_engine *e)
     return err == GB_OK ? GB_OK : GB_ENOMEM;
 }
 
-void gb_reissue_note_write(gb_engine *e, gb_write_id id)
+void gb_reissue_note_write(gb_engine *e, const gb_write *write)
 {
     gb_reissue *r = reissue_of__reissue(e);
     r->needs_process = false;
     if (r->is_copying) {
         return;
     }
-    gb_id_set_add(&r->unconfirmed, id);
+    if (r->unconfirmed.len == 0) {
+        r->least_stamp = UINT64_MAX;
+    }
+    if (!gb_write_is_bookkeeping(write) && write->stamp < r->least_stamp) {
+        r->least_stamp = write->stamp;
+    }
+    gb_id_set_add(&r->unconfirmed, write->id);
     GB_ASSERT(r->unconfirmed.err == GB_OK);
     r->is_marker_due = true;
-    e->continuity.has_unconfirmed_ids = true;
+    gb_timeline_note_unconfirmed_ids(&e->timeline, true);
 }
 
 gb_time_us gb_reissue_mark(gb_engine *e)
@@ -54763,7 +55649,7 @@ gb_time_us gb_reissue_mark(gb_engine *e)
     gb_reissue *r = reissue_of__reissue(e);
 
     if (r == NULL || !r->is_marker_due || e->own.kept != NULL ||
-        r->marker_version > e->continuity.confirmed[GB_LANE_SYSTEM]) {
+        r->marker_version > e->timeline.confirmed.version[GB_LANE_SYSTEM]) {
         return GB_NO_TIME;
     }
     if (r->marker_version != 0 && e->now < r->marked_at + MARKER_PAUSE) {
@@ -54785,14 +55671,14 @@ gb_time_us gb_reissue_mark(gb_engine *e)
 
 static bool may_confirm_ids__reissue(const gb_engine *e)
 {
-    return e->continuity.timeline == TIMELINE_STEADY && !e->continuity.is_reissuing;
+    return e->timeline.state == TIMELINE_STEADY;
 }
 
 bool gb_reissue_is_unconfirmed(const gb_engine *e)
 {
     const gb_reissue *r = reissue_of__reissue(e);
     return r != NULL && ((r->unconfirmed.len > 0 && may_confirm_ids__reissue(e)) ||
-                         r->marker_version > e->continuity.confirmed[GB_LANE_SYSTEM]);
+                         r->marker_version > e->timeline.confirmed.version[GB_LANE_SYSTEM]);
 }
 
 void gb_reissue_ask(gb_engine *e)
@@ -54821,9 +55707,7 @@ void gb_reissue_confirm(gb_engine *e)
     if (first->after == first->last) {
         gb_buf_consume(&r->unconfirmed, sizeof *first);
     }
-    r->confirmed = r->asked;
-    gb_replaced_confirm(&r->replaced, r->confirmed);
-    e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
+    gb_timeline_note_unconfirmed_ids(&e->timeline, r->unconfirmed.len > 0);
 }
 
 
@@ -54845,14 +55729,64 @@ static gb_err publish_again__reissue(gb_engine *e, gb_shared_entry *entry, uint6
 
 
 
-bool gb_reissue_has_sent_ids(const gb_engine *e)
+void gb_reissue_note_removal(gb_engine *e, const gb_shared_entry *entry)
 {
-    const gb_reissue *r = reissue_of__reissue(e);
-    return r != NULL && r->unconfirmed.len > 0 &&
-           gb_id_set_ranges(&r->unconfirmed)[0].process == r->confirmed.process;
+    gb_reissue *r = reissue_of__reissue(e);
+    const gb_write write = gb_write_view(gb_shared_record(entry));
+    if (!gb_write_is_bookkeeping(&write)) {
+        r->removed_until = gb_later_stamp(r->removed_until, write.stamp);
+    }
 }
 
-void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
+
+static const gb_id_range *find_unconfirmed__reissue(const gb_reissue *r, uint64_t process)
+{
+    for (size_t i = 0; i < gb_id_set_count(&r->unconfirmed); i++) {
+        if (gb_id_set_ranges(&r->unconfirmed)[i].process == process) {
+            return &gb_id_set_ranges(&r->unconfirmed)[i];
+        }
+    }
+    return NULL;
+}
+
+
+
+static bool is_foreign_write__reissue(const gb_shared_values *v, const gb_shared_entry *entry,
+                             const gb_write *write)
+{
+    const gb_reissue *r = &v->reissue;
+    const gb_id_range *unconfirmed = find_unconfirmed__reissue(r, write->id.process);
+    if (unconfirmed == NULL) {
+        return write->id.process == v->last_id.process && write->id.number > v->last_id.number;
+    }
+    if (write->id.number <= unconfirmed->after) {
+        return false;
+    }
+    bool is_unused_id = write->id.number > unconfirmed->last;
+    bool is_too_early = write->stamp < r->least_stamp;
+
+    bool is_too_late = write->stamp > r->removed_until &&
+                       (entry == NULL || write->stamp > gb_shared_winner(entry).stamp);
+    return is_unused_id || is_too_early || is_too_late;
+}
+
+void gb_reissue_examine(gb_engine *e, const gb_shared_entry *entry, const gb_record *record)
+{
+    const gb_write write = gb_write_view(record);
+    if (!gb_write_is_bookkeeping(&write) && is_foreign_write__reissue(gb_values_of(e), entry, &write)) {
+        reissue_of__reissue(e)->forked_process = write.id.process;
+    }
+}
+
+bool gb_reissue_has_evidence(const gb_engine *e)
+{
+    const gb_reissue *r = reissue_of__reissue(e);
+    return r != NULL && find_unconfirmed__reissue(r, r->forked_process) != NULL;
+}
+
+
+
+void gb_reissue_follow_generation(gb_engine *e)
 {
     gb_reissue *r = reissue_of__reissue(e);
     if (r == NULL) {
@@ -54860,16 +55794,9 @@ void gb_reissue_begin(gb_engine *e, gb_reissue_scope scope)
     }
     r->needs_process = true;
     r->asked = (gb_write_id){0};
-    r->began_at = e->now;
-    r->known_count = gb_id_set_count(&r->unconfirmed);
-    if (scope == GB_REISSUE_ALL) {
-        r->doubted_count = r->known_count;
+    r->doubted_count = gb_id_set_count(&r->unconfirmed);
 
-        r->marker_version = r->marker_version != 0 ? 1 : 0;
-    } else if (r->doubted_count == 0 && gb_reissue_has_sent_ids(e)) {
-        r->doubted_count = 1;
-    }
-    e->continuity.is_reissuing = r->doubted_count > 0;
+    r->marker_version = r->marker_version != 0 ? 1 : 0;
 }
 
 
@@ -54879,7 +55806,7 @@ static gb_err replace_record__reissue(gb_engine *e, const gb_record *own)
     const gb_reissue *r = &v->reissue;
     const gb_write write = gb_write_view(own);
     bool is_summary = write.type == GB_WRITE_SUMMARY;
-    if (!lists__reissue(&r->unconfirmed, is_summary ? r->known_count : r->doubted_count, write.id)) {
+    if (!lists__reissue(&r->unconfirmed, r->doubted_count, write.id)) {
         return GB_OK;
     }
     gb_shared_entry *entry = gb_shared_find_for(&v->table, own);
@@ -54920,8 +55847,12 @@ static gb_err each_own_write__reissue(gb_engine *e, gb_err (*act)(gb_engine *e, 
 gb_err gb_reissue_unconfirmed(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
+    GB_ASSERT(e->timeline.state == TIMELINE_REISSUING);
+    if (v == NULL || v->reissue.doubted_count == 0) {
+        return GB_OK;
+    }
     gb_reissue *r = &v->reissue;
-    GB_ASSERT(r->doubted_count > 0 && r->doubted_count <= gb_id_set_count(&r->unconfirmed));
+    GB_ASSERT(r->doubted_count <= gb_id_set_count(&r->unconfirmed));
     if (e->own.kept != NULL || each_own_write__reissue(e, replace_record__reissue) != GB_OK) {
         return GB_ENOMEM;
     }
@@ -54934,13 +55865,10 @@ gb_err gb_reissue_unconfirmed(gb_engine *e)
     if (err != GB_OK) {
         return err;
     }
-    gb_replaced_doubt(&r->replaced);
     gb_report_restart(&v->report);
     gb_buf_consume(&r->unconfirmed, r->doubted_count * sizeof(gb_id_range));
     r->doubted_count = 0;
-    e->continuity.is_reissuing = false;
-    e->continuity.has_unconfirmed_ids = r->unconfirmed.len > 0;
-    e->continuity.is_store_outdated = true;
+    gb_timeline_note_unconfirmed_ids(&e->timeline, r->unconfirmed.len > 0);
     return GB_OK;
 }
 
@@ -54950,13 +55878,41 @@ gb_err gb_reissue_unconfirmed(gb_engine *e)
 static bool may_be_later__reissue(const gb_engine *e, const gb_shared_entry *entry)
 {
     const gb_reissue *r = reissue_of__reissue(e);
-    bool has_noticed = e->continuity.timeline == TIMELINE_RECOVERING;
-    uint16_t noticed_s = gb_reissue_second(has_noticed ? r->began_at : e->now);
+    bool has_noticed = gb_timeline_is_catching_up(&e->timeline);
+    uint16_t noticed_s = gb_reissue_second(has_noticed ? e->timeline.renewed_at : e->now);
 
     return entry->written_s != 0 && (has_noticed || entry->copy_count == 0) &&
            (int16_t)(uint16_t)(noticed_s - entry->written_s) <= LATER_WRITE_AGE_S &&
            lists__reissue(&r->unconfirmed, gb_id_set_count(&r->unconfirmed),
                  gb_write_view(gb_shared_record(entry)).id);
+}
+
+
+
+static bool has_gone_back_behind__reissue(const gb_engine *e, const gb_write *write)
+{
+    switch (e->timeline.state) {
+    case TIMELINE_STEADY:
+    case TIMELINE_INTERRUPTED:
+        return false;
+    case TIMELINE_SUPERSEDED:
+
+        return write->written_ms > gb_values_wall_us(e) / 1000;
+    case TIMELINE_FORKED:
+    case TIMELINE_REISSUING:
+    case TIMELINE_RECOVERING:
+        return true;
+    }
+    return false;
+}
+
+static void report_beaten__reissue(const gb_engine *e, const gb_shared_entry *entry)
+{
+    gb_record *record = gb_shared_record(entry);
+    const gb_write write = gb_write_view(record);
+    if (gb_write_is_value(&write)) {
+        gb_values_report_drops(e, &record, 1);
+    }
 }
 
 bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record *record,
@@ -54976,6 +55932,10 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
                                                                         gb_record_value(record)));
     if (is_own_write || stamp <= gb_shared_winner(entry).stamp || stamp >= GB_STAMP_MAX ||
         !may_be_later__reissue(e, entry)) {
+        return false;
+    }
+    if (!gb_values_is_own(e, write->id) && !has_gone_back_behind__reissue(e, write)) {
+        report_beaten__reissue(e, entry);
         return false;
     }
     r->rival_stamp = stamp;
@@ -55062,108 +56022,6 @@ gb_err gb_reissue_marked(gb_engine *e)
 }
 #pragma pop_macro("LATER_WRITE_AGE_S")
 #pragma pop_macro("MARKER_PAUSE")
-#pragma GCC diagnostic pop
-#pragma GCC diagnostic push
-#pragma push_macro("REPLACED_MAX")
-#undef REPLACED_MAX
-#line 1 "csrc/engine/shared/replaced.c"
-
-
-
-
-#include <stdlib.h>
-#include <string.h>
-
-#define REPLACED_MAX 16384u
-
-typedef struct replaced_write__replaced {
-    uint64_t stamp;
-    uint64_t process;
-    uint32_t number;
-    uint32_t key_hash;
-} replaced_write__replaced;
-
-_Static_assert(sizeof(replaced_write__replaced) == 24, "memcmp must find no padding");
-
-static replaced_write__replaced describe_replaced__replaced(const gb_write *write, uint32_t key_hash)
-{
-    return (replaced_write__replaced){write->stamp, write->id.process, write->id.number, key_hash};
-}
-
-static int compare_replaced__replaced(const void *a, const void *b)
-{
-    return memcmp(a, b, sizeof(replaced_write__replaced));
-}
-
-static void init_replaced_list__replaced(gb_buf *list, const gb_allocator *allocator)
-{
-    gb_buf_init(list, allocator, REPLACED_MAX * sizeof(replaced_write__replaced));
-}
-
-static void clear_replaced_list__replaced(gb_buf *list)
-{
-    const gb_allocator *allocator = list->allocator;
-    gb_buf_deinit(list);
-    init_replaced_list__replaced(list, allocator);
-}
-
-void gb_replaced_init(gb_replaced *replaced, const gb_allocator *allocator)
-{
-    init_replaced_list__replaced(&replaced->unconfirmed, allocator);
-    init_replaced_list__replaced(&replaced->doubted, allocator);
-}
-
-void gb_replaced_deinit(gb_replaced *replaced)
-{
-    gb_buf_deinit(&replaced->unconfirmed);
-    gb_buf_deinit(&replaced->doubted);
-}
-
-void gb_replaced_add(gb_replaced *replaced, const gb_write *write, uint32_t key_hash)
-{
-    const replaced_write__replaced item = describe_replaced__replaced(write, key_hash);
-    gb_buf_append(&replaced->unconfirmed, &item, sizeof item);
-    replaced->unconfirmed.err = GB_OK;
-}
-
-void gb_replaced_confirm(gb_replaced *replaced, gb_write_id last)
-{
-    replaced_write__replaced *items = (replaced_write__replaced *)(void *)replaced->unconfirmed.base;
-    size_t kept = 0;
-    for (size_t i = 0; i < replaced->unconfirmed.len / sizeof *items; i++) {
-        if (items[i].process == last.process && items[i].number > last.number) {
-            items[kept++] = items[i];
-        }
-    }
-    if (kept == 0) {
-        clear_replaced_list__replaced(&replaced->unconfirmed);
-    } else {
-        gb_buf_truncate(&replaced->unconfirmed, kept * sizeof *items);
-    }
-}
-
-void gb_replaced_doubt(gb_replaced *replaced)
-{
-    gb_buf *doubted = &replaced->doubted;
-    if (replaced->unconfirmed.len == 0) {
-        return;
-    }
-    gb_buf_append_slice(&replaced->unconfirmed, gb_buf_slice(doubted));
-    gb_buf_deinit(doubted);
-    *doubted = replaced->unconfirmed;
-    init_replaced_list__replaced(&replaced->unconfirmed, doubted->allocator);
-    qsort(doubted->base, doubted->len / sizeof(replaced_write__replaced), sizeof(replaced_write__replaced),
-          compare_replaced__replaced);
-}
-
-bool gb_replaced_is_doubted(const gb_replaced *replaced, const gb_write *write, uint32_t key_hash)
-{
-    const replaced_write__replaced wanted = describe_replaced__replaced(write, key_hash);
-    size_t count = replaced->doubted.len / sizeof wanted;
-    return count > 0 &&
-           bsearch(&wanted, replaced->doubted.base, count, sizeof wanted, compare_replaced__replaced) != NULL;
-}
-#pragma pop_macro("REPLACED_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("REPORT_RANGES_MAX")
@@ -56415,6 +57273,7 @@ static void advance_clock__values(gb_engine *e, uint64_t stamp)
 void gb_values_remove(gb_engine *e, gb_shared_entry *entry)
 {
     gb_shared_values *v = gb_values_of(e);
+    gb_reissue_note_removal(e, entry);
     on_change__values(e, gb_shared_record(entry), NULL);
     gb_shared_remove(&v->table, entry);
     v->needs_rescan = true;
@@ -56485,11 +57344,6 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
     if (!wins) {
         return has_rival && !is_obsolete ? note_loser__values(e, write->id, rival, false) : GB_OK;
     }
-    gb_reissue *reissue = &gb_values_of(e)->reissue;
-    if (reissue->replaced.doubted.len > 0 && gb_history_was_purged(e, record, write) &&
-        gb_replaced_is_doubted(&reissue->replaced, write, record->hash)) {
-        return gb_history_add_loser(e, write->id);
-    }
     if (*entry != NULL && (*entry)->written_s != 0 &&
         gb_reissue_overtakes(e, *entry, record, write)) {
         return GB_OK;
@@ -56499,9 +57353,6 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
         has_own_times ? gb_lifetime_put(e, entry, record, life) : gb_values_put(e, entry, record);
     if (err != GB_OK) {
         return err;
-    }
-    if (has_rival && gb_reissue_is_sent_id(reissue, rival)) {
-        gb_replaced_add(&reissue->replaced, &held, record->hash);
     }
     if (is_obsolete || gb_values_of(e)->history.waiting_count > 0) {
         gb_history_review_later(e);
@@ -56593,9 +57444,13 @@ void gb_values_note(gb_engine *e, const gb_participant *publisher, const gb_reco
     }
     gb_shared_values *v = gb_values_of(e);
     gb_shared_entry *entry = gb_shared_find_for(&v->table, after != NULL ? after : before);
-    gb_err err = after != NULL && gb_write_is_valid(after)
-                     ? gb_values_merge(e, after, gb_lifetime_of_copy(publisher, after), &entry)
-                     : GB_EMALFORMED;
+    gb_err err = GB_EMALFORMED;
+    if (after != NULL && gb_write_is_valid(after)) {
+        if (e->timeline.checks != CHECKS_DONE && !publisher->is_self) {
+            gb_reissue_examine(e, entry, after);
+        }
+        err = gb_values_merge(e, after, gb_lifetime_of_copy(publisher, after), &entry);
+    }
     if (err == GB_OK) {
         watch_clock__values(e, publisher, after);
     }
@@ -56678,9 +57533,13 @@ bool gb_values_is_pulling(const gb_engine *e)
 
 static bool must_defer_review__values(const gb_engine *e)
 {
-    const gb_continuity *c = &e->continuity;
-    bool is_unchecked = c->is_in_doubt || c->is_reissuing || e->now < c->unchecked_until;
-    return is_unchecked && c->has_unconfirmed_ids && !e->is_leaving;
+    const gb_timeline *t = &e->timeline;
+    if (!t->has_unconfirmed_ids || e->is_leaving) {
+        return false;
+    }
+
+    bool awaits_next_link = t->state == TIMELINE_INTERRUPTED || t->state == TIMELINE_SUPERSEDED;
+    return gb_timeline_is_in_doubt(t) || (awaits_next_link && !gb_purge_is_needed(e));
 }
 
 gb_err gb_values_review(gb_engine *e)
@@ -56708,7 +57567,8 @@ gb_err gb_values_finish_sync(gb_engine *e)
 gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
 {
 
-    if (gb_values_open(e) != GB_OK || e->own.kept != NULL || e->continuity.is_reissuing) {
+    if (gb_values_open(e) != GB_OK || e->own.kept != NULL ||
+        e->timeline.state == TIMELINE_REISSUING) {
         return e->now + ENGINE_RETRY;
     }
     gb_shared_values *v = gb_values_of(e);
@@ -57139,7 +57999,7 @@ gb_err gb_values_publish(gb_engine *e, gb_slice group, gb_slice key, const gb_wr
     }
     if (err == GB_OK) {
         gb_values_of(e)->last_id = write->id;
-        gb_reissue_note_write(e, write->id);
+        gb_reissue_note_write(e, write);
     }
     gb_free(e->allocator, large);
     return err;
@@ -60851,6 +61711,16 @@ static void expose_calls__families(gb_exposition *text, const gb_counts *own,
                     "Handlers of requests and queries that have not returned.");
 }
 
+static void expose_own_sizes__families(gb_exposition *text, const gb_loop_readings *r)
+{
+    gb_expose_gauge(text, "own_values_bytes", r->own_size_total,
+                    "The size of all members' own values, including dead and departed members.");
+    gb_expose_gauge(text, "own_values_local_bytes", r->own_size,
+                    "The size of this node's own values.");
+    gb_expose_gauge(text, "own_values_local_bytes_limit", r->own_size_max,
+                    "The setting Cluster.MaxOwnSize; 0 if there is no limit.");
+}
+
 static void expose_shared__families(gb_exposition *text, const gb_shared_stats *s)
 {
     gb_expose_gauge(text, "shared_keys", s->key_count, "Shared values that are set.");
@@ -60907,6 +61777,7 @@ void gb_expose_readings(gb_exposition *text, const gb_readings *r)
     }
     expose_calls__families(text, &r->loop.counts, &r->loop.handlers);
     expose_events__families(text, &r->loop.emits);
+    expose_own_sizes__families(text, &r->loop);
     expose_shared__families(text, &r->loop.shared);
     gb_expose_instances(text, &r->instances);
     if (r->has_storage) {
@@ -61382,7 +62253,7 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
         {
             .code = "shared_values_dropped",
             .severity = GB_SEVERITY_WARNING,
-            .message = "dropped shared values that other members report as deleted",
+            .message = "dropped shared values that other members report as deleted or replaced",
             .advice = "this is normal after a node was stopped or cut off; if a value should have "
                       "stayed, set it again; gofer shared set --batch reads saved lines",
         },
@@ -61419,6 +62290,34 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
                        "node refuses new keys",
             .advice = "check that this node is synced, because it purges no deletions before; "
                       "otherwise reuse keys, or lower Cluster.MaxSharedTombstones",
+        },
+    [GB_PROBLEM_OWN_VALUES_LARGE] =
+        {
+            .code = "own_values_large",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "the members' own values take much memory on every node",
+            .advice = "delete values on the largest owners, or run gofer forget NAME for an owner "
+                      "that is gone; limit each writer with gofer config set Cluster.MaxOwnSize "
+                      "SIZE; if the size is intended, give each node a memory limit of five times "
+                      "as much",
+        },
+    [GB_PROBLEM_OWN_SIZE_NEAR_LIMIT] =
+        {
+            .code = "own_size_near_limit",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this node's own values are near or over their size limit, beyond which it "
+                       "refuses writes that add bytes",
+            .advice = "delete or shrink own values of this node, or raise Cluster.MaxOwnSize with "
+                      "gofer config set",
+        },
+    [GB_PROBLEM_OUT_OF_MEMORY] =
+        {
+            .code = "out_of_memory",
+            .severity = GB_SEVERITY_ERROR,
+            .message = "this node ran out of memory, so its data may be incomplete",
+            .advice = "give the process more memory, or remove data; gofer info shows the largest "
+                      "owners, and gofer forget NAME removes one that is gone",
+            .quiet_us = SECONDS(120),
         },
     [GB_PROBLEM_KEYS_NEAR_LIMIT] =
         {
@@ -62213,7 +63112,9 @@ void gb_check_limit(gb_problems *problems, const gb_event *event)
     char detail[1024];
     (void)snprintf(detail, sizeof detail, "%s%.*s%s%.*s", has_member ? "member " : "",
                    SHOWN(event->name), has_member ? ": " : "", SHOWN(reason));
-    gb_problems_observe(problems, GB_PROBLEM_LIMIT_REACHED, gb_err_name(event->code), detail);
+    gb_problem_id id =
+        event->code == GB_ENOMEM ? GB_PROBLEM_OUT_OF_MEMORY : GB_PROBLEM_LIMIT_REACHED;
+    gb_problems_observe(problems, id, gb_err_name(event->code), detail);
 }
 
 bool gb_check_use(gb_problems *problems, gb_problem_id id, uint64_t used, uint64_t limit,
@@ -62285,6 +63186,73 @@ void gb_check_pacing(gb_problems *problems, const gb_engine_stats *stats)
 #pragma pop_macro("SHOWN")
 #pragma pop_macro("SYNC_DETAIL_PAUSE_US")
 #pragma pop_macro("SYNC_STALL_US")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("OWN_MEMORY_DIVISOR")
+#pragma push_macro("OWN_WARNING_SIZE_DEFAULT")
+#undef OWN_MEMORY_DIVISOR
+#undef OWN_WARNING_SIZE_DEFAULT
+#line 1 "csrc/monitor/problems/own_size.c"
+
+
+
+
+
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+
+
+#define OWN_MEMORY_DIVISOR 4
+
+#define OWN_WARNING_SIZE_DEFAULT (UINT64_C(256) * GB_MIB)
+
+uint64_t gb_own_warning_size(gb_memory_limit memory)
+{
+    if (memory.process < memory.machine) {
+        return memory.process / OWN_MEMORY_DIVISOR;
+    }
+    uint64_t share = memory.machine / OWN_MEMORY_DIVISOR;
+    return share < OWN_WARNING_SIZE_DEFAULT ? share : OWN_WARNING_SIZE_DEFAULT;
+}
+
+static uint64_t mebibytes_rounded_up__own_size(uint64_t size)
+{
+    return (size + GB_MIB - 1) / GB_MIB;
+}
+
+bool gb_check_own_sizes(gb_problems *problems, const gb_bridge_own_sizes *sizes,
+                        uint64_t warning_size)
+{
+    if (sizes->total < warning_size / 100 * GB_NEAR_LIMIT_END_PERCENT) {
+        gb_problems_resolve(problems, GB_PROBLEM_OWN_VALUES_LARGE, "");
+        return false;
+    }
+    if (sizes->total < warning_size) {
+        return true;
+    }
+    char detail[128 + GB_BRIDGE_OWNERS_MAX * (GB_NAME_SIZE_MAX + 32)];
+    (void)snprintf(detail, sizeof detail,
+                   "%" PRIu64 " MiB, and this node warns at %" PRIu64 " MiB; largest owners:",
+                   mebibytes_rounded_up__own_size(sizes->total), mebibytes_rounded_up__own_size(warning_size));
+    for (size_t i = 0; i < GB_BRIDGE_OWNERS_MAX; i++) {
+        const gb_bridge_owner *owner = &sizes->largest[i];
+
+        if (owner->size <= sizes->largest[0].size / 100) {
+            break;
+        }
+        size_t used = strlen(detail);
+        (void)snprintf(detail + used, sizeof detail - used, "%s %.*s with %" PRIu64 " MiB",
+                       i == 0 ? "" : ",", (int)owner->name.len, (const char *)owner->name.base,
+                       mebibytes_rounded_up__own_size(owner->size));
+    }
+    gb_problems_observe(problems, GB_PROBLEM_OWN_VALUES_LARGE, "", detail);
+    return true;
+}
+#pragma pop_macro("OWN_MEMORY_DIVISOR")
+#pragma pop_macro("OWN_WARNING_SIZE_DEFAULT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("RETRY_PAUSE_US")
@@ -68063,6 +69031,7 @@ void gb_node_retry_answers(gb_node *node, gb_time_us now)
 
 
 
+
 #define RETRY_PAUSE_US 10000
 
 
@@ -68116,6 +69085,18 @@ static bool replace_snapshot__cluster_config(gb_node *node)
     return true;
 }
 
+static bool stop_at_once__cluster_config(void *user, const gb_config_entry *entry)
+{
+    (void)user;
+    (void)entry;
+    return false;
+}
+
+bool gb_node_is_config_settled(const gb_node *node)
+{
+    return gb_engine_visit_config(node->engine, stop_at_once__cluster_config, NULL);
+}
+
 static void follow_limits__cluster_config(gb_node *node)
 {
     gb_engine_settings settings;
@@ -68125,6 +69106,7 @@ static void follow_limits__cluster_config(gb_node *node)
                  (uint32_t)gb_values_limit(node->engine, GB_LIMIT_KEY_SIZE, 0));
     atomic_store(&node->group_size_max,
                  (uint32_t)gb_values_limit(node->engine, GB_LIMIT_GROUP_SIZE, 0));
+    gb_node_follow_own_limit(node);
 }
 
 void gb_node_follow_settings(gb_node *node)
@@ -68174,7 +69156,11 @@ static gb_err use_file__cluster_config(gb_node *node, void *argument, gb_time_us
 {
     (void)now;
     const config_file__cluster_config *file = argument;
-    return gb_engine_use_config_file(node->engine, file->entries, file->count);
+    gb_err err = gb_engine_use_config_file(node->engine, file->entries, file->count);
+    if (err == GB_OK) {
+        gb_node_use_own_limit(node, file->entries, file->count);
+    }
+    return err;
 }
 
 gb_err gb_bridge_use_config_file(gb_node *node, const gb_config_entry *entries, uint32_t count)
@@ -68200,6 +69186,7 @@ gb_err gb_bridge_set_config(gb_node *node, gb_slice key, gb_slice text)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/node/commands.c"
+
 
 
 
@@ -68489,7 +69476,7 @@ gb_err gb_node_client_send(gb_node *node, uint64_t link, uint8_t frame_type, uin
 
 
 
-static gb_key_place own_place__commands(void *user, gb_lane lane, gb_slice group, gb_slice key)
+static gb_key_place own_place__commands(void *user, gb_lane lane, gb_slice group, gb_slice key, int32_t *size)
 {
     gb_node *node = user;
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
@@ -68497,11 +69484,12 @@ static gb_key_place own_place__commands(void *user, gb_lane lane, gb_slice group
     if (record != NULL) {
         gb_epoch_exit(section);
         gb_key_place waiting = gb_record_is_tombstone(record) ? GB_KEY_DELETED : GB_KEY_SET;
+        *size = gb_own_size_of(record);
         gb_record_release(node->allocator, record);
         return waiting;
     }
-    gb_key_place place =
-        gb_map_read_place(node->map, gb_slice_make(node->name, node->name_size), lane, group, key);
+    gb_key_place place = gb_map_read_place(node->map, gb_slice_make(node->name, node->name_size),
+                                           lane, group, key, size);
     gb_epoch_exit(section);
     return place;
 }
@@ -68562,6 +69550,7 @@ static gb_err own_put__commands(gb_node *node, gb_lane lane, const gb_delta *del
         .key_count_max = atomic_load(&node->key_count_max),
         .is_ordered = kind == OWN_ORDERED__commands,
         .is_transient = kind == OWN_TRANSIENT__commands,
+        .own_size_max = atomic_load(&node->own_size_max),
     };
     err = gb_pending_put(&node->pending, lane, record, &map);
     if (err != GB_OK) {
@@ -69592,6 +70581,10 @@ static gb_err run_refresh__metrics(gb_node *node, void *argument, gb_time_us now
         scraper->readings.dials[i] = gb_bridge_dial_count(node->engine, i);
     }
     scraper->readings.duplicate_bytes = gb_engine_duplicate_bytes(node->engine);
+    const gb_bridge_own_sizes sizes = gb_bridge_read_own_sizes(node);
+    scraper->readings.own_size_total = sizes.total;
+    scraper->readings.own_size = sizes.local;
+    scraper->readings.own_size_max = sizes.local_max;
     read_peers__metrics(node, &scraper->readings);
     scraper->is_posted = false;
     scraper->refresh_count++;
@@ -70510,6 +71503,7 @@ gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info)
 
 
 
+
 #include <stdio.h>
 
 #define RETRY_PAUSE_US 10000
@@ -70582,6 +71576,7 @@ static gb_err apply_change__own_changes(gb_node *node, const gb_pending_change *
 
 void gb_node_count_keys(gb_node *node)
 {
+    gb_pending_note_size(&node->pending, gb_map_own_size(node->map));
     gb_pending_count_keys(&node->pending, gb_map_own_key_count(node->map),
                           gb_map_own_config_key_count(node->map));
 }
@@ -70627,6 +71622,134 @@ void gb_node_drain(gb_node *node, gb_time_us now)
     (void)gb_node_leave_if_drained(node, now);
 }
 #pragma pop_macro("RETRY_PAUSE_US")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("MEMORY_LIMIT_AGE_MAX_US")
+#pragma push_macro("OWN_SIZES_PAUSE_US")
+#undef MEMORY_LIMIT_AGE_MAX_US
+#undef OWN_SIZES_PAUSE_US
+#line 1 "csrc/node/own_size.c"
+
+
+
+
+
+
+
+
+
+
+
+
+#include <string.h>
+
+#define OWN_SIZES_PAUSE_US UINT64_C(1000000)
+
+#define MEMORY_LIMIT_AGE_MAX_US UINT64_C(10000000)
+
+
+
+void gb_node_follow_own_limit(gb_node *node)
+{
+    uint64_t limit = node->own_size.given_limit;
+    double entry;
+    if (gb_engine_config_number(node->engine, GB_LIMIT_OWN_SIZE, &entry)) {
+        limit = (uint64_t)entry;
+    } else if (limit == 0 && !gb_node_is_config_settled(node)) {
+        limit = node->own_size.file_limit;
+    }
+    atomic_store(&node->own_size_max, limit);
+}
+
+void gb_node_use_own_limit(gb_node *node, const gb_config_entry *entries, uint32_t count)
+{
+    const gb_slice name = gb_slice_from_str(GB_LIMIT_OWN_SIZE);
+    for (uint32_t i = 0; i < count; i++) {
+        double limit;
+        if (gb_slice_equal(entries[i].key, name) &&
+            gb_key_read(gb_cluster_key_find(name), entries[i].text, &limit)) {
+            node->own_size.file_limit = (uint64_t)limit;
+        }
+    }
+    gb_node_follow_own_limit(node);
+}
+
+gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit)
+{
+    const gb_map *map = gb_engine_map(engine);
+    int32_t growth = gb_map_own_growth(map, write);
+    return gb_own_size_refuses(limit, (int64_t)gb_map_own_size(map), growth) ? GB_EKEYS : GB_OK;
+}
+
+
+
+static void rank_owner__own_size(gb_bridge_own_sizes *sizes, gb_bridge_owner owner)
+{
+    for (size_t i = 0; i < GB_BRIDGE_OWNERS_MAX; i++) {
+        if (owner.size > sizes->largest[i].size) {
+            memmove(&sizes->largest[i + 1], &sizes->largest[i],
+                    (GB_BRIDGE_OWNERS_MAX - 1 - i) * sizeof owner);
+            sizes->largest[i] = owner;
+            return;
+        }
+    }
+}
+
+gb_bridge_own_sizes gb_bridge_read_own_sizes(gb_node *node)
+{
+    GB_ASSERT_ON_LOOP(node->loop);
+    gb_bridge_own_sizes sizes = {.local = gb_map_own_size(node->map),
+                                 .local_max = atomic_load(&node->own_size_max)};
+    for (uint32_t slot = 0; slot < gb_map_slot_end(node->map); slot++) {
+        const gb_participant *owner = gb_map_at(node->map, slot);
+        if (owner != NULL) {
+            uint64_t size = gb_map_owner_size(node->map, owner);
+            sizes.total += size;
+            rank_owner__own_size(&sizes, (gb_bridge_owner){.name = gb_participant_name(owner), .size = size});
+        }
+    }
+    return sizes;
+}
+
+static void check_all_owners__own_size(gb_node *node, gb_time_us now)
+{
+    gb_own_size_watch *watch = &node->own_size;
+    if (now >= watch->memory_until) {
+        watch->memory = gb_memory_limit_read();
+        watch->memory_until = now + MEMORY_LIMIT_AGE_MAX_US;
+    }
+    const gb_bridge_own_sizes sizes = gb_bridge_read_own_sizes(node);
+    uint64_t warning_size = gb_own_warning_size(watch->memory);
+    bool may_be_large = gb_check_own_sizes(&node->problems, &sizes, warning_size);
+    watch->check_at = may_be_large ? now + OWN_SIZES_PAUSE_US : UINT64_MAX;
+
+
+    watch->intake_due = gb_map_intake_size(node->map) + warning_size / 8;
+}
+
+static void check_own_limit__own_size(gb_node *node)
+{
+    uint64_t limit = atomic_load(&node->own_size_max);
+
+    uint64_t used = limit == 0 ? 0 : gb_map_own_size(node->map);
+    limit = limit == 0 ? 1 : limit;
+    if (node->own_size.was_near_limit || gb_is_near_limit(used, limit)) {
+        node->own_size.was_near_limit =
+            gb_check_use(&node->problems, GB_PROBLEM_OWN_SIZE_NEAR_LIMIT, used, limit,
+                         "bytes; " GB_LIMIT_OWN_SIZE);
+    }
+}
+
+void gb_node_check_own_sizes(gb_node *node, gb_time_us now)
+{
+    check_own_limit__own_size(node);
+    if (now >= node->own_size.check_at ||
+        gb_map_intake_size(node->map) >= node->own_size.intake_due) {
+        check_all_owners__own_size(node, now);
+    }
+}
+#pragma pop_macro("MEMORY_LIMIT_AGE_MAX_US")
+#pragma pop_macro("OWN_SIZES_PAUSE_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ADDRESSES_FIRST_US")
@@ -70827,6 +71950,8 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now)
 
 
 
+
+
 #include <stdio.h>
 #include <string.h>
 
@@ -70937,18 +72062,6 @@ void gb_node_check_security(gb_node *node, const gb_err_info *reload)
 
 
 
-static bool stop_at_once__problems(void *user, const gb_config_entry *entry)
-{
-    (void)user;
-    (void)entry;
-    return false;
-}
-
-static bool is_config_settled__problems(const gb_node *node)
-{
-    return gb_engine_visit_config(node->engine, stop_at_once__problems, NULL);
-}
-
 
 
 static uint32_t cluster_type__problems(const gb_node *node)
@@ -70959,7 +72072,7 @@ static uint32_t cluster_type__problems(const gb_node *node)
         uint32_t type = (uint32_t)entry;
         return type != GB_BRIDGE_NETWORK_UNDEFINED ? type : GB_BRIDGE_NETWORK_LOCAL;
     }
-    return file_type != GB_BRIDGE_NETWORK_UNDEFINED && is_config_settled__problems(node)
+    return file_type != GB_BRIDGE_NETWORK_UNDEFINED && gb_node_is_config_settled(node)
                ? GB_BRIDGE_NETWORK_LOCAL
                : file_type;
 }
@@ -71018,7 +72131,7 @@ static void check_members__problems(gb_node *node, gb_time_us now)
         gb_check_member_count(&node->problems, alive, awaited);
     }
 
-    if (is_config_settled__problems(node)) {
+    if (gb_node_is_config_settled(node)) {
 
 
         bool allows_any = node->checks.host.own_network_type == GB_BRIDGE_NETWORK_DYNAMIC;
@@ -71117,6 +72230,8 @@ void gb_node_start_checks(gb_node *node)
     node->checks.pacing_at = UINT64_MAX;
     node->checks.shared_at = UINT64_MAX;
     node->checks.shared_from_us = UINT64_MAX;
+    node->own_size.check_at = UINT64_MAX;
+    node->own_size.intake_due = GB_MIB;
     gb_shared_visit_records(node->engine, note_restored__problems, node);
     gb_node_check_security(node, NULL);
     check_own_addresses__problems(node);
@@ -71197,6 +72312,7 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     }
     check_sync__problems(node, now);
     check_own_keys__problems(node);
+    gb_node_check_own_sizes(node, now);
     if (now >= checks->shared_from_us) {
         check_shared__problems(node, now);
     }
@@ -71214,7 +72330,8 @@ gb_time_us gb_node_checks_deadline(const gb_node *node)
 {
     const gb_problem_checks *checks = &node->checks;
     gb_time_us joining_at = earlier(checks->members_at, checks->sync_at);
-    return earlier(earlier(earlier(joining_at, checks->pacing_at), checks->shared_at),
+    gb_time_us values_at = earlier(checks->shared_at, node->own_size.check_at);
+    return earlier(earlier(earlier(joining_at, checks->pacing_at), values_at),
                    earlier(checks->dates_at, atomic_load(&node->problems.due_at)));
 }
 
@@ -71850,6 +72967,24 @@ static void write_statistics__report(const gb_node *node, gb_json_writer *w)
     write_traffic__report(w, &stats);
 }
 
+static void write_own_sizes__report(gb_node *node, gb_json_writer *w)
+{
+    const gb_bridge_own_sizes sizes = gb_bridge_read_own_sizes(node);
+    gb_json_open(w, "own_values", '{');
+    gb_json_put_uint(w, "bytes", sizes.total);
+    gb_json_put_uint(w, "local_bytes", sizes.local);
+    gb_json_put_uint(w, "max_local_bytes", sizes.local_max);
+    gb_json_open(w, "largest", '[');
+    for (size_t i = 0; i < GB_BRIDGE_OWNERS_MAX && sizes.largest[i].size > 0; i++) {
+        gb_json_open(w, NULL, '{');
+        gb_json_put_slice(w, "node", sizes.largest[i].name);
+        gb_json_put_uint(w, "bytes", sizes.largest[i].size);
+        gb_json_close(w, '}');
+    }
+    gb_json_close(w, ']');
+    gb_json_close(w, '}');
+}
+
 static void write_shared__report(const gb_node *node, gb_json_writer *w)
 {
     gb_shared_stats stats = {.size = sizeof stats};
@@ -72073,6 +73208,7 @@ void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now)
     gb_json_put_bool(w, "joined", node->checks.has_joined);
     gb_json_put_text(w, "version", gb_version_string());
     write_statistics__report(node, w);
+    write_own_sizes__report(node, w);
     write_shared__report(node, w);
     write_problems__report(node, w);
     write_security__report(node, w);
@@ -77759,6 +78895,7 @@ void gb_members_release(const gb_allocator *allocator, gb_members *members)
 
 
 
+
 #include <string.h>
 
 typedef struct pending_key__pending {
@@ -77889,6 +79026,17 @@ static void pending_replace__pending(gb_pending *pending, gb_pending_change *cha
     gb_list_move_back(&pending->open->order, &change->node);
 }
 
+static int32_t pending_growth__pending(gb_lane lane, const gb_record *record, int32_t size_before)
+{
+    return lane == GB_LANE_USER ? gb_own_size_of(record) - size_before : 0;
+}
+
+static bool exceeds_own_size__pending(const gb_pending *pending, const gb_pending_map *map, int32_t growth)
+{
+    int64_t size = (int64_t)pending->own_size + pending->applying->growth + pending->open->growth;
+    return gb_own_size_refuses(map->own_size_max, size, growth);
+}
+
 static gb_err put_locked__pending(gb_pending *pending, const pending_key__pending *key, gb_record *record,
                          const gb_pending_map *map)
 {
@@ -77900,17 +79048,24 @@ static gb_err put_locked__pending(gb_pending *pending, const pending_key__pendin
         if (is_delete && gb_record_is_tombstone(waiting->record)) {
             return GB_ENOTFOUND;
         }
+        int32_t growth = pending_growth__pending(key->lane, record, gb_own_size_of(waiting->record));
+        if (exceeds_own_size__pending(pending, map, growth)) {
+            return GB_EKEYS;
+        }
         if (size - record_size__pending(waiting->record) > pending->size_max) {
             return GB_EFULL;
         }
         pending_replace__pending(pending, waiting, record);
+        pending->open->growth += growth;
         waiting->is_ordered = waiting->is_ordered || map->is_ordered;
         waiting->persistence =
             (uint8_t)persistence_after__pending((gb_persistence)waiting->persistence, record, map);
         return GB_OK;
     }
     gb_pending_change *taken = gb_hash_map_find(&pending->applying->table, hash, key);
-    gb_key_place place = taken == NULL ? map->place(map->user, key->lane, key->group, key->key)
+    int32_t size_before = taken == NULL ? 0 : gb_own_size_of(taken->record);
+    gb_key_place place = taken == NULL
+                             ? map->place(map->user, key->lane, key->group, key->key, &size_before)
                          : gb_record_is_tombstone(taken->record) ? GB_KEY_DELETED
                                                                  : GB_KEY_SET;
     if (is_delete && place != GB_KEY_SET) {
@@ -77923,11 +79078,17 @@ static gb_err put_locked__pending(gb_pending *pending, const pending_key__pendin
     if (is_new && (uint64_t)pending->key_count[of] + pending->new_count[of] >= most) {
         return GB_EKEYS;
     }
+    int32_t growth = pending_growth__pending(key->lane, record, size_before);
+    if (exceeds_own_size__pending(pending, map, growth)) {
+        return GB_EKEYS;
+    }
     if (atomic_load(&pending->count) >= pending->count_max ||
         (size > pending->size_max && atomic_load(&pending->count) > 0)) {
         return GB_EFULL;
     }
-    return pending_insert__pending(pending, key, hash, record, is_new, map);
+    gb_err err = pending_insert__pending(pending, key, hash, record, is_new, map);
+    pending->open->growth += err == GB_OK ? growth : 0;
+    return err;
 }
 
 gb_err gb_pending_put(gb_pending *pending, gb_lane lane, gb_record *record,
@@ -78040,6 +79201,9 @@ static bool pending_settle__pending(gb_pending *pending)
         pending->new_count[i] -= new_count[i];
         pending->key_count[i] = pending->key_count_seen[i];
     }
+    set->growth = 0;
+    pending->own_size = pending->own_size_seen;
+    pending->is_count_due = false;
     atomic_fetch_sub(&pending->count, count);
     (void)pthread_mutex_unlock(&pending->mutex);
 
@@ -78074,6 +79238,7 @@ void gb_pending_count_keys(gb_pending *pending, uint32_t key_count, uint32_t con
         pending->is_count_due = false;
         pending->key_count[0] = key_count;
         pending->key_count[1] = config_key_count;
+        pending->own_size = pending->own_size_seen;
         (void)pthread_mutex_unlock(&pending->mutex);
     }
 }
@@ -79604,6 +80769,38 @@ void gb_worker_stop(gb_worker *worker)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/runtime/memory_limit.c"
+
+
+
+
+
+
+#include <sys/resource.h>
+#include <uv.h>
+
+static uint64_t lowered_to_rlimit__memory_limit(uint64_t size, const struct rlimit *limit)
+{
+    return limit->rlim_cur != RLIM_INFINITY && limit->rlim_cur < size ? limit->rlim_cur : size;
+}
+
+gb_memory_limit gb_memory_limit_read(void)
+{
+    gb_host_facts facts = {.memory_total = UINT64_MAX};
+    gb_cgroup_limit_facts("/proc/self/cgroup", "/sys/fs/cgroup", &facts);
+    uint64_t process = facts.memory_total;
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_DATA, &limit) == 0) {
+        process = lowered_to_rlimit__memory_limit(process, &limit);
+    }
+    if (getrlimit(RLIMIT_AS, &limit) == 0) {
+        process = lowered_to_rlimit__memory_limit(process, &limit);
+    }
+    uint64_t machine = uv_get_total_memory();
+    return (gb_memory_limit){.machine = machine != 0 ? machine : UINT64_MAX, .process = process};
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/state/apply.c"
 
 
@@ -79789,7 +80986,7 @@ static gb_err entry_check__apply(const gb_map *map, const gb_deltas *deltas, con
                : GB_OK;
 }
 
-static gb_err record_open__apply(const gb_map *map, gb_lane lane, const gb_delta *delta, gb_time_us now,
+static gb_err record_open__apply(gb_map *map, gb_lane lane, const gb_delta *delta, gb_time_us now,
                           gb_record **out)
 {
     bool is_tombstone = delta->type == GB_VALUE_TOMBSTONE;
@@ -79813,7 +81010,7 @@ static gb_err record_open__apply(const gb_map *map, gb_lane lane, const gb_delta
 
 
 
-static gb_err records_open__apply(const gb_map *map, const gb_deltas *deltas, gb_time_us now,
+static gb_err records_open__apply(gb_map *map, const gb_deltas *deltas, gb_time_us now,
                            const gb_lane_state *target, apply_plan__apply *plan, gb_record **out)
 {
     gb_record *first = NULL;
@@ -79913,7 +81110,7 @@ static void commit_served__apply(gb_map *map, gb_lane_state *lane, const gb_delt
     GB_ASSERT(deltas->to > lane->version && deltas->floor <= lane->version);
     lane->version = deltas->to;
     gb_map_purge_update(map, lane);
-    if (!map->are_floors_held) {
+    if (deltas->floor <= gb_lane_floor_limit(lane)) {
         gb_map_raise_floor(map, lane, deltas->floor);
     }
     const gb_lane_state *staged = gb_lane_staged(lane);
@@ -79972,6 +81169,7 @@ static void lanes_swap__apply(gb_lane_state *served, gb_lane_state *staged)
     served->extra->tombstone_oldest = staged->extra->tombstone_oldest;
     served->extra->tombstone_newest = staged->extra->tombstone_newest;
     served->extra->tombstone_count = staged->extra->tombstone_count;
+    served->extra->tombstone_size = staged->extra->tombstone_size;
     served->extra->cursor_next = 0;
     memset(served->extra->cursors, 0, sizeof served->extra->cursors);
 
@@ -79981,6 +81179,7 @@ static void lanes_swap__apply(gb_lane_state *served, gb_lane_state *staged)
     staged->extra->tombstone_oldest = tombs.tombstone_oldest;
     staged->extra->tombstone_newest = tombs.tombstone_newest;
     staged->extra->tombstone_count = tombs.tombstone_count;
+    staged->extra->tombstone_size = tombs.tombstone_size;
 }
 
 static void commit_completed__apply(gb_map *map, gb_lane_state *lane)
@@ -80188,7 +81387,7 @@ static void check_tombstones__check(const gb_lane_state *lane)
         return;
     }
     GB_ASSERT(gb_heap_node_is_linked(&extra->purge_node) == (count > 0));
-    if (count > 0) {
+    if (count > 0 && extra->tombstone_oldest->version <= extra->floor_limit) {
         GB_ASSERT(extra->purge_node.key <= gb_record_tombstone(extra->tombstone_oldest)->since_us);
     }
 }
@@ -80208,6 +81407,7 @@ static void check_lane__check(const gb_map *map, const gb_lane_state *lane, uint
 {
     uint64_t byte_count = 0;
     uint32_t count = 0;
+    uint64_t tombstone_size = 0;
     uint32_t tombstone_count = 0;
     gb_record *previous = NULL;
     for (gb_record *record = lane->oldest; record != NULL; record = record->newer) {
@@ -80223,6 +81423,7 @@ static void check_lane__check(const gb_map *map, const gb_lane_state *lane, uint
             GB_ASSERT(record->value_size == 0 && gb_record_ttl_ms(record) == 0 &&
                       gb_record_expires_us(record) == UINT64_MAX);
             tombstone_count++;
+            tombstone_size += gb_record_size(record);
         } else {
             GB_ASSERT((gb_record_ttl_ms(record) == 0) ==
                       (gb_record_expires_us(record) == UINT64_MAX));
@@ -80245,6 +81446,7 @@ static void check_lane__check(const gb_map *map, const gb_lane_state *lane, uint
     GB_ASSERT(lane->newest == previous);
     GB_ASSERT(lane->table.count == count && lane->byte_count == byte_count);
     GB_ASSERT(tombstone_count == (lane->extra == NULL ? 0 : lane->extra->tombstone_count));
+    GB_ASSERT(tombstone_size == (lane->extra == NULL ? 0 : lane->extra->tombstone_size));
     check_table__check(&lane->table, gb_lane_hash_of);
     check_tombstones__check(lane);
     check_cursors__check(lane);
@@ -80418,6 +81620,20 @@ static void selection_begin__delta_select(const gb_lane_state *lane, gb_selectio
     }
 }
 
+
+
+
+static uint64_t floor_to_state__delta_select(const gb_map *map, const gb_lane_state *lane,
+                               const gb_selection *selection)
+{
+    if ((selection->flags & GB_DELTAS_RESET) == 0) {
+        return lane->floor;
+    }
+    uint64_t floor = selection->from == 0 ? gb_map_unheld_floor(map, lane, selection->now)
+                                          : selection->stated_floor;
+    return floor > lane->floor && floor <= lane->version ? floor : lane->floor;
+}
+
 gb_record *gb_map_select_first(const gb_participant *participant, gb_lane lane,
                                const gb_selection *selection)
 {
@@ -80433,9 +81649,10 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     const gb_lane_state *state = gb_map_lane(participant, lane);
     gb_selection chosen = *selection;
     selection_begin__delta_select(state, &chosen);
+    chosen.stated_floor = floor_to_state__delta_select(map, state, &chosen);
 
     gb_deltas_writer writer;
-    gb_deltas_begin(&writer, out, index, lane, chosen.from, state->floor, size_max);
+    gb_deltas_begin(&writer, out, index, lane, chosen.from, chosen.stated_floor, size_max);
     gb_record *last = NULL;
     gb_record *record = gb_lane_after(state, chosen.from);
     chosen.count = 0;
@@ -81362,6 +82579,7 @@ gb_err gb_lane_extend(gb_lane_state *lane, const gb_allocator *allocator)
         return GB_ENOMEM;
     }
     extra->lane = lane;
+    extra->floor_limit = UINT64_MAX;
     gb_heap_node_init(&extra->purge_node);
     lane->extra = extra;
     return GB_OK;
@@ -81451,6 +82669,7 @@ static void tombstone_append__lane(gb_lane_extra *extra, gb_record *record)
     }
     extra->tombstone_newest = record;
     extra->tombstone_count++;
+    extra->tombstone_size += gb_record_size(record);
 }
 
 static void tombstone_unlink__lane(gb_lane_extra *extra, gb_record *record)
@@ -81469,6 +82688,7 @@ static void tombstone_unlink__lane(gb_lane_extra *extra, gb_record *record)
         extra->tombstone_newest = tombstone->older;
     }
     extra->tombstone_count--;
+    extra->tombstone_size -= gb_record_size(record);
 }
 
 
@@ -81805,6 +83025,66 @@ void gb_map_close(gb_map *map)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/state/own_size.c"
+
+
+
+
+
+
+static uint64_t lane_live_size__own_size(const gb_lane_state *lane)
+{
+    if (lane == NULL) {
+        return 0;
+    }
+    return lane->byte_count - (lane->extra == NULL ? 0 : lane->extra->tombstone_size);
+}
+
+uint64_t gb_map_own_size(const gb_map *map)
+{
+    if (map->self == NULL) {
+        return 0;
+    }
+    uint64_t published = lane_live_size__own_size(gb_map_lane_there(map->self, GB_LANE_USER));
+    int64_t size = (int64_t)published + map->waiting.growth;
+
+    return size > 0 ? (uint64_t)size : 0;
+}
+
+int32_t gb_map_own_growth(const gb_map *map, const gb_delta *write)
+{
+    const gb_record *before = gb_map_waiting_get(map, GB_LANE_USER, write->group, write->key);
+    if (before == NULL && map->self != NULL) {
+        before = gb_map_get(map->self, GB_LANE_USER, write->group, write->key);
+    }
+    size_t header = offsetof(gb_record, bytes) + (write->ttl_ms == 0 ? 0 : sizeof(gb_record_life));
+    size_t size = header + write->group.len + write->key.len + write->value.len;
+    return (int32_t)size - gb_own_size_of(before);
+}
+
+uint64_t gb_map_owner_size(const gb_map *map, const gb_participant *owner)
+{
+    if (owner->is_self) {
+        return gb_map_own_size(map);
+    }
+    const gb_lane_state *lane = gb_map_lane(owner, GB_LANE_USER);
+    uint64_t served = lane_live_size__own_size(lane);
+    uint64_t staged = lane_live_size__own_size(gb_lane_staged(lane));
+    uint64_t current = staged > served ? staged : served;
+    if (!gb_map_is_held(owner, GB_LANE_USER)) {
+        return current;
+    }
+    const gb_participant *former = gb_map_find_shown(map, gb_participant_name(owner), GB_LANE_USER);
+    uint64_t shown = lane_live_size__own_size(gb_map_lane(former, GB_LANE_USER));
+    return shown > current ? shown : current;
+}
+
+uint64_t gb_map_intake_size(const gb_map *map)
+{
+    return map->intake_size;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/state/participant.c"
 
 
@@ -82073,6 +83353,7 @@ void gb_map_set_self(gb_map *map, gb_participant *participant)
 
 
 
+
 gb_record *gb_map_get(const gb_participant *participant, gb_lane lane, gb_slice group, gb_slice key)
 {
     const gb_lane_state *state = gb_map_lane(participant, lane);
@@ -82101,12 +83382,13 @@ gb_err gb_map_read_value(const gb_map *map, gb_slice name, gb_lane lane, gb_slic
 }
 
 gb_key_place gb_map_read_place(const gb_map *map, gb_slice name, gb_lane lane, gb_slice group,
-                               gb_slice key)
+                               gb_slice key, int32_t *size)
 {
     const gb_participant *participant = gb_map_find_shown(map, name, lane);
     uint32_t hash = gb_lane_key_hash(map->options.hash_seed, group, key);
     const gb_record *record =
         participant == NULL ? NULL : gb_lane_find(gb_map_lane(participant, lane), hash, group, key);
+    *size = gb_own_size_of(record);
     return record == NULL                   ? GB_KEY_ABSENT
            : gb_record_is_tombstone(record) ? GB_KEY_DELETED
                                             : GB_KEY_SET;
@@ -82686,6 +83968,13 @@ static gb_time_us since_of__tombstone(gb_record *record)
     return gb_record_tombstone(record)->since_us;
 }
 
+
+static gb_time_us purge_key_of__tombstone(const gb_lane_extra *extra)
+{
+    bool is_held = extra->tombstone_oldest->version > extra->floor_limit;
+    return is_held ? UINT64_MAX : since_of__tombstone(extra->tombstone_oldest);
+}
+
 void gb_map_purge_update(gb_map *map, gb_lane_state *lane)
 {
     GB_ASSERT(!lane->is_staged);
@@ -82696,9 +83985,8 @@ void gb_map_purge_update(gb_map *map, gb_lane_state *lane)
     if (extra->tombstone_oldest == NULL) {
         gb_heap_remove(&map->purge, &extra->purge_node);
     } else if (!gb_heap_node_is_linked(&extra->purge_node) ||
-               extra->purge_node.key > since_of__tombstone(extra->tombstone_oldest)) {
-        gb_err err =
-            gb_heap_set(&map->purge, &extra->purge_node, since_of__tombstone(extra->tombstone_oldest));
+               extra->purge_node.key > purge_key_of__tombstone(extra)) {
+        gb_err err = gb_heap_set(&map->purge, &extra->purge_node, purge_key_of__tombstone(extra));
         GB_ASSERT(err == GB_OK);
     }
 }
@@ -82743,8 +84031,12 @@ bool gb_map_drop_records_until(gb_map *map, gb_participant *participant, gb_lane
                                bool (*is_selected)(const gb_record *record), uint64_t until)
 {
     gb_lane_state *state = gb_map_lane_there(participant, lane);
-    if (state == NULL || map->are_floors_held) {
-        return state == NULL;
+    if (state == NULL) {
+        return true;
+    }
+    if (state->version > gb_lane_floor_limit(state)) {
+        state->extra->refused_floor = state->version;
+        return false;
     }
     gb_map_raise_floor(map, state, state->version);
     for (gb_record *record = state->oldest, *newer; record != NULL && record->version <= until;
@@ -82778,7 +84070,7 @@ static uint32_t lane_purge__tombstone(gb_map *map, gb_lane_state *lane, gb_time_
     bool is_watched = map->on_purge != NULL && map->self != NULL &&
                       lane == gb_map_lane_there(map->self, GB_LANE_USER);
     while (extra->tombstone_oldest != NULL && count < count_max &&
-           is_over__tombstone(since_of__tombstone(extra->tombstone_oldest), grace_us, now)) {
+           is_over__tombstone(purge_key_of__tombstone(extra), grace_us, now)) {
         gb_record *record = extra->tombstone_oldest;
         if (is_watched) {
             map->on_purge(map->on_purge_user, record);
@@ -82790,7 +84082,7 @@ static uint32_t lane_purge__tombstone(gb_map *map, gb_lane_state *lane, gb_time_
     if (extra->tombstone_oldest == NULL) {
         gb_heap_remove(&map->purge, &extra->purge_node);
     } else {
-        (void)gb_heap_set(&map->purge, &extra->purge_node, since_of__tombstone(extra->tombstone_oldest));
+        (void)gb_heap_set(&map->purge, &extra->purge_node, purge_key_of__tombstone(extra));
     }
     lane_shrink__tombstone(map, lane);
     return count;
@@ -82802,21 +84094,44 @@ void gb_map_watch_purges(gb_map *map, gb_map_purge_fn *on_purge, void *user)
     map->on_purge_user = user;
 }
 
-void gb_map_hold_floors(gb_map *map, bool are_held)
+void gb_map_hold_floor(const gb_participant *participant, gb_lane lane, uint64_t limit)
 {
-    map->are_floors_held = are_held;
+    gb_lane_extra *extra = gb_map_lane(participant, lane)->extra;
+    if (extra != NULL && limit < extra->floor_limit) {
+        extra->floor_limit = limit;
+    }
+}
+
+void gb_map_release_floor(gb_map *map, const gb_participant *participant, gb_lane lane)
+{
+    gb_lane_extra *extra = gb_map_lane(participant, lane)->extra;
+    if (extra != NULL) {
+        extra->floor_limit = UINT64_MAX;
+        gb_map_purge_update(map, extra->lane);
+    }
+}
+
+uint64_t gb_map_unheld_floor(const gb_map *map, const gb_lane_state *lane, gb_time_us now)
+{
+    uint64_t floor = lane->floor;
+    if (gb_lane_floor_limit(lane) == UINT64_MAX) {
+        return floor;
+    }
+    for (gb_record *record = lane->extra->tombstone_oldest;
+         record != NULL && is_over__tombstone(since_of__tombstone(record), map->options.tombstone_grace_us, now);
+         record = gb_record_tombstone(record)->newer) {
+        floor = record->version;
+    }
+    return floor > lane->extra->refused_floor ? floor : lane->extra->refused_floor;
 }
 
 gb_time_us gb_map_purge(gb_map *map, gb_time_us now, uint32_t count_max)
 {
-    if (map->are_floors_held) {
-        return UINT64_MAX;
-    }
     uint64_t grace_us = map->options.tombstone_grace_us;
     uint32_t count = 0;
     for (gb_heap_node *node; (node = gb_heap_min(&map->purge)) != NULL;) {
         gb_lane_extra *extra = GB_CONTAINER_OF(node, gb_lane_extra, purge_node);
-        gb_time_us since = since_of__tombstone(extra->tombstone_oldest);
+        gb_time_us since = purge_key_of__tombstone(extra);
         if (since != node->key) {
             (void)gb_heap_set(&map->purge, node, since);
             continue;
@@ -82915,9 +84230,11 @@ const gb_record *gb_twins_find(const gb_map *map, uint32_t hash, const gb_delta 
 
 
 
+
 typedef struct gb_waiting__waiting {
     gb_lane lane;
     bool is_new;
+    int32_t growth;
 } gb_waiting__waiting;
 
 static gb_waiting__waiting *waiting_of__waiting(gb_record *record)
@@ -82965,11 +84282,13 @@ static void waiting_count__waiting(gb_waiting_set *set, gb_record *added, gb_rec
         set->count++;
         set->new_count += waiting_of__waiting(added)->is_new ? 1 : 0;
         set->byte_count += gb_record_size(added);
+        set->growth += waiting_of__waiting(added)->growth;
     }
     if (removed != NULL) {
         set->count--;
         set->new_count -= waiting_of__waiting(removed)->is_new ? 1 : 0;
         set->byte_count -= gb_record_size(removed);
+        set->growth -= waiting_of__waiting(removed)->growth;
     }
 }
 
@@ -83033,12 +84352,28 @@ static gb_err waiting_put__waiting(gb_map *map, gb_lane lane, const gb_delta *de
         gb_record_set_expires_us(record, now + delta->ttl_ms * 1000);
     }
     *waiting_of__waiting(record) = (gb_waiting__waiting){.lane = lane, .is_new = is_new};
+    if (lane == GB_LANE_USER) {
+        const gb_record *published =
+            gb_lane_find(gb_map_lane(map->self, lane), hash, delta->group, delta->key);
+        waiting_of__waiting(record)->growth = gb_own_size_of(record) - gb_own_size_of(published);
+    }
     if (before != NULL) {
         waiting_replace__waiting(map, before, record);
     } else {
         waiting_append__waiting(map, record);
     }
     return GB_OK;
+}
+
+void gb_waiting_note_published(gb_map *map, const gb_record *record)
+{
+    gb_record *change = waiting_find__waiting(map, GB_LANE_USER, record->hash, gb_record_group(record),
+                                     gb_record_key(record));
+    if (change != NULL) {
+        int32_t growth = gb_own_size_of(change) - gb_own_size_of(record);
+        map->waiting.growth += growth - waiting_of__waiting(change)->growth;
+        waiting_of__waiting(change)->growth = growth;
+    }
 }
 
 gb_err gb_map_wait(gb_map *map, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
@@ -83208,6 +84543,7 @@ void gb_waiting_check(const gb_map *map)
     uint32_t count = 0;
     uint32_t new_count = 0;
     uint64_t byte_count = 0;
+    int64_t growth = 0;
     gb_record *previous = NULL;
     for (gb_record *record = set->oldest; record != NULL; record = record->newer) {
         gb_slice group = gb_record_group(record);
@@ -83218,11 +84554,13 @@ void gb_waiting_check(const gb_map *map)
         GB_ASSERT(waiting_find__waiting(map, lane, record->hash, group, key) == record);
         new_count += waiting_of__waiting(record)->is_new ? 1 : 0;
         byte_count += gb_record_size(record);
+        growth += waiting_of__waiting(record)->growth;
         previous = record;
         count++;
     }
     GB_ASSERT(set->newest == previous);
     GB_ASSERT(set->count == count && set->new_count == new_count && set->byte_count == byte_count);
+    GB_ASSERT(set->growth == growth);
     uint32_t table_count = 0;
     for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         table_count += set->tables[lane].count;
@@ -83256,6 +84594,9 @@ static void write_publish__write(gb_map *map, gb_lane_state *lane, gb_record *re
     gb_map_count_lane(map, lane);
     if (before != NULL && !gb_record_is_tombstone(before) && gb_record_ttl_ms(before) != 0) {
         gb_heap_remove(&map->expiry[lane->lane], &gb_record_expiry(before)->node);
+    }
+    if (map->waiting.count > 0 && lane->lane == GB_LANE_USER) {
+        gb_waiting_note_published(map, record);
     }
     lane->version = record->version;
     gb_map_purge_update(map, lane);
@@ -83725,6 +85066,125 @@ uint32_t gb_backup_checksum(uint32_t crc, const void *bytes, size_t size)
     return gb_crc32c(crc, bytes, size);
 }
 #pragma pop_macro("BACKUP_FILES_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/store/backup_identity.c"
+
+
+
+
+
+
+
+
+
+#include <string.h>
+
+typedef struct restored_file__backup_identity {
+    gb_directory directory;
+    gb_buf bytes;
+} restored_file__backup_identity;
+
+
+static gb_err restored_file_open__backup_identity(restored_file__backup_identity *file, const char *directory, const char *name,
+                                 gb_err_info *info)
+{
+    file->directory = (gb_directory){.fd = -1, .lock_fd = -1};
+    gb_buf_init(&file->bytes, gb_allocator_default(), SMALL_FILE_SIZE_MAX);
+    gb_err err = gb_directory_inspect(&file->directory, directory, info);
+    if (err != GB_OK || file->directory.fd < 0) {
+        return err;
+    }
+    bool is_there = false;
+    return gb_directory_read(&file->directory, name, &file->bytes, &is_there, info);
+}
+
+static void restored_file_close__backup_identity(restored_file__backup_identity *file)
+{
+    gb_buf_deinit(&file->bytes);
+    gb_directory_close(&file->directory);
+}
+
+static void restored_visit_addresses__backup_identity(gb_slice bytes, gb_backup_lines_visitor *visit, void *user)
+{
+    uint32_t count = 0;
+    gb_slice rest;
+    bool wants_more = gb_addresses_file_decode(bytes, &count, &rest, NULL) == GB_OK;
+    for (uint32_t i = 0; wants_more && i < count; i++) {
+        gb_slice host;
+        uint16_t port;
+        gb_addresses_file_next(&rest, &host, &port);
+        char host_text[GB_HOST_SIZE_MAX + 1] = {0};
+        GB_ASSERT(host.len < sizeof host_text);
+        memcpy(host_text, host.base, host.len);
+        char text[GB_HOST_SIZE_MAX + sizeof "[]:65535"];
+        gb_address_text(host_text, port, text, sizeof text);
+        wants_more = visit(user, gb_slice_from_str(text));
+    }
+}
+
+gb_err gb_backup_list_addresses(const char *directory, gb_backup_lines_visitor *visit, void *user,
+                                gb_err_info *info)
+{
+    restored_file__backup_identity file;
+    gb_err err = restored_file_open__backup_identity(&file, directory, "addresses", info);
+    if (err == GB_OK) {
+        restored_visit_addresses__backup_identity(gb_buf_slice(&file.bytes), visit, user);
+    }
+    restored_file_close__backup_identity(&file);
+    return err;
+}
+
+static bool restored_name_fits__backup_identity(const char *name)
+{
+    return name[0] != '\0' && strlen(name) <= GB_NAME_SIZE_MAX;
+}
+
+static gb_err restored_write_generation__backup_identity(restored_file__backup_identity *file, uint64_t generation,
+                                        const char *cluster, const char *name, gb_err_info *info)
+{
+    gb_buf_truncate(&file->bytes, 0);
+    gb_generation_encode(&file->bytes, generation, gb_slice_from_str(cluster),
+                         gb_slice_from_str(name));
+    if (file->bytes.err != GB_OK) {
+        return gb_err_info_set(info, GB_ENOMEM, 0, "out of memory");
+    }
+    int status = gb_directory_write(&file->directory, "generation", gb_buf_slice(&file->bytes));
+    if (status != 0) {
+        return gb_err_info_set(info, GB_EIO, status, "generation: %s", uv_strerror(status));
+    }
+    return GB_OK;
+}
+
+gb_err gb_backup_rename(const char *directory, const char *cluster, const char *name,
+                        const char *new_cluster, const char *new_name, gb_err_info *info)
+{
+    if (!restored_name_fits__backup_identity(new_cluster) || !restored_name_fits__backup_identity(new_name)) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "a name must have 1 to %d bytes",
+                               GB_NAME_SIZE_MAX);
+    }
+    restored_file__backup_identity file;
+    uint64_t generation = 0;
+    gb_err err = restored_file_open__backup_identity(&file, directory, "generation", info);
+    if (err == GB_OK) {
+        err = gb_generation_decode(gb_buf_slice(&file.bytes), gb_slice_from_str(cluster),
+                                   gb_slice_from_str(name), &generation, info);
+    }
+    if (err == GB_OK) {
+        err = restored_write_generation__backup_identity(&file, generation, new_cluster, new_name, info);
+    }
+    restored_file_close__backup_identity(&file);
+    return err;
+}
+
+bool gb_backup_ids_match(gb_slice file, gb_slice other_file)
+{
+    gb_cluster_ids ids = {0};
+    gb_cluster_ids other_ids = {0};
+    return gb_ids_file_decode(file, &ids, NULL) == GB_OK &&
+           gb_ids_file_decode(other_file, &other_ids, NULL) == GB_OK &&
+           gb_cluster_ids_intersect(&ids, &other_ids);
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/store/backup_listing.c"

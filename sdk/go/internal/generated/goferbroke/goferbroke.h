@@ -76,8 +76,9 @@ GB_EXTERN const gb_allocator *gb_allocator_default(void);
     X(GB_EKEY_SIZE, -7, "the key exceeds its size limit (MaxKeySize)")                             \
     X(GB_EVALUE_SIZE, -8, "the value exceeds its size limit")                                      \
     X(GB_EKEYS, -9,                                                                                \
-      "key limit reached (MaxKeysPerParticipant); deleted keys count "                             \
-      "until TombstoneGrace has passed")                                                           \
+      "size limit reached (MaxOwnSize), or key limit reached (MaxKeysPerParticipant), "            \
+      "for which deleted keys count "                                                              \
+      "until TombstoneGrace has passed, and while a transfer to a member needs them")              \
     X(GB_EPARTICIPANTS, -10, "member table is full (MaxNumberOfNodes)")                            \
     X(GB_ETYPE, -11, "the value is not valid for its type")                                        \
     X(GB_ENOTFOUND, -12, "not found")                                                              \
@@ -852,6 +853,7 @@ enum {
 
 
 
+
     GB_EVENT_CONFIG = 60,
 
     GB_EVENT_CONFIG_CONFLICT = 61,
@@ -1007,6 +1009,11 @@ typedef struct gb_event {
     gb_record *before;
     uint64_t call;
     gb_slice context;
+
+
+
+    uint32_t dead_count;
+    uint32_t needed;
 } gb_event;
 
 
@@ -1718,6 +1725,11 @@ enum {
 #define GB_CALL_IS_QUERY 0x02u
 
 #define GB_CALL_WAS_OVERDUE 0x04u
+
+
+
+
+#define GB_CALL_NEEDS_MAJORITY 0x08u
 
 
 typedef struct gb_call {
@@ -2571,6 +2583,7 @@ GB_EXTERN gb_err gb_node_read_security(gb_node *node, gb_security_status *out);
 
 
 #define GB_GROUP_SYSTEM "system"
+
 
 
 
