@@ -98,6 +98,7 @@ mtype phase = BEFORE_SNAPSHOT;
 int unconfirmed;            /* the records that A has made, and that no PONG has confirmed */
 int removed;                /* the writes up to the greatest stamp that A has removed from its table */
 int at_risk;                /* the writes that a revert without evidence may cost */
+int own_writes;             /* the writes with A's first process id, in both timelines */
 int lost_records;           /* the records that A made in the lost timeline */
 byte lost[2 * WRITES + SUMMARIES]; /* the ids that A issued in the lost timeline, in order */
 byte lost_count, repeated_count;
@@ -152,6 +153,9 @@ inline issue_id(n, which)
     :: else
     fi;
     with_id[id_of[which]] = with_id[id_of[which]] | BIT(which);
+#ifdef FORGOTTEN
+    own_writes = own_writes | (n == A && phase != LINKED_AGAIN -> BIT(which) & ALL_WRITES : 0);
+#endif
 #ifndef WITHOUT_FIRST_DEFENCE
     unconfirmed = unconfirmed | (n == A && (phase == BEFORE_SNAPSHOT || phase == UNLINKED) -> BIT(which) : 0)
 #endif
@@ -377,17 +381,17 @@ inline find_whether_shared(n)
 #define WANTS(n, record) \
     ((OFFERED & ~nodes[n].table & BIT(record)) && !IS_EXCLUDED(n, record) && CHANGES(n, record))
 
-/* The records with A's process id and a number above the confirmed one. */
+/* The writes that A examines. */
 #if !defined(FORGOTTEN) || defined(WITHOUT_FOREIGN_WRITES) || defined(GUESSES)
-#define WITH_OPEN_ID 0
+#define EXAMINED 0
 #elif defined(WITHOUT_IDLE_PROCESS)
-#define WITH_OPEN_ID (unconfirmed -> unconfirmed | lost_records : 0)
+#define EXAMINED (unconfirmed -> own_writes : 0)
 #else
-#define WITH_OPEN_ID (unconfirmed | lost_records)
+#define EXAMINED own_writes
 #endif
 /* A write that A has made is in its table, or has lost against a write that is there or was removed. */
 #define IS_FOREIGN(record) \
-    (phase == UNLINKED && (BIT(record) & WITH_OPEN_ID & ALL_WRITES & ~removed) && \
+    (phase == UNLINKED && (BIT(record) & EXAMINED & ~removed) && \
      BIT(COPIES * STAMP(record)) > (nodes[A].table & KEY_OF(record)))
 /* A examines a write even if it then refuses it. */
 #ifdef WITHOUT_REFUSED_EVIDENCE
@@ -587,6 +591,7 @@ inline forget_what_cannot_matter()
         }
         lost_count = 0;
         repeated_count = 0;
+        own_writes = 0;
         lost_records = 0;
         removed = 0;
         has_foreign_write = false;
