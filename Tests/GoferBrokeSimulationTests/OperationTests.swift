@@ -122,7 +122,7 @@ import Testing
         #expect(outcome.violations == [])
         // SharedSwarmTests and the regressions of shared values run the others.
         let kinds = Set(ClusterOperation.Kind.allCases).subtracting([
-            .forget, .coldStart, .sick, .crash, .crashLoop, .fail, .rewrite, .erase, .slowJoin, .awaitSync,
+            .forget, .coldStart, .sick, .crash, .crashLoop, .fail, .rewrite, .erase, .slowJoin, .awaitSync, .sleep, .wake,
         ])
         #expect(outcome.operations.keys.count { $0.hasPrefix("operation_") } == kinds.count)
         for premise in ["leaves", "returns", "expiries", "restored_values", "synced_members", "synced_configurations"] {

@@ -108,6 +108,14 @@ import Testing
                 try self.write(at: 1)
                 process.allowGreaterStamp(for: Self.unbeatable(like: self.checker.writes[1]))
                 self.checker.checkCalm()
+            case .identity:
+                let engine = try #require(self.simulation.places[0].engine)
+                var bytes = try #require(engine.delta(lane: .system, group: SharedRecord.group, key: "k", from: "n0")).bytes
+                // The id follows the writer's name and the type.
+                bytes[11 + first.rank.writer.bytes.count] ^= 1
+                let copy = try #require(SharedRecord(group: SharedRecord.group.bytes, key: first.key.bytes, value: bytes))
+                _ = self.checker.write(of: copy, at: try self.process(1))
+                self.checker.checkCalm()
             case .purge:
                 self.checker.tombstoneLimit = 2
                 for key: DeltaLabel in ["a", "b", "c"] {

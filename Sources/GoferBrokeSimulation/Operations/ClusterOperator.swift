@@ -118,6 +118,11 @@ final class ClusterOperator {
             for place in members {
                 self.awaitSync(of: place, within: operation.time)
             }
+        case .sleep:
+            if let place = members.first { self.sleep(place, frozenFor: operation.time) }
+        case .wake:
+            self.apply(.heal, valueNumber: 0)
+            self.wait(operation.time)
         case .forget:
             for place in members where !place.isFrozen && !place.isLeaving {
                 self.simulation.forgetDepartedMembers(at: place)

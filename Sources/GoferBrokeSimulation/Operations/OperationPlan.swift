@@ -40,6 +40,10 @@ struct ClusterOperation: Sendable, Hashable {
         case slowJoin = "slow-join"
         /// The operator waits until the nodes are synced. Without faults, each must be within `time`.
         case awaitSync = "await-sync"
+        /// The first node writes shared values, is cut off, and is frozen for `time`. Another member deletes those keys, and 20 more.
+        case sleep
+        /// The network heals, and the operator waits for `time`.
+        case wake
     }
 
     var pause = Duration.zero

@@ -24,6 +24,9 @@ extension SharedChecker {
             return failure == nil
         }
         if let failure { self.report(failure.check, at: failure.process, failure.text) }
+        if let (write, witness) = self.secondID {
+            self.report(.identity, at: witness, "had \(write) under a second id, although its writer was never reverted")
+        }
     }
 
     /// The tombstones that count against the limit.

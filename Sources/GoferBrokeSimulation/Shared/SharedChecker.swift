@@ -33,13 +33,15 @@ enum SharedCheck: String, Sendable, CaseIterable {
     case sync
     /// The writes of a process that went back in time beat its former timeline, and nothing else that they would not have beaten.
     case revert
+    /// A write keeps its id, unless its writer's machine was reverted.
+    case identity
 
     static let prefix = "shared "
 
     var kind: Violation.Kind {
         switch self {
         case .convergence, .copies, .purge, .cost: return .disagreement
-        case .loss, .receipt, .watch, .causality, .clock, .sync, .revert: return .write
+        case .loss, .receipt, .watch, .causality, .clock, .sync, .revert, .identity: return .write
         case .undeletion: return .resurrection
         case .order: return .monotony
         }
@@ -69,6 +71,8 @@ final class SharedChecker {
     var keys: [SharedKeyFacts] = []
     /// By name, oldest first. Processes that play a released version are not among them.
     var processes: [String: [SharedProcess]] = [:]
+    /// The first violation of `identity`. It is reported in the calm, so that a run first shows the harm that follows from it.
+    private(set) var secondID: (write: SharedWriteFacts, witness: SharedProcess)?
     private var keyIndices: [DeltaLabel: Int] = [:]
     private var seedCounts: Set<String> = []
     private var totals: [String: Int] = [:]
@@ -149,20 +153,11 @@ final class SharedChecker {
         self.simulation.tell { "\(process.place.name) makes \(write)\(timeToLive.map { ", for \($0.text)" } ?? "")" }
         self.count(write.isDeletion ? "deletions" : timeToLive == nil ? "sets" : "sets_with_ttl")
         self.checkStamp(of: write, at: process)
-        self.allowOvertaking(by: write, at: process)
         self.writes.append(write)
         self.keys[write.keyIndex].writes.append(write)
         process.allowGreaterStamp(for: write)
         process.hold(write)
         return write
-    }
-
-    private func allowOvertaking(by write: SharedWriteFacts, at process: SharedProcess) {
-        guard process.place.life > 1, process.timelines == nil else { return }
-        for earlier in self.keys[write.keyIndex].writes where earlier.rank.stamp > write.rank.stamp {
-            if earlier.rank.writer == write.rank.writer { write.overtakingStamps.append(earlier.rank.stamp + 1) }
-        }
-        if !write.overtakingStamps.isEmpty, !process.overtakingKeys.contains(write.key) { process.overtakingKeys.append(write.key) }
     }
 
     private func index(of key: DeltaLabel) -> Int {
@@ -205,8 +200,18 @@ final class SharedChecker {
             self.report(.order, at: process, "has a write of \(record.key) by \(rank.writer) (stamp \(rank.stamp)) that no node made")
             return nil
         }
-        if found.rank.process != rank.process { found.hasChangedID = true }
+        if found.rank.process != rank.process { self.noteOtherID(of: found, at: process) }
         return found
+    }
+
+    private func noteOtherID(of write: SharedWriteFacts, at process: SharedProcess) {
+        let wasReverted = self.processes["\(write.rank.writer)"]?.contains { $0.timelines != nil } == true
+        if wasReverted {
+            write.hasChangedID = true
+        } else if self.secondID == nil {
+            self.secondID = (write, process)
+            self.simulation.tell { "\(process.place.name) has \(write) under a second id" }
+        }
     }
 
     /// An id does not identify a write: it can change, and a process that went back in time may issue it again.
@@ -224,13 +229,13 @@ final class SharedChecker {
         let tied = self.keys[index].writes.filter { $0.rank.stamp == rank.stamp && $0.rank.writer == rank.writer }
         let exact = tied.filter { $0.rank == rank }
         if let write = exact.last(where: \.canEnd) ?? tied.last(where: \.canEnd) ?? exact.last ?? tied.last { return write }
-        let original = self.keys[index].writes.last { $0.mayBeRepeated(with: rank.stamp) && $0.canEnd && $0.rank.writer == rank.writer }
+        let original = self.keys[index].writes.last { $0.mayGetGreaterStamp && $0.canEnd && $0.rank.writer == rank.writer }
         return original.flatMap { self.repetition(of: $0, stamp: rank.stamp) }
     }
 
     /// The same write with a greater stamp, which is entered into the ledger when it is first seen. Nil if it must not exist.
     private func repetition(of original: SharedWriteFacts, stamp: UInt64) -> SharedWriteFacts? {
-        guard original.mayBeRepeated(with: stamp), stamp > original.rank.stamp else { return nil }
+        guard original.mayGetGreaterStamp, stamp > original.rank.stamp else { return nil }
         let index = original.keyIndex
         if let known = self.keys[index].writes.last(where: { $0.original === original && $0.rank.stamp == stamp }) { return known }
         let rank = SharedRank(stamp: stamp, writer: original.rank.writer, process: original.rank.process)
@@ -293,10 +298,6 @@ final class SharedChecker {
         }
         if !process.isWatching { self.startWatching(process, engine) }
         self.findRepeatedWrites(of: process, engine)
-        // No event tells of a repeated deletion, and the ledger needs it before any member has it.
-        for key in process.overtakingKeys {
-            if let record = engine.sharedCopy(of: key, from: process.place.name) { _ = self.write(of: record, at: process) }
-        }
         if !process.changes.isEmpty {
             let changes = process.changes
             process.changes = []

@@ -23,8 +23,6 @@ final class SharedWriteFacts: CustomStringConvertible {
     var hasChangedID = false
     /// Its process went back in time, and may publish it again with a greater stamp.
     var mayGetGreaterStamp = false
-    /// The stamps just above the greater writes of its node's earlier processes, which look like those of a former timeline.
-    var overtakingStamps: [UInt64] = []
     /// The write that this one repeats with a greater stamp. Both have the value of the original.
     var original: SharedWriteFacts?
 
@@ -39,10 +37,6 @@ final class SharedWriteFacts: CustomStringConvertible {
     /// Whether a reader that has this write may find the key not set.
     func mayBeGone(at time: UInt64) -> Bool {
         self.isDeletion || self.earliestEnd.map { $0 <= time } == true
-    }
-
-    func mayBeRepeated(with stamp: UInt64) -> Bool {
-        self.mayGetGreaterStamp || self.overtakingStamps.contains(stamp)
     }
 
     func beats(_ other: SharedWriteFacts?) -> Bool {
@@ -104,8 +98,6 @@ final class SharedProcess {
     var sources: [SharedSource] = []
     /// Nil unless it has resumed from a snapshot.
     var timelines: SharedTimelines?
-    /// The keys that it has written below a write of an earlier process of its node.
-    var overtakingKeys: [DeltaLabel] = []
 
     init(_ place: NodePlace) {
         self.place = place

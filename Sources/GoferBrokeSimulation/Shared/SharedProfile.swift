@@ -84,11 +84,12 @@ extension FaultScenario {
     /// A cluster with random operations, and in about half of the seeds random faults, whose nodes all write shared values.
     ///
     /// Unless `isSmall` is set, every third seed has a large table instead, and half of those a slow join. In another third, a
-    /// process goes back in time.
+    /// process goes back in time. Every ninth seed has a sleeper.
     package static func randomWithSharedValues(seed: UInt64, isSmall: Bool = false) -> FaultScenario {
         if !isSmall, seed.isMultiple(of: 3) {
             return seed.isMultiple(of: 2) ? Self.randomWithLargeTable(seed: seed) : Self.randomWithSlowJoin(seed: seed)
         }
+        if !isSmall, seed % 9 == 2 { return Self.randomWithSleeper(seed: seed) }
         var random = SimulationRandom(seed: seed ^ 0x5a2e_d5a2_ed5a_2ed5)
         var scenario = Self.randomWithOperations(seed: seed, isSmall: random.chance(0.7) || isSmall)
         // The checks of ordinary values and tags have a swarm of their own.

@@ -43,7 +43,7 @@ final class SharedWorkload {
         self.hasFaults = !scenario.steps.isEmpty || !scenario.reverts.isEmpty
         self.hasSickNodes = kinds.contains(.sick)
         self.isHandoverCertain =
-            !self.hasFaults && !scenario.isHarsh && kinds.isDisjoint(with: [.sick, .crash, .crashLoop, .fail, .slowJoin])
+            !self.hasFaults && !scenario.isHarsh && kinds.isDisjoint(with: [.sick, .crash, .crashLoop, .fail, .slowJoin, .sleep])
         self.receipts = SharedReceipts(self.checker, isFaultless: self.isHandoverCertain)
         self.random = SimulationRandom(seed: scenario.seed ^ 0x5a2e_d10a_d5a2_ed10)
         self.joiner = simulation.addPlace(FaultScenario.name(of: scenario.nodes))
