@@ -98,12 +98,12 @@ mtype phase = BEFORE_SNAPSHOT;
 int unconfirmed;            /* the records that A has made, and that no PONG has confirmed */
 int removed;                /* the writes up to the greatest stamp that A has removed from its table */
 int at_risk;                /* the writes that a revert without evidence may cost */
-int own_writes;             /* the writes with A's first process id, in both timelines */
+int unused_ids;             /* the ids of the lost timeline that A has not issued again */
 int lost_records;           /* the records that A made in the lost timeline */
 byte lost[2 * WRITES + SUMMARIES]; /* the ids that A issued in the lost timeline, in order */
 byte lost_count, repeated_count;
 bool has_evidence;          /* a member has received a record of the lost timeline */
-bool has_foreign_write;     /* A has received a write with its own process id that it cannot have made */
+bool has_foreign_write;     /* A has learned of a write with its own process id that it cannot have made */
 bool is_in_doubt;           /* A has received something on a link that it has not compared yet */
 bool has_floor_risen;       /* the common floor is above every stamp */
 
@@ -154,7 +154,7 @@ inline issue_id(n, which)
     fi;
     with_id[id_of[which]] = with_id[id_of[which]] | BIT(which);
 #ifdef FORGOTTEN
-    own_writes = own_writes | (n == A && phase != LINKED_AGAIN -> BIT(which) & ALL_WRITES : 0);
+    unused_ids = (n == A && phase == LOST_TIMELINE -> unused_ids | ID(which) : unused_ids & ~ID(which));
 #endif
 #ifndef WITHOUT_FIRST_DEFENCE
     unconfirmed = unconfirmed | (n == A && (phase == BEFORE_SNAPSHOT || phase == UNLINKED) -> BIT(which) : 0)
@@ -381,23 +381,39 @@ inline find_whether_shared(n)
 #define WANTS(n, record) \
     ((OFFERED & ~nodes[n].table & BIT(record)) && !IS_EXCLUDED(n, record) && CHANGES(n, record))
 
-/* The writes that A examines. */
-#if !defined(FORGOTTEN) || defined(WITHOUT_FOREIGN_WRITES) || defined(GUESSES)
-#define EXAMINED 0
-#elif defined(WITHOUT_IDLE_PROCESS)
-#define EXAMINED (unconfirmed -> own_writes : 0)
+/* ---- Evidence among the shared values: a record that shows a write which A cannot have made ---- */
+
+#ifdef WITHOUT_UNUSED_IDS
+#define HAS_UNUSED_ID(record) false
 #else
-#define EXAMINED own_writes
+#define HAS_UNUSED_ID(record) (ID(record) & unused_ids)
 #endif
+#define IS_TOO_EARLY(record) (!(unconfirmed & UP_TO_STAMP(STAMP(record))))
 /* A write that A has made is in its table, or has lost against a write that is there or was removed. */
+#define IS_TOO_LATE(record) (!(removed & BIT(record)) && BIT(COPIES * STAMP(record)) > (nodes[A].table & KEY_OF(record)))
+#ifdef WITHOUT_IMPOSSIBLE_STAMPS
+#define HAS_IMPOSSIBLE_STAMP(record) false
+#else
+#define HAS_IMPOSSIBLE_STAMP(record) ((with_id[id_of[record]] & unconfirmed) && (IS_TOO_EARLY(record) || IS_TOO_LATE(record)))
+#endif
+#define NAMES_UNUSED_ID(record) ((SUMMARY(record).obsolete | SUMMARY(record).relies_on) & unused_ids)
+#ifdef WITHOUT_SUMMARY_EVIDENCE
+#define IS_FOREIGN_SUMMARY(record) false
+#else
+#define IS_FOREIGN_SUMMARY(record) NAMES_UNUSED_ID(record)
+#endif
+#if defined(FORGOTTEN) && !defined(GUESSES)
 #define IS_FOREIGN(record) \
-    (phase == UNLINKED && (BIT(record) & EXAMINED & ~removed) && \
-     BIT(COPIES * STAMP(record)) > (nodes[A].table & KEY_OF(record)))
-/* A examines a write even if it then refuses it. */
+    (phase == UNLINKED && (record < FIRST_REPORT -> HAS_UNUSED_ID(record) || HAS_IMPOSSIBLE_STAMP(record) : IS_FOREIGN_SUMMARY(record)))
+#else
+#define IS_FOREIGN(record) false
+#endif
+/* A examines a record even if it then refuses it. */
 #ifdef WITHOUT_REFUSED_EVIDENCE
 #define REFUSES_EVIDENCE(record) false
 #else
-#define REFUSES_EVIDENCE(record) (!has_foreign_write && (OFFERED & BIT(record)) && IS_FOREIGN(record) && IS_EXCLUDED(A, record))
+#define REFUSES_EVIDENCE(record) \
+    (!has_foreign_write && (OFFERED & ~nodes[A].table & BIT(record)) && IS_FOREIGN(record) && !WANTS(A, record))
 #endif
 
 inline deliver(n, which)
@@ -488,6 +504,10 @@ inline accept_risks()
         at_risk = at_risk | (RISKS & OWN_WRITE -> unconfirmed & BIT(i) : 0);
         at_risk = at_risk | ((RISKS & BEATEN_VALUE) && (unconfirmed & BIT(i)) -> (BIT(i) - 1) & KEY_OF(i) : 0);
         at_risk = at_risk | ((RISKS & BELOW_PURGE) && (lost_records & removed & BIT(i)) -> UP_TO_STAMP(STAMP(i)) & KEY_OF(i) : 0)
+    }
+    /* Nothing may be lost if a summary could have shown the revert. */
+    for (i : FIRST_REPORT .. RECORDS - 1) {
+        at_risk = ((nodes[PEER].table & BIT(i)) && NAMES_UNUSED_ID(i) -> 0 : at_risk)
     }
 #endif
     skip
@@ -591,7 +611,7 @@ inline forget_what_cannot_matter()
         }
         lost_count = 0;
         repeated_count = 0;
-        own_writes = 0;
+        unused_ids = 0;
         lost_records = 0;
         removed = 0;
         has_foreign_write = false;

@@ -181,32 +181,66 @@ static const gb_id_range *find_unconfirmed(const gb_reissue *r, uint64_t process
     return NULL;
 }
 
-/* Whether the write has an id of this process that is unconfirmed or still unused, although this
- * process cannot have made it. */
-static bool is_foreign_write(const gb_shared_values *v, const gb_shared_entry *entry,
-                             const gb_write *write)
+/* Whether this process would have reached the id, had it gone on writing. */
+static bool is_unused_id(const gb_shared_values *v, gb_write_id id)
 {
-    const gb_reissue *r = &v->reissue;
-    const gb_id_range *unconfirmed = find_unconfirmed(r, write->id.process);
-    if (unconfirmed == NULL) {
-        return write->id.process == v->last_id.process && write->id.number > v->last_id.number;
+    const gb_id_range *unconfirmed = find_unconfirmed(&v->reissue, id.process);
+    if (unconfirmed != NULL) {
+        return id.number > unconfirmed->last;
     }
-    if (write->id.number <= unconfirmed->after) {
+    return id.process == v->last_id.process && id.number > v->last_id.number;
+}
+
+/* Whether the write has an unconfirmed id, and a stamp that this process cannot have given it. */
+static bool has_impossible_stamp(const gb_reissue *r, const gb_shared_entry *entry,
+                                 const gb_write *write)
+{
+    const gb_id_range *unconfirmed = find_unconfirmed(r, write->id.process);
+    if (unconfirmed == NULL || write->id.number <= unconfirmed->after) {
         return false;
     }
-    bool is_unused_id = write->id.number > unconfirmed->last;
     bool is_too_early = write->stamp < r->least_stamp;
     /* Each own write has entered the table, where a key's stamp only rises until it is removed. */
     bool is_too_late = write->stamp > r->removed_until &&
                        (entry == NULL || write->stamp > gb_shared_winner(entry).stamp);
-    return is_unused_id || is_too_early || is_too_late;
+    return is_too_early || is_too_late;
+}
+
+static void examine_ids(gb_shared_values *v, const gb_buf *ids)
+{
+    for (size_t i = 0; i < gb_id_set_count(ids); i++) {
+        const gb_id_range range = gb_id_set_ranges(ids)[i];
+        if (is_unused_id(v, (gb_write_id){range.process, range.last})) {
+            v->reissue.forked_process = range.process;
+        }
+    }
+}
+
+/* The ids of the other timeline's writes outlast their purge. Without memory, some go unseen. */
+static void examine_summary(gb_engine *e, gb_slice bytes)
+{
+    gb_summary summary;
+    gb_summary_init(&summary, GB_SUMMARY_FULL, e->allocator);
+    if (gb_summary_read_head(bytes, &summary)) {
+        gb_summary_decode(bytes, &summary);
+        examine_ids(gb_values_of(e), &summary.obsolete);
+        examine_ids(gb_values_of(e), &summary.needed);
+    }
+    gb_summary_deinit(&summary);
 }
 
 void gb_reissue_examine(gb_engine *e, const gb_shared_entry *entry, const gb_record *record)
 {
+    gb_shared_values *v = gb_values_of(e);
     const gb_write write = gb_write_view(record);
-    if (!gb_write_is_bookkeeping(&write) && is_foreign_write(gb_values_of(e), entry, &write)) {
-        reissue_of(e)->forked_process = write.id.process;
+    if (v->last_id.number == 0) {
+        return; /* a process that has not written has no ids to repeat */
+    }
+    if (write.type == GB_WRITE_SUMMARY) {
+        examine_summary(e, write.value);
+    } else if (!gb_write_is_bookkeeping(&write) &&
+               (is_unused_id(v, write.id) || has_impossible_stamp(&v->reissue, entry, &write))) {
+        v->reissue.forked_process = write.id.process;
     }
 }
 

@@ -228,6 +228,22 @@ GB_TEST(evidence, it_counts_although_it_arrives_before_the_first_new_write)
     close_lab(&l);
 }
 
+GB_TEST(evidence, a_summary_shows_a_revert_when_all_old_writes_are_purged)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    set(w, VM, "late", "old");
+    set(w, VM, "late", NULL);
+    stop_machine(w);
+    force_purge(w, 0);
+    forget(w, 0, VM);
+    revert(&l, true);
+    write_now(w, "late", "value");
+    world_run(w, 60 * WORLD_S);
+    expect_everywhere(w, "late", "value");
+    close_lab(&l);
+}
+
 static bool has_late_write(world *w, void *user)
 {
     (void)user;
