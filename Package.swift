@@ -61,7 +61,7 @@ let package = Package(
             // SwiftPM gives a target every file under its path, and Xcode cannot document one with several DocC catalogs.
             exclude: [
                 "Benchmarks", "CHANGELOG.md", "CONTRIBUTING.md", "Examples", "LICENSE", "README.md", "Sources", "Tests",
-                "cmake", "deploy", "docs", "ruff.toml", "scripts", "sdk",
+                "CMakeLists.txt", "cmake", "deploy", "docs", "ruff.toml", "scripts", "sdk",
             ],
             sources: ["csrc"],
             publicHeadersPath: "include",

@@ -4,7 +4,7 @@
 cmake_minimum_required(VERSION 3.22)
 
 # One place for the version: the public header.
-file(READ "${CMAKE_CURRENT_SOURCE_DIR}/../include/goferbroke/version.h" GB_VERSION_HEADER)
+file(READ "${CMAKE_CURRENT_LIST_DIR}/../include/goferbroke/version.h" GB_VERSION_HEADER)
 string(REGEX MATCH "GB_VERSION_STRING \"([0-9.]+)\"" _ "${GB_VERSION_HEADER}")
 set(GB_VERSION ${CMAKE_MATCH_1})
 if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
@@ -15,7 +15,7 @@ else()
     set(PROJECT_VERSION ${GB_VERSION})
 endif()
 
-get_filename_component(GB_ROOT "${CMAKE_CURRENT_SOURCE_DIR}/.." ABSOLUTE)
+get_filename_component(GB_ROOT "${CMAKE_CURRENT_LIST_DIR}/.." ABSOLUTE)
 
 set(GB_SANITIZE "" CACHE STRING "Sanitizers, e.g. address,undefined or thread")
 option(GB_TLS "Support TLS, with OpenSSL 3" ON)
@@ -241,7 +241,7 @@ if(GB_INSTALL)
     install(DIRECTORY "${GB_ROOT}/include/goferbroke" DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}"
         FILES_MATCHING PATTERN "*.h")
     install(EXPORT GoferBrokeTargets NAMESPACE GoferBroke:: DESTINATION "${GB_PACKAGE_DIR}")
-    configure_package_config_file(GoferBrokeConfig.cmake.in GoferBrokeConfig.cmake
+    configure_package_config_file("${GB_ROOT}/cmake/GoferBrokeConfig.cmake.in" GoferBrokeConfig.cmake
         INSTALL_DESTINATION "${GB_PACKAGE_DIR}")
     write_basic_package_version_file(GoferBrokeConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
     install(FILES "${CMAKE_CURRENT_BINARY_DIR}/GoferBrokeConfig.cmake"
@@ -251,7 +251,7 @@ if(GB_INSTALL)
     file(RELATIVE_PATH GB_PC_PREFIX
         "/prefix/${CMAKE_INSTALL_LIBDIR}/pkgconfig" "/prefix")
     string(REGEX REPLACE "/$" "" GB_PC_PREFIX "${GB_PC_PREFIX}")
-    configure_file(goferbroke.pc.in goferbroke.pc @ONLY)
+    configure_file("${GB_ROOT}/cmake/goferbroke.pc.in" goferbroke.pc @ONLY)
     install(FILES "${CMAKE_CURRENT_BINARY_DIR}/goferbroke.pc"
         DESTINATION "${CMAKE_INSTALL_LIBDIR}/pkgconfig")
     if(EXISTS "${GB_ROOT}/LICENSE")

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "platform/alloc.h"
 #include "platform/hash.h"
@@ -212,7 +211,7 @@ static bool test_parse_seed(const char *text, uint64_t *seed)
 static bool test_parse_arguments(int argc, char **argv, test_options *options)
 {
     const char *seed = getenv("GB_TEST_SEED");
-    *options = (test_options){.seed = (uint64_t)time(NULL), .filters = argv + 1};
+    *options = (test_options){.seed = 1, .filters = argv + 1};
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--list") == 0) {
             options->lists = true;

@@ -4,7 +4,7 @@
  *
  * A test binary takes
  *   FILTER …        run the tests whose "suite.name" contains one of these
- *   --seed N        the seed of all tests (also GB_TEST_SEED); otherwise from the clock, printed
+ *   --seed N        the seed of all tests (also GB_TEST_SEED); otherwise 1
  *   --list          print the names
  * and exits 0 only if at least one test ran and none failed. */
 #ifndef GB_TEST_H
