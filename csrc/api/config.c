@@ -8,6 +8,7 @@
 #include "platform/utf8.h"
 #include "platform/forms.h"
 #include "platform/ipv4.h"
+#include "tls/secrets.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -135,6 +136,37 @@ static gb_err set_value(gb_config *config, const gb_config_key *key, const char 
     return set_scalar(key, field, text, info);
 }
 
+/* Takes over `content`, and erases the previous one. */
+static void replace_credential(gb_config *config, const gb_credential_key *key, gb_slice content)
+{
+    gb_slice *field = (void *)((uint8_t *)config + key->offset);
+    if (field->len > 0) {
+        gb_wipe((void *)field->base, field->len);
+        gb_free(config->allocator, (void *)field->base);
+    }
+    *field = content;
+}
+
+/* gb_node_start checks the content, as it does that of a file. */
+static gb_err set_credential(gb_config *config, const gb_credential_key *key, const char *value,
+                             gb_err_info *info)
+{
+    if (value == NULL) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "%s: expected a value, found NULL", key->name);
+    }
+    gb_slice text = gb_slice_from_str(value);
+    uint8_t *copy = NULL;
+    if (text.len > 0) {
+        copy = gb_alloc(config->allocator, text.len);
+        if (copy == NULL) {
+            return gb_err_info_set(info, GB_ENOMEM, 0, "%s: out of memory", key->name);
+        }
+        memcpy(copy, text.base, text.len);
+    }
+    replace_credential(config, key, gb_slice_make(copy, text.len));
+    return GB_OK;
+}
+
 gb_config *gb_config_new_with(const gb_allocator *allocator)
 {
     gb_config *config = gb_alloc_zeroed(allocator, sizeof *config);
@@ -161,9 +193,13 @@ gb_config *gb_config_new(void)
 
 void gb_config_free(gb_config *config)
 {
-    if (config != NULL) {
-        gb_free(config->allocator, config);
+    if (config == NULL) {
+        return;
     }
+    for (const gb_credential_key *key = gb_credential_keys; key->name != NULL; key++) {
+        replace_credential(config, key, gb_slice_make(NULL, 0));
+    }
+    gb_free(config->allocator, config);
 }
 
 /* Hands the outcome to the caller, and keeps the first error for gb_node_start. */
@@ -185,8 +221,12 @@ gb_err gb_config_set(gb_config *config, const char *key, const char *value, gb_e
         return gb_err_info_set(info, GB_ENOMEM, 0, "create configuration: out of memory");
     }
     gb_err_info error = {0};
-    const gb_config_key *found =
-        gb_config_key_find(gb_slice_from_str(key != NULL ? key : ""), &error);
+    gb_slice name = gb_slice_from_str(key != NULL ? key : "");
+    const gb_credential_key *credential = gb_credential_key_find(name);
+    if (credential != NULL) {
+        return report(config, set_credential(config, credential, value, &error), &error, info);
+    }
+    const gb_config_key *found = gb_config_key_find(name, &error);
     if (found == NULL) {
         return report(config, GB_EINVAL, &error, info);
     }

@@ -60,6 +60,16 @@ const gb_config_key gb_config_keys[] = {
     {NULL, GB_FORM_STRING, 0, 0, NULL, NULL, NULL},
 };
 
+const gb_credential_key gb_credential_keys[] = {
+    {"TLS.ClusterKeyData", offsetof(gb_config, security.cluster_keys.bytes)},
+    {"TLS.CAData", offsetof(gb_config, security.ca.bytes)},
+    {"TLS.CertData", offsetof(gb_config, security.certificate.bytes)},
+    {"TLS.KeyData", offsetof(gb_config, security.key.bytes)},
+    {"TLS.KeyPasswordData", offsetof(gb_config, security.key_password.bytes)},
+    {"TLS.CRLData", offsetof(gb_config, security.crl.bytes)},
+    {NULL, 0},
+};
+
 /* The other keys of `gofer node`. */
 static const struct {
     const char *name;
@@ -215,6 +225,17 @@ static const char *suggest(const folded *typed)
         return "ClusterName";
     }
     return best;
+}
+
+const gb_credential_key *gb_credential_key_find(gb_slice name)
+{
+    folded typed = fold(gb_form_trim(name));
+    for (const gb_credential_key *key = gb_credential_keys; key->name != NULL; key++) {
+        if (is_spelling_of(&typed, key->name)) {
+            return key;
+        }
+    }
+    return NULL;
 }
 
 const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info)

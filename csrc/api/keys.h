@@ -12,12 +12,13 @@
 #define GB_CONFIG_PATH_MAX 4096
 #define GB_CONFIG_IDENTITY_MAX 1024
 
-/* It holds no pointers into itself and needs no further memory. An empty string means "none". */
+/* It holds no pointers into itself. An empty string means "none". */
 struct gb_config {
     const gb_allocator *allocator;
     gb_err_info first_error;
 
-    /* Only numbers and booleans are set here. gb_node_start adds the rest to copies. */
+    /* Only numbers, booleans and the bytes of credentials, which it owns, are set here.
+     * gb_node_start adds the rest to copies. */
     gb_node_options node;
     gb_security_options security;
     gb_detector_options detector;
@@ -49,6 +50,18 @@ struct gb_config {
 
 /* The last entry has no name. */
 extern const gb_config_key gb_config_keys[];
+
+/* A key whose value is the content of a credential file. No error may quote such a value. */
+typedef struct gb_credential_key {
+    const char *name;
+    size_t offset; /* of a gb_slice in gb_config */
+} gb_credential_key;
+
+/* The last entry has no name. */
+extern const gb_credential_key gb_credential_keys[];
+
+/* Finds one in any spelling, or returns NULL. */
+const gb_credential_key *gb_credential_key_find(gb_slice name);
 
 /* Finds a key in any spelling. Otherwise returns NULL, and sets `info` to GB_EINVAL and advice. */
 const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info);

@@ -43,14 +43,21 @@ type Config struct {
 	AllowStale bool
 }
 
-// TLSConfig names the files with a node's credentials: either ClusterKeyFile, or CAFile, CertFile
-// and KeyFile. With credentials, TLS is required. The node reads a file again when it changes.
+// TLSConfig holds a node's credentials: either a cluster key, or a CA, a certificate and its key.
+// With credentials, TLS is required. The node reads a file again when it changes.
 type TLSConfig struct {
 	ClusterKeyFile string // shared keys from `gofer keygen`
 	CAFile         string
 	CertFile       string
 	KeyFile        string
 	Identity       string // pattern for a name in a peer's certificate, with {name} and {cluster}
+
+	// Each of these takes the text of a file, up to 4 MiB, in place of its path. Changing one needs
+	// a new node. The keys are secrets, so do not log a Config that has them.
+	ClusterKeyData string // keys of 32 bytes in base64 or hexadecimal, one a line
+	CAData         string // PEM
+	CertData       string // PEM
+	KeyData        string // PEM
 }
 
 type setting struct{ key, value string }
@@ -78,6 +85,10 @@ func (c *Config) settings() []setting {
 		{"TLS.CAFile", c.TLS.CAFile},
 		{"TLS.CertFile", c.TLS.CertFile},
 		{"TLS.KeyFile", c.TLS.KeyFile},
+		{"TLS.ClusterKeyData", c.TLS.ClusterKeyData},
+		{"TLS.CAData", c.TLS.CAData},
+		{"TLS.CertData", c.TLS.CertData},
+		{"TLS.KeyData", c.TLS.KeyData},
 		{"TLS.Identity", c.TLS.Identity},
 		{"DeltaEvents", "false"}, // Watch turns on the groups that it needs.
 	} {
@@ -100,8 +111,11 @@ func (c *Config) start() (*C.gb_node, error) {
 
 	// gb_node_start reports the first error of the setters again.
 	for _, s := range c.settings() {
-		if err := checkText(op, s.key, s.value); err != nil {
+		if err := checkText(op, s.key); err != nil {
 			return nil, err
+		}
+		if strings.ContainsRune(s.value, 0) { // checkText would quote the value, which may be a secret.
+			return nil, &Error{op, ErrInvalid, s.key + " must be text, but contains a NUL byte"}
 		}
 		C.gb_config_set(config, memory.text(s.key), memory.text(s.value), nil)
 	}

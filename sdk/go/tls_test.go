@@ -83,3 +83,38 @@ func TestMutualTLS(t *testing.T) {
 		t.Errorf("got %v, want an error that names the file", err)
 	}
 }
+
+func TestCertificatesFromMemory(t *testing.T) {
+	read := func(path string) string {
+		text, err := os.ReadFile(path)
+		must(t, err)
+		return string(text)
+	}
+	issue := newCA(t)
+	a := start(t, Config{Name: "a", TLS: issue("a")})
+	files := issue("b")
+	inMemory := TLSConfig{CAData: read(files.CAFile), CertData: read(files.CertFile), KeyData: read(files.KeyFile)}
+	join(t, a, Config{Name: "b", TLS: inMemory})
+
+	inMemory.KeyFile = files.KeyFile
+	wantError(t, errorOf(Start(Config{TLS: inMemory})), ErrInvalid)
+}
+
+func TestClusterKeyFromMemory(t *testing.T) {
+	key := TLSConfig{ClusterKeyData: strings.Repeat("a1", 32)}
+	a := start(t, Config{Name: "a", TLS: key})
+	join(t, a, Config{Name: "b", TLS: key})
+
+	events := subscribe(t, a)
+	start(t, Config{Name: "plain", Seeds: seeds(a)})
+	nextEvent(t, events, EventRefused)
+	outsider := start(t, Config{Name: "c", TLS: TLSConfig{ClusterKeyData: strings.Repeat("b2", 32)}})
+	wantError(t, errorOf(outsider.Join(testContext(t), seeds(a)...)), ErrTLS)
+
+	for _, wrong := range []string{"hunter2", "hunter2\x00", "\n"} {
+		_, err := Start(Config{TLS: TLSConfig{ClusterKeyData: wrong}})
+		if err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q gave %v, want an error that does not quote the key", wrong, err)
+		}
+	}
+}

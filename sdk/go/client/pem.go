@@ -27,15 +27,42 @@ const (
 	pemKey         = "PRIVATE KEY"
 )
 
-// readPEM returns the file's blocks of one kind. There is at least one. what names the file in errors.
-func readPEM(what, path, kind string) ([]*pem.Block, error) {
-	text, err := readStart(path, maxPEMSize+1)
-	if err != nil {
-		return nil, wrap(ErrTLS, "cannot read the "+what+" file", err)
+// A pemSource is a file, or its text.
+type pemSource struct{ what, path, data string }
+
+// String names the source in errors, without its text.
+func (s pemSource) String() string {
+	if s.data != "" {
+		return s.what + " data"
 	}
-	blocks, err := scanPEM(string(text), kind)
+	return s.what + " file " + s.path
+}
+
+func (s pemSource) isGiven() bool { return s.path != "" || s.data != "" }
+
+func (s pemSource) text() (string, error) {
+	if s.data != "" && s.path != "" {
+		return "", failure(ErrTLS, "give the %s either as a file or as data", s.what)
+	}
+	if s.data != "" {
+		return s.data, nil
+	}
+	text, err := readStart(s.path, maxPEMSize+1)
 	if err != nil {
-		return nil, failure(ErrTLS, "%s file %s: %v", what, path, err)
+		return "", wrap(ErrTLS, "cannot read the "+s.what+" file", err)
+	}
+	return string(text), nil
+}
+
+// readPEM returns the source's blocks of one kind. There is at least one.
+func readPEM(source pemSource, kind string) ([]*pem.Block, error) {
+	text, err := source.text()
+	if err != nil {
+		return nil, err
+	}
+	blocks, err := scanPEM(text, kind)
+	if err != nil {
+		return nil, failure(ErrTLS, "%s: %v", source, err)
 	}
 	return blocks, nil
 }

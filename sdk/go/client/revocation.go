@@ -24,7 +24,7 @@ func readRevocations(path string) (revocations, error) {
 	if path == "" {
 		return nil, nil
 	}
-	blocks, err := readPEM("CRL", path, "CRL")
+	blocks, err := readPEM(pemSource{what: "CRL", path: path}, "CRL")
 	if err != nil {
 		return nil, err
 	}

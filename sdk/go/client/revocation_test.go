@@ -19,7 +19,7 @@ func TestSharedRevocationLists(t *testing.T) {
 	check(t, json.Unmarshal(manifest, &cases))
 	equal(t, len(cases) > 0, true)
 	for _, c := range cases {
-		chain, err := readCertificates("certificate", folder+c.Certificate)
+		chain, err := readCertificates(pemSource{what: "certificate", path: folder + c.Certificate})
 		check(t, err)
 		config, err := LoadTLS(TLSFiles{CA: folder + c.CA, CRL: folder + c.CRL})
 		if err == nil {

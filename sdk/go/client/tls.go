@@ -24,12 +24,14 @@ type TLSFiles struct {
 	Identity string
 	// CRL holds revocation lists, and may be empty. The file is read again for each connection.
 	CRL string
+	// CAData, CertData and KeyData take PEM text, up to 4 MiB, in place of the paths CA, Cert and Key.
+	CAData, CertData, KeyData string
 }
 
 // LoadTLS returns a configuration for Options.TLS that checks the node's certificate against the CA and the
 // identity, and not against the host that was dialled. Errors match ErrTLS.
 func LoadTLS(files TLSFiles) (*tls.Config, error) {
-	authorities, err := readCertificates("CA", files.CA)
+	authorities, err := readCertificates(pemSource{"CA", files.CA, files.CAData})
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +58,10 @@ func LoadTLS(files TLSFiles) (*tls.Config, error) {
 			return verifyNode(state.PeerCertificates[0], files.Identity)
 		},
 	}
-	if files.Cert != "" || files.Key != "" {
-		pair, err := readKeyPair(files)
+	cert := pemSource{"certificate", files.Cert, files.CertData}
+	key := pemSource{"private key", files.Key, files.KeyData}
+	if cert.isGiven() || key.isGiven() {
+		pair, err := readKeyPair(cert, key)
 		if err != nil {
 			return nil, err
 		}
@@ -68,8 +72,8 @@ func LoadTLS(files TLSFiles) (*tls.Config, error) {
 
 // readCertificates skips a certificate that Go cannot parse, as long as another one is left: one odd CA in a company's
 // bundle must not make the others unusable.
-func readCertificates(what, path string) ([]*x509.Certificate, error) {
-	blocks, err := readPEM(what, path, pemCertificate)
+func readCertificates(source pemSource) ([]*x509.Certificate, error) {
+	blocks, err := readPEM(source, pemCertificate)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +83,7 @@ func readCertificates(what, path string) ([]*x509.Certificate, error) {
 		// In a TRUSTED CERTIFICATE block, OpenSSL's trust settings follow the certificate.
 		var first asn1.RawValue
 		if _, err := asn1.Unmarshal(block.Bytes, &first); err != nil {
-			return nil, failure(ErrTLS, "%s file %s: a certificate is damaged; copy or export it again as PEM", what, path)
+			return nil, failure(ErrTLS, "%s: a certificate is damaged; copy or export it again as PEM", source)
 		}
 		certificate, err := x509.ParseCertificate(first.FullBytes)
 		if err != nil {
@@ -89,22 +93,22 @@ func readCertificates(what, path string) ([]*x509.Certificate, error) {
 		certificates = append(certificates, certificate)
 	}
 	if len(certificates) == 0 {
-		return nil, wrap(ErrTLS, "Go cannot read the "+what+" file "+path, cause)
+		return nil, wrap(ErrTLS, "Go cannot read the "+source.String(), cause)
 	}
 	return certificates, nil
 }
 
-func readKeyPair(files TLSFiles) (tls.Certificate, error) {
-	certificates, err := readCertificates("certificate", files.Cert)
+func readKeyPair(cert, key pemSource) (tls.Certificate, error) {
+	certificates, err := readCertificates(cert)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	keys, err := readPEM("private key", files.Key, pemKey)
+	keys, err := readPEM(key, pemKey)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 	if len(keys) > 1 {
-		return tls.Certificate{}, failure(ErrTLS, "%s has a second private key; keep only the certificate's key", files.Key)
+		return tls.Certificate{}, failure(ErrTLS, "%s has a second private key; keep only the certificate's key", key)
 	}
 	var chain []byte
 	for _, certificate := range certificates {

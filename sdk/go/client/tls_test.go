@@ -37,6 +37,27 @@ func TestCertificatesOfEveryClusterName(t *testing.T) {
 	}
 }
 
+func TestCredentialsFromMemory(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t)
+	p.run("cert", "init", "--dir", "ca")
+	p.run("cert", "issue", "a", "--dir", "ca")
+	read := func(name string) string {
+		text, err := os.ReadFile(p.path("ca/" + name))
+		check(t, err)
+		return string(text)
+	}
+	given := TLSFiles{CAData: read("ca.crt"), CertData: read("a.crt"), KeyData: read("a.key")}
+	config, err := LoadTLS(given)
+	check(t, err)
+	leaf, err := x509.ParseCertificate(config.Certificates[0].Certificate[0])
+	check(t, err)
+	check(t, config.VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}}))
+
+	given.Key = p.path("ca/a.key")
+	fails(t, errorOf(LoadTLS(given)), ErrTLS)
+}
+
 func TestPEMAsPeopleSaveIt(t *testing.T) {
 	t.Parallel()
 	p := newPlace(t)

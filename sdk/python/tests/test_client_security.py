@@ -43,6 +43,19 @@ class Security(ClientTest):
             self.gofer("cert", "revoke", revoked, "--dir", "ca")
             self.assertEqual(self.accepts("ca/a.crt", "ca/a.key", self.tls(crl_file=self.home / "ca/ca.crl")), is_accepted)
 
+    def test_credentials_from_memory(self):
+        self.make_ca()
+        self.openssl("pkey -in ca/writer.key -aes128 -passout pass:secret -out ca/locked.key")
+        files = {"ca_data": "ca.crt", "cert_data": "writer.crt", "key_data": "locked.key", "crl_data": "ca.crl"}
+
+        def tls():
+            return gb.TLS(key_password_data="secret", **{field: (self.home / "ca" / name).read_bytes() for field, name in files.items()})
+
+        self.assertTrue(self.accepts("ca/a.crt", "ca/a.key", tls()))
+        self.gofer("cert", "revoke", "a", "--dir", "ca")
+        self.assertFalse(self.accepts("ca/a.crt", "ca/a.key", tls()))
+        self.assertRaisesRegex(gb.InvalidArgumentError, "either ca_file or ca_data", Client, "127.0.0.1:1", tls=self.tls(ca_data="text"))
+
     def accepts(self, certificate, key, tls):
         """Whether the client sends its HELLO, which has the token, to a TLS server with that certificate."""
         context, received = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []

@@ -58,6 +58,18 @@ class Members(NodeTest):
             self.until(lambda: any("a connection was refused node='a'" in line for line in logs.output))
         self.assertEqual([member.name for member in a.members()], ["a", "b"])
 
+    def test_a_key_from_memory(self):
+        key = os.urandom(32).hex()
+        path = self.folder() / "cluster.key"
+        path.touch(0o600)
+        path.write_text(key)
+        a = self.node("a", tls=gb.TLS(cluster_key_file=path))
+        for name, data in (("text", key), ("bytes", key.encode())):
+            self.node(name, a, tls=gb.TLS(cluster_key_data=data)).wait_synced(PATIENCE)
+        self.assertNotIn(key, repr(gb.TLS(cluster_key_data=key)))
+        for wrong in ("", "short", b"\xff" * 32):
+            self.assertRaises(gb.Error, self.node, "c", tls=gb.TLS(cluster_key_data=wrong))
+
     @unittest.skipUnless(shutil.which("openssl"), "needs the openssl program")
     def test_mutual_tls_with_certificates(self):
         folder = self.folder()
@@ -76,6 +88,9 @@ class Members(NodeTest):
         b = self.node("b", a, tls=tls("b"))
         b.wait_synced(PATIENCE)
         self.assertEqual(b.get("g", "k", member="a"), "secret")
+        b.close()
+        ca, cert, key = ((folder / name).read_bytes() for name in ("ca.pem", "b.pem", "b.key"))
+        self.node("b", a, tls=gb.TLS(ca_data=ca, cert_data=cert, key_data=key)).wait_synced(PATIENCE)
 
     def test_bad_settings_are_named(self):
         self.assertRaisesRegex(gb.InvalidArgumentError, "Nonsense", self.node, "a", settings={"Nonsense": 1})

@@ -240,6 +240,23 @@ GB_TEST(config, strings_lose_only_pasted_padding)
     refuse_value(t, "Name", NULL, "found NULL");
 }
 
+GB_TEST(config, credentials_are_copied_replaced_and_freed)
+{
+    gb_config *config = open_config(t);
+    char text[] = "one\ntwo\n";
+    for (const gb_credential_key *key = gb_credential_keys; key->name != NULL; key++) {
+        accept_value(t, config, key->name, "earlier");
+        accept_value(t, config, key->name, text);
+    }
+    text[0] = 'x';
+    expect_err(gb_config_set(config, "TLS.KeyData", NULL, NULL), GB_EINVAL);
+    expect_uint(config->security.key.bytes.len, 8);
+    expect_uint(config->security.key.bytes.base[0], 'o');
+    accept_value(t, config, "tls.ca_data", "");
+    expect_uint(config->security.ca.bytes.len, 0);
+    gb_config_free(config);
+}
+
 GB_TEST(config, tags_are_read_and_bounded)
 {
     gb_config *config = open_config(t);

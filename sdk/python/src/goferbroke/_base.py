@@ -42,6 +42,14 @@ def _setting_text(key: str, value: object) -> str:
     return os.fsdecode(value) if isinstance(value, os.PathLike) else str(value)
 
 
+def _tls_settings(tls: TLS) -> dict[str, object]:
+    settings = {f"TLS.{key}": value for key, value in dataclasses.asdict(tls).items()}
+    for key, value in settings.items():
+        if key.endswith("_data") and isinstance(value, bytes):
+            settings[key] = value.decode(errors="replace")  # A decoding error would carry the secret. The node checks the text.
+    return settings
+
+
 class BaseNode:
     """The common part of Node and AsyncNode. Any thread may call these methods. After close they raise ClosedError."""
 
@@ -74,7 +82,7 @@ class BaseNode:
         if tls is not None:
             if not isinstance(tls, TLS):
                 raise TypeError(f"tls must be a goferbroke.TLS, such as TLS(cluster_key_file=...), not {type(tls).__name__}")
-            named |= {f"TLS.{key}": value for key, value in dataclasses.asdict(tls).items()}
+            named |= _tls_settings(tls)
         pairs = [*pairs_of("settings", settings), ("Name", name), *(pair for pair in named.items() if pair[1] is not None)]
         texts, tag_pairs = tuple((key, _setting_text(key, value)) for key, value in pairs), pairs_of("tags", tags)
         for key, value in tag_pairs:

@@ -17,7 +17,10 @@ Path: TypeAlias = str | os.PathLike[str]
 
 @dataclass(frozen=True, kw_only=True)
 class TLS:
-    """Credentials: either `cluster_key_file`, or `ca_file`, `cert_file` and `key_file`. See docs/SECURITY.md."""
+    """Credentials: either `cluster_key_file`, or `ca_file`, `cert_file` and `key_file`. See docs/SECURITY.md.
+
+    Each `_data` field takes the text of a file, up to 4 MiB, in place of its path. Changing one needs a new node or client.
+    """
 
     cluster_key_file: Path | None = None
     ca_file: Path | None = None
@@ -27,6 +30,12 @@ class TLS:
     crl_file: Path | None = None
     identity: str | None = None
     mode: str = "require"
+    cluster_key_data: str | bytes | None = field(default=None, repr=False)
+    ca_data: str | bytes | None = field(default=None, repr=False)
+    cert_data: str | bytes | None = field(default=None, repr=False)
+    key_data: str | bytes | None = field(default=None, repr=False)
+    key_password_data: str | bytes | None = field(default=None, repr=False)
+    crl_data: str | bytes | None = field(default=None, repr=False)
 
 
 class Status(enum.Enum):

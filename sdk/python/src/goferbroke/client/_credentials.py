@@ -5,10 +5,11 @@ import base64
 import hashlib
 import os
 import re
-from typing import NamedTuple
+from dataclasses import dataclass
+from typing import NamedTuple, TypeAlias
 
 from .._errors import Error
-from .._types import Path
+from .._types import TLS, Path
 from ._errors import failure
 
 CERTIFICATE, PRIVATE_KEY = "CERTIFICATE", "PRIVATE KEY"
@@ -40,14 +41,48 @@ class Block(NamedTuple):
         return "\n".join([_BEGIN + self.label + _DASHES, *lines, _END + self.label + _DASHES, ""])
 
 
+@dataclass(frozen=True, repr=False)
+class Content:
+    data: bytes
+
+
+Source: TypeAlias = Path | Content
+
+
+def _source(name: str, path: Path | None, data: str | bytes | None) -> Source | None:
+    if data is None:
+        return path
+    if not isinstance(data, str | bytes):
+        raise TypeError(f"{name}_data must be a str or bytes, not {type(data).__name__}")
+    if path is not None:
+        raise failure("GB_EINVAL", f"give either {name}_file or {name}_data")
+    return Content(data.encode() if isinstance(data, str) else data)
+
+
+class Sources:
+    """The file or the content of each credential, or None."""
+
+    def __init__(self, tls: TLS) -> None:
+        self.cluster_key = _source("cluster_key", tls.cluster_key_file, tls.cluster_key_data)
+        self.ca = _source("ca", tls.ca_file, tls.ca_data)
+        self.cert = _source("cert", tls.cert_file, tls.cert_data)
+        self.key = _source("key", tls.key_file, tls.key_data)
+        self.key_password = _source("key_password", tls.key_password_file, tls.key_password_data)
+        self.crl = _source("crl", tls.crl_file, tls.crl_data)
+
+
 class CredentialFile:
-    def __init__(self, what: str, path: Path) -> None:
-        self._name = f"{what} file {os.fspath(path)}"
-        try:
-            with open(path, "rb") as file:
-                self._data = file.read(_FILE_MAX + 1)
-        except OSError as error:
-            raise failure("GB_ETLS", f"cannot read the {self._name}: {error.strerror}") from error
+    def __init__(self, what: str, source: Source) -> None:
+        if isinstance(source, Content):
+            self.name = f"{what} data"
+            self._data = source.data
+        else:
+            self.name = f"{what} file {os.fspath(source)}"
+            try:
+                with open(source, "rb") as file:
+                    self._data = file.read(_FILE_MAX + 1)
+            except OSError as error:
+                raise failure("GB_ETLS", f"cannot read the {self.name}: {error.strerror}") from error
         if len(self._data) > _FILE_MAX:
             raise self.refusal("it is larger than 4 MiB; check the path")
         if self._data.startswith((b"\xff\xfe", b"\xfe\xff")) or b"-\0-\0" in self._data:
@@ -55,7 +90,7 @@ class CredentialFile:
         self._lines = [line.decode(errors="replace").strip(_SPACES) for line in self._data.splitlines()]
 
     def refusal(self, cause: str) -> Error:
-        return failure("GB_ETLS", f"{self._name}: {cause}")
+        return failure("GB_ETLS", f"{self.name}: {cause}")
 
     def password(self) -> bytes:
         return b"".join(self._data.removeprefix(b"\xef\xbb\xbf").splitlines()[:1])

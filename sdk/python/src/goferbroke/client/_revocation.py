@@ -8,9 +8,8 @@ those of csrc/tls/revocation.c, and Tests/revocation has the cases that all clie
 import ssl
 from typing import Any, NamedTuple
 
-from .._types import Path
 from . import _signatures
-from ._credentials import CERTIFICATE, CredentialFile
+from ._credentials import CERTIFICATE, CredentialFile, Source
 from ._errors import failure, log
 
 _INTEGER, _SEQUENCE, _KEY_ID, _TAGGED_0, _TAGGED_3 = 0x02, 0x30, 0x80, 0xA0, 0xA3
@@ -96,16 +95,16 @@ def _list(der: bytes) -> _List:
 
 
 class Revocations:
-    def __init__(self, path: Path, ca_path: Path) -> None:
-        self._file = CredentialFile("CRL", path)
-        lists, cas = self._file.blocks("CRL"), CredentialFile("CA", ca_path).blocks(CERTIFICATE)
+    def __init__(self, crl: Source, ca: Source) -> None:
+        self._file = CredentialFile("CRL", crl)
+        lists, cas = self._file.blocks("CRL"), CredentialFile("CA", ca).blocks(CERTIFICATE)
         try:
             self._lists = [_list(block.der) for block in lists]
             self._cas = [_certificate(block.der) for block in cas]
         except (ValueError, IndexError) as error:
             raise self._file.refusal("a CRL is damaged; copy or export it again as PEM") from error
         if not _signatures.can_verify():
-            log.warning("this Python cannot verify the signatures of CRLs; protect the file as you do the CA file path=%r", str(path))
+            log.warning("this Python cannot verify the signatures of CRLs; protect them as you do the CA source=%r", self._file.name)
 
     def check(self, connection: Any) -> None:
         try:

@@ -11,7 +11,7 @@ from typing import Any
 
 from .._errors import Error
 from .._types import TLS, Path
-from ._credentials import CERTIFICATE, PRIVATE_KEY, CredentialFile
+from ._credentials import CERTIFICATE, PRIVATE_KEY, CredentialFile, Source, Sources
 from ._errors import failure, log
 from ._revocation import Revocations
 from ._wire import TOKEN_MAX
@@ -36,17 +36,18 @@ class Credentials:
         paths += [tls.crl_file] if isinstance(tls, TLS) else []
         self._paths = [path for path in (token_file, *paths) if path is not None]
         self._stamps = [_stamp(path) for path in self._paths]
+        self._sources = Sources(tls if isinstance(tls, TLS) else TLS())
         self._context_class = ssl.SSLContext
         self._revocations: Revocations | None = None
         self._loaded = self._load()
 
     def _load(self) -> tuple[bytes, ssl.SSLContext | None]:
         token = self._token if self._token_file is None else CredentialFile("token", self._token_file).token()
-        context = _context(self._tls) if isinstance(self._tls, TLS) else self._tls
+        context = _context(self._tls, self._sources) if isinstance(self._tls, TLS) else self._tls
         if context is not None:
             context.set_alpn_protocols(_ALPN)
-        if isinstance(self._tls, TLS) and self._tls.crl_file is not None and self._tls.ca_file is not None:
-            self._revocations = Revocations(self._tls.crl_file, self._tls.ca_file)
+        if self._sources.crl is not None and self._sources.ca is not None:
+            self._revocations = Revocations(self._sources.crl, self._sources.ca)
         return token, context
 
     def current(self) -> tuple[bytes, ssl.SSLContext | None]:
@@ -63,7 +64,7 @@ class Credentials:
 
     def check_node(self, connection: ssl.SSLSocket) -> None:
         """Runs after the handshake, in which OpenSSL has checked the chain and the purpose, and before the token is sent."""
-        if not isinstance(self._tls, TLS) or self._tls.cluster_key_file is not None:
+        if not isinstance(self._tls, TLS) or self._sources.cluster_key is not None:
             return
         certificate: dict[str, Any] = connection.getpeercert() or {}
         if not certificate:
@@ -96,27 +97,27 @@ def _matches(kind: str, name: str, identity: str) -> bool:
     return kind == "DNS" and (name.lower() == host or bool(label and domain) and name.lower() == f"*.{domain}")
 
 
-def _context(tls: TLS) -> ssl.SSLContext:
+def _context(tls: TLS, sources: Sources) -> ssl.SSLContext:
     if tls.mode != "require":
         raise failure("GB_EINVAL", "a client takes no mode; leave it out of TLS(...)")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.check_hostname = False  # Certificates of `gofer cert` have no host name.
-    if tls.cluster_key_file is not None:
-        if any((tls.ca_file, tls.cert_file, tls.key_file, tls.crl_file, tls.identity)):
+    if sources.cluster_key is not None:
+        if any((sources.ca, sources.cert, sources.key, sources.crl, tls.identity)):
             raise failure("GB_EINVAL", "give either cluster_key_file, or ca_file with the other fields")
-        _use_shared_key(context, tls.cluster_key_file)
+        _use_shared_key(context, sources.cluster_key)
         return context
-    if tls.ca_file is None or (tls.cert_file is None) != (tls.key_file is None):
+    if sources.ca is None or (sources.cert is None) != (sources.key is None):
         raise failure("GB_EINVAL", "TLS needs cluster_key_file or ca_file, and either both or none of cert_file and key_file")
-    _trust(context, CredentialFile("CA", tls.ca_file))
-    if tls.cert_file is not None and tls.key_file is not None:
-        _use_certificate(context, tls.cert_file, tls.key_file, tls.key_password_file)
+    _trust(context, CredentialFile("CA", sources.ca))
+    if sources.cert is not None and sources.key is not None:
+        _use_certificate(context, sources.cert, sources.key, sources.key_password)
     return context
 
 
-def _use_shared_key(context: ssl.SSLContext, path: Path) -> None:
-    identity_and_key = CredentialFile("shared key", path).shared_key()
+def _use_shared_key(context: ssl.SSLContext, source: Source) -> None:
+    identity_and_key = CredentialFile("shared key", source).shared_key()
     set_callback = getattr(context, "set_psk_client_callback", None)
     if set_callback is None or not getattr(ssl, "HAS_PSK", False):
         needs = f"a shared key needs Python 3.13 or later with ssl.HAS_PSK, and this is {sys.version.split()[0]}"
@@ -146,23 +147,24 @@ def _trust(context: ssl.SSLContext, file: CredentialFile) -> None:
         raise file.refusal("a certificate is damaged; copy or export it again as PEM") from error
 
 
-def _use_certificate(context: ssl.SSLContext, certificate_path: Path, key_path: Path, password_path: Path | None) -> None:
-    chain = CredentialFile("certificate", certificate_path).blocks(CERTIFICATE)
-    key_file = CredentialFile("private key", key_path)
+def _use_certificate(context: ssl.SSLContext, certificate: Source, key: Source, key_password: Source | None) -> None:
+    certificate_file = CredentialFile("certificate", certificate)
+    chain = certificate_file.blocks(CERTIFICATE)
+    key_file = CredentialFile("private key", key)
     keys = key_file.blocks(PRIVATE_KEY)
     if len(keys) > 1:
         raise key_file.refusal("it has a second private key; keep only the certificate's key")
 
     def password() -> bytes:  # Without this, OpenSSL would ask on the terminal.
-        if password_path is None:
+        if key_password is None:
             raise key_file.refusal("the key is encrypted; give key_password_file")
-        return CredentialFile("key password", password_path).password()
+        return CredentialFile("key password", key_password).password()
 
     try:
         with _as_file("".join(block.pem() for block in chain + keys)) as path:
             context.load_cert_chain(path, password=password)
     except (OSError, ValueError) as error:
-        raise key_file.refusal(f"cannot use it with {os.fspath(certificate_path)}; check the pair and any password: {error}") from error
+        raise key_file.refusal(f"cannot use it with the {certificate_file.name}; check the pair and any password: {error}") from error
 
 
 @contextlib.contextmanager
