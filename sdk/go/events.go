@@ -21,7 +21,7 @@ const (
 	// These set Member, Generation, Status and Address.
 	EventMemberJoined    EventKind = "member joined"
 	EventMemberRestarted EventKind = "member restarted"
-	EventMemberUpdated   EventKind = "member updated" // its tags or addresses, for example
+	EventMemberUpdated   EventKind = "member updated" // its tags or addresses; may also follow a join or restart
 	EventMemberStatus    EventKind = "member status changed"
 	EventMemberForgotten EventKind = "member forgotten"
 

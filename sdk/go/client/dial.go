@@ -127,7 +127,7 @@ func dialOnce(ctx context.Context, target string, o Options) (*Client, error) {
 	} else if host, port, notAddress := net.SplitHostPort(target); notAddress == nil {
 		standard, form := readIPv4(host)
 		if form == ipv4Ambiguous {
-			return nil, failure(errInvalidArgument, "the address %q is ambiguous: a leading zero can mean an octal number; remove the leading zeros", host)
+			return nil, failure(ErrInvalidArgument, "the address %q is ambiguous: a leading zero can mean an octal number; remove the leading zeros", host)
 		}
 		c, err = connect(limited, "tcp", net.JoinHostPort(standard, port), o)
 	} else {

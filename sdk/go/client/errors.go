@@ -65,6 +65,10 @@ var (
 	ErrCheckRefused  = &Error{Code: "check_refused"}
 )
 
+// ErrInvalidArgument means that the node refused the content of a well-formed request, such as the name of a service
+// to announce.
+var ErrInvalidArgument = &Error{Code: "invalid_argument"}
+
 // ErrType is ErrWrongType, under the name that the embedded node uses.
 var ErrType = ErrWrongType
 

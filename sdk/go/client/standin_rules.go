@@ -28,17 +28,17 @@ var (
 	printableText = regexp.MustCompile(`^[^\p{Cc}\x{2028}\x{2029}]+$`)
 )
 
-var errInvalidArgument = &Error{Code: "invalid_argument"}
-
-func invalidService(name string) *Error {
-	return failure(ErrBadRequest, "a service's name has 1 to 63 letters, digits, underscores and inner hyphens, unlike %q", name)
+func invalidService(kind *Error, name string) *Error {
+	return failure(kind, "a service's name has 1 to 63 letters, digits, underscores and inner hyphens, unlike %q", name)
 }
 
 func validateDefinition(d catalog.Definition) error {
 	d.ID = instanceID(d)
 	switch {
+	case d.Service == "":
+		return errNoServiceName
 	case !serviceName.MatchString(d.Service):
-		return invalidService(d.Service)
+		return invalidService(ErrInvalidArgument, d.Service)
 	case d.Weight < 0 || d.Weight > maxWeight:
 		return failure(ErrBadRequest, "the weight must be from 1 to %d, not %d", maxWeight, d.Weight)
 	case len(d.ID) > maxInstanceID:
@@ -50,13 +50,13 @@ func validateDefinition(d catalog.Definition) error {
 	case textSize(d) > maxInstanceText:
 		return failure(ErrValueSize, "the instance has %d bytes of text, and the limit is %d", textSize(d), maxInstanceText)
 	case !printableText.MatchString(d.ID):
-		return failure(errInvalidArgument, "the ID %q has a control character", d.ID)
+		return failure(ErrInvalidArgument, "the ID %q has a control character", d.ID)
 	case d.Address != "" && !isDiallable(d.Address):
-		return failure(errInvalidArgument, "the address must be an IP address or host name that others can dial, not %q", d.Address)
+		return failure(ErrInvalidArgument, "the address must be an IP address or host name that others can dial, not %q", d.Address)
 	}
 	for key := range d.Metadata {
 		if len(key) > maxMetadataKey || !printableText.MatchString(key) {
-			return failure(errInvalidArgument, "a metadata key has 1 to %d printable bytes, unlike %q", maxMetadataKey, key)
+			return failure(ErrInvalidArgument, "a metadata key has 1 to %d printable bytes, unlike %q", maxMetadataKey, key)
 		}
 	}
 	return nil

@@ -92,14 +92,16 @@ func TestStandInRefusesWhatANodeRefuses(t *testing.T) {
 	)
 	for _, r := range cases {
 		standIn := NewStandIn()
-		for name, c := range map[string]*Client{"the stand-in": standIn.Client(), "the node": beside} {
-			code := r.codeFrom(t, c)
-			if code == ErrBadRequest.Code {
-				code = "invalid_argument"
-			}
-			if code != r.Error {
-				t.Errorf("%s: %s gave %q, want %q", r.Name, name, code, r.Error)
-			}
+		code := r.codeFrom(t, beside)
+		if got := r.codeFrom(t, standIn.Client()); got != code {
+			t.Errorf("%s: the stand-in gave %q, and the node %q", r.Name, got, code)
+		}
+		// The list serves all languages, and has one code for these two.
+		if code == ErrBadRequest.Code {
+			code = ErrInvalidArgument.Code
+		}
+		if code != r.Error {
+			t.Errorf("%s: the node gave %q, want %q", r.Name, code, r.Error)
 		}
 		standIn.Close()
 	}

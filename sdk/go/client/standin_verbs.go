@@ -158,7 +158,7 @@ func (s *StandIn) each(ctx context.Context, verb string, fields request, visit f
 		w.filter = standInTopic{string(r.Group), string(r.Key)}
 	case "services", "services_watch":
 		if r.Name != "" && !serviceName.MatchString(r.Name) {
-			return invalidService(r.Name)
+			return invalidService(ErrBadRequest, r.Name)
 		}
 		w.state = s.instances
 		w.filter = standInTopic{group: strings.ToLower(r.Name)}
