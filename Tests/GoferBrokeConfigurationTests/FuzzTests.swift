@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct FuzzTests {
+@Suite(.cpuBound) struct FuzzTests {
     private static let seeds: [String] = [
         ClusterConfiguration(name: "shop", seedServers: [Endpoint(host: "::1", port: 1)]).rendered(),
         NodeConfiguration(name: "é", id: "1").rendered(),

@@ -207,7 +207,7 @@ import Testing
     }
 }
 
-@Suite struct LanguageLimitTests {
+@Suite(.cpuBound) struct LanguageLimitTests {
     @Test func nestingIsBounded() {
         let deepest = String(repeating: "A {", count: 16) + String(repeating: "}", count: 16)
         #expect(throws: Never.self) { try ConfigurationDocument.parse(deepest.utf8) }

@@ -90,7 +90,7 @@ private struct Shop: Sendable {
     }
 }
 
-@Suite struct BalancingFailureTests {
+@Suite(.cpuBound) struct BalancingFailureTests {
     @Test(arguments: 1...5 as ClosedRange<UInt64>) func aServerThatFailsAtOnceAttractsNoTraffic(seed: UInt64) async throws {
         let shop = try await Shop(6, seed: seed)
         shop.faults.withLock { $0["s0"] = .error }

@@ -71,7 +71,7 @@ private func failsOnFirst(_ member: String, _: Int, _: Int) -> AttemptOutcome {
     member == "m0" ? .failure : .success
 }
 
-@Suite struct BalancingOutlierTests {
+@Suite(.cpuBound) struct BalancingOutlierTests {
     @Test(arguments: [[:], ["weight": "100"], ["zone": "own"]], [1, 16])
     func aFailingMemberIsEjectedWhateverItsWeightAndZone(tags: [String: String], callers: Int) {
         var load = Load(4, tags: tags) { $0.zoneSpillFactor = .infinity }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import GoferBrokeKit
 
-@Suite struct BalancingPickerTests {
+@Suite(.cpuBound) struct BalancingPickerTests {
     private func member(_ name: String, _ tags: [String: String] = [:], status: Member.Status = .alive) -> Member {
         var member = Member(name: name, generation: 1, status: status, isSelf: name == "self")
         member.tags = tags

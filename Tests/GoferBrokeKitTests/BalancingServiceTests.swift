@@ -42,7 +42,7 @@ extension CatalogFixture {
     }
 }
 
-@Suite struct BalancingServiceTests {
+@Suite(.cpuBound) struct BalancingServiceTests {
     @Test(arguments: [false, true]) func instancesShareRequestsByWeight(hasKeys: Bool) async throws {
         let farm = try await CatalogFixture()
         let balancer = try LoadBalancer(on: farm.client, among: .service("web"))

@@ -65,7 +65,7 @@ private func callers(
     }
 }
 
-@Suite struct BalancingTests {
+@Suite(.cpuBound) struct BalancingTests {
     @Test func aSlowServerGetsFewRequests() async throws {
         let farm = try await Farm(5, slow: "s2")
         func measure(_ send: @escaping @Sendable (Int) async throws -> String) async throws -> (share: Double, p90: Duration) {

@@ -10,7 +10,7 @@ import Testing
 private let isLong = ProcessInfo.processInfo.environment["GB_TEST_LONG"] != nil
 private let seeds: [UInt64] = isLong ? [1, 2, 3, 4, 5] : [1]
 
-@Suite struct CacheBurstTests {
+@Suite(.cpuBound) struct CacheBurstTests {
     private let echo = RequestKey<Int, Int>("echo")
 
     /// Sends plain requests between all nodes while the cluster runs. Any failure fails the test.

@@ -6,7 +6,7 @@ import Testing
 
 @testable import GoferBrokeKit
 
-@Suite struct CacheInvalidationTests {
+@Suite(.cpuBound) struct CacheInvalidationTests {
     @Test func ownersAndCopiesDropTheKeyWhateverTheirClocksSay() async throws {
         let test = try await CacheCluster(nodes: 3)
         test.cluster.jumpClock(of: test.nodes[1], by: .zero, timeOfDay: .seconds(-86_400))

@@ -7,7 +7,7 @@ import Testing
 
 @testable import GoferBrokeKit
 
-@Suite struct CacheLifetimeTests {
+@Suite(.cpuBound) struct CacheLifetimeTests {
     @Test func aStopEndsReadsAndFreesTheName() async throws {
         let test = try await CacheCluster(nodes: 2)
         let cache = try test.cache(0)

@@ -7,7 +7,7 @@ import Testing
 
 @testable import GoferBrokeKit
 
-@Suite struct CacheReadTests {
+@Suite(.cpuBound) struct CacheReadTests {
     /// The slow load takes longer than the owner timeout.
     @Test(arguments: [Duration.milliseconds(20), .seconds(5)])
     func aThousandReadersCauseOneLoad(delay: Duration) async throws {

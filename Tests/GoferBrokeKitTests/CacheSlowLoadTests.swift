@@ -6,7 +6,7 @@ import Testing
 
 @testable import GoferBrokeKit
 
-@Suite struct CacheSlowLoadTests {
+@Suite(.cpuBound) struct CacheSlowLoadTests {
     @Test(arguments: [1, 2, 3, 4, 5] as [UInt64])
     func aLoadThatOutlastsTheTimeToLiveRunsOnce(seed: UInt64) async throws {
         let test = try await CacheCluster(nodes: 2, seed: seed) { $0.timeToLive = .seconds(1) }

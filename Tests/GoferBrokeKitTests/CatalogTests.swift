@@ -8,7 +8,7 @@ import GoferBrokeSimulation
 import Logging
 import Testing
 
-@Suite struct CatalogTests {
+@Suite(.cpuBound) struct CatalogTests {
     @Test func aWatchSeesEachChangeOfItsServiceAndEndsWithTheNode() async throws {
         let farm = try await CatalogFixture()
         let (catalog, seen) = (farm.b.catalog, Mutex<[String]>([]))
@@ -128,7 +128,7 @@ import Testing
         #expect(count == 1)
     }
 
-    @Test(.timeLimit(.minutes(1))) func realNodesShareInstancesAndWakeLiveViews() async throws {
+    @Test(.hangLimit) func realNodesShareInstancesAndWakeLiveViews() async throws {
         var nodes: [GossipNode] = []
         for name in ["a", "b"] {
             let seeds = nodes.map { Endpoint(host: "127.0.0.1", port: $0.port) }

@@ -6,7 +6,7 @@ import GoferBrokeKit
 import GoferBrokeSimulation
 import Testing
 
-@Suite struct ChangedTypeTests {
+@Suite(.cpuBound) struct ChangedTypeTests {
     struct OldOrder: CodableDeltaValue { var item = "tea" }
     struct Order: CodableDeltaValue {
         var item: String

@@ -39,7 +39,7 @@ extension FileFixture {
     }
 }
 
-@Suite struct FileAvailabilityTests {
+@Suite(.cpuBound) struct FileAvailabilityTests {
     /// n3 pins files to n1 and n2, and fails before they have arrived.
     private func strand(_ count: Int, on test: FileFixture, quota: Int = 10 << 30) async throws -> [FileStore] {
         try await test.cluster.run { try await test.nodes[3].deleteTag("role") }
@@ -118,7 +118,7 @@ extension FileFixture {
     }
 }
 
-@Suite struct FileVersionTests {
+@Suite(.cpuBound) struct FileVersionTests {
     @Test func theOldVersionOutlivesALostPublisherAndARestart() async throws {
         let test = try await FileFixture(2)
         let a = try test.open(0, rateLimit: 4_096)
@@ -189,7 +189,7 @@ extension FileFixture {
     }
 }
 
-@Suite struct FileHolderTests {
+@Suite(.cpuBound) struct FileHolderTests {
     @Test func withoutAPinMembersAreAskedToFetch() async throws {
         // n1 has no room, and n4 has no store.
         let test = try await FileFixture(5)

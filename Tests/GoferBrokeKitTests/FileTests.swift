@@ -36,7 +36,7 @@ private func code(of body: () async throws -> Void) async -> GoferBrokeError.Cod
     }
 }
 
-@Suite struct FileTests {
+@Suite(.cpuBound) struct FileTests {
     @Test func anUnusedStoreHasNoFolderAndNoKeys() async throws {
         let test = try await Fixture(2)
         let store = try test.open(0)
@@ -282,7 +282,7 @@ private func code(of body: () async throws -> Void) async -> GoferBrokeError.Cod
     }
 }
 
-@Suite struct FileRevisionTests {
+@Suite(.cpuBound) struct FileRevisionTests {
     /// n1 changes the name twice and stops. n0 restarts alone, and puts the name before n1 returns.
     private func putWhileAlone(_ test: Fixture, _ b: FileStore, removes: Bool, bytes: [UInt8] = [3]) async throws -> FileStore {
         try await test.put([1], on: b)
@@ -357,7 +357,7 @@ private func code(of body: () async throws -> Void) async -> GoferBrokeError.Cod
     }
 }
 
-@Suite struct FileStallTests {
+@Suite(.cpuBound) struct FileStallTests {
     @Test func anotherDownloadAtTheRateLimitHidesNoStall() async throws {
         let test = try await Fixture(2)
         let (a, b) = (try test.open(0), try test.open(1, rateLimit: 4_096))

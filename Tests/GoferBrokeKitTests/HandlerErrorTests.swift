@@ -22,7 +22,7 @@ private struct Wrapped<Value: Codable & Sendable>: Error, Codable { let value: V
 
 private struct Text: Error, CustomStringConvertible { let description: String }
 
-@Suite struct HandlerErrorTests {
+@Suite(.cpuBound) struct HandlerErrorTests {
     private func received(_ error: any Error) -> GoferBrokeError {
         let message = EncodedError.message(for: error, isTyped: true)
         #expect(message.utf8.count <= 1_024)

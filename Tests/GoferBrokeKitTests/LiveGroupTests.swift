@@ -5,7 +5,7 @@ import GoferBroke
 import GoferBrokeSimulation
 import Testing
 
-@Suite struct LiveGroupTests {
+@Suite(.cpuBound) struct LiveGroupTests {
     /// What each node's reader has, built from the differences alone.
     final class Rosters: Sendable {
         let lists = Mutex([String: [String: Int]]())

@@ -6,7 +6,7 @@ import GoferBrokeSimulation
 import Logging
 import Testing
 
-@Suite struct PortableCodeTests {
+@Suite(.cpuBound) struct PortableCodeTests {
     static func application(_ a: any ClusterNode, _ b: any ClusterNode & GossipDiscovery) async throws {
         let key = DeltaKey<Int>("shop", "visitors")
         for await members in a.liveMembers() where members.count == 2 { break }
@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func itRunsOnRealNodes() async throws {
+    @Test(.hangLimit) func itRunsOnRealNodes() async throws {
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         try await withGossipNode(configuration: .init(cluster: "portable", name: "a"), logger: logger) { a in
             let seeds = [Endpoint(host: "127.0.0.1", port: a.port)]

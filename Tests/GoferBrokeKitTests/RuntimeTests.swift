@@ -4,7 +4,7 @@ import GoferBroke
 import GoferBrokeSimulation
 import Testing
 
-@Suite struct RuntimeTests {
+@Suite(.cpuBound) struct RuntimeTests {
     private func cluster() async throws -> (SimulatedCluster, SimulatedNode, SimulatedNode) {
         let cluster = SimulatedCluster(seed: 1)
         let (a, b) = (try cluster.add("a"), try cluster.add("b"))

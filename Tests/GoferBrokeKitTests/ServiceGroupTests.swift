@@ -9,7 +9,7 @@ import Logging
 import ServiceLifecycle
 import Testing
 
-@Suite(.timeLimit(.minutes(2))) struct ServiceGroupTests {
+@Suite(.hangLimit) struct ServiceGroupTests {
     static let add = RequestKey<Int, Int>("add")
     static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 

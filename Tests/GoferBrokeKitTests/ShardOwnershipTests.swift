@@ -7,7 +7,7 @@ import Testing
 @testable import GoferBrokeKit
 
 /// A shard never has two owners, or none, without a node saying so.
-@Suite struct ShardOwnershipTests {
+@Suite(.cpuBound) struct ShardOwnershipTests {
     @Test(arguments: [(5, 5), (5, 70), (3, 300)])
     func seedsThatRestartTogetherWaitToBeFound(nodeCount: Int, downtime: Int) async throws {
         let test = ShardsHarness(seed: UInt64(downtime))

@@ -61,7 +61,7 @@ private final class Counters: Sendable {
     }
 }
 
-@Suite struct ShardRequestTests {
+@Suite(.cpuBound) struct ShardRequestTests {
     @Test(arguments: UInt64(1)...2) func noIncrementIsLostOrRepeatedThroughJoinsLeavesAndARollingRestart(seed: UInt64) async throws {
         let test = Counters(seed: seed)
         let router = try test.router()

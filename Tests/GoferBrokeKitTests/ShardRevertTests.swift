@@ -6,7 +6,7 @@ import Testing
 @testable import GoferBrokeKit
 
 /// The handoff is a value, so a copy of it is a snapshot. No time passes for a process that resumes from one.
-@Suite struct ShardRevertTests {
+@Suite(.cpuBound) struct ShardRevertTests {
     private struct Node {
         var member: Member
         var handoff: ShardHandoff

@@ -7,7 +7,7 @@ import Testing
 @testable import GoferBrokeKit
 
 /// The C, Go and Python tests read the same vectors. The file describes their format.
-@Suite struct ShardTableTests {
+@Suite(.cpuBound) struct ShardTableTests {
     private static func split(_ text: String, at separator: Character) -> [String] {
         text.split(separator: separator).map { $0 == "-" ? "" : String($0) }
     }

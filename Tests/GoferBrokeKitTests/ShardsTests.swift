@@ -6,7 +6,7 @@ import Testing
 
 @testable import GoferBrokeKit
 
-@Suite struct ShardsTests {
+@Suite(.cpuBound) struct ShardsTests {
     @Test func aRollingRestartNeverGivesAShardTwoOwners() async throws {
         let test = ShardsHarness(.init(count: 64))
         let nodes = try test.add(10)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import GoferBrokeMembership
 
-@Suite("Bounds")
+@Suite("Bounds", .cpuBound)
 struct BoundsTests {
     @Test("Five hundred links lost at once start checks at the bounded rate, none is forgotten")
     func rateIsBounded() {

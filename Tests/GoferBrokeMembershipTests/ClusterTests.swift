@@ -4,7 +4,7 @@ import GoferBrokeMembership
 import Testing
 
 /// Whole clusters in virtual time: what everybody believes in the end, and how fast.
-@Suite("Clusters")
+@Suite("Clusters", .cpuBound)
 struct ClusterTests {
     @Test("Healthy jitter accuses nobody", arguments: [2, 3, 5, 16, 40])
     func healthyClustersAreQuiet(count: Int) {

@@ -91,7 +91,7 @@ func probes(_ target: String, _ count: Int = 3) -> [DetectorAction] {
     Array(repeating: .probe(target: target, generation: 1), count: count)
 }
 
-@Suite("Dialogues")
+@Suite("Dialogues", .cpuBound)
 struct DialogueTests {
     @Test("Link ended and dial refused: accused as crashed in the same answer, dead with the second judge")
     func crash() {

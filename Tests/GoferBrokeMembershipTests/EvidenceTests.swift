@@ -4,7 +4,7 @@
 import GoferBrokeMembership
 import Testing
 
-@Suite struct EvidenceTests {
+@Suite(.cpuBound) struct EvidenceTests {
     /// Milliseconds after the last heartbeat. Traffic never shortens what the heartbeat earned.
     @Test(arguments: [(500, 3_400), (1_900, 4_300), (20_000, 22_400)])
     func trafficEarnsHalfAnInterval(trafficUntil: Int, probedAt: Int) {

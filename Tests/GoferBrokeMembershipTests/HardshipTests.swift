@@ -4,7 +4,7 @@ import GoferBrokeMembership
 import Testing
 
 /// How fast the default settings are, and what they bear: silent hosts, members that stand still, lost packets.
-@Suite("Hardship")
+@Suite("Hardship", .cpuBound)
 struct HardshipTests {
     @Test("A host that falls silent is dead with a median of at most 5 s and a maximum of 8 s over all nodes", arguments: [16, 128])
     func silentHost(count: Int) {

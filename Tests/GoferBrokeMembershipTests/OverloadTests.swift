@@ -33,7 +33,7 @@ extension Dialogue {
     }
 }
 
-@Suite("Overload")
+@Suite("Overload", .cpuBound)
 struct OverloadTests {
     /// Too little to count as a pause. It excuses 10 s of silence when it lasts.
     private let late = Duration.milliseconds(300)

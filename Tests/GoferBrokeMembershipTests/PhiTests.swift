@@ -4,7 +4,7 @@ import Testing
 
 @testable import GoferBrokeMembership
 
-@Suite("Phi")
+@Suite("Phi", .cpuBound)
 struct PhiTests {
     /// -log10 of the upper tail of the standard normal distribution, from tables.
     static let tails: [(z: Double, phi: Double)] = [

@@ -58,7 +58,7 @@ struct PlainDialogue {
     }
 }
 
-@Suite("Plain phi")
+@Suite("Plain phi", .cpuBound)
 struct PlainPhiTests {
     static let burial: [DetectorAction] = [
         .accuse(target: "b", generation: 1, incarnation: 0, reason: .silent),

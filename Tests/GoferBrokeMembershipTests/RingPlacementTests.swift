@@ -11,7 +11,7 @@ import Testing
     import Darwin
 #endif
 
-@Suite("Rings")
+@Suite("Rings", .cpuBound)
 struct RingPlacementTests {
     @Test("Every hash equals its golden vector, which the C core reads too")
     func hashesEqualTheVectors() throws {

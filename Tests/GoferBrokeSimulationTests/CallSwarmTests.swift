@@ -5,7 +5,7 @@ import Testing
 @testable import GoferBrokeSimulation
 
 /// The swarm with calls. `scripts/test simulate` runs its random seeds, in the build with optimization.
-@Suite(.timeLimit(.minutes(5))) struct CallSwarmTests {
+@Suite(.hangLimit, .cpuBound) struct CallSwarmTests {
     /// In classic Scuttlebutt mode every write is paced.
     private static let paced = "seed 2\nnodes 3\nmode paper\ncalls-every 0.1s\nordered-writes ORDER\n8.0s calm\n"
 

@@ -9,7 +9,7 @@ import Testing
 
 /// The checkers see what they are there for: in each test the truth is bent, or what a node was seen to know, and the next change of
 /// that lane is a violation.
-@Suite(.timeLimit(.minutes(5))) struct CheckTests {
+@Suite(.hangLimit, .cpuBound) struct CheckTests {
     private static let userLane = Int(DeltaLane.user.rawValue)
 
     /// Two nodes that know each other; n0 owns k and j, and n1 knows both.

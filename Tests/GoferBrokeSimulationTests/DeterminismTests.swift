@@ -6,7 +6,7 @@ import Testing
 @testable import GoferBrokeSimulation
 
 /// One seed, one run: twice in a process, and in two processes, whose dictionaries and sets have other orders.
-@Suite(.timeLimit(.minutes(5))) struct DeterminismTests {
+@Suite(.hangLimit, .cpuBound) struct DeterminismTests {
     struct Hash {
         var value: UInt64 = 0xcbf2_9ce4_8422_2325
 

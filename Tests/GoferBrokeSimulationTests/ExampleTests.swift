@@ -6,7 +6,7 @@ import Synchronization
 import Testing
 
 /// How an application tests its handlers. What it shows stands in the documentation of GoferBrokeSimulation.
-@Suite(.timeLimit(.minutes(5))) struct ExampleTests {
+@Suite(.hangLimit, .cpuBound) struct ExampleTests {
     /// Twelve shards of work, and no leader: each node computes who owns which from who is there, and claims its own.
     final class ShardKeeper: GossipHandler {
         static let shards = 0..<12

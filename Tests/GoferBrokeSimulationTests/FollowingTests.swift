@@ -5,7 +5,7 @@ import GoferBroke
 import GoferBrokeSimulation
 import Testing
 
-@Suite struct FollowingTests {
+@Suite(.cpuBound) struct FollowingTests {
     @Test func aSimulatedNodeFollowsAFlagAndAServiceUntilItIsKilled() async throws {
         let cluster = SimulatedCluster(seed: 1)
         let (a, b, key) = (try cluster.add("a"), try cluster.add("b"), SharedKey<Bool>("flags", "checkout"))

@@ -6,7 +6,7 @@ import Testing
 @testable import GoferBrokeSimulation
 
 /// The simulated NAT routers, and scenarios that use them.
-@Suite(.timeLimit(.minutes(5))) struct NATTests {
+@Suite(.hangLimit, .cpuBound) struct NATTests {
     /// A public node n0, and a node behind each of the routers, after 20 s.
     private func cluster(behind routers: [NATRouter], mayRelay: Bool = true) -> Simulation {
         var options = SimulationOptions(seed: 1)

@@ -7,7 +7,7 @@ import Testing
 @testable import GoferBrokeSimulation
 
 /// The made-up network behaves as TCP does.
-@Suite(.timeLimit(.minutes(5))) struct NetworkTests {
+@Suite(.hangLimit, .cpuBound) struct NetworkTests {
     /// A few nodes, and all bytes of all streams between them.
     final class World {
         let simulation: Simulation

@@ -6,7 +6,7 @@ import Testing
 @testable import GoferBroke
 @testable import GoferBrokeSimulation
 
-@Suite(.timeLimit(.minutes(5))) struct OperationTests {
+@Suite(.hangLimit, .cpuBound) struct OperationTests {
     /// Three nodes that agree. Each has stored s0 and s1, and n0 is the seed.
     private struct Cluster {
         let simulation: Simulation

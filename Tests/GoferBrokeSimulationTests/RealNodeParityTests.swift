@@ -5,7 +5,7 @@ import GoferBroke
 import GoferBrokeSimulation
 import Testing
 
-@Suite(.timeLimit(.minutes(5))) struct RealNodeParityTests {
+@Suite(.hangLimit, .cpuBound) struct RealNodeParityTests {
     private func cluster(seed: UInt64, handlers: [any GossipHandler] = []) async throws -> (SimulatedCluster, [SimulatedNode]) {
         let cluster = SimulatedCluster(seed: seed)
         let nodes = try [cluster.add("a", handlers: handlers), cluster.add("b"), cluster.add("c")]

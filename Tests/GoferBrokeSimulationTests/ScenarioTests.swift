@@ -5,7 +5,7 @@ import GoferBrokeSimulation
 import Testing
 
 /// Scenarios of faults: their printed form, random ones, and those that once went wrong.
-@Suite(.serialized, .timeLimit(.minutes(10))) struct ScenarioTests {
+@Suite(.serialized, .hangLimit, .cpuBound) struct ScenarioTests {
     // MARK: The printed form
 
     @Test func whatIsPrintedIsReadBack() throws {

@@ -5,7 +5,7 @@ import Testing
 
 @testable import GoferBrokeSimulation
 
-@Suite(.timeLimit(.minutes(5))) struct ServiceSwarmTests {
+@Suite(.hangLimit, .cpuBound) struct ServiceSwarmTests {
     @Test func rollingRestartNeedsNoExemption() throws {
         let scenario = try FaultScenario("seed 3\nnodes 3\nfounders 3\nchecks\nservices-every 0.5s\noperation 4s roll 0,1,2 0.2s\n0s calm")
         let outcome = scenario.run()

@@ -7,7 +7,7 @@ import Testing
 @testable import GoferBroke
 @testable import GoferBrokeSimulation
 
-@Suite(.timeLimit(.minutes(5))) struct SharedSwarmTests {
+@Suite(.hangLimit, .cpuBound) struct SharedSwarmTests {
     /// Three nodes that agree, and write only when the test does.
     private struct Cluster {
         let simulation: Simulation

@@ -39,7 +39,7 @@ private actor Asker: GossipHandler {
     }
 }
 
-@Suite(.timeLimit(.minutes(5))) struct SimulatedCallTests {
+@Suite(.hangLimit, .cpuBound) struct SimulatedCallTests {
     /// Nodes a, b and c, which each serve `double` unless they are given a handler.
     private func cluster(seed: UInt64, handler: (any GossipHandler)? = nil) async throws -> (SimulatedCluster, [SimulatedNode]) {
         let cluster = SimulatedCluster(seed: seed)

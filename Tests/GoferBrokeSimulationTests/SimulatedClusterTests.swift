@@ -5,7 +5,7 @@ import GoferBrokeSimulation
 import Synchronization
 import Testing
 
-@Suite(.timeLimit(.minutes(5))) struct SimulatedClusterTests {
+@Suite(.hangLimit, .cpuBound) struct SimulatedClusterTests {
     /// Notes each call with its time and node; then does what a test wants.
     final class Recorder: GossipHandler {
         struct Refused: Error {}

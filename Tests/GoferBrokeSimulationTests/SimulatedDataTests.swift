@@ -5,7 +5,7 @@ import GoferBroke
 import GoferBrokeSimulation
 import Testing
 
-@Suite struct SimulatedDataTests {
+@Suite(.cpuBound) struct SimulatedDataTests {
     private static let number = DeltaKey<Int>("data", "number")
 
     /// Publishes the role of each member that joins or dies.
@@ -39,7 +39,7 @@ import Testing
         #expect(throws: GoferBrokeError.self) { try cluster.add("c", tags: ["": "x"]) }
     }
 
-    @Test(.timeLimit(.minutes(5))) func aLiveViewFollowsTheClusterAndEndsWithTheProcess() async throws {
+    @Test(.hangLimit) func aLiveViewFollowsTheClusterAndEndsWithTheProcess() async throws {
         let cluster = SimulatedCluster(seed: 2)
         let a = try cluster.add("a")
         let b = try cluster.add("b", tags: ["role": "api"])

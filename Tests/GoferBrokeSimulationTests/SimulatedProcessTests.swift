@@ -10,7 +10,7 @@ import Testing
     import Foundation
 #endif
 
-@Suite(.timeLimit(.minutes(5))) struct SimulatedProcessTests {
+@Suite(.hangLimit, .cpuBound) struct SimulatedProcessTests {
     private struct Failure: Error {}
 
     private func report(_ code: String, _ detail: String, on runtime: any NodeRuntime) {

@@ -6,7 +6,7 @@ import GoferBroke
 import GoferBrokeSimulation
 import Testing
 
-@Suite(.timeLimit(.minutes(5))) struct SimulatedSharedTests {
+@Suite(.hangLimit, .cpuBound) struct SimulatedSharedTests {
     private static let number = SharedKey<Int>("data", "number")
 
     @Test func aWriteBeatsWhatItsNodeHasReadWhateverTheClocksSay() async throws {

@@ -37,7 +37,7 @@ final class Ticker: GossipHandler {
     func changed(_ change: DeltaChange, on node: any ClusterNode) async throws {}
 }
 
-@Suite(.timeLimit(.minutes(5))) struct TickTests {
+@Suite(.hangLimit, .cpuBound) struct TickTests {
     @Test func ticksFollowTheSimulatedClock() async throws {
         let cluster = SimulatedCluster(seed: 1)
         let (ticker, quiet) = (Ticker(every: .seconds(1)), Ticker())

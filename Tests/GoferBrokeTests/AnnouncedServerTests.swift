@@ -37,7 +37,7 @@ private final class TestServer: Service {
     }
 }
 
-@Suite(.timeLimit(.minutes(1))) struct AnnouncedServerTests {
+@Suite(.hangLimit) struct AnnouncedServerTests {
     private static let onlyLoopback = "the server listens only on loopback, but its instance has another address; listen on 0.0.0.0"
 
     private let log = LogRecorder()

@@ -6,7 +6,7 @@ import GoferBroke
 import GoferBrokeConfiguration
 import Testing
 
-@Suite(.timeLimit(.minutes(1))) struct ClientRevocationTests {
+@Suite(.hangLimit) struct ClientRevocationTests {
     private struct Case: Decodable {
         let name: String
         let ca: String

@@ -22,7 +22,7 @@ final class ClientFixture: Sendable {
     }
 
     static func run(
-        timeout: Duration = .seconds(15),
+        timeout: Duration = patience,
         settleTime: Duration = .zero,
         _ body: (ClientFixture, GossipClient) async throws -> Void
     ) async throws {
@@ -49,7 +49,7 @@ final class ClientFixture: Sendable {
     }
 }
 
-@Suite(.timeLimit(.minutes(1))) struct ClientTests {
+@Suite(.hangLimit) struct ClientTests {
     private static let flag = SharedKey<Bool>("flags", "checkout")
     private static let double = RequestKey<Int, Int>("double")
 
@@ -168,13 +168,13 @@ final class ClientFixture: Sendable {
     }
 
     @Test func manyTasksShareTheConnection() async throws {
-        try await ClientFixture.run(timeout: .seconds(60)) { fixture, client in
+        try await ClientFixture.run { fixture, client in
             try await fixture.start(flags: ["checkout": "true"])
             try await client.serve(Self.double) { number, _ in number * 2 }
             let followed = try await withThrowingTaskGroup(of: FollowedValue<Bool>.self) { group in
                 for number in 0..<150 {
                     group.addTask {
-                        #expect(try await client.request(Self.double, number, to: "n1", timeout: .seconds(60)) == number * 2)
+                        #expect(try await client.request(Self.double, number, to: "n1", timeout: patience) == number * 2)
                         return try await client.follow(Self.flag, default: false)
                     }
                 }

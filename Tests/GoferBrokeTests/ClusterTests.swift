@@ -7,7 +7,7 @@ import Logging
 import ServiceLifecycle
 import Testing
 
-@Suite(.serialized, .timeLimit(.minutes(2))) struct ClusterTests {
+@Suite(.serialized, .hangLimit) struct ClusterTests {
     // MARK: Values
 
     @Test func aValueSetOnOneNodeIsReadOnTheOther() async throws {
@@ -393,7 +393,7 @@ import Testing
             // A death counts as proved only where a dial was answered before.
             for node in cluster.nodes {
                 try await eventually("\(node.name) has the setting") { node.configuration.suspicionTime == .seconds(3_600) }
-                try await eventually("\(node.name) knows that all can be dialled", within: .seconds(30)) {
+                try await eventually("\(node.name) knows that all can be dialled") {
                     node.members.allSatisfy { $0.isSelf || $0.isDiallable }
                 }
             }
@@ -515,7 +515,7 @@ import Testing
         #expect(error?.code == .connectionRefused)
         let late = try GossipNode(configuration: .init(cluster: name, name: "late", listen: seed), logger: quietLogger())
         try late.start()
-        try await within("early joins late", limit: .seconds(30)) { try await early.waitUntilJoined() }
+        try await within("early joins late") { try await early.waitUntilJoined() }
         try await eventually("they see each other") { late.member(named: "early")?.status == .alive }
         await early.shutdown()
         await late.shutdown()
@@ -535,7 +535,7 @@ import Testing
         #expect(founder.members.map(\.name) == ["founder"])
         let other = try GossipNode(configuration: .init(cluster: name, name: "other", listen: absent), logger: quietLogger())
         try other.start()
-        try await eventually("the two become one cluster", within: .seconds(40)) { other.member(named: "founder")?.status == .alive }
+        try await eventually("the two become one cluster") { other.member(named: "founder")?.status == .alive }
         await founder.shutdown()
         await other.shutdown()
     }
@@ -606,7 +606,7 @@ import Testing
             configuration.seedProvider = Provider([unusable, unusable + cluster.seeds])
             let node = try GossipNode(configuration: configuration, logger: quietLogger())
             try node.start()
-            try await within("the node joins through the provider's seed", limit: .seconds(30)) { try await node.waitUntilJoined() }
+            try await within("the node joins through the provider's seed") { try await node.waitUntilJoined() }
             #expect(node.member(named: cluster.nodes[0].name) != nil)
             try await eventually("the seed sees it") { cluster.nodes[0].member(named: "provided")?.status == .alive }
             await node.shutdown()
@@ -621,7 +621,7 @@ import Testing
         configuration.seedProvider = Down()
         let node = try GossipNode(configuration: configuration, logger: quietLogger())
         try node.start()
-        try await within("it begins a cluster", limit: .seconds(30)) { try await node.waitUntilJoined() }
+        try await within("it begins a cluster") { try await node.waitUntilJoined() }
         await node.shutdown()
     }
 
@@ -713,7 +713,7 @@ import Testing
             }
         }
         // Links outside the rings close half a minute after they opened: who watched whom changes then.
-        try await eventually("links are few", within: .seconds(60)) {
+        try await eventually("links are few") {
             cluster.nodes.reduce(0) { $0 + $1.statistics.linksOpen } <= 9 * 64
         }
         try await cluster.nodes[5].set(.limit, to: 5)

@@ -9,7 +9,7 @@ import Testing
 
 @testable import GoferBroke
 
-@Suite(.timeLimit(.minutes(1))) struct EmbeddingTests {
+@Suite(.hangLimit) struct EmbeddingTests {
     @Test(arguments: [true, false]) func theDocumentedServiceGroupEndsWithoutAnError(callsLeave: Bool) async throws {
         let node = try GossipNode(configuration: .init(cluster: Unique.name("group"), name: "n1"), logger: quietLogger())
         let configuration = ServiceGroupConfiguration(

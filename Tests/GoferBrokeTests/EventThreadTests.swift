@@ -11,7 +11,7 @@ import Testing
         }
         for node in nodes { try node.start() }
         // Each is told by an event that it is there.
-        try await within("260 nodes are there", limit: .seconds(60)) {
+        try await within("260 nodes are there") {
             for node in nodes { try await node.waitUntilJoined() }
         }
         await withTaskGroup(of: Void.self) { group in

@@ -4,7 +4,7 @@ import Testing
 
 @testable import GoferBroke
 
-@Suite(.serialized, .timeLimit(.minutes(2))) struct HandlerTests {
+@Suite(.serialized, .hangLimit) struct HandlerTests {
     /// Notes what it is told; does what a test wants on each change.
     final class Recorder: GossipHandler {
         struct Refused: Error {}

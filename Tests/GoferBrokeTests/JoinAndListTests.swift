@@ -6,7 +6,7 @@ import Testing
 
 @testable import GoferBroke
 
-@Suite("Join, wait and list", .timeLimit(.minutes(2)))
+@Suite("Join, wait and list", .hangLimit)
 struct JoinAndListTests {
     @Test func joinMergesClustersAndReportsEachSeed() async throws {
         try await withCluster(of: 1) { cluster in

@@ -6,7 +6,7 @@ import Testing
 
 @testable import GoferBroke
 
-@Suite(.serialized, .timeLimit(.minutes(2))) struct LoadTests {
+@Suite(.serialized, .hangLimit) struct LoadTests {
     /// In the paper's mode a node may admit nothing at first; these are never given anything.
     private static func paced(_ configuration: inout GossipNode.Configuration) {
         configuration.cluster.configuration.gossipMode = .paper

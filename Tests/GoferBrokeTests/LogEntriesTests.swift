@@ -8,7 +8,7 @@ import Testing
 
 @testable import GoferBroke
 
-@Suite(.timeLimit(.minutes(1))) struct LogEntriesTests {
+@Suite(.hangLimit) struct LogEntriesTests {
     private let log = LogRecorder()
 
     private func node() throws -> GossipNode {

@@ -11,8 +11,6 @@ import Tracing
 
 private let echo = RequestKey<String, String>("echo")
 private let hang = RequestKey<String, String>("hang")
-private let patience = Duration.seconds(60)
-
 private func failure(_ body: () async throws -> Void) async -> GoferBrokeError? {
     do {
         try await body()

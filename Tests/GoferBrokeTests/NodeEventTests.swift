@@ -7,7 +7,7 @@ import Testing
 
 @testable import GoferBroke
 
-@Suite(.serialized, .timeLimit(.minutes(2))) struct NodeEventTests {
+@Suite(.serialized, .hangLimit) struct NodeEventTests {
     @Test func whoReadBeforeAMemberWasThereIsToldItsValues() async throws {
         try await withCluster(of: 2) { cluster in
             let (reader, owner) = (cluster.nodes[0], cluster.nodes[1])

@@ -11,7 +11,7 @@ import Tracing
 
 @testable import GoferBroke
 
-@Suite(.serialized, .timeLimit(.minutes(2))) struct ObservabilityTests {
+@Suite(.serialized, .hangLimit) struct ObservabilityTests {
     /// The metrics system can be set up once in a process.
     static let metrics: TestMetrics = {
         let metrics = TestMetrics()

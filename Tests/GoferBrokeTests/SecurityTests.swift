@@ -6,7 +6,7 @@ import Testing
 
 @testable import GoferBroke
 
-@Suite(.timeLimit(.minutes(2))) struct SecurityTests {
+@Suite(.hangLimit) struct SecurityTests {
     private let log = LogRecorder()
 
     private func node(
@@ -27,9 +27,9 @@ import Testing
         return try await withCheckedThrowingContinuation { continuation in
             Thread.detachNewThread {
                 let answer = Result {
-                    let connection = try ClientConnection(door: door, timeout: .seconds(60), security: security)
-                    _ = try connection.send(Array(request.utf8), timeout: .seconds(60))
-                    return String(decoding: try connection.receive(timeout: .seconds(60))?.payload ?? [], as: UTF8.self)
+                    let connection = try ClientConnection(door: door, timeout: patience, security: security)
+                    _ = try connection.send(Array(request.utf8), timeout: patience)
+                    return String(decoding: try connection.receive(timeout: patience)?.payload ?? [], as: UTF8.self)
                 }
                 continuation.resume(with: answer)
             }

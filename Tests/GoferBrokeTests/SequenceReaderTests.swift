@@ -98,7 +98,7 @@ import Testing
         try await ClientFixture.run { fixture, client in
             try await fixture.start().set(DeltaKey<Int>("g", "old"), to: 1)
             // The deadline includes a restart, whose every step queues behind the other tests under ThreadSanitizer.
-            try await within("the updates", limit: .seconds(50)) {
+            try await within("the updates") {
                 var updates = client.liveValues(group: "g", as: Int.self).makeAsyncIterator()
                 #expect(await updates.next()?.added.map(\.key) == ["old"])
                 await fixture.stop()

@@ -6,7 +6,7 @@ import ConfigurationTesting
 import GoferBroke
 import Testing
 
-@Suite(.timeLimit(.minutes(1))) struct SharedValuesProviderTests {
+@Suite(.hangLimit) struct SharedValuesProviderTests {
     @Test func itPassesTheConformanceTestOverANodeAndOverAClient() async throws {
         try await ClientFixture.run { fixture, client in
             // Half of the values are text, as an operator types them, and half have their own types.

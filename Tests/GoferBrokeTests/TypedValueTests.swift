@@ -7,7 +7,7 @@ import GoferBrokeConfiguration
 import Logging
 import Testing
 
-@Suite(.timeLimit(.minutes(1))) struct TypedValueTests {
+@Suite(.hangLimit) struct TypedValueTests {
     private enum Ratio: Float, CodableDeltaValue {
         case half = 0.5
     }

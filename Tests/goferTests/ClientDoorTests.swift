@@ -179,7 +179,7 @@ private final class FakeNode: ClientBackend {
     }
 }
 
-@Suite("Client door", .timeLimit(.minutes(1)))
+@Suite("Client door", .hangLimit)
 struct ClientDoorTests {
     private let node = FakeNode()
     private let door = ClientDoor()

@@ -12,7 +12,7 @@ import Testing
 @testable import GoferBrokeHTTP
 @testable import gofer
 
-@Suite("HTTP server", .timeLimit(.minutes(2)))
+@Suite("HTTP server", .hangLimit)
 struct HTTPServerTests {
     private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 

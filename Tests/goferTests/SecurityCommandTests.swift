@@ -9,7 +9,7 @@ import Testing
 @testable import GoferBroke
 @testable import gofer
 
-@Suite("Security on the command line", .timeLimit(.minutes(2)))
+@Suite("Security on the command line", .hangLimit)
 struct SecurityCommandTests {
     private let lines = Mutex<[String]>([])
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Nodes for tests: on free loopback ports, with deadlines instead of patience.
+// Nodes for tests: on free loopback ports, with a deadline for each wait.
 
 import GoferBroke
 import GoferBrokeConfiguration
@@ -15,7 +15,7 @@ struct DeadlinePassed: Error, CustomStringConvertible {
 /// Runs `body` and throws if it takes longer than `limit`.
 func within<Result: Sendable>(
     _ what: String,
-    limit: Duration = .seconds(15),
+    limit: Duration = patience,
     _ body: @escaping @Sendable () async throws -> Result
 ) async throws -> Result {
     try await withThrowingTaskGroup(of: Result?.self) { group in
@@ -31,7 +31,7 @@ func within<Result: Sendable>(
 }
 
 /// Waits until a condition holds; throws after `limit`.
-func eventually(_ what: String, within limit: Duration = .seconds(15), _ condition: () async throws -> Bool) async throws {
+func eventually(_ what: String, within limit: Duration = patience, _ condition: () async throws -> Bool) async throws {
     let end = ContinuousClock.now + limit
     while try await !condition() {
         guard ContinuousClock.now < end else { throw DeadlinePassed(what: what) }
