@@ -44,10 +44,7 @@ class Result(unittest.TestResult):
         self.reasons.add(reason)
 
 
-def main():
-    folder = pathlib.Path(__file__).parent
-    sys.path.insert(0, str(folder))
-    # Those are stages of their own.
+def has_own_stage(module):
     apart = ("test_compatibility", "test_examples", "test_hosts", "test_dns", "test_nat", "test_network_faults", "test_networks")
     apart += ("test_doctor", "test_http", "test_https", "test_metrics", "test_otlp", "test_page")
     apart += ("test_file_spread", "test_packages", "test_release_install", "test_rolling_restart", "test_soak")
@@ -61,10 +58,16 @@ def main():
     apart += ("test_bindings", "test_growth", "test_long_use", "test_ten_thousand")
     apart += ("test_consul_dns", "test_consul_cluster")
     apart += ("test_applications", "test_neighbour")
-    names = sys.argv[1:]
+    return module in apart or module.startswith("test_tls_")
+
+
+def main():
+    folder = pathlib.Path(__file__).parent
+    sys.path.insert(0, str(folder))
+    names, excepted = sys.argv[1:], []
     if names[:1] == ["--except"]:
-        apart, names = (*apart, *names[1:]), []
-    names = names or sorted(p.stem for p in folder.glob("test_*.py") if p.stem not in apart and not p.stem.startswith("test_tls_"))
+        names, excepted = [], names[1:]
+    names = names or sorted(p.stem for p in folder.glob("test_*.py") if p.stem not in excepted and not has_own_stage(p.stem))
     suite = unittest.defaultTestLoader.loadTestsFromNames(names)
     result = Result()
     suite.run(result)

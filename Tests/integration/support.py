@@ -20,7 +20,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 GOFER = os.path.abspath(os.environ.get("GOFER", ROOT / ".build/release/gofer"))
 # Machines that run tests may be slow; what must be fast is asserted on its own.
-PATIENCE = float(os.environ.get("PATIENCE", "30"))
+PATIENCE = float(os.environ.get("GB_TEST_PATIENCE", "60"))
 # Seeds the random test data. Ports stay unseeded, so that concurrent runs choose different ones.
 SEED = int(os.environ.get("GB_TEST_SEED", "1"))
 # A folder for the output of all processes. scripts/test removes it unless the stage fails.

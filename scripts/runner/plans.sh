@@ -21,7 +21,7 @@ readonly long_only_plan=(
     'swift-quick c-portable cross swiftbuild arm64 newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
      dns-load catalog-load shared-load event-load slow-link service-recipes large-cluster thousand ten-thousand soak long-use'
     'consul consul-migration shop hummingbird languages applications neighbour docs release-install package package-install deployment
-     kubernetes kubernetes-shop'
+     standard kubernetes kubernetes-shop'
 )
 readonly long_plan=(gofer "${default_plan[@]}" "${ci_plan[@]}" "${long_only_plan[@]}")
 readonly quick_plan=('format layers generated c-unit swift-quick')
@@ -91,6 +91,7 @@ needs compat           'gofer swift-build sdks-build compat-build' "$namespace_p
 needs c-portable       ''                       "$core_packages ninja-build"
 needs cross            swift-build              "$swift_packages gcc pip:zig"
 needs swiftbuild       ''                       "$swift_packages"
+needs standard         ''                       "$swift_packages $core_packages gcc golang-go make openssl python3-pytest"
 needs newest           gofer                    'python3 debootstrap'
 needs arm64            gofer \
     "$core_packages ninja-build gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user openssl prometheus python3"

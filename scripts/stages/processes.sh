@@ -22,7 +22,7 @@ integration_tests() { run_suite integration 1200 "$@"; }
 readonly main_modules=('test_cluster test_life test_commands test_messaging' 'test_shared test_confirmations test_services' test_manual)
 
 # Without optimisation, a command that lists a large table is several times slower.
-stage_processes() { PATIENCE=${PATIENCE:-90} GOFER=$(main_gofer) in_parallel integration_tests "${main_modules[@]}"; }
+stage_processes() { GB_TEST_PATIENCE=${GB_TEST_PATIENCE:-90} GOFER=$(main_gofer) in_parallel integration_tests "${main_modules[@]}"; }
 
 # integration_lane ARGUMENT…: at a lower priority than the tests that measure time
 integration_lane() { renice -n 10 -p "$BASHPID" >/dev/null && integration_tests "$@"; }

@@ -54,7 +54,7 @@ swift_tests() {
 
 stage_swift-build() { build_plain --build-tests; }
 
-# These only compute. In one process with the others, they would hold its threads for minutes, while those wait in real time.
+# These only compute. So their stage can run in an idle lane.
 readonly computing_tests='GoferBrokeSimulationTests|GoferBrokeMembershipTests|GoferBrokeConfigurationTests'
 
 stage_swift-test() {

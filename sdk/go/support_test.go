@@ -10,9 +10,11 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/kristianJW54/GoferBroke/sdk/go/internal/testenv"
 )
 
-const patience = 60 * time.Second
+var patience = testenv.Patience()
 
 func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)

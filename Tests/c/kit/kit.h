@@ -8,9 +8,16 @@
 #include "support/gb_test.h"
 
 #include <stdatomic.h>
+#include <stdlib.h>
 
 /* Long enough for a machine that does much else; only a failing test waits so long. */
-#define KIT_PATIENCE_MS 60000
+#define KIT_PATIENCE_MS kit_patience_ms()
+
+static inline uint32_t kit_patience_ms(void)
+{
+    const char *seconds = getenv("GB_TEST_PATIENCE");
+    return 1000 * (seconds != NULL ? (uint32_t)strtoul(seconds, NULL, 10) : 60);
+}
 
 /* A thread-safe allocator that counts what is outstanding. */
 typedef struct kit_memory {

@@ -12,10 +12,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/kristianJW54/GoferBroke/sdk/go/internal/testenv"
 )
 
 func testContext(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*testenv.Patience())
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -124,7 +126,7 @@ func (p place) start(name string, arguments ...string) testNode {
 		command.Wait()
 		output.Close()
 	})
-	check(p.t, output.SetReadDeadline(time.Now().Add(time.Minute)))
+	check(p.t, output.SetReadDeadline(time.Now().Add(testenv.Patience())))
 	lines, log, found := bufio.NewScanner(output), "", map[string]string{}
 	for found["address"] == "" || found["clients"] == "" {
 		if !lines.Scan() {

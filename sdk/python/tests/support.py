@@ -2,6 +2,7 @@
 """Real nodes on loopback, and ways to wait for them."""
 
 import logging
+import os
 import pathlib
 import subprocess
 import sys
@@ -12,7 +13,7 @@ import unittest
 
 import goferbroke as gb
 
-PATIENCE = 60
+PATIENCE = int(os.environ.get("GB_TEST_PATIENCE", "60"))
 PACKAGE = pathlib.Path(__file__).resolve().parents[1]
 logging.getLogger("goferbroke").addHandler(logging.NullHandler())
 

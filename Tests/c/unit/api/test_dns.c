@@ -571,7 +571,7 @@ static int count_failed_passes_before(gb_test *t, gb_node *node, uint32_t kind)
     int count = 0;
     for (bool is_found = false; !is_found;) {
         const gb_event *event;
-        expect_ok(gb_node_event_wait(node, KIT_PATIENCE_MS, &event));
+        expect_ok(gb_node_event_wait(node, (int)KIT_PATIENCE_MS, &event));
         is_found = event->kind == kind;
         count += event->kind == GB_EVENT_SEED_FAILED && !(event->flags & GB_SEED_OTHERS_UNTRIED);
         gb_event_release(node, event);
