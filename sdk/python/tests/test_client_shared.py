@@ -12,7 +12,7 @@ from support import PATIENCE
 class SharedValues(ClientTest):
     def test_a_majority_counts_dead_members(self):
         first = self.start("a")
-        second = self.start("b", seed=first)
+        self.start("b", seed=first)
         client = self.client("b")
         self.assertEqual(client.set_shared("g", "k", 1, wait="majority").answers, {"a": b""})
         self.kill(first)
