@@ -325,6 +325,25 @@ GB_TEST(evidence, a_write_that_an_unseen_revert_loses_is_reported)
     close_lab(&l);
 }
 
+GB_TEST(evidence, a_write_below_a_purged_deletion_of_an_unseen_timeline_is_reported)
+{
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    world_run(w, WORLD_S);
+    set(w, VM, "late", NULL);
+    stop_machine(w);
+    force_purge(w, 0);
+    forget(w, 0, VM);
+    revert(&l, true);
+    uint32_t drop_count = 0;
+    gb_shared_observe_drops(engine(w, VM), count_late_drops, &drop_count);
+    write_now(w, "late", "value");
+    world_run(w, 60 * WORLD_S);
+    expect_everywhere(w, "late", "not set");
+    expect_uint(drop_count, 1);
+    close_lab(&l);
+}
+
 GB_TEST(evidence, a_rival_with_only_the_nodes_name_wins_and_the_loser_is_reported)
 {
     lab l;
