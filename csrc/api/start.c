@@ -129,6 +129,26 @@ static gb_err set_value_limits(gb_node *node, void *argument, gb_time_us now)
     return GB_OK;
 }
 
+static gb_err run_first_flush(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)argument;
+    (void)now;
+    gb_node_flush(&node->task);
+    return GB_OK;
+}
+
+/* A node without seeds starts its cluster in its next flush. If gb_node_join_through came first,
+ * the node would wait for those addresses instead, even if none ever answers. */
+static gb_err join_or_found(gb_node *node, const gb_config *config)
+{
+    gb_err err = gb_node_join(node);
+    if (err != GB_OK || config->seeds.count > 0) {
+        return err;
+    }
+    err = gb_command_run(node, run_first_flush, NULL);
+    return err == GB_ECLOSED ? GB_OK : err; /* an event says why the node has stopped */
+}
+
 gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
 {
     GB_DEFER_CANCEL();
@@ -166,7 +186,7 @@ gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
     if (err == GB_OK) {
         err = config->seed_files.count > 0
                   ? gb_node_follow_seed_files(node, &config->seed_files, config->is_seed)
-                  : gb_node_join(node);
+                  : join_or_found(node, config);
     }
     if (err != GB_OK) {
         (void)gb_node_close(node);

@@ -56,6 +56,29 @@ GB_TEST(start, a_node_joins_with_its_tags_and_leaves_with_its_last_value)
     kit_close(&k); /* fails if the loop of a or b is still allocated */
 }
 
+GB_TEST(start, a_node_without_seeds_has_its_cluster_although_an_immediate_join_fails)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *gone = start(&k, "gone", 0);
+    char address[32];
+    (void)snprintf(address, sizeof address, "127.0.0.1:%u", gb_node_port(gone));
+    expect_ok(gb_node_close(gone));
+    gb_config *config = configure(t, &k.memory.allocator, "a", 0);
+    expect_ok(gb_config_set(config, "ClusterName", "immediate-join", NULL));
+    /* The call races with the node's first turn. */
+    for (int round = 0; round < 50; round++) {
+        gb_node *node = NULL;
+        uint64_t id = 0;
+        expect_ok(gb_node_start(config, &node, NULL));
+        expect_ok(gb_node_join_through(node, address, GB_CALL_TIMEOUT_MAX_US, &id, NULL));
+        kit_expect_event(&k, node, GB_EVENT_JOINED);
+        expect_ok(gb_node_close(node));
+    }
+    gb_config_free(config);
+    kit_close(&k);
+}
+
 GB_TEST(start, stop_works_after_a_leave_and_before_a_join)
 {
     kit k;
