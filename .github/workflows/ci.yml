@@ -41,12 +41,19 @@ jobs:
 
   # scripts/test needs the tools and the network namespaces of Linux.
   macos:
-    runs-on: macos-26
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-15, macos-26]
+    runs-on: ${{ matrix.runner }}
     # Nothing has run on macOS yet. Remove this once the job has passed.
     continue-on-error: true
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+      - name: Select an Xcode with Swift 6.2 or later
+        if: matrix.runner == 'macos-15'
+        run: sudo xcode-select --switch "$(printf '%s\n' /Applications/Xcode_26*.app | sort -V | tail -n 1)"
       - run: brew install bash pkgconf libuv c-ares openssl@3 ldns
       - run: scripts/demo
       - name: The cluster of the README
