@@ -50,7 +50,7 @@ def has_own_stage(module):
     apart += ("test_file_spread", "test_packages", "test_release_install", "test_rolling_restart", "test_soak")
     apart += ("test_backend_folder", "test_dns_hosts", "test_dns_load", "test_catalog_load", "test_slow_link")
     apart += ("test_service_recipes", "test_large_cluster", "test_thousand", "test_shop", "test_servers", "test_server_health")
-    apart += ("test_amalgamation", "test_deployment", "test_watchdog", "test_mixed_detection")
+    apart += ("test_amalgamation", "test_deployment", "test_watchdog", "test_mixed_detection", "test_go_programs", "test_small_stacks")
     apart += ("test_kubernetes_api", "test_kubernetes_operations", "test_kubernetes_pods", "test_kubernetes_shop", "test_package_layouts")
     apart += ("test_consul", "test_consul_answers", "test_consul_load", "test_consul_migration", "test_consul_programs")
     apart += ("test_consul_registrations", "test_consul_migration_guards")

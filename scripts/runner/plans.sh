@@ -18,7 +18,7 @@ readonly ci_plan=(
      | idle @gofer swift-build simulate costs'
 )
 readonly long_only_plan=(
-    'swift-quick c-portable cross swiftbuild arm64 newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
+    'swift-quick c-portable cross swiftbuild arm64 go-programs newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
      dns-load catalog-load shared-load event-load slow-link service-recipes large-cluster thousand ten-thousand soak long-use'
     'consul consul-migration shop hummingbird languages applications neighbour docs release-install package package-install deployment
      standard kubernetes kubernetes-shop'
@@ -97,6 +97,8 @@ needs arm64            gofer \
     "$core_packages ninja-build gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user openssl prometheus python3"
 needs mixed-releases   gofer                    "$core_packages $namespace_packages bind9-dnsutils ninja-build openssl"
 needs sdks-install     gofer                    "$core_packages debootstrap gcc golang-go haproxy make openssl patchelf python3-dev pip:gunicorn"
+needs go-programs      gofer \
+    "$core_packages $namespace_packages dnsmasq-base gcc gcc-aarch64-linux-gnu golang-go libc6-dev-arm64-cross qemu-user"
 needs swift-tsan       ''                       "$swift_packages openssl elfutils"
 needs planted          ''                       "$swift_packages"
 needs file-spread      gofer                    "$namespace_packages"

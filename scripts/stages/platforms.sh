@@ -30,6 +30,21 @@ cross_compile() {
         -I include -I csrc -I Sources/CGoferBrokeBench/include -isystem "$c_scratch/cross/include" -c FILE -o "$folder/FILE.o"
 }
 
+# link_for_macos TARGET: links the objects of cross_compile against libSystem, which finds a call that macOS lacks.
+# Empty functions stand for all that the other libraries export.
+link_for_macos() {
+    local folder=$c_scratch/cross/$1 zig objects
+    zig=$(find "$c_scratch/zig" -type f -path '*/ziglang/zig')
+    [ -d "$folder" ] || cross_compile "$1" || return 1
+    mapfile -t objects < <(find "$folder/csrc" "$folder/Sources" -name '*.o')
+    nm --dynamic --defined-only --without-symbol-versions "/usr/lib/$(gcc -print-multiarch)"/lib{uv,cares,ssl,crypto}.so |
+        awk '$2 == "T" { print "void " $3 "(void) {}" } END { print "int main(void) {}" }' | sort -u >"$folder/stubs.c" || return 1
+    # __builtin_cpu_supports reads this from clang's runtime library, which zig lacks.
+    echo 'unsigned __cpu_model[4];' >>"$folder/stubs.c"
+    ZIG_GLOBAL_CACHE_DIR=$folder/cache ZIG_LOCAL_CACHE_DIR=$folder/cache \
+        "$zig" cc -target "$1" -O0 -g0 "$folder/stubs.c" "${objects[@]}" -o "$folder/linked"
+}
+
 # check_for_macos PACKAGE: darwin-check reads the plan of the last build, so each package is built just before its check.
 check_for_macos() {
     build_plain --package-path "$1" --build-tests &&
@@ -43,7 +58,10 @@ stage_cross() {
     copy_library_headers "$c_scratch/cross/include" || return 1
     for target in "${cross_targets[@]}"; do
         check "the core compiles for $target" cross_compile "$target" || status=1
+        [[ $target != *-macos ]] || check "the core links for $target" link_for_macos "$target" || status=1
     done
+    # The unoptimised build has the larger stack frames.
+    GOFER=$(plain_path gofer) run_suite integration 600 test_small_stacks || status=1
     check_for_macos . || status=1
     for package in Examples/swift Examples/poll Examples/applications Examples/shop/prices; do
         cp Package.resolved "$package" && check_for_macos "$package" || status=1
@@ -85,4 +103,10 @@ stage_arm64() {
     C_DRIVER=$c_scratch/arm64/emulated-driver CONFORMANCE_JOBS=2 \
         run_suite conformance 900 '[c]' || status=1
     return $status
+}
+
+# The recipes for static Go programs, and the example of mergeable state.
+stage_go-programs() {
+    local -x ARM64=$c_scratch/arm64-libraries CC=gcc
+    fetch_arm64_libraries "$ARM64" && run_suite integration 1800 test_go_programs
 }

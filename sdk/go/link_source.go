@@ -7,7 +7,9 @@ package goferbroke
 // #cgo CFLAGS: -I${SRCDIR}/internal/generated
 // #cgo darwin,arm64 LDFLAGS: -L/opt/homebrew/opt/openssl@3/lib -L/opt/homebrew/lib
 // #cgo darwin,amd64 LDFLAGS: -L/usr/local/opt/openssl@3/lib -L/usr/local/lib
-// #cgo LDFLAGS: -luv -lcares -lssl -lcrypto -lpthread
+// #cgo !goferbroke_static LDFLAGS: -luv -lcares -lssl -lcrypto -lpthread
+// #cgo goferbroke_static LDFLAGS: -static
+// #cgo goferbroke_static pkg-config: --static libuv-static libcares libssl libcrypto
 import "C"
 
 import (
