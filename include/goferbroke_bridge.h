@@ -223,6 +223,20 @@ typedef struct gb_bridge_link {
 gb_err gb_bridge_report_health(gb_node *node, const gb_bridge_detector_work *work,
                                const gb_bridge_link *links, size_t count);
 
+/* What new seeds mean for the addresses that join calls have given. */
+typedef enum gb_bridge_seed_change {
+    GB_SEEDS_REPLACE, /* they are dropped */
+    GB_SEEDS_REFRESH, /* they stay */
+    GB_SEEDS_FOUND,   /* they stay, and the node starts a cluster once each has failed */
+} gb_bridge_seed_change;
+/* As gb_node_set_seeds. */
+gb_err gb_bridge_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count,
+                           gb_bridge_seed_change change);
+/* As gb_node_join_through, but the host calls gb_node_join, and no GB_EVENT_CALL_DONE follows. The
+ * outcomes are GB_EVENT_SEED_ANSWERED and GB_EVENT_SEED_FAILED. `count` is at least 1. */
+gb_err gb_bridge_join_through(gb_node *node, const gb_endpoint *addresses, uint32_t count,
+                              uint64_t timeout_us, gb_err_info *info);
+
 /* The most bytes that a seed file may have or a seed command may print. */
 #define GB_SEED_LIST_SIZE_MAX 65536
 typedef void gb_bridge_seed_visitor(void *user, const char *host, uint16_t port);

@@ -24,10 +24,22 @@ struct JoinAndListTests {
                 #expect(second.member(named: "n1")?.status == .alive)
                 let failure = #expect(throws: GoferBrokeError.self) { try outcomes.last?.result.get() }
                 #expect(failure?.code == .invalidArgument)
-                #expect(second.seedKeeper.state.withLock { $0.seeds } == [seeds[0]])
+                #expect(second.seedKeeper.state.withLock { $0.seeds.isEmpty })
             }
             try await waited
             await second.shutdown()
+        }
+    }
+
+    @Test func aSeedWhoseJoinFailsStartsACluster() async throws {
+        try await withCluster(of: 1) { other in
+            var configuration = GossipNode.Configuration(cluster: other.name + "-x", name: "n2", seeds: [])
+            configuration.node.isSeed = true
+            let node = try GossipNode(configuration: configuration, logger: quietLogger())
+            let outcomes = try await node.join([Endpoint(host: "127.0.0.1", port: other.nodes[0].port)])
+            #expect(throws: GoferBrokeError.self) { try outcomes.first?.result.get() }
+            try await node.waitForMembers(atLeast: 1)
+            await node.shutdown()
         }
     }
 

@@ -101,7 +101,9 @@ class CommandTests(Case):
         self.assert_exit(second.ask("join", refusing), 1, refusing, "refused")
         self.assert_exit(second.ask("join", "a:b:c/d"), 64, "a:b:c/d")
         self.assert_exit(second.ask("join"), 64)
-        self.assert_exit(second.ask("join", *[refusing.replace(".1:", f".{host}:") for host in range(2, 70)]), 78, "64")
+        many = [self.refusing_address() for _ in range(140)]
+        seeds = second.ask("join", *many, first.address, "--json").json["seeds"]
+        self.assertEqual([seed.get("member") or seed["code"] for seed in seeds], ["connection_refused"] * len(many) + ["n1"])
 
     def test_a_wrong_or_occupied_port_is_explained(self):
         first, second = self.place.found("n1", "--client-port", "0"), self.place.found("n2")

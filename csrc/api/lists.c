@@ -87,19 +87,18 @@ static bool begins_source(gb_slice text, const char *prefix)
     return gb_form_take_prefix(&text, prefix);
 }
 
-static gb_err take_endpoint(gb_slice *text, bool are_seeds, gb_endpoint_list *out,
+static gb_err take_endpoint(gb_slice *text, bool are_seeds, gb_endpoint_buffer *out,
                             gb_err_info *info)
 {
-    uint32_t count_max = are_seeds ? GB_SEEDS_MAX : GB_HELLO_ADDRESSES_MAX;
     size_t size = 0;
     while (size < text->len && separator_size(*text, size) == 0) {
         size++;
     }
     gb_slice item = gb_form_part(*text, 0, size);
     *text = gb_form_part(*text, size, text->len);
-    if (out->count == count_max) {
+    if (out->count == out->count_max) {
         return gb_err_info_set(info, GB_EINVAL, 0, "expected at most %u addresses, found more",
-                               count_max);
+                               out->count_max);
     }
     if (gb_endpoint_read(item, are_seeds, out->hosts[out->count], &out->ports[out->count])) {
         if (gb_ipv4_check(gb_slice_from_str(out->hosts[out->count]), info) != GB_OK) {
@@ -122,7 +121,7 @@ static gb_err take_endpoint(gb_slice *text, bool are_seeds, gb_endpoint_list *ou
                            gb_form_show(item, shown), advice);
 }
 
-static gb_err read_endpoints(gb_slice text, bool are_seeds, gb_endpoint_list *out,
+static gb_err read_endpoints(gb_slice text, bool are_seeds, gb_endpoint_buffer *out,
                              gb_seed_paths *files, gb_err_info *info)
 {
     out->count = 0;
@@ -138,8 +137,8 @@ static gb_err read_endpoints(gb_slice text, bool are_seeds, gb_endpoint_list *ou
     return err;
 }
 
-gb_err gb_endpoint_list_read(gb_slice text, bool are_seeds, gb_endpoint_list *out,
-                             gb_seed_paths *files, gb_err_info *info)
+gb_err gb_endpoint_buffer_read(gb_slice text, bool are_seeds, gb_endpoint_buffer *out,
+                               gb_seed_paths *files, gb_err_info *info)
 {
     /* An IPv6 address also begins with a bracket, so the plain reading comes first. */
     gb_err err = read_endpoints(text, are_seeds, out, files, info);
@@ -152,6 +151,26 @@ gb_err gb_endpoint_list_read(gb_slice text, bool are_seeds, gb_endpoint_list *ou
     bool is_list = gb_form_is_in_brackets(text) && gb_form_count(inner, ']') == 0;
     return read_endpoints(inner, are_seeds, out, files, is_list ? info : NULL) == GB_OK ? GB_OK
                                                                                         : err;
+}
+
+gb_err gb_endpoint_list_read(gb_slice text, bool are_seeds, gb_endpoint_list *out,
+                             gb_seed_paths *files, gb_err_info *info)
+{
+    gb_endpoint_buffer buffer = {.count_max = are_seeds ? GB_SEEDS_MAX : GB_HELLO_ADDRESSES_MAX,
+                                 .ports = out->ports,
+                                 .hosts = out->hosts};
+    gb_err err = gb_endpoint_buffer_read(text, are_seeds, &buffer, files, info);
+    out->count = buffer.count;
+    return err;
+}
+
+uint32_t gb_endpoint_count_max(gb_slice text)
+{
+    uint32_t count = 1;
+    for (size_t at = 0; at < text.len && count < UINT32_MAX; at++) {
+        count += separator_size(text, at) > 0 ? 1 : 0;
+    }
+    return count;
 }
 
 /* ---- Tags ------------------------------------------------------------------------------------ */

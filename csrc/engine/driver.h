@@ -50,12 +50,16 @@ bool gb_engine_is_drained(const gb_engine *engine);
 /* The drain no longer waits for calls that have no answer yet. */
 void gb_engine_skip_handlers(gb_engine *engine);
 
-/* Adds seeds and dials each at once, also one that the engine has already. It starts joining if
- * necessary. Stored addresses and those of seed files make room. `were_known[i]` tells whether
- * `seeds[i]` was a seed before. Errors: GB_EFULL (GB_SEEDS_MAX; nothing has changed), GB_ENOMEM. */
-gb_err gb_engine_add_seeds(gb_engine *engine, gb_time_us now, const gb_address *seeds,
-                           uint32_t count, bool *were_known);
-void gb_engine_remove_seed(gb_engine *engine, gb_address seed);
+/* Dials the address of a join call, also one that the engine has already. Unless it is a seed, it
+ * becomes an attempt (overlay/attempts.h), which gb_engine_set_seeds keeps.
+ * Errors: GB_EFULL (repeat the call when another attempt has had its outcome), GB_ENOMEM. */
+gb_err gb_engine_add_attempt(gb_engine *engine, gb_time_us now, gb_address address);
+void gb_engine_remove_attempt(gb_engine *engine, gb_address address);
+void gb_engine_remove_attempts(gb_engine *engine);
+/* Calls gb_engine_join, unless the engine has begun to join in any way. */
+void gb_engine_ensure_joining(gb_engine *engine, gb_time_us now);
+/* Sets GB_JOIN_IS_SEED. */
+void gb_engine_allow_founding(gb_engine *engine);
 /* Replaces the seeds that come from seed files, as far as there is room. Errors: GB_ENOMEM. */
 gb_err gb_engine_set_listed_seeds(gb_engine *engine, gb_time_us now, const gb_address *seeds,
                                   uint32_t count);

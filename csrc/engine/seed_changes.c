@@ -2,72 +2,56 @@
 /* seed_changes.c: adds and removes single seeds. Unlike gb_engine_set_seeds, it keeps the dials and
  * the history of the others. */
 #include "engine/core/context.h"
-#include "engine/core/link.h"
-#include "engine/core/link_table.h"
 #include "engine/driver.h"
 #include "engine/overlay/revive.h"
 #include "engine/overlay/seeds.h"
 #include "platform/alloc.h"
-#include "platform/list.h"
+#include "platform/limits.h"
 
 static bool is_remembered(const gb_seed *seed)
 {
     return seed->is_hint || seed->is_stored;
 }
 
-static bool is_given(const gb_seed *seed)
+static uint32_t count_attempts(const gb_engine *e)
 {
-    return !is_remembered(seed) && !seed->is_listed;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        count += e->join.seeds[i].attempt != ATTEMPT_NONE ? 1 : 0;
+    }
+    return count;
 }
 
-static bool is_among(const gb_seed *seed, const gb_address *addresses, uint32_t count)
+/* Returns false if the list is full even without stored addresses. */
+static bool make_room_for_listed(gb_engine *e)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        if (addresses[i].port == seed->port &&
-            gb_slice_equal(addresses[i].host, gb_slice_from_str(seed->host))) {
+    uint32_t count_max = GB_SEEDS_MAX + count_attempts(e);
+    for (uint32_t i = e->join.seed_count; i > 0 && e->join.seed_count == count_max; i--) {
+        if (is_remembered(&e->join.seeds[i - 1])) {
+            gb_seeds_remove(e, &e->join.seeds[i - 1]);
+        }
+    }
+    return e->join.seed_count < count_max;
+}
+
+/* Returns false if every place has an attempt that is still untried. */
+static bool make_room_for_attempt(gb_engine *e)
+{
+    if (count_attempts(e) < GB_JOIN_ATTEMPTS_MAX) {
+        return true;
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        gb_seed *seed = &e->join.seeds[i];
+        if (seed->attempt != ATTEMPT_NONE && seed->attempt != ATTEMPT_UNTRIED) {
+            gb_seeds_remove(e, seed);
             return true;
         }
     }
     return false;
 }
 
-static void remove_seed(gb_engine *e, gb_seed *seed)
-{
-    uint32_t index = (uint32_t)(seed - e->join.seeds);
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link *link = link_of(node);
-        if (link->purpose == PURPOSE_SEED && link->dial.seed_index == index) {
-            link->purpose = PURPOSE_RING;
-        } else if (link->purpose == PURPOSE_SEED && link->dial.seed_index > index) {
-            link->dial.seed_index--;
-        }
-    }
-    gb_free(e->allocator, seed->host);
-    gb_free(e->allocator, seed->sweep);
-    e->join.seed_count--;
-    memmove(seed, seed + 1, (e->join.seed_count - index) * sizeof *seed);
-}
-
-/* Returns false if the list is full even without stored addresses and, if `may_drop_listed`,
- * without those of seed files. */
-static bool make_room(gb_engine *e, bool may_drop_listed)
-{
-    for (uint32_t i = e->join.seed_count; i > 0 && e->join.seed_count == GB_SEEDS_MAX; i--) {
-        if (is_remembered(&e->join.seeds[i - 1])) {
-            remove_seed(e, &e->join.seeds[i - 1]);
-        }
-    }
-    for (uint32_t i = e->join.seed_count; i > 0 && e->join.seed_count == GB_SEEDS_MAX; i--) {
-        if (may_drop_listed && e->join.seeds[i - 1].is_listed) {
-            remove_seed(e, &e->join.seeds[i - 1]);
-        }
-    }
-    return e->join.seed_count < GB_SEEDS_MAX;
-}
-
 /* Replaces a seed with the same address, so that the new one is dialled and reported afresh. */
-static gb_err append_seed(gb_engine *e, gb_address address, bool is_listed)
+static gb_err append_seed(gb_engine *e, gb_address address, bool is_listed, gb_attempt attempt)
 {
     gb_seed *seeds =
         gb_realloc_array(e->allocator, e->join.seeds, e->join.seed_count + 1, sizeof *seeds);
@@ -79,10 +63,9 @@ static gb_err append_seed(gb_engine *e, gb_address address, bool is_listed)
     if (host == NULL) {
         return GB_ENOMEM;
     }
-    gb_engine_remove_seed(e, address);
-    if (!make_room(e, !is_listed)) {
-        gb_free(e->allocator, host);
-        return GB_OK;
+    gb_seed *former = gb_seeds_find(e, address.host, address.port);
+    if (former != NULL) {
+        gb_seeds_remove(e, former);
     }
     seeds[e->join.seed_count++] = (gb_seed){
         .host = host,
@@ -91,6 +74,7 @@ static gb_err append_seed(gb_engine *e, gb_address address, bool is_listed)
         /* The node may join through another seed before it dials this one. */
         .is_new = true,
         .is_listed = is_listed,
+        .attempt = attempt,
         .dial_at = e->now,
     };
     e->join.has_new_seeds = true;
@@ -98,37 +82,34 @@ static gb_err append_seed(gb_engine *e, gb_address address, bool is_listed)
     return GB_OK;
 }
 
-gb_err gb_engine_add_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds, uint32_t count,
-                           bool *were_known)
+gb_err gb_engine_add_attempt(gb_engine *e, gb_time_us now, gb_address address)
 {
     engine_at(e, now);
-    uint32_t total = count;
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        const gb_seed *seed = &e->join.seeds[i];
-        total += is_given(seed) && !is_among(seed, seeds, count) ? 1 : 0;
+    const gb_seed *former = gb_seeds_find(e, address.host, address.port);
+    bool has_place = former != NULL && !is_remembered(former);
+    if (has_place && former->attempt == ATTEMPT_NONE) {
+        return append_seed(e, address, former->is_listed, ATTEMPT_NONE);
     }
-    if (total > GB_SEEDS_MAX) {
+    if (!has_place && !make_room_for_attempt(e)) {
         return GB_EFULL;
     }
-    for (uint32_t i = 0; i < count; i++) {
-        const gb_seed *former = gb_seeds_find(e, seeds[i].host, seeds[i].port);
-        were_known[i] = former != NULL && !is_remembered(former);
-        gb_err err = append_seed(e, seeds[i], false);
-        if (err != GB_OK) {
-            return err;
-        }
-    }
-    if (!e->join.is_joining) {
-        gb_engine_join(e, now);
-    }
-    return GB_OK;
+    return append_seed(e, address, false, ATTEMPT_UNTRIED);
 }
 
-void gb_engine_remove_seed(gb_engine *e, gb_address seed)
+void gb_engine_remove_attempt(gb_engine *e, gb_address address)
 {
-    gb_seed *found = gb_seeds_find(e, seed.host, seed.port);
-    if (found != NULL) {
-        remove_seed(e, found);
+    gb_seed *found = gb_seeds_find(e, address.host, address.port);
+    if (found != NULL && found->attempt != ATTEMPT_NONE) {
+        gb_seeds_remove(e, found);
+    }
+}
+
+void gb_engine_remove_attempts(gb_engine *e)
+{
+    for (uint32_t i = e->join.seed_count; i > 0; i--) {
+        if (e->join.seeds[i - 1].attempt != ATTEMPT_NONE) {
+            gb_seeds_remove(e, &e->join.seeds[i - 1]);
+        }
     }
 }
 
@@ -138,19 +119,32 @@ gb_err gb_engine_set_listed_seeds(gb_engine *e, gb_time_us now, const gb_address
     engine_at(e, now);
     for (uint32_t i = e->join.seed_count; i > 0; i--) {
         gb_seed *seed = &e->join.seeds[i - 1];
-        if (seed->is_listed && !is_among(seed, seeds, count)) {
-            remove_seed(e, seed);
+        if (seed->is_listed && !gb_seed_is_among(seed, seeds, count)) {
+            gb_seeds_remove(e, seed);
         }
     }
     for (uint32_t i = 0; i < count; i++) {
         const gb_seed *former = gb_seeds_find(e, seeds[i].host, seeds[i].port);
-        gb_err err =
-            former == NULL || is_remembered(former) ? append_seed(e, seeds[i], true) : GB_OK;
+        bool needs_place = former == NULL || former->attempt != ATTEMPT_NONE;
+        bool is_taken = needs_place ? make_room_for_listed(e) : is_remembered(former);
+        gb_err err = is_taken ? append_seed(e, seeds[i], true, ATTEMPT_NONE) : GB_OK;
         if (err != GB_OK) {
             return err;
         }
     }
     return GB_OK;
+}
+
+void gb_engine_ensure_joining(gb_engine *e, gb_time_us now)
+{
+    if (!e->join.is_joining) {
+        gb_engine_join(e, now);
+    }
+}
+
+void gb_engine_allow_founding(gb_engine *e)
+{
+    e->join.is_seed = true;
 }
 
 void gb_engine_join_without_founding(gb_engine *e, gb_time_us now)

@@ -210,6 +210,12 @@ static void append_own_seeds(gb_address_list *list, const gb_endpoint *seeds, ui
 
 gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count)
 {
+    return gb_bridge_set_seeds(node, seeds, seed_count, GB_SEEDS_REPLACE);
+}
+
+gb_err gb_bridge_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count,
+                           gb_bridge_seed_change change)
+{
     GB_DEFER_CANCEL();
     if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
@@ -235,6 +241,7 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
             copies[i] = list->addresses[i];
             copies[i].host = gb_command_copy(&at, list->addresses[i].host);
         }
+        command->as.seeds.change = change;
         command->as.seeds.seeds = copies;
         command->as.seeds.count = dialled_count;
         command->as.seeds.own_count = list->count - dialled_count;

@@ -7,13 +7,17 @@
 #include "node/calls.h"
 #include "node/commands.h"
 #include "node/node.h"
+#include "node/turn.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
 #include "platform/forms.h"
+#include "platform/hash.h"
+#include "platform/limits.h"
 
 #define OWN_ADDRESS_TEXT "this is the node's own address; give the address of another node"
 
 typedef enum target_state {
+    TARGET_QUEUED, /* the engine has had no room for it yet */
     TARGET_DIALLING,
     TARGET_ANSWERED, /* `member` has yet to appear among the members */
     TARGET_JOINED,
@@ -23,7 +27,6 @@ typedef enum target_state {
 
 typedef struct join_target {
     target_state state;
-    bool was_seed; /* before this call */
     uint16_t port;
     char host[GB_HOST_SIZE_MAX + 1];
     char member[GB_NAME_SIZE_MAX + 1];
@@ -32,9 +35,11 @@ typedef struct join_target {
 typedef struct gb_join {
     struct gb_join *next;
     uint64_t id;
+    bool is_bridged; /* see gb_bridge_join_through */
     uint64_t timeout_us;
     gb_time_us deadline;
     gb_err_info failure; /* the latest */
+    uint32_t first;      /* the target that is dialled first */
     uint32_t count;
     join_target targets[];
 } gb_join;
@@ -59,6 +64,39 @@ static void note_failure(gb_join *join, const join_target *target, gb_err code, 
 
 /* ---- Starting -------------------------------------------------------------------------------- */
 
+static void dial_queued(gb_node *node, gb_join *join, gb_time_us now)
+{
+    for (uint32_t i = 0; i < join->count; i++) {
+        join_target *target = &join->targets[(join->first + i) % join->count];
+        if (target->state != TARGET_QUEUED) {
+            continue;
+        }
+        gb_err err = gb_engine_add_attempt(node->engine, now, address_of(target));
+        if (err != GB_OK) {
+            return; /* a later turn tries again, until the deadline */
+        }
+        target->state = TARGET_DIALLING;
+        if (!join->is_bridged) {
+            gb_engine_ensure_joining(node->engine, now);
+        }
+        gb_node_mark_dirty(node);
+    }
+}
+
+static void refuse_own_address(gb_node *node, gb_join *join, join_target *target, gb_time_us now)
+{
+    target->state = TARGET_FAILED;
+    note_failure(join, target, GB_EINVAL, gb_slice_from_str(OWN_ADDRESS_TEXT));
+    if (join->is_bridged) {
+        const gb_event event = {.kind = GB_EVENT_SEED_ANSWERED,
+                                .time_us = now,
+                                .name = gb_node_name(node),
+                                .host = gb_slice_from_str(target->host),
+                                .port = target->port};
+        gb_node_notify(node, &event);
+    }
+}
+
 /* Takes the call if it succeeds. */
 static gb_err begin(gb_node *node, void *argument, gb_time_us now)
 {
@@ -67,25 +105,22 @@ static gb_err begin(gb_node *node, void *argument, gb_time_us now)
         return GB_ECLOSED;
     }
     gb_address seeds[GB_SEEDS_MAX] = {0};
-    join_target *dialled[GB_SEEDS_MAX];
     uint32_t count = 0;
     for (join_target *target = join->targets; target < join->targets + join->count; target++) {
         if (gb_node_seed_is_own(node, &(gb_endpoint){target->host, target->port})) {
-            target->state = TARGET_FAILED;
-            note_failure(join, target, GB_EINVAL, gb_slice_from_str(OWN_ADDRESS_TEXT));
-        } else {
-            dialled[count] = target;
+            refuse_own_address(node, join, target, now);
+        } else if (count < GB_SEEDS_MAX) {
             seeds[count++] = address_of(target);
         }
     }
-    bool were_known[GB_SEEDS_MAX];
-    gb_err err = gb_engine_add_seeds(node->engine, now, seeds, count, were_known);
-    if (err != GB_OK) {
-        return err == GB_EFULL ? GB_EINVAL : err;
+    if (count == 0 && !join->is_bridged) {
+        gb_engine_ensure_joining(node->engine, now);
     }
-    for (uint32_t i = 0; i < count; i++) {
-        dialled[i]->was_seed = were_known[i];
+    /* Otherwise silent addresses at the head of a long list would hide the rest from every call. */
+    if (join->count > GB_JOIN_ATTEMPTS_MAX) {
+        join->first = (uint32_t)(gb_hash_mix(now) % join->count);
     }
+    dial_queued(node, join, now);
     /* The stored addresses would replace these seeds when the node joins. */
     node->seeds_are_own = node->seeds_are_own || count > 0;
     gb_node_note_seeds(node, seeds, count, now);
@@ -95,36 +130,38 @@ static gb_err begin(gb_node *node, void *argument, gb_time_us now)
     return GB_OK;
 }
 
-static gb_join *make_join(gb_node *node, const gb_endpoint_list *list)
+static gb_join *make_join(gb_node *node, const gb_endpoint *addresses, uint32_t count)
 {
-    gb_join *join =
-        gb_alloc_zeroed(node->allocator, sizeof *join + list->count * sizeof(join_target));
-    for (uint32_t i = 0; join != NULL && i < list->count; i++) {
-        gb_slice host = gb_slice_from_str(list->hosts[i]);
+    gb_join *join = gb_alloc_zeroed(node->allocator, sizeof *join + count * sizeof(join_target));
+    for (uint32_t i = 0; join != NULL && i < count; i++) {
+        gb_slice host = gb_slice_from_str(addresses[i].host);
         uint32_t at = 0;
-        while (at < join->count && !is_at(&join->targets[at], host, list->ports[i])) {
+        while (at < join->count && !is_at(&join->targets[at], host, addresses[i].port)) {
             at++;
         }
         if (at == join->count) {
             gb_form_copy(join->targets[at].host, host);
-            join->targets[at].port = list->ports[i];
+            join->targets[at].port = addresses[i].port;
             join->count++;
         }
     }
     return join;
 }
 
-gb_err gb_node_start_join(gb_node *node, const gb_endpoint_list *list, uint64_t timeout_us,
-                          uint64_t *id, gb_err_info *info)
+gb_err gb_node_start_join(gb_node *node, const gb_endpoint *addresses, uint32_t count,
+                          uint64_t timeout_us, uint64_t *id, gb_err_info *info)
 {
     if (!gb_node_take_place(node)) {
         return gb_err_info_set(info, GB_EOVERLOADED, 0, "%d calls are open already", GB_CALLS_MAX);
     }
     gb_err err = GB_ENOMEM;
-    gb_join *join = make_join(node, list);
+    gb_join *join = make_join(node, addresses, count);
     if (join != NULL) {
-        *id = atomic_fetch_add(&node->calls.last_id, 1) + 1;
-        join->id = *id;
+        join->id = atomic_fetch_add(&node->calls.last_id, 1) + 1;
+        join->is_bridged = id == NULL;
+        if (id != NULL) {
+            *id = join->id;
+        }
         join->timeout_us = timeout_us;
         err = gb_command_run(node, begin, join);
     }
@@ -133,12 +170,21 @@ gb_err gb_node_start_join(gb_node *node, const gb_endpoint_list *list, uint64_t 
     }
     gb_free(node->allocator, join);
     (void)atomic_fetch_sub(&node->calls.open_count, 1);
-    if (err == GB_EINVAL) {
-        return gb_err_info_set(info, err, 0, "the node would have more than %d seeds",
-                               GB_SEEDS_MAX);
-    }
     return gb_err_info_set(info, err, 0, "%s",
                            err == GB_ECLOSED ? "the node has stopped" : gb_strerror(err));
+}
+
+gb_err gb_bridge_join_through(gb_node *node, const gb_endpoint *addresses, uint32_t count,
+                              uint64_t timeout_us, gb_err_info *info)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        gb_address_list checked;
+        gb_err err = gb_node_check_seeds(node, &addresses[i], 1, &checked, info);
+        if (err != GB_OK) {
+            return err;
+        }
+    }
+    return gb_node_start_join(node, addresses, count, timeout_us, NULL, info);
 }
 
 /* ---- Ending ---------------------------------------------------------------------------------- */
@@ -155,7 +201,11 @@ static void finish(gb_node *node, gb_join **place, gb_err code, gb_time_us now)
         event.code = join->failure.code;
         event.payload = gb_slice_from_str(join->failure.text);
     }
-    (void)gb_event_queue_stage(&node->events, &event);
+    if (join->is_bridged) {
+        (void)atomic_fetch_sub(&node->calls.open_count, 1);
+    } else {
+        (void)gb_event_queue_stage(&node->events, &event);
+    }
     *place = join->next;
     gb_free(node->allocator, join);
 }
@@ -183,15 +233,14 @@ void gb_node_free_joins(gb_node *node)
 
 static void take_outcome(gb_node *node, gb_join *join, join_target *target, const gb_event *event)
 {
-    target_state hopeless = target->was_seed ? TARGET_FAILED : TARGET_USELESS;
     if (event->kind == GB_EVENT_SEED_FAILED) {
         note_failure(join, target, event->code, event->text);
         if (!gb_engine_seed_has_untried(node->engine, address_of(target))) {
-            target->state = event->code == GB_EREJECTED_ROLE ? hopeless : TARGET_FAILED;
+            target->state = event->code == GB_EREJECTED_ROLE ? TARGET_USELESS : TARGET_FAILED;
         }
     } else if (gb_slice_equal(event->name, gb_node_name(node))) {
         note_failure(join, target, GB_EINVAL, gb_slice_from_str(OWN_ADDRESS_TEXT));
-        target->state = hopeless;
+        target->state = TARGET_USELESS;
     } else {
         gb_form_copy(target->member, event->name);
         target->state = TARGET_ANSWERED;
@@ -235,14 +284,15 @@ static bool advance(gb_node *node, gb_join *join, gb_time_us now)
         if (target->state == TARGET_ANSWERED && node->joins.is_joined) {
             (void)gb_node_member(node, gb_slice_from_str(target->member), match_member, target);
         } else if (target->state == TARGET_USELESS) {
-            gb_engine_remove_seed(node->engine, address_of(target));
+            gb_engine_remove_attempt(node->engine, address_of(target));
             gb_node_mark_dirty(node);
             target->state = TARGET_FAILED;
         }
-        if (target->state == TARGET_DIALLING || target->state == TARGET_ANSWERED) {
+        if (target->state != TARGET_JOINED && target->state != TARGET_FAILED) {
             waiting = target;
         }
     }
+    dial_queued(node, join, now);
     if (waiting != NULL && now >= join->deadline) {
         note_failure(join, waiting, GB_ETIMEDOUT,
                      gb_slice_from_str("no answer before the timeout"));

@@ -11,9 +11,10 @@ typedef struct gb_node_joins {
     bool is_joined;
 } gb_node_joins;
 
-/* Any thread but the loop's. `list` is not empty. Errors: as gb_node_join_through. */
-gb_err gb_node_start_join(gb_node *node, const gb_endpoint_list *list, uint64_t timeout_us,
-                          uint64_t *id, gb_err_info *info);
+/* Any thread but the loop's. `count` is at least 1. If `id` is NULL, it is gb_bridge_join_through.
+ * Errors: as gb_node_join_through. */
+gb_err gb_node_start_join(gb_node *node, const gb_endpoint *addresses, uint32_t count,
+                          uint64_t timeout_us, uint64_t *id, gb_err_info *info);
 
 /* Loop thread. Call it before the event is queued. It does not change the engine. */
 void gb_node_joins_observe(gb_node *node, const gb_event *event);

@@ -74,6 +74,7 @@ typedef struct gb_command {
             gb_address *seeds;
             uint32_t count;
             uint32_t own_count; /* the node's own addresses, which follow the `count` seeds */
+            gb_bridge_seed_change change;
         } seeds;
         struct {
             uint64_t link;

@@ -133,6 +133,25 @@ static void run_awaited(gb_node *node, const gb_command *command, gb_time_us now
     (void)pthread_mutex_unlock(&node->loop->mutex);
 }
 
+static void run_set_seeds(gb_node *node, const gb_command *command, gb_time_us now)
+{
+    if (command->as.seeds.change == GB_SEEDS_REPLACE) {
+        gb_engine_remove_attempts(node->engine);
+    } else if (command->as.seeds.change == GB_SEEDS_FOUND) {
+        gb_engine_allow_founding(node->engine);
+    }
+    node->seeds_are_own = true;
+    gb_node_note_seeds(node, command->as.seeds.seeds, command->as.seeds.count, now);
+    if (gb_engine_set_seeds(node->engine, now, command->as.seeds.seeds, command->as.seeds.count) !=
+        GB_OK) {
+        gb_node_notify_limit(node, GB_ENOMEM, "set seeds: out of memory");
+    }
+    report_own_seeds(node, command, now);
+    if (node->seed_files != NULL) {
+        gb_node_apply_seed_files(node, now);
+    }
+}
+
 static void run_command(gb_node *node, gb_command *command, gb_time_us now)
 {
     switch (command->kind) {
@@ -161,16 +180,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
         gb_node_follow_settings(node);
         break;
     case GB_COMMAND_SET_SEEDS:
-        node->seeds_are_own = true;
-        gb_node_note_seeds(node, command->as.seeds.seeds, command->as.seeds.count, now);
-        if (gb_engine_set_seeds(node->engine, now, command->as.seeds.seeds,
-                                command->as.seeds.count) != GB_OK) {
-            gb_node_notify_limit(node, GB_ENOMEM, "set seeds: out of memory");
-        }
-        report_own_seeds(node, command, now);
-        if (node->seed_files != NULL) {
-            gb_node_apply_seed_files(node, now);
-        }
+        run_set_seeds(node, command, now);
         break;
     case GB_COMMAND_CLIENT_SEND:
         gb_node_answer_client(node, command, now);

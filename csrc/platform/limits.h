@@ -65,6 +65,8 @@
 /* Seeds are dialled while fewer dials than this are under way: a long list that leads nowhere
  * leaves room for ring links and probes. */
 #define GB_SEED_DIALS_MAX 32
+/* Addresses from join calls that a node keeps beside its seeds. The oldest makes room. */
+#define GB_JOIN_ATTEMPTS_MAX 128
 
 /* Connections at one door (members', clients') whose handshake is not done, and how long they may
  * take. A stranger who opens connections and says nothing holds a bounded number of descriptors

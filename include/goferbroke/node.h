@@ -142,14 +142,15 @@ GB_EXTERN gb_err gb_node_join(gb_node *node);
  * starts no cluster if none answers. Does nothing if the node has seeds or no stored addresses, or
  * after gb_node_join. gb_node_set_seeds replaces these addresses. */
 GB_EXTERN gb_err gb_node_join_stored(gb_node *node);
-/* Adds seeds, "HOST:PORT,…" as in the key "Seeds", and dials each of them at once. Two separate
+/* Dials any number of addresses, "HOST:PORT,…" as in the key "Seeds". Two separate
  * clusters with the same name merge. It does not wait: like a call of gb_node_call, it sets `*id`,
  * can be cancelled, and ends with one GB_EVENT_CALL_DONE. That has GB_OK and the `count` of
  * addresses at which a member answered, once all have had their outcome or `timeout_us` (1 …
  * GB_CALL_TIMEOUT_MAX_US) is over. If none answered, it has the last failure's code, and its text
- * as `payload`. An address counts once the member there is a live member here. A seed that failed
- * stays in the list, except for the node's own address and a client port. `info` may be NULL.
- * Errors, after which no event follows: GB_EINVAL (no or a wrong address, more than 64 seeds),
+ * as `payload`. An address counts once the member there is a live member here. The node retries
+ * a failed address for 10 minutes, and for as long as it is alone, except for its own address and a
+ * client port. It drops an address whose member has gone, and all of them in gb_node_set_seeds.
+ * `info` may be NULL. Errors, after which no event follows: GB_EINVAL (no or a wrong address),
  * GB_EBUSY (the loop's thread), and as gb_node_call. */
 GB_EXTERN gb_err gb_node_join_through(gb_node *node, const char *addresses, uint64_t timeout_us,
                                       uint64_t *id, gb_err_info *info);

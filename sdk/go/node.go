@@ -248,10 +248,10 @@ func (n *Node) WaitSynced(ctx context.Context) error {
 	return err
 }
 
-// Join adds seeds ("host:port") to a running node and dials them at once. Two separate clusters with
-// the same name merge. It returns at how many addresses a member answered, once each has had its
-// outcome or the deadline of ctx has passed. If none answered, it returns the last failure. A seed
-// that failed stays in the node's list.
+// Join dials any number of addresses ("host:port"). Two separate clusters with the same name merge.
+// It returns at how many addresses a member answered, once each has had its outcome or the deadline
+// of ctx has passed. If none answered, it returns the last failure. The node retries a failed address
+// for 10 minutes, and for as long as it is alone. It drops an address whose member has gone.
 func (n *Node) Join(ctx context.Context, addresses ...string) (int, error) {
 	const op = "join"
 	if err := n.checkWait(ctx, op); err != nil {

@@ -492,12 +492,35 @@ final class NodeHandle: @unchecked Sendable {
         }
     }
 
-    func setSeeds(_ seeds: [Endpoint]) throws(GoferBrokeError) {
+    /// Dials the addresses until each has an outcome, which comes as an event, or the timeout is over. The list must not be empty.
+    func join(through addresses: [Endpoint], timeout: Duration) throws(GoferBrokeError) {
+        let pool = CStringPool()
+        let list = try pool.endpoints(addresses, of: "join the cluster")
+        let microseconds = UInt64(timeout / .microseconds(1))
+        try self.withNode("join the cluster") { node throws(GoferBrokeError) in
+            var info = gb_err_info()
+            let err = withExtendedLifetime(pool) { gb_bridge_join_through(node, list, UInt32(list.count), microseconds, &info) }
+            try GoferBrokeError.check(err, info, "join the cluster")
+        }
+    }
+
+    /// What new seeds mean for the addresses of earlier joins; see `gb_bridge_seed_change`.
+    enum SeedChange {
+        case replace, refresh, found
+    }
+
+    func setSeeds(_ seeds: [Endpoint], _ change: SeedChange) throws(GoferBrokeError) {
+        let kind: gb_bridge_seed_change =
+            switch change {
+            case .replace: GB_SEEDS_REPLACE
+            case .refresh: GB_SEEDS_REFRESH
+            case .found: GB_SEEDS_FOUND
+            }
         let pool = CStringPool()
         let list = try pool.endpoints(seeds, of: "set the seeds")
         try self.withNode("set the seeds") { node throws(GoferBrokeError) in
             let err = list.withUnsafeBufferPointer { list in
-                withExtendedLifetime(pool) { gb_node_set_seeds(node, list.baseAddress, UInt32(list.count)) }
+                withExtendedLifetime(pool) { gb_bridge_set_seeds(node, list.baseAddress, UInt32(list.count), kind) }
             }
             try GoferBrokeError.check(err, "set the seeds")
         }

@@ -18,9 +18,4 @@ public struct JoinOutcome: Sendable, Hashable {
 
     /// The failures that no retry can fix: the node's own address, and a client port.
     static let permanentFailures: [GoferBrokeError.Code] = [.invalidArgument, .roleRefused]
-
-    var hasFailedPermanently: Bool {
-        guard case .failure(let error) = self.result else { return false }
-        return Self.permanentFailures.contains(error.code)
-    }
 }

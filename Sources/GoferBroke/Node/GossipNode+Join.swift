@@ -20,44 +20,46 @@ extension GossipNode {
         try self.seedKeeper.setSeedSources(sources)
     }
 
-    /// Adds seeds, tries each of them at once, and reports the results in the given order. It starts the node if necessary.
+    /// Dials any number of addresses, and reports the results in the given order. It starts the node if necessary.
     ///
     /// A seed succeeds when the member at that address is in ``members`` and is not dead. Two separate clusters with the same name merge.
-    /// A seed that fails stays in the list and is tried again, until ``setSeeds(_:)`` replaces the list. The node's own address and
-    /// a client port can never succeed, so they stay only if they were in the list before.
+    /// The node retries a failed address for 10 minutes, and for as long as it is alone, except for its own address and a client port.
+    /// It drops an address whose member has gone, and all of them in ``setSeeds(_:)``.
     ///
     /// - Parameters:
     ///   - seeds: Gossip addresses of other nodes. Duplicates are reported once.
     ///   - timeout: A seed that has no result after this time fails with the code `timedOut`.
-    /// - Throws: ``GoferBrokeError`` with the code `configuration` if the node would have more than 64 seeds, `invalidArgument` for an
-    ///   address without a host or port, `closed` or `cancelled`.
+    /// - Throws: ``GoferBrokeError`` with the code `invalidArgument` for an address without a host or port, `overloaded` if too many
+    ///   calls are open, `closed` or `cancelled`.
     public func join(_ seeds: [Endpoint], timeout: Duration = .seconds(10)) async throws(GoferBrokeError) -> [JoinOutcome] {
         var seen = Set<Endpoint>()
-        let seeds = try SeedKeeper.checked(seeds.filter { seen.insert($0).inserted })
+        let seeds = seeds.filter { seen.insert($0).inserted }
         let attempts = seeds.map { (seed: $0, answers: self.hub.seedAttempts.expect($0)) }
         defer {
             for attempt in attempts {
                 self.hub.seedAttempts.remove(attempt.answers)
             }
         }
-        let added = try self.seedKeeper.addSeeds(seeds)
-        if !self.lifetime.isStarted { try self.start() }
         // The clock cannot represent every duration, and no dial lasts a day.
         let timeout = min(max(timeout, .zero), .seconds(86_400))
         let deadline = ContinuousClock.now + timeout
+        // The addresses come first, because a node that starts without any begins a cluster.
+        if !seeds.isEmpty { try self.handle.join(through: seeds, timeout: timeout) }
+        if !self.lifetime.isStarted { try self.start() }
+        // A node that waits for its seed provider need not wait any longer.
+        if !seeds.isEmpty { try self.handle.join() }
         let outcomes = await withTaskGroup(of: JoinOutcome.self) { group in
             for attempt in attempts {
                 group.addTask { await self.outcome(of: attempt.seed, answers: attempt.answers, deadline: deadline) }
             }
-            var outcomes: [JoinOutcome] = []
+            var outcomes: [Endpoint: JoinOutcome] = [:]
             for await outcome in group {
-                outcomes.append(outcome)
+                outcomes[outcome.seed] = outcome
             }
             return outcomes
         }
         if self.hasStopped || Task.isCancelled { throw self.lifetime.interruption(of: "join the cluster") }
-        try self.seedKeeper.removeSeeds(outcomes.filter(\.hasFailedPermanently).map(\.seed).filter(added.contains))
-        return seeds.compactMap { seed in outcomes.first { $0.seed == seed } }
+        return seeds.compactMap { outcomes[$0] }
     }
 
     /// Waits until the node has joined and at least `count` members are alive, including this node.

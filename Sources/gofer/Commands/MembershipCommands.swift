@@ -10,13 +10,13 @@ internal import GoferBrokeConfiguration
 struct JoinCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join",
-        abstract: "Adds seeds to a running node and reports whether they answer.",
+        abstract: "Makes a running node dial other nodes and reports whether they answer.",
         discussion: """
             Each address is the gossip address of another node, not its client port. The exit status is 0 if at least one address \
             leads to a member. The command waits up to 10s by default.
 
-            The node keeps retrying an address that fails, except its own address and a client port. The addresses are not written \
-            to its configuration file.
+            The node retries a failed address for 10 minutes, and for as long as it is alone, except its own address and a client \
+            port. It drops an address whose member has gone. The addresses are not written to its configuration file.
 
             Joining another cluster that has the same name, or where both have none, merges the two. If both have a member with \
             the same name, the older process stops. Rename such members first.

@@ -54,6 +54,15 @@ typedef struct gb_queued_effect {
     gb_event *event; /* one allocation with its bytes */
 } gb_queued_effect;
 
+/* The state of a seed that only a join call has named; see overlay/attempts.h. */
+typedef enum gb_attempt {
+    ATTEMPT_NONE,       /* the seed has another origin */
+    ATTEMPT_UNTRIED,    /* a call may wait for its first outcome, so it keeps its place */
+    ATTEMPT_UNANSWERED, /* no listed member has answered there */
+    ATTEMPT_ANSWERED,   /* by the member in `slot` */
+    ATTEMPT_ENDING,     /* its member was forgotten, or was reaped after it had left */
+} gb_attempt;
+
 typedef struct gb_seed {
     char *host;
     uint16_t port;
@@ -69,6 +78,8 @@ typedef struct gb_seed {
     bool is_refused; /* it said last that its cluster or its protocol is another */
     bool is_unwilling; /* the last dial reached a process that is no member and refused this node */
     bool is_foreign;   /* it has refused this node's tentative ids */
+    gb_attempt attempt;
+    gb_time_us expires_at; /* of an attempt that was tried */
     gb_time_us dial_at;
     gb_time_us reported_at; /* of the latest GB_EVENT_SEED_FAILED */
     uint32_t failures;

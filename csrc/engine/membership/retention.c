@@ -19,6 +19,7 @@
 #include "engine/membership/own_accusations.h"
 #include "engine/membership/status.h"
 #include "engine/membership/verdicts.h"
+#include "engine/overlay/attempts.h"
 #include "engine/overlay/dial.h"
 #include "platform/assert.h"
 #include "platform/planted.h"
@@ -182,6 +183,7 @@ static bool forget(gb_engine *e, gb_peer *peer)
     if (peer->dialling != NULL) {
         link_close(e, peer->dialling, GB_CLOSE_BY_US);
     }
+    gb_attempts_note_removal(e, peer);
     peer_remove(e, peer);
     return true;
 }

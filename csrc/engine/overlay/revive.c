@@ -2,10 +2,10 @@
 /* revive.c: see revive.h. */
 #include "engine/overlay/revive.h"
 
-#include "engine/core/addresses.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/peer.h"
+#include "engine/overlay/attempts.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/seeds.h"
 #include "platform/limits.h"
@@ -48,19 +48,7 @@ void gb_revive_search_soon(gb_engine *e)
 
 static bool lives_at(const gb_engine *e, const gb_peer *peer, const gb_seed *seed)
 {
-    if (peer == NULL || !peer_is_live(peer)) {
-        return false;
-    }
-    gb_node_record memory;
-    const gb_address *addresses;
-    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
-    for (uint8_t i = 0; i < count; i++) {
-        if (addresses[i].port == seed->port &&
-            gb_slice_equal(addresses[i].host, gb_slice_from_str(seed->host))) {
-            return true;
-        }
-    }
-    return false;
+    return peer != NULL && peer_is_live(peer) && gb_seed_is_address_of(e, seed, peer);
 }
 
 /* A live member that we know lives at this address: its seed needs no dial. */
@@ -99,7 +87,13 @@ bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed)
     }
     const gb_peer *met = peer_at(e, seed->slot);
     bool lives_on = met != NULL && met->generation == seed->met_generation && peer_is_live(met);
-    return !lives_on && !is_known_address(e, seed);
+    if (!lives_on && !is_known_address(e, seed)) {
+        return true;
+    }
+    if (seed->attempt != ATTEMPT_UNTRIED) {
+        gb_attempt_answered(e, seed); /* a member may have come there without our dial */
+    }
+    return false;
 }
 
 /* Dials the seed that was tried longest ago, of the missing ones or of the others that need a dial.
@@ -210,6 +204,7 @@ static gb_time_us dial_new_seeds(gb_engine *e)
             gb_seeds_dial(e, i);
         } else if (seed->link == 0) {
             gb_slice name = seed->is_self ? engine_name(e) : peer_name(e, peer_at(e, seed->slot));
+            gb_attempt_answered(e, seed);
             gb_seeds_answered(e, i, name);
         }
     }
@@ -219,6 +214,7 @@ static gb_time_us dial_new_seeds(gb_engine *e)
 
 gb_time_us gb_revive_due(gb_engine *e)
 {
+    gb_attempts_expire(e);
     if (e->now >= e->join.revive_at) {
         uint64_t interval = revive_interval(e);
         e->join.revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);

@@ -10,6 +10,7 @@
 #include "engine/core/link_table.h"
 #include "engine/core/peer.h"
 #include "engine/core/transfer.h"
+#include "engine/overlay/attempts.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/revive.h"
 #include "engine/overlay/sweep.h"
@@ -57,6 +58,68 @@ gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port)
     return NULL;
 }
 
+bool gb_seed_is_among(const gb_seed *seed, const gb_address *addresses, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (addresses[i].port == seed->port &&
+            gb_slice_equal(addresses[i].host, gb_slice_from_str(seed->host))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void gb_seeds_remove(gb_engine *e, gb_seed *seed)
+{
+    uint32_t index = (uint32_t)(seed - e->join.seeds);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        if (link->purpose == PURPOSE_SEED && link->dial.seed_index == index) {
+            link->purpose = PURPOSE_RING;
+        } else if (link->purpose == PURPOSE_SEED && link->dial.seed_index > index) {
+            link->dial.seed_index--;
+        }
+    }
+    gb_free(e->allocator, seed->host);
+    gb_free(e->allocator, seed->sweep);
+    e->join.seed_count--;
+    memmove(seed, seed + 1, (e->join.seed_count - index) * sizeof *seed);
+}
+
+bool gb_seed_is_address_of(const gb_engine *e, const gb_seed *seed, const gb_peer *peer)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    return gb_seed_is_among(seed, addresses, count);
+}
+
+/* Makes `list` the engine's. It holds copies of the `count` seeds, and has room for the attempts,
+ * which keep their dials. */
+static void replace_seeds(gb_engine *e, gb_seed *list, const gb_address *seeds, uint32_t count)
+{
+    for (uint32_t i = e->join.seed_count; i > 0; i--) {
+        gb_seed *seed = &e->join.seeds[i - 1];
+        if (seed->attempt == ATTEMPT_NONE || gb_seed_is_among(seed, seeds, count)) {
+            gb_seeds_remove(e, seed);
+        }
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        list[count + i] = e->join.seeds[i];
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        if (link->purpose == PURPOSE_SEED) {
+            link->dial.seed_index += count;
+        }
+    }
+    gb_free(e->allocator, e->join.seeds);
+    e->join.seeds = list;
+    e->join.seed_count += count;
+}
+
 gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds, uint32_t count)
 {
     engine_at(e, now);
@@ -68,7 +131,7 @@ gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds
             return GB_EINVAL;
         }
     }
-    gb_seed *copy = gb_alloc_zeroed(e->allocator, (count + 1) * sizeof *copy);
+    gb_seed *copy = gb_alloc_zeroed(e->allocator, (count + e->join.seed_count + 1) * sizeof *copy);
     if (copy == NULL) {
         return GB_ENOMEM;
     }
@@ -84,18 +147,10 @@ gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds
         copy[i].is_own = engine_is_own_address(e, seeds[i].host, seeds[i].port);
         copy[i].is_self = former != NULL && former->is_self;
         copy[i].self_answers = former != NULL ? former->self_answers : 0;
-        copy[i].is_new = former != NULL ? former->is_new : e->join.is_joined;
+        copy[i].is_new = former != NULL ? former->is_new || former->attempt == ATTEMPT_UNTRIED
+                                        : e->join.is_joined;
     }
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link *link = link_of(node);
-        if (link->purpose == PURPOSE_SEED) {
-            link->purpose = PURPOSE_RING; /* its index means another seed now, or none */
-        }
-    }
-    seeds_free(e, e->join.seeds, e->join.seed_count);
-    e->join.seeds = copy;
-    e->join.seed_count = count;
+    replace_seeds(e, copy, seeds, count);
     e->join.has_new_seeds = true;
     gb_revive_search_soon(e);
     return GB_OK;
@@ -230,6 +285,7 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
         is_refused_by_all = sweep->left == 0 && sweep->refusal_count == sweep->dial_count;
         sweep_end(e, seed);
     }
+    gb_attempt_tried(e, seed);
     uint32_t shift = seed->failures < 6 ? seed->failures : 6;
     gb_time_us pause = ENGINE_DIAL_BACKOFF_MIN << shift;
     pause = pause > ENGINE_DIAL_BACKOFF_MAX ? ENGINE_DIAL_BACKOFF_MAX : pause;
@@ -300,6 +356,7 @@ void join_seed_met(gb_engine *e, uint32_t index, const gb_peer *peer)
     seed->self_answers = 0;
     seed->slot = peer->slot;
     seed->met_generation = peer->generation;
+    gb_attempt_answered(e, seed);
     if (!is_widening) {
         report_answer(e, index, peer_name(e, peer));
     }

@@ -62,11 +62,12 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
         {
             .code = "foreign_data_directory",
             .severity = GB_SEVERITY_WARNING,
-            .message = "shared values from another cluster's data directory keep this node and a "
-                       "peer apart",
-            .advice = "stop the node that was moved and empty its data directory, or remove the "
-                      "files cluster-id and addresses there to merge the values; if it was a seed, "
-                      "change the seeds of its old cluster",
+            .message = "this node and a peer stay apart, because they have shared values of "
+                       "different clusters",
+            .advice = "if a seed's address now belongs to another cluster, remove it from the "
+                      "seeds of the old one; if a node was moved with another cluster's data "
+                      "directory, stop it and empty the directory, or remove the files cluster-id "
+                      "and addresses there to merge the values",
             .quiet_us = SECONDS(60),
         },
     [GB_PROBLEM_DATA_DIRECTORY_FULL] =

@@ -63,17 +63,17 @@ extension SeedKeeper {
         }
     }
 
-    /// Gives the core the node's seeds without `excluded`, followed by those of the provider and the sources, up to the limit.
-    func handOnSeeds(without excluded: [Endpoint] = []) throws(GoferBrokeError) {
+    /// Gives the core the node's seeds, followed by those of the provider and the sources, up to the limit.
+    func handOnSeeds(_ change: NodeHandle.SeedChange = .refresh) throws(GoferBrokeError) {
         try self.handingOnSeeds.withLock { _ throws(GoferBrokeError) in
             let seeds = self.state.withLock { state -> [Endpoint]? in
                 // Founding needs an empty list, and the seeds are handed on again afterwards.
                 guard !state.isFoundingCluster else { return nil }
                 var seen = Set(state.seeds)
                 let found = (state.provided + state.discoveries.flatMap(\.addresses)).filter { seen.insert($0).inserted }
-                return (state.seeds + found).filter { !excluded.contains($0) }
+                return state.seeds + found
             }
-            if let seeds { try self.handle.setSeeds(Array(seeds.prefix(NodeConfiguration.seedCountMax))) }
+            if let seeds { try self.handle.setSeeds(Array(seeds.prefix(NodeConfiguration.seedCountMax)), change) }
         }
     }
 

@@ -6,7 +6,7 @@ internal import Logging
 
 /// Owns a node's seeds and its attempt to join. Its tasks do not keep it alive.
 ///
-/// Locks are taken in this order: `adding`, `handingOnSeeds`, `state`.
+/// Locks are taken in this order: `handingOnSeeds`, `state`.
 final class SeedKeeper: Sendable {
     struct State {
         var isJoined = false
@@ -42,8 +42,6 @@ final class SeedKeeper: Sendable {
     let state: Mutex<State>
     /// Held while the core gets its seeds, so that the latest list stays.
     let handingOnSeeds = Mutex(())
-    /// Held while `join` changes the node's seeds, so that concurrent calls keep each other's.
-    private let adding = Mutex(())
     private let seedProvider: (any SeedProvider)?
 
     init(_ configuration: GossipNode.Configuration, seeds: [Endpoint], handle: NodeHandle, lifetime: NodeLifetime, logger: Logger) {
@@ -107,7 +105,7 @@ final class SeedKeeper: Sendable {
             return state.seeds
         }
         do {
-            try self.handOnSeeds()
+            try self.handOnSeeds(.replace)
         } catch {
             self.state.withLock { $0.seeds = before }
             throw error
@@ -115,26 +113,6 @@ final class SeedKeeper: Sendable {
         if self.lifetime.isStarted, !list.isEmpty {
             // One that waits for its provider need not any more.
             try self.handle.join()
-        }
-    }
-
-    /// Returns the seeds that were not in the list before.
-    func addSeeds(_ seeds: [Endpoint]) throws(GoferBrokeError) -> [Endpoint] {
-        try self.adding.withLock { _ throws(GoferBrokeError) -> [Endpoint] in
-            let (current, isJoined) = self.state.withLock { ($0.seeds, $0.isJoined) }
-            let others = current.filter { !seeds.contains($0) }
-            let all = try Self.checked(others + seeds)
-            // A node that has joined dials only new seeds at once, so known ones are removed first.
-            if isJoined, others.count < current.count { try self.handOnSeeds(without: seeds) }
-            try self.setSeeds(all)
-            return seeds.filter { !current.contains($0) }
-        }
-    }
-
-    func removeSeeds(_ seeds: [Endpoint]) throws(GoferBrokeError) {
-        guard !seeds.isEmpty else { return }
-        try self.adding.withLock { _ throws(GoferBrokeError) in
-            try self.setSeeds(self.state.withLock { $0.seeds }.filter { !seeds.contains($0) })
         }
     }
 
@@ -235,7 +213,7 @@ final class SeedKeeper: Sendable {
         if founds {
             // Nobody answers, so it begins a cluster. Without seeds joining is done at once; they are tried again after.
             self.handingOnSeeds.withLock { _ in
-                try? self.handle.setSeeds([])
+                try? self.handle.setSeeds([], .found)
                 try? self.handle.join()
             }
         }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* gb_node_join_through on real sockets. */
 #include "kit/kit.h"
+#include "platform/limits.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -131,7 +132,36 @@ GB_TEST(join_through, ends_at_its_timeout_when_cancelled_and_when_the_node_leave
     kit_close(&k);
 }
 
-GB_TEST(join_through, refuses_bad_arguments_and_more_than_64_seeds)
+GB_TEST(join_through, takes_more_addresses_than_the_node_keeps)
+{
+    enum { CLOSED_COUNT = GB_JOIN_ATTEMPTS_MAX + 8 };
+    kit k;
+    kit_open(&k, t);
+    gb_node *nodes[] = {kit_join(&k, "a", 0), kit_join(&k, "b", 0), kit_join(&k, "c", 0)};
+    kit_expect_event(&k, nodes[0], GB_EVENT_JOINED);
+    int fds[CLOSED_COUNT];
+    char text[(CLOSED_COUNT + 2) * sizeof "127.0.0.1:65535,"];
+    size_t size = 0;
+    for (int i = 0; i < CLOSED_COUNT + 2; i++) {
+        uint16_t port = i < CLOSED_COUNT ? open_port(t, false, &fds[i])
+                                         : gb_node_port(nodes[1 + i - CLOSED_COUNT]);
+        size += (size_t)snprintf(text + size, sizeof text - size, "127.0.0.1:%u,", port);
+    }
+    for (int round = 0; round < 2; round++) {
+        uint64_t id;
+        expect_ok(gb_node_join_through(nodes[0], text, GB_CALL_TIMEOUT_MAX_US, &id, NULL));
+        expect_end(&k, nodes[0], id, GB_OK, 2, "");
+    }
+    for (int i = 0; i < CLOSED_COUNT; i++) {
+        (void)close(fds[i]);
+    }
+    for (int i = 0; i < 3; i++) {
+        expect_ok(gb_node_close(nodes[i]));
+    }
+    kit_close(&k);
+}
+
+GB_TEST(join_through, refuses_bad_arguments_and_works_beside_64_seeds)
 {
     kit k;
     kit_open(&k, t);
@@ -147,8 +177,8 @@ GB_TEST(join_through, refuses_bad_arguments_and_more_than_64_seeds)
     (void)snprintf(extra, sizeof extra, "127.0.0.1:%u", seeds[GB_SEEDS_MAX].port);
     uint64_t id;
     gb_err_info info;
-    expect_err(gb_node_join_through(a, extra, 1, &id, &info), GB_EINVAL);
-    expect_str(info.text, "join: the node would have more than 64 seeds");
+    expect_ok(gb_node_join_through(a, extra, PATIENCE_US, &id, &info));
+    expect_end(&k, a, id, GB_ECONNREFUSED, 0, extra);
     expect_err(gb_node_join_through(a, extra, 0, &id, NULL), GB_EINVAL);
     expect_err(gb_node_join_through(a, NULL, 1, &id, NULL), GB_EINVAL);
     expect_err(gb_node_join_through(a, " ", 1, &id, NULL), GB_EINVAL);

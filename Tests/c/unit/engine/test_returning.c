@@ -236,8 +236,7 @@ static void add_seed(world *w, uint32_t index, uint32_t seed)
 {
     gb_test *t = w->test;
     const gb_address address = {GB_SCOPE_LOCAL, TEXT(w->nodes[seed].host), 7000};
-    bool was_known;
-    expect_ok(gb_engine_add_seeds(w->nodes[index].engine, w->now, &address, 1, &was_known));
+    expect_ok(gb_engine_add_attempt(w->nodes[index].engine, w->now, address));
     world_flush(w, index);
 }
 

@@ -74,9 +74,10 @@ class Node(BaseNode):
         return self._begin_leave().wait()
 
     def join(self, *addresses: str, timeout: float = 10) -> int:
-        """Adds seeds ("HOST:PORT") and dials them now. Returns how many answered, or raises the last failure if none did.
+        """Dials any number of addresses ("HOST:PORT"). Returns how many answered, or raises the last failure if none did.
 
-        Two separate clusters with the same name merge. A seed that failed stays in the list.
+        Two separate clusters with the same name merge. The node retries a failed address for 10 minutes, and for as long as
+        it is alone. It drops an address whose member has gone.
         """
         with self._calls.start(Join(JOIN, timeout, "join", addresses=addresses)) as outcome:
             outcome.wait()

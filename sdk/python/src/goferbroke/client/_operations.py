@@ -646,7 +646,7 @@ class Operations:
         return await self._exchange("info", {}, _messages.problems)
 
     async def join(self, *addresses: str, timeout: float = 10) -> int:
-        """Adds seeds ("HOST:PORT") and dials them now. Returns how many answered, or raises the last failure if none did."""
+        """Dials any number of addresses ("HOST:PORT"). Returns how many answered, or raises the last failure if none did."""
         return await self._exchange("join", {"addresses": addresses}, _messages.joined_count, timeout=timeout, is_call=True)
 
     async def forget(self, name: str) -> None:

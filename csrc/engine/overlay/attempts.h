@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* attempts.h: how long a node keeps an attempt, which is a seed that only a join call has named. */
+#ifndef GB_ENGINE_OVERLAY_ATTEMPTS_H
+#define GB_ENGINE_OVERLAY_ATTEMPTS_H
+
+#include "engine/core/context.h"
+
+/* A dial of the seed has ended. Like the next function, it ignores a seed that is no attempt. */
+void gb_attempt_tried(const gb_engine *e, gb_seed *seed);
+/* The seed leads to the member in its `slot`. */
+void gb_attempt_answered(const gb_engine *e, gb_seed *seed);
+/* Call it before the member is removed. */
+void gb_attempts_note_removal(gb_engine *e, const gb_peer *peer);
+/* Removes the attempts whose time is over. Only for a node that has joined. */
+void gb_attempts_expire(gb_engine *e);
+
+#endif
