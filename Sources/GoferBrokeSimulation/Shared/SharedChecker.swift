@@ -48,10 +48,12 @@ enum SharedCheck: String, Sendable, CaseIterable {
     }
 }
 
-/// The cases in which a lower write may follow a greater one. None excuses a missing value.
+/// The cases that the guarantees leave out. None excuses a missing value that no deletion beats.
 enum SharedExemption: String {
     /// A process gets a value for the first time after the deletion that beats it was purged.
     case belowPurgedDeletion = "below_a_purged_deletion"
+    /// A write after a revert that no member can show loses against a purged deletion of the former timeline.
+    case unseenRevert = "after_an_unseen_revert"
 }
 
 final class SharedChecker {
@@ -106,7 +108,7 @@ final class SharedChecker {
         self.totals[name, default: 0] += amount
     }
 
-    private func exempt(_ write: SharedWriteFacts, as exemption: SharedExemption) {
+    func exempt(_ write: SharedWriteFacts, as exemption: SharedExemption) {
         guard self.exempted[exemption, default: []].insert(write.number).inserted else { return }
         self.simulation.tell { "exempt as \(exemption.rawValue): \(write)" }
     }
@@ -148,6 +150,7 @@ final class SharedChecker {
         }
         let write = SharedWriteFacts(number: number, key: key, keyIndex: self.index(of: key), rank: record.rank, isDeletion: size == nil)
         write.earliestEnd = timeToLive.map { self.earliestEnd(after: $0.positiveMicros) }
+        write.idNumber = record.idNumber
         write.madeAt = self.simulation.now
         write.replaced = process[write.keyIndex].entry
         self.simulation.tell { "\(process.place.name) makes \(write)\(timeToLive.map { ", for \($0.text)" } ?? "")" }
@@ -412,7 +415,7 @@ final class SharedChecker {
     }
 
     /// Whether the process knows of a purge that can have removed such a deletion or expiry.
-    private func mayBePurged(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
+    func mayBePurged(_ write: SharedWriteFacts, at process: SharedProcess) -> Bool {
         // A reverted process withdraws its unconfirmed summaries, so the others may not learn of its purge.
         let reverted = self.processes.values.joined().filter { $0.timelines != nil }
         let purgedUntil = reverted.reduce(process.statistics.purgedUntil) { max($0, $1.statistics.purgedUntil) }

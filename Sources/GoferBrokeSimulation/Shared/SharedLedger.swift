@@ -19,6 +19,8 @@ final class SharedWriteFacts: CustomStringConvertible {
     var replaced: SharedWriteFacts?
     /// By the simulation's clock.
     var madeAt: UInt64 = 0
+    /// The number in its first id.
+    var idNumber: UInt64 = 0
     /// It was published again with the id of another process, so its order among the writes with its stamp and writer is not known.
     var hasChangedID = false
     /// Its process went back in time, and may publish it again with a greater stamp.

@@ -24,6 +24,8 @@ struct SharedRecord {
 
     let key: DeltaLabel
     let rank: SharedRank
+    /// Its id is this number and the rank's process.
+    let idNumber: UInt64
     /// A deletion, or a value that has expired.
     let isTombstone: Bool
     /// The number that the value begins with. It means nothing in a tombstone.
@@ -40,6 +42,7 @@ struct SharedRecord {
         let writer = DeltaLabel(bytes: Array(value[10..<typeAt]))
         self.key = DeltaLabel(bytes: key)
         self.rank = SharedRank(stamp: Self.bigEndian(value, at: 1), writer: writer, process: Self.bigEndian(value, at: typeAt + 1))
+        self.idNumber = value[(typeAt + 9)...idEnd].reversed().reduce(0) { $0 << 7 | UInt64($1 & 0x7f) }
         self.isTombstone = value[typeAt] == 255
         self.number = value[(headerEnd + 1)...].prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }

@@ -9,6 +9,8 @@ struct SharedTimelines {
     let lastSavedNumber: Int
     /// The numbers of the node's writes in its former timeline.
     let former: Set<Int>
+    /// The generation that it resumed with, if no member had a copy of its lanes then.
+    var forgottenGeneration: UInt64?
     /// By the index of the key: the last write that the process may publish again with a greater stamp.
     var repeatable: [Int: SharedWriteFacts] = [:]
     /// The engine's change number when its lane was last searched for such writes.
@@ -36,6 +38,12 @@ extension SharedWorkload: RevertibleWorkload {
             let process = SharedProcess(copying: saved)
             let former = self.checker.writes[lastNumber...].filter { $0.rank.writer == writer }
             process.timelines = SharedTimelines(lastSavedNumber: lastNumber, former: Set(former.map(\.number)))
+            // Members forget the node as it resumes, which takes them a moment.
+            self.simulation.schedule(after: .microseconds(1_500)) { _ in
+                let members = self.checker.running.filter { $0.place !== place }.compactMap(\.place.engine)
+                guard members.allSatisfy({ ($0.deltas(of: place.name, lane: .system) ?? []).isEmpty }) else { return }
+                process.timelines?.forgottenGeneration = saved.generations.last
+            }
             for write in unconfirmed {
                 process.allowGreaterStamp(for: write)
             }
@@ -77,6 +85,15 @@ extension SharedChecker {
         }
     }
 
+    /// Whether the process was forgotten, has noticed nothing, and has used all ids of its former timeline, so that no summary shows it.
+    private func isRevertUnseen(by process: SharedProcess, making write: SharedWriteFacts) -> Bool {
+        guard let timelines = process.timelines, timelines.forgottenGeneration == process.generations.last else { return false }
+        let own = self.writes.filter { $0.rank.process == write.rank.process }
+        let lastUsed = own.filter { !timelines.former.contains($0.number) }.map(\.idNumber).max() ?? 0
+        // A report may have followed the last write.
+        return own.allSatisfy { $0.idNumber <= lastUsed + 1 }
+    }
+
     /// A write since the revert that has not taken effect, although only the process's former timeline has a greater one.
     func ineffectiveWrite(of process: SharedProcess) -> String? {
         guard let timelines = process.timelines else { return nil }
@@ -89,6 +106,10 @@ extension SharedChecker {
             let shown = process[index].shown
             // Like any deletion, it cannot remove a lower value that arrives after its purge.
             if write.isDeletion, write.beats(shown), self.shortfall(from: write, at: process) == nil { continue }
+            if !write.isDeletion, shown == nil, self.mayBePurged(write, at: process), self.isRevertUnseen(by: process, making: write) {
+                self.exempt(write, as: .unseenRevert)
+                continue
+            }
             let showsFormer = shown.map { timelines.former.contains($0.number) } == true
             if write.isDeletion ? showsFormer : (shown?.original ?? shown) !== write {
                 return "all show \(shown?.description ?? "nothing") instead of \(write), which was made after the revert"
