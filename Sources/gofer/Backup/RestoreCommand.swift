@@ -80,6 +80,7 @@ struct RestoreCommand: ParsableCommand {
         var advice = "give the file that gofer backup wrote"
         if let data = [path.appending("data"), path].first(where: { access($0.appending("journal").string, F_OK) == 0 }) {
             advice = "\(data.string.quoted) needs no restore: start the original node with it as --data-directory"
+            advice += "; that node rejoins the original cluster, so do not rehearse a restore this way"
         }
         throw CommandFailure(.failed, .failed, "cannot use \(self.archive.quoted): it is a folder, not an archive; \(advice)")
     }

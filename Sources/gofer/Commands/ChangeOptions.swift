@@ -106,7 +106,7 @@ enum ReceiptText {
     }
 
     private static func dead(_ count: Int) -> String {
-        "\(InfoText.count(count, "dead or unreachable member")); check with gofer members whether this node is cut off"
+        "\(InfoText.count(count, "dead or unreachable member")); gofer members shows whom this node reaches"
     }
 
     /// The members that have confirmed, and those that are too old.

@@ -308,9 +308,9 @@ struct gb_engine {
         uint32_t member_counts[GB_STATUS_LEFT + 1];
         uint32_t departed_count; /* other peers that are dead or left */
         gb_list accusers;        /* peers whose membership lane accuses somebody */
-        /* The size of the cluster when this node began to reap dead members without a live
-         * majority. 0 once more than half of that number are live. */
-        uint32_t size_before_reaping;
+        /* The size of the cluster before this node restarted, or began to reap dead members. 0 once
+         * more than half of that number are live. */
+        uint32_t former_size;
         gb_time_us limit_told_at;
         gb_slot_set unlisted;       /* see peer_mark_changed */
         gb_slot_set absent;         /* at least those for which peer_may_be_absent holds */

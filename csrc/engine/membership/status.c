@@ -15,16 +15,15 @@ uint32_t gb_status_live_count(const gb_engine *e)
 
 static void end_minority_if_over(gb_engine *e)
 {
-    if (2 * gb_status_live_count(e) > e->members.size_before_reaping) {
-        e->members.size_before_reaping = 0;
+    if (2 * gb_status_live_count(e) > e->members.former_size) {
+        e->members.former_size = 0;
     }
 }
 
 void gb_status_note_reaping(gb_engine *e)
 {
-    if (e->members.size_before_reaping == 0) {
-        e->members.size_before_reaping =
-            gb_status_live_count(e) + e->members.member_counts[GB_STATUS_DEAD];
+    if (e->members.former_size == 0) {
+        e->members.former_size = gb_status_live_count(e) + e->members.member_counts[GB_STATUS_DEAD];
         end_minority_if_over(e);
     }
 }

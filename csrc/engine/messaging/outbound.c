@@ -249,9 +249,9 @@ static void count_members(const gb_engine *e, gb_outbound *call, const gb_member
     call->dead_count = gb_selection_dead_count(e, filter);
     if (call->needs_majority) {
         uint32_t member_count = 1 + call->target_count + call->dead_count;
-        if (member_count < e->members.size_before_reaping) {
-            call->dead_count += e->members.size_before_reaping - member_count;
-            member_count = e->members.size_before_reaping;
+        if (member_count < e->members.former_size) {
+            call->dead_count += e->members.former_size - member_count;
+            member_count = e->members.former_size;
         }
         call->needed = member_count / 2; /* this node makes it more than half */
     }

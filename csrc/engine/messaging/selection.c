@@ -130,13 +130,10 @@ static bool takes_name(const gb_member_filter *filter, gb_slice name)
  * must not pass for a cluster of one then. The count is 0 as soon as it meets a member. */
 static uint32_t count_unlisted(const gb_engine *e)
 {
-    if (e->join.has_met_member) {
+    if (e->join.has_met_member || e->members.former_size > 0) {
         uint32_t listed = 1 + e->members.member_counts[GB_STATUS_DEAD];
-        uint32_t size = e->members.size_before_reaping;
+        uint32_t size = e->members.former_size;
         return gb_status_live_count(e) == 1 && size > listed ? size - listed : 0;
-    }
-    if (e->identity.former_count > 0) {
-        return e->identity.former_count; /* its seeds are probably among these */
     }
     uint32_t count = 0;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {

@@ -68,7 +68,7 @@ static bool attempt_has_member(const gb_engine *e, const gb_seed *seed)
 void gb_attempts_expire(gb_engine *e)
 {
     /* A node that is alone or in a minority may have no other way to its cluster. */
-    bool is_cut_off = e->rings.alive_count == 0 || e->members.size_before_reaping > 0;
+    bool is_cut_off = e->rings.alive_count == 0 || e->members.former_size > 0;
     for (uint32_t i = e->join.seed_count; i > 0; i--) {
         gb_seed *seed = &e->join.seeds[i - 1];
         if (seed->attempt == ATTEMPT_NONE || seed->attempt == ATTEMPT_UNTRIED) {

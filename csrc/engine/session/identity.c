@@ -292,6 +292,7 @@ static void abandon_cluster(gb_engine *e, const gb_link *kept)
     (void)gb_cluster_ids_merge(&e->identity.abandoned, &e->identity.ids);
     e->identity.ids = (gb_cluster_ids){0};
     e->identity.former_count = 0;
+    e->members.former_size = 0;
     e->identity.has_moved = true;
 }
 

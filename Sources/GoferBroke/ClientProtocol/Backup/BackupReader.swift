@@ -16,7 +16,8 @@ package enum BackupFault: Error, Equatable, CustomStringConvertible {
         case .repacked:
             """
             another program packed this tar file, so it was repacked or is not an archive of gofer backup; to use it unverified, unpack it \
-            with tar xf, and start the original node with the folder that has the file "journal" ("data" in a backup) as --data-directory
+            with tar xf, and start the original node with the folder that has the file "journal" ("data" in a backup) as --data-directory; \
+            that node rejoins the original cluster, so do not rehearse a restore this way
             """
         case .newer(let version): "it has format version \(version), and this release reads only version 1; use a newer release"
         case .truncated(let size): "it is truncated: it ends after \(size) bytes"

@@ -2,6 +2,7 @@
 /* test_majority.c: the dead members that a receipt leaves out, and receipts from a majority. */
 #include "shared_world.h"
 
+#include "engine/driver.h"
 #include "engine/messaging/receipt_list.h"
 
 #define TIMEOUT (10 * WORLD_S)
@@ -205,6 +206,28 @@ GB_TEST(majority, fails_on_a_minority_that_has_reaped_the_others)
     }
     expect_ok(confirm(w, 0, MAJORITY));
     expect_uint(end.needed, 1);
+    world_close(w);
+}
+
+GB_TEST(majority, fails_after_a_full_stop_until_most_members_are_back)
+{
+    gb_event end;
+    world *w = open_members(t, 5, &end);
+    gb_address stored[4];
+    for (uint32_t i = 1; i < 5; i++) {
+        stored[i - 1] = (gb_address){.host = TEXT(w->nodes[i].host), .port = 7000};
+        world_kill(w, i);
+    }
+    world_kill(w, 0);
+    start(w, 0, 0, (start_options){0});
+    gb_engine_restore_identity(engine(w, 0), &(gb_cluster_ids){0}, stored, 4);
+    for (uint32_t i = 1; i <= 2; i++) {
+        expect_err(confirm(w, 0, MAJORITY), GB_EINCOMPLETE);
+        expect_uint(end.dead_count, 5 - i);
+        join(w, i, 0, (start_options){0});
+        world_run(w, WORLD_S);
+    }
+    expect_ok(confirm(w, 0, MAJORITY));
     world_close(w);
 }
 
