@@ -267,6 +267,20 @@ gb_err gb_endpoint_list_read(gb_slice text, bool are_seeds, gb_endpoint_list *ou
                              gb_seed_paths *files, gb_err_info *info);
 
 
+typedef struct gb_endpoint_buffer {
+    uint32_t count;
+    uint32_t count_max;
+    uint16_t *ports;
+    char (*hosts)[GB_HOST_SIZE_MAX + 1];
+} gb_endpoint_buffer;
+
+
+uint32_t gb_endpoint_count_max(gb_slice text);
+
+gb_err gb_endpoint_buffer_read(gb_slice text, bool are_seeds, gb_endpoint_buffer *out,
+                               gb_seed_paths *files, gb_err_info *info);
+
+
 gb_err gb_tag_list_set(gb_tag_list *list, gb_slice key, gb_slice value, gb_err_info *info);
 
 gb_err gb_tag_list_read(gb_slice text, gb_tag_list *out, gb_err_info *info);
@@ -291,6 +305,7 @@ gb_err gb_tag_list_read(gb_slice text, gb_tag_list *out, gb_err_info *info);
 struct gb_config {
     const gb_allocator *allocator;
     gb_err_info first_error;
+
 
 
     gb_node_options node;
@@ -324,6 +339,18 @@ struct gb_config {
 
 
 extern const gb_config_key gb_config_keys[];
+
+
+typedef struct gb_credential_key {
+    const char *name;
+    size_t offset;
+} gb_credential_key;
+
+
+extern const gb_credential_key gb_credential_keys[];
+
+
+const gb_credential_key *gb_credential_key_find(gb_slice name);
 
 
 const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info);
@@ -507,6 +534,167 @@ gb_ipv4_form gb_ipv4_read(gb_slice host, char *standard);
 gb_err gb_ipv4_check(gb_slice host, gb_err_info *info);
 
 #endif
+#line 1 "csrc/tls/security.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_TLS_SECURITY_H
+#define GB_TRANSPORT_TLS_SECURITY_H
+
+
+
+
+#define GB_TOKEN_SIZE_MIN 16
+#define GB_TOKEN_SIZE_MAX 255
+#define GB_SOCKET_USERS_MAX 64
+
+typedef struct gb_security gb_security;
+
+typedef enum gb_access {
+    GB_ACCESS_NONE,
+    GB_ACCESS_READ_ONLY,
+    GB_ACCESS_READ_WRITE,
+    GB_ACCESS_SCOPED,
+    GB_ACCESS_APPLICATION,
+} gb_access;
+
+
+typedef struct gb_security_policy {
+    uint32_t mode;
+    uint32_t proof;
+    uint32_t client_access;
+    bool has_certificate;
+    bool has_tokens;
+    bool enforces_scopes;
+    bool is_client_tls_required;
+
+    bool has_limits;
+    uint32_t handshake_size_max;
+    uint32_t handshake_count_max;
+    uint32_t handshake_count_per_address_max;
+    uint64_t handshake_timeout_us;
+    uint32_t socket_group_id;
+    uint32_t socket_user_count;
+    uint32_t socket_user_ids[GB_SOCKET_USERS_MAX];
+} gb_security_policy;
+
+
+
+
+gb_err gb_security_open_client(const gb_allocator *allocator, const gb_security_options *options,
+                               gb_security **out, gb_err_info *info);
+
+gb_security *gb_security_ref(gb_security *security);
+
+void gb_security_release(gb_security *security);
+
+const gb_security_policy *gb_security_get_policy(const gb_security *security);
+
+void gb_security_describe(const gb_security *security, gb_security_status *out);
+
+
+bool gb_security_is_revoked(const gb_security *security, gb_slice serials);
+
+
+gb_access gb_security_check_token(const gb_security *security, gb_slice token);
+
+const char *gb_security_token_scope(const gb_security *security, gb_slice token);
+
+gb_slice gb_security_first_token(const gb_security *security);
+
+#endif
+#line 1 "csrc/tls/token_scope.h"
+
+
+
+#ifndef GB_TLS_TOKEN_SCOPE_H
+#define GB_TLS_TOKEN_SCOPE_H
+
+
+
+
+bool gb_token_mentions_rule(gb_slice text);
+
+
+
+const char *gb_token_read_scope(gb_slice rules, char out[GB_CLIENT_SCOPE_SIZE_MAX]);
+
+#endif
+#line 1 "csrc/tls/secrets.h"
+
+
+
+#ifndef GB_TRANSPORT_TLS_SECRETS_H
+#define GB_TRANSPORT_TLS_SECRETS_H
+
+
+
+
+#define GB_SHARED_KEY_SIZE 32
+#define GB_SHARED_KEYS_MAX 16
+
+#define GB_TOKENS_MAX 1024
+
+typedef struct gb_shared_keys {
+    size_t count;
+    uint8_t keys[GB_SHARED_KEYS_MAX][GB_SHARED_KEY_SIZE];
+} gb_shared_keys;
+
+
+typedef enum gb_token_doubt {
+    GB_TOKEN_ROLE_UNCLEAR,
+    GB_TOKEN_WITHOUT_ROLE,
+    GB_TOKEN_WITH_COMMENT_MARK,
+    GB_TOKEN_DOUBT_COUNT,
+} gb_token_doubt;
+
+#define GB_TOKEN_LINES_TEXT_SIZE 256
+
+typedef struct gb_token {
+    uint8_t bytes[GB_TOKEN_SIZE_MAX];
+    uint8_t len;
+    uint8_t access;
+    char scope[GB_CLIENT_SCOPE_SIZE_MAX];
+    bool doubts[GB_TOKEN_DOUBT_COUNT];
+    unsigned line;
+} gb_token;
+
+typedef struct gb_tokens {
+    size_t count;
+    gb_token *items;
+} gb_tokens;
+
+
+typedef enum gb_token_origin {
+    GB_TOKENS_IN_LIST,
+    GB_TOKENS_CHOSEN,
+    GB_TOKENS_OF_CLIENT,
+} gb_token_origin;
+
+
+void gb_wipe(void *memory, size_t size);
+
+
+gb_err gb_shared_keys_parse(gb_slice text, gb_shared_keys *out, gb_err_info *info);
+
+
+gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_origin origin,
+                       gb_tokens *out, gb_err_info *info);
+
+size_t gb_tokens_count(gb_slice text);
+
+bool gb_tokens_describe_lines(const gb_tokens *tokens, gb_token_doubt doubt,
+                              char out[GB_TOKEN_LINES_TEXT_SIZE]);
+
+void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens);
+
+gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token);
+
+const char *gb_tokens_scope(const gb_tokens *tokens, gb_slice token);
+
+#endif
 #line 1 "csrc/node/joins.h"
 
 
@@ -522,8 +710,9 @@ typedef struct gb_node_joins {
 } gb_node_joins;
 
 
-gb_err gb_node_start_join(gb_node *node, const gb_endpoint_list *list, uint64_t timeout_us,
-                          uint64_t *id, gb_err_info *info);
+
+gb_err gb_node_start_join(gb_node *node, const gb_endpoint *addresses, uint32_t count,
+                          uint64_t timeout_us, uint64_t *id, gb_err_info *info);
 
 
 void gb_node_joins_observe(gb_node *node, const gb_event *event);
@@ -534,86 +723,6 @@ gb_time_us gb_node_joins_deadline(const gb_node *node);
 
 void gb_node_cancel_join(gb_node *node, uint64_t id, gb_time_us now);
 void gb_node_free_joins(gb_node *node);
-
-#endif
-#line 1 "csrc/engine/shared/config_keys.h"
-
-
-#ifndef GB_ENGINE_SHARED_CONFIG_KEYS_H
-#define GB_ENGINE_SHARED_CONFIG_KEYS_H
-
-
-
-
-
-
-
-
-
-#define GB_CLUSTER_KEYS(ENGINE, DETECTOR) \
-    {"Cluster.GossipInterval", GB_FORM_DURATION, ENGINE(gossip_interval_us), "1s", "10ms", "1h"}, \
-    {"Cluster.NodeSelectionPerGossipRound", GB_FORM_INTEGER, ENGINE(exchanges_per_round), \
-     "1", "1", "255"}, \
-    {"Cluster.GossipRoundTimeout", GB_FORM_MILLISECONDS, ENGINE(pull_stall_us), \
-     "1s", "10ms", "10m"}, \
-    {"Cluster.EagerPush", GB_FORM_NEGATED, ENGINE(is_push_disabled), "true", NULL, NULL}, \
-    {"Cluster.GossipMode", GB_FORM_CHOICE, ENGINE(gossip_mode), "PUSH", "PUSH|PAPER", NULL}, \
-    {"Cluster.DeltaLimit", GB_FORM_INTEGER, ENGINE(delta_limit), "100", "1", "1000000"}, \
-    {"Cluster.DeltaOrder", GB_FORM_CHOICE, ENGINE(delta_order), "DEPTH", "DEPTH|BREADTH", NULL}, \
-    {"Cluster.FlowControl", GB_FORM_NEGATED, ENGINE(is_flow_disabled), "true", NULL, NULL}, \
-    {"Cluster.FlowRateMax", GB_FORM_INTEGER, ENGINE(flow_rate_max), "1000000", "1", "10000000"}, \
-    {"Cluster.FlowDecrease", GB_FORM_MILLIONTHS, ENGINE(flow_decrease_ppm), \
-     "0.75", "0.01", "0.99"}, \
-    {"Cluster.FlowIncrease", GB_FORM_MILLIONTHS, ENGINE(flow_increase_ppm), \
-     "0.25", "0.001", "1.0"}, \
-    {"Cluster.FlowStep", GB_FORM_MILLIONTHS, ENGINE(flow_step_micro), \
-     "0.2", "0.001", "1000000.0"}, \
-    {"Cluster.FlowOverCount", GB_FORM_INTEGER, ENGINE(flow_over_count), "4", "1", "1000000"}, \
-    {"Cluster.FlowUnderCount", GB_FORM_INTEGER, ENGINE(flow_under_count), "10", "1", "1000000"}, \
-    {"Cluster.HeartbeatInterval", GB_FORM_DURATION, ENGINE(heartbeat_interval_us), \
-     "2s", "10ms", "1h"}, \
-    {"Cluster.PhiThreshold", GB_FORM_FLOAT, DETECTOR(detector.phi_threshold), \
-     "8.0", "1.0", "100.0"}, \
-    {"Cluster.PhiMinimumDeviation", GB_FORM_DURATION, DETECTOR(detector.deviation_min_us), \
-     "50ms", "1ms", "1m"}, \
-    {"Cluster.PhiAcceptablePause", GB_FORM_DURATION, DETECTOR(detector.acceptable_pause_us), \
-     "1s", "0s", "10m"}, \
-    {"Cluster.FailureKNodesToProbe", GB_FORM_INTEGER, DETECTOR(detector.helper_count), \
-     "3", "0", "8"}, \
-    {"Cluster.FailureProbeTimeout", GB_FORM_MILLISECONDS, ENGINE(probe_timeout_us), \
-     "300ms", "10ms", "1m"}, \
-    {"Cluster.SuspicionTime", GB_FORM_DURATION, DETECTOR(detector.suspicion_min_us), \
-     "2s", "10ms", "1h"}, \
-    {"Cluster.NodeFaultyAfter", GB_FORM_MILLISECONDS, DETECTOR(detector.suspicion_max_us), \
-     "10s", "10ms", "1h"}, \
-    {"Cluster.FastCrashDetection", GB_FORM_BOOLEAN, DETECTOR(has_fast_crash_detection), \
-     "true", NULL, NULL}, \
-    {"Cluster.TombstoneGrace", GB_FORM_DURATION, ENGINE(tombstone_grace_us), "1h", "1s", "30d"}, \
-    {"Cluster.DeadMemberRetention", GB_FORM_DURATION, ENGINE(departed_retention_us), \
-     "1d", "1s", "365d"}, \
-    {"Cluster.ReconnectInterval", GB_FORM_DURATION, ENGINE(reconnect_interval_us), \
-     "10s", "100ms", "1h"}, \
-    {"Cluster.MaxKeysPerParticipant", GB_FORM_INTEGER, ENGINE(key_count_max), \
-     "1000000", "128", "1000000"}, \
-    {"Cluster.MaxValueSize", GB_FORM_SIZE, ENGINE(value_size_max), "4MiB", "1KiB", "4MiB"}, \
-    {"Cluster.MaxLinkQueueSize", GB_FORM_SIZE, ENGINE(link_queue_max), "4MiB", "64KiB", "4MiB"}
-
-#define GB_SHARED_LIMIT_KEYS(LIMIT) \
-    {"Cluster.MaxSharedKeys", GB_FORM_INTEGER, LIMIT(keys), "200000", "1", "400000"}, \
-    {"Cluster.MaxSharedSize", GB_FORM_SIZE, LIMIT(bytes), "64MiB", "1KiB", "1GiB"}, \
-    {"Cluster.MaxSharedTombstones", GB_FORM_INTEGER, LIMIT(tombstones), "100000", "2", "200000"}
-
-#define GB_LIMIT_OWN_SIZE "Cluster.MaxOwnSize"
-#define GB_OWN_SIZE_KEY(...) {GB_LIMIT_OWN_SIZE, GB_FORM_SIZE, __VA_ARGS__, "0", "0", "512GiB"}
-
-
-
-
-const gb_config_key *gb_cluster_key_find(gb_slice name);
-
-const gb_config_key *gb_cluster_key_at(uint32_t position);
-
-const char *gb_cluster_key_refusal(gb_slice name, gb_slice text);
 
 #endif
 #line 1 "include/goferbroke_backup.h"
@@ -1016,6 +1125,20 @@ typedef struct gb_bridge_link {
 
 gb_err gb_bridge_report_health(gb_node *node, const gb_bridge_detector_work *work,
                                const gb_bridge_link *links, size_t count);
+
+
+typedef enum gb_bridge_seed_change {
+    GB_SEEDS_REPLACE,
+    GB_SEEDS_REFRESH,
+    GB_SEEDS_FOUND,
+} gb_bridge_seed_change;
+
+gb_err gb_bridge_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count,
+                           gb_bridge_seed_change change);
+
+
+gb_err gb_bridge_join_through(gb_node *node, const gb_endpoint *addresses, uint32_t count,
+                              uint64_t timeout_us, gb_err_info *info);
 
 
 #define GB_SEED_LIST_SIZE_MAX 65536
@@ -1564,6 +1687,8 @@ gb_heap_node *gb_heap_pop(gb_heap *heap, uint64_t key_max);
 
 
 #define GB_SEED_DIALS_MAX 32
+
+#define GB_JOIN_ATTEMPTS_MAX 128
 
 
 
@@ -2117,77 +2242,6 @@ bool gb_loop_is_inherited(const gb_loop *loop);
 int gb_thread_start(pthread_t *thread, void *(*run)(void *user), void *user);
 
 void gb_loop_post(gb_loop *loop, gb_loop_task *task);
-
-#endif
-#line 1 "csrc/tls/security.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_TLS_SECURITY_H
-#define GB_TRANSPORT_TLS_SECURITY_H
-
-
-
-
-#define GB_TOKEN_SIZE_MIN 16
-#define GB_TOKEN_SIZE_MAX 255
-#define GB_SOCKET_USERS_MAX 64
-
-typedef struct gb_security gb_security;
-
-typedef enum gb_access {
-    GB_ACCESS_NONE,
-    GB_ACCESS_READ_ONLY,
-    GB_ACCESS_READ_WRITE,
-    GB_ACCESS_SCOPED,
-    GB_ACCESS_APPLICATION,
-} gb_access;
-
-
-typedef struct gb_security_policy {
-    uint32_t mode;
-    uint32_t proof;
-    uint32_t client_access;
-    bool has_certificate;
-    bool has_tokens;
-    bool enforces_scopes;
-    bool is_client_tls_required;
-
-    bool has_limits;
-    uint32_t handshake_size_max;
-    uint32_t handshake_count_max;
-    uint32_t handshake_count_per_address_max;
-    uint64_t handshake_timeout_us;
-    uint32_t socket_group_id;
-    uint32_t socket_user_count;
-    uint32_t socket_user_ids[GB_SOCKET_USERS_MAX];
-} gb_security_policy;
-
-
-
-
-gb_err gb_security_open_client(const gb_allocator *allocator, const gb_security_options *options,
-                               gb_security **out, gb_err_info *info);
-
-gb_security *gb_security_ref(gb_security *security);
-
-void gb_security_release(gb_security *security);
-
-const gb_security_policy *gb_security_get_policy(const gb_security *security);
-
-void gb_security_describe(const gb_security *security, gb_security_status *out);
-
-
-bool gb_security_is_revoked(const gb_security *security, gb_slice serials);
-
-
-gb_access gb_security_check_token(const gb_security *security, gb_slice token);
-
-const char *gb_security_token_scope(const gb_security *security, gb_slice token);
-
-gb_slice gb_security_first_token(const gb_security *security);
 
 #endif
 #line 1 "csrc/net/conn.h"
@@ -4571,6 +4625,7 @@ typedef struct gb_command {
             gb_address *seeds;
             uint32_t count;
             uint32_t own_count;
+            gb_bridge_seed_change change;
         } seeds;
         struct {
             uint64_t link;
@@ -4881,6 +4936,86 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);
 void gb_command_list_init(gb_command_list *list);
 void gb_command_list_push(gb_command_list *list, gb_command *command);
 gb_command *gb_command_list_pop(gb_command_list *list);
+
+#endif
+#line 1 "csrc/engine/shared/config_keys.h"
+
+
+#ifndef GB_ENGINE_SHARED_CONFIG_KEYS_H
+#define GB_ENGINE_SHARED_CONFIG_KEYS_H
+
+
+
+
+
+
+
+
+
+#define GB_CLUSTER_KEYS(ENGINE, DETECTOR) \
+    {"Cluster.GossipInterval", GB_FORM_DURATION, ENGINE(gossip_interval_us), "1s", "10ms", "1h"}, \
+    {"Cluster.NodeSelectionPerGossipRound", GB_FORM_INTEGER, ENGINE(exchanges_per_round), \
+     "1", "1", "255"}, \
+    {"Cluster.GossipRoundTimeout", GB_FORM_MILLISECONDS, ENGINE(pull_stall_us), \
+     "1s", "10ms", "10m"}, \
+    {"Cluster.EagerPush", GB_FORM_NEGATED, ENGINE(is_push_disabled), "true", NULL, NULL}, \
+    {"Cluster.GossipMode", GB_FORM_CHOICE, ENGINE(gossip_mode), "PUSH", "PUSH|PAPER", NULL}, \
+    {"Cluster.DeltaLimit", GB_FORM_INTEGER, ENGINE(delta_limit), "100", "1", "1000000"}, \
+    {"Cluster.DeltaOrder", GB_FORM_CHOICE, ENGINE(delta_order), "DEPTH", "DEPTH|BREADTH", NULL}, \
+    {"Cluster.FlowControl", GB_FORM_NEGATED, ENGINE(is_flow_disabled), "true", NULL, NULL}, \
+    {"Cluster.FlowRateMax", GB_FORM_INTEGER, ENGINE(flow_rate_max), "1000000", "1", "10000000"}, \
+    {"Cluster.FlowDecrease", GB_FORM_MILLIONTHS, ENGINE(flow_decrease_ppm), \
+     "0.75", "0.01", "0.99"}, \
+    {"Cluster.FlowIncrease", GB_FORM_MILLIONTHS, ENGINE(flow_increase_ppm), \
+     "0.25", "0.001", "1.0"}, \
+    {"Cluster.FlowStep", GB_FORM_MILLIONTHS, ENGINE(flow_step_micro), \
+     "0.2", "0.001", "1000000.0"}, \
+    {"Cluster.FlowOverCount", GB_FORM_INTEGER, ENGINE(flow_over_count), "4", "1", "1000000"}, \
+    {"Cluster.FlowUnderCount", GB_FORM_INTEGER, ENGINE(flow_under_count), "10", "1", "1000000"}, \
+    {"Cluster.HeartbeatInterval", GB_FORM_DURATION, ENGINE(heartbeat_interval_us), \
+     "2s", "10ms", "1h"}, \
+    {"Cluster.PhiThreshold", GB_FORM_FLOAT, DETECTOR(detector.phi_threshold), \
+     "8.0", "1.0", "100.0"}, \
+    {"Cluster.PhiMinimumDeviation", GB_FORM_DURATION, DETECTOR(detector.deviation_min_us), \
+     "50ms", "1ms", "1m"}, \
+    {"Cluster.PhiAcceptablePause", GB_FORM_DURATION, DETECTOR(detector.acceptable_pause_us), \
+     "1s", "0s", "10m"}, \
+    {"Cluster.FailureKNodesToProbe", GB_FORM_INTEGER, DETECTOR(detector.helper_count), \
+     "3", "0", "8"}, \
+    {"Cluster.FailureProbeTimeout", GB_FORM_MILLISECONDS, ENGINE(probe_timeout_us), \
+     "300ms", "10ms", "1m"}, \
+    {"Cluster.SuspicionTime", GB_FORM_DURATION, DETECTOR(detector.suspicion_min_us), \
+     "2s", "10ms", "1h"}, \
+    {"Cluster.NodeFaultyAfter", GB_FORM_MILLISECONDS, DETECTOR(detector.suspicion_max_us), \
+     "10s", "10ms", "1h"}, \
+    {"Cluster.FastCrashDetection", GB_FORM_BOOLEAN, DETECTOR(has_fast_crash_detection), \
+     "true", NULL, NULL}, \
+    {"Cluster.TombstoneGrace", GB_FORM_DURATION, ENGINE(tombstone_grace_us), "1h", "1s", "30d"}, \
+    {"Cluster.DeadMemberRetention", GB_FORM_DURATION, ENGINE(departed_retention_us), \
+     "1d", "1s", "365d"}, \
+    {"Cluster.ReconnectInterval", GB_FORM_DURATION, ENGINE(reconnect_interval_us), \
+     "10s", "100ms", "1h"}, \
+    {"Cluster.MaxKeysPerParticipant", GB_FORM_INTEGER, ENGINE(key_count_max), \
+     "1000000", "128", "1000000"}, \
+    {"Cluster.MaxValueSize", GB_FORM_SIZE, ENGINE(value_size_max), "4MiB", "1KiB", "4MiB"}, \
+    {"Cluster.MaxLinkQueueSize", GB_FORM_SIZE, ENGINE(link_queue_max), "4MiB", "64KiB", "4MiB"}
+
+#define GB_SHARED_LIMIT_KEYS(LIMIT) \
+    {"Cluster.MaxSharedKeys", GB_FORM_INTEGER, LIMIT(keys), "200000", "1", "400000"}, \
+    {"Cluster.MaxSharedSize", GB_FORM_SIZE, LIMIT(bytes), "64MiB", "1KiB", "1GiB"}, \
+    {"Cluster.MaxSharedTombstones", GB_FORM_INTEGER, LIMIT(tombstones), "100000", "2", "200000"}
+
+#define GB_LIMIT_OWN_SIZE "Cluster.MaxOwnSize"
+#define GB_OWN_SIZE_KEY(...) {GB_LIMIT_OWN_SIZE, GB_FORM_SIZE, __VA_ARGS__, "0", "0", "512GiB"}
+
+
+
+
+const gb_config_key *gb_cluster_key_find(gb_slice name);
+
+const gb_config_key *gb_cluster_key_at(uint32_t position);
+
+const char *gb_cluster_key_refusal(gb_slice name, gb_slice text);
 
 #endif
 #line 1 "csrc/node/commands.h"
@@ -5805,6 +5940,15 @@ typedef struct gb_queued_effect {
     gb_event *event;
 } gb_queued_effect;
 
+
+typedef enum gb_attempt {
+    ATTEMPT_NONE,
+    ATTEMPT_UNTRIED,
+    ATTEMPT_UNANSWERED,
+    ATTEMPT_ANSWERED,
+    ATTEMPT_ENDING,
+} gb_attempt;
+
 typedef struct gb_seed {
     char *host;
     uint16_t port;
@@ -5820,6 +5964,8 @@ typedef struct gb_seed {
     bool is_refused;
     bool is_unwilling;
     bool is_foreign;
+    gb_attempt attempt;
+    gb_time_us expires_at;
     gb_time_us dial_at;
     gb_time_us reported_at;
     uint32_t failures;
@@ -6050,7 +6196,7 @@ struct gb_engine {
         gb_list accusers;
 
 
-        uint32_t size_before_reaping;
+        uint32_t former_size;
         gb_time_us limit_told_at;
         gb_slot_set unlisted;
         gb_slot_set absent;
@@ -7041,9 +7187,13 @@ void gb_engine_skip_handlers(gb_engine *engine);
 
 
 
-gb_err gb_engine_add_seeds(gb_engine *engine, gb_time_us now, const gb_address *seeds,
-                           uint32_t count, bool *were_known);
-void gb_engine_remove_seed(gb_engine *engine, gb_address seed);
+gb_err gb_engine_add_attempt(gb_engine *engine, gb_time_us now, gb_address address);
+void gb_engine_remove_attempt(gb_engine *engine, gb_address address);
+void gb_engine_remove_attempts(gb_engine *engine);
+
+void gb_engine_ensure_joining(gb_engine *engine, gb_time_us now);
+
+void gb_engine_allow_founding(gb_engine *engine);
 
 gb_err gb_engine_set_listed_seeds(gb_engine *engine, gb_time_us now, const gb_address *seeds,
                                   uint32_t count);
@@ -11941,6 +12091,10 @@ void ring_check(const gb_engine *e);
 
 
 gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port);
+bool gb_seed_is_among(const gb_seed *seed, const gb_address *addresses, uint32_t count);
+bool gb_seed_is_address_of(const gb_engine *e, const gb_seed *seed, const gb_peer *peer);
+
+void gb_seeds_remove(gb_engine *e, gb_seed *seed);
 void gb_seeds_dial(gb_engine *e, uint32_t index);
 
 void gb_seeds_answered(gb_engine *e, uint32_t index, gb_slice name);
@@ -12558,6 +12712,24 @@ void gb_probe_op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t
 void gb_probe_tell_unreachable(gb_engine *e, gb_slice name, uint64_t generation, gb_slice helper);
 void gb_probe_tell_asker(gb_engine *e, gb_link__link *link, uint32_t request_id, uint8_t outcome,
                          uint64_t newer);
+
+#endif
+#line 1 "csrc/engine/overlay/attempts.h"
+
+
+#ifndef GB_ENGINE_OVERLAY_ATTEMPTS_H
+#define GB_ENGINE_OVERLAY_ATTEMPTS_H
+
+
+
+
+void gb_attempt_tried(const gb_engine *e, gb_seed *seed);
+
+void gb_attempt_answered(const gb_engine *e, gb_seed *seed);
+
+void gb_attempts_note_removal(gb_engine *e, const gb_peer *peer);
+
+void gb_attempts_expire(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/overlay/revive.h"
@@ -14601,96 +14773,6 @@ void gb_node_apply_security(gb_node *node);
 void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal);
 
 #endif
-#line 1 "csrc/tls/token_scope.h"
-
-
-
-#ifndef GB_TLS_TOKEN_SCOPE_H
-#define GB_TLS_TOKEN_SCOPE_H
-
-
-
-
-bool gb_token_mentions_rule(gb_slice text);
-
-
-
-const char *gb_token_read_scope(gb_slice rules, char out[GB_CLIENT_SCOPE_SIZE_MAX]);
-
-#endif
-#line 1 "csrc/tls/secrets.h"
-
-
-
-#ifndef GB_TRANSPORT_TLS_SECRETS_H
-#define GB_TRANSPORT_TLS_SECRETS_H
-
-
-
-
-#define GB_SHARED_KEY_SIZE 32
-#define GB_SHARED_KEYS_MAX 16
-
-#define GB_TOKENS_MAX 1024
-
-typedef struct gb_shared_keys {
-    size_t count;
-    uint8_t keys[GB_SHARED_KEYS_MAX][GB_SHARED_KEY_SIZE];
-} gb_shared_keys;
-
-
-typedef enum gb_token_doubt {
-    GB_TOKEN_ROLE_UNCLEAR,
-    GB_TOKEN_WITHOUT_ROLE,
-    GB_TOKEN_WITH_COMMENT_MARK,
-    GB_TOKEN_DOUBT_COUNT,
-} gb_token_doubt;
-
-#define GB_TOKEN_LINES_TEXT_SIZE 256
-
-typedef struct gb_token {
-    uint8_t bytes[GB_TOKEN_SIZE_MAX];
-    uint8_t len;
-    uint8_t access;
-    char scope[GB_CLIENT_SCOPE_SIZE_MAX];
-    bool doubts[GB_TOKEN_DOUBT_COUNT];
-    unsigned line;
-} gb_token;
-
-typedef struct gb_tokens {
-    size_t count;
-    gb_token *items;
-} gb_tokens;
-
-
-typedef enum gb_token_origin {
-    GB_TOKENS_IN_LIST,
-    GB_TOKENS_CHOSEN,
-    GB_TOKENS_OF_CLIENT,
-} gb_token_origin;
-
-
-void gb_wipe(void *memory, size_t size);
-
-
-gb_err gb_shared_keys_parse(gb_slice text, gb_shared_keys *out, gb_err_info *info);
-
-
-gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_origin origin,
-                       gb_tokens *out, gb_err_info *info);
-
-size_t gb_tokens_count(gb_slice text);
-
-bool gb_tokens_describe_lines(const gb_tokens *tokens, gb_token_doubt doubt,
-                              char out[GB_TOKEN_LINES_TEXT_SIZE]);
-
-void gb_tokens_deinit(const gb_allocator *allocator, gb_tokens *tokens);
-
-gb_access gb_tokens_check(const gb_tokens *tokens, gb_slice token);
-
-const char *gb_tokens_scope(const gb_tokens *tokens, gb_slice token);
-
-#endif
 #line 1 "csrc/tls/identity.h"
 
 
@@ -16460,6 +16542,7 @@ gb_err gb_event_as_string(const gb_event *event, char *out, size_t capacity, siz
 
 
 
+
 #include <stdio.h>
 #include <unistd.h>
 
@@ -16586,6 +16669,37 @@ static gb_err set_value__config(gb_config *config, const gb_config_key *key, con
     return set_scalar__config(key, field, text, info);
 }
 
+
+static void replace_credential__config(gb_config *config, const gb_credential_key *key, gb_slice content)
+{
+    gb_slice *field = (void *)((uint8_t *)config + key->offset);
+    if (field->len > 0) {
+        gb_wipe((void *)field->base, field->len);
+        gb_free(config->allocator, (void *)field->base);
+    }
+    *field = content;
+}
+
+
+static gb_err set_credential__config(gb_config *config, const gb_credential_key *key, const char *value,
+                             gb_err_info *info)
+{
+    if (value == NULL) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "%s: expected a value, found NULL", key->name);
+    }
+    gb_slice text = gb_slice_from_str(value);
+    uint8_t *copy = NULL;
+    if (text.len > 0) {
+        copy = gb_alloc(config->allocator, text.len);
+        if (copy == NULL) {
+            return gb_err_info_set(info, GB_ENOMEM, 0, "%s: out of memory", key->name);
+        }
+        memcpy(copy, text.base, text.len);
+    }
+    replace_credential__config(config, key, gb_slice_make(copy, text.len));
+    return GB_OK;
+}
+
 gb_config *gb_config_new_with(const gb_allocator *allocator)
 {
     gb_config *config = gb_alloc_zeroed(allocator, sizeof *config);
@@ -16612,9 +16726,13 @@ gb_config *gb_config_new(void)
 
 void gb_config_free(gb_config *config)
 {
-    if (config != NULL) {
-        gb_free(config->allocator, config);
+    if (config == NULL) {
+        return;
     }
+    for (const gb_credential_key *key = gb_credential_keys; key->name != NULL; key++) {
+        replace_credential__config(config, key, gb_slice_make(NULL, 0));
+    }
+    gb_free(config->allocator, config);
 }
 
 
@@ -16636,8 +16754,12 @@ gb_err gb_config_set(gb_config *config, const char *key, const char *value, gb_e
         return gb_err_info_set(info, GB_ENOMEM, 0, "create configuration: out of memory");
     }
     gb_err_info error = {0};
-    const gb_config_key *found =
-        gb_config_key_find(gb_slice_from_str(key != NULL ? key : ""), &error);
+    gb_slice name = gb_slice_from_str(key != NULL ? key : "");
+    const gb_credential_key *credential = gb_credential_key_find(name);
+    if (credential != NULL) {
+        return report__config(config, set_credential__config(config, credential, value, &error), &error, info);
+    }
+    const gb_config_key *found = gb_config_key_find(name, &error);
     if (found == NULL) {
         return report__config(config, GB_EINVAL, &error, info);
     }
@@ -17153,6 +17275,28 @@ gb_err gb_node_broadcast(gb_node *node, const char *topic, const void *payload, 
 
 
 
+
+
+
+static gb_err read_join_addresses__join(gb_slice text, gb_endpoint_buffer *list, gb_endpoint *endpoints,
+                                  gb_err_info *info)
+{
+    if (list->ports == NULL || list->hosts == NULL || endpoints == NULL) {
+        return gb_err_info_set(info, GB_ENOMEM, 0, "%s", gb_strerror(GB_ENOMEM));
+    }
+    gb_err err = gb_endpoint_buffer_read(text, true, list, NULL, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    if (list->count == 0) {
+        return gb_err_info_set(info, GB_EINVAL, 0, "expected at least one address, found none");
+    }
+    for (uint32_t i = 0; i < list->count; i++) {
+        endpoints[i] = (gb_endpoint){list->hosts[i], list->ports[i]};
+    }
+    return GB_OK;
+}
+
 gb_err gb_node_join_through(gb_node *node, const char *addresses, uint64_t timeout_us, uint64_t *id,
                             gb_err_info *info)
 {
@@ -17165,14 +17309,19 @@ gb_err gb_node_join_through(gb_node *node, const char *addresses, uint64_t timeo
         return gb_err_info_set(info, GB_EINVAL, 0,
                                "join: the timeout must be from 1 microsecond to 24 hours");
     }
-    gb_endpoint_list list;
-    gb_err err = gb_endpoint_list_read(gb_slice_from_str(addresses), true, &list, NULL, info);
-    if (err == GB_OK && list.count == 0) {
-        err = gb_err_info_set(info, GB_EINVAL, 0, "expected at least one address, found none");
-    }
+    gb_slice text = gb_slice_from_str(addresses);
+    gb_endpoint_buffer list = {.count_max = gb_endpoint_count_max(text)};
+    list.ports = gb_realloc_array(node->allocator, NULL, list.count_max, sizeof *list.ports);
+    list.hosts = gb_realloc_array(node->allocator, NULL, list.count_max, sizeof *list.hosts);
+    gb_endpoint *endpoints =
+        gb_realloc_array(node->allocator, NULL, list.count_max, sizeof *endpoints);
+    gb_err err = read_join_addresses__join(text, &list, endpoints, info);
     if (err == GB_OK) {
-        err = gb_node_start_join(node, &list, timeout_us, id, info);
+        err = gb_node_start_join(node, endpoints, list.count, timeout_us, id, info);
     }
+    gb_free(node->allocator, endpoints);
+    gb_free(node->allocator, list.hosts);
+    gb_free(node->allocator, list.ports);
     if (err != GB_OK) {
         gb_err_info_wrap(info, "join");
     }
@@ -17249,6 +17398,16 @@ const gb_config_key gb_config_keys[] = {
     GB_SHARED_LIMIT_KEYS(SHARED_LIMIT),
     GB_OWN_SIZE_KEY(FIELD(own_size_max)),
     {NULL, GB_FORM_STRING, 0, 0, NULL, NULL, NULL},
+};
+
+const gb_credential_key gb_credential_keys[] = {
+    {"TLS.ClusterKeyData", offsetof(gb_config, security.cluster_keys.bytes)},
+    {"TLS.CAData", offsetof(gb_config, security.ca.bytes)},
+    {"TLS.CertData", offsetof(gb_config, security.certificate.bytes)},
+    {"TLS.KeyData", offsetof(gb_config, security.key.bytes)},
+    {"TLS.KeyPasswordData", offsetof(gb_config, security.key_password.bytes)},
+    {"TLS.CRLData", offsetof(gb_config, security.crl.bytes)},
+    {NULL, 0},
 };
 
 
@@ -17408,6 +17567,17 @@ static const char *suggest__keys(const folded__keys *typed)
     return best;
 }
 
+const gb_credential_key *gb_credential_key_find(gb_slice name)
+{
+    folded__keys typed = fold__keys(gb_form_trim(name));
+    for (const gb_credential_key *key = gb_credential_keys; key->name != NULL; key++) {
+        if (is_spelling_of__keys(&typed, key->name)) {
+            return key;
+        }
+    }
+    return NULL;
+}
+
 const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info)
 {
     folded__keys typed = fold__keys(gb_form_trim(name));
@@ -17534,19 +17704,18 @@ static bool begins_source__lists(gb_slice text, const char *prefix)
     return gb_form_take_prefix(&text, prefix);
 }
 
-static gb_err take_endpoint__lists(gb_slice *text, bool are_seeds, gb_endpoint_list *out,
+static gb_err take_endpoint__lists(gb_slice *text, bool are_seeds, gb_endpoint_buffer *out,
                             gb_err_info *info)
 {
-    uint32_t count_max = are_seeds ? GB_SEEDS_MAX : GB_HELLO_ADDRESSES_MAX;
     size_t size = 0;
     while (size < text->len && separator_size__lists(*text, size) == 0) {
         size++;
     }
     gb_slice item = gb_form_part(*text, 0, size);
     *text = gb_form_part(*text, size, text->len);
-    if (out->count == count_max) {
+    if (out->count == out->count_max) {
         return gb_err_info_set(info, GB_EINVAL, 0, "expected at most %u addresses, found more",
-                               count_max);
+                               out->count_max);
     }
     if (gb_endpoint_read(item, are_seeds, out->hosts[out->count], &out->ports[out->count])) {
         if (gb_ipv4_check(gb_slice_from_str(out->hosts[out->count]), info) != GB_OK) {
@@ -17569,7 +17738,7 @@ static gb_err take_endpoint__lists(gb_slice *text, bool are_seeds, gb_endpoint_l
                            gb_form_show(item, shown), advice);
 }
 
-static gb_err read_endpoints__lists(gb_slice text, bool are_seeds, gb_endpoint_list *out,
+static gb_err read_endpoints__lists(gb_slice text, bool are_seeds, gb_endpoint_buffer *out,
                              gb_seed_paths *files, gb_err_info *info)
 {
     out->count = 0;
@@ -17585,8 +17754,8 @@ static gb_err read_endpoints__lists(gb_slice text, bool are_seeds, gb_endpoint_l
     return err;
 }
 
-gb_err gb_endpoint_list_read(gb_slice text, bool are_seeds, gb_endpoint_list *out,
-                             gb_seed_paths *files, gb_err_info *info)
+gb_err gb_endpoint_buffer_read(gb_slice text, bool are_seeds, gb_endpoint_buffer *out,
+                               gb_seed_paths *files, gb_err_info *info)
 {
 
     gb_err err = read_endpoints__lists(text, are_seeds, out, files, info);
@@ -17599,6 +17768,26 @@ gb_err gb_endpoint_list_read(gb_slice text, bool are_seeds, gb_endpoint_list *ou
     bool is_list = gb_form_is_in_brackets(text) && gb_form_count(inner, ']') == 0;
     return read_endpoints__lists(inner, are_seeds, out, files, is_list ? info : NULL) == GB_OK ? GB_OK
                                                                                         : err;
+}
+
+gb_err gb_endpoint_list_read(gb_slice text, bool are_seeds, gb_endpoint_list *out,
+                             gb_seed_paths *files, gb_err_info *info)
+{
+    gb_endpoint_buffer buffer = {.count_max = are_seeds ? GB_SEEDS_MAX : GB_HELLO_ADDRESSES_MAX,
+                                 .ports = out->ports,
+                                 .hosts = out->hosts};
+    gb_err err = gb_endpoint_buffer_read(text, are_seeds, &buffer, files, info);
+    out->count = buffer.count;
+    return err;
+}
+
+uint32_t gb_endpoint_count_max(gb_slice text)
+{
+    uint32_t count = 1;
+    for (size_t at = 0; at < text.len && count < UINT32_MAX; at++) {
+        count += separator_size__lists(text, at) > 0 ? 1 : 0;
+    }
+    return count;
 }
 
 
@@ -18101,6 +18290,26 @@ static gb_err set_value_limits__start(gb_node *node, void *argument, gb_time_us 
     return GB_OK;
 }
 
+static gb_err run_first_flush__start(gb_node *node, void *argument, gb_time_us now)
+{
+    (void)argument;
+    (void)now;
+    gb_node_flush(&node->task);
+    return GB_OK;
+}
+
+
+
+static gb_err join_or_found__start(gb_node *node, const gb_config *config)
+{
+    gb_err err = gb_node_join(node);
+    if (err != GB_OK || config->seeds.count > 0) {
+        return err;
+    }
+    err = gb_command_run(node, run_first_flush__start, NULL);
+    return err == GB_ECLOSED ? GB_OK : err;
+}
+
 gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
 {
     GB_DEFER_CANCEL();
@@ -18138,7 +18347,7 @@ gb_err gb_node_start(const gb_config *config, gb_node **out, gb_err_info *info)
     if (err == GB_OK) {
         err = config->seed_files.count > 0
                   ? gb_node_follow_seed_files(node, &config->seed_files, config->is_seed)
-                  : gb_node_join(node);
+                  : join_or_found__start(node, config);
     }
     if (err != GB_OK) {
         (void)gb_node_close(node);
@@ -34454,6 +34663,7 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
 
 
 
+
 #define ENGINE_GIVING_WAY_PART 256u
 
 #define ENGINE_RECORD_PATIENCE (10 * ENGINE_S)
@@ -34611,6 +34821,7 @@ static bool forget__retention(gb_engine *e, gb_peer__peer *peer)
     if (peer->dialling != NULL) {
         link_close(e, peer->dialling, GB_CLOSE_BY_US);
     }
+    gb_attempts_note_removal(e, peer);
     peer_remove__retention(e, peer);
     return true;
 }
@@ -35212,16 +35423,15 @@ uint32_t gb_status_live_count(const gb_engine *e)
 
 static void end_minority_if_over__status(gb_engine *e)
 {
-    if (2 * gb_status_live_count(e) > e->members.size_before_reaping) {
-        e->members.size_before_reaping = 0;
+    if (2 * gb_status_live_count(e) > e->members.former_size) {
+        e->members.former_size = 0;
     }
 }
 
 void gb_status_note_reaping(gb_engine *e)
 {
-    if (e->members.size_before_reaping == 0) {
-        e->members.size_before_reaping =
-            gb_status_live_count(e) + e->members.member_counts[GB_STATUS_DEAD];
+    if (e->members.former_size == 0) {
+        e->members.former_size = gb_status_live_count(e) + e->members.member_counts[GB_STATUS_DEAD];
         end_minority_if_over__status(e);
     }
 }
@@ -37860,9 +38070,9 @@ static void count_members__outbound(const gb_engine *e, gb_outbound *call, const
     call->dead_count = gb_selection_dead_count(e, filter);
     if (call->needs_majority) {
         uint32_t member_count = 1 + call->target_count + call->dead_count;
-        if (member_count < e->members.size_before_reaping) {
-            call->dead_count += e->members.size_before_reaping - member_count;
-            member_count = e->members.size_before_reaping;
+        if (member_count < e->members.former_size) {
+            call->dead_count += e->members.former_size - member_count;
+            member_count = e->members.former_size;
         }
         call->needed = member_count / 2;
     }
@@ -38947,13 +39157,10 @@ static bool takes_name__selection(const gb_member_filter *filter, gb_slice name)
 
 static uint32_t count_unlisted__selection(const gb_engine *e)
 {
-    if (e->join.has_met_member) {
+    if (e->join.has_met_member || e->members.former_size > 0) {
         uint32_t listed = 1 + e->members.member_counts[GB_STATUS_DEAD];
-        uint32_t size = e->members.size_before_reaping;
+        uint32_t size = e->members.former_size;
         return gb_status_live_count(e) == 1 && size > listed ? size - listed : 0;
-    }
-    if (e->identity.former_count > 0) {
-        return e->identity.former_count;
     }
     uint32_t count = 0;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
@@ -39830,6 +40037,103 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
 }
 #pragma pop_macro("PASSES_MAX")
 #pragma pop_macro("PROGRESS_LOOK_PAUSE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("ATTEMPT_PATIENCE")
+#pragma push_macro("ATTEMPT_PATIENCE_AFTER_DEATH")
+#pragma push_macro("ATTEMPT_PATIENCE_AT_END")
+#undef ATTEMPT_PATIENCE
+#undef ATTEMPT_PATIENCE_AFTER_DEATH
+#undef ATTEMPT_PATIENCE_AT_END
+#line 1 "csrc/engine/overlay/attempts.c"
+
+
+
+
+
+
+
+
+
+#define ATTEMPT_PATIENCE (600 * ENGINE_S)
+
+#define ATTEMPT_PATIENCE_AFTER_DEATH (86400 * ENGINE_S)
+
+#define ATTEMPT_PATIENCE_AT_END (30 * ENGINE_S)
+
+static void keep_attempt__attempts(const gb_engine *e, gb_seed *seed, gb_attempt state, uint64_t patience)
+{
+    seed->attempt = state;
+    seed->expires_at = e->now + patience;
+}
+
+void gb_attempt_tried(const gb_engine *e, gb_seed *seed)
+{
+    if (seed->attempt == ATTEMPT_UNTRIED ||
+        (seed->attempt == ATTEMPT_UNANSWERED && !e->join.is_joined)) {
+        keep_attempt__attempts(e, seed, ATTEMPT_UNANSWERED, ATTEMPT_PATIENCE);
+    }
+}
+
+void gb_attempt_answered(const gb_engine *e, gb_seed *seed)
+{
+    if (seed->attempt != ATTEMPT_NONE) {
+        keep_attempt__attempts(e, seed, ATTEMPT_ANSWERED, ATTEMPT_PATIENCE);
+    }
+}
+
+static bool is_attempt_for__attempts(const gb_engine *e, const gb_seed *seed, const gb_peer__peer *peer)
+{
+    if (seed->attempt == ATTEMPT_ANSWERED) {
+        return seed->slot == peer->slot;
+    }
+    return seed->attempt == ATTEMPT_UNANSWERED && gb_seed_is_address_of(e, seed, peer);
+}
+
+void gb_attempts_note_removal(gb_engine *e, const gb_peer__peer *peer)
+{
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        gb_seed *seed = &e->join.seeds[i];
+        if (!is_attempt_for__attempts(e, seed, peer)) {
+            continue;
+        }
+        if (peer->is_forget_requested || peer->status == GB_STATUS_LEFT) {
+            keep_attempt__attempts(e, seed, ATTEMPT_ENDING, ATTEMPT_PATIENCE_AT_END);
+        } else {
+            keep_attempt__attempts(e, seed, ATTEMPT_UNANSWERED, ATTEMPT_PATIENCE_AFTER_DEATH);
+        }
+    }
+}
+
+
+static bool attempt_has_member__attempts(const gb_engine *e, const gb_seed *seed)
+{
+    const gb_peer__peer *peer = seed->attempt == ATTEMPT_ANSWERED ? peer_at(e, seed->slot) : NULL;
+    return peer != NULL && peer->status != GB_STATUS_LEFT &&
+           (peer->generation == seed->met_generation || gb_seed_is_address_of(e, seed, peer));
+}
+
+void gb_attempts_expire(gb_engine *e)
+{
+
+    bool is_cut_off = e->rings.alive_count == 0 || e->members.former_size > 0;
+    for (uint32_t i = e->join.seed_count; i > 0; i--) {
+        gb_seed *seed = &e->join.seeds[i - 1];
+        if (seed->attempt == ATTEMPT_NONE || seed->attempt == ATTEMPT_UNTRIED) {
+            continue;
+        }
+        bool is_needed =
+            seed->attempt != ATTEMPT_ENDING && (is_cut_off || attempt_has_member__attempts(e, seed));
+        if (is_needed && seed->expires_at < e->now + ATTEMPT_PATIENCE) {
+            seed->expires_at = e->now + ATTEMPT_PATIENCE;
+        } else if (e->now >= seed->expires_at) {
+            gb_seeds_remove(e, seed);
+        }
+    }
+}
+#pragma pop_macro("ATTEMPT_PATIENCE")
+#pragma pop_macro("ATTEMPT_PATIENCE_AFTER_DEATH")
+#pragma pop_macro("ATTEMPT_PATIENCE_AT_END")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_DIAL_STAGGER")
@@ -40709,19 +41013,7 @@ void gb_revive_search_soon(gb_engine *e)
 
 static bool lives_at__revive(const gb_engine *e, const gb_peer__peer *peer, const gb_seed *seed)
 {
-    if (peer == NULL || !peer_is_live(peer)) {
-        return false;
-    }
-    gb_node_record memory;
-    const gb_address *addresses;
-    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
-    for (uint8_t i = 0; i < count; i++) {
-        if (addresses[i].port == seed->port &&
-            gb_slice_equal(addresses[i].host, gb_slice_from_str(seed->host))) {
-            return true;
-        }
-    }
-    return false;
+    return peer != NULL && peer_is_live(peer) && gb_seed_is_address_of(e, seed, peer);
 }
 
 
@@ -40760,7 +41052,13 @@ bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed)
     }
     const gb_peer__peer *met = peer_at(e, seed->slot);
     bool lives_on = met != NULL && met->generation == seed->met_generation && peer_is_live(met);
-    return !lives_on && !is_known_address__revive(e, seed);
+    if (!lives_on && !is_known_address__revive(e, seed)) {
+        return true;
+    }
+    if (seed->attempt != ATTEMPT_UNTRIED) {
+        gb_attempt_answered(e, seed);
+    }
+    return false;
 }
 
 
@@ -40871,6 +41169,7 @@ static gb_time_us dial_new_seeds__revive(gb_engine *e)
             gb_seeds_dial(e, i);
         } else if (seed->link == 0) {
             gb_slice name = seed->is_self ? engine_name(e) : peer_name(e, peer_at(e, seed->slot));
+            gb_attempt_answered(e, seed);
             gb_seeds_answered(e, i, name);
         }
     }
@@ -40880,6 +41179,7 @@ static gb_time_us dial_new_seeds__revive(gb_engine *e)
 
 gb_time_us gb_revive_due(gb_engine *e)
 {
+    gb_attempts_expire(e);
     if (e->now >= e->join.revive_at) {
         uint64_t interval = revive_interval__revive(e);
         e->join.revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);
@@ -41571,6 +41871,7 @@ void ring_check(const gb_engine *e)
 
 
 
+
 #define ENGINE_FOUNDING_TIME ENGINE_S
 
 #define ENGINE_FORMER_MEMBER_WAIT (2800 * ENGINE_MS)
@@ -41609,6 +41910,68 @@ gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port)
     return NULL;
 }
 
+bool gb_seed_is_among(const gb_seed *seed, const gb_address *addresses, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (addresses[i].port == seed->port &&
+            gb_slice_equal(addresses[i].host, gb_slice_from_str(seed->host))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void gb_seeds_remove(gb_engine *e, gb_seed *seed)
+{
+    uint32_t index = (uint32_t)(seed - e->join.seeds);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link->purpose == PURPOSE_SEED && link->dial.seed_index == index) {
+            link->purpose = PURPOSE_RING;
+        } else if (link->purpose == PURPOSE_SEED && link->dial.seed_index > index) {
+            link->dial.seed_index--;
+        }
+    }
+    gb_free(e->allocator, seed->host);
+    gb_free(e->allocator, seed->sweep);
+    e->join.seed_count--;
+    memmove(seed, seed + 1, (e->join.seed_count - index) * sizeof *seed);
+}
+
+bool gb_seed_is_address_of(const gb_engine *e, const gb_seed *seed, const gb_peer__peer *peer)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    return gb_seed_is_among(seed, addresses, count);
+}
+
+
+
+static void replace_seeds__seeds(gb_engine *e, gb_seed *list, const gb_address *seeds, uint32_t count)
+{
+    for (uint32_t i = e->join.seed_count; i > 0; i--) {
+        gb_seed *seed = &e->join.seeds[i - 1];
+        if (seed->attempt == ATTEMPT_NONE || gb_seed_is_among(seed, seeds, count)) {
+            gb_seeds_remove(e, seed);
+        }
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        list[count + i] = e->join.seeds[i];
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link->purpose == PURPOSE_SEED) {
+            link->dial.seed_index += count;
+        }
+    }
+    gb_free(e->allocator, e->join.seeds);
+    e->join.seeds = list;
+    e->join.seed_count += count;
+}
+
 gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds, uint32_t count)
 {
     engine_at(e, now);
@@ -41620,7 +41983,7 @@ gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds
             return GB_EINVAL;
         }
     }
-    gb_seed *copy = gb_alloc_zeroed(e->allocator, (count + 1) * sizeof *copy);
+    gb_seed *copy = gb_alloc_zeroed(e->allocator, (count + e->join.seed_count + 1) * sizeof *copy);
     if (copy == NULL) {
         return GB_ENOMEM;
     }
@@ -41636,18 +41999,10 @@ gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds
         copy[i].is_own = engine_is_own_address(e, seeds[i].host, seeds[i].port);
         copy[i].is_self = former != NULL && former->is_self;
         copy[i].self_answers = former != NULL ? former->self_answers : 0;
-        copy[i].is_new = former != NULL ? former->is_new : e->join.is_joined;
+        copy[i].is_new = former != NULL ? former->is_new || former->attempt == ATTEMPT_UNTRIED
+                                        : e->join.is_joined;
     }
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link__link *link = link_of(node);
-        if (link->purpose == PURPOSE_SEED) {
-            link->purpose = PURPOSE_RING;
-        }
-    }
-    seeds_free__seeds(e, e->join.seeds, e->join.seed_count);
-    e->join.seeds = copy;
-    e->join.seed_count = count;
+    replace_seeds__seeds(e, copy, seeds, count);
     e->join.has_new_seeds = true;
     gb_revive_search_soon(e);
     return GB_OK;
@@ -41782,6 +42137,7 @@ void join_seed_closed(gb_engine *e, gb_link__link *link, gb_err code, gb_slice t
         is_refused_by_all = sweep->left == 0 && sweep->refusal_count == sweep->dial_count;
         sweep_end__seeds(e, seed);
     }
+    gb_attempt_tried(e, seed);
     uint32_t shift = seed->failures < 6 ? seed->failures : 6;
     gb_time_us pause = ENGINE_DIAL_BACKOFF_MIN << shift;
     pause = pause > ENGINE_DIAL_BACKOFF_MAX ? ENGINE_DIAL_BACKOFF_MAX : pause;
@@ -41852,6 +42208,7 @@ void join_seed_met(gb_engine *e, uint32_t index, const gb_peer__peer *peer)
     seed->self_answers = 0;
     seed->slot = peer->slot;
     seed->met_generation = peer->generation;
+    gb_attempt_answered(e, seed);
     if (!is_widening) {
         report_answer__seeds(e, index, peer_name(e, peer));
     }
@@ -42177,6 +42534,8 @@ void zones_work(gb_engine *e)
 #pragma pop_macro("NO_ZONE")
 #pragma pop_macro("ZONE_TAG")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("FLOW_BURST_TIME")
 #pragma push_macro("FLOW_LATE_MAX")
@@ -42408,8 +42767,6 @@ void admit_all(gb_engine *e)
 #pragma pop_macro("FLOW_LATE_MAX")
 #pragma pop_macro("FLOW_PAUSE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/apply.c"
 
@@ -47702,66 +48059,50 @@ gb_time_us push_due(gb_engine *e)
 
 
 
-
-
 static bool is_remembered__seed_changes(const gb_seed *seed)
 {
     return seed->is_hint || seed->is_stored;
 }
 
-static bool is_given__seed_changes(const gb_seed *seed)
+static uint32_t count_attempts__seed_changes(const gb_engine *e)
 {
-    return !is_remembered__seed_changes(seed) && !seed->is_listed;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        count += e->join.seeds[i].attempt != ATTEMPT_NONE ? 1 : 0;
+    }
+    return count;
 }
 
-static bool is_among__seed_changes(const gb_seed *seed, const gb_address *addresses, uint32_t count)
+
+static bool make_room_for_listed__seed_changes(gb_engine *e)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        if (addresses[i].port == seed->port &&
-            gb_slice_equal(addresses[i].host, gb_slice_from_str(seed->host))) {
+    uint32_t count_max = GB_SEEDS_MAX + count_attempts__seed_changes(e);
+    for (uint32_t i = e->join.seed_count; i > 0 && e->join.seed_count == count_max; i--) {
+        if (is_remembered__seed_changes(&e->join.seeds[i - 1])) {
+            gb_seeds_remove(e, &e->join.seeds[i - 1]);
+        }
+    }
+    return e->join.seed_count < count_max;
+}
+
+
+static bool make_room_for_attempt__seed_changes(gb_engine *e)
+{
+    if (count_attempts__seed_changes(e) < GB_JOIN_ATTEMPTS_MAX) {
+        return true;
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        gb_seed *seed = &e->join.seeds[i];
+        if (seed->attempt != ATTEMPT_NONE && seed->attempt != ATTEMPT_UNTRIED) {
+            gb_seeds_remove(e, seed);
             return true;
         }
     }
     return false;
 }
 
-static void remove_seed__seed_changes(gb_engine *e, gb_seed *seed)
-{
-    uint32_t index = (uint32_t)(seed - e->join.seeds);
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link__link *link = link_of(node);
-        if (link->purpose == PURPOSE_SEED && link->dial.seed_index == index) {
-            link->purpose = PURPOSE_RING;
-        } else if (link->purpose == PURPOSE_SEED && link->dial.seed_index > index) {
-            link->dial.seed_index--;
-        }
-    }
-    gb_free(e->allocator, seed->host);
-    gb_free(e->allocator, seed->sweep);
-    e->join.seed_count--;
-    memmove(seed, seed + 1, (e->join.seed_count - index) * sizeof *seed);
-}
 
-
-
-static bool make_room__seed_changes(gb_engine *e, bool may_drop_listed)
-{
-    for (uint32_t i = e->join.seed_count; i > 0 && e->join.seed_count == GB_SEEDS_MAX; i--) {
-        if (is_remembered__seed_changes(&e->join.seeds[i - 1])) {
-            remove_seed__seed_changes(e, &e->join.seeds[i - 1]);
-        }
-    }
-    for (uint32_t i = e->join.seed_count; i > 0 && e->join.seed_count == GB_SEEDS_MAX; i--) {
-        if (may_drop_listed && e->join.seeds[i - 1].is_listed) {
-            remove_seed__seed_changes(e, &e->join.seeds[i - 1]);
-        }
-    }
-    return e->join.seed_count < GB_SEEDS_MAX;
-}
-
-
-static gb_err append_seed__seed_changes(gb_engine *e, gb_address address, bool is_listed)
+static gb_err append_seed__seed_changes(gb_engine *e, gb_address address, bool is_listed, gb_attempt attempt)
 {
     gb_seed *seeds =
         gb_realloc_array(e->allocator, e->join.seeds, e->join.seed_count + 1, sizeof *seeds);
@@ -47773,10 +48114,9 @@ static gb_err append_seed__seed_changes(gb_engine *e, gb_address address, bool i
     if (host == NULL) {
         return GB_ENOMEM;
     }
-    gb_engine_remove_seed(e, address);
-    if (!make_room__seed_changes(e, !is_listed)) {
-        gb_free(e->allocator, host);
-        return GB_OK;
+    gb_seed *former = gb_seeds_find(e, address.host, address.port);
+    if (former != NULL) {
+        gb_seeds_remove(e, former);
     }
     seeds[e->join.seed_count++] = (gb_seed){
         .host = host,
@@ -47785,6 +48125,7 @@ static gb_err append_seed__seed_changes(gb_engine *e, gb_address address, bool i
 
         .is_new = true,
         .is_listed = is_listed,
+        .attempt = attempt,
         .dial_at = e->now,
     };
     e->join.has_new_seeds = true;
@@ -47792,37 +48133,34 @@ static gb_err append_seed__seed_changes(gb_engine *e, gb_address address, bool i
     return GB_OK;
 }
 
-gb_err gb_engine_add_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds, uint32_t count,
-                           bool *were_known)
+gb_err gb_engine_add_attempt(gb_engine *e, gb_time_us now, gb_address address)
 {
     engine_at(e, now);
-    uint32_t total = count;
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        const gb_seed *seed = &e->join.seeds[i];
-        total += is_given__seed_changes(seed) && !is_among__seed_changes(seed, seeds, count) ? 1 : 0;
+    const gb_seed *former = gb_seeds_find(e, address.host, address.port);
+    bool has_place = former != NULL && !is_remembered__seed_changes(former);
+    if (has_place && former->attempt == ATTEMPT_NONE) {
+        return append_seed__seed_changes(e, address, former->is_listed, ATTEMPT_NONE);
     }
-    if (total > GB_SEEDS_MAX) {
+    if (!has_place && !make_room_for_attempt__seed_changes(e)) {
         return GB_EFULL;
     }
-    for (uint32_t i = 0; i < count; i++) {
-        const gb_seed *former = gb_seeds_find(e, seeds[i].host, seeds[i].port);
-        were_known[i] = former != NULL && !is_remembered__seed_changes(former);
-        gb_err err = append_seed__seed_changes(e, seeds[i], false);
-        if (err != GB_OK) {
-            return err;
-        }
-    }
-    if (!e->join.is_joining) {
-        gb_engine_join(e, now);
-    }
-    return GB_OK;
+    return append_seed__seed_changes(e, address, false, ATTEMPT_UNTRIED);
 }
 
-void gb_engine_remove_seed(gb_engine *e, gb_address seed)
+void gb_engine_remove_attempt(gb_engine *e, gb_address address)
 {
-    gb_seed *found = gb_seeds_find(e, seed.host, seed.port);
-    if (found != NULL) {
-        remove_seed__seed_changes(e, found);
+    gb_seed *found = gb_seeds_find(e, address.host, address.port);
+    if (found != NULL && found->attempt != ATTEMPT_NONE) {
+        gb_seeds_remove(e, found);
+    }
+}
+
+void gb_engine_remove_attempts(gb_engine *e)
+{
+    for (uint32_t i = e->join.seed_count; i > 0; i--) {
+        if (e->join.seeds[i - 1].attempt != ATTEMPT_NONE) {
+            gb_seeds_remove(e, &e->join.seeds[i - 1]);
+        }
     }
 }
 
@@ -47832,19 +48170,32 @@ gb_err gb_engine_set_listed_seeds(gb_engine *e, gb_time_us now, const gb_address
     engine_at(e, now);
     for (uint32_t i = e->join.seed_count; i > 0; i--) {
         gb_seed *seed = &e->join.seeds[i - 1];
-        if (seed->is_listed && !is_among__seed_changes(seed, seeds, count)) {
-            remove_seed__seed_changes(e, seed);
+        if (seed->is_listed && !gb_seed_is_among(seed, seeds, count)) {
+            gb_seeds_remove(e, seed);
         }
     }
     for (uint32_t i = 0; i < count; i++) {
         const gb_seed *former = gb_seeds_find(e, seeds[i].host, seeds[i].port);
-        gb_err err =
-            former == NULL || is_remembered__seed_changes(former) ? append_seed__seed_changes(e, seeds[i], true) : GB_OK;
+        bool needs_place = former == NULL || former->attempt != ATTEMPT_NONE;
+        bool is_taken = needs_place ? make_room_for_listed__seed_changes(e) : is_remembered__seed_changes(former);
+        gb_err err = is_taken ? append_seed__seed_changes(e, seeds[i], true, ATTEMPT_NONE) : GB_OK;
         if (err != GB_OK) {
             return err;
         }
     }
     return GB_OK;
+}
+
+void gb_engine_ensure_joining(gb_engine *e, gb_time_us now)
+{
+    if (!e->join.is_joining) {
+        gb_engine_join(e, now);
+    }
+}
+
+void gb_engine_allow_founding(gb_engine *e)
+{
+    e->join.is_seed = true;
 }
 
 void gb_engine_join_without_founding(gb_engine *e, gb_time_us now)
@@ -48390,6 +48741,7 @@ void gb_guard_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
         e->identity.directory = has_values__directory_guard(e) ? DIRECTORY_VALUES_ONLY : DIRECTORY_EMPTY;
         e->identity.tie = GB_TIE_NONE;
     }
+    e->members.former_size = count > 0 ? count + 1 : 0;
     e->identity.stays_until = count > 0 ? e->now + FORMER_CLUSTER_WAIT : 0;
     e->identity.former_count = count < ENGINE_FORMER_MAX ? count : ENGINE_FORMER_MAX;
     for (uint32_t i = 0; i < e->identity.former_count; i++) {
@@ -50298,6 +50650,7 @@ static void abandon_cluster__identity(gb_engine *e, const gb_link__link *kept)
     (void)gb_cluster_ids_merge(&e->identity.abandoned, &e->identity.ids);
     e->identity.ids = (gb_cluster_ids){0};
     e->identity.former_count = 0;
+    e->members.former_size = 0;
     e->identity.has_moved = true;
 }
 
@@ -55750,31 +56103,65 @@ static const gb_id_range *find_unconfirmed__reissue(const gb_reissue *r, uint64_
 }
 
 
-
-static bool is_foreign_write__reissue(const gb_shared_values *v, const gb_shared_entry *entry,
-                             const gb_write *write)
+static bool is_unused_id__reissue(const gb_shared_values *v, gb_write_id id)
 {
-    const gb_reissue *r = &v->reissue;
-    const gb_id_range *unconfirmed = find_unconfirmed__reissue(r, write->id.process);
-    if (unconfirmed == NULL) {
-        return write->id.process == v->last_id.process && write->id.number > v->last_id.number;
+    const gb_id_range *unconfirmed = find_unconfirmed__reissue(&v->reissue, id.process);
+    if (unconfirmed != NULL) {
+        return id.number > unconfirmed->last;
     }
-    if (write->id.number <= unconfirmed->after) {
+    return id.process == v->last_id.process && id.number > v->last_id.number;
+}
+
+
+static bool has_impossible_stamp__reissue(const gb_reissue *r, const gb_shared_entry *entry,
+                                 const gb_write *write)
+{
+    const gb_id_range *unconfirmed = find_unconfirmed__reissue(r, write->id.process);
+    if (unconfirmed == NULL || write->id.number <= unconfirmed->after) {
         return false;
     }
-    bool is_unused_id = write->id.number > unconfirmed->last;
     bool is_too_early = write->stamp < r->least_stamp;
 
     bool is_too_late = write->stamp > r->removed_until &&
                        (entry == NULL || write->stamp > gb_shared_winner(entry).stamp);
-    return is_unused_id || is_too_early || is_too_late;
+    return is_too_early || is_too_late;
+}
+
+static void examine_ids__reissue(gb_shared_values *v, const gb_buf *ids)
+{
+    for (size_t i = 0; i < gb_id_set_count(ids); i++) {
+        const gb_id_range range = gb_id_set_ranges(ids)[i];
+        if (is_unused_id__reissue(v, (gb_write_id){range.process, range.last})) {
+            v->reissue.forked_process = range.process;
+        }
+    }
+}
+
+
+static void examine_summary__reissue(gb_engine *e, gb_slice bytes)
+{
+    gb_summary summary;
+    gb_summary_init(&summary, GB_SUMMARY_FULL, e->allocator);
+    if (gb_summary_read_head(bytes, &summary)) {
+        gb_summary_decode(bytes, &summary);
+        examine_ids__reissue(gb_values_of(e), &summary.obsolete);
+        examine_ids__reissue(gb_values_of(e), &summary.needed);
+    }
+    gb_summary_deinit(&summary);
 }
 
 void gb_reissue_examine(gb_engine *e, const gb_shared_entry *entry, const gb_record *record)
 {
+    gb_shared_values *v = gb_values_of(e);
     const gb_write write = gb_write_view(record);
-    if (!gb_write_is_bookkeeping(&write) && is_foreign_write__reissue(gb_values_of(e), entry, &write)) {
-        reissue_of__reissue(e)->forked_process = write.id.process;
+    if (v->last_id.number == 0) {
+        return;
+    }
+    if (write.type == GB_WRITE_SUMMARY) {
+        examine_summary__reissue(e, write.value);
+    } else if (!gb_write_is_bookkeeping(&write) &&
+               (is_unused_id__reissue(v, write.id) || has_impossible_stamp__reissue(&v->reissue, entry, &write))) {
+        v->reissue.forked_process = write.id.process;
     }
 }
 
@@ -62154,11 +62541,12 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
         {
             .code = "foreign_data_directory",
             .severity = GB_SEVERITY_WARNING,
-            .message = "shared values from another cluster's data directory keep this node and a "
-                       "peer apart",
-            .advice = "stop the node that was moved and empty its data directory, or remove the "
-                      "files cluster-id and addresses there to merge the values; if it was a seed, "
-                      "change the seeds of its old cluster",
+            .message = "this node and a peer stay apart, because they have shared values of "
+                       "different clusters",
+            .advice = "if a seed's address now belongs to another cluster, remove it from the "
+                      "seeds of the old one; if a node was moved with another cluster's data "
+                      "directory, stop it and empty the directory, or remove the files cluster-id "
+                      "and addresses there to merge the values",
             .quiet_us = SECONDS(60),
         },
     [GB_PROBLEM_DATA_DIRECTORY_FULL] =
@@ -69398,6 +69786,12 @@ static void append_own_seeds__commands(gb_address_list *list, const gb_endpoint 
 
 gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count)
 {
+    return gb_bridge_set_seeds(node, seeds, seed_count, GB_SEEDS_REPLACE);
+}
+
+gb_err gb_bridge_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_count,
+                           gb_bridge_seed_change change)
+{
     GB_DEFER_CANCEL();
     if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
@@ -69423,6 +69817,7 @@ gb_err gb_node_set_seeds(gb_node *node, const gb_endpoint *seeds, uint32_t seed_
             copies[i] = list->addresses[i];
             copies[i].host = gb_command_copy(&at, list->addresses[i].host);
         }
+        command->as.seeds.change = change;
         command->as.seeds.seeds = copies;
         command->as.seeds.count = dialled_count;
         command->as.seeds.own_count = list->count - dialled_count;
@@ -70189,9 +70584,13 @@ bool gb_node_inspect(gb_node *node, const gb_event *event)
 
 
 
+
+
+
 #define OWN_ADDRESS_TEXT "this is the node's own address; give the address of another node"
 
 typedef enum target_state__joins {
+    TARGET_QUEUED__joins,
     TARGET_DIALLING__joins,
     TARGET_ANSWERED__joins,
     TARGET_JOINED__joins,
@@ -70201,7 +70600,6 @@ typedef enum target_state__joins {
 
 typedef struct join_target__joins {
     target_state__joins state;
-    bool was_seed;
     uint16_t port;
     char host[GB_HOST_SIZE_MAX + 1];
     char member[GB_NAME_SIZE_MAX + 1];
@@ -70210,9 +70608,11 @@ typedef struct join_target__joins {
 typedef struct gb_join {
     struct gb_join *next;
     uint64_t id;
+    bool is_bridged;
     uint64_t timeout_us;
     gb_time_us deadline;
     gb_err_info failure;
+    uint32_t first;
     uint32_t count;
     join_target__joins targets[];
 } gb_join__joins;
@@ -70237,6 +70637,39 @@ static void note_failure__joins(gb_join__joins *join, const join_target__joins *
 
 
 
+static void dial_queued__joins(gb_node *node, gb_join__joins *join, gb_time_us now)
+{
+    for (uint32_t i = 0; i < join->count; i++) {
+        join_target__joins *target = &join->targets[(join->first + i) % join->count];
+        if (target->state != TARGET_QUEUED__joins) {
+            continue;
+        }
+        gb_err err = gb_engine_add_attempt(node->engine, now, address_of__joins(target));
+        if (err != GB_OK) {
+            return;
+        }
+        target->state = TARGET_DIALLING__joins;
+        if (!join->is_bridged) {
+            gb_engine_ensure_joining(node->engine, now);
+        }
+        gb_node_mark_dirty(node);
+    }
+}
+
+static void refuse_own_address__joins(gb_node *node, gb_join__joins *join, join_target__joins *target, gb_time_us now)
+{
+    target->state = TARGET_FAILED__joins;
+    note_failure__joins(join, target, GB_EINVAL, gb_slice_from_str(OWN_ADDRESS_TEXT));
+    if (join->is_bridged) {
+        const gb_event event = {.kind = GB_EVENT_SEED_ANSWERED,
+                                .time_us = now,
+                                .name = gb_node_name(node),
+                                .host = gb_slice_from_str(target->host),
+                                .port = target->port};
+        gb_node_notify(node, &event);
+    }
+}
+
 
 static gb_err begin__joins(gb_node *node, void *argument, gb_time_us now)
 {
@@ -70245,25 +70678,22 @@ static gb_err begin__joins(gb_node *node, void *argument, gb_time_us now)
         return GB_ECLOSED;
     }
     gb_address seeds[GB_SEEDS_MAX] = {0};
-    join_target__joins *dialled[GB_SEEDS_MAX];
     uint32_t count = 0;
     for (join_target__joins *target = join->targets; target < join->targets + join->count; target++) {
         if (gb_node_seed_is_own(node, &(gb_endpoint){target->host, target->port})) {
-            target->state = TARGET_FAILED__joins;
-            note_failure__joins(join, target, GB_EINVAL, gb_slice_from_str(OWN_ADDRESS_TEXT));
-        } else {
-            dialled[count] = target;
+            refuse_own_address__joins(node, join, target, now);
+        } else if (count < GB_SEEDS_MAX) {
             seeds[count++] = address_of__joins(target);
         }
     }
-    bool were_known[GB_SEEDS_MAX];
-    gb_err err = gb_engine_add_seeds(node->engine, now, seeds, count, were_known);
-    if (err != GB_OK) {
-        return err == GB_EFULL ? GB_EINVAL : err;
+    if (count == 0 && !join->is_bridged) {
+        gb_engine_ensure_joining(node->engine, now);
     }
-    for (uint32_t i = 0; i < count; i++) {
-        dialled[i]->was_seed = were_known[i];
+
+    if (join->count > GB_JOIN_ATTEMPTS_MAX) {
+        join->first = (uint32_t)(gb_hash_mix(now) % join->count);
     }
+    dial_queued__joins(node, join, now);
 
     node->seeds_are_own = node->seeds_are_own || count > 0;
     gb_node_note_seeds(node, seeds, count, now);
@@ -70273,36 +70703,38 @@ static gb_err begin__joins(gb_node *node, void *argument, gb_time_us now)
     return GB_OK;
 }
 
-static gb_join__joins *make_join__joins(gb_node *node, const gb_endpoint_list *list)
+static gb_join__joins *make_join__joins(gb_node *node, const gb_endpoint *addresses, uint32_t count)
 {
-    gb_join__joins *join =
-        gb_alloc_zeroed(node->allocator, sizeof *join + list->count * sizeof(join_target__joins));
-    for (uint32_t i = 0; join != NULL && i < list->count; i++) {
-        gb_slice host = gb_slice_from_str(list->hosts[i]);
+    gb_join__joins *join = gb_alloc_zeroed(node->allocator, sizeof *join + count * sizeof(join_target__joins));
+    for (uint32_t i = 0; join != NULL && i < count; i++) {
+        gb_slice host = gb_slice_from_str(addresses[i].host);
         uint32_t at = 0;
-        while (at < join->count && !is_at__joins(&join->targets[at], host, list->ports[i])) {
+        while (at < join->count && !is_at__joins(&join->targets[at], host, addresses[i].port)) {
             at++;
         }
         if (at == join->count) {
             gb_form_copy(join->targets[at].host, host);
-            join->targets[at].port = list->ports[i];
+            join->targets[at].port = addresses[i].port;
             join->count++;
         }
     }
     return join;
 }
 
-gb_err gb_node_start_join(gb_node *node, const gb_endpoint_list *list, uint64_t timeout_us,
-                          uint64_t *id, gb_err_info *info)
+gb_err gb_node_start_join(gb_node *node, const gb_endpoint *addresses, uint32_t count,
+                          uint64_t timeout_us, uint64_t *id, gb_err_info *info)
 {
     if (!gb_node_take_place(node)) {
         return gb_err_info_set(info, GB_EOVERLOADED, 0, "%d calls are open already", GB_CALLS_MAX);
     }
     gb_err err = GB_ENOMEM;
-    gb_join__joins *join = make_join__joins(node, list);
+    gb_join__joins *join = make_join__joins(node, addresses, count);
     if (join != NULL) {
-        *id = atomic_fetch_add(&node->calls.last_id, 1) + 1;
-        join->id = *id;
+        join->id = atomic_fetch_add(&node->calls.last_id, 1) + 1;
+        join->is_bridged = id == NULL;
+        if (id != NULL) {
+            *id = join->id;
+        }
         join->timeout_us = timeout_us;
         err = gb_command_run(node, begin__joins, join);
     }
@@ -70311,12 +70743,21 @@ gb_err gb_node_start_join(gb_node *node, const gb_endpoint_list *list, uint64_t 
     }
     gb_free(node->allocator, join);
     (void)atomic_fetch_sub(&node->calls.open_count, 1);
-    if (err == GB_EINVAL) {
-        return gb_err_info_set(info, err, 0, "the node would have more than %d seeds",
-                               GB_SEEDS_MAX);
-    }
     return gb_err_info_set(info, err, 0, "%s",
                            err == GB_ECLOSED ? "the node has stopped" : gb_strerror(err));
+}
+
+gb_err gb_bridge_join_through(gb_node *node, const gb_endpoint *addresses, uint32_t count,
+                              uint64_t timeout_us, gb_err_info *info)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        gb_address_list checked;
+        gb_err err = gb_node_check_seeds(node, &addresses[i], 1, &checked, info);
+        if (err != GB_OK) {
+            return err;
+        }
+    }
+    return gb_node_start_join(node, addresses, count, timeout_us, NULL, info);
 }
 
 
@@ -70333,7 +70774,11 @@ static void finish__joins(gb_node *node, gb_join__joins **place, gb_err code, gb
         event.code = join->failure.code;
         event.payload = gb_slice_from_str(join->failure.text);
     }
-    (void)gb_event_queue_stage(&node->events, &event);
+    if (join->is_bridged) {
+        (void)atomic_fetch_sub(&node->calls.open_count, 1);
+    } else {
+        (void)gb_event_queue_stage(&node->events, &event);
+    }
     *place = join->next;
     gb_free(node->allocator, join);
 }
@@ -70361,15 +70806,14 @@ void gb_node_free_joins(gb_node *node)
 
 static void take_outcome__joins(gb_node *node, gb_join__joins *join, join_target__joins *target, const gb_event *event)
 {
-    target_state__joins hopeless = target->was_seed ? TARGET_FAILED__joins : TARGET_USELESS__joins;
     if (event->kind == GB_EVENT_SEED_FAILED) {
         note_failure__joins(join, target, event->code, event->text);
         if (!gb_engine_seed_has_untried(node->engine, address_of__joins(target))) {
-            target->state = event->code == GB_EREJECTED_ROLE ? hopeless : TARGET_FAILED__joins;
+            target->state = event->code == GB_EREJECTED_ROLE ? TARGET_USELESS__joins : TARGET_FAILED__joins;
         }
     } else if (gb_slice_equal(event->name, gb_node_name(node))) {
         note_failure__joins(join, target, GB_EINVAL, gb_slice_from_str(OWN_ADDRESS_TEXT));
-        target->state = hopeless;
+        target->state = TARGET_USELESS__joins;
     } else {
         gb_form_copy(target->member, event->name);
         target->state = TARGET_ANSWERED__joins;
@@ -70413,14 +70857,15 @@ static bool advance__joins(gb_node *node, gb_join__joins *join, gb_time_us now)
         if (target->state == TARGET_ANSWERED__joins && node->joins.is_joined) {
             (void)gb_node_member(node, gb_slice_from_str(target->member), match_member__joins, target);
         } else if (target->state == TARGET_USELESS__joins) {
-            gb_engine_remove_seed(node->engine, address_of__joins(target));
+            gb_engine_remove_attempt(node->engine, address_of__joins(target));
             gb_node_mark_dirty(node);
             target->state = TARGET_FAILED__joins;
         }
-        if (target->state == TARGET_DIALLING__joins || target->state == TARGET_ANSWERED__joins) {
+        if (target->state != TARGET_JOINED__joins && target->state != TARGET_FAILED__joins) {
             waiting = target;
         }
     }
+    dial_queued__joins(node, join, now);
     if (waiting != NULL && now >= join->deadline) {
         note_failure__joins(join, waiting, GB_ETIMEDOUT,
                      gb_slice_from_str("no answer before the timeout"));
@@ -74716,6 +75161,25 @@ static void run_awaited__turn(gb_node *node, const gb_command *command, gb_time_
     (void)pthread_mutex_unlock(&node->loop->mutex);
 }
 
+static void run_set_seeds__turn(gb_node *node, const gb_command *command, gb_time_us now)
+{
+    if (command->as.seeds.change == GB_SEEDS_REPLACE) {
+        gb_engine_remove_attempts(node->engine);
+    } else if (command->as.seeds.change == GB_SEEDS_FOUND) {
+        gb_engine_allow_founding(node->engine);
+    }
+    node->seeds_are_own = true;
+    gb_node_note_seeds(node, command->as.seeds.seeds, command->as.seeds.count, now);
+    if (gb_engine_set_seeds(node->engine, now, command->as.seeds.seeds, command->as.seeds.count) !=
+        GB_OK) {
+        gb_node_notify_limit(node, GB_ENOMEM, "set seeds: out of memory");
+    }
+    report_own_seeds__turn(node, command, now);
+    if (node->seed_files != NULL) {
+        gb_node_apply_seed_files(node, now);
+    }
+}
+
 static void run_command__turn(gb_node *node, gb_command *command, gb_time_us now)
 {
     switch (command->kind) {
@@ -74744,16 +75208,7 @@ static void run_command__turn(gb_node *node, gb_command *command, gb_time_us now
         gb_node_follow_settings(node);
         break;
     case GB_COMMAND_SET_SEEDS:
-        node->seeds_are_own = true;
-        gb_node_note_seeds(node, command->as.seeds.seeds, command->as.seeds.count, now);
-        if (gb_engine_set_seeds(node->engine, now, command->as.seeds.seeds,
-                                command->as.seeds.count) != GB_OK) {
-            gb_node_notify_limit(node, GB_ENOMEM, "set seeds: out of memory");
-        }
-        report_own_seeds__turn(node, command, now);
-        if (node->seed_files != NULL) {
-            gb_node_apply_seed_files(node, now);
-        }
+        run_set_seeds__turn(node, command, now);
         break;
     case GB_COMMAND_CLIENT_SEND:
         gb_node_answer_client(node, command, now);

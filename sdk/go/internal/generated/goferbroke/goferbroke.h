@@ -2535,6 +2535,7 @@ GB_EXTERN gb_err gb_node_join_stored(gb_node *node);
 
 
 
+
 GB_EXTERN gb_err gb_node_join_through(gb_node *node, const char *addresses, uint64_t timeout_us,
                                       uint64_t *id, gb_err_info *info);
 
