@@ -131,16 +131,18 @@ import Testing
     private final class Gate: Sendable {
         let reached = Mailbox(Once<Void>())
         private let opened = DispatchSemaphore(value: 0)
-        private let line: String
+        private let lines: [String]
 
-        init(at line: String) {
-            self.line = line
+        init(at lines: String...) {
+            self.lines = lines
         }
 
         func pass(_ line: LogLine) {
-            guard "\(line.message) \(line.metadata["member"] ?? "")" == self.line else { return }
+            let text = "\(line.message) \(line.metadata["member"] ?? "")"
+            guard self.lines.contains(where: { text.hasPrefix($0) }) else { return }
             self.reached.update { $0.set(()) }
             self.opened.wait()
+            self.open()
         }
 
         func open() {
@@ -174,7 +176,8 @@ import Testing
     }
 
     @Test func accusationsThatWereLostInBetweenAreReadAnew() async throws {
-        let gate = Gate(at: "member joined n3")
+        // On a busy machine, the short queue may drop the join itself.
+        let gate = Gate(at: "member joined n3", "internal events were dropped")
         let name = Unique.name("lag")
         var configuration = GossipNode.Configuration(cluster: name, name: "n1")
         configuration.eventCountMax = 4
