@@ -179,7 +179,7 @@ class IssueTests(CertCase):
         self.assert_private(self.ca / "web-1.key")
         self.assertEqual(self.x509(path, "-pubkey"), self.openssl("pkey", "-in", self.ca / "web-1.key", "-pubout").strip())
         lifetime = self.time(path, "-enddate") - self.time(path, "-startdate")
-        self.assertAlmostEqual(lifetime.total_seconds(), 2 * 86400 + 300, delta=PATIENCE)
+        self.assertAlmostEqual(lifetime.total_seconds(), 2 * 86400 + 300, delta=30)
         files = "--tls-ca ./gofer-ca/ca.crt --tls-cert ./gofer-ca/web-1.crt --tls-key ./gofer-ca/web-1.key --tls-crl ./gofer-ca/ca.crl"
         self.assertEqual(printed_words(answer), ["--name", "web-1", "--cluster", "eu/prod 1", *files.split()])
 

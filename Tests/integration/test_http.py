@@ -239,7 +239,7 @@ class Protocol(HTTPCase):
                 date = re.search(r"\r\nDate: (.*)\r\n", answer)[1]
                 seconds = email.utils.parsedate_to_datetime(date).timestamp()
                 self.assertEqual(date, email.utils.formatdate(seconds, usegmt=True))
-                self.assertAlmostEqual(seconds, time.time(), delta=PATIENCE)
+                self.assertAlmostEqual(seconds, time.time(), delta=30)
 
     def test_head_of_a_stream_and_a_pipelined_expectation(self):
         self.start()
