@@ -28,7 +28,7 @@ type Target struct {
 // Majority as Target.Needed makes a receipt wait until more than half of the members that have not
 // left have the change. This node and dead members count, and Names and Tags must be nil. It is no
 // consensus: a failure does not undo the change, and a concurrent write can replace it.
-const Majority = -2
+const Majority = -1 << 31
 
 // A Receipt says which members have a change, and how many were not asked.
 type Receipt struct {

@@ -107,9 +107,10 @@ func TestServerEndsAtARefusalAndAtItsTimeout(t *testing.T) {
 	c.options.ShutdownTimeout = 20 * time.Millisecond
 	ctx, stop := context.WithCancel(testContext(t))
 	defer stop()
-	for _, definition := range []catalog.Definition{{}, {Service: "no good"}, {Service: "cart", TTL: time.Second}} {
+	for _, definition := range []catalog.Definition{{}, {Service: "cart", TTL: time.Second}} {
 		fails(t, c.ListenAndServe(ctx, &http.Server{Addr: "127.0.0.1:0"}, definition), ErrBadRequest)
 	}
+	fails(t, c.ListenAndServe(ctx, &http.Server{Addr: "127.0.0.1:0"}, catalog.Definition{Service: "no good"}), ErrInvalidArgument)
 	server, steps := slowServer()
 	defer close(steps)
 	served := inBackground(func() error { return c.ListenAndServe(ctx, server, catalog.Definition{Service: "cart"}) })

@@ -97,7 +97,7 @@ const AllMembers = -1
 // Majority as WriteOptions.Wait means more than half of the members that have not left, including the node and dead
 // members. It is no consensus: a concurrent write can still replace the value. A node of release 0.6 or earlier
 // answers ErrBadRequest and changes nothing.
-const Majority = -2
+const Majority = -1 << 31
 
 // WriteOptions are the options of Set, Delete, SetShared and DeleteShared. They may be nil.
 type WriteOptions struct {
