@@ -12,8 +12,8 @@ readonly default_plan=(
      | idle generated swift-logic swarms'
 )
 readonly ci_plan=(
-    'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks conformance examples compat fuzz
-     | @integration consul-api hosts networks new-python servers bindings growth
+    'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks conformance examples compat
+     | @integration consul-api hosts networks new-python servers bindings growth idle fuzz
      | idle format layers sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
      | idle @gofer swift-build simulate costs'
 )
