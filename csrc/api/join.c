@@ -3,7 +3,6 @@
 #include "platform/err_info.h"
 #include "api/lists.h"
 #include "node/joins.h"
-#include "node/node.h"
 #include "platform/alloc.h"
 
 /* `endpoints` has as many places as `list`, and borrows its hosts. */
@@ -38,19 +37,19 @@ gb_err gb_node_join_through(gb_node *node, const char *addresses, uint64_t timeo
         return gb_err_info_set(info, GB_EINVAL, 0,
                                "join: the timeout must be from 1 microsecond to 24 hours");
     }
+    const gb_allocator *allocator = gb_node_join_allocator(node);
     gb_slice text = gb_slice_from_str(addresses);
     gb_endpoint_buffer list = {.count_max = gb_endpoint_count_max(text)};
-    list.ports = gb_realloc_array(node->allocator, NULL, list.count_max, sizeof *list.ports);
-    list.hosts = gb_realloc_array(node->allocator, NULL, list.count_max, sizeof *list.hosts);
-    gb_endpoint *endpoints =
-        gb_realloc_array(node->allocator, NULL, list.count_max, sizeof *endpoints);
+    list.ports = gb_realloc_array(allocator, NULL, list.count_max, sizeof *list.ports);
+    list.hosts = gb_realloc_array(allocator, NULL, list.count_max, sizeof *list.hosts);
+    gb_endpoint *endpoints = gb_realloc_array(allocator, NULL, list.count_max, sizeof *endpoints);
     gb_err err = read_join_addresses(text, &list, endpoints, info);
     if (err == GB_OK) {
         err = gb_node_start_join(node, endpoints, list.count, timeout_us, id, info);
     }
-    gb_free(node->allocator, endpoints);
-    gb_free(node->allocator, list.hosts);
-    gb_free(node->allocator, list.ports);
+    gb_free(allocator, endpoints);
+    gb_free(allocator, list.hosts);
+    gb_free(allocator, list.ports);
     if (err != GB_OK) {
         gb_err_info_wrap(info, "join");
     }

@@ -148,6 +148,11 @@ static gb_join *make_join(gb_node *node, const gb_endpoint *addresses, uint32_t 
     return join;
 }
 
+const gb_allocator *gb_node_join_allocator(const gb_node *node)
+{
+    return node->allocator;
+}
+
 gb_err gb_node_start_join(gb_node *node, const gb_endpoint *addresses, uint32_t count,
                           uint64_t timeout_us, uint64_t *id, gb_err_info *info)
 {

@@ -11,6 +11,8 @@ typedef struct gb_node_joins {
     bool is_joined;
 } gb_node_joins;
 
+/* Any thread. For the list of addresses, so that gb_node stays opaque to the caller. */
+const gb_allocator *gb_node_join_allocator(const gb_node *node);
 /* Any thread but the loop's. `count` is at least 1. If `id` is NULL, it is gb_bridge_join_through.
  * Errors: as gb_node_join_through. */
 gb_err gb_node_start_join(gb_node *node, const gb_endpoint *addresses, uint32_t count,

@@ -29,8 +29,8 @@ static gb_link *find_witness(const gb_engine *e, const gb_link *except)
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
-        if (gb_timeline_has_verified(link) && link != except &&
-            (best == NULL || link->heard_at > best->heard_at)) {
+        if (link_is_member(link) && gb_link_check_is_done(link->continuity.check) &&
+            link != except && (best == NULL || link->heard_at > best->heard_at)) {
             best = link;
         }
     }

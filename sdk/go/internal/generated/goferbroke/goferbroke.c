@@ -710,6 +710,8 @@ typedef struct gb_node_joins {
 } gb_node_joins;
 
 
+const gb_allocator *gb_node_join_allocator(const gb_node *node);
+
 
 gb_err gb_node_start_join(gb_node *node, const gb_endpoint *addresses, uint32_t count,
                           uint64_t timeout_us, uint64_t *id, gb_err_info *info);
@@ -723,6 +725,86 @@ gb_time_us gb_node_joins_deadline(const gb_node *node);
 
 void gb_node_cancel_join(gb_node *node, uint64_t id, gb_time_us now);
 void gb_node_free_joins(gb_node *node);
+
+#endif
+#line 1 "csrc/engine/shared/config_keys.h"
+
+
+#ifndef GB_ENGINE_SHARED_CONFIG_KEYS_H
+#define GB_ENGINE_SHARED_CONFIG_KEYS_H
+
+
+
+
+
+
+
+
+
+#define GB_CLUSTER_KEYS(ENGINE, DETECTOR) \
+    {"Cluster.GossipInterval", GB_FORM_DURATION, ENGINE(gossip_interval_us), "1s", "10ms", "1h"}, \
+    {"Cluster.NodeSelectionPerGossipRound", GB_FORM_INTEGER, ENGINE(exchanges_per_round), \
+     "1", "1", "255"}, \
+    {"Cluster.GossipRoundTimeout", GB_FORM_MILLISECONDS, ENGINE(pull_stall_us), \
+     "1s", "10ms", "10m"}, \
+    {"Cluster.EagerPush", GB_FORM_NEGATED, ENGINE(is_push_disabled), "true", NULL, NULL}, \
+    {"Cluster.GossipMode", GB_FORM_CHOICE, ENGINE(gossip_mode), "PUSH", "PUSH|PAPER", NULL}, \
+    {"Cluster.DeltaLimit", GB_FORM_INTEGER, ENGINE(delta_limit), "100", "1", "1000000"}, \
+    {"Cluster.DeltaOrder", GB_FORM_CHOICE, ENGINE(delta_order), "DEPTH", "DEPTH|BREADTH", NULL}, \
+    {"Cluster.FlowControl", GB_FORM_NEGATED, ENGINE(is_flow_disabled), "true", NULL, NULL}, \
+    {"Cluster.FlowRateMax", GB_FORM_INTEGER, ENGINE(flow_rate_max), "1000000", "1", "10000000"}, \
+    {"Cluster.FlowDecrease", GB_FORM_MILLIONTHS, ENGINE(flow_decrease_ppm), \
+     "0.75", "0.01", "0.99"}, \
+    {"Cluster.FlowIncrease", GB_FORM_MILLIONTHS, ENGINE(flow_increase_ppm), \
+     "0.25", "0.001", "1.0"}, \
+    {"Cluster.FlowStep", GB_FORM_MILLIONTHS, ENGINE(flow_step_micro), \
+     "0.2", "0.001", "1000000.0"}, \
+    {"Cluster.FlowOverCount", GB_FORM_INTEGER, ENGINE(flow_over_count), "4", "1", "1000000"}, \
+    {"Cluster.FlowUnderCount", GB_FORM_INTEGER, ENGINE(flow_under_count), "10", "1", "1000000"}, \
+    {"Cluster.HeartbeatInterval", GB_FORM_DURATION, ENGINE(heartbeat_interval_us), \
+     "2s", "10ms", "1h"}, \
+    {"Cluster.PhiThreshold", GB_FORM_FLOAT, DETECTOR(detector.phi_threshold), \
+     "8.0", "1.0", "100.0"}, \
+    {"Cluster.PhiMinimumDeviation", GB_FORM_DURATION, DETECTOR(detector.deviation_min_us), \
+     "50ms", "1ms", "1m"}, \
+    {"Cluster.PhiAcceptablePause", GB_FORM_DURATION, DETECTOR(detector.acceptable_pause_us), \
+     "1s", "0s", "10m"}, \
+    {"Cluster.FailureKNodesToProbe", GB_FORM_INTEGER, DETECTOR(detector.helper_count), \
+     "3", "0", "8"}, \
+    {"Cluster.FailureProbeTimeout", GB_FORM_MILLISECONDS, ENGINE(probe_timeout_us), \
+     "300ms", "10ms", "1m"}, \
+    {"Cluster.SuspicionTime", GB_FORM_DURATION, DETECTOR(detector.suspicion_min_us), \
+     "2s", "10ms", "1h"}, \
+    {"Cluster.NodeFaultyAfter", GB_FORM_MILLISECONDS, DETECTOR(detector.suspicion_max_us), \
+     "10s", "10ms", "1h"}, \
+    {"Cluster.FastCrashDetection", GB_FORM_BOOLEAN, DETECTOR(has_fast_crash_detection), \
+     "true", NULL, NULL}, \
+    {"Cluster.TombstoneGrace", GB_FORM_DURATION, ENGINE(tombstone_grace_us), "1h", "1s", "30d"}, \
+    {"Cluster.DeadMemberRetention", GB_FORM_DURATION, ENGINE(departed_retention_us), \
+     "1d", "1s", "365d"}, \
+    {"Cluster.ReconnectInterval", GB_FORM_DURATION, ENGINE(reconnect_interval_us), \
+     "10s", "100ms", "1h"}, \
+    {"Cluster.MaxKeysPerParticipant", GB_FORM_INTEGER, ENGINE(key_count_max), \
+     "1000000", "128", "1000000"}, \
+    {"Cluster.MaxValueSize", GB_FORM_SIZE, ENGINE(value_size_max), "4MiB", "1KiB", "4MiB"}, \
+    {"Cluster.MaxLinkQueueSize", GB_FORM_SIZE, ENGINE(link_queue_max), "4MiB", "64KiB", "4MiB"}
+
+#define GB_SHARED_LIMIT_KEYS(LIMIT) \
+    {"Cluster.MaxSharedKeys", GB_FORM_INTEGER, LIMIT(keys), "200000", "1", "400000"}, \
+    {"Cluster.MaxSharedSize", GB_FORM_SIZE, LIMIT(bytes), "64MiB", "1KiB", "1GiB"}, \
+    {"Cluster.MaxSharedTombstones", GB_FORM_INTEGER, LIMIT(tombstones), "100000", "2", "200000"}
+
+#define GB_LIMIT_OWN_SIZE "Cluster.MaxOwnSize"
+#define GB_OWN_SIZE_KEY(...) {GB_LIMIT_OWN_SIZE, GB_FORM_SIZE, __VA_ARGS__, "0", "0", "512GiB"}
+
+
+
+
+const gb_config_key *gb_cluster_key_find(gb_slice name);
+
+const gb_config_key *gb_cluster_key_at(uint32_t position);
+
+const char *gb_cluster_key_refusal(gb_slice name, gb_slice text);
 
 #endif
 #line 1 "include/goferbroke_backup.h"
@@ -4936,86 +5018,6 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings);
 void gb_command_list_init(gb_command_list *list);
 void gb_command_list_push(gb_command_list *list, gb_command *command);
 gb_command *gb_command_list_pop(gb_command_list *list);
-
-#endif
-#line 1 "csrc/engine/shared/config_keys.h"
-
-
-#ifndef GB_ENGINE_SHARED_CONFIG_KEYS_H
-#define GB_ENGINE_SHARED_CONFIG_KEYS_H
-
-
-
-
-
-
-
-
-
-#define GB_CLUSTER_KEYS(ENGINE, DETECTOR) \
-    {"Cluster.GossipInterval", GB_FORM_DURATION, ENGINE(gossip_interval_us), "1s", "10ms", "1h"}, \
-    {"Cluster.NodeSelectionPerGossipRound", GB_FORM_INTEGER, ENGINE(exchanges_per_round), \
-     "1", "1", "255"}, \
-    {"Cluster.GossipRoundTimeout", GB_FORM_MILLISECONDS, ENGINE(pull_stall_us), \
-     "1s", "10ms", "10m"}, \
-    {"Cluster.EagerPush", GB_FORM_NEGATED, ENGINE(is_push_disabled), "true", NULL, NULL}, \
-    {"Cluster.GossipMode", GB_FORM_CHOICE, ENGINE(gossip_mode), "PUSH", "PUSH|PAPER", NULL}, \
-    {"Cluster.DeltaLimit", GB_FORM_INTEGER, ENGINE(delta_limit), "100", "1", "1000000"}, \
-    {"Cluster.DeltaOrder", GB_FORM_CHOICE, ENGINE(delta_order), "DEPTH", "DEPTH|BREADTH", NULL}, \
-    {"Cluster.FlowControl", GB_FORM_NEGATED, ENGINE(is_flow_disabled), "true", NULL, NULL}, \
-    {"Cluster.FlowRateMax", GB_FORM_INTEGER, ENGINE(flow_rate_max), "1000000", "1", "10000000"}, \
-    {"Cluster.FlowDecrease", GB_FORM_MILLIONTHS, ENGINE(flow_decrease_ppm), \
-     "0.75", "0.01", "0.99"}, \
-    {"Cluster.FlowIncrease", GB_FORM_MILLIONTHS, ENGINE(flow_increase_ppm), \
-     "0.25", "0.001", "1.0"}, \
-    {"Cluster.FlowStep", GB_FORM_MILLIONTHS, ENGINE(flow_step_micro), \
-     "0.2", "0.001", "1000000.0"}, \
-    {"Cluster.FlowOverCount", GB_FORM_INTEGER, ENGINE(flow_over_count), "4", "1", "1000000"}, \
-    {"Cluster.FlowUnderCount", GB_FORM_INTEGER, ENGINE(flow_under_count), "10", "1", "1000000"}, \
-    {"Cluster.HeartbeatInterval", GB_FORM_DURATION, ENGINE(heartbeat_interval_us), \
-     "2s", "10ms", "1h"}, \
-    {"Cluster.PhiThreshold", GB_FORM_FLOAT, DETECTOR(detector.phi_threshold), \
-     "8.0", "1.0", "100.0"}, \
-    {"Cluster.PhiMinimumDeviation", GB_FORM_DURATION, DETECTOR(detector.deviation_min_us), \
-     "50ms", "1ms", "1m"}, \
-    {"Cluster.PhiAcceptablePause", GB_FORM_DURATION, DETECTOR(detector.acceptable_pause_us), \
-     "1s", "0s", "10m"}, \
-    {"Cluster.FailureKNodesToProbe", GB_FORM_INTEGER, DETECTOR(detector.helper_count), \
-     "3", "0", "8"}, \
-    {"Cluster.FailureProbeTimeout", GB_FORM_MILLISECONDS, ENGINE(probe_timeout_us), \
-     "300ms", "10ms", "1m"}, \
-    {"Cluster.SuspicionTime", GB_FORM_DURATION, DETECTOR(detector.suspicion_min_us), \
-     "2s", "10ms", "1h"}, \
-    {"Cluster.NodeFaultyAfter", GB_FORM_MILLISECONDS, DETECTOR(detector.suspicion_max_us), \
-     "10s", "10ms", "1h"}, \
-    {"Cluster.FastCrashDetection", GB_FORM_BOOLEAN, DETECTOR(has_fast_crash_detection), \
-     "true", NULL, NULL}, \
-    {"Cluster.TombstoneGrace", GB_FORM_DURATION, ENGINE(tombstone_grace_us), "1h", "1s", "30d"}, \
-    {"Cluster.DeadMemberRetention", GB_FORM_DURATION, ENGINE(departed_retention_us), \
-     "1d", "1s", "365d"}, \
-    {"Cluster.ReconnectInterval", GB_FORM_DURATION, ENGINE(reconnect_interval_us), \
-     "10s", "100ms", "1h"}, \
-    {"Cluster.MaxKeysPerParticipant", GB_FORM_INTEGER, ENGINE(key_count_max), \
-     "1000000", "128", "1000000"}, \
-    {"Cluster.MaxValueSize", GB_FORM_SIZE, ENGINE(value_size_max), "4MiB", "1KiB", "4MiB"}, \
-    {"Cluster.MaxLinkQueueSize", GB_FORM_SIZE, ENGINE(link_queue_max), "4MiB", "64KiB", "4MiB"}
-
-#define GB_SHARED_LIMIT_KEYS(LIMIT) \
-    {"Cluster.MaxSharedKeys", GB_FORM_INTEGER, LIMIT(keys), "200000", "1", "400000"}, \
-    {"Cluster.MaxSharedSize", GB_FORM_SIZE, LIMIT(bytes), "64MiB", "1KiB", "1GiB"}, \
-    {"Cluster.MaxSharedTombstones", GB_FORM_INTEGER, LIMIT(tombstones), "100000", "2", "200000"}
-
-#define GB_LIMIT_OWN_SIZE "Cluster.MaxOwnSize"
-#define GB_OWN_SIZE_KEY(...) {GB_LIMIT_OWN_SIZE, GB_FORM_SIZE, __VA_ARGS__, "0", "0", "512GiB"}
-
-
-
-
-const gb_config_key *gb_cluster_key_find(gb_slice name);
-
-const gb_config_key *gb_cluster_key_at(uint32_t position);
-
-const char *gb_cluster_key_refusal(gb_slice name, gb_slice text);
 
 #endif
 #line 1 "csrc/node/commands.h"
@@ -17277,7 +17279,6 @@ gb_err gb_node_broadcast(gb_node *node, const char *topic, const void *payload, 
 
 
 
-
 static gb_err read_join_addresses__join(gb_slice text, gb_endpoint_buffer *list, gb_endpoint *endpoints,
                                   gb_err_info *info)
 {
@@ -17309,19 +17310,19 @@ gb_err gb_node_join_through(gb_node *node, const char *addresses, uint64_t timeo
         return gb_err_info_set(info, GB_EINVAL, 0,
                                "join: the timeout must be from 1 microsecond to 24 hours");
     }
+    const gb_allocator *allocator = gb_node_join_allocator(node);
     gb_slice text = gb_slice_from_str(addresses);
     gb_endpoint_buffer list = {.count_max = gb_endpoint_count_max(text)};
-    list.ports = gb_realloc_array(node->allocator, NULL, list.count_max, sizeof *list.ports);
-    list.hosts = gb_realloc_array(node->allocator, NULL, list.count_max, sizeof *list.hosts);
-    gb_endpoint *endpoints =
-        gb_realloc_array(node->allocator, NULL, list.count_max, sizeof *endpoints);
+    list.ports = gb_realloc_array(allocator, NULL, list.count_max, sizeof *list.ports);
+    list.hosts = gb_realloc_array(allocator, NULL, list.count_max, sizeof *list.hosts);
+    gb_endpoint *endpoints = gb_realloc_array(allocator, NULL, list.count_max, sizeof *endpoints);
     gb_err err = read_join_addresses__join(text, &list, endpoints, info);
     if (err == GB_OK) {
         err = gb_node_start_join(node, endpoints, list.count, timeout_us, id, info);
     }
-    gb_free(node->allocator, endpoints);
-    gb_free(node->allocator, list.hosts);
-    gb_free(node->allocator, list.ports);
+    gb_free(allocator, endpoints);
+    gb_free(allocator, list.hosts);
+    gb_free(allocator, list.ports);
     if (err != GB_OK) {
         gb_err_info_wrap(info, "join");
     }
@@ -48329,8 +48330,8 @@ static gb_link__link *find_witness__continuity(const gb_engine *e, const gb_link
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
-        if (gb_timeline_has_verified(link) && link != except &&
-            (best == NULL || link->heard_at > best->heard_at)) {
+        if (link_is_member(link) && gb_link_check_is_done(link->continuity.check) &&
+            link != except && (best == NULL || link->heard_at > best->heard_at)) {
             best = link;
         }
     }
@@ -70719,6 +70720,11 @@ static gb_join__joins *make_join__joins(gb_node *node, const gb_endpoint *addres
         }
     }
     return join;
+}
+
+const gb_allocator *gb_node_join_allocator(const gb_node *node)
+{
+    return node->allocator;
 }
 
 gb_err gb_node_start_join(gb_node *node, const gb_endpoint *addresses, uint32_t count,
