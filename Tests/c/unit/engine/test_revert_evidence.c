@@ -160,7 +160,6 @@ GB_TEST(evidence, it_is_awaited_behind_a_large_table_on_a_slow_link)
     close_lab(&l);
 }
 
-/* With a corrected clock, the old writes are too early. Otherwise some have unused ids. */
 GB_TEST(evidence, a_purge_of_the_reverted_node_does_not_hide_it)
 {
     for (int is_corrected = 0; is_corrected <= 1; is_corrected++) {
@@ -184,19 +183,38 @@ GB_TEST(evidence, a_purge_of_the_reverted_node_does_not_hide_it)
     }
 }
 
-/* The old writes have used ids and are not too early, but the node's table has never had them. */
-GB_TEST(evidence, a_clock_that_went_back_does_not_hide_it)
+/* After a purge with a corrected clock, the old writes are too early. Otherwise they are too late.
+ */
+GB_TEST(evidence, stamps_show_a_revert_when_the_node_has_used_all_old_ids_again)
 {
-    lab l;
-    world *w = open_lab(&l, t, 0);
-    world_run(w, WORLD_S);
-    forget_lost_timeline(w);
-    revert(&l, true);
-    gb_values_of(engine(w, VM))->history.floors.common = 0;
-    rewrite_heartbeat(w, 600);
-    world_run(w, 60 * WORLD_S);
-    expect_lost_timeline(w);
-    close_lab(&l);
+    for (int is_corrected = 0; is_corrected <= 1; is_corrected++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        world_run(w, WORLD_S);
+        forget_lost_timeline(w);
+        w->nodes[VM].part = 1;
+        revert(&l, true);
+        gb_engine *e = engine(w, VM);
+        gb_values_of(e)->history.floors.common = 0;
+        if (is_corrected) {
+            gb_engine_set_clock(e, w->now, EPOCH + w->now);
+        }
+        /* Without a flush, which could close the old links and so change the process id. */
+        for (uint32_t i = 0; i < 2000; i++) {
+            expect_ok(gb_engine_set_shared(e, w->now, GROUP, TEXT("heartbeat"), GB_VALUE_STRING,
+                                           TEXT("early"), 0, NULL));
+        }
+        world_flush(w, VM);
+        world_run(w, 20 * WORLD_S);
+        if (is_corrected) {
+            force_purge(w, VM);
+        }
+        w->nodes[VM].part = 0;
+        world_run(w, 120 * WORLD_S);
+        expect_uint(e->self->generation, l.generation + 1);
+        expect_lost_timeline(w);
+        close_lab(&l);
+    }
 }
 
 static bool has_lost_timeline(world *w, void *user)
