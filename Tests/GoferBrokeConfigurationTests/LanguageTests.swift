@@ -263,10 +263,12 @@ import Testing
         )
     }
 
-    @Test(.timeLimit(.minutes(1))) func manySmallBlocksOfOneNameDoNotCopyEachOther() throws {
+    @Test(.hangLimit) func manySmallBlocksOfOneNameDoNotCopyEachOther() throws {
         let count = 15_000
         let text = (0..<count).map { "A.B\($0) = 1" }.joined(separator: "\n")
-        let document = try ConfigurationDocument.parse(text.utf8)
-        #expect(document.value(at: "A.B\(count - 1)")?.text == "1")
+        var last: String?
+        let time = try cpuTime { last = try ConfigurationDocument.parse(text.utf8).value(at: "A.B\(count - 1)")?.text }
+        #expect(last == "1")
+        #expect(time < Duration.seconds(60))
     }
 }

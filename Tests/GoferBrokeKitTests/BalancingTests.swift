@@ -120,7 +120,7 @@ private func callers(
             let seeds = nodes.prefix(1).map { Endpoint(host: "127.0.0.1", port: $0.port) }
             var configuration = GossipNode.Configuration(cluster: "balancing", name: name, seeds: seeds)
             configuration.node.tags = name == "client" ? [:] : ["role": "api"]
-            configuration.node.leaveTimeout = .seconds(30)
+            configuration.node.leaveTimeout = patience
             let node = try GossipNode(configuration: configuration, logger: Logger(label: name) { _ in SwiftLogNoOpLogHandler() })
             try BalancedServer(on: node).serve(work) { time, _ in
                 if name == "s0" { served.withLock { $0 += 1 } }
@@ -134,13 +134,13 @@ private func callers(
         }
         let (client, leaver) = (nodes[0], nodes[1])
         let runtime = try client.requireRuntime(for: "test")
-        _ = await runtime.withTimeout(.seconds(60)) { await client.liveMembers().first { $0.count { !$0.tags.isEmpty } == 2 } }
+        _ = await runtime.withTimeout(patience) { await client.liveMembers().first { $0.count { !$0.tags.isEmpty } == 2 } }
         let balancer = try LoadBalancer(on: client, among: .tag("role", "api"))
         let hasLeft = Mutex(false)
         async let load: Void = callers(16, while: { !hasLeft.withLock { $0 } }) { index in
-            _ = try await balancer.request(work, 5 + index * 3, timeout: .seconds(60))
+            _ = try await balancer.request(work, 5 + index * 3, timeout: patience)
         }
-        #expect(await runtime.withTimeout(.seconds(60)) { await isLoaded.value() } != nil)
+        #expect(await runtime.withTimeout(patience) { await isLoaded.value() } != nil)
         await leaver.leave()
         hasLeft.withLock { $0 = true }
         do { try await load } catch { Issue.record(error) }

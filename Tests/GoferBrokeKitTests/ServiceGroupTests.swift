@@ -54,7 +54,8 @@ import Testing
 
     static func makeNode(_ name: String, seed: GossipNode? = nil) throws -> GossipNode {
         let seeds = seed.map { [Endpoint(host: "127.0.0.1", port: $0.port)] } ?? []
-        return try GossipNode(configuration: .init(cluster: "groups", name: name, seeds: seeds), logger: Self.logger)
+        let cluster = seed?.cluster ?? "groups-\(UUID())"
+        return try GossipNode(configuration: .init(cluster: cluster, name: name, seeds: seeds), logger: Self.logger)
     }
 
     static func wait(until condition: () -> Bool) async throws {
@@ -81,12 +82,12 @@ import Testing
         // A service that is shut down after the worker can still make requests.
         let server = Body {
             try await gracefulShutdown()
-            _ = try await going.shards.request(Self.add, key: "k", 0)
+            _ = try await going.shards.request(Self.add, key: "k", 0, timeout: patience)
         }
         let group = ServiceGroup(services: form == .runBeforeNode ? [worker, b] : [b, server, worker], logger: Self.logger)
         async let end: Void = group.run()
         try await Self.wait { going.shardCount > 0 && staying.shardCount > 0 && going.shardCount + staying.shardCount == 8 }
-        for number in 0..<100 { _ = try await staying.shards.request(Self.add, key: "\(number)", 1) }
+        for number in 0..<100 { _ = try await staying.shards.request(Self.add, key: "\(number)", 1, timeout: patience) }
         await group.triggerGracefulShutdown()
         try await end
         try await Self.wait { staying.shardCount == 8 }
@@ -117,7 +118,7 @@ import Testing
         let group = ServiceGroup(services: areBeforeNode ? parts + [node] : [node, later] + parts, logger: Self.logger)
         async let end: Void = group.run()
         try await node.waitUntilSynced()
-        async let answer = node.request(Self.add, 1, to: "a")
+        async let answer = node.request(Self.add, 1, to: "a", timeout: patience)
         await started.value()
         await group.triggerGracefulShutdown()
         try await end

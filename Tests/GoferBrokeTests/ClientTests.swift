@@ -130,7 +130,7 @@ final class ClientFixture: Sendable {
     }
 
     @Test func anApplicationCanStartBeforeItsNode() async throws {
-        try await ClientFixture.run(timeout: .milliseconds(300)) { fixture, client in
+        try await ClientFixture.run(timeout: .seconds(2)) { fixture, client in
             let flag = try await client.follow(Self.flag, default: false)
             try await client.announce("cart", port: 8_000)
             #expect(!flag.value && flag.age == .seconds(Int64.max))

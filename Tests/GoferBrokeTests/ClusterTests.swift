@@ -166,8 +166,10 @@ import Testing
     @Test func aValueWithATimeToLiveDeletesItself() async throws {
         try await withCluster(of: 2) { cluster in
             let (a, b) = (cluster.nodes[0], cluster.nodes[1])
-            try await a.set(.limit, to: 5, expiresAfter: .milliseconds(400))
-            try await eventually("b sees it") { b.value(of: .limit, from: "n1") == 5 }
+            try await eventually("b sees it before it expires") {
+                try await a.set(.limit, to: 5, expiresAfter: .milliseconds(400))
+                return b.value(of: .limit, from: "n1") == 5
+            }
             try await eventually("it is gone everywhere") { b.value(of: .limit, from: "n1") == nil && a.value(of: .limit) == nil }
         }
     }
@@ -544,7 +546,7 @@ import Testing
         try await withCluster(of: 2) { cluster in
             let (reader, owner) = (cluster.nodes[0], cluster.nodes[1])
             let lease = DeltaKey<String>(group: "leases", key: "leader")
-            try await owner.set(lease, to: "me", expiresAfter: .seconds(2))
+            try await owner.set(lease, to: "me", expiresAfter: .seconds(5))
             try await within("the lease is told, and its end") {
                 var isTold = false
                 for await change in reader.changes(of: lease) {

@@ -91,7 +91,7 @@ import Testing
                 #expect(await changes.next()?.value == 3, "a slow reader skips to the newest value")
                 try await writer.shared.delete(Self.number)
                 #expect(await changes.next()?.isDeleted == true)
-                try await reader.shared.set(Self.number, to: 4, expiresAfter: .seconds(2))
+                try await reader.shared.set(Self.number, to: 4, expiresAfter: .seconds(5))
                 #expect(await changes.next()?.value == 4)
                 #expect(await changes.next()?.isDeleted == true)
                 await reader.shutdown()

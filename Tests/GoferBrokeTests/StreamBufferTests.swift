@@ -195,15 +195,14 @@ import Testing
     @Test func forgettingAParticipantCostsNoMoreThanLearningOfIt() {
         var buffer = self.listed()
         let names = (0..<4_000).map { "n\($0)" }
-        let clock = ContinuousClock()
-        let learning = clock.measure {
+        let learning = cpuTime {
             for name in names {
                 for key in ["a", "b", "c", "d", "e"] as [DeltaLabel] {
                     buffer.offer(self.news(key, version: 1, 1, from: name))
                 }
             }
         }
-        let forgetting = clock.measure {
+        let forgetting = cpuTime {
             for name in names {
                 buffer.forget(name, lane: .user)
             }

@@ -140,7 +140,7 @@ class Member(Driver):
     """A driver and its node. `settings` are configuration keys, and `within` are words before the command."""
 
     def __init__(self, place, language, name, settings, within=()):
-        given = {"Name": name, "ClusterName": "test", "Host": "127.0.0.1", "Port": 0, **settings}
+        given = {"Name": name, "ClusterName": place.cluster_name, "Host": "127.0.0.1", "Port": 0, **settings}
         super().__init__(place, name, [*within, *command_of(language)], given)
         self.port = int(self.expect_event("ready")[0])
         self.address = f"127.0.0.1:{self.port}"
@@ -275,6 +275,13 @@ class Member(Driver):
 
 class ClusterCase(Case):
     """A test that starts drivers. Each driver that it has not killed must exit cleanly."""
+
+    numbers = itertools.count(1)
+
+    def setUp(self) -> None:
+        super().setUp()
+        # These tests run in parallel threads.
+        self.place.cluster_name += f"-{next(ClusterCase.numbers)}"
 
     def id(self):
         return super().id().removeprefix("scenarios.")

@@ -11,7 +11,7 @@ struct DescriptorWaitTests {
         try pipe.writeEnd.closeAfter {
             #expect(!DescriptorWait.isUnread(pipe.writeEnd.rawValue, within: .zero))
             try pipe.readEnd.close()
-            #expect(DescriptorWait.isUnread(pipe.writeEnd.rawValue, within: .seconds(60)))
+            #expect(DescriptorWait.isUnread(pipe.writeEnd.rawValue, within: patience))
         }
     }
 

@@ -66,7 +66,7 @@ struct HTTPServerTests {
             let text = try? await self.exchange(request, with: server)
             answer.withLock { $0 = text }
         }
-        try node.setLeaveTimeout(.seconds(60))
+        try node.setLeaveTimeout(patience)
         await node.leave()
         #expect(answer.withLock { $0 }?.hasSuffix("leaving the cluster\n") == true)
         #expect(try await self.exchange("GET /healthz HTTP/1.0\r\n\r\n", with: server).hasPrefix("HTTP/1.0 503"))

@@ -6,6 +6,8 @@ import json
 import socket
 import struct
 
+from support import PATIENCE
+
 HEADER = struct.Struct(">HBBB3sII")
 MAGIC, VERSION = 0x4742, 1
 HELLO, WELCOME, REQUEST, RESPONSE, ITEM, CANCEL = 1, 2, 64, 65, 66, 67
@@ -45,7 +47,7 @@ def hello():
 class Client:
     """A connection to a node's Unix socket, or with a token to its client port at (HOST, PORT)."""
 
-    def __init__(self, path, timeout=20, token=None):
+    def __init__(self, path, timeout=PATIENCE, token=None):
         self.socket = socket.socket(socket.AF_UNIX if token is None else socket.AF_INET)
         self.socket.settimeout(timeout)
         self.socket.connect(path)

@@ -16,12 +16,14 @@ import shutil
 import subprocess
 import time
 
+from support import PATIENCE
+
 _number = itertools.count(1)
 _PATTERN = re.compile(r"gb(\d+)-\d+-\w+")
 
 
 def _run(arguments, text=None):
-    done = subprocess.run(arguments, input=text, capture_output=True, text=True, check=False, timeout=60)
+    done = subprocess.run(arguments, input=text, capture_output=True, text=True, check=False, timeout=PATIENCE)
     if done.returncode != 0:
         raise OSError(f"{' '.join(arguments)}: {done.stderr.strip() or f'exit code {done.returncode}'}")
 

@@ -30,7 +30,7 @@ def read(path):
 
 def render(folder):
     """The objects of a kustomization, by kind and name."""
-    text = subprocess.run(["kubectl", "kustomize", MANIFESTS / folder], stdout=subprocess.PIPE, check=True, timeout=120).stdout
+    text = subprocess.run(["kubectl", "kustomize", MANIFESTS / folder], stdout=subprocess.PIPE, check=True, timeout=2 * PATIENCE).stdout
     return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(text)}
 
 

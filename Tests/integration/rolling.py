@@ -12,7 +12,6 @@ import threading
 from client import Client
 from support import GOFER, PATIENCE, Case, interrupt, wait_until
 
-CLUSTER = "rolling"
 STORED = {f"k{number}": f"value {number}" for number in range(200)}
 MAX_VALUE_SIZE = 2048
 # Only the first process gets this file, so all later ones must learn its setting from the cluster.
@@ -63,7 +62,7 @@ class RollingCase(Case):
     def start(self, name, executable=GOFER):
         """Starts a node, and returns as soon as it is synced and followed."""
         arguments = ["--data-directory", str(self.place.folder / name), "--tag", f"name={name}"]
-        options = {"cluster": CLUSTER, "executable": executable}
+        options = {"executable": executable}
         if self.addresses:
             seeds = [word for address in self.addresses.values() for word in ("--seed", address)]
             node = self.place.launch(name, "--node-port", "0", *seeds, *arguments, **options)

@@ -19,14 +19,22 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 GOFER = os.path.abspath(os.environ.get("GOFER", ROOT / ".build/release/gofer"))
-# Machines that run tests may be slow; what must be fast is asserted on its own.
+# Machines that run tests may be slow. What must be fast has a time_limit.
 PATIENCE = float(os.environ.get("GB_TEST_PATIENCE", "60"))
+IS_TIMED = os.environ.get("GB_TEST_TIMED") == "1"
+# A node may redial a port that a test in another process has taken since. It must not join that test's cluster.
+CLUSTER = f"test-{os.getpid()}"
 # Seeds the random test data. Ports stay unseeded, so that concurrent runs choose different ones.
 SEED = int(os.environ.get("GB_TEST_SEED", "1"))
 # A folder for the output of all processes. scripts/test removes it unless the stage fails.
 NODE_LOGS = os.environ.get("GB_NODE_LOGS")
 SAVED_LINES_MAX = 10_000
 SAVED_LINE_LENGTH_MAX = 2_000
+
+
+def time_limit(seconds: float) -> float:
+    """An upper bound on real time. It needs an idle machine, so without GB_TEST_TIMED=1 it only guards against a hang."""
+    return seconds if IS_TIMED else seconds + PATIENCE
 
 
 def wait_until(condition, what, seconds=PATIENCE, interval=0.01):
@@ -179,6 +187,7 @@ class Place:
     """A folder with the processes of a test; all of them end with it."""
 
     awaits_former_members = False
+    cluster_name = CLUSTER
 
     def __init__(self, name="shared-by-a-class"):
         self.name = name
@@ -237,9 +246,10 @@ class Place:
         self.processes.append(stream)
         return stream
 
-    def launch(self, name, *arguments, cluster="test", host="127.0.0.1", socket=None, within=(), executable=GOFER):
+    def launch(self, name, *arguments, cluster=None, host="127.0.0.1", socket=None, within=(), executable=GOFER):
         """Starts a node without waiting for anything. Its socket is `NAME.sock` in the folder. `within`: words before the command."""
         path = socket or str(self.folder / f"{name}.sock")
+        cluster = self.cluster_name if cluster is None else cluster
         given = ["--cluster", cluster, "--node-ip", host, *([] if path == "default" else ["--client-socket", path]), *arguments]
         node = Node(self, name, given, path, within, executable)
         self.processes.append(node)

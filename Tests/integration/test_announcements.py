@@ -5,7 +5,7 @@ import signal
 import time
 
 from client import StreamClient
-from support import Case, interrupt, wait_until
+from support import Case, interrupt, time_limit, wait_until
 
 CART = {"service": "cart", "port": 8000}
 
@@ -38,7 +38,7 @@ class AnnouncementTests(Case):
         self.assertEqual(second.ask(verb="report_health", id="cart-8000", health="failing")["error"]["code"], "not_found")
         self.assertEqual(instances(self.node), {"cart-8000": "healthy"})
         third.close()
-        wait_until(lambda: not instances(self.node), "the instance goes before its lease ends", seconds=5)
+        wait_until(lambda: not instances(self.node), "the instance goes before its lease ends", seconds=time_limit(5))
         self.assertEqual(second.ask(verb="announce", instance=CART | {"address": "127.0.0.2"}), {"id": "cart-127.0.0.2-8000"})
         self.assertEqual(second.ask(verb="withdraw", id="cart-127.0.0.2-8000"), {"removed": True})
 

@@ -5,7 +5,7 @@ import os
 
 import test_hosts
 from http_support import WRITER, token_arguments
-from support import interrupt, wait_until
+from support import PATIENCE, interrupt, wait_until
 
 SCRIPT = """
 cd "$1/backends" || exit 1
@@ -45,10 +45,10 @@ class BackendFolderTests(test_hosts.HostsCase):
             except FileNotFoundError:
                 return None
 
-        wait_until(lambda: read() == expected, lambda: f"the folder has {hosts}: {read()}\n{self.nodes[2].text}", 60)
+        wait_until(lambda: read() == expected, lambda: f"the folder has {hosts}: {read()}\n{self.nodes[2].text}")
 
     def wait_for_status(self, observer, host, status):
-        wait_until(lambda: self.nodes[observer].status_of(f"h{host}") == status, f"h{observer} sees h{host} {status}", 60)
+        wait_until(lambda: self.nodes[observer].status_of(f"h{host}") == status, f"h{observer} sees h{host} {status}")
 
     def test_the_folder_ends_with_exactly_the_live_members(self):
         (self.place.folder / "backends").mkdir()
@@ -61,7 +61,7 @@ class BackendFolderTests(test_hosts.HostsCase):
 
         self.wait_for_status(1, 2, "alive")
         burst = self.place.run([*self.network.inside(1), "python3", "-c", BURST, WRITER])
-        self.assertEqual(burst.end(240), 0, burst.text)
+        self.assertEqual(burst.end(4 * PATIENCE), 0, burst.text)
         proxy.expect("problem=handler_events_dropped")
         self.nodes[7].kill()
         self.wait_for_status(2, 7, "dead")

@@ -14,7 +14,7 @@ import unittest
 from backup_support import DISK_SIZE, DataCase, SmallDisk, must, values
 from client import Client, StreamClient
 from http_support import HTTP, READER, WRITER, fetch
-from support import GOFER, PATIENCE, wait_until
+from support import CLUSTER, GOFER, PATIENCE, wait_until
 from test_service_instances import states
 from tls_support import client_port, problems, replace
 
@@ -35,7 +35,7 @@ class OutputTests(DataCase):
         answer = self.back_up(self.node, "--json")
         self.assertEqual(self.archive.stat().st_mode & 0o777, 0o600)
         self.assertEqual(answer.json["size"], self.archive.stat().st_size)
-        self.assertEqual([answer.json["backup"][field] for field in ("node", "cluster", "files")], ["a", "test", "none"])
+        self.assertEqual([answer.json["backup"][field] for field in ("node", "cluster", "files")], ["a", CLUSTER, "none"])
         with tarfile.open(self.archive) as tar:
             self.assertEqual({(entry.type, entry.mode) for entry in tar}, {(tarfile.REGTYPE, 0o600)})
         self.node.kill()

@@ -9,7 +9,7 @@ import signal
 import subprocess
 import unittest
 
-from support import GOFER, Case, wait_until
+from support import GOFER, PATIENCE, Case, wait_until
 
 
 def states(word):
@@ -51,7 +51,7 @@ def listening_port(process):
 
 class BenchTests(Case):
     def bench(self, *arguments):
-        answer = self.place.gofer("bench", *arguments, "--json", seconds=60)
+        answer = self.place.gofer("bench", *arguments, "--json")
         self.assertEqual(answer.code, 0, answer.error)
         self.assertEqual(answer.json["bench"], arguments[0])
         return answer.json
@@ -173,7 +173,7 @@ class BenchTests(Case):
             connect = ["openssl", "s_client", "-connect", f"127.0.0.1:{port}", "-alpn", "goferbroke/1", "-CAfile", f"{folder}/ca.crt"]
 
             def presents_certificate(command=connect):
-                done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=30, check=False)
+                done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE, check=False)
                 return "issuer=CN" in done.stdout and "Verification: OK" in done.stdout
 
             wait_until(presents_certificate, "the node presents a certificate from the CA")

@@ -15,7 +15,7 @@ import sys
 import unittest
 
 from recipes import recipes_of
-from support import ROOT, Case, wait_until
+from support import CLUSTER, ROOT, Case, wait_until
 
 BINDINGS = pathlib.Path(os.environ.get("BINDINGS", ""))
 needs_bindings = unittest.skipUnless("BINDINGS" in os.environ, "BINDINGS is not set")
@@ -33,7 +33,7 @@ class MemberCase(Case):
         return self.place.found("seed", "--cluster-key-file", self.key)
 
     def launch(self, name, *settings):
-        common = ["Name", name, "ClusterName", "test", "Host", "127.0.0.1", "Port", "0", "TLS.ClusterKeyFile", self.key]
+        common = ["Name", name, "ClusterName", CLUSTER, "Host", "127.0.0.1", "Port", "0", "TLS.ClusterKeyFile", self.key]
         return self.place.run([*map(str, self.command), *common, *settings])
 
     def assert_leaves(self, member, seed, name):

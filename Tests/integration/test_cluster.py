@@ -10,7 +10,7 @@ import subprocess
 import unittest
 
 from client import Client
-from support import GOFER, PATIENCE, SEED, Case, Place, alive, wait_until
+from support import CLUSTER, GOFER, PATIENCE, SEED, Case, Place, alive, wait_until
 
 LIMIT = 4 * 1024 * 1024
 TYPES = {
@@ -57,7 +57,7 @@ class ClusterOfFive(unittest.TestCase):
             answer = node.ask("members", "--json")
             self.assertEqual(answer.code, 0, answer)
             said = answer.json
-            self.assertEqual((said["cluster"], said["self"]), ("test", node.name))
+            self.assertEqual((said["cluster"], said["self"]), (CLUSTER, node.name))
             self.assertEqual([m["name"] for m in said["members"]], ["n1", "n2", "n3", "n4", "n5"])
             for member in said["members"]:
                 self.assertEqual(member["status"], "alive")
@@ -70,7 +70,7 @@ class ClusterOfFive(unittest.TestCase):
         answer = self.first.ask("members")
         self.assertEqual(answer.code, 0, answer)
         self.assertIn("n1 (self)", answer.output)
-        self.assertIn("5 members (5 alive) in cluster test", answer.output)
+        self.assertIn(f"5 members (5 alive) in cluster {CLUSTER}", answer.output)
 
     # Values
 
@@ -123,8 +123,11 @@ class ClusterOfFive(unittest.TestCase):
             self.assertEqual(refused.output, "")
 
     def test_a_value_with_a_time_to_live_goes_by_itself(self):
-        self.assertEqual(self.first.ask("set", "g", "brief", "x", "--ttl", "1500ms").code, 0)
-        self.eventually(self.others[0], "n1", "g", "brief", "x")
+        def is_seen() -> bool:
+            self.assertEqual(self.first.ask("set", "g", "brief", "x", "--ttl", "1500ms").code, 0)
+            return self.others[0].ask("get", "n1", "g", "brief").output == "x\n"
+
+        wait_until(is_seen, "another node has it before it expires")
         for node in self.nodes:
             wait_until(lambda n=node: n.ask("get", "n1", "g", "brief").code == 2, f"it has expired on {node.name}")
 
@@ -269,7 +272,7 @@ class ClusterOfFive(unittest.TestCase):
         answer = self.first.ask("info", "--json")
         self.assertEqual(answer.code, 0, answer)
         info = answer.json
-        self.assertEqual((info["node"], info["cluster"], info["members"]["alive"]), ("n1", "test", 5))
+        self.assertEqual((info["node"], info["cluster"], info["members"]["alive"]), ("n1", CLUSTER, 5))
         self.assertEqual(info["addresses"], [self.first.address])
         self.assertGreater(info["traffic"]["bytes_sent"], 0)
         self.assertEqual(info["traffic"]["protocol_errors"], 0)

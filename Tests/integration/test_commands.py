@@ -2,14 +2,28 @@
 """The commands for everyday operation: list, wait, join, forget, monitor, version, and choosing a node by name."""
 
 import json
+import re
 import socket
 
 from client import Client
-from support import GOFER, Case, alive, wait_until
+from support import CLUSTER, GOFER, Answer, Case, alive, wait_until
 
 
 def objects(answer):
     return [json.loads(line) for line in answer.output.splitlines()]
+
+
+def failed_wait(run, cause: str, *flags: str) -> Answer:
+    """Repeats `gofer wait` until its error matches `cause`. Its last poll has only 100 ms, in which a busy node may not answer."""
+    answers = []
+
+    def names_the_cause() -> bool:
+        answers.append(run("wait", *flags))
+        assert answers[-1].code == 1, answers[-1]
+        return re.search(cause, answers[-1].error) is not None
+
+    wait_until(names_the_cause, lambda: f"the error has {cause!r}: {answers[-1]}")
+    return answers[-1]
 
 
 class CommandTests(Case):
@@ -73,17 +87,17 @@ class CommandTests(Case):
         self.assertEqual([line.split()[1] for line in node.ask("list").output.splitlines()], ["KEY", *keys])
 
     def test_wait_starts_before_the_node_and_counts_members(self):
-        waiting = self.place.run([GOFER, "wait", "--node", "n1", "--members", "2", "--timeout", "1m", "--json"])
+        waiting = self.place.run([GOFER, "wait", "--node", "n1", "--members", "2", "--timeout", "1h", "--json"])
         self.assert_exit(self.place.gofer("wait", "--timeout", "200ms"), 1, "timed out", "no node runs on this machine")
         first = self.place.found("n1", socket="default")
         self.assert_exit(self.place.gofer("wait"), 0)
-        late = self.place.gofer("wait", "--members", "2", "--timeout", "0.3s", "--json")
+        late = failed_wait(self.place.gofer, "1 of 2", "--members", "2", "--timeout", "0.3s", "--json")
         self.assertEqual((late.code, late.error_json["code"]), (1, "timed_out"))
         self.assertIn("1 of 2", late.error_json["message"])
         self.assertTrue(waiting.is_running)
         self.place.join("n2", first)
         self.assertEqual(waiting.end(), 0, waiting.text)
-        self.assertEqual(json.loads(waiting.text), {"cluster": "test", "node": "n1", "joined": True, "alive": 2})
+        self.assertEqual(json.loads(waiting.text), {"cluster": CLUSTER, "node": "n1", "joined": True, "alive": 2})
         self.assert_exit(self.place.gofer("wait", "--timeout", "soon"), 64, "--timeout")
         self.assert_exit(self.place.gofer("wait", "--members", "0"), 64, "--members")
 
@@ -128,10 +142,10 @@ class CommandTests(Case):
         self.assertRegex(first.ask("info").output, r"problems +none")
         lonely = self.place.launch("n2", "--node-port", "0", "--seed", self.refusing_address())
         lonely.expect("node listens")
-        self.assert_exit(lonely.ask("wait", "--timeout", "200ms"), 1, "no seed has answered")
+        self.assert_exit(failed_wait(lonely.ask, "no seed has answered|connection refused", "--timeout", "200ms"), 1, "has not joined")
         (problem,) = wait_until(lambda: lonely.ask("info", "--json").json["problems"], "the node reports a problem")
         self.assertEqual((problem["code"], problem["severity"]), ("no_seed_answers", "warning"))
-        self.assert_exit(lonely.ask("wait", "--timeout", "1s"), 1, "timed out after 1s: ", "connection refused")
+        self.assert_exit(failed_wait(lonely.ask, "connection refused", "--timeout", "1s"), 1, "timed out after 1s: ")
         self.assertIn(problem["advice"], lonely.ask("info").output)
         self.assertIn("joined n1", lonely.ask("join", first.address).output)
         wait_until(lambda: lonely.ask("info", "--json").json["problems"] == [], "the problem has ended")

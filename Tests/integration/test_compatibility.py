@@ -13,7 +13,7 @@ import unittest
 
 import network
 from client import Client
-from support import ROOT, Case, alive, interrupt, wait_until
+from support import CLUSTER, ROOT, Case, alive, interrupt, wait_until
 
 FIXTURE = ROOT / "Tests/Compatibility/0.1/data-directory"
 RELEASED_C_NODE = os.environ.get("RELEASED_C_NODE", "")
@@ -67,7 +67,7 @@ class DataDirectoryTests(Case):
 class MixedClusterTests(Case):
     def start_released(self, *seeds):
         options = [word for seed in seeds for word in ("--seed", seed.address)]
-        node = self.place.run([RELEASED_C_NODE, "--cluster", "test", "--name", "released", *options], stdin=subprocess.PIPE)
+        node = self.place.run([RELEASED_C_NODE, "--cluster", CLUSTER, "--name", "released", *options], stdin=subprocess.PIPE)
         node.address = node.expect(r"^listening (\S+)")[1][1]
         node.expect(r"^joined \d")
         return node

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import unittest
 
-from support import GOFER, ROOT, Answer, Case, interrupt
+from support import CLUSTER, GOFER, PATIENCE, ROOT, Answer, Case, interrupt
 
 TOKEN = "0123456789abcdef0123"
 # They stand in for systemd. The reload prints the drop-in that is in force, and has the status $1.
@@ -58,7 +58,7 @@ class CheckTests(Case):
     def test_a_command_line_is_checked_beside_its_node_and_with_the_environment(self) -> None:
         flags = ("--data-directory", str(self.place.folder / "data"), "--client-token-file", self.place.file("tokens", TOKEN))
         self.place.found("a", *flags)
-        check = ("config", "check", "--json", "--command-line", "node", "--name", "a", "--cluster", "test", *flags)
+        check = ("config", "check", "--json", "--command-line", "node", "--name", "a", "--cluster", CLUSTER, *flags)
         self.assertRegex(self.place.gofer(*check).json["warnings"][0], r"no role.*\(line 1\)")
         self.place.environment["GOFERBROKE_TLS_MODE"] = "require"
         self.assertEqual(self.place.gofer(*check).code, 78)
@@ -66,7 +66,7 @@ class CheckTests(Case):
 
 class MachineTests(Case):
     def check(self, *flags: str) -> Answer:
-        node = ("node", "--name", "a", "--cluster", "test", "--node-port", "0")
+        node = ("node", "--name", "a", "--cluster", CLUSTER, "--node-port", "0")
         return self.place.gofer("config", "check", "--json", "--command-line", *node, *flags)
 
     def assert_refused(self, words: str, *flags: str) -> None:
@@ -95,7 +95,7 @@ class MachineTests(Case):
         script = 'mount -t tmpfs -o size=64k none "$0" && head -c 65536 /dev/zero >"$0/filler" && echo filled && exec "$@"'
         check = ["config", "check", "--command-line", "node", "--node-ip", "127.0.0.1", "--node-port", "0"]
         command = ["unshare", "--mount", "sh", "-c", script, str(disk), str(GOFER), *check, "--data-directory", f"{disk}/a/b"]
-        done = subprocess.run(command, env=self.place.environment, capture_output=True, text=True, timeout=60, check=False)
+        done = subprocess.run(command, env=self.place.environment, capture_output=True, text=True, timeout=PATIENCE, check=False)
         if "filled" not in done.stdout:
             self.skipTest(f"cannot mount a tmpfs: {done.stderr}")
         self.assertEqual(done.returncode, 78, done.stderr)

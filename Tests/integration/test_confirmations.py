@@ -9,7 +9,7 @@ import unittest
 
 from client import Client
 from http_support import HTTP, READER, WRITER, fetch, token_arguments
-from support import GOFER, Node, wait_until
+from support import GOFER, PATIENCE, Node, wait_until
 from test_shared import SharedCase, lines_of
 
 SHARED_VALUES_GOFER = os.environ.get("SHARED_VALUES_GOFER", "")
@@ -144,12 +144,12 @@ class ManyKeysTests(SharedCase):
         self.place.detect_only_crashes()
         a, b = self.place.cluster(2)
         self.assert_exit(a.ask("wait", "--synced"), 0)
-        words = [GOFER, "shared", "set", "--batch", "--wait", "all", "--timeout", "500ms", "--node", a.socket]
+        words = [GOFER, "shared", "set", "--batch", "--wait", "all", "--timeout", "3s", "--node", a.socket]
         with subprocess.Popen(words, stdin=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as command:
             command.stdin.write(batch(100))
             wait_until(lambda: count_of(b, "shared") == 100, "the first lines have arrived")
             b.send(signal.SIGSTOP)
-            _, error = command.communicate(batch(200, value="new"), timeout=60)
+            _, error = command.communicate(batch(200, value="new"), timeout=PATIENCE)
         self.assertEqual(command.returncode, 1)
         self.assertRegex(error.decode(), r"set 300 shared values.*n2 \(timed out\)")
 
@@ -188,7 +188,7 @@ class EarlyTests(SharedCase):
 
     def test_the_members_are_selected_after_the_join(self) -> None:
         seed, node = self.launch_behind_frozen_seed()
-        words = ("set", "g", "k", "v", "--wait", "all", "--timeout", "30s", "--node", node.socket)
+        words = ("set", "g", "k", "v", "--wait", "all", "--timeout", f"{PATIENCE}s", "--node", node.socket)
         commands = [self.place.run([GOFER, *kind, *words]) for kind in KINDS]
         wait_until(lambda: [count_of(node, *kind) for kind in KINDS] == [1, 1], "both writes are made")
         seed.send(signal.SIGCONT)

@@ -16,7 +16,7 @@ import time
 import unittest
 
 from guest import Guest, last_stage
-from support import ROOT
+from support import PATIENCE, ROOT
 from test_packages import shipped
 
 COMPOSE_FILE = ROOT / "deploy/container/compose.yaml"
@@ -66,7 +66,7 @@ class GuestCase(unittest.TestCase):
             time.sleep(1)
 
     def soon(self, script: str, pattern: str = "", status: int = 0) -> str:
-        return self.sh(script, pattern, status, seconds=90)
+        return self.sh(script, pattern, status, seconds=2 * PATIENCE)
 
     @classmethod
     def append(cls, path: str, text: str) -> None:

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 
 import network
-from support import Case, alive, wait_until
+from support import CLUSTER, PATIENCE, Case, alive, time_limit, wait_until
 
 PORT = 7000
 SERVER = "127.0.0.53"
@@ -47,13 +47,13 @@ class Names(Case):
         server.expect("started")
         return server
 
-    def start(self, name, address, seed, cluster="test"):
+    def start(self, name, address, seed, cluster=CLUSTER):
         script = 'mount --bind "$0" /etc/resolv.conf && mount --bind "$1" /etc/hosts && shift && exec "$@"'
         mount = ["unshare", "--mount", "sh", "-c", script, self.resolv_conf, self.hosts]
         arguments = ["--node-port", str(PORT), "--seed", seed]
         return self.place.launch(name, *arguments, cluster=cluster, host=address, within=[*self.inside, *mount])
 
-    def found(self, name="member", address=MEMBER, cluster="test"):
+    def found(self, name="member", address=MEMBER, cluster=CLUSTER):
         self.start(name, address, f"{address}:{PORT}", cluster).expect(r"\bjoined ")
 
     def joiner(self, seed):
@@ -122,7 +122,7 @@ class Names(Case):
         closed = [f"127.0.3.{i}" for i in range(1, 7)]
         foreign = [f"127.0.0.{i}" for i in range(2, 6)]
         rules = "table ip stale { chain input { type filter hook input priority 0; ip daddr 127.0.2.0/24 drop; }; }\n"
-        subprocess.run([*self.inside, "nft", "-f", "-"], input=rules, text=True, check=True, timeout=60)
+        subprocess.run([*self.inside, "nft", "-f", "-"], input=rules, text=True, check=True, timeout=PATIENCE)
         # getaddrinfo sorts by the prefix shared with 127.0.0.1, which puts the member last.
         member = "127.128.0.1"
         self.serve(*(host("gossip.shop.test", address) for address in [*silent, *closed, *foreign, member]))
@@ -131,7 +131,7 @@ class Names(Case):
         self.found(address=member)
         node = self.joiner(f"gossip.shop.test:{PORT}")
         node.expect("node listens")
-        wait_until(lambda: node.find(JOINED), lambda: f"the node joins: {node.text}", seconds=10)
+        wait_until(lambda: node.find(JOINED), lambda: f"the node joins: {node.text}", seconds=time_limit(10))
 
     def test_a_new_node_joins_the_separate_groups_behind_a_name(self):
         groups = [f"127.0.1.{i}" for i in range(1, 4)]

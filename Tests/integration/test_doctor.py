@@ -11,7 +11,7 @@ import threading
 import unittest
 
 from client import Client, StreamClient
-from support import Case, alive, interrupt, wait_until
+from support import CLUSTER, Case, alive, interrupt, wait_until
 from tls_support import (
     DAY,
     Authority,
@@ -60,7 +60,7 @@ class HealthyTests(TLSCase):
     def assert_quiet(self, nodes):
         """Also while every node writes all the time."""
         wait_for_exchange(nodes)
-        healthy = (0, f"cluster test is healthy; {len(nodes)} members checked\n", "")
+        healthy = (0, f"cluster {CLUSTER} is healthy; {len(nodes)} members checked\n", "")
         answer = nodes[0].ask("doctor")
         self.assertEqual((answer.code, answer.output, answer.error), healthy)
         done = threading.Event()
@@ -124,7 +124,7 @@ class HealthyTests(TLSCase):
         token = secrets.token_hex(16)
         node = self.place.found("n1", "--client-port", "0", "--client-token-file", self.place.file("tokens", f"{token} read-only\n"))
         remote = ["--node", f"127.0.0.1:{client_port(node)}", "--token-file", self.place.file("token", token + "\n"), "--json"]
-        self.assertEqual(self.place.gofer("doctor", *remote).json, {"cluster": "test", "checked": 1, "findings": [], "not_checked": []})
+        self.assertEqual(self.place.gofer("doctor", *remote).json, {"cluster": CLUSTER, "checked": 1, "findings": [], "not_checked": []})
         self.assertEqual(self.place.gofer("reachability", *remote).json["members"], [{"node": "n1", "links": []}])
         answer = self.place.gofer("trace", *remote)
         self.assertEqual((answer.code, answer.error_json["code"]), (1, "forbidden"))

@@ -14,7 +14,7 @@ import sys
 import time
 import unittest
 
-from support import ROOT, Case, alive, interrupt, wait_until
+from support import CLUSTER, PATIENCE, ROOT, Case, alive, interrupt, wait_until
 from test_manual import ShellCase, commands_of
 
 C_NODE = [os.environ.get("C_NODE", "")]
@@ -28,7 +28,7 @@ POLL = os.environ.get("POLL", "")
 class CTests(Case):
     """Examples/c/node.c: commands on standard input, lines on standard output."""
 
-    def launch_example(self, name, *seeds, cluster="test"):
+    def launch_example(self, name, *seeds, cluster=CLUSTER):
         words = [*C_NODE, "--cluster", cluster, "--name", name]
         for seed in seeds:
             words += ["--seed", seed]
@@ -92,7 +92,7 @@ class CTests(Case):
         first, second, third = self.place.cluster(3)
         third.send(signal.SIGSTOP)
         for node in (first, second):
-            wait_until(lambda n=node: n.status_of("n3") == "dead", f"{node.name} holds n3 for dead", seconds=60)
+            wait_until(lambda n=node: n.status_of("n3") == "dead", f"{node.name} holds n3 for dead")
         example = self.launch_example("example", first.address)
         example.expect(r"^joined \d")
         # When values go to and fro, it has heard the accusations too.
@@ -134,11 +134,11 @@ class CTests(Case):
         c.send(signal.SIGSTOP)
         stopped = time.monotonic()
         for node in (a, b):
-            node.expect(r"^member c dead", after=stopped, seconds=60)
+            node.expect(r"^member c dead", after=stopped)
         c.send(signal.SIGCONT)
         resumed = time.monotonic()
         for node in (a, b):
-            node.expect(r"^member c alive", after=resumed, seconds=60)
+            node.expect(r"^member c alive", after=resumed)
 
     def test_a_signal_means_leave(self):
         a, b, _ = self.cluster_of_examples()
@@ -152,7 +152,7 @@ class CTests(Case):
         self.assertIn("rejected: a node with this name is already in the cluster", node.text)
 
     def test_wrong_command_lines(self):
-        for words in (["--cluster", "test"], ["--seed", "nowhere"], ["--colour", "red"]):
+        for words in (["--cluster", CLUSTER], ["--seed", "nowhere"], ["--colour", "red"]):
             node = self.place.run([*C_NODE, *words])
             self.assertEqual(node.end(), 64, node.text)
 
@@ -181,7 +181,7 @@ class CMemberTests(Case):
 
     def test_it_ends_if_its_name_is_in_use(self):
         first, _ = self.place.cluster(2)
-        member = self.launch_member("n2", first.address, "ClusterName", "test")
+        member = self.launch_member("n2", first.address, "ClusterName", CLUSTER)
         self.assertEqual(member.end(), 1)
         self.assertIn("stopped: a node with this name is already in the cluster", member.text)
 
@@ -209,7 +209,7 @@ class CMemberTests(Case):
         first, *others = self.five_nodes(*settings)
         sent = time.monotonic()
         first.send(number)
-        seconds = max(node.expect(r"^a: dead", after=sent, seconds=60)[0] for node in others) - sent
+        seconds = max(node.expect(r"^a: dead", after=sent)[0] for node in others) - sent
         print(f"five C nodes: all knew of the death {seconds:.3f} s after {number.name}", file=sys.stderr)
         for node in others:
             self.assertIsNone(node.find(r"^[b-e]: dead"), node.text)
@@ -275,7 +275,7 @@ class KitTests(Case):
     def output_of(self, name):
         self.assertLessEqual(len((ROOT / "Examples/swift/Sources" / name / "main.swift").read_text().splitlines()), 40)
         program = self.place.run([os.path.join(SWIFT_EXAMPLES, name)])
-        self.assertEqual(program.end(seconds=120), 0, program.text)
+        self.assertEqual(program.end(seconds=2 * PATIENCE), 0, program.text)
         return program.text
 
     def test_balancer(self):

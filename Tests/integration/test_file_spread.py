@@ -13,7 +13,7 @@ import time
 
 import test_hosts
 from client import Client
-from support import SEED, wait_until
+from support import PATIENCE, SEED, wait_until
 
 SIZE = 256 << 20
 RECEIVER = """
@@ -46,7 +46,8 @@ class SpreadTests(test_hosts.HostsCase):
     count = 9
 
     def run_on(self, host, *command):
-        return subprocess.run([*self.network.inside(host), *command], capture_output=True, text=True, check=True, timeout=120).stdout
+        words = [*self.network.inside(host), *command]
+        return subprocess.run(words, capture_output=True, text=True, check=True, timeout=2 * PATIENCE).stdout
 
     def bytes_sent(self, host):
         return json.loads(self.run_on(host, "ip", "-json", "-stats", "link", "show", "eth0"))[0]["stats64"]["tx"]["bytes"]
@@ -82,7 +83,7 @@ class SpreadTests(test_hosts.HostsCase):
 
         # The time includes sending the file from the client to the origin.
         begin = time.monotonic()
-        self.assert_exit(self.nodes[1].ask("file", "put", path, "--pin", "role=api", seconds=120), 0)
+        self.assert_exit(self.nodes[1].ask("file", "put", path, "--pin", "role=api", seconds=2 * PATIENCE), 0)
         put = time.monotonic() - begin
         updates = {}
         while len(self.holders(clients[1])) < self.count:
@@ -94,7 +95,7 @@ class SpreadTests(test_hosts.HostsCase):
         spread = time.monotonic() - begin
         copies = (self.bytes_sent(1) - sent_before) / SIZE
 
-        self.assert_exit(self.nodes[9].ask("file", "get", "large", "copy", seconds=120), 0)
+        self.assert_exit(self.nodes[9].ask("file", "get", "large", "copy", seconds=2 * PATIENCE), 0)
         self.assertTrue(filecmp.cmp(path, self.place.folder / "copy", shallow=False))
         growth = max(memory(node, "VmHWM") - sizes[host] for host, node in self.nodes.items())
         delays = []

@@ -8,6 +8,8 @@ import subprocess
 import tempfile
 import unittest
 
+from support import PATIENCE
+
 SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "scripts/go-core"
 
 
@@ -28,7 +30,7 @@ class GoCore(unittest.TestCase):
         (self.root / name).write_text(text)
 
     def go_core(self, *arguments):
-        return subprocess.run([self.root / "scripts/go-core", *arguments], capture_output=True, text=True, timeout=60, check=False)
+        return subprocess.run([self.root / "scripts/go-core", *arguments], capture_output=True, text=True, timeout=PATIENCE, check=False)
 
     def write_header(self, name, text):
         self.write(f"csrc/{name}.h", f"#ifndef {name}_H\n#define {name}_H\n{text}\n#endif\n")
@@ -41,7 +43,7 @@ class GoCore(unittest.TestCase):
         self.write("csrc/z.c", f"#include <stdio.h>\nint one(void), two(void);\nint main(void) {{ printf({arguments}); }}\n")
         self.assertEqual(self.go_core().stderr, "")
         subprocess.run(["gcc", "-Werror", *options, self.copy / "goferbroke/goferbroke.c", "-o", self.root / "program"], check=True)
-        return subprocess.check_output([self.root / "program"], text=True, timeout=60)
+        return subprocess.check_output([self.root / "program"], text=True, timeout=PATIENCE)
 
     def test_files_with_equal_names_are_both_copied(self):
         self.assertEqual(self.joined_files(), ["csrc/one/list.c", "csrc/two/list.c"])

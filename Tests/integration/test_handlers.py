@@ -10,7 +10,7 @@ import re
 import signal
 
 from http_support import HTTP, fetch
-from support import GOFER, ROOT, Case, interrupt, wait_until
+from support import CLUSTER, GOFER, PATIENCE, ROOT, Case, interrupt, wait_until
 
 # A handler written for Serf. Serf groups members into runs as it likes and lists tags in any order, so each record is one sorted line.
 SERF_SCRIPT = r"""
@@ -59,7 +59,7 @@ class HandlerCase(Case):
         return read()
 
     def answer(self, node, *arguments, **options):
-        answer = node.ask("request", "a", *arguments, "--timeout", "30s", **options)
+        answer = node.ask("request", "a", *arguments, "--timeout", f"{PATIENCE}s", **options)
         self.assert_exit(answer, 0)
         return answer
 
@@ -104,7 +104,7 @@ class SerfTests(HandlerCase):
         for event in self.EVENTS:
             self.assert_exit(b.ask("event", *event), 0)
         self.lines("gofer", 5)
-        answer = b.ask("query", "load", "now", "--to", "a", "--json", "--timeout", "30s")
+        answer = b.ask("query", "load", "now", "--to", "a", "--json", "--timeout", f"{PATIENCE}s")
         self.assert_exit(answer, 0)
         answers = {item["node"]: item["payload"] for item in map(json.loads, answer.output.splitlines()) if item["event"] == "answer"}
 
@@ -206,7 +206,7 @@ class EventTests(HandlerCase):
         self.assertEqual((descriptors, int(blocked, 16), int(ignored, 16) & 0x7FFFFFFF), (["0", "1", "2"], 0, 0))
         name = "x; touch $DIR/ran `touch $DIR/ran`"
         variables = dict(line.partition("=")[::2] for line in self.answer(a, name).output.splitlines())
-        self.assertEqual((variables["GOFER_QUERY_NAME"], variables["GOFER_SENDER"], variables["GOFER_CLUSTER"]), (name, "a", "test"))
+        self.assertEqual((variables["GOFER_QUERY_NAME"], variables["GOFER_SENDER"], variables["GOFER_CLUSTER"]), (name, "a", CLUSTER))
         self.assertEqual({"GOFER_TOKEN_FILE", "SERF_TAG_OLD", "GOFERBROKE_LEAVE_TIMEOUT"} & set(variables), set())
         self.assertFalse((self.place.folder / "ran").exists())
 
@@ -221,7 +221,7 @@ class LimitTests(HandlerCase):
         self.place.environment["GOFERBROKE_HANDLER_TIMEOUT"] = "1s"
         a = self.start("user=" + self.HANG, "query=yes")
         self.assert_exit(a.ask("event", "e"), 0)
-        self.assert_exit(a.ask("request", "a", "endless", "--timeout", "30s"), 1, "did not finish within 1s")
+        self.assert_exit(a.ask("request", "a", "endless", "--timeout", f"{PATIENCE}s"), 1, "did not finish within 1s")
         a.expect(r"handler failed.*HandlerTimeout.*handler=1")
         self.assert_ended(self.lines("pids", 1))
 
@@ -297,7 +297,7 @@ class LimitTests(HandlerCase):
 
     def test_a_running_script_may_finish_and_use_its_node_at_a_stop(self):
         script = f'user=echo begin >>$DIR/log; {WAIT_FOR_GO}; "$PROGRAM" members >/dev/null && echo end >>$DIR/log'
-        self.place.environment["GOFERBROKE_LEAVE_TIMEOUT"] = "20s"
+        self.place.environment["GOFERBROKE_LEAVE_TIMEOUT"] = f"{PATIENCE:.0f}s"
         a = self.start(script, "member-leave=touch $DIR/go")
         self.assert_exit(a.ask("event", "e"), 0)
         self.lines("log", 1)

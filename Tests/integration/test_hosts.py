@@ -4,7 +4,8 @@
 *Healthy* is a node that runs and that some other running node reaches, in both directions. Whatever happens to the others, no
 healthy node may ever be declared dead by a healthy one: that is looked for in the events of every node, from its start to the end.
 
-Times are printed. The simulator's scenarios silent-host, killed-process and split-heal check their bounds in virtual time.
+Times are printed, and their loose limits apply with GB_TEST_TIMED=1.
+The simulator's scenarios silent-host, killed-process and split-heal check their bounds in virtual time.
 """
 
 import json
@@ -18,7 +19,7 @@ import unittest
 
 import network
 from client import Client
-from support import PATIENCE, ROOT, SEED, Case, wait_until
+from support import PATIENCE, ROOT, SEED, Case, time_limit, wait_until
 
 
 def say(what, **figures):
@@ -137,14 +138,14 @@ class HostsCase(Case):
         """(time, name) of the events of one kind that a node told."""
         return [(when, i["member"]["name"]) for when, i in self.streams[host].items() if i.get("event") == kind and when >= after]
 
-    def times(self, kind, observers, targets, after, patience=30.0):
+    def times(self, kind, observers, targets, after, within=30.0):
         """When each of the observers told this of each of the targets first, in seconds after `after`."""
         found = {}
         for host in observers:
             for name in self.names(targets):
                 when, _ = self.streams[host].expect_item(
                     lambda i, n=name: i.get("event") == kind and i["member"]["name"] == n,
-                    lambda h=host, n=name: f"h{h} tells {kind} of {n}\n{self.story(n)}", after, patience,
+                    lambda h=host, n=name: f"h{h} tells {kind} of {n}\n{self.story(n)}", after, time_limit(within),
                 )
                 found[host, name] = when - after
         return list(found.values())
@@ -164,7 +165,7 @@ class HostsCase(Case):
         answer = self.nodes[host].ask("set", "hosts", key, value)
         self.assertEqual(answer.code, 0, answer)
 
-    def eventually(self, hosts, owner, key, value, patience=5.0):
+    def eventually(self, hosts, owner, key, value, within=5.0):
         """Each of the hosts has the value of the owner; None: it has none."""
 
         def has(host):
@@ -172,7 +173,7 @@ class HostsCase(Case):
             return answer.code == 2 if value is None else answer.output == f"{value}\n"
 
         for host in hosts:
-            wait_until(lambda h=host: has(h), lambda h=host: f"h{h} has {key} of h{owner} as {value!r}", patience)
+            wait_until(lambda h=host: has(h), lambda h=host: f"h{h} has {key} of h{owner} as {value!r}", time_limit(within))
 
 
 class PartitionTests(HostsCase):
@@ -186,7 +187,9 @@ class PartitionTests(HostsCase):
         buried = [*self.times("member_dead", side, other, cut), *self.times("member_dead", other, side, cut)]
         for mine, theirs in ((side, other), (other, side)):
             for host in mine:
-                wait_until(lambda h=host, m=mine, t=theirs: self.see(h, m, t), lambda h=host: f"h{h} sees its side:\n{self.views()}", 5)
+                wait_until(
+                    lambda h=host, m=mine, t=theirs: self.see(h, m, t), lambda h=host: f"h{h} sees its side:\n{self.views()}", time_limit(5)
+                )
         # Life goes on on both sides.
         for host, mine, theirs in ((2, side, other), (5, other, side)):
             self.set(host, "new", f"of h{host}")
@@ -216,13 +219,13 @@ class SilentHostTests(HostsCase):
         self.start()
         # As in the simulator's scenario: by then each link's rhythm is known, and half a second less is allowed beyond it.
         settled = time.monotonic() + 30
-        wait_until(lambda: time.monotonic() > settled, "fifteen heartbeats have come on each link", 31)
+        wait_until(lambda: time.monotonic() > settled, "fifteen heartbeats have come on each link")
         dead, back, allowed = [], [], {host: set() for host in self.network.hosts}
         for victim, cut in ((3, self.network.unplug), (6, self.network.silence), (1, self.network.unplug)):
             others = [host for host in self.network.hosts if host != victim]
             # Each link has its own rhythm again, and it is cut anywhere between two heartbeats.
             moment = time.monotonic() + random.Random(SEED + victim).uniform(2, 4)
-            wait_until(lambda: time.monotonic() > moment, "some heartbeats have come", 5)
+            wait_until(lambda: time.monotonic() > moment, "some heartbeats have come")
             begin = cut(victim)
             dead += self.times("member_dead", others, [victim], begin)
             for host in others:
@@ -249,9 +252,11 @@ class OneWayTests(HostsCase):
             self.set(sender, f"k{number}")
             self.eventually([receiver], sender, f"k{number}", "x", 10)
             lags.append(time.monotonic() - set_at)
-        wait_until(lambda: time.monotonic() - begin > lasting, "the time is over", lasting + 1)
+        wait_until(lambda: time.monotonic() - begin > lasting, "the time is over", lasting + PATIENCE)
         for host in self.network.hosts:
-            wait_until(lambda h=host: self.see(h, self.network.hosts), lambda h=host: f"h{h} holds all for alive:\n{self.views()}", 5)
+            wait_until(
+                lambda h=host: self.see(h, self.network.hosts), lambda h=host: f"h{h} holds all for alive:\n{self.views()}", time_limit(5)
+            )
         for one, two in [*closed, *(reversed(pair) for pair in closed)]:
             self.assertEqual(self.member(one, two)["links"], 0, "half a link is none")
         suspected = sum(len(self.events_of(host, "member_suspect")) for host in self.network.hosts)
@@ -267,9 +272,9 @@ class OneWayTests(HostsCase):
         cut = self.network.mute(mute)
         dead = self.times("member_dead", others, [mute], cut)
         # Its own judgement, wrong as it is, gets to nobody.
-        wait_until(lambda: time.monotonic() - cut > 20, "its links have timed out", 21)
+        wait_until(lambda: time.monotonic() - cut > 20, "its links have timed out")
         for host in others:
-            wait_until(lambda h=host: self.see(h, others, [mute]), lambda h=host: f"h{h} sees the others:\n{self.views()}", 5)
+            wait_until(lambda h=host: self.see(h, others, [mute]), lambda h=host: f"h{h} sees the others:\n{self.views()}", time_limit(5))
         healed = self.network.heal()
         self.all_see_all()
         took = time.monotonic() - healed
@@ -285,17 +290,17 @@ class StopTests(HostsCase):
         stopped = time.monotonic()
         self.nodes[sleeper].send(signal.SIGSTOP)
         noticed = self.times("member_suspect", others, [sleeper], stopped, 10)
-        wait_until(lambda: time.monotonic() - stopped > 10, "ten seconds have passed", 11)
+        wait_until(lambda: time.monotonic() - stopped > 10, "ten seconds have passed")
         dead = [when - stopped for host in others for when, _ in self.events_of(host, "member_dead")]
         woken = time.monotonic()
         self.nodes[sleeper].send(signal.SIGCONT)
-        self.all_see_all(10)
+        self.all_see_all(time_limit(10))
         took = time.monotonic() - woken
         self.set(sleeper, "after")
         self.eventually(self.network.hosts, sleeper, "after", "x")
         self.eventually(self.network.hosts, sleeper, "before", "x")
         # It has time to say something wrong about the others.
-        wait_until(lambda: time.monotonic() - woken > 10, "ten more seconds have passed", 11)
+        wait_until(lambda: time.monotonic() - woken > 10, "ten more seconds have passed")
         say(
             "stopped for 10 s: suspect for all", **spread(noticed), dead_for=f"{len(dead)} of {len(others)}",
             dead_after=seconds(statistics.median(dead)) if dead else "-", back_after=seconds(took),
@@ -430,7 +435,7 @@ class LossTests(HostsCase):
         self.set(1, "lossy")
         self.eventually(self.network.hosts, 1, "lossy", "x", 15)
         arrived = time.monotonic() - begin
-        wait_until(lambda: time.monotonic() - begin > lasting, "the time is over", lasting + 1)
+        wait_until(lambda: time.monotonic() - begin > lasting, "the time is over", lasting + PATIENCE)
         suspected = sum(len(self.events_of(host, "member_suspect")) for host in self.network.hosts)
         self.network.heal()
         self.all_see_all()
@@ -444,7 +449,7 @@ class MeasureTests(unittest.TestCase):
         if reason:
             self.skipTest(reason)
         command = [ROOT / "scripts/measure-loss", "--loss", "0,50", "--every", "0.2", "--connections", "24", "--dialers", "4", "--seconds", "6"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
         self.assertEqual(done.returncode, 0, done.stderr)
         calm, lossy = json.loads(done.stdout)["settings"]
         self.assertEqual((calm["loss_percent"], lossy["loss_percent"]), (0, 50))

@@ -16,7 +16,7 @@ import time
 import unittest
 
 from http_support import HTTP, READER, WRITER, Response, fetch, http_address, http_port, send, token_arguments
-from support import PATIENCE, Case, alive, interrupt, wait_until
+from support import CLUSTER, PATIENCE, Case, alive, interrupt, wait_until
 
 try:
     import jsonschema
@@ -157,7 +157,7 @@ class Basics(HTTPCase):
         expected = {member.name: [http_address(member)] for member in (node, dying, leaving)}
         wait_until(lambda: targets() == expected, lambda: f"all are listed: {targets()}")
         labels = fetch(node, "/v1/prometheus-targets").json[0]["labels"]
-        self.assertEqual(labels, {"cluster": "test", "node": "n1", "__meta_gofer_tag_rack_id": "7"})
+        self.assertEqual(labels, {"cluster": CLUSTER, "node": "n1", "__meta_gofer_tag_rack_id": "7"})
         interrupt(leaving)
         dying.kill()
         wait_until(lambda: (node.status_of("n2"), node.status_of("n3")) == ("dead", "left"), "n2 is dead and n3 has left")

@@ -13,7 +13,7 @@ import urllib.request
 
 from browser import ARGUMENTS, IS_INSTALLED
 from http_support import HTTP, WRITER, http_address, http_port, token_arguments
-from support import PATIENCE, Case, wait_until
+from support import CLUSTER, PATIENCE, Case, wait_until
 from tls_support import SharedKey, hang_up, problems, security, wait_for_reload
 
 HTTPS = (*HTTP, "--http-tls")
@@ -28,7 +28,7 @@ class HTTPSCase(Case):
         super().setUp()
         self.folder = self.place.folder / "ca"
         self.ca = self.folder / "ca.crt"
-        self.assert_exit(self.place.gofer("cert", "init", "--cluster", "test", "--dir", str(self.folder)), 0)
+        self.assert_exit(self.place.gofer("cert", "init", "--cluster", CLUSTER, "--dir", str(self.folder)), 0)
 
     def issue(self, name, address="127.0.0.1"):
         """Issues or renews a certificate, and returns the node's arguments for it."""

@@ -11,7 +11,7 @@ import sys
 import time
 
 from client import crc32c
-from support import GOFER, Case, alive, interrupt, wait_until
+from support import CLUSTER, GOFER, PATIENCE, Case, alive, interrupt, wait_until
 
 
 def dead(name):
@@ -139,7 +139,7 @@ class LeaveTests(Case):
         # The reader: ends at once, and with it the pipe.
         reader = "import subprocess, sys; node = subprocess.Popen(sys.argv[1:], stdout=subprocess.PIPE, stderr=subprocess.STDOUT);"
         reader += "print(node.pid, next(line.decode() for line in node.stdout if b'node listens' in line), flush=True)"
-        words = ["node", "--name", "n3", "--cluster", "test", "--node-port", "0", "--seed", first.address]
+        words = ["node", "--name", "n3", "--cluster", CLUSTER, "--node-port", "0", "--seed", first.address]
         words += ["--client-socket", str(self.place.folder / "n3.sock")]
         launcher = self.place.run([sys.executable, "-c", reader, GOFER, *words])
         pid = int(launcher.expect(r"^(\d+) .*node listens")[1][1])
@@ -159,7 +159,7 @@ class LeaveTests(Case):
     def test_a_node_outlives_who_stops_reading_its_log(self):
         first = self.place.found("n1")
         door = str(self.place.folder / "n2.sock")
-        words = ["node", "--name", "n2", "--cluster", "test", "--node-port", "0", "--seed", first.address]
+        words = ["node", "--name", "n2", "--cluster", CLUSTER, "--node-port", "0", "--seed", first.address]
         words += ["--client-socket", door, "--log-level", "trace"]
         pipe, ours = os.pipe()
         # A full pipe: the first line of the log finds no room already.
@@ -175,7 +175,7 @@ class LeaveTests(Case):
             self.assertEqual(self.place.gofer("set", "g", "k", "v", "--node", door).code, 0)
             wait_until(lambda: first.ask("get", "n2", "g", "k").code == 0, "its value is there")
             node.send_signal(signal.SIGTERM)
-            self.assertEqual(node.wait(10), 0)
+            self.assertEqual(node.wait(PATIENCE), 0)
             self.assertEqual(first.status_of("n2"), "left")
         finally:
             node.kill()
@@ -325,12 +325,12 @@ class DoorTests(Case):
         self.assertEqual(answer.json["self"], "n1")
         folder = self.place.folder / "run/goferbroke"
         self.assertEqual(folder.stat().st_mode & 0o777, 0o700)
-        self.assertEqual([p.name for p in folder.iterdir()], ["test.n1.sock"])
-        self.assertEqual((folder / "test.n1.sock").stat().st_mode & 0o777, 0o600)
+        self.assertEqual([p.name for p in folder.iterdir()], [f"{CLUSTER}.n1.sock"])
+        self.assertEqual((folder / f"{CLUSTER}.n1.sock").stat().st_mode & 0o777, 0o600)
         self.place.join("n2", node, socket="default")
         two = self.place.gofer("members")
-        self.assert_exit(two, 64, "2 nodes answer", "test.n1.sock", "test.n2.sock", "--node")
-        chosen = self.place.gofer("members", "--json", "--node", folder / "test.n2.sock")
+        self.assert_exit(two, 64, "2 nodes answer", f"{CLUSTER}.n1.sock", f"{CLUSTER}.n2.sock", "--node")
+        chosen = self.place.gofer("members", "--json", "--node", folder / f"{CLUSTER}.n2.sock")
         self.assertEqual(chosen.json["self"], "n2")
 
     def test_a_stale_socket_is_replaced_and_a_live_one_is_not(self):
@@ -341,13 +341,14 @@ class DoorTests(Case):
         self.assertEqual(self.place.gofer("members", "--json").json["self"], "n1")
         twin = self.place.launch("n1", "--node-port", "0", "--seed", "127.0.0.1:1", socket="default")
         self.assertEqual(twin.end(), 1)
-        self.assertIn('n1: the name is in use in the cluster "test" on this machine', twin.text)
-        self.assertIn("test.n1.sock", twin.text)
+        self.assertIn(f'n1: the name is in use in the cluster "{CLUSTER}" on this machine', twin.text)
+        self.assertIn(f"{CLUSTER}.n1.sock", twin.text)
         self.assertTrue(again.is_running)
         # Another node that wants the same socket: its name is free, the socket is not.
-        other = self.place.launch("n2", "--node-port", "0", "--seed", "127.0.0.1:1", socket=f"{self.place.folder}/run/goferbroke/test.n1.sock")
+        taken = f"{self.place.folder}/run/goferbroke/{CLUSTER}.n1.sock"
+        other = self.place.launch("n2", "--node-port", "0", "--seed", "127.0.0.1:1", socket=taken)
         self.assertEqual(other.end(), 1)
-        self.assertIn("test.n1.sock: another running node uses this socket", other.text)
+        self.assertIn(f"{CLUSTER}.n1.sock: another running node uses this socket", other.text)
 
     def test_a_client_port_serves_too(self):
         node = self.place.found("n1", "--client-port", "0")

@@ -19,11 +19,11 @@ import unittest
 
 import network
 from recipes import recipes_of
-from support import GOFER, ROOT, Case, wait_until
+from support import GOFER, PATIENCE, ROOT, Case, wait_until
 
 # The machines of the manual. Here they are addresses of one host in a network namespace.
 ADDRESSES = ("10.0.0.7", "10.0.0.8", "10.0.0.9")
-PAGE_SECONDS = 240
+PAGE_SECONDS = 10 * PATIENCE
 
 
 def commands_of(page):
@@ -206,5 +206,6 @@ class ListingTests(unittest.TestCase):
 
 class CommandReferenceTests(unittest.TestCase):
     def test_the_page_matches_the_help(self):
-        result = subprocess.run([ROOT / "scripts/commands-page", GOFER, "--check"], capture_output=True, text=True, timeout=60, check=False)
+        command = [ROOT / "scripts/commands-page", GOFER, "--check"]
+        result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
         self.assertEqual(result.returncode, 0, result.stderr)

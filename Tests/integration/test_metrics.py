@@ -13,7 +13,7 @@ import urllib.parse
 import urllib.request
 
 from http_support import HTTP, READER, fetch, http_address, http_port, token_arguments
-from support import PATIENCE, ROOT, Case, wait_until
+from support import CLUSTER, PATIENCE, ROOT, Case, wait_until
 
 DEPLOY = ROOT / "deploy/prometheus"
 MANUAL = ROOT / "docs/MONITORING.md"
@@ -119,7 +119,7 @@ class Metrics(MetricsCase):
         self.assert_clean(Scrape(b))
 
     def test_tls_storage_and_the_manual(self):
-        self.assert_exit(self.place.gofer("cert", "init", "--cluster", "test"), 0)
+        self.assert_exit(self.place.gofer("cert", "init", "--cluster", CLUSTER), 0)
         ca, data = self.place.folder / "gofer-ca", self.place.folder / "data"
 
         def tls(name):
@@ -205,7 +205,7 @@ class Prometheus(MetricsCase):
             series = query('goferbroke_node_info{job="goferbroke"} and on (instance) goferbroke_members{status="alive"} == 5')
             return {(labels["name"], labels["instance"], labels.get("cluster")) for labels in series}
 
-        expected = {(node.name, http_address(node), "test") for node in nodes}
+        expected = {(node.name, http_address(node), CLUSTER) for node in nodes}
         wait_until(lambda: scraped() == expected, lambda: f"all nodes are scraped: {scraped()}", 2 * PATIENCE)
         self.assertEqual(query('ALERTS{alertstate="firing"}'), [])
         instances = wait_until(lambda: query('goferbroke_node_info{job="web"}'), "the healthy instance is scraped")
@@ -214,7 +214,7 @@ class Prometheus(MetricsCase):
 
         nodes[3].kill()
         firing = wait_until(lambda: query('ALERTS{alertstate="firing"}'), "an alert fires")
-        self.assertEqual([(alert["alertname"], alert["cluster"]) for alert in firing], [("GoferBrokeMemberDead", "test")])
+        self.assertEqual([(alert["alertname"], alert["cluster"]) for alert in firing], [("GoferBrokeMemberDead", CLUSTER)])
         # The dead node stays a target, so the alert that names it follows after its minute.
         down = f'ALERTS{{alertname="GoferBrokeNodeDown", instance="{http_address(nodes[3])}"}}'
         wait_until(lambda: query(down), "the alert for the node is pending")

@@ -17,7 +17,7 @@ import time
 
 from client import Client
 from http_support import HTTP, WRITER, fetch, token_arguments
-from support import PATIENCE, Case, interrupt, wait_until
+from support import CLUSTER, PATIENCE, Case, interrupt, wait_until
 
 SERVER, CLIENT = 2, 3
 # The parser refuses unknown fields. It reads ids as base64, so the tests check those themselves.
@@ -180,10 +180,10 @@ class TraceTests(OTLPCase):
         version = self.place.gofer("--version").output.split()[-1]
         for post in collector.posts:
             self.assertEqual((post.path, post.headers["Content-Type"]), ("/v1/traces", "application/json"))
-            instance = "test/" + attributes(spans_of(post)[0])["goferbroke.node"]
+            instance = f"{CLUSTER}/" + attributes(spans_of(post)[0])["goferbroke.node"]
             self.assertEqual(
                 attributes(json.loads(post.body)["resourceSpans"][0]["resource"]),
-                {"service.name": "gofer", "service.version": version, "service.instance.id": instance, "goferbroke.cluster": "test"},
+                {"service.name": "gofer", "service.version": version, "service.instance.id": instance, "goferbroke.cluster": CLUSTER},
             )
 
         with self.subTest("the bodies parse with opentelemetry-proto"):

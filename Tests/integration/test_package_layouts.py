@@ -10,7 +10,7 @@ import zipfile
 
 from bare_debian import output
 from client import WELCOME
-from support import Process, wait_until
+from support import CLUSTER, Process, wait_until
 from test_packages import shipped
 from test_service_checks import Server
 from tls_support import TLSCase, send_over_tls
@@ -21,7 +21,7 @@ RED_HAT_ONLY = "\n[init]\nalg_section = algorithms\n[algorithms]\nrh-allow-sha1-
 MEMBER = """
 import signal, sys, goferbroke
 tls = goferbroke.TLS(ca_file=sys.argv[1], cert_file=sys.argv[2], key_file=sys.argv[3])
-with goferbroke.Node("wheel", cluster="test", host="127.0.0.1", port=0, tls=tls) as node:
+with goferbroke.Node("wheel", cluster=sys.argv[4], host="127.0.0.1", port=0, tls=tls) as node:
     print("port", node.port, flush=True)
     signal.pause()
 """
@@ -57,7 +57,7 @@ class LayoutTests(TLSCase):
             wheel.extractall(self.folder / "wheel")
         self.place.environment["PYTHONPATH"] = str(self.folder / "wheel")
         pair = self.ca.issue("wheel")
-        return self.place.run([*self.within, sys.executable, "-c", MEMBER, self.ca.certificate, pair.certificate, pair.key])
+        return self.place.run([*self.within, sys.executable, "-c", MEMBER, self.ca.certificate, pair.certificate, pair.key, CLUSTER])
 
     def assert_members_refuse(self, *offers: list[str]) -> None:
         wheel = types.SimpleNamespace(address="127.0.0.1:" + self.start_wheel().expect(r"^port (\d+)")[1][1])

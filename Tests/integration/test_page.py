@@ -10,7 +10,7 @@ import unittest
 
 from browser import ENTER, ERASE, IS_INSTALLED, Browser
 from http_support import HTTP, READER, WRITER, fetch, http_address, token_arguments
-from support import ROOT, Case, wait_until
+from support import PATIENCE, ROOT, Case, wait_until
 
 IS_LONG = os.environ.get("GB_TEST_LONG") == "1"
 SCRIPT = "<script>alert(1)</script>"
@@ -310,7 +310,7 @@ class SlowPageTests(BrowserCase):
     def test_a_long_listing_of_shared_values_is_cut_off(self):
         node = self.place.found("n1", *HTTP)
         lines = "".join(f'{{"group":"app","key":"key-{number:05}","value":"v"}}\n' for number in range(100_000))
-        self.assert_exit(node.ask("shared", "set", "--batch", data=lines.encode(), seconds=120), 0)
+        self.assert_exit(node.ask("shared", "set", "--batch", data=lines.encode(), seconds=2 * PATIENCE), 0)
         self.open(node)
         self.page.expect("#shared-value-note", "Only the first 5,000 values")
         self.page.type("#shared-value-filter [name=group]", "app")

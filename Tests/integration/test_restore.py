@@ -17,6 +17,7 @@ from test_service_instances import states
 from tls_support import problems
 
 FIXTURE = ROOT / "Tests/Compatibility/backup-1.tar"
+FIXTURE_CLUSTER = "test"
 FACTS = "goferbroke-backup-1.json"
 USER, GROUP = 65533, 65532
 
@@ -50,7 +51,7 @@ class ArchiveTests(DataCase):
 
     def test_format_1_is_restored(self):
         self.archive = FIXTURE
-        node = self.start_restored("--handler", "shared:g=true")
+        node = self.start_restored("--handler", "shared:g=true", cluster=FIXTURE_CLUSTER)
         self.assertEqual(values(node, "list", "g"), {"own": "one"})
         self.assertEqual(values(node, "shared", "list", "g"), {"shared": 2})
         self.assertEqual(states(node), {"web": "healthy", "api": "draining"})
@@ -123,7 +124,7 @@ class RepackedTests(DataCase):
         for folder in ("unpacked", "unpacked/data/"):
             self.assert_exit(self.place.gofer("restore", folder, "--check"), 1, '"unpacked/data" needs no restore')
         self.assert_exit(self.place.gofer("restore", "run", "--check"), 1, "it is a folder", "give the file")
-        node = self.start(directory=self.unpacked / "data")
+        node = self.start(directory=self.unpacked / "data", cluster=FIXTURE_CLUSTER)
         self.assertEqual(values(node, "shared", "list", "g"), {"shared": 2})
         self.assertEqual(states(node), {"web": "healthy", "api": "draining"})
 
@@ -149,7 +150,7 @@ class DirectoryTests(DataCase):
             self.assert_exit(disk.gofer("restore", self.archive, "--data-directory", target), 1, "No space left")
             self.assertEqual(os.listdir(disk.view), ["lost+found"])
         self.assert_exit(disk.gofer("restore", FIXTURE, "--data-directory", disk.path), 0)
-        self.assertEqual(values(self.start(directory=disk.path, within=disk.within), "list", "g"), {"own": "one"})
+        self.assertEqual(values(self.start(directory=disk.path, within=disk.within, cluster=FIXTURE_CLUSTER), "list", "g"), {"own": "one"})
 
     @unittest.skipUnless(os.geteuid() == 0, "changing a file's owner needs root")
     def test_root_gives_the_files_to_the_owner_of_the_directory(self):

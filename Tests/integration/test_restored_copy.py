@@ -6,7 +6,7 @@ import select
 import socket
 
 from backup_support import DataCase, must, values
-from support import ROOT, Node, wait_until
+from support import CLUSTER, ROOT, Node, wait_until
 from test_service_instances import states
 from tls_support import alive_names, problems
 
@@ -62,13 +62,13 @@ class CopyTests(DataCase):
             self.assertEqual(alive_names(node), {"seed", "a"})
 
     def test_one_archive_starts_a_cluster_beside_a_named_one(self) -> None:
-        self.rehearse("test")
+        self.rehearse(CLUSTER)
 
     def test_one_archive_starts_a_cluster_beside_an_unnamed_one(self) -> None:
         self.rehearse("default")
 
     def test_only_a_plain_restore_dials_the_former_members_and_it_names_them(self) -> None:
-        seed, node = self.start_production("test")
+        seed, node = self.start_production(CLUSTER)
         node.kill()
         seed.kill()
         host, port = seed.address.split(":")
@@ -92,7 +92,7 @@ class CopyTests(DataCase):
         self.assert_exit(answer, 0, "no added services")
         self.assertRegex(answer.output, r"(?s)node +a\ncluster +staging\n.*only its seeds")
         with self.assertRaisesRegex(AssertionError, 'belongs to node "a" of cluster "staging"'):
-            self.start()
+            self.start(cluster="test")
         node = self.start(cluster="staging")
         self.assert_has_file(node, b"content\n")
         self.assertEqual(states(node), {})

@@ -10,7 +10,7 @@ import os
 import sys
 import threading
 
-from rolling import CLUSTER, MAX_VALUE_SIZE, STORED, RollingCase
+from rolling import MAX_VALUE_SIZE, STORED, RollingCase
 from support import PATIENCE, ROOT
 
 sys.path.append(str(ROOT / "Tests/conformance"))
@@ -21,8 +21,8 @@ ROLLS = 10 if IS_LONG else 2
 NAMES = ("n1", "n2", "n3", "n4")
 # It sorts first, so it gets every duty that falls to the first member by name.
 PYTHON = "a-python"
-# A live setting whose effect a Python program can see. It must be well above the time of one restart.
-RETENTION = "15s" if IS_LONG else "8s"
+# A live setting whose effect a Python program can see.
+RETENTION = "Cluster.DeadMemberRetention"
 
 
 def count_up(member, is_resting):
@@ -46,7 +46,7 @@ class RollingRestartTests(RollingCase):
 
     def start_python(self):
         """It has no cluster settings of its own."""
-        settings = {"ClusterName": CLUSTER, "Seeds": ",".join(self.addresses.values()), "Tags": f"name={PYTHON}"}
+        settings = {"Seeds": ",".join(self.addresses.values()), "Tags": f"name={PYTHON}"}
         self.programs.append(Member(self.place, "python", PYTHON, {**settings, "DataDirectory": self.place.folder / PYTHON}))
         self.is_resting = threading.Event()
         self.addCleanup(self.is_resting.set)
@@ -87,7 +87,7 @@ class RollingRestartTests(RollingCase):
         self.start_python()
         for key, value in STORED.items():
             self.python.set("stored", key, value)
-        settings = self.change_setting("Cluster.DeadMemberRetention", RETENTION)
+        settings = self.change_setting(RETENTION, "1h")
 
         for _ in range(ROLLS):
             for name in NAMES:
@@ -102,6 +102,12 @@ class RollingRestartTests(RollingCase):
         self.assert_restarts_were_invisible()
         for node in self.nodes.values():
             self.assert_settings(node, settings)
+
+        # A restart may take longer than this, so it is set only after the watchers have been checked.
+        self.change_setting(RETENTION, "3s")
+        self.stop_python()
+        self.start_python()
+        self.rest_python()
 
         # The Python member is alone now, so only its own setting can make it forget the others. The default is a day.
         for name in NAMES:

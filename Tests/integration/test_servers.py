@@ -251,7 +251,7 @@ class GeventTests(RecipeCase):
 
     def test_a_tls_port_gets_no_empty_connections_after_the_start(self):
         self.place.file("cart.py", SMALL_APPLICATION)
-        self.assert_exit(self.place.gofer("cert", "init", "--cluster", "test", "--dir", "ca"), 0)
+        self.assert_exit(self.place.gofer("cert", "init", "--cluster", self.place.cluster_name, "--dir", "ca"), 0)
         self.start(command_of("gunicorn", "--worker-class gevent --workers 1 --certfile ca/ca.crt --keyfile ca/ca.key"))
         [instance] = self.carts.instances
         self.assertEqual([check.kind for check in instance.checks], ["https"])

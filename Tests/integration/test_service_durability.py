@@ -5,7 +5,7 @@ import time
 import unittest
 
 from backup_support import IS_LONG, DataCase, SmallDisk, enlarge_services, instance, must
-from support import interrupt, wait_until
+from support import interrupt, time_limit, wait_until
 from test_service_instances import states
 from tls_support import problems
 
@@ -56,7 +56,7 @@ class JournalTests(DataCase):
     def test_it_is_merged_a_second_after_the_last_change(self):
         begin = time.monotonic()
         must(self.node, "services_drain", names=["large0"])
-        wait_until(lambda: not self.journal.exists(), "the journal is merged", seconds=8)
+        wait_until(lambda: not self.journal.exists(), "the journal is merged", seconds=time_limit(8))
         self.assertGreaterEqual(time.monotonic() - begin, 1)
         self.node.kill()
         self.assertEqual(states(self.start())["large0"], "draining")
@@ -74,7 +74,7 @@ class JournalTests(DataCase):
             return "steady" in self.services.read_text()
 
         added = set()
-        wait_until(change_and_look, "the journal is merged", seconds=13)
+        wait_until(change_and_look, "the journal is merged", seconds=time_limit(13))
         self.assertGreaterEqual(time.monotonic() - begin, 10)
 
     def stop_with_journal(self):

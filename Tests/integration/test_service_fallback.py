@@ -6,7 +6,7 @@ import time
 
 from client import StreamClient
 from dns_support import dig, dns_port, serving
-from support import Case, Node, interrupt, wait_until
+from support import Case, Node, interrupt, time_limit, wait_until
 
 WEB = "web.service.gofer"
 RECORD = "1 1 80 b.node.gofer."
@@ -78,7 +78,7 @@ class Fallback(Case):
         provider = self.provide(caller)
         start = time.monotonic()
         provider.kill()
-        wait_until(lambda: dig(port, WEB).data == [], "the fallback ends", seconds=15)
+        wait_until(lambda: dig(port, WEB).data == [], "the fallback ends", seconds=time_limit(15))
         self.assertGreaterEqual(time.monotonic() - start, 1)
 
     def test_dns_on_a_node_that_restarts_without_peers_outlasts_the_grace(self) -> None:

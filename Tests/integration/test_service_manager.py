@@ -10,7 +10,7 @@ import subprocess
 import threading
 import time
 
-from support import GOFER, PATIENCE, Case, interrupt, wait_until
+from support import CLUSTER, GOFER, PATIENCE, Case, interrupt, wait_until
 
 
 class NotifySocket:
@@ -65,7 +65,7 @@ class ServiceManagerTests(Case):
         self.place.environment["WATCHDOG_USEC"] = "400000"
         config = self.place.file("node.conf", "")
         node = self.place.found("a", "--config", config)
-        self.assertEqual(manager.expect("STATUS", "Joined"), {"READY": "1", "STATUS": "Joined the cluster test as a"})
+        self.assertEqual(manager.expect("STATUS", "Joined"), {"READY": "1", "STATUS": f"Joined the cluster {CLUSTER} as a"})
         for _ in range(3):
             manager.expect("WATCHDOG")
         for text, logged in (("Tags { role = api }", "configuration reloaded"), ("Nonsense = 1", "configuration not reloaded")):

@@ -95,7 +95,7 @@ class CommandTests(SharedCase):
             self.shared(a, "set", "other", "k", "unwatched")
             self.shared(a, *change)
             wait_until(lambda c=count: len(watch.items()) == c, lambda: watch.text)
-        self.shared(b, "set", "g", "old", "3", "--ttl", "500ms")
+        self.shared(b, "set", "g", "old", "3", "--ttl", "3s")
         watch.expect_item(lambda item: item == {"event": "deleted", "group": "g", "key": "old"}, "the value expires")
         seen = [(item["key"], item.get("value"), item.get("writer")) for _, item in watch.items()]
         expected = [("old", "1", "n1"), ("k", "2", "n1"), ("k", large, "n1"), ("k", None, None), ("old", "3", "n2"), ("old", None, None)]

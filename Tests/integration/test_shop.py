@@ -12,7 +12,7 @@ from pathlib import Path
 
 from goferbroke.client import Client
 from network import Network, obstacle
-from support import GOFER, Case, alive, interrupt, wait_until
+from support import GOFER, PATIENCE, Case, alive, interrupt, wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
 SHOP = ROOT / "Examples/shop"
@@ -60,7 +60,7 @@ class Customers:
 
     def await_answers(self, count=100):
         goal = len(self.answers) + count
-        wait_until(lambda: len(self.answers) >= goal, lambda: f"{count} answers: {self.failures[-3:]}", seconds=30 + count / 20)
+        wait_until(lambda: len(self.answers) >= goal, lambda: f"{count} answers: {self.failures[-3:]}", seconds=PATIENCE + count / 20)
         return "".join(self.answers[-count:])
 
     def close(self):
@@ -165,7 +165,7 @@ class DiscoveryFailureTests(ShopCase):
             self.assertEqual(self.customers.failures[:3], [])
 
     def expect_recovery(self, step):
-        wait_until(lambda: all(alive(node) == len(self.nodes) for node in self.nodes.values()), "the cluster is whole", seconds=90)
+        wait_until(lambda: all(alive(node) == len(self.nodes) for node in self.nodes.values()), "the cluster is whole", 2 * PATIENCE)
         self.change_flag("set", "false")
         self.expect(step, "false")
         print(f"shop: none of {len(self.customers.answers)} requests failed through {step}")

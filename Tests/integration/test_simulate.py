@@ -6,13 +6,13 @@ import signal
 import subprocess
 import unittest
 
-from support import GOFER, ROOT
+from support import GOFER, PATIENCE, ROOT
 
 REGRESSIONS = ROOT / "Tests/GoferBrokeSimulationTests/Regressions"
 
 
 def simulate(*arguments, text=None):
-    return subprocess.run([GOFER, "simulate", *arguments], input=text, capture_output=True, text=True, check=False, timeout=60)
+    return subprocess.run([GOFER, "simulate", *arguments], input=text, capture_output=True, text=True, check=False, timeout=PATIENCE)
 
 
 class SimulateTests(unittest.TestCase):

@@ -10,7 +10,7 @@ import time
 import test_file_spread
 import test_hosts
 from client import Client
-from support import wait_until
+from support import PATIENCE, wait_until
 from tls_support import Authority
 
 KEY_COUNT = 5000
@@ -32,7 +32,7 @@ class SlowLink:
         return ["setpriv", "--pdeathsig", "KILL", "nsenter", f"--net=/run/netns/{self.network.switch}", "--", *command.split()]
 
     def run_in_switch(self, command: str) -> str:
-        return subprocess.run(self.in_switch(command), capture_output=True, text=True, check=True, timeout=60).stdout
+        return subprocess.run(self.in_switch(command), capture_output=True, text=True, check=True, timeout=PATIENCE).stdout
 
     def is_far(self, host: int) -> bool:
         return host > self.count // 2
@@ -69,7 +69,7 @@ class SlowLink:
         path.write_bytes(bytes(KEY_COUNT * VALUE_SIZE))
         self.place.run([*self.network.inside(self.count), sys.executable, "-c", test_file_spread.RECEIVER])
         sender = [*self.network.inside(1), sys.executable, "-c", test_file_spread.SENDER, self.network.address(self.count), path]
-        return float(subprocess.run(sender, capture_output=True, check=True, timeout=120).stdout)
+        return float(subprocess.run(sender, capture_output=True, check=True, timeout=2 * PATIENCE).stdout)
 
     def start_zones(self) -> None:
         self.seeds = (1, self.count)
@@ -106,7 +106,7 @@ class SlowLink:
     def wait_for_quiet(self) -> None:
         """Further holders and late duplicates count too."""
         time.sleep(3)
-        self.all_see_all(120)
+        self.all_see_all(2 * PATIENCE)
 
     def check_import(self, kind: str, copy_seconds: float) -> None:
         batch = self.place.folder / "batch"
@@ -140,7 +140,7 @@ class SlowLink:
         self.network.cut(*(f'oifname "{end}" drop' for end in ENDS))
         time.sleep(CUT_SECONDS)
         self.network.heal()
-        wait_until(lambda: all(self.see(host, self.network.hosts) for host in self.nodes), "the zones have met again", 60)
+        wait_until(lambda: all(self.see(host, self.network.hosts) for host in self.nodes), "the zones have met again")
         for _ in range(self.count):
             self.set_flag()
             time.sleep(0.1)

@@ -7,7 +7,7 @@ import pathlib
 import re
 
 from client import RESPONSE, Client
-from support import Case, wait_until
+from support import PATIENCE, Case, wait_until
 
 KEY_COUNT = 100_000
 CLIENT_COUNT = 20
@@ -45,13 +45,13 @@ def read_until(client, view, is_done):
 class StalledClientTests(Case):
     def stall(self, node, stack, verb):
         """Opens the streams, reads one element of each, and returns when the node has stopped sending."""
-        clients = [stack.enter_context(Client(node.socket, timeout=120)) for _ in range(CLIENT_COUNT)]
+        clients = [stack.enter_context(Client(node.socket, timeout=2 * PATIENCE)) for _ in range(CLIENT_COUNT)]
         for client in clients:
             client.send({"verb": verb})
         for client in clients:
             self.assertNotEqual(client.receive()[0], RESPONSE)
         # A reader that gets every element outlasts the others, whose queues fill after a few thousand.
-        with Client(node.socket, timeout=120) as reader:
+        with Client(node.socket, timeout=2 * PATIENCE) as reader:
             reader.send({"verb": verb})
             keys = {json.loads(reader.receive()[2])["key"] for _ in range(KEY_COUNT if verb == "watch" else 10_000)}
             self.assertEqual(len(keys), KEY_COUNT if verb == "watch" else 10_000)

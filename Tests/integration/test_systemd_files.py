@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import unittest
 
-from support import GOFER, ROOT, Case, interrupt
+from support import CLUSTER, GOFER, ROOT, Case, interrupt
 
 FOLDER = ROOT / "deploy/systemd"
 
@@ -65,10 +65,10 @@ class ConfigurationTests(Case):
     def test_a_new_name_with_the_old_data_directory_is_refused_with_advice(self):
         data = ("--data-directory", str(self.place.folder / "data"))
         self.assertEqual(interrupt(self.place.found("a", *data)), 0)
-        for name, cluster in (("a", "shop"), ("b", "test")):
+        for name, cluster in (("a", "shop"), ("b", CLUSTER)):
             node = self.place.launch(name, "--node-port", "0", "--seed", "127.0.0.1:1", *data, cluster=cluster)
             self.assertEqual(node.end(), 1, node.text)
-            self.assertRegex(node.text, 'belongs to node "a" of cluster "test".*empty or move the data directory')
+            self.assertRegex(node.text, f'belongs to node "a" of cluster "{CLUSTER}".*empty or move the data directory')
 
 
 @unittest.skipUnless(shutil.which("systemd-analyze"), "systemd-analyze is not installed")
@@ -111,7 +111,7 @@ class SocketFolderTests(Case):
 
         self.assertEqual([members(user=user) for user in (0, 65534, 65533)], [(0, True), (0, True), (69, False)])
         self.place.found("own", socket="default", within=inside)
-        self.assertEqual(os.listdir(f"{root}/run/goferbroke"), ["test.own.sock"])
+        self.assertEqual(os.listdir(f"{root}/run/goferbroke"), [f"{CLUSTER}.own.sock"])
         self.assertEqual((members("--node", "own"), members("--node", "service")), ((0, False), (0, True)))
         # With each of these modes, another user could have put the socket there.
         for path in ("/run", runtime, f"{runtime}/goferbroke"):

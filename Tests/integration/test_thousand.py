@@ -14,7 +14,7 @@ import subprocess
 import time
 
 from client import Client
-from support import GOFER, SEED, Case, wait_until
+from support import CLUSTER, GOFER, SEED, Case, wait_until
 from test_large_cluster import phase
 
 NODES = int(os.environ.get("THOUSAND_NODES", "1000"))
@@ -37,7 +37,7 @@ class LoggedNode:
     def __init__(self, place, number, seed):
         self.number, self.offset, self.members = number, 0, collections.defaultdict(set)
         self.log, self.socket = place.folder / f"n{number}.log", str(place.folder / f"n{number}.sock")
-        flags = f"--name n{number} --cluster test --node-ip 127.0.0.1 --node-port 0 --seed {seed} --client-socket".split()
+        flags = f"--name n{number} --cluster {CLUSTER} --node-ip 127.0.0.1 --node-port 0 --seed {seed} --client-socket".split()
         with self.log.open("w") as log:
             self.process = subprocess.Popen([GOFER, "node", *flags, self.socket], env=place.environment, stdout=log, stderr=log)
 

@@ -8,7 +8,7 @@ import time
 
 import network
 from client import WELCOME
-from support import interrupt, wait_until
+from support import CLUSTER, interrupt, wait_until
 from tls_support import (
     DAY, REJECT, RELOAD_SECONDS, Authority, Pair, SharedKey, TLSCase, client_port, hang_up, member_hello, openssl, problems, replace,
     request, security, send_over_tls, send_plain, wait_for_exchange, wait_for_reload,
@@ -36,7 +36,7 @@ class FormatTests(TLSCase):
 
     def test_spiffe_certificates_without_a_subject(self):
         identity = ["--tls-identity", "spiffe://example.org/{cluster}/{name}"]
-        flags = {name: [*self.member_flags(None, names=[f"URI:spiffe://example.org/test/{name}"]), *identity] for name in ("n1", "n2")}
+        flags = {name: [*self.member_flags(None, names=[f"URI:spiffe://example.org/{CLUSTER}/{name}"]), *identity] for name in ("n1", "n2")}
         self.assert_cluster_forms(flags, "identity")
 
     def test_key_formats(self):
@@ -84,7 +84,7 @@ class StartTests(TLSCase):
             (self.member_flags("n1", validity=(-3600, -60)), "expired"),
             (self.member_flags("n1", purposes="serverAuth"), "client ?Auth"),
             (self.member_flags("n1", purposes="clientAuth"), "server ?Auth"),
-            (self.member_flags("n1", names=["URI:gofer://test/n2"]), "n2"),
+            (self.member_flags("n1", names=[f"URI:gofer://{CLUSTER}/n2"]), "n2"),
             ([*self.member_flags("n1", names=["DNS:n2.example"]), "--tls-identity", "{name}.example"], r"\.example"),
             (good.flags(Authority(self.folder, "Other CA").certificate), r"\bCA\b"),
             ([*revoked.flags(ca), "--tls-crl", str(self.ca.revoke(revoked))], "revoked"),
@@ -98,7 +98,7 @@ class StartTests(TLSCase):
         )
         for flags, cause in cases:
             with self.subTest(cause=cause):
-                answer = self.place.gofer("node", "--name", "n1", "--cluster", "test", "--node-port", "0", "--seed", seed.address, *flags)
+                answer = self.place.gofer("node", "--name", "n1", "--cluster", CLUSTER, "--node-port", "0", "--seed", seed.address, *flags)
                 self.assert_exit(answer, 78)
                 self.assertRegex(answer.error.replace(str(self.folder), ""), f"(?i){cause}")
 
@@ -115,7 +115,7 @@ class StartTests(TLSCase):
             (["--client-token-file", str(self.folder / "unmounted/tokens")], "unmounted/tokens"),
         ):
             with self.subTest(cause=cause):
-                command = ("node", "--name", "n1", "--cluster", "test", "--node-port", "0", *flags)
+                command = ("node", "--name", "n1", "--cluster", CLUSTER, "--node-port", "0", *flags)
                 self.assert_exit(self.place.gofer(*command), 75 if "not yet valid" in cause else 78, cause)
                 self.assert_exit(self.place.gofer(*command, "--late-credentials"), 75, cause)
 

@@ -15,7 +15,7 @@ import time
 import unittest
 
 from client import WELCOME, Client
-from support import GOFER, interrupt, wait_until
+from support import CLUSTER, GOFER, interrupt, wait_until
 from tls_support import (
     REJECT, Authority, DeathWatch, SharedKey, TLSCase, logs_of, member_hello, problems, replace, request, security, send_over_tls,
     send_plain, wait_for_exchange,
@@ -172,14 +172,14 @@ class CertificateTests(RollingCase):
             self.reload(name, lambda status: len(status["trusted"]) == 2)
         with self.replacing_links():
             for name in NAMES:
-                new_ca.issue(name, names=[f"URI:gofer://test/{name}"]).copy(self.folder, name)
+                new_ca.issue(name, names=[f"URI:gofer://{CLUSTER}/{name}"]).copy(self.folder, name)
                 self.reload(name, lambda status: status["own"] == status["trusted"][1])
         for name in NAMES:
             self.trust(name, new_ca)
             self.reload(name, lambda status: len(status["trusted"]) == 1)
 
     def test_from_plain_tcp_to_tls_and_then_to_another_ca_of_the_same_name(self):
-        self.pairs = {name: self.ca.issue(name, names=[f"URI:gofer://test/{name}"]).copy(self.folder, name) for name in NAMES}
+        self.pairs = {name: self.ca.issue(name, names=[f"URI:gofer://{CLUSTER}/{name}"]).copy(self.folder, name) for name in NAMES}
         for name in NAMES:
             self.configure(name)
         self.start(os.path.abspath(RELEASED_GOFER) if RELEASED_GOFER else GOFER)

@@ -8,7 +8,7 @@ import subprocess
 import time
 
 from client import WELCOME
-from support import interrupt, wait_until
+from support import CLUSTER, interrupt, time_limit, wait_until
 from tls_support import (
     ALPN, DAY, REJECT, Authority, DeathWatch, SharedKey, SharedTLSCase, TLSCase, alive_names, client_port, connect, first_frame_type,
     member_hello, refusal_lines, security, send_over_tls, send_plain, wait_for_exchange,
@@ -53,13 +53,13 @@ class CertificateTests(RefusalCase):
         common = ["--tls-crl", str(cls.ca.revoke(cls.revoked)), "--tls-identity", "{name}.{cluster}.example"]
 
         def flags(name):
-            return [*cls.ca.issue(name, names=[f"DNS:{name}.test.example"]).flags(cls.ca.certificate), *common]
+            return [*cls.ca.issue(name, names=[f"DNS:{name}.{CLUSTER}.example"]).flags(cls.ca.certificate), *common]
 
         first = cls.place.found("n1", *flags("n1"))
         cls.watch([first, *(cls.place.join(name, first, arguments=flags(name)) for name in ("n2", "n3"))])
 
     @classmethod
-    def visitor(cls, ca=None, names=("DNS:visitor.test.example",), **options):
+    def visitor(cls, ca=None, names=(f"DNS:visitor.{CLUSTER}.example",), **options):
         return (ca or cls.ca).issue("visitor", names=names, **options)
 
     def test_a_good_certificate_is_welcomed(self):
@@ -125,11 +125,11 @@ class GoferURITests(RefusalCase):
         super().setUpClass()
 
         def flags(name):
-            return cls.ca.issue(name, names=[f"URI:gofer://test/{name}"]).flags(cls.ca.certificate)
+            return cls.ca.issue(name, names=[f"URI:gofer://{CLUSTER}/{name}"]).flags(cls.ca.certificate)
 
         first = cls.place.found("n1", *flags("n1"))
         cls.watch([first, *(cls.place.join(name, first, arguments=flags(name)) for name in ("n2", "n3"))])
-        cls.visitor = cls.ca.issue("visitor", names=["URI:gofer://test/visitor"]).openssl_flags
+        cls.visitor = cls.ca.issue("visitor", names=[f"URI:gofer://{CLUSTER}/visitor"]).openssl_flags
 
     def test_the_named_node_is_welcomed(self):
         self.assertEqual(send_over_tls(self.node, self.visitor), WELCOME)
@@ -203,7 +203,7 @@ class LimitTests(TLSCase):
         self.start("TLS.HandshakeTimeout = 200ms")
         begin = time.monotonic()
         self.assertIsNone(first_frame_type(self.unfinished_handshake().fileno()))
-        self.assertTrue(0.15 < time.monotonic() - begin < 4, "the configured time applies, not the default of 5 s")
+        self.assertTrue(0.15 < time.monotonic() - begin < time_limit(4), "the configured time applies, not the default of 5 s")
         self.assert_refusal(self.node, begin, "timeout")
 
     def test_a_large_handshake_is_closed(self):
@@ -246,7 +246,8 @@ class DiallingTests(TLSCase):
     def test_a_server_with_the_shared_key_gets_the_hello(self):
         key = SharedKey()
         _, output = self.dial(["-nocert", *key.openssl_flags], key.flags(self.folder))
-        wait_until(lambda: b"\x04test\x07dialler" in output.read_bytes(), lambda: f"s_server prints the HELLO: {output.read_bytes()}")
+        names = bytes([len(CLUSTER)]) + CLUSTER.encode() + b"\x07dialler"
+        wait_until(lambda: names in output.read_bytes(), lambda: f"s_server prints the HELLO: {output.read_bytes()}")
 
     def test_a_server_with_only_a_certificate_gets_no_hello(self):
         node, output = self.dial(self.ca.issue("server").openssl_flags, SharedKey().flags(self.folder))

@@ -18,13 +18,13 @@ import tempfile
 import time
 
 from client import HEADER, HELLO, MAGIC, Client, frame
-from support import PATIENCE, Case, Place, wait_until
+from support import CLUSTER, PATIENCE, Case, Place, time_limit, wait_until
 
 ALPN = "goferbroke/1"
 REJECT = 3
 DAY = 86400
 # The time within which a node promises to notice a changed file, plus a margin for a busy machine.
-RELOAD_SECONDS = 3 + 4
+RELOAD_SECONDS = time_limit(3 + 4)
 EC_KEY = ("-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256")
 CA_EXTENSIONS = ("basicConstraints = critical, CA:TRUE", "keyUsage = critical, keyCertSign, cRLSign")
 CA_CONFIGURATION = """
@@ -145,7 +145,7 @@ class SharedKey:
 # Talking to a gossip port
 
 
-def member_hello(name, cluster="test"):
+def member_hello(name, cluster=CLUSTER):
     """The HELLO frame of a member with generation 1 and no addresses (docs/WIRE.md, section 6.1)."""
     names = b"".join(bytes([len(text)]) + text.encode() for text in (cluster, name))
     return frame(HELLO, 0, bytes([1, 1, 0, 1, 0]) + names + bytes([1]) + b"instance" + bytes(8) + bytes(4))

@@ -12,14 +12,14 @@ import subprocess
 import time
 
 import network
-from support import PATIENCE, Case, wait_until
+from support import CLUSTER, PATIENCE, Case, wait_until
 from tls_support import logs_of, problems, request
 
 PORT = 8081
 
 
 def run(arguments, text=None):
-    done = subprocess.run(arguments, input=text, capture_output=True, text=True, check=False, timeout=60)
+    done = subprocess.run(arguments, input=text, capture_output=True, text=True, check=False, timeout=PATIENCE)
     if done.returncode != 0:
         raise OSError(f"{' '.join(arguments)}: {done.stderr.strip() or f'exit code {done.returncode}'}")
     return done.stdout
@@ -175,7 +175,7 @@ class TopologyCase(Case):
         signal.signal(number, signal.SIG_DFL)
         os.kill(os.getpid(), number)
 
-    def launch(self, machine, name, seed, *arguments, network_type="DYNAMIC", bind=None, cluster="test", settings=None, hosts_file=None):
+    def launch(self, machine, name, seed, *arguments, network_type="DYNAMIC", bind=None, cluster=CLUSTER, settings=None, hosts_file=None):
         """Starts a node without waiting. `settings` are environment variables without their prefix. `hosts_file` replaces /etc/hosts."""
         number = len(self.place.processes)
         within = [*machine.inside, "env", *(f"GOFERBROKE_{key}={value}" for key, value in (settings or {}).items())]

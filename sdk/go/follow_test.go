@@ -34,7 +34,7 @@ func TestFollow(t *testing.T) {
 }
 
 func TestFollowBeforeTheSyncAndAfterACrash(t *testing.T) {
-	a, err := Start(Config{Name: "a", ClusterName: "stale", AllowStale: true, Settings: map[string]string{"MinimumMembers": "2"}})
+	a, err := Start(Config{Name: "a", ClusterName: clusterOf(t), AllowStale: true, Settings: map[string]string{"MinimumMembers": "2"}})
 	must(t, err)
 	defer a.Close()
 	must(t, a.SetShared("flags", "checkout", "on"))
@@ -50,7 +50,7 @@ func TestFollowBeforeTheSyncAndAfterACrash(t *testing.T) {
 	flags, err := a.FollowGroup(expired, "flags")
 	must(t, err)
 
-	b, err := Start(Config{Name: "b", ClusterName: "stale", Seeds: []string{fmt.Sprintf("127.0.0.1:%d", a.Port())}})
+	b, err := Start(Config{Name: "b", ClusterName: clusterOf(t), Seeds: []string{fmt.Sprintf("127.0.0.1:%d", a.Port())}})
 	must(t, err)
 	defer b.Close()
 	eventually(t, "the sync", func() bool { return checkout.Age() == 0 && cart.Age() == 0 && flags.Age() == 0 })

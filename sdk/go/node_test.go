@@ -22,14 +22,14 @@ func TestWrongConfigurationsAreRefused(t *testing.T) {
 		"NoSuchKey":   {Name: "a", Settings: map[string]string{"NoSuchKey": "1"}},
 		"MaxHandlers": {Name: "a", MaxHandlers: -1},
 	} {
-		config.ClusterName = "test"
+		config.ClusterName = clusterOf(t)
 		n, err := Start(config)
 		if n != nil || !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), cause) {
 			t.Errorf("got %v, want ErrInvalid with %q", err, cause)
 		}
 	}
 	taken := start(t, Config{Name: "a"}).Port()
-	wantError(t, errorOf(Start(Config{Name: "b", ClusterName: "test", Host: "127.0.0.1", Port: taken})), ErrAddressInUse)
+	wantError(t, errorOf(Start(Config{Name: "b", ClusterName: clusterOf(t), Host: "127.0.0.1", Port: taken})), ErrAddressInUse)
 }
 
 func TestMembersAndTags(t *testing.T) {
@@ -37,7 +37,7 @@ func TestMembersAndTags(t *testing.T) {
 	names, err := a.GetAllParticipants()
 	must(t, err)
 	equal(t, names, []string{"b"})
-	equal(t, []any{a.Name(), a.GetClusterName(), member(t, a, "a").IsSelf}, []any{"a", "test", true})
+	equal(t, []any{a.Name(), a.GetClusterName(), member(t, a, "a").IsSelf}, []any{"a", clusterOf(t), true})
 	equal(t, member(t, b, "a").Address, seeds(a)[0])
 
 	events := subscribe(t, a)

@@ -16,6 +16,8 @@ import (
 
 var patience = testenv.Patience()
 
+func clusterOf(t testing.TB) string { return testenv.Cluster(t) }
+
 func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	t.Cleanup(cancel)
@@ -26,7 +28,7 @@ func start(t testing.TB, config Config) *Node {
 	t.Helper()
 	config.Host = "127.0.0.1"
 	if config.ClusterName == "" {
-		config.ClusterName = "test"
+		config.ClusterName = clusterOf(t)
 	}
 	n, err := Start(config)
 	must(t, err)

@@ -79,7 +79,7 @@ func TestMutualTLS(t *testing.T) {
 	must(t, outsider.Stop(testContext(t)))
 
 	missing := TLSConfig{ClusterKeyFile: filepath.Join(t.TempDir(), "missing")}
-	if _, err := Start(Config{Name: "d", ClusterName: "test", TLS: missing}); err == nil || !strings.Contains(err.Error(), "missing") {
+	if _, err := Start(Config{Name: "d", ClusterName: clusterOf(t), TLS: missing}); err == nil || !strings.Contains(err.Error(), "missing") {
 		t.Errorf("got %v, want an error that names the file", err)
 	}
 }

@@ -27,7 +27,6 @@
 
 #define MEMBER_COUNT 4
 #define PARALLEL_COUNT 4
-#define HANG_SECONDS 60
 #define MOMENT_MAX_US 60000
 #define LINGER_US 100000
 #define PATH_SIZE 512
@@ -39,6 +38,12 @@
             _exit(1);                                                                              \
         }                                                                                          \
     } while (0)
+
+static unsigned patience_seconds(void)
+{
+    const char *seconds = getenv("GB_TEST_PATIENCE");
+    return seconds != NULL ? (unsigned)strtoul(seconds, NULL, 10) : 60;
+}
 
 typedef enum ending {
     EXIT_OPEN,
@@ -159,6 +164,8 @@ static gb_node *start_member(const char *kind, unsigned number)
     gb_config *config = CALL(gb_config_new)();
     (void)snprintf(name, sizeof name, "%s%u", kind, number);
     (void)CALL(gb_config_set)(config, "Name", name, NULL);
+    (void)snprintf(text, sizeof text, "host-%d", (int)getpid());
+    (void)CALL(gb_config_set)(config, "ClusterName", text, NULL);
     (void)CALL(gb_config_set)(config, "Host", "127.0.0.1", NULL);
     (void)CALL(gb_config_set)(config, "Port", "0", NULL);
     (void)CALL(gb_config_set)(config, "LeaveTimeout", "50ms", NULL);
@@ -238,7 +245,7 @@ static void fork_and_wait(void)
     pid_t child = fork();
     CHECK(child >= 0);
     if (child == 0) {
-        (void)alarm(HANG_SECONDS / 2);
+        (void)alarm(patience_seconds() / 2);
         stop_members();
         members[0] = NULL;
         gb_node *own = start_member("child", 1);
@@ -306,7 +313,7 @@ static void end_as_chosen(void)
 
 static _Noreturn void run(const char *library_path, const char *parent_folder, uint64_t seed)
 {
-    (void)alarm(HANG_SECONDS);
+    (void)alarm(patience_seconds());
     chosen = plan_of(seed);
     (void)snprintf(folder, sizeof folder, "%s/XXXXXX", parent_folder);
     CHECK(mkdtemp(folder) != NULL);

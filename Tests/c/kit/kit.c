@@ -26,7 +26,7 @@ gb_node_options kit_options(const char *name)
 {
     return (gb_node_options){
         .size = sizeof(gb_node_options),
-        .cluster = "test",
+        .cluster = kit_cluster(),
         .name = name,
         .settings = {.gossip_interval_us = 100000, .heartbeat_interval_us = 200000},
     };

@@ -12,6 +12,8 @@
 
 /* Long enough for a machine that does much else; only a failing test waits so long. */
 #define KIT_PATIENCE_MS kit_patience_ms()
+#define KIT_PATIENCE_S (KIT_PATIENCE_MS / 1000)
+#define KIT_PATIENCE_US (KIT_PATIENCE_MS * UINT64_C(1000))
 
 static inline uint32_t kit_patience_ms(void)
 {
@@ -41,7 +43,11 @@ void kit_close_base(kit *k);
 /* A fresh directory of this test. */
 const char *kit_directory(kit *k);
 
-/* Options of node NAME in cluster "test", fast enough for tests, no seeds. */
+/* The cluster name of this process and its forks. A node may redial a port that a test in another
+ * process has taken since, and must not join that test's cluster. */
+const char *kit_cluster(void);
+
+/* Options of node NAME in kit_cluster(), fast enough for tests, no seeds. */
 gb_node_options kit_options(const char *name);
 gb_node *kit_node(kit *k, const gb_node_options *options);
 /* Opens NAME, with a seed on `seed_port` unless it is 0, and joins. */

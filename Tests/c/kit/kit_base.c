@@ -62,6 +62,18 @@ const char *kit_directory(kit *k)
     return k->directory;
 }
 
+static char cluster_name[32];
+
+__attribute__((constructor)) static void choose_cluster_name(void)
+{
+    (void)snprintf(cluster_name, sizeof cluster_name, "c-%07d", (int)getpid());
+}
+
+const char *kit_cluster(void)
+{
+    return cluster_name;
+}
+
 uint64_t kit_now_us(void)
 {
     struct timespec now;

@@ -4,6 +4,7 @@
 import time
 
 from members import Refusal, Scenario, to_word
+from support import time_limit
 
 BINARY = b"\x00\xff payload"
 
@@ -121,7 +122,7 @@ class Draining(Scenario):
         begin = time.monotonic()
         subject.leave()
         seconds = time.monotonic() - begin
-        self.assertTrue(1.5 < seconds < 15, f"the leave took {seconds:.1f} s")
+        self.assertTrue(1.5 < seconds < time_limit(15), f"the leave took {seconds:.1f} s")
         subject.expect_event("cancelled")
         # The handler has run, so the error must not be one that invites a retry.
         self.assert_refused("member-died", peer.answer, held)

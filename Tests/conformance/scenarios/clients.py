@@ -8,6 +8,7 @@ import time
 from applications import ClientScenario, CuttingProxy, ask, instances
 from members import Refusal, to_word, value_of
 from tls_support import Authority, client_port
+from support import time_limit
 
 FOLLOW = ("follow", "flags", "checkout", "prices")
 DEFAULTS = {"bool": (False, True), "int": (-7, -8), "float64": (-7.5, -8.5), "string": ("a", "b")}
@@ -58,7 +59,7 @@ class Announcing(ClientScenario):
         self.assertEqual(history(output="alone"), {"healthy", "warning"})
         self.expect_cart("warning")
         last.kill()
-        self.expect_cart(None, seconds=1)
+        self.expect_cart(None, seconds=time_limit(1))
 
     def test_an_instance_goes_only_while_its_application_hangs(self):
         self.start_node()
@@ -68,7 +69,7 @@ class Announcing(ClientScenario):
         self.start_clock(3000)
         self.assertEqual(history(event="deleted"), {"warning"})
         application.send(signal.SIGSTOP)
-        self.expect_cart(None, seconds=4)
+        self.expect_cart(None, seconds=time_limit(4))
         application.send(signal.SIGCONT)
         self.expect_cart("warning")
 
@@ -83,7 +84,7 @@ class Announcing(ClientScenario):
         self.assertEqual(history(event="deleted"), {"healthy"})
         self.assertEqual(instances(self.node), {"cart-8000": "healthy"})
         application.do("withdraw")
-        self.expect_cart(None, seconds=5)
+        self.expect_cart(None, seconds=time_limit(5))
 
     def test_an_instance_returns_with_its_last_health_after_a_crash_of_the_node(self):
         self.start_node()

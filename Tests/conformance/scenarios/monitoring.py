@@ -83,7 +83,7 @@ class Metrics(Scenario):
         self.assert_refused("no-handler", subject.request, "peer", "")
         peer.kill()
         expected = {
-            'node_info{name="subject",cluster_name="test"}': 1,
+            f'node_info{{name="subject",cluster_name="{self.place.cluster_name}"}}': 1,
             "serving": 1,
             'members{status="alive"}': 1,
             'members{status="dead"}': 1,
@@ -111,7 +111,7 @@ class Diagnostics(Scenario):
         founder = self.place.found("founder")
         subject = self.subject(founder)
         subject.do("serve", "*")
-        healthy = {"cluster": "test", "checked": 2, "findings": [], "not_checked": []}
+        healthy = {"cluster": self.place.cluster_name, "checked": 2, "findings": [], "not_checked": []}
         # A busy machine can add a short suspicion.
         wait_until(lambda: founder.ask("doctor", "--json").json == healthy, lambda: f"all is healthy: {founder.ask('doctor')}")
         reports = founder.ask("reachability", "--json").json["members"]

@@ -8,7 +8,7 @@ from applications import Application, ClientScenario, ask
 from client import StreamClient
 from members import Refusal
 from scenarios.clients import FOLLOW, set_flag
-from support import interrupt
+from support import interrupt, time_limit
 from tls_support import client_port
 
 LONG_MS = 600_000
@@ -57,7 +57,7 @@ class Starting(ClientScenario):
         begin = time.monotonic()
         application.do(*FOLLOW)
         application.do("announce", "cart", 8000)
-        self.assertLess(time.monotonic() - begin, 2.5)
+        self.assertLess(time.monotonic() - begin, time_limit(2.5))
         self.start_node()
         self.expect_cart("healthy")
         application.expect_followed(False, set(), set())

@@ -7,12 +7,13 @@ import itertools
 import json
 
 from client import HEADER, HELLO, ITEM, REQUEST, RESPONSE, WELCOME, frame, hello
+from support import PATIENCE
 
 from .report import now
 
 ERROR = 21
 # Longer than any fault lasts.
-ANSWER_SECONDS = 60
+ANSWER_SECONDS = PATIENCE
 
 
 class Closed(Exception):

@@ -3,13 +3,15 @@
 
 import asyncio
 
+from support import PATIENCE
+
 from . import admin
 from .cluster import FILE_SETTINGS
 from .model import key_of
 from .reads import selects
 from .report import now
 
-SETTLE_SECONDS = 60
+SETTLE_SECONDS = PATIENCE
 # Only `settle` changes this setting, and it has no effect on the test.
 MARKER = "Cluster.SystemFactsInterval"
 

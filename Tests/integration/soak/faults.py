@@ -6,6 +6,8 @@ import signal
 import subprocess
 from random import Random
 
+from support import PATIENCE
+
 from . import writes
 from .cluster import PORT
 from .report import now
@@ -98,4 +100,4 @@ class Faults:
         self.run_on(process.host, *"tc qdisc del dev eth0 root".split())
 
     def run_on(self, host, *command):
-        subprocess.run([*self.cluster.network.inside(host), *command], check=True, capture_output=True, timeout=60)
+        subprocess.run([*self.cluster.network.inside(host), *command], check=True, capture_output=True, timeout=PATIENCE)

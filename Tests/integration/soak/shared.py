@@ -7,10 +7,12 @@ import itertools
 import json
 import subprocess
 
+from support import PATIENCE
+
 ROUTES = [f"route/{number}" for number in range(3000)]
 VALUE_SIZE = 500
 TOMBSTONES_MAX = 100
-PATIENCE_SECONDS = 90
+PATIENCE_SECONDS = 1.5 * PATIENCE
 
 
 def version_of(item):
@@ -122,7 +124,7 @@ async def crash_with_backlog(cluster, writer, witness):
     """The second rewrite replaces values that still wait for the narrow link, so other nodes get only a part of each."""
 
     def shape(*words):
-        subprocess.run([*cluster.network.inside(writer.host), "tc", "qdisc", *words], check=True, capture_output=True, timeout=60)
+        subprocess.run([*cluster.network.inside(writer.host), "tc", "qdisc", *words], check=True, capture_output=True, timeout=PATIENCE)
 
     async def has_last_version(key):
         answer = await witness.control.ask(verb="shared_get", group="table", key=key)

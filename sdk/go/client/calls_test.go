@@ -148,7 +148,7 @@ func TestMembersTagsEventsAndLeave(t *testing.T) {
 		info, err = b.Info(ctx)
 	}
 	check(t, err)
-	equal(t, []any{info.Node, b.Node(), b.Cluster(), info.Members[Alive]}, []any{"b", "b", "shop", 2})
+	equal(t, []any{info.Node, b.Node(), b.Cluster(), info.Members[Alive]}, []any{"b", "b", clusterOf(t), 2})
 	var explained map[string]any
 	check(t, a.Call(ctx, "explain", map[string]any{"node": "b"}, &explained))
 	if _, exact := explained["member"].(map[string]any)["generation"].(json.Number); !exact {

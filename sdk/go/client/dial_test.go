@@ -37,11 +37,11 @@ func TestTLS(t *testing.T) {
 	t.Parallel()
 	p, ctx := newPlace(t), testContext(t)
 	p.write("tokens", tokenFile)
-	p.run("cert", "init", "--cluster", "shop", "--dir", "ca")
+	p.run("cert", "init", "--cluster", clusterOf(t), "--dir", "ca")
 	p.run("cert", "issue", "a", "--dir", "ca")
 	p.run("cert", "client", "alice", "--dir", "ca")
 	p.run("cert", "client", "viewer", "--read-only", "--dir", "ca")
-	p.run("cert", "init", "--cluster", "shop", "--dir", "other")
+	p.run("cert", "init", "--cluster", clusterOf(t), "--dir", "other")
 	p.run("cert", "client", "eve", "--dir", "other")
 	credentials := []string{"--tls-ca", "ca/ca.crt", "--tls-cert", "ca/a.crt", "--tls-key", "ca/a.key"}
 	node := p.start("a", append(credentials, "--client-token-file", "tokens")...)
@@ -59,12 +59,12 @@ func TestTLS(t *testing.T) {
 		want    error
 	}{
 		"certificate":        {Options{TLS: load("ca", "ca/alice", "")}, nil},
-		"identity":           {Options{TLS: load("ca", "ca/alice", "gofer://shop/a")}, nil},
+		"identity":           {Options{TLS: load("ca", "ca/alice", "gofer://"+clusterOf(t)+"/a")}, nil},
 		"token inside TLS":   {Options{TLS: load("ca", "", ""), Token: writerToken}, nil},
 		"read-only":          {Options{TLS: load("ca", "ca/viewer", "")}, ErrForbidden},
 		"no credentials":     {Options{TLS: load("ca", "", "")}, ErrUnauthorized},
 		"token without TLS":  {Options{Token: writerToken}, ErrTLS},
-		"wrong identity":     {Options{TLS: load("ca", "ca/alice", "gofer://shop/b")}, ErrTLS},
+		"wrong identity":     {Options{TLS: load("ca", "ca/alice", "gofer://"+clusterOf(t)+"/b")}, ErrTLS},
 		"node of another CA": {Options{TLS: load("other", "ca/alice", "")}, ErrTLS},
 		"client of other CA": {Options{TLS: load("ca", "other/eve", "")}, ErrTLS},
 		"Go's default check": {Options{TLS: &tls.Config{}}, ErrTLS},

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-const testInterval = 250 * time.Millisecond
+const testInterval = 500 * time.Millisecond
 
 func TestStreamsCallsAndServersEndWhenTheNodeFreezes(t *testing.T) {
 	ctx, _, node := oneNode(t)
@@ -36,7 +36,7 @@ func TestStreamsCallsAndServersEndWhenTheNodeFreezes(t *testing.T) {
 	check(t, node.process.Signal(syscall.SIGSTOP))
 	for _, err := range []error{errorOf(changes.Next()), <-called, server.Wait()} {
 		fails(t, err, ErrDisconnected)
-		equal(t, strings.Contains(err.Error(), "not answered heartbeats for 1s"), true)
+		equal(t, strings.Contains(err.Error(), "not answered heartbeats for 2s"), true)
 	}
 	<-c.Done()
 	check(t, node.process.Signal(syscall.SIGCONT))
@@ -60,7 +60,7 @@ func TestRequestsWithALaterDeadlineOutlastAPauseOfTheNode(t *testing.T) {
 		go func() { results <- c.Ping(ctx) }()
 	}
 	go func() {
-		results <- errorOf(c.SendEvent(context.Background(), "e", nil, &CallOptions{Timeout: time.Minute}))
+		results <- errorOf(c.SendEvent(context.Background(), "e", nil, &CallOptions{Timeout: time.Hour}))
 	}()
 	listing, err := c.List(ctx, Filter{Group: "g"})
 	check(t, err)
@@ -89,7 +89,7 @@ func TestARequestThatTimedOutDoesNotEndTheConnection(t *testing.T) {
 	check(t, c.Ping(ctx))
 }
 
-// haproxy returns the address of a proxy that closes a connection when either direction is idle for 1.5 s.
+// haproxy returns the address of a proxy that closes a connection when either direction is idle for 3 s.
 func haproxy(t *testing.T, target string) string {
 	if _, err := exec.LookPath("haproxy"); err != nil {
 		t.Skip("needs haproxy")
@@ -102,7 +102,7 @@ func haproxy(t *testing.T, target string) string {
 	defer socket.Close()
 	p := newPlace(t)
 	p.write("haproxy.cfg", "global\nmaxconn 20\nlisten node\nbind fd@3\nserver a "+target+"\noption independent-streams\n"+
-		"timeout connect 10s\ntimeout client 1500ms\ntimeout server 1500ms\n")
+		"timeout connect 10s\ntimeout client 3s\ntimeout server 3s\n")
 	command := exec.Command("haproxy", "-db", "-f", p.path("haproxy.cfg"))
 	command.ExtraFiles = []*os.File{socket}
 	check(t, command.Start())
@@ -176,7 +176,7 @@ func TestAServerThatStopsUnderLoadFailsOnlyCallsThatRan(t *testing.T) {
 
 func TestAServerThatStopsRenewingLosesItsName(t *testing.T) {
 	ctx, successor, node := oneNode(t)
-	c := dial(t, node.socket, &Options{HeartbeatInterval: 100 * time.Millisecond})
+	c := dial(t, node.socket, &Options{HeartbeatInterval: testInterval})
 	handler := func(context.Context, Incoming) ([]byte, error) { return nil, nil }
 	server, err := c.Serve(ctx, "work", handler)
 	check(t, err)

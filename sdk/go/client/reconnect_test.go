@@ -170,8 +170,8 @@ func TestRequestIsNotRepeatedAndCloseDrains(t *testing.T) {
 func TestRevokedNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	p := newPlace(t)
-	p.run("cert", "init", "--cluster", "shop", "--dir", "ca")
-	p.run("cert", "init", "--cluster", "shop", "--dir", "other")
+	p.run("cert", "init", "--cluster", clusterOf(t), "--dir", "ca")
+	p.run("cert", "init", "--cluster", clusterOf(t), "--dir", "other")
 	p.run("cert", "issue", "a", "--dir", "ca")
 	p.run("cert", "client", "alice", "--dir", "ca")
 	node := p.start("a", "--tls-ca", "ca/ca.crt", "--tls-cert", "ca/a.crt", "--tls-key", "ca/a.key")

@@ -16,6 +16,8 @@ import (
 	"github.com/kristianJW54/GoferBroke/sdk/go/internal/testenv"
 )
 
+func clusterOf(t *testing.T) string { return testenv.Cluster(t) }
+
 func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*testenv.Patience())
 	t.Cleanup(cancel)
@@ -114,7 +116,7 @@ func (p place) start(name string, arguments ...string) testNode {
 		// A node without seeds would dial localhost:8081.
 		arguments = append(arguments, "--mode", "seed", "--seed", "file="+p.path("no-seeds"))
 	}
-	command := p.command(append([]string{"node", "--name", name, "--cluster", "shop",
+	command := p.command(append([]string{"node", "--name", name, "--cluster", clusterOf(p.t),
 		"--node-ip", "127.0.0.1", "--node-port", "0", "--client-port", "0"}, arguments...)...)
 	output, input, err := os.Pipe()
 	check(p.t, err)

@@ -12,7 +12,7 @@ import unittest
 from unittest import mock
 
 from goferbroke.client import Client
-from support import PATIENCE, NodeTest
+from support import CLUSTER, PATIENCE, NodeTest
 
 GOFER = shutil.which(os.environ.get("GOFER", ""))
 
@@ -32,7 +32,7 @@ class ClientTest(NodeTest):
 
     def start(self, name="a", *arguments, seed=None, client_port=0):
         seeds = ["--seed", seed.gossip] if seed else ["--mode", "seed", "--seed", f"file={self.home}/no-seeds"]
-        command = [self.executable, "node", "--name", name, "--cluster", "shop", "--node-ip", "127.0.0.1", "--node-port", "0"]
+        command = [self.executable, "node", "--name", name, "--cluster", CLUSTER, "--node-ip", "127.0.0.1", "--node-port", "0"]
         log = self.folder() / "log"
         if logs := os.environ.get("GB_NODE_LOGS"):
             # scripts/test keeps this folder if a test fails.

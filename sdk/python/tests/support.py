@@ -14,12 +14,21 @@ import unittest
 import goferbroke as gb
 
 PATIENCE = int(os.environ.get("GB_TEST_PATIENCE", "60"))
+IS_TIMED = os.environ.get("GB_TEST_TIMED") == "1"
+# A node may redial a port that a test in another process has taken since. It must not join that test's cluster.
+CLUSTER = f"python-{os.getpid()}"
+CONSTANTS = f"{CLUSTER = }; {PATIENCE = }\n"
 PACKAGE = pathlib.Path(__file__).resolve().parents[1]
 logging.getLogger("goferbroke").addHandler(logging.NullHandler())
 
 
+def time_limit(seconds: float) -> float:
+    """An upper bound on real time. It needs an idle machine, so without GB_TEST_TIMED=1 it only guards against a hang."""
+    return seconds if IS_TIMED else seconds + PATIENCE
+
+
 def options(seed=None, **more):
-    return {"host": "127.0.0.1", "port": 0, "seeds": [f"127.0.0.1:{seed.port}"] if seed else [], **more}
+    return {"cluster": CLUSTER, "host": "127.0.0.1", "port": 0, "seeds": [f"127.0.0.1:{seed.port}"] if seed else [], **more}
 
 
 def next_where(stream, condition):
@@ -51,8 +60,9 @@ class NodeTest(unittest.TestCase):
             time.sleep(0.005)
 
     def run_program(self, source):
-        """Runs a program that must exit with 0 and print nothing on stderr, and returns its output."""
-        command = [sys.executable, "-X", "dev", "-W", "ignore::DeprecationWarning", "-c", textwrap.dedent(source)]
+        """Runs a program that must exit with 0 and print nothing on stderr, and returns its output. It can use CLUSTER and PATIENCE."""
+        source = CONSTANTS + textwrap.dedent(source)
+        command = [sys.executable, "-X", "dev", "-W", "ignore::DeprecationWarning", "-c", source]
         result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
         self.assertEqual((result.returncode, result.stderr), (0, ""))
         return result.stdout

@@ -14,7 +14,7 @@ from goferbroke.client import _messages
 from goferbroke.servers import _offer
 from goferbroke.servers._checks import LocalChecks, PathCheck, PortCheck, Result, Verdict
 from goferbroke.servers._ports import Target
-from support import PATIENCE
+from support import CLUSTER, PATIENCE
 
 PASSED, FAILED, UNDECIDED = Verdict.PASSED, Verdict.FAILED, Verdict.UNDECIDED
 
@@ -87,7 +87,7 @@ class WithNode(ClientTest):
         self.addCleanup(self.server.shutdown)
 
     def use_tls(self):
-        self.gofer("cert", "init", "--cluster", "shop", "--dir", "ca")
+        self.gofer("cert", "init", "--cluster", CLUSTER, "--dir", "ca")
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.home / "ca/ca.crt", self.home / "ca/ca.key")
         self.server.socket = context.wrap_socket(self.server.socket, server_side=True)

@@ -13,7 +13,7 @@ from support import PATIENCE
 class Following(ClientTest):
     def test_a_client_may_start_before_its_node(self):
         self.assertRaises(NoNodeError, self.client("a").announce, "other", 1)
-        client = self.client("a", reconnect=True, timeout=0.3, settle_time=0)
+        client = self.client("a", reconnect=True, timeout=2, settle_time=0)
         cart = client.follow_service("cart")
         client.announce("cart", 8000)
         client.serve("t", lambda _: b"ok")
@@ -76,14 +76,14 @@ class Following(ClientTest):
         output = self.run_program("""
             import os
             from goferbroke.client import Client
-            client = Client("a")
+            client = Client("a", heartbeat_interval=PATIENCE)
             client.announce("cart", 8000)
             carts = client.follow_service("cart")
             assert carts.instances
             if os.fork():
                 os._exit(0)
             changes = carts.changes()
-            while changes.get(15):  # less than the lease
+            while changes.get(PATIENCE):  # less than the lease
                 pass
             print("gone")
             client.close()
@@ -98,7 +98,7 @@ class Following(ClientTest):
             from goferbroke.client import Client
             old, new = Client("a"), Client("a")
             cart = old.announce(ServiceDefinition("cart", 8000, id="cart"))
-            time.sleep(0.5)  # longer than a request takes
+            time.sleep(2)  # longer than a request takes
             new.announce(ServiceDefinition("cart", 8001, id="cart"))
             if os.fork():
                 os.wait()

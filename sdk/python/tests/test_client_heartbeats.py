@@ -19,7 +19,7 @@ from client_support import ClientTest
 from goferbroke.client import AsyncClient, Client, DisconnectedError, NoNodeError
 from support import PATIENCE
 
-INTERVAL = 0.25
+INTERVAL = 0.5
 
 
 class Heartbeats(ClientTest):
@@ -52,7 +52,7 @@ class Heartbeats(ClientTest):
             self.assertRaises(NoNodeError, self.client(node.socket, heartbeat_interval=INTERVAL).wait_synced, 3600)
             try:
                 for wait in waits:
-                    self.assertRaisesRegex(DisconnectedError, "not answered heartbeats for 1 s", wait.result, PATIENCE)
+                    self.assertRaisesRegex(DisconnectedError, "not answered heartbeats for 2 s", wait.result, PATIENCE)
             finally:
                 polled.close()
             self.until(lambda: any("not answered heartbeats" in line for line in logs.output))
@@ -68,7 +68,7 @@ class Heartbeats(ClientTest):
         listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         # With independent-streams, traffic in one direction does not keep the other one open.
         lines = ["global", "maxconn 20", "listen node", f"bind fd@{listener.fileno()}", f"server a {node.port}"]
-        lines += ["option independent-streams", "timeout connect 10s", "timeout client 1500ms", "timeout server 1500ms", ""]
+        lines += ["option independent-streams", "timeout connect 10s", "timeout client 3s", "timeout server 3s", ""]
         (self.home / "haproxy.cfg").write_text("\n".join(lines))
         proxy = self.enterContext(subprocess.Popen(["haproxy", "-db", "-f", self.home / "haproxy.cfg"], pass_fds=[listener.fileno()]))
         self.addCleanup(proxy.kill)
@@ -100,7 +100,7 @@ class Heartbeats(ClientTest):
             return True
 
         async def main():
-            async with AsyncClient(node.socket, heartbeat_interval=0.1) as client:
+            async with AsyncClient(node.socket, heartbeat_interval=INTERVAL) as client:
                 await client.serve("t", lambda request: "old")
                 self.assertEqual(await client.request("a", "t"), b"old")
                 self.until(takes_over)  # This blocks the event loop.

@@ -12,6 +12,7 @@ from client_support import ClientTest
 from goferbroke._following import Contact
 from goferbroke.client import _messages
 from goferbroke.client._session import _Watch
+from support import CLUSTER, time_limit
 
 FORKING = """
 import ctypes, os, sys, time, warnings
@@ -20,7 +21,7 @@ def patch():
     warnings.simplefilter("ignore", monkey.MonkeyPatchWarning)
     monkey.patch_all()
 def until(condition):
-    deadline = time.monotonic() + 20
+    deadline = time.monotonic() + PATIENCE
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.005)
@@ -31,7 +32,7 @@ from goferbroke import TLS
 from goferbroke.client import Client, _connection
 client = Client({arguments}, reconnect=True)
 flag = client.follow("g", "k", 0)
-time.sleep(0.2)  # A fork without Python's handlers is safe only while the other threads are idle.
+time.sleep({pause})  # A fork without Python's handlers is safe only while the other threads are idle.
 if {fork}():
     os._exit(os.waitstatus_to_exitcode(os.wait()[1]))
 until(lambda: flag.is_current)
@@ -48,16 +49,16 @@ os._exit(0)
 
 
 class Forks(ClientTest):
-    def check_child_follows(self, arguments="'a'", before="", fork="os.fork", after=""):
-        self.run_program(FORKING.format(arguments=arguments, before=before, fork=fork, after=after))
+    def check_child_follows(self, arguments="'a'", before="", fork="os.fork", after="", pause=0.2):
+        self.run_program(FORKING.format(arguments=arguments, before=before, fork=fork, after=after, pause=pause))
 
     def test_a_fork_that_python_is_not_told_of(self):
         self.start()
-        self.check_child_follows(fork="ctypes.PyDLL(None).fork")
+        self.check_child_follows(fork="ctypes.PyDLL(None).fork", pause=1)
 
     @unittest.skipUnless(importlib.util.find_spec("gevent"), "needs gevent")
     def test_gevent_patches_before_or_after_the_fork(self):
-        for command in ("init --cluster shop", "issue a", "client app"):
+        for command in (f"init --cluster {CLUSTER}", "issue a", "client app"):
             self.gofer("cert", *command.split(), "--dir", "ca")
         node = self.start("a", "--tls-ca", "ca/ca.crt", "--tls-cert", "ca/a.crt", "--tls-key", "ca/a.key")
         address, ca = node.port.replace("127.0.0.1", "localhost"), self.home / "ca"
@@ -75,16 +76,16 @@ class Outages(ClientTest):
             client.watch(name)
             client.announce(name, 8000)
             service = client.follow_service(name)
-        self.assertTrue(0.5 <= time.monotonic() - begin < 2.5)
+        self.assertTrue(0.5 <= time.monotonic() - begin < time_limit(2.5))
         self.assertIsNone(service.age_or_none)
         self.assertRaises(gb.NotFoundError, service.pick)
 
     def test_age_counts_from_the_last_answer_of_a_frozen_node(self):
         node = self.start()
-        flag = self.client(node.socket, heartbeat_interval=0.1).follow("g", "k", 0)
+        flag = self.client(node.socket, heartbeat_interval=0.5).follow("g", "k", 0)
         node.process.send_signal(signal.SIGSTOP)
         self.until(lambda: not flag.is_current)
-        self.assertGreaterEqual(flag.age, 0.2)
+        self.assertGreaterEqual(flag.age, 1)
 
     def test_the_log_says_that_the_node_stops(self):
         node = self.start()

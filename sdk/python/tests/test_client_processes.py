@@ -15,7 +15,7 @@ from unittest import mock
 import goferbroke as gb
 from client_support import ClientTest
 from goferbroke.client import DisconnectedError, NoNodeError, _dialing
-from support import PATIENCE
+from support import CLUSTER, CONSTANTS, PATIENCE
 
 
 class Finding(ClientTest):
@@ -47,7 +47,7 @@ class Finding(ClientTest):
         for folder in (service.parent, service, service / "goferbroke"):
             folder.mkdir(0o700)
         self.enterContext(mock.patch.object(_dialing, "_RUN", str(service.parent)))
-        self.start("a", "--client-socket", f"{service}/goferbroke/shop.a.sock")
+        self.start("a", "--client-socket", f"{service}/goferbroke/{CLUSTER}.a.sock")
         for folder in (service, service / "goferbroke"):
             os.chown(folder, 12345, 12345)
         self.assertEqual(self.name_of(None), "a")
@@ -116,7 +116,7 @@ class Processes(ClientTest):
     def test_children_use_the_client_without_disturbing_the_parent(self):
         output = self.run_program(f"""
             import ctypes, os, goferbroke, goferbroke.client
-            client = goferbroke.client.Client({self.start().socket!r}, timeout=60)
+            client = goferbroke.client.Client({self.start().socket!r}, timeout={PATIENCE})
             changes = client.watch("parent")
             # The second one forks as uWSGI does, without Python's fork handlers.
             for fork in (os.fork, ctypes.PyDLL(None).fork):
@@ -135,7 +135,7 @@ class Processes(ClientTest):
                     assert client.tags() == {{}}
                 print(ended[1])
             client.set("parent", "k", 7)
-            print(changes.get(60).value)
+            print(changes.get(PATIENCE).value)
         """)
         self.assertEqual(output.split(), ["0", "0", "7"])
 
@@ -143,7 +143,7 @@ class Processes(ClientTest):
         node = self.start()
         source = f"""if True:
             import os, sys, goferbroke.client
-            goferbroke.client.Client({node.socket!r}, timeout=60).serve("t", print)
+            goferbroke.client.Client({node.socket!r}, timeout={PATIENCE}).serve("t", print)
             if os.fork() == 0:
                 sys.stdin.read()
             os._exit(0)
@@ -157,7 +157,7 @@ class Processes(ClientTest):
         output = self.run_program(f"""
             import signal, threading, goferbroke.client
             signal.signal(signal.SIGINT, signal.default_int_handler)
-            client, cancelled = goferbroke.client.Client({self.start().socket!r}, max_connections=1, timeout=60), threading.Event()
+            client, cancelled = goferbroke.client.Client({self.start().socket!r}, max_connections=1, timeout=PATIENCE), threading.Event()
 
             def interrupt(request):
                 signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
@@ -168,7 +168,7 @@ class Processes(ClientTest):
             try:
                 client.request("a", "t", timeout=3600)
             except KeyboardInterrupt:
-                print(cancelled.wait(60), client.set("g", "k", 1, wait="all").is_complete)
+                print(cancelled.wait(PATIENCE), client.set("g", "k", 1, wait="all").is_complete)
         """)
         self.assertEqual(output, "True True\n")
 
@@ -177,7 +177,7 @@ APPLICATION = """
 import os, time
 import goferbroke.client
 
-client = goferbroke.client.Client("web-1", timeout=60)
+client = goferbroke.client.Client("web-1", timeout=PATIENCE)
 client.ping()  # With --preload, the workers inherit an open connection.
 
 def application(environ, start_response):
@@ -194,7 +194,7 @@ def application(environ, start_response):
 class Gunicorn(ClientTest):
     def check_four_workers(self, *options):
         node = self.start("web-1")
-        (self.home / "shop.py").write_text(APPLICATION)
+        (self.home / "shop.py").write_text(CONSTANTS + APPLICATION)
         listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         command = [os.environ["GUNICORN"], "--workers=4", f"--bind=fd://{listener.fileno()}", "--log-level=warning", *options, "shop"]
         environment = os.environ | {"PYTHONPATH": os.path.dirname(gb.__path__[0]), "HOME": str(self.home)}

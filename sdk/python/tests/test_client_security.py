@@ -14,7 +14,7 @@ import unittest
 import goferbroke as gb
 from client_support import ClientTest
 from goferbroke.client import AsyncClient, Client, NoNodeError, _wire
-from support import PATIENCE
+from support import CLUSTER, PATIENCE
 
 HAS_PSK = getattr(ssl, "HAS_PSK", False)
 
@@ -32,12 +32,12 @@ class Security(ClientTest):
         subprocess.run(["openssl", *command.split()], cwd=self.home, check=True, capture_output=True)
 
     def make_ca(self):
-        for command in ("init --cluster shop", "issue a --dns a.example", "client writer"):
+        for command in (f"init --cluster {CLUSTER}", "issue a --dns a.example", "client writer"):
             self.gofer("cert", *command.split(), "--dir", "ca")
 
     def test_a_revoked_node_and_the_list_of_another_ca_are_refused(self):
         self.make_ca()
-        self.gofer("cert", "init", "--cluster", "shop", "--dir", "other")
+        self.gofer("cert", "init", "--cluster", CLUSTER, "--dir", "other")
         self.assertFalse(self.accepts("ca/a.crt", "ca/a.key", self.tls(crl_file=self.home / "other/ca.crl")))
         for revoked, is_accepted in (("writer", True), ("a", False)):
             self.gofer("cert", "revoke", revoked, "--dir", "ca")
@@ -92,11 +92,11 @@ class Security(ClientTest):
 
     def test_certificates(self):
         self.make_ca()
-        for command in ("client reader --read-only --dir ca", "init --cluster shop --dir other", "client writer --dir other"):
+        for command in ("client reader --read-only --dir ca", f"init --cluster {CLUSTER} --dir other", "client writer --dir other"):
             self.gofer("cert", *command.split())
         self.write("tokens", "t" * 16)
         node = self.start("a", *"--tls-ca ca/ca.crt --tls-cert ca/a.crt --tls-key ca/a.key --client-token-file tokens".split())
-        client, value = self.client(node.port, tls=self.tls("writer", identity="gofer://shop/a")), random.randbytes(60_000)
+        client, value = self.client(node.port, tls=self.tls("writer", identity=f"gofer://{CLUSTER}/a")), random.randbytes(60_000)
         client.serve("echo", lambda request: request.payload)
         self.assertEqual(client.request("a", "echo", value, timeout=PATIENCE), value)
         self.client(node.port, tls=self.tls(identity="A.example"), token="t" * 16).set("g", "k", 1)
@@ -104,7 +104,7 @@ class Security(ClientTest):
         self.assertEqual(reader.get("g", "k"), 1)
         self.assertRaises(gb.SecurityError, reader.set, "g", "k", 2)
         foreign_ca = self.tls("writer", ca_file=self.home / "other/ca.crt")
-        for tls in (None, self.tls(), self.tls("../other/writer"), foreign_ca, self.tls("writer", identity="gofer://shop/b")):
+        for tls in (None, self.tls(), self.tls("../other/writer"), foreign_ca, self.tls("writer", identity=f"gofer://{CLUSTER}/b")):
             with self.subTest(tls):
                 self.assertRaises(gb.SecurityError, self.client(node.port, tls=tls).ping)
         for form in ("", "-traditional"):

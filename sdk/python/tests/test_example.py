@@ -3,12 +3,12 @@ import subprocess
 import sys
 
 import goferbroke as gb
-from support import PACKAGE, PATIENCE, NodeTest, next_where
+from support import CLUSTER, PACKAGE, PATIENCE, NodeTest, next_where
 
 
 class Example(NodeTest):
     def start(self, seed):
-        command = [sys.executable, PACKAGE.parents[1] / "Examples/python/node.py", "py", f"127.0.0.1:{seed.port}"]
+        command = [sys.executable, PACKAGE.parents[1] / "Examples/python/node.py", "py", f"127.0.0.1:{seed.port}", "--cluster", CLUSTER]
         process = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
         self.addCleanup(process.kill)
         self.until(lambda: seed.get("example", "greeting", member="py") == "hello from py")

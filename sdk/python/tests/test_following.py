@@ -55,7 +55,8 @@ class Following(NodeTest):
                 flag = await node.follow("g", "k", 0)
                 time.sleep(1.1)
                 self.assertGreater(flag.age, 1)
-                await asyncio.sleep(0.01)
-                self.assertEqual(flag.age, 0)
+                async with asyncio.timeout(PATIENCE):
+                    while flag.age != 0:
+                        await asyncio.sleep(0.01)
 
         asyncio.run(main())

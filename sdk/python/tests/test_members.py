@@ -12,9 +12,9 @@ from support import PATIENCE, NodeTest, next_where
 
 class Members(NodeTest):
     def test_members_tags_and_leaving(self):
-        a = self.node("a", cluster="shop")
+        a = self.node("a")
         events = a.member_events()
-        b = self.node("b", a, cluster="shop", tags={"role": "api"})
+        b = self.node("b", a, tags={"role": "api"})
         b.wait_joined(PATIENCE)
         member = next_where(events, lambda event: event.member.tags == {"role": "api"}).member
         self.assertEqual((member.name, member.status, member.port, member.is_self), ("b", gb.Status.ALIVE, b.port, False))

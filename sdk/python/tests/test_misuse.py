@@ -125,7 +125,7 @@ class Misuse(NodeTest):
     def test_a_forked_child_gets_errors_and_can_open_its_own_node(self):
         output = self.run_program("""
             import os, sys, goferbroke as gb
-            with gb.Node("a", port=0) as a:
+            with gb.Node("a", cluster=CLUSTER, port=0) as a:
                 a.wait_synced()
                 changes = a.watch()
                 if os.fork() == 0:
@@ -134,7 +134,7 @@ class Misuse(NodeTest):
                             use()
                         except gb.ClosedError as error:
                             print("parent process" in str(error))
-                    with gb.Node("child", port=0, seeds=f"localhost:{a.port}") as child:
+                    with gb.Node("child", cluster=CLUSTER, port=0, seeds=f"localhost:{a.port}") as child:
                         child.wait_synced()
                     sys.exit(0)
                 print(os.wait()[1], [member.name for member in a.members()])
@@ -145,7 +145,7 @@ class Misuse(NodeTest):
         a = self.node("a")
         self.run_program(f"""
             import asyncio, threading, goferbroke as gb
-            b = gb.Node("b", port=0, seeds="127.0.0.1:{a.port}", settings={{"LeaveTimeout": "1s"}})
+            b = gb.Node("b", cluster=CLUSTER, port=0, seeds="127.0.0.1:{a.port}", settings={{"LeaveTimeout": "1s"}})
             b.wait_synced()
             started = threading.Event()
             b.serve("t", lambda _: started.set() or threading.Event().wait())
@@ -157,7 +157,7 @@ class Misuse(NodeTest):
             threading.Thread(target=ask, daemon=True).start()
             started.wait()
             async def main():
-                await gb.AsyncNode("c", port=0, seeds="127.0.0.1:{a.port}").wait_synced()
+                await gb.AsyncNode("c", cluster=CLUSTER, port=0, seeds="127.0.0.1:{a.port}").wait_synced()
             asyncio.run(main())
         """)
         self.until(lambda: [member.status for member in a.members()] == [gb.Status.ALIVE, gb.Status.LEFT, gb.Status.LEFT])
@@ -166,7 +166,7 @@ class Misuse(NodeTest):
         output = self.run_program("""
             import signal, threading, goferbroke as gb
             signal.signal(signal.SIGINT, signal.default_int_handler)
-            with gb.Node("a", port=0, host="127.0.0.1") as node:
+            with gb.Node("a", cluster=CLUSTER, port=0, host="127.0.0.1") as node:
                 try:
                     threading.Timer(0.5, signal.raise_signal, (signal.SIGINT,)).start()
                     list(node.watch())
@@ -179,7 +179,7 @@ class Misuse(NodeTest):
         output = self.run_program("""
             import os, signal, threading, goferbroke as gb
             signal.signal(signal.SIGINT, signal.default_int_handler)
-            a = gb.Node("a", port=0, settings={"LeaveTimeout": "100ms"})
+            a = gb.Node("a", cluster=CLUSTER, port=0, settings={"LeaveTimeout": "100ms"})
             signal.signal(signal.SIGTERM, lambda *_: a.close())
             cancelled = threading.Event()
             def handler(request):

@@ -9,7 +9,7 @@ import textwrap
 from concurrent.futures import ThreadPoolExecutor
 
 import goferbroke as gb
-from support import PATIENCE, NodeTest
+from support import CLUSTER, CONSTANTS, PATIENCE, NodeTest
 
 PRELUDE = """
 import asyncio, concurrent.futures, multiprocessing, os, signal, sys, threading, time, warnings
@@ -17,7 +17,7 @@ import goferbroke as gb
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 def wait_until_draining(node):
-    while node.request("peer", "is-draining", node.name, timeout=60) != b"True":
+    while node.request("peer", "is-draining", node.name, timeout=PATIENCE) != b"True":
         pass
 
 def fork():
@@ -46,9 +46,9 @@ class ProcessTest(NodeTest):
     def start(self, source):
         """Starts a program in which OPTIONS joins the peer. Its waits last longer than the test's patience."""
         settings = {"LeaveTimeout": "300s", "Cluster.PhiAcceptablePause": "600s"}
-        options = {"host": "127.0.0.1", "port": 0, "seeds": f"127.0.0.1:{self.peer.port}", "settings": settings}
+        options = {"cluster": CLUSTER, "host": "127.0.0.1", "port": 0, "seeds": f"127.0.0.1:{self.peer.port}", "settings": settings}
         path = self.folder() / "program.py"
-        path.write_text(f"{PRELUDE}\nOPTIONS = {options!r}\n{textwrap.dedent(source)}")
+        path.write_text(f"{CONSTANTS}{PRELUDE}\nOPTIONS = {options!r}\n{textwrap.dedent(source)}")
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         program = self.enterContext(subprocess.Popen([sys.executable, path], text=True, cwd=path.parent, **pipes))
         self.addCleanup(program.kill)
@@ -97,7 +97,7 @@ class Fork(ProcessTest):
     def test_a_killed_parent_frees_its_port_and_directory_while_its_child_lives(self):
         folder = self.folder()
         program = self.start(f"""
-            node = gb.Node("a", port=0, host="127.0.0.1", data_directory={str(folder)!r})
+            node = gb.Node("a", cluster=CLUSTER, port=0, host="127.0.0.1", data_directory={str(folder)!r})
             if fork() != 0:
                 say(node.port)
             sys.stdin.read()
@@ -240,7 +240,7 @@ class Exits(ProcessTest):
             async def work(request):
                 say("working")
                 started.set()
-                while await node.request("peer", "is-draining", "a", timeout=60) != b"True":
+                while await node.request("peer", "is-draining", "a", timeout=PATIENCE) != b"True":
                     pass
                 return "done"
             node = gb.AsyncNode("a", **OPTIONS)
@@ -348,7 +348,7 @@ class Exits(ProcessTest):
     def test_a_cancelled_close_still_waits_for_a_member_to_confirm_the_leave(self):
         self.expect_success(self.start("""
             import subprocess
-            PEER = "import goferbroke as gb; print(gb.Node('b', port=0, host='127.0.0.1').port, flush=True); input()"
+            PEER = f"import goferbroke as gb; print(gb.Node('b', cluster={CLUSTER!r}, port=0, host='127.0.0.1').port, flush=True); input()"
             async def main(peer):
                 node = gb.AsyncNode("a", **OPTIONS | {"seeds": f"127.0.0.1:{int(peer.stdout.readline())}"})
                 await node.wait_synced()

@@ -31,6 +31,7 @@ static gb_node *start(kit *k, const char *name, gb_node *seed)
         (void)snprintf(address, sizeof address, "localhost:%u", gb_node_port(seed));
     }
     gb_config *config = gb_config_new_with(&k->memory.allocator);
+    expect_ok(gb_config_set(config, "ClusterName", kit_cluster(), NULL));
     expect_ok(gb_config_set(config, "Name", name, NULL));
     expect_ok(gb_config_set(config, "Port", "0", NULL));
     expect_ok(gb_config_set(config, "Seeds", address, NULL));
@@ -38,7 +39,7 @@ static gb_node *start(kit *k, const char *name, gb_node *seed)
     expect_ok(gb_node_start(config, &node, NULL));
     gb_config_free(config);
     uint64_t id = 0;
-    expect_ok(gb_node_when_synced(node, 60000, &id, NULL));
+    expect_ok(gb_node_when_synced(node, KIT_PATIENCE_MS, &id, NULL));
     const gb_event *done = kit_event(k, node, GB_EVENT_CALL_DONE);
     expect_uint(gb_event_call(done), id);
     expect_ok(gb_event_code(done));
@@ -179,7 +180,7 @@ GB_TEST(flat, requests_and_user_events_carry_nul_bytes)
     gb_node *b = start(&k, "b", a);
     expect_ok(gb_node_serve_topic(a, "echo", true));
     uint64_t id = 0;
-    expect_ok(gb_node_request(b, "a", "echo", "x\0y", 3, 60000, &id, NULL));
+    expect_ok(gb_node_request(b, "a", "echo", "x\0y", 3, KIT_PATIENCE_MS, &id, NULL));
     const gb_event *event = kit_event(&k, a, GB_EVENT_CALL);
     expect_slice(field(gb_event_name, event), S("b"));
     expect_slice(field(gb_event_text, event), S("echo"));

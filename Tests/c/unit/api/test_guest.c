@@ -9,8 +9,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define HANG_SECONDS 20
-
 /* For a child or a thread, which cannot end the test itself. */
 #define require(condition)                                                                         \
     do {                                                                                           \
@@ -106,7 +104,7 @@ GB_TEST(guest, calls_on_a_node_of_the_parent_fail_in_a_forked_child)
     gb_node *node = start_node(kit_directory(&k));
     pid_t child = fork();
     if (child == 0) {
-        (void)alarm(HANG_SECONDS);
+        (void)alarm(KIT_PATIENCE_S);
         write_in_child(node);
         read_in_child(node);
         require(gb_node_stop(node, NULL) == GB_OK);
@@ -131,7 +129,7 @@ GB_TEST(guest, a_forked_child_may_close_the_node_loop_and_poller_of_its_parent)
     expect_ok(gb_node_open(loop, &options, &node, NULL));
     pid_t child = fork();
     if (child == 0) {
-        (void)alarm(HANG_SECONDS);
+        (void)alarm(KIT_PATIENCE_S);
         gb_node *other = NULL;
         require(gb_node_open(loop, &options, &other, NULL) == GB_ECLOSED);
         require(gb_poller_wait(poller) == NULL);

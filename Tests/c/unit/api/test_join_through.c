@@ -7,8 +7,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define PATIENCE_US (KIT_PATIENCE_MS * UINT64_C(1000))
-
 /* A port that accepts connections and never answers, or one that refuses them. */
 static uint16_t open_port(gb_test *t, bool is_listening, int *fd)
 {
@@ -57,16 +55,16 @@ GB_TEST(join_through, merges_clusters_and_counts_each_address_that_has_a_member)
     gb_node *b = kit_join(&k, "b", 0);
     gb_node *c = kit_join(&k, "c", 0);
     kit_expect_event(&k, c, GB_EVENT_JOINED);
-    expect_end(&k, c, join(&k, c, gb_node_port(a), closed, PATIENCE_US), GB_OK, 1, "");
+    expect_end(&k, c, join(&k, c, gb_node_port(a), closed, KIT_PATIENCE_US), GB_OK, 1, "");
     expect_uint(kit_members(c, GB_STATUS_ALIVE), 2);
-    expect_end(&k, c, join(&k, c, gb_node_port(a), gb_node_port(b), PATIENCE_US), GB_OK, 2, "");
+    expect_end(&k, c, join(&k, c, gb_node_port(a), gb_node_port(b), KIT_PATIENCE_US), GB_OK, 2, "");
     expect_uint(kit_members(c, GB_STATUS_ALIVE), 3);
-    expect_end(&k, c, join(&k, c, gb_node_port(b), gb_node_port(b), PATIENCE_US), GB_OK, 1, "");
+    expect_end(&k, c, join(&k, c, gb_node_port(b), gb_node_port(b), KIT_PATIENCE_US), GB_OK, 1, "");
     kit_wait_members(&k, a, GB_STATUS_ALIVE, 3);
 
     gb_node_options options = kit_options("d");
     gb_node *d = kit_node(&k, &options);
-    expect_end(&k, d, join(&k, d, gb_node_port(a), gb_node_port(d), PATIENCE_US), GB_OK, 1, "");
+    expect_end(&k, d, join(&k, d, gb_node_port(a), gb_node_port(d), KIT_PATIENCE_US), GB_OK, 1, "");
     (void)close(fd);
     expect_ok(gb_node_close(d));
     expect_ok(gb_node_close(c));
@@ -89,10 +87,12 @@ GB_TEST(join_through, names_the_failure_each_time_and_keeps_trying)
     kit_expect_event(&k, a, GB_EVENT_JOINED);
     uint16_t own = gb_node_port(a);
     uint16_t other = gb_node_port(foreign);
-    expect_end(&k, a, join(&k, a, own, own, PATIENCE_US), GB_EINVAL, 0, "own address");
-    expect_end(&k, a, join(&k, a, other, other, PATIENCE_US), GB_EREJECTED_CLUSTER, 0, "cluster");
+    expect_end(&k, a, join(&k, a, own, own, KIT_PATIENCE_US), GB_EINVAL, 0, "own address");
+    expect_end(&k, a, join(&k, a, other, other, KIT_PATIENCE_US), GB_EREJECTED_CLUSTER, 0,
+               "cluster");
     for (int i = 0; i < 3; i++) {
-        expect_end(&k, a, join(&k, a, port, port, PATIENCE_US), GB_ECONNREFUSED, 0, "127.0.0.1:");
+        expect_end(&k, a, join(&k, a, port, port, KIT_PATIENCE_US), GB_ECONNREFUSED, 0,
+                   "127.0.0.1:");
     }
     (void)close(fd);
     options = kit_options("late");
@@ -115,8 +115,8 @@ GB_TEST(join_through, ends_at_its_timeout_when_cancelled_and_when_the_node_leave
     gb_node *a = kit_join(&k, "a", 0);
     kit_expect_event(&k, a, GB_EVENT_JOINED);
     expect_end(&k, a, join(&k, a, silent, silent, 1000), GB_ETIMEDOUT, 0, "before the timeout");
-    uint64_t first = join(&k, a, silent, silent, PATIENCE_US);
-    uint64_t second = join(&k, a, silent, silent, PATIENCE_US);
+    uint64_t first = join(&k, a, silent, silent, KIT_PATIENCE_US);
+    uint64_t second = join(&k, a, silent, silent, KIT_PATIENCE_US);
     expect_ok(gb_node_cancel(a, first));
     expect_end(&k, a, first, GB_ECANCELLED, 0, "");
     expect_ok(gb_node_leave(a));
@@ -126,7 +126,7 @@ GB_TEST(join_through, ends_at_its_timeout_when_cancelled_and_when_the_node_leave
     expect_ok(gb_node_close(a));
 
     gb_node *b = kit_join(&k, "b", 0);
-    (void)join(&k, b, silent, silent, PATIENCE_US);
+    (void)join(&k, b, silent, silent, KIT_PATIENCE_US);
     expect_ok(gb_node_close(b));
     (void)close(fd);
     kit_close(&k);
@@ -177,7 +177,7 @@ GB_TEST(join_through, refuses_bad_arguments_and_works_beside_64_seeds)
     (void)snprintf(extra, sizeof extra, "127.0.0.1:%u", seeds[GB_SEEDS_MAX].port);
     uint64_t id;
     gb_err_info info;
-    expect_ok(gb_node_join_through(a, extra, PATIENCE_US, &id, &info));
+    expect_ok(gb_node_join_through(a, extra, KIT_PATIENCE_US, &id, &info));
     expect_end(&k, a, id, GB_ECONNREFUSED, 0, extra);
     expect_err(gb_node_join_through(a, extra, 0, &id, NULL), GB_EINVAL);
     expect_err(gb_node_join_through(a, NULL, 1, &id, NULL), GB_EINVAL);
@@ -185,8 +185,8 @@ GB_TEST(join_through, refuses_bad_arguments_and_works_beside_64_seeds)
     expect_err(gb_node_join_through(a, "a:0", 1, &id, NULL), GB_EINVAL);
     expect_err(gb_node_join_through(a, "file=seeds", 1, &id, &info), GB_EINVAL);
     expect_true(strstr(info.text, "file= works only in Seeds") != NULL);
-    expect_end(&k, a, join(&k, a, seeds[0].port, seeds[9].port, PATIENCE_US), GB_ECONNREFUSED, 0,
-               "");
+    expect_end(&k, a, join(&k, a, seeds[0].port, seeds[9].port, KIT_PATIENCE_US), GB_ECONNREFUSED,
+               0, "");
     for (int i = 0; i <= GB_SEEDS_MAX; i++) {
         (void)close(fds[i]);
     }

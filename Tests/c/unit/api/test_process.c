@@ -18,7 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define TIMEOUT_US UINT64_C(30000000)
+#define TIMEOUT_US KIT_PATIENCE_US
 
 static void expect_success(gb_test *t, pid_t child)
 {
@@ -112,7 +112,7 @@ static void expect_child_exits(gb_test *t)
     (void)fflush(NULL);
     pid_t child = fork();
     if (child == 0) {
-        (void)alarm(60); /* ends a child that hangs in exit */
+        (void)alarm(KIT_PATIENCE_S); /* ends a child that hangs in exit */
         exit(0);
     }
     expect_true(child > 0);
@@ -156,7 +156,7 @@ GB_TEST(process, a_cancelled_thread_may_fork)
     if (!is_fresh_process(t)) {
         return;
     }
-    (void)alarm(60);
+    (void)alarm(KIT_PATIENCE_S);
     kit k;
     kit_open(&k, t);
     pid_t child = -1;
@@ -286,7 +286,7 @@ static void *join_and_close_nodes(void *argument)
         gb_node *node = kit_join(work->k, name, work->port);
         const gb_event *event = NULL;
         bool has_joined = false;
-        while (!has_joined && gb_node_event_wait(node, 30000, &event) == GB_OK) {
+        while (!has_joined && gb_node_event_wait(node, (int)KIT_PATIENCE_MS, &event) == GB_OK) {
             has_joined = event->kind == GB_EVENT_JOINED;
             gb_event_release(node, event);
         }

@@ -33,7 +33,7 @@ static void start(fixture *f, const char *key, const char *value)
     char seeds[160];
     (void)snprintf(seeds, sizeof seeds, "file=%s", f->path);
     gb_config *config = gb_config_new_with(&f->k.memory.allocator);
-    expect_ok(gb_config_set(config, "ClusterName", "test", NULL));
+    expect_ok(gb_config_set(config, "ClusterName", kit_cluster(), NULL));
     expect_ok(gb_config_set(config, "Name", "follower", NULL));
     expect_ok(gb_config_set(config, "Port", "0", NULL));
     expect_ok(gb_config_set(config, "Seeds", seeds, NULL));

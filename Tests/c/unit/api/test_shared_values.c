@@ -96,7 +96,7 @@ GB_TEST(shared_values, a_receipt_means_that_the_member_reads_the_change_and_has_
     expect_true(shared_has(b, "k", NULL));
     expect_change(&k, b, "1", NULL);
 
-    expect_ok(gb_node_set_shared_string(b, "test", "k", "brief", 100));
+    expect_ok(gb_node_set_shared_string(b, "test", "k", "brief", 1000));
     expect_change(&k, b, NULL, "brief");
     const gb_event *expiry = kit_event(&k, b, GB_EVENT_SHARED);
     expect_not_null(expiry->before);

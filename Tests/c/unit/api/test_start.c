@@ -16,6 +16,7 @@ static gb_config *configure(gb_test *t, const gb_allocator *allocator, const cha
     char seed[32];
     (void)snprintf(seed, sizeof seed, "localhost:%u", seed_port);
     gb_config *config = gb_config_new_with(allocator);
+    expect_ok(gb_config_set(config, "ClusterName", kit_cluster(), NULL));
     expect_ok(gb_config_set(config, "Name", name, NULL));
     expect_ok(gb_config_set(config, "Port", "0", NULL));
     expect_ok(gb_config_set(config, "Seeds", seed_port == 0 ? "" : seed, NULL));
@@ -65,7 +66,6 @@ GB_TEST(start, a_node_without_seeds_has_its_cluster_although_an_immediate_join_f
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", gb_node_port(gone));
     expect_ok(gb_node_close(gone));
     gb_config *config = configure(t, &k.memory.allocator, "a", 0);
-    expect_ok(gb_config_set(config, "ClusterName", "immediate-join", NULL));
     /* The call races with the node's first turn. */
     for (int round = 0; round < 50; round++) {
         gb_node *node = NULL;
@@ -341,7 +341,7 @@ GB_TEST(start, after_watch_the_members_include_one_that_is_just_joining)
     gb_config_free(config);
     expect_ok(gb_node_set_bool(b, "g", "k", true, 0));
     bool flag;
-    time_t deadline = time(NULL) + 60;
+    time_t deadline = time(NULL) + KIT_PATIENCE_S;
     while (gb_node_get_bool(a, "b", "g", "k", &flag) != GB_OK && time(NULL) < deadline) {
     }
     gb_node_watch(a, UINT64_MAX);

@@ -14,7 +14,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define TIMEOUT_US UINT64_C(30000000)
+#define TIMEOUT_US KIT_PATIENCE_US
 
 /* A node with both kinds of door. */
 static gb_node *open_node(kit *k, const char *path)
@@ -34,7 +34,7 @@ static void expect_served(kit *k, gb_node *node, const char *door)
     if (err != GB_OK) {
         gb_test_fail(t, __FILE__, __LINE__, "%s", info.text);
     }
-    expect_slice(gb_client_cluster(client), gb_slice_from_str("test"));
+    expect_slice(gb_client_cluster(client), gb_slice_from_str(kit_cluster()));
     expect_slice(gb_client_node(client), gb_slice_from_str("a"));
     for (uint32_t id = 1; id <= 20; id++) {
         expect_ok(gb_client_send(client, GB_FRAME_CLIENT_REQUEST, id, gb_slice_from_str("ask"),

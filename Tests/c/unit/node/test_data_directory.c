@@ -160,8 +160,10 @@ GB_TEST(data_directory, two_nodes_cannot_share_one)
     expect_ok(gb_node_close(node));
     /* And it belongs to one name. */
     expect_err(open_again(&k, "b", &info), GB_ESTORE);
-    expect_true(strstr(info.text, "the directory belongs to node \"a\" of cluster \"test\"") !=
-                NULL);
+    char owner[96];
+    (void)snprintf(owner, sizeof owner, "the directory belongs to node \"a\" of cluster \"%s\"",
+                   kit_cluster());
+    expect_true(strstr(info.text, owner) != NULL);
     kit_close(&k);
 }
 
@@ -422,7 +424,7 @@ static void pool_block(uv_work_t *work)
     (void)sem_post(&pool_begun);
     struct timespec until;
     (void)clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += 20;
+    until.tv_sec += KIT_PATIENCE_S;
     while (sem_timedwait(&pool_released, &until) != 0) {
         if (errno == ETIMEDOUT) {
             atomic_store(&pool_gave_up, true);

@@ -101,7 +101,11 @@ GB_TEST(inspect, a_node_reports_without_its_host)
     expect_ok(gb_node_serve(p.b, S(GB_TOPIC_ANY), true));
     expect_err(gb_node_serve(p.b, S(GB_TOPIC_INSPECT), true), GB_EBUSY);
     expect_ok(ask(&p, "b \"\xC3\xA9\"", "{}"));
-    expect_part(&p, "{\"report\":{\"node\":\"b \\\"\xC3\xA9\\\"\",\"info\":{\"cluster\":\"test\"");
+    char head[96];
+    (void)snprintf(head, sizeof head,
+                   "{\"report\":{\"node\":\"b \\\"\xC3\xA9\\\"\",\"info\":{\"cluster\":\"%s\"",
+                   kit_cluster());
+    expect_part(&p, head);
     expect_part(&p, "\"members\":{\"alive\":2,");
     expect_part(&p, "\"problems\":[]");
     expect_part(&p, "\"links\":[{\"peer\":\"a\",\"kind\":\"direct\"");

@@ -137,8 +137,10 @@ static void check_with_released_peer(gb_test *t, char *gofer)
     expect_not_null(file);
     bool is_written = fputs(PKI_KEY_B, file) >= 0;
     expect_true(fclose(file) == 0 && is_written);
+    char cluster[32];
+    (void)snprintf(cluster, sizeof cluster, "%s", kit_cluster());
     pid_t peer =
-        spawn_gofer(&f, (char *[]){"gofer", "node", "--name", "b", "--cluster", "test",
+        spawn_gofer(&f, (char *[]){"gofer", "node", "--name", "b", "--cluster", cluster,
                                    "--node-port", "0", "--seed", seed, "--cluster-key-file", keys,
                                    "--client-socket", f.socket, NULL});
     kit_wait(&f.k, "key updates in both directions", write_until_updated, &f);

@@ -13,7 +13,7 @@
 
 #define KEY_A "1111111111111111111111111111111111111111111111111111111111111112\n"
 #define KEY_B "2222222222222222222222222222222222222222222222222222222222222223\n"
-#define TIMEOUT_US UINT64_C(30000000)
+#define TIMEOUT_US (KIT_PATIENCE_US / 2)
 
 static gb_security_options with_keys(uint32_t mode, const char *keys)
 {
@@ -31,7 +31,7 @@ static gb_node *join(kit *k, const char *name, const gb_security_options *securi
     options.seed_count = seed == NULL ? 0 : 1;
     options.security = security;
     options.has_detector = true;
-    options.settings.probe_timeout_us = TIMEOUT_US;
+    options.settings.probe_timeout_us = 60000000; /* the maximum */
     options.client_listen.host = "127.0.0.1";
     gb_node *node = kit_node(k, &options);
     expect_ok(gb_node_join(node));

@@ -2,6 +2,7 @@
 /* test_queue.c: events from the loop to the host. */
 #include <goferbroke/messaging.h>
 
+#include "kit/kit.h"
 #include "support/gb_test.h"
 #include "runtime/handoff/event_queue.h"
 
@@ -290,7 +291,7 @@ GB_TEST(queue, two_threads_agree_on_every_event)
         const gb_event *event;
         if (gb_event_queue_next(&queue, &event) != GB_OK) {
             struct pollfd at = {.fd = queue.read_fd, .events = POLLIN};
-            expect_int(poll(&at, 1, 30000), 1);
+            expect_int(poll(&at, 1, (int)KIT_PATIENCE_MS), 1);
             continue;
         }
         if (event->kind == GB_EVENT_EXCHANGE) {

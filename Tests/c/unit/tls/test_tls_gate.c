@@ -10,8 +10,6 @@
 
 #ifndef GB_WITHOUT_TLS
 
-#define HANG_SECONDS 20
-
 static pthread_mutex_t host_lock = PTHREAD_MUTEX_INITIALIZER;
 static atomic_bool is_lock_held;
 static atomic_bool is_fork_waiting;
@@ -67,7 +65,7 @@ GB_TEST(tls_gate, a_fork_that_waits_for_a_lock_of_the_host_lets_its_holder_in)
     bool has_passed = false;
     expect_int(pthread_create(&holder, NULL, pass_gate_with_lock, &has_passed), 0);
     wait_until(&is_lock_held);
-    unsigned former_alarm = alarm(HANG_SECONDS);
+    unsigned former_alarm = alarm(KIT_PATIENCE_S);
     pid_t child = fork();
     if (child == 0) {
         _exit(0);

@@ -41,9 +41,9 @@ func sendThroughNIOSSL(_ text: String, ca: String, certificate: String, key: Str
 }
 
 let arguments = CommandLine.arguments
-guard arguments.count == 5, let seed = Endpoint(arguments[4]) else { throw WrongArguments() }
+guard arguments.count == 6, let seed = Endpoint(arguments[4]) else { throw WrongArguments() }
 let (ca, certificate, key) = (arguments[1], arguments[2], arguments[3])
-var configuration = GossipNode.Configuration(cluster: "test", name: "neighbour", seeds: [seed])
+var configuration = GossipNode.Configuration(cluster: arguments[5], name: "neighbour", seeds: [seed])
 configuration.security = SecurityOptions(ca: .file(ca), certificate: .file(certificate), key: .file(key))
 
 try await withGossipNode(configuration: configuration, logger: Logger(label: "neighbour")) { [ca, certificate, key] node in

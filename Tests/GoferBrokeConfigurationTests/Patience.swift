@@ -1,0 +1,1 @@
+../SwiftSupport/Patience.swift
