@@ -53,7 +53,7 @@ static inline bool gb_candidates_has_any(const gb_slot_set *set)
 /* Brings the table's candidates up to date. Errors (nothing changed): GB_ENOMEM. */
 gb_err gb_candidates_follow(gb_engine *e, struct gb_shared_table *table, gb_candidates_change *out);
 void gb_candidates_deinit(gb_engine *e, struct gb_shared_table *table);
-/* Whether so many members have just failed that a cut may be the cause. */
+/* Whether so many members have just failed that a network outage is a likely cause. */
 bool gb_candidates_detect_outage(const gb_engine *e, gb_candidates *candidates);
 /* Whether gb_candidates_follow has nothing to do. If so, asserts that it has missed no change. */
 bool gb_candidates_check(const gb_engine *e, const struct gb_shared_table *table);

@@ -11,7 +11,8 @@
 #include "platform/alloc.h"
 #include "platform/hash.h"
 
-/* A change that replaces one of ours within this time may have been made without knowing ours. */
+/* If another member replaces this node's change within this time, it may not have seen that change.
+ * report_conflict then checks for a conflict. */
 #define CONFIG_FRESH_TIME (10 * ENGINE_S)
 
 static bool holds_config(const gb_peer *peer)
@@ -90,7 +91,7 @@ static void report_conflict(gb_engine *e, gb_shared_entry *entry, const gb_recor
         entry == gb_founding_mark(e->config) || e->output.effect_count >= GB_EVENTS_MAX) {
         return;
     }
-    /* The loser arrives once for each of its holders. */
+    /* Each holder of the losing entry sends a copy, so report the conflict only once. */
     uint64_t hash = gb_hash_bytes(0, gb_record_value(order > 0 ? gb_shared_record(entry) : record));
     if (hash == row->loser_hash) {
         return;
@@ -128,7 +129,8 @@ static void merge(gb_engine *e, const gb_participant *publisher, const gb_record
     if (entry != NULL) {
         report_conflict(e, entry, record, &value);
     }
-    /* Setting the mark gives the same values a new stamp. */
+    /* Establishing the cluster publishes the same values again with stamp 1. That must not end an
+     * override by the host. */
     bool is_new_text = entry == NULL || !gb_slice_equal(gb_shared_winner(entry).value, value.value);
     gb_err err =
         gb_shared_wins(entry, &value) ? gb_shared_put(&c->table, &entry, record) : GB_EDUPLICATE;

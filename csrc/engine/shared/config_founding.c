@@ -121,7 +121,8 @@ static gb_err drop_file_entries(gb_engine *e)
 
 /* ---- Other members --------------------------------------------------------------------------- */
 
-/* A member that may have started the cluster with a file that sets nothing. */
+/* Whether the member may have started the cluster with an empty configuration file. An empty table
+ * then means that the cluster uses the defaults. */
 static bool stands_for_defaults(const gb_peer *peer)
 {
     return (peer->record_flags & GB_NODE_RECORD_HAS_DETECTOR) != 0 && !peer->keeps_no_config;
@@ -246,7 +247,8 @@ static gb_time_us establish(gb_engine *e)
 {
     gb_cluster_config *c = e->config;
     bool is_empty = c->table.count == 0;
-    /* Among nodes without files the mark would shut out the first file that comes. */
+    /* A node without a file does not establish an empty configuration, because the first file that
+     * a later node brings would then be ignored. */
     if (gb_founding_mark(c) != NULL || e->rings.alive_count == 0 ||
         (is_empty && e->keeps_no_config) || c->table.count == GB_CONFIG_KEYS_MAX) {
         c->founding_since = GB_NO_TIME;
@@ -267,7 +269,8 @@ gb_time_us gb_founding_work(gb_engine *e, bool has_lanes)
     gb_cluster_config *c = e->config;
     c->released_until = wait_for_released(e);
     gb_err err = c->is_settled ? GB_OK : settle(e, has_lanes);
-    /* Until the lanes are here, the cluster's value of such a key may still be on its way. */
+    /* Drop the entries from files only after the config lanes have arrived, because the cluster's
+     * own value for such a key may still be on its way. */
     if (err == GB_OK && has_lanes && c->has_file_entries && gb_founding_mark(c) != NULL) {
         err = drop_file_entries(e);
     }

@@ -24,7 +24,8 @@ static bool differs(const gb_config_key *key, const gb_engine_settings *a,
 bool gb_cluster_settings_merge(gb_cluster_config *c)
 {
     gb_engine_settings merged = c->given;
-    /* A file that has lost against the cluster's configuration must leave no trace. */
+    /* If the cluster's configuration has replaced this node's file, a key without an entry gets its
+     * default, and not the value from that file. */
     bool uses_defaults = c->has_file && c->is_settled;
     bool has_changed = false;
     const gb_config_key *key;
@@ -51,7 +52,7 @@ void gb_cluster_settings_give(gb_cluster_config *c, const gb_engine_settings *gi
 {
     gb_engine_settings before = c->given;
     gb_engine_settings after = *given;
-    /* A zero and the default that it stands for are the same setting. */
+    /* Fill in the defaults before comparing, because 0 means the default and is no change. */
     engine_fill_settings(&before);
     engine_fill_settings(&after);
     const gb_config_key *key;

@@ -14,7 +14,8 @@
  * drop its copies as fast as it publishes them again. */
 #define RETURNED_FLAG "returned"
 #define RETURNED_TTL_MS 30000u
-/* Gives the new copies a head start to a member that is joining. */
+/* The wait before copies are dropped. It lets the new holders' copies reach a joining member
+ * first. */
 #define DROP_PAUSE ENGINE_S
 
 void gb_departed_announce(gb_engine *e)
@@ -39,7 +40,8 @@ static gb_write mark_of(const gb_participant *p, uint32_t version)
                       .id = {gb_mark_process(p->name_hash, p->generation), version}};
 }
 
-/* The version up to which some member has emptied this lane. A full summary takes marks in. */
+/* The version up to which some member has dropped this lane's copies. It comes from the mark, or
+ * from the history once a full summary has replaced the mark. */
 static uint64_t dropped_until(const gb_engine *e, const gb_participant *p)
 {
     const gb_shared_values *v = gb_values_of(e);
@@ -117,7 +119,8 @@ static bool republish_dropped(gb_engine *e, uint32_t *budget)
     return next == NULL;
 }
 
-/* Only the nodes whose clocks are behind a purged deletion keep it, and there may be just one. */
+/* Whether dropping a copy could lose the entry. An obsolete entry needs no holders: few nodes may
+ * still have it, so waiting for two could take for ever. */
 static bool lacks_holders(const gb_engine *e, gb_shared_entry *entry)
 {
     gb_shared_values *v = gb_values_of(e);
@@ -159,7 +162,8 @@ static drop_result drop_copies(gb_engine *e, const gb_peer *peer, uint32_t *budg
             *budget -= *budget > 0 ? 1 : 0;
         }
     }
-    /* Also for a lane that arrived empty, because its mark may not have. */
+    /* Write the mark even if the lane arrived without copies, because the mark of the node that
+     * dropped them may not have arrived. */
     if (may_return && dropped_until(e, p) < version && put_mark(e, p, (uint32_t)version) != GB_OK) {
         return DROP_BLOCKED;
     }

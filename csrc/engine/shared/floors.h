@@ -13,7 +13,8 @@
 /* Each takes about 8 bytes in a full summary. */
 #define GB_FLOORS_MAX 8192u
 
-/* No clock reaches this. A faulty member must not use up the stamps of all keys. */
+/* New writes follow a stamp floor only up to this value, which no real clock reaches. Otherwise a
+ * faulty member could raise the floors so far that no valid stamp is left. */
 #define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
 
 /* Normalized floors have at most GB_FLOORS_MAX keys, sorted by hash, each once and above `common`.

@@ -183,7 +183,8 @@ static void add_adopted(review *r)
     gb_id_set_normalize(&r->obsolete);
 }
 
-/* Only the summaries that stay in the table can inform other nodes. */
+/* Finds the obsolete writes that no adopted summary names, which this node must still share. A
+ * summary that is itself obsolete does not count, because it is about to be removed. */
 static void find_unshared(review *r)
 {
     gb_buf shared;
@@ -245,8 +246,9 @@ static gb_err prepare(const gb_engine *e, gb_review_moment moment, review *r)
     return is_whole ? GB_OK : GB_ENOMEM;
 }
 
-/* Whether the writer of an adopted summary has purged later deletions without knowing the value. A
- * purge record does not list all that it knew, but it is adopted after the copies have arrived. */
+/* Whether a restored value may have been deleted: a member has purged deletions with later stamps,
+ * its summary does not list the value as needed, and no other member publishes it. A purge record's
+ * list can be incomplete, but it is adopted only after the copies have arrived. */
 static bool is_unknown_to_purge(const review *r, const gb_shared_entry *entry,
                                 const gb_write *value)
 {
@@ -261,7 +263,8 @@ static bool is_unknown_to_purge(const review *r, const gb_shared_entry *entry,
     return value->stamp <= r->purged_until && entry->copy_count == 0;
 }
 
-/* For a node that learns of a purge before it is synced. */
+/* Counts the restored values of release 0.3 that the cluster may have deleted, so that the driver
+ * can warn about them. Called when a node learns of a purge before it is synced. */
 static void count_revived(gb_engine *e, const review *r)
 {
     gb_shared_values *v = gb_values_of(e);
@@ -357,7 +360,8 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
     if (err == GB_OK) {
         apply(e, &r);
     }
-    /* A purge record may wait only for the end of a transfer. */
+    /* Try again after a failure. Also try again while catching up, because a purge record can be
+     * adopted once the transfers have ended. */
     if (err != GB_OK || (moment == GB_REVIEW_CATCHING_UP && h->waiting_count > 0)) {
         gb_history_review_later(e);
     }

@@ -14,7 +14,8 @@
 #include "state/lane.h"
 
 #define HOLDERS_WANTED 2u
-/* The member whose turn it is may not know the entry, so each later one waits this much longer. */
+/* The first candidate may not know the entry, or may hang. So each later candidate publishes it
+ * this much later than the one before. */
 #define HOLDER_TURN ENGINE_S
 #define HOLDER_TURNS_MAX 30u
 #define OUTAGE_WAIT (HOLDER_TURNS_MAX * HOLDER_TURN)
@@ -22,7 +23,8 @@
 #define SLOW_GAP_MAX (5 * ENGINE_S)
 /* Late copies of other entries put off an entry's turns for at most this long. */
 #define SLOW_WAIT_MAX (600 * ENGINE_S)
-/* A step is a look at one candidate. A lookup in a table or lane takes about this many. */
+/* A flush measures its work in steps. Checking one candidate is one step, and a lookup in a table
+ * or lane costs about this many. */
 #define LOOKUP_STEPS 256u
 #define FLUSH_STEPS_MAX ((uint64_t)GB_HOLDERS_BATCH * LOOKUP_STEPS)
 
@@ -263,7 +265,8 @@ static gb_time_us short_since(const gb_engine *e, const gb_shared_entry *entry)
     return (now_ms - (uint32_t)(now_ms - entry->short_since_ms)) * ENGINE_MS;
 }
 
-/* Call when other members have given an entry its holders. */
+/* Call when other members have become an entry's holders. If their copies were slow to arrive, this
+ * postpones the turns for other entries (see turns_begin_at). */
 static void note_lateness(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry)
 {
     uint64_t waited = entry->is_short ? e->now - short_since(e, entry) : 0;
@@ -273,8 +276,9 @@ static void note_lateness(const gb_engine *e, gb_shared_table *table, const gb_s
     }
 }
 
-/* While copies arrive late, a slow link explains a missing one, and more would only load that link.
- * An entry without a live holder does not wait, because the earlier members may never get it. */
+/* When the candidates' turns begin. While copies arrive late, a missing one is probably on a slow
+ * link, and more copies would only add load, so the turns are postponed. An entry without a live
+ * holder does not wait, because the earlier candidates may never receive it. */
 static gb_time_us turns_begin_at(const gb_engine *e, const gb_shared_table *table,
                                  const gb_shared_entry *entry, const other_holders *others)
 {
@@ -294,13 +298,14 @@ static gb_time_us turn_at(const gb_engine *e, gb_shared_table *table, const gb_s
     if (GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD)) {
         return others->count > 0 ? GB_NO_TIME : short_since(e, entry) + (place + 1) * HOLDER_TURN;
     }
-    /* Nobody would get the copy now, and after an outage each member would send the whole table.
-     * An outdated copy of its own is replaced all the same. */
+    /* A node that is cut off waits: no member would receive the copy, and after the outage each
+     * member would send the whole table. It still replaces an outdated copy of its own. */
     if (table->rules->is_spread && entry->copy_count > 0 && gb_holders_is_cut_off(e) &&
         record_of(e->self, table, entry) == NULL) {
         return e->now + HOLDER_TURNS_MAX * HOLDER_TURN;
     }
-    /* Perhaps no other member has the value, and the one that it replaced is still shown there. */
+    /* Publish the tombstone at once. The expired value may have reached no other member, and they
+     * would then still show the value that it replaced. */
     if (entry->copy_count == 0 && entry->has_own_copy_expired) {
         return e->now;
     }
@@ -334,7 +339,8 @@ static gb_time_us act_on(gb_engine *e, gb_shared_table *table, gb_shared_entry *
     if (is_holder || has_enough) {
         entry->is_short = false;
         entry->has_own_copy_expired = false;
-        /* The first holders of the first two domains never withdraw, so not all can at once. */
+        /* Withdraw a losing or surplus copy. The preferred holder in each of the first two domains
+         * never withdraws, so holders that decide at the same time cannot remove all copies. */
         if (own != NULL && has_enough &&
             (!is_holder || others.is_own_domain_taken ||
              others.domains_before.count == HOLDERS_WANTED)) {
@@ -382,7 +388,8 @@ static gb_err follow_members(gb_engine *e, gb_shared_table *table)
         gb_candidates_detect_outage(e, &table->candidates)) {
         table->outage_until = e->now + OUTAGE_WAIT;
     }
-    /* A new link cannot wait; see turn_at. */
+    /* Check the waiting entries now. After a change of members or a new link, turn_at may require
+     * this node to publish at once. */
     if (change != GB_CANDIDATES_SAME || table->epoch != e->calls.epoch) {
         table->waiting_at = e->now;
     }
@@ -444,7 +451,8 @@ static void prefetch_next_copy(const gb_engine *e, const gb_shared_table *table,
     }
 }
 
-/* A joiner relies on turn_at to publish at once, unless an inventory shows it what it lacks. */
+/* Whether the review may stop and continue in the next flush. It may not while a joining peer lacks
+ * the inventory feature, because that peer relies on turn_at to publish at once. */
 static bool may_pause(const gb_engine *e, const gb_shared_table *table)
 {
     return table->rules->lane == GB_LANE_SYSTEM && !has_new_link(e, GB_FEATURE_INVENTORY);
@@ -463,7 +471,7 @@ static void review_changed(gb_engine *e, gb_shared_table *table)
         table->step_count += LOOKUP_STEPS;
         prefetch_next_copy(e, table, node);
         gb_time_us at = act_on(e, table, GB_CONTAINER_OF(node, gb_shared_entry, in_work));
-        /* Only now, because what it publishes adds it again. */
+        /* Move the entry only after act_on, because publishing puts it into `changed` again. */
         gb_list_move_back(at == GB_NO_TIME ? &table->settled : &table->waiting, node);
         if (at != GB_NO_TIME) {
             gb_time_us soonest = e->now + table->rules->delay_us;

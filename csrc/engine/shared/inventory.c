@@ -13,8 +13,9 @@
 /* A comparison walks the table, so the pause between two grows with it. */
 #define COMPARE_PAUSE (5 * ENGINE_MS)
 #define COMPARE_PAUSE_US_PER_ENTRY UINT64_C(5)
-/* So does an answer. Its pause holds for all links, because many members may join together. Pauses
- * add up to the credit before anything waits, so a small table delays no join. */
+/* An answer walks the table too, so a pause follows it. All links share that pause, because many
+ * members may join together. Requests wait only when the pauses add up to more than ANSWER_CREDIT,
+ * so a small table delays no join. */
 #define ANSWER_PAUSE_US_PER_ENTRY UINT64_C(1)
 #define ANSWER_CREDIT (10 * ENGINE_MS)
 /* A listed write may be replaced on the peer and never arrive, so the node asks again. The pause
@@ -84,7 +85,8 @@ static void answer(gb_engine *e, gb_link *link, uint32_t request_id, const gb_bu
             gb_id_set_add(&list.needed, write.id);
         }
     }
-    /* The other timeline's writes may all be purged, and their ids would still remove new ones. */
+    /* A node that checks for a revert also needs the obsolete ids. The writes of its abandoned
+     * timeline may all be purged, and new writes with the same ids would be removed. */
     if (v != NULL && request_id == ASKED_FOR_IDS) {
         gb_id_set_add_all(&list.needed, &v->history.obsolete);
     }
@@ -93,7 +95,8 @@ static void answer(gb_engine *e, gb_link *link, uint32_t request_id, const gb_bu
     gb_summary_deinit(&list);
 }
 
-/* It replaces an unanswered one of its kind. */
+/* Stores a SEEN request until it can be answered. It replaces the link's unanswered request of the
+ * same kind. */
 static void keep_seen(gb_engine *e, gb_link *link, const gb_frame *frame)
 {
     gb_seen_request *request = gb_alloc(e->allocator, sizeof *request + frame->payload.len);
@@ -191,7 +194,8 @@ void gb_inventory_receive(gb_engine *e, gb_link *link, const gb_frame *frame)
     gb_summary_deinit(&summary);
 }
 
-/* Adds the writes that are in the table or obsolete. For release 0.4, a mark must do. */
+/* Adds the ids of the writes that are in the table or obsolete. Release 0.4 records replaced writes
+ * only in marks, so the ids in marks count too. */
 static void add_seen(gb_engine *e, gb_buf *seen)
 {
     gb_shared_values *v = gb_values_of(e);
@@ -270,8 +274,8 @@ bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at)
 {
     gb_shared_values *v = gb_values_of(e);
     *due_at = GB_NO_TIME;
-    /* A member with a table has a flag in its lane, which opens this node's table. A full table
-     * takes no further write. */
+    /* Without a table there is nothing to wait for: a member that has one publishes a flag, which
+     * would have opened this node's table. A full table cannot take the missing writes. */
     if (v == NULL || v->table.count == GB_SHARED_ENTRIES_MAX) {
         return v != NULL || !e->shared.is_used;
     }

@@ -152,7 +152,8 @@ bool gb_legacy_is_valid(const gb_write *write)
     return write->type == GB_WRITE_MARK ? is_valid_mark(write) : is_valid_purge(write->value);
 }
 
-/* Nothing would ever account for a write of release 0.3 that was replaced since. */
+/* Adds a write to the needed ones, unless release 0.3 made it. That release does not record
+ * replaced writes, so the summary could wait for such a write for ever. */
 static void add_in_use(gb_summary *out, gb_write_id id)
 {
     if (!gb_legacy_is_from_0_3(id)) {

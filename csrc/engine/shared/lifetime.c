@@ -59,7 +59,8 @@ gb_err gb_lifetime_publish(gb_engine *e, const gb_shared_entry *entry, uint32_t 
     uint8_t hidden_ms[sizeof(uint32_t)];
     gb_store_be32(hidden_ms,
                   life.hides_at > e->now ? *ttl_ms - ms_until(e, life.hides_at) : UINT32_MAX);
-    /* A copy that outlived its note would be shown. */
+    /* The note lives a little longer than the copy. Without it, members would show a value that
+     * should be hidden. */
     uint64_t note_ttl_ms = earlier(*ttl_ms + TRANSIT_ALLOWANCE / ENGINE_MS, UINT32_MAX);
     return self_set(e, GB_LANE_SYSTEM, group, key, GB_VALUE_BYTES,
                     gb_slice_make(hidden_ms, sizeof hidden_ms), (uint32_t)note_ttl_ms);
@@ -117,8 +118,9 @@ bool gb_lifetime_is_short(const gb_engine *e, const gb_shared_entry *entry,
 {
     const gb_lifetime life = gb_lifetime_of_copy(publisher, copy);
     const gb_lifetime held = gb_lifetime_of(entry);
-    /* A member with a slow clock may show the value until the copy's end, and would not count the
-     * copy. So a publisher that has learned the exact time holds itself to that standard. */
+    /* A member with a slow clock may show the value until the copy ends, and would then not count
+     * this copy. So a publisher that knows the exact expiry compares its own copy with that end,
+     * and replaces the copy if it hides the value earlier. */
     bool is_strict = publisher->is_self && held.hides_at == held.ends_at;
     gb_time_us hides_at = is_strict ? life.ends_at : earlier(held.hides_at, life.ends_at);
     return hides_at > e->now && hides_at > life.hides_at + 2 * TRANSIT_ALLOWANCE;
@@ -146,7 +148,8 @@ gb_time_us gb_lifetime_work(gb_engine *e)
     if (e->now < l->due_at) {
         return l->due_at;
     }
-    /* Otherwise the hidden values of a node that restarts often would never end. */
+    /* Store the remaining time of hidden values now and then. Otherwise each restart would begin
+     * that time again, and on a node that restarts often they would never end. */
     bool should_store = e->now >= l->store_at;
     if (should_store) {
         l->store_pause_us = 2 * l->store_pause_us + GB_LIFETIME_STORE_PAUSE;

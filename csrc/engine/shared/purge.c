@@ -124,7 +124,8 @@ static void read_entries(const gb_engine *e, uint64_t end, gb_summary *full, gb_
     gb_id_set_normalize(marked);
 }
 
-/* The summary then arrives here as on any other node. Call it right after a review. */
+/* Publishes a full summary, which this node then merges and adopts like one from another member.
+ * Call it right after a review. */
 static gb_err write_full_summary(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
@@ -161,7 +162,8 @@ static void publish_full_summary(gb_engine *e)
         v->needs_rescan = true;
         err = write_full_summary(e);
     }
-    /* After a failure, the reason is still there, and the next turn tries again. */
+    /* A failure needs no handling: the table still needs a summary, so the next turn tries
+     * again. */
     if (err == GB_OK && gb_values_review(e) == GB_OK) {
         gb_report_restart(&v->report);
         v->plan.lasting_weight = v->bookkeeping_weight;

@@ -79,7 +79,8 @@ void gb_reissue_note_write(gb_engine *e, const gb_write *write)
 gb_time_us gb_reissue_mark(gb_engine *e)
 {
     gb_reissue *r = reissue_of(e);
-    /* A peer's unconfirmed marker must then be the one that this process has. */
+    /* Do not replace the marker before it is confirmed. A peer that has an unconfirmed marker then
+     * has the current one, unless the node was reverted. */
     if (r == NULL || !r->is_marker_due || e->own.kept != NULL ||
         r->marker_version > e->timeline.confirmed.version[GB_LANE_SYSTEM]) {
         return GB_NO_TIME;
@@ -181,7 +182,8 @@ static const gb_id_range *find_unconfirmed(const gb_reissue *r, uint64_t process
     return NULL;
 }
 
-/* Whether this process would have reached the id, had it gone on writing. */
+/* Whether the id is of one of this node's processes, but beyond the last number that it has used.
+ * Only another timeline can have made such a write. */
 static bool is_unused_id(const gb_shared_values *v, gb_write_id id)
 {
     const gb_id_range *unconfirmed = find_unconfirmed(&v->reissue, id.process);
@@ -216,7 +218,8 @@ static void examine_ids(gb_shared_values *v, const gb_buf *ids)
     }
 }
 
-/* The ids of the other timeline's writes outlast their purge. Without memory, some go unseen. */
+/* Looks for unused own ids in a summary, which still names the other timeline's writes after they
+ * are purged. If memory runs out, some ids are not checked. */
 static void examine_summary(gb_engine *e, gb_slice bytes)
 {
     gb_summary summary;
@@ -265,7 +268,8 @@ void gb_reissue_follow_generation(gb_engine *e)
     r->marker_version = r->marker_version != 0 ? 1 : 0;
 }
 
-/* Takes a doubted id out of the own lane. Any own summary may name one. */
+/* Reissues or withdraws a record of the own lane whose id another timeline may have used too. A
+ * summary with such an id is withdrawn, because it may name other such ids. */
 static gb_err replace_record(gb_engine *e, const gb_record *own)
 {
     gb_shared_values *v = gb_values_of(e);
@@ -353,8 +357,9 @@ static bool may_be_later(const gb_engine *e, const gb_shared_entry *entry)
                  gb_write_view(gb_shared_record(entry)).id);
 }
 
-/* For a write of another process with this node's name. The name alone is no evidence: that process
- * may have stood in while this one slept, or this one may have restarted with a slow clock. */
+/* Whether this process was reverted to a time before a write by another process with its name. The
+ * name alone does not show that: the other process may have run while this one was paused, or this
+ * one may have restarted with a slow clock. */
 static bool has_gone_back_behind(const gb_engine *e, const gb_write *write)
 {
     switch (e->timeline.state) {
@@ -386,7 +391,8 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
 {
     gb_reissue *r = reissue_of(e);
     uint64_t stamp = write->stamp;
-    /* The other timeline may have restarted. Before the sync, the usual rule for stamps holds. */
+    /* The abandoned timeline may have restarted as another process, so this node's name counts too.
+     * Before the sync it does not, and the greater stamp wins as usual. */
     bool is_former = gb_values_is_own(e, write->id) ||
                      (e->sync.is_synced && gb_slice_equal(write->writer, engine_name(e)));
     if (!is_former || e->is_leaving) {
@@ -447,7 +453,8 @@ void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry)
 {
     gb_reissue *r = reissue_of(e);
     uint64_t process = gb_write_view(gb_shared_record(entry)).id.process;
-    /* A copy would lose the two times of a restored value, so other members must make it. */
+    /* Reissuing a restored value would lose its separate hiding and end times (lifetime.h), so this
+     * node leaves that to other members. */
     if (entry->ends_at == 0 && process != 0 && gb_values_can_outrank(e, process)) {
         entry->has_repeated_id = true;
         r->outranked = gb_later_stamp(r->outranked, process);

@@ -38,7 +38,8 @@ void gb_report_publish(gb_engine *e)
     if (!report->is_changed) {
         return;
     }
-    /* A full summary replaces summaries by id, and must not replace an edition that it lacked. */
+    /* Each edition of the report gets a new id. A full summary names the summaries that it replaces
+     * by id, and must not replace an edition that its writer has not seen. */
     const gb_write_id id = gb_values_next_id(e);
     if (report->first_id.number == 0 || report->first_id.process != id.process) {
         report->first_id = id;

@@ -179,7 +179,8 @@ gb_shared_doubts gb_shared_take_doubts(gb_engine *e)
     if (v == NULL) {
         return (gb_shared_doubts){0};
     }
-    /* Otherwise the missing writes are lost, and these values are the latest that exist. */
+    /* Outdated values are reported only while a member is suspect or dead. If none is, the writes
+     * that would replace them are lost, and these values are the latest that exist. */
     bool misses_member = gb_holders_misses_member(e);
     uint64_t wall = gb_values_wall_us(e);
     uint64_t common = v->history.floors.common;

@@ -243,7 +243,8 @@ static void advance_clock(gb_engine *e, uint64_t stamp)
 {
     gb_shared_values *v = gb_values_of(e);
     uint64_t most = gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX;
-    /* The clock is beyond the lead after the wall clock was set back. */
+    /* Follow a stamp unless it is too far ahead. If the wall clock was set back, `clock` itself is
+     * too far ahead, and may then go down. */
     if (stamp <= most && (stamp > v->clock || v->clock > most)) {
         v->clock = stamp;
     }
@@ -370,7 +371,8 @@ static gb_err merge_bookkeeping(gb_engine *e, const gb_record *record, const gb_
     }
     if (write->type == GB_WRITE_MARK && gb_is_lane_mark(write)) {
         gb_departed_note(e);
-        /* Each death brings one. A review walks the table, and reads marks only for what waits. */
+        /* Each death produces a mark, and a review walks the whole table. Marks matter only to
+         * summaries that wait for adoption, so skip the review if there are none. */
         if (gb_values_of(e)->history.waiting_count == 0) {
             return GB_OK;
         }
@@ -395,7 +397,8 @@ gb_err gb_values_merge(gb_engine *e, const gb_record *record, gb_lifetime life,
                                            : merge_write(e, record, &write, life, entry);
 }
 
-/* Only what a running member publishes of its own writes shows its clock. */
+/* Notes a member whose clock is too far ahead. Only a write by the member's current process shows
+ * its clock; a copy of another process's write does not. */
 static void watch_clock(gb_engine *e, const gb_participant *publisher, const gb_record *record)
 {
     gb_shared_values *v = gb_values_of(e);
@@ -556,7 +559,8 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     }
     gb_departed_announce(e);
     gb_report_publish(e);
-    /* The second condition: the holders should not publish what the cluster has deleted. */
+    /* Also review as soon as the lanes have arrived, so that this node does not publish copies of
+     * values that the cluster has deleted. */
     bool is_review_due = e->now >= v->history.review_at ||
                          (has_lanes && !v->has_lanes && v->history.review_at != GB_NO_TIME);
     v->has_lanes = has_lanes;
@@ -575,7 +579,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     }
     gb_report_publish(e); /* a reissue or a rescan may have added to it */
     at = earlier(at, gb_lifetime_work(e));
-    /* Until then it would publish what other members hold. */
+    /* Before the lanes have arrived, the node would publish entries that already have holders. */
     if (has_lanes) {
         at = earlier(at, gb_holders_act(e, &v->table));
     }

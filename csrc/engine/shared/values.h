@@ -97,7 +97,8 @@ static inline gb_shared_values *gb_values_of(const gb_engine *e)
 {
     return atomic_load_explicit(&e->shared.values, memory_order_acquire);
 }
-/* Microseconds since 1970. Leaves a wrong clock room to be beaten. */
+/* Microseconds since 1970. It is capped, so that greater stamps remain even if the wall clock is
+ * far ahead. */
 static inline uint64_t gb_values_wall_us(const gb_engine *e)
 {
     return earlier(e->now + e->shared.clock_offset, GB_STAMP_MAX / 2);

@@ -154,7 +154,8 @@ uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice 
     if (record == NULL) {
         return 0;
     }
-    /* The caller's process breaks the tie, which would be wrong for the write of another one. */
+    /* A member confirms an equal stamp only for a write of the calling process, or of a greater
+     * name. For any other winner, name the stamp below it, which that winner exceeds. */
     const gb_write write = gb_write_view(record);
     bool is_exact = gb_slice_compare(write.writer, engine_name(e)) > 0 || write.stamp == 0 ||
                     gb_values_is_own(e, write.id);

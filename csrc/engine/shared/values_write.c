@@ -198,7 +198,8 @@ static uint64_t stamp_for_write(const gb_engine *e, gb_slice group, gb_slice key
     if (held != NULL) {
         beaten = gb_later_stamp(beaten, held->stamp);
     }
-    /* The hybrid clock is beyond the lead after the wall clock was set back. */
+    /* Stamp above the greatest stamp seen, unless that is too far ahead, as it is after the wall
+     * clock was set back. */
     if (v->clock <= wall + GB_SHARED_CLOCK_LEAD_MAX) {
         beaten = gb_later_stamp(beaten, v->clock);
     }
@@ -274,7 +275,8 @@ static gb_err write_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_slic
     if (err != GB_OK) {
         return err;
     }
-    /* The second condition: an earlier allocation has failed, and is not made up for yet. */
+    /* `own.kept` is set if a failed allocation has left records of the former generation
+     * unpublished. */
     if (gb_values_open(e) != GB_OK || e->own.kept != NULL) {
         return gb_err_info_set(info, GB_ENOMEM, 0, "%s", gb_strerror(GB_ENOMEM));
     }
