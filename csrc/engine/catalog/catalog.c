@@ -184,7 +184,8 @@ gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *
 void gb_catalog_hand_over(gb_engine *e)
 {
     if (is_restart_announced(e)) {
-        /* Otherwise a false death behind a partition would count as the start of the grace. */
+        /* Refute any false death from a partition. Members would otherwise count the grace from
+         * that death, and not from this leave. */
         gb_self_set_incarnation(e, e->own.incarnation + 1);
     }
     gb_catalog *c = gb_catalog_of(e);

@@ -95,7 +95,8 @@ static bool knows_service(const gb_engine *e, gb_slice service)
            find_rule(e, GB_DRAIN_SERVICE, service) != NULL;
 }
 
-/* Settles the scope, and the case of a service's name. False if the name fits nothing. */
+/* Decides whether the change is for the node, a service or an instance, and converts a service's
+ * name to lower case. Returns false if the name matches none of them. */
 static bool resolve_target(const gb_engine *e, gb_service_change *change, gb_service_name *memory)
 {
     gb_slice name = change->name;
@@ -118,7 +119,8 @@ static bool resolve_target(const gb_engine *e, gb_service_change *change, gb_ser
     return change->scope == GB_DRAIN_INSTANCE && name.len <= GB_INSTANCE_ID_SIZE_MAX;
 }
 
-/* `rule` may be NULL. No exception outlasts a new drain, which would otherwise miss an instance. */
+/* Removes a narrower rule, which may be NULL. GB_SERVICE_ADD_DRAIN keeps narrower drains, but still
+ * removes exceptions, so that the new drain covers every instance. */
 static void override_rule(gb_engine *e, const gb_service_change *wider, drain_rule *rule)
 {
     if (rule != NULL && (wider->kind != GB_SERVICE_ADD_DRAIN || is_exception(rule))) {

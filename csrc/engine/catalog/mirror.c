@@ -94,7 +94,8 @@ const gb_service_tag *gb_mirror_host_offline_tag(const gb_engine *e, gb_slice id
     return is_set_offline_by_host(e, tag) ? tag : NULL;
 }
 
-/* Deletes only the catalog's tag, which would otherwise pass for the host's later. */
+/* Leaves a service to the host's tag. It deletes the catalog's own tag, which would be mistaken for
+ * one of the host once its mirror is forgotten. */
 static gb_err yield_to_host(gb_engine *e, gb_mirror *mirror)
 {
     char key[MIRROR_KEY_SIZE];
@@ -128,8 +129,8 @@ static void note_host_tag(gb_engine *e, gb_tag changed)
     if (mirror == NULL || !is_set || tag == NULL) {
         return;
     }
-    /* The host takes the tag over even if it repeats the value, unless it offers an announced id.
-     */
+    /* When the host sets the catalog's tag, even to the same value, the tag becomes the host's. The
+     * exception is a healthy tag for an id that is also announced. */
     bool is_id_free = gb_own_find(e, service) == NULL;
     if (is_key_of_mirror(mirror, changed.key)) {
         if (is_id_free || tag->health != GB_HEALTH_HEALTHY) {
@@ -222,7 +223,8 @@ static gb_err keep_tag(gb_engine *e, gb_mirror wanted, gb_slice output)
     return err;
 }
 
-/* A tag that the host has set is swapped for the time of a drain. */
+/* Replaces the host's `service.` tag by an `offline.` tag while a drain applies, and restores it
+ * afterwards. */
 static gb_err drain_host_tag(gb_engine *e, gb_mirror *mirror, const gb_service_tag *tag)
 {
     gb_slice service = gb_service_name_text(&tag->name);

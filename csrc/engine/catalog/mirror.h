@@ -19,7 +19,9 @@ const gb_service_tag *gb_mirror_host_offline_tag(const gb_engine *e, gb_slice id
                                                  gb_service_tags *memory);
 /* Errors: GB_ENOMEM; call it again. */
 gb_err gb_mirror_work(gb_engine *e);
-/* Gives up a tag for the host, unless release 0.3 would have needed it too. */
+/* Deletes one of the catalog's tags to make room for a tag of the host, and returns whether it did.
+ * It prefers a summary, and deletes a simple instance's tag only if some services already have
+ * none. */
 bool gb_mirror_make_room(gb_engine *e);
 void gb_mirror_check(const gb_engine *e);
 

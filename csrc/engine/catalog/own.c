@@ -250,7 +250,8 @@ static gb_err publish_own(gb_engine *e, gb_own_instance *own, gb_instance_form *
 
 /* ---- Changes --------------------------------------------------------------------------------- */
 
-/* A result says nothing about another endpoint. */
+/* Keeps the check results of an instance that is announced again. They are discarded if its address
+ * or port has changed, because they describe the old endpoint. */
 static gb_err inherit_checks(const gb_own_instance *old, gb_own_instance *own,
                              gb_instance_form *form, gb_err_info *info)
 {
@@ -351,7 +352,8 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
     return err == GB_OK ? admit_own(e, &form, info) : err;
 }
 
-/* To the check `id`, or to all with a TTL. Returns whether there was one. */
+/* Applies a result to the check that it names, or to all checks with a TTL if it names none.
+ * Returns whether any check matched. */
 static bool apply_report(const gb_engine *e, gb_own_instance *own, gb_instance_form *form,
                          const gb_instance_check *report)
 {

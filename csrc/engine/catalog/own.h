@@ -51,9 +51,9 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
 gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change *report,
                      gb_err_info *info);
 gb_err gb_own_withdraw(gb_engine *e, gb_own_instance *own);
-/* Has gb_own_work judge the instances in a scope (GB_DRAIN_…) again. */
+/* Makes gb_own_work compute the health of the instances in a scope (GB_DRAIN_…) again. */
 void gb_own_outdate(gb_engine *e, uint8_t scope, gb_slice name);
-/* Judges the outdated instances, and fails the checks whose TTL is over. */
+/* Publishes the outdated instances again, and fails the checks whose TTL is over. */
 void gb_own_work(gb_engine *e);
 gb_time_us gb_own_due_at(const gb_catalog *c);
 void gb_own_check(const gb_engine *e);

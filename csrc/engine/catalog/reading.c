@@ -217,7 +217,8 @@ static const void *find_changed(const gb_table *table, const gb_change_log_entry
 
 static changed_instance read_changed(const gb_service *service, const gb_change_log_entry *entry)
 {
-    /* An instance can be lost or return between two reads. With three, one of them has it. */
+    /* The engine may move the instance between the two tables during these reads. Reading `lost`
+     * both before and after `instances` finds it in either direction. */
     const gb_lost *lost_before = find_changed(&service->lost, entry);
     const gb_listed *listed = find_changed(&service->instances, entry);
     const gb_lost *lost = find_changed(&service->lost, entry);

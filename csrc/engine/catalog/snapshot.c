@@ -44,7 +44,8 @@ static void save_source(const gb_engine *e, gb_writer *out, const gb_catalog_sou
     }
 }
 
-/* A member that has announced no restart may be about to, so it gets this node's grace. */
+/* How long the next process keeps a member's instances. A member that has announced no restart may
+ * be about to restart too, so it gets this node's grace. */
 static gb_inheritance inheritance_of(const gb_engine *e, const gb_catalog_source *source,
                                      uint64_t own_grace_us)
 {

@@ -15,7 +15,7 @@
 /* How long a former generation's instances wait for records that are known to be on their way. */
 #define ARRIVAL_PATIENCE (10 * ENGINE_S)
 
-/* One look at a member. */
+/* The state of one pass over a member's instances. */
 typedef struct source_pass {
     gb_engine *e;
     gb_catalog_source *source;
@@ -44,7 +44,9 @@ static const gb_service_tag *tag_for(const source_pass *pass, gb_slice id, gb_se
     return tag;
 }
 
-/* After a restart, a tag can also become a summary before the record of its instance arrives. */
+/* Whether a listed instance stays although its record is missing, because the member has restarted.
+ * That holds for an instance of the former generation, and for one whose tag has become a summary
+ * before the record arrived. */
 static bool awaits_record(const source_pass *pass, const gb_listed *listed, gb_slice id)
 {
     gb_service_tags tags;
@@ -57,7 +59,8 @@ static gb_lost *find_lost(const source_pass *pass, gb_slice id)
     return gb_lost_find(pass->e, gb_record_group(pass->source->origin), id);
 }
 
-/* For an instance of a departed member. A new node goes by the age of the departure. */
+/* How long ago an instance of a departed member was last offered. If this node was not offering it,
+ * the time counts from the member's departure, plus its grace. */
 static uint64_t time_since_offer(const source_pass *pass, const gb_listed *old)
 {
     if (old != NULL && gb_health_is_offered(old->health)) {
@@ -71,8 +74,9 @@ static uint64_t time_since_offer(const source_pass *pass, const gb_listed *old)
     return age - earlier(age, pass->source->grace_us);
 }
 
-/* It is lost before its offer ends, and offered before it is no longer lost, so no pick misses it.
- */
+/* Lists an instance with the health that its member's status allows. It enters the lost table
+ * before its offer ends, and leaves that table only after it is offered again, so a concurrent pick
+ * always finds it. */
 static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *in,
                           gb_record *record)
 {
@@ -122,7 +126,8 @@ static void lose_if_offered(gb_engine *e, const gb_listed *listed)
     }
 }
 
-/* For an instance without a record. Otherwise only a new process has not announced it. */
+/* Whether an instance without a record was ended on purpose, and so is no fallback. Otherwise the
+ * member has restarted, and its new process has not announced the instance. */
 static bool is_ended_on_purpose(const source_pass *pass, const gb_listed *known)
 {
     const gb_standing *s = &pass->source->standing;
@@ -313,7 +318,8 @@ static gb_err locate_member(gb_engine *e, gb_catalog_source *source, const gb_pe
         return GB_ENOMEM;
     }
     gb_slice host = gb_origin_host(source->origin);
-    /* The evidence may be a link, so it is kept while the member has none. */
+    /* A link may be the only evidence that the member is on this host, so keep the earlier result
+     * while there is no link. */
     bool was_here =
         source->is_here && peer->link == NULL && (!*has_moved || gb_host_is_loopback(host));
     source->is_here = was_here || gb_origin_is_here(e, peer, host);

@@ -13,7 +13,7 @@
 
 /* Facts in the membership lane, where they arrive in order with the tags and the leave. */
 #define GB_CATALOG_GROUP "catalog"
-#define GB_CATALOG_SUMMARIES "summaries" /* the services whose tags are only for release 0.3 */
+#define GB_CATALOG_SUMMARIES "summaries" /* the services whose tags readers must ignore */
 #define GB_CATALOG_RESTART "restart"     /* the grace in milliseconds */
 #define GB_CATALOG_COUNT "count"         /* the instances that the process had at its first link */
 
