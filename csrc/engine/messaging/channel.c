@@ -98,7 +98,8 @@ static void enqueue(gb_engine *e, gb_link *link, const gb_call_message *message,
 {
     gb_messaging *m = e->calls.state;
     size_t size = gb_call_head_size(message) + (blob == NULL ? message->tail.len : 0);
-    /* Answers lose their payloads before this, so only a peer that does not read gets here. */
+    /* Answers are stripped of their payloads at a lower limit (channel_has_room). So only a peer
+     * that does not read reaches this one, and its link is closed. */
     bool fits = m->buffered_bytes + size <= 3 * GB_CALL_BYTES_MAX;
     gb_queued_message *queued = fits ? gb_alloc(e->allocator, sizeof *queued + size) : NULL;
     if (queued == NULL) {

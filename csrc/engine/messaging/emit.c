@@ -322,7 +322,8 @@ static bool can_share(const gb_engine *e, const gb_target *first, const gb_targe
     return true;
 }
 
-/* Moves the members that can share the parcel of the first one behind it, and counts the group. */
+/* Moves the members that can share the first member's parcel to the front of `targets`, and returns
+ * the size of that group. */
 static uint32_t gather(const gb_engine *e, gb_target *targets, uint32_t count, const parcel *next)
 {
     uint32_t gathered = 1;
@@ -522,7 +523,8 @@ void emit_settle(gb_engine *e, const gb_target *target, uint32_t event_count, gb
 static gb_time_us silent_at(const gb_outlet *outlet, const gb_peer *peer)
 {
     uint64_t round_trip = outlet->round_trip_us;
-    /* The last batch is on its way, so only events behind it depend on the answer. */
+    /* Before the first answer, assume a round trip only if more events wait for that answer. If
+     * none do, the last batch has already been sent. */
     if (round_trip == 0 && outlet->count > 0) {
         round_trip = ROUND_TRIP_ASSUMED;
     }

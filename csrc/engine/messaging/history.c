@@ -11,8 +11,9 @@ typedef struct caller_floor {
     gb_list_node node;
     uint64_t instance;
     uint64_t number;
-    /* A first attempt is sent once, so it is a duplicate only if a later attempt overtook it. This
-     * lower floor lets a slow call be overtaken by any number of other calls. */
+    /* The floor for first attempts: the greatest evicted number of a call that was routed again. A
+     * first attempt is sent only once, so it can be a duplicate only of such a call. With `number`
+     * as its floor, a slow call would be refused once enough other calls had overtaken it. */
     uint64_t rerouted_number;
     uint64_t emitted_number; /* of the latest call with emitted events */
 } caller_floor;
@@ -74,7 +75,8 @@ static caller_floor *use_floor(gb_engine *e, const gb_inbound *in)
         gb_list_remove(&floor->node);
     }
     gb_list_push_back(&m->floor_order, &floor->node);
-    /* More callers than a cluster can have: the least recent one is a process that has ended. */
+    /* With more floors than a cluster can have members, some belong to processes that have ended.
+     * Evict the least recently used. */
     if (m->floors.count > GB_PARTICIPANTS_MAX) {
         drop_oldest_floor(e);
     }

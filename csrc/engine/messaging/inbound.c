@@ -213,7 +213,7 @@ static void conclude(gb_engine *e, gb_inbound *in, gb_err code, gb_slice payload
         payload = gb_slice_from_str(RECEIPT_LIST_MARK);
     }
     drop_receipt_list(e, in);
-    /* The node's own call never comes again. */
+    /* A call from this node itself is never repeated, so its answer's payload is not kept. */
     history_keep_answer(e, in, code, in->parent == 0 ? gb_slice_make(NULL, 0) : payload);
     if (in->target != GB_ROUTE_NO_TARGET) {
         add_answer(e, in, (gb_answer_entry){in->target, code, payload});
@@ -263,7 +263,8 @@ static gb_err deliver_batch(gb_engine *e, const gb_call_message *message)
     return is_queued ? GB_OK : GB_EOVERLOADED;
 }
 
-/* The order of emitted events makes them at most once too, so they need no other history. */
+/* Delivers emitted events only if they are later than all that came from their sender. That check
+ * also rejects duplicates, so history_is_forgotten is not needed. */
 static gb_err deliver_emitted(gb_engine *e, const gb_inbound *in, const gb_call_message *message)
 {
     gb_err err = history_keep_order(e, in);
@@ -307,7 +308,8 @@ static gb_err deliver(gb_engine *e, gb_inbound *in, const gb_call_message *messa
     if (in->kind != GB_CALL_RECEIPT && topic_is_reserved(e, message->topic)) {
         return deliver_reserved(e, in, message);
     }
-    /* A running handler may still call its own node. */
+    /* A draining node refuses calls from other members. It accepts its own, because a handler that
+     * is still running may need them. */
     if (in->kind != GB_CALL_RECEIPT && e->drain.is_draining && in->parent != 0) {
         return GB_ENO_HANDLER;
     }
@@ -354,7 +356,7 @@ void inbound_answer(gb_engine *e, uint64_t id, gb_err code, gb_slice payload)
     }
 }
 
-/* Ends a call that nobody waits for any more. `in` may be gone afterwards. */
+/* Ends a call that was cancelled, has timed out, or whose caller has ended. `in` may be freed. */
 static void abandon(gb_engine *e, gb_inbound *in)
 {
     if (in->is_running) {
@@ -550,7 +552,8 @@ void inbound_link_lost(gb_engine *e, const gb_link *link)
     }
 }
 
-/* Only a newer process or a leave proves it. A caller that is dead here may be alive for others. */
+/* Whether the calling process has left or was replaced. Being declared dead is no proof, because
+ * the caller may still reach this node through other members. */
 static bool has_caller_ended(const gb_engine *e, const gb_inbound *in)
 {
     const gb_peer *caller = peer_named(e, in->caller);

@@ -64,7 +64,7 @@ void messaging_frame(gb_engine *e, gb_link *link, const gb_frame *frame)
         return;
     }
     if (message.type == GB_MESSAGE_CALL) {
-        /* No route leads back to its caller. */
+        /* Ignore a call from this process itself, since no valid route includes its caller. */
         if (message.instance != e->instance && !inbound_call(e, link, &message)) {
             link_fail(e, link, GB_ENOMEM, "out of memory");
         }

@@ -25,8 +25,9 @@
 /* Members remember calls by their numbers, which a process that has gone back in time would use
  * again. So each step is random. */
 #define NUMBER_STEP_MAX (UINT64_C(1) << 16)
-/* A member refuses numbers below those that it has forgotten, which another timeline may have used
- * up. So the numbers leap after such a refusal, at most once a second. */
+/* A member refuses call numbers up to the greatest that it has evicted, and an abandoned timeline
+ * may have raised that. So after such a refusal the numbers jump ahead by this much, at most once a
+ * second. */
 #define NUMBER_LEAP (UINT64_C(1) << 36)
 
 uint64_t outbound_next_number(gb_engine *e)
@@ -78,7 +79,8 @@ static void call_free(gb_engine *e, gb_outbound *call)
 
 /* ---- Ending ---------------------------------------------------------------------------------- */
 
-/* Ends what a member that has not answered holds of this node's limits. */
+/* Releases what the call holds for one target: its part of the member's share, or of the member's
+ * emitted events. */
 static void release_target(gb_engine *e, const gb_outbound *call, const gb_target *target,
                            gb_err code)
 {
@@ -282,7 +284,7 @@ static gb_err select_late(gb_engine *e, gb_outbound *call)
 static void start_early_receipt(gb_engine *e, gb_outbound *call)
 {
     gb_call_message *message = &call->message;
-    /* Members would acknowledge the write that has won. */
+    /* Fail if the write has lost. Members would otherwise acknowledge the winner in its place. */
     if (call->is_shared && gb_values_lost_blind_write(e, message->topic, message->context)) {
         finish(e, call, GB_EAGAIN, gb_slice_from_str(LOST_WRITE_TEXT));
         return;
@@ -305,8 +307,8 @@ static void start_early_receipt(gb_engine *e, gb_outbound *call)
 static void advance_early_receipt(gb_engine *e, gb_outbound *call, gb_sync_stage stage)
 {
     char text[SYNC_TEXT_SIZE];
-    /* A count that is not reached in time is incomplete, as on a synced node. The members that it
-     * selects now time out at once. */
+    /* A receipt for N members that times out must end as incomplete, as on a synced node. So it
+     * starts now, and the members that it selects time out at once. */
     bool is_missed_count = e->now >= call->deadline && call->needed > 0;
     if (is_missed_count || !is_early(e, stage, call->is_shared, call->needed)) {
         start_early_receipt(e, call);
@@ -326,7 +328,8 @@ static bool must_wait_for_timeline(const gb_engine *e, const gb_outbound *call)
             (call->is_shared && gb_timeline_is_catching_up(t) && e->rings.alive_count > 0));
 }
 
-/* Members remember the versions under the call's number, so it gets a new one. */
+/* Reads a receipt's versions again, after the own writes have got new versions or stamps. The call
+ * gets a new number, because members remember its outcome under the old one. */
 static void read_versions_again(gb_engine *e, gb_outbound *call)
 {
     gb_messaging *m = e->calls.state;
@@ -356,8 +359,8 @@ static void read_versions_again(gb_engine *e, gb_outbound *call)
 
 /* ---- Progress -------------------------------------------------------------------------------- */
 
-/* A member that has only just left may have sent its answer or its refusal on a slower path than
- * the leave. Its links close behind those. */
+/* As `obstacle`, for a member that has left. Its answer or refusal may be on a slower path than its
+ * leave, so the call waits for up to the leave timeout while its path is intact. */
 static gb_err obstacle_of_leave(const gb_engine *e, const gb_outbound *call,
                                 const gb_target *target, const gb_peer *peer)
 {
@@ -631,7 +634,8 @@ static gb_outbound *call_make_selected(gb_engine *e, const gb_call *request)
 
 static gb_outbound *call_make_early(gb_engine *e, const gb_call *request, bool is_shared)
 {
-    /* The sync may miss an earlier write, if the members are catching up too. */
+    /* Ask the members to confirm that this write has won. The sync alone may miss an earlier write
+     * with a greater stamp, if the members are catching up too. */
     bool must_win =
         is_shared && gb_values_is_written_by(e, e->instance, request->group, request->key);
     const gb_selection_list nobody = {0};
@@ -660,7 +664,8 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_s
         (request->payload.len > 0 && !blob_fits(e, request->payload.len))) {
         return GB_EOVERLOADED;
     }
-    /* The receipt of a lost write takes the same path, so that an event can carry the cause. */
+    /* A receipt for a write that has lost is also opened as an early one. It then fails with an
+     * event, which can carry the explanation. */
     bool is_lost = is_shared && gb_values_lost_blind_write(e, request->group, request->key);
     bool must_wait =
         is_lost || (is_receipt && is_early(e, gb_sync_stage_of(e), is_shared, request->needed));
@@ -673,7 +678,8 @@ static gb_err start(gb_engine *e, uint64_t id, const gb_call *request, bool is_s
         return GB_ENOMEM;
     }
     bool has_shares = place == PLACE_HOST && m->place_counts[PLACE_OVERDUE] > 0;
-    /* Nobody gets such a call, so the host can safely try it again. */
+    /* If every member's share is full, refuse the whole call. No member has received it, so the
+     * host can safely try again. */
     if (has_shares && places_refuse_all(e, call)) {
         call_free(e, call);
         return GB_EOVERLOADED;

@@ -140,8 +140,8 @@ static gb_err receipt_list_outcome(const gb_engine *e, gb_inbound *in)
     return GB_OK;
 }
 
-/* A payload other than a list asks whether the caller's write has won, which a node cannot tell
- * while it still expects the cluster's values. */
+/* A payload that is not a list asks whether the caller's shared write has won. The node confirms
+ * that only after it has caught up, because a greater write may still arrive. */
 gb_err gb_receipt_outcome(gb_engine *e, gb_inbound *in, size_t payload_size)
 {
     if (!has_receipt_key(e, in, &(gb_receipt_key){in->version, in->group, in->key})) {

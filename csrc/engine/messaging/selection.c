@@ -126,8 +126,10 @@ static bool takes_name(const gb_member_filter *filter, gb_slice name)
     return filter->name_count == 0;
 }
 
-/* A node that is cut off loses its member list when it restarts, or when it reaps the others. It
- * must not pass for a cluster of one then. The count is 0 as soon as it meets a member. */
+/* Estimates the members that are missing from this node's list. A node that is cut off loses them
+ * when it restarts or reaps them, and must not then count as a cluster of one. It uses the
+ * cluster's former size, or else the number of seeds. The result is 0 while another member is
+ * live. */
 static uint32_t count_unlisted(const gb_engine *e)
 {
     if (e->join.has_met_member || e->members.former_size > 0) {

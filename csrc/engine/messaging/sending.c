@@ -145,7 +145,8 @@ static void send_route(gb_engine *e, gb_outbound *call, const gb_route *route, u
     }
 }
 
-/* A new attempt interrupts the answers that are under way, so it must reach one more member. */
+/* Sends the call along a new route, but only if that reaches a member that has no path now. A new
+ * attempt discards the answers that relays are holding. */
 static void send_routed(gb_engine *e, gb_outbound *call)
 {
     gb_route route;
@@ -253,7 +254,8 @@ void sending_broken(gb_engine *e, gb_outbound *call, const gb_call_message *repo
         messaging_wake_at(e, e->now);
     }
     if (call->avoided_count < OUTBOUND_AVOIDED_MAX) {
-        /* An unknown name still takes a place, which bounds the attempts between two retries. */
+        /* Record the link even if a name is unknown. The list then still fills up, which limits the
+         * attempts between two retries. */
         const gb_peer *relay = peer_named(e, report->relay);
         const gb_peer *child = peer_named(e, report->child);
         call->avoided[call->avoided_count++] = (gb_route_edge){

@@ -16,7 +16,8 @@
 
 #include <stdio.h>
 
-/* Without an inventory, the goals are raised at most so often. Steady writes use up all passes. */
+/* With a peer that sends no inventory, the goals are raised at most this many times. Under steady
+ * writes they would otherwise never be met. */
 #define PASSES_MAX 8u
 #define PROGRESS_LOOK_PAUSE ENGINE_S
 
@@ -56,7 +57,8 @@ void gb_sync_link_lost(gb_engine *e, const gb_link *link)
     sync_reset(e);
 }
 
-/* Members that have not left may only be cut off, and have the values that this node lacks. */
+/* Whether the node lost its links before their shared values arrived, and a member is suspect or
+ * dead. That member may only be cut off, and still have those values. */
 static bool awaits_lost_member(const gb_engine *e)
 {
     return e->sync.is_broken_off && e->sync.goals == NULL && gb_holders_misses_member(e);
@@ -141,7 +143,8 @@ static bool is_met(const gb_engine *e, uint32_t slot, int lane_count)
     return true;
 }
 
-/* The first member may itself be catching up, so each neighbour gets one dial. */
+/* Whether a ring neighbour has neither a link nor a failed dial yet. The node waits for all of
+ * them, because its first peer may itself be catching up. */
 static bool awaits_neighbour(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
@@ -166,7 +169,7 @@ static bool has_goals(gb_engine *e)
             is_waiting = !(is_known && add_goals(e, link)) || is_waiting;
         }
     }
-    /* The last member of a cluster has nobody to catch up with. */
+    /* A node without other alive members needs no goals. */
     return !is_waiting && (e->sync.goals != NULL || e->rings.alive_count == 0);
 }
 
@@ -361,7 +364,8 @@ static void measure_lane(const gb_engine *e, const gb_participant *p, gb_lane la
     uint64_t goal = e->sync.goals[p->slot].version[lane];
     uint64_t version = gb_map_version(p, lane);
     uint64_t staged_floor;
-    /* A reset can start again, so only `reached` counts it. */
+    /* A reset may restart from version 0, so a staged lane counts only in `reached`, and not in
+     * `lag`. */
     bool is_staged = gb_map_staged(p, lane, &version, &staged_floor);
     out->reached += earlier(version, goal);
     if (!is_staged && is_arriving(e, p, lane)) {
@@ -394,8 +398,8 @@ static bool waits_by_choice(const gb_engine *e)
     return !e->join.is_joined || e->sync.awaited_members > 0 || e->now < e->sync.former_until;
 }
 
-/* Versions beyond the goals count only while the lag shrinks, or steady writes would hide a stall.
- */
+/* Records when the sync last advanced, so that a stall can be reported. Versions beyond the goals
+ * count as progress only while the lag shrinks, or steady writes would hide a stall. */
 static void note_progress(gb_engine *e, bool is_caught_up)
 {
     gb_sync_progress *last = &e->sync.progress;
