@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The umbrella header: everything public, in layer order.
+/* The one header that an application includes. It declares everything public, in layer order.
+ *
+ * Begin with gb_node_start in config.h; docs/C-API.md lists the few calls that most programs need.
+ * The functions of the codec, the engine and the detector are for tools and simulators. binding.h
+ * and binding_c.h are only for bindings to other languages, and cannot be combined with this file.
  *
  * A program compiled against one release runs with every later library. For that, each public
  * struct is one of three kinds:
@@ -8,8 +12,8 @@
  *     to its sizeof, then set the fields you need. The library accepts the size of every earlier
  *     release and uses defaults for the missing fields. It accepts a larger size only if all the
  *     bytes that it does not know are zero. Otherwise it returns GB_EINVAL.
- *   - gb_event, gb_known and gb_problem are allocated by the library and may grow at the end. Do
- * not pass a copy of one back to the library.
+ *   - gb_event, gb_known and gb_problem are allocated by the library and may grow at the end.
+ *     Do not pass a copy of one back to the library.
  *   - All other structs are frozen: their size and layout never change. New settings and statistics
  *     come as new functions, or as new structs that begin with `size`. */
 #ifndef GOFERBROKE_GOFERBROKE_H
@@ -26,11 +30,12 @@
 /* Shard placement, which needs only the platform layer. */
 #include "goferbroke/placement.h"
 
-/* Layer 1, codec. */
+/* Layer 1, codec. Advanced: a node encodes and decodes frames for its application. */
 #include "goferbroke/frame.h"
 #include "goferbroke/message.h"
 
-/* Layer 3, engine (event.h: what a node tells its host). */
+/* Layer 3, engine. Applications use its events and structs, and the gb_node functions of
+ * services.h. The gb_engine functions are advanced: they are for a host that does its own I/O. */
 #include "goferbroke/event.h"
 #include "goferbroke/engine.h"
 #include "goferbroke/traversal.h"
@@ -39,10 +44,10 @@
 #include "goferbroke/shared.h"
 #include "goferbroke/services.h"
 
-/* Layer 4, detector. */
+/* Layer 4, detector. Advanced: gb_node_start runs it for the application. */
 #include "goferbroke/detector.h"
 
-/* Layer 5, transport. */
+/* Layer 5, transport: the calls of an application. */
 #include "goferbroke/node.h"
 #include "goferbroke/config.h"
 #include "goferbroke/values.h"

@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node.h: a running node: the engine on a libuv loop, TCP, DNS, timers, a data directory.
  *
- * In short:
- *     gb_loop_open(NULL, &loop, &info);
- *     gb_node_open(loop, &options, &node, &info);     listens; talks to nobody yet
- *     gb_node_join(node);                             dials the seeds, for ever
- *     gb_node_set(node, GB_LANE_USER, group, key, type, value, 0);  from any thread
- *     while (poll(gb_node_event_fd(node)) …) gb_node_event_next(node, &event);
- *     gb_node_leave(node); … GB_EVENT_LEFT … gb_node_close(node); gb_loop_close(loop);
+ * An application includes <goferbroke/goferbroke.h>, and starts its node with gb_node_start:
+ *     gb_config *config = gb_config_new();
+ *     gb_config_set(config, "Seeds", "10.0.0.1:8081", &info);
+ *     gb_node_start(config, &node, &info);                   listens, joins and detects failures
+ *     gb_config_free(config);
+ *     gb_node_set_string(node, "shop", "role", "web", 0);    from any thread
+ *     while (gb_node_event_wait(node, -1, &event) == GB_OK) { … gb_event_release(node, event); }
+ *     gb_node_stop(node, &info);                             leaves the cluster and closes
+ *
+ * config.h and values.h document those calls, and this header has the others for such a node.
+ * gb_loop_open and gb_node_open are the low-level way to start: see "Advanced" in docs/C-API.md.
  *
  * All functions may be called from any thread at the same time, except that gb_node_close and
  * gb_loop_close end an object: nobody may use it any more then. No callback of the library runs
@@ -46,7 +50,9 @@ typedef struct gb_loop_options {
     const gb_allocator *allocator; /* borrowed for the loop's life, thread-safe; NULL: malloc */
 } gb_loop_options;
 
-/* If stdin, stdout or stderr is closed, the library puts a placeholder there, so that none of its
+/* Superseded by gb_node_start, which opens a loop for its node. Only gb_node_open needs it.
+ *
+ * If stdin, stdout or stderr is closed, the library puts a placeholder there, so that none of its
  * own descriptors gets that number. The placeholder fails with EBADF and is closed on exec.
  * `options` may be NULL. Errors: GB_EINVAL (`size`, or an unknown option), GB_ENOMEM, GB_EIO (no
  * thread, no descriptors). */
@@ -117,7 +123,11 @@ typedef struct gb_node_options {
     uint32_t join_flags; /* GB_JOIN_… */
 } gb_node_options;
 
-/* Open a node on a loop and listen. `info` (may be NULL) gets a sentence on failure, such as
+/* Superseded by gb_node_start. It is still needed to run many nodes on one loop, to supply an
+ * allocator, or to set values before gb_node_join. Unlike gb_node_start, it runs the built-in
+ * failure detector only if `options->detector` is set.
+ *
+ * Open a node on a loop and listen. `info` (may be NULL) gets a sentence on failure, such as
  * "listen on 127.0.0.1:8081: address already in use".
  * Errors: GB_EINVAL, GB_ENAME, GB_EADDRINUSE, GB_EHOST, GB_EACCES, GB_EIO, GB_ESTORE (data
  * directory unreadable or damaged), GB_EBUSY (another process uses the data directory; a live node
@@ -125,7 +135,10 @@ typedef struct gb_node_options {
  * unchanged and nothing is left behind. */
 GB_EXTERN gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out,
                               gb_err_info *info);
-/* Stop at once (no leave: others will find it dead) and wait until the loop has let go of it. Its
+/* Superseded by gb_node_stop, which leaves the cluster first. It is still needed to close a node
+ * without leaving, or after GB_EVENT_LEFT.
+ *
+ * Stop at once (no leave: others will find it dead) and wait until the loop has let go of it. Its
  * loop goes on. NULL is allowed.
  * Errors:
  *   GB_EBUSY   Called from the loop's thread: it goes on.
@@ -137,6 +150,8 @@ GB_EXTERN gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info);
 
 /* Errors of all commands: GB_ECLOSED (rejected, replaced or left), GB_EFULL (65,536 wait),
  * GB_ENOMEM; of gb_node_set_seeds also GB_EINVAL. */
+
+/* Begins to join, after gb_node_open. Superseded by gb_node_start, which does both. */
 GB_EXTERN gb_err gb_node_join(gb_node *node);
 /* For a node whose seeds are not known yet: joins through the addresses in its data directory, but
  * starts no cluster if none answers. Does nothing if the node has seeds or no stored addresses, or

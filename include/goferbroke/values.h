@@ -29,6 +29,8 @@ GB_EXTERN gb_err gb_node_set_bool(gb_node *node, const char *group, const char *
 
 /* These copy the newest known value of `member`; NULL means this node. The integer functions read
  * every integer type.
+ * The int, double, bool and string functions are superseded by gb_node_get_as_int and the others in
+ * flat.h, which also accept a value that an operator set as text. Use these to refuse other types.
  * Errors: GB_EUNKNOWN_NODE, GB_ENOTFOUND, GB_ETYPE (the value has another type, or does not fit the
  * result). `out` is unchanged then. */
 GB_EXTERN gb_err gb_node_get_int(gb_node *node, const char *member, const char *group,
@@ -61,7 +63,9 @@ GB_EXTERN gb_err gb_node_set_shared_double(gb_node *node, const char *group, con
 GB_EXTERN gb_err gb_node_set_shared_bool(gb_node *node, const char *group, const char *key,
                                          bool value, uint64_t ttl_ms);
 
-/* Errors: GB_ENOTFOUND, GB_EAGAIN (the key is not known here, and the node is not synced yet),
+/* The int, double, bool and string functions are superseded by gb_node_get_shared_as_int and the
+ * others in flat.h, which convert the value. Use these to refuse other types.
+ * Errors: GB_ENOTFOUND, GB_EAGAIN (the key is not known here, and the node is not synced yet),
  * GB_ETYPE, GB_ETOOBIG. */
 GB_EXTERN gb_err gb_node_get_shared_int(gb_node *node, const char *group, const char *key,
                                         int64_t *out);
