@@ -308,6 +308,32 @@ class Description(HTTPCase):
             if "get" in item:
                 self.assertEqual({parameter["name"] for parameter in item["get"].get("parameters", [])}, fields)
 
+    def test_get_takes_every_boolean_and_numeric_field(self):
+        node = self.start()
+        description = fetch(node, "/v1/openapi.json").json
+        samples = {"boolean": "true", "integer": "1000", "number": "1000"}
+        tested = set()
+        for path, item in description["paths"].items():
+            parameters = item["get"].get("parameters", []) if "get" in item and "post" in item else []
+            required = "".join(f"&{parameter['name']}=n1" for parameter in parameters if parameter.get("required"))
+            for parameter in parameters:
+                name, schema = parameter["name"], parameter["schema"]
+                if "$ref" in schema:
+                    schema = description["components"]["schemas"][schema["$ref"].rpartition("/")[2]]
+                if schema.get("type") not in samples:
+                    continue
+                tested.add(schema["type"])
+                with self.subTest(path=path, field=name):
+                    # HEAD decodes the query as GET does, but does not keep a stream open.
+                    self.assertEqual(fetch(node, f"{path}?{name}={samples[schema['type']]}{required}", method="HEAD").status, 200)
+                    self.assertEqual(fetch(node, f"{path}?{name}=maybe{required}", method="HEAD").status, 400)
+        self.assertLessEqual({"boolean", "integer"}, tested)
+
+    def test_get_keeps_a_text_field_that_looks_like_a_boolean_or_a_number(self):
+        node = self.start()
+        self.write("set", group="true", key="1000", value="found")
+        self.assertEqual(fetch(node, "/v1/get?group=true&key=1000").status, 200)
+
     @unittest.skipUnless(jsonschema, "needs python3-jsonschema")
     def test_real_answers_fit_it(self):
         node = self.start("--data-directory", str(self.place.folder / "data"))

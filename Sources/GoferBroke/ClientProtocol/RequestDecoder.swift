@@ -45,8 +45,10 @@ final class RequestDecoder {
     let verb: ClientVerb
     private let fields: KeyedDecodingContainer<JSONField>
     private var numbers: ExactNumbers
+    /// Whether the payload was made from a URL's query, in which booleans and numbers are strings too.
+    private let isQuery: Bool
 
-    init(payload: [UInt8]) throws(ClientFailure) {
+    init(payload: [UInt8], isQuery: Bool = false) throws(ClientFailure) {
         let fields = try ClientJSON.decode(JSONFields.self, from: payload).container
         var list: String { ClientVerb.allCases.map(\.rawValue).joined(separator: ", ") }
         guard let word = try? fields.decode(String.self, forKey: JSONField("verb")) else {
@@ -58,6 +60,7 @@ final class RequestDecoder {
         self.verb = verb
         self.fields = fields
         self.numbers = ExactNumbers(payload: payload)
+        self.isQuery = isQuery
     }
 
     func request<Request: ClientRequestMessage>(_ type: Request.Type) throws(ClientFailure) -> Request {
@@ -78,6 +81,11 @@ final class RequestDecoder {
     private func value<Value: Decodable>(of name: String) throws -> Value {
         let field = JSONField(name)
         guard self.fields.contains(field) else { throw ClientFailure(.badRequest, "\(self.verb.rawValue) needs the field \"\(name)\"") }
+        // A text that does not fit its field's type is refused below, as any string in such a field is.
+        if self.isQuery, let text = try? self.fields.decode(String.self, forKey: field) {
+            if Value.self == Bool.self, let flag = Bool(text), let parsed = flag as? Value { return parsed }
+            if Value.self == UInt64.self, let number = UInt64(text), let parsed = number as? Value { return parsed }
+        }
         let value: Value
         do {
             value = try self.fields.decode(Value.self, forKey: field)

@@ -38,7 +38,7 @@ enum VerbFields {
             let isEmpty = json.dropFirst().first { !self.isSpace($0) } == UInt8(ascii: "}")
             json.insert(contentsOf: "\"verb\":\"\(verb.rawValue)\"\(isEmpty ? "" : ",")".utf8, at: 1)
         }
-        let message = try Requests.decode(json)
+        let message = try Requests.decode(json, isQuery: !isPost)
         // Access was granted for the path, and a body can have the field twice.
         guard message.verb == verb else { throw contradiction }
         return message
@@ -65,18 +65,16 @@ enum VerbFields {
             if json.count > 1 { json.append(UInt8(ascii: ",")) }
             json += try ClientJSON.encode(name)
             json.append(UInt8(ascii: ":"))
-            json += try self.value(value, of: name)
+            json += try self.value(value)
         }
         return json + Array("}".utf8)
     }
 
-    /// A text that does not fit its field's type stays a string, which the protocol's decoder refuses by name.
-    private static func value(_ bytes: [UInt8], of name: String) throws(ClientFailure) -> [UInt8] {
+    /// Text becomes a JSON string. The protocol's decoder converts it if the request's type has a boolean or a number in that field.
+    private static func value(_ bytes: [UInt8]) throws(ClientFailure) -> [UInt8] {
         guard let text = String(validating: bytes, as: UTF8.self) else {
             return try ClientJSON.encode(["base64": Data(bytes).base64EncodedString()])
         }
-        if name == "timeout_ms", let number = UInt64(text) { return Array(String(number).utf8) }
-        if ["check", "sample", "mark_synced", "lost", "only_self"].contains(name), Bool(text) != nil { return bytes }
         return try ClientJSON.encode(text)
     }
 

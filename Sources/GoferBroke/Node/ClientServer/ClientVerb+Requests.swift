@@ -71,10 +71,10 @@ extension ClientVerb {
 }
 
 extension Requests {
-    /// Any bytes are safe.
-    package static func decode(_ payload: [UInt8]) throws(ClientFailure) -> any ServedRequest {
+    /// Any bytes are safe. With `isQuery`, a boolean or numeric field may be given as a string, because a URL's query has no types.
+    package static func decode(_ payload: [UInt8], isQuery: Bool = false) throws(ClientFailure) -> any ServedRequest {
         if let request = SimpleRequest(payload: payload)?.typed { return request }
-        let decoder = try RequestDecoder(payload: payload)
+        let decoder = try RequestDecoder(payload: payload, isQuery: isQuery)
         return try decoder.request(decoder.verb.requestType)
     }
 }
