@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* guard.c: the life of a guard, the limits before authentication, and refusals. */
+/* guard.c: opening and closing a guard, the limits before authentication, and refusals. */
 #include "net/guard.h"
 
 #include "platform/alloc.h"
@@ -230,7 +230,7 @@ static void make_room_for(const gb_guard *newcomer)
     }
 }
 
-/* ---- Life ------------------------------------------------------------------------------------ */
+/* ---- Opening and closing --------------------------------------------------------------------- */
 
 static gb_guard *guard_open(gb_conn *conn, const struct sockaddr_storage *peer)
 {

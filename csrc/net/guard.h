@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* guard.h: the security state of one TCP connection. A node without security options makes none.
  *
- *   guard.c       its life, the limits before authentication, and refusals
+ *   guard.c       opening, closing, the limits before authentication, and refusals
  *   guard_tls.c   protocol detection, the TLS handshake, and encryption
  *
  * An accepted connection gets a link of the engine only once it has turned out to be plain TCP or
@@ -73,7 +73,8 @@ bool gb_guard_is_over_limit(const gb_guard *guard);
 /* How many bytes the next read may take, at most `size`. */
 size_t gb_guard_read_size(const gb_guard *guard, size_t size);
 
-/* Tells the owner of a refusal, once for each connection. `text` NULL: it is only counted. */
+/* Reports a refusal to the owner, once for each connection. With a NULL `text` it is only
+ * counted. */
 void gb_guard_report(gb_guard *guard, uint8_t reason, const char *text);
 /* Reports a refusal and closes the connection after its queued bytes. */
 void gb_guard_refuse(gb_guard *guard, uint8_t reason, const char *text);

@@ -293,7 +293,8 @@ void gb_guard_received(gb_guard *guard, gb_slice bytes)
     if (guard->phase != GB_GUARD_HANDSHAKING) {
         gb_guard_enforce_size(guard);
     } else if (guard->conn->state == GB_CONN_OPEN && gb_guard_is_over_limit(guard)) {
-        /* A client may send a large request right behind its HELLO. The next step tells. */
+        /* A client may send a large request right behind its HELLO. Pause reading until the next
+         * handshake step shows whether the HELLO was accepted. */
         guard->is_paused = true;
         gb_conn_pause(guard->conn);
     }

@@ -12,7 +12,8 @@
 static void on_timer(gb_timer *timer, gb_time_us now)
 {
     (void)now;
-    /* After the dial, the timer only ends the draining, and the owner has let go by then. */
+    /* After the dial, this timer only limits the draining of a connection that its owner has
+     * already released. */
     gb_conn_lost(GB_CONTAINER_OF(timer, gb_conn, timer), GB_CLOSE_TIMED_OUT, UV_ETIMEDOUT);
 }
 

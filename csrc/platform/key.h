@@ -15,7 +15,7 @@ typedef enum gb_key_form {
     GB_FORM_TAGS,
     GB_FORM_BOOLEAN,
     GB_FORM_NEGATED, /* a boolean whose field holds the opposite */
-    GB_FORM_CHOICE,  /* the field holds the position of the word */
+    GB_FORM_CHOICE,  /* the field holds the index of the chosen name */
     GB_FORM_INTEGER,
     GB_FORM_SIZE,
     GB_FORM_DURATION,

@@ -36,7 +36,7 @@ static pthread_once_t openssl_once = PTHREAD_ONCE_INIT;
 static _Atomic gate_state gate = GATE_OPEN;
 /* A thread counts itself before it reads `gate`, and a waiter sets `gate` before it reads this. */
 static atomic_uint inside_count;
-static atomic_uint fork_count; /* tells one long fork from many short ones */
+static atomic_uint fork_count; /* distinguishes one long fork from many short ones */
 static _Thread_local gate_visit own_visit;
 
 /* ---- Forks and the cleanup ------------------------------------------------------------------- */

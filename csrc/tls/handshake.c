@@ -169,7 +169,8 @@ static int on_certificate(X509_STORE_CTX *context, void *user)
         check_certificate(handshake, handshake->security, X509_STORE_CTX_get0_cert(context),
                           X509_STORE_CTX_get0_untrusted(context), &handshake->failure, &error);
     X509_STORE_CTX_set_error(context, error);
-    /* A signature that was tried in vain leaves errors, which would look like a failed read. */
+    /* A failed attempt to verify a signature leaves errors in OpenSSL's queue, which would look
+     * like a failed read. */
     ERR_clear_error();
     return is_good;
 }
@@ -286,7 +287,8 @@ bool gb_handshake_finish(gb_handshake *handshake)
     } else if (!handshake->is_certificate_verified && handshake->side != GB_TLS_ACCEPT_CLIENT) {
         return refuse_missing_certificate(handshake);
     }
-    /* This comes last, so that a test with `openssl s_client` is told about its credentials. */
+    /* Check the protocol last, so that a test with `openssl s_client` first gets any error about
+     * its credentials. */
     const unsigned char *protocol = NULL;
     unsigned len = 0;
     SSL_get0_alpn_selected(handshake->ssl, &protocol, &len);

@@ -161,7 +161,7 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
     }
     clear_errors();
     while (session->end == GB_OK && *size < capacity) {
-        /* Asking OpenSSL in vain would make it allocate and free its record buffer. */
+        /* Without input, a read would only make OpenSSL allocate and free its record buffer. */
         if (session->bio.input.len == 0 && SSL_pending(session->ssl) == 0) {
             break;
         }

@@ -7,8 +7,8 @@ static gb_slice skip_byte_order_mark(gb_slice text)
     return gb_text_has_prefix(text, "\xEF\xBB\xBF") ? gb_text_skip(text, 3) : text;
 }
 
-/* Editors and web pages leave the last three, which nobody sees: the no-break space, the zero-width
- * space, and the byte order mark of a file that was appended. */
+/* The last three are invisible, and come from editors and web pages: the no-break space, the
+ * zero-width space, and the byte order mark of a file that was appended. */
 static const char *const spaces[] = {" ", "\t", "\xC2\xA0", "\xE2\x80\x8B", "\xEF\xBB\xBF"};
 
 /* The length of the space that `has` finds at one end of `text`, or 0. */
