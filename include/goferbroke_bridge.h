@@ -248,7 +248,7 @@ gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_
 /* What a scrape cannot see from the core. */
 typedef struct gb_bridge_host_state {
     bool is_responsive;        /* the thread that takes the events makes progress */
-    bool is_serving;           /* the host may begin to leave before it tells the core */
+    bool is_serving;           /* can be false before the core knows of the host's leave */
     uint32_t handlers_running; /* includes those whose call has been cancelled */
 } gb_bridge_host_state;
 

@@ -23,7 +23,7 @@ struct gb_snapshot {
     size_t value_count;
     size_t value_capacity;
     size_t position; /* in `values` */
-    gb_event event;  /* the one that is lent */
+    gb_event event;  /* lent to the caller by gb_snapshot_next */
 };
 
 typedef struct value_collector {
@@ -66,7 +66,7 @@ static bool collect_shared(void *user, const gb_shared_value *listed)
     gb_record *record;
     if (gb_node_get_shared(collector->snapshot->node, listed->group, listed->key, &value,
                            &record) != GB_OK) {
-        return true; /* It was deleted meanwhile. */
+        return true; /* The value was deleted after it was listed. */
     }
     return add_value(collector, NULL, record);
 }
@@ -78,7 +78,7 @@ static gb_err collect_values(gb_snapshot *snapshot, gb_slice group)
                                                          snapshot->members, &at)) != NULL;) {
         gb_err err = gb_node_list_prefix(snapshot->node, collector.owner->name, GB_LANE_USER, group,
                                          gb_slice_make(NULL, 0), collect_own, &collector, NULL);
-        /* An unknown member was forgotten meanwhile. */
+        /* GB_EUNKNOWN_NODE: the member was forgotten after the list of members was read. */
         if (err != GB_OK && err != GB_EUNKNOWN_NODE) {
             return err;
         }

@@ -61,7 +61,7 @@ typedef struct gb_call_message {
 
     /* GB_MESSAGE_CALL */
     uint8_t kind;
-    uint64_t timeout_us; /* what is left of it */
+    uint64_t timeout_us; /* the time that remains until the call's deadline */
     gb_slice caller;
     uint64_t generation;
     gb_slice topic;   /* of a receipt: the group */

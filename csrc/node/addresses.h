@@ -10,7 +10,7 @@ typedef struct gb_address_list {
     uint32_t count;
 } gb_address_list;
 
-/* The machine's addresses may have changed: others are told. */
+/* Reads the machine's addresses again, and advertises them if they are chosen automatically. */
 void gb_node_follow_addresses(gb_node *node, gb_time_us now);
 /* The listen host, or "::" in place of 0.0.0.0 on a host that has only IPv6. */
 const char *gb_node_host_to_bind(const gb_node *node);

@@ -408,7 +408,7 @@ void gb_node_run_cancel(gb_node *node, uint64_t id, gb_time_us now)
 
 void gb_node_run_answer(gb_node *node, const gb_command *command, gb_time_us now)
 {
-    /* It fails only if the limit was lowered meanwhile, and then the caller is told. */
+    /* This fails only if the limit was lowered since the check. The caller then gets an error. */
     (void)gb_engine_answer(node->engine, now, command->as.answer.id, command->as.answer.code,
                            command->as.answer.payload);
     (void)atomic_fetch_sub(&node->calls.answer_bytes, command->as.answer.reserved);

@@ -12,7 +12,7 @@ void gb_node_on_shared(void *user, const gb_record *record);
 void gb_node_on_shared_drops(void *user, gb_record *const *records, size_t count);
 /* On disk before anything of the new generation leaves. */
 void gb_node_store_generation(gb_node *node, uint64_t generation);
-/* Members' addresses that were known in an earlier life, beside no seeds of the host's. */
+/* If the host gave no seeds, uses the members' addresses from the data directory as seeds. */
 void gb_node_use_stored_seeds(gb_node *node);
 /* Carries out gb_node_join_stored. Loop thread. */
 void gb_node_dial_stored(gb_node *node, gb_time_us now);

@@ -151,7 +151,7 @@ static void on_changed(void *user)
     }
 }
 
-/* ---- Life ------------------------------------------------------------------------------------ */
+/* ---- Opening and closing --------------------------------------------------------------------- */
 
 gb_err gb_node_open_security(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {

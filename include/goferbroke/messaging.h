@@ -161,8 +161,8 @@ GB_EXTERN gb_err gb_engine_call(gb_engine *engine, gb_time_us now, uint64_t id,
  * oldest. gb_emit_stats counts those, and the member gets GB_EVENT_LAGGED with their number.
  * Errors, after which no member gets the event: as gb_call_check, GB_ECLOSED, GB_ENOMEM. */
 GB_EXTERN gb_err gb_engine_emit(gb_engine *engine, gb_time_us now, const gb_call *call);
-/* Ends an open call with GB_ECANCELLED, and tells the handlers that still run. Other ids are
- * ignored. */
+/* Ends an open call with GB_ECANCELLED, and sends the cancellation to the handlers that still run.
+ * Other ids are ignored. */
 GB_EXTERN void gb_engine_cancel(gb_engine *engine, gb_time_us now, uint64_t id);
 
 /* Sets whether requests and queries with this topic become GB_EVENT_CALL. Otherwise the engine

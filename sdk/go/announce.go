@@ -86,7 +86,7 @@ func (n *Node) changeCatalog(op string, change func(*arena, *C.gb_err_info) C.gb
 	return n.checkWithInfo(op, change(&memory, &info), &info)
 }
 
-// healthNumber gives an unknown word a number that the library refuses.
+// healthNumber returns the library's number for a state. An unknown state gets one that the library refuses.
 func healthNumber(health catalog.Health) (number C.uint8_t) {
 	for number <= C.GB_HEALTH_UNREACHABLE && newHealth(number) != health {
 		number++

@@ -49,7 +49,7 @@ func (n *Node) Handle(topic string, handler Handler) error {
 	return n.serve("handle", topic, handler)
 }
 
-// RemoveHandler stops serving a topic. Handlers that are running go on.
+// RemoveHandler stops serving a topic. It does not interrupt handlers that are running.
 func (n *Node) RemoveHandler(topic string) error { return n.serve("remove handler", topic, nil) }
 
 func (n *Node) serve(op, topic string, handler Handler) error {

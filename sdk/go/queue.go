@@ -46,7 +46,7 @@ func (q *queue[T]) addBulk(length int, isBulk func(T) bool) {
 }
 
 func (q *queue[T]) push(item T) {
-	// The consumer reads the channel directly, so only its length tells what has been taken.
+	// The consumer reads the channel directly, so only the channel's length shows how many items it has taken.
 	for length := len(q.items); len(q.waiting) > length; q.waiting = q.waiting[1:] {
 		q.bytes -= q.waiting[0].size
 		q.waiting[0].places.used--

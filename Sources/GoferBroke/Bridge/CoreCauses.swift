@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The causes that the core tells apart by the system code of an error, because the error codes of a release must stay.
+// Causes of errors that the core reports in the system code, because the error codes of a release must not change.
 
 #if canImport(Glibc)
     internal import Glibc

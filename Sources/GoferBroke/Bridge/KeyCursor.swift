@@ -90,7 +90,7 @@ struct KeyCursor: Sendable {
         var room: Int
         var names: [SharedName] = []
 
-        /// Returns whether the page goes on.
+        /// Adds the name if it is wanted. Returns whether the listing should continue to fill this page.
         mutating func add(_ group: gb_slice, _ key: gb_slice) -> Bool {
             // The core takes the wanted key as a prefix, so longer keys follow it in each group.
             if let wantedKey, key.len != wantedKey.count { return !self.isOneGroup }

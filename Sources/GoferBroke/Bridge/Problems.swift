@@ -10,7 +10,7 @@ internal import GoferBrokeConfiguration
     internal import Foundation
 #endif
 
-/// What is constant about a problem.
+/// The parts of a problem that are the same each time it occurs.
 struct ProblemKind: Sendable {
     let code: Problem.Code
     let severity: Problem.Severity

@@ -18,7 +18,7 @@ extension SecurityOptions.Mode {
 }
 
 extension SecurityOptions {
-    /// The options for C, lent as long as `pool` lives.
+    /// The options as a C struct. The pointer is valid until `pool` is deallocated.
     func lend(from pool: CStringPool, operation: String) throws(GoferBrokeError) -> UnsafePointer<gb_security_options>? {
         func invalid(_ reason: String) -> GoferBrokeError { GoferBrokeError(code: .invalidArgument, operation: operation, reason: reason) }
         // C reads an empty source as "not used", which would turn a missing secret into plain TCP.

@@ -47,7 +47,7 @@ extension ServiceInstance.Health {
         self.init(rawValue: String(cString: gb_health_name(core)))
     }
 
-    /// The core refuses the number of an unknown word.
+    /// The core's number for this health state. An unknown state gives a number that the core refuses.
     fileprivate var core: UInt8 { (0...UInt8(GB_HEALTH_UNREACHABLE)).first { Self(core: $0) == self } ?? .max }
 }
 

@@ -22,8 +22,8 @@ package struct BindTrial {
 }
 
 extension NodeOptions {
-    /// Reads the data directory without locking it. Then the core judges the other options, by opening and closing a node that has
-    /// a free port, no clients and no storage, and never joins.
+    /// Reads the data directory without locking it. Then it lets the core validate the other options, by opening and closing a node that
+    /// has a free port, no clients and no storage, and never joins.
     func tryOpening() throws(GoferBrokeError) {
         var options = self
         if let path = options.dataDirectory {

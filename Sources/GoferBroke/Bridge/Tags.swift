@@ -64,7 +64,7 @@ extension GoferBrokeError {
 }
 
 extension CStringPool {
-    /// Copies of tags in the order of their keys, lent as long as the pool lives.
+    /// Copies the tags into C structs, sorted by key. The pointer is valid until the pool is deallocated.
     func tags(_ tags: [String: String]) -> UnsafePointer<gb_tag>? {
         func slice(_ text: String) -> gb_slice { gb_slice(base: self.copy(Array(text.utf8)), len: text.utf8.count) }
         return self.copy(tags.sorted { $0.key < $1.key }.map { gb_tag(key: slice($0.key), value: slice($0.value)) })

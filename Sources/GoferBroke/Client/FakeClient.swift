@@ -21,7 +21,7 @@ public import Logging
 public final class FakeClient: GossipDiscovery {
     private struct State {
         var values: [DeltaLabel: [DeltaLabel: SharedEntry]] = [:]
-        /// Those that the test has set, by service.
+        /// The instances that the test has set, by service.
         var instances: [String: [ServiceInstance]] = [:]
         /// By id.
         var announced: [String: (serial: UInt64, instance: ServiceInstance)] = [:]
@@ -34,7 +34,7 @@ public final class FakeClient: GossipDiscovery {
 
     private struct Hold: AnnouncementBackend {
         let id: String
-        /// Tells it from a later announcement of the same id.
+        /// Distinguishes this announcement from a later one with the same id.
         let serial: UInt64
         let client: FakeClient
 

@@ -15,7 +15,7 @@ struct EncodedError: Sendable, Hashable {
     private static let sizeMax = 900
     private static let marker = " [error@"
 
-    /// It has no spaces.
+    /// The name of the error's type, which contains no spaces.
     let typeName: String
     let json: String
 

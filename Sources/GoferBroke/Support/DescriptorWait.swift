@@ -10,7 +10,7 @@
 #endif
 
 package enum DescriptorWait {
-    /// Returns whether nobody reads `output`, a pipe or socket, any more. It waits at most `time` for that.
+    /// Returns whether the reading end of `output`, a pipe or socket, is closed. It waits at most `time` for that.
     package static func isUnread(_ output: Int32, within time: Duration) -> Bool {
         var ends = [pollfd(fd: output, events: Int16(POLLHUP), revents: 0)]
         return self.wait(for: &ends, milliseconds: Int32(clamping: time.wholeMilliseconds))

@@ -5,7 +5,7 @@
 final class Observed<State: Sendable>: Sendable {
     private struct Storage {
         var state: State
-        /// Is finished by the next change. It exists only once somebody waits.
+        /// The next change finishes this mailbox, which wakes the waiting tasks. It is nil until a task waits.
         var gate: Mailbox<Bell>?
     }
 

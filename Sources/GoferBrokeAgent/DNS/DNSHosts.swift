@@ -178,7 +178,8 @@ struct DNSHosts: Sendable {
         guard self.spansHosts, state.addresses.first?.scope == .loopback, host.member != self.own?.host.member else {
             return state.addresses
         }
-        // The catalog offers a loopback address only if it is this host's. It cannot judge a name.
+        // The catalog offers a loopback address only if it is this host's, so no further check is needed. That does not hold for a host
+        // name, because the catalog does not resolve it.
         if !state.services.isEmpty, !self.named.contains(host) { return state.addresses }
         guard let member = self.members[host.member], let shown = self.states[member.host]?.addresses.first else {
             return host.isOfMember ? state.addresses : []

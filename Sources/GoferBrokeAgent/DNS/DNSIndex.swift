@@ -110,7 +110,7 @@ struct DNSIndex: Sendable {
         return self.postponed
     }
 
-    /// Frees the names of fallbacks that have expired while nobody asked for their service.
+    /// Frees the names of expired fallbacks. A query would do that too, but a service may get no queries.
     mutating func dropExpiredFallbacks() {
         for name in self.services.keys where self.hasExpiredFallback(name) { self.refresh(name) }
     }

@@ -68,7 +68,7 @@ final class DNSLoop: @unchecked Sendable {
             nil,
             { user in
                 pthread_detach(pthread_self())
-                // Not optional on every system.
+                // The cast is needed because this parameter is an optional on only some systems.
                 guard let user = user as UnsafeMutableRawPointer? else { return nil }
                 Unmanaged<DNSLoop>.fromOpaque(user).takeRetainedValue().run()
                 return nil
@@ -153,7 +153,7 @@ final class DNSLoop: @unchecked Sendable {
         for _ in 0..<Self.connectionsPerTurn {
             do {
                 let (socket, client) = try tcp.nextConnection()
-                // Refusing the new client instead would let idle ones keep everybody out.
+                // At the limit, close the longest idle connection. Refusing the new one would let idle clients block all others.
                 if self.connections.count >= self.connectionCountMax,
                     let idlest = self.connections.indices.min(by: { self.connections[$0].activeAt < self.connections[$1].activeAt })
                 {

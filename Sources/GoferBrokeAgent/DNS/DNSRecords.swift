@@ -4,7 +4,7 @@
 final class DNSRecords: Sendable {
     struct Item: Sendable {
         var record: DNSRecord
-        /// The `zone` tag of the member behind it.
+        /// The `zone` tag of the member that the record points to.
         var zone: String?
         /// Whether it leads to a loopback address.
         var isLoopback = false

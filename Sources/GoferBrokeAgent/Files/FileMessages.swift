@@ -119,7 +119,8 @@ package struct FileAnswer: Codable, Sendable {
     package var files: [FileFacts]?
     package var done: Bool?
     package var removed: String?
-    /// Repeats the `wait` of a `begin`. Release 0.2 ignores that field, so a client can tell before it publishes anything.
+    /// Repeats the `wait` of a `begin`. Release 0.2 ignores that field and does not repeat it, so a client can detect that release before
+    /// it publishes anything.
     package var wait: ClientWait?
     /// True in the answers that precede a transfer, if the node takes binary requests. Release 0.2 does not.
     package var binary: Bool?

@@ -160,7 +160,7 @@ actor EventDispatcher {
                 case .instance(let id):
                     return (earlier.contains(id.member) || (isOverdue && !present.contains(id.member))) && listed?.contains(id) == false
                 case .value(let id) where id.isShared:
-                    // An error means that the node cannot tell yet.
+                    // An error means that the node does not know yet whether the key exists, so the value does not count as deleted.
                     do {
                         return try node.shared.entry(group: DeltaLabel(bytes: id.group), key: DeltaLabel(bytes: id.key)) == nil
                     } catch {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides what script handlers must be told. It does no I/O.
+// Decides which events the script handlers must receive. It does no I/O.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
@@ -142,7 +142,7 @@ struct HandlerLedger {
         let events = self.events(from: old, to: member)
         guard !events.isEmpty || self.unconfirmed.contains(.member(id)) else { return }
         if record.status != .join || (addresses[host] == nil && record.endpoint == old.endpoint) { record.address = old.address }
-        // A node that first hears of a member after its end may not get its tags.
+        // Keep the recorded tags. A node that first learns of a member after it died or left may never receive its tags.
         if record.status != .join, record.tags.isEmpty { record.tags = old.tags }
         self.post(events, of: record)
         // The catalog does not change when a host name gets another address.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides whether a new process can rely on the work of the last one's handlers.
+// Decides whether a new process can rely on what the previous process's handlers have done.
 
 internal import Dispatch
 internal import GoferBrokeConfiguration

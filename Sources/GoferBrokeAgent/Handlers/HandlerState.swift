@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The members, instances and values that script handlers know of, or still have to be told about.
+// The members, instances and values that were reported to script handlers, or still have to be.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
@@ -31,7 +31,7 @@ struct MemberRecord: Sendable, Equatable, Codable {
         return ServiceInstance.list(node: self.name, host: self.address, status: status, tags: self.tags).map(InstanceRecord.init)
     }
 
-    /// The events that remain to be told when `later` follows `earlier`: those that the later ones do not contradict.
+    /// The events that remain to be delivered when `later` follows `earlier`. An earlier event is dropped if a later one contradicts it.
     static func merge(_ earlier: [Event], _ later: [Event]) -> [Event] {
         later.reduce(earlier) { events, event in
             switch event {

@@ -55,7 +55,7 @@ actor QueryQueue {
         return Ticket(number: self.lastNumber, outcomes: outcomes)
     }
 
-    /// Drops a query that has not started. A running script goes on, because it may be halfway through a change.
+    /// Drops a query that has not started. A running script is not stopped, because it may be halfway through a change.
     func withdraw(_ ticket: Ticket) {
         guard let index = self.waiting.firstIndex(where: { $0.number == ticket.number }) else { return }
         let job = self.waiting.remove(at: index)

@@ -6,7 +6,7 @@ package import GoferBrokeConfiguration
 internal import Logging
 
 package final class NodeServices: Sendable {
-    /// What is read before the node opens.
+    /// The settings and stored services that are read before the node opens.
     package struct Start {
         let configuration: NodeConfiguration
         let file: ServiceFile?
@@ -147,7 +147,8 @@ package final class NodeServices: Sendable {
         }
     }
 
-    /// Returns when the commands of the checks have ended, and the file `services` is complete. Otherwise it says what is lost.
+    /// Returns once the commands of the checks have ended and the file `services` is written. The result is a failure if changes could not
+    /// be stored.
     @discardableResult
     package func stop() async -> ClientFailure? {
         await self.instances.notify(.stop)

@@ -24,7 +24,7 @@ struct ServiceChanges: Codable, Sendable, Hashable {
 
     private var added: [String: UInt16] = [:]
     private(set) var drained: [String] = []
-    /// Those that `added` cannot describe.
+    /// The instances that need more than the name and port in `added`.
     private var instances: [ServiceRegistration]?
     /// All rules, if `drained` does not say everything. One with a reason is maintenance.
     private var drains: [ServiceDrain]?

@@ -180,7 +180,7 @@ final class ServiceWriter: Sendable {
     /// Nil once the node has stopped.
     private func drainedServices() -> [String]? {
         let own = try? self.node.instances(on: self.node.name)
-        // A leave shows all announced instances as draining, so only their flags tell.
+        // While the node leaves, every announced instance shows as draining. Only the flags identify those that were drained explicitly.
         let causes: ServiceInstance.Flags = [.drained, .nodeDrained, .tag]
         return own?.filter { $0.health == .draining && !$0.flags.isDisjoint(with: causes) }.map(\.service)
     }

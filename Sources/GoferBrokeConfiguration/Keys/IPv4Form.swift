@@ -5,7 +5,7 @@
 package enum IPv4Form: Sendable, Hashable {
     /// A host name or an IPv6 address.
     case other
-    /// It has one meaning, as 10.9.001.005 and 127.1 have.
+    /// An address with only one possible meaning. That includes nonstandard spellings such as 10.9.001.005 and 127.1.
     case clear(standard: String)
     /// Resolvers read 10.9.0.010 as 10.9.0.8.
     case ambiguous

@@ -127,7 +127,7 @@ enum PrometheusTargets {
         scalar.isASCII && (scalar.properties.isAlphabetic || scalar.properties.numericType != nil)
     }
 
-    /// Judges by the spelling, because a name from another node must not cause a DNS lookup.
+    /// Decides from the text alone, because a name from another node must not cause a DNS lookup.
     private static func isLoopback(_ host: String) -> Bool {
         host.lowercased() == "localhost" || (try? SocketAddress(ipAddress: host, port: 0))?.isLoopback == true
     }

@@ -30,7 +30,7 @@ struct VerbCall {
 
     private func call(_ request: HTTPRequest) async throws(ClientFailure) {
         let message = try VerbFields.message(self.verb, from: request)
-        // Before the head of a stream is sent.
+        // Check the rights before the head of a stream is sent, while a refusal can still set the HTTP status.
         try request.access.check(message)
         if self.verb.isStream, request.head.method == .HEAD { return await self.connection.respondWithStreamHead() }
         if message.kind != .plain || self.verb == .join {
@@ -42,7 +42,7 @@ struct VerbCall {
         }
         guard !self.verb.isStream else { return await self.connection.endStream(.success(json)) }
         await self.connection.respond(HTTPResponse(json: json), access: self.verb.isReadOnly ? .read : .write)
-        // In a task of its own, because the leave must go on if the client disconnects.
+        // The leave runs in a task of its own, so that it continues if the client disconnects.
         if self.verb == .leave { Task { [node] in await node.leave() } }
     }
 

@@ -127,7 +127,7 @@ async function follow(signal, fail) {
 function connect() {
   connection.abort();
   if (document.hidden) {
-    // A tab's title must not go on saying "Healthy".
+    // Show "Paused", so that the title of a hidden tab does not keep saying "Healthy".
     if (!outage?.needsToken) render((outage = { tone: "", title: "Paused", text: "The page does not update while its tab is hidden." }));
     return;
   }

@@ -154,7 +154,7 @@ struct FileFolder: Sendable {
         return true
     }
 
-    /// Tells a store that has lost its format file from a folder of something else.
+    /// Whether the folder has a store's data. That distinguishes a store that has lost its format file from an unrelated folder.
     private func hasStoredData() throws -> Bool {
         if try self.files().contains(where: { Self.isContent($0) || Self.isContent($0, suffix: Self.unlistedSuffix) }) { return true }
         do {

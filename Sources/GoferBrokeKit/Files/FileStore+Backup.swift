@@ -6,7 +6,8 @@ package import GoferBroke
 extension FileStore {
     package var holdsContent: Bool { self.state.withLock { $0.entries.contains { !$0.contentIDs.isEmpty } } }
 
-    /// The index and the content that it names, as files in `folder`. A download may go on, because a start verifies its pieces.
+    /// Opens the index and the content that it names, to be archived under `folder`. A running download need not pause, because a
+    /// store verifies the pieces when it starts.
     package func backupFiles(in folder: String) async throws(GoferBrokeError) -> [BackupFile] {
         try await self.perform("back up the files") {
             try await self.serially {

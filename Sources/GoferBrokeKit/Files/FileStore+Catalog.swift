@@ -205,7 +205,7 @@ extension FileStore {
             let used = Set(entries.flatMap(\.contentIDs))
             guard var rest = old, !rest.contentIDs.allSatisfy(used.contains) else { throw error }
             await self.deleteContent(unusedBy: entries)
-            // If the second attempt fails too, this node must not go on offering what it has deleted.
+            // Mark the deleted content as absent now, so that this node stops offering it even if the second attempt fails too.
             if rest.record.isHeld, !used.contains(rest.record.id) { rest.record.state = .absent }
             if let previous = rest.previous, !used.contains(previous.id) { rest.previous = nil }
             self.state.withLock { [rest] in $0.entries = before.map { $0.name == name ? rest : $0 } }

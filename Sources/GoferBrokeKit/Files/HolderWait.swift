@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides whom a wait for holders asks, and when it is over.
+// Decides which members to ask while waiting for a file's holders, and when the wait ends.
 
 internal import GoferBroke
 

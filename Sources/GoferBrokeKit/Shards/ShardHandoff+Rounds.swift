@@ -4,7 +4,7 @@
 internal import GoferBroke
 
 extension ShardHandoff {
-    /// The requests to send now, or nil if there is nothing to do. The first round asks everybody, to find members without a tag.
+    /// The requests to send now, or nil if there is nothing to do. The first round asks all members, to find those without a tag.
     mutating func beginRound(now: Duration) -> Round? {
         let waiting = self.ledger.waiting
         let needed = Set(waiting.flatMap { self.obstacles(to: $0) })
@@ -54,7 +54,7 @@ extension ShardHandoff {
         let peer = request.peer
         guard let record = self.records[peer] else { return }
         if request.message.kind == .takenOver { self.records[peer]?.absentAfter = nil }
-        // The answer may reveal a rival that this very greeting has told.
+        // A `takenOver` request has informed the peer of the overlap. Clear the rival last, because the answer may record it again.
         defer {
             for shard in request.message.shards where request.message.kind == .takenOver && self.isRival(peer, for: shard) {
                 self.rivals[shard] = nil
@@ -98,7 +98,8 @@ extension ShardHandoff {
         return start
     }
 
-    /// Grants the announced shards, unless something has changed for them. Returns those that were not released, and by whom.
+    /// Grants the announced shards, unless something has changed for them. Returns the shards that were granted without a release, and the
+    /// members that did not release them.
     mutating func finish(_ start: Start, now: Duration) -> (shards: [Int], members: [String]) {
         var (granted, late, members) = ([Int](), [Int](), Set<String>())
         for (shard, wait, unreleasedBy) in start.shards where self.ledger.entries[shard].wait == wait {

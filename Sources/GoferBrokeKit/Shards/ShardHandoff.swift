@@ -90,8 +90,8 @@ struct ShardHandoff {
     private var absent: [(peer: Peer, round: UInt64)] = []
     /// Members that have shards and are not listed as live. After a partition, a member's greeting can arrive before its record.
     var unlisted: [(peer: Peer, time: Duration)] = []
-    /// By shard, a greater epoch that this node found while it held the shard, until that epoch's owner has been told. The history cannot
-    /// tell that owner, because it keeps only the greater epoch.
+    /// By shard, a greater epoch that this node found while it held the shard. The entry stays until that epoch's owner has been informed
+    /// of the overlap. That owner cannot find it in the history, which keeps only the greater epoch.
     var rivals: [Int: UInt64] = [:]
     /// By shard, the members that left without releasing it.
     var abandoned: [Int: (names: [String], time: Duration)] = [:]

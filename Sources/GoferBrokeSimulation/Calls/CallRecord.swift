@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One call of a simulated node: what was asked, what the members did, and what the caller was told.
+// One call of a simulated node: its request, what the members did, and the result that the caller received.
 
 internal import GoferBroke
 

@@ -38,7 +38,7 @@ struct SyncWatch {
                 let life = simulation.history.life(of: owner.name, generation: owner.generation), !life.isForked
             else { continue }
             let truth = life.lanes[Int(DeltaLane.user.rawValue)]
-            // A joiner that hears of the tombstone first forgets the member without an event.
+            // A joining node that receives the member tombstone first forgets the member without an event.
             let isForgotten = simulation.places.contains { $0.forgotten[owner.name]?.generation == owner.generation }
             if isForgotten, engine.member(owner.name) == nil { continue }
             let held = engine.records(of: owner.name, lane: .user, after: 0)

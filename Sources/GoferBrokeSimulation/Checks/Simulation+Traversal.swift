@@ -43,8 +43,8 @@ extension Simulation {
         if self.violations.isEmpty, let violation = self.missingLink() { self.violate(violation) }
     }
 
-    /// The dials that a quiet node may make in ten seconds because routers prevent links. It goes on dialling, punching and probing
-    /// each member that it has no link to, and it helps the other nodes to probe theirs.
+    /// The dials that a quiet node may make in ten seconds because routers prevent links. It keeps dialling, punching and probing each
+    /// member that it has no link to, and it helps the other nodes to probe theirs.
     func traversalDials(of place: NodePlace) -> UInt64 {
         guard self.options.usesTraversal else { return 0 }
         func unlinkedCount(_ place: NodePlace) -> Int {

@@ -57,7 +57,8 @@ extension SimulatedNode: SharedBackend {
         try self.read("read shared \(name)", life: life) { engine, now throws(GoferBrokeError) in try engine.readShared(name, now: now) }
     }
 
-    /// Runs `body` with the engine and the clock of the process `life`, or of the present one.
+    /// Runs `body` with the engine and the clock of the running process. Throws if none runs, or if `life` is given and identifies another
+    /// process.
     func read<Result: Sendable>(
         _ operation: String,
         life: UInt32?,

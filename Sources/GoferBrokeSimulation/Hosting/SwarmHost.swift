@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs an application on the nodes of a scenario with operations, and tells its checks what the faults were.
+// Runs an application on the nodes of a scenario with operations, and gives its checks a record of the faults.
 
 internal import DequeModule
 internal import GoferBroke
@@ -37,7 +37,7 @@ package final class SwarmHost: @unchecked Sendable {
     private var paths: [(from: UInt64, table: PathTable)] = []
     /// By slot, when its last pause ended or will end.
     private var pausedUntil: [Int32: UInt64] = [:]
-    /// By two slots in ascending order, when they were last strangers after being cut off.
+    /// For each pair of slots, in ascending order: the last time at which neither node knew the other after they were cut off.
     private var strangersUntil: [[Int32]: UInt64] = [:]
 
     /// Call it after the places were added, and before the operator is made.
@@ -140,8 +140,8 @@ package final class SwarmHost: @unchecked Sendable {
         }
     }
 
-    /// Sides of a partition that were told to forget each other can meet again only through a seed, so they stay cut off while no
-    /// seed of either runs.
+    /// Records pairs of nodes that cannot find each other. If an operator made the sides of a partition forget each other, they can meet
+    /// again only through a seed. So they count as cut off while no seed of either runs.
     private func noteStrangers() {
         guard self.hasFaults, self.scenario.forgetInterval > .zero else { return }
         let running = self.simulation.running

@@ -105,7 +105,7 @@ extension Simulation {
         self.give(.punched(link: end.link), to: place)
     }
 
-    /// Every established connection through the router stops carrying packets, and neither end is told.
+    /// Every established connection through the router stops carrying packets, and neither end gets an error.
     func loseTables(ofRouter number: Int) {
         self.tell { "*** router \(number) loses its tables" }
         for (index, connection) in self.connections.enumerated() where !connection.isFree && connection.isAnswered {

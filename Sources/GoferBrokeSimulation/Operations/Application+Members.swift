@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks the members that an application is told of and that it lists.
+// Checks an application's member events and its list of members.
 
 internal import GoferBroke
 

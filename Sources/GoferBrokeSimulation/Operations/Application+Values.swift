@@ -160,7 +160,7 @@ extension Application {
 
     // MARK: Reading
 
-    /// A `get` finds each value that the node's watcher was told of, until its owner removes it.
+    /// Checks that a `get` finds each value that the node's watcher has received, until its owner removes it.
     func checkReads(of owner: String, at process: ApplicationProcess) {
         guard let reader = self.simulation.reader(at: process.place) else { return }
         var missing: [String] = []

@@ -42,9 +42,9 @@ final class ApplicationProcess {
     var revision: Int?
     /// A watcher's copy of the other members' values, by owner and key.
     var copy: [String: [DeltaLabel: WatchedValue]] = [:]
-    /// By owner: the writes with a TTL whose end the watcher was told, each with the generation that it came from.
+    /// By owner and write number: the generation of each write with a TTL whose end was reported to the watcher.
     var expired: [String: [UInt64: UInt64]] = [:]
-    /// When the operator told it to leave, and the processes that it listed as alive then.
+    /// When the operator asked this process to leave, and the processes that it listed as alive then.
     var leave: (time: UInt64, peers: Set<ObjectIdentifier>)?
     /// The members to read at the end of the turn, besides those whose state has changed since `changeNumber`.
     var unread: Set<String> = []

@@ -5,7 +5,7 @@ internal import GoferBroke
 internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
 
-/// It runs the simulation while it waits, so the scenario's faults happen in between. Every wait has a limit, after which it goes on.
+/// It runs the simulation while it waits, so the scenario's faults happen in between. Every wait has a limit, and then it proceeds.
 final class ClusterOperator {
     let application: Application
     let simulation: Simulation

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Saves the machine of a node, and resumes it later.
 //
-// The resumed process is a new life of its place, so that no timer or connection of the former timeline reaches it.
+// The simulator treats the resumed process as a new one, so that no timer or connection of the former timeline reaches it.
 
 internal import DequeModule
 internal import GoferBroke

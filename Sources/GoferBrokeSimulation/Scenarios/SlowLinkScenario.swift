@@ -32,7 +32,7 @@ extension Scenario {
         run.measureCrossing("shared", in: simulation, atMost: 13e6) {
             simulation.importTable(at: writer, into: .system)
         }
-        // Each node has links to open again, and members to hear of.
+        // The limit grows with the cluster, because after the cut each node reopens its links and receives updates about members.
         run.measureCrossing("cut", in: simulation, atMost: 250e3 * Double(max(run.nodeCount, 8))) {
             let near = simulation.places.filter { $0.zone == writer.zone }
             let far = simulation.places.filter { $0.zone != writer.zone }

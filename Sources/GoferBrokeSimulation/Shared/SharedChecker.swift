@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks every read, event and write of shared values against the ground truth.
 //
-// It judges only what applications see, and users' writes in tables and lanes. A turn costs as much as its events.
+// It checks only what applications see, and users' writes in tables and lanes. A turn costs as much as its events.
 
 internal import GoferBroke
 
@@ -270,7 +270,7 @@ final class SharedChecker {
         }
     }
 
-    /// Learns what no event tells: the tombstones, and the writes that lost as they arrived. Call it after ``observe(_:_:)``.
+    /// Reads from the table what no event reports: the tombstones, and the writes that lost on arrival. Call it after ``observe(_:_:)``.
     func inspect(_ table: [StoredShared], of process: SharedProcess, _ engine: EngineHandle) {
         var winners: Set<Int> = []
         for stored in table {

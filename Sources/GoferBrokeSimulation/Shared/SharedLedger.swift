@@ -107,7 +107,7 @@ final class SharedProcess {
         self.generations = [place.generation]
     }
 
-    /// The same state, in the present life of its place.
+    /// Copies the state of `other` for the process that now runs in the same place.
     convenience init(copying other: SharedProcess) {
         self.init(other.place)
         self.generations = other.generations

@@ -19,7 +19,7 @@ struct SharedRank: Hashable, Comparable {
 struct SharedRecord {
     /// The group of the deltas that carry the workload's writes.
     static let group = DeltaLabel("shared/\(SharedChecker.group)")
-    /// The group of the deltas in which engines tell each other which writes are obsolete.
+    /// The group of the deltas in which engines publish their summaries of obsolete writes.
     static let summaryGroup: DeltaLabel = "shared"
 
     let key: DeltaLabel

@@ -4,7 +4,7 @@
 internal import GoferBroke
 internal import GoferBrokeMembership
 
-/// What is wrong with the nodes of a `sick` operation.
+/// The faults that a `sick` operation gives its nodes.
 enum Sickness: String, Sendable, CaseIterable {
     case hoursAhead = "hours-ahead"
     case hoursBehind = "hours-behind"
@@ -92,7 +92,7 @@ extension FaultScenario {
             var operation = ClusterOperation(pause: random.time(in: .seconds(5) ... .seconds(15)), kind: .sick, nodes: nodes)
             operation.time = random.chance(0.2) ? .zero : random.time(in: .seconds(8) ... .seconds(20))
             operation.sicknesses = Set(random.sample(1 + random.below(2), of: Sickness.allCases.filter { $0 != .foreign }))
-            // A node that has not joined anybody does not purge.
+            // Often make the node its own seed, because a node purges only after it has joined or started a cluster.
             if random.chance(0.6) { operation.sicknesses.insert(.ownSeed) }
             operation.keepsData = operation.sicknesses != [.ownSeed] || random.chance(0.5)
             // Later operations may replace the founders.

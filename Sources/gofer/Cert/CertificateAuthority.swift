@@ -80,7 +80,7 @@ struct CertificateAuthority {
             }
             let unexpired = earlier.filter { !$0.isExpired }
             try AuthorityFolder.create(self.folder.records)
-            // An empty file asks for a new list. Nodes are told to load it, and they refuse an empty file.
+            // The operator asks for a new revocation list by emptying the file. Write one now, because nodes refuse an empty file.
             if (try? PEMFile.read(self.folder.revocationList))?.bytes.isEmpty == true {
                 try PEMFile.replace([RevocationList.file(of: [.signed(by: self.own)], at: self.folder.revocationList)])
             }

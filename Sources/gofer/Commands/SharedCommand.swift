@@ -150,7 +150,7 @@ struct SharedCommand: ParsableCommand {
             }
         }
 
-        /// False if the node cannot tell at once.
+        /// Whether the key is known to have no value. False if the node gives no definite answer at once.
         private func isUnset(_ deletion: Requests.SharedDelete) -> Bool {
             // Credentials may come from a pipe, which only one connection can read.
             guard self.client.target?.contains(":") != true else { return false }

@@ -151,7 +151,7 @@ struct FileClient {
             throw CommandFailure(.failed, .failed, "cannot replace \(path.quoted): it is \(kind); give the path of a file")
         }
         let folder = FilePath(path).removingLastComponent()
-        // Before the download, which may take long.
+        // Check that the folder is writable before the download, which may take long.
         try CommandFailure.trying("write", path) {
             if access(folder.isEmpty ? "." : folder.string, W_OK) != 0 { throw Errno(rawValue: errno) }
         }

@@ -77,12 +77,12 @@ final class ReloadService: Service {
     /// Lasts until the group shuts down.
     func run() async throws {
         let signals = await UnixSignalsSequence(trapping: .sighup, .sigusr2)
-        // The group traps its own before it runs anybody.
+        // The service group installs its own signal handlers before it runs any service, so all handlers are in place now.
         EarlySignals.raiseAgain()
         for await signal in signals.cancelOnGracefulShutdown() {
             if signal == .sigusr2 {
                 await self.services?.handOver()
-                // The rest is an ordinary stop.
+                // After the hand-over, the node stops as it does for SIGTERM.
                 kill(getpid(), SIGTERM)
                 continue
             }

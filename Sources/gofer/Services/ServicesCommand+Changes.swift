@@ -90,7 +90,7 @@ extension ServicesCommand {
             try ServicesCommand.refuseEmpty(self.names + [self.member])
             let answer = try ServicesSession(self.client).changeDrains(of: self.names, on: self.member, isDrain: false)
             try ServicesCommand.print(answer, for: self.client)
-            // A rolling restart must not go on to the next machine.
+            // Fail while an instance is not offered, so that a rolling restart does not proceed to the next machine.
             if let found = answer.services.first(where: { !$0.instance.health.isOffered }) {
                 throw CommandFailure(.temporary, .timedOut, "\(found.service.quoted) is resumed, but is still \(found.health.shown())")
             }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks who works on each shard in `gofer simulate swarm --shards`. docs/CHECKS.md lists the checks.
+// Checks which nodes work on each shard in `gofer simulate swarm --shards`. docs/CHECKS.md lists the checks.
 
 internal import GoferBrokeKit
 internal import GoferBrokeSimulation
@@ -29,7 +29,7 @@ struct ShardChecker {
         self.lastPrimary = Array(repeating: nil, count: profile.count)
     }
 
-    /// Whether an owner has yet to be told that another node had its shard.
+    /// Whether an owner still awaits the report that another node had its shard.
     var awaitsLosses: Bool {
         self.work.joined().contains { !$0.isLost && $0.rivalry?.witnesses.isEmpty == false }
     }
@@ -83,7 +83,7 @@ struct ShardChecker {
 
     // MARK: Checks
 
-    /// An overlap must also end in time, and its owners must be told.
+    /// Also checks that an overlap ends in time, and that it is reported to its owners.
     func check(in host: SwarmHost) {
         // The loop may be in one release when the nodes meet, and needs another one then.
         let bound = SwarmHost.recoveryTime + max(self.profile.releaseTime, self.profile.slowReleaseTime) * 2
@@ -99,7 +99,8 @@ struct ShardChecker {
         }
     }
 
-    /// Among any two primaries, and any `replicas + 1` owners, one was told `timedOut` or two were cut off within the last `time`.
+    /// Two primaries, or `replicas + 1` owners, may overlap only if one of them received `timedOut`, or two of them were cut off from each
+    /// other within the last `time`.
     private func checkOverlap(on shard: Int, within time: Duration, involving node: String?, in host: SwarmHost) {
         guard self.work[shard].count > 1 else { return }
         for (workers, limit) in [(self.work[shard], self.profile.replicas), (self.work[shard].filter(\.isPrimary), 1)]

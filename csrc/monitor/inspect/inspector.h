@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* inspector.h: answers GB_TOPIC_INSPECT for `gofer doctor`, `reachability` and `trace`.
  *
- * It runs on the loop's thread. It has no deadline while nobody asks, and no memory except for the
+ * It runs on the loop's thread. It has no deadline between requests, and no memory except for the
  * latest trace marks. docs/WIRE.md describes the messages. */
 #ifndef GB_TRANSPORT_INSPECT_INSPECTOR_H
 #define GB_TRANSPORT_INSPECT_INSPECTOR_H
@@ -33,7 +33,7 @@ typedef struct gb_inspector {
     uint64_t call_count;         /* of its own calls */
 } gb_inspector;
 
-/* Reserves the topic in `engine`. Borrows all arguments for the inspector's life. */
+/* Reserves the topic in `engine`. All arguments must stay valid while the inspector is in use. */
 void gb_inspector_init(gb_inspector *inspector, const gb_allocator *allocator, gb_engine *engine,
                        gb_slice name, const gb_inspector_hooks *hooks, void *user);
 /* Does not use the engine. A zeroed inspector is allowed. */

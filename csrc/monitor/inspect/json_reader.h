@@ -22,7 +22,7 @@ typedef struct gb_json_reader {
     size_t key_size;
 } gb_json_reader;
 
-/* Borrows `text` for the life of the reader. */
+/* `text` is not copied, and must stay valid while the reader is in use. */
 gb_json_reader gb_json_read(gb_slice text);
 /* Whether the text was valid and has been read to its end. */
 bool gb_json_finish(gb_json_reader *r);

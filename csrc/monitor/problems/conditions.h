@@ -21,7 +21,7 @@ typedef struct gb_seed_causes {
     uint64_t leads_back;
 } gb_seed_causes;
 
-/* For GB_EVENT_SEED_FAILED. `is_default`: nobody gave this seed. */
+/* For GB_EVENT_SEED_FAILED. `is_default`: no seed was configured, so this is the default one. */
 void gb_check_seed_failure(gb_problems *problems, gb_seed_causes *causes, const gb_event *event,
                            bool is_default);
 /* For GB_EVENT_LIMIT, which also carries I/O errors. */

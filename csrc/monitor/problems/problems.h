@@ -13,7 +13,7 @@
 #include "monitor/problems/list.h"
 
 typedef struct gb_problems {
-    pthread_mutex_t mutex; /* nobody waits or runs the host's code while holding it */
+    pthread_mutex_t mutex; /* never held during a wait or a call of the host's code */
     gb_problem_list list;
     gb_moment (*clock)(void); /* tests replace it */
     enum { GB_JOINING_NOT_YET, GB_JOINING_NOW, GB_JOINING_DONE } joining;

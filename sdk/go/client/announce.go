@@ -248,7 +248,7 @@ func (a *Announcement) send(ctx context.Context, conn *Client) error {
 
 func (a *Announcement) fields(conn *Client) request {
 	fields := request{"instance": a.instance, "lease_ms": milliseconds(maxUnanswered * conn.options.HeartbeatInterval)}
-	// The ages tell the node which worker announced and reported last.
+	// The node compares the ages to find out which worker announced and reported last.
 	fields["age_ms"] = time.Since(a.announced).Milliseconds()
 	// A worker that never reports leaves the health to the others.
 	if last := a.lastReporter(); last.health != "" {

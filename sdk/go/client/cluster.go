@@ -84,7 +84,7 @@ func (c *Client) WaitMembers(ctx context.Context, count int) error {
 	}
 }
 
-// outlasts reports whether a wait that only its context limits goes on after err.
+// outlasts reports whether a wait that is limited only by its context should continue after err.
 func (c *Client) outlasts(ctx context.Context, err error) bool {
 	return c.reconnects() && c.checkCall(ctx) == nil && (isOutage(err) || errors.Is(err, ErrNoNode))
 }

@@ -26,7 +26,7 @@ const (
 	sessionDialling  sessionState = iota // no node answers, and a task's start waits for one
 	sessionConnected                     // the last attempt succeeded, though its connection may have ended since
 	sessionRefused                       // the last attempt failed because of a credential
-	sessionAbsent                        // a start has waited for WaitTimeout in vain, so further ones do not wait
+	sessionAbsent                        // a start timed out after WaitTimeout, so further ones do not wait
 )
 
 // A redialer belongs to a Client with Options.Reconnect. That Client has no socket, and passes its requests to
@@ -183,7 +183,8 @@ func (c *Client) checkCall(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// checkStart is checkCall for work that goes on after its deadline, which an earlier call may have used up.
+// checkStart is like checkCall, but accepts a context whose deadline has passed. It is for work that continues in the
+// background, when an earlier call may have used up the deadline.
 func (c *Client) checkStart(ctx context.Context) error {
 	if err := c.checkCall(ctx); err != context.DeadlineExceeded {
 		return err

@@ -249,7 +249,7 @@ func (s *Server) answer(ctx context.Context, call uint64, payload []byte, failed
 	if len(message) > maxFailureMessage {
 		message = message[:maxFailureMessage]
 	}
-	// If this fails too, the call or the connection has ended, and the node tells the caller.
+	// If this fails too, the call or the connection has ended, and the node reports that to the caller.
 	_ = s.client.do(ctx, classPlain, "answer",
 		request{"call": call, "code": code, "message": strings.ToValidUTF8(message, "?")}, nil)
 }

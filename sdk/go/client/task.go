@@ -43,7 +43,7 @@ func (t *task) markReady() {
 // failStart reports whether the task was still starting, so that its owner gets the error.
 func (t *task) failStart() bool { return t.state.CompareAndSwap(taskStarting, taskFailed) }
 
-// start runs the task, and waits for markReady or a refusal. If neither comes in time, the task goes on.
+// start runs the task, and waits for markReady or a refusal. If neither comes in time, the task keeps running.
 func (t *task) start(ctx context.Context, work func(conn *Client) error) error {
 	go t.run(work)
 	wait, cancel := t.client.limitStart(ctx)

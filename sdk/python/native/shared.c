@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* shared.c: shared values. Groups and keys are bytes here, so that a watch can read any key that
- * it is told of, also one that is not UTF-8. */
+ * it receives, including one that is not UTF-8. */
 #include "native.h"
 
 /* The order of the fields is that of _shared.RawShared. */

@@ -5,7 +5,7 @@ internal import CGoferBroke
 
 /// The engine and its detector have no state outside their allocator's blocks, so the blocks are the whole process.
 final class EngineMemory {
-    /// Valid for the life of this object.
+    /// The pointer is valid until this object is deallocated.
     let allocator = UnsafeMutablePointer<gb_allocator>.allocate(capacity: 1)
     /// The sizes of the blocks that are in use.
     private var sizes: [UnsafeMutableRawPointer: Int] = [:]

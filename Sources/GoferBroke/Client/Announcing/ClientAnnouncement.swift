@@ -156,7 +156,7 @@ final class ClientAnnouncement: AnnouncementBackend {
 
     /// Requests are queued under the lock, so that they cannot overtake a later report or the withdrawal.
     private func send(on link: ClientLink, checks: [AnnouncedCheck]?) async throws {
-        // The ages tell the node which worker announced and reported last.
+        // The node compares the ages to find out which worker announced and reported last.
         try await ClientLink.tryFieldsOfRelease05 { withAges in
             let exchange = self.state.withLock { state -> ClientLink.Exchange? in
                 guard state.withdrawal == nil else { return nil }

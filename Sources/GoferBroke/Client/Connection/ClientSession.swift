@@ -84,7 +84,7 @@ final class ClientSession: Sendable {
     let logger: Logger
     let log: ApplicationLog
     let state = Observed(State.starting(ClientFailure(.noNode, "no node has answered yet")))
-    /// They end when the client is closed.
+    /// The session's background tasks, which end when the client is closed.
     let tasks = SpawnedTasks()
     /// Is set by the first call that waits while the session is starting.
     private let startDeadline = Mutex<ContinuousClock.Instant?>(nil)

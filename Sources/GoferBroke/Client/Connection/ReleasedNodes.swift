@@ -28,7 +28,7 @@ extension ClientFailure {
 }
 
 extension ClientLink {
-    /// Empty for a released node, so it tells only about later verbs and fields.
+    /// The result is empty for a node that lacks the verb `capabilities`, so use it only to test for newer verbs and fields.
     func capabilities() async throws(ClientFailure) -> CapabilitiesAnswer {
         if let known = self.knownCapabilities.withLock({ $0 }) { return known }
         var found = CapabilitiesAnswer(verbs: [:])

@@ -75,7 +75,7 @@ package struct BackupReader {
     package static func head(input: @escaping (Int) throws -> [UInt8]) throws -> (facts: [UInt8], clusterIDs: [UInt8]?) {
         var reader = BackupReader(input: input)
         let facts = try reader.readFacts()
-        // The facts count even if the rest is damaged.
+        // Return the backup's facts even if the rest of the archive is damaged.
         return (facts, try? reader.readClusterIDs())
     }
 

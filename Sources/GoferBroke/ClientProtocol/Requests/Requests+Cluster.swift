@@ -12,7 +12,7 @@ extension Requests {
         package init() {}
     }
 
-    /// Who is in the cluster.
+    /// List the members of the cluster.
     package struct Members: ClientRequestMessage {
         package static let verb = ClientVerb.members
         package static let traits: ClientTraits = [.readOnly]

@@ -34,7 +34,7 @@ extension SelectionRequest {
     }
 }
 
-/// Such a stream that goes on with the changes.
+/// A request for a stream that sends the selected values, and then their changes.
 package protocol WatchRequest: SelectionRequest {
     /// Whether it has the element `synced`.
     var marksSynced: Bool? { get set }

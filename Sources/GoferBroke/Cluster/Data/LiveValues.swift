@@ -98,7 +98,7 @@ package struct LiveFeed: Sendable {
     }
 }
 
-/// Tells a live view that it has to read again. It begins raised.
+/// Signals a live view to read its values again. A new signal is already raised, which causes the first read.
 package final class LiveSignal: Sendable {
     private let mailbox: Mailbox<Bell>
 

@@ -11,7 +11,7 @@ final class Replica<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         case provisional
         /// They follow a synced node. One in the same process needs no contact.
         case live(NodeContact?)
-        /// They stay until a synced node replaces them.
+        /// The items no longer follow a node. They are kept until a synced node replaces them.
         case outdated(since: Duration)
     }
 

@@ -6,7 +6,7 @@ package protocol CatalogBackend: Sendable {
     func changeServices(_ change: ServiceChange) async throws(GoferBrokeError)
     func listInstances(of service: String?) throws(GoferBrokeError) -> [ServiceInstance]
     func pickInstance(of service: String, tag: String?, fallback: Duration) throws(GoferBrokeError) -> ServiceInstance
-    /// Those of the present process.
+    /// The service watches of the node's current process.
     var serviceWatches: ServiceWatches { get }
 }
 

@@ -15,7 +15,7 @@ package struct ClientScope: Sendable, Hashable {
         fileprivate var isAboutValues: Bool { self == .readValue || self == .writeValue }
         fileprivate var isAboutServices: Bool { self == .readService || self == .writeService }
 
-        /// The answer to a write tells of the former state, so a writer can always read.
+        /// The right to write includes the right to read, because the answer to a write reveals the previous state.
         fileprivate func includes(_ other: Right) -> Bool {
             self == other || (self, other) == (.writeValue, .readValue) || (self, other) == (.writeService, .readService)
         }

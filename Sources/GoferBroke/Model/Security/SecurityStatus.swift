@@ -28,7 +28,7 @@ public struct SecurityStatus: Sendable, Hashable {
         public static let sharedKey = Self(rawValue: "shared-key")
         /// Any member certificate from a trusted CA.
         public static let ca = Self(rawValue: "ca")
-        /// Such a certificate that also matches the identity pattern.
+        /// A member certificate from a trusted CA that also matches the identity pattern.
         public static let identity = Self(rawValue: "identity")
     }
 

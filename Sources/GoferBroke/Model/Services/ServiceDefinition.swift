@@ -70,7 +70,7 @@ package enum ServiceChange: Sendable, Hashable {
     case announce(ServiceDefinition)
     case withdraw(id: String)
     case report(id: String, check: String?, health: ServiceInstance.Health, output: String)
-    /// Also removes the narrower rules that it covers.
+    /// Adds a drain rule, and removes the narrower rules that it covers.
     case drain(ServiceDrain)
     /// Adds or removes only this rule.
     case drainOnly(ServiceDrain)

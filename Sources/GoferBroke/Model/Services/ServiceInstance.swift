@@ -9,10 +9,10 @@ internal import GoferBrokeConfiguration
 public struct ServiceInstance: Sendable, Hashable {
     /// Whether an instance should get requests, and if not, why. Later releases may add values.
     public struct Health: RawRepresentable, Sendable, Hashable, CustomStringConvertible {
-        /// The word in commands, JSON and metrics.
+        /// The state's name in commands, JSON and metrics.
         public let rawValue: String
 
-        /// Makes the value for a word.
+        /// Creates the state with this name.
         public init(rawValue: String) {
             self.rawValue = rawValue
         }

@@ -44,7 +44,7 @@ extension ClientMessaging {
 
     /// How often a watch sends changes until the node is synced.
     private static let unsyncedInterval = Duration.milliseconds(500)
-    /// How often it looks for the end of a pending instance. That is not in the catalog, so its end causes no change.
+    /// How often to check whether a pending instance has ended. Such an instance is not in the catalog, so no change reports its end.
     private static let pendingInterval = Duration.milliseconds(250)
     /// The longest service name, node name and id together are shorter.
     private static let keySizeMax = 1_024

@@ -5,7 +5,7 @@ extension ClientMessaging {
     /// How many keys get a call each at the same time. The open calls of a node are limited.
     private static let singleReceiptsMax = 64
 
-    /// What is to be confirmed about each key.
+    /// The confirmation that the client wants for each key.
     struct Confirmation: Sendable {
         var verb: ClientVerb
         var wait: ClientWait

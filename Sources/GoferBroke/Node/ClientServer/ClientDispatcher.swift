@@ -20,7 +20,7 @@ final class ClientDispatcher: Sendable {
     let binaryServer = Mutex<ClientBinaryMessage.Server?>(nil)
     /// The dispatcher is made with its node.
     let started = ClientTime.now()
-    /// The same moment of a clock that nobody sets.
+    /// The start time on the monotonic clock, so that setting the wall clock does not change the uptime.
     let begin = ContinuousClock.now
     private let state = Mutex(State())
     private let attached = Observed<Attached?>(nil)

@@ -107,7 +107,8 @@ final class ClientFastPath: LoopServing {
 
     // MARK: Changes
 
-    /// The core has checked that its queue holds no earlier change. One that has left the queue is with the pump, or later in the hub.
+    /// Whether a change can go directly to watchers without overtaking an earlier one. The core has checked that its queue holds none. A
+    /// change that has left that queue is still with the event thread, which this checks, or already in the hub.
     var wantsChanges: Bool { self.hub.watchFeeds.hasWatchers && !self.handle.isPumping }
 
     func isWatched(lane: DeltaLane, group: DeltaLabel, key: DeltaLabel) -> Bool {

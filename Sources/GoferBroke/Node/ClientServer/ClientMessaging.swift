@@ -113,7 +113,7 @@ package struct ClientMessaging: Sendable {
         let node = try self.node()
         do throws(GoferBrokeError) {
             if await node.syncWait.outcome(within: timeout, on: node.processRuntime) != .synced {
-                // Only a call of its own says what is missing.
+                // The shared wait gives no reason for its failure. A separate short wait throws an error that names what is missing.
                 try await node.waitUntilSynced(timeout: .milliseconds(1))
             }
             return SyncedAnswer(node: node.name)

@@ -13,8 +13,8 @@ extension GossipNode {
         )
     }
 
-    /// The cluster's network is known only now: a node that tells the others a loopback address in a cluster of several machines is one
-    /// that they can't dial.
+    /// Warns if this node's address does not fit the cluster's network type, which is known only once the configuration has arrived. For
+    /// example, members on other machines cannot dial a node that advertises a loopback address.
     func warnOfNetwork() {
         // Such a node accepts any address, also in a cluster that was started with another type.
         guard self.nodeConfiguration.networkType != .dynamic else { return }

@@ -13,7 +13,7 @@ extension GossipNode {
         let report = self.detector.report(of: member.name)
         let member = member.withSuspicion(from: report)
         let event = GossipEvent(member, news)
-        // Who had gone before this node came is no news to whoever reads its log.
+        // Do not log a member that was already dead or had left when this node first learned of it.
         if news != .joined || member.status < .dead {
             self.log(event, report: report)
         }

@@ -30,7 +30,7 @@ extension HeldInstance {
         time.components.seconds &* 1_000_000_000 &+ time.components.attoseconds / 1_000_000_000
     }
 
-    /// Nil if it is not offered by anybody.
+    /// The state to hand over to the next process. Nil if no client offers the instance.
     func inheritance(at now: Duration) -> Inherited? {
         guard let offer = self.offer(at: now) else { return nil }
         var result = Inherited(instance: offer.instance, health: offer.report?.health.rawValue, output: offer.report?.output)

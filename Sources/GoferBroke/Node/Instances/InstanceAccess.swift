@@ -57,7 +57,7 @@ enum InstanceRequester: Sendable {
         }
     }
 
-    /// An id without an owner is free for everybody.
+    /// Throws unless the requester has `right` over the instance. Any requester may use an id that has no owner.
     func require(_ right: Right, over owner: InstanceOwner?, id: InstanceID) throws(GoferBrokeError) {
         guard let owner, !self.rights(over: owner).contains(right) else { return }
         switch (self, owner, right) {

@@ -115,7 +115,7 @@ extension InstanceLogic {
         self.observe(probe.id)
     }
 
-    /// For one TTL check, or for all. Nobody may overrule a probe.
+    /// Reports health for the named TTL check, or for all TTL checks. A report cannot override the result of a health probe.
     mutating func report(_ given: HealthReport, of id: InstanceID, check: String?, from requester: InstanceRequester)
         throws(GoferBrokeError)
     {

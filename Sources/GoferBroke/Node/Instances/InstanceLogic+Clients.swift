@@ -103,7 +103,7 @@ extension InstanceLogic {
     mutating func announceForNode(_ definition: ServiceDefinition) throws(GoferBrokeError) {
         let id = InstanceID(definition.instanceID)
         if self.held[id] != nil { try definition.validate() }
-        // Otherwise it would inherit a report that nobody can change.
+        // Remove the clients' instance first. Otherwise the new one would inherit their health report, which they can no longer update.
         try self.takeFromClients(id)
         try self.catalog.apply(.announce(definition))
     }

@@ -103,7 +103,7 @@ package struct InstanceOutcome: Sendable {
 package struct Probe: Sendable {
     package struct Key: Sendable, Hashable {
         let id: InstanceID
-        /// Tells a result from that of a probe which was stopped since.
+        /// Identifies one run of the probe, so that a late result of a stopped run is not taken for a current one.
         let run: UInt64
         let index: Int
     }

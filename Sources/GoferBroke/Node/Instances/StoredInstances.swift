@@ -30,7 +30,7 @@ package struct DrainRule: Codable, Sendable, Hashable {
     package enum Kind: Codable, Sendable, Hashable {
         /// Checks pause, because the server is about to stop.
         case drain
-        /// Checks go on, as Consul's clients expect.
+        /// Checks keep running, as Consul's clients expect.
         case maintenance(reason: String, by: Role)
         /// The instances are resumed although a wider rule covers them.
         case exception

@@ -50,7 +50,8 @@ package struct NodeLogic: Sendable {
         case .service(let name): self.commands.append(.serviceChanged(name))
         case .member(let member, let news, let time): self.onMember(member, news, time: time)
         case .joined(let memberCount, _):
-            // A node that starts a cluster is settled at once, and its application may rely on that when it hears of the join.
+            // A node that starts a cluster has its final configuration at once. Read it first, because the application may rely on it as
+            // soon as it receives the `joined` event.
             self.readConfiguration(core)
             self.commands.append(.emit(.joined(memberCount: memberCount)))
         case .configuration(nil): self.readConfiguration(core)

@@ -3,7 +3,7 @@
 
 /// Keeps one ``WatchTable`` in step with the core.
 final class WatchFeed: Sendable {
-    /// What is needed to send to a watcher's client without its task.
+    /// The state for sending a change directly to a watcher's client, without waking the watcher's task.
     private struct Shortcut {
         let id: UInt64
         let stream: ClientStream

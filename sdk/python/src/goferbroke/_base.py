@@ -510,7 +510,7 @@ class BaseNode:
     # Stopping
 
     def _give_up_own_call(self, runner: object) -> None:
-        with contextlib.suppress(ClosedError):  # In a forked child, the server's lock may be held for ever.
+        with contextlib.suppress(ClosedError):  # Check first, because in a forked child the server's lock may never be released.
             self._handle.check()
             self._server.give_up(runner)
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Copes with what web servers do to a process: gevent's patches, and forks that Python is not told of."""
+"""Copes with what web servers do to a process: gevent's patches, and forks that bypass Python's fork hooks."""
 
 import _thread
 import contextlib

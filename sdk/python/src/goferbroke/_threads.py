@@ -21,7 +21,7 @@ def in_background(work: Callable[[], object], name: str) -> None:
 
 
 def interruptibly(work: Callable[[], T], name: str) -> T:
-    """Returns the result of `work`. If a signal handler raises meanwhile, the work goes on in the background."""
+    """Returns the result of `work`. If a signal handler raises meanwhile, the work continues in the background."""
     if threading.current_thread() is not threading.main_thread():
         return work()
     outcome: Outcome[T] = Outcome(name)
@@ -37,7 +37,7 @@ def start_handle(start: Callable[[], Handle], check_cancelled: Callable[[], None
     def run() -> None:
         outcome.settle(start)
         if not is_wanted.wait():
-            with contextlib.suppress(Exception):  # Nobody is left to hear of it.
+            with contextlib.suppress(Exception):  # The caller has stopped waiting, so an error has no receiver.
                 outcome.wait().close(True)
 
     if threading.current_thread() is not threading.main_thread():

@@ -143,7 +143,7 @@ class Operations:
         return NodeSession(Pool(self._dialer, BLOCKING, 1, self._process().pool.absence), self._timeout, self._reconnect)
 
     def _start_deadline(self) -> float:
-        """For calls that go on in the background after their timeout. While no node answers, they share one timeout."""
+        """The deadline of calls that continue in the background after their timeout. While no node answers, they share one timeout."""
         return self._process().pool.absence.deadline(self._timeout)
 
     async def _wait_at_start(self, outcome: Outcome[bool]) -> None:

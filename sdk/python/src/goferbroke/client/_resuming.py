@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Streams that go on after a reconnect, and how each kind makes up for the gap."""
+"""Streams that resume after a reconnect, and how each kind handles the items that it missed."""
 
 import contextlib
 import copy

@@ -39,7 +39,7 @@ class Backoff:
 
 
 class Absence:
-    """Since when a process has tried in vain to reach its node, so that the calls of its start can share one timeout."""
+    """Records when a process first failed to reach its node, so that its startup calls can share one timeout."""
 
     def __init__(self) -> None:
         self._since = -math.inf

@@ -105,7 +105,7 @@ class Hold(_Wish):
         self.checks = None
 
     def fields(self) -> Json:
-        """The ages tell the node which worker announced and reported last."""
+        """The node compares the ages to find out which worker announced and reported last."""
         report = self.report  # Another thread may replace it.
         now = time.monotonic()
         fields: Json = {"instance": self.instance, "age_ms": int((now - self.announced_at) * 1000)}
