@@ -2,7 +2,7 @@
 /* transfer.h: the state machine that receives one lane of another participant.
  *
  * Only transfer.c changes the state. Other files report events and send the frames.
- * docs/ALGORITHM.md, section 2, has the diagram. */
+ * README.md in this folder has the diagram. */
 #ifndef GB_ENGINE_CORE_TRANSFER_H
 #define GB_ENGINE_CORE_TRANSFER_H
 
@@ -40,7 +40,8 @@ typedef struct gb_arrivals {
 
 /* ---- Queries --------------------------------------------------------------------------------- */
 
-/* If not, all lanes are idle and none is partial. This is the usual case, and needs no call. */
+/* Whether the participant has any transfer state. Usually it has none: all its lanes are then idle
+ * and whole, and callers can skip the other queries. */
 static inline bool transfer_is_tracked(const gb_peer *peer)
 {
     return peer->transfers != NULL;
@@ -81,7 +82,7 @@ uint64_t gb_transfer_on_pull_ended(gb_engine *e, gb_peer *peer, gb_lane lane);
 /* The link's peer has `version`, and a transfer up to it is unfinished or deferred. */
 void gb_transfer_on_goal(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane,
                          uint64_t version);
-/* What comes over `link` may lack keys until the lane has reached `version`. */
+/* Marks the copy as partial: it may lack overwritten keys until the lane has reached `version`. */
 void gb_transfer_on_partial(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane,
                             uint64_t version);
 /* A chunk has arrived. `has_more`: it lacked END. */
