@@ -21,8 +21,8 @@ void gb_engine_set_strict_scope(gb_engine *engine, uint32_t scope);
 
 /* The ids of an unnamed cluster, lent. Empty for a named one, and until a member is met. */
 const gb_cluster_ids *gb_engine_cluster_ids(const gb_engine *engine);
-/* The same, except that a cluster of one with shared values has an id for its directory. They
- * replace the stored ids, unless they are empty. */
+/* The ids to write to the data directory. They are the cluster's ids, but a cluster of one with
+ * shared values gets an id too. If the result is empty, the driver keeps the stored ids. */
 gb_cluster_ids gb_engine_ids_to_store(const gb_engine *engine);
 /* For a node with a data directory, with the stored ids and member addresses. Call it after
  * restoring the shared values, and before joining. */
@@ -84,7 +84,8 @@ uint64_t gb_engine_overdue_total(const gb_engine *engine);
 
 /* Whether `link` is the dial of a seed. */
 bool gb_engine_dials_seed(const gb_engine *engine, uint64_t link);
-/* That dial has connected to an address of this node, and so not to a load balancer. */
+/* Reports that the seed's dial has connected to an address of this node. The node may then treat
+ * the seed as itself, and not as a load balancer that sent it back. */
 void gb_engine_seed_is_own(gb_engine *engine, uint64_t link);
 
 /* Publishes a small string about this node in GB_LANE_MEMBERSHIP, unless it has that value already.
@@ -165,7 +166,7 @@ void gb_engine_read_traversal(const gb_engine *engine, gb_traversal_status *out)
 /* Advances `*slot` to the first slot from there on whose member may have come, gone or changed
  * since gb_engine_mark_listed. Returns false if there is none. */
 bool gb_engine_next_unlisted(const gb_engine *engine, uint32_t *slot);
-/* The driver has just copied those members. */
+/* Clears the marks that gb_engine_next_unlisted reads. Call it after copying the marked members. */
 void gb_engine_mark_listed(gb_engine *engine);
 
 /* The part of a member that is known without decoding its node record. */

@@ -34,7 +34,8 @@ static bool make_room_for_listed(gb_engine *e)
     return e->join.seed_count < count_max;
 }
 
-/* Returns false if every place has an attempt that is still untried. */
+/* At the limit of attempts, removes one that has been tried. Returns false if all are untried,
+ * because a join call may still wait for each of them. */
 static bool make_room_for_attempt(gb_engine *e)
 {
     if (count_attempts(e) < GB_JOIN_ATTEMPTS_MAX) {

@@ -24,7 +24,8 @@ static inline void overload_note_timer(gb_engine *e, gb_time_us due)
     }
 }
 
-/* A mesh relays nothing, and needs no new link when a member fails. A leave must not wait. */
+/* Whether to postpone work because of overload. A mesh has nothing to postpone: it relays no
+ * updates, and needs no new link when a member fails. A leaving node has a deadline. */
 static inline bool overload_defers_work(const gb_engine *e)
 {
     return e->now < e->overloaded_until && !e->rings.is_mesh && !e->is_leaving;

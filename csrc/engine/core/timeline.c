@@ -96,7 +96,8 @@ void gb_timeline_on_ping(gb_engine *e, uint32_t request_id)
 bool gb_timeline_on_pong(gb_engine *e, const gb_link *link, uint32_t request_id)
 {
     gb_timeline *t = &e->timeline;
-    /* The answer to an earlier PING may have been in the snapshot, unread. */
+    /* Only the latest PING counts. A snapshot can contain the unread PONG of an earlier one, which
+     * would not show that the connection has survived. */
     bool is_answer = t->ping != 0 && request_id == t->ping;
     if (!is_answer || t->generation != e->self->generation || !gb_timeline_has_verified(link)) {
         return false;
@@ -151,7 +152,8 @@ void gb_timeline_on_generation(gb_engine *e)
                        .edition = t->edition + 1,
                        .has_unconfirmed_ids = t->has_unconfirmed_ids,
                        .is_store_outdated = t->is_store_outdated};
-    /* A process that is still joining has only passed its predecessor. */
+    /* A node that is not synced yet takes a new generation to pass an earlier run of itself. A
+     * synced node does so because a later process has run under its name. */
     bool has_passed_successor = e->sync.is_synced;
     if (t->state == TIMELINE_FORKED) {
         timeline_enter(t, TIMELINE_REISSUING);
@@ -218,7 +220,8 @@ void gb_timeline_on_peer_ahead(gb_engine *e, gb_link *link)
     if (link->continuity.compared_lanes != 0) {
         gb_timeline_on_evidence(&e->timeline);
     } else {
-        /* The node must first find out at which break the timelines parted. */
+        /* This shows a revert too. But the node must first find the break at which the timelines
+         * parted, because the comparison starts from the versions before that break. */
         link_check_enter(link, CHECK_AHEAD);
     }
 }

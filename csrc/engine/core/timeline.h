@@ -23,7 +23,8 @@ typedef enum gb_timeline_state {
     TIMELINE_RECOVERING,  /* the other timeline's shared writes may still be arriving */
 } gb_timeline_state;
 
-/* The checks of all links together, so that a calm node need not walk them. In rising order. */
+/* The worst state among the checks of all links, from best to worst. It is cached, so that a flush
+ * need not walk the links when every check is done. */
 typedef enum gb_checks {
     CHECKS_DONE,
     CHECKS_VOUCHED,  /* some are open, but an older link vouches for each */
@@ -66,7 +67,8 @@ static inline bool gb_timeline_is_calm(const gb_timeline *t)
     return t->state == TIMELINE_STEADY && t->checks == CHECKS_DONE;
 }
 
-/* Whether an own version or id may mean another write to a linked peer. */
+/* Whether a linked peer may know one of this node's versions or write ids as a different write,
+ * which another timeline made. */
 static inline bool gb_timeline_is_in_doubt(const gb_timeline *t)
 {
     return t->checks >= CHECKS_IN_DOUBT || t->state == TIMELINE_FORKED ||

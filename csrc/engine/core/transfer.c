@@ -354,7 +354,7 @@ void gb_transfer_on_small_update(gb_peer *peer, gb_lane lane)
     stop_receiving(peer, lane);
 }
 
-/* No more chunks come over `link` unless this node asks for them. */
+/* If `link` was sending the lane's chunks, notes that it has stopped and must be asked for more. */
 static void interrupt(const gb_link *link, gb_peer *peer, gb_lane lane)
 {
     if (transfer_of(peer, lane)->arrivals.chunk.link == link->id) {

@@ -88,7 +88,8 @@ static zone_queue *queue_of(const gb_origin_tree *tree, uint16_t member)
     return &tree->queues[zones == NULL ? 0 : zones->members[member].zone];
 }
 
-/* Those on the zone's rings come first. A member that is alone in its zone is its own neighbour. */
+/* Lists the member's neighbours, first on its zone's rings and then on the global rings. A member
+ * that is alone in its zone is its own neighbour. */
 static void list_neighbours(gb_origin_tree *tree, uint16_t member, slot_list *out)
 {
     tree->visit_count++;
@@ -169,7 +170,8 @@ static void step(gb_origin_tree *tree, zone_queue *queue)
     uint16_t parent = queue->head;
     slot_list near;
     list_zone_neighbours(tree, parent, &near);
-    /* Without a branch, because no processor can predict which neighbours are new. */
+    /* Keeps the neighbours that were not reached yet. The loop has no `if`, because the processor
+     * would often mispredict it. */
     uint32_t new_count = 0;
     for (uint32_t i = 0; i < near.count; i++) {
         uint16_t other = near.slots[i];
@@ -196,7 +198,8 @@ uint16_t gb_origin_tree_next(gb_origin_tree *tree, uint16_t member)
     return member == queue->tail ? queue->next_entry : tree->places[member].next;
 }
 
-/* With more zones than bits, it names all. */
+/* The gb_zone_bit of each zone that the search has not entered. With more than 8 zones the bits are
+ * shared, so it returns all of them. */
 static uint8_t bits_of_empty_zones(const gb_origin_tree *tree)
 {
     uint32_t zone_count = tree->graph.zones->zone_count;

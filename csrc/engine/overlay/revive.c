@@ -11,10 +11,11 @@
 #include "platform/limits.h"
 #include "platform/rng.h"
 
-/* A seed that is a name, or an address that its node does not tell, is dialled so seldom while the
- * member lives that answered there. */
+/* How often to redial a seed while the member that answered there is live, if the seed is not an
+ * address that a member advertises. A DNS name, for example, may lead to another node later. */
 #define ENGINE_SEED_REVISIT (120 * ENGINE_S)
-/* Who died is dialled more often for so long: it may have been started again. */
+/* For this long after a departure, departed members are dialled more often, because the process may
+ * be restarting. */
 #define ENGINE_FRESH_DEATH (60 * ENGINE_S)
 /* In a tenth of ReconnectInterval, all members together dial missing seeds at most this often. */
 #define ENGINE_SEARCH_DIALS 5u
@@ -51,7 +52,8 @@ static bool lives_at(const gb_engine *e, const gb_peer *peer, const gb_seed *see
     return peer != NULL && peer_is_live(peer) && gb_seed_is_address_of(e, seed, peer);
 }
 
-/* A live member that we know lives at this address: its seed needs no dial. */
+/* Whether a live member advertises the seed's address, so that the seed needs no dial. It remembers
+ * that member's slot, to find it faster next time. */
 static bool is_known_address(const gb_engine *e, gb_seed *seed)
 {
     if (lives_at(e, peer_at(e, seed->slot), seed)) {
@@ -66,8 +68,8 @@ static bool is_known_address(const gb_engine *e, gb_seed *seed)
     return false;
 }
 
-/* Did it lead to a member that lives on, and that we reach without it? Another one may answer there
- * the next time. */
+/* Whether the seed recently led to a member that is still live and reachable without it. This
+ * expires, because another node may answer there later. */
 static bool is_met(const gb_engine *e, const gb_seed *seed)
 {
     const gb_peer *peer = peer_at(e, seed->slot);
@@ -76,7 +78,7 @@ static bool is_met(const gb_engine *e, const gb_seed *seed)
            e->now < seed->dial_at + ENGINE_SEED_REVISIT;
 }
 
-/* A remembered address is left to the dials of departed members. */
+/* Remembered addresses never count as missing. The slower dials in revive() cover them. */
 bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed)
 {
     if (seed->is_hint || seed->is_stored || seed->is_unwilling) {
@@ -109,7 +111,7 @@ static bool revive_seed(gb_engine *e, bool wants_missing)
         gb_seed *seed = &e->join.seeds[index];
         bool is_earlier = next == e->join.seed_count || seed->dial_at < e->join.seeds[next].dial_at;
         if (seed->link != 0 || !is_earlier || gb_revive_is_missing(e, seed) != wants_missing) {
-            continue; /* before all members are looked through for its address */
+            continue; /* skips the search of all members below */
         }
         is_any = true;
         if (seed->is_self ? e->now >= seed->dial_at
@@ -123,9 +125,9 @@ static bool revive_seed(gb_engine *e, bool wants_missing)
     return is_any;
 }
 
-/* A process that was started again may know nobody, and be a cluster of its own until it is found.
- * So a small cluster looks each second after a departure. All members of a large one together never
- * dial more often than ten members then do. */
+/* The pause between two calls of revive(). A restarted process may know no member, and stays alone
+ * until one dials it, so the pause is a tenth of ReconnectInterval after a departure. It grows with
+ * the cluster, so that all members together dial no more often than ten would. */
 static uint64_t revive_interval(const gb_engine *e)
 {
     uint64_t interval = e->settings.reconnect_interval_us;
@@ -144,8 +146,9 @@ void join_somebody_departed(gb_engine *e)
                                                                           : 0);
 }
 
-/* Who left may be back as well, with seeds that have gone: nobody else would ever dial it. The dead
- * have half of the dials to themselves, since many may have left for good. */
+/* Dials one random departed member, preferring recent departures, and at most one seed. Members
+ * that left are dialled too, because one may have restarted with seeds that no longer exist. Dead
+ * members get at least half of the dials, because many that left will never return. */
 static void revive(gb_engine *e)
 {
     gb_peer *found[2] = {NULL, NULL}; /* dead, left */
@@ -178,15 +181,16 @@ static void revive(gb_engine *e)
     }
 }
 
-/* Such a member may have gone, or be in another cluster. Only a dial finds the cause. */
+/* Whether a member that is listed as live may have stopped, or belong to another cluster. A new
+ * seed at its address is then dialled all the same, to find out. */
 static bool is_in_doubt(const gb_peer *peer)
 {
     return peer->link == NULL &&
            (!peer->has_record || peer->is_link_lost || peer->dial_failures > 0);
 }
 
-/* A seed that is given to a member leads to another part of the cluster, as a rule: it is tried at
- * once, and from then on with the others. */
+/* Dials the seeds that were added after the join. Such a seed usually leads to another part of the
+ * cluster, so its first dial does not wait for its turn. */
 static gb_time_us dial_new_seeds(gb_engine *e)
 {
     for (uint32_t i = 0; i < e->join.seed_count; i++) {

@@ -5,13 +5,14 @@
 
 #include "engine/core/context.h"
 
-/* A member is dead now, or has left. */
+/* Call when a member has died or left. Departed members are then dialled more often for a while. */
 void join_somebody_departed(gb_engine *e);
 /* Plans a dial, because a seed may be missing now. */
 void gb_revive_search_soon(gb_engine *e);
 /* The same, if `spent_us` of the pause have passed already, such as in a dial that timed out. */
 void gb_revive_search_after(gb_engine *e, uint64_t spent_us);
-/* Whether a member may start at this seed at any time, and know of no other. */
+/* Whether the seed is missing: no live member is known at its address. A node may start there that
+ * knows no other member, so the cluster must keep dialling it. */
 bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed);
 /* Starts the dials that are due, and returns the time of the next one. The node must have joined.
  */

@@ -55,15 +55,17 @@ static bool arrives_elsewhere(const gb_engine *e, const gb_link *link, const gb_
     return source != NULL && source != link;
 }
 
-/* Then the link's estimate is the position of that transfer, and must not skip ahead. */
+/* Whether the lane is in the link's send queue. The estimate of the peer's version is then the
+ * position of that transfer, and raising it would skip data. */
 static bool is_in_transfer_on(const gb_link *link, const gb_peer *peer, gb_lane lane)
 {
     const gb_know *know = know_find(link, peer->slot);
     return know != NULL && (know->queued & GB_LANE_BIT(lane)) != 0;
 }
 
-/* This node becomes the zone's entry. The tree may have failed with the former one, so the sample
- * goes to all neighbours in the zone, before they get their own. PRUNE removes the spare links. */
+/* Pushes the sample to all neighbours in this node's zone, so that they see a transfer under way
+ * and do not resume their own. It ignores the tree, which may have failed together with the former
+ * zone entry. PRUNE later removes the links that are not needed. */
 static void spread_sample(gb_engine *e, const gb_peer *peer, gb_lane lane, uint64_t from)
 {
     GB_LIST_EACH(node, &e->table.links)

@@ -73,7 +73,8 @@ static const gb_participant *floor_hold_owner(const gb_engine *e, const gb_floor
     return owner != NULL && owner->generation == hold->owner_generation ? owner : NULL;
 }
 
-/* The receiver accepts a floor up to the one that it was sent, or up to the version that it had. */
+/* Limits the lane's floor to what the receiver can accept without starting again: the floor that
+ * the chunks stated, or the version at which they began, whichever is greater. */
 static void floor_hold_apply(const gb_engine *e, const gb_floor_hold *hold)
 {
     uint64_t limit = hold->from > hold->floor ? hold->from : hold->floor;

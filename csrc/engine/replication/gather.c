@@ -81,7 +81,8 @@ static uint16_t count_distinct(const uint16_t *observers)
     return count;
 }
 
-/* Only the few nodes that lack a majority get here, so the others never sort the rings. */
+/* Decides whether this node is the collector, or forwards reports towards it. That needs the order
+ * of the rings, so it runs only on the few nodes that lack a majority of reports. */
 static void choose_role(gb_engine *e, const gb_peer *crashed)
 {
     if (!ring_has(e, crashed) || !ring_update_neighbours(e)) {

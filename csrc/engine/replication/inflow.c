@@ -13,11 +13,13 @@
 #include "engine/replication/ring_tree.h"
 #include "platform/rng.h"
 
-/* Inside a zone, a node waits no longer than an I-HAVE and its GRAFT take anyway. */
+/* After a chunk, no peer is asked for the lane for this long. An I-HAVE and its GRAFT take as long
+ * anyway, so a repair inside a zone is not delayed. */
 #define NEAR_PATIENCE (30 * ENGINE_MS)
 /* Between zones, it waits so many times the longest pause between two chunks. */
 #define PAUSE_FACTOR 4u
-/* So many duplicate bytes within a second make a node patient, for so long. */
+/* After WASTE_MAX duplicate bytes within a second, the node is patient for PATIENT_TIME: it asks no
+ * other zone for a lane that pushes are still advancing. */
 #define WASTE_MAX 16384u
 #define PATIENT_TIME (10 * ENGINE_S)
 /* A large value shows no progress until it is complete. It gets the time of 500 kbit/s. */

@@ -8,7 +8,8 @@
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 
-/* A relay marks each chunk as the end of what it has, so only the size shows a bulk transfer. */
+/* A frame of at least this size counts as a chunk even if it has END. A relay sets END whenever it
+ * has sent all that it has so far, so the flag alone would hide a bulk transfer. */
 #define BULK_FRAME_SIZE 4096u
 /* An I-HAVE from another zone may overtake the tree, and a GRAFT there adds a crossing. */
 #define CROSSING_GRAFT_DELAY (50 * ENGINE_MS)

@@ -14,7 +14,8 @@
 #include "engine/replication/send_queue.h"
 #include "platform/list.h"
 
-/* Each batch adds this to a debt that passing time pays off. */
+/* A leaky bucket limits the rate of batches. Each batch adds BATCH_DEBT to a debt that falls in
+ * real time, and batches leave without a pause while the debt is at most FREE_DEBT. */
 #define BATCH_DEBT (100 * ENGINE_MS)
 #define FREE_DEBT (3 * BATCH_DEBT)
 /* The pause between batches grows with the debt beyond the free part, up to these limits. */
@@ -26,7 +27,7 @@
 #define OVERLOAD_PER_PAUSE 3u
 #define SPARE_DELAY (200 * ENGINE_MS)
 #define TRUNK_LINKS_MIN 3u
-/* A host publishes its facts one by one. */
+/* The host sets its facts one by one, so the node waits this long and sends them in one frame. */
 #define OWN_FACTS_DELAY (20 * ENGINE_MS)
 
 static bool is_in_group(const gb_record *record, const char *group)
@@ -81,7 +82,8 @@ gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, 
     if (lane == GB_LANE_MEMBERSHIP) {
         return read_membership(e, p, before);
     }
-    /* Without a push, every node would need an exchange for them. */
+    /* A member's first facts count as news if they are small. Their lane is not pushed otherwise,
+     * so every node would need an exchange to get them. */
     bool are_facts = before == 0 && !lane_uses_trees(e, lane) && lane_is_pushed(e, GB_LANE_USER) &&
                      gb_map_bytes_after(p, lane, 0) <= NEWS_FIRST_SIZE_MAX;
     return (gb_news){.kind = are_facts ? NEWS_FACTS : NEWS_NONE};
@@ -153,8 +155,8 @@ static bool is_spare(const gb_link *link)
            (link->features & GB_FEATURE_QUIET_LINKS) != 0;
 }
 
-/* GB_NO_TIME: the spare carries nothing, because nothing suggests that several links have failed.
- */
+/* When to send the update on a spare link. Only a suspicion or a burst suggests that several trunk
+ * links may have failed. Otherwise it returns GB_NO_TIME, and the link carries nothing. */
 static gb_time_us spare_time(const gb_engine *e, const gb_link *link, gb_news_kind kind)
 {
     bool is_silent = kind == NEWS_SUSPICION || kind == NEWS_ALARM;
@@ -166,7 +168,8 @@ static gb_time_us spare_time(const gb_engine *e, const gb_link *link, gb_news_ki
     return e->now + (is_first ? SPARE_DELAY : 2 * SPARE_DELAY) + time_until(e, e->overloaded_until);
 }
 
-/* Whether the peer lacks the lane and should get it unasked. Announces it where that is unsure. */
+/* Whether to push the lane to this peer. It queues an I-HAVE instead, except for facts, if the
+ * peer's version is unknown, the peer needs a reset, or it still waits for the member list. */
 static bool offer(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
                   gb_news_kind kind)
 {

@@ -7,11 +7,13 @@
 #include "platform/assert.h"
 #include "platform/bytes.h"
 
-/* An entry of an offer and its reference take about half as many bytes. */
+/* Smaller values are not offered. The entry in the OFFER and the reference together already take
+ * about half of this size. */
 #define OFFERED_VALUE_SIZE_MIN 48u
 /* Fewer bytes are not worth a round trip. */
 #define OFFERED_BYTES_MIN 2048u
-/* A pull or a reset must end although its lane grows during each round trip. */
+/* A lane can grow during each offer's round trip, so a pull or a reset might never end. After this
+ * many offers have reached the end of the lane, the rest is sent without a new offer. */
 #define OFFER_CHASES_MAX 8u
 /* Bounds the memory and the time that one frame costs its receiver, except for a single value. */
 #define EXPANDED_SIZE_MAX (4 * GB_CHUNK_SIZE)
@@ -25,8 +27,9 @@ static gb_record *winner_of_key(const gb_engine *e, gb_slice group, gb_slice key
 
 /* ---- Offering -------------------------------------------------------------------------------- */
 
-/* A record that brought its value to this node is probably new to the peer too. But a peer that
- * pulls may have restored the value from its data directory. */
+/* Whether the record is worth offering. A copy of a value that this node already had is probably
+ * known to the peer too. The record that first brought the value here is probably new to the peer,
+ * unless the peer is pulling and may have restored it from its data directory. */
 static bool peer_may_have(const gb_link *link, const gb_selection *selection,
                           const gb_record *record)
 {
@@ -144,7 +147,8 @@ bool gb_offers_ask(gb_engine *e, gb_link *link, const gb_participant *p, size_t 
     if (first == NULL || (offer == NULL && link->offers.sent.count == GB_OFFERS_OPEN_MAX)) {
         return false;
     }
-    /* A frame follows each answer, or a lane that is rewritten all the time would never be sent. */
+    /* Send at least one frame after each answer before making a new offer. Otherwise a lane that is
+     * rewritten all the time would never be sent. */
     if (offer != NULL && (offer->state == GB_OFFER_ANSWERED || offer_covers(offer, first))) {
         return false;
     }

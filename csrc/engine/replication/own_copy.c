@@ -33,7 +33,8 @@ static void pull_rest(gb_engine *e, gb_link *link, gb_lane lane)
     /* Between zones, the peer would pause a PULL. RESUME also makes the link eager. */
     bool may_pause =
         e->rings.has_seen_zone && lane_is_data(lane) && (link->features & GB_FEATURE_PAUSE) != 0;
-    /* The floor keeps the peer from sending the whole lane. */
+    /* State the peer's own version as the floor, so that the peer does not answer with a reset of
+     * the whole lane. */
     const gb_lane_entry entry = {.lane = (uint8_t)lane,
                                  .version = link->continuity.compared_to[lane],
                                  .floor = gb_own_copy_version(e, link, lane)};
@@ -83,7 +84,8 @@ static bool is_same(const gb_record *own, const gb_delta *delta)
 static bool is_superseded(const gb_engine *e, gb_lane lane, const gb_record *own,
                           const gb_delta *delta)
 {
-    /* The node replaces only a marker that is confirmed. */
+    /* The node replaces a marker only after it was confirmed. So an unconfirmed marker that differs
+     * from the current one was written by another timeline. */
     if (is_marker(lane, delta) && delta->version > e->timeline.confirmed.version[lane]) {
         return false;
     }
@@ -91,7 +93,8 @@ static bool is_superseded(const gb_engine *e, gb_lane lane, const gb_record *own
                        : gb_map_floor(e->self, lane) >= delta->version;
 }
 
-/* Below its floor, a peer has purged tombstones, and may have dropped copies of shared values. */
+/* Whether the peer's copy must contain this record. Up to its floor, the peer may have purged
+ * tombstones, and may have dropped copies of shared values from the system lane. */
 static bool must_be_there(const gb_deltas *deltas, const gb_record *own)
 {
     return own->version > deltas->floor ||
@@ -160,7 +163,9 @@ void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas)
     bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
     GB_ASSERT((c->compared_lanes & GB_LANE_BIT(lane)) != 0);
     c->until = e->now + e->settings.link_timeout_us;
-    /* A digest or an I-HAVE of this node makes the peer skip what it believes this node has. */
+    /* The frame starts beyond the compared part, because a digest or an I-HAVE of this node has
+     * raised the peer's estimate. Ignore it, and pull the missing part again when this pull
+     * ends. */
     if (deltas->from > c->compared_to[lane]) {
         if (is_end && (deltas->flags & GB_DELTAS_PULLED) != 0) {
             pull_rest(e, link, lane);

@@ -8,7 +8,8 @@
 
 #include "engine/core/link.h"
 
-/* The version of an own lane at the link's peer. One that it has not stated is this node's. */
+/* The version that the link's peer has of one of this node's lanes. If that is unknown, it returns
+ * this node's own version. */
 uint64_t gb_own_copy_version(const gb_engine *e, const gb_link *link, gb_lane lane);
 /* Asks for what the peer has beyond the versions before the break. `check` is CHECK_COMPARING or
  * CHECK_SAMPLING. */

@@ -127,7 +127,8 @@ void ring_tree_end_repairs(const gb_engine *e, gb_link *link)
     }
 }
 
-/* Release 0.1 computes no trees. Its node record shows that it takes no calls either. */
+/* Whether the member runs release 0.1, which computes no trees. No flag says so directly, but only
+ * that release lacks GB_NODE_RECORD_TAKES_CALLS. */
 static bool is_treeless(const gb_engine *e, const gb_peer *peer)
 {
     return peer != NULL && !peer_is_self(e, peer) &&

@@ -6,7 +6,8 @@
 
 #include "engine/core/link.h"
 
-/* Whether a HELLO or WELCOME comes from the very process of a live member, and it takes calls. */
+/* Whether a HELLO or WELCOME has the name, generation and instance number of a live member, and
+ * both sides support calls. */
 bool bulk_is_member(const gb_engine *e, const gb_hello *hello);
 void bulk_open(gb_engine *e, gb_link *link);
 void bulk_welcome(gb_engine *e, gb_link *link, const gb_hello *hello);

@@ -17,8 +17,8 @@
 #define CONFIRM_PAUSE (100 * ENGINE_MS)
 /* The first PING takes one link. After this, all others get it too. */
 #define REPEAT_PAUSE (500 * ENGINE_MS)
-/* A needless break costs a comparison and a process id. Own values that are held do not wait that
- * long. */
+/* How long a new link waits for an older one to vouch for it. A needless break costs a comparison
+ * and a new process id. The wait is shorter while it holds back this node's own values. */
 #define VOUCH_PATIENCE (2 * ENGINE_S)
 #define VOUCH_PATIENCE_WITH_VALUES (250 * ENGINE_MS)
 
@@ -40,7 +40,8 @@ static gb_link *find_witness(const gb_engine *e, const gb_link *except)
 void gb_continuity_link_lost(gb_engine *e, const gb_link *link)
 {
     gb_timeline_on_link_lost(e, link, gb_own_copy_version(e, link, GB_LANE_USER));
-    /* A reverted node loses its links, and then repeats no further id. */
+    /* A revert ends all links. So when the last verified link is lost, the node takes a new process
+     * id, and its later writes cannot repeat the ids of another timeline. */
     if (link->continuity.check != CHECK_OPEN && find_witness(e, link) == NULL) {
         gb_reissue_change_process(e);
     }
@@ -82,7 +83,7 @@ static gb_time_us repeat_ping(gb_engine *e)
     }
     GB_LIST_EACH(node, &e->table.links)
     {
-        /* A link that has it already answers it, or is closed for its silence. */
+        /* The PING is not repeated on a link: the peer either answers it, or the link times out. */
         gb_link *link = link_of(node);
         if (gb_timeline_has_verified(link) && link->continuity.ping != t->ping) {
             send_ping(e, link);
@@ -129,8 +130,9 @@ gb_time_us gb_continuity_confirm(gb_engine *e)
 
 /* ---- Checking a link. Each step returns when to look at the link again ----------------------- */
 
-/* The first members that the node meets may lack the other timeline's changes. So each of the
- * others is sampled when it next becomes a neighbour. */
+/* Records a break. The first peers after it may lack the other timeline's changes, and so show no
+ * evidence. Each other member is therefore marked for a short comparison when it is next linked as
+ * a neighbour. */
 static void note_break(gb_engine *e)
 {
     gb_reissue_change_process(e);
@@ -221,7 +223,8 @@ static gb_time_us advance_comparing(gb_engine *e, gb_link *link)
     if (e->now < link->continuity.until) {
         return link->continuity.until;
     }
-    /* Without evidence the next link asks again. With it, the new generation must not wait. */
+    /* The comparison has stalled. After evidence of a revert the node gives it up, so that the new
+     * generation is not delayed. Otherwise it closes the link, and the next one compares again. */
     if (e->timeline.state == TIMELINE_FORKED) {
         gb_timeline_on_lanes_compared(link, link->continuity.compared_lanes);
     } else {
@@ -242,7 +245,8 @@ static bool has_lost_own_lane(const gb_engine *e, const gb_link *link)
     return t->state == TIMELINE_SUPERSEDED || (was_published && !is_kept);
 }
 
-/* A stalled pull is no transfer, so the versions that the peer has stated count too. */
+/* Whether shared values are still to come. A stalled pull does not count as arriving, so this also
+ * looks for system lanes in which the peer has stated a greater version. */
 static bool lacks_table_of(const gb_engine *e, const gb_link *link)
 {
     for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
@@ -256,8 +260,9 @@ static bool lacks_table_of(const gb_engine *e, const gb_link *link)
     return gb_sync_is_arriving(e, GB_LANE_SYSTEM);
 }
 
-/* Shared values outlive their writer's lane, so they can show a revert when that is gone. The wait
- * ends without progress, because two nodes that have forgotten each other both hold theirs back. */
+/* The last step of a link's check. If the peer has lost this node's system lane, only its shared
+ * values can still show a revert, so the node waits for them. The wait ends after a time without
+ * progress, because two nodes that have forgotten each other would both wait. */
 static gb_time_us advance_table(gb_engine *e, gb_link *link)
 {
     gb_timeline *t = &e->timeline;

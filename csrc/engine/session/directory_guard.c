@@ -67,7 +67,9 @@ gb_tie gb_guard_tie(const gb_engine *e)
     return has_cluster_values ? GB_TIE_GUARDED : e->identity.tie;
 }
 
-/* Members of earlier releases always seem to have values, so only their arrival guards a node. */
+/* Whether a tentative node still expects shared values from a member. The wait is limited, because
+ * members of earlier releases always appear to have values. The node becomes guarded only when
+ * values arrive. */
 static bool awaits_values(const gb_engine *e)
 {
     return gb_guard_tie(e) == GB_TIE_TENTATIVE && e->identity.values_met != VALUES_NOT_MET &&
@@ -116,7 +118,8 @@ void gb_guard_meet(gb_engine *e, const gb_identity *theirs, bool is_first)
         raise_tie(e, GB_TIE_TENTATIVE);
         e->identity.stays_until = e->now + FORMER_CLUSTER_WAIT;
     }
-    /* Otherwise a new member would carry the values to the cluster of its next seed. */
+    /* The guard spreads to each member that meets a guarded one. Otherwise a new member could carry
+     * the values into another cluster through its next seed. */
     if (theirs->tie == GB_TIE_GUARDED) {
         raise_tie(e, GB_TIE_GUARDED);
     }
@@ -175,7 +178,9 @@ static bool has_address(gb_slice former, const gb_address *addresses, uint8_t co
     return false;
 }
 
-/* A seed that has or awaits its cluster's values takes no other directory, and no other values. */
+/* For a seed that has or awaits its cluster's shared values. It refuses a caller with another
+ * cluster's directory, and a caller with shared values unless that has a former member's
+ * address. */
 static bool guarded_seed_refuses(const gb_engine *e, const gb_hello *hello,
                                  const gb_identity *theirs)
 {
@@ -189,7 +194,8 @@ static bool guarded_seed_refuses(const gb_engine *e, const gb_hello *hello,
 
 static bool unguarded_seed_refuses(const gb_engine *e, const gb_identity *theirs)
 {
-    /* This node was the caller's seed, and has been emptied and moved to another cluster. */
+    /* The caller has joined through this seed before. The seed has since lost its directory and
+     * joined another cluster, and both clusters have shared values that must not mix. */
     if (theirs->dialled == GB_DIALLED_KNOWN_SEED && !theirs->is_new &&
         e->identity.values_met == VALUES_MET_AT_JOIN) {
         return true;
@@ -200,8 +206,8 @@ static bool unguarded_seed_refuses(const gb_engine *e, const gb_identity *theirs
     if (e->identity.ids.count > 0) {
         return is_formed(e);
     }
-    /* Two clusters often have the same names, so a name counts only here, for a seed with a new
-     * address. */
+    /* A cluster of one also counts as a former member if the caller remembers its name, because its
+     * address may have changed. Names count nowhere else, since clusters often share them. */
     return gb_guard_is_cluster_of_one(e) && e->identity.directory != DIRECTORY_VALUES_ONLY &&
            !has_hash(theirs->former, hash_of(engine_name(e), 0));
 }

@@ -75,7 +75,8 @@ static void describe_dial(const gb_engine *e, const gb_link *link, gb_identity *
         return;
     }
     if (seed->met_generation != 0) {
-        /* Such a seed shows that this node's directory was not moved. */
+        /* This process has already met a member at that seed, so its directory was not moved here
+         * from another cluster, and needs no guard. */
         ours->dialled = GB_DIALLED_KNOWN_SEED;
         ours->tie = GB_TIE_NONE;
         return;
@@ -150,8 +151,9 @@ static bool stays_apart(const gb_engine *e, const gb_identity *theirs)
     return has_values && is_left_behind(e, theirs);
 }
 
-/* A process whose node record we hold is a member, even if a merge of ids has not reached it.
- * But a node that moves leaves its record behind, and brings the records of its former members. */
+/* Whether the peer belongs to another cluster. A peer with other ids is normally still a member if
+ * this node has that process's node record, because a merge of ids may not have reached it. The
+ * exception is a move between clusters, which leaves node records on the wrong side. */
 static bool is_foreign(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
 {
     if (!has_other_ids(e, theirs)) {
@@ -161,7 +163,8 @@ static bool is_foreign(const gb_engine *e, const gb_hello *hello, const gb_ident
     if (peer == NULL || !peer->has_record || peer->instance != hello->instance) {
         return true;
     }
-    /* Those records may reach a seed before the abandoned ids do. */
+    /* A node that has moved brings its former members' records, and they can arrive before its
+     * abandoned ids. So a record does not admit a caller that offers its own directory. */
     return (gb_identity_offers_directory(theirs) && !theirs->has_moved) || stays_apart(e, theirs);
 }
 
@@ -237,7 +240,8 @@ void gb_identity_rejected(gb_engine *e, const gb_link *link, gb_notice *notice)
 bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_hello *hello,
                               const gb_identity *theirs)
 {
-    /* An acceptor that follows has taken this node's ids before it answers. */
+    /* An acceptor that follows this node's move takes the new ids before it answers. One that still
+     * has only the abandoned ids has stayed in the former cluster. */
     if (link->purpose != PURPOSE_PROBE && is_left_behind(e, theirs)) {
         return true;
     }
@@ -252,7 +256,8 @@ bool identity_refuses_welcome(const gb_engine *e, const gb_link *link, const gb_
         return !leads_to_seed(e, link) || gb_guard_tie(e) == GB_TIE_GUARDED ||
                (theirs->tie != GB_TIE_NONE && !gb_guard_is_new(e));
     }
-    /* A refusal is evidence of a crash, so a member whose record is still to come is accepted. */
+    /* A probe that is answered by another cluster counts as evidence of a crash. So accept a known
+     * process even if its node record has not arrived yet. */
     const gb_peer *peer = peer_named(e, hello->name);
     return stays_apart(e, theirs) || peer == NULL || peer->generation != hello->generation ||
            (peer->instance != 0 && peer->instance != hello->instance);
@@ -268,8 +273,8 @@ static void publish_ids(gb_engine *e, const char *key, const gb_cluster_ids *ids
     }
 }
 
-/* Any member may be reaching the former cluster right now, so each must decide in a new handshake
- * whether it follows. */
+/* Leaves the former cluster, and closes all links to members except `kept`. Any of them may still
+ * be linked to that cluster, so each must decide in a new handshake whether it follows. */
 static void abandon_cluster(gb_engine *e, const gb_link *kept)
 {
     const gb_notice notice = {.text = gb_slice_from_str("moved to another cluster")};
@@ -298,7 +303,8 @@ static void abandon_cluster(gb_engine *e, const gb_link *kept)
 
 void identity_merge(gb_engine *e, const gb_link *link, const gb_identity *theirs)
 {
-    /* A dialler that was left behind decides when it gets the WELCOME. */
+    /* Take no ids from a member of the abandoned cluster. It decides whether to follow when it gets
+     * this node's WELCOME. */
     if (!theirs->is_present || is_left_behind(e, theirs)) {
         return;
     }

@@ -13,7 +13,8 @@
 
 /* How long silent seeds delay the leave of the last member. It allows for one lost SYN. */
 #define LAST_PATIENCE (2 * ENGINE_S)
-/* Other members try too, because the rest of the cluster may be leaving at the same moment. */
+/* A node that is not the last member also waits briefly for the seeds, because the rest of the
+ * cluster may be leaving at the same moment. */
 #define OTHERS_PATIENCE (250 * ENGINE_MS)
 
 /* Stamps 0 and 1 come from files, which a restarted seed reads again. */

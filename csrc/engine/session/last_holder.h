@@ -7,7 +7,8 @@
 
 /* Call when the drain begins. Dials the missing seeds if there is anything to hand over. */
 void gb_last_holder_dial_seeds(gb_engine *e);
-/* When the calls are drained and those dials are over, unless something happens before. */
+/* The time at which the leave may begin: the calls are drained, and the dials of the seeds have
+ * ended or run out of time. A later event can change it. */
 gb_time_us gb_leave_begins_at(const gb_engine *e);
 /* Whether the cluster loses data if no member confirms this node's leave. */
 bool gb_last_holder_loses_data(const gb_engine *e);

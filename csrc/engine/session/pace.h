@@ -16,7 +16,7 @@ static inline void pace_alert(gb_engine *e)
 {
     e->rounds.alert_until = e->now + ENGINE_PACE_ALERT;
 }
-/* Whether nothing speaks against skipping a heartbeat on this link now. */
+/* Whether the link and this node are healthy enough to skip a heartbeat now. */
 bool pace_is_calm(const gb_engine *e, const gb_link *link);
 /* How many heartbeats to offer to skip after the one that this node sends now. */
 uint8_t pace_offer(const gb_engine *e, const gb_link *link);

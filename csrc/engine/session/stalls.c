@@ -63,7 +63,8 @@ void stalls_link_closed(gb_engine *e, const gb_link *link, const gb_link *siblin
     gb_stall_streak *streak = streak_find(e, link->peer);
     bool has_worked =
         link->versions.is_agreed || link->heard_at > link->established_at + STALL_HEALTHY_AGE;
-    /* While the peer withholds its copy of the own lanes, this node sends it none of its writes. */
+    /* A link that has worked ends the streak. One with an unfinished comparison of the own lanes
+     * does not count as working, because this node has held back its writes on it. */
     if (streak != NULL && has_worked && link->continuity.compared_lanes == 0) {
         streak->count = 0;
         streak = NULL;

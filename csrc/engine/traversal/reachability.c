@@ -11,11 +11,13 @@
 
 #include <string.h>
 
-/* A caller whose address was translated is reported after this, while the dial back still runs. */
+/* The first look at a dial back. A caller whose source address is not one that it advertises is
+ * reported as unreachable after this time, without waiting for the dial to time out. */
 #define FIRST_CHECK ENGINE_S
 /* On rings a dial back waits until the change that caused the link has spread. */
 #define NEIGHBOUR_DELAY (1500 * ENGINE_MS)
-/* Visits, and the links to seeds and to displaced neighbours, have usually closed after this. */
+/* The dial back of a caller that is no neighbour waits this long. Visits, and links to seeds and to
+ * former neighbours, have usually closed by then, and need none. */
 #define STRANGER_DELAY (3500 * ENGINE_MS)
 /* An overloaded node postpones a dial back for at most this long. */
 #define OVERLOAD_DELAY_MAX (30 * ENGINE_S)
@@ -106,7 +108,8 @@ void gb_dial_back_plan(gb_engine *e, gb_link *link)
     if (!is_unproved(peer)) {
         return;
     }
-    /* In a mesh, the member with the least name is dialled by nobody else. */
+    /* Dial at once in a mesh, where no other dial reaches the member with the least name. Do the
+     * same if this node dialled the link, or if the caller seems to be behind NAT. */
     if (e->rings.is_mesh || link->is_dialled ||
         (link_is_carrier(link) && is_caller_translated(e, link))) {
         probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
@@ -155,7 +158,9 @@ static void report(gb_engine *e, gb_link *link, bool has_failed)
     }
 }
 
-/* Odd steps dial again, and even steps look at the result. */
+/* Repeats the dial back until it succeeds, and reports changes of the result to the caller. Odd
+ * steps dial again, and even steps read the result and pause for a time that doubles. The counter
+ * ends by alternating between 20 and 21, where the pause is RETRY_PAUSE_MAX. */
 static void check_dial_back(gb_engine *e, gb_link *link)
 {
     const gb_peer *peer = link->peer;
@@ -222,7 +227,8 @@ void reachability_dial_back(gb_engine *e, gb_link *link, const gb_frame *frame)
     e->nat.due_at = e->now;
 }
 
-/* A member that others can dial is the better home, then one that relays, then the present one. */
+/* Ranks a link as a home; 0 means that it cannot be one. A member that is not behind NAT counts
+ * most, then one that relays. A current home wins a tie, so that the homes rarely change. */
 static uint32_t home_rank(const gb_link *link)
 {
     if (!link_is_member(link) || !link->is_dialled || !link->nat.is_unreachable ||

@@ -9,10 +9,11 @@
 #include "engine/traversal/tunnel.h"
 #include "platform/alloc.h"
 
-/* More than a node has neighbours, unless few members have a detector. */
+/* The limit of concurrent attempts. A node has fewer neighbours than this, unless it is one of a
+ * few members with a detector, which observe all others. */
 #define ATTEMPTS_MAX 64u
-/* The greater name leaves the first round to the lesser. A node that can be dialled, or shares the
- * neighbour's NAT, leaves this much time to ordinary dials. */
+/* An attempt first waits this long for ordinary dials, unless the two nodes are behind different
+ * NATs. The node with the greater name waits this long again, so that both do not start at once. */
 #define PATIENCE (4 * ENGINE_S)
 #define HOME_POLL (250 * ENGINE_MS)
 /* For the handshake on a punched or relayed connection. */

@@ -11,7 +11,7 @@
 
 #include <string.h>
 
-/* A node in the largest full mesh can have all its links on one carrier. */
+/* Enough for a node in the largest full mesh to have all its links relayed over one carrier. */
 #define TUNNELS_PER_LINK_MAX 24u
 #define TUNNELS_MAX 256u
 #define DATA_SIZE_MAX ((size_t)32 * 1024)
@@ -236,7 +236,8 @@ static void tunnel_free(gb_engine *e, tunnel *t)
     gb_free(e->allocator, t);
 }
 
-/* The hop `side` has ended. */
+/* Frees a tunnel whose hop `side` has ended. A relay closes the other hop, and an end reports that
+ * its link is lost. */
 static void tunnel_break(gb_engine *e, tunnel *t, size_t side)
 {
     if (is_relayed_here(t)) {
