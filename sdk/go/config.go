@@ -9,6 +9,7 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"unsafe"
 )
 
 // Config describes a node. Empty fields have the defaults of docs/CONFIGURATION.md, except Port.
@@ -99,6 +100,14 @@ func (c *Config) settings() []setting {
 	return append(list, sortedSettings(c.Settings)...)
 }
 
+// zeroText overwrites a C string that may be a secret, so that it does not stay in freed memory.
+func zeroText(text *C.char, size int) {
+	chars := unsafe.Slice(text, size)
+	for i := range chars {
+		chars[i] = 0
+	}
+}
+
 func (c *Config) start() (*C.gb_node, error) {
 	const op = "start"
 	if c.MaxHandlers < 0 {
@@ -117,7 +126,9 @@ func (c *Config) start() (*C.gb_node, error) {
 		if strings.ContainsRune(s.value, 0) { // checkText would quote the value, which may be a secret.
 			return nil, &Error{op, ErrInvalid, s.key + " must be text, but contains a NUL byte"}
 		}
-		C.gb_config_set(config, memory.text(s.key), memory.text(s.value), nil)
+		value := memory.text(s.value)
+		C.gb_config_set(config, memory.text(s.key), value, nil)
+		zeroText(value, len(s.value))
 	}
 	for _, tag := range sortedSettings(c.Tags) {
 		if err := checkText(op, tag.key, tag.value); err != nil {
