@@ -165,7 +165,7 @@ extension Requests {
         package init() {}
     }
 
-    /// Add seeds and report the outcome of each.
+    /// Dial addresses and report the outcome of each.
     package struct Join: ClientRequestMessage {
         package static let verb = ClientVerb.join
         package static let traits: ClientTraits = []

@@ -46,7 +46,7 @@ package protocol ClientBackend: AnyObject, Sendable {
     func clientList(owner: String?, group: DeltaLabel?, key: DeltaLabel?) -> ClientItems
     /// The node's log from `level` up.
     func clientLog(level: String?) throws(ClientFailure) -> ClientItems
-    /// Adds seeds and waits for the outcome of each.
+    /// Dials addresses and waits for the outcome of each.
     func clientJoin(addresses: [String], timeout: Duration) async throws(ClientFailure) -> JoinAnswer
     /// Removes a dead or departed member from every node.
     func clientForget(_ node: String) async throws(ClientFailure) -> ForgetAnswer
