@@ -13,6 +13,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/core/transfer.h"
 #include "engine/membership/accusations.h"
+#include "engine/membership/probe.h"
 #include "engine/messaging/state.h"
 #include "engine/overlay/rings.h"
 #include "engine/replication/ring_tree.h"
@@ -268,6 +269,7 @@ void gb_engine_check(const gb_engine *e)
     }
     ring_check(e);
     gb_ring_tree_check(e);
+    gb_probe_check(e);
     GB_ASSERT(client_links == e->table.client_link_count);
     GB_ASSERT(clients == e->table.client_count);
     GB_ASSERT(dials == e->table.dial_count);

@@ -2,24 +2,30 @@
 /* probe_indirect.c: asking a helper to probe a member, and being asked. */
 #include "engine/membership/probe.h"
 
-#include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/membership/probe_op.h"
 #include "engine/overlay/dial.h"
-#include "platform/limits.h"
-#include "platform/list.h"
-#include "state/map.h"
 
-/* PROBE over `link`, which is open. */
-static void op_ask(gb_engine *e, gb_probe_op *op, gb_link *link)
+/* Beyond two probe timeouts, the time for the helper's handshake and for the frames both ways. */
+#define REPLY_ALLOWANCE (400 * ENGINE_MS)
+
+/* ---- Asking ---------------------------------------------------------------------------------- */
+
+static void set_helper(gb_probe_op *op, const gb_peer *helper)
 {
-    gb_probe probe = {.name = op_name(op), .generation = op->generation};
+    op->helper.slot = helper->slot;
+    op->helper.generation = helper->generation;
+}
+
+static void ask_helper(gb_engine *e, gb_probe_op *op, gb_link *link)
+{
+    gb_probe_op_enter(op, PROBE_ASKED);
     op->link = link->id;
     op->request_id = engine_request_no(e);
-    op->is_refused_only = false;
-    op->deadline = e->now + 2 * e->settings.probe_timeout_us + 400 * ENGINE_MS;
+    op->deadline = e->now + 2 * e->settings.probe_timeout_us + REPLY_ALLOWANCE;
+    gb_probe probe = {.name = op_name(op), .generation = op->generation};
     (void)link_encoded(e, link, gb_probe_encode(&link->out, op->request_id, &probe));
 }
 
@@ -27,11 +33,10 @@ void probe_ask(gb_engine *e, gb_probe_kind kind, gb_link *link, gb_slice name, u
 {
     gb_probe_op *op = gb_probe_op_open(e, kind, name, generation);
     if (op != NULL) {
-        op->helper_slot = link->peer->slot;
-        op->helper_generation = link->peer->generation;
-        op_ask(e, op, link);
+        set_helper(op, link->peer);
+        ask_helper(e, op, link);
     } else if (kind == PROBE_REMOTE) {
-        gb_probe_tell_unreachable(e, name, generation, peer_name(e, link->peer));
+        gb_probe_report_not_started(e, name, generation, peer_name(e, link->peer));
     }
 }
 
@@ -48,22 +53,29 @@ static bool may_dial_helper(const gb_engine *e)
     return true;
 }
 
+/* Returns whether a dial of the helper is open. */
+static bool dial_helper(gb_engine *e, gb_peer *helper)
+{
+    if (helper->dialling != NULL) {
+        return true;
+    }
+    return may_dial_helper(e) && ring_dial(e, helper, DIAL_FOR_HELPER_LINK);
+}
+
 void probe_through(gb_engine *e, gb_peer *helper, gb_slice name, uint64_t generation)
 {
     if (helper->link != NULL && link_is_member(helper->link)) {
         probe_ask(e, PROBE_REMOTE, helper->link, name, generation);
         return;
     }
-    bool is_on_its_way = helper->dialling != NULL ||
-                         (may_dial_helper(e) && ring_dial(e, helper, DIAL_FOR_HELPER_LINK));
-    gb_probe_op *op = is_on_its_way ? gb_probe_op_open(e, PROBE_REMOTE, name, generation) : NULL;
+    bool is_dialling = dial_helper(e, helper);
+    gb_probe_op *op = is_dialling ? gb_probe_op_open(e, PROBE_REMOTE, name, generation) : NULL;
     if (op == NULL) {
-        gb_probe_tell_unreachable(e, name, generation, peer_name(e, helper));
+        gb_probe_report_not_started(e, name, generation, peer_name(e, helper));
         return;
     }
-    op->helper_slot = helper->slot;
-    op->helper_generation = helper->generation;
-    op->is_refused_only = false;
+    gb_probe_op_enter(op, PROBE_AWAITING_HELPER);
+    set_helper(op, helper);
     op->deadline = e->now + 2 * e->settings.probe_timeout_us;
 }
 
@@ -72,34 +84,11 @@ void probe_helper_linked(gb_engine *e, gb_link *link)
     GB_LIST_EACH(node, &e->probing.probes)
     {
         gb_probe_op *op = op_of(node);
-        if (op->kind == PROBE_REMOTE && op->link == 0 && op->helper_slot == link->peer->slot &&
-            op->helper_generation == link->peer->generation) {
-            op_ask(e, op, link);
+        if (op->state == PROBE_AWAITING_HELPER && op->helper.slot == link->peer->slot &&
+            op->helper.generation == link->peer->generation) {
+            ask_helper(e, op, link);
         }
     }
-}
-
-void probe_requested(gb_engine *e, gb_link *link, const gb_frame *frame)
-{
-    gb_probe probe;
-    gb_err err = gb_probe_decode(frame->payload, &probe);
-    if (err != GB_OK) {
-        link_fail(e, link, err, "malformed PROBE");
-        return;
-    }
-    if (gb_slice_equal(probe.name, engine_name(e))) {
-        uint8_t outcome = probe.generation == e->self->generation  ? GB_PROBE_ANSWERED
-                          : probe.generation < e->self->generation ? GB_PROBE_NEWER_GENERATION
-                                                                   : GB_PROBE_OTHER_IDENTITY;
-        gb_probe_tell_asker(e, link, frame->request_id, outcome,
-                            outcome == GB_PROBE_NEWER_GENERATION ? e->self->generation : 0);
-        return;
-    }
-    if (link->asked_probe_count >= GB_PROBES_PER_LINK_MAX) {
-        gb_probe_tell_asker(e, link, frame->request_id, GB_PROBE_UNREACHABLE, 0);
-        return;
-    }
-    probe_dial(e, PROBE_FOR_PEER, probe.name, probe.generation, link->id, frame->request_id);
 }
 
 void probe_result(gb_engine *e, gb_link *link, const gb_frame *frame)
@@ -110,15 +99,44 @@ void probe_result(gb_engine *e, gb_link *link, const gb_frame *frame)
         link_fail(e, link, err, "malformed PROBE-RESULT");
         return;
     }
-    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
+    GB_LIST_EACH(node, &e->probing.probes)
     {
         gb_probe_op *op = op_of(node);
-        bool is_asked = op->kind == PROBE_REMOTE || op->kind == PROBE_SELF;
-        if (is_asked && op->link == link->id && op->request_id == frame->request_id) {
-            op->is_answered = true;
+        if (op->state == PROBE_ASKED && op->link == link->id &&
+            op->request_id == frame->request_id) {
+            gb_probe_op_enter(op, PROBE_REPLIED);
             gb_probe_op_finish(e, op, result.outcome, result.generation);
             return;
         }
     }
-    e->stats.frames_ignored++; /* too late */
+    e->stats.frames_ignored++; /* the probe has reached its deadline already */
+}
+
+/* ---- Being asked ----------------------------------------------------------------------------- */
+
+static void reply_about_self(gb_engine *e, gb_link *link, uint32_t request_id, uint64_t generation)
+{
+    uint64_t own = e->self->generation;
+    if (generation == own) {
+        gb_probe_reply(e, link, request_id, GB_PROBE_ANSWERED, 0);
+    } else if (generation < own) {
+        gb_probe_reply(e, link, request_id, GB_PROBE_NEWER_GENERATION, own);
+    } else {
+        gb_probe_reply(e, link, request_id, GB_PROBE_OTHER_IDENTITY, 0);
+    }
+}
+
+void probe_requested(gb_engine *e, gb_link *link, const gb_frame *frame)
+{
+    gb_probe probe;
+    gb_err err = gb_probe_decode(frame->payload, &probe);
+    if (err != GB_OK) {
+        link_fail(e, link, err, "malformed PROBE");
+    } else if (gb_slice_equal(probe.name, engine_name(e))) {
+        reply_about_self(e, link, frame->request_id, probe.generation);
+    } else if (link->asked_probe_count >= GB_PROBES_PER_LINK_MAX) {
+        gb_probe_reply(e, link, frame->request_id, GB_PROBE_UNREACHABLE, 0);
+    } else {
+        probe_dial(e, PROBE_FOR_PEER, probe.name, probe.generation, link->id, frame->request_id);
+    }
 }
