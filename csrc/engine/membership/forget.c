@@ -2,7 +2,7 @@
 /* forget.c: removing a departed member from all nodes on request, before its retention ends.
  *
  * The request is flooded: a node forwards it once, when it reaps the member. A node that misses the
- * flood disagrees with its peers about the map, and anti-entropy then tells it of the tombstone. */
+ * flood disagrees with its peers about the map, and anti-entropy then brings it the tombstone. */
 #include "engine/membership/forget.h"
 
 #include "engine/core/context.h"
@@ -24,6 +24,7 @@ gb_err forget_request(gb_engine *e, gb_slice name)
         return GB_EBUSY;
     }
     peer->is_forget_requested = true;
+    /* Backdating the departure ends the retention time now. */
     peer->departed_at = e->now - e->settings.departed_retention_us;
     plan_forgetting(e, peer);
     return GB_OK;
@@ -45,8 +46,8 @@ void forget_forward(gb_engine *e, const gb_peer *peer)
 
 void forget_send_entry(gb_engine *e, gb_link *link, gb_index_entry entry)
 {
-    /* An index that no participant has. If all are taken, this node's own index is borrowed, and
-     * defined again when it is next needed. */
+    /* A reaped member has no slot, so the entry takes an index that no participant has. If all are
+     * taken, it borrows this node's own index, which is defined again when it is next needed. */
     entry.index = gb_map_slot_end(e->map);
     if (entry.index == GB_PARTICIPANTS_MAX) {
         entry.index = e->self->slot;

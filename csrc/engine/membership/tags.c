@@ -36,7 +36,8 @@ static bool is_live(const gb_record *record)
     return record != NULL && !gb_record_is_tombstone(record);
 }
 
-/* Tombstones have a bound too, because they take the room that suspicion reports need. */
+/* Deleted tags have a limit too. Their tombstones stay in the membership lane, which must keep room
+ * for this node's accusations. */
 static gb_err check_room(const gb_engine *e, const gb_tag_changes *changes)
 {
     size_t live_count = 0;
