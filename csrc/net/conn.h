@@ -32,7 +32,7 @@ typedef struct gb_conn_owner {
     void (*sent)(void *user, uint64_t link, size_t size);
     /* A write that had to wait has finished, so the owner may be able to send more. */
     void (*writable)(void *user);
-    /* Returns a buffer that was given to gb_conn_send. */
+    /* Returns a buffer that was given to gb_conn_send, or with TLS another one in its place. */
     void (*recycle)(void *user, gb_out *buffer);
     /* The connection or the dial failed. `cause` is a GB_CLOSE_… value. */
     void (*closed)(void *user, uint64_t link, uint8_t cause, gb_slice text);

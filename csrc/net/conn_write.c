@@ -22,14 +22,9 @@ void gb_conn_drop_output(gb_conn *conn)
     }
 }
 
-/* Only the owner's own buffers go back to it. */
 static void conn_release_buffer(const gb_conn *conn, gb_out *buffer)
 {
-    if (gb_conn_is_tls(conn)) {
-        gb_out_deinit(buffer);
-    } else {
-        conn->set->owner->recycle(conn->set->user, buffer);
-    }
+    conn->set->owner->recycle(conn->set->user, buffer);
 }
 
 void gb_conn_send(gb_conn *conn, gb_out *buffer)

@@ -87,12 +87,12 @@ void gb_guard_watch_expiry(gb_guard *guard);
 
 /* Begins the handshake of a dialled connection. */
 void gb_guard_start_tls(gb_guard *guard);
-/* Bytes from the socket. They may lie in loop->read_buffer, which this overwrites. */
+/* Bytes from the socket or the tunnel, which are lent for this call. */
 void gb_guard_received(gb_guard *guard, gb_slice bytes);
 /* Reading has ended with this libuv status. Returns true if a queued handshake step will close the
  * connection, after it has read the peer's last bytes. They may be an alert that says why. */
 bool gb_guard_defer_end(gb_guard *guard, int status);
-/* Encrypts and queues what the owner sends, and recycles `buffer`. Needs a session. */
+/* Encrypts and queues what the owner sends, and takes `buffer`. Needs a session. */
 void gb_guard_send(gb_guard *guard, gb_out *buffer);
 /* Queues close_notify, if the connection uses TLS. */
 void gb_guard_shutdown(gb_guard *guard);

@@ -11,6 +11,8 @@
 #define HANDSHAKES_PER_TURN_US 2000
 /* Twice the further steps that one dial causes, counting both ends. */
 #define STEPS_PER_START 6
+/* The largest buffer that a loop keeps for the next records. An engine keeps no larger one. */
+#define ENCRYPTED_KEPT_MAX (2 * GB_CHUNK_SIZE)
 
 static void refuse(gb_guard *guard, const gb_tls_failure *failure)
 {
@@ -31,19 +33,25 @@ static void deliver(const gb_conn *conn, gb_slice bytes)
 
 /* ---- Records --------------------------------------------------------------------------------- */
 
-static void read_records(gb_guard *guard)
+/* Decrypts what the handshake has left over, and then `input`. */
+static void read_records(gb_guard *guard, gb_slice input)
 {
     gb_conn *conn = guard->conn;
-    uint8_t *buffer = conn->loop->read_buffer;
+    gb_out *plain = &conn->loop->decrypted;
+    if (conn->state == GB_CONN_OPEN && gb_out_reserve(plain, GB_READ_SIZE) != GB_OK) {
+        lose_for_memory(guard);
+        return;
+    }
     while (conn->state == GB_CONN_OPEN) {
         size_t size = 0;
         gb_tls_failure failure;
-        gb_err err = gb_tls_read(guard->session, buffer, GB_READ_SIZE, &size, &failure);
+        gb_err err =
+            gb_tls_read_from(guard->session, &input, plain->base, GB_READ_SIZE, &size, &failure);
         if (err == GB_EAGAIN) {
             return;
         }
         if (err == GB_OK) {
-            deliver(conn, gb_slice_make(buffer, size));
+            deliver(conn, gb_slice_make(plain->base, size));
         } else if (err == GB_EOF) {
             gb_conn_lost(conn, GB_CLOSE_ENDED, UV_EOF);
         } else if (err == GB_ETLS) {
@@ -54,12 +62,32 @@ static void read_records(gb_guard *guard)
     }
 }
 
-static void write_records(const gb_guard *guard, gb_slice plain)
+static gb_err encrypt_into(const gb_guard *guard, gb_slice plain, gb_out *wire)
 {
-    gb_out wire;
-    gb_out_init(&wire, guard->conn->set->allocator);
-    if (gb_tls_write(guard->session, plain, &wire) == GB_OK) {
-        gb_conn_queue(guard->conn, &wire, plain.len);
+    size_t size = gb_tls_wire_size(plain.len);
+    if (wire->capacity < size) {
+        gb_out_deinit(wire); /* growing would double it, beyond what the owner keeps */
+    }
+    gb_err err = gb_out_reserve(wire, size);
+    return err == GB_OK ? gb_tls_write(guard->session, plain, wire) : err;
+}
+
+/* Takes `plain`, and trades it for the loop's buffer: the records leave in that one, which goes to
+ * the owner afterwards, and the loop keeps `plain` for the next records. */
+static void write_records(const gb_guard *guard, gb_out *plain)
+{
+    gb_loop *loop = guard->conn->loop;
+    size_t size = plain->len;
+    gb_out wire = loop->encrypted;
+    gb_err err = encrypt_into(guard, gb_slice_make(plain->base, size), &wire);
+    if (plain->capacity > ENCRYPTED_KEPT_MAX) {
+        gb_out_deinit(plain);
+    }
+    gb_out_clear(plain);
+    loop->encrypted = *plain;
+    gb_out_init(plain, loop->allocator);
+    if (err == GB_OK) {
+        gb_conn_queue(guard->conn, &wire, size);
     } else {
         gb_out_deinit(&wire);
         lose_for_memory(guard);
@@ -70,8 +98,10 @@ void gb_guard_send(gb_guard *guard, gb_out *buffer)
 {
     gb_conn_set *set = guard->conn->set;
     if (guard->phase == GB_GUARD_TLS) {
-        write_records(guard, gb_slice_make(buffer->base, buffer->len));
-    } else if (gb_out_reserve(&guard->early, buffer->len) == GB_OK) {
+        write_records(guard, buffer);
+        return;
+    }
+    if (gb_out_reserve(&guard->early, buffer->len) == GB_OK) {
         /* The engine sends only its HELLO and a BYE before the answer, so this stays small. */
         memcpy(guard->early.base + guard->early.len, buffer->base, buffer->len);
         guard->early.len += buffer->len;
@@ -107,10 +137,9 @@ static void finish_handshake(gb_guard *guard)
     if (conn->is_accepted) {
         gb_conn_take_link(conn, guard->host, guard->port);
     } else if (guard->early.len > 0) {
-        write_records(guard, gb_slice_make(guard->early.base, guard->early.len));
-        gb_out_deinit(&guard->early);
+        write_records(guard, &guard->early);
     }
-    read_records(guard);
+    read_records(guard, gb_slice_make(NULL, 0));
 }
 
 static void step_handshake(gb_guard *guard)
@@ -220,10 +249,10 @@ static void feed(gb_guard *guard, gb_slice bytes)
     if (guard->conn->state != GB_CONN_OPEN || bytes.len == 0) {
         return;
     }
-    if (gb_tls_feed(guard->session, bytes) != GB_OK) {
+    if (guard->phase == GB_GUARD_TLS) {
+        read_records(guard, bytes);
+    } else if (gb_tls_feed(guard->session, bytes) != GB_OK) {
         lose_for_memory(guard);
-    } else if (guard->phase == GB_GUARD_TLS) {
-        read_records(guard);
     } else {
         schedule_handshake(guard);
     }

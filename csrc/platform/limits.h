@@ -197,7 +197,7 @@ _Static_assert(GB_FRAME_PAYLOAD_MAX >= GB_VALUE_SIZE_MAX + GB_KEY_SIZE_MAX + GB_
                "the greatest entry fits a frame with its envelope");
 _Static_assert(GB_FRAME_PAYLOAD_MAX <= UINT32_MAX, "a payload length is 32 bits on the wire");
 _Static_assert(GB_CHUNK_SLACK >= GB_KEY_SIZE_MAX + GB_GROUP_SIZE_MAX + GB_NAME_SIZE_MAX + 1024,
-               "a chunk with envelope and keys fits a pool buffer");
+               "a chunk with envelope and keys fits the buffer that a parser keeps");
 _Static_assert(GB_CLIENTS_LOCAL_MIN < GB_CLIENTS_MAX, "remote clients get places too");
 _Static_assert(GB_CHUNK_SIZE < GB_FRAME_PAYLOAD_MAX, "a chunk fits a frame");
 _Static_assert(GB_LINK_QUEUE_MAX >= 4 * GB_CHUNK_SIZE, "a link's queue holds several chunks");

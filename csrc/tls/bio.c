@@ -37,18 +37,12 @@ static int on_write(BIO *handle, const char *bytes, size_t len, size_t *written)
     return 1;
 }
 
-static int on_read(BIO *handle, char *out, size_t capacity, size_t *size)
+static size_t read_fed(gb_bio *bio, char *out, size_t capacity)
 {
-    gb_bio *bio = BIO_get_data(handle);
     size_t available = bio->input.len - bio->input_offset;
-    BIO_clear_retry_flags(handle);
-    *size = available < capacity ? available : capacity;
-    if (*size == 0) {
-        BIO_set_retry_read(handle);
-        return 0;
-    }
-    memcpy(out, bio->input.base + bio->input_offset, *size);
-    bio->input_offset += *size;
+    size_t size = available < capacity ? available : capacity;
+    memcpy(out, bio->input.base + bio->input_offset, size);
+    bio->input_offset += size;
     if (bio->input_offset == bio->input.len) {
         bio->input_offset = 0;
         gb_out_clear(&bio->input);
@@ -56,6 +50,27 @@ static int on_read(BIO *handle, char *out, size_t capacity, size_t *size)
             gb_out_deinit(&bio->input);
         }
     }
+    return size;
+}
+
+static size_t read_lent(gb_bio *bio, char *out, size_t capacity)
+{
+    size_t size = bio->lent.len < capacity ? bio->lent.len : capacity;
+    memcpy(out, bio->lent.base, size);
+    bio->lent = gb_slice_make(bio->lent.base + size, bio->lent.len - size);
+    return size;
+}
+
+static int on_read(BIO *handle, char *out, size_t capacity, size_t *size)
+{
+    gb_bio *bio = BIO_get_data(handle);
+    BIO_clear_retry_flags(handle);
+    if (capacity == 0 || !gb_bio_has_input(bio)) {
+        *size = 0;
+        BIO_set_retry_read(handle);
+        return 0;
+    }
+    *size = bio->input.len > 0 ? read_fed(bio, out, capacity) : read_lent(bio, out, capacity);
     return 1;
 }
 

@@ -13,6 +13,7 @@
 typedef struct gb_bio {
     gb_out input;
     size_t input_offset; /* bytes of `input` that OpenSSL has read */
+    gb_slice lent;       /* the caller's bytes, which are read after `input` without a copy */
     gb_out *wire;        /* where output goes; NULL outside gb_bio_attach and gb_bio_detach */
     gb_out held;         /* output without a `wire`, such as an alert while reading */
     bool is_out_of_memory;
@@ -27,6 +28,11 @@ void gb_bio_deinit(gb_bio *bio);
 
 /* Errors: GB_ENOMEM. */
 gb_err gb_bio_feed(gb_bio *bio, gb_slice bytes);
+
+static inline bool gb_bio_has_input(const gb_bio *bio)
+{
+    return bio->input.len > 0 || bio->lent.len > 0;
+}
 
 /* Directs output to `wire`, beginning with what was held. */
 void gb_bio_attach(gb_bio *bio, gb_out *wire);

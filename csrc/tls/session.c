@@ -162,7 +162,7 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
     clear_errors();
     while (session->end == GB_OK && *size < capacity) {
         /* Without input, a read would only make OpenSSL allocate and free its record buffer. */
-        if (session->bio.input.len == 0 && SSL_pending(session->ssl) == 0) {
+        if (!gb_bio_has_input(&session->bio) && SSL_pending(session->ssl) == 0) {
             break;
         }
         size_t count = 0;
@@ -187,6 +187,20 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
         return GB_OK;
     }
     return session->end == GB_OK ? GB_EAGAIN : report_end(session, failure);
+}
+
+gb_err gb_tls_read_from(gb_tls_session *session, gb_slice *input, uint8_t *out, size_t capacity,
+                        size_t *size, gb_tls_failure *failure)
+{
+    session->bio.lent = *input;
+    gb_err err = gb_tls_read(session, out, capacity, size, failure);
+    *input = session->bio.lent;
+    session->bio.lent = gb_slice_make(NULL, 0);
+    /* OpenSSL reads on until it has data or the input ends, but that is only its default. */
+    if (err == GB_EAGAIN && input->len > 0 && gb_tls_feed(session, *input) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    return err;
 }
 
 /* The update leaves with the next write, as does OpenSSL's answer to an update of the peer.

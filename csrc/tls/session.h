@@ -48,9 +48,21 @@ gb_err gb_tls_handshake(gb_tls_session *session, gb_out *wire, gb_tls_failure *f
 gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_t *size,
                    gb_tls_failure *failure);
 
+/* As gb_tls_read, but after the fed bytes it reads `*input` in place, and advances that. After
+ * GB_EAGAIN the caller may drop `*input`. Errors: also GB_ENOMEM. */
+gb_err gb_tls_read_from(gb_tls_session *session, gb_slice *input, uint8_t *out, size_t capacity,
+                        size_t *size, gb_tls_failure *failure);
+
 /* Encrypts all of `plain`, and appends the records to `wire`. Errors: GB_ENOMEM, GB_ETLS; the
  * session cannot continue after either. */
 gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire);
+
+/* What gb_tls_write appends for so many bytes, unless it also updates the keys. A record carries up
+ * to 16 KiB, and adds a header, a content type and an authentication tag. */
+static inline size_t gb_tls_wire_size(size_t plain_size)
+{
+    return plain_size + (1 + plain_size / 16384) * (5 + 1 + 16);
+}
 
 /* Appends close_notify to `wire`, if memory allows. */
 void gb_tls_shutdown(gb_tls_session *session, gb_out *wire);

@@ -62,6 +62,12 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
     GB_UNREACHABLE();
 }
 
+gb_err gb_tls_read_from(gb_tls_session *session, gb_slice *input, uint8_t *out, size_t capacity,
+                        size_t *size, gb_tls_failure *failure)
+{
+    GB_UNREACHABLE();
+}
+
 gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire)
 {
     GB_UNREACHABLE();

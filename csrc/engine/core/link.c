@@ -122,7 +122,8 @@ bool effect_send(gb_engine *e, gb_link *link)
     }
     link->queued += link->out.len;
     e->rounds.busy_at = link->out.len > ENGINE_BUSY_BYTES ? e->now : e->rounds.busy_at;
-    if (link->out.len > ENGINE_QUIET_KEPT) {
+    /* A buffer grows by doubling, so half the size is enough to outgrow a quiet node's pool. */
+    if (link->out.len > ENGINE_QUIET_KEPT / 2) {
         e->output.bulk_at = e->now;
         e->output.bulk_bytes += link->out.len;
     }

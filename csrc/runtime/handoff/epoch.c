@@ -19,6 +19,9 @@ struct gb_epoch_bin {
     gb_epoch_item items[GB_EPOCH_BIN_SIZE];
 };
 
+/* One for the present epoch, and one for the epoch that a reader still holds. */
+#define SPARE_BINS_MAX 2
+
 /* Which stripe a thread counts in: threads are numbered as they come. */
 static atomic_uint thread_count;
 static _Thread_local unsigned thread_no;
@@ -96,6 +99,29 @@ static bool epoch_advance(gb_epoch *epoch)
     return true;
 }
 
+/* NULL without memory. */
+static gb_epoch_bin *take_bin(gb_epoch *epoch)
+{
+    gb_epoch_bin *bin = epoch->spare;
+    if (bin == NULL) {
+        return gb_alloc(epoch->allocator, sizeof *bin);
+    }
+    epoch->spare = bin->next;
+    epoch->spare_count--;
+    return bin;
+}
+
+static void recycle_bin(gb_epoch *epoch, gb_epoch_bin *bin)
+{
+    if (epoch->spare_count == SPARE_BINS_MAX) {
+        gb_free(epoch->allocator, bin);
+        return;
+    }
+    bin->next = epoch->spare;
+    epoch->spare = bin;
+    epoch->spare_count++;
+}
+
 /* false: the budget is used up. */
 static bool epoch_release_ready(gb_epoch *epoch, size_t *budget)
 {
@@ -111,7 +137,7 @@ static bool epoch_release_ready(gb_epoch *epoch, size_t *budget)
             bin->items[bin->count].release(epoch->allocator, bin->items[bin->count].object);
         }
         epoch->ready = bin->next;
-        gb_free(epoch->allocator, bin);
+        recycle_bin(epoch, bin);
     }
     return true;
 }
@@ -137,7 +163,7 @@ void gb_epoch_retire(gb_epoch *epoch, gb_epoch_release_fn release, void *object)
 {
     gb_epoch_bin *bin = epoch->present;
     if (bin == NULL || bin->count == GB_EPOCH_BIN_SIZE) {
-        bin = gb_alloc(epoch->allocator, sizeof *bin);
+        bin = take_bin(epoch);
         if (bin == NULL) {
             /* Not enough memory to remember 2 KiB: the one place where the owner waits. */
             uint64_t target = atomic_load(&epoch->number) + 2;
@@ -169,5 +195,8 @@ void gb_epoch_deinit(gb_epoch *epoch)
 {
     while (!gb_epoch_collect(epoch, SIZE_MAX)) {
         GB_ASSERT(!epoch_has_readers(epoch, 0) && !epoch_has_readers(epoch, 1));
+    }
+    while (epoch->spare != NULL) {
+        gb_free(epoch->allocator, take_bin(epoch));
     }
 }

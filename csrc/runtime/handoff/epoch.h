@@ -41,6 +41,8 @@ typedef struct gb_epoch {
     gb_epoch_bin *previous; /* retired in the one before; its readers may be left */
     gb_epoch_bin *ready;    /* nobody can see these */
     size_t count;           /* of objects in all three */
+    gb_epoch_bin *spare;    /* empty bins, so that a steady stream of changes allocates none */
+    size_t spare_count;
     gb_epoch_stripe stripes[GB_EPOCH_STRIPES];
 } gb_epoch;
 

@@ -10,6 +10,8 @@
 
 #include <string.h>
 
+#define TABLE_SLOTS_KEPT 128
+
 typedef struct pending_key {
     gb_lane lane;
     gb_slice group;
@@ -281,6 +283,21 @@ gb_err gb_pending_list(gb_pending *pending, gb_lane lane, gb_record ***out, size
     return err;
 }
 
+/* Empties the set's table. A small one is used again. A large one is replaced and returned, so that
+ * the caller can free it outside the lock. */
+static gb_hash_map empty_table(const gb_pending *pending, gb_pending_set *set)
+{
+    gb_hash_map empty;
+    gb_hash_map_init(&empty, pending->allocator, change_is, NULL);
+    if (set->table.capacity <= TABLE_SLOTS_KEPT) {
+        gb_hash_map_clear(&set->table);
+        return empty;
+    }
+    gb_hash_map large = set->table;
+    set->table = empty;
+    return large;
+}
+
 /* ---- The loop ------------------------------------------------------------------------------- */
 
 /* The whole batch is in the map: what others can see of it goes under the lock, the rest after. */
@@ -300,8 +317,7 @@ static bool pending_settle(gb_pending *pending)
     if (pthread_mutex_trylock(&pending->mutex) != 0) {
         return false;
     }
-    gb_hash_map table = set->table;
-    gb_hash_map_init(&set->table, pending->allocator, change_is, NULL);
+    gb_hash_map table = empty_table(pending, set);
     done.head.next = set->order.head.next;
     done.head.prev = set->order.head.prev;
     done.head.next->prev = &done.head;

@@ -250,6 +250,8 @@ static void loop_free(gb_loop *loop)
 {
     loop->hooks->deinit(loop);
     gb_heap_deinit(&loop->timers);
+    gb_out_deinit(&loop->decrypted);
+    gb_out_deinit(&loop->encrypted);
     (void)pthread_cond_destroy(&loop->changed);
     (void)pthread_mutex_destroy(&loop->mutex);
     gb_free(loop->allocator, loop);
@@ -271,6 +273,8 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     }
     loop->allocator = allocator;
     loop->hooks = hooks;
+    gb_out_init(&loop->decrypted, allocator);
+    gb_out_init(&loop->encrypted, allocator);
     loop->process_id = getpid();
     loop->fork_depth = gb_fork_depth();
     loop->armed_ms = UINT64_MAX;

@@ -82,6 +82,9 @@ struct gb_loop {
     gb_node *free_shells; /* reused: a late gb_node_record_release needs only what never changes */
     /* one read at a time: a handler is done with it before the next begins */
     uint8_t read_buffer[GB_READ_SIZE];
+    /* Shared by all TLS connections; net/guard_tls.c. Both are empty until one needs them. */
+    gb_out decrypted;
+    gb_out encrypted;
 };
 
 /* Loop-only functions begin with it. */
