@@ -5,7 +5,7 @@ import signal
 import time
 
 from client import StreamClient
-from support import Case, interrupt, time_limit, wait_until
+from support import Case, interrupt, wait_until
 
 CART = {"service": "cart", "port": 8000}
 
@@ -32,13 +32,13 @@ class AnnouncementTests(Case):
     def test_an_instance_lasts_as_long_as_its_last_holder(self):
         first, second, third = self.start(), self.connect(), self.connect()
         for client in (first, second, third, third):
-            self.assertEqual(client.ask(verb="announce", instance=CART), {"id": "cart-8000"})
+            self.assertEqual(client.ask(verb="announce", instance=CART, lease_ms=3_600_000), {"id": "cart-8000"})
         first.close()
         self.assertEqual(second.ask(verb="withdraw", id="cart-8000"), {"removed": False})
         self.assertEqual(second.ask(verb="report_health", id="cart-8000", health="failing")["error"]["code"], "not_found")
         self.assertEqual(instances(self.node), {"cart-8000": "healthy"})
         third.close()
-        wait_until(lambda: not instances(self.node), "the instance goes before its lease ends", seconds=time_limit(5))
+        wait_until(lambda: not instances(self.node), "the instance goes before its lease ends")
         self.assertEqual(second.ask(verb="announce", instance=CART | {"address": "127.0.0.2"}), {"id": "cart-127.0.0.2-8000"})
         self.assertEqual(second.ask(verb="withdraw", id="cart-127.0.0.2-8000"), {"removed": True})
 

@@ -54,10 +54,16 @@ class JournalTests(DataCase):
         enlarge_services(self.node)
 
     def test_it_is_merged_a_second_after_the_last_change(self):
-        begin = time.monotonic()
-        must(self.node, "services_drain", names=["large0"])
-        wait_until(lambda: not self.journal.exists(), "the journal is merged", seconds=time_limit(8))
-        self.assertGreaterEqual(time.monotonic() - begin, 1)
+        def is_merged_in_time(name):
+            begin = time.monotonic()
+            must(self.node, "services_drain", names=[name])
+            wait_until(lambda: not self.journal.exists(), "the journal is merged")
+            seconds = time.monotonic() - begin
+            self.assertGreaterEqual(seconds, 1)
+            return seconds < 8
+
+        # A busy machine may delay one merge. The limit for steady changes would delay every merge by 10 s.
+        self.assertTrue(any(is_merged_in_time(f"large{number}") for number in range(5)), "no merge took less than 8 s")
         self.node.kill()
         self.assertEqual(states(self.start())["large0"], "draining")
 

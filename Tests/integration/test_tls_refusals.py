@@ -8,7 +8,7 @@ import subprocess
 import time
 
 from client import WELCOME
-from support import CLUSTER, interrupt, time_limit, wait_until
+from support import CLUSTER, interrupt, wait_until
 from tls_support import (
     ALPN, DAY, REJECT, Authority, DeathWatch, SharedKey, SharedTLSCase, TLSCase, alive_names, client_port, connect, first_frame_type,
     member_hello, refusal_lines, security, send_over_tls, send_plain, wait_for_exchange,
@@ -200,10 +200,11 @@ class LimitTests(TLSCase):
         return connection
 
     def test_a_slow_handshake_is_closed(self):
-        self.start("TLS.HandshakeTimeout = 200ms")
+        # A busy machine only adds time, so the check is a lower bound above the default.
+        self.start("TLS.HandshakeTimeout = 7s")
         begin = time.monotonic()
         self.assertIsNone(first_frame_type(self.unfinished_handshake().fileno()))
-        self.assertTrue(0.15 < time.monotonic() - begin < time_limit(4), "the configured time applies, not the default of 5 s")
+        self.assertGreater(time.monotonic() - begin, 6.9, "the configured time applies, not the default of 5 s")
         self.assert_refusal(self.node, begin, "timeout")
 
     def test_a_large_handshake_is_closed(self):

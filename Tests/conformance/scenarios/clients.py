@@ -10,6 +10,8 @@ from members import Refusal, to_word, value_of
 from tls_support import Authority, client_port
 from support import time_limit
 
+# Its lease outlasts every wait, so an instance cannot go because the lease has ended.
+LONG_HEARTBEAT_MS = 3_600_000
 FOLLOW = ("follow", "flags", "checkout", "prices")
 DEFAULTS = {"bool": (False, True), "int": (-7, -8), "float64": (-7.5, -8.5), "string": ("a", "b")}
 # The stored type and value, the type of the default, and the result. None stands for the default.
@@ -51,7 +53,7 @@ def set_flag(node, key, value="on", **fields):
 class Announcing(ClientScenario):
     def test_an_instance_goes_within_a_second_of_its_last_holder(self):
         self.start_pair()
-        retired, killed, last = self.holder(), self.holder(), self.holder()
+        retired, killed, last = (self.holder(Heartbeat=LONG_HEARTBEAT_MS) for _ in range(3))
         history = self.record_cart(self.node)
         retired.do("withdraw")
         killed.kill()
@@ -68,14 +70,18 @@ class Announcing(ClientScenario):
         history = self.record_cart(self.node)
         self.start_clock(3000)
         self.assertEqual(history(event="deleted"), {"warning"})
+        history = self.record_cart(self.node)
         application.send(signal.SIGSTOP)
+        # The application's lease of 2 s ends before this one, and the default of 20 s would end after it.
+        self.start_clock(15_000)
         self.expect_cart(None, seconds=time_limit(4))
+        self.assertIn("gone", history(event="deleted"))
         application.send(signal.SIGCONT)
         self.expect_cart("warning")
 
     def test_an_instance_stays_offered_through_an_announced_restart(self):
         self.start_pair()
-        application = self.holder()
+        application = self.holder(Heartbeat=LONG_HEARTBEAT_MS)
         self.start_clock(60_000)
         history = self.record_cart(self.peer)
         history(service="clock")

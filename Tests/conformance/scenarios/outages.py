@@ -8,7 +8,7 @@ from applications import Application, ClientScenario, ask
 from client import StreamClient
 from members import Refusal
 from scenarios.clients import FOLLOW, set_flag
-from support import interrupt, time_limit
+from support import interrupt, wait_until
 from tls_support import client_port
 
 LONG_MS = 600_000
@@ -53,11 +53,18 @@ class Starting(ClientScenario):
         self.node.expect("node listens")
 
     def test_the_whole_start_waits_for_one_timeout_without_a_node(self) -> None:
-        application = self.application(Timeout=1000)
-        begin = time.monotonic()
-        application.do(*FOLLOW)
-        application.do("announce", "cart", 8000)
-        self.assertLess(time.monotonic() - begin, time_limit(2.5))
+        def start_in_time() -> Application | None:
+            application = self.application(Timeout=1000)
+            begin = time.monotonic()
+            application.do(*FOLLOW)
+            application.do("announce", "cart", 8000)
+            if time.monotonic() - begin < 2.5:
+                return application
+            application.kill()
+            return None
+
+        # A busy machine may delay one start. With a timeout for each call, every start would take 4 s.
+        application = wait_until(start_in_time, "a start takes less than 2.5 s")
         self.start_node()
         self.expect_cart("healthy")
         application.expect_followed(False, set(), set())

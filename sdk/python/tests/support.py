@@ -14,17 +14,11 @@ import unittest
 import goferbroke as gb
 
 PATIENCE = int(os.environ.get("GB_TEST_PATIENCE", "60"))
-IS_TIMED = os.environ.get("GB_TEST_TIMED") == "1"
 # A node may redial a port that a test in another process has taken since. It must not join that test's cluster.
 CLUSTER = f"python-{os.getpid()}"
 CONSTANTS = f"{CLUSTER = }; {PATIENCE = }\n"
 PACKAGE = pathlib.Path(__file__).resolve().parents[1]
 logging.getLogger("goferbroke").addHandler(logging.NullHandler())
-
-
-def time_limit(seconds: float) -> float:
-    """An upper bound on real time. It needs an idle machine, so without GB_TEST_TIMED=1 it only guards against a hang."""
-    return seconds if IS_TIMED else seconds + PATIENCE
 
 
 def options(seed=None, **more):

@@ -12,7 +12,7 @@ from client_support import ClientTest
 from goferbroke._following import Contact
 from goferbroke.client import _messages
 from goferbroke.client._session import _Watch
-from support import CLUSTER, time_limit
+from support import CLUSTER
 
 FORKING = """
 import ctypes, os, sys, time, warnings
@@ -70,15 +70,21 @@ class Forks(ClientTest):
 
 class Outages(ClientTest):
     def test_a_start_without_a_node_waits_for_one_timeout(self):
-        client, begin = self.client("a", reconnect=True, timeout=0.5, allow_stale=True), time.monotonic()
-        for name in "abcde":
-            client.serve(name, lambda _: None)
-            client.watch(name)
-            client.announce(name, 8000)
-            service = client.follow_service(name)
-        self.assertTrue(0.5 <= time.monotonic() - begin < time_limit(2.5))
-        self.assertIsNone(service.age_or_none)
-        self.assertRaises(gb.NotFoundError, service.pick)
+        def starts_in_time():
+            client, begin = self.client("a", reconnect=True, timeout=0.5, allow_stale=True), time.monotonic()
+            for name in "abcde":
+                client.serve(name, lambda _: None)
+                client.watch(name)
+                client.announce(name, 8000)
+                service = client.follow_service(name)
+            seconds = time.monotonic() - begin
+            self.assertGreaterEqual(seconds, 0.5)
+            self.assertIsNone(service.age_or_none)
+            self.assertRaises(gb.NotFoundError, service.pick)
+            return seconds < 2.5
+
+        # A busy machine may delay one start. If any kind of call waited each time, every start would be too slow.
+        self.until(starts_in_time)
 
     def test_age_counts_from_the_last_answer_of_a_frozen_node(self):
         node = self.start()
