@@ -3,6 +3,7 @@
  * the history of the others. */
 #include "engine/core/context.h"
 #include "engine/driver.h"
+#include "engine/overlay/attempts.h"
 #include "engine/overlay/revive.h"
 #include "engine/overlay/seeds.h"
 #include "platform/alloc.h"
@@ -34,21 +35,17 @@ static bool make_room_for_listed(gb_engine *e)
     return e->join.seed_count < count_max;
 }
 
-/* At the limit of attempts, removes one that has been tried. Returns false if all are untried,
- * because a join call may still wait for each of them. */
+/* Returns false if the new attempt must wait for the outcome of an untried one. */
 static bool make_room_for_attempt(gb_engine *e)
 {
     if (count_attempts(e) < GB_JOIN_ATTEMPTS_MAX) {
         return true;
     }
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        gb_seed *seed = &e->join.seeds[i];
-        if (seed->attempt != ATTEMPT_NONE && seed->attempt != ATTEMPT_UNTRIED) {
-            gb_seeds_remove(e, seed);
-            return true;
-        }
+    gb_seed *evicted = gb_attempts_choose_evicted(e);
+    if (evicted != NULL) {
+        gb_seeds_remove(e, evicted);
     }
-    return false;
+    return evicted != NULL;
 }
 
 /* Replaces a seed with the same address, so that the new one is dialled and reported afresh. */
@@ -65,7 +62,10 @@ static gb_err append_seed(gb_engine *e, gb_address address, bool is_listed, gb_a
         return GB_ENOMEM;
     }
     gb_seed *former = gb_seeds_find(e, address.host, address.port);
+    bool was_reaped = false;
     if (former != NULL) {
+        was_reaped = former->attempt == ATTEMPT_UNTRIED ? former->was_reaped
+                                                        : former->attempt == ATTEMPT_REAPED;
         gb_seeds_remove(e, former);
     }
     seeds[e->join.seed_count++] = (gb_seed){
@@ -75,6 +75,7 @@ static gb_err append_seed(gb_engine *e, gb_address address, bool is_listed, gb_a
         /* The node may join through another seed before it dials this one. */
         .is_new = true,
         .is_listed = is_listed,
+        .was_reaped = was_reaped,
         .attempt = attempt,
         .dial_at = e->now,
     };

@@ -65,7 +65,7 @@
 /* Seeds are dialled while fewer dials than this are under way: a long list that leads nowhere
  * leaves room for ring links and probes. */
 #define GB_SEED_DIALS_MAX 32
-/* Addresses from join calls that a node keeps beside its seeds. The oldest makes room. */
+/* Addresses from join calls that a node keeps beside its seeds. The least useful makes room. */
 #define GB_JOIN_ATTEMPTS_MAX 128
 
 /* Connections at one door (members', clients') whose handshake is not done, and how long they may

@@ -59,7 +59,8 @@ typedef enum gb_attempt {
     ATTEMPT_NONE,       /* the seed has another origin */
     ATTEMPT_UNTRIED,    /* a call may wait for its first outcome, so it keeps its place */
     ATTEMPT_UNANSWERED, /* no listed member has answered there */
-    ATTEMPT_ANSWERED,   /* by the member in `slot` */
+    ATTEMPT_ANSWERED,   /* by the member in `slot`, or that member advertises the address */
+    ATTEMPT_REAPED,     /* its member was reaped as dead, and may only be cut off */
     ATTEMPT_ENDING,     /* its member was forgotten, or was reaped after it had left */
 } gb_attempt;
 
@@ -78,8 +79,9 @@ typedef struct gb_seed {
     bool is_refused; /* it said last that its cluster or its protocol is another */
     bool is_unwilling; /* the last dial reached a process that is no member and refused this node */
     bool is_foreign;   /* it has refused this node's tentative ids */
+    bool was_reaped;   /* an untried attempt that replaces one in ATTEMPT_REAPED */
     gb_attempt attempt;
-    gb_time_us expires_at; /* of an attempt that was tried */
+    gb_time_us expires_at; /* of an attempt that was tried; a reaped one is then dialled rarely */
     gb_time_us dial_at;
     gb_time_us reported_at; /* of the latest GB_EVENT_SEED_FAILED */
     uint32_t failures;

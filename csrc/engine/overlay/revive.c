@@ -110,7 +110,8 @@ static bool revive_seed(gb_engine *e, bool wants_missing)
         uint32_t index = (at + i) % e->join.seed_count;
         gb_seed *seed = &e->join.seeds[index];
         bool is_earlier = next == e->join.seed_count || seed->dial_at < e->join.seeds[next].dial_at;
-        if (seed->link != 0 || !is_earlier || gb_revive_is_missing(e, seed) != wants_missing) {
+        if (seed->link != 0 || !is_earlier || gb_attempt_is_paused(e, seed) ||
+            gb_revive_is_missing(e, seed) != wants_missing) {
             continue; /* skips the search of all members below */
         }
         is_any = true;
