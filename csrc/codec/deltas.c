@@ -6,6 +6,7 @@
  * what the sender has beyond `to`, which is there unless GB_DELTAS_END says that it has nothing. */
 #include "codec/fields.h"
 #include "codec/out.h"
+#include "codec/transfers.h"
 
 #define DELTAS_FLAGS (GB_DELTAS_RESET | GB_DELTAS_END | GB_DELTAS_PULLED)
 
@@ -212,18 +213,33 @@ static GB_ALWAYS_INLINE void delta_read(gb_reader *reader, uint64_t previous, gb
     delta->value = gb_read_bytes(reader, GB_VALUE_SIZE_MAX, GB_EVALUE_SIZE);
 }
 
+/* Returns the number of entries that the head announces. */
+static uint32_t deltas_read_head(gb_reader *reader, gb_deltas *deltas)
+{
+    deltas->lane = gb_read_u8(reader, GB_LANE_COUNT - 1);
+    deltas->flags = gb_read_u8(reader, DELTAS_FLAGS);
+    uint32_t count = gb_reader_be32(reader);
+    deltas->index = gb_read_index(reader);
+    deltas->from = gb_reader_varint(reader);
+    deltas->floor = gb_reader_varint(reader);
+    return count;
+}
+
+bool gb_deltas_peek(gb_slice begin, gb_deltas *deltas)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, begin);
+    (void)deltas_read_head(&reader, deltas);
+    return reader.err == GB_OK;
+}
+
 gb_err gb_deltas_decode(gb_slice payload, gb_deltas *deltas)
 {
     gb_reader reader;
     gb_reader_init(&reader, payload);
     gb_deltas result = {0};
 
-    result.lane = gb_read_u8(&reader, GB_LANE_COUNT - 1);
-    result.flags = gb_read_u8(&reader, DELTAS_FLAGS);
-    uint32_t count = gb_reader_be32(&reader);
-    result.index = gb_read_index(&reader);
-    result.from = gb_reader_varint(&reader);
-    result.floor = gb_reader_varint(&reader);
+    uint32_t count = deltas_read_head(&reader, &result);
     if (count > gb_reader_remaining(&reader)) {
         gb_reader_fail(&reader, GB_EMALFORMED);
     }

@@ -27,6 +27,9 @@ uint32_t gb_frame_checksum(const uint8_t *header, gb_slice payload);
 /* Give back the memory of a collected payload, where none is being collected. What a frame of the
  * last gb_parser_next lends is void then. */
 void gb_parser_trim(gb_parser *parser);
+/* What has been collected of an unfinished frame's payload; empty unless the frame has this type.
+ * Its checksum is not verified yet. Lent until the next call that changes the parser. */
+gb_slice gb_parser_peek(const gb_parser *parser, uint8_t type);
 /* Refuse other payloads from the next header on: as with gb_parser_open. */
 void gb_parser_set_limit(gb_parser *parser, size_t payload_size_max);
 

@@ -74,6 +74,12 @@ size_t gb_parser_pending_size(const gb_parser *parser)
     return parser->header_len + parser->payload_len;
 }
 
+gb_slice gb_parser_peek(const gb_parser *parser, uint8_t type)
+{
+    bool is_type = parser->state == PARSER_PAYLOAD && parser->header.type == type;
+    return gb_slice_make(parser->payload, is_type ? parser->payload_len : 0);
+}
+
 void gb_parser_set_limit(gb_parser *parser, size_t payload_size_max)
 {
     GB_ASSERT(payload_size_max <= GB_FRAME_PAYLOAD_MAX);

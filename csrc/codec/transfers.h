@@ -29,4 +29,8 @@ static inline uint64_t gb_paused_withheld_size(const gb_lane_entry *entry)
     return entry->floor;
 }
 
+/* Reads the lane, flags, index, `from` and floor from the first bytes of a DELTAS payload. Returns
+ * false if they are incomplete or malformed. */
+bool gb_deltas_peek(gb_slice begin, gb_deltas *deltas);
+
 #endif

@@ -2,10 +2,14 @@
 /* inflow.c: whether a lane is arriving in bulk, so that asking for it would start a second copy.
  *
  * Only a large frame begins a transfer, so the repair of small updates does not wait. All waits
- * here only save bytes: a request that was deferred stays scheduled as a GRAFT. */
+ * here only save bytes: a request that was deferred stays scheduled as a GRAFT, unless its answer
+ * is arriving already. */
 #include "engine/replication/inflow.h"
 
+#include "codec/frame.h"
+#include "codec/transfers.h"
 #include "engine/core/context.h"
+#include "engine/core/name_index.h"
 #include "engine/core/peer_versions.h"
 #include "engine/core/transfer.h"
 #include "engine/overlay/zones.h"
@@ -170,13 +174,27 @@ static bool is_parent_delivering(const gb_engine *e, const gb_link *link, const 
            e->now < gb_transfer_arrivals(peer, lane)->flowing_until;
 }
 
+/* Whether the link is in the middle of a frame that continues the lane. A large value takes longer
+ * than any pause between chunks, and shows no other progress. A request may be dropped for it,
+ * because the frame brings the sender's version or says that more follows. */
+static bool is_frame_arriving(const gb_engine *e, const gb_link *link, const gb_peer *peer,
+                              gb_lane lane)
+{
+    gb_slice begin = gb_parser_peek(link->parser, GB_FRAME_DELTAS);
+    const gb_participant *p = peer_participant(e, peer);
+    gb_deltas head;
+    return begin.len > 0 && gb_deltas_peek(begin, &head) && head.lane == lane &&
+           know_participant(e, link, head.index) == p && head.from <= gb_map_version(p, lane);
+}
+
 bool gb_inflow_defers(const gb_engine *e, const gb_link *link, const gb_peer *peer, gb_lane lane)
 {
     if (!lane_is_data(lane)) {
         return false;
     }
     const gb_link *sender = gb_transfer_sender(e, peer, lane);
-    if (sender == link && gb_transfer_state_of(e, peer, lane) == TRANSFER_RECEIVING) {
+    if ((sender == link && gb_transfer_state_of(e, peer, lane) == TRANSFER_RECEIVING) ||
+        is_frame_arriving(e, link, peer, lane)) {
         return true; /* it would repeat all that is in flight */
     }
     if (gb_link_has_leaver(e, link)) {

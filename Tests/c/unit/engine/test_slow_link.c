@@ -8,6 +8,7 @@
 #include "engine/core/peer_versions.h"
 #include "engine/core/transfer.h"
 #include "engine/replication/digest_out.h"
+#include "engine/replication/graft.h"
 #include "engine/replication/inflow.h"
 #include "engine/replication/pull.h"
 #include "platform/bytes.h"
@@ -644,6 +645,19 @@ GB_TEST(slow_link, a_digest_that_crosses_pushes_does_not_set_their_sender_back)
     }
     expect_true(gb_engine_duplicate_bytes(receiver) < TABLE_SIZE / 40);
     world_close(w);
+}
+
+GB_TEST(slow_link, a_large_value_is_not_asked_for_while_it_arrives)
+{
+    world *w = open_zones(t, 2, short_way);
+    w->options.bottleneck_rate = RATE / 10;
+    import_values_of(w, 500000, 20);
+    world_run(w, 7 * WORLD_S); /* each value takes 4 s */
+    expect_uint(user_version(w, 1, 0), 1);
+    gb_peer *origin = peer_of(w, 1, 0);
+    push_send_graft(engine(w, 1), origin->link, &(uint32_t){origin->slot}, 1);
+    world_flush(w, 1);
+    expect_spread(w, 20 * WORLD_S, TABLE_SIZE * 11 / 10);
 }
 
 static void count_cancels(uint32_t from, uint32_t to, gb_slice bytes, void *user)
