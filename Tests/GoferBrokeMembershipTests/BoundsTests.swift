@@ -74,9 +74,9 @@ struct BoundsTests {
             d.accuse("stranger-\(round)", by: "b")
         }
         d.pass(.seconds(1), hearing: ["b", "c"])
-        #expect(d.detector.records.count == 4 && d.detector.details.count <= 3)
-        #expect(d.detector.index.count == 3 && d.detector.early.count == PhiAccrualDetector.earlyAccusations)
-        #expect(d.detector.urgentQueue.count + d.detector.bulkQueue.count <= 3)
+        #expect(d.detector.table.records.count == 4 && d.detector.table.details.count <= 3)
+        #expect(d.detector.table.index.count == 3 && d.detector.earlyReports.count == PhiAccrualDetector.earlyReportLimit)
+        #expect(d.detector.roundQueue.count <= 3)
         #expect(d.detector.liveRings.count == 3)
         #expect(d.detector.brokenInvariant == nil)
     }
@@ -194,47 +194,4 @@ struct BoundsTests {
 func isProbe(_ action: DetectorAction) -> Bool {
     if case .probe = action { return true }
     return false
-}
-
-extension PhiAccrualDetector {
-    /// A sentence about the first thing that does not fit together; nil where all does.
-    var brokenInvariant: String? {
-        for slot in self.records.indices {
-            let record = self.records[slot]
-            let id = Int32(slot)
-            let name = "\(self.names[slot]) (\(slot))"
-            if !record.isUsed {
-                if record.detail >= 0 { return "\(name): a free slot has details" }
-                if self.linked.contains(id) || self.checked.contains(id) || self.held.contains(id) { return "\(name): free but listed" }
-                if self.accused.contains(id) || self.reached.contains(id) { return "\(name): free but accused or reached" }
-                if self.urgentQueued.contains(id) || self.bulkQueued.contains(id) { return "\(name): free but queued" }
-                continue
-            }
-            if self.index[NameKey(self.names[slot])] != id { return "\(name): not found by its name" }
-            if id == self.selfSlot && record.status != .alive { return "self is \(record.status)" }
-            if (record.status == .suspect) != self.suspects.contains(id) { return "\(name): list of suspects" }
-            if (record.status == .dead) != self.deceased.contains(id) { return "\(name): list of the dead" }
-            let isOnRings = self.liveRings.rings.map { ring in ring.contains { $0.slot == id } }
-            if isOnRings != Array(repeating: record.isLive && record.hasDetector, count: 4) { return "\(name): rings \(isOnRings)" }
-            if self.bystanders.contains(id) != (record.isLive && !record.hasDetector) { return "\(name): bystanders" }
-            guard let detail = self.detail(id).map({ self.details[$0] }) else { continue }
-            if detail.isLinked != self.linked.contains(id) || detail.isLinked != (detail.window != nil) { return "\(name): link" }
-            if (detail.check != nil) != self.checked.contains(id) { return "\(name): list of checks" }
-            if detail.check != nil, record.status == .left { return "\(name): has left and is checked" }
-            if detail.standing.isEmpty == self.accused.contains(id) { return "\(name): list of the accused" }
-            if detail.standing.contains(where: { $0.accuser == 0 }) != self.accusedByUs.contains(id) { return "\(name): our accusation" }
-            if Set(detail.standing.map(\.accuser)).count != detail.standing.count { return "\(name): accused twice by one" }
-            if detail.standing.contains(where: { !self.records[Int($0.accuser)].isUsed }) { return "\(name): accused by nobody" }
-            if self.accusedByUs.contains(id), record.status == .alive || record.status == .left {
-                return "\(name): accused by us and \(record.status)"
-            }
-            let hasFact = detail.ownFactAt != nil || detail.helperFact != nil
-            if hasFact != self.reached.contains(id) { return "\(name): reachability" }
-        }
-        for ring in self.liveRings.rings {
-            for (left, right) in zip(ring, ring.dropFirst()) where left.hash > right.hash { return "ring out of order" }
-        }
-        if self.tokens < 0 || self.tokens > Int64(self.settings.probeBurst) * Self.token { return "tokens \(self.tokens)" }
-        return nil
-    }
 }

@@ -654,7 +654,7 @@ struct DialogueTests {
     func ticksComeBack(_ news: String) {
         var d = Dialogue(others: ["b", "c", "d"])
         d.pass(.seconds(10), hearing: ["b", "c", "d"])
-        #expect(d.detector.tickPeriod == 500_000)
+        #expect(d.detector.ticks.period == 500_000)
         let input: DetectorInput =
             switch news {
             case "accusation":
@@ -669,8 +669,8 @@ struct DialogueTests {
         let others = (0..<40).map { "n\($0)" }
         var d = Dialogue(others: others)
         d.pass(.seconds(10), hearing: others)
-        let slot = try #require((1...40).first { !d.detector.isOursToWatch(Int32($0)) })
-        let target = d.detector.names[slot]
+        let slot = try #require((1...40).first { !d.detector.liveNeighbours(of: Slot($0)).contains(.own) })
+        let target = d.detector.table.names[slot]
         let survivors = others.filter { $0 != target }
         d.say(.linkClosed(name: target, generation: 1, cause: .closedByUs))
         d.pass(.seconds(20), hearing: survivors, answering: [target])
@@ -682,9 +682,9 @@ struct DialogueTests {
             )
         }
         #expect(d.detector.statistics.deaths == 1)
-        #expect(d.detector.tickPeriod == 100_000)
+        #expect(d.detector.ticks.period == 100_000)
         d.pass(.milliseconds(100), hearing: survivors)
-        #expect(d.detector.tickPeriod == 500_000)
+        #expect(d.detector.ticks.period == 500_000)
     }
 
     @Test(

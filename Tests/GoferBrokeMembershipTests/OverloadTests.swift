@@ -12,7 +12,7 @@ extension Dialogue {
         var isAccused = false
         let end = self.now + duration
         while self.now < end {
-            let due = (self.detector.lastTick ?? .zero).advanced(by: self.detector.tickPeriod) + lateness
+            let due = (self.detector.ticks.last ?? .zero).advanced(by: self.detector.ticks.period) + lateness
             self.now += .milliseconds(100)
             var actions: [DetectorAction] = []
             for name in heard where self.now.microseconds % 2_000_000 == 0 {

@@ -76,14 +76,14 @@ struct PhiTests {
     @Test("Suspicion shrinks with the logarithm of the confirmations, from 6 s to 2 s; a single judge waits 6 s")
     func suspicionShrinks() {
         let detector = PhiAccrualDetector(name: "a", generation: 1, seed: 1)
-        #expect(detector.suspicionTime(accusing: 1, judges: 8) == 6_000_000)
+        #expect(detector.suspicionTimeout(votes: 1, observers: 8) == 6_000_000)
         // 6 - 4 ln 2 / ln 4 = 4; 6 - 4 ln 3 / ln 4 = 2.8301
-        #expect(detector.suspicionTime(accusing: 2, judges: 8) == 4_000_000)
-        #expect(abs(detector.suspicionTime(accusing: 3, judges: 8) - 2_830_074) < 10)
-        #expect(detector.suspicionTime(accusing: 4, judges: 8) == 2_000_000)
-        #expect(detector.suspicionTime(accusing: 8, judges: 8) == 2_000_000)
-        #expect(detector.suspicionTime(accusing: 2, judges: 2) == 2_000_000)
-        #expect(detector.suspicionTime(accusing: 1, judges: 1) == 6_000_000)
+        #expect(detector.suspicionTimeout(votes: 2, observers: 8) == 4_000_000)
+        #expect(abs(detector.suspicionTimeout(votes: 3, observers: 8) - 2_830_074) < 10)
+        #expect(detector.suspicionTimeout(votes: 4, observers: 8) == 2_000_000)
+        #expect(detector.suspicionTimeout(votes: 8, observers: 8) == 2_000_000)
+        #expect(detector.suspicionTimeout(votes: 2, observers: 2) == 2_000_000)
+        #expect(detector.suspicionTimeout(votes: 1, observers: 1) == 6_000_000)
     }
 
     @Test("Time saturates instead of overflowing")

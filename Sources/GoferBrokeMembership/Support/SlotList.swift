@@ -28,7 +28,7 @@ struct SlotList: Sendable {
     }
 
     /// The first place that does not hold a lesser slot.
-    private func place(of slot: Int32) -> Int {
+    func place(of slot: Int32) -> Int {
         var low = 0
         var high = self.items.count
         while low < high {
