@@ -13,11 +13,11 @@ bool gb_detector_read_link(const gb_detector *d, gb_slice name, double *phi,
                            uint64_t *round_trip_us)
 {
     const gb_fd_member *m = gb_fd_find(d, name);
-    if (m == NULL || !m->is_linked) {
+    if (m == NULL || !gb_fd_is_linked(m)) {
         return false;
     }
-    *phi = gb_phi_value(&m->phi, d->now - m->silent_from, d->options.acceptable_pause_us,
+    *phi = gb_phi_value(&m->link.phi, d->now - m->link.silent_since, d->options.acceptable_pause_us,
                         d->options.deviation_min_us);
-    *round_trip_us = m->round_trip_us;
+    *round_trip_us = m->link.round_trip_us;
     return true;
 }

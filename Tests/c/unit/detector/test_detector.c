@@ -381,7 +381,7 @@ static uint32_t rig_open_with_far_member(rig *r, gb_test *t)
 {
     rig_open(r, t, MEMBERS_MAX);
     uint32_t k = 2;
-    while (gb_fd_find(r->d, name_of(r, k))->is_ours) {
+    while (gb_fd_find(r->d, name_of(r, k))->is_observed) {
         k++;
     }
     r->peers[k].is_quiet = true;
@@ -392,7 +392,7 @@ static uint32_t rig_open_with_far_member(rig *r, gb_test *t)
 
 static void report_by_observers(rig *r, uint32_t k, uint64_t apart)
 {
-    gb_fd_group observers = gb_fd_neighbours(r->d, gb_fd_find(r->d, name_of(r, k)));
+    gb_fd_group observers = gb_fd_live_neighbours(r->d, gb_fd_find(r->d, name_of(r, k)));
     for (uint32_t i = 0; i < observers.count; i++) {
         report(r, index_of(r, observers.members[i]->name), k, GB_ACCUSE_SILENT);
         run(r, i == 0 ? apart : 0);
@@ -437,7 +437,7 @@ GB_TEST(detector, any_node_dials_a_member_whose_reports_may_be_old)
 
 static void become_observer_of(rig *r, uint32_t k)
 {
-    for (uint32_t other = r->count - 1; !gb_fd_find(r->d, name_of(r, k))->is_watched; other--) {
+    for (uint32_t other = r->count - 1; !gb_fd_find(r->d, name_of(r, k))->is_neighbour; other--) {
         tell(r, other, (gb_event){.kind = GB_EVENT_MEMBER, .status = GB_STATUS_LEFT});
         tell(r, 0, (gb_event){.kind = GB_EVENT_TICK});
     }
@@ -654,7 +654,7 @@ GB_TEST(detector, lasting_late_ticks_withhold_the_first_report_for_a_bounded_tim
 static peer *silence_by_role(rig *r, bool is_observed)
 {
     uint32_t k = 1;
-    while (gb_fd_find(r->d, name_of(r, k))->is_watched != is_observed) {
+    while (gb_fd_find(r->d, name_of(r, k))->is_neighbour != is_observed) {
         k++;
     }
     return silence(r, k);
@@ -797,7 +797,7 @@ GB_TEST(detector, observers_are_the_ring_neighbours_of_the_engine)
         for (uint32_t k = 0; k <= count; k++) {
             uint32_t found[MEMBERS_MAX];
             uint32_t found_count = gb_ring_neighbours(names, count, name_of(&r, k), 16, found);
-            gb_fd_group group = gb_fd_neighbours(r.d, gb_fd_find(r.d, name_of(&r, k)));
+            gb_fd_group group = gb_fd_live_neighbours(r.d, gb_fd_find(r.d, name_of(&r, k)));
             expect_uint(group.count, found_count);
             uint64_t difference = 0;
             for (uint32_t i = 0; i < found_count; i++) {
@@ -822,7 +822,7 @@ GB_TEST(detector, single_changes_keep_the_rings_sorted)
         uint32_t count = r.d->live.count;
         memcpy(kept, r.d->live.places, sizeof *kept * GB_RING_COUNT * count);
         r.d->are_rings_stale = true;
-        gb_fd_observers_update(r.d);
+        gb_fd_find_component(r.d);
         expect_uint(r.d->live.count, count);
         for (uint32_t i = 0; i < GB_RING_COUNT * count; i++) {
             expect_true(kept[i].member == r.d->live.places[i].member);

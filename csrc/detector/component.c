@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* observers.c: which members observe a member, and which of them this node can hear. */
+/* component.c: computes which members this node can reach, directly or through others, and which of
+ * them observe each member. */
 #include "detector/state.h"
 
 #include "platform/assert.h"
@@ -44,19 +45,9 @@ static void sort_live_rings(gb_detector *d)
     }
 }
 
-static bool contains(gb_fd_member *const *members, uint32_t count, const gb_fd_member *m)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (members[i] == m) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void add_once(gb_fd_group *group, gb_fd_member *m)
 {
-    if (!contains(group->members, group->count, m)) {
+    if (!gb_fd_contains(group->members, group->count, m)) {
         group->members[group->count++] = m;
     }
 }
@@ -78,7 +69,7 @@ static uint32_t position(const gb_fd_rings *rings, uint32_t ring, const gb_fd_me
     return low;
 }
 
-void gb_fd_rings_follow(gb_detector *d, gb_fd_member *m)
+void gb_fd_update_rings(gb_detector *d, gb_fd_member *m)
 {
     bool belongs = gb_fd_is_live(m) && m->has_detector;
     if (d->are_rings_stale || belongs == m->is_on_rings) {
@@ -135,16 +126,23 @@ static gb_fd_group neighbours_on(const gb_fd_rings *rings, const gb_fd_member *m
     return group;
 }
 
-gb_fd_group gb_fd_neighbours(gb_detector *d, const gb_fd_member *m)
+gb_fd_group gb_fd_live_neighbours(gb_detector *d, const gb_fd_member *m)
 {
     sort_live_rings(d);
     return neighbours_on(&d->live, m);
 }
 
+/* If other members have forgotten a member that is live here, this node has missed its end. No
+ * other node will report it again, so this one decides alone. */
+static bool is_sole_observer(const gb_fd_member *m)
+{
+    return m->is_forgotten_elsewhere;
+}
+
 gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m)
 {
-    return m->is_buried ? (gb_fd_group){.members = {d->self}, .count = 1}
-                        : neighbours_on(&d->component, m);
+    return is_sole_observer(m) ? (gb_fd_group){.members = {d->self}, .count = 1}
+                               : neighbours_on(&d->component, m);
 }
 
 /* As neighbours_on for the live rings, from `positions`. A neighbour may occur twice. */
@@ -183,7 +181,7 @@ static bool take_whole_rings(gb_detector *d)
 /* The component is this node, the members that it reaches, and every member that has a neighbour in
  * the component which does not report it. A majority of all observers would wait for ever for
  * reports from the other side of a partition. */
-static void find_component(gb_detector *d)
+static void search_component(gb_detector *d)
 {
     if (take_whole_rings(d)) {
         return;
@@ -197,7 +195,7 @@ static void find_component(gb_detector *d)
     GB_LIST_EACH(at, &d->members)
     {
         gb_fd_member *m = GB_FD_MEMBER(at);
-        bool is_reached = (m->is_linked || m->reached_at != 0) && m->own_reason == 0;
+        bool is_reached = (gb_fd_is_linked(m) || m->answered_at != 0) && m->own_reason == 0;
         m->is_in_component = m == d->self || (gb_fd_is_live(m) && is_reached);
         if (m->is_in_component && m->has_detector) {
             d->frontier[end++] = m;
@@ -222,29 +220,29 @@ static void find_component(gb_detector *d)
     d->component.count = (uint32_t)(kept / GB_RING_COUNT);
 }
 
-static void set_watched(const gb_detector *d, gb_fd_member *m, bool is_watched)
+static void set_neighbour(const gb_detector *d, gb_fd_member *m, bool is_neighbour)
 {
-    m->watched_since = m->is_watched ? m->watched_since : d->now;
-    m->awaited_since = is_watched && !m->is_watched ? d->host_time : m->awaited_since;
-    m->is_watched = is_watched;
+    m->neighbour_since = m->is_neighbour ? m->neighbour_since : d->now;
+    m->awaited_since = is_neighbour && !m->is_neighbour ? d->host_time : m->awaited_since;
+    m->is_neighbour = is_neighbour;
 }
 
 static void look_up_observers(const gb_detector *d, gb_fd_member *m)
 {
     gb_fd_group group = neighbours_on(&d->live, m);
-    set_watched(d, m, contains(group.members, group.count, d->self));
+    set_neighbour(d, m, gb_fd_contains(group.members, group.count, d->self));
     /* A member without a detector is on no ring, so the search has not visited it. */
     for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
         const gb_fd_member *by = group.members[i];
         m->is_in_component = by->is_in_component && gb_fd_reason(d, m, by) == 0;
     }
-    if (m->is_buried || d->component.count != d->live.count) {
+    if (is_sole_observer(m) || d->component.count != d->live.count) {
         group = gb_fd_observers(d, m);
     }
-    m->is_ours = contains(group.members, group.count, d->self);
+    m->is_observed = gb_fd_contains(group.members, group.count, d->self);
 }
 
-void gb_fd_observers_update(gb_detector *d)
+void gb_fd_find_component(gb_detector *d)
 {
     sort_live_rings(d);
     d->insertion_count = 0;
@@ -252,60 +250,19 @@ void gb_fd_observers_update(gb_detector *d)
         return;
     }
     d->is_component_stale = false;
-    find_component(d);
+    search_component(d);
     /* Two members of the same rings are each other's neighbours, or neither is. */
-    const gb_fd_group watched = neighbours_on(&d->live, d->self);
-    const gb_fd_group ours = neighbours_on(&d->component, d->self);
+    const gb_fd_group neighbours = neighbours_on(&d->live, d->self);
+    const gb_fd_group observed = neighbours_on(&d->component, d->self);
     GB_LIST_EACH(at, &d->members)
     {
         gb_fd_member *m = GB_FD_MEMBER(at);
         if (m->is_on_rings && m->is_in_component && d->self->is_on_rings) {
-            set_watched(d, m, contains(watched.members, watched.count, m));
-            m->is_ours = m->is_buried || contains(ours.members, ours.count, m);
+            set_neighbour(d, m, gb_fd_contains(neighbours.members, neighbours.count, m));
+            m->is_observed =
+                is_sole_observer(m) || gb_fd_contains(observed.members, observed.count, m);
         } else {
             look_up_observers(d, m);
-        }
-    }
-}
-
-static void offer_helper(gb_detector *d, gb_fd_member *helper, uint32_t most)
-{
-    if (d->helper_count < most && helper != d->self && helper != d->helped &&
-        gb_fd_is_live(helper) && helper->own_reason == 0 &&
-        gb_fd_reason(d, d->helped, helper) == 0 && !contains(d->helpers, d->helper_count, helper)) {
-        d->helpers[d->helper_count++] = helper;
-    }
-}
-
-void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
-{
-    d->helped = m;
-    d->helper_count = 0;
-    bool is_observer = m->is_ours || m->is_watched;
-    /* If nobody can dial the member, only a helper that has a link to it can reach it. A node
-     * that only confirms a report asks them all no sooner than in its final probe. */
-    bool is_deciding = m->status == GB_STATUS_ALIVE || m->check == GB_FD_CHECK_FINAL;
-    bool asks_all = is_observer && is_deciding && !m->is_diallable && d->options.helper_count > 0;
-    uint32_t most = asks_all ? GB_FD_HELPERS_MAX : d->options.helper_count;
-    /* A helper without a link must be dialled first, and a first check has no time for that. */
-    bool may_dial = asks_all || (is_observer && m->check >= GB_FD_CHECK_AGAIN);
-    gb_fd_group group = gb_fd_neighbours(d, m);
-    uint32_t first = (uint32_t)(d->now / d->tick_us % GB_FD_MESH_MAX); /* varies the choice */
-    for (uint32_t i = 0; i < group.count; i++) {
-        gb_fd_member *helper = group.members[(first + i) % group.count];
-        if (helper->is_linked) {
-            offer_helper(d, helper, most);
-        }
-    }
-    for (uint32_t i = 0; i < group.count && may_dial; i++) {
-        offer_helper(d, group.members[(first + i) % group.count], most);
-    }
-    if (asks_all) {
-        GB_LIST_EACH(at, &d->members)
-        {
-            if (GB_FD_MEMBER(at)->is_linked) {
-                offer_helper(d, GB_FD_MEMBER(at), most);
-            }
         }
     }
 }
