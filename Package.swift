@@ -285,3 +285,8 @@ let package = Package(
     swiftLanguageModes: [.v6],
     cLanguageStandard: .gnu11
 )
+
+// Plain scripts/test leaves these to `scripts/test ci`, and SwiftPM has no option to build only some test targets.
+if Context.environment["GOFERBROKE_WITHOUT_SIMULATION_TESTS"] == "1" {
+    package.targets.removeAll { ["GoferBrokeSimulationTests", "GoferBrokeKitTests"].contains($0.name) }
+}

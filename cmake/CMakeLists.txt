@@ -299,7 +299,6 @@ if(PROJECT_IS_TOP_LEVEL AND BUILD_TESTING)
         endif()
         target_link_libraries(test_${layer} PRIVATE gb_${layer})
         add_test(NAME unit_${layer} COMMAND test_${layer})
-        set_tests_properties(unit_${layer} PROPERTIES TIMEOUT 300)
     endforeach()
 
     if(GB_INSTALL AND NOT GB_SANITIZE AND NOT GB_FUZZ)
@@ -309,7 +308,6 @@ if(PROJECT_IS_TOP_LEVEL AND BUILD_TESTING)
                 -DLIBDIR=${CMAKE_INSTALL_LIBDIR} -DVERSION=${PROJECT_VERSION}
                 -DWORK_DIR=${CMAKE_BINARY_DIR}/install-test
                 -P "${GB_ROOT}/Tests/c/install/run.cmake")
-        set_tests_properties(install PROPERTIES TIMEOUT 300)
     endif()
 
     # The library inside a host. The plugin contains the library, and has no special linker flag.
@@ -331,8 +329,6 @@ if(PROJECT_IS_TOP_LEVEL AND BUILD_TESTING)
             COMMAND ${CMAKE_COMMAND} -DCOMPILER=${CMAKE_C_COMPILER} -DGENERATOR=${CMAKE_GENERATOR}
                 -DTLS=${GB_TLS} -DWORK_DIR=${CMAKE_BINARY_DIR}/subproject-test
                 -P "${GB_ROOT}/Tests/c/host/subproject.cmake")
-        set_tests_properties(host_endings host_endings_of_plugin host_imports host_subproject
-            PROPERTIES TIMEOUT 300)
     endif()
 endif()
 

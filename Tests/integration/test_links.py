@@ -14,7 +14,7 @@ PUBLISHED = re.compile(r"https://github\.com/[^/]+/GoferBroke/(?:blob|tree)/[^/]
 
 def pages():
     yield from ROOT.glob("*.md")
-    for top in ("docs", "Examples", "Sources", "Tests", "deploy", "sdk"):
+    for top in ("csrc", "docs", "Examples", "Sources", "Tests", "deploy", "sdk"):
         for folder, children, names in os.walk(ROOT / top):
             children[:] = [name for name in children if not name.startswith(".") and name not in ("node_modules", "target")]
             yield from (pathlib.Path(folder, name) for name in names if name.endswith(".md"))

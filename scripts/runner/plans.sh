@@ -5,17 +5,17 @@
 # A plan is a list of steps. A step is one or more lanes, separated by "|", that run at the same time; a lane is a list of stages.
 # A stage waits for its builds, and "@STAGE" waits for any other stage.
 # After "idle", a lane gets only the CPU that nothing else wants. Most tests wait more than they compute, so work that does not
-# depend on real time runs in such a lane beside them.
+# depend on real time runs in such a lane beside them. The default plan has none, because it would starve on a busy machine.
 readonly default_plan=(
-    'swift-build @sdks-build swift-test processes demo
-     | c-build sdks-build c-unit @swift-test sdks
-     | idle generated swift-logic swarms'
+    'swift-build swift-test
+     | generated c-build c-unit swarms demo
+     | processes'
 )
 readonly ci_plan=(
-    'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks conformance examples compat
-     | @integration consul-api hosts networks new-python servers bindings growth idle fuzz
+    'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks swift-kit-nodes conformance examples compat
+     | @integration consul-api hosts networks sdks new-python servers bindings growth idle fuzz
      | idle format layers sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
-     | idle @gofer swift-build simulate costs'
+     | idle @gofer swift-build swift-simulations simulate costs'
 )
 readonly long_only_plan=(
     'swift-quick c-portable cross swiftbuild arm64 go-programs newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
@@ -43,22 +43,20 @@ readonly browser_packages='chromium chromium-driver fonts-dejavu-core'
 # scripts/test and scripts/test quick
 needs swift-build      ''                       "$swift_packages"
 needs c-build          ''                       "$core_packages gcc make"
-needs sdks-build       c-build                  'golang-go python3-dev pip:scikit_build_core'
 needs c-unit           ''                       "$core_packages gcc make"
 needs swift-test       swift-build              'openssl elfutils'
-needs swift-logic      swift-build              elfutils
 needs swift-quick      ''                       "$swift_packages openssl elfutils"
 needs generated        ''                       python3
 needs swarms           swift-build              ''
 needs processes        swift-build              "$namespace_packages bind9-dnsutils procps"
 needs demo             swift-build              "$namespace_packages"
-needs sdks             'swift-build sdks-build' 'haproxy openssl'
 
 # scripts/test ci
 needs gofer            ''                       "$swift_packages"
 needs sanitizers-build ''                       "$core_packages ninja-build"
 needs fuzz-build       ''                       "$core_packages ninja-build"
 needs compat-build     ''                       "$core_packages gcc make"
+needs sdks-build       c-build                  'golang-go python3-dev pip:scikit_build_core'
 needs drivers-build    sdks-build               ''
 needs format           ''                       clang-format
 needs layers           ''                       python3
@@ -69,6 +67,9 @@ needs c-asan           sanitizers-build         ''
 needs c-tsan           sanitizers-build         ''
 needs c-install        c-build                  ninja-build
 needs fuzz             fuzz-build               python3
+needs swift-simulations swift-build             elfutils
+needs swift-kit-nodes  swift-simulations        openssl
+needs sdks             'gofer sdks-build'       'haproxy openssl'
 needs simulate         gofer                    ''
 needs costs            gofer                    "$core_packages ninja-build valgrind"
 needs growth           gofer                    "$namespace_packages gcc valgrind"

@@ -8,6 +8,12 @@
 
 counted() { printf '%d passed, %d failed, %d skipped\n' "$1" "$2" "$3"; }
 
+# patiently SECONDS: prints a limit that only guards against a hang. It grows with GB_TEST_PATIENCE, as the waits within tests do.
+patiently() {
+    local patience=${GB_TEST_PATIENCE:-60}
+    echo $(($1 * (patience > 60 ? patience : 60) / 60))
+}
+
 declare -A callers_environment=()
 for variable in $(compgen -e); do callers_environment[$variable]=${!variable}; done
 

@@ -17,7 +17,7 @@ run_unit() {
     [ -z "${GB_TEST_EMULATOR:-}" ] || seconds=1500
     for program in "$@"; do
         read -ra words <<<"$program"
-        output=$(timeout "$seconds" ${GB_TEST_EMULATOR:+"$GB_TEST_EMULATOR"} "$c_scratch/$folder/${words[0]}" "${words[@]:1}" 2>&1) || status=1
+        output=$(timeout "$(patiently "$seconds")" ${GB_TEST_EMULATOR:+"$GB_TEST_EMULATOR"} "$c_scratch/$folder/${words[0]}" "${words[@]:1}" 2>&1) || status=1
         printf '%s: %s\n' "$program" "$output"
         # "N passed, N failed" of the program itself; one that broke off has none and counts as failed.
         if [[ $output =~ ([0-9]+)\ passed,\ ([0-9]+)\ failed ]]; then

@@ -10,7 +10,7 @@ run_suite() {
     local output runner=("${python:-python3}" "Tests/$1/run.py")
     local -x GOFER=$(optimised_gofer)
     [ -z "${ONLY_CHECK:-}" ] || return 0
-    captured timeout -k 15 "$2" "${runner[@]}" "${@:3}" && return 0
+    captured timeout -k 15 "$(patiently "$2")" "${runner[@]}" "${@:3}" && return 0
     # A name may be followed by the parameters of a subtest. The failure of a class reads "setUpClass (NAME)".
     sed -nE 's/^=== (setUp|tearDown)\w+ \((.*)\)/\2/p; s/^=== (unittest.loader._FailedTest.)?([^ ]+).*/\2/p' "$output" | repeat_each "${runner[@]}"
     return 1
@@ -19,7 +19,7 @@ run_suite() {
 integration_tests() { run_suite integration 1200 "$@"; }
 
 # The modules that scripts/test runs, in lanes, because they wait more than they compute. The integration stage has all others.
-readonly main_modules=('test_cluster test_life test_commands test_messaging' 'test_shared test_confirmations test_services' test_manual)
+readonly main_modules=('test_cluster test_life' test_commands test_manual)
 
 # Without optimisation, a command that lists a large table is several times slower.
 stage_processes() { GB_TEST_PATIENCE=${GB_TEST_PATIENCE:-90} GOFER=$(main_gofer) in_parallel integration_tests "${main_modules[@]}"; }
@@ -145,7 +145,7 @@ stage_shop() {
 
 stage_demo() {
     local obstacle status=0
-    export GOFER=$(main_gofer)
+    export GOFER=$(main_gofer) DEMO_WAIT_MS=$(($(patiently 60) * 1000))
     check demo scripts/demo || status=1
     check "demo --secure" scripts/demo --secure || status=1
     check "demo --uses" scripts/demo --uses || status=1

@@ -72,7 +72,7 @@ go_tests() {
 # shellcheck disable=SC2120
 python_tests() {
     local output status=0 total failed skipped command=("$sdk_venv/bin/python" -m unittest discover -v -s sdk/python/tests)
-    captured timeout 600 "${command[@]}" "$@" || status=1
+    captured timeout "$(patiently 600)" "${command[@]}" "$@" || status=1
     sed -nE "s/ \(test_[^)]*\)//; s/(.*) \.\.\. skipped '(.*)'$/skipped: \1: \2/p" "$output"
     sed -nE 's/^(FAIL|ERROR): \w+ \(([^)]+)\).*/\2/p' "$output" | repeat_each "${command[@]}" -k
     total=$(sed -nE 's/^Ran ([0-9]+) tests?.*/\1/p' "$output")
@@ -85,7 +85,7 @@ python_tests() {
 stage_sdks() {
     local status=0
     use_sdk_library
-    GOFER=$(main_gofer)
+    GOFER=$(optimised_gofer)
     export CC=gcc GOFER
     go_tests || status=1
     python_tests || status=1

@@ -9,7 +9,7 @@ swift_seconds=900
 stop_stuck() {
     local pid pids
     mapfile -t pids < <(descendants "$1")
-    say "not done after $swift_seconds s; where it stands:"
+    say "not done after $(patiently "$swift_seconds") s; where it stands:"
     for pid in "${pids[@]}"; do
         case $(tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline") in
         *Tests.xctest*) timeout -k 5 120 eu-stack -n 12 -p "$pid" ;;
@@ -34,7 +34,7 @@ swift_tests() {
     local program=("$1/${swift_test_package:-goferbroke}PackageTests.xctest" --testing-library swift-testing)
     "${program[@]}" "${@:2}" >"$output" 2>&1 &
     run=$!
-    timeout "$swift_seconds" tail --pid="$run" -f /dev/null || stop_stuck "$run" >>"$output" 2>&1
+    timeout "$(patiently "$swift_seconds")" tail --pid="$run" -f /dev/null || stop_stuck "$run" >>"$output" 2>&1
     wait "$run" || status=1
     cat "$output"
     filters_for_failures "$output" | repeat_each "${program[@]}" --filter
@@ -52,23 +52,26 @@ swift_tests() {
     return $status
 }
 
-stage_swift-build() { build_plain --build-tests; }
+# The targets that Package.swift leaves out here take a third of the time to compile, and most of the time to run.
+stage_swift-build() { GOFERBROKE_WITHOUT_SIMULATION_TESTS=1 build_plain --build-tests; }
 
-# These only compute. So their stage can run in an idle lane.
-readonly computing_tests='GoferBrokeSimulationTests|GoferBrokeMembershipTests|GoferBrokeConfigurationTests'
+readonly simulation_tests='GoferBrokeSimulationTests|GoferBrokeKitTests|GoferBrokeMembershipTests.(Cluster|Hardship)Tests'
 
 stage_swift-test() {
-    local status=0 large=(--skip sixtyFourNodes)
-    [ "$is_long" = no ] || large=()
+    local status=0 skipped=$simulation_tests
+    [ "$is_long" = yes ] || skipped+='|sixtyFourNodes'
     [ "$is_long" = no ] || INSTANCE_SEQUENCES=10000 swift_tests "$plain_scratch/release" --filter InstancePropertyTests || status=1
-    swift_tests "$plain_scratch/release" --skip "$computing_tests|GoferBrokeKitTests" "${large[@]}" || status=1
-    swift_tests "$plain_scratch/release" --filter GoferBrokeKitTests --skip '[Rr]ealNode' || status=1
-    swift_tests "$plain_scratch/release" --filter 'GoferBrokeKitTests.*[Rr]ealNode' || status=1
+    swift_tests "$plain_scratch/release" --skip "$skipped" || status=1
     return $status
 }
 
-# In an idle lane, it may have to wait for all other work.
-stage_swift-logic() { swift_seconds=3600 swift_tests "$plain_scratch/release" --filter "$computing_tests"; }
+# These only compute, so their stage can run in an idle lane. There it may have to wait for all other work.
+stage_swift-simulations() {
+    build_plain --build-tests &&
+        GB_TEST_PATIENCE=300 swift_tests "$plain_scratch/release" --filter "$simulation_tests" --skip '[Rr]ealNode'
+}
+
+stage_swift-kit-nodes() { swift_tests "$plain_scratch/release" --filter 'GoferBrokeKitTests.*[Rr]ealNode'; }
 
 # Without the 64 nodes on one loop: they share the threads that the other tests have, and take minutes there.
 stage_swift-tsan() {

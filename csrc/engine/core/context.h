@@ -551,7 +551,7 @@ struct gb_engine {
         uint64_t events_lost;
         gb_out spare[ENGINE_BUFFERS_KEPT];
         uint32_t spare_count;
-        gb_time_us bulk_at;  /* when a buffer over ENGINE_QUIET_KEPT was last sent */
+        gb_time_us bulk_at;  /* when over half of ENGINE_QUIET_KEPT was last sent */
         uint64_t bulk_bytes; /* sent in such buffers since the last quiet round */
     } output;
 };

@@ -1332,6 +1332,8 @@ typedef struct gb_epoch {
     gb_epoch_bin *previous;
     gb_epoch_bin *ready;
     size_t count;
+    gb_epoch_bin *spare;
+    size_t spare_count;
     gb_epoch_stripe stripes[GB_EPOCH_STRIPES];
 } gb_epoch;
 
@@ -1901,7 +1903,7 @@ _Static_assert(GB_FRAME_PAYLOAD_MAX >= GB_VALUE_SIZE_MAX + GB_KEY_SIZE_MAX + GB_
                "the greatest entry fits a frame with its envelope");
 _Static_assert(GB_FRAME_PAYLOAD_MAX <= UINT32_MAX, "a payload length is 32 bits on the wire");
 _Static_assert(GB_CHUNK_SLACK >= GB_KEY_SIZE_MAX + GB_GROUP_SIZE_MAX + GB_NAME_SIZE_MAX + 1024,
-               "a chunk with envelope and keys fits a pool buffer");
+               "a chunk with envelope and keys fits the buffer that a parser keeps");
 _Static_assert(GB_CLIENTS_LOCAL_MIN < GB_CLIENTS_MAX, "remote clients get places too");
 _Static_assert(GB_CHUNK_SIZE < GB_FRAME_PAYLOAD_MAX, "a chunk fits a frame");
 _Static_assert(GB_LINK_QUEUE_MAX >= 4 * GB_CHUNK_SIZE, "a link's queue holds several chunks");
@@ -2299,6 +2301,9 @@ struct gb_loop {
     gb_node *free_shells;
 
     uint8_t read_buffer[GB_READ_SIZE];
+
+    gb_out decrypted;
+    gb_out encrypted;
 };
 
 
@@ -4607,7 +4612,19 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
 
 
 
+gb_err gb_tls_read_from(gb_tls_session *session, gb_slice *input, uint8_t *out, size_t capacity,
+                        size_t *size, gb_tls_failure *failure);
+
+
+
 gb_err gb_tls_write(gb_tls_session *session, gb_slice plain, gb_out *wire);
+
+
+
+static inline size_t gb_tls_wire_size(size_t plain_size)
+{
+    return plain_size + (1 + plain_size / 16384) * (5 + 1 + 16);
+}
 
 
 void gb_tls_shutdown(gb_tls_session *session, gb_out *wire);
@@ -5646,6 +5663,7 @@ typedef enum gb_timeline_state {
 } gb_timeline_state;
 
 
+
 typedef enum gb_checks {
     CHECKS_DONE,
     CHECKS_VOUCHED,
@@ -5687,6 +5705,7 @@ static inline bool gb_timeline_is_calm(const gb_timeline *t)
 {
     return t->state == TIMELINE_STEADY && t->checks == CHECKS_DONE;
 }
+
 
 
 static inline bool gb_timeline_is_in_doubt(const gb_timeline *t)
@@ -5948,6 +5967,7 @@ typedef enum gb_attempt {
     ATTEMPT_UNTRIED,
     ATTEMPT_UNANSWERED,
     ATTEMPT_ANSWERED,
+    ATTEMPT_REAPED,
     ATTEMPT_ENDING,
 } gb_attempt;
 
@@ -5966,6 +5986,7 @@ typedef struct gb_seed {
     bool is_refused;
     bool is_unwilling;
     bool is_foreign;
+    bool was_reaped;
     gb_attempt attempt;
     gb_time_us expires_at;
     gb_time_us dial_at;
@@ -7221,6 +7242,7 @@ uint64_t gb_engine_overdue_total(const gb_engine *engine);
 
 bool gb_engine_dials_seed(const gb_engine *engine, uint64_t link);
 
+
 void gb_engine_seed_is_own(gb_engine *engine, uint64_t link);
 
 
@@ -7746,6 +7768,7 @@ static inline gb_slice gb_writer_slice_of(const gb_writer *writer)
 
 
 #define GB_FLOORS_MAX 8192u
+
 
 
 #define FLOOR_FOLLOWED_MAX (GB_STAMP_MAX / 4 * 3)
@@ -8569,6 +8592,7 @@ static inline gb_shared_values *gb_values_of(const gb_engine *e)
     return atomic_load_explicit(&e->shared.values, memory_order_acquire);
 }
 
+
 static inline uint64_t gb_values_wall_us(const gb_engine *e)
 {
     return earlier(e->now + e->shared.clock_offset, GB_STAMP_MAX / 2);
@@ -9302,6 +9326,43 @@ void gb_out_frame_close(gb_out *out, const gb_writer *writer, size_t payload_siz
 gb_err gb_out_frame_finish(gb_out *out, size_t start, uint8_t type, uint32_t request_id);
 
 #endif
+#line 1 "csrc/codec/transfers.h"
+
+
+#ifndef GB_CODEC_TRANSFERS_H
+#define GB_CODEC_TRANSFERS_H
+
+
+
+#include <stdint.h>
+
+#define GB_FEATURE_PAUSE UINT64_C(0x100)
+
+enum {
+    GB_FRAME_PAUSED = 26,
+    GB_FRAME_RESUME = 27,
+    GB_FRAME_PARTIAL = 28,
+};
+
+
+
+static inline gb_lane_entry gb_paused_entry(uint32_t index, uint8_t lane, uint64_t version,
+                                            uint64_t withheld_size)
+{
+    return (gb_lane_entry){
+        .index = index, .lane = lane, .version = version, .floor = withheld_size};
+}
+
+static inline uint64_t gb_paused_withheld_size(const gb_lane_entry *entry)
+{
+    return entry->floor;
+}
+
+
+
+bool gb_deltas_peek(gb_slice begin, gb_deltas *deltas);
+
+#endif
 #line 1 "csrc/codec/frame.h"
 
 
@@ -9332,6 +9393,9 @@ uint32_t gb_frame_checksum(const uint8_t *header, gb_slice payload);
 
 
 void gb_parser_trim(gb_parser *parser);
+
+
+gb_slice gb_parser_peek(const gb_parser *parser, uint8_t type);
 
 void gb_parser_set_limit(gb_parser *parser, size_t payload_size_max);
 
@@ -9405,39 +9469,6 @@ enum {
 
 
 gb_err gb_inventory_encode(gb_out *out, uint8_t type, uint32_t request_id, gb_slice summary);
-
-#endif
-#line 1 "csrc/codec/transfers.h"
-
-
-#ifndef GB_CODEC_TRANSFERS_H
-#define GB_CODEC_TRANSFERS_H
-
-
-
-#include <stdint.h>
-
-#define GB_FEATURE_PAUSE UINT64_C(0x100)
-
-enum {
-    GB_FRAME_PAUSED = 26,
-    GB_FRAME_RESUME = 27,
-    GB_FRAME_PARTIAL = 28,
-};
-
-
-
-static inline gb_lane_entry gb_paused_entry(uint32_t index, uint8_t lane, uint64_t version,
-                                            uint64_t withheld_size)
-{
-    return (gb_lane_entry){
-        .index = index, .lane = lane, .version = version, .floor = withheld_size};
-}
-
-static inline uint64_t gb_paused_withheld_size(const gb_lane_entry *entry)
-{
-    return entry->floor;
-}
 
 #endif
 #line 1 "csrc/codec/traversal.h"
@@ -9557,6 +9588,17 @@ bool gb_detector_read_link(const gb_detector *detector, gb_slice name, double *p
 
 
 
+
+
+
+
+
+
+
+
+
+
+
 #ifndef GB_DETECTOR_STATE_H
 #define GB_DETECTOR_STATE_H
 
@@ -9587,14 +9629,70 @@ typedef struct gb_fd_report {
 } gb_fd_report;
 
 
-typedef enum gb_fd_check {
-    GB_FD_CHECK_NONE,
-    GB_FD_CHECK_SILENT,
-    GB_FD_CHECK_LINK_LOST,
-    GB_FD_CHECK_OPINION,
-    GB_FD_CHECK_AGAIN,
-    GB_FD_CHECK_FINAL,
-} gb_fd_check;
+
+
+
+
+
+
+
+
+
+
+typedef enum gb_fd_state {
+    GB_FD_UNKNOWN,
+    GB_FD_ALIVE,
+    GB_FD_SUSPECT,
+    GB_FD_DEAD,
+    GB_FD_LEFT,
+} gb_fd_state;
+
+
+typedef struct gb_fd_suspicion {
+    gb_time_us since;
+    gb_time_us majority_since;
+    gb_time_us final_probe_failed_at;
+} gb_fd_suspicion;
+
+typedef enum gb_fd_link_state {
+    GB_FD_LINK_NONE,
+    GB_FD_LINK_HUNG_UP,
+    GB_FD_LINK_HEARD,
+    GB_FD_LINK_SILENT,
+} gb_fd_link_state;
+
+
+typedef struct gb_fd_link {
+    gb_fd_link_state state;
+    bool is_assumed;
+    bool was_late;
+    bool was_late_before;
+    gb_phi phi;
+    gb_time_us silent_since;
+    gb_time_us heartbeat_at;
+    uint64_t round_trip_us;
+    gb_time_us verify_at;
+    uint64_t verify_pause_us;
+} gb_fd_link;
+
+
+typedef enum gb_fd_cause {
+    GB_FD_NO_ROUND,
+    GB_FD_SILENCE,
+    GB_FD_LINK_LOST,
+    GB_FD_DOUBT,
+    GB_FD_RECOVERY,
+    GB_FD_FINAL_PROBE,
+} gb_fd_cause;
+
+
+typedef struct gb_fd_round {
+    gb_fd_cause cause;
+    uint8_t repeats;
+    bool was_disturbed;
+    uint32_t helpers_pending;
+    gb_time_us deadline;
+} gb_fd_round;
 
 
 
@@ -9611,54 +9709,39 @@ struct gb_fd_member {
     gb_slice name;
     uint64_t generation;
     uint64_t incarnation;
-    uint8_t status;
-    uint8_t owes;
-    bool is_known;
     bool has_detector;
     bool is_diallable;
-    bool is_on_rings;
-    uint32_t positions[GB_RING_COUNT];
+    uint8_t owes;
+    gb_fd_state state;
+    union {
+        gb_fd_suspicion suspicion;
+        bool is_revival_candidate;
+    };
 
-    bool is_linked;
-    bool has_hung_up;
-    bool is_silent;
-    bool is_assumed;
-    bool was_late;
-    bool was_late_before;
-    uint8_t patience;
-    gb_phi phi;
+    gb_fd_link link;
     gb_time_us heard_at;
-    gb_time_us silent_from;
-    gb_time_us heartbeat_at;
-    gb_time_us reached_at;
-    uint64_t round_trip_us;
+    gb_time_us answered_at;
     uint64_t answer_us;
+    gb_time_us neighbour_since;
+    gb_time_us awaited_since;
+    uint8_t patience;
 
-    gb_fd_check check;
+    gb_fd_round round;
     uint8_t dials_owed;
-    uint8_t repeats;
-    bool was_disturbed;
-    uint32_t dials_out;
-    uint32_t helpers_out;
-    gb_time_us check_ends_at;
-    gb_time_us check_after;
+    uint32_t dials_pending;
     uint64_t backoff_us;
-    gb_time_us verify_at;
-    uint64_t verify_backoff_us;
+    gb_time_us backoff_until;
 
     gb_fd_report *reports;
     uint32_t reports_made;
     uint8_t own_reason;
-    bool is_buried;
-    bool may_be_back;
+
+    bool is_forgotten_elsewhere;
+    bool is_on_rings;
     bool is_in_component;
-    bool is_watched;
-    bool is_ours;
-    gb_time_us watched_since;
-    gb_time_us awaited_since;
-    gb_time_us suspect_at;
-    gb_time_us majority_at;
-    gb_time_us final_failed_at;
+    bool is_neighbour;
+    bool is_observed;
+    uint32_t positions[GB_RING_COUNT];
 };
 
 typedef struct gb_fd_place {
@@ -9690,7 +9773,7 @@ struct gb_detector {
     gb_time_us host_time;
     gb_time_us ticked_at;
     gb_time_us overloaded_until;
-    gb_time_us lenient_until;
+    gb_time_us late_heartbeats_until;
     gb_time_us unsettled_until;
     uint64_t slow_trip_us;
     gb_time_us slow_trip_until;
@@ -9703,7 +9786,7 @@ struct gb_detector {
     gb_fd_member *self;
     uint32_t unknown_count;
     uint32_t report_count;
-    uint32_t check_count;
+    uint32_t round_count;
 
     uint32_t room;
     gb_fd_rings live;
@@ -9718,6 +9801,10 @@ struct gb_detector {
     uint32_t helper_count;
     gb_fd_member *helped;
 };
+
+
+
+#define GB_FD_BACKOFF_MIN_US GB_FD_S
 
 #define GB_FD_MEMBER__state(node) GB_CONTAINER_OF(node, gb_fd_member, in_table)
 
@@ -9736,9 +9823,35 @@ static inline uint64_t gb_fd_excused_silence(const gb_detector *d)
     return larger(d->overloaded_until, d->now) - d->now;
 }
 
+static inline bool gb_fd_is_known(const gb_fd_member *m)
+{
+    return m->state != GB_FD_UNKNOWN;
+}
+
 static inline bool gb_fd_is_live(const gb_fd_member *m)
 {
-    return m->is_known && m->status <= GB_STATUS_SUSPECT;
+    return m->state == GB_FD_ALIVE || m->state == GB_FD_SUSPECT;
+}
+
+static inline bool gb_fd_is_linked(const gb_fd_member *m)
+{
+    return m->link.state == GB_FD_LINK_HEARD || m->link.state == GB_FD_LINK_SILENT;
+}
+
+static inline bool gb_fd_contains(gb_fd_member *const *members, uint32_t count,
+                                  const gb_fd_member *m)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (members[i] == m) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static inline bool gb_fd_trusts_crashes(const gb_detector *d)
+{
+    return (d->options.flags & GB_DETECTOR_NO_FAST_CRASH) == 0;
 }
 
 
@@ -9750,9 +9863,27 @@ gb_fd_member *gb_fd_find(const gb_detector *d, gb_slice name);
 gb_fd_member *gb_fd_add(gb_detector *d, gb_slice name);
 
 void gb_fd_remove(gb_detector *d, gb_fd_member *m);
+
+
+
 void gb_fd_owe(gb_detector *d, gb_fd_member *m, uint8_t actions);
 
-gb_fd_member *gb_fd_report_put(gb_detector *d, const gb_event *event);
+
+
+
+void gb_fd_declare(gb_detector *d, gb_fd_member *m, gb_fd_state state);
+
+
+
+void gb_fd_update_member(gb_detector *d, const gb_event *event);
+
+
+
+void gb_fd_report_member(gb_detector *d, gb_fd_member *m, uint8_t reason);
+void gb_fd_retract(gb_detector *d, gb_fd_member *m);
+void gb_fd_republish_own_reports(gb_detector *d);
+void gb_fd_note_report(gb_detector *d, const gb_event *event);
+void gb_fd_note_retraction(gb_detector *d, const gb_event *event);
 
 bool gb_fd_report_drop(gb_detector *d, gb_fd_member *m, const gb_fd_member *by);
 
@@ -9761,32 +9892,66 @@ uint8_t gb_fd_reason(const gb_detector *d, const gb_fd_member *m, const gb_fd_me
 bool gb_fd_was_reported(const gb_fd_member *m, const gb_fd_member *by, gb_time_us time);
 bool gb_fd_is_reported(const gb_fd_member *m);
 
+uint32_t gb_fd_count_votes(const gb_detector *d, const gb_fd_member *m, const gb_fd_group *group,
+                           uint8_t reason);
 
 
 
-void gb_fd_observers_update(gb_detector *d);
 
-gb_fd_group gb_fd_neighbours(gb_detector *d, const gb_fd_member *m);
+void gb_fd_find_component(gb_detector *d);
 
-void gb_fd_rings_follow(gb_detector *d, gb_fd_member *m);
+gb_fd_group gb_fd_live_neighbours(gb_detector *d, const gb_fd_member *m);
+
+void gb_fd_update_rings(gb_detector *d, gb_fd_member *m);
 
 gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m);
+
+
+
+
+void gb_fd_discount_own_pause(gb_detector *d, gb_time_us time);
+void gb_fd_note_lateness(gb_detector *d);
+bool gb_fd_is_too_busy_to_report(const gb_detector *d, const gb_fd_member *m);
+
+
+
+void gb_fd_accept_sign_of_life(gb_detector *d, gb_fd_member *m);
+void gb_fd_note_bytes(gb_detector *d, gb_fd_member *m);
+void gb_fd_note_traffic(gb_detector *d, gb_fd_member *m);
+void gb_fd_note_heartbeat(gb_detector *d, gb_fd_member *m, const gb_event *event);
+void gb_fd_note_link_closed(gb_detector *d, gb_fd_member *m, uint8_t cause);
+void gb_fd_forget_heartbeat_intervals(const gb_detector *d, gb_fd_member *m);
+void gb_fd_watch_link(gb_detector *d, gb_fd_member *m);
+bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m);
+void gb_fd_grow_patience(gb_fd_member *m);
+
+
+
+void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m);
+void gb_fd_probe_after_lost_link(gb_detector *d, gb_fd_member *m, bool has_hung_up);
+void gb_fd_plan_verification(const gb_detector *d, gb_fd_member *m);
+void gb_fd_verify_address(gb_detector *d, gb_fd_member *m);
+void gb_fd_note_probe_result(gb_detector *d, gb_fd_member *m, const gb_event *event);
+void gb_fd_note_failed_round(gb_detector *d, gb_fd_member *m);
+void gb_fd_expire_answer(gb_detector *d, gb_fd_member *m);
+
+
+
+
+void gb_fd_start_round(gb_detector *d, gb_fd_member *m, gb_fd_cause cause);
+void gb_fd_cancel_round(gb_detector *d, gb_fd_member *m);
+void gb_fd_end_overdue_round(gb_detector *d, gb_fd_member *m);
+void gb_fd_dial(gb_detector *d, gb_fd_member *m, uint8_t count);
+uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m, gb_fd_cause cause);
 
 void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m);
 
 
 
-void gb_fd_declare(gb_detector *d, gb_fd_member *m, uint8_t status);
-void gb_fd_retract(gb_detector *d, gb_fd_member *m);
-void gb_fd_cancel_check(gb_detector *d, gb_fd_member *m);
-uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m);
 
 void gb_fd_review(gb_detector *d, gb_fd_member *m);
-void gb_fd_on_life(gb_detector *d, gb_fd_member *m);
-void gb_fd_on_refutation(gb_detector *d, gb_fd_member *m, uint64_t incarnation);
-void gb_fd_on_link_lost(gb_detector *d, gb_fd_member *m, bool has_hung_up);
-void gb_fd_on_probe_result(gb_detector *d, gb_fd_member *m, const gb_event *event);
-void gb_fd_on_tick(gb_detector *d);
+
+void gb_fd_review_with_observers(gb_detector *d, gb_fd_member *m);
 
 #endif
 #line 1 "csrc/engine/catalog/instance_form.h"
@@ -10208,6 +10373,8 @@ const gb_service_tag *gb_mirror_host_offline_tag(const gb_engine *e, gb_slice id
                                                  gb_service_tags *memory);
 
 gb_err gb_mirror_work(gb_engine *e);
+
+
 
 bool gb_mirror_make_room(gb_engine *e);
 void gb_mirror_check(const gb_engine *e);
@@ -10842,6 +11009,8 @@ void act_accuse(gb_engine *e, gb_peer__peer *peer, const gb_action *action);
 #line 1 "csrc/engine/membership/probe.h"
 
 
+
+
 #ifndef GB_ENGINE_MEMBERSHIP_PROBE_H
 #define GB_ENGINE_MEMBERSHIP_PROBE_H
 
@@ -10853,45 +11022,15 @@ void act_accuse(gb_engine *e, gb_peer__peer *peer, const gb_action *action);
 
 typedef enum gb_probe_kind {
     PROBE_LOCAL,
-    PROBE_FOR_PEER,
     PROBE_REMOTE,
+    PROBE_FOR_PEER,
+    PROBE_FOR_HOST,
     PROBE_TAKEOVER,
     PROBE_PROOF,
     PROBE_SELF,
-    PROBE_FOR_HOST,
 } gb_probe_kind;
 
-typedef struct gb_probe_op {
-    gb_list_node node;
-    uint64_t no;
-    gb_probe_kind kind;
-    uint64_t generation;
-    uint64_t link;
-    uint32_t helper_slot;
-    uint64_t helper_generation;
-    uint32_t request_id;
-    uint64_t ping_link;
-    uint32_t ping_no;
-    uint32_t dial_count;
-    uint32_t redials_left;
-    gb_time_us redial_at;
-    bool is_refused_only;
-    uint8_t settled_outcome;
-    bool is_settled;
-    bool has_dialled;
-    bool is_waiting;
-    bool is_deferred;
-    bool has_other;
-    bool is_answered;
-    bool is_reserved;
-    gb_time_us begun_at;
-    gb_time_us timeout_us;
-    uint64_t newer_generation;
-    gb_time_us deadline;
-    struct gb_probe_refusal *refusal;
-    uint8_t name_size;
-    uint8_t name[GB_NAME_SIZE_MAX];
-} gb_probe_op;
+
 
 
 void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us);
@@ -10899,7 +11038,6 @@ void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us ti
 bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us,
                     bool is_reserved);
 
-gb_time_us probe_timeout(gb_engine *e, const gb_link__link *link);
 
 void probe_dial(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation, uint64_t link,
                 uint32_t request_id);
@@ -10910,7 +11048,11 @@ void probe_ask(gb_engine *e, gb_probe_kind kind, gb_link__link *link, gb_slice n
 
 void probe_through(gb_engine *e, gb_peer__peer *helper, gb_slice name, uint64_t generation);
 
+
+
+
 void probe_helper_linked(gb_engine *e, gb_link__link *link);
+
 void probe_requested(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 void probe_result(gb_engine *e, gb_link__link *link, const gb_frame *frame);
 void probe_pong(gb_engine *e, gb_link__link *link, uint32_t request_id);
@@ -10919,6 +11061,10 @@ void probe_dial_ended(gb_engine *e, gb_link__link *link, const gb_hello *hello, 
 
 
 bool probe_dial_refused(gb_engine *e, const gb_link__link *link, uint8_t reason, gb_slice text);
+
+void probe_link_lost(gb_engine *e, uint64_t link);
+
+gb_time_us probe_due(gb_engine *e);
 #ifdef GB_PLANTED_BUGS
 
 void probe_planted_answer__probe(gb_engine *e, gb_link__link *link);
@@ -10930,8 +11076,12 @@ static inline void probe_planted_answer__probe(gb_engine *e, gb_link__link *link
 }
 #endif
 
-void probe_link_lost(gb_engine *e, uint64_t link);
-gb_time_us probe_due(gb_engine *e);
+
+
+
+gb_time_us probe_timeout(gb_engine *e, const gb_link__link *link);
+
+void gb_probe_check(const gb_engine *e);
 void probe_deinit(gb_engine *e);
 
 #endif
@@ -11101,6 +11251,7 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
 
 
 void gb_last_holder_dial_seeds(gb_engine *e);
+
 
 gb_time_us gb_leave_begins_at(const gb_engine *e);
 
@@ -11550,6 +11701,7 @@ static inline void overload_note_timer(gb_engine *e, gb_time_us due)
 }
 
 
+
 static inline bool overload_defers_work(const gb_engine *e)
 {
     return e->now < e->overloaded_until && !e->rings.is_mesh && !e->is_leaving;
@@ -11610,6 +11762,7 @@ typedef struct gb_arrivals {
     uint64_t withheld_after;
     gb_time_us withheld_until;
 } gb_arrivals;
+
 
 
 
@@ -12694,10 +12847,91 @@ void know_index(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
 #line 1 "csrc/engine/membership/probe_op.h"
 
 
+
+
+
+
+
+
+
+
+
+
+
+
+
+
 #ifndef GB_ENGINE_MEMBERSHIP_PROBE_OP_H
 #define GB_ENGINE_MEMBERSHIP_PROBE_OP_H
 
 
+
+
+
+
+
+
+#define PROBE_REDIAL_PAUSE (20 * ENGINE_MS)
+#define PROBE_REDIALS_MAX 9u
+
+typedef enum gb_probe_state {
+    PROBE_NEW,
+    PROBE_DEFERRED,
+    PROBE_QUEUED,
+    PROBE_DIALLING,
+    PROBE_PING_ONLY,
+    PROBE_KEPT,
+    PROBE_SETTLED,
+    PROBE_AWAITING_HELPER,
+    PROBE_ASKED,
+    PROBE_REPLIED,
+} gb_probe_state;
+
+
+typedef struct gb_probe_refusal {
+    uint8_t reason;
+    size_t text_size;
+    uint8_t text[];
+} gb_probe_refusal;
+
+typedef struct gb_probe_op {
+    gb_list_node node;
+    uint64_t no;
+    gb_probe_kind kind;
+    gb_probe_state state;
+    gb_time_us deadline;
+    uint8_t outcome;
+
+
+    uint64_t link;
+    uint32_t request_id;
+
+
+    gb_time_us begun_at;
+    gb_time_us timeout_us;
+    gb_time_us dial_at;
+    uint32_t open_dials;
+    uint32_t redials_left;
+    struct {
+        uint64_t link;
+        uint32_t request_id;
+    } ping;
+
+
+    struct {
+        uint32_t slot;
+        uint64_t generation;
+    } helper;
+
+
+    bool is_reserved;
+    gb_probe_refusal *refusal;
+
+
+    uint64_t generation;
+    uint8_t name_size;
+    uint8_t name[GB_NAME_SIZE_MAX];
+} gb_probe_op;
 
 static inline gb_probe_op *op_of(gb_list_node *node)
 {
@@ -12709,11 +12943,76 @@ static inline gb_slice op_name(const gb_probe_op *op)
     return gb_slice_make(op->name, op->name_size);
 }
 
+
+static inline bool op_has_dialled(const gb_probe_op *op)
+{
+    return op->state == PROBE_DIALLING || op->state == PROBE_KEPT || op->state == PROBE_SETTLED;
+}
+
+
+static inline bool op_expects_dial(const gb_probe_op *op)
+{
+    return op->open_dials > 0 || op->dial_at != GB_NO_TIME;
+}
+
+
+static inline bool op_is_decided(const gb_probe_op *op)
+{
+    bool are_dials_done = op->state == PROBE_SETTLED || !op_expects_dial(op);
+    return are_dials_done && op->ping.link == 0;
+}
+
+static inline bool op_may_share(const gb_probe_op *op)
+{
+    return op->kind == PROBE_LOCAL || op->kind == PROBE_FOR_PEER || op->kind == PROBE_PROOF;
+}
+
+static inline bool op_is_sibling(const gb_probe_op *op, const gb_probe_op *other)
+{
+    return other != op && other->generation == op->generation && op_may_share(op) &&
+           op_may_share(other) && gb_slice_equal(op_name(other), op_name(op));
+}
+
+
+
+
 gb_probe_op *gb_probe_op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation);
+
+void gb_probe_op_close(gb_engine *e, gb_probe_op *op);
+
+void gb_probe_op_enter(gb_probe_op *op, gb_probe_state state);
+
+void gb_probe_op_note_failure(gb_probe_op *op, uint8_t outcome);
+
+void gb_probe_op_settle(gb_probe_op *op, uint8_t outcome);
+
+void gb_probe_op_keep(gb_engine *e, gb_probe_op *op, gb_time_us deadline);
+
+gb_probe_op *gb_probe_op_find(const gb_engine *e, const gb_link__link *link);
+
+gb_peer__peer *gb_probe_op_target(const gb_engine *e, const gb_probe_op *op);
+
+bool gb_probe_op_is_connected(const gb_engine *e, const gb_probe_op *op);
+
+
+
+
+void gb_probe_op_dial(gb_engine *e, gb_probe_op *op);
+
+void gb_probe_op_dial_or_defer(gb_engine *e, gb_probe_op *op);
+
+void gb_probe_op_on_dial_due(gb_engine *e, gb_probe_op *op);
+
+
+
+
+
 void gb_probe_op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer);
-void gb_probe_tell_unreachable(gb_engine *e, gb_slice name, uint64_t generation, gb_slice helper);
-void gb_probe_tell_asker(gb_engine *e, gb_link__link *link, uint32_t request_id, uint8_t outcome,
-                         uint64_t newer);
+
+void gb_probe_report_not_started(gb_engine *e, gb_slice name, uint64_t generation, gb_slice helper);
+
+void gb_probe_reply(gb_engine *e, gb_link__link *link, uint32_t request_id, uint8_t outcome,
+                    uint64_t newer);
 
 #endif
 #line 1 "csrc/engine/overlay/attempts.h"
@@ -12730,6 +13029,11 @@ void gb_attempt_tried(const gb_engine *e, gb_seed *seed);
 void gb_attempt_answered(const gb_engine *e, gb_seed *seed);
 
 void gb_attempts_note_removal(gb_engine *e, const gb_peer *peer);
+
+bool gb_attempt_is_paused(const gb_engine *e, const gb_seed *seed);
+
+
+gb_seed *gb_attempts_choose_evicted(const gb_engine *e);
 
 void gb_attempts_expire(gb_engine *e);
 
@@ -12748,6 +13052,7 @@ void join_somebody_departed(gb_engine *e);
 void gb_revive_search_soon(gb_engine *e);
 
 void gb_revive_search_after(gb_engine *e, uint64_t spent_us);
+
 
 bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed);
 
@@ -13486,6 +13791,7 @@ void push_send_graft(gb_engine *e, gb_link__link *link, const uint32_t *slots, u
 
 
 
+
 #define BULK_FRAME_SIZE 4096u
 
 #define CROSSING_GRAFT_DELAY (50 * ENGINE_MS)
@@ -13555,6 +13861,7 @@ gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *wh
 
 #ifndef GB_ENGINE_REPLICATION_OWN_COPY_H
 #define GB_ENGINE_REPLICATION_OWN_COPY_H
+
 
 
 
@@ -13736,6 +14043,7 @@ void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
 
 #ifndef GB_ENGINE_SESSION_BULK_H
 #define GB_ENGINE_SESSION_BULK_H
+
 
 
 
@@ -14492,6 +14800,7 @@ bool gb_guard_is_over_limit(const gb_guard *guard);
 size_t gb_guard_read_size(const gb_guard *guard, size_t size);
 
 
+
 void gb_guard_report(gb_guard *guard, uint8_t reason, const char *text);
 
 void gb_guard_refuse(gb_guard *guard, uint8_t reason, const char *text);
@@ -14771,6 +15080,7 @@ void gb_node_secure_engine(gb_node *node);
 void gb_node_follow_security(gb_node *node);
 
 void gb_node_apply_security(gb_node *node);
+
 
 void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal);
 
@@ -20028,6 +20338,7 @@ bool gb_cluster_ids_decode(gb_slice bytes, gb_cluster_ids *out)
 
 
 
+
 #define DELTAS_FLAGS (GB_DELTAS_RESET | GB_DELTAS_END | GB_DELTAS_PULLED)
 
 
@@ -20233,18 +20544,33 @@ static GB_ALWAYS_INLINE void delta_read__deltas(gb_reader *reader, uint64_t prev
     delta->value = gb_read_bytes(reader, GB_VALUE_SIZE_MAX, GB_EVALUE_SIZE);
 }
 
+
+static uint32_t deltas_read_head__deltas(gb_reader *reader, gb_deltas *deltas)
+{
+    deltas->lane = gb_read_u8(reader, GB_LANE_COUNT - 1);
+    deltas->flags = gb_read_u8(reader, DELTAS_FLAGS);
+    uint32_t count = gb_reader_be32(reader);
+    deltas->index = gb_read_index(reader);
+    deltas->from = gb_reader_varint(reader);
+    deltas->floor = gb_reader_varint(reader);
+    return count;
+}
+
+bool gb_deltas_peek(gb_slice begin, gb_deltas *deltas)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, begin);
+    (void)deltas_read_head__deltas(&reader, deltas);
+    return reader.err == GB_OK;
+}
+
 gb_err gb_deltas_decode(gb_slice payload, gb_deltas *deltas)
 {
     gb_reader reader;
     gb_reader_init(&reader, payload);
     gb_deltas result = {0};
 
-    result.lane = gb_read_u8(&reader, GB_LANE_COUNT - 1);
-    result.flags = gb_read_u8(&reader, DELTAS_FLAGS);
-    uint32_t count = gb_reader_be32(&reader);
-    result.index = gb_read_index(&reader);
-    result.from = gb_reader_varint(&reader);
-    result.floor = gb_reader_varint(&reader);
+    uint32_t count = deltas_read_head__deltas(&reader, &result);
     if (count > gb_reader_remaining(&reader)) {
         gb_reader_fail(&reader, GB_EMALFORMED);
     }
@@ -21811,6 +22137,12 @@ size_t gb_parser_pending_size(const gb_parser *parser)
     return parser->header_len + parser->payload_len;
 }
 
+gb_slice gb_parser_peek(const gb_parser *parser, uint8_t type)
+{
+    bool is_type = parser->state == PARSER_PAYLOAD__parser && parser->header.type == type;
+    return gb_slice_make(parser->payload, is_type ? parser->payload_len : 0);
+}
+
 void gb_parser_set_limit(gb_parser *parser, size_t payload_size_max)
 {
     GB_ASSERT(payload_size_max <= GB_FRAME_PAYLOAD_MAX);
@@ -22387,28 +22719,590 @@ gb_err gb_value_check(uint8_t type, gb_slice value)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/detector/actions.c"
+
+
+
+
+void gb_fd_owe(gb_detector *d, gb_fd_member *m, uint8_t actions)
+{
+    if (m->owes == 0) {
+        gb_list_push_back(&d->owing, &m->in_owing);
+    }
+    m->owes |= actions;
+}
+
+static gb_action action_on__actions(const gb_fd_member *m, uint8_t kind)
+{
+    return (gb_action){
+        .kind = kind, .name = m->name, .generation = m->generation, .incarnation = m->incarnation};
+}
+
+
+static bool take_owed__actions(gb_detector *d, gb_fd_member *m, gb_action *out)
+{
+    static const uint8_t kinds[] = {[GB_FD_ALIVE] = GB_ACT_ALIVE,
+                                    [GB_FD_SUSPECT] = GB_ACT_SUSPECT,
+                                    [GB_FD_DEAD] = GB_ACT_DEAD,
+                                    [GB_FD_LEFT] = 0};
+    unsigned first = m->owes & (0u - m->owes);
+    *out = action_on__actions(m, 0);
+    if (first == GB_FD_OWES_RETRACT) {
+        out->kind = GB_ACT_RETRACT;
+        d->counts.retractions++;
+    } else if (first == GB_FD_OWES_ACCUSE) {
+        out->kind = m->own_reason != 0 ? GB_ACT_ACCUSE : 0;
+        out->reason = m->own_reason;
+        d->counts.accusations += m->own_reason != 0 ? 1 : 0;
+    } else if (first == GB_FD_OWES_STATUS) {
+        out->kind = kinds[m->state];
+    } else if (first == GB_FD_OWES_DIALS && m->dials_owed > 0) {
+        m->dials_owed--;
+        d->counts.probes++;
+        out->kind = GB_ACT_PROBE;
+        out->timeout_us = gb_fd_dial_timeout(d, m, m->round.cause);
+        return true;
+    } else if (first == GB_FD_OWES_HELPERS && m->round.cause != GB_FD_NO_ROUND) {
+        gb_fd_choose_helpers(d, m);
+        m->round.helpers_pending = d->helper_count;
+    }
+    m->owes = (uint8_t)(m->owes & ~first);
+    if (m->owes == 0) {
+        gb_list_remove(&m->in_owing);
+    }
+    return out->kind != 0;
+}
+
+bool gb_detector_action_next(gb_detector *d, gb_action *out)
+{
+    while (d->helper_count == 0) {
+        gb_list_node *first = gb_list_first(&d->owing);
+        if (first == NULL) {
+            return false;
+        }
+        if (take_owed__actions(d, GB_CONTAINER_OF(first, gb_fd_member, in_owing), out)) {
+            return true;
+        }
+    }
+    d->counts.probes_through_others++;
+    *out = action_on__actions(d->helped, GB_ACT_PROBE_THROUGH);
+    out->helper = d->helpers[--d->helper_count]->name;
+    return true;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("INSERTIONS_MAX")
+#undef INSERTIONS_MAX
+#line 1 "csrc/detector/component.c"
+
+
+
+
+
+
+
+#include <stdlib.h>
+#include <string.h>
+
+
+#define INSERTIONS_MAX 128
+
+static int compare_places__component(const void *left, const void *right)
+{
+    const gb_fd_place *a = left;
+    const gb_fd_place *b = right;
+    if (a->place != b->place) {
+        return a->place < b->place ? -1 : 1;
+    }
+    return gb_slice_compare(a->member->name, b->member->name);
+}
+
+static void sort_live_rings__component(gb_detector *d)
+{
+    if (!d->are_rings_stale) {
+        return;
+    }
+    d->are_rings_stale = false;
+    d->insertion_count = 0;
+    d->is_component_stale = true;
+    gb_fd_place *end = d->live.places;
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        gb_fd_place *first = end;
+        GB_LIST_EACH(at, &d->members)
+        {
+            gb_fd_member *m = GB_FD_MEMBER__state(at);
+            m->is_on_rings = gb_fd_is_live(m) && m->has_detector;
+            if (m->is_on_rings) {
+                *end++ = (gb_fd_place){gb_ring_place(m->name, ring), m};
+            }
+        }
+        d->live.count = (uint32_t)(end - first);
+        qsort(first, d->live.count, sizeof *first, compare_places__component);
+    }
+}
+
+static void add_once__component(gb_fd_group *group, gb_fd_member *m)
+{
+    if (!gb_fd_contains(group->members, group->count, m)) {
+        group->members[group->count++] = m;
+    }
+}
+
+
+static uint32_t position__component(const gb_fd_rings *rings, uint32_t ring, const gb_fd_member *m)
+{
+    const gb_fd_place *places = rings->places + (size_t)ring * rings->count;
+    const gb_fd_place key = {gb_ring_place(m->name, ring), (gb_fd_member *)m};
+    uint32_t low = 0;
+    for (uint32_t high = rings->count; low < high;) {
+        uint32_t middle = low + (high - low) / 2;
+        if (compare_places__component(&places[middle], &key) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+void gb_fd_update_rings(gb_detector *d, gb_fd_member *m)
+{
+    bool belongs = gb_fd_is_live(m) && m->has_detector;
+    if (d->are_rings_stale || belongs == m->is_on_rings) {
+        return;
+    }
+    if (belongs && ++d->insertion_count > INSERTIONS_MAX) {
+        d->are_rings_stale = true;
+        return;
+    }
+    gb_fd_place *at[GB_RING_COUNT + 1];
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        at[ring] = d->live.places + (size_t)ring * d->live.count + position__component(&d->live, ring, m);
+    }
+    at[GB_RING_COUNT] = d->live.places + (size_t)GB_RING_COUNT * d->live.count;
+    if (belongs) {
+        for (uint32_t ring = GB_RING_COUNT; ring-- > 0;) {
+            memmove(at[ring] + ring + 1, at[ring], (size_t)(at[ring + 1] - at[ring]) * sizeof **at);
+            at[ring][ring] = (gb_fd_place){gb_ring_place(m->name, ring), m};
+        }
+        d->live.count++;
+    } else {
+        for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+            GB_ASSERT(at[ring]->member == m);
+            memmove(at[ring] - ring, at[ring] + 1,
+                    (size_t)(at[ring + 1] - at[ring] - 1) * sizeof **at);
+        }
+        d->live.count--;
+    }
+    m->is_on_rings = belongs;
+    d->is_component_stale = true;
+}
+
+
+static gb_fd_group neighbours_on__component(const gb_fd_rings *rings, const gb_fd_member *m)
+{
+    gb_fd_group group = {.count = 0};
+    uint32_t count = rings->count;
+    uint32_t first = position__component(rings, 0, m);
+    uint32_t own = first < count && rings->places[first].member == m ? 1 : 0;
+    if (count <= GB_FD_MESH_MAX - 1 + own) {
+        for (uint32_t i = 0; i < count; i++) {
+            if (rings->places[i].member != m) {
+                group.members[group.count++] = rings->places[i].member;
+            }
+        }
+        return group;
+    }
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        const gb_fd_place *places = rings->places + (size_t)ring * count;
+        uint32_t at = position__component(rings, ring, m);
+        add_once__component(&group, places[(at + own) % count].member);
+        add_once__component(&group, places[(at + count - 1) % count].member);
+    }
+    return group;
+}
+
+gb_fd_group gb_fd_live_neighbours(gb_detector *d, const gb_fd_member *m)
+{
+    sort_live_rings__component(d);
+    return neighbours_on__component(&d->live, m);
+}
+
+
+
+static bool is_sole_observer__component(const gb_fd_member *m)
+{
+    return m->is_forgotten_elsewhere;
+}
+
+gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m)
+{
+    return is_sole_observer__component(m) ? (gb_fd_group){.members = {d->self}, .count = 1}
+                               : neighbours_on__component(&d->component, m);
+}
+
+
+static gb_fd_group adjacent_members__component(const gb_detector *d, const gb_fd_member *m)
+{
+    uint32_t count = d->live.count;
+    if (count <= GB_FD_MESH_MAX || !m->is_on_rings) {
+        return neighbours_on__component(&d->live, m);
+    }
+    gb_fd_group group = {.count = 0};
+    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        const gb_fd_place *places = d->live.places + (size_t)ring * count;
+        group.members[group.count++] = places[(m->positions[ring] + 1) % count].member;
+        group.members[group.count++] = places[(m->positions[ring] + count - 1) % count].member;
+    }
+    return group;
+}
+
+
+static bool take_whole_rings__component(gb_detector *d)
+{
+    GB_LIST_EACH(at, &d->members)
+    {
+        gb_fd_member *m = GB_FD_MEMBER__state(at);
+        if (gb_fd_is_live(m) && gb_fd_is_reported(m)) {
+            return false;
+        }
+        m->is_in_component = m->is_on_rings;
+    }
+    d->component.count = d->live.count;
+    memcpy(d->component.places, d->live.places,
+           sizeof(gb_fd_place) * GB_RING_COUNT * d->live.count);
+    return d->self->is_on_rings;
+}
+
+
+
+
+static void search_component__component(gb_detector *d)
+{
+    if (take_whole_rings__component(d)) {
+        return;
+    }
+    for (size_t ring = 0; ring < GB_RING_COUNT; ring++) {
+        for (uint32_t i = 0; i < d->live.count; i++) {
+            d->live.places[ring * d->live.count + i].member->positions[ring] = i;
+        }
+    }
+    uint32_t end = 0;
+    GB_LIST_EACH(at, &d->members)
+    {
+        gb_fd_member *m = GB_FD_MEMBER__state(at);
+        bool is_reached = (gb_fd_is_linked(m) || m->answered_at != 0) && m->own_reason == 0;
+        m->is_in_component = m == d->self || (gb_fd_is_live(m) && is_reached);
+        if (m->is_in_component && m->has_detector) {
+            d->frontier[end++] = m;
+        }
+    }
+    for (uint32_t next = 0; next < end; next++) {
+        gb_fd_group group = adjacent_members__component(d, d->frontier[next]);
+        for (uint32_t i = 0; i < group.count; i++) {
+            gb_fd_member *m = group.members[i];
+            if (!m->is_in_component && gb_fd_reason(d, m, d->frontier[next]) == 0) {
+                m->is_in_component = true;
+                d->frontier[end++] = m;
+            }
+        }
+    }
+    size_t kept = 0;
+    for (size_t i = 0; i < (size_t)d->live.count * GB_RING_COUNT; i++) {
+        if (d->live.places[i].member->is_in_component) {
+            d->component.places[kept++] = d->live.places[i];
+        }
+    }
+    d->component.count = (uint32_t)(kept / GB_RING_COUNT);
+}
+
+static void set_neighbour__component(const gb_detector *d, gb_fd_member *m, bool is_neighbour)
+{
+    m->neighbour_since = m->is_neighbour ? m->neighbour_since : d->now;
+    m->awaited_since = is_neighbour && !m->is_neighbour ? d->host_time : m->awaited_since;
+    m->is_neighbour = is_neighbour;
+}
+
+static void look_up_observers__component(const gb_detector *d, gb_fd_member *m)
+{
+    gb_fd_group group = neighbours_on__component(&d->live, m);
+    set_neighbour__component(d, m, gb_fd_contains(group.members, group.count, d->self));
+
+    for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
+        const gb_fd_member *by = group.members[i];
+        m->is_in_component = by->is_in_component && gb_fd_reason(d, m, by) == 0;
+    }
+    if (is_sole_observer__component(m) || d->component.count != d->live.count) {
+        group = gb_fd_observers(d, m);
+    }
+    m->is_observed = gb_fd_contains(group.members, group.count, d->self);
+}
+
+void gb_fd_find_component(gb_detector *d)
+{
+    sort_live_rings__component(d);
+    d->insertion_count = 0;
+    if (!d->is_component_stale) {
+        return;
+    }
+    d->is_component_stale = false;
+    search_component__component(d);
+
+    const gb_fd_group neighbours = neighbours_on__component(&d->live, d->self);
+    const gb_fd_group observed = neighbours_on__component(&d->component, d->self);
+    GB_LIST_EACH(at, &d->members)
+    {
+        gb_fd_member *m = GB_FD_MEMBER__state(at);
+        if (m->is_on_rings && m->is_in_component && d->self->is_on_rings) {
+            set_neighbour__component(d, m, gb_fd_contains(neighbours.members, neighbours.count, m));
+            m->is_observed =
+                is_sole_observer__component(m) || gb_fd_contains(observed.members, observed.count, m);
+        } else {
+            look_up_observers__component(d, m);
+        }
+    }
+}
+#pragma pop_macro("INSERTIONS_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/detector/decision.c"
+
+
+
+
+
+
+
+
+
+typedef enum gb_fd_decision__decision {
+    GB_FD_WAIT__decision,
+    GB_FD_MAKE_FINAL_PROBE__decision,
+    GB_FD_DECLARE_DEAD__decision,
+} gb_fd_decision__decision;
+
+
+typedef struct gb_fd_suspect__decision {
+    const gb_fd_member *member;
+    gb_fd_suspicion suspicion;
+    gb_fd_group observers;
+    uint32_t votes;
+} gb_fd_suspect__decision;
+
+
+
+
+
+static bool is_majority__decision(uint32_t votes, const gb_fd_group *observers)
+{
+    return votes * 2 > observers->count;
+}
+
+
+
+
+static bool proof_of_crash__decision(gb_detector *d, const gb_fd_member *m)
+{
+    if (!gb_fd_trusts_crashes(d) || m->link.state == GB_FD_LINK_HEARD) {
+        return false;
+    }
+    gb_fd_group observers = gb_fd_live_neighbours(d, m);
+    return is_majority__decision(gb_fd_count_votes(d, m, &observers, GB_ACCUSE_CRASHED), &observers);
+}
+
+
+
+static bool is_disputed__decision(const gb_detector *d, const gb_fd_suspect__decision *s)
+{
+    bool is_unanimous = s->votes == s->observers.count;
+    bool is_network_unreliable = d->now < d->late_heartbeats_until || d->now < d->unsettled_until;
+    if (is_unanimous || !is_network_unreliable) {
+        return false;
+    }
+    return !gb_fd_trusts_crashes(d) ||
+           gb_fd_count_votes(d, s->member, &s->observers, GB_ACCUSE_CRASHED) == 0;
+}
+
+
+
+static uint64_t suspicion_timeout__decision(const gb_detector *d, uint32_t votes, uint32_t observers)
+{
+    static const uint64_t logarithms[] = {0, 0, 693, 1099, 1386};
+    uint64_t most = d->options.suspicion_max_us;
+    uint64_t expected = smaller(observers, 4);
+    if (expected < 2) {
+        return most;
+    }
+    uint64_t span = most - d->options.suspicion_min_us;
+    return most - span * logarithms[smaller(votes, expected)] / logarithms[expected];
+}
+
+
+
+static gb_time_us end_of_suspicion_timeout__decision(const gb_detector *d, const gb_fd_suspect__decision *s)
+{
+    uint32_t votes = is_disputed__decision(d, s) ? 1 : s->votes;
+    return s->suspicion.since + suspicion_timeout__decision(d, votes, s->observers.count);
+}
+
+
+static gb_time_us end_of_refutation_time__decision(const gb_detector *d, const gb_fd_suspect__decision *s)
+{
+
+    uint64_t least = d->options.suspicion_min_us * 3 / 4;
+
+    uint64_t travel_time = 8 * smaller(d->slow_trip_us, d->options.suspicion_max_us / 8);
+    return s->suspicion.majority_since + larger(least, travel_time);
+}
+
+
+
+static bool arrived_at_once__decision(const gb_detector *d, const gb_fd_suspect__decision *s)
+{
+
+    gb_time_us end = s->suspicion.since + d->probe_us / 15;
+    uint32_t votes = 0;
+    for (uint32_t i = 0; i < s->observers.count; i++) {
+        votes += gb_fd_was_reported(s->member, s->observers.members[i], end) ? 1 : 0;
+    }
+    return is_majority__decision(votes, &s->observers);
+}
+
+
+static bool rests_on_suspects__decision(const gb_detector *d, const gb_fd_suspect__decision *s)
+{
+    uint32_t votes = 0;
+    for (uint32_t i = 0; i < s->observers.count; i++) {
+        const gb_fd_member *by = s->observers.members[i];
+        votes += by->state == GB_FD_ALIVE && gb_fd_reason(d, s->member, by) != 0 ? 1 : 0;
+    }
+    return !is_majority__decision(votes, &s->observers);
+}
+
+
+
+static bool needs_final_probe__decision(const gb_detector *d, const gb_fd_suspect__decision *s)
+{
+    const gb_fd_member *m = s->member;
+    bool was_heard = gb_fd_is_linked(m) || m->heard_at >= s->suspicion.since;
+    return m->is_observed || was_heard || d->now < d->unsettled_until || arrived_at_once__decision(d, s) ||
+           rests_on_suspects__decision(d, s);
+}
+
+
+
+static bool is_final_probe_due__decision(const gb_detector *d, const gb_fd_suspect__decision *s, gb_time_us deadline)
+{
+    bool has_failed = s->suspicion.final_probe_failed_at >= s->suspicion.majority_since;
+    uint64_t duration = has_failed ? 0 : gb_fd_dial_timeout(d, s->member, GB_FD_FINAL_PROBE);
+    return d->now + duration >= deadline;
+}
+
+
+
+static bool has_reprieve__decision(const gb_fd_suspect__decision *s)
+{
+    return s->member->link.state == GB_FD_LINK_HEARD && !s->member->link.is_assumed;
+}
+
+
+
+void gb_fd_review(gb_detector *d, gb_fd_member *m)
+{
+    if (!gb_fd_is_live(m)) {
+        return;
+    }
+    gb_fd_declare(d, m, gb_fd_is_reported(m) ? GB_FD_SUSPECT : GB_FD_ALIVE);
+    if (m->state == GB_FD_SUSPECT && proof_of_crash__decision(d, m)) {
+        gb_fd_declare(d, m, GB_FD_DEAD);
+    }
+}
+
+
+static gb_fd_decision__decision decide__decision(const gb_detector *d, const gb_fd_suspect__decision *s)
+{
+    if (!is_majority__decision(s->votes, &s->observers)) {
+        return GB_FD_WAIT__decision;
+    }
+    gb_time_us deadline = larger(end_of_suspicion_timeout__decision(d, s), end_of_refutation_time__decision(d, s));
+    if (has_reprieve__decision(s) || s->member->round.cause == GB_FD_FINAL_PROBE) {
+        return GB_FD_WAIT__decision;
+    }
+    if (needs_final_probe__decision(d, s) && s->suspicion.final_probe_failed_at < deadline) {
+        return is_final_probe_due__decision(d, s, deadline) ? GB_FD_MAKE_FINAL_PROBE__decision : GB_FD_WAIT__decision;
+    }
+    return d->now < deadline ? GB_FD_WAIT__decision : GB_FD_DECLARE_DEAD__decision;
+}
+
+
+static gb_fd_suspect__decision examine__decision(const gb_detector *d, gb_fd_member *m)
+{
+    GB_ASSERT(m->state == GB_FD_SUSPECT);
+    gb_fd_suspect__decision s = {.member = m, .observers = gb_fd_observers(d, m)};
+    s.votes = gb_fd_count_votes(d, m, &s.observers, 0);
+    if (!is_majority__decision(s.votes, &s.observers)) {
+        m->suspicion.majority_since = 0;
+    } else if (m->suspicion.majority_since == 0) {
+        m->suspicion.majority_since = d->now;
+    }
+    s.suspicion = m->suspicion;
+    return s;
+}
+
+static void review_suspect__decision(gb_detector *d, gb_fd_member *m)
+{
+    gb_fd_suspect__decision suspect = examine__decision(d, m);
+    switch (decide__decision(d, &suspect)) {
+    case GB_FD_WAIT__decision:
+        break;
+    case GB_FD_MAKE_FINAL_PROBE__decision:
+
+        if (m->round.cause == GB_FD_NO_ROUND || m->round.cause == GB_FD_RECOVERY) {
+            gb_fd_start_round(d, m, GB_FD_FINAL_PROBE);
+        }
+        break;
+    case GB_FD_DECLARE_DEAD__decision:
+        gb_fd_declare(d, m, GB_FD_DEAD);
+        break;
+    }
+}
+
+
+
+
+
+static bool stays_dead__decision(const gb_detector *d, const gb_fd_member *m)
+{
+    gb_fd_group observers = gb_fd_observers(d, m);
+    return is_majority__decision(gb_fd_count_votes(d, m, &observers, 0), &observers);
+}
+
+static void review_dead__decision(gb_detector *d, gb_fd_member *m)
+{
+    GB_ASSERT(m->state == GB_FD_DEAD);
+    m->is_revival_candidate = false;
+    if (!stays_dead__decision(d, m)) {
+        d->counts.revivals++;
+        gb_fd_declare(d, m, gb_fd_is_reported(m) ? GB_FD_SUSPECT : GB_FD_ALIVE);
+    }
+}
+
+
+
+void gb_fd_review_with_observers(gb_detector *d, gb_fd_member *m)
+{
+    if (m->state == GB_FD_SUSPECT) {
+        review_suspect__decision(d, m);
+    } else if (m->state == GB_FD_DEAD && m->is_revival_candidate) {
+        review_dead__decision(d, m);
+    }
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("FLAGS_KNOWN")
 #pragma push_macro("HOUR_US")
-#pragma push_macro("LENIENT_INTERVALS")
-#pragma push_macro("OVERLOAD_FACTOR")
-#pragma push_macro("OVERLOAD_MAX_US")
-#pragma push_macro("PAUSE_TICKS")
-#pragma push_macro("SLOW_TRIP_INTERVALS")
-#pragma push_macro("USUAL_LATENESS_US")
-#pragma push_macro("VERIFY_FIRST_ON_RINGS_US")
-#pragma push_macro("VERIFY_FIRST_US")
-#pragma push_macro("on_accusation")
 #undef FLAGS_KNOWN
 #undef HOUR_US
-#undef LENIENT_INTERVALS
-#undef OVERLOAD_FACTOR
-#undef OVERLOAD_MAX_US
-#undef PAUSE_TICKS
-#undef SLOW_TRIP_INTERVALS
-#undef USUAL_LATENESS_US
-#undef VERIFY_FIRST_ON_RINGS_US
-#undef VERIFY_FIRST_US
-#undef on_accusation
 #line 1 "csrc/detector/detector.c"
 
 
@@ -22422,22 +23316,6 @@ gb_err gb_value_check(uint8_t type, gb_slice value)
 
 #define FLAGS_KNOWN (GB_DETECTOR_NO_FAST_CRASH | GB_DETECTOR_NO_PAUSE | GB_DETECTOR_NO_HELPERS)
 #define HOUR_US (3600 * GB_FD_S)
-
-#define PAUSE_TICKS 5
-
-#define USUAL_LATENESS_US (50 * GB_FD_MS)
-
-
-#define OVERLOAD_FACTOR 40
-#define OVERLOAD_MAX_US (30 * GB_FD_S)
-
-#define LENIENT_INTERVALS 15
-
-#define SLOW_TRIP_INTERVALS 10
-
-#define VERIFY_FIRST_US (200 * GB_FD_MS)
-
-#define VERIFY_FIRST_ON_RINGS_US (4 * GB_FD_S)
 
 
 
@@ -22539,13 +23417,6 @@ void gb_detector_close(gb_detector *d)
     }
 }
 
-static void restart_phi__detector(const gb_detector *d, gb_fd_member *m)
-{
-    gb_phi_init(&m->phi, d->heartbeat_us);
-    m->heartbeat_at = 0;
-    m->heard_at = m->silent_from = d->now;
-}
-
 static uint64_t setting__detector(uint64_t value, uint64_t fallback)
 {
     return value > HOUR_US ? HOUR_US : or_default__detector(value, fallback);
@@ -22562,244 +23433,71 @@ void gb_detector_configure(gb_detector *d, const gb_engine_settings *settings)
     if (d->heartbeat_us != before) {
         GB_LIST_EACH(at, &d->members)
         {
-            restart_phi__detector(d, GB_FD_MEMBER__state(at));
+            gb_fd_forget_heartbeat_intervals(d, GB_FD_MEMBER__state(at));
         }
     }
 }
 
 
 
-
-
-
-static void note_lateness__detector(gb_detector *d)
+static void collect_evidence__detector(gb_detector *d)
 {
-    gb_time_us due = d->ticked_at + d->tick_us + USUAL_LATENESS_US;
-    if (d->ticked_at != 0 && d->host_time > due) {
-        uint64_t left = gb_fd_excused_silence(d);
-        uint64_t scale = larger(d->live.count / 100, 1);
-        uint64_t most = smaller(left + scale * d->heartbeat_us, OVERLOAD_MAX_US);
-        uint64_t factor = scale * OVERLOAD_FACTOR;
-        uint64_t excused = factor * smaller(d->host_time - due, most / factor);
-        d->overloaded_until = d->now + larger(left, excused);
-    }
-    d->ticked_at = d->host_time;
-}
-
-
-
-static void advance_clock__detector(gb_detector *d, gb_time_us time)
-{
-    uint64_t gap = time > d->host_time ? time - d->host_time : 0;
-    d->host_time += gap;
-    if (gap > PAUSE_TICKS * d->tick_us && gap > 100 * GB_FD_MS) {
-        if (d->host_time != gap) {
-
-            if (gap >= d->heartbeat_us) {
-                d->unsettled_until = d->now + d->options.suspicion_max_us;
-            }
-            d->counts.pauses++;
-            d->counts.paused_us += gap - d->tick_us;
-        }
-        gap = d->tick_us;
-        GB_LIST_EACH(at, &d->members)
-        {
-            GB_FD_MEMBER__state(at)->heartbeat_at = 0;
-            GB_FD_MEMBER__state(at)->was_disturbed = true;
-            GB_FD_MEMBER__state(at)->final_failed_at = 0;
-        }
-    }
-    d->now += gap;
-}
-
-static void begin_generation__detector(gb_detector *d, gb_fd_member *m, const gb_event *event)
-{
-    gb_fd_cancel_check(d, m);
-    gb_fd_retract(d, m);
-    if (!m->is_known) {
-        m->is_known = true;
-
-        m->status = event->status == GB_STATUS_DEAD ? GB_STATUS_DEAD : GB_STATUS_ALIVE;
-        d->unknown_count--;
-        if (event->status == GB_STATUS_SUSPECT) {
-            gb_fd_owe(d, m, GB_FD_OWES_STATUS);
-        }
-        if (d->self != NULL && gb_fd_reason(d, m, d->self) == 0 && m->reports != NULL) {
-            (void)gb_fd_report_drop(d, m, d->self);
-            gb_fd_owe(d, m, GB_FD_OWES_RETRACT);
-        }
-    } else {
-        gb_fd_declare(d, m, GB_STATUS_ALIVE);
-    }
-    m->generation = event->generation;
-    m->incarnation = event->incarnation;
-    m->is_diallable = m->is_linked = m->has_hung_up = m->is_buried = false;
-    m->patience = m->dials_owed = 0;
-    m->dials_out = 0;
-    m->heard_at = m->suspect_at = d->now;
-    m->awaited_since = d->host_time;
-    m->reached_at = m->check_after = m->majority_at = 0;
-    d->is_component_stale = true;
-}
-
-static void on_member__detector(gb_detector *d, const gb_event *event)
-{
-    gb_fd_member *m = gb_fd_find(d, event->name);
-    if (event->change == GB_CHANGE_FORGOTTEN) {
-
-        if (m != NULL && m != d->self) {
-            gb_fd_cancel_check(d, m);
-            m->has_detector = false;
-            gb_fd_rings_follow(d, m);
-            d->is_component_stale = d->is_component_stale || m->is_known;
+    GB_LIST_EACH_SAFE(at, following, &d->members)
+    {
+        gb_fd_member *m = GB_FD_MEMBER__state(at);
+        if (!gb_fd_is_known(m) && m->reports == NULL && m->reports_made == 0) {
             gb_fd_remove(d, m);
+            continue;
         }
-        return;
-    }
-    m = m != NULL ? m : gb_fd_add(d, event->name);
-    if (m == NULL) {
-        d->needs_members = true;
-        return;
-    }
-    if (m == d->self || (m->is_known && event->generation < m->generation)) {
-        return;
-    }
-    if (!m->is_known || event->generation > m->generation) {
-        begin_generation__detector(d, m, event);
-    }
-    bool has_detector = (event->flags & GB_MEMBER_HAS_DETECTOR) != 0;
-    d->is_component_stale = d->is_component_stale || has_detector != m->has_detector;
-    m->has_detector = has_detector;
-    gb_fd_rings_follow(d, m);
-    m->is_diallable = m->is_diallable || (event->flags & GB_MEMBER_IS_DIALLABLE) != 0;
-    if ((event->flags & GB_MEMBER_IS_SELF) != 0 && d->self == NULL) {
-        d->self = m;
-        m->has_detector = true;
-        gb_fd_rings_follow(d, m);
-        while (m->reports != NULL) {
-            (void)gb_fd_report_drop(d, m, m->reports->by);
+        if (m->round.cause != GB_FD_NO_ROUND) {
+            gb_fd_end_overdue_round(d, m);
         }
-        return;
+
+        if (m->reports != NULL || m->state == GB_FD_SUSPECT) {
+            gb_fd_review(d, m);
+        }
     }
-    if (event->status == GB_STATUS_LEFT) {
-        m->incarnation = event->incarnation > m->incarnation ? event->incarnation : m->incarnation;
-        gb_fd_cancel_check(d, m);
-        gb_fd_retract(d, m);
-        gb_fd_declare(d, m, GB_STATUS_LEFT);
-    } else if (event->incarnation > m->incarnation) {
-        gb_fd_on_refutation(d, m, event->incarnation);
-    }
-    gb_fd_review(d, m);
 }
 
 
-static void on_own_generation__detector(gb_detector *d)
+
+static void review_together__detector(gb_detector *d)
 {
     GB_LIST_EACH(at, &d->members)
     {
-        if (GB_FD_MEMBER__state(at)->own_reason != 0) {
-            gb_fd_owe(d, GB_FD_MEMBER__state(at), GB_FD_OWES_ACCUSE);
+        gb_fd_member *m = GB_FD_MEMBER__state(at);
+        if (!gb_fd_is_known(m) || m == d->self || m->state == GB_FD_LEFT) {
+            continue;
         }
-    }
-}
-
-static void on_accusation__detector(gb_detector *d, const gb_event *event)
-{
-    gb_fd_member *m = gb_fd_find(d, event->name);
-    if (m != NULL && m->is_known && d->self != NULL &&
-        gb_slice_equal(event->accuser, d->self->name)) {
-        if (m->own_reason == 0) {
-            gb_fd_owe(d, m, GB_FD_OWES_RETRACT);
+        if (m->answered_at != 0) {
+            gb_fd_expire_answer(d, m);
         }
-        return;
-    }
-    m = gb_fd_report_put(d, event);
-    if (m != NULL) {
-        if (m->check_after > d->now + GB_FD_S) {
-            m->check_after = d->now + GB_FD_S;
+        if (gb_fd_is_linked(m) && gb_fd_is_live(m)) {
+            gb_fd_watch_link(d, m);
         }
-        gb_fd_review(d, m);
+        if (m->state != GB_FD_ALIVE) {
+            gb_fd_review_with_observers(d, m);
+        }
+        gb_fd_probe_if_needed(d, m);
     }
 }
 
-static void on_retraction__detector(gb_detector *d, const gb_event *event)
+static void tick_detector__detector(gb_detector *d)
 {
-    gb_fd_member *m = gb_fd_find(d, event->name);
-    if (m != NULL && gb_fd_report_drop(d, m, gb_fd_find(d, event->accuser))) {
-        m->may_be_back = m->status == GB_STATUS_DEAD;
-        gb_fd_review(d, m);
+    gb_fd_note_lateness(d);
+    if (d->self != NULL) {
+        collect_evidence__detector(d);
+        gb_fd_find_component(d);
+        review_together__detector(d);
     }
 }
 
 
-static void on_bytes__detector(gb_detector *d, gb_fd_member *m)
+static void note_forgotten_elsewhere__detector(gb_detector *d, gb_fd_member *m, uint64_t incarnation)
 {
-    if (!m->is_linked) {
-        m->is_linked = true;
-        m->patience = 0;
-        m->round_trip_us = 0;
-        m->verify_backoff_us = VERIFY_FIRST_US;
-        m->verify_at = d->now + (d->by_name.count > GB_FD_MESH_MAX ? VERIFY_FIRST_ON_RINGS_US
-                                                                   : VERIFY_FIRST_US);
-        d->is_component_stale = d->is_component_stale || !m->is_in_component;
-        restart_phi__detector(d, m);
-    }
-    gb_fd_on_life(d, m);
-}
-
-
-
-
-static void on_activity__detector(gb_detector *d, gb_fd_member *m)
-{
-    uint64_t silence = m->is_linked && d->now >= d->lenient_until ? d->now - m->silent_from : 0;
-    on_bytes__detector(d, m);
-    m->silent_from -= silence < d->heartbeat_us / 2 ? silence : d->heartbeat_us / 2;
-}
-
-static void on_heartbeat__detector(gb_detector *d, gb_fd_member *m, uint64_t round_trip_us)
-{
-    on_bytes__detector(d, m);
-    uint64_t gap = d->now - m->heartbeat_at;
-    if (m->heartbeat_at != 0 && gap > d->heartbeat_us + d->heartbeat_us / 16) {
-        d->lenient_until = d->now + LENIENT_INTERVALS * d->heartbeat_us;
-    }
-
-
-    if (m->heartbeat_at != 0 && gap * 4 >= d->heartbeat_us &&
-        (!m->was_late || m->was_late_before)) {
-
-        uint64_t least = d->heartbeat_us * 3 / 4;
-        uint64_t most = (uint64_t)(m->phi.mean * 1.5);
-        gb_phi_record(&m->phi, gap < least ? least : gap > most ? most : gap);
-    }
-
-    if (m->heartbeat_at != 0 && !m->was_late &&
-        (round_trip_us >= d->slow_trip_us || d->now >= d->slow_trip_until)) {
-        d->slow_trip_us = round_trip_us;
-        d->slow_trip_until = d->now + SLOW_TRIP_INTERVALS * d->heartbeat_us;
-    }
-    m->heartbeat_at = d->now;
-    m->was_late_before = m->was_late;
-    m->was_late = false;
-    if (round_trip_us != 0) {
-        m->round_trip_us = round_trip_us;
-        m->answer_us = 2 * round_trip_us;
-    }
-}
-
-static void on_link_closed__detector(gb_detector *d, gb_fd_member *m, uint8_t cause)
-{
-    if (cause == GB_CLOSE_REPLACED) {
-        return;
-    }
-    m->is_linked = false;
-    d->is_component_stale = true;
-    if (cause != GB_CLOSE_BY_US && cause != GB_CLOSE_PROTOCOL && cause != GB_CLOSE_BYE &&
-        cause != GB_CLOSE_TLS) {
-
-
-        gb_fd_on_link_lost(d, m, cause == GB_CLOSE_RESET || cause == GB_CLOSE_ENDED);
+    if (gb_fd_is_live(m) && !gb_fd_is_linked(m) && m->incarnation <= incarnation) {
+        m->is_forgotten_elsewhere = true;
+        d->is_component_stale = true;
     }
 }
 
@@ -22807,37 +23505,33 @@ static void on_link_closed__detector(gb_detector *d, gb_fd_member *m, uint8_t ca
 static void on_fact__detector(gb_detector *d, const gb_event *event)
 {
     gb_fd_member *m = gb_fd_find(d, event->name);
-    if (m == NULL || !m->is_known || m == d->self || m->generation != event->generation) {
+    if (m == NULL || !gb_fd_is_known(m) || m == d->self || m->generation != event->generation) {
         return;
     }
     if (event->kind == GB_EVENT_LINK_CLOSED) {
-        on_link_closed__detector(d, m, event->cause);
+        gb_fd_note_link_closed(d, m, event->cause);
     } else if (event->kind == GB_EVENT_HEARTBEAT) {
-        on_heartbeat__detector(d, m, event->duration_us);
-        m->is_assumed = (event->flags & GB_HEARTBEAT_IS_ASSUMED) != 0;
+        gb_fd_note_heartbeat(d, m, event);
     } else if (event->kind == GB_EVENT_PROBE_RESULT) {
-        if (m->status != GB_STATUS_LEFT) {
-            gb_fd_on_probe_result(d, m, event);
-        }
+        gb_fd_note_probe_result(d, m, event);
     } else if (event->kind == GB_EVENT_ACTIVITY) {
-        on_activity__detector(d, m);
+        gb_fd_note_traffic(d, m);
     } else if (event->kind == GB_EVENT_LINK_OPENED) {
-        on_bytes__detector(d, m);
-    } else if (gb_fd_is_live(m) && !m->is_linked && m->incarnation <= event->incarnation) {
-        m->is_buried = true;
-        d->is_component_stale = true;
+        gb_fd_note_bytes(d, m);
+    } else {
+        note_forgotten_elsewhere__detector(d, m, event->incarnation);
     }
 }
 
 void gb_detector_handle(gb_detector *d, const gb_event *event)
 {
-    advance_clock__detector(d, event->time_us);
+    gb_fd_discount_own_pause(d, event->time_us);
     switch (event->kind) {
     case GB_EVENT_MEMBER:
-        on_member__detector(d, event);
+        gb_fd_update_member(d, event);
         break;
     case GB_EVENT_GENERATION:
-        on_own_generation__detector(d);
+        gb_fd_republish_own_reports(d);
         break;
     case GB_EVENT_LAGGED:
         if ((event->flags & GB_LAGGED_USER_EVENTS) == 0) {
@@ -22845,10 +23539,10 @@ void gb_detector_handle(gb_detector *d, const gb_event *event)
         }
         break;
     case GB_EVENT_ACCUSATION:
-        on_accusation__detector(d, event);
+        gb_fd_note_report(d, event);
         break;
     case GB_EVENT_RETRACTION:
-        on_retraction__detector(d, event);
+        gb_fd_note_retraction(d, event);
         break;
     case GB_EVENT_LINK_OPENED:
     case GB_EVENT_LINK_CLOSED:
@@ -22859,10 +23553,7 @@ void gb_detector_handle(gb_detector *d, const gb_event *event)
         on_fact__detector(d, event);
         break;
     case GB_EVENT_TICK:
-        note_lateness__detector(d);
-        if (d->self != NULL) {
-            gb_fd_on_tick(d);
-        }
+        tick_detector__detector(d);
         break;
     default:
         break;
@@ -22875,74 +23566,8 @@ bool gb_detector_needs_members(gb_detector *d)
     d->needs_members = false;
     return needs_members;
 }
-
-
-
-static gb_action action_on__detector(const gb_fd_member *m, uint8_t kind)
-{
-    return (gb_action){
-        .kind = kind, .name = m->name, .generation = m->generation, .incarnation = m->incarnation};
-}
-
-
-static bool take_owed__detector(gb_detector *d, gb_fd_member *m, gb_action *out)
-{
-    static const uint8_t kinds[] = {GB_ACT_ALIVE, GB_ACT_SUSPECT, GB_ACT_DEAD, 0};
-    unsigned first = m->owes & (0u - m->owes);
-    *out = action_on__detector(m, 0);
-    if (first == GB_FD_OWES_RETRACT) {
-        out->kind = GB_ACT_RETRACT;
-        d->counts.retractions++;
-    } else if (first == GB_FD_OWES_ACCUSE) {
-        out->kind = m->own_reason != 0 ? GB_ACT_ACCUSE : 0;
-        out->reason = m->own_reason;
-        d->counts.accusations += m->own_reason != 0 ? 1 : 0;
-    } else if (first == GB_FD_OWES_STATUS) {
-        out->kind = kinds[m->status];
-    } else if (first == GB_FD_OWES_DIALS && m->dials_owed > 0) {
-        m->dials_owed--;
-        d->counts.probes++;
-        out->kind = GB_ACT_PROBE;
-        out->timeout_us = gb_fd_dial_timeout(d, m);
-        return true;
-    } else if (first == GB_FD_OWES_HELPERS && m->check != GB_FD_CHECK_NONE) {
-        gb_fd_choose_helpers(d, m);
-        m->helpers_out = d->helper_count;
-    }
-    m->owes = (uint8_t)(m->owes & ~first);
-    if (m->owes == 0) {
-        gb_list_remove(&m->in_owing);
-    }
-    return out->kind != 0;
-}
-
-bool gb_detector_action_next(gb_detector *d, gb_action *out)
-{
-    while (d->helper_count == 0) {
-        gb_list_node *first = gb_list_first(&d->owing);
-        if (first == NULL) {
-            return false;
-        }
-        if (take_owed__detector(d, GB_CONTAINER_OF(first, gb_fd_member, in_owing), out)) {
-            return true;
-        }
-    }
-    d->counts.probes_through_others++;
-    *out = action_on__detector(d->helped, GB_ACT_PROBE_THROUGH);
-    out->helper = d->helpers[--d->helper_count]->name;
-    return true;
-}
 #pragma pop_macro("FLAGS_KNOWN")
 #pragma pop_macro("HOUR_US")
-#pragma pop_macro("LENIENT_INTERVALS")
-#pragma pop_macro("OVERLOAD_FACTOR")
-#pragma pop_macro("OVERLOAD_MAX_US")
-#pragma pop_macro("PAUSE_TICKS")
-#pragma pop_macro("SLOW_TRIP_INTERVALS")
-#pragma pop_macro("USUAL_LATENESS_US")
-#pragma pop_macro("VERIFY_FIRST_ON_RINGS_US")
-#pragma pop_macro("VERIFY_FIRST_US")
-#pragma pop_macro("on_accusation")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/detector/follow.c"
@@ -22985,321 +23610,244 @@ void gb_detector_follow_config(gb_detector *d, const gb_engine *engine)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("INSERTIONS_MAX")
-#undef INSERTIONS_MAX
-#line 1 "csrc/detector/observers.c"
+#line 1 "csrc/detector/members.c"
 
 
 
 
 
-
-#include <stdlib.h>
-#include <string.h>
-
-
-#define INSERTIONS_MAX 128
-
-static int compare_places__observers(const void *left, const void *right)
+static void add_member__members(gb_detector *d, gb_fd_member *m, uint8_t status)
 {
-    const gb_fd_place *a = left;
-    const gb_fd_place *b = right;
-    if (a->place != b->place) {
-        return a->place < b->place ? -1 : 1;
-    }
-    return gb_slice_compare(a->member->name, b->member->name);
-}
 
-static void sort_live_rings__observers(gb_detector *d)
-{
-    if (!d->are_rings_stale) {
-        return;
+    m->state = status == GB_STATUS_DEAD ? GB_FD_DEAD : GB_FD_ALIVE;
+    d->unknown_count--;
+    if (status == GB_STATUS_SUSPECT) {
+        gb_fd_owe(d, m, GB_FD_OWES_STATUS);
     }
-    d->are_rings_stale = false;
-    d->insertion_count = 0;
-    d->is_component_stale = true;
-    gb_fd_place *end = d->live.places;
-    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
-        gb_fd_place *first = end;
-        GB_LIST_EACH(at, &d->members)
-        {
-            gb_fd_member *m = GB_FD_MEMBER__state(at);
-            m->is_on_rings = gb_fd_is_live(m) && m->has_detector;
-            if (m->is_on_rings) {
-                *end++ = (gb_fd_place){gb_ring_place(m->name, ring), m};
-            }
-        }
-        d->live.count = (uint32_t)(end - first);
-        qsort(first, d->live.count, sizeof *first, compare_places__observers);
-    }
-}
-
-static bool contains__observers(gb_fd_member *const *members, uint32_t count, const gb_fd_member *m)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (members[i] == m) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void add_once__observers(gb_fd_group *group, gb_fd_member *m)
-{
-    if (!contains__observers(group->members, group->count, m)) {
-        group->members[group->count++] = m;
+    if (d->self != NULL && m->reports != NULL) {
+        (void)gb_fd_report_drop(d, m, d->self);
+        gb_fd_owe(d, m, GB_FD_OWES_RETRACT);
     }
 }
 
 
-static uint32_t position__observers(const gb_fd_rings *rings, uint32_t ring, const gb_fd_member *m)
+static void begin_generation__members(gb_detector *d, gb_fd_member *m, const gb_event *event)
 {
-    const gb_fd_place *places = rings->places + (size_t)ring * rings->count;
-    const gb_fd_place key = {gb_ring_place(m->name, ring), (gb_fd_member *)m};
-    uint32_t low = 0;
-    for (uint32_t high = rings->count; low < high;) {
-        uint32_t middle = low + (high - low) / 2;
-        if (compare_places__observers(&places[middle], &key) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
-}
-
-void gb_fd_rings_follow(gb_detector *d, gb_fd_member *m)
-{
-    bool belongs = gb_fd_is_live(m) && m->has_detector;
-    if (d->are_rings_stale || belongs == m->is_on_rings) {
-        return;
-    }
-    if (belongs && ++d->insertion_count > INSERTIONS_MAX) {
-        d->are_rings_stale = true;
-        return;
-    }
-    gb_fd_place *at[GB_RING_COUNT + 1];
-    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
-        at[ring] = d->live.places + (size_t)ring * d->live.count + position__observers(&d->live, ring, m);
-    }
-    at[GB_RING_COUNT] = d->live.places + (size_t)GB_RING_COUNT * d->live.count;
-    if (belongs) {
-        for (uint32_t ring = GB_RING_COUNT; ring-- > 0;) {
-            memmove(at[ring] + ring + 1, at[ring], (size_t)(at[ring + 1] - at[ring]) * sizeof **at);
-            at[ring][ring] = (gb_fd_place){gb_ring_place(m->name, ring), m};
-        }
-        d->live.count++;
+    gb_fd_cancel_round(d, m);
+    gb_fd_retract(d, m);
+    if (gb_fd_is_known(m)) {
+        gb_fd_declare(d, m, GB_FD_ALIVE);
     } else {
-        for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
-            GB_ASSERT(at[ring]->member == m);
-            memmove(at[ring] - ring, at[ring] + 1,
-                    (size_t)(at[ring + 1] - at[ring] - 1) * sizeof **at);
-        }
-        d->live.count--;
+        add_member__members(d, m, event->status);
     }
-    m->is_on_rings = belongs;
+    m->generation = event->generation;
+    m->incarnation = event->incarnation;
+    m->link.state = GB_FD_LINK_NONE;
+    m->is_diallable = false;
+    m->is_forgotten_elsewhere = false;
+    m->patience = 0;
+    m->dials_owed = 0;
+    m->dials_pending = 0;
+    m->heard_at = d->now;
+    m->awaited_since = d->host_time;
+    m->answered_at = 0;
+    m->backoff_until = 0;
     d->is_component_stale = true;
 }
 
 
-static gb_fd_group neighbours_on__observers(const gb_fd_rings *rings, const gb_fd_member *m)
+
+static void accept_refutation__members(gb_detector *d, gb_fd_member *m, uint64_t incarnation)
 {
-    gb_fd_group group = {.count = 0};
-    uint32_t count = rings->count;
-    uint32_t first = position__observers(rings, 0, m);
-    uint32_t own = first < count && rings->places[first].member == m ? 1 : 0;
-    if (count <= GB_FD_MESH_MAX - 1 + own) {
-        for (uint32_t i = 0; i < count; i++) {
-            if (rings->places[i].member != m) {
-                group.members[group.count++] = rings->places[i].member;
-            }
+    if (m->own_reason != 0) {
+        gb_fd_grow_patience(m);
+    }
+    m->incarnation = incarnation;
+    d->counts.revivals += m->state == GB_FD_DEAD ? 1 : 0;
+    gb_fd_declare(d, m, GB_FD_ALIVE);
+    gb_fd_accept_sign_of_life(d, m);
+
+
+    m->backoff_until = d->now + GB_FD_BACKOFF_MIN_US;
+    d->is_component_stale = true;
+}
+
+static void note_left__members(gb_detector *d, gb_fd_member *m, uint64_t incarnation)
+{
+    m->incarnation = larger(m->incarnation, incarnation);
+    gb_fd_cancel_round(d, m);
+    gb_fd_retract(d, m);
+    gb_fd_declare(d, m, GB_FD_LEFT);
+}
+
+
+
+static void forget_member__members(gb_detector *d, gb_fd_member *m)
+{
+    gb_fd_cancel_round(d, m);
+    m->has_detector = false;
+    gb_fd_update_rings(d, m);
+    d->is_component_stale = d->is_component_stale || gb_fd_is_known(m);
+    gb_fd_remove(d, m);
+}
+
+static void update_abilities__members(gb_detector *d, gb_fd_member *m, const gb_event *event)
+{
+    bool has_detector = (event->flags & GB_MEMBER_HAS_DETECTOR) != 0;
+    d->is_component_stale = d->is_component_stale || has_detector != m->has_detector;
+    m->has_detector = has_detector;
+    gb_fd_update_rings(d, m);
+    m->is_diallable = m->is_diallable || (event->flags & GB_MEMBER_IS_DIALLABLE) != 0;
+}
+
+static void adopt_self__members(gb_detector *d, gb_fd_member *m)
+{
+    d->self = m;
+    m->has_detector = true;
+    gb_fd_update_rings(d, m);
+    while (m->reports != NULL) {
+        (void)gb_fd_report_drop(d, m, m->reports->by);
+    }
+}
+
+void gb_fd_update_member(gb_detector *d, const gb_event *event)
+{
+    gb_fd_member *m = gb_fd_find(d, event->name);
+    if (event->change == GB_CHANGE_FORGOTTEN) {
+        if (m != NULL && m != d->self) {
+            forget_member__members(d, m);
         }
-        return group;
-    }
-    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
-        const gb_fd_place *places = rings->places + (size_t)ring * count;
-        uint32_t at = position__observers(rings, ring, m);
-        add_once__observers(&group, places[(at + own) % count].member);
-        add_once__observers(&group, places[(at + count - 1) % count].member);
-    }
-    return group;
-}
-
-gb_fd_group gb_fd_neighbours(gb_detector *d, const gb_fd_member *m)
-{
-    sort_live_rings__observers(d);
-    return neighbours_on__observers(&d->live, m);
-}
-
-gb_fd_group gb_fd_observers(const gb_detector *d, const gb_fd_member *m)
-{
-    return m->is_buried ? (gb_fd_group){.members = {d->self}, .count = 1}
-                        : neighbours_on__observers(&d->component, m);
-}
-
-
-static gb_fd_group adjacent_members__observers(const gb_detector *d, const gb_fd_member *m)
-{
-    uint32_t count = d->live.count;
-    if (count <= GB_FD_MESH_MAX || !m->is_on_rings) {
-        return neighbours_on__observers(&d->live, m);
-    }
-    gb_fd_group group = {.count = 0};
-    for (uint32_t ring = 0; ring < GB_RING_COUNT; ring++) {
-        const gb_fd_place *places = d->live.places + (size_t)ring * count;
-        group.members[group.count++] = places[(m->positions[ring] + 1) % count].member;
-        group.members[group.count++] = places[(m->positions[ring] + count - 1) % count].member;
-    }
-    return group;
-}
-
-
-static bool take_whole_rings__observers(gb_detector *d)
-{
-    GB_LIST_EACH(at, &d->members)
-    {
-        gb_fd_member *m = GB_FD_MEMBER__state(at);
-        if (gb_fd_is_live(m) && gb_fd_is_reported(m)) {
-            return false;
-        }
-        m->is_in_component = m->is_on_rings;
-    }
-    d->component.count = d->live.count;
-    memcpy(d->component.places, d->live.places,
-           sizeof(gb_fd_place) * GB_RING_COUNT * d->live.count);
-    return d->self->is_on_rings;
-}
-
-
-
-
-static void find_component__observers(gb_detector *d)
-{
-    if (take_whole_rings__observers(d)) {
         return;
     }
-    for (size_t ring = 0; ring < GB_RING_COUNT; ring++) {
-        for (uint32_t i = 0; i < d->live.count; i++) {
-            d->live.places[ring * d->live.count + i].member->positions[ring] = i;
-        }
-    }
-    uint32_t end = 0;
-    GB_LIST_EACH(at, &d->members)
-    {
-        gb_fd_member *m = GB_FD_MEMBER__state(at);
-        bool is_reached = (m->is_linked || m->reached_at != 0) && m->own_reason == 0;
-        m->is_in_component = m == d->self || (gb_fd_is_live(m) && is_reached);
-        if (m->is_in_component && m->has_detector) {
-            d->frontier[end++] = m;
-        }
-    }
-    for (uint32_t next = 0; next < end; next++) {
-        gb_fd_group group = adjacent_members__observers(d, d->frontier[next]);
-        for (uint32_t i = 0; i < group.count; i++) {
-            gb_fd_member *m = group.members[i];
-            if (!m->is_in_component && gb_fd_reason(d, m, d->frontier[next]) == 0) {
-                m->is_in_component = true;
-                d->frontier[end++] = m;
-            }
-        }
-    }
-    size_t kept = 0;
-    for (size_t i = 0; i < (size_t)d->live.count * GB_RING_COUNT; i++) {
-        if (d->live.places[i].member->is_in_component) {
-            d->component.places[kept++] = d->live.places[i];
-        }
-    }
-    d->component.count = (uint32_t)(kept / GB_RING_COUNT);
-}
-
-static void set_watched__observers(const gb_detector *d, gb_fd_member *m, bool is_watched)
-{
-    m->watched_since = m->is_watched ? m->watched_since : d->now;
-    m->awaited_since = is_watched && !m->is_watched ? d->host_time : m->awaited_since;
-    m->is_watched = is_watched;
-}
-
-static void look_up_observers__observers(const gb_detector *d, gb_fd_member *m)
-{
-    gb_fd_group group = neighbours_on__observers(&d->live, m);
-    set_watched__observers(d, m, contains__observers(group.members, group.count, d->self));
-
-    for (uint32_t i = 0; i < group.count && !m->has_detector && !m->is_in_component; i++) {
-        const gb_fd_member *by = group.members[i];
-        m->is_in_component = by->is_in_component && gb_fd_reason(d, m, by) == 0;
-    }
-    if (m->is_buried || d->component.count != d->live.count) {
-        group = gb_fd_observers(d, m);
-    }
-    m->is_ours = contains__observers(group.members, group.count, d->self);
-}
-
-void gb_fd_observers_update(gb_detector *d)
-{
-    sort_live_rings__observers(d);
-    d->insertion_count = 0;
-    if (!d->is_component_stale) {
+    m = m != NULL ? m : gb_fd_add(d, event->name);
+    if (m == NULL) {
+        d->needs_members = true;
         return;
     }
-    d->is_component_stale = false;
-    find_component__observers(d);
+    if (m == d->self || (gb_fd_is_known(m) && event->generation < m->generation)) {
+        return;
+    }
+    if (!gb_fd_is_known(m) || event->generation > m->generation) {
+        begin_generation__members(d, m, event);
+    }
+    update_abilities__members(d, m, event);
+    if ((event->flags & GB_MEMBER_IS_SELF) != 0 && d->self == NULL) {
+        adopt_self__members(d, m);
+        return;
+    }
+    if (event->status == GB_STATUS_LEFT) {
+        note_left__members(d, m, event->incarnation);
+    } else if (event->incarnation > m->incarnation) {
+        accept_refutation__members(d, m, event->incarnation);
+    }
+    gb_fd_review(d, m);
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("MEMBERS_PER_OVERLOAD_STEP")
+#pragma push_macro("OVERLOAD_FACTOR")
+#pragma push_macro("OVERLOAD_MAX_US")
+#pragma push_macro("PAUSE_MIN_US")
+#pragma push_macro("PAUSE_TICKS")
+#pragma push_macro("USUAL_LATENESS_US")
+#undef MEMBERS_PER_OVERLOAD_STEP
+#undef OVERLOAD_FACTOR
+#undef OVERLOAD_MAX_US
+#undef PAUSE_MIN_US
+#undef PAUSE_TICKS
+#undef USUAL_LATENESS_US
+#line 1 "csrc/detector/own_loop.c"
 
-    const gb_fd_group watched = neighbours_on__observers(&d->live, d->self);
-    const gb_fd_group ours = neighbours_on__observers(&d->component, d->self);
+
+
+
+
+
+#define PAUSE_TICKS 5
+
+#define PAUSE_MIN_US (100 * GB_FD_MS)
+
+#define USUAL_LATENESS_US (50 * GB_FD_MS)
+
+
+#define OVERLOAD_FACTOR 40
+
+#define OVERLOAD_MAX_US (30 * GB_FD_S)
+
+
+#define MEMBERS_PER_OVERLOAD_STEP 100
+
+static void note_pause__own_loop(gb_detector *d, uint64_t gap)
+{
+
+    if (gap >= d->heartbeat_us) {
+        d->unsettled_until = d->now + d->options.suspicion_max_us;
+    }
+    d->counts.pauses++;
+    d->counts.paused_us += gap - d->tick_us;
+}
+
+
+
+void gb_fd_discount_own_pause(gb_detector *d, gb_time_us time)
+{
+    bool is_first_event = d->host_time == 0;
+    uint64_t gap = time > d->host_time ? time - d->host_time : 0;
+    d->host_time += gap;
+    if (gap <= PAUSE_TICKS * d->tick_us || gap <= PAUSE_MIN_US) {
+        d->now += gap;
+        return;
+    }
+    if (!is_first_event) {
+        note_pause__own_loop(d, gap);
+    }
     GB_LIST_EACH(at, &d->members)
     {
         gb_fd_member *m = GB_FD_MEMBER__state(at);
-        if (m->is_on_rings && m->is_in_component && d->self->is_on_rings) {
-            set_watched__observers(d, m, contains__observers(watched.members, watched.count, m));
-            m->is_ours = m->is_buried || contains__observers(ours.members, ours.count, m);
-        } else {
-            look_up_observers__observers(d, m);
+        m->link.heartbeat_at = 0;
+        m->round.was_disturbed = true;
+        if (m->state == GB_FD_SUSPECT) {
+            m->suspicion.final_probe_failed_at = 0;
         }
     }
+    d->now += d->tick_us;
 }
 
-static void offer_helper__observers(gb_detector *d, gb_fd_member *helper, uint32_t most)
+
+
+
+bool gb_fd_is_too_busy_to_report(const gb_detector *d, const gb_fd_member *m)
 {
-    if (d->helper_count < most && helper != d->self && helper != d->helped &&
-        gb_fd_is_live(helper) && helper->own_reason == 0 &&
-        gb_fd_reason(d, d->helped, helper) == 0 && !contains__observers(d->helpers, d->helper_count, helper)) {
-        d->helpers[d->helper_count++] = helper;
+    uint64_t excused = gb_fd_excused_silence(d);
+    if (excused == 0 || m->state != GB_FD_ALIVE) {
+        return false;
     }
+
+    bool is_observer = m->is_neighbour || m->is_observed;
+    return !is_observer || d->host_time - m->awaited_since < excused;
 }
 
-void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
+
+
+void gb_fd_note_lateness(gb_detector *d)
 {
-    d->helped = m;
-    d->helper_count = 0;
-    bool is_observer = m->is_ours || m->is_watched;
-
-
-    bool is_deciding = m->status == GB_STATUS_ALIVE || m->check == GB_FD_CHECK_FINAL;
-    bool asks_all = is_observer && is_deciding && !m->is_diallable && d->options.helper_count > 0;
-    uint32_t most = asks_all ? GB_FD_HELPERS_MAX : d->options.helper_count;
-
-    bool may_dial = asks_all || (is_observer && m->check >= GB_FD_CHECK_AGAIN);
-    gb_fd_group group = gb_fd_neighbours(d, m);
-    uint32_t first = (uint32_t)(d->now / d->tick_us % GB_FD_MESH_MAX);
-    for (uint32_t i = 0; i < group.count; i++) {
-        gb_fd_member *helper = group.members[(first + i) % group.count];
-        if (helper->is_linked) {
-            offer_helper__observers(d, helper, most);
-        }
+    gb_time_us due = d->ticked_at + d->tick_us + USUAL_LATENESS_US;
+    if (d->ticked_at != 0 && d->host_time > due) {
+        uint64_t left = gb_fd_excused_silence(d);
+        uint64_t scale = larger(d->live.count / MEMBERS_PER_OVERLOAD_STEP, 1);
+        uint64_t most = smaller(left + scale * d->heartbeat_us, OVERLOAD_MAX_US);
+        uint64_t factor = scale * OVERLOAD_FACTOR;
+        uint64_t excused = factor * smaller(d->host_time - due, most / factor);
+        d->overloaded_until = d->now + larger(left, excused);
     }
-    for (uint32_t i = 0; i < group.count && may_dial; i++) {
-        offer_helper__observers(d, group.members[(first + i) % group.count], most);
-    }
-    if (asks_all) {
-        GB_LIST_EACH(at, &d->members)
-        {
-            if (GB_FD_MEMBER__state(at)->is_linked) {
-                offer_helper__observers(d, GB_FD_MEMBER__state(at), most);
-            }
-        }
-    }
+    d->ticked_at = d->host_time;
 }
-#pragma pop_macro("INSERTIONS_MAX")
+#pragma pop_macro("MEMBERS_PER_OVERLOAD_STEP")
+#pragma pop_macro("OVERLOAD_FACTOR")
+#pragma pop_macro("OVERLOAD_MAX_US")
+#pragma pop_macro("PAUSE_MIN_US")
+#pragma pop_macro("PAUSE_TICKS")
+#pragma pop_macro("USUAL_LATENESS_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ROW_COUNT")
@@ -23389,6 +23937,291 @@ double gb_phi_value(const gb_phi *phi, uint64_t silence_us, uint64_t pause_us,
 #pragma pop_macro("SAMPLES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("ANSWER_LIFETIME_US")
+#pragma push_macro("BACKOFF_MAX_US")
+#pragma push_macro("REPEATS_MAX")
+#pragma push_macro("VERIFY_FIRST_ON_RINGS_US")
+#pragma push_macro("VERIFY_FIRST_US")
+#pragma push_macro("VERIFY_PAUSE_MAX_US")
+#undef ANSWER_LIFETIME_US
+#undef BACKOFF_MAX_US
+#undef REPEATS_MAX
+#undef VERIFY_FIRST_ON_RINGS_US
+#undef VERIFY_FIRST_US
+#undef VERIFY_PAUSE_MAX_US
+#line 1 "csrc/detector/probing.c"
+
+
+
+
+
+#define BACKOFF_MAX_US (10 * GB_FD_S)
+
+#define VERIFY_FIRST_US (200 * GB_FD_MS)
+
+#define VERIFY_FIRST_ON_RINGS_US (4 * GB_FD_S)
+
+#define VERIFY_PAUSE_MAX_US (300 * GB_FD_S)
+
+#define ANSWER_LIFETIME_US BACKOFF_MAX_US
+
+#define REPEATS_MAX 3
+
+static bool is_backoff_over__probing(const gb_detector *d, const gb_fd_member *m)
+{
+    return d->now >= m->backoff_until;
+}
+
+
+static void end_round__probing(gb_detector *d, gb_fd_member *m)
+{
+    gb_fd_cancel_round(d, m);
+    m->backoff_us = smaller(larger(2 * m->backoff_us, GB_FD_BACKOFF_MIN_US), BACKOFF_MAX_US);
+    m->backoff_until = d->now + m->backoff_us;
+}
+
+
+
+
+
+static bool link_shows_life__probing(const gb_detector *d, const gb_fd_member *m)
+{
+    bool was_just_heard = !m->link.is_assumed && d->now - m->heard_at <= d->probe_us;
+    return was_just_heard || !m->is_diallable;
+}
+
+
+
+
+static bool confirm_doubt__probing(const gb_detector *d, const gb_fd_member *m)
+{
+    if (!m->is_observed || !is_backoff_over__probing(d, m)) {
+        return false;
+    }
+    if (gb_fd_is_linked(m)) {
+        return m->state == GB_FD_SUSPECT && !link_shows_life__probing(d, m);
+    }
+    return m->state != GB_FD_ALIVE || !m->is_in_component || m->is_forgotten_elsewhere;
+}
+
+
+
+static bool reprobe_reported__probing(const gb_detector *d, const gb_fd_member *m)
+{
+    return gb_fd_is_live(m) && is_backoff_over__probing(d, m);
+}
+
+
+
+static gb_fd_cause probe_before_reporting__probing(const gb_detector *d, const gb_fd_member *m)
+{
+    if (gb_fd_is_live(m) && m->link.state == GB_FD_LINK_SILENT) {
+        return GB_FD_SILENCE;
+    }
+    return confirm_doubt__probing(d, m) || gb_fd_is_overdue(d, m) ? GB_FD_DOUBT : GB_FD_NO_ROUND;
+}
+
+void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m)
+{
+    if (m->round.cause != GB_FD_NO_ROUND) {
+        return;
+    }
+    gb_fd_cause cause = GB_FD_NO_ROUND;
+    if (m->own_reason == 0) {
+        cause = probe_before_reporting__probing(d, m);
+    } else if (reprobe_reported__probing(d, m)) {
+        cause = GB_FD_RECOVERY;
+    }
+    if (cause == GB_FD_NO_ROUND) {
+        return;
+    }
+
+    if (!gb_fd_is_too_busy_to_report(d, m) || (gb_fd_is_linked(m) && is_backoff_over__probing(d, m))) {
+        gb_fd_start_round(d, m, cause);
+    }
+}
+
+
+
+void gb_fd_probe_after_lost_link(gb_detector *d, gb_fd_member *m, bool has_hung_up)
+{
+    if (!gb_fd_is_live(m)) {
+        return;
+    }
+    m->link.state = has_hung_up ? GB_FD_LINK_HUNG_UP : GB_FD_LINK_NONE;
+    if (has_hung_up || (m->round.cause == GB_FD_NO_ROUND && m->own_reason == 0)) {
+        gb_fd_start_round(d, m, GB_FD_LINK_LOST);
+    }
+
+    gb_fd_review(d, m);
+}
+
+void gb_fd_plan_verification(const gb_detector *d, gb_fd_member *m)
+{
+    bool is_mesh = d->by_name.count <= GB_FD_MESH_MAX;
+    m->link.verify_pause_us = VERIFY_FIRST_US;
+    m->link.verify_at = d->now + (is_mesh ? VERIFY_FIRST_US : VERIFY_FIRST_ON_RINGS_US);
+}
+
+
+
+void gb_fd_verify_address(gb_detector *d, gb_fd_member *m)
+{
+    if (m->is_diallable || !m->is_neighbour || d->now < m->link.verify_at) {
+        return;
+    }
+    if (m->dials_pending == 0 && gb_fd_excused_silence(d) == 0) {
+        m->link.verify_pause_us = smaller(4 * m->link.verify_pause_us, VERIFY_PAUSE_MAX_US);
+        m->link.verify_at = d->now + m->link.verify_pause_us;
+        gb_fd_dial(d, m, 1);
+    }
+}
+
+
+
+
+
+static bool is_superseded__probing(const gb_fd_member *m, const gb_event *event)
+{
+    return event->outcome == GB_PROBE_NEWER_GENERATION && event->newer_generation > m->generation;
+}
+
+
+
+
+
+
+static bool refusal_shows_crash__probing(gb_detector *d, const gb_fd_member *m)
+{
+    if (!gb_fd_trusts_crashes(d) || !gb_fd_is_live(m) || m->own_reason == GB_ACCUSE_CRASHED) {
+        return false;
+    }
+    if (m->link.state == GB_FD_LINK_HUNG_UP && m->is_diallable) {
+        return true;
+    }
+    gb_fd_group observers = gb_fd_live_neighbours(d, m);
+    return !gb_fd_is_linked(m) && m->is_neighbour &&
+           gb_fd_count_votes(d, m, &observers, GB_ACCUSE_CRASHED) > 0;
+}
+
+static void note_answer__probing(gb_detector *d, gb_fd_member *m)
+{
+    d->counts.probes_answered++;
+    d->is_component_stale = d->is_component_stale || !m->is_in_component;
+    m->answered_at = d->now;
+    if (m->round.cause != GB_FD_NO_ROUND) {
+        end_round__probing(d, m);
+    }
+    gb_fd_accept_sign_of_life(d, m);
+}
+
+static void note_failed_probe__probing(gb_detector *d, gb_fd_member *m)
+{
+    bool is_complete = m->dials_pending == 0 && m->round.helpers_pending == 0;
+    if (m->round.cause != GB_FD_NO_ROUND && is_complete) {
+        gb_fd_note_failed_round(d, m);
+    }
+}
+
+static void note_dial_result__probing(gb_detector *d, gb_fd_member *m, const gb_event *event)
+{
+    m->dials_pending -= m->dials_pending > 0 ? 1 : 0;
+    bool is_refused =
+        event->outcome == GB_PROBE_REFUSED || event->outcome == GB_PROBE_OTHER_IDENTITY;
+    if (event->outcome == GB_PROBE_ANSWERED) {
+        m->is_diallable = true;
+        m->answer_us = event->duration_us;
+        note_answer__probing(d, m);
+    } else if (is_superseded__probing(m, event)) {
+        end_round__probing(d, m);
+        gb_fd_declare(d, m, GB_FD_DEAD);
+    } else if (is_refused && refusal_shows_crash__probing(d, m)) {
+        end_round__probing(d, m);
+        gb_fd_report_member(d, m, GB_ACCUSE_CRASHED);
+    } else {
+        note_failed_probe__probing(d, m);
+    }
+}
+
+static void note_helper_result__probing(gb_detector *d, gb_fd_member *m, const gb_event *event)
+{
+    m->round.helpers_pending -= m->round.helpers_pending > 0 ? 1 : 0;
+    if (event->outcome != GB_PROBE_ANSWERED) {
+        note_failed_probe__probing(d, m);
+        return;
+    }
+    if (m->round.cause != GB_FD_NO_ROUND) {
+        gb_fd_grow_patience(m);
+    }
+    note_answer__probing(d, m);
+}
+
+void gb_fd_note_probe_result(gb_detector *d, gb_fd_member *m, const gb_event *event)
+{
+    if (m->state == GB_FD_LEFT) {
+        return;
+    }
+    if (event->accuser.len == 0) {
+        note_dial_result__probing(d, m, event);
+    } else {
+        note_helper_result__probing(d, m, event);
+    }
+}
+
+
+void gb_fd_note_failed_round(gb_detector *d, gb_fd_member *m)
+{
+    const gb_fd_round round = m->round;
+    if (round.was_disturbed && round.repeats < REPEATS_MAX) {
+        gb_fd_start_round(d, m, round.cause);
+        m->round.repeats = (uint8_t)(round.repeats + 1);
+        return;
+    }
+    end_round__probing(d, m);
+    if (gb_fd_is_too_busy_to_report(d, m)) {
+
+        m->backoff_until = gb_fd_is_linked(m) ? m->backoff_until : d->now;
+        return;
+    }
+    switch (round.cause) {
+    case GB_FD_SILENCE:
+        gb_fd_report_member(d, m, GB_ACCUSE_SILENT);
+        break;
+    case GB_FD_LINK_LOST:
+        gb_fd_report_member(d, m, GB_ACCUSE_LINK_LOST);
+        if (m->link.state == GB_FD_LINK_HUNG_UP) {
+            m->backoff_until = d->now;
+        }
+        break;
+    case GB_FD_DOUBT:
+        gb_fd_report_member(d, m, GB_ACCUSE_UNREACHABLE);
+        break;
+    case GB_FD_FINAL_PROBE:
+        if (m->state == GB_FD_SUSPECT) {
+            m->suspicion.final_probe_failed_at = d->now;
+        }
+        break;
+    case GB_FD_RECOVERY:
+    case GB_FD_NO_ROUND:
+        break;
+    }
+}
+
+void gb_fd_expire_answer(gb_detector *d, gb_fd_member *m)
+{
+    if (m->answered_at != 0 && d->now - m->answered_at > ANSWER_LIFETIME_US) {
+        m->answered_at = 0;
+        d->is_component_stale = true;
+    }
+}
+#pragma pop_macro("ANSWER_LIFETIME_US")
+#pragma pop_macro("BACKOFF_MAX_US")
+#pragma pop_macro("REPEATS_MAX")
+#pragma pop_macro("VERIFY_FIRST_ON_RINGS_US")
+#pragma pop_macro("VERIFY_FIRST_US")
+#pragma pop_macro("VERIFY_PAUSE_MAX_US")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/detector/readings.c"
 
 
@@ -23405,86 +24238,143 @@ bool gb_detector_read_link(const gb_detector *d, gb_slice name, double *phi,
                            uint64_t *round_trip_us)
 {
     const gb_fd_member *m = gb_fd_find(d, name);
-    if (m == NULL || !m->is_linked) {
+    if (m == NULL || !gb_fd_is_linked(m)) {
         return false;
     }
-    *phi = gb_phi_value(&m->phi, d->now - m->silent_from, d->options.acceptable_pause_us,
+    *phi = gb_phi_value(&m->link.phi, d->now - m->link.silent_since, d->options.acceptable_pause_us,
                         d->options.deviation_min_us);
-    *round_trip_us = m->round_trip_us;
+    *round_trip_us = m->link.round_trip_us;
     return true;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("BACKOFF_MAX_US")
-#pragma push_macro("BACKOFF_MIN_US")
-#pragma push_macro("CHECKS_MAX")
-#pragma push_macro("DIALS")
-#pragma push_macro("LINKING_ON_RINGS_US")
-#pragma push_macro("PATIENCE_MAX")
-#pragma push_macro("REACHED_US")
-#pragma push_macro("REPEATS_MAX")
-#pragma push_macro("VERIFY_BACKOFF_MAX_US")
-#undef BACKOFF_MAX_US
-#undef BACKOFF_MIN_US
-#undef CHECKS_MAX
-#undef DIALS
-#undef LINKING_ON_RINGS_US
-#undef PATIENCE_MAX
-#undef REACHED_US
-#undef REPEATS_MAX
-#undef VERIFY_BACKOFF_MAX_US
-#line 1 "csrc/detector/rules.c"
+#pragma push_macro("REPORTS_PER_MEMBER")
+#pragma push_macro("UNKNOWN_MAX")
+#undef REPORTS_PER_MEMBER
+#undef UNKNOWN_MAX
+#line 1 "csrc/detector/reports.c"
 
 
 
 
 
-#define DIALS 3
 
-#define CHECKS_MAX 32
-#define BACKOFF_MIN_US GB_FD_S
-#define BACKOFF_MAX_US (10 * GB_FD_S)
-#define VERIFY_BACKOFF_MAX_US (300 * GB_FD_S)
 
-#define REACHED_US (10 * GB_FD_S)
-#define PATIENCE_MAX 5
 
-#define LINKING_ON_RINGS_US (6 * GB_FD_S)
+#define UNKNOWN_MAX 4096
 
-#define REPEATS_MAX 3
+#define REPORTS_PER_MEMBER 256
 
-static bool is_heard__rules(const gb_fd_member *m)
+static gb_fd_member *find_or_add__reports(gb_detector *d, gb_slice name)
 {
-    return m->is_linked && !m->is_silent;
+    gb_fd_member *m = gb_fd_find(d, name);
+    return m != NULL || d->unknown_count >= UNKNOWN_MAX ? m : gb_fd_add(d, name);
+}
+
+static gb_fd_report *find_report__reports(const gb_fd_member *m, const gb_fd_member *by)
+{
+    gb_fd_report *r = m->reports;
+    while (r != NULL && r->by != by) {
+        r = r->next;
+    }
+    return r;
 }
 
 
-
-void gb_fd_declare(gb_detector *d, gb_fd_member *m, uint8_t status)
+static gb_fd_member *store_report__reports(gb_detector *d, const gb_event *event)
 {
-    if (m->status == status) {
-        return;
+    gb_fd_member *m = find_or_add__reports(d, event->name);
+    gb_fd_member *by = find_or_add__reports(d, event->accuser);
+    if (m == NULL || by == NULL || m == d->self || m == by) {
+        return NULL;
     }
-    bool was_live = gb_fd_is_live(m);
-    d->counts.suspicions += status == GB_STATUS_SUSPECT ? 1 : 0;
-    d->counts.deaths += status == GB_STATUS_DEAD ? 1 : 0;
-    if (status < m->status && m->status != GB_STATUS_LEFT) {
-        d->unsettled_until = d->now + d->options.suspicion_max_us;
+    gb_fd_report *r = find_report__reports(m, by);
+    if (r == NULL) {
+        bool has_room = d->report_count / REPORTS_PER_MEMBER < d->by_name.count;
+        r = has_room ? gb_alloc_zeroed(d->allocator, sizeof *r) : NULL;
+        if (r == NULL) {
+            return NULL;
+        }
+        r->next = m->reports;
+        r->by = by;
+        m->reports = r;
+        by->reports_made++;
+        d->report_count++;
     }
-    m->status = status;
-    m->suspect_at = d->now;
-    m->majority_at = 0;
-    m->may_be_back = false;
-    m->backoff_us = 0;
+    if (r->generation != event->generation || r->incarnation != event->incarnation) {
+        r->arrived_at = d->now;
+    }
+    r->by_generation = event->accuser_generation;
+    r->generation = event->generation;
+    r->incarnation = event->incarnation;
+    r->reason = event->reason;
     d->is_component_stale = true;
-    if (was_live != gb_fd_is_live(m)) {
-        gb_fd_rings_follow(d, m);
-        gb_fd_cancel_check(d, m);
-    }
-    gb_fd_owe(d, m, GB_FD_OWES_STATUS);
+    return m;
 }
 
-static void accuse__rules(gb_detector *d, gb_fd_member *m, uint8_t reason)
+
+static bool counts__reports(const gb_fd_member *m, const gb_fd_report *r)
+{
+    return r->generation == m->generation && r->incarnation >= m->incarnation &&
+           gb_fd_is_live(r->by) && r->by_generation == r->by->generation;
+}
+
+bool gb_fd_report_drop(gb_detector *d, gb_fd_member *m, const gb_fd_member *by)
+{
+    for (gb_fd_report **at = &m->reports; *at != NULL; at = &(*at)->next) {
+        gb_fd_report *r = *at;
+        if (r->by == by) {
+            bool did_count = counts__reports(m, r);
+            *at = r->next;
+            r->by->reports_made--;
+            d->report_count--;
+            d->is_component_stale = true;
+            gb_free(d->allocator, r);
+            return did_count;
+        }
+    }
+    return false;
+}
+
+uint8_t gb_fd_reason(const gb_detector *d, const gb_fd_member *m, const gb_fd_member *by)
+{
+    if (by == d->self) {
+        return m->own_reason;
+    }
+    const gb_fd_report *r = find_report__reports(m, by);
+    return r != NULL && counts__reports(m, r) ? r->reason : 0;
+}
+
+bool gb_fd_was_reported(const gb_fd_member *m, const gb_fd_member *by, gb_time_us time)
+{
+    const gb_fd_report *r = find_report__reports(m, by);
+    return r != NULL && counts__reports(m, r) && r->arrived_at < time;
+}
+
+bool gb_fd_is_reported(const gb_fd_member *m)
+{
+    const gb_fd_report *r = m->reports;
+    while (r != NULL && !counts__reports(m, r)) {
+        r = r->next;
+    }
+    return r != NULL || m->own_reason != 0;
+}
+
+uint32_t gb_fd_count_votes(const gb_detector *d, const gb_fd_member *m, const gb_fd_group *group,
+                           uint8_t reason)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < group->count; i++) {
+        uint8_t given = gb_fd_reason(d, m, group->members[i]);
+        count += given != 0 && (reason == 0 || given == reason) ? 1 : 0;
+    }
+    return count;
+}
+
+
+
+
+void gb_fd_report_member(gb_detector *d, gb_fd_member *m, uint8_t reason)
 {
     if (m->own_reason == 0 || (reason == GB_ACCUSE_CRASHED && m->own_reason != reason)) {
         m->own_reason = reason;
@@ -23504,431 +24394,444 @@ void gb_fd_retract(gb_detector *d, gb_fd_member *m)
 }
 
 
-static uint32_t votes__rules(const gb_detector *d, const gb_fd_member *m, const gb_fd_group *group,
-                      uint8_t reason)
+void gb_fd_republish_own_reports(gb_detector *d)
 {
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < group->count; i++) {
-        uint8_t given = gb_fd_reason(d, m, group->members[i]);
-        count += given != 0 && (reason == 0 || given == reason) ? 1 : 0;
-    }
-    return count;
-}
-
-static bool trusts_crashes__rules(const gb_detector *d)
-{
-    return (d->options.flags & GB_DETECTOR_NO_FAST_CRASH) == 0;
-}
-
-void gb_fd_review(gb_detector *d, gb_fd_member *m)
-{
-    if (!gb_fd_is_live(m)) {
-        return;
-    }
-    bool is_reported = gb_fd_is_reported(m);
-    gb_fd_declare(d, m, is_reported ? GB_STATUS_SUSPECT : GB_STATUS_ALIVE);
-    if (is_reported && trusts_crashes__rules(d) && !is_heard__rules(m)) {
-        gb_fd_group all = gb_fd_neighbours(d, m);
-        if (votes__rules(d, m, &all, GB_ACCUSE_CRASHED) * 2 > all.count) {
-            gb_fd_declare(d, m, GB_STATUS_DEAD);
+    GB_LIST_EACH(at, &d->members)
+    {
+        if (GB_FD_MEMBER__state(at)->own_reason != 0) {
+            gb_fd_owe(d, GB_FD_MEMBER__state(at), GB_FD_OWES_ACCUSE);
         }
     }
 }
 
 
 
-static uint64_t timeout_of__rules(const gb_detector *d, const gb_fd_member *m, gb_fd_check check)
+void gb_fd_note_report(gb_detector *d, const gb_event *event)
 {
+    gb_fd_member *m = gb_fd_find(d, event->name);
+    bool is_own = d->self != NULL && gb_slice_equal(event->accuser, d->self->name);
+    if (is_own && m != NULL && gb_fd_is_known(m)) {
+        if (m->own_reason == 0) {
+            gb_fd_owe(d, m, GB_FD_OWES_RETRACT);
+        }
+        return;
+    }
+    m = store_report__reports(d, event);
+    if (m != NULL) {
 
-
-    bool is_unwatched =
-        check == GB_FD_CHECK_OPINION && m->status == GB_STATUS_ALIVE && m->is_in_component;
-    uint64_t least = d->probe_us * (check >= GB_FD_CHECK_AGAIN || is_unwatched ? 4 : 1);
-    return larger(least, 2 * smaller(m->answer_us, GB_FD_S));
+        m->backoff_until = smaller(m->backoff_until, d->now + GB_FD_BACKOFF_MIN_US);
+        gb_fd_review(d, m);
+    }
 }
 
-uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m)
+
+
+void gb_fd_note_retraction(gb_detector *d, const gb_event *event)
 {
-    return timeout_of__rules(d, m, m->check);
+    gb_fd_member *m = gb_fd_find(d, event->name);
+    if (m == NULL || !gb_fd_report_drop(d, m, gb_fd_find(d, event->accuser))) {
+        return;
+    }
+    if (m->state == GB_FD_DEAD) {
+        m->is_revival_candidate = true;
+    }
+    gb_fd_review(d, m);
+}
+#pragma pop_macro("REPORTS_PER_MEMBER")
+#pragma pop_macro("UNKNOWN_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("ADAPTED_TIMEOUT_MAX_US")
+#pragma push_macro("DIALS")
+#pragma push_macro("PATIENT_DIAL_FACTOR")
+#pragma push_macro("ROUNDS_MAX")
+#undef ADAPTED_TIMEOUT_MAX_US
+#undef DIALS
+#undef PATIENT_DIAL_FACTOR
+#undef ROUNDS_MAX
+#line 1 "csrc/detector/rounds.c"
+
+
+
+
+
+
+
+#define DIALS 3
+
+#define ROUNDS_MAX 32
+
+#define PATIENT_DIAL_FACTOR 4
+
+#define ADAPTED_TIMEOUT_MAX_US (2 * GB_FD_S)
+
+
+static bool is_urgent__rounds(gb_fd_cause cause)
+{
+    return cause == GB_FD_SILENCE || cause == GB_FD_LINK_LOST;
 }
 
-static void dial__rules(gb_detector *d, gb_fd_member *m, uint8_t count)
+
+static bool is_repeated__rounds(gb_fd_cause cause)
 {
-    m->dials_out += count > m->dials_owed ? (uint32_t)(count - m->dials_owed) : 0;
-    m->dials_owed = (uint8_t)larger(m->dials_owed, count);
+    return cause == GB_FD_RECOVERY || cause == GB_FD_FINAL_PROBE;
+}
+
+
+
+uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m, gb_fd_cause cause)
+{
+
+    bool is_overdue = cause == GB_FD_DOUBT && m->state == GB_FD_ALIVE && m->is_in_component;
+    uint64_t least = d->probe_us * (is_repeated__rounds(cause) || is_overdue ? PATIENT_DIAL_FACTOR : 1);
+    return larger(least, 2 * smaller(m->answer_us, ADAPTED_TIMEOUT_MAX_US / 2));
+}
+
+void gb_fd_dial(gb_detector *d, gb_fd_member *m, uint8_t count)
+{
+    if (count > m->dials_owed) {
+        m->dials_pending += (uint32_t)(count - m->dials_owed);
+        m->dials_owed = count;
+    }
     gb_fd_owe(d, m, GB_FD_OWES_DIALS);
 }
 
-void gb_fd_cancel_check(gb_detector *d, gb_fd_member *m)
+void gb_fd_cancel_round(gb_detector *d, gb_fd_member *m)
 {
-    d->check_count -= m->check != GB_FD_CHECK_NONE ? 1 : 0;
-    m->check = GB_FD_CHECK_NONE;
+    if (m->round.cause != GB_FD_NO_ROUND) {
+        GB_ASSERT(d->round_count > 0);
+        d->round_count--;
+        m->round.cause = GB_FD_NO_ROUND;
+    }
 }
 
-
-static void start_check__rules(gb_detector *d, gb_fd_member *m, gb_fd_check check)
+void gb_fd_start_round(gb_detector *d, gb_fd_member *m, gb_fd_cause cause)
 {
-    gb_fd_cancel_check(d, m);
-    if (d->check_count >= (check <= GB_FD_CHECK_LINK_LOST ? 2 * CHECKS_MAX : CHECKS_MAX)) {
+    GB_ASSERT(cause != GB_FD_NO_ROUND);
+    gb_fd_cancel_round(d, m);
+    if (d->round_count >= (is_urgent__rounds(cause) ? 2 * ROUNDS_MAX : ROUNDS_MAX)) {
         return;
     }
-    d->check_count++;
+    d->round_count++;
     d->counts.checks++;
-    m->check = check;
-    m->repeats = 0;
-    m->was_disturbed = false;
-    m->helpers_out = 0;
 
-    m->check_ends_at = d->now + timeout_of__rules(d, m, check) + d->probe_us;
-    dial__rules(d, m, DIALS);
+    gb_time_us deadline = d->now + gb_fd_dial_timeout(d, m, cause) + d->probe_us;
+    m->round = (gb_fd_round){.cause = cause, .deadline = deadline};
+    gb_fd_dial(d, m, DIALS);
     gb_fd_owe(d, m, GB_FD_OWES_HELPERS);
 }
 
-static void end_check__rules(gb_detector *d, gb_fd_member *m)
+
+void gb_fd_end_overdue_round(gb_detector *d, gb_fd_member *m)
 {
-    gb_fd_cancel_check(d, m);
-    m->backoff_us = smaller(larger(2 * m->backoff_us, BACKOFF_MIN_US), BACKOFF_MAX_US);
-    m->check_after = d->now + m->backoff_us;
-}
-
-
-static bool is_too_busy_to_blame__rules(const gb_detector *d, const gb_fd_member *m)
-{
-    uint64_t excused = gb_fd_excused_silence(d);
-
-    bool is_observer = m->is_watched || m->is_ours;
-    return m->status == GB_STATUS_ALIVE && excused > 0 &&
-           (!is_observer || d->host_time - m->awaited_since < excused);
-}
-
-static void fail_check__rules(gb_detector *d, gb_fd_member *m)
-{
-    gb_fd_check check = m->check;
-    if (m->was_disturbed && m->repeats < REPEATS_MAX) {
-        uint8_t repeats = m->repeats;
-        start_check__rules(d, m, check);
-        m->repeats = (uint8_t)(repeats + 1);
-        return;
+    if (m->round.cause != GB_FD_NO_ROUND && d->now >= m->round.deadline) {
+        m->dials_pending = m->dials_owed;
+        gb_fd_note_failed_round(d, m);
     }
-    end_check__rules(d, m);
-    if (is_too_busy_to_blame__rules(d, m)) {
-        m->check_after = m->is_linked ? m->check_after : d->now;
-    } else if (check == GB_FD_CHECK_FINAL) {
-        m->final_failed_at = d->now;
-    } else if (check == GB_FD_CHECK_SILENT) {
-        accuse__rules(d, m, GB_ACCUSE_SILENT);
-    } else if (check == GB_FD_CHECK_LINK_LOST) {
-        accuse__rules(d, m, GB_ACCUSE_LINK_LOST);
-        if (m->has_hung_up) {
-            m->check_after = d->now;
+}
+
+
+
+static void offer_helper__rounds(gb_detector *d, gb_fd_member *helper, uint32_t most)
+{
+    if (d->helper_count < most && helper != d->self && helper != d->helped &&
+        gb_fd_is_live(helper) && helper->own_reason == 0 &&
+        gb_fd_reason(d, d->helped, helper) == 0 &&
+        !gb_fd_contains(d->helpers, d->helper_count, helper)) {
+        d->helpers[d->helper_count++] = helper;
+    }
+}
+
+void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
+{
+    d->helped = m;
+    d->helper_count = 0;
+    bool is_observer = m->is_observed || m->is_neighbour;
+
+
+    bool is_deciding = m->state == GB_FD_ALIVE || m->round.cause == GB_FD_FINAL_PROBE;
+    bool asks_all = is_observer && is_deciding && !m->is_diallable && d->options.helper_count > 0;
+    uint32_t most = asks_all ? GB_FD_HELPERS_MAX : d->options.helper_count;
+
+    bool may_dial = asks_all || (is_observer && is_repeated__rounds(m->round.cause));
+    gb_fd_group group = gb_fd_live_neighbours(d, m);
+    uint32_t first = (uint32_t)(d->now / d->tick_us % GB_FD_MESH_MAX);
+    for (uint32_t i = 0; i < group.count; i++) {
+        gb_fd_member *helper = group.members[(first + i) % group.count];
+        if (gb_fd_is_linked(helper)) {
+            offer_helper__rounds(d, helper, most);
         }
-    } else if (check == GB_FD_CHECK_OPINION) {
-        accuse__rules(d, m, GB_ACCUSE_UNREACHABLE);
+    }
+    for (uint32_t i = 0; i < group.count && may_dial; i++) {
+        offer_helper__rounds(d, group.members[(first + i) % group.count], most);
+    }
+    if (asks_all) {
+        GB_LIST_EACH(at, &d->members)
+        {
+            if (gb_fd_is_linked(GB_FD_MEMBER__state(at))) {
+                offer_helper__rounds(d, GB_FD_MEMBER__state(at), most);
+            }
+        }
     }
 }
+#pragma pop_macro("ADAPTED_TIMEOUT_MAX_US")
+#pragma pop_macro("DIALS")
+#pragma pop_macro("PATIENT_DIAL_FACTOR")
+#pragma pop_macro("ROUNDS_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("LATE_HEARTBEAT_INTERVALS")
+#pragma push_macro("LINKING_ON_RINGS_US")
+#pragma push_macro("PATIENCE_DOUBLINGS_MAX")
+#pragma push_macro("SLOW_TRIP_INTERVALS")
+#pragma push_macro("UNDIALLABLE_PATIENCE")
+#undef LATE_HEARTBEAT_INTERVALS
+#undef LINKING_ON_RINGS_US
+#undef PATIENCE_DOUBLINGS_MAX
+#undef SLOW_TRIP_INTERVALS
+#undef UNDIALLABLE_PATIENCE
+#line 1 "csrc/detector/silence.c"
 
-static void grow_patience__rules(gb_fd_member *m)
+
+
+
+
+
+
+
+#define LATE_HEARTBEAT_INTERVALS 15
+
+#define SLOW_TRIP_INTERVALS 10
+
+#define LINKING_ON_RINGS_US (6 * GB_FD_S)
+
+#define UNDIALLABLE_PATIENCE 4
+
+#define PATIENCE_DOUBLINGS_MAX 5
+
+
+
+
+
+static bool is_silent__silence(const gb_detector *d, const gb_fd_link *link)
 {
-    m->patience = (uint8_t)smaller(m->patience + 1u, PATIENCE_MAX);
+    return gb_phi_is_over(&link->phi, d->phi_limit, d->now - link->silent_since,
+                          d->options.acceptable_pause_us, d->options.deviation_min_us);
 }
 
-void gb_fd_on_life(gb_detector *d, gb_fd_member *m)
+
+
+
+static uint64_t silence_after_traffic__silence(const gb_detector *d, const gb_fd_member *m)
 {
-    m->heard_at = m->silent_from = d->now;
+    if (!gb_fd_is_linked(m) || d->now < d->late_heartbeats_until) {
+        return 0;
+    }
+    return smaller(d->now - m->link.silent_since, d->heartbeat_us / 2);
+}
+
+
+
+
+bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m)
+{
+    if (!m->is_neighbour || !gb_fd_is_live(m) || gb_fd_is_linked(m)) {
+        return false;
+    }
+    uint64_t allowed = d->heartbeat_us + d->options.acceptable_pause_us;
+    uint64_t linking_time = allowed + (d->live.count > GB_FD_MESH_MAX ? LINKING_ON_RINGS_US : 0);
+    uint64_t patience = (allowed << m->patience) * (m->is_diallable ? 1 : UNDIALLABLE_PATIENCE);
+    return d->now - m->neighbour_since > linking_time && d->now - m->heard_at > patience;
+}
+
+
+void gb_fd_grow_patience(gb_fd_member *m)
+{
+    m->patience = (uint8_t)smaller(m->patience + 1u, PATIENCE_DOUBLINGS_MAX);
+}
+
+
+
+void gb_fd_accept_sign_of_life(gb_detector *d, gb_fd_member *m)
+{
+    m->heard_at = d->now;
     m->awaited_since = d->host_time;
-    m->has_hung_up = false;
-    m->is_silent = false;
-    m->is_assumed = false;
-    m->majority_at = 0;
-    m->may_be_back = m->status == GB_STATUS_DEAD;
-    d->is_component_stale = d->is_component_stale || m->is_buried;
-    m->is_buried = false;
-    gb_fd_cancel_check(d, m);
+    m->link.state = gb_fd_is_linked(m) ? GB_FD_LINK_HEARD : GB_FD_LINK_NONE;
+    m->link.silent_since = d->now;
+    m->link.is_assumed = false;
+    if (m->state == GB_FD_SUSPECT) {
+        m->suspicion.majority_since = 0;
+    } else if (m->state == GB_FD_DEAD) {
+        m->is_revival_candidate = true;
+    }
+    d->is_component_stale = d->is_component_stale || m->is_forgotten_elsewhere;
+    m->is_forgotten_elsewhere = false;
+    gb_fd_cancel_round(d, m);
     gb_fd_retract(d, m);
     gb_fd_review(d, m);
 }
 
-void gb_fd_on_refutation(gb_detector *d, gb_fd_member *m, uint64_t incarnation)
-{
-    if (m->own_reason != 0) {
-        grow_patience__rules(m);
-    }
-    m->incarnation = incarnation;
-    d->counts.revivals += m->status == GB_STATUS_DEAD ? 1 : 0;
-    gb_fd_declare(d, m, GB_STATUS_ALIVE);
-    gb_fd_on_life(d, m);
 
-    m->check_after = d->now + BACKOFF_MIN_US;
-    d->is_component_stale = true;
-}
 
-void gb_fd_on_link_lost(gb_detector *d, gb_fd_member *m, bool has_hung_up)
+void gb_fd_forget_heartbeat_intervals(const gb_detector *d, gb_fd_member *m)
 {
-    if (!gb_fd_is_live(m)) {
-        return;
-    }
-    m->has_hung_up = has_hung_up;
-    if (has_hung_up || (m->check == GB_FD_CHECK_NONE && m->own_reason == 0)) {
-        start_check__rules(d, m, GB_FD_CHECK_LINK_LOST);
-    }
-    gb_fd_review(d, m);
+    gb_phi_init(&m->link.phi, d->heartbeat_us);
+    m->link.heartbeat_at = 0;
+    m->link.silent_since = d->now;
+    m->heard_at = d->now;
 }
 
 
-
-
-static bool refusal_shows_crash__rules(gb_detector *d, const gb_fd_member *m)
+void gb_fd_note_bytes(gb_detector *d, gb_fd_member *m)
 {
-    if (!trusts_crashes__rules(d) || !gb_fd_is_live(m) || m->own_reason == GB_ACCUSE_CRASHED) {
-        return false;
-    }
-    if (m->has_hung_up && m->is_diallable) {
-        return true;
-    }
-    gb_fd_group all = gb_fd_neighbours(d, m);
-    return !m->is_linked && m->is_watched && votes__rules(d, m, &all, GB_ACCUSE_CRASHED) > 0;
-}
-
-void gb_fd_on_probe_result(gb_detector *d, gb_fd_member *m, const gb_event *event)
-{
-    bool is_own = event->accuser.len == 0;
-    uint32_t *out = is_own ? &m->dials_out : &m->helpers_out;
-    *out -= *out > 0 ? 1 : 0;
-    bool is_refused =
-        event->outcome == GB_PROBE_REFUSED || event->outcome == GB_PROBE_OTHER_IDENTITY;
-    if (event->outcome == GB_PROBE_ANSWERED) {
-        d->counts.probes_answered++;
-        if (is_own) {
-            m->is_diallable = true;
-            m->answer_us = event->duration_us;
-        } else if (m->check != GB_FD_CHECK_NONE) {
-            grow_patience__rules(m);
-        }
+    if (!gb_fd_is_linked(m)) {
+        m->link.state = GB_FD_LINK_HEARD;
+        m->link.round_trip_us = 0;
+        m->patience = 0;
         d->is_component_stale = d->is_component_stale || !m->is_in_component;
-        m->reached_at = d->now;
-        if (m->check != GB_FD_CHECK_NONE) {
-            end_check__rules(d, m);
-        }
-        gb_fd_on_life(d, m);
-    } else if (is_own && event->outcome == GB_PROBE_NEWER_GENERATION &&
-               event->newer_generation > m->generation) {
+        gb_fd_plan_verification(d, m);
+        gb_fd_forget_heartbeat_intervals(d, m);
+    }
+    gb_fd_accept_sign_of_life(d, m);
+}
 
-        end_check__rules(d, m);
-        gb_fd_declare(d, m, GB_STATUS_DEAD);
-    } else if (is_own && is_refused && refusal_shows_crash__rules(d, m)) {
-        end_check__rules(d, m);
-        accuse__rules(d, m, GB_ACCUSE_CRASHED);
-    } else if (m->check != GB_FD_CHECK_NONE && m->dials_out == 0 && m->helpers_out == 0) {
-        fail_check__rules(d, m);
+void gb_fd_note_traffic(gb_detector *d, gb_fd_member *m)
+{
+    uint64_t silence = silence_after_traffic__silence(d, m);
+    gb_fd_note_bytes(d, m);
+    m->link.silent_since -= silence;
+}
+
+static void note_interval__silence(gb_detector *d, gb_fd_link *link, uint64_t round_trip_us)
+{
+    uint64_t interval = d->now - link->heartbeat_at;
+
+    if (interval > d->heartbeat_us + d->heartbeat_us / 16) {
+        d->late_heartbeats_until = d->now + LATE_HEARTBEAT_INTERVALS * d->heartbeat_us;
+    }
+
+
+    if (interval * 4 >= d->heartbeat_us && (!link->was_late || link->was_late_before)) {
+
+        uint64_t least = d->heartbeat_us * 3 / 4;
+        uint64_t most = (uint64_t)(link->phi.mean * 1.5);
+        gb_phi_record(&link->phi, interval < least ? least : smaller(interval, most));
+    }
+
+    if (!link->was_late && (round_trip_us >= d->slow_trip_us || d->now >= d->slow_trip_until)) {
+        d->slow_trip_us = round_trip_us;
+        d->slow_trip_until = d->now + SLOW_TRIP_INTERVALS * d->heartbeat_us;
     }
 }
 
-
-
-
-
-static uint64_t suspicion_time__rules(const gb_detector *d, uint32_t reports, uint32_t observers)
+void gb_fd_note_heartbeat(gb_detector *d, gb_fd_member *m, const gb_event *event)
 {
-    static const uint64_t logarithms[] = {0, 0, 693, 1099, 1386};
-    uint64_t most = d->options.suspicion_max_us;
-    uint64_t expected = smaller(observers, 4);
-    if (expected < 2) {
-        return most;
+    gb_fd_link *link = &m->link;
+    uint64_t round_trip_us = event->duration_us;
+    gb_fd_note_bytes(d, m);
+    if (link->heartbeat_at != 0) {
+        note_interval__silence(d, link, round_trip_us);
     }
-    uint64_t span = most - d->options.suspicion_min_us;
-    return most - span * logarithms[smaller(reports, expected)] / logarithms[expected];
-}
-
-
-static uint64_t refutation_time__rules(const gb_detector *d)
-{
-    return larger(d->options.suspicion_min_us * 3 / 4,
-                  8 * smaller(d->slow_trip_us, d->options.suspicion_max_us / 8));
-}
-
-
-
-
-static bool needs_final_probe__rules(const gb_detector *d, const gb_fd_member *m,
-                              const gb_fd_group *observers)
-{
-    uint32_t sudden = 0;
-    uint32_t trusted = 0;
-    for (uint32_t i = 0; i < observers->count; i++) {
-        const gb_fd_member *by = observers->members[i];
-        sudden += gb_fd_was_reported(m, by, m->suspect_at + d->probe_us / 15) ? 1 : 0;
-        trusted += by->status == GB_STATUS_ALIVE && gb_fd_reason(d, m, by) != 0 ? 1 : 0;
+    link->heartbeat_at = d->now;
+    link->is_assumed = (event->flags & GB_HEARTBEAT_IS_ASSUMED) != 0;
+    link->was_late_before = link->was_late;
+    link->was_late = false;
+    if (round_trip_us != 0) {
+        link->round_trip_us = round_trip_us;
+        m->answer_us = 2 * round_trip_us;
     }
-    return m->is_ours || m->is_linked || m->heard_at >= m->suspect_at ||
-           d->now < d->unsettled_until || sudden * 2 > observers->count ||
-           trusted * 2 <= observers->count;
 }
 
-
-
-static bool is_disputed__rules(const gb_detector *d, const gb_fd_member *m, const gb_fd_group *observers)
+void gb_fd_note_link_closed(gb_detector *d, gb_fd_member *m, uint8_t cause)
 {
-    bool is_network_unreliable = d->now < d->lenient_until || d->now < d->unsettled_until;
-    if (!is_network_unreliable || votes__rules(d, m, observers, 0) == observers->count) {
-        return false;
-    }
-    return !trusts_crashes__rules(d) || votes__rules(d, m, observers, GB_ACCUSE_CRASHED) == 0;
-}
-
-
-static void judge_suspect__rules(gb_detector *d, gb_fd_member *m)
-{
-    gb_fd_group observers = gb_fd_observers(d, m);
-    uint32_t reports = votes__rules(d, m, &observers, 0);
-    if (reports * 2 <= observers.count) {
-        m->majority_at = 0;
+    if (cause == GB_CLOSE_REPLACED) {
         return;
     }
-    m->majority_at = m->majority_at != 0 ? m->majority_at : d->now;
-    uint32_t counted = is_disputed__rules(d, m, &observers) ? 1 : reports;
-    gb_time_us due = larger(m->suspect_at + suspicion_time__rules(d, counted, observers.count),
-                            m->majority_at + refutation_time__rules(d));
-    if ((is_heard__rules(m) && !m->is_assumed) || m->check == GB_FD_CHECK_FINAL) {
-        return;
+    if (gb_fd_is_linked(m)) {
+        m->link.state = GB_FD_LINK_NONE;
     }
-    bool needs_probe = needs_final_probe__rules(d, m, &observers);
-    if ((needs_probe ? m->final_failed_at : d->now) >= due) {
-        gb_fd_declare(d, m, GB_STATUS_DEAD);
-        return;
-    }
+    d->is_component_stale = true;
+    bool is_deliberate = cause == GB_CLOSE_BY_US || cause == GB_CLOSE_PROTOCOL ||
+                         cause == GB_CLOSE_BYE || cause == GB_CLOSE_TLS;
+    if (!is_deliberate) {
 
-
-    uint64_t lead = m->final_failed_at >= m->majority_at ? 0 : timeout_of__rules(d, m, GB_FD_CHECK_FINAL);
-    if (needs_probe && d->now + lead >= due &&
-        (m->check == GB_FD_CHECK_NONE || m->check == GB_FD_CHECK_AGAIN)) {
-        start_check__rules(d, m, GB_FD_CHECK_FINAL);
-    }
-}
-
-
-static void judge_dead__rules(gb_detector *d, gb_fd_member *m)
-{
-    m->may_be_back = false;
-    gb_fd_group observers = gb_fd_observers(d, m);
-    if (votes__rules(d, m, &observers, 0) * 2 <= observers.count) {
-        d->counts.revivals++;
-        gb_fd_declare(d, m, gb_fd_is_reported(m) ? GB_STATUS_SUSPECT : GB_STATUS_ALIVE);
-    }
-}
-
-static void watch_link__rules(gb_detector *d, gb_fd_member *m)
-{
-    m->is_silent = gb_phi_is_over(&m->phi, d->phi_limit, d->now - m->silent_from,
-                                  d->options.acceptable_pause_us, d->options.deviation_min_us);
-    m->was_late = m->was_late || m->is_silent;
-
-    if (!m->is_diallable && m->is_watched && d->now >= m->verify_at && m->dials_out == 0 &&
-        d->now >= d->overloaded_until) {
-        m->verify_backoff_us = smaller(4 * m->verify_backoff_us, VERIFY_BACKOFF_MAX_US);
-        m->verify_at = d->now + m->verify_backoff_us;
-        dial__rules(d, m, 1);
+        gb_fd_probe_after_lost_link(d, m, cause == GB_CLOSE_RESET || cause == GB_CLOSE_ENDED);
     }
 }
 
 
 
-static bool is_overdue__rules(const gb_detector *d, const gb_fd_member *m)
+void gb_fd_watch_link(gb_detector *d, gb_fd_member *m)
 {
-    uint64_t allowed = d->heartbeat_us + d->options.acceptable_pause_us;
-    uint64_t grace = allowed + (d->live.count > GB_FD_MESH_MAX ? LINKING_ON_RINGS_US : 0);
-    return d->now - m->watched_since > grace &&
-           d->now - m->heard_at > (allowed << m->patience) * (m->is_diallable ? 1 : 4);
-}
-
-static gb_fd_check check_needed__rules(const gb_detector *d, const gb_fd_member *m)
-{
-    bool is_live = gb_fd_is_live(m);
-    bool is_rested = d->now >= m->check_after;
-    if (m->own_reason != 0) {
-        return is_live && is_rested ? GB_FD_CHECK_AGAIN : GB_FD_CHECK_NONE;
-    }
-    if (is_live && m->is_linked && m->is_silent) {
-        return GB_FD_CHECK_SILENT;
-    }
-    bool is_needed;
-    if (m->is_linked) {
-
-        is_needed = m->status == GB_STATUS_SUSPECT && m->is_ours && m->is_diallable && is_rested &&
-                    (m->is_assumed || d->now - m->heard_at > d->probe_us);
+    GB_ASSERT(gb_fd_is_linked(m));
+    if (is_silent__silence(d, &m->link)) {
+        m->link.state = GB_FD_LINK_SILENT;
+        m->link.was_late = true;
     } else {
-
-        bool is_doubted = m->status != GB_STATUS_ALIVE || !m->is_in_component || m->is_buried;
-        is_needed = (is_doubted && m->is_ours && is_rested) ||
-                    (is_live && m->is_watched && is_overdue__rules(d, m));
+        m->link.state = GB_FD_LINK_HEARD;
     }
-    return is_needed ? GB_FD_CHECK_OPINION : GB_FD_CHECK_NONE;
+    gb_fd_verify_address(d, m);
 }
-
-static void tick_member__rules(gb_detector *d, gb_fd_member *m)
-{
-    if (m->reached_at != 0 && d->now - m->reached_at > REACHED_US) {
-        m->reached_at = 0;
-        d->is_component_stale = true;
-    }
-    if (m->is_linked && gb_fd_is_live(m)) {
-        watch_link__rules(d, m);
-    }
-    if (m->status == GB_STATUS_SUSPECT) {
-        judge_suspect__rules(d, m);
-    } else if (m->may_be_back) {
-        judge_dead__rules(d, m);
-    }
-    gb_fd_check check = m->check == GB_FD_CHECK_NONE ? check_needed__rules(d, m) : GB_FD_CHECK_NONE;
-
-    if (check != GB_FD_CHECK_NONE &&
-        (!is_too_busy_to_blame__rules(d, m) || (m->is_linked && d->now >= m->check_after))) {
-        start_check__rules(d, m, check);
-    }
-}
-
-void gb_fd_on_tick(gb_detector *d)
-{
-    GB_LIST_EACH_SAFE(at, following, &d->members)
-    {
-        gb_fd_member *m = GB_FD_MEMBER__state(at);
-        if (!m->is_known && m->reports == NULL && m->reports_made == 0) {
-            gb_fd_remove(d, m);
-            continue;
-        }
-        if (m->check != GB_FD_CHECK_NONE && d->now >= m->check_ends_at) {
-            m->dials_out = m->dials_owed;
-            fail_check__rules(d, m);
-        }
-
-        if (m->reports != NULL || m->status == GB_STATUS_SUSPECT) {
-            gb_fd_review(d, m);
-        }
-    }
-    gb_fd_observers_update(d);
-    GB_LIST_EACH(at, &d->members)
-    {
-        gb_fd_member *m = GB_FD_MEMBER__state(at);
-        if (m->is_known && m != d->self && m->status != GB_STATUS_LEFT) {
-            tick_member__rules(d, m);
-        }
-    }
-}
-#pragma pop_macro("BACKOFF_MAX_US")
-#pragma pop_macro("BACKOFF_MIN_US")
-#pragma pop_macro("CHECKS_MAX")
-#pragma pop_macro("DIALS")
+#pragma pop_macro("LATE_HEARTBEAT_INTERVALS")
 #pragma pop_macro("LINKING_ON_RINGS_US")
-#pragma pop_macro("PATIENCE_MAX")
-#pragma pop_macro("REACHED_US")
-#pragma pop_macro("REPEATS_MAX")
-#pragma pop_macro("VERIFY_BACKOFF_MAX_US")
+#pragma pop_macro("PATIENCE_DOUBLINGS_MAX")
+#pragma pop_macro("SLOW_TRIP_INTERVALS")
+#pragma pop_macro("UNDIALLABLE_PATIENCE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("REPORTS_PER_MEMBER")
-#pragma push_macro("UNKNOWN_MAX")
+#line 1 "csrc/detector/states.c"
+
+
+
+
+
+
+static bool may_become__states(gb_fd_state from, gb_fd_state to)
+{
+    switch (to) {
+    case GB_FD_ALIVE:
+    case GB_FD_LEFT:
+        return from != GB_FD_UNKNOWN;
+    case GB_FD_SUSPECT:
+        return from == GB_FD_ALIVE || from == GB_FD_DEAD;
+    case GB_FD_DEAD:
+        return from == GB_FD_ALIVE || from == GB_FD_SUSPECT;
+    case GB_FD_UNKNOWN:
+        break;
+    }
+    return false;
+}
+
+void gb_fd_declare(gb_detector *d, gb_fd_member *m, gb_fd_state state)
+{
+    if (m->state == state) {
+        return;
+    }
+    GB_ASSERT(may_become__states(m->state, state));
+    bool was_live = gb_fd_is_live(m);
+    bool has_returned = state < m->state && m->state != GB_FD_LEFT;
+    if (has_returned) {
+        d->unsettled_until = d->now + d->options.suspicion_max_us;
+    }
+    m->state = state;
+    if (state == GB_FD_SUSPECT) {
+        m->suspicion = (gb_fd_suspicion){.since = d->now};
+        d->counts.suspicions++;
+    } else if (state == GB_FD_DEAD) {
+        m->is_revival_candidate = false;
+        d->counts.deaths++;
+    }
+    m->backoff_us = 0;
+    d->is_component_stale = true;
+    if (was_live != gb_fd_is_live(m)) {
+        gb_fd_update_rings(d, m);
+        gb_fd_cancel_round(d, m);
+    }
+    gb_fd_owe(d, m, GB_FD_OWES_STATUS);
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("make_room")
-#undef REPORTS_PER_MEMBER
-#undef UNKNOWN_MAX
 #undef make_room
 #line 1 "csrc/detector/table.c"
 
@@ -23939,11 +24842,6 @@ void gb_fd_on_tick(gb_detector *d)
 
 
 #include <string.h>
-
-
-#define UNKNOWN_MAX 4096
-
-#define REPORTS_PER_MEMBER 256
 
 static bool has_name__table(void *user, const void *item, const void *key)
 {
@@ -24044,117 +24942,11 @@ void gb_fd_remove(gb_detector *d, gb_fd_member *m)
         gb_list_remove(&m->in_owing);
     }
     d->helper_count = 0;
-    d->unknown_count -= m->is_known ? 0 : 1;
+    d->unknown_count -= gb_fd_is_known(m) ? 0 : 1;
     gb_list_remove(&m->in_table);
     (void)gb_hash_map_remove(&d->by_name, gb_hash_bytes(d->hash_seed, m->name), &m->name);
     gb_free(d->allocator, m);
 }
-
-void gb_fd_owe(gb_detector *d, gb_fd_member *m, uint8_t actions)
-{
-    if (m->owes == 0) {
-        gb_list_push_back(&d->owing, &m->in_owing);
-    }
-    m->owes |= actions;
-}
-
-
-
-static gb_fd_member *find_or_add__table(gb_detector *d, gb_slice name)
-{
-    gb_fd_member *m = gb_fd_find(d, name);
-    return m != NULL || d->unknown_count >= UNKNOWN_MAX ? m : gb_fd_add(d, name);
-}
-
-static gb_fd_report *find_report__table(const gb_fd_member *m, const gb_fd_member *by)
-{
-    gb_fd_report *r = m->reports;
-    while (r != NULL && r->by != by) {
-        r = r->next;
-    }
-    return r;
-}
-
-gb_fd_member *gb_fd_report_put(gb_detector *d, const gb_event *event)
-{
-    gb_fd_member *m = find_or_add__table(d, event->name);
-    gb_fd_member *by = find_or_add__table(d, event->accuser);
-    if (m == NULL || by == NULL || m == d->self || m == by) {
-        return NULL;
-    }
-    gb_fd_report *r = find_report__table(m, by);
-    if (r == NULL) {
-        bool has_room = d->report_count / REPORTS_PER_MEMBER < d->by_name.count;
-        r = has_room ? gb_alloc_zeroed(d->allocator, sizeof *r) : NULL;
-        if (r == NULL) {
-            return NULL;
-        }
-        r->next = m->reports;
-        r->by = by;
-        m->reports = r;
-        by->reports_made++;
-        d->report_count++;
-    }
-    if (r->generation != event->generation || r->incarnation != event->incarnation) {
-        r->arrived_at = d->now;
-    }
-    r->by_generation = event->accuser_generation;
-    r->generation = event->generation;
-    r->incarnation = event->incarnation;
-    r->reason = event->reason;
-    d->is_component_stale = true;
-    return m;
-}
-
-
-static bool counts__table(const gb_fd_member *m, const gb_fd_report *r)
-{
-    return r->generation == m->generation && r->incarnation >= m->incarnation &&
-           gb_fd_is_live(r->by) && r->by_generation == r->by->generation;
-}
-
-bool gb_fd_report_drop(gb_detector *d, gb_fd_member *m, const gb_fd_member *by)
-{
-    for (gb_fd_report **at = &m->reports; *at != NULL; at = &(*at)->next) {
-        gb_fd_report *r = *at;
-        if (r->by == by) {
-            bool did_count = counts__table(m, r);
-            *at = r->next;
-            r->by->reports_made--;
-            d->report_count--;
-            d->is_component_stale = true;
-            gb_free(d->allocator, r);
-            return did_count;
-        }
-    }
-    return false;
-}
-
-uint8_t gb_fd_reason(const gb_detector *d, const gb_fd_member *m, const gb_fd_member *by)
-{
-    if (by == d->self) {
-        return m->own_reason;
-    }
-    const gb_fd_report *r = find_report__table(m, by);
-    return r != NULL && counts__table(m, r) ? r->reason : 0;
-}
-
-bool gb_fd_was_reported(const gb_fd_member *m, const gb_fd_member *by, gb_time_us time)
-{
-    const gb_fd_report *r = find_report__table(m, by);
-    return r != NULL && counts__table(m, r) && r->arrived_at < time;
-}
-
-bool gb_fd_is_reported(const gb_fd_member *m)
-{
-    const gb_fd_report *r = m->reports;
-    while (r != NULL && !counts__table(m, r)) {
-        r = r->next;
-    }
-    return r != NULL || m->own_reason != 0;
-}
-#pragma pop_macro("REPORTS_PER_MEMBER")
-#pragma pop_macro("UNKNOWN_MAX")
 #pragma pop_macro("make_room")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -24345,6 +25137,7 @@ gb_err gb_catalog_change(gb_engine *e, gb_time_us now, const gb_service_change *
 void gb_catalog_hand_over(gb_engine *e)
 {
     if (is_restart_announced__catalog(e)) {
+
 
         gb_self_set_incarnation(e, e->own.incarnation + 1);
     }
@@ -24602,6 +25395,7 @@ static bool knows_service__drains(const gb_engine *e, gb_slice service)
 }
 
 
+
 static bool resolve_target__drains(const gb_engine *e, gb_service_change *change, gb_service_name *memory)
 {
     gb_slice name = change->name;
@@ -24623,6 +25417,7 @@ static bool resolve_target__drains(const gb_engine *e, gb_service_change *change
     }
     return change->scope == GB_DRAIN_INSTANCE && name.len <= GB_INSTANCE_ID_SIZE_MAX;
 }
+
 
 
 static void override_rule__drains(gb_engine *e, const gb_service_change *wider, drain_rule__drains *rule)
@@ -25731,6 +26526,7 @@ const gb_service_tag *gb_mirror_host_offline_tag(const gb_engine *e, gb_slice id
 }
 
 
+
 static gb_err yield_to_host__mirror(gb_engine *e, gb_mirror *mirror)
 {
     char key[MIRROR_KEY_SIZE];
@@ -25857,6 +26653,7 @@ static gb_err keep_tag__mirror(gb_engine *e, gb_mirror wanted, gb_slice output)
     }
     return err;
 }
+
 
 
 static gb_err drain_host_tag__mirror(gb_engine *e, gb_mirror *mirror, const gb_service_tag *tag)
@@ -26387,6 +27184,7 @@ static gb_err publish_own__own(gb_engine *e, gb_own_instance *own, gb_instance_f
 
 
 
+
 static gb_err inherit_checks__own(const gb_own_instance *old, gb_own_instance *own,
                              gb_instance_form *form, gb_err_info *info)
 {
@@ -26486,6 +27284,7 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
     err = in->ttl_ms != 0 ? add_application_check__own(&form, in->ttl_ms, info) : GB_OK;
     return err == GB_OK ? admit_own__own(e, &form, info) : err;
 }
+
 
 
 static bool apply_report__own(const gb_engine *e, gb_own_instance *own, gb_instance_form *form,
@@ -26892,6 +27691,7 @@ static const void *find_changed__reading(const gb_table *table, const gb_change_
 
 static changed_instance__reading read_changed__reading(const gb_service *service, const gb_change_log_entry *entry)
 {
+
 
     const gb_lost *lost_before = find_changed__reading(&service->lost, entry);
     const gb_listed *listed = find_changed__reading(&service->instances, entry);
@@ -27339,6 +28139,7 @@ static void save_source__snapshot(const gb_engine *e, gb_writer *out, const gb_c
 }
 
 
+
 static gb_inheritance inheritance_of__snapshot(const gb_engine *e, const gb_catalog_source *source,
                                      uint64_t own_grace_us)
 {
@@ -27576,6 +28377,8 @@ static const gb_service_tag *tag_for__sources(const source_pass__sources *pass, 
 }
 
 
+
+
 static bool awaits_record__sources(const source_pass__sources *pass, const gb_listed *listed, gb_slice id)
 {
     gb_service_tags tags;
@@ -27587,6 +28390,7 @@ static gb_lost *find_lost__sources(const source_pass__sources *pass, gb_slice id
 {
     return gb_lost_find(pass->e, gb_record_group(pass->source->origin), id);
 }
+
 
 
 static uint64_t time_since_offer__sources(const source_pass__sources *pass, const gb_listed *old)
@@ -27601,6 +28405,7 @@ static uint64_t time_since_offer__sources(const source_pass__sources *pass, cons
     uint64_t age = pass->e->now - departed_at;
     return age - earlier(age, pass->source->grace_us);
 }
+
 
 
 
@@ -27652,6 +28457,7 @@ static void lose_if_offered__sources(gb_engine *e, const gb_listed *listed)
         gb_lost_put(e, gb_service_name_text(&listed->service->name), listed, 0);
     }
 }
+
 
 
 static bool is_ended_on_purpose__sources(const source_pass__sources *pass, const gb_listed *known)
@@ -27844,6 +28650,7 @@ static gb_err locate_member__sources(gb_engine *e, gb_catalog_source *source, co
         return GB_ENOMEM;
     }
     gb_slice host = gb_origin_host(source->origin);
+
 
     bool was_here =
         source->is_here && peer->link == NULL && (!*has_moved || gb_host_is_loopback(host));
@@ -29116,6 +29923,8 @@ void effects_deinit(gb_engine *e)
 #pragma pop_macro("BATCH_GROWTH_MAX")
 #pragma pop_macro("ENGINE_STREAM_BYTES")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link.c"
 
@@ -29242,7 +30051,8 @@ bool effect_send(gb_engine *e, gb_link__link *link)
     }
     link->queued += link->out.len;
     e->rounds.busy_at = link->out.len > ENGINE_BUSY_BYTES ? e->now : e->rounds.busy_at;
-    if (link->out.len > ENGINE_QUIET_KEPT) {
+
+    if (link->out.len > ENGINE_QUIET_KEPT / 2) {
         e->output.bulk_at = e->now;
         e->output.bulk_bytes += link->out.len;
     }
@@ -29444,8 +30254,6 @@ void feed_deinit(gb_engine *e, gb_link__link *link)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/name_index.c"
 
@@ -30507,6 +31315,7 @@ bool gb_timeline_on_pong(gb_engine *e, const gb_link__link *link, uint32_t reque
 {
     gb_timeline *t = &e->timeline;
 
+
     bool is_answer = t->ping != 0 && request_id == t->ping;
     if (!is_answer || t->generation != e->self->generation || !gb_timeline_has_verified(link)) {
         return false;
@@ -30561,6 +31370,7 @@ void gb_timeline_on_generation(gb_engine *e)
                        .edition = t->edition + 1,
                        .has_unconfirmed_ids = t->has_unconfirmed_ids,
                        .is_store_outdated = t->is_store_outdated};
+
 
     bool has_passed_successor = e->sync.is_synced;
     if (t->state == TIMELINE_FORKED) {
@@ -30628,6 +31438,7 @@ void gb_timeline_on_peer_ahead(gb_engine *e, gb_link__link *link)
     if (link->continuity.compared_lanes != 0) {
         gb_timeline_on_evidence(&e->timeline);
     } else {
+
 
         link_check_enter__timeline(link, CHECK_AHEAD);
     }
@@ -32001,6 +32812,7 @@ bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 
 
 
+
 #include <string.h>
 
 struct gb_map *gb_engine_map(const gb_engine *e)
@@ -32245,6 +33057,7 @@ void gb_engine_check(const gb_engine *e)
     }
     ring_check(e);
     gb_ring_tree_check(e);
+    gb_probe_check(e);
     GB_ASSERT(client_links == e->table.client_link_count);
     GB_ASSERT(clients == e->table.client_count);
     GB_ASSERT(dials == e->table.dial_count);
@@ -32959,6 +33772,7 @@ gb_err forget_request(gb_engine *e, gb_slice name)
         return GB_EBUSY;
     }
     peer->is_forget_requested = true;
+
     peer->departed_at = e->now - e->settings.departed_retention_us;
     plan_forgetting(e, peer);
     return GB_OK;
@@ -33452,12 +34266,10 @@ void act_retract(gb_engine *e, gb_slice target)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("ENGINE_PROBE_LOSS_MEMORY")
-#pragma push_macro("ENGINE_PROBE_REDIALS_MAX")
-#pragma push_macro("ENGINE_PROBE_REDIAL_PAUSE")
-#undef ENGINE_PROBE_LOSS_MEMORY
-#undef ENGINE_PROBE_REDIALS_MAX
-#undef ENGINE_PROBE_REDIAL_PAUSE
+#pragma push_macro("HOST_PROBES_MAX")
+#pragma push_macro("RESERVED_PROBES_MAX")
+#undef HOST_PROBES_MAX
+#undef RESERVED_PROBES_MAX
 #line 1 "csrc/engine/membership/probe.c"
 
 
@@ -33468,6 +34280,247 @@ void act_retract(gb_engine *e, gb_slice target)
 
 
 
+
+
+
+
+
+#define HOST_PROBES_MAX (GB_DIALS_MAX / 4)
+#define RESERVED_PROBES_MAX (GB_DIALS_MAX / 8)
+
+
+
+
+static uint32_t send_ping__probe(gb_engine *e, gb_link__link *link)
+{
+    uint32_t request_id = engine_request_no(e);
+    (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, request_id));
+    return request_id;
+}
+
+
+static void ping_target__probe(gb_engine *e, gb_probe_op *op, gb_link__link *link)
+{
+    op->ping.link = link->id;
+    op->ping.request_id = send_ping__probe(e, link);
+}
+
+void probe_pong(gb_engine *e, gb_link__link *link, uint32_t request_id)
+{
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        gb_probe_op *op = op_of(node);
+        if (op->ping.link == link->id && op->ping.request_id == request_id) {
+            gb_probe_op_finish(e, op, GB_PROBE_ANSWERED, 0);
+            return;
+        }
+    }
+}
+
+
+
+static void set_timeout__probe(const gb_engine *e, gb_probe_op *op, gb_time_us wanted_us)
+{
+    uint64_t probe_us = e->settings.probe_timeout_us;
+    uint64_t dial_us = e->settings.dial_timeout_us;
+    uint64_t longest_us = probe_us > dial_us ? probe_us : dial_us;
+    op->timeout_us = wanted_us == 0 ? probe_us : earlier(wanted_us, longest_us);
+}
+
+void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us)
+{
+    gb_probe_op *op = gb_probe_op_open(e, PROBE_LOCAL, name, generation);
+    if (op == NULL) {
+        gb_probe_report_not_started(e, name, generation, gb_slice_make(NULL, 0));
+        return;
+    }
+    set_timeout__probe(e, op, timeout_us);
+    gb_probe_op_dial_or_defer(e, op);
+    if (op->state == PROBE_DEFERRED) {
+        return;
+    }
+
+
+    const gb_peer__peer *target = gb_probe_op_target(e, op);
+    if (target != NULL && target->is_diallable && target->link != NULL) {
+        target->link->activity_at = e->now;
+        (void)send_ping__probe(e, target->link);
+    }
+}
+
+static bool has_room_for_host__probe(const gb_engine *e, bool is_reserved)
+{
+    uint32_t reserved_count = 0;
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        reserved_count += op_of(node)->is_reserved ? 1 : 0;
+    }
+    if (is_reserved) {
+        return reserved_count < RESERVED_PROBES_MAX;
+    }
+    return e->probing.probe_count - reserved_count < HOST_PROBES_MAX;
+}
+
+bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us,
+                    bool is_reserved)
+{
+    if (!has_room_for_host__probe(e, is_reserved)) {
+        return false;
+    }
+    gb_probe_op *op = gb_probe_op_open(e, PROBE_FOR_HOST, name, generation);
+    if (op == NULL) {
+        return false;
+    }
+    op->is_reserved = is_reserved;
+    set_timeout__probe(e, op, timeout_us);
+    gb_probe_op_dial_or_defer(e, op);
+    return true;
+}
+
+static void start_for_peer__probe(gb_engine *e, gb_slice name, uint64_t generation, gb_link__link *asker,
+                           uint32_t request_id)
+{
+    GB_ASSERT(asker != NULL);
+    gb_probe_op *op = gb_probe_op_open(e, PROBE_FOR_PEER, name, generation);
+    if (op == NULL) {
+        gb_probe_reply(e, asker, request_id, GB_PROBE_UNREACHABLE, 0);
+        return;
+    }
+    op->link = asker->id;
+    op->request_id = request_id;
+    asker->asked_probe_count++;
+
+    const gb_peer__peer *target = gb_probe_op_target(e, op);
+    if (target != NULL && target->link != NULL) {
+        ping_target__probe(e, op, target->link);
+    }
+    gb_probe_op_dial_or_defer(e, op);
+}
+
+static void start_proof__probe(gb_engine *e, gb_slice name, uint64_t generation)
+{
+    gb_probe_op *op = gb_probe_op_open(e, PROBE_PROOF, name, generation);
+    if (op == NULL) {
+        return;
+    }
+    if ((e->features & GB_FEATURE_TRAVERSAL) != 0) {
+
+        op->timeout_us = e->settings.dial_timeout_us;
+    }
+    gb_probe_op_dial_or_defer(e, op);
+}
+
+void probe_dial(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation, uint64_t link,
+                uint32_t request_id)
+{
+    if (kind == PROBE_FOR_PEER) {
+        start_for_peer__probe(e, name, generation, link_find(e, link), request_id);
+    } else {
+        GB_ASSERT(kind == PROBE_PROOF);
+        start_proof__probe(e, name, generation);
+    }
+}
+
+void probe_takeover(gb_engine *e, gb_link__link *held, gb_peer__peer *incumbent)
+{
+    gb_slice name = peer_name(e, incumbent);
+    gb_probe_op *op = gb_probe_op_open(e, PROBE_TAKEOVER, name, incumbent->generation);
+    if (op == NULL) {
+        link_fail(e, held, GB_ENOMEM, "out of memory");
+        return;
+    }
+    op->link = held->id;
+    if (incumbent->link == NULL) {
+        gb_probe_op_dial(e, op);
+        return;
+    }
+    gb_probe_op_enter(op, PROBE_PING_ONLY);
+    op->deadline = e->now + 2 * e->settings.probe_timeout_us;
+    ping_target__probe(e, op, incumbent->link);
+}
+
+
+
+
+static void expire_now__probe(gb_engine *e, gb_probe_op *op)
+{
+    op->deadline = e->now;
+    e->probing.is_probe_due = true;
+}
+
+static void on_ping_lost__probe(gb_engine *e, gb_probe_op *op)
+{
+    op->ping.link = 0;
+    if (op->state == PROBE_DEFERRED) {
+        op->dial_at = e->now;
+        e->probing.is_probe_due = true;
+    } else if (op_is_decided(op)) {
+        expire_now__probe(e, op);
+    }
+}
+
+void probe_link_lost(gb_engine *e, uint64_t link)
+{
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        gb_probe_op *op = op_of(node);
+        if (op->ping.link == link) {
+            on_ping_lost__probe(e, op);
+        }
+        if (op->link == link) {
+            expire_now__probe(e, op);
+        }
+    }
+}
+
+static void on_deadline__probe(gb_engine *e, gb_probe_op *op)
+{
+    if (op_expects_dial(op)) {
+        gb_probe_op_note_failure(op, GB_PROBE_UNREACHABLE);
+    }
+    gb_probe_op_finish(e, op, op->outcome, 0);
+}
+
+
+
+static gb_probe_op *dial_until_expired__probe(gb_engine *e, gb_time_us *next_at)
+{
+    *next_at = GB_NO_TIME;
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        gb_probe_op *op = op_of(node);
+        if (op->deadline <= e->now) {
+            return op;
+        }
+        if (op->dial_at <= e->now) {
+            gb_probe_op_on_dial_due(e, op);
+        }
+        *next_at = earlier(*next_at, earlier(op->deadline, op->dial_at));
+    }
+    return NULL;
+}
+
+gb_time_us probe_due(gb_engine *e)
+{
+    e->probing.is_probe_due = false;
+    gb_time_us next_at;
+
+    for (gb_probe_op *op; (op = dial_until_expired__probe(e, &next_at)) != NULL;) {
+        on_deadline__probe(e, op);
+    }
+    return next_at;
+}
+#pragma pop_macro("HOST_PROBES_MAX")
+#pragma pop_macro("RESERVED_PROBES_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("HANDSHAKE_ALLOWANCE")
+#pragma push_macro("HEAD_START_DIVISOR")
+#pragma push_macro("LOSS_MEMORY")
+#undef HANDSHAKE_ALLOWANCE
+#undef HEAD_START_DIVISOR
+#undef LOSS_MEMORY
+#line 1 "csrc/engine/membership/probe_dial.c"
 
 
 
@@ -33484,627 +34537,291 @@ void act_retract(gb_engine *e, gb_slice target)
 #include <string.h>
 
 
+#define HANDSHAKE_ALLOWANCE (200 * ENGINE_MS)
 
-#define ENGINE_PROBE_REDIAL_PAUSE (20 * ENGINE_MS)
-#define ENGINE_PROBE_REDIALS_MAX 9u
+#define HEAD_START_DIVISOR 6
 
-#define ENGINE_PROBE_LOSS_MEMORY (60 * ENGINE_S)
+#define LOSS_MEMORY (60 * ENGINE_S)
 
-typedef struct gb_probe_refusal {
-    uint8_t reason;
-    size_t text_size;
-    uint8_t text[];
-} gb_probe_refusal__probe;
 
-static gb_probe_op *op_find__probe(gb_engine *e, uint64_t no)
+
+static bool dials_for__probe_dial(const gb_probe_op *other, const gb_probe_op *op)
+{
+    return op_has_dialled(other) && op_expects_dial(other) && op_is_sibling(op, other);
+}
+
+
+static const gb_probe_op *find_dialling_sibling__probe_dial(const gb_engine *e, const gb_probe_op *op)
 {
     GB_LIST_EACH(node, &e->probing.probes)
     {
-        if (op_of(node)->no == no) {
+        if (dials_for__probe_dial(op_of(node), op)) {
             return op_of(node);
         }
     }
     return NULL;
 }
 
-gb_probe_op *gb_probe_op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation)
-{
-    if (e->probing.probe_count >= GB_PROBES_MAX || name.len > GB_NAME_SIZE_MAX) {
-        return NULL;
-    }
-    gb_probe_op *op = gb_alloc_zeroed(e->allocator, sizeof *op);
-    if (op == NULL) {
-        return NULL;
-    }
-    e->probing.probe_no++;
-    op->no = e->probing.probe_no;
-    op->kind = kind;
-    op->generation = generation;
-    op->is_refused_only = true;
-    op->redials_left = ENGINE_PROBE_REDIALS_MAX;
-    op->redial_at = GB_NO_TIME;
-    op->timeout_us = e->settings.probe_timeout_us;
-    op->name_size = (uint8_t)name.len;
-    memcpy(op->name, name.base, name.len);
-    gb_list_push_back(&e->probing.probes, &op->node);
-    e->probing.probe_count++;
-    e->stats.probes++;
-    return op;
-}
 
-static void op_free__probe(gb_engine *e, gb_probe_op *op)
+static bool has_connected_sibling__probe_dial(const gb_engine *e, const gb_probe_op *op)
 {
-    gb_list_remove(&op->node);
-    gb_free(e->allocator, op->refusal);
-    gb_free(e->allocator, op);
-}
-
-static void op_leave_asker__probe(gb_engine *e, const gb_probe_op *op)
-{
-    gb_link__link *asker = op->kind == PROBE_FOR_PEER ? link_find(e, op->link) : NULL;
-    if (asker != NULL) {
-        GB_ASSERT(asker->asked_probe_count > 0);
-        asker->asked_probe_count--;
-    }
-}
-
-static void op_close__probe(gb_engine *e, gb_probe_op *op)
-{
-    GB_LIST_EACH(node, &e->table.links)
+    GB_LIST_EACH(node, &e->probing.probes)
     {
-        gb_link__link *link = link_of(node);
-        if (link->purpose == PURPOSE_PROBE && link->dial.probe_no == op->no) {
-            link->purpose = PURPOSE_ACCEPTED;
-            if (link->state != LINK_CLOSING) {
-                link_doom(link, GB_CLOSE_BY_US);
-            }
-        }
-    }
-    op_leave_asker__probe(e, op);
-    e->probing.probe_count--;
-    op_free__probe(e, op);
-}
-
-void probe_deinit(gb_engine *e)
-{
-    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
-    {
-        op_free__probe(e, op_of(node));
-    }
-    e->probing.probe_count = 0;
-}
-
-
-
-
-
-void gb_probe_tell_unreachable(gb_engine *e, gb_slice name, uint64_t generation, gb_slice helper)
-{
-    gb_event event = event_make(e, GB_EVENT_PROBE_RESULT);
-    event.name = name;
-    event.generation = generation;
-    event.accuser = helper;
-    event.outcome = GB_PROBE_UNREACHABLE;
-    effect_notify(e, &event);
-}
-
-
-static gb_peer__peer *op_peer__probe(const gb_engine *e, const gb_probe_op *op)
-{
-    gb_participant *p = gb_map_find(e->map, op_name(op));
-    gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
-    return peer != NULL && peer->generation == op->generation ? peer : NULL;
-}
-
-
-static bool is_at_own_address__probe(const gb_engine *e, const gb_probe_op *op, const gb_link__link *link)
-{
-    const gb_peer__peer *peer = op_peer__probe(e, op);
-    uint8_t place = peer == NULL ? 0 : peer_dialled_address(e, peer, link);
-    return place != 0 && (peer->address_count == 1 || place == peer->answered_at);
-}
-
-
-static bool op_awaits_answer__probe(const gb_engine *e, const gb_probe_op *op)
-{
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        const gb_link__link *link = link_of(node);
-        if (link->purpose == PURPOSE_PROBE && link->dial.probe_no == op->no &&
-            (link->dial.is_reached || link->state == LINK_HELLO_SENT) &&
-            link->state != LINK_CLOSING && (op->is_reserved || is_at_own_address__probe(e, op, link))) {
+        const gb_probe_op *other = op_of(node);
+        bool was_connected = other->redials_left < PROBE_REDIALS_MAX;
+        if (dials_for__probe_dial(other, op) && (was_connected || gb_probe_op_is_connected(e, other))) {
             return true;
         }
     }
     return false;
 }
 
-static void tell_detector__probe(gb_engine *e, const gb_probe_op *op, uint8_t outcome, uint64_t newer)
+
+
+
+static bool has_room_to_dial__probe_dial(const gb_engine *e, const gb_probe_op *op)
 {
-    bool is_for_host = op->kind == PROBE_FOR_HOST;
-    if (!e->has_detector && !is_for_host) {
-        return;
-    }
-    gb_event event = event_make(e, is_for_host ? GB_EVENT_DIAL_RESULT : GB_EVENT_PROBE_RESULT);
-    event.name = op_name(op);
-    event.generation = op->generation;
-    event.outcome = outcome;
-    event.newer_generation = newer;
-    event.flags = op->is_reserved ? GB_EVENT_IS_RESERVED : 0;
-    if (outcome == GB_PROBE_ANSWERED && op->has_dialled) {
-        event.duration_us = e->now - op->begun_at;
-    }
-    if (outcome == GB_PROBE_UNREACHABLE && op->is_reserved && op_awaits_answer__probe(e, op)) {
-        event.cause = GB_CLOSE_TIMED_OUT;
-    }
-    if (outcome == GB_PROBE_UNREACHABLE && op->refusal != NULL) {
-        event.code = GB_ETLS;
-        event.reason = op->refusal->reason;
-        event.text = gb_slice_make(op->refusal->text, op->refusal->text_size);
-    }
-    if (op->kind == PROBE_REMOTE) {
-        const gb_peer__peer *helper = peer_at(e, op->helper_slot);
-        if (helper == NULL || helper->generation != op->helper_generation) {
-            return;
-        }
-        event.accuser = peer_name(e, helper);
-    }
-    effect_notify(e, &event);
+    uint32_t limit = op->kind == PROBE_FOR_PEER ? GB_DIALS_MAX / 2 : GB_DIALS_MAX;
+    return e->table.dial_count < limit;
 }
 
-void gb_probe_tell_asker(gb_engine *e, gb_link__link *link, uint32_t request_id, uint8_t outcome,
-                         uint64_t newer)
+static gb_dial_reason dial_reason__probe_dial(const gb_probe_op *op)
 {
-    gb_probe_result result = {.outcome = outcome, .generation = newer};
-    (void)link_encoded(e, link, gb_probe_result_encode(&link->out, request_id, &result));
-}
-
-
-static void self_result__probe(gb_engine *e, uint64_t generation, uint8_t outcome, bool is_answer)
-{
-    if (!is_answer || generation != e->own.conflict_generation) {
-        return;
-    }
-    if (generation < e->self->generation) {
-        return;
-    }
-    if (outcome == GB_PROBE_ANSWERED || outcome == GB_PROBE_NEWER_GENERATION) {
-        gb_event event = event_make(e, GB_EVENT_REPLACED);
-        event.text = gb_slice_from_str("a newer process with the same name has joined the cluster");
-        effect_notify(e, &event);
-        e->is_stopping = true;
-        return;
-    }
-    engine_want_generation(e, generation + 1);
-}
-
-
-
-
-static void visit_who_answered__probe(gb_engine *e, gb_peer__peer *peer)
-{
-    bool is_dead = peer->status == GB_STATUS_DEAD;
-
-    bool is_mute = peer->link != NULL && e->now > link_silent_since(peer->link) +
-                                                      e->settings.heartbeat_interval_us + ENGINE_S;
-    if (!e->join.is_joined || e->is_leaving || (peer->link != NULL && !is_mute) ||
-        peer->dialling != NULL ||
-        !(is_mute || is_dead || peer->accuser_count > 0 || engine_is_cut_off(e, NULL))) {
-        return;
-    }
-    (void)ring_dial(e, peer, is_dead ? DIAL_FOR_REVIVE : DIAL_FOR_VISIT);
-}
-
-
-static void note_answer__probe(gb_engine *e, const gb_probe_op *op)
-{
-    gb_peer__peer *peer = op_peer__probe(e, op);
-    if (peer == NULL) {
-        return;
-    }
-    if (peer_is_live(peer)) {
-        peer->departed_at = GB_NO_TIME;
-    }
-    peer->is_unconfirmed = false;
-    if (op->kind == PROBE_LOCAL) {
-        visit_who_answered__probe(e, peer);
-    }
-}
-
-static bool op_may_share__probe(const gb_probe_op *op)
-{
-    return op->kind == PROBE_LOCAL || op->kind == PROBE_FOR_PEER || op->kind == PROBE_PROOF;
-}
-
-
-static bool op_is_sibling__probe(const gb_probe_op *op, const gb_probe_op *other)
-{
-    return other != op && other->generation == op->generation && op_may_share__probe(op) &&
-           op_may_share__probe(other) && gb_slice_equal(op_name(other), op_name(op));
-}
-
-
-static void op_release_siblings__probe(gb_engine *e, const gb_probe_op *op, uint8_t outcome)
-{
-
-    bool is_shared =
-        outcome == GB_PROBE_REFUSED || (outcome == GB_PROBE_ANSWERED && op->ping_link == 0);
-    GB_LIST_EACH(node, &e->probing.probes)
-    {
-        gb_probe_op *other = op_of(node);
-        if (!other->is_deferred || !op_is_sibling__probe(op, other)) {
-            continue;
-        }
-        e->probing.is_probe_due = true;
-        other->redial_at = is_shared ? GB_NO_TIME : e->now;
-        if (is_shared) {
-            other->is_deferred = false;
-            other->is_settled = other->has_dialled = true;
-            other->settled_outcome = outcome;
-            other->begun_at = op->begun_at;
-            bool awaits_pong = outcome == GB_PROBE_REFUSED && other->ping_link != 0;
-            other->deadline = awaits_pong ? other->deadline : e->now;
-        }
-    }
-}
-
-void gb_probe_op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer)
-{
-    if (e->is_stopped) {
-        op_close__probe(e, op);
-        return;
-    }
-
-
-    gb_time_us kept_until = op->begun_at + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS;
-    bool is_kept = outcome == GB_PROBE_UNREACHABLE && op_may_share__probe(op) && e->now < kept_until &&
-                   e->now >= e->probing.lossy_until && e->probing.probe_count < GB_DIALS_MAX / 2 &&
-                   e->now < e->overloaded_until && op_awaits_answer__probe(e, op);
-    if (op->has_dialled && !is_kept) {
-        op_release_siblings__probe(e, op, outcome);
-    }
-
-    e->stats.dials_failed += outcome == GB_PROBE_ANSWERED || is_kept ? 0 : op->dial_count;
-    gb_link__link *link = link_find(e, op->link);
-    if (outcome == GB_PROBE_ANSWERED && op->kind != PROBE_SELF) {
-        note_answer__probe(e, op);
-    }
     switch (op->kind) {
-    case PROBE_LOCAL:
-    case PROBE_REMOTE:
-    case PROBE_FOR_HOST:
-        tell_detector__probe(e, op, outcome, newer);
-        break;
     case PROBE_FOR_PEER:
-        if (link != NULL && link_is_member(link)) {
-            gb_probe_tell_asker(e, link, op->request_id, outcome, newer);
-        }
-        break;
-    case PROBE_TAKEOVER:
-        if (link != NULL) {
-            handshake_resume(e, link, outcome == GB_PROBE_ANSWERED);
-        }
-        break;
+        return DIAL_FOR_HELPER_PROBE;
     case PROBE_PROOF:
-        break;
-    case PROBE_SELF:
-        self_result__probe(e, op->generation, outcome, op->is_answered);
-        break;
+        return DIAL_FOR_PROOF;
+    case PROBE_FOR_HOST:
+        return DIAL_FOR_DIAGNOSIS;
+    default:
+        return DIAL_FOR_PROBE;
     }
-    if (!is_kept) {
-        op_close__probe(e, op);
-        return;
+}
+
+
+
+static bool dial_addresses__probe_dial(gb_engine *e, gb_probe_op *op)
+{
+    const gb_participant *p = gb_map_find(e->map, op_name(op));
+    const gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    if (peer == NULL) {
+        return false;
     }
-    op_leave_asker__probe(e, op);
-    op->kind = PROBE_PROOF;
-    op->link = op->ping_link = 0;
-    op->redials_left = 0;
-    op->deadline = kept_until;
-}
-
-
-static bool op_is_over__probe(const gb_probe_op *op)
-{
-    bool is_dialling = op->dial_count > 0 || op->redial_at != GB_NO_TIME;
-    return (op->is_settled || !is_dialling) && op->ping_link == 0;
-}
-
-static uint8_t op_failure__probe(const gb_probe_op *op)
-{
-    if (op->is_settled) {
-        return op->settled_outcome;
-    }
-    if (!op->is_refused_only) {
-        return GB_PROBE_UNREACHABLE;
-
-    }
-    return op->has_other ? GB_PROBE_OTHER_IDENTITY : GB_PROBE_REFUSED;
-}
-
-
-
-
-
-static bool may_dial__probe(const gb_engine *e, const gb_probe_op *op)
-{
-    return op->kind != PROBE_FOR_PEER || e->table.dial_count < GB_DIALS_MAX / 2;
-}
-
-static gb_dial_reason op_dial_reason__probe(const gb_probe_op *op)
-{
-    return op->kind == PROBE_FOR_PEER   ? DIAL_FOR_HELPER_PROBE
-           : op->kind == PROBE_PROOF    ? DIAL_FOR_PROOF
-           : op->kind == PROBE_FOR_HOST ? DIAL_FOR_DIAGNOSIS
-                                        : DIAL_FOR_PROBE;
-}
-
-
-static void op_dial_addresses__probe(gb_engine *e, gb_probe_op *op)
-{
-    gb_participant *p = gb_map_find(e->map, op_name(op));
-    gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
     gb_node_record memory;
     const gb_address *addresses;
-    uint8_t count = peer == NULL ? 0 : peer_addresses(e, peer, &memory, &addresses);
-    for (uint8_t i = 0; i < count && may_dial__probe(e, op); i++) {
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    for (uint8_t i = 0; i < count && has_room_to_dial__probe_dial(e, op); i++) {
 
         const gb_address *address = &addresses[(peer_preferred_address(peer, count) + i) % count];
-        gb_link__link *link = link_dial(e, op_dial_reason__probe(op), address->host, address->port);
+        gb_link__link *link = link_dial(e, dial_reason__probe_dial(op), address->host, address->port);
         if (link != NULL) {
             link->dial.probe_no = op->no;
-            op->dial_count++;
+            op->open_dials++;
         }
     }
-    op->has_dialled = op->has_dialled || op->dial_count > 0;
-    op->is_waiting =
-        !op->has_dialled && count > 0 && (!may_dial__probe(e, op) || e->table.dial_count >= GB_DIALS_MAX);
+    return count > 0;
 }
 
-
-static const gb_probe_op *op_leader__probe(gb_engine *e, const gb_probe_op *op, bool must_have_connected)
+static void start_clock__probe_dial(const gb_engine *e, gb_probe_op *op)
 {
-    GB_LIST_EACH(node, &e->probing.probes)
-    {
-        const gb_probe_op *other = op_of(node);
-        bool is_dialling =
-            other->dial_count > 0 || (other->has_dialled && other->redial_at != GB_NO_TIME);
-        if (is_dialling && op_is_sibling__probe(op, other) &&
-            (!must_have_connected || other->redials_left < ENGINE_PROBE_REDIALS_MAX ||
-             op_awaits_answer__probe(e, other))) {
-            return other;
-        }
-    }
-    return NULL;
+    op->begun_at = e->now;
+    op->deadline = e->now + op->timeout_us + HANDSHAKE_ALLOWANCE;
 }
 
-static void op_dial__probe(gb_engine *e, gb_probe_op *op)
+void gb_probe_op_dial(gb_engine *e, gb_probe_op *op)
 {
-    op->deadline = e->now + op->timeout_us + 200 * ENGINE_MS;
-    if (!op->has_dialled) {
-        op->begun_at = e->now;
-    }
-    op_dial_addresses__probe(e, op);
-    if (op->is_waiting) {
+    start_clock__probe_dial(e, op);
+    bool has_address = dial_addresses__probe_dial(e, op);
+    if (op->open_dials > 0) {
+        gb_probe_op_enter(op, PROBE_DIALLING);
+    } else if (has_address && !has_room_to_dial__probe_dial(e, op)) {
 
-        op->redial_at = e->now + ENGINE_PROBE_REDIAL_PAUSE;
-    } else if (op->dial_count == 0) {
-        op->is_refused_only = false;
-        if (op->ping_link == 0) {
+        gb_probe_op_enter(op, PROBE_QUEUED);
+        op->dial_at = e->now + PROBE_REDIAL_PAUSE;
+    } else {
+        gb_probe_op_enter(op, PROBE_PING_ONLY);
+        if (op->ping.link == 0) {
             op->deadline = e->now;
         }
     }
 }
 
-
-static void op_begin__probe(gb_engine *e, gb_probe_op *op)
+void gb_probe_op_dial_or_defer(gb_engine *e, gb_probe_op *op)
 {
-    if (e->now < e->probing.lossy_until ||
-        (op->ping_link == 0 && op_leader__probe(e, op, false) == NULL)) {
-        op_dial__probe(e, op);
+
+    bool is_lossy = e->now < e->probing.lossy_until;
+    bool should_defer = !is_lossy && (op->ping.link != 0 || find_dialling_sibling__probe_dial(e, op) != NULL);
+    if (!should_defer) {
+        gb_probe_op_dial(e, op);
         return;
     }
-    op->is_deferred = true;
-    op->begun_at = e->now;
-    op->deadline = e->now + op->timeout_us + 200 * ENGINE_MS;
-    op->redial_at = e->now + earlier(op->timeout_us, e->settings.probe_timeout_us) / 6;
+    gb_probe_op_enter(op, PROBE_DEFERRED);
+    start_clock__probe_dial(e, op);
+    gb_time_us timeout_us = earlier(op->timeout_us, e->settings.probe_timeout_us);
+    op->dial_at = e->now + timeout_us / HEAD_START_DIVISOR;
 }
 
 
 
-static void op_resume__probe(gb_engine *e, gb_probe_op *op)
+static void end_head_start__probe_dial(gb_engine *e, gb_probe_op *op)
 {
     gb_time_us waited = e->now - op->begun_at;
-    if (waited >= op->timeout_us || op_leader__probe(e, op, true) != NULL) {
-        op->redial_at = op->deadline;
+    if (waited >= op->timeout_us || has_connected_sibling__probe_dial(e, op)) {
+        op->dial_at = op->deadline;
         return;
     }
-    op->is_deferred = false;
     op->timeout_us -= waited;
-    op_dial__probe(e, op);
+    gb_probe_op_dial(e, op);
 }
 
-
-static void op_ping__probe(gb_engine *e, gb_probe_op *op, gb_link__link *link)
+void gb_probe_op_on_dial_due(gb_engine *e, gb_probe_op *op)
 {
-    op->ping_link = link->id;
-    op->ping_no = engine_request_no(e);
-    (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, op->ping_no));
-}
-
-
-static void op_ping_linked__probe(gb_engine *e, gb_probe_op *op)
-{
-    const gb_peer__peer *peer = op_peer__probe(e, op);
-    if (peer != NULL && peer->link != NULL) {
-        op_ping__probe(e, op, peer->link);
+    op->dial_at = GB_NO_TIME;
+    if (op->state == PROBE_DEFERRED) {
+        end_head_start__probe_dial(e, op);
+    } else if (op->state == PROBE_QUEUED) {
+        gb_probe_op_dial(e, op);
+    } else {
+        GB_ASSERT(op_has_dialled(op));
+        (void)dial_addresses__probe_dial(e, op);
     }
 }
 
-static void op_dial_within__probe(gb_engine *e, gb_probe_op *op, gb_time_us timeout_us)
+gb_time_us probe_timeout(gb_engine *e, const gb_link__link *link)
 {
-    gb_time_us most =
-        op->timeout_us > e->settings.dial_timeout_us ? op->timeout_us : e->settings.dial_timeout_us;
-    if (timeout_us != 0) {
-        op->timeout_us = timeout_us < most ? timeout_us : most;
-    }
-    op_begin__probe(e, op);
-}
-
-void probe_local(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us)
-{
-    gb_probe_op *op = gb_probe_op_open(e, PROBE_LOCAL, name, generation);
-    if (op == NULL) {
-        gb_probe_tell_unreachable(e, name, generation, gb_slice_make(NULL, 0));
-        return;
-    }
-    op_dial_within__probe(e, op, timeout_us);
-
-
-    const gb_peer__peer *peer = op_peer__probe(e, op);
-    if (!op->is_deferred && peer != NULL && peer->is_diallable && peer->link != NULL) {
-        peer->link->activity_at = e->now;
-        op_ping__probe(e, op, peer->link);
-        op->ping_link = 0;
-    }
-}
-
-bool probe_for_host(gb_engine *e, gb_slice name, uint64_t generation, gb_time_us timeout_us,
-                    bool is_reserved)
-{
-    uint32_t reserved_count = 0;
-    GB_LIST_EACH(node, &e->probing.probes)
-    {
-        reserved_count += op_of(node)->is_reserved ? 1 : 0;
-    }
-
-    bool has_room = is_reserved ? reserved_count < GB_DIALS_MAX / 8
-                                : e->probing.probe_count - reserved_count < GB_DIALS_MAX / 4;
-    gb_probe_op *op = has_room ? gb_probe_op_open(e, PROBE_FOR_HOST, name, generation) : NULL;
-    if (op != NULL) {
-        op->is_reserved = is_reserved;
-        op_dial_within__probe(e, op, timeout_us);
-    }
-    return op != NULL;
-}
-
-void probe_dial(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation, uint64_t link,
-                uint32_t request_id)
-{
-    gb_probe_op *op = gb_probe_op_open(e, kind, name, generation);
-    gb_link__link *asker = kind == PROBE_FOR_PEER ? link_find(e, link) : NULL;
-    if (op == NULL) {
-        if (asker != NULL) {
-            gb_probe_tell_asker(e, asker, request_id, GB_PROBE_UNREACHABLE, 0);
-        }
-        return;
-    }
-    if (kind == PROBE_PROOF && (e->features & GB_FEATURE_TRAVERSAL) != 0) {
-
-        op->timeout_us = e->settings.dial_timeout_us;
-    }
-    op->link = link;
-    op->request_id = request_id;
-    if (asker != NULL) {
-        asker->asked_probe_count++;
-    }
-    if (kind == PROBE_FOR_PEER) {
-        op_ping_linked__probe(e, op);
-    }
-    op_begin__probe(e, op);
+    const gb_probe_op *op = gb_probe_op_find(e, link);
+    return op == NULL ? e->settings.probe_timeout_us : op->timeout_us;
 }
 
 
 
-static bool op_plan_redial__probe(gb_engine *e, gb_probe_op *op, uint8_t cause)
+static bool may_redial__probe_dial(const gb_engine *e, const gb_probe_op *op)
 {
-    bool is_wordless = cause == GB_CLOSE_RESET || cause == GB_CLOSE_ENDED;
-    if (!is_wordless || op->redials_left == 0 ||
-        e->now + ENGINE_PROBE_REDIAL_PAUSE >= op->deadline) {
-        return false;
-    }
-    if (op->redial_at == GB_NO_TIME) {
+    return op->redials_left > 0 && e->now + PROBE_REDIAL_PAUSE < op->deadline;
+}
 
-        bool is_first_reset =
-            cause == GB_CLOSE_RESET && op->redials_left == ENGINE_PROBE_REDIALS_MAX;
+
+static void plan_redial__probe_dial(gb_engine *e, gb_probe_op *op, gb_time_us pause)
+{
+    if (op->dial_at == GB_NO_TIME) {
         op->redials_left--;
-        op->redial_at = e->now + (is_first_reset ? 0 : ENGINE_PROBE_REDIAL_PAUSE);
+        op->dial_at = e->now + pause;
         e->probing.is_probe_due = true;
     }
-    return true;
 }
 
 
 
-static void op_note_absence__probe(gb_engine *e, gb_probe_op *op, const gb_link__link *link, uint8_t outcome)
+static void on_absent__probe_dial(const gb_engine *e, gb_probe_op *op, const gb_link__link *link, uint8_t outcome)
 {
-    const gb_peer__peer *peer = op_peer__probe(e, op);
-    if (peer != NULL && peer->address_count > 1 && peer->answered_at != 0 &&
-        peer_dialled_address(e, peer, link) == peer->answered_at) {
-        op->is_settled = true;
-        op->settled_outcome = outcome;
+    const gb_peer__peer *target = gb_probe_op_target(e, op);
+    if (target != NULL && target->address_count > 1 && target->answered_at != 0 &&
+        peer_dialled_address(e, target, link) == target->answered_at) {
+        gb_probe_op_settle(op, outcome);
+    } else {
+        gb_probe_op_note_failure(op, outcome);
     }
 }
 
 
-static void op_dial_answered__probe(gb_engine *e, gb_probe_op *op, const gb_link__link *link)
+
+static void on_dropped__probe_dial(gb_engine *e, gb_probe_op *op, uint8_t cause)
 {
-    gb_peer__peer *peer = op_peer__probe(e, op);
-    if (peer != NULL && !e->is_stopped) {
-        peer_proved_diallable(e, peer, link);
+    if (!may_redial__probe_dial(e, op)) {
+        gb_probe_op_note_failure(op, GB_PROBE_UNREACHABLE);
+        return;
     }
 
+    bool is_first_reset = cause == GB_CLOSE_RESET && op->redials_left == PROBE_REDIALS_MAX;
+    plan_redial__probe_dial(e, op, is_first_reset ? 0 : PROBE_REDIAL_PAUSE);
+}
 
-    const gb_probe_op *first = op_leader__probe(e, op, false);
-    if (first != NULL && first->begun_at <= op->begun_at && !op_awaits_answer__probe(e, first)) {
-        e->probing.lossy_until = e->now + ENGINE_PROBE_LOSS_MEMORY;
+static void on_closed__probe_dial(gb_engine *e, gb_probe_op *op, const gb_link__link *link, uint8_t cause)
+{
+    switch (cause) {
+    case GB_CLOSE_REFUSED:
+        on_absent__probe_dial(e, op, link, GB_PROBE_REFUSED);
+        break;
+    case GB_CLOSE_PROTOCOL:
+        on_absent__probe_dial(e, op, link, GB_PROBE_OTHER_IDENTITY);
+        break;
+    case GB_CLOSE_RESET:
+    case GB_CLOSE_ENDED:
+        on_dropped__probe_dial(e, op, cause);
+        break;
+    default:
+        gb_probe_op_note_failure(op, GB_PROBE_UNREACHABLE);
+        break;
     }
-    op->ping_link = 0;
+}
+
+
+static void on_older_generation__probe_dial(gb_engine *e, gb_probe_op *op, const gb_link__link *link)
+{
+    bool may_lack_record = op->kind == PROBE_TAKEOVER || op->kind == PROBE_FOR_PEER;
+    if (may_lack_record && may_redial__probe_dial(e, op)) {
+        plan_redial__probe_dial(e, op, PROBE_REDIAL_PAUSE);
+    }
+    on_absent__probe_dial(e, op, link, GB_PROBE_OTHER_IDENTITY);
+}
+
+static void on_answered__probe_dial(gb_engine *e, gb_probe_op *op, const gb_link__link *link)
+{
+    gb_peer__peer *target = gb_probe_op_target(e, op);
+    if (target != NULL && !e->is_stopped) {
+        peer_proved_diallable(e, target, link);
+    }
+
+    const gb_probe_op *sibling = find_dialling_sibling__probe_dial(e, op);
+    if (sibling != NULL && sibling->begun_at <= op->begun_at &&
+        !gb_probe_op_is_connected(e, sibling)) {
+        e->probing.lossy_until = e->now + LOSS_MEMORY;
+    }
+    op->ping.link = 0;
     gb_probe_op_finish(e, op, GB_PROBE_ANSWERED, 0);
+}
+
+static bool has_target_name__probe_dial(const gb_engine *e, const gb_probe_op *op, const gb_hello *hello)
+{
+    return gb_slice_equal(hello->name, op_name(op)) &&
+           gb_slice_equal(hello->cluster, gb_slice_make(e->cluster, e->cluster_size));
 }
 
 void probe_dial_ended(gb_engine *e, gb_link__link *link, const gb_hello *hello, uint8_t cause)
 {
-    gb_probe_op *op = op_find__probe(e, link->dial.probe_no);
+    gb_probe_op *op = gb_probe_op_find(e, link);
     if (op == NULL) {
         return;
     }
-    GB_ASSERT(op->dial_count > 0);
-    op->dial_count--;
-    if (hello != NULL) {
-        bool is_it = gb_slice_equal(hello->name, op_name(op)) &&
-                     gb_slice_equal(hello->cluster, gb_slice_make(e->cluster, e->cluster_size));
-        if (is_it && hello->generation == op->generation) {
-            op_dial_answered__probe(e, op, link);
-            return;
-        }
-        if (is_it && hello->generation > op->generation) {
-            gb_probe_op_finish(e, op, GB_PROBE_NEWER_GENERATION, hello->generation);
-            return;
-        }
-
-        if (is_it && (op->kind == PROBE_TAKEOVER || op->kind == PROBE_FOR_PEER)) {
-            (void)op_plan_redial__probe(e, op, GB_CLOSE_ENDED);
-        }
-        op->has_other = true;
-        op_note_absence__probe(e, op, link, GB_PROBE_OTHER_IDENTITY);
-    } else if (cause == GB_CLOSE_PROTOCOL) {
-        op->has_other = true;
-        op_note_absence__probe(e, op, link, GB_PROBE_OTHER_IDENTITY);
-    } else if (cause == GB_CLOSE_REFUSED) {
-        op_note_absence__probe(e, op, link, GB_PROBE_REFUSED);
-    } else if (!op_plan_redial__probe(e, op, cause)) {
-        op->is_refused_only = false;
+    GB_ASSERT(op_has_dialled(op) && op->open_dials > 0);
+    op->open_dials--;
+    if (hello == NULL) {
+        on_closed__probe_dial(e, op, link, cause);
+    } else if (!has_target_name__probe_dial(e, op, hello)) {
+        on_absent__probe_dial(e, op, link, GB_PROBE_OTHER_IDENTITY);
+    } else if (hello->generation < op->generation) {
+        on_older_generation__probe_dial(e, op, link);
+    } else if (hello->generation > op->generation) {
+        gb_probe_op_finish(e, op, GB_PROBE_NEWER_GENERATION, hello->generation);
+        return;
+    } else {
+        on_answered__probe_dial(e, op, link);
+        return;
     }
-    if (op_is_over__probe(op)) {
-        gb_probe_op_finish(e, op, op_failure__probe(op), 0);
+    if (op_is_decided(op)) {
+        gb_probe_op_finish(e, op, op->outcome, 0);
     }
 }
 
 bool probe_dial_refused(gb_engine *e, const gb_link__link *link, uint8_t reason, gb_slice text)
 {
-    gb_probe_op *op = link->purpose == PURPOSE_PROBE ? op_find__probe(e, link->dial.probe_no) : NULL;
-    if (op == NULL || op->kind != PROBE_FOR_HOST || op->refusal != NULL) {
-        return op != NULL && op->is_reserved;
+    gb_probe_op *op = gb_probe_op_find(e, link);
+    if (op == NULL || op->kind != PROBE_FOR_HOST) {
+        return false;
+    }
+    if (op->refusal != NULL) {
+        return op->is_reserved;
     }
     op->refusal = gb_alloc_zeroed(e->allocator, sizeof *op->refusal + text.len);
     if (op->refusal != NULL) {
@@ -34118,114 +34835,19 @@ bool probe_dial_refused(gb_engine *e, const gb_link__link *link, uint8_t reason,
 #ifdef GB_PLANTED_BUGS
 void probe_planted_answer__probe(gb_engine *e, gb_link__link *link)
 {
-    gb_probe_op *op = op_find__probe(e, link->dial.probe_no);
+    gb_probe_op *op = gb_probe_op_find(e, link);
     if (op != NULL) {
-        op_dial_answered__probe(e, op, link);
+        on_answered__probe_dial(e, op, link);
     }
 }
 #endif
-
-
-
-
-void probe_takeover(gb_engine *e, gb_link__link *held, gb_peer__peer *incumbent)
-{
-    gb_probe_op *op =
-        gb_probe_op_open(e, PROBE_TAKEOVER, peer_name(e, incumbent), incumbent->generation);
-    if (op == NULL) {
-        link_fail(e, held, GB_ENOMEM, "out of memory");
-        return;
-    }
-    op->link = held->id;
-    gb_link__link *link = incumbent->link;
-    if (link == NULL) {
-        op_dial__probe(e, op);
-        return;
-    }
-    op->is_refused_only = false;
-    op->deadline = e->now + 2 * e->settings.probe_timeout_us;
-    op_ping__probe(e, op, link);
-}
-
-void probe_pong(gb_engine *e, gb_link__link *link, uint32_t request_id)
-{
-    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
-    {
-        gb_probe_op *op = op_of(node);
-        if (op->ping_link == link->id && op->ping_no == request_id) {
-            gb_probe_op_finish(e, op, GB_PROBE_ANSWERED, 0);
-            return;
-        }
-    }
-}
-
-
-
-
-
-gb_time_us probe_timeout(gb_engine *e, const gb_link__link *link)
-{
-    const gb_probe_op *op = op_find__probe(e, link->dial.probe_no);
-    return op == NULL ? e->settings.probe_timeout_us : op->timeout_us;
-}
-
-void probe_link_lost(gb_engine *e, uint64_t link)
-{
-    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
-    {
-        gb_probe_op *op = op_of(node);
-        bool was_pinged = op->ping_link == link;
-        op->ping_link = was_pinged ? 0 : op->ping_link;
-        if (was_pinged && op->is_deferred) {
-            op->redial_at = e->now;
-            e->probing.is_probe_due = true;
-        }
-        if ((was_pinged && op_is_over__probe(op)) || (op->link == link && op->kind != PROBE_LOCAL)) {
-            op->deadline = e->now;
-            e->probing.is_probe_due = true;
-        }
-    }
-}
-
-gb_time_us probe_due(gb_engine *e)
-{
-    e->probing.is_probe_due = false;
-    gb_time_us next_at = GB_NO_TIME;
-    bool is_again = true;
-    while (is_again) {
-        is_again = false;
-        next_at = GB_NO_TIME;
-        GB_LIST_EACH(node, &e->probing.probes)
-        {
-            gb_probe_op *op = op_of(node);
-            if (op->deadline <= e->now) {
-                op->is_refused_only =
-                    op->is_refused_only && op->dial_count == 0 && op->redial_at == GB_NO_TIME;
-                gb_probe_op_finish(e, op, op_failure__probe(op), 0);
-                is_again = true;
-                break;
-            }
-            if (op->redial_at <= e->now) {
-                op->redial_at = GB_NO_TIME;
-                if (op->is_deferred) {
-                    op_resume__probe(e, op);
-                } else if (op->is_waiting) {
-                    op_dial__probe(e, op);
-                } else {
-                    op_dial_addresses__probe(e, op);
-                }
-            }
-            next_at = op->deadline < next_at ? op->deadline : next_at;
-            next_at = op->redial_at < next_at ? op->redial_at : next_at;
-        }
-    }
-    return next_at;
-}
-#pragma pop_macro("ENGINE_PROBE_LOSS_MEMORY")
-#pragma pop_macro("ENGINE_PROBE_REDIALS_MAX")
-#pragma pop_macro("ENGINE_PROBE_REDIAL_PAUSE")
+#pragma pop_macro("HANDSHAKE_ALLOWANCE")
+#pragma pop_macro("HEAD_START_DIVISOR")
+#pragma pop_macro("LOSS_MEMORY")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("REPLY_ALLOWANCE")
+#undef REPLY_ALLOWANCE
 #line 1 "csrc/engine/membership/probe_indirect.c"
 
 
@@ -34238,17 +34860,23 @@ gb_time_us probe_due(gb_engine *e)
 
 
 
+#define REPLY_ALLOWANCE (400 * ENGINE_MS)
 
 
 
-
-static void op_ask__probe_indirect(gb_engine *e, gb_probe_op *op, gb_link__link *link)
+static void set_helper__probe_indirect(gb_probe_op *op, const gb_peer__peer *helper)
 {
-    gb_probe probe = {.name = op_name(op), .generation = op->generation};
+    op->helper.slot = helper->slot;
+    op->helper.generation = helper->generation;
+}
+
+static void ask_helper__probe_indirect(gb_engine *e, gb_probe_op *op, gb_link__link *link)
+{
+    gb_probe_op_enter(op, PROBE_ASKED);
     op->link = link->id;
     op->request_id = engine_request_no(e);
-    op->is_refused_only = false;
-    op->deadline = e->now + 2 * e->settings.probe_timeout_us + 400 * ENGINE_MS;
+    op->deadline = e->now + 2 * e->settings.probe_timeout_us + REPLY_ALLOWANCE;
+    gb_probe probe = {.name = op_name(op), .generation = op->generation};
     (void)link_encoded(e, link, gb_probe_encode(&link->out, op->request_id, &probe));
 }
 
@@ -34256,11 +34884,10 @@ void probe_ask(gb_engine *e, gb_probe_kind kind, gb_link__link *link, gb_slice n
 {
     gb_probe_op *op = gb_probe_op_open(e, kind, name, generation);
     if (op != NULL) {
-        op->helper_slot = link->peer->slot;
-        op->helper_generation = link->peer->generation;
-        op_ask__probe_indirect(e, op, link);
+        set_helper__probe_indirect(op, link->peer);
+        ask_helper__probe_indirect(e, op, link);
     } else if (kind == PROBE_REMOTE) {
-        gb_probe_tell_unreachable(e, name, generation, peer_name(e, link->peer));
+        gb_probe_report_not_started(e, name, generation, peer_name(e, link->peer));
     }
 }
 
@@ -34277,22 +34904,29 @@ static bool may_dial_helper__probe_indirect(const gb_engine *e)
     return true;
 }
 
+
+static bool dial_helper__probe_indirect(gb_engine *e, gb_peer__peer *helper)
+{
+    if (helper->dialling != NULL) {
+        return true;
+    }
+    return may_dial_helper__probe_indirect(e) && ring_dial(e, helper, DIAL_FOR_HELPER_LINK);
+}
+
 void probe_through(gb_engine *e, gb_peer__peer *helper, gb_slice name, uint64_t generation)
 {
     if (helper->link != NULL && link_is_member(helper->link)) {
         probe_ask(e, PROBE_REMOTE, helper->link, name, generation);
         return;
     }
-    bool is_on_its_way = helper->dialling != NULL ||
-                         (may_dial_helper__probe_indirect(e) && ring_dial(e, helper, DIAL_FOR_HELPER_LINK));
-    gb_probe_op *op = is_on_its_way ? gb_probe_op_open(e, PROBE_REMOTE, name, generation) : NULL;
+    bool is_dialling = dial_helper__probe_indirect(e, helper);
+    gb_probe_op *op = is_dialling ? gb_probe_op_open(e, PROBE_REMOTE, name, generation) : NULL;
     if (op == NULL) {
-        gb_probe_tell_unreachable(e, name, generation, peer_name(e, helper));
+        gb_probe_report_not_started(e, name, generation, peer_name(e, helper));
         return;
     }
-    op->helper_slot = helper->slot;
-    op->helper_generation = helper->generation;
-    op->is_refused_only = false;
+    gb_probe_op_enter(op, PROBE_AWAITING_HELPER);
+    set_helper__probe_indirect(op, helper);
     op->deadline = e->now + 2 * e->settings.probe_timeout_us;
 }
 
@@ -34301,34 +34935,11 @@ void probe_helper_linked(gb_engine *e, gb_link__link *link)
     GB_LIST_EACH(node, &e->probing.probes)
     {
         gb_probe_op *op = op_of(node);
-        if (op->kind == PROBE_REMOTE && op->link == 0 && op->helper_slot == link->peer->slot &&
-            op->helper_generation == link->peer->generation) {
-            op_ask__probe_indirect(e, op, link);
+        if (op->state == PROBE_AWAITING_HELPER && op->helper.slot == link->peer->slot &&
+            op->helper.generation == link->peer->generation) {
+            ask_helper__probe_indirect(e, op, link);
         }
     }
-}
-
-void probe_requested(gb_engine *e, gb_link__link *link, const gb_frame *frame)
-{
-    gb_probe probe;
-    gb_err err = gb_probe_decode(frame->payload, &probe);
-    if (err != GB_OK) {
-        link_fail(e, link, err, "malformed PROBE");
-        return;
-    }
-    if (gb_slice_equal(probe.name, engine_name(e))) {
-        uint8_t outcome = probe.generation == e->self->generation  ? GB_PROBE_ANSWERED
-                          : probe.generation < e->self->generation ? GB_PROBE_NEWER_GENERATION
-                                                                   : GB_PROBE_OTHER_IDENTITY;
-        gb_probe_tell_asker(e, link, frame->request_id, outcome,
-                            outcome == GB_PROBE_NEWER_GENERATION ? e->self->generation : 0);
-        return;
-    }
-    if (link->asked_probe_count >= GB_PROBES_PER_LINK_MAX) {
-        gb_probe_tell_asker(e, link, frame->request_id, GB_PROBE_UNREACHABLE, 0);
-        return;
-    }
-    probe_dial(e, PROBE_FOR_PEER, probe.name, probe.generation, link->id, frame->request_id);
 }
 
 void probe_result(gb_engine *e, gb_link__link *link, const gb_frame *frame)
@@ -34339,17 +34950,543 @@ void probe_result(gb_engine *e, gb_link__link *link, const gb_frame *frame)
         link_fail(e, link, err, "malformed PROBE-RESULT");
         return;
     }
-    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
+    GB_LIST_EACH(node, &e->probing.probes)
     {
         gb_probe_op *op = op_of(node);
-        bool is_asked = op->kind == PROBE_REMOTE || op->kind == PROBE_SELF;
-        if (is_asked && op->link == link->id && op->request_id == frame->request_id) {
-            op->is_answered = true;
+        if (op->state == PROBE_ASKED && op->link == link->id &&
+            op->request_id == frame->request_id) {
+            gb_probe_op_enter(op, PROBE_REPLIED);
             gb_probe_op_finish(e, op, result.outcome, result.generation);
             return;
         }
     }
     e->stats.frames_ignored++;
+}
+
+
+
+static void reply_about_self__probe_indirect(gb_engine *e, gb_link__link *link, uint32_t request_id, uint64_t generation)
+{
+    uint64_t own = e->self->generation;
+    if (generation == own) {
+        gb_probe_reply(e, link, request_id, GB_PROBE_ANSWERED, 0);
+    } else if (generation < own) {
+        gb_probe_reply(e, link, request_id, GB_PROBE_NEWER_GENERATION, own);
+    } else {
+        gb_probe_reply(e, link, request_id, GB_PROBE_OTHER_IDENTITY, 0);
+    }
+}
+
+void probe_requested(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
+    gb_probe probe;
+    gb_err err = gb_probe_decode(frame->payload, &probe);
+    if (err != GB_OK) {
+        link_fail(e, link, err, "malformed PROBE");
+    } else if (gb_slice_equal(probe.name, engine_name(e))) {
+        reply_about_self__probe_indirect(e, link, frame->request_id, probe.generation);
+    } else if (link->asked_probe_count >= GB_PROBES_PER_LINK_MAX) {
+        gb_probe_reply(e, link, frame->request_id, GB_PROBE_UNREACHABLE, 0);
+    } else {
+        probe_dial(e, PROBE_FOR_PEER, probe.name, probe.generation, link->id, frame->request_id);
+    }
+}
+#pragma pop_macro("REPLY_ALLOWANCE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/membership/probe_op.c"
+
+
+
+
+
+
+
+
+
+
+
+
+#include <string.h>
+
+
+
+static bool may_follow__probe_op(gb_probe_state from, gb_probe_state to)
+{
+    switch (to) {
+    case PROBE_NEW:
+        return false;
+    case PROBE_DEFERRED:
+    case PROBE_AWAITING_HELPER:
+        return from == PROBE_NEW;
+    case PROBE_QUEUED:
+    case PROBE_DIALLING:
+    case PROBE_PING_ONLY:
+        return from == PROBE_NEW || from == PROBE_DEFERRED || from == PROBE_QUEUED;
+    case PROBE_KEPT:
+        return from == PROBE_DIALLING || from == PROBE_KEPT;
+    case PROBE_SETTLED:
+        return from == PROBE_DEFERRED || from == PROBE_DIALLING || from == PROBE_KEPT ||
+               from == PROBE_SETTLED;
+    case PROBE_ASKED:
+        return from == PROBE_NEW || from == PROBE_AWAITING_HELPER;
+    case PROBE_REPLIED:
+        return from == PROBE_ASKED;
+    }
+    return false;
+}
+
+
+static bool makes_no_dial__probe_op(gb_probe_state state)
+{
+    return state == PROBE_PING_ONLY || state == PROBE_AWAITING_HELPER || state == PROBE_ASKED;
+}
+
+void gb_probe_op_enter(gb_probe_op *op, gb_probe_state state)
+{
+    GB_ASSERT(may_follow__probe_op(op->state, state));
+    op->state = state;
+    if (makes_no_dial__probe_op(state)) {
+        op->outcome = GB_PROBE_UNREACHABLE;
+    }
+}
+
+
+
+void gb_probe_op_note_failure(gb_probe_op *op, uint8_t outcome)
+{
+    GB_ASSERT(outcome != GB_PROBE_ANSWERED && outcome != GB_PROBE_NEWER_GENERATION);
+    bool is_weaker = op->outcome == GB_PROBE_REFUSED || outcome == GB_PROBE_UNREACHABLE;
+    if (op->state != PROBE_SETTLED && is_weaker) {
+        op->outcome = outcome;
+    }
+}
+
+void gb_probe_op_settle(gb_probe_op *op, uint8_t outcome)
+{
+    GB_ASSERT(outcome != GB_PROBE_UNREACHABLE);
+    gb_probe_op_enter(op, PROBE_SETTLED);
+    op->outcome = outcome;
+}
+
+
+static void release_asker__probe_op(gb_engine *e, const gb_probe_op *op)
+{
+    gb_link__link *asker = op->kind == PROBE_FOR_PEER ? link_find(e, op->link) : NULL;
+    if (asker != NULL) {
+        GB_ASSERT(asker->asked_probe_count > 0);
+        asker->asked_probe_count--;
+    }
+}
+
+void gb_probe_op_keep(gb_engine *e, gb_probe_op *op, gb_time_us deadline)
+{
+    gb_probe_op_enter(op, PROBE_KEPT);
+    release_asker__probe_op(e, op);
+    op->kind = PROBE_PROOF;
+    op->link = 0;
+    op->ping.link = 0;
+    op->redials_left = 0;
+    op->deadline = deadline;
+}
+
+
+
+static bool is_dial_of__probe_op(const gb_link__link *link, const gb_probe_op *op)
+{
+    return link->purpose == PURPOSE_PROBE && link->dial.probe_no == op->no;
+}
+
+gb_probe_op *gb_probe_op_find(const gb_engine *e, const gb_link__link *link)
+{
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        if (is_dial_of__probe_op(link, op_of(node))) {
+            return op_of(node);
+        }
+    }
+    return NULL;
+}
+
+gb_peer__peer *gb_probe_op_target(const gb_engine *e, const gb_probe_op *op)
+{
+    const gb_participant *p = gb_map_find(e->map, op_name(op));
+    gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    return peer != NULL && peer->generation == op->generation ? peer : NULL;
+}
+
+
+static bool leads_to_target__probe_op(const gb_engine *e, const gb_probe_op *op, const gb_link__link *link)
+{
+    const gb_peer__peer *target = gb_probe_op_target(e, op);
+    uint8_t place = target == NULL ? 0 : peer_dialled_address(e, target, link);
+    return place != 0 && (target->address_count == 1 || place == target->answered_at);
+}
+
+static bool awaits_welcome__probe_op(const gb_link__link *link)
+{
+    bool has_connected = link->dial.is_reached || link->state == LINK_HELLO_SENT;
+    return has_connected && link->state != LINK_CLOSING;
+}
+
+bool gb_probe_op_is_connected(const gb_engine *e, const gb_probe_op *op)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        if (is_dial_of__probe_op(link, op) && awaits_welcome__probe_op(link) &&
+            (op->is_reserved || leads_to_target__probe_op(e, op, link))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+
+
+gb_probe_op *gb_probe_op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation)
+{
+    if (e->probing.probe_count >= GB_PROBES_MAX || name.len > GB_NAME_SIZE_MAX) {
+        return NULL;
+    }
+    gb_probe_op *op = gb_alloc_zeroed(e->allocator, sizeof *op);
+    if (op == NULL) {
+        return NULL;
+    }
+    e->probing.probe_no++;
+    op->no = e->probing.probe_no;
+    op->kind = kind;
+    op->state = PROBE_NEW;
+    op->outcome = GB_PROBE_REFUSED;
+    op->timeout_us = e->settings.probe_timeout_us;
+    op->dial_at = GB_NO_TIME;
+    op->redials_left = PROBE_REDIALS_MAX;
+    op->generation = generation;
+    op->name_size = (uint8_t)name.len;
+    memcpy(op->name, name.base, name.len);
+    gb_list_push_back(&e->probing.probes, &op->node);
+    e->probing.probe_count++;
+    e->stats.probes++;
+    return op;
+}
+
+static void free_probe__probe_op(gb_engine *e, gb_probe_op *op)
+{
+    gb_list_remove(&op->node);
+    e->probing.probe_count--;
+    gb_free(e->allocator, op->refusal);
+    gb_free(e->allocator, op);
+}
+
+void gb_probe_op_close(gb_engine *e, gb_probe_op *op)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (!is_dial_of__probe_op(link, op)) {
+            continue;
+        }
+        link->purpose = PURPOSE_ACCEPTED;
+        if (link->state != LINK_CLOSING) {
+            link_doom(link, GB_CLOSE_BY_US);
+        }
+    }
+    release_asker__probe_op(e, op);
+    free_probe__probe_op(e, op);
+}
+
+void probe_deinit(gb_engine *e)
+{
+    GB_LIST_EACH_SAFE(node, next, &e->probing.probes)
+    {
+        free_probe__probe_op(e, op_of(node));
+    }
+}
+
+
+
+static void check_probe__probe_op(const gb_probe_op *op)
+{
+    bool uses_helper = op->kind == PROBE_REMOTE || op->kind == PROBE_SELF;
+    GB_ASSERT(uses_helper == (op->state == PROBE_AWAITING_HELPER || op->state == PROBE_ASKED));
+    GB_ASSERT(op->open_dials == 0 || op_has_dialled(op));
+    GB_ASSERT(op->outcome != GB_PROBE_ANSWERED || op->state == PROBE_SETTLED);
+    GB_ASSERT(op->deadline != GB_NO_TIME);
+    switch (op->state) {
+    case PROBE_NEW:
+    case PROBE_REPLIED:
+        GB_UNREACHABLE();
+    case PROBE_DEFERRED:
+    case PROBE_QUEUED:
+        GB_ASSERT(op->dial_at != GB_NO_TIME);
+        break;
+    case PROBE_PING_ONLY:
+    case PROBE_AWAITING_HELPER:
+    case PROBE_ASKED:
+        GB_ASSERT(!op_expects_dial(op) && op->outcome == GB_PROBE_UNREACHABLE);
+        break;
+    case PROBE_KEPT:
+        GB_ASSERT(op->kind == PROBE_PROOF && op->outcome == GB_PROBE_UNREACHABLE);
+        break;
+    case PROBE_SETTLED:
+        GB_ASSERT(op->outcome != GB_PROBE_UNREACHABLE);
+        break;
+    case PROBE_DIALLING:
+        break;
+    }
+}
+
+void gb_probe_check(const gb_engine *e)
+{
+    uint32_t count = 0;
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        check_probe__probe_op(op_of(node));
+        count++;
+    }
+    GB_ASSERT(count == e->probing.probe_count);
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/membership/probe_report.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+void gb_probe_report_not_started(gb_engine *e, gb_slice name, uint64_t generation, gb_slice helper)
+{
+    gb_event event = event_make(e, GB_EVENT_PROBE_RESULT);
+    event.name = name;
+    event.generation = generation;
+    event.accuser = helper;
+    event.outcome = GB_PROBE_UNREACHABLE;
+    effect_notify(e, &event);
+}
+
+void gb_probe_reply(gb_engine *e, gb_link__link *link, uint32_t request_id, uint8_t outcome,
+                    uint64_t newer)
+{
+    gb_probe_result result = {.outcome = outcome, .generation = newer};
+    (void)link_encoded(e, link, gb_probe_result_encode(&link->out, request_id, &result));
+}
+
+static gb_event outcome_event__probe_report(const gb_engine *e, const gb_probe_op *op, uint32_t kind,
+                              uint8_t outcome, uint64_t newer)
+{
+    gb_event event = event_make(e, kind);
+    event.name = op_name(op);
+    event.generation = op->generation;
+    event.outcome = outcome;
+    event.newer_generation = newer;
+    if (outcome == GB_PROBE_ANSWERED && op_has_dialled(op)) {
+        event.duration_us = e->now - op->begun_at;
+    }
+    return event;
+}
+
+static void report_to_detector__probe_report(gb_engine *e, const gb_probe_op *op, uint8_t outcome, uint64_t newer)
+{
+    if (!e->has_detector) {
+        return;
+    }
+    gb_event event = outcome_event__probe_report(e, op, GB_EVENT_PROBE_RESULT, outcome, newer);
+    if (op->kind == PROBE_REMOTE) {
+        const gb_peer__peer *helper = peer_at(e, op->helper.slot);
+        if (helper == NULL || helper->generation != op->helper.generation) {
+            return;
+        }
+        event.accuser = peer_name(e, helper);
+    }
+    effect_notify(e, &event);
+}
+
+static void report_to_host__probe_report(gb_engine *e, const gb_probe_op *op, uint8_t outcome, uint64_t newer)
+{
+    gb_event event = outcome_event__probe_report(e, op, GB_EVENT_DIAL_RESULT, outcome, newer);
+    event.flags = op->is_reserved ? GB_EVENT_IS_RESERVED : 0;
+    if (outcome == GB_PROBE_UNREACHABLE && op->is_reserved && gb_probe_op_is_connected(e, op)) {
+        event.cause = GB_CLOSE_TIMED_OUT;
+    }
+    if (outcome == GB_PROBE_UNREACHABLE && op->refusal != NULL) {
+        event.code = GB_ETLS;
+        event.reason = op->refusal->reason;
+        event.text = gb_slice_make(op->refusal->text, op->refusal->text_size);
+    }
+    effect_notify(e, &event);
+}
+
+
+
+static void resolve_name_conflict__probe_report(gb_engine *e, const gb_probe_op *op, uint8_t outcome)
+{
+
+    if (op->state != PROBE_REPLIED || op->generation != e->own.conflict_generation) {
+        return;
+    }
+    if (op->generation < e->self->generation) {
+        return;
+    }
+    if (outcome == GB_PROBE_ANSWERED || outcome == GB_PROBE_NEWER_GENERATION) {
+        gb_event event = event_make(e, GB_EVENT_REPLACED);
+        event.text = gb_slice_from_str("a newer process with the same name has joined the cluster");
+        effect_notify(e, &event);
+        e->is_stopping = true;
+        return;
+    }
+    engine_want_generation(e, op->generation + 1);
+}
+
+static void report__probe_report(gb_engine *e, const gb_probe_op *op, uint8_t outcome, uint64_t newer)
+{
+    gb_link__link *link = link_find(e, op->link);
+    switch (op->kind) {
+    case PROBE_LOCAL:
+    case PROBE_REMOTE:
+        report_to_detector__probe_report(e, op, outcome, newer);
+        break;
+    case PROBE_FOR_HOST:
+        report_to_host__probe_report(e, op, outcome, newer);
+        break;
+    case PROBE_FOR_PEER:
+        if (link != NULL && link_is_member(link)) {
+            gb_probe_reply(e, link, op->request_id, outcome, newer);
+        }
+        break;
+    case PROBE_TAKEOVER:
+        if (link != NULL) {
+            handshake_resume(e, link, outcome == GB_PROBE_ANSWERED);
+        }
+        break;
+    case PROBE_SELF:
+        resolve_name_conflict__probe_report(e, op, outcome);
+        break;
+    case PROBE_PROOF:
+        break;
+    }
+}
+
+
+
+
+
+static bool needs_visit__probe_report(const gb_engine *e, const gb_peer__peer *target)
+{
+    if (!e->join.is_joined || e->is_leaving || target->dialling != NULL) {
+        return false;
+    }
+    if (target->link != NULL) {
+
+        uint64_t usual_silence = e->settings.heartbeat_interval_us + ENGINE_S;
+        return e->now > link_silent_since(target->link) + usual_silence;
+    }
+
+    bool must_refute = target->status == GB_STATUS_DEAD || target->accuser_count > 0;
+
+
+    return must_refute || engine_is_cut_off(e, NULL);
+}
+
+static void note_answer__probe_report(gb_engine *e, const gb_probe_op *op)
+{
+    gb_peer__peer *target = gb_probe_op_target(e, op);
+    if (target == NULL) {
+        return;
+    }
+    if (peer_is_live(target)) {
+        target->departed_at = GB_NO_TIME;
+    }
+    target->is_unconfirmed = false;
+    if (op->kind == PROBE_LOCAL && needs_visit__probe_report(e, target)) {
+        bool is_dead = target->status == GB_STATUS_DEAD;
+        (void)ring_dial(e, target, is_dead ? DIAL_FOR_REVIVE : DIAL_FOR_VISIT);
+    }
+}
+
+
+
+
+static void share_outcome__probe_report(const gb_engine *e, const gb_probe_op *op, gb_probe_op *sibling,
+                          uint8_t outcome)
+{
+    gb_probe_op_settle(sibling, outcome);
+    sibling->dial_at = GB_NO_TIME;
+    sibling->begun_at = op->begun_at;
+
+    bool awaits_pong = outcome == GB_PROBE_REFUSED && sibling->ping.link != 0;
+    if (!awaits_pong) {
+        sibling->deadline = e->now;
+    }
+}
+
+
+static void release_siblings__probe_report(gb_engine *e, const gb_probe_op *op, uint8_t outcome)
+{
+
+    bool has_dial_answered = outcome == GB_PROBE_ANSWERED && op->ping.link == 0;
+    GB_LIST_EACH(node, &e->probing.probes)
+    {
+        gb_probe_op *other = op_of(node);
+        if (other->state != PROBE_DEFERRED || !op_is_sibling(op, other)) {
+            continue;
+        }
+        if (has_dial_answered || outcome == GB_PROBE_REFUSED) {
+            share_outcome__probe_report(e, op, other, outcome);
+        } else {
+            other->dial_at = e->now;
+        }
+        e->probing.is_probe_due = true;
+    }
+}
+
+static gb_time_us handshake_deadline__probe_report(const gb_probe_op *op)
+{
+    return op->begun_at + GB_HANDSHAKE_TIMEOUT_MS * ENGINE_MS;
+}
+
+
+
+static bool should_keep__probe_report(const gb_engine *e, const gb_probe_op *op)
+{
+    bool is_overloaded = e->now < e->overloaded_until;
+    bool is_lossy = e->now < e->probing.lossy_until;
+    bool has_room = e->probing.probe_count < GB_DIALS_MAX / 2;
+    return is_overloaded && !is_lossy && has_room && op_may_share(op) &&
+           e->now < handshake_deadline__probe_report(op) && gb_probe_op_is_connected(e, op);
+}
+
+void gb_probe_op_finish(gb_engine *e, gb_probe_op *op, uint8_t outcome, uint64_t newer)
+{
+    GB_ASSERT(op->state != PROBE_NEW);
+    if (e->is_stopped) {
+        gb_probe_op_close(e, op);
+        return;
+    }
+    if (outcome == GB_PROBE_UNREACHABLE && should_keep__probe_report(e, op)) {
+        report__probe_report(e, op, outcome, newer);
+        gb_probe_op_keep(e, op, handshake_deadline__probe_report(op));
+        return;
+    }
+    if (op_has_dialled(op)) {
+        release_siblings__probe_report(e, op, outcome);
+    }
+    if (outcome != GB_PROBE_ANSWERED) {
+        e->stats.dials_failed += op->open_dials;
+    } else if (op->kind != PROBE_SELF) {
+        note_answer__probe_report(e, op);
+    }
+    report__probe_report(e, op, outcome, newer);
+    gb_probe_op_close(e, op);
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -35545,6 +36682,7 @@ static bool is_live__tags(const gb_record *record)
 }
 
 
+
 static gb_err check_room__tags(const gb_engine *e, const gb_tag_changes *changes)
 {
     size_t live_count = 0;
@@ -35854,6 +36992,7 @@ static void enqueue__channel(gb_engine *e, gb_link__link *link, const gb_call_me
 {
     gb_messaging *m = e->calls.state;
     size_t size = gb_call_head_size(message) + (blob == NULL ? message->tail.len : 0);
+
 
     bool fits = m->buffered_bytes + size <= 3 * GB_CALL_BYTES_MAX;
     gb_queued_message *queued = fits ? gb_alloc(e->allocator, sizeof *queued + size) : NULL;
@@ -36405,6 +37544,7 @@ static bool can_share__emit(const gb_engine *e, const gb_target *first, const gb
 }
 
 
+
 static uint32_t gather__emit(const gb_engine *e, gb_target *targets, uint32_t count, const parcel__emit *next)
 {
     uint32_t gathered = 1;
@@ -36605,6 +37745,7 @@ static gb_time_us silent_at__emit(const gb_outlet__emit *outlet, const gb_peer__
 {
     uint64_t round_trip = outlet->round_trip_us;
 
+
     if (round_trip == 0 && outlet->count > 0) {
         round_trip = ROUND_TRIP_ASSUMED;
     }
@@ -36682,6 +37823,7 @@ typedef struct caller_floor__history {
     uint64_t number;
 
 
+
     uint64_t rerouted_number;
     uint64_t emitted_number;
 } caller_floor__history;
@@ -36743,6 +37885,7 @@ static caller_floor__history *use_floor__history(gb_engine *e, const gb_inbound 
         gb_list_remove(&floor->node);
     }
     gb_list_push_back(&m->floor_order, &floor->node);
+
 
     if (m->floors.count > GB_PARTICIPANTS_MAX) {
         drop_oldest_floor__history(e);
@@ -37137,6 +38280,7 @@ static gb_err deliver_batch__inbound(gb_engine *e, const gb_call_message *messag
 }
 
 
+
 static gb_err deliver_emitted__inbound(gb_engine *e, const gb_inbound *in, const gb_call_message *message)
 {
     gb_err err = history_keep_order(e, in);
@@ -37180,6 +38324,7 @@ static gb_err deliver__inbound(gb_engine *e, gb_inbound *in, const gb_call_messa
     if (in->kind != GB_CALL_RECEIPT && topic_is_reserved(e, message->topic)) {
         return deliver_reserved__inbound(e, in, message);
     }
+
 
     if (in->kind != GB_CALL_RECEIPT && e->drain.is_draining && in->parent != 0) {
         return GB_ENO_HANDLER;
@@ -37422,6 +38567,7 @@ void inbound_link_lost(gb_engine *e, const gb_link__link *link)
         settle__inbound(e, in);
     }
 }
+
 
 
 static bool has_caller_ended__inbound(const gb_engine *e, const gb_inbound *in)
@@ -37849,6 +38995,7 @@ gb_err gb_engine_read_emits(const gb_engine *e, gb_emit_stats *out)
 #define NUMBER_STEP_MAX (UINT64_C(1) << 16)
 
 
+
 #define NUMBER_LEAP (UINT64_C(1) << 36)
 
 uint64_t outbound_next_number(gb_engine *e)
@@ -37897,6 +39044,7 @@ static void call_free__outbound(gb_engine *e, gb_outbound *call)
     }
     gb_free(e->allocator, call);
 }
+
 
 
 
@@ -38147,6 +39295,7 @@ static bool must_wait_for_timeline__outbound(const gb_engine *e, const gb_outbou
            (gb_timeline_is_in_doubt(t) ||
             (call->is_shared && gb_timeline_is_catching_up(t) && e->rings.alive_count > 0));
 }
+
 
 
 static void read_versions_again__outbound(gb_engine *e, gb_outbound *call)
@@ -38454,6 +39603,7 @@ static gb_outbound *call_make_selected__outbound(gb_engine *e, const gb_call *re
 static gb_outbound *call_make_early__outbound(gb_engine *e, const gb_call *request, bool is_shared)
 {
 
+
     bool must_win =
         is_shared && gb_values_is_written_by(e, e->instance, request->group, request->key);
     const gb_selection_list nobody = {0};
@@ -38483,6 +39633,7 @@ static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request,
         return GB_EOVERLOADED;
     }
 
+
     bool is_lost = is_shared && gb_values_lost_blind_write(e, request->group, request->key);
     bool must_wait =
         is_lost || (is_receipt && is_early__outbound(e, gb_sync_stage_of(e), is_shared, request->needed));
@@ -38495,6 +39646,7 @@ static gb_err start__outbound(gb_engine *e, uint64_t id, const gb_call *request,
         return GB_ENOMEM;
     }
     bool has_shares = place == PLACE_HOST && m->place_counts[PLACE_OVERDUE] > 0;
+
 
     if (has_shares && places_refuse_all(e, call)) {
         call_free__outbound(e, call);
@@ -39156,6 +40308,8 @@ static bool takes_name__selection(const gb_member_filter *filter, gb_slice name)
 
 
 
+
+
 static uint32_t count_unlisted__selection(const gb_engine *e)
 {
     if (e->join.has_met_member || e->members.former_size > 0) {
@@ -39400,6 +40554,7 @@ static void send_route__sending(gb_engine *e, gb_outbound *call, const gb_route 
 }
 
 
+
 static void send_routed__sending(gb_engine *e, gb_outbound *call)
 {
     gb_route route;
@@ -39508,6 +40663,7 @@ void sending_broken(gb_engine *e, gb_outbound *call, const gb_call_message *repo
     }
     if (call->avoided_count < OUTBOUND_AVOIDED_MAX) {
 
+
         const gb_peer__peer *relay = peer_named(e, report->relay);
         const gb_peer__peer *child = peer_named(e, report->child);
         call->avoided[call->avoided_count++] = (gb_route_edge){
@@ -39584,6 +40740,7 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 #include <stdio.h>
 
 
+
 #define PASSES_MAX 8u
 #define PROGRESS_LOOK_PAUSE ENGINE_S
 
@@ -39622,6 +40779,7 @@ void gb_sync_link_lost(gb_engine *e, const gb_link__link *link)
     }
     sync_reset(e);
 }
+
 
 
 static bool awaits_lost_member__sync(const gb_engine *e)
@@ -39707,6 +40865,7 @@ static bool is_met__sync(const gb_engine *e, uint32_t slot, int lane_count)
     }
     return true;
 }
+
 
 
 static bool awaits_neighbour__sync(const gb_engine *e)
@@ -39929,6 +41088,7 @@ static void measure_lane__sync(const gb_engine *e, const gb_participant *p, gb_l
     uint64_t version = gb_map_version(p, lane);
     uint64_t staged_floor;
 
+
     bool is_staged = gb_map_staged(p, lane, &version, &staged_floor);
     out->reached += earlier(version, goal);
     if (!is_staged && is_arriving__sync(e, p, lane)) {
@@ -40041,12 +41201,15 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ATTEMPT_PATIENCE")
-#pragma push_macro("ATTEMPT_PATIENCE_AFTER_DEATH")
+#pragma push_macro("ATTEMPT_PATIENCE_AFTER_REAPING")
 #pragma push_macro("ATTEMPT_PATIENCE_AT_END")
+#pragma push_macro("ATTEMPT_RARE_DIAL_PAUSE")
 #undef ATTEMPT_PATIENCE
-#undef ATTEMPT_PATIENCE_AFTER_DEATH
+#undef ATTEMPT_PATIENCE_AFTER_REAPING
 #undef ATTEMPT_PATIENCE_AT_END
+#undef ATTEMPT_RARE_DIAL_PAUSE
 #line 1 "csrc/engine/overlay/attempts.c"
+
 
 
 
@@ -40058,7 +41221,9 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
 
 #define ATTEMPT_PATIENCE (600 * ENGINE_S)
 
-#define ATTEMPT_PATIENCE_AFTER_DEATH (86400 * ENGINE_S)
+
+#define ATTEMPT_PATIENCE_AFTER_REAPING (3600 * ENGINE_S)
+#define ATTEMPT_RARE_DIAL_PAUSE (600 * ENGINE_S)
 
 #define ATTEMPT_PATIENCE_AT_END (30 * ENGINE_S)
 
@@ -40068,10 +41233,30 @@ static void keep_attempt__attempts(const gb_engine *e, gb_seed *seed, gb_attempt
     seed->expires_at = e->now + patience;
 }
 
+
+static const gb_peer__peer *find_member_at__attempts(const gb_engine *e, const gb_seed *seed)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = e->members.peers[slot];
+        if (peer != NULL && !peer_is_self(e, peer) && peer->status != GB_STATUS_LEFT &&
+            gb_seed_is_address_of(e, seed, peer)) {
+            return peer;
+        }
+    }
+    return NULL;
+}
+
 void gb_attempt_tried(const gb_engine *e, gb_seed *seed)
 {
-    if (seed->attempt == ATTEMPT_UNTRIED ||
-        (seed->attempt == ATTEMPT_UNANSWERED && !e->join.is_joined)) {
+
+    bool is_first = seed->attempt == ATTEMPT_UNTRIED;
+    const gb_peer__peer *member = is_first ? find_member_at__attempts(e, seed) : NULL;
+    if (member != NULL) {
+        seed->slot = member->slot;
+        gb_attempt_answered(e, seed);
+    } else if (is_first && seed->was_reaped) {
+        keep_attempt__attempts(e, seed, ATTEMPT_REAPED, ATTEMPT_PATIENCE_AFTER_REAPING);
+    } else if (is_first || (seed->attempt == ATTEMPT_UNANSWERED && !e->join.is_joined)) {
         keep_attempt__attempts(e, seed, ATTEMPT_UNANSWERED, ATTEMPT_PATIENCE);
     }
 }
@@ -40088,7 +41273,8 @@ static bool is_attempt_for__attempts(const gb_engine *e, const gb_seed *seed, co
     if (seed->attempt == ATTEMPT_ANSWERED) {
         return seed->slot == peer->slot;
     }
-    return seed->attempt == ATTEMPT_UNANSWERED && gb_seed_is_address_of(e, seed, peer);
+    return (seed->attempt == ATTEMPT_UNANSWERED || seed->attempt == ATTEMPT_REAPED) &&
+           gb_seed_is_address_of(e, seed, peer);
 }
 
 void gb_attempts_note_removal(gb_engine *e, const gb_peer__peer *peer)
@@ -40101,7 +41287,7 @@ void gb_attempts_note_removal(gb_engine *e, const gb_peer__peer *peer)
         if (peer->is_forget_requested || peer->status == GB_STATUS_LEFT) {
             keep_attempt__attempts(e, seed, ATTEMPT_ENDING, ATTEMPT_PATIENCE_AT_END);
         } else {
-            keep_attempt__attempts(e, seed, ATTEMPT_UNANSWERED, ATTEMPT_PATIENCE_AFTER_DEATH);
+            keep_attempt__attempts(e, seed, ATTEMPT_REAPED, ATTEMPT_PATIENCE_AFTER_REAPING);
         }
     }
 }
@@ -40112,6 +41298,44 @@ static bool attempt_has_member__attempts(const gb_engine *e, const gb_seed *seed
     const gb_peer__peer *peer = seed->attempt == ATTEMPT_ANSWERED ? peer_at(e, seed->slot) : NULL;
     return peer != NULL && peer->status != GB_STATUS_LEFT &&
            (peer->generation == seed->met_generation || gb_seed_is_address_of(e, seed, peer));
+}
+
+bool gb_attempt_is_paused(const gb_engine *e, const gb_seed *seed)
+{
+    return seed->attempt == ATTEMPT_REAPED && e->now >= seed->expires_at &&
+           e->now < seed->dial_at + ATTEMPT_RARE_DIAL_PAUSE;
+}
+
+
+typedef enum attempt_worth__attempts { WORTH_NOTHING__attempts, WORTH_REAPED__attempts, WORTH_MEMBER__attempts } attempt_worth__attempts;
+
+static attempt_worth__attempts worth_of__attempts(const gb_engine *e, const gb_seed *seed)
+{
+    if (attempt_has_member__attempts(e, seed)) {
+        return WORTH_MEMBER__attempts;
+    }
+    return seed->attempt == ATTEMPT_REAPED ? WORTH_REAPED__attempts : WORTH_NOTHING__attempts;
+}
+
+gb_seed *gb_attempts_choose_evicted(const gb_engine *e)
+{
+    gb_seed *chosen = NULL;
+    attempt_worth__attempts least = WORTH_NOTHING__attempts;
+    uint32_t untried_count = 0;
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        gb_seed *seed = &e->join.seeds[i];
+        if (seed->attempt == ATTEMPT_UNTRIED) {
+            untried_count++;
+        } else if (seed->attempt != ATTEMPT_NONE) {
+            attempt_worth__attempts worth = worth_of__attempts(e, seed);
+            if (chosen == NULL || worth < least) {
+                chosen = seed;
+                least = worth;
+            }
+        }
+    }
+
+    return least != WORTH_NOTHING__attempts && untried_count >= GB_SEED_DIALS_MAX ? NULL : chosen;
 }
 
 void gb_attempts_expire(gb_engine *e)
@@ -40127,14 +41351,15 @@ void gb_attempts_expire(gb_engine *e)
             seed->attempt != ATTEMPT_ENDING && (is_cut_off || attempt_has_member__attempts(e, seed));
         if (is_needed && seed->expires_at < e->now + ATTEMPT_PATIENCE) {
             seed->expires_at = e->now + ATTEMPT_PATIENCE;
-        } else if (e->now >= seed->expires_at) {
+        } else if (e->now >= seed->expires_at && seed->attempt != ATTEMPT_REAPED) {
             gb_seeds_remove(e, seed);
         }
     }
 }
 #pragma pop_macro("ATTEMPT_PATIENCE")
-#pragma pop_macro("ATTEMPT_PATIENCE_AFTER_DEATH")
+#pragma pop_macro("ATTEMPT_PATIENCE_AFTER_REAPING")
 #pragma pop_macro("ATTEMPT_PATIENCE_AT_END")
+#pragma pop_macro("ATTEMPT_RARE_DIAL_PAUSE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_DIAL_STAGGER")
@@ -40571,6 +41796,7 @@ static zone_queue__origin_tree *queue_of__origin_tree(const gb_origin_tree *tree
 }
 
 
+
 static void list_neighbours__origin_tree(gb_origin_tree *tree, uint16_t member, slot_list__origin_tree *out)
 {
     tree->visit_count++;
@@ -40652,6 +41878,7 @@ static void step__origin_tree(gb_origin_tree *tree, zone_queue__origin_tree *que
     slot_list__origin_tree near;
     list_zone_neighbours__origin_tree(tree, parent, &near);
 
+
     uint32_t new_count = 0;
     for (uint32_t i = 0; i < near.count; i++) {
         uint16_t other = near.slots[i];
@@ -40677,6 +41904,7 @@ uint16_t gb_origin_tree_next(gb_origin_tree *tree, uint16_t member)
     }
     return member == queue->tail ? queue->next_entry : tree->places[member].next;
 }
+
 
 
 static uint8_t bits_of_empty_zones__origin_tree(const gb_origin_tree *tree)
@@ -40981,6 +42209,7 @@ bool gb_origin_tree_is_backup(gb_origin_tree *tree, uint16_t sender, uint16_t me
 
 #define ENGINE_SEED_REVISIT (120 * ENGINE_S)
 
+
 #define ENGINE_FRESH_DEATH (60 * ENGINE_S)
 
 #define ENGINE_SEARCH_DIALS 5u
@@ -41016,6 +42245,7 @@ static bool lives_at__revive(const gb_engine *e, const gb_peer__peer *peer, cons
 {
     return peer != NULL && peer_is_live(peer) && gb_seed_is_address_of(e, seed, peer);
 }
+
 
 
 static bool is_known_address__revive(const gb_engine *e, gb_seed *seed)
@@ -41074,7 +42304,8 @@ static bool revive_seed__revive(gb_engine *e, bool wants_missing)
         uint32_t index = (at + i) % e->join.seed_count;
         gb_seed *seed = &e->join.seeds[index];
         bool is_earlier = next == e->join.seed_count || seed->dial_at < e->join.seeds[next].dial_at;
-        if (seed->link != 0 || !is_earlier || gb_revive_is_missing(e, seed) != wants_missing) {
+        if (seed->link != 0 || !is_earlier || gb_attempt_is_paused(e, seed) ||
+            gb_revive_is_missing(e, seed) != wants_missing) {
             continue;
         }
         is_any = true;
@@ -41112,6 +42343,7 @@ void join_somebody_departed(gb_engine *e)
 
 
 
+
 static void revive__revive(gb_engine *e)
 {
     gb_peer__peer *found[2] = {NULL, NULL};
@@ -41143,6 +42375,7 @@ static void revive__revive(gb_engine *e)
         }
     }
 }
+
 
 
 static bool is_in_doubt__revive(const gb_peer__peer *peer)
@@ -42330,6 +43563,8 @@ gb_time_us join_due(gb_engine *e)
 #pragma pop_macro("ENGINE_SWEEP_ANSWERS_MAX")
 #pragma pop_macro("ENGINE_SWEEP_PAUSE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("NO_ZONE")
 #pragma push_macro("ZONE_TAG")
@@ -42535,8 +43770,6 @@ void zones_work(gb_engine *e)
 #pragma pop_macro("NO_ZONE")
 #pragma pop_macro("ZONE_TAG")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("FLOW_BURST_TIME")
 #pragma push_macro("FLOW_LATE_MAX")
@@ -43107,11 +44340,13 @@ static bool arrives_elsewhere__crossing(const gb_engine *e, const gb_link__link 
 }
 
 
+
 static bool is_in_transfer_on__crossing(const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
 {
     const gb_know *know = know_find(link, peer->slot);
     return know != NULL && (know->queued & GB_LANE_BIT(lane)) != 0;
 }
+
 
 
 
@@ -43919,6 +45154,7 @@ static const gb_participant *floor_hold_owner__floor_holds(const gb_engine *e, c
 }
 
 
+
 static void floor_hold_apply__floor_holds(const gb_engine *e, const gb_floor_hold__floor_holds *hold)
 {
     uint64_t limit = hold->from > hold->floor ? hold->from : hold->floor;
@@ -44529,6 +45765,7 @@ static uint16_t count_distinct__gather(const uint16_t *observers)
 }
 
 
+
 static void choose_role__gather(gb_engine *e, const gb_peer__peer *crashed)
 {
     if (!ring_has(e, crashed) || !ring_update_neighbours(e)) {
@@ -44873,9 +46110,15 @@ void handover_work(gb_engine *e)
 
 
 
+
+
+
+
+
 #define NEAR_PATIENCE (30 * ENGINE_MS)
 
 #define PAUSE_FACTOR 4u
+
 
 #define WASTE_MAX 16384u
 #define PATIENT_TIME (10 * ENGINE_S)
@@ -45027,13 +46270,27 @@ static bool is_parent_delivering__inflow(const gb_engine *e, const gb_link__link
            e->now < gb_transfer_arrivals(peer, lane)->flowing_until;
 }
 
+
+
+
+static bool is_frame_arriving__inflow(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer,
+                              gb_lane lane)
+{
+    gb_slice begin = gb_parser_peek(link->parser, GB_FRAME_DELTAS);
+    const gb_participant *p = peer_participant(e, peer);
+    gb_deltas head;
+    return begin.len > 0 && gb_deltas_peek(begin, &head) && head.lane == lane &&
+           know_participant(e, link, head.index) == p && head.from <= gb_map_version(p, lane);
+}
+
 bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
 {
     if (!lane_is_data(lane)) {
         return false;
     }
     const gb_link__link *sender = gb_transfer_sender(e, peer, lane);
-    if (sender == link && gb_transfer_state_of(e, peer, lane) == TRANSFER_RECEIVING) {
+    if ((sender == link && gb_transfer_state_of(e, peer, lane) == TRANSFER_RECEIVING) ||
+        is_frame_arriving__inflow(e, link, peer, lane)) {
         return true;
     }
     if (gb_link_has_leaver(e, link)) {
@@ -45086,6 +46343,7 @@ bool gb_inflow_defers(const gb_engine *e, const gb_link__link *link, const gb_pe
 #undef SPARE_DELAY
 #undef TRUNK_LINKS_MIN
 #line 1 "csrc/engine/replication/news.c"
+
 
 
 
@@ -45170,6 +46428,7 @@ gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, 
         return read_membership__news(e, p, before);
     }
 
+
     bool are_facts = before == 0 && !lane_uses_trees(e, lane) && lane_is_pushed(e, GB_LANE_USER) &&
                      gb_map_bytes_after(p, lane, 0) <= NEWS_FIRST_SIZE_MAX;
     return (gb_news){.kind = are_facts ? NEWS_FACTS : NEWS_NONE};
@@ -45253,6 +46512,7 @@ static gb_time_us spare_time__news(const gb_engine *e, const gb_link__link *link
     bool is_first = gb_slice_compare(engine_name(e), peer_name(e, link->peer)) < 0;
     return e->now + (is_first ? SPARE_DELAY : 2 * SPARE_DELAY) + time_until__news(e, e->overloaded_until);
 }
+
 
 
 static bool offer__news(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane,
@@ -45341,9 +46601,11 @@ void gb_news_spread(gb_engine *e, const gb_participant *p, gb_news_kind kind)
 
 
 
+
 #define OFFERED_VALUE_SIZE_MIN 48u
 
 #define OFFERED_BYTES_MIN 2048u
+
 
 #define OFFER_CHASES_MAX 8u
 
@@ -45355,6 +46617,7 @@ static gb_record *winner_of_key__offers(const gb_engine *e, gb_slice group, gb_s
     const gb_offer_table *table = e->shared.offer_table;
     return table != NULL ? table->find(e, group, key) : NULL;
 }
+
 
 
 
@@ -45477,6 +46740,7 @@ bool gb_offers_ask(gb_engine *e, gb_link__link *link, const gb_participant *p, s
     if (first == NULL || (offer == NULL && link->offers.sent.count == GB_OFFERS_OPEN_MAX)) {
         return false;
     }
+
 
     if (offer != NULL && (offer->state == GB_OFFER_ANSWERED || offer_covers__offers(offer, first))) {
         return false;
@@ -45715,6 +46979,7 @@ static void pull_rest__own_copy(gb_engine *e, gb_link__link *link, gb_lane lane)
     bool may_pause =
         e->rings.has_seen_zone && lane_is_data(lane) && (link->features & GB_FEATURE_PAUSE) != 0;
 
+
     const gb_lane_entry entry = {.lane = (uint8_t)lane,
                                  .version = link->continuity.compared_to[lane],
                                  .floor = gb_own_copy_version(e, link, lane)};
@@ -45765,12 +47030,14 @@ static bool is_superseded__own_copy(const gb_engine *e, gb_lane lane, const gb_r
                           const gb_delta *delta)
 {
 
+
     if (is_marker__own_copy(lane, delta) && delta->version > e->timeline.confirmed.version[lane]) {
         return false;
     }
     return own != NULL ? own->version > delta->version
                        : gb_map_floor(e->self, lane) >= delta->version;
 }
+
 
 
 static bool must_be_there__own_copy(const gb_deltas *deltas, const gb_record *own)
@@ -45841,6 +47108,8 @@ void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *del
     bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
     GB_ASSERT((c->compared_lanes & GB_LANE_BIT(lane)) != 0);
     c->until = e->now + e->settings.link_timeout_us;
+
+
 
     if (deltas->from > c->compared_to[lane]) {
         if (is_end && (deltas->flags & GB_DELTAS_PULLED) != 0) {
@@ -46499,6 +47768,7 @@ void ring_tree_end_repairs(const gb_engine *e, gb_link__link *link)
         know_forget_plans(link);
     }
 }
+
 
 
 static bool is_treeless__ring_tree(const gb_engine *e, const gb_peer__peer *peer)
@@ -48060,6 +49330,7 @@ gb_time_us push_due(gb_engine *e)
 
 
 
+
 static bool is_remembered__seed_changes(const gb_seed *seed)
 {
     return seed->is_hint || seed->is_stored;
@@ -48092,14 +49363,11 @@ static bool make_room_for_attempt__seed_changes(gb_engine *e)
     if (count_attempts__seed_changes(e) < GB_JOIN_ATTEMPTS_MAX) {
         return true;
     }
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        gb_seed *seed = &e->join.seeds[i];
-        if (seed->attempt != ATTEMPT_NONE && seed->attempt != ATTEMPT_UNTRIED) {
-            gb_seeds_remove(e, seed);
-            return true;
-        }
+    gb_seed *evicted = gb_attempts_choose_evicted(e);
+    if (evicted != NULL) {
+        gb_seeds_remove(e, evicted);
     }
-    return false;
+    return evicted != NULL;
 }
 
 
@@ -48116,7 +49384,10 @@ static gb_err append_seed__seed_changes(gb_engine *e, gb_address address, bool i
         return GB_ENOMEM;
     }
     gb_seed *former = gb_seeds_find(e, address.host, address.port);
+    bool was_reaped = false;
     if (former != NULL) {
+        was_reaped = former->attempt == ATTEMPT_UNTRIED ? former->was_reaped
+                                                        : former->attempt == ATTEMPT_REAPED;
         gb_seeds_remove(e, former);
     }
     seeds[e->join.seed_count++] = (gb_seed){
@@ -48126,6 +49397,7 @@ static gb_err append_seed__seed_changes(gb_engine *e, gb_address address, bool i
 
         .is_new = true,
         .is_listed = is_listed,
+        .was_reaped = was_reaped,
         .attempt = attempt,
         .dial_at = e->now,
     };
@@ -48342,6 +49614,7 @@ void gb_continuity_link_lost(gb_engine *e, const gb_link__link *link)
 {
     gb_timeline_on_link_lost(e, link, gb_own_copy_version(e, link, GB_LANE_USER));
 
+
     if (link->continuity.check != CHECK_OPEN && find_witness__continuity(e, link) == NULL) {
         gb_reissue_change_process(e);
     }
@@ -48427,6 +49700,7 @@ gb_time_us gb_continuity_confirm(gb_engine *e)
     send_ping__continuity(e, witness);
     return earlier(mark_at, e->now + REPEAT_PAUSE);
 }
+
 
 
 
@@ -48523,6 +49797,7 @@ static gb_time_us advance_comparing__continuity(gb_engine *e, gb_link__link *lin
         return link->continuity.until;
     }
 
+
     if (e->timeline.state == TIMELINE_FORKED) {
         gb_timeline_on_lanes_compared(link, link->continuity.compared_lanes);
     } else {
@@ -48544,6 +49819,7 @@ static bool has_lost_own_lane__continuity(const gb_engine *e, const gb_link__lin
 }
 
 
+
 static bool lacks_table_of__continuity(const gb_engine *e, const gb_link__link *link)
 {
     for (uint32_t slot = 0; slot < gb_map_slot_end(e->map); slot++) {
@@ -48556,6 +49832,7 @@ static bool lacks_table_of__continuity(const gb_engine *e, const gb_link__link *
     }
     return gb_sync_is_arriving(e, GB_LANE_SYSTEM);
 }
+
 
 
 
@@ -48770,6 +50047,8 @@ gb_tie gb_guard_tie(const gb_engine *e)
 }
 
 
+
+
 static bool awaits_values__directory_guard(const gb_engine *e)
 {
     return gb_guard_tie(e) == GB_TIE_TENTATIVE && e->identity.values_met != VALUES_NOT_MET &&
@@ -48818,6 +50097,7 @@ void gb_guard_meet(gb_engine *e, const gb_identity *theirs, bool is_first)
         raise_tie__directory_guard(e, GB_TIE_TENTATIVE);
         e->identity.stays_until = e->now + FORMER_CLUSTER_WAIT;
     }
+
 
     if (theirs->tie == GB_TIE_GUARDED) {
         raise_tie__directory_guard(e, GB_TIE_GUARDED);
@@ -48878,6 +50158,8 @@ static bool has_address__directory_guard(gb_slice former, const gb_address *addr
 }
 
 
+
+
 static bool guarded_seed_refuses__directory_guard(const gb_engine *e, const gb_hello *hello,
                                  const gb_identity *theirs)
 {
@@ -48891,6 +50173,7 @@ static bool guarded_seed_refuses__directory_guard(const gb_engine *e, const gb_h
 
 static bool unguarded_seed_refuses__directory_guard(const gb_engine *e, const gb_identity *theirs)
 {
+
 
     if (theirs->dialled == GB_DIALLED_KNOWN_SEED && !theirs->is_new &&
         e->identity.values_met == VALUES_MET_AT_JOIN) {
@@ -50435,6 +51718,7 @@ static void describe_dial__identity(const gb_engine *e, const gb_link__link *lin
     }
     if (seed->met_generation != 0) {
 
+
         ours->dialled = GB_DIALLED_KNOWN_SEED;
         ours->tie = GB_TIE_NONE;
         return;
@@ -50511,6 +51795,7 @@ static bool stays_apart__identity(const gb_engine *e, const gb_identity *theirs)
 
 
 
+
 static bool is_foreign__identity(const gb_engine *e, const gb_hello *hello, const gb_identity *theirs)
 {
     if (!has_other_ids__identity(e, theirs)) {
@@ -50520,6 +51805,7 @@ static bool is_foreign__identity(const gb_engine *e, const gb_hello *hello, cons
     if (peer == NULL || !peer->has_record || peer->instance != hello->instance) {
         return true;
     }
+
 
     return (gb_identity_offers_directory(theirs) && !theirs->has_moved) || stays_apart__identity(e, theirs);
 }
@@ -50597,6 +51883,7 @@ bool identity_refuses_welcome(const gb_engine *e, const gb_link__link *link, con
                               const gb_identity *theirs)
 {
 
+
     if (link->purpose != PURPOSE_PROBE && is_left_behind__identity(e, theirs)) {
         return true;
     }
@@ -50611,6 +51898,7 @@ bool identity_refuses_welcome(const gb_engine *e, const gb_link__link *link, con
         return !leads_to_seed__identity(e, link) || gb_guard_tie(e) == GB_TIE_GUARDED ||
                (theirs->tie != GB_TIE_NONE && !gb_guard_is_new(e));
     }
+
 
     const gb_peer__peer *peer = peer_named__identity(e, hello->name);
     return stays_apart__identity(e, theirs) || peer == NULL || peer->generation != hello->generation ||
@@ -50658,6 +51946,7 @@ static void abandon_cluster__identity(gb_engine *e, const gb_link__link *kept)
 void identity_merge(gb_engine *e, const gb_link__link *link, const gb_identity *theirs)
 {
 
+
     if (!theirs->is_present || is_left_behind__identity(e, theirs)) {
         return;
     }
@@ -50699,6 +51988,7 @@ void identity_merge(gb_engine *e, const gb_link__link *link, const gb_identity *
 
 
 #define LAST_PATIENCE (2 * ENGINE_S)
+
 
 #define OTHERS_PATIENCE (250 * ENGINE_MS)
 
@@ -51998,6 +53288,7 @@ void stalls_link_closed(gb_engine *e, const gb_link__link *link, const gb_link__
     bool has_worked =
         link->versions.is_agreed || link->heard_at > link->established_at + STALL_HEALTHY_AGE;
 
+
     if (streak != NULL && has_worked && link->continuity.compared_lanes == 0) {
         streak->count = 0;
         streak = NULL;
@@ -52442,6 +53733,7 @@ gb_time_us gb_completeness_work(gb_engine *e, bool has_lanes)
 
 
 
+
 #define CONFIG_FRESH_TIME (10 * ENGINE_S)
 
 static bool holds_config__config(const gb_peer__peer *peer)
@@ -52558,6 +53850,7 @@ static void merge__config(gb_engine *e, const gb_participant *publisher, const g
     if (entry != NULL) {
         report_conflict__config(e, entry, record, &value);
     }
+
 
     bool is_new_text = entry == NULL || !gb_slice_equal(gb_shared_winner(entry).value, value.value);
     gb_err err =
@@ -52865,6 +54158,7 @@ static gb_err drop_file_entries__config_founding(gb_engine *e)
 
 
 
+
 static bool stands_for_defaults__config_founding(const gb_peer__peer *peer)
 {
     return (peer->record_flags & GB_NODE_RECORD_HAS_DETECTOR) != 0 && !peer->keeps_no_config;
@@ -52990,6 +54284,7 @@ static gb_time_us establish__config_founding(gb_engine *e)
     gb_cluster_config *c = e->config;
     bool is_empty = c->table.count == 0;
 
+
     if (gb_founding_mark(c) != NULL || e->rings.alive_count == 0 ||
         (is_empty && e->keeps_no_config) || c->table.count == GB_CONFIG_KEYS_MAX) {
         c->founding_since = GB_NO_TIME;
@@ -53010,6 +54305,7 @@ gb_time_us gb_founding_work(gb_engine *e, bool has_lanes)
     gb_cluster_config *c = e->config;
     c->released_until = wait_for_released__config_founding(e);
     gb_err err = c->is_settled ? GB_OK : settle__config_founding(e, has_lanes);
+
 
     if (err == GB_OK && has_lanes && c->has_file_entries && gb_founding_mark(c) != NULL) {
         err = drop_file_entries__config_founding(e);
@@ -53164,6 +54460,7 @@ static bool differs__config_settings(const gb_config_key *key, const gb_engine_s
 bool gb_cluster_settings_merge(gb_cluster_config *c)
 {
     gb_engine_settings merged = c->given;
+
 
     bool uses_defaults = c->has_file && c->is_settled;
     bool has_changed = false;
@@ -53334,6 +54631,7 @@ void gb_copies_clear(gb_shared_entry *entry, const gb_allocator *allocator)
 #define RETURNED_FLAG "returned"
 #define RETURNED_TTL_MS 30000u
 
+
 #define DROP_PAUSE ENGINE_S
 
 void gb_departed_announce(gb_engine *e)
@@ -53357,6 +54655,7 @@ static gb_write mark_of__departed(const gb_participant *p, uint32_t version)
                       .type = GB_WRITE_MARK,
                       .id = {gb_mark_process(p->name_hash, p->generation), version}};
 }
+
 
 
 static uint64_t dropped_until__departed(const gb_engine *e, const gb_participant *p)
@@ -53437,6 +54736,7 @@ static bool republish_dropped__departed(gb_engine *e, uint32_t *budget)
 }
 
 
+
 static bool lacks_holders__departed(const gb_engine *e, gb_shared_entry *entry)
 {
     gb_shared_values *v = gb_values_of(e);
@@ -53478,6 +54778,7 @@ static drop_result__departed drop_copies__departed(gb_engine *e, const gb_peer__
             *budget -= *budget > 0 ? 1 : 0;
         }
     }
+
 
     if (may_return && dropped_until__departed(e, p) < version && put_mark__departed(e, p, (uint32_t)version) != GB_OK) {
         return DROP_BLOCKED__departed;
@@ -53932,6 +55233,7 @@ static void add_adopted__history(review__history *r)
 }
 
 
+
 static void find_unshared__history(review__history *r)
 {
     gb_buf shared;
@@ -53995,6 +55297,7 @@ static gb_err prepare__history(const gb_engine *e, gb_review_moment moment, revi
 
 
 
+
 static bool is_unknown_to_purge__history(const review__history *r, const gb_shared_entry *entry,
                                 const gb_write *value)
 {
@@ -54008,6 +55311,7 @@ static bool is_unknown_to_purge__history(const review__history *r, const gb_shar
     }
     return value->stamp <= r->purged_until && entry->copy_count == 0;
 }
+
 
 
 static void count_revived__history(gb_engine *e, const review__history *r)
@@ -54106,6 +55410,7 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
         apply__history(e, &r);
     }
 
+
     if (err != GB_OK || (moment == GB_REVIEW_CATCHING_UP && h->waiting_count > 0)) {
         gb_history_review_later(e);
     }
@@ -54156,6 +55461,7 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
 
 #define HOLDERS_WANTED 2u
 
+
 #define HOLDER_TURN ENGINE_S
 #define HOLDER_TURNS_MAX 30u
 #define OUTAGE_WAIT (HOLDER_TURNS_MAX * HOLDER_TURN)
@@ -54163,6 +55469,7 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
 #define SLOW_GAP_MAX (5 * ENGINE_S)
 
 #define SLOW_WAIT_MAX (600 * ENGINE_S)
+
 
 #define LOOKUP_STEPS 256u
 #define FLUSH_STEPS_MAX ((uint64_t)GB_HOLDERS_BATCH * LOOKUP_STEPS)
@@ -54405,6 +55712,7 @@ static gb_time_us short_since__holders(const gb_engine *e, const gb_shared_entry
 }
 
 
+
 static void note_lateness__holders(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry)
 {
     uint64_t waited = entry->is_short ? e->now - short_since__holders(e, entry) : 0;
@@ -54413,6 +55721,7 @@ static void note_lateness__holders(const gb_engine *e, gb_shared_table *table, c
         table->slow_until = until;
     }
 }
+
 
 
 
@@ -54441,6 +55750,7 @@ static gb_time_us turn_at__holders(const gb_engine *e, gb_shared_table *table, c
         record_of__holders(e->self, table, entry) == NULL) {
         return e->now + HOLDER_TURNS_MAX * HOLDER_TURN;
     }
+
 
     if (entry->copy_count == 0 && entry->has_own_copy_expired) {
         return e->now;
@@ -54475,6 +55785,7 @@ static gb_time_us act_on__holders(gb_engine *e, gb_shared_table *table, gb_share
     if (is_holder || has_enough) {
         entry->is_short = false;
         entry->has_own_copy_expired = false;
+
 
         if (own != NULL && has_enough &&
             (!is_holder || others.is_own_domain_taken ||
@@ -54523,6 +55834,7 @@ static gb_err follow_members__holders(gb_engine *e, gb_shared_table *table)
         gb_candidates_detect_outage(e, &table->candidates)) {
         table->outage_until = e->now + OUTAGE_WAIT;
     }
+
 
     if (change != GB_CANDIDATES_SAME || table->epoch != e->calls.epoch) {
         table->waiting_at = e->now;
@@ -54584,6 +55896,7 @@ static void prefetch_next_copy__holders(const gb_engine *e, const gb_shared_tabl
         GB_PREFETCH(next->in_work.next);
     }
 }
+
 
 
 static bool may_pause__holders(const gb_engine *e, const gb_shared_table *table)
@@ -54951,6 +56264,7 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 #define COMPARE_PAUSE_US_PER_ENTRY UINT64_C(5)
 
 
+
 #define ANSWER_PAUSE_US_PER_ENTRY UINT64_C(1)
 #define ANSWER_CREDIT (10 * ENGINE_MS)
 
@@ -55021,6 +56335,7 @@ static void answer__inventory(gb_engine *e, gb_link__link *link, uint32_t reques
         }
     }
 
+
     if (v != NULL && request_id == ASKED_FOR_IDS__inventory) {
         gb_id_set_add_all(&list.needed, &v->history.obsolete);
     }
@@ -55028,6 +56343,7 @@ static void answer__inventory(gb_engine *e, gb_link__link *link, uint32_t reques
     (void)send_summary__inventory(e, link, GB_FRAME_INVENTORY, request_id, &list);
     gb_summary_deinit(&list);
 }
+
 
 
 static void keep_seen__inventory(gb_engine *e, gb_link__link *link, const gb_frame *frame)
@@ -55126,6 +56442,7 @@ void gb_inventory_receive(gb_engine *e, gb_link__link *link, const gb_frame *fra
     }
     gb_summary_deinit(&summary);
 }
+
 
 
 static void add_seen__inventory(gb_engine *e, gb_buf *seen)
@@ -55407,6 +56724,7 @@ bool gb_legacy_is_valid(const gb_write *write)
 }
 
 
+
 static void add_in_use__legacy(gb_summary *out, gb_write_id id)
 {
     if (!gb_legacy_is_from_0_3(id)) {
@@ -55561,6 +56879,7 @@ gb_err gb_lifetime_publish(gb_engine *e, const gb_shared_entry *entry, uint32_t 
     gb_store_be32(hidden_ms,
                   life.hides_at > e->now ? *ttl_ms - ms_until__lifetime(e, life.hides_at) : UINT32_MAX);
 
+
     uint64_t note_ttl_ms = earlier(*ttl_ms + TRANSIT_ALLOWANCE / ENGINE_MS, UINT32_MAX);
     return self_set(e, GB_LANE_SYSTEM, group, key, GB_VALUE_BYTES,
                     gb_slice_make(hidden_ms, sizeof hidden_ms), (uint32_t)note_ttl_ms);
@@ -55620,6 +56939,7 @@ bool gb_lifetime_is_short(const gb_engine *e, const gb_shared_entry *entry,
     const gb_lifetime held = gb_lifetime_of(entry);
 
 
+
     bool is_strict = publisher->is_self && held.hides_at == held.ends_at;
     gb_time_us hides_at = is_strict ? life.ends_at : earlier(held.hides_at, life.ends_at);
     return hides_at > e->now && hides_at > life.hides_at + 2 * TRANSIT_ALLOWANCE;
@@ -55648,6 +56968,7 @@ gb_time_us gb_lifetime_work(gb_engine *e)
         return l->due_at;
     }
 
+
     bool should_store = e->now >= l->store_at;
     if (should_store) {
         l->store_pause_us = 2 * l->store_pause_us + GB_LIFETIME_STORE_PAUSE;
@@ -55671,6 +56992,8 @@ gb_time_us gb_lifetime_work(gb_engine *e)
 #pragma pop_macro("TRANSIT_ALLOWANCE")
 #pragma pop_macro("WALK_PAUSE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("BOOKKEEPING_KEPT")
 #pragma push_macro("PURGE_TURNS_MAX")
@@ -55808,6 +57131,7 @@ static void read_entries__purge(const gb_engine *e, uint64_t end, gb_summary *fu
 }
 
 
+
 static gb_err write_full_summary__purge(gb_engine *e)
 {
     gb_shared_values *v = gb_values_of(e);
@@ -55844,6 +57168,7 @@ static void publish_full_summary__purge(gb_engine *e)
         v->needs_rescan = true;
         err = write_full_summary__purge(e);
     }
+
 
     if (err == GB_OK && gb_values_review(e) == GB_OK) {
         gb_report_restart(&v->report);
@@ -55912,8 +57237,6 @@ void gb_purge_hand_over(gb_engine *e)
 #pragma pop_macro("SHARE_PAUSE_US_PER_ENTRY")
 #pragma pop_macro("WAITING_KEPT")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("LATER_WRITE_AGE_S")
 #pragma push_macro("MARKER_PAUSE")
@@ -56001,6 +57324,7 @@ void gb_reissue_note_write(gb_engine *e, const gb_write *write)
 gb_time_us gb_reissue_mark(gb_engine *e)
 {
     gb_reissue *r = reissue_of__reissue(e);
+
 
     if (r == NULL || !r->is_marker_due || e->own.kept != NULL ||
         r->marker_version > e->timeline.confirmed.version[GB_LANE_SYSTEM]) {
@@ -56104,6 +57428,7 @@ static const gb_id_range *find_unconfirmed__reissue(const gb_reissue *r, uint64_
 }
 
 
+
 static bool is_unused_id__reissue(const gb_shared_values *v, gb_write_id id)
 {
     const gb_id_range *unconfirmed = find_unconfirmed__reissue(&v->reissue, id.process);
@@ -56137,6 +57462,7 @@ static void examine_ids__reissue(gb_shared_values *v, const gb_buf *ids)
         }
     }
 }
+
 
 
 static void examine_summary__reissue(gb_engine *e, gb_slice bytes)
@@ -56186,6 +57512,7 @@ void gb_reissue_follow_generation(gb_engine *e)
 
     r->marker_version = r->marker_version != 0 ? 1 : 0;
 }
+
 
 
 static gb_err replace_record__reissue(gb_engine *e, const gb_record *own)
@@ -56277,6 +57604,7 @@ static bool may_be_later__reissue(const gb_engine *e, const gb_shared_entry *ent
 
 
 
+
 static bool has_gone_back_behind__reissue(const gb_engine *e, const gb_write *write)
 {
     switch (e->timeline.state) {
@@ -56308,6 +57636,7 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
 {
     gb_reissue *r = reissue_of__reissue(e);
     uint64_t stamp = write->stamp;
+
 
     bool is_former = gb_values_is_own(e, write->id) ||
                      (e->sync.is_synced && gb_slice_equal(write->writer, engine_name(e)));
@@ -56369,6 +57698,7 @@ void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry)
 {
     gb_reissue *r = reissue_of__reissue(e);
     uint64_t process = gb_write_view(gb_shared_record(entry)).id.process;
+
 
     if (entry->ends_at == 0 && process != 0 && gb_values_can_outrank(e, process)) {
         entry->has_repeated_id = true;
@@ -56455,6 +57785,7 @@ void gb_report_publish(gb_engine *e)
     if (!report->is_changed) {
         return;
     }
+
 
     const gb_write_id id = gb_values_next_id(e);
     if (report->first_id.number == 0 || report->first_id.process != id.process) {
@@ -56712,6 +58043,7 @@ gb_shared_doubts gb_shared_take_doubts(gb_engine *e)
     if (v == NULL) {
         return (gb_shared_doubts){0};
     }
+
 
     bool misses_member = gb_holders_misses_member(e);
     uint64_t wall = gb_values_wall_us(e);
@@ -57653,6 +58985,7 @@ static void advance_clock__values(gb_engine *e, uint64_t stamp)
     gb_shared_values *v = gb_values_of(e);
     uint64_t most = gb_values_wall_us(e) + GB_SHARED_CLOCK_LEAD_MAX;
 
+
     if (stamp <= most && (stamp > v->clock || v->clock > most)) {
         v->clock = stamp;
     }
@@ -57780,6 +59113,7 @@ static gb_err merge_bookkeeping__values(gb_engine *e, const gb_record *record, c
     if (write->type == GB_WRITE_MARK && gb_is_lane_mark(write)) {
         gb_departed_note(e);
 
+
         if (gb_values_of(e)->history.waiting_count == 0) {
             return GB_OK;
         }
@@ -57803,6 +59137,7 @@ gb_err gb_values_merge(gb_engine *e, const gb_record *record, gb_lifetime life,
     return gb_write_is_bookkeeping(&write) ? merge_bookkeeping__values(e, record, &write, entry)
                                            : merge_write__values(e, record, &write, life, entry);
 }
+
 
 
 static void watch_clock__values(gb_engine *e, const gb_participant *publisher, const gb_record *record)
@@ -57965,6 +59300,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     }
     gb_departed_announce(e);
     gb_report_publish(e);
+
 
     bool is_review_due = e->now >= v->history.review_at ||
                          (has_lanes && !v->has_lanes && v->history.review_at != GB_NO_TIME);
@@ -58244,6 +59580,7 @@ uint64_t gb_values_receipt_version(const gb_engine *e, gb_slice group, gb_slice 
         return 0;
     }
 
+
     const gb_write write = gb_write_view(record);
     bool is_exact = gb_slice_compare(write.writer, engine_name(e)) > 0 || write.stamp == 0 ||
                     gb_values_is_own(e, write.id);
@@ -58499,6 +59836,7 @@ static uint64_t stamp_for_write__values_write(const gb_engine *e, gb_slice group
         beaten = gb_later_stamp(beaten, held->stamp);
     }
 
+
     if (v->clock <= wall + GB_SHARED_CLOCK_LEAD_MAX) {
         beaten = gb_later_stamp(beaten, v->clock);
     }
@@ -58574,6 +59912,7 @@ static gb_err write_shared__values_write(gb_engine *e, gb_time_us now, gb_slice 
     if (err != GB_OK) {
         return err;
     }
+
 
     if (gb_values_open(e) != GB_OK || e->own.kept != NULL) {
         return gb_err_info_set(info, GB_ENOMEM, 0, "%s", gb_strerror(GB_ENOMEM));
@@ -58790,9 +60129,11 @@ bool gb_engine_punch_route(const gb_engine *e, uint64_t id, uint64_t *carrier, b
 #include <string.h>
 
 
+
 #define FIRST_CHECK ENGINE_S
 
 #define NEIGHBOUR_DELAY (1500 * ENGINE_MS)
+
 
 #define STRANGER_DELAY (3500 * ENGINE_MS)
 
@@ -58885,6 +60226,7 @@ void gb_dial_back_plan(gb_engine *e, gb_link__link *link)
         return;
     }
 
+
     if (e->rings.is_mesh || link->is_dialled ||
         (link_is_carrier(link) && is_caller_translated__reachability(e, link))) {
         probe_dial(e, PROBE_PROOF, peer_name(e, peer), peer->generation, 0, 0);
@@ -58932,6 +60274,8 @@ static void report__reachability(gb_engine *e, gb_link__link *link, bool has_fai
         (void)link_encoded(e, link, gb_dial_back_encode(&link->out, &message));
     }
 }
+
+
 
 
 static void check_dial_back__reachability(gb_engine *e, gb_link__link *link)
@@ -58999,6 +60343,7 @@ void reachability_dial_back(gb_engine *e, gb_link__link *link, const gb_frame *f
     }
     e->nat.due_at = e->now;
 }
+
 
 
 static uint32_t home_rank__reachability(const gb_link__link *link)
@@ -59157,6 +60502,7 @@ gb_time_us reachability_due(gb_engine *e)
 #undef UPGRADE_PAUSE_MAX
 #undef UPGRADE_PAUSE_MIN
 #line 1 "csrc/engine/traversal/traversal.c"
+
 
 
 
@@ -59627,6 +60973,7 @@ static void tunnel_free__tunnel(gb_engine *e, tunnel__tunnel *t)
     gb_list_remove(&t->node);
     gb_free(e->allocator, t);
 }
+
 
 
 static void tunnel_break__tunnel(gb_engine *e, tunnel__tunnel *t, size_t side)
@@ -64985,14 +66332,9 @@ void gb_conn_drop_output(gb_conn *conn)
     }
 }
 
-
 static void conn_release_buffer__conn_write(const gb_conn *conn, gb_out *buffer)
 {
-    if (gb_conn_is_tls(conn)) {
-        gb_out_deinit(buffer);
-    } else {
-        conn->set->owner->recycle(conn->set->user, buffer);
-    }
+    conn->set->owner->recycle(conn->set->user, buffer);
 }
 
 void gb_conn_send(gb_conn *conn, gb_out *buffer)
@@ -66337,8 +67679,10 @@ void gb_guard_free(gb_guard *guard)
 #pragma pop_macro("EXPIRY_CHECK_S")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("ENCRYPTED_KEPT_MAX")
 #pragma push_macro("HANDSHAKES_PER_TURN_US")
 #pragma push_macro("STEPS_PER_START")
+#undef ENCRYPTED_KEPT_MAX
 #undef HANDSHAKES_PER_TURN_US
 #undef STEPS_PER_START
 #line 1 "csrc/net/guard_tls.c"
@@ -66355,6 +67699,8 @@ void gb_guard_free(gb_guard *guard)
 #define HANDSHAKES_PER_TURN_US 2000
 
 #define STEPS_PER_START 6
+
+#define ENCRYPTED_KEPT_MAX (2 * GB_CHUNK_SIZE)
 
 static void refuse__guard_tls(gb_guard *guard, const gb_tls_failure *failure)
 {
@@ -66375,19 +67721,25 @@ static void deliver__guard_tls(const gb_conn *conn, gb_slice bytes)
 
 
 
-static void read_records__guard_tls(gb_guard *guard)
+
+static void read_records__guard_tls(gb_guard *guard, gb_slice input)
 {
     gb_conn *conn = guard->conn;
-    uint8_t *buffer = conn->loop->read_buffer;
+    gb_out *plain = &conn->loop->decrypted;
+    if (conn->state == GB_CONN_OPEN && gb_out_reserve(plain, GB_READ_SIZE) != GB_OK) {
+        lose_for_memory__guard_tls(guard);
+        return;
+    }
     while (conn->state == GB_CONN_OPEN) {
         size_t size = 0;
         gb_tls_failure failure;
-        gb_err err = gb_tls_read(guard->session, buffer, GB_READ_SIZE, &size, &failure);
+        gb_err err =
+            gb_tls_read_from(guard->session, &input, plain->base, GB_READ_SIZE, &size, &failure);
         if (err == GB_EAGAIN) {
             return;
         }
         if (err == GB_OK) {
-            deliver__guard_tls(conn, gb_slice_make(buffer, size));
+            deliver__guard_tls(conn, gb_slice_make(plain->base, size));
         } else if (err == GB_EOF) {
             gb_conn_lost(conn, GB_CLOSE_ENDED, UV_EOF);
         } else if (err == GB_ETLS) {
@@ -66398,12 +67750,32 @@ static void read_records__guard_tls(gb_guard *guard)
     }
 }
 
-static void write_records__guard_tls(const gb_guard *guard, gb_slice plain)
+static gb_err encrypt_into__guard_tls(const gb_guard *guard, gb_slice plain, gb_out *wire)
 {
-    gb_out wire;
-    gb_out_init(&wire, guard->conn->set->allocator);
-    if (gb_tls_write(guard->session, plain, &wire) == GB_OK) {
-        gb_conn_queue(guard->conn, &wire, plain.len);
+    size_t size = gb_tls_wire_size(plain.len);
+    if (wire->capacity < size) {
+        gb_out_deinit(wire);
+    }
+    gb_err err = gb_out_reserve(wire, size);
+    return err == GB_OK ? gb_tls_write(guard->session, plain, wire) : err;
+}
+
+
+
+static void write_records__guard_tls(const gb_guard *guard, gb_out *plain)
+{
+    gb_loop *loop = guard->conn->loop;
+    size_t size = plain->len;
+    gb_out wire = loop->encrypted;
+    gb_err err = encrypt_into__guard_tls(guard, gb_slice_make(plain->base, size), &wire);
+    if (plain->capacity > ENCRYPTED_KEPT_MAX) {
+        gb_out_deinit(plain);
+    }
+    gb_out_clear(plain);
+    loop->encrypted = *plain;
+    gb_out_init(plain, loop->allocator);
+    if (err == GB_OK) {
+        gb_conn_queue(guard->conn, &wire, size);
     } else {
         gb_out_deinit(&wire);
         lose_for_memory__guard_tls(guard);
@@ -66414,8 +67786,10 @@ void gb_guard_send(gb_guard *guard, gb_out *buffer)
 {
     gb_conn_set *set = guard->conn->set;
     if (guard->phase == GB_GUARD_TLS) {
-        write_records__guard_tls(guard, gb_slice_make(buffer->base, buffer->len));
-    } else if (gb_out_reserve(&guard->early, buffer->len) == GB_OK) {
+        write_records__guard_tls(guard, buffer);
+        return;
+    }
+    if (gb_out_reserve(&guard->early, buffer->len) == GB_OK) {
 
         memcpy(guard->early.base + guard->early.len, buffer->base, buffer->len);
         guard->early.len += buffer->len;
@@ -66451,10 +67825,9 @@ static void finish_handshake__guard_tls(gb_guard *guard)
     if (conn->is_accepted) {
         gb_conn_take_link(conn, guard->host, guard->port);
     } else if (guard->early.len > 0) {
-        write_records__guard_tls(guard, gb_slice_make(guard->early.base, guard->early.len));
-        gb_out_deinit(&guard->early);
+        write_records__guard_tls(guard, &guard->early);
     }
-    read_records__guard_tls(guard);
+    read_records__guard_tls(guard, gb_slice_make(NULL, 0));
 }
 
 static void step_handshake__guard_tls(gb_guard *guard)
@@ -66564,10 +67937,10 @@ static void feed__guard_tls(gb_guard *guard, gb_slice bytes)
     if (guard->conn->state != GB_CONN_OPEN || bytes.len == 0) {
         return;
     }
-    if (gb_tls_feed(guard->session, bytes) != GB_OK) {
+    if (guard->phase == GB_GUARD_TLS) {
+        read_records__guard_tls(guard, bytes);
+    } else if (gb_tls_feed(guard->session, bytes) != GB_OK) {
         lose_for_memory__guard_tls(guard);
-    } else if (guard->phase == GB_GUARD_TLS) {
-        read_records__guard_tls(guard);
     } else {
         schedule_handshake__guard_tls(guard);
     }
@@ -66638,10 +68011,12 @@ void gb_guard_received(gb_guard *guard, gb_slice bytes)
         gb_guard_enforce_size(guard);
     } else if (guard->conn->state == GB_CONN_OPEN && gb_guard_is_over_limit(guard)) {
 
+
         guard->is_paused = true;
         gb_conn_pause(guard->conn);
     }
 }
+#pragma pop_macro("ENCRYPTED_KEPT_MAX")
 #pragma pop_macro("HANDSHAKES_PER_TURN_US")
 #pragma pop_macro("STEPS_PER_START")
 #pragma GCC diagnostic pop
@@ -66916,6 +68291,7 @@ void gb_listener_stop(gb_listener *listener)
 static void on_timer__punch(gb_timer *timer, gb_time_us now)
 {
     (void)now;
+
 
     gb_conn_lost(GB_CONTAINER_OF(timer, gb_conn, timer), GB_CLOSE_TIMED_OUT, UV_ETIMEDOUT);
 }
@@ -77918,6 +79294,8 @@ void gb_cgroup_limit_facts(const char *list, const char *mount, gb_host_facts *f
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("SPARE_BINS_MAX")
+#undef SPARE_BINS_MAX
 #line 1 "csrc/runtime/handoff/epoch.c"
 
 
@@ -77939,6 +79317,9 @@ struct gb_epoch_bin {
     size_t count;
     gb_epoch_item__epoch items[GB_EPOCH_BIN_SIZE];
 };
+
+
+#define SPARE_BINS_MAX 2
 
 
 static atomic_uint thread_count__epoch;
@@ -78018,6 +79399,29 @@ static bool epoch_advance__epoch(gb_epoch *epoch)
 }
 
 
+static gb_epoch_bin *take_bin__epoch(gb_epoch *epoch)
+{
+    gb_epoch_bin *bin = epoch->spare;
+    if (bin == NULL) {
+        return gb_alloc(epoch->allocator, sizeof *bin);
+    }
+    epoch->spare = bin->next;
+    epoch->spare_count--;
+    return bin;
+}
+
+static void recycle_bin__epoch(gb_epoch *epoch, gb_epoch_bin *bin)
+{
+    if (epoch->spare_count == SPARE_BINS_MAX) {
+        gb_free(epoch->allocator, bin);
+        return;
+    }
+    bin->next = epoch->spare;
+    epoch->spare = bin;
+    epoch->spare_count++;
+}
+
+
 static bool epoch_release_ready__epoch(gb_epoch *epoch, size_t *budget)
 {
     while (epoch->ready != NULL) {
@@ -78032,7 +79436,7 @@ static bool epoch_release_ready__epoch(gb_epoch *epoch, size_t *budget)
             bin->items[bin->count].release(epoch->allocator, bin->items[bin->count].object);
         }
         epoch->ready = bin->next;
-        gb_free(epoch->allocator, bin);
+        recycle_bin__epoch(epoch, bin);
     }
     return true;
 }
@@ -78058,7 +79462,7 @@ void gb_epoch_retire(gb_epoch *epoch, gb_epoch_release_fn release, void *object)
 {
     gb_epoch_bin *bin = epoch->present;
     if (bin == NULL || bin->count == GB_EPOCH_BIN_SIZE) {
-        bin = gb_alloc(epoch->allocator, sizeof *bin);
+        bin = take_bin__epoch(epoch);
         if (bin == NULL) {
 
             uint64_t target = atomic_load(&epoch->number) + 2;
@@ -78091,7 +79495,11 @@ void gb_epoch_deinit(gb_epoch *epoch)
     while (!gb_epoch_collect(epoch, SIZE_MAX)) {
         GB_ASSERT(!epoch_has_readers__epoch(epoch, 0) && !epoch_has_readers__epoch(epoch, 1));
     }
+    while (epoch->spare != NULL) {
+        gb_free(epoch->allocator, take_bin__epoch(epoch));
+    }
 }
+#pragma pop_macro("SPARE_BINS_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("KEPT_SIZE_MAX")
@@ -79346,6 +80754,8 @@ void gb_members_release(const gb_allocator *allocator, gb_members *members)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("TABLE_SLOTS_KEPT")
+#undef TABLE_SLOTS_KEPT
 #line 1 "csrc/runtime/handoff/pending.c"
 
 
@@ -79358,6 +80768,8 @@ void gb_members_release(const gb_allocator *allocator, gb_members *members)
 
 
 #include <string.h>
+
+#define TABLE_SLOTS_KEPT 128
 
 typedef struct pending_key__pending {
     gb_lane lane;
@@ -79632,6 +81044,21 @@ gb_err gb_pending_list(gb_pending *pending, gb_lane lane, gb_record ***out, size
 
 
 
+static gb_hash_map empty_table__pending(const gb_pending *pending, gb_pending_set *set)
+{
+    gb_hash_map empty;
+    gb_hash_map_init(&empty, pending->allocator, change_is__pending, NULL);
+    if (set->table.capacity <= TABLE_SLOTS_KEPT) {
+        gb_hash_map_clear(&set->table);
+        return empty;
+    }
+    gb_hash_map large = set->table;
+    set->table = empty;
+    return large;
+}
+
+
+
 
 static bool pending_settle__pending(gb_pending *pending)
 {
@@ -79649,8 +81076,7 @@ static bool pending_settle__pending(gb_pending *pending)
     if (pthread_mutex_trylock(&pending->mutex) != 0) {
         return false;
     }
-    gb_hash_map table = set->table;
-    gb_hash_map_init(&set->table, pending->allocator, change_is__pending, NULL);
+    gb_hash_map table = empty_table__pending(pending, set);
     done.head.next = set->order.head.next;
     done.head.prev = set->order.head.prev;
     done.head.next->prev = &done.head;
@@ -79750,6 +81176,7 @@ bool gb_pending_has_passed(const gb_pending *pending, uint64_t mark)
 {
     return pending->batch_count >= mark || atomic_load(&pending->count) == 0;
 }
+#pragma pop_macro("TABLE_SLOTS_KEPT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("NO_NODE_YET")
@@ -80672,6 +82099,8 @@ static void loop_free__loop(gb_loop *loop)
 {
     loop->hooks->deinit(loop);
     gb_heap_deinit(&loop->timers);
+    gb_out_deinit(&loop->decrypted);
+    gb_out_deinit(&loop->encrypted);
     (void)pthread_cond_destroy(&loop->changed);
     (void)pthread_mutex_destroy(&loop->mutex);
     gb_free(loop->allocator, loop);
@@ -80693,6 +82122,8 @@ gb_err gb_loop_start(const gb_allocator *allocator, const gb_loop_hooks *hooks, 
     }
     loop->allocator = allocator;
     loop->hooks = hooks;
+    gb_out_init(&loop->decrypted, allocator);
+    gb_out_init(&loop->encrypted, allocator);
     loop->process_id = getpid();
     loop->fork_depth = gb_fork_depth();
     loop->armed_ms = UINT64_MAX;
@@ -82334,6 +83765,8 @@ void gb_map_expire_copies(gb_map *map, gb_time_us now, uint32_t count_max)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/former.c"
 
@@ -82573,8 +84006,6 @@ void gb_former_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/grave.c"
 
@@ -89350,6 +90781,7 @@ void gb_transients_stop(gb_transients *set)
 typedef struct gb_bio {
     gb_out input;
     size_t input_offset;
+    gb_slice lent;
     gb_out *wire;
     gb_out held;
     bool is_out_of_memory;
@@ -89364,6 +90796,11 @@ void gb_bio_deinit(gb_bio *bio);
 
 
 gb_err gb_bio_feed(gb_bio *bio, gb_slice bytes);
+
+static inline bool gb_bio_has_input(const gb_bio *bio)
+{
+    return bio->input.len > 0 || bio->lent.len > 0;
+}
 
 
 void gb_bio_attach(gb_bio *bio, gb_out *wire);
@@ -89406,18 +90843,12 @@ static int on_write__bio(BIO *handle, const char *bytes, size_t len, size_t *wri
     return 1;
 }
 
-static int on_read__bio(BIO *handle, char *out, size_t capacity, size_t *size)
+static size_t read_fed__bio(gb_bio *bio, char *out, size_t capacity)
 {
-    gb_bio *bio = BIO_get_data(handle);
     size_t available = bio->input.len - bio->input_offset;
-    BIO_clear_retry_flags(handle);
-    *size = available < capacity ? available : capacity;
-    if (*size == 0) {
-        BIO_set_retry_read(handle);
-        return 0;
-    }
-    memcpy(out, bio->input.base + bio->input_offset, *size);
-    bio->input_offset += *size;
+    size_t size = available < capacity ? available : capacity;
+    memcpy(out, bio->input.base + bio->input_offset, size);
+    bio->input_offset += size;
     if (bio->input_offset == bio->input.len) {
         bio->input_offset = 0;
         gb_out_clear(&bio->input);
@@ -89425,6 +90856,27 @@ static int on_read__bio(BIO *handle, char *out, size_t capacity, size_t *size)
             gb_out_deinit(&bio->input);
         }
     }
+    return size;
+}
+
+static size_t read_lent__bio(gb_bio *bio, char *out, size_t capacity)
+{
+    size_t size = bio->lent.len < capacity ? bio->lent.len : capacity;
+    memcpy(out, bio->lent.base, size);
+    bio->lent = gb_slice_make(bio->lent.base + size, bio->lent.len - size);
+    return size;
+}
+
+static int on_read__bio(BIO *handle, char *out, size_t capacity, size_t *size)
+{
+    gb_bio *bio = BIO_get_data(handle);
+    BIO_clear_retry_flags(handle);
+    if (capacity == 0 || !gb_bio_has_input(bio)) {
+        *size = 0;
+        BIO_set_retry_read(handle);
+        return 0;
+    }
+    *size = bio->input.len > 0 ? read_fed__bio(bio, out, capacity) : read_lent__bio(bio, out, capacity);
     return 1;
 }
 
@@ -89494,7 +90946,7 @@ void gb_bio_detach(gb_bio *bio)
 }
 
 #endif
-#line 128 "csrc/tls/bio.c"
+#line 143 "csrc/tls/bio.c"
 #pragma pop_macro("HELD_MAX")
 #pragma pop_macro("INPUT_KEPT_MAX")
 #pragma GCC diagnostic pop
@@ -90244,6 +91696,7 @@ struct gb_credentials {
 typedef struct gb_bio {
     gb_out input;
     size_t input_offset;
+    gb_slice lent;
     gb_out *wire;
     gb_out held;
     bool is_out_of_memory;
@@ -90258,6 +91711,11 @@ void gb_bio_deinit(gb_bio *bio);
 
 
 gb_err gb_bio_feed(gb_bio *bio, gb_slice bytes);
+
+static inline bool gb_bio_has_input(const gb_bio *bio)
+{
+    return bio->input.len > 0 || bio->lent.len > 0;
+}
 
 
 void gb_bio_attach(gb_bio *bio, gb_out *wire);
@@ -92382,6 +93840,7 @@ static int on_certificate__handshake(X509_STORE_CTX *context, void *user)
                           X509_STORE_CTX_get0_untrusted(context), &handshake->failure, &error);
     X509_STORE_CTX_set_error(context, error);
 
+
     ERR_clear_error();
     return is_good;
 }
@@ -92498,6 +93957,7 @@ bool gb_handshake_finish(gb_handshake *handshake)
     } else if (!handshake->is_certificate_verified && handshake->side != GB_TLS_ACCEPT_CLIENT) {
         return refuse_missing_certificate__handshake(handshake);
     }
+
 
     const unsigned char *protocol = NULL;
     unsigned len = 0;
@@ -92652,7 +94112,7 @@ bool gb_handshake_check_name(const gb_handshake *handshake, const gb_security *s
 }
 
 #endif
-#line 443 "csrc/tls/handshake.c"
+#line 445 "csrc/tls/handshake.c"
 #pragma pop_macro("PSK_IDENTITY_PREFIX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -95463,6 +96923,7 @@ gb_slice gb_security_first_token(const gb_security *security)
 typedef struct gb_bio {
     gb_out input;
     size_t input_offset;
+    gb_slice lent;
     gb_out *wire;
     gb_out held;
     bool is_out_of_memory;
@@ -95477,6 +96938,11 @@ void gb_bio_deinit(gb_bio *bio);
 
 
 gb_err gb_bio_feed(gb_bio *bio, gb_slice bytes);
+
+static inline bool gb_bio_has_input(const gb_bio *bio)
+{
+    return bio->input.len > 0 || bio->lent.len > 0;
+}
 
 
 void gb_bio_attach(gb_bio *bio, gb_out *wire);
@@ -95770,7 +97236,7 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
     clear_errors__session();
     while (session->end == GB_OK && *size < capacity) {
 
-        if (session->bio.input.len == 0 && SSL_pending(session->ssl) == 0) {
+        if (!gb_bio_has_input(&session->bio) && SSL_pending(session->ssl) == 0) {
             break;
         }
         size_t count = 0;
@@ -95795,6 +97261,20 @@ gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_
         return GB_OK;
     }
     return session->end == GB_OK ? GB_EAGAIN : report_end__session(session, failure);
+}
+
+gb_err gb_tls_read_from(gb_tls_session *session, gb_slice *input, uint8_t *out, size_t capacity,
+                        size_t *size, gb_tls_failure *failure)
+{
+    session->bio.lent = *input;
+    gb_err err = gb_tls_read(session, out, capacity, size, failure);
+    *input = session->bio.lent;
+    session->bio.lent = gb_slice_make(NULL, 0);
+
+    if (err == GB_EAGAIN && input->len > 0 && gb_tls_feed(session, *input) != GB_OK) {
+        return GB_ENOMEM;
+    }
+    return err;
 }
 
 
@@ -95894,7 +97374,7 @@ int64_t gb_tls_expires_at(const gb_tls_session *session)
 }
 
 #endif
-#line 289 "csrc/tls/session.c"
+#line 303 "csrc/tls/session.c"
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("PATH_SHOWN_MIN")
@@ -97605,6 +99085,12 @@ gb_err gb_tls_handshake(gb_tls_session *session, gb_out *wire, gb_tls_failure *f
 
 gb_err gb_tls_read(gb_tls_session *session, uint8_t *out, size_t capacity, size_t *size,
                    gb_tls_failure *failure)
+{
+    GB_UNREACHABLE();
+}
+
+gb_err gb_tls_read_from(gb_tls_session *session, gb_slice *input, uint8_t *out, size_t capacity,
+                        size_t *size, gb_tls_failure *failure)
 {
     GB_UNREACHABLE();
 }

@@ -2403,6 +2403,10 @@ GB_EXTERN gb_err gb_engine_restore_shared(gb_engine *engine, gb_time_us now, con
 
 
 
+
+
+
+
 #ifndef GOFERBROKE_NODE_H
 #define GOFERBROKE_NODE_H
 
@@ -2429,6 +2433,8 @@ typedef struct gb_loop_options {
     size_t size;
     const gb_allocator *allocator;
 } gb_loop_options;
+
+
 
 
 
@@ -2507,8 +2513,15 @@ typedef struct gb_node_options {
 
 
 
+
+
+
+
 GB_EXTERN gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_node **out,
                               gb_err_info *info);
+
+
+
 
 
 
@@ -2518,6 +2531,8 @@ GB_EXTERN gb_err gb_node_open(gb_loop *loop, const gb_node_options *options, gb_
 GB_EXTERN gb_err gb_node_close(gb_node *node);
 
 GB_EXTERN gb_err gb_node_close_with_info(gb_node *node, gb_err_info *info);
+
+
 
 
 
@@ -3196,6 +3211,8 @@ GB_EXTERN gb_err gb_node_set_bool(gb_node *node, const char *group, const char *
 
 
 
+
+
 GB_EXTERN gb_err gb_node_get_int(gb_node *node, const char *member, const char *group,
                                  const char *key, int64_t *out);
 GB_EXTERN gb_err gb_node_get_uint(gb_node *node, const char *member, const char *group,
@@ -3225,6 +3242,8 @@ GB_EXTERN gb_err gb_node_set_shared_double(gb_node *node, const char *group, con
                                            double value, uint64_t ttl_ms);
 GB_EXTERN gb_err gb_node_set_shared_bool(gb_node *node, const char *group, const char *key,
                                          bool value, uint64_t ttl_ms);
+
+
 
 
 
@@ -3316,8 +3335,13 @@ GB_EXTERN gb_err gb_node_metrics(gb_node *node, uint32_t flags, char *out, size_
 
 
 
+
+
+
+
 #ifndef GOFERBROKE_GOFERBROKE_H
 #define GOFERBROKE_GOFERBROKE_H
+
 
 
 
