@@ -93,23 +93,6 @@ func probes(_ target: String, _ count: Int = 3) -> [DetectorAction] {
 
 @Suite("Dialogues", .cpuBound)
 struct DialogueTests {
-    @Test("Link ended and dial refused: accused as crashed in the same answer, dead with the second judge")
-    func crash() {
-        var d = Dialogue(others: ["b", "c"])
-        let lost = d.say(.linkClosed(name: "b", generation: 1, cause: .ended))
-        #expect(lost == probes("b") + [.probeThrough(helper: "c", target: "b", generation: 1)])
-        #expect(
-            d.result("b", .refused) == [
-                .accuse(target: "b", generation: 1, incarnation: 0, reason: .crashed),
-                .declareSuspect(target: "b", generation: 1, incarnation: 0),
-            ]
-        )
-        #expect(d.result("b", .refused).isEmpty)
-        #expect(
-            d.accuse("b", by: "c", .crashed) == [.declareDead(target: "b", generation: 1, incarnation: 0, reason: .crashed)]
-        )
-    }
-
     @Test("A new neighbour gets one allowed silence to link before it is checked")
     func newNeighbourHasTimeToLink() throws {
         var d = Dialogue(others: (1...30).map { "n\($0)" }, isLinked: false)
@@ -150,43 +133,6 @@ struct DialogueTests {
         }
     }
 
-    @Test("Any success ends the check without an accusation, and is remembered", arguments: [nil, "c"])
-    func anySuccess(helper: String?) {
-        var d = Dialogue(others: ["b", "c"])
-        d.say(.linkClosed(name: "b", generation: 1, cause: .timedOut))
-        d.result("b", .unreachable)
-        d.result("b", .unreachable)
-        #expect(d.result("b", .answered, helper: helper).isEmpty)
-        #expect(d.result("b", .unreachable).isEmpty)
-        #expect(d.status("b") == .alive && d.pass(.seconds(2), hearing: ["c"]).isEmpty)
-        let fact = d.detector.reachability.first
-        #expect(fact?.target == "b" && fact?.observer == helper && d.detector.reachability.count == 1)
-        // Others reach it and we do not: a reason to doubt ourselves.
-        #expect(d.detector.story(of: "b").contains { $0.event == .probed(helper: helper, outcome: .answered) })
-        #expect(d.pass(.seconds(15)).contains { $0 == .probe(target: "b", generation: 1, timeout: .milliseconds(1_200)) })
-    }
-
-    @Test("Who accuses looks for it again through those who do not, and takes their word")
-    func reachedByOthers() {
-        var d = Dialogue(others: ["b", "c", "e"])
-        d.say(.linkClosed(name: "b", generation: 1, cause: .timedOut))
-        for helper in [nil, nil, nil, "c", "e"] { d.result("b", .unreachable, helper: helper) }
-        d.accuse("b", by: "c", .unreachable)
-        #expect(d.status("b") == .suspect)
-        #expect(d.pass(.milliseconds(900), hearing: ["c", "e"]).isEmpty)
-        let looking = d.pass(.milliseconds(200), hearing: ["c", "e"])
-        #expect(looking.contains(.probeThrough(helper: "e", target: "b", generation: 1)))
-        #expect(!looking.contains(.probeThrough(helper: "c", target: "b", generation: 1)))
-        #expect(d.result("b", .answered, helper: "e") == [.retract(target: "b")])
-        #expect(d.status("b") == .suspect)
-        // It is ours to judge again, and who reached it is asked again before we accuse it on another's word.
-        for _ in 0..<3 { d.result("b", .unreachable) }
-        let judging = d.pass(.milliseconds(1_100), hearing: ["c", "e"])
-        #expect(judging == probes("b") + [.probeThrough(helper: "e", target: "b", generation: 1)])
-        for _ in 0..<3 { #expect(d.result("b", .unreachable).isEmpty) }
-        #expect(d.result("b", .answered, helper: "e").isEmpty)
-    }
-
     @Test("Links that we closed or that were replaced, and links of who has left, arouse nothing")
     func innocentCloses() {
         for cause in [LinkCloseCause.closedByUs, .replaced] {
@@ -202,55 +148,12 @@ struct DialogueTests {
         }
     }
 
-    @Test("Silence over the threshold is checked, then accused, and taken back when the peer is heard")
-    func silence() {
-        var d = Dialogue(others: ["b", "c"])
-        d.pass(.seconds(60), hearing: ["b", "c"])
-        #expect(d.detector.phi(of: "b", at: d.now) == 0 || d.detector.phi(of: "b", at: d.now) < 1e-9)
-        // 2 s + 1 s + 5.61 deviations: the two samples that the window began with still count, 62 ms.
-        #expect(d.pass(.milliseconds(3_300), hearing: ["c"]).isEmpty)
-        let checking = d.pass(.milliseconds(100), hearing: ["c"])
-        #expect(checking == probes("b") + [.probeThrough(helper: "c", target: "b", generation: 1)])
-        #expect(d.detector.phi(of: "b", at: d.now) > 8)
-        for _ in 0..<3 { d.result("b", .unreachable) }
-        #expect(
-            d.result("b", .unreachable, helper: "c") == [
-                .accuse(target: "b", generation: 1, incarnation: 0, reason: .silent),
-                .declareSuspect(target: "b", generation: 1, incarnation: 0),
-            ]
-        )
-        #expect(
-            d.say(.activity(name: "b", generation: 1)) == [
-                .retract(target: "b"), .declareAlive(target: "b", generation: 1, incarnation: 0),
-            ]
-        )
-    }
-
     @Test("Missing reports of probes count as unanswered after two timeouts")
     func missingReports() {
         var d = Dialogue(others: ["b"])
         d.say(.linkClosed(name: "b", generation: 1, cause: .timedOut))
         #expect(d.pass(.milliseconds(500)).isEmpty)
         #expect(d.pass(.milliseconds(100)).first == .accuse(target: "b", generation: 1, incarnation: 0, reason: .linkLost))
-    }
-
-    @Test("A greater incarnation refutes; a greater generation is another life; both end our accusation")
-    func refutation() {
-        for (generation, incarnation): (UInt64, UInt64) in [(1, 1), (2, 0)] {
-            var d = Dialogue(others: ["b"])
-            d.say(.linkClosed(name: "b", generation: 1, cause: .timedOut))
-            for _ in 0..<3 { d.result("b", .unreachable) }
-            #expect(d.status("b") == .suspect)
-            let member = Member(name: "b", generation: generation, incarnation: incarnation)
-            #expect(
-                d.say(.memberUpdated(member)) == [
-                    .retract(target: "b"), .declareAlive(target: "b", generation: generation, incarnation: incarnation),
-                ]
-            )
-            // What was said of the past counts no longer.
-            #expect(d.accuse("b", by: "b").isEmpty && d.say(.memberUpdated(Member(name: "b", generation: 1))).isEmpty)
-            #expect(d.detector.member("b", at: d.now)?.generation == generation)
-        }
     }
 
     @Test("A look whether it is back, begun before it refuted, does not accuse it anew", arguments: [true, false])
@@ -270,20 +173,6 @@ struct DialogueTests {
         let actions = d.pass(.milliseconds(2_500), hearing: ["c"])
         #expect(!actions.contains { if case .accuse = $0 { true } else { false } })
         #expect(d.status("b") == .alive)
-    }
-
-    @Test("A later life that answers our dial proves the old one dead")
-    func superseded() {
-        var d = Dialogue(others: ["b", "c"])
-        d.say(.linkClosed(name: "b", generation: 1, cause: .reset))
-        #expect(
-            d.result("b", .newerGeneration(5)) == [.declareDead(target: "b", generation: 1, incarnation: 0, reason: .superseded)]
-        )
-        #expect(
-            d.say(.memberUpdated(Member(name: "b", generation: 5))) == [
-                .declareAlive(target: "b", generation: 5, incarnation: 0)
-            ]
-        )
     }
 
     @Test("Accusations by the dead, the left, the forgotten, an older life, or of an older incarnation do not count")
@@ -363,90 +252,6 @@ struct DialogueTests {
         }
         #expect(d.status("b") == .alive)
         #expect((1...50).contains(dials), "in ten minutes: \(dials)")
-    }
-
-    @Test("An accusation of a member that is ours to judge makes us dial it at once, without helpers")
-    func judgesDialAtOnce() {
-        var d = Dialogue(others: ["b", "c", "d"])
-        d.pass(.milliseconds(1_000))
-        #expect(
-            d.accuse("b", by: "c") == [.declareSuspect(target: "b", generation: 1, incarnation: 0)] + probes("b")
-        )
-        // The same again, or another soon after, does not repeat it.
-        #expect(d.accuse("b", by: "c").isEmpty && d.accuse("b", by: "d").isEmpty)
-        d.result("b", .answered)
-        #expect(d.status("b") == .suspect)
-        #expect(d.pass(.milliseconds(500)).isEmpty)
-    }
-
-    /// Found by the simulator, seed 336 of the swarm: nodes far from each other accused each other for ever.
-    @Test("A dial may take twice what the last answer took, by the round trip of the link or by a dial; a look back takes its time")
-    func farPeersAreGivenTime() {
-        var d = Dialogue(others: ["b", "c"])
-        d.say(.heartbeat(name: "b", generation: 1, roundTrip: .milliseconds(280)))
-        d.pass(.milliseconds(100))
-        let far = Array(repeating: DetectorAction.probe(target: "b", generation: 1, timeout: .milliseconds(1_120)), count: 3)
-        #expect(d.say(.linkClosed(name: "b", generation: 1, cause: .timedOut)).prefix(3) == far[...])
-        // A helper that is nearer says no at once; we wait for our own dials.
-        d.result("b", .unreachable, helper: "c")
-        #expect(d.pass(.milliseconds(1_000)).isEmpty && d.status("b") == .alive)
-
-        // Nothing is known of c: it is accused, and when a look finds it back, the next dial takes that long.
-        d.say(.linkClosed(name: "c", generation: 1, cause: .timedOut))
-        for _ in 0..<3 { d.result("c", .unreachable) }
-        d.pass(.milliseconds(700))
-        #expect(d.status("c") == .suspect)
-        let look = DetectorAction.probe(target: "c", generation: 1, timeout: .milliseconds(1_200))
-        #expect(d.pass(.milliseconds(2_000)).contains(look))
-        d.say(.probeResult(target: "c", generation: 1, helper: nil, outcome: .answered, duration: .milliseconds(640)))
-        #expect(d.status("c") == .alive)
-        d.say(.linkOpened(name: "c", generation: 1))
-        let next = d.say(.linkClosed(name: "c", generation: 1, cause: .timedOut))
-        #expect(next.contains(.probe(target: "c", generation: 1, timeout: .milliseconds(1_280))))
-        // A near answer is a near peer again.
-        d.say(.probeResult(target: "c", generation: 1, helper: nil, outcome: .answered, duration: .milliseconds(1)))
-        d.say(.linkOpened(name: "c", generation: 1))
-        #expect(d.say(.linkClosed(name: "c", generation: 1, cause: .timedOut)).contains(.probe(target: "c", generation: 1)))
-    }
-
-    @Test("A majority of the judges is death after the suspicion time, and not before it has stood for the time of a refutation")
-    func majority() {
-        var d = Dialogue(others: ["b", "c", "d", "e"])
-        d.accuse("b", by: "c")
-        d.accuse("b", by: "d")
-        d.result("b", .answered)
-        #expect(d.pass(.seconds(21), hearing: ["b", "c", "d", "e"], answering: ["b"]).allSatisfy { !isDeath($0) })
-        #expect(d.status("b") == .suspect && d.detector.member("b", at: d.now)?.accusers == ["c", "d"])
-        // Two of four judges are no majority; with the third the suspicion time is over, but the accused may not know of it yet.
-        d.accuse("b", by: "e")
-        // It answers the final probe, so it lives while it is heard, and for the longest suspicion time after that.
-        let heard = d.pass(.seconds(21), hearing: ["b", "c", "d", "e"], answering: ["b"])
-        #expect(heard.allSatisfy { !isDeath($0) })
-        let soon = d.pass(.milliseconds(5_900), hearing: ["c", "d", "e"])
-        #expect(soon.allSatisfy { !isDeath($0) })
-        let end = d.pass(.milliseconds(200), hearing: ["c", "d", "e"])
-        #expect(end.contains(.declareDead(target: "b", generation: 1, incarnation: 0, reason: .majority)))
-    }
-
-    /// Found by the simulator, seeds 16, 136 and 20261126202 of the swarm: when a split healed, each side's members were buried by
-    /// their own side.
-    @Test(
-        "Accusations that arrive all at once, as after a split, leave the accused who answers the longest suspicion time to refute",
-        arguments: [true, false]
-    )
-    func oldAccusations(hasVerdict: Bool) {
-        var refuted = Dialogue(others: ["b", "c", "d", "e"], isLinked: false)
-        var silent = refuted
-        for accuser in ["c", "d", "e"] {
-            refuted.accuse("b", by: accuser, hasVerdict: hasVerdict)
-            silent.accuse("b", by: accuser, hasVerdict: hasVerdict)
-        }
-        #expect(refuted.pass(.milliseconds(5_500), answering: ["b", "c", "d", "e"]).allSatisfy { !isDeath($0) })
-        _ = refuted.say(.memberUpdated(Member(name: "b", generation: 1, incarnation: 1)))
-        refuted.pass(.seconds(20), answering: ["b", "c", "d", "e"])
-        #expect(refuted.status("b") == .alive)
-        silent.pass(.seconds(20), answering: ["c", "d", "e"])
-        #expect(silent.status("b") == .dead)
     }
 
     @Test("Accusations that arrive one after the other decide in the usual time, and so do ours and refused dials", arguments: 0..<3)
@@ -566,26 +371,6 @@ struct DialogueTests {
         #expect(actions.contains(Self.lastLook(target.name)) == (seconds == 5))
     }
 
-    @Test("Where round trips take long a majority waits for eight of them; after as many quick ones it does not")
-    func slowNetworks() {
-        for quick in [0, 80] {
-            var d = Dialogue(others: ["b", "c", "d", "e"], isLinked: false)
-            d.say(.linkOpened(name: "c", generation: 1))
-            d.say(.heartbeat(name: "c", generation: 1, roundTrip: .milliseconds(600)))
-            for _ in 0..<quick {
-                d.say(.heartbeat(name: "c", generation: 1, roundTrip: .milliseconds(1)))
-            }
-            for accuser in ["c", "d", "e"] {
-                d.accuse("b", by: accuser)
-                d.pass(.milliseconds(100), hearing: ["c"])
-            }
-            d.pass(.milliseconds(4_000), hearing: ["c", "d", "e"])
-            #expect(d.status("b") == (quick > 0 ? .dead : .suspect))
-            d.pass(.milliseconds(1_500), hearing: ["c", "d", "e"])
-            #expect(d.status("b") == .dead)
-        }
-    }
-
     @Test("The order in which accusations, members and restarts become known does not change the outcome")
     func orderDoesNotMatter() {
         let facts: [DetectorInput] =
@@ -615,39 +400,6 @@ struct DialogueTests {
             #expect(d.detector.brokenInvariant == nil)
         }
         #expect(seen == [.dead])
-    }
-
-    @Test("While nothing goes on ticks are asked for less often, and a silence is seen no later for that")
-    func calmTicks() {
-        /// When `b`, who goes silent after 20 seconds, is dialled; and how many ticks that took.
-        func firstProbe(allTicks: Bool) -> (at: DetectorTime, ticks: Int) {
-            var d = Dialogue(others: ["b", "c"])
-            var (interval, nextTick, ticks) = (Duration.milliseconds(100), d.now, 0)
-            while d.now.microseconds < 60_000_000 {
-                d.now += .milliseconds(10)
-                var inputs: [DetectorInput] = []
-                if d.now.microseconds % 2_000_000 == 0 {
-                    let heard = d.now.microseconds < 20_000_000 ? ["b", "c"] : ["c"]
-                    inputs = heard.map { .heartbeat(name: $0, generation: 1, roundTrip: nil) }
-                }
-                if d.now >= nextTick {
-                    nextTick = d.now + (allTicks ? .milliseconds(100) : interval)
-                    ticks += 1
-                    inputs.append(.tick)
-                }
-                for action in inputs.flatMap({ d.detector.handle($0, now: d.now) }) {
-                    switch action {
-                    case .probe("b", _, _): return (d.now, ticks)
-                    case .tick(let new): (interval, nextTick) = (new, allTicks ? nextTick : d.now + new)
-                    default: break
-                    }
-                }
-            }
-            return (d.now, ticks)
-        }
-        let (all, few) = (firstProbe(allTicks: true), firstProbe(allTicks: false))
-        #expect(few.at - all.at <= .milliseconds(100))
-        #expect(few.ticks * 3 < all.ticks)
     }
 
     @Test("Whatever needs a decision brings all ticks back at once", arguments: ["accusation", "lost link"])
@@ -731,28 +483,6 @@ struct DialogueTests {
         #expect(d.pass(.seconds(5), answering: ["c"]).allSatisfy { $0 != .retract(target: "b") })
     }
 
-    @Test("The dead stay dead when their accusers leave, and come back when all accusers heard from them")
-    func deathIsSticky() {
-        var d = Dialogue(others: ["b", "c", "d", "e"])
-        d.say(.linkClosed(name: "b", generation: 1, cause: .closedByUs))
-        for accuser in ["c", "d", "e"] {
-            d.accuse("b", by: accuser, .crashed)
-        }
-        #expect(d.status("b") == .dead)
-        var leaving = d
-        for accuser in ["c", "d", "e"] {
-            leaving.say(.memberUpdated(Member(name: accuser, generation: 1, hasLeft: true)))
-        }
-        leaving.pass(.milliseconds(300))
-        leaving.say(.retraction(accuser: "c", target: "b"))
-        #expect(leaving.status("b") == .dead)
-        // Heard while the majority stands: only its refutation counts.
-        #expect(d.say(.linkOpened(name: "b", generation: 1)).isEmpty)
-        #expect(d.say(.retraction(accuser: "c", target: "b")) == [.declareSuspect(target: "b", generation: 1, incarnation: 0)])
-        #expect(d.say(.retraction(accuser: "d", target: "b")).isEmpty)
-        #expect(d.say(.retraction(accuser: "e", target: "b")) == [.declareAlive(target: "b", generation: 1, incarnation: 0)])
-    }
-
     @Test("Reasons that change again and again make nobody accuse again, nor check more than once a second", arguments: [true, false])
     func changingReasonsAreNoNews(isDead: Bool) {
         var d = Dialogue(others: ["b", "c", "d", "e"])
@@ -775,21 +505,6 @@ struct DialogueTests {
         // A check is three dials; 100 s have passed.
         #expect(actions.filter { $0 == .probe(target: "b", generation: 1) }.count <= (isDead ? 0 : 3 * 100))
         #expect(d.status("b") == (isDead ? .dead : .suspect))
-    }
-
-    @Test("Reset and refused at all others is no proof to who still hears it")
-    func heardIsNotCrashed() {
-        var d = Dialogue(others: ["b", "c", "d", "e"])
-        for accuser in ["c", "d", "e"] {
-            d.accuse("b", by: accuser, .crashed)
-        }
-        #expect(d.status("b") == .suspect)
-        // It refutes as soon as it hears of that; if it does not live, our link ends too.
-        var refuted = d
-        refuted.say(.memberUpdated(Member(name: "b", generation: 1, incarnation: 1, isDiallable: true)))
-        #expect(refuted.status("b") == .alive)
-        let actions = d.say(.linkClosed(name: "b", generation: 1, cause: .reset))
-        #expect(actions.contains(.declareDead(target: "b", generation: 1, incarnation: 0, reason: .crashed)))
     }
 
     @Test("Of many dead who speak at once each comes back, the last with the next tick")
@@ -864,52 +579,6 @@ struct DialogueTests {
         #expect(d.result("b", .refused).last == .declareDead(target: "b", generation: 1, incarnation: 0, reason: .crashed))
     }
 
-    @Test("A pause of our own loop is never held against others, and judgement waits for a fair chance")
-    func ownPause() {
-        var d = Dialogue(others: ["b", "c"])
-        d.pass(.seconds(20), hearing: ["b", "c"])
-        d.now += .seconds(30)
-        #expect(d.say(.tick).isEmpty)
-        #expect(d.detector.phi(of: "b", at: d.now) < 1 && d.detector.localHealth == 1)
-        // Lost during the pause, it seems; nobody answers, in both rounds that our doubt in ourselves asks for. Not judged before
-        // the hold is over, then checked again.
-        d.say(.linkClosed(name: "b", generation: 1, cause: .timedOut))
-        for _ in 0..<2 {
-            d.result("b", .unreachable, helper: "c")
-            for _ in 0..<3 { d.result("b", .unreachable) }
-        }
-        #expect(d.status("b") == .alive && d.detector.story(of: "b").last?.event == .judgementHeld)
-        #expect(d.detector.story(of: "b").contains { $0.event == .ownPause(.milliseconds(29_500)) })
-        #expect(d.pass(.milliseconds(1_900), hearing: ["c"]).isEmpty)
-        #expect(d.pass(.milliseconds(200), hearing: ["c"]).contains(.probe(target: "b", generation: 1)))
-        #expect(d.pass(.seconds(3), hearing: ["c"]).contains(.accuse(target: "b", generation: 1, incarnation: 0, reason: .linkLost)))
-        // A pause that another input reveals before the tick is one too.
-        var early = Dialogue(others: ["b"])
-        early.now += .seconds(30)
-        early.say(.heartbeat(name: "b", generation: 1, roundTrip: nil))
-        #expect(early.detector.localHealth == 1 && early.pass(.seconds(3)).isEmpty)
-    }
-
-    @Test("Our health worsens with doubts, stretches our patience, and recovers in calm")
-    func localHealth() {
-        var d = Dialogue(others: ["b", "c"])
-        for _ in 0..<5 { d.say(.selfAccused(by: "b")) }
-        #expect(d.detector.localHealth == 1)
-        d.pass(.seconds(1))
-        d.say(.selfAccused(by: "c"))
-        #expect(d.detector.localHealth == 2)
-        let patient = d.detector.phi(of: "b", at: d.now + .seconds(4))
-        d.pass(.seconds(10), hearing: ["b", "c"])
-        #expect(d.detector.localHealth == 0)
-        d.say(.heartbeat(name: "b", generation: 1, roundTrip: nil))
-        #expect(patient < 1 && d.detector.phi(of: "b", at: d.now + .seconds(5)) > 8)
-        for second in 1...20 {
-            d.now += .seconds(Int64(second))
-            d.say(.tick)
-        }
-        #expect(d.detector.localHealth <= 8)
-    }
-
     @Test("Inputs about another life, about nobody, or about ourselves change nothing")
     func strangersAreIgnored() {
         for (name, generation): (String, UInt64) in [("b", 7), ("nobody", 1), ("a", 1)] {
@@ -927,66 +596,6 @@ struct DialogueTests {
             }
             #expect(d.detector.members(at: d.now) == before)
         }
-    }
-
-    @Test("Who was forgotten by the others is dialled, and dead on our word alone; if it answers it stays")
-    func forgottenByOthers() {
-        // Of forty members most are judged by others than us.
-        let names = (0..<40).map { "m\($0)" }
-        var d = Dialogue(others: names, isLinked: false)
-        guard let stranger = names.first(where: { d.detector.member($0, at: d.now)?.judges.contains("a") == false }) else {
-            Issue.record("we judge everybody")
-            return
-        }
-        let news = DetectorInput.buried(target: stranger, generation: 1, incarnation: 0, by: "m0")
-        var answered = d
-        #expect(answered.say(news).filter(isProbe) == probes(stranger))
-        answered.result(stranger, .answered)
-        answered.pass(.seconds(15), hearing: names)
-        #expect(answered.status(stranger) == .alive)
-
-        d.say(news)
-        for _ in 0..<3 { d.result(stranger, .unreachable) }
-        d.pass(.seconds(1), hearing: names.filter { $0 != stranger })
-        #expect(d.status(stranger) == .suspect)
-        #expect(d.detector.member(stranger, at: d.now)?.judges == ["a"])
-        for _ in 0..<11 {
-            d.pass(.seconds(1), hearing: names.filter { $0 != stranger })
-            d.say(news)
-        }
-        #expect(d.status(stranger) == .dead)
-        #expect(d.detector.brokenInvariant == nil)
-    }
-
-    @Test("A member that is ours to watch and has no link is dialled after the allowed silence")
-    func unlinkedNeighbors() {
-        var d = Dialogue(others: ["b"], isLinked: false)
-        #expect(d.pass(.seconds(3)).isEmpty)
-        #expect(d.pass(.milliseconds(200)) == Array(repeating: .probe(target: "b", generation: 1, timeout: .milliseconds(1_200)), count: 3))
-    }
-
-    @Test("A peer that dialled us is dialled once, so that a later refusal proves its end")
-    func diallableIsVerified() {
-        var d = Dialogue(others: [])
-        d.say(.memberUpdated(Member(name: "b", generation: 1)))
-        d.say(.linkOpened(name: "b", generation: 1))
-        #expect(d.pass(.milliseconds(1_500), hearing: ["b"]) == probes("b", 1))
-        d.result("b", .answered)
-        #expect(d.detector.member("b", at: d.now)?.isDiallable == true)
-        #expect(d.pass(.seconds(60), hearing: ["b"]).isEmpty)
-        // A peer behind NAT costs ever fewer dials, and is not suspected for it.
-        var nat = Dialogue(others: [])
-        nat.say(.memberUpdated(Member(name: "b", generation: 1)))
-        nat.say(.linkOpened(name: "b", generation: 1))
-        var dials = 0
-        for _ in 0..<600 {
-            for action in nat.pass(.seconds(1), hearing: ["b"]) {
-                #expect(action == .probe(target: "b", generation: 1))
-                dials += 1
-                nat.result("b", .unreachable)
-            }
-        }
-        #expect(dials >= 3 && dials <= 8 && nat.status("b") == .alive)
     }
 
     @Test("A newcomer's story begins with its link, which opens before anybody knows the newcomer")

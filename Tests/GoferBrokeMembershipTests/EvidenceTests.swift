@@ -7,7 +7,7 @@ import Testing
 @Suite(.cpuBound) struct EvidenceTests {
     /// Milliseconds after the last heartbeat. Traffic never shortens what the heartbeat earned.
     @Test(arguments: [(500, 3_400), (1_900, 4_300), (20_000, 22_400)])
-    func trafficEarnsHalfAnInterval(trafficUntil: Int, probedAt: Int) {
+    func silenceAfterTraffic(trafficUntil: Int, probedAt: Int) {
         var d = Dialogue(others: ["b", "c"])
         d.pass(.seconds(60), hearing: ["b", "c"])
         let first = stride(from: 0, to: 30_000, by: 100).first { passed in

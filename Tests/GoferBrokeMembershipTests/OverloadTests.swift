@@ -45,7 +45,7 @@ struct OverloadTests {
     }
 
     @Test("Lasting late ticks withhold the first accusation for a bounded time")
-    func lastingLateness() {
+    func isTooBusyToReport() {
         var d = self.dialogue(late: self.late)
         let isEarly = d.tick(late: self.late, for: .seconds(8))
         let isInTime = d.tick(late: self.late, for: .seconds(4))
@@ -92,7 +92,7 @@ struct OverloadTests {
     }
 
     @Test("Members that fail together are declared dead in the same tick")
-    func deathsInOneTick() {
+    func reviewTogether() {
         let names = (1...60).map { "n\($0)" }
         var d = Dialogue(others: names)
         d.pass(.seconds(10), hearing: names)
