@@ -9,6 +9,8 @@ struct ShardChecker {
     /// One process's work on one shard.
     private struct Work {
         let node: String
+        /// The nodes whose paths decide on which side of a partition this work runs. See ``side(of:on:in:)``.
+        let side: Set<String>
         var isPrimary = false
         var hasTimedOut = false
         /// The application has got the loss, and is releasing the shard.
@@ -22,6 +24,11 @@ struct ShardChecker {
     private var work: [[Work]]
     /// By shard.
     private var lastPrimary: [(node: String, epoch: UInt64, time: Duration)?]
+
+    /// By shard: the work that was last released or demoted, and when.
+    private var lastRelease: [Int: (side: Set<String>, time: Duration)] = [:]
+    /// By node: when its current process started.
+    private var starts: [String: Duration] = [:]
 
     init(_ profile: ShardProfile) {
         self.profile = profile
@@ -49,7 +56,7 @@ struct ShardChecker {
             guard isNew == change.gained.contains(shard) else {
                 return host.violate("changes", at: node, "\(change) does not fit what the node has of shard \(shard)")
             }
-            if isNew { self.work[shard].append(Work(node: node)) }
+            if isNew { self.work[shard].append(Work(node: node, side: self.side(of: node, on: shard, in: host))) }
             self.change(shard, on: node) { work in
                 work.isPrimary = work.isPrimary || change.promoted.contains(shard)
                 work.hasTimedOut = work.hasTimedOut || change.timedOut.contains(shard)
@@ -65,7 +72,22 @@ struct ShardChecker {
         }
     }
 
-    mutating func release(_ change: ShardChange, on node: String) {
+    /// A new process joins the side that it meets first, whichever side its host was on. So it also stands for the owner that handed
+    /// the shard over to it.
+    private func side(of node: String, on shard: Int, in host: SwarmHost) -> Set<String> {
+        guard let start = self.starts[node], host.now - start < SwarmHost.recoveryTime else { return [node] }
+        guard let release = self.lastRelease[shard], release.time >= start else { return [node] }
+        return release.side.union([node])
+    }
+
+    mutating func noteStart(of node: String, in host: SwarmHost) {
+        self.starts[node] = host.now
+    }
+
+    mutating func release(_ change: ShardChange, on node: String, in host: SwarmHost) {
+        for shard in change.demoted + change.lost {
+            if let work = self.work[shard].first(where: { $0.node == node }) { self.lastRelease[shard] = (work.side, host.now) }
+        }
         for shard in change.demoted { self.change(shard, on: node) { $0.isPrimary = false } }
         for shard in change.lost { self.work[shard].removeAll { $0.node == node } }
     }
@@ -108,23 +130,28 @@ struct ShardChecker {
             if !host.hasFaults {
                 return host.violate("overlap", at: workers[0].node, "\(workers.map(\.node)) work on shard \(shard) without any fault")
             }
-            let untold = workers.filter { !$0.hasTimedOut }.map(\.node)
+            let untold = workers.filter { !$0.hasTimedOut }
             if node != nil { host.count(untold.count > limit ? "overlap_while_cut_off" : "overlap_after_timed_out") }
             let connected = Self.groups(of: limit + 1, among: untold[...]).first { group in
-                node.map(group.contains) != false
-                    && !group.contains { first in group.contains { first < $0 && host.wereCutOff(first, $0, since: host.now - time) } }
+                node.map(group.map(\.node).contains) != false && !Self.wereAnyCutOff(group, since: host.now - time, in: host)
             }
-            if let connected {
+            if let connected = connected?.map(\.node) {
                 let text = "\(connected) work on shard \(shard), but none was told timedOut, and no two were cut off in the last \(time)"
                 host.violate("overlap", at: connected[0], text)
             }
         }
     }
 
-    private static func groups(of size: Int, among names: ArraySlice<String>) -> [[String]] {
+    private static func wereAnyCutOff(_ group: [Work], since time: Duration, in host: SwarmHost) -> Bool {
+        self.groups(of: 2, among: group[...]).contains { pair in
+            pair[0].side.contains { first in pair[1].side.contains { first != $0 && host.wereCutOff(first, $0, since: time) } }
+        }
+    }
+
+    private static func groups(of size: Int, among work: ArraySlice<Work>) -> [[Work]] {
         guard size > 0 else { return [[]] }
-        guard let first = names.first, names.count >= size else { return [] }
-        return self.groups(of: size - 1, among: names.dropFirst()).map { [first] + $0 } + self.groups(of: size, among: names.dropFirst())
+        guard let first = work.first, work.count >= size else { return [] }
+        return self.groups(of: size - 1, among: work.dropFirst()).map { [first] + $0 } + self.groups(of: size, among: work.dropFirst())
     }
 
     /// Each of two rivals knows of its own work. The owners that the new one can reach know of its start, which it announces.

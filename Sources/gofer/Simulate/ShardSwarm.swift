@@ -25,6 +25,7 @@ private final class ShardSwarm: SwarmApplication {
     }
 
     func run(on node: SimulatedNode, in host: SwarmHost) async throws {
+        self.checker.withLock { $0.noteStart(of: node.name, in: host) }
         var options = Shards.Options(count: self.profile.count, replicas: self.profile.replicas, settleTime: self.profile.settleTime)
         (options.foundingTime, options.aloneTime) = (self.profile.foundingTime, self.profile.aloneTime)
         options.handoffTimeout = self.profile.handoffTimeout
@@ -40,7 +41,7 @@ private final class ShardSwarm: SwarmApplication {
             let time = isSlow ? self.profile.slowReleaseTime : self.profile.releaseTime * Int(runtime.random() % 101) / 100
             if time > .zero { try await runtime.sleep(for: time) }
             host.tell { "\(node.name) has released the shards" }
-            self.checker.withLock { $0.release(change, on: node.name) }
+            self.checker.withLock { $0.release(change, on: node.name, in: host) }
         }
     }
 
