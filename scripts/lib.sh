@@ -16,7 +16,7 @@ swift_options+=(-debug-info-format none)
 # The demo and the tests share one build without optimisation. It has SwiftPM's release configuration, because that compiles each
 # module in one piece, which is the cheapest way to compile everything once.
 plain_scratch="$root/.build-demo"
-plain_options=(--scratch-path "$plain_scratch" --disable-build-manifest-caching --disable-index-store -debug-info-format none
+plain_options=(--scratch-path "$plain_scratch" --disable-build-manifest-caching -debug-info-format none
     -c release -Xswiftc -Onone -Xcc -O0 -Xswiftc -enable-testing -Xswiftc -no-emit-module-separately-wmo
     -Xswiftc -Xfrontend -Xswiftc -disable-llvm-verify)
 # What is shipped is optimised, and has Swift's runtime linked in. With a section for each function, the linker can order them.

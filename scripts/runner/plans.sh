@@ -8,12 +8,12 @@
 # depend on real time runs in such a lane beside them. The default plan has none, because it would starve on a busy machine.
 readonly default_plan=(
     'swift-build swift-test
-     | generated c-build c-unit swarms demo
+     | generated c-build c-unit swarms
      | processes'
 )
 readonly ci_plan=(
     'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks swift-kit-nodes conformance examples compat
-     | @integration consul-api hosts networks sdks new-python servers bindings growth idle fuzz
+     | @integration consul-api hosts networks demo sdks new-python servers bindings growth idle fuzz
      | idle format layers sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
      | idle @gofer swift-build swift-simulations simulate costs'
 )
@@ -49,7 +49,6 @@ needs swift-quick      ''                       "$swift_packages openssl elfutil
 needs generated        ''                       python3
 needs swarms           swift-build              ''
 needs processes        swift-build              "$namespace_packages bind9-dnsutils procps"
-needs demo             swift-build              "$namespace_packages"
 
 # scripts/test ci
 needs gofer            ''                       "$swift_packages"
@@ -69,6 +68,7 @@ needs c-install        c-build                  ninja-build
 needs fuzz             fuzz-build               python3
 needs swift-simulations swift-build             elfutils
 needs swift-kit-nodes  swift-simulations        openssl
+needs demo             gofer                    "$namespace_packages"
 needs sdks             'gofer sdks-build'       'haproxy openssl'
 needs simulate         gofer                    ''
 needs costs            gofer                    "$core_packages ninja-build valgrind"

@@ -145,7 +145,7 @@ stage_shop() {
 
 stage_demo() {
     local obstacle status=0
-    export GOFER=$(main_gofer) DEMO_WAIT_MS=$(($(patiently 60) * 1000))
+    export GOFER=$(optimised_gofer) DEMO_WAIT_MS=$(($(patiently 60) * 1000))
     check demo scripts/demo || status=1
     check "demo --secure" scripts/demo --secure || status=1
     check "demo --uses" scripts/demo --uses || status=1
