@@ -34,6 +34,8 @@ struct DeathWatch: Sendable {
     /// Paths as they were from a time on, the latest last; older than the window they are forgotten.
     var epochs: [(from: UInt64, paths: PathTable)] = []
     var joined: JoinedParts?
+    /// When packet loss was last seen to have stalled a connection between the two nodes.
+    var stalls: [NodePair: UInt64] = [:]
 }
 
 /// Which nodes were joined by paths of well nodes over a whole window.
@@ -73,6 +75,7 @@ extension Simulation {
         guard !self.deaths.faulty.contains(slot), !self.deaths.faulty.contains(observer.slot) else { return }
         guard !target.isHidden || self.isCalmForNAT(observer, target) else { return }
         guard self.areJoined(observer, target) || self.isJoinedSinceStart(target, with: observer) else { return }
+        guard !self.hasEveryPathStalled(observer, target) else { return }
         self.deaths.falseDeaths.append(
             .init(time: self.now, observer: observer.slot, target: slot, generation: member.generation)
         )
@@ -112,7 +115,7 @@ extension Simulation {
     }
 
     /// Whether both were well and joined by a path of well nodes for the whole window.
-    private func areJoined(_ a: NodePlace, _ b: NodePlace) -> Bool {
+    func areJoined(_ a: NodePlace, _ b: NodePlace) -> Bool {
         let part = self.partsJoinedLately()
         return part[Int(a.slot)] >= 0 && part[Int(a.slot)] == part[Int(b.slot)]
     }
@@ -156,7 +159,7 @@ extension Simulation {
         place.isRunning && !place.isFrozen && max(place.startedAt, place.lastUnwellAt) <= time
     }
 
-    private func joinedParts() -> [Int32] {
+    func joinedParts(avoiding stalled: Set<NodePair> = []) -> [Int32] {
         let since = self.now > DeathWatch.window ? self.now - DeathWatch.window : 0
         let tables = self.pathTables(since: since)
         var part = [Int32](repeating: -1, count: self.places.count)
@@ -171,7 +174,7 @@ extension Simulation {
             while let at = frontier.popLast() {
                 var left: [Int32] = []
                 for other in rest {
-                    if tables.allSatisfy({ $0.isOpen(at, other) }) {
+                    if tables.allSatisfy({ $0.isOpen(at, other) }), !stalled.contains(NodePair(at, other)) {
                         part[Int(other)] = number
                         frontier.append(other)
                     } else {
@@ -186,7 +189,7 @@ extension Simulation {
             let known = well.first { other in
                 // A public node cannot dial a node behind a router, so that node must have its address.
                 !other.isHidden && (hidden.router == nil || self.canDial(hidden, other))
-                    && tables.allSatisfy { $0.isOpen(hidden.slot, other.slot) }
+                    && tables.allSatisfy { $0.isOpen(hidden.slot, other.slot) } && !stalled.contains(NodePair(hidden.slot, other.slot))
             }
             part[Int(hidden.slot)] = known.map { part[Int($0.slot)] } ?? number
             number += known == nil ? 1 : 0

@@ -239,6 +239,7 @@ extension Simulation {
     }
 
     func dropOutstanding(_ number: Int32, _ side: Int) {
+        self.noteStall(number, side)
         let stream = self.connections[Int(number)].ends[side].stream
         // What was delivered belongs to the receiver.
         let delivered = max(Int(Int32(bitPattern: stream.expected &- stream.firstNumber)), 0)
@@ -286,6 +287,7 @@ extension Simulation {
             }
         }
         if !self.connections[Int(number)].ends[side].stream.isTimerSet {
+            self.connections[Int(number)].ends[side].stream.waitingSince = self.now
             self.setTimer(number, side)
         }
     }
@@ -425,6 +427,10 @@ extension Simulation {
     private func acknowledge(upTo cumulative: UInt32, _ number: Int32, _ side: Int) {
         var popped = Int(Int32(bitPattern: cumulative &- self.connections[Int(number)].ends[side].stream.firstNumber))
         let isProgress = popped > 0
+        if isProgress {
+            self.noteStall(number, side)
+            self.connections[Int(number)].ends[side].stream.waitingSince = self.now
+        }
         while popped > 0, self.connections[Int(number)].ends[side].stream.isSlow {
             let piece = self.connections[Int(number)].ends[side].stream.outstanding.removeFirst()
             self.noteAnswer(to: piece, number, side)
