@@ -25,8 +25,7 @@ extension PhiAccrualDetector {
     /// Phi accrual: a link is silent when a heartbeat this late is less likely than the threshold allows. The estimate follows each link's
     /// own intervals, so a jittery link gets more time than a steady one.
     private func isSilent(_ slot: Slot) -> Bool {
-        let isBeyondPause = self.now.micros(since: self.table[slot].silentSince) > self.allowedPause
-        return isBeyondPause && self.phi(slot, at: self.now) > self.settings.phiThreshold
+        self.phi(slot, at: self.now) > self.settings.phiThreshold
     }
 
     /// Other traffic is a sign of life, but the next heartbeat is due as before. So traffic earns half an interval of silence, where a
