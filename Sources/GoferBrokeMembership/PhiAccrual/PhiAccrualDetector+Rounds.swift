@@ -28,9 +28,8 @@ extension PhiAccrualDetector {
         while let slot = self.roundQueue.next() {
             guard case .queued(let cause) = self.rounds[slot] else { continue }
             self.roundQueue.takeToken()
-            // The worse this node's health, the likelier a failure is its own. A final probe only confirms what a majority says.
-            let repeats = cause == .finalProbe ? 0 : min(self.localHealth, Self.mostRepeats)
-            self.startRound(slot, cause, repeatsLeft: repeats)
+            // The worse this node's health, the likelier a failure is its own.
+            self.startRound(slot, cause, repeatsLeft: min(self.localHealth, Self.mostRepeats))
         }
     }
 
