@@ -184,7 +184,7 @@ extension PhiAccrualDetector {
     /// A node that has seen no failure itself probes the member first, if the reports may be outdated. In all other cases it trusts the
     /// observers, or a thousand nodes would dial every failed member.
     private func needsFinalProbe(_ suspect: Suspect, _ majority: Majority) -> Bool {
-        if self.reportedByUs.contains(suspect.slot) || self.hasCrashReport(majority) {
+        if self.reportedByUs.contains(suspect.slot) {
             return false
         }
         return self.isHeard(suspect.slot)
