@@ -168,7 +168,7 @@ extension PhiAccrualDetector {
     private func isDisputed(_ majority: Majority) -> Bool {
         let isUnanimous = majority.votes.count == majority.observers.count
         let isNetworkUnreliable = self.now < self.network.lateHeartbeatsUntil || self.hasMemberJustReturned
-        return !isUnanimous && isNetworkUnreliable && !self.hasCrashReport(majority)
+        return !isUnanimous && isNetworkUnreliable
     }
 
     /// A majority must last long enough for a refutation to arrive, however old the suspicion is. After a partition heals, the other
@@ -222,10 +222,6 @@ extension PhiAccrualDetector {
 
     private func endOfReprieve(_ suspect: Suspect) -> DetectorTime {
         self.table[detail: suspect.slot].heardAt.advanced(by: self.timing.suspicionMaximum)
-    }
-
-    private func hasCrashReport(_ majority: Majority) -> Bool {
-        self.settings.isFastCrashDetectionOn && majority.votes.contains { $0.reason == .crashed }
     }
 
     /// A member that returns from suspicion or death shows that a partition is healing, or that the network loses packets.

@@ -23116,11 +23116,7 @@ static bool is_disputed__decision(const gb_detector *d, const gb_fd_suspect__dec
 {
     bool is_unanimous = s->votes == s->observers.count;
     bool is_network_unreliable = d->now < d->late_heartbeats_until || d->now < d->unsettled_until;
-    if (is_unanimous || !is_network_unreliable) {
-        return false;
-    }
-    return !gb_fd_trusts_crashes(d) ||
-           gb_fd_count_votes(d, s->member, &s->observers, GB_ACCUSE_CRASHED) == 0;
+    return !is_unanimous && is_network_unreliable;
 }
 
 
