@@ -134,6 +134,18 @@ struct ProbingRuleTests {
         #expect(d.result("b", .answered, helper: "e").isEmpty)
     }
 
+    @Test("The only observer probes again before it decides, however long earlier rounds have made its pause")
+    func reprobeReportedAsSoleObserver() {
+        var d = Dialogue(others: ["b"])
+        for _ in 0..<5 {
+            d.say(.linkClosed(name: "b", generation: 1, cause: .timedOut))
+            d.result("b", .answered)
+        }
+        d.loseAndReport("b")
+        d.pass(.seconds(7), answering: ["b"])
+        #expect(d.detector.statistics.deaths == 0 && d.status("b") == .alive)
+    }
+
     @Test("Only a repeated probe asks helpers that must be dialled first")
     func reprobeReportedThroughUnlinkedHelpers() {
         var d = Dialogue(others: ["b", "c"], isLinked: false)
