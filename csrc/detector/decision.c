@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* decision.c: decides whether a member is alive, suspect or dead.
  *
- * PhiAccrualDetector+Decision.swift describes the usual cases, and has the same functions. */
+ * PhiAccrualDetector+Decision.swift describes the usual cases, and has the same rules. This file
+ * differs on purpose in three: it has no local health, so observers always make a final probe, and
+ * a reprieve lasts while the link is heard. It also tests the proof of a crash apart from `decide`,
+ * which runs only in a tick. */
 #include "detector/state.h"
 
 #include "platform/assert.h"

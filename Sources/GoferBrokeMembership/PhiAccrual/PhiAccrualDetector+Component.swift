@@ -31,11 +31,12 @@ extension PhiAccrualDetector {
     // MARK: - Observers
 
     /// The member's observers while the cluster is whole: its neighbours on the rings of all live members that have a detector.
+    /// The API calls them its monitors.
     func liveNeighbours(of slot: Slot) -> [Slot] {
         self.liveRings.neighbors(of: slot, names: self.table.names)
     }
 
-    /// The members whose majority decides: the member's neighbours on the rings of this node's component.
+    /// The members whose majority decides: the member's neighbours on the rings of this node's component. The API calls them judges.
     mutating func observers(of slot: Slot) -> [Slot] {
         if self.table[detail: slot].cachedObservers.epoch != self.component.epoch {
             self.table[detail: slot].cachedObservers = (self.component.epoch, self.computeObservers(of: slot))
@@ -86,7 +87,8 @@ extension PhiAccrualDetector {
     }
 
     /// A majority of all observers would wait for ever for reports from the other side of a partition. So observers are chosen within the
-    /// component: this node, and each live member that some member of the component watches without reporting it.
+    /// component: this node, and each live member that some member of the component watches without reporting it. So a member drops out
+    /// only when all its watchers in the component report it.
     ///
     /// A node watches its ring neighbours and the members that have just answered its probes. This node also watches those on its links.
     mutating func findComponent() {

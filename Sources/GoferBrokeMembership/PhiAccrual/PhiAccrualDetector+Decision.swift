@@ -10,7 +10,8 @@
 //   One bad link        The observer at its end asks helpers, which reach the member, so there is no report. If there is one
 //                       anyway, it is no majority, and the member refutes it.
 //   A partition         Each side chooses the observers of an unreachable member among its own members. So each side finds a
-//                       majority, and declares the other side dead. When the partition heals, all members refute.
+//                       majority, and declares the other side dead. When the partition heals, all members refute, and reporters
+//                       retract. Until then the other side's old reports count again, which `needsFinalProbe` guards against.
 
 /// What this node does about a suspect.
 enum Decision {
@@ -282,7 +283,7 @@ extension PhiAccrualDetector {
 
     mutating func reviewSuspects(afterChange: Bool) {
         guard afterChange else {
-            // Only time has passed. A younger suspicion is too far from its deadline even for a final probe.
+            // Only time has passed. A younger suspicion is far from its deadline, and its final probe can wait.
             let youngest = self.timing.suspicionMinimum / 2
             self.reviewTogether(self.suspects.items.filter { self.suspicionAge(of: $0) >= youngest })
             return

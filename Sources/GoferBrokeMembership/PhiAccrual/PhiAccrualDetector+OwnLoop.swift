@@ -18,7 +18,7 @@ struct Pauses: Sendable {
     var endOfLastPause = DetectorTime.zero
     /// The start of the current series of short pauses.
     var startOfSeries = DetectorTime.zero
-    /// Until then, this node reads what arrived during the last pause. It makes no reports and counts no votes.
+    /// Until then, this node reads what arrived during the last pause. It makes no reports and counts no votes, except for crashes.
     var recoveringUntil = DetectorTime.zero
     /// A majority from before this time may have been refuted while this node did not read.
     var endOfLongPause = DetectorTime.zero
@@ -44,7 +44,8 @@ extension PhiAccrualDetector {
         self.now < self.pauses.overloadedUntil
     }
 
-    /// Lifeguard's local health: the more signs there are that this node is at fault, the longer it waits for others.
+    /// Lifeguard's local health: the more signs there are that this node is at fault, the longer it waits for others. That applies to the
+    /// allowed pause, a round's deadline and the suspicion timeout.
     func stretchedByLocalHealth(_ timeout: Microseconds) -> Microseconds {
         timeout * self.health.multiplier
     }

@@ -15,8 +15,8 @@ extension PhiAccrualDetector {
 
     // MARK: - When to probe
 
-    /// Silence or a lost link may be the fault of one path. So this node reports a member only after its own dials and its helpers have
-    /// all failed to reach it.
+    /// Silence or a lost link may be the fault of one path. So this node reports a member only after a probe round has failed. The
+    /// first reporter also asks helpers, and those that confirm its report only dial.
     mutating func probeBeforeReporting(_ slot: Slot, _ cause: ProbeCause) {
         if !self.reportedByUs.contains(slot) {
             self.requestRound(slot, cause)

@@ -72,7 +72,7 @@ extension PhiAccrualDetector {
         self.reviewAfterSignOfLife(slot)
     }
 
-    /// Whether this node has a link to the member that is not silent.
+    /// Whether this node has a link to the member that is not silent. Any sign of life ends a silence, even a helper's answer.
     func isHeard(_ slot: Slot) -> Bool {
         self.links[slot]?.isSilent == false
     }

@@ -23075,6 +23075,9 @@ void gb_fd_find_component(gb_detector *d)
 
 
 
+
+
+
 typedef enum gb_fd_decision__decision {
     GB_FD_WAIT__decision,
     GB_FD_MAKE_FINAL_PROBE__decision,
