@@ -34,8 +34,10 @@ struct DeathWatch: Sendable {
     /// Paths as they were from a time on, the latest last; older than the window they are forgotten.
     var epochs: [(from: UInt64, paths: PathTable)] = []
     var joined: JoinedParts?
-    /// When packet loss was last seen to have stalled a connection between the two nodes.
+    /// When packet loss was last seen to have stalled all connections between the two nodes, in one direction.
     var stalls: [NodePair: UInt64] = [:]
+    /// By sender and receiver: when a piece was last acknowledged on any of their connections that lose packets.
+    var progress: [SIMD2<Int32>: UInt64] = [:]
 }
 
 /// Which nodes were joined by paths of well nodes over a whole window.

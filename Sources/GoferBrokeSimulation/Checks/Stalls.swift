@@ -19,13 +19,21 @@ extension Simulation {
     /// A report and its refutation must both cross the path within the window.
     private static let longestWait: UInt64 = DeathWatch.window / 2
 
+    func noteProgress(_ number: Int32, _ side: Int) {
+        self.noteStall(number, side)
+        self.connections[Int(number)].ends[side].stream.waitingSince = self.now
+        let ends = self.connections[Int(number)].ends
+        self.deaths.progress[SIMD2(ends[side].node, ends[1 - side].node)] = self.now
+    }
+
     /// Call it before a stream's wait ends. A connection that only recovers from a cut is no excuse, because a node can dial again.
+    /// Nor is one that waits while another connection of the same nodes delivers.
     func noteStall(_ number: Int32, _ side: Int) {
         let ends = self.connections[Int(number)].ends
-        guard ends[side].stream.isSlow, self.now - ends[side].stream.waitingSince >= Self.longestWait else { return }
+        guard ends[side].stream.isSlow, let waitingSince = ends[side].stream.waitingSince else { return }
         let (from, to) = (ends[side].node, ends[1 - side].node)
-        let losesPackets = self.paths.path(from: from, to: to).loss > 0 || self.paths.path(from: to, to: from).loss > 0
-        if losesPackets, self.paths.isOpen(from, to) {
+        guard self.now - max(waitingSince, self.deaths.progress[SIMD2(from, to)] ?? 0) >= Self.longestWait else { return }
+        if self.paths.path(from: from, to: to).loss > 0 || self.paths.path(from: to, to: from).loss > 0 {
             self.deaths.stalls[NodePair(from, to)] = self.now
         }
     }

@@ -342,6 +342,9 @@ extension Simulation {
         let end = self.connections[Int(number)].ends[side]
         // A host that lost its power forgets its connections.
         guard !self.isDark(end) else { return }
+        if !self.paths.isOpen(end.node, self.connections[Int(number)].ends[1 - side].node) {
+            self.connections[Int(number)].ends[side].stream.waitingSince = nil
+        }
         if stream.vainSendings >= Self.retransmissionsMax {
             self.dropOutstanding(number, side)
             guard end.isOpen else { return self.freeIfOver(number) }
@@ -428,8 +431,7 @@ extension Simulation {
         var popped = Int(Int32(bitPattern: cumulative &- self.connections[Int(number)].ends[side].stream.firstNumber))
         let isProgress = popped > 0
         if isProgress {
-            self.noteStall(number, side)
-            self.connections[Int(number)].ends[side].stream.waitingSince = self.now
+            self.noteProgress(number, side)
         }
         while popped > 0, self.connections[Int(number)].ends[side].stream.isSlow {
             let piece = self.connections[Int(number)].ends[side].stream.outstanding.removeFirst()

@@ -9,14 +9,21 @@ struct ShardChecker {
     /// One process's work on one shard.
     private struct Work {
         let node: String
-        /// The nodes whose paths decide on which side of a partition this work runs. See ``side(of:on:in:)``.
-        let side: Set<String>
+        let gainedAt: Duration
+        /// See ``predecessor(of:on:in:)``.
+        let predecessor: String?
         var isPrimary = false
         var hasTimedOut = false
         /// The application has got the loss, and is releasing the shard.
         var isLost = false
         /// Set if another node had the shard at the same time: the processes that know of that, and when the last one learnt it.
         var rivalry: (witnesses: Set<String>, since: Duration)?
+
+        /// The nodes whose paths say on which side of a partition this work has run since `time`.
+        func side(since time: Duration) -> [String] {
+            guard let predecessor, self.gainedAt >= time else { return [self.node] }
+            return [self.node, predecessor]
+        }
     }
 
     private let profile: ShardProfile
@@ -25,8 +32,8 @@ struct ShardChecker {
     /// By shard.
     private var lastPrimary: [(node: String, epoch: UInt64, time: Duration)?]
 
-    /// By shard: the work that was last released or demoted, and when.
-    private var lastRelease: [Int: (side: Set<String>, time: Duration)] = [:]
+    /// By shard: the node that last released or demoted it, and when.
+    private var lastRelease: [Int: (node: String, time: Duration)] = [:]
     /// By node: when its current process started.
     private var starts: [String: Duration] = [:]
 
@@ -56,7 +63,9 @@ struct ShardChecker {
             guard isNew == change.gained.contains(shard) else {
                 return host.violate("changes", at: node, "\(change) does not fit what the node has of shard \(shard)")
             }
-            if isNew { self.work[shard].append(Work(node: node, side: self.side(of: node, on: shard, in: host))) }
+            if isNew {
+                self.work[shard].append(Work(node: node, gainedAt: host.now, predecessor: self.predecessor(of: node, on: shard, in: host)))
+            }
             self.change(shard, on: node) { work in
                 work.isPrimary = work.isPrimary || change.promoted.contains(shard)
                 work.hasTimedOut = work.hasTimedOut || change.timedOut.contains(shard)
@@ -72,12 +81,12 @@ struct ShardChecker {
         }
     }
 
-    /// A new process joins the side that it meets first, whichever side its host was on. So it also stands for the owner that handed
-    /// the shard over to it.
-    private func side(of node: String, on shard: Int, in host: SwarmHost) -> Set<String> {
-        guard let start = self.starts[node], host.now - start < SwarmHost.recoveryTime else { return [node] }
-        guard let release = self.lastRelease[shard], release.time >= start else { return [node] }
-        return release.side.union([node])
+    /// A new process joins the side that it meets first, whichever side its host was on. So at first it also stands for the owner that
+    /// handed the shard over to it.
+    private func predecessor(of node: String, on shard: Int, in host: SwarmHost) -> String? {
+        guard let start = self.starts[node], host.now - start < SwarmHost.recoveryTime else { return nil }
+        guard let release = self.lastRelease[shard], release.time >= start else { return nil }
+        return release.node
     }
 
     mutating func noteStart(of node: String, in host: SwarmHost) {
@@ -85,9 +94,7 @@ struct ShardChecker {
     }
 
     mutating func release(_ change: ShardChange, on node: String, in host: SwarmHost) {
-        for shard in change.demoted + change.lost {
-            if let work = self.work[shard].first(where: { $0.node == node }) { self.lastRelease[shard] = (work.side, host.now) }
-        }
+        for shard in change.demoted + change.lost { self.lastRelease[shard] = (node, host.now) }
         for shard in change.demoted { self.change(shard, on: node) { $0.isPrimary = false } }
         for shard in change.lost { self.work[shard].removeAll { $0.node == node } }
     }
@@ -144,7 +151,9 @@ struct ShardChecker {
 
     private static func wereAnyCutOff(_ group: [Work], since time: Duration, in host: SwarmHost) -> Bool {
         self.groups(of: 2, among: group[...]).contains { pair in
-            pair[0].side.contains { first in pair[1].side.contains { first != $0 && host.wereCutOff(first, $0, since: time) } }
+            pair[0].side(since: time).contains { first in
+                pair[1].side(since: time).contains { first != $0 && host.wereCutOff(first, $0, since: time) }
+            }
         }
     }
 
