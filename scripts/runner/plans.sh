@@ -12,10 +12,10 @@ readonly default_plan=(
      | processes'
 )
 readonly ci_plan=(
-    'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks swift-kit-nodes conformance examples compat
+    'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks swift-real-nodes conformance examples compat
      | @integration consul-api hosts networks demo sdks new-python servers bindings growth idle fuzz
      | idle format layers sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
-     | idle @gofer swift-build swift-simulations simulate costs'
+     | idle @gofer swift-build swift-build-all swift-simulations simulate costs'
 )
 readonly long_only_plan=(
     'swift-quick c-portable cross swiftbuild arm64 go-programs newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
@@ -66,8 +66,9 @@ needs c-asan           sanitizers-build         ''
 needs c-tsan           sanitizers-build         ''
 needs c-install        c-build                  ninja-build
 needs fuzz             fuzz-build               python3
-needs swift-simulations swift-build             elfutils
-needs swift-kit-nodes  swift-simulations        openssl
+needs swift-build-all  swift-build              ''
+needs swift-simulations swift-build-all         elfutils
+needs swift-real-nodes swift-build-all          openssl
 needs demo             gofer                    "$namespace_packages"
 needs sdks             'gofer sdks-build'       'haproxy openssl'
 needs simulate         gofer                    ''

@@ -65,13 +65,13 @@ stage_swift-test() {
     return $status
 }
 
-# These only compute, so their stage can run in an idle lane. There it may have to wait for all other work.
-stage_swift-simulations() {
-    build_plain --build-tests &&
-        GB_TEST_PATIENCE=300 swift_tests "$plain_scratch/release" --filter "$simulation_tests" --skip '[Rr]ealNode'
-}
+stage_swift-build-all() { build_plain --build-tests; }
 
-stage_swift-kit-nodes() { swift_tests "$plain_scratch/release" --filter 'GoferBrokeKitTests.*[Rr]ealNode'; }
+# These only compute, so their stage can run in an idle lane. There it may have to wait for all other work.
+stage_swift-simulations() { GB_TEST_PATIENCE=300 swift_tests "$plain_scratch/release" --filter "$simulation_tests" --skip '[Rr]ealNode'; }
+
+# The tests of the same targets that need real nodes.
+stage_swift-real-nodes() { swift_tests "$plain_scratch/release" --filter "($simulation_tests).*[Rr]ealNode"; }
 
 # Without the 64 nodes on one loop: they share the threads that the other tests have, and take minutes there.
 stage_swift-tsan() {
