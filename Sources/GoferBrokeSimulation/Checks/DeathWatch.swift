@@ -8,6 +8,10 @@ internal import GoferBrokeMembership
 struct DeathWatch: Sendable {
     /// For so long a path must have joined observer and target, so that a death is false.
     static let window: UInt64 = 8_000_000
+    /// The default of `Cluster.NodeFaultyAfter`, less one tick of a detector.
+    static let longestSuspicion: UInt64 = 9_900_000
+    /// Up to this loss, a refutation crosses several hops within that time.
+    static let lossOfReliableHop = 0.1
 
     /// Someone held for dead by someone.
     struct Death: Sendable, Hashable {
@@ -34,10 +38,8 @@ struct DeathWatch: Sendable {
     /// Paths as they were from a time on, the latest last; older than the window they are forgotten.
     var epochs: [(from: UInt64, paths: PathTable)] = []
     var joined: JoinedParts?
-    /// When packet loss was last seen to have stalled all connections between the two nodes, in one direction.
-    var stalls: [NodePair: UInt64] = [:]
-    /// By sender and receiver: when a piece was last acknowledged on any of their connections that lose packets.
-    var progress: [SIMD2<Int32>: UInt64] = [:]
+    /// By observer and target: when the current suspicion began.
+    var suspicions: [SIMD2<Int32>: UInt64] = [:]
 }
 
 /// Which nodes were joined by paths of well nodes over a whole window.
@@ -77,7 +79,7 @@ extension Simulation {
         guard !self.deaths.faulty.contains(slot), !self.deaths.faulty.contains(observer.slot) else { return }
         guard !target.isHidden || self.isCalmForNAT(observer, target) else { return }
         guard self.areJoined(observer, target) || self.isJoinedSinceStart(target, with: observer) else { return }
-        guard !self.hasEveryPathStalled(observer, target) else { return }
+        guard !self.hasWaitedForLossyDetour(observer, target) else { return }
         self.deaths.falseDeaths.append(
             .init(time: self.now, observer: observer.slot, target: slot, generation: member.generation)
         )
@@ -85,6 +87,21 @@ extension Simulation {
         if self.deaths.isFatal {
             self.violate(.falseDeath, at: observer, "\(target.name)@\(member.generation) runs and can be reached")
         }
+    }
+
+    func noteSuspicion(of member: GoferBroke.Member, by observer: NodePlace) {
+        guard let slot = self.placeByName[member.name] else { return }
+        self.deaths.suspicions[SIMD2(observer.slot, slot)] = member.status == .suspect ? self.now : nil
+    }
+
+    /// If two nodes are cut off from each other, a report and its refutation must each cross several hops. With heavy loss, TCP can stall
+    /// for longer than any suspicion lasts, which no detector can tell from a partition. The detector must still wait for the longest time.
+    private func hasWaitedForLossyDetour(_ observer: NodePlace, _ target: NodePlace) -> Bool {
+        guard let since = self.deaths.suspicions[SIMD2(observer.slot, target.slot)] else { return false }
+        guard self.now - since >= DeathWatch.longestSuspicion, self.areJoined(observer, target) else { return false }
+        let hasDirectPath = self.pathTables(since: self.now - DeathWatch.window).allSatisfy { $0.isOpen(observer.slot, target.slot) }
+        let parts = self.joinedParts(lossLimit: DeathWatch.lossOfReliableHop)
+        return !hasDirectPath && parts[Int(observer.slot)] != parts[Int(target.slot)]
     }
 
     /// Whether some node declared that life, or a later one, dead before.
@@ -117,7 +134,7 @@ extension Simulation {
     }
 
     /// Whether both were well and joined by a path of well nodes for the whole window.
-    func areJoined(_ a: NodePlace, _ b: NodePlace) -> Bool {
+    private func areJoined(_ a: NodePlace, _ b: NodePlace) -> Bool {
         let part = self.partsJoinedLately()
         return part[Int(a.slot)] >= 0 && part[Int(a.slot)] == part[Int(b.slot)]
     }
@@ -161,7 +178,7 @@ extension Simulation {
         place.isRunning && !place.isFrozen && max(place.startedAt, place.lastUnwellAt) <= time
     }
 
-    func joinedParts(avoiding stalled: Set<NodePair> = []) -> [Int32] {
+    private func joinedParts(lossLimit: Double = PathTable.lossOfOpenPath) -> [Int32] {
         let since = self.now > DeathWatch.window ? self.now - DeathWatch.window : 0
         let tables = self.pathTables(since: since)
         var part = [Int32](repeating: -1, count: self.places.count)
@@ -176,7 +193,7 @@ extension Simulation {
             while let at = frontier.popLast() {
                 var left: [Int32] = []
                 for other in rest {
-                    if tables.allSatisfy({ $0.isOpen(at, other) }), !stalled.contains(NodePair(at, other)) {
+                    if tables.allSatisfy({ $0.isOpen(at, other, lossLimit: lossLimit) }) {
                         part[Int(other)] = number
                         frontier.append(other)
                     } else {
@@ -191,7 +208,7 @@ extension Simulation {
             let known = well.first { other in
                 // A public node cannot dial a node behind a router, so that node must have its address.
                 !other.isHidden && (hidden.router == nil || self.canDial(hidden, other))
-                    && tables.allSatisfy { $0.isOpen(hidden.slot, other.slot) } && !stalled.contains(NodePair(hidden.slot, other.slot))
+                    && tables.allSatisfy { $0.isOpen(hidden.slot, other.slot, lossLimit: lossLimit) }
             }
             part[Int(hidden.slot)] = known.map { part[Int($0.slot)] } ?? number
             number += known == nil ? 1 : 0

@@ -67,8 +67,6 @@ struct SimulatedStream {
     /// Token of the timer that counts.
     var timer: UInt32 = 0
     var isTimerSet = false
-    /// Since when the outstanding pieces have waited without any of them being acknowledged. Nil if the path was cut meanwhile.
-    var waitingSince: UInt64?
     /// Bytes that arrived at a host whose process does not read; the sender is held up beyond the receiver's buffer.
     var unreadBytes = 0
     /// Reported as sent once the receiver reads again.

@@ -154,7 +154,7 @@ struct PathTable {
     static let lossOfOpenPath = 0.25
 
     /// Whether packets pass in both directions, but for a loss that TCP makes up for; whether anybody runs at the ends is another matter.
-    func isOpen(_ a: Int32, _ b: Int32) -> Bool {
-        self.lossOnTheWay(from: a, to: b) <= Self.lossOfOpenPath && self.lossOnTheWay(from: b, to: a) <= Self.lossOfOpenPath
+    func isOpen(_ a: Int32, _ b: Int32, lossLimit: Double = Self.lossOfOpenPath) -> Bool {
+        self.lossOnTheWay(from: a, to: b) <= lossLimit && self.lossOnTheWay(from: b, to: a) <= lossLimit
     }
 }

@@ -239,7 +239,6 @@ extension Simulation {
     }
 
     func dropOutstanding(_ number: Int32, _ side: Int) {
-        self.noteStall(number, side)
         let stream = self.connections[Int(number)].ends[side].stream
         // What was delivered belongs to the receiver.
         let delivered = max(Int(Int32(bitPattern: stream.expected &- stream.firstNumber)), 0)
@@ -287,7 +286,6 @@ extension Simulation {
             }
         }
         if !self.connections[Int(number)].ends[side].stream.isTimerSet {
-            self.connections[Int(number)].ends[side].stream.waitingSince = self.now
             self.setTimer(number, side)
         }
     }
@@ -342,9 +340,6 @@ extension Simulation {
         let end = self.connections[Int(number)].ends[side]
         // A host that lost its power forgets its connections.
         guard !self.isDark(end) else { return }
-        if !self.paths.isOpen(end.node, self.connections[Int(number)].ends[1 - side].node) {
-            self.connections[Int(number)].ends[side].stream.waitingSince = nil
-        }
         if stream.vainSendings >= Self.retransmissionsMax {
             self.dropOutstanding(number, side)
             guard end.isOpen else { return self.freeIfOver(number) }
@@ -430,9 +425,6 @@ extension Simulation {
     private func acknowledge(upTo cumulative: UInt32, _ number: Int32, _ side: Int) {
         var popped = Int(Int32(bitPattern: cumulative &- self.connections[Int(number)].ends[side].stream.firstNumber))
         let isProgress = popped > 0
-        if isProgress {
-            self.noteProgress(number, side)
-        }
         while popped > 0, self.connections[Int(number)].ends[side].stream.isSlow {
             let piece = self.connections[Int(number)].ends[side].stream.outstanding.removeFirst()
             self.noteAnswer(to: piece, number, side)

@@ -72,6 +72,9 @@ extension Simulation {
             if member.status == .dead, news == .status || (news == .joined && !self.isDeclaredDead(member)) {
                 self.noteDeath(of: member, by: place)
             }
+            if news == .status {
+                self.noteSuspicion(of: member, by: place)
+            }
             if let onMember = self.onMember {
                 onMember(place, member, news)
             }
