@@ -246,8 +246,10 @@ private struct Shop: Sendable {
             guard input >= 0 else { throw ShopError.soldOut(item: 1) }
             return "a"
         }
-        #expect(try await balancer.request(work, 1) == "a")
-        await #expect(throws: ShopError.soldOut(item: 1)) { try await balancer.request(work, -1, throwing: ShopError.self) }
+        #expect(try await balancer.request(work, 1, timeout: patience) == "a")
+        await #expect(throws: ShopError.soldOut(item: 1)) {
+            try await balancer.request(work, -1, timeout: patience, throwing: ShopError.self)
+        }
         func lines() throws -> Set<String> {
             let all = String(decoding: try node.metricsText(), as: UTF8.self).split(separator: "\n")
             return Set(all.filter { $0.hasPrefix("goferbroke_balancer_") }.map(String.init))
