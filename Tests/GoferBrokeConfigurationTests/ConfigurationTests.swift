@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct ClusterConfigurationTests {
+@Suite(.cpuBound) struct ClusterConfigurationTests {
     private func read(_ text: String, environment: [String: String] = [:]) throws -> ClusterConfiguration {
         try ClusterConfiguration(parsing: text, file: "cluster.conf", environment: environment, fileSystem: TestFiles())
     }
@@ -263,7 +263,7 @@ import Testing
     }
 }
 
-@Suite struct NodeConfigurationTests {
+@Suite(.cpuBound) struct NodeConfigurationTests {
     private func read(_ text: String) throws -> NodeConfiguration {
         try NodeConfiguration(parsing: text, file: "node.conf", fileSystem: TestFiles())
     }
@@ -371,7 +371,7 @@ import Testing
     }
 }
 
-@Suite struct SingleKeyTests {
+@Suite(.cpuBound) struct SingleKeyTests {
     @Test func valuesAreReadAndSetByPath() throws {
         let configuration = ClusterConfiguration()
         #expect(try configuration.value(forKey: "Cluster.PhiThreshold") == "8.0")
@@ -459,7 +459,7 @@ import Testing
     }
 }
 
-@Suite struct QuantityTests {
+@Suite(.cpuBound) struct QuantityTests {
     private func duration(_ text: String) -> Duration? {
         try? ClusterConfiguration().setting(key: "Cluster.PhiAcceptablePause", to: text).phiAcceptablePause
     }

@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct DocumentationTests {
+@Suite(.cpuBound) struct DocumentationTests {
     /// The page, from where this file stands: Tests/GoferBrokeConfigurationTests/ beside docs/.
     private func pageLines() throws -> [String] {
         let root = #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
@@ -117,7 +117,7 @@ import Testing
     }
 }
 
-@Suite struct NearestKeyTests {
+@Suite(.cpuBound) struct NearestKeyTests {
     @Test(arguments: [
         ("Cluster.GossipIntervall", "Cluster.GossipInterval"),
         ("cluster.gossipinterval", "Cluster.GossipInterval"),

@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct IPv4FormTests {
+@Suite(.cpuBound) struct IPv4FormTests {
     @Test func hostsAreReadAsTheVectorsSay() throws {
         let tests = #filePath.split(separator: "/").dropLast(2).joined(separator: "/")
         let bytes = try LocalConfigurationFileSystem().contents(of: "/\(tests)/Vectors/ipv4.txt", limit: 1 << 20)

@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct InputEncodingTests {
+@Suite(.cpuBound) struct InputEncodingTests {
     @Test(arguments: ["", "\u{FEFF}", "\u{FEFF}\u{FEFF}"])
     func onlyLeadingByteOrderMarksAreSkipped(marks: String) throws {
         for text in ["", "{}", "\"é\u{FEFF}\""] {

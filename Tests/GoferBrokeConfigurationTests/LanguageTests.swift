@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct LanguageTests {
+@Suite(.cpuBound) struct LanguageTests {
     private func parse(
         _ text: String,
         file: String = "test.conf",

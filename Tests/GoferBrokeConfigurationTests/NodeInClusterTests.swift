@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct NodeInClusterTests {
+@Suite(.cpuBound) struct NodeInClusterTests {
     private func refusal(
         network: ClusterNetworkType = .undefined,
         cluster: ClusterNetworkType,

@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct StampedValueTests {
+@Suite(.cpuBound) struct StampedValueTests {
     @Test func encodingHasFixedBytes() throws {
         let value = StampedValue(stamp: ConfigurationStamp(number: 0x0102, writer: "n1"), text: "9.5")
         let bytes: [UInt8] = [1, 0, 0, 0, 0, 0, 0, 1, 2, 2, 0x6E, 0x31, 0x39, 0x2E, 0x35]
@@ -58,7 +58,7 @@ import Testing
     }
 }
 
-@Suite struct ReplicatedConfigurationTests {
+@Suite(.cpuBound) struct ReplicatedConfigurationTests {
     private let phi = "Cluster.PhiThreshold"
     private let push = "Cluster.EagerPush"
 

@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct SecurityKeyTests {
+@Suite(.cpuBound) struct SecurityKeyTests {
     private static let ownKeys = ["Cluster.NodeMTLSRequired", "Cluster.ClientMTLSRequired"]
 
     private func layered(_ text: String, _ environment: [String: String] = [:]) throws -> NodeConfiguration {

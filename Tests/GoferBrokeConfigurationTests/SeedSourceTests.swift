@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct SeedSourceTests {
+@Suite(.cpuBound) struct SeedSourceTests {
     private let command = #"list --filter 'a=1, b=2' "x \"y\"""#
 
     @Test func aPathEndsAtACommaAndACommandAtTheEnd() throws {

@@ -4,7 +4,7 @@
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct ServiceTextTests {
+@Suite(.cpuBound) struct ServiceTextTests {
     private struct OneFile: ConfigurationFileSystem {
         let text: String
 

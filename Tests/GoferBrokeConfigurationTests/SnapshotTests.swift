@@ -40,7 +40,7 @@ private struct TestFolder: ~Copyable {
     }
 }
 
-@Suite struct SnapshotTests {
+@Suite(.cpuBound) struct SnapshotTests {
     private func snapshot(_ text: String, document: ConfigurationDocumentKind? = nil) throws -> GoferBrokeSnapshot {
         try GoferBrokeSnapshot(
             bytes: Array(text.utf8),
@@ -147,7 +147,7 @@ private struct TestFolder: ~Copyable {
     }
 }
 
-@Suite struct PrecedenceTests {
+@Suite(.cpuBound) struct PrecedenceTests {
     private let file = "Cluster { PhiThreshold = 9, GossipInterval = 2s, PaWindowSize = 20 }\nName = file"
     private let environment = [
         "GOFERBROKE_CLUSTER_PHI_THRESHOLD": "10", "GOFERBROKE_CLUSTER_GOSSIP_INTERVAL": "3s", "GOFERBROKE_NAME": "node",

@@ -5,7 +5,7 @@ import Testing
 
 @testable import GoferBrokeConfiguration
 
-@Suite struct TagTests {
+@Suite(.cpuBound) struct TagTests {
     private struct OneFile: ConfigurationFileSystem {
         let text: String
 

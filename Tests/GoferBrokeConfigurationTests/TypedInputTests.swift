@@ -5,7 +5,7 @@ import Configuration
 import GoferBrokeConfiguration
 import Testing
 
-@Suite struct TypedFileTests {
+@Suite(.cpuBound) struct TypedFileTests {
     private static let folder = "/" + #filePath.split(separator: "/").dropLast(2).joined(separator: "/") + "/ConfigurationInputs/"
 
     private func node(_ text: String, environment: [String: String] = [:]) throws -> NodeConfiguration {
@@ -118,7 +118,7 @@ import Testing
     }
 }
 
-@Suite struct TypedValueTests {
+@Suite(.cpuBound) struct TypedValueTests {
     @Test(arguments: [
         ("tombstone_grace", "1h30m", "90m"), ("TombstoneGrace", "2 Weeks", "14d"), ("TombstoneGrace", "1H 30M", "90m"),
         ("gossip-interval", ".5 sec", "500ms"), ("GossipInterval", "10_000µs", "10ms"), ("probe_timeout", " 1_500 ", "1500ms"),
@@ -150,7 +150,7 @@ import Testing
     }
 }
 
-@Suite struct TypedEnvironmentTests {
+@Suite(.cpuBound) struct TypedEnvironmentTests {
     private func resolve(_ environment: [String: String]) throws(ConfigurationError) -> ParsedConfiguration<NodeConfiguration> {
         try ConfigurationLayers<NodeConfiguration>(environment: environment).resolved()
     }

@@ -49,7 +49,7 @@ import Testing
         let node = try self.node()
         let code = Problem.Code(rawValue: "late")
         for detail in ["first", "second"] {
-            node.processRuntime.report(code, message: "it is late", detail: detail, advice: "hurry", quietTime: .seconds(60))
+            node.processRuntime.report(code, message: "it is late", detail: detail, advice: "hurry", quietTime: .seconds(3_600))
             try await eventually("it is logged") { !self.log.with("it is late").isEmpty }
         }
         #expect(node.problems.map(\.description) == ["late: it is late (second); hurry"])

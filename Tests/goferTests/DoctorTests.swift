@@ -117,7 +117,7 @@ struct DoctorTests {
         #expect(patient.findings.map(\.advice) == ["export the values; set the clock"])
     }
 
-    @Test(arguments: [false, true]) func theSameProblemOf200NodesIsOneShortFinding(differs: Bool) throws {
+    @Test(.cpuBound, arguments: [false, true]) func theSameProblemOf200NodesIsOneShortFinding(differs: Bool) throws {
         var patient = try Patient((100..<300).map { "n\($0)" })
         for index in 0..<200 {
             patient.survey.reports[index].info.problems = [problem("full", "error", "full (disk \(differs ? index : 0))")]

@@ -142,7 +142,7 @@ extension HandlerLedger {
         #expect(ledger.backlogs[0].take()?.input == Array("a\t192.0.2.1\t\t\n".utf8))
     }
 
-    @Test func shortLivedKeysDoNotAccumulateBehindABusyScript() {
+    @Test(.cpuBound) func shortLivedKeysDoNotAccumulateBehindABusyScript() {
         var backlog = HandlerBacklog(filters: everything, lengthMax: 1)
         let (set, delete) = (change("k", to: "1"), change("k", to: nil))
         for number in 0..<HandlerBacklog.transientCountMax + 10 {

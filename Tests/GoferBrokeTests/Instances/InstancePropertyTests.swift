@@ -13,7 +13,7 @@ import Testing
 #endif
 
 @Suite struct InstancePropertyTests {
-    @Test func randomRequestsKeepTheRules() throws {
+    @Test(.cpuBound) func randomRequestsKeepTheRules() throws {
         let count = getenv("INSTANCE_SEQUENCES").flatMap { UInt64(String(cString: $0)) } ?? 300
         let configurations = try [
             [:],

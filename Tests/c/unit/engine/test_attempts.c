@@ -106,7 +106,7 @@ GB_TEST(attempts, heal_a_partition_of_more_than_a_day_with_rare_dials)
     world *w = open_joined(t, 2);
     configure(w, 0, "Cluster.DeadMemberRetention", "1m");
     cut_off_node_2(w);
-    world_run(w, 25 * 60 * MINUTE);
+    world_run(w, MINUTE * 60 * 25);
     uint32_t before = w->nodes[2].dial_count;
     world_run(w, 60 * MINUTE);
     uint32_t dial_count = w->nodes[2].dial_count - before;

@@ -1,0 +1,1 @@
+../SwiftSupport/CPUBound.swift
