@@ -214,7 +214,7 @@ static GB_ALWAYS_INLINE void delta_read(gb_reader *reader, uint64_t previous, gb
 }
 
 /* Returns the number of entries that the head announces. */
-static uint32_t deltas_read_head(gb_reader *reader, gb_deltas *deltas)
+static GB_ALWAYS_INLINE uint32_t deltas_read_head(gb_reader *reader, gb_deltas *deltas)
 {
     deltas->lane = gb_read_u8(reader, GB_LANE_COUNT - 1);
     deltas->flags = gb_read_u8(reader, DELTAS_FLAGS);

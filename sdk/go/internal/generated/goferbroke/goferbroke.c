@@ -20545,7 +20545,7 @@ static GB_ALWAYS_INLINE void delta_read__deltas(gb_reader *reader, uint64_t prev
 }
 
 
-static uint32_t deltas_read_head__deltas(gb_reader *reader, gb_deltas *deltas)
+static GB_ALWAYS_INLINE uint32_t deltas_read_head__deltas(gb_reader *reader, gb_deltas *deltas)
 {
     deltas->lane = gb_read_u8(reader, GB_LANE_COUNT - 1);
     deltas->flags = gb_read_u8(reader, DELTAS_FLAGS);
