@@ -37,7 +37,7 @@ import Testing
             }
             let security = SecurityOptions(ca: self.source(row.ca), crl: self.source(row.crl), clientTokens: .text(Self.token))
             let address = "127.0.0.1:\(node.clientPort ?? 0)"
-            let client = try GossipClient(configuration: .init(node: address, security: security), logger: quietLogger())
+            let client = try GossipClient(configuration: .init(node: address, security: security, timeout: patience), logger: quietLogger())
             do throws(GoferBrokeError) {
                 _ = try await client.members()
                 #expect(row.result == "accepted", "\(row.name)")

@@ -218,7 +218,10 @@ final class ClientFixture: Sendable {
         for (given, expected) in [(token, GoferBrokeError.Code.forbidden), (String(token.reversed()), .unauthorized)] {
             let credentials = SecurityOptions(ca: security.ca, clientTokens: .text(given))
             let address = "127.0.0.1:\(node.clientPort ?? 0)"
-            let client = try GossipClient(configuration: .init(node: address, security: credentials), logger: quietLogger())
+            let client = try GossipClient(
+                configuration: .init(node: address, security: credentials, timeout: patience),
+                logger: quietLogger()
+            )
             #expect(await self.code { try await client.announce("cart", port: 8_000) } == expected)
             #expect(await self.code { try await client.shared.set(Self.flag, to: true) } == expected)
             await client.close()

@@ -174,13 +174,14 @@ class ClusterOfFive(unittest.TestCase):
         self.assertEqual(self.first.ask("get", "n1", "g", "over").code, 2)
 
     def test_large_values_are_exact_on_each_node(self):
+        timeout = ("--timeout", f"{PATIENCE:.0f}s")
         for size in (1024 * 1024, LIMIT):
             data = random.Random(SEED + size).randbytes(size)
             path = self.place.folder / "large"
             path.write_bytes(data)
-            self.assertEqual(self.first.ask("set", "large", "value", "--file", path, "--type", "bytes").code, 0)
+            self.assertEqual(self.first.ask("set", "large", "value", "--file", path, "--type", "bytes", *timeout).code, 0)
             for node in self.nodes:
-                wait_until(lambda n=node: n.ask("get", "n1", "large", "value").bytes == data + b"\n", f"{node.name} has it exactly")
+                wait_until(lambda n=node: n.ask("get", "n1", "large", "value", *timeout).bytes == data + b"\n", f"{node.name} has it")
 
     def test_ten_thousand_keys_are_on_each_node(self):
         count = 10_000
