@@ -162,7 +162,7 @@ final class ClientFixture: Sendable {
                 client.session.state.read(\.link)?.disconnect()
                 return 0
             }
-            #expect(await self.code { try await client.request(Self.double, 1, to: "n1") } == .connectionLost)
+            #expect(await self.code { try await client.request(Self.double, 1, to: "n1", timeout: patience) } == .connectionLost)
             #expect(count.withLock { $0 } == 1)
         }
     }
@@ -181,7 +181,7 @@ final class ClientFixture: Sendable {
                 return try await group.reduce(into: []) { $0.append($1) }
             }
             #expect(followed.count { $0.value } == 150)
-            #expect(try await client.query(Self.double, 4).reduce(into: []) { $0.append(try $1.result.get()) } == [8])
+            #expect(try await client.query(Self.double, 4, timeout: patience).reduce(into: []) { $0.append(try $1.result.get()) } == [8])
             var events = try await client.userEvents(EventKey<String>("deploy")).makeAsyncIterator()
             try await client.broadcast(EventKey<String>("deploy"), "v2")
             #expect(await events.next()?.payload == "v2")
@@ -198,7 +198,7 @@ final class ClientFixture: Sendable {
                 entered.fulfill(())
                 return await result.value() ?? 0
             }
-            async let answer = node.request(Self.double, 1, to: "n1")
+            async let answer = node.request(Self.double, 1, to: "n1", timeout: patience)
             await entered.value()
             await group.triggerGracefulShutdown()
             try await eventually("the topic is free") { (try? node.serve(Self.double) { _, _ in 0 }) != nil }

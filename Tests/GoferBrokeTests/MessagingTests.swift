@@ -58,19 +58,19 @@ private final class HangingHandler: Sendable {
         try await withCluster(of: 2) { cluster in
             let (a, b) = (cluster.nodes[0], cluster.nodes[1])
             let service = try b.serve(echo) { text, sender in "\(text) \(sender.name) \(sender.isQuery)" }
-            #expect(try await a.request(echo, "hi", to: "n2") == "hi n1 false")
-            #expect(try await b.request(echo, "hi", to: "n2") == "hi n2 false")
+            #expect(try await a.request(echo, "hi", to: "n2", timeout: patience) == "hi n1 false")
+            #expect(try await b.request(echo, "hi", to: "n2", timeout: patience) == "hi n2 false")
             let large = String(repeating: "x", count: 500_000)
             #expect(try await a.request(echo, large, to: "n2", timeout: patience, bulk: true).utf8.count == 500_009)
             #expect(await failure { try b.serve(echo) { text, _ in text } }?.code == .busy)
 
             service.cancel()
-            #expect(await failure { _ = try await a.request(echo, "", to: "n2") }?.code == .noHandler)
+            #expect(await failure { _ = try await a.request(echo, "", to: "n2", timeout: patience) }?.code == .noHandler)
             try b.serve(RequestKey<String, String>("*")) { _, sender in "any \(sender.topic)" }
-            #expect(try await a.request(echo, "", to: "n2") == "any echo")
+            #expect(try await a.request(echo, "", to: "n2", timeout: patience) == "any echo")
             try b.serve(echo) { _, _ in "again" }
             service.cancel()
-            #expect(try await a.request(echo, "", to: "n2") == "again", "an old service does not cancel its successor")
+            #expect(try await a.request(echo, "", to: "n2", timeout: patience) == "again", "an old service does not cancel its successor")
         }
     }
 
@@ -88,7 +88,7 @@ private final class HangingHandler: Sendable {
             #expect(await ask("echo", "", "nobody")?.code == .unknownNode)
             #expect(await ask("echo", "busy")?.code == .overloaded)
             #expect(await ask("echo", "")?.description == "request echo from n2: the handler failed: no room")
-            try b.serve(RequestKey<String, String>("nested")) { text, _ in try await b.request(echo, text, to: "n2") }
+            try b.serve(RequestKey<String, String>("nested")) { text, _ in try await b.request(echo, text, to: "n2", timeout: patience) }
             #expect(await ask("nested", "busy")?.code == .handlerFailed, "a handler that has run must not look refused")
             #expect(await ask("echo", "large")?.code == .handlerFailed)
             #expect(await ask("echo", String(repeating: "x", count: 5 << 20))?.code == .valueSize)
@@ -142,7 +142,7 @@ private final class HangingHandler: Sendable {
             let node = cluster.nodes[0]
             _ = try HangingHandler(on: node)
             let open = try (0..<Call.countMax).map { _ in try node.query(hang, "", timeout: patience) }
-            #expect(await failure { _ = try await node.request(hang, "", to: "n1") }?.code == .overloaded)
+            #expect(await failure { _ = try await node.request(hang, "", to: "n1", timeout: patience) }?.code == .overloaded)
             await node.shutdown()
             #expect(await failure { for try await _ in open[0] {} }?.code == .closed)
         }
@@ -154,7 +154,7 @@ private final class HangingHandler: Sendable {
         let seen = Mutex<[String]>([])
         try await withCluster(of: 2) { cluster in
             try cluster.nodes[1].serve(key) { _, _ in currentTraceID() }
-            let traceID = try await cluster.nodes[0].request(key, "", to: "n2")
+            let traceID = try await cluster.nodes[0].request(key, "", to: "n2", timeout: patience)
             seen.withLock { $0.append(traceID) }
         }
         checkSpans(of: tracer, topic: key.name, traceIDs: seen.withLock { $0 })
@@ -203,7 +203,7 @@ private final class HangingHandler: Sendable {
                 try await a.broadcast(number, value, to: MemberFilter(names: ["n1"]))
             }
             // The reply to this request follows the last event through the node's queue.
-            _ = await failure { _ = try await a.request(echo, "", to: "n1") }
+            _ = await failure { _ = try await a.request(echo, "", to: "n1", timeout: patience) }
             let first = try #require(await slow.next())
             #expect(first.payload == 3 && first.lostCount == 3)
             #expect(await slow.next()?.lostCount == 0)
