@@ -9,7 +9,7 @@ import Testing
 @Test(arguments: UInt64(1)...5)
 func votesSurviveAPartitionAndACrash(seed: UInt64) async throws {
     let cluster = SimulatedCluster(seed: seed)
-    let nodes = try ["a", "b", "c"].map { name in try cluster.add(name) { node in try await Tally(node: node).run() } }
+    let nodes = try ["a", "b", "c"].map { name in try cluster.addApplication(name) { node in [Tally(node: node)] } }
     let tallies = nodes.map { Tally(node: $0) }
     try await cluster.run(for: .seconds(10))
 

@@ -10,7 +10,7 @@ do {
     try await withGossipNode(configuration: .init(cluster: "default", name: "app", seeds: seeds)) { node in
         try await node.set(visitors, to: 3)  // each node has its own value for the key
         for entry in node.values(of: visitors, from: .live) {  // reads come from local memory
-            print(entry.participant, "has", entry.value, "visitors")
+            print(entry.owner, "has", entry.value, "visitors")
         }
     }
 } catch {

@@ -24,7 +24,7 @@ extension DeltaKey where Value == Int {
         async let life: Void = ServiceGroup(configuration: group).run()
         try await node.set(.visitors, to: 1)
         for await change in node.changes(of: .visitors) {
-            logger.info("\(change.participant) has \(change.value.map(String.init) ?? "no") visitors")
+            logger.info("\(change.owner) has \(change.value.map(String.init) ?? "no") visitors")
         }
         try await life
     }
