@@ -15,7 +15,7 @@ readonly ci_plan=(
     'gofer c-asan tls-load integration tls monitoring c-install c-tsan @networks swift-real-nodes conformance examples compat
      | @integration consul-api hosts networks demo sdks new-python servers bindings growth idle fuzz
      | idle format layers sanitizers-build c-build sdks-build drivers-build compat-build model fuzz-build go-lint lint
-     | idle @gofer swift-build swift-build-all swift-simulations simulate costs'
+     | idle @gofer swift-build swift-build-all swift-simulations c-asan-pure simulate costs'
 )
 readonly long_only_plan=(
     'swift-quick c-portable cross swiftbuild arm64 go-programs newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
@@ -63,6 +63,7 @@ needs lint             ''                       "$swift_packages clang-tidy shel
 needs go-lint          sdks-build               ''
 needs model            ''                       'python3 spin gcc'
 needs c-asan           sanitizers-build         ''
+needs c-asan-pure      sanitizers-build         ''
 needs c-tsan           sanitizers-build         ''
 needs c-install        c-build                  ninja-build
 needs fuzz             fuzz-build               python3

@@ -76,7 +76,7 @@ run_share() {
     return $status
 }
 
-# The library as users get it. The c-asan stage runs these tests again with sanitizers, and the slow ones too.
+# The library as users get it. The stages c-asan and c-asan-pure run these tests again with sanitizers, and the slow ones.
 stage_c-unit() {
     local areas=("$quick_area") area status=0
     [ -n "$quick_area" ] || mapfile -t areas < <(c_areas)
@@ -88,17 +88,16 @@ stage_c-unit() {
 # The tests of c-asan and c-tsan depend on real time, but their builds can overlap with other work.
 stage_sanitizers-build() { build_asan && build_tsan; }
 
-stage_c-asan() {
-    export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1 UBSAN_OPTIONS=print_stacktrace=1
-    local pure process status=0
-    # The layers below runtime only compute. They use the CPU that the other tests leave free while they wait.
+# run_asan PROGRAM…
+run_asan() { ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1 UBSAN_OPTIONS=print_stacktrace=1 run_unit asan "$@"; }
+
+stage_c-asan() { run_asan "${system_tests[@]}"; }
+
+# The layers below runtime only compute, so their stage can run in an idle lane. There it may have to wait for all other work.
+stage_c-asan-pure() {
+    local pure
     mapfile -t pure < <(unit_programs asan | grep -vxFf <(printf '%s\n' "${system_tests[@]}"))
-    (renice -n 19 -p "$BASHPID" && run_unit asan "${pure[@]}") >"$logs/c-asan-pure.out" 2>&1 &
-    process=$!
-    run_unit asan "${system_tests[@]}" || status=1
-    wait "$process" || status=1
-    cat "$logs/c-asan-pure.out"
-    return $status
+    GB_TEST_PATIENCE=360 run_asan "${pure[@]}"
 }
 
 stage_c-tsan() {
