@@ -116,6 +116,11 @@ stage_service-recipes() {
     SYSTEMD_RESOLVED_ROOT=$unpacked integration_tests test_service_recipes
 }
 
+build_swift_samples() {
+    local package=Tests/swift-samples
+    python3 -B "$package/generate.py" >"$package/Sources/Generated.swift" && build_dependent_package "$package"
+}
+
 # Each as its README says: against the installed library; the Swift one as a package of its own.
 stage_examples() {
     local programs=$plain_scratch/release
@@ -129,6 +134,7 @@ stage_examples() {
         cp Package.resolved Examples/swift/ && build_swift --package-path Examples/swift -c release "${swift_options[@]}" || return 1
     fi
     build_dependent_package Examples/poll --build-tests && swift_test_package=poll swift_tests "$plain_scratch/release" || return 1
+    check "the Swift samples of the manual compile" build_swift_samples || return 1
     local library
     library=$(find "$c_scratch/installed" -name libgoferbroke.so.0.1 | head -n 1)
     C_NODE="$c_scratch/example/node" SWIFT_EXAMPLES=$programs POLL=$(plain_path Poll) \

@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+// The names that the samples of the manual assume. Nothing here runs.
+//
+// Each page with a sample has a struct, such as `USESPage`. A section that assumes other types has its own, whose name ends with the
+// heading. Give each name the weakest type that the page promises.
+
+import GoferBroke
+import GoferBrokeKit
+import GoferBrokeSimulation
+import Logging
+import ServiceLifecycle
+
+func takeClosure(_ body: @escaping @Sendable () async throws -> Void) {}
+
+// MARK: Pages
+
+struct BuildingAnApplicationPage {
+    let node: any ClusterNode
+    let configuration: GossipNode.Configuration
+    let logger: Logger
+    let server: Server
+    let connection: Connection
+    let connectionID: String
+    let queues: Queues
+    let seats: Seats
+    let shard: Int
+    let contents: CartShard
+    let page: DeltaKey<String>
+    let text: String
+    let lastPage: DeltaKey<Int>
+    let limit: DeltaKey<Int>
+
+    func serve(_ connection: Connection) async throws {}
+}
+
+struct BuildingAnApplicationPageServices {
+    let node: any ClusterNode & GossipDiscovery
+    let server: Server
+}
+
+struct GoferBrokePage {
+    let seeds: [Endpoint]
+}
+
+struct GoferBrokeSimulationPage {}
+
+struct LANGUAGESPage {
+    let server: Server
+    let logger: Logger
+}
+
+struct LivingWithANodePage {}
+
+struct MONITORINGPage {
+    let node: GossipNode
+    let logger: Logger
+}
+
+struct SecuringANodePage {
+    let node: GossipNode
+    let seeds: [Endpoint]
+    let logger: Logger
+    let key: String
+
+    var configuration: GossipNode.Configuration {
+        get { .init(cluster: "shop", name: "web-1") }
+        nonmutating set {}
+    }
+}
+
+struct SharingValuesPage {
+    let node: any ClusterNode
+    let checkout: Checkout
+}
+
+struct TestingAHandlerPage {
+    let cluster: SimulatedCluster
+    let nodes: [SimulatedNode]
+    let a: SimulatedNode
+    let b: SimulatedNode
+}
+
+struct USESPage {
+    let node: any ClusterNode
+    let shards: Shards
+    let counts: Counts
+    let database: Database
+
+    func start(_ shard: Int) async throws {}
+    func stop(_ shard: Int, save: Bool) async {}
+}
+
+struct USESPageInAServiceGroup {
+    let node: GossipNode
+    let cache: ClusterCache<String>
+    let files: FileStore
+    let balancedServer: BalancedServer
+    let worker: Worker
+    let webServer: Server
+    let logger: Logger
+}
+
+struct UsingAClientPage {
+    let gofer: GossipClient
+}
+
+// MARK: The reader's own code
+
+struct Server: Service {
+    func run() async throws {}
+}
+
+struct Worker: Service {
+    init(on node: any ClusterNode) {}
+    func run() async throws {}
+}
+
+func isDivided(among nodes: [SimulatedNode]) -> Bool { true }
+
+struct Connection {}
+
+struct Cart {
+    init(_ gofer: some GossipDiscovery) async throws {}
+}
+
+struct CartShard: CodableDeltaValue {}
+
+actor CartState {
+    func add(_ item: String, to cart: String, in shard: Int) -> Int { 0 }
+    func start(_ shard: Int) throws {}
+    func stop(_ shard: Int, save: Bool) {}
+}
+
+struct Checkout {
+    var isNew: Bool {
+        get { false }
+        nonmutating set {}
+    }
+}
+
+actor Counter {
+    private(set) var value = 0
+
+    func reset(to value: Int) {
+        self.value = value
+    }
+
+    func increment() -> Int {
+        self.value += 1
+        return self.value
+    }
+}
+
+actor Counts {
+    func add(_ amount: Int, to key: String, in shard: Int) -> Int { 0 }
+}
+
+actor Database {
+    func user(_ id: String) throws -> String { "" }
+    func rename(_ id: String, to name: String) throws {}
+}
+
+actor Queues {
+    func length(of name: String) -> Int { 0 }
+}
+
+actor Seats {
+    func take(_ seat: Int) -> Bool { true }
+}
+
+extension RequestKey where Input == Int, Output == Int {
+    static var add: Self { .init("add") }
+}
+
+extension RequestKey where Input == Int, Output == String {
+    static var reserve: Self { .init("reserve") }
+    static var resize: Self { .init("resize") }
+}
