@@ -53,7 +53,8 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-service-context", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-system", from: "1.6.0"),
-        .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.10.0"),
+        // Any release may change the SPI that Sources/GoferBroke/Cluster/Runtime/GracefulShutdown.swift uses.
+        .package(url: "https://github.com/swift-server/swift-service-lifecycle", "2.10.0"..."2.13.0"),
     ],
     targets: [
         .systemLibrary(name: "CGoferBrokeCares", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"]), .brew(["c-ares"])]),
@@ -115,6 +116,7 @@ let package = Package(
                 "GoferBrokeMembership",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "HeapModule", package: "swift-collections"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ],
             swiftSettings: swiftSettings
         ),
@@ -217,7 +219,11 @@ let package = Package(
         .testTarget(name: "GoferBrokeMembershipTests", dependencies: ["GoferBrokeMembership"], swiftSettings: swiftSettings),
         .testTarget(
             name: "GoferBrokeSimulationTests",
-            dependencies: ["GoferBroke", "GoferBrokeConfiguration", "GoferBrokeMembership", "GoferBrokeSimulation"],
+            dependencies: [
+                "GoferBroke", "GoferBrokeConfiguration", "GoferBrokeMembership", "GoferBrokeSimulation",
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+            ],
             exclude: ["Regressions"],
             swiftSettings: swiftSettings
         ),

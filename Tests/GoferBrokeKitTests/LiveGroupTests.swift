@@ -20,6 +20,10 @@ import Testing
                     #expect(old != nil && old != entry.value)
                 }
                 #expect(update.all.map { "\($0.owner)/\($0.key)" } == list.keys.sorted())
+                #expect(update.count == list.count)
+                for key in Set((update.added + update.changed + update.removed).map(\.key)) {
+                    #expect(update.entries(for: key) == update.all.filter { $0.key == key })
+                }
                 self.lists.withLock { $0[node.name] = list }
             }
         }

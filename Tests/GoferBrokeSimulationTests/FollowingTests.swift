@@ -23,6 +23,29 @@ import Testing
         #expect((Duration.seconds(9)...(.seconds(11))).contains(web.age))
     }
 
+    @Test func aTypedGroupFollowsItsValuesAndLeavesOutOtherTypes() async throws {
+        struct Job: CodableDeltaValue, Equatable { var command: String }
+        let cluster = SimulatedCluster(seed: 1)
+        let (a, b) = (try cluster.add("a"), try cluster.add("b"))
+        try await a.shared.set(SharedKey("jobs", "mail"), to: Job(command: "send"))
+        try await a.shared.set(SharedKey("jobs", "broken"), to: 7)
+        try await a.shared.set(SharedKey("other", "backup"), to: Job(command: "copy"))
+        try await cluster.run {
+            let jobs = try await b.follow(group: "jobs", as: Job.self)
+            var states = jobs.makeAsyncIterator()
+            #expect(await states.next() == ["mail": Job(command: "send")])
+            #expect(jobs["mail"] == Job(command: "send"))
+            #expect(jobs["broken"] == nil)
+            try await a.shared.set(SharedKey("jobs", "mail"), to: Job(command: "resend"))
+            #expect(await states.next() == ["mail": Job(command: "resend")])
+            try await a.shared.delete(SharedKey<Job>("jobs", "mail"))
+            #expect(await states.next() == [:])
+            #expect(jobs.values.isEmpty && jobs.isCurrent)
+            jobs.close()
+            #expect(await states.next() == nil)
+        }
+    }
+
     @Test func aNodeThatIsCutOffServesWhatItHasUntilItIsSynced() async throws {
         let cluster = SimulatedCluster(seed: 1)
         let key = SharedKey<Bool>("flags", "checkout")

@@ -64,7 +64,7 @@ extension GossipClient {
         {
             let pick = try InstancePick(service, tag: tag, fallback: fallback)
             if let instance = try await self.attempt(pick) { return instance }
-            try await self.client.waitUntilSynced(timeout: self.client.session.configuration.timeout)
+            try await self.client.requireSynced(timeout: self.client.session.configuration.timeout)
             guard let instance = try await self.attempt(pick) else { throw pick.notFound }
             return instance
         }
@@ -181,7 +181,7 @@ extension ClientSession {
     {
         let replica = Replica<Key, Value> { NodeContact.now }
         let close: @Sendable () -> Void = { replica.interrupt(forGood: true) }
-        let task = try await self.establish("follow \(source.name)", atEnd: close) { link, ready in
+        let task = try await self.establish("follow \(source.name)", endsAtShutdown: true, atEnd: close) { link, ready in
             defer { replica.interrupt() }
             let contact = link.contact
             let receiver: ClientLink.Receiver = { event, payload in

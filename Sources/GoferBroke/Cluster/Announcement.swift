@@ -47,7 +47,7 @@ public final class Announcement: Service {
 
     /// Waits for a graceful shutdown or cancellation, and then withdraws the instance.
     public func run() async throws {
-        try? await gracefulShutdown()
+        await GracefulShutdown.wait()
         await self.withdraw()
     }
 }

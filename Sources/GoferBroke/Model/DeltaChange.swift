@@ -3,7 +3,9 @@
 
 /// A value that is new, changed or deleted.
 public struct DeltaChange: Sendable, Hashable {
-    /// Whose it is.
+    /// The name of the member that set the value.
+    public var owner: String { self.participant }
+    /// The older name of ``owner``.
     public var participant: String
     /// The life of the participant; of a deleted value the one in which it was last seen.
     public var generation: UInt64
@@ -36,7 +38,9 @@ public struct DeltaChange: Sendable, Hashable {
 
 /// A typed value that is new, changed or deleted.
 public struct ValueChange<Value: DeltaValue>: Sendable {
-    /// Whose it is.
+    /// The name of the member that set the value.
+    public var owner: String { self.participant }
+    /// The older name of ``owner``.
     public var participant: String
     /// The life of the participant.
     public var generation: UInt64

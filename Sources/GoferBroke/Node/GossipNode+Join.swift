@@ -28,7 +28,7 @@ extension GossipNode {
     ///
     /// - Parameters:
     ///   - seeds: Gossip addresses of other nodes. Duplicates are reported once.
-    ///   - timeout: A seed that has no result after this time fails with the code `timedOut`.
+    ///   - timeout: A seed that has no result after this time, or one second after a graceful shutdown, fails with the code `timedOut`.
     /// - Throws: ``GoferBrokeError`` with the code `invalidArgument` for an address without a host or port, `overloaded` if too many
     ///   calls are open, `closed` or `cancelled`.
     public func join(_ seeds: [Endpoint], timeout: Duration = .seconds(10)) async throws(GoferBrokeError) -> [JoinOutcome] {
@@ -64,12 +64,15 @@ extension GossipNode {
 
     /// Waits until the node has joined and at least `count` members are alive, including this node.
     ///
-    /// It has no timeout. Cancel the task to stop waiting.
+    /// It has no timeout. Cancel the task to stop waiting. A graceful shutdown ends it as it ends
+    /// ``ClusterNode/waitUntilSynced(timeout:)``.
     ///
     /// - Throws: ``GoferBrokeError``: the reason why the node has stopped, or `cancelled`.
     public func waitForMembers(atLeast count: Int) async throws(GoferBrokeError) {
-        let isReached = await self.waitUntilJoined { self.handle.aliveCount >= count }
-        guard isReached else { throw self.lifetime.interruption(of: "wait for \(count) members") }
+        try await GracefulShutdown.endingWait(for: "\(count) members", on: self.runtime, log: self.log) { () throws(GoferBrokeError) in
+            let isReached = await self.waitUntilJoined { self.handle.aliveCount >= count }
+            guard isReached else { throw self.lifetime.interruption(of: "wait for \(count) members") }
+        }
     }
 
     private func outcome(of seed: Endpoint, answers: Mailbox<Once<SeedAttempts.Answer>>, deadline: ContinuousClock.Instant) async
@@ -78,7 +81,7 @@ extension GossipNode {
         let answer = await withTaskGroup(of: SeedAttempts.Answer?.self) { group -> SeedAttempts.Answer? in
             group.addTask { await self.answer(of: seed, answers: answers) }
             group.addTask {
-                try? await Task.sleep(until: deadline)
+                _ = await GracefulShutdown.interrupting(on: self.runtime) { try? await Task.sleep(until: deadline) }
                 return nil
             }
             defer { group.cancelAll() }

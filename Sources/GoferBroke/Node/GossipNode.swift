@@ -209,10 +209,14 @@ public final class GossipNode: Service {
 
     /// Waits until the node is part of a cluster, which it is at once if it has no seeds.
     ///
+    /// A graceful shutdown ends it as it ends ``ClusterNode/waitUntilSynced(timeout:)``.
+    ///
     /// - Throws: ``GoferBrokeError``: why the node has stopped instead, or `cancelled`.
     public func waitUntilJoined() async throws(GoferBrokeError) {
-        guard !self.hasStopped, let outcome = await self.joined.next() else { throw self.lifetime.interruption(of: "join the cluster") }
-        try outcome.get()
+        try await GracefulShutdown.endingWait(for: "the join", on: self.runtime, log: self.log) { () throws(GoferBrokeError) in
+            guard !self.hasStopped, let outcome = await self.joined.next() else { throw self.lifetime.interruption(of: "join the cluster") }
+            try outcome.get()
+        }
     }
 
     /// Beyond `LeaveTimeout`, until a node is stopped whose core has not said that it left.

@@ -2,18 +2,15 @@
 // How a part of the Kit runs in a ServiceGroup.
 
 internal import GoferBroke
-// The library has no other way to ask whether a task belongs to a group.
-@_spi(TestKit) internal import ServiceLifecycle
+internal import ServiceLifecycle
 
 /// A `ServiceGroup` shuts its services down one by one, and fails if one ends before its turn. So a part that is listed before its
 /// node has to outlast that node. Outside a group no turn will come.
 enum ServiceTurn {
-    private static var isInGroup: Bool { TaskLocals.gracefulShutdownManager != nil }
-
     /// In a group, waits for the graceful shutdown of the calling service, or for its cancellation.
     static func wait() async {
-        guard Self.isInGroup else { return }
-        await Self.waitForShutdown(or: NodeSignal())
+        guard GracefulShutdown.isInGroup else { return }
+        await GracefulShutdown.wait()
     }
 
     /// The body of a part's `run()`. At a graceful shutdown it calls `finish`. Outside a group it also ends with the node.
@@ -25,16 +22,8 @@ enum ServiceTurn {
             nodeStopped.raise()
         }
         defer { watcher.cancel() }
-        await Self.waitForShutdown(or: nodeStopped)
+        await GracefulShutdown.wait(or: nodeStopped)
         if Task.isShuttingDownGracefully, !Task.isCancelled, !watcher.isCancelled { await finish() }
         await Self.wait()
-    }
-
-    private static func waitForShutdown(or signal: NodeSignal) async {
-        await withGracefulShutdownHandler {
-            _ = await signal.wait()
-        } onGracefulShutdown: {
-            signal.raise()
-        }
     }
 }

@@ -32,7 +32,7 @@ extension Shards {
     private func followMembers() async {
         while true {
             do {
-                try await self.node.waitUntilSynced()
+                try await self.node.requireSynced()
                 break
             } catch {
                 guard error.code != .closed, await self.pause(Self.retryDelays.upperBound) else { return }

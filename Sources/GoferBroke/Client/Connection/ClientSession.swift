@@ -289,6 +289,7 @@ final class ClientSession: Sendable {
     /// A refusal in that time is thrown, and later ones are logged. A missing node is no error.
     func establish(
         _ operation: String,
+        endsAtShutdown: Bool = false,
         atEnd: @escaping @Sendable () -> Void = {},
         _ attempt: @escaping @Sendable (ClientLink, _ ready: @escaping @Sendable () -> Void) async throws -> Void
     ) async throws(GoferBrokeError) -> Task<Void, Never> {
@@ -305,7 +306,14 @@ final class ClientSession: Sendable {
             setup.update { if $0.isWaiting { $0 = .failed(.closedClient) } }
             atEnd()
         }
-        await cancelling(after: self.setupTimeout()) { await setup.wait { !$0.isWaiting } }
+        let timeout = self.setupTimeout()
+        let wait: @Sendable () async -> Void = { _ = await cancelling(after: timeout) { await setup.wait { !$0.isWaiting } } }
+        if !endsAtShutdown {
+            await wait()
+        } else if await GracefulShutdown.interrupting(on: nil, wait) == nil {
+            // A failure that may still pass must not fail the group.
+            setup.update { if $0.isWaiting { $0 = .waiting(nil) } }
+        }
         let outcome = setup.update { exchange(&$0, with: .running) }
         switch Task.isCancelled ? .failed(.cancelledTask) : outcome {
         case .failed(let failure), .waiting(let failure?):

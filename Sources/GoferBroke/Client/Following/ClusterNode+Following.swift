@@ -101,12 +101,15 @@ extension ClusterNode {
             }
             if await runtime.poll(until: { catalog.isSynced }) {
                 // That flag is set in the middle of the loop's turn. This call ends after the turn has published the members.
-                try? await self.waitUntilSynced()
+                try? await self.requireSynced()
                 await body { replica.complete(with: $0) }
             }
             replica.interrupt(forGood: true)
         }
-        if await runtime.withTimeout(timeout, { await replica.waitUntilComplete() }) != true {
+        let isComplete = await runtime.withTimeout(timeout) {
+            await GracefulShutdown.interrupting(on: runtime) { await replica.waitUntilComplete() }
+        }
+        if isComplete != true {
             (self as? GossipNode)?.logger.warning("the node is not synced; using defaults until it is", metadata: ["following": "\(name)"])
         }
         return TaskOwner(task)

@@ -64,13 +64,49 @@ public struct LiveGroup<Value: DeltaValue>: AsyncSequence, Sendable {
         public internal(set) var changed: [Entry] = []
         /// The entries that are gone, with the value that they last had in an update.
         public internal(set) var removed: [Entry] = []
-        var entries: [Entry.ID: Shown] = [:]
+        var shown = ShownValues()
 
-        /// All entries after this update, ordered by `id`. Each use sorts the whole group.
+        /// The number of entries after this update. It does not visit them.
+        public var count: Int { self.shown.count }
+
+        /// The entries of one key after this update, one for each owner, ordered by `id`. It visits only those.
+        public func entries(for key: String) -> [Entry] {
+            self.shown.entries(for: DeltaLabel(key)).sorted { $0.id < $1.id }
+        }
+
+        /// All entries after this update, ordered by `id`. Each use sorts the whole group, so prefer ``count`` and ``entries(for:)``.
         ///
         /// If you keep an update while you read the next one, that copies the group too.
         public var all: [Entry] {
-            self.entries.map { Entry(id: $0.key, value: $0.value.value) }.sorted { $0.id < $1.id }
+            self.shown.keys.flatMap(self.shown.entries(for:)).sorted { $0.id < $1.id }
+        }
+    }
+
+    /// The values that the reader has, by key and owner.
+    struct ShownValues: Sendable {
+        private var byKey: [DeltaLabel: [NodeName: Shown]] = [:]
+        private(set) var count = 0
+
+        var keys: some Collection<DeltaLabel> { self.byKey.keys }
+
+        subscript(id: Entry.ID) -> Shown? { self.byKey[id.key]?[id.owner] }
+
+        func entries(for key: DeltaLabel) -> [Entry] {
+            self.byKey[key, default: [:]].map { Entry(id: Entry.ID(owner: $0.key, key: key), value: $0.value.value) }
+        }
+
+        /// Returns the value that it replaces.
+        mutating func updateValue(_ value: Shown, forKey id: Entry.ID) -> Shown? {
+            let old = self.byKey[id.key, default: [:]].updateValue(value, forKey: id.owner)
+            if old == nil { self.count += 1 }
+            return old
+        }
+
+        mutating func removeValue(forKey id: Entry.ID) -> Shown? {
+            guard let old = self.byKey[id.key]?.removeValue(forKey: id.owner) else { return nil }
+            if self.byKey[id.key]?.isEmpty == true { self.byKey[id.key] = nil }
+            self.count -= 1
+            return old
         }
     }
 

@@ -25,7 +25,7 @@ struct LiveGroupTable<Value: DeltaValue>: Sendable {
     /// After a restart, the core serves the previous process's values until the restored ones have arrived, and then reports only the
     /// difference. So an older value stays hidden until a read shows that the new process has it too.
     private var returning: [NodeName: UInt64] = [:]
-    private var shown: [Entry.ID: LiveGroup<Value>.Shown] = [:]
+    private var shown = LiveGroup<Value>.ShownValues()
     /// The entries that may differ from `shown`.
     private var touched: Set<Entry.ID> = []
 
@@ -97,7 +97,7 @@ struct LiveGroupTable<Value: DeltaValue>: Sendable {
         }
         let isFirst = exchange(&self.phase, with: .following) == .listed
         guard isFirst || !update.added.isEmpty || !update.changed.isEmpty || !update.removed.isEmpty else { return nil }
-        update.entries = self.shown
+        update.shown = self.shown
         return update
     }
 

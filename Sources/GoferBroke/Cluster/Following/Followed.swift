@@ -53,7 +53,7 @@ public final class FollowedGroup: AsyncSequence, Sendable {
         self.replica.interrupt(forGood: true)
     }
 
-    fileprivate func convert<Value: DeltaValue>(_ entry: SharedEntry?) -> Value? {
+    func convert<Value: DeltaValue>(_ entry: SharedEntry?) -> Value? {
         guard let entry else { return nil }
         if let value: Value = entry.converted() { return value }
         self.logOnce(entry, expected: "\(Value.self)")

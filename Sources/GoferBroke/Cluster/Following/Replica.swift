@@ -150,6 +150,10 @@ public struct FollowedIterator<Element: Sendable>: AsyncIteratorProtocol {
         await self.wait()
     }
 
+    func map<Mapped: Sendable>(_ transform: @escaping @Sendable (Element) -> Mapped) -> FollowedIterator<Mapped> {
+        FollowedIterator<Mapped> { [wait = self.wait] in await wait().map(transform) }
+    }
+
     func stream(logger: Logger?) -> AsyncStream<Element> {
         let readers = ReaderCheck(log: logger.map { ApplicationLog($0) }, stream: "changes")
         return AsyncStream { [wait = self.wait] in await readers.read(wait) }

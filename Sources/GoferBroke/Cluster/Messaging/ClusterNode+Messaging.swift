@@ -151,8 +151,18 @@ extension ClusterNode {
     ///
     /// Once that is so for a node that has met another member, it always returns at once. A timeout says what was missing.
     ///
+    /// **In a service it also returns one second after a graceful shutdown**, with a warning in the log, although the node is not synced.
+    /// So check `Task.isShuttingDownGracefully` before you decide anything on what you read.
+    ///
     /// - Throws: ``GoferBrokeError``: `timedOut`, `invalidArgument` for a timeout above 24 hours, `overloaded`, `closed`, `cancelled`.
     public func waitUntilSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
+        try await GracefulShutdown.endingWait(for: "the first sync", on: self.runtime, log: self.log) { () throws(GoferBrokeError) in
+            try await self.requireSynced(timeout: timeout)
+        }
+    }
+
+    /// As ``waitUntilSynced(timeout:)``, but it returns only if the node is synced, also during a graceful shutdown.
+    package func requireSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
         _ = try await self.open(Call(.sync, timeout: timeout)).result()
     }
 
@@ -161,7 +171,7 @@ extension ClusterNode {
     /// Runs a receipt to its end.
     func confirm(_ call: Call) async throws(GoferBrokeError) -> Receipt {
         // `open` selects the members of a service by itself, so the core cannot put that off until they are known.
-        if call.filter.service != nil { try await self.waitUntilSynced(timeout: call.timeout) }
+        if call.filter.service != nil { try await self.requireSynced(timeout: call.timeout) }
         return try await self.open(call).receipt()
     }
 

@@ -1,13 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 // Time, tasks and random numbers for code that runs on real and on simulated nodes.
 
-/// The clock, the tasks and the random numbers of one process of a node.
+#if canImport(FoundationEssentials)
+    public import FoundationEssentials
+#else
+    public import Foundation
+#endif
+
+/// The clocks, the tasks and the random numbers of one process of a node.
 ///
 /// Code that uses only these, ``NodeSignal``, ``NodePromise`` and the node's own calls runs unchanged in a simulated cluster, where
 /// time passes only while every task waits for one of them.
 public protocol NodeRuntime: Sendable {
     /// Monotonic time since an arbitrary start, including time in suspend. It cannot be compared between nodes.
     var now: Duration { get }
+    /// The date and time of day on this node's host. It can jump either way and differs between nodes, so measure durations with ``now``.
+    ///
+    /// In a simulation it follows the simulated clock. The default implementation reads the system's clock.
+    var date: Date { get }
     /// Waits for at least `duration`.
     ///
     /// - Throws: `CancellationError`. In a simulation also `invalidArgument`, in a task that the simulated cluster does not run.
@@ -46,6 +56,9 @@ public protocol NodeRuntime: Sendable {
 }
 
 extension NodeRuntime {
+    /// The system's date.
+    public var date: Date { Date() }
+
     /// Does nothing: this runtime exports no metrics.
     @discardableResult
     public func addMetrics(_ collect: @escaping @Sendable () -> [MetricFamily]) -> MetricsRegistration { MetricsRegistration() }

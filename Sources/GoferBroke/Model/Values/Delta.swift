@@ -81,7 +81,9 @@ public struct DeltaValueType: Sendable, Hashable, CustomStringConvertible {
 
 /// One key-value of a participant. Only the participant itself writes it.
 public struct Delta: Sendable, Hashable {
-    /// Whose it is.
+    /// The name of the member that set the value.
+    public var owner: String { self.participant }
+    /// The older name of ``owner``.
     public var participant: String
     /// The life of the participant that wrote it.
     public var generation: UInt64
@@ -132,7 +134,9 @@ public struct Delta: Sendable, Hashable {
 
 /// A value of a typed key, and whose it is.
 public struct ParticipantValue<Value: DeltaValue>: Sendable {
-    /// Whose it is.
+    /// The name of the member that set the value.
+    public var owner: String { self.participant }
+    /// The older name of ``owner``.
     public var participant: String
     /// The life of the participant that wrote it.
     public var generation: UInt64
