@@ -1,96 +1,102 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs the application code of a simulated cluster in a repeatable order, and knows when simulated time may pass.
+// Runs the application code of a simulated cluster in a repeatable order, until simulated time may pass.
 
-internal import DequeModule
 internal import GoferBroke
 
-/// One process of a node, from its start to its end.
-struct SimulatedProcess: Sendable, Hashable {
-    let slot: Int32
-    let life: UInt32
-}
-
-/// One handler call, request handler or body of `SimulatedCluster.run`, together with its child tasks.
-struct Activity: WaitObserver {
-    let id: UInt64
-    /// Nil for the test's own code.
-    let process: SimulatedProcess?
-    let scheduler: ApplicationScheduler
-
-    /// The activity that the calling task belongs to.
-    static var current: Activity? {
-        Waits.observer as? Activity
-    }
-
-    func addWaits(_ count: Int) {
-        self.scheduler.addWaits(count, to: self.id)
-    }
-}
-
-/// The executor of all activities. It has no thread: the task that runs the cluster runs the jobs, in the order of their arrival.
+/// Runs the jobs of all activities. It has no thread: the task that runs the cluster runs the jobs, in the order of their arrival.
 ///
-/// Time may pass when no job is queued and each activity waits for the cluster. An activity that waits for anything else, such as
-/// the main actor or a file, may continue at any real moment, so time stands still for it.
-final class ApplicationScheduler: TaskExecutor {
-    private struct Record {
-        let process: SimulatedProcess?
-        var task: Task<Void, Never>?
-        var waitCount = 0
+/// ``ActivityTable`` decides when time may pass.
+final class ApplicationScheduler: Sendable {
+    /// Application code that the simulator cannot follow.
+    struct Stall: Error {
+        enum Cause {
+            /// It waits for real time again and again, so simulated time never passes.
+            case repeatsRealWaits
+            /// It never waits at all.
+            case spins
+            /// Simulated time passed without it, and then something outside the simulation woke it.
+            case wokenFromOutside
+        }
+
+        let role: Activity.Role
+        let cause: Cause
     }
 
     private struct State {
-        var jobs = Deque<UnownedJob>()
-        var activities: [UInt64: Record] = [:]
-        /// The activities whose `waitCount` is 0.
-        var active: Set<UInt64> = []
-        var lastID: UInt64 = 0
-        /// The task that runs the cluster, while it waits for an active activity.
+        var table = ActivityTable()
+        /// The task that runs the cluster, while it waits for an activity.
         var runner: CheckedContinuation<Void, Never>?
+        var isRunning = false
+        /// The activity whose job runs now.
+        var running: Activity.Role?
+        var stall: Stall?
         var isClosed = false
-
-        var isSettled: Bool { self.jobs.isEmpty && self.active.isEmpty }
     }
 
+    /// Says when the tasks that were started with a copy of it have all ended.
+    private final class TaskToken: Sendable {
+        @TaskLocal static var current: TaskToken?
+        private let onRelease: @Sendable () -> Void
+
+        init(onRelease: @escaping @Sendable () -> Void) {
+            self.onRelease = onRelease
+        }
+
+        deinit { self.onRelease() }
+    }
+
+    /// Set in the task that runs the cluster.
+    @TaskLocal private static var isRunner = false
+
     /// After so many jobs, other tasks may have the thread.
-    private static let jobCount = 1_024
+    private static let batchSize = 1_024
+    /// Two million jobs at one instant take seconds, and mean a loop without a wait.
+    private static let batchCountMax = 2_000
+    /// Real time is counted in steps of at most this, so that a stop in the debugger counts as one step.
+    private static let realTimeStep = Duration.milliseconds(50)
+    /// Time may stand still for this many times the limit of one wait.
+    private static let realWaitCountMax = 3
 
     private let state = Mutex(State())
 
     /// Whether time may pass.
     var isSettled: Bool {
-        self.state.withLock { $0.isSettled }
+        self.state.withLock { $0.table.isSettled }
     }
 
     // MARK: Activities
 
-    /// Starts an activity. Its code runs inside ``settle()``.
+    /// Starts an activity. Its code runs inside ``settle(realWaitLimit:onPassive:)``.
     @discardableResult
-    func spawn(in process: SimulatedProcess?, _ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
-        let id = self.state.withLock { state in
-            state.lastID += 1
-            state.activities[state.lastID] = Record(process: process)
-            state.active.insert(state.lastID)
-            return state.lastID
+    func spawn(_ name: String, in process: SimulatedProcess?, _ body: @escaping @Sendable () async -> Void)
+        -> (activity: Activity, task: Task<Void, Never>)
+    {
+        let role = Activity.Role(process: process, name: name)
+        let activity = Activity(id: self.state.withLock { $0.table.add(role) }, role: role, scheduler: self)
+        let task = Task(executorPreference: activity) {
+            await Waits.$observer.withValue(activity) { await body() }
+            self.change { $0.table.remove(activity.id) }
         }
-        let task = Task(executorPreference: self) {
-            await Waits.$observer.withValue(Activity(id: id, process: process, scheduler: self)) { await body() }
-            self.change { state in
-                state.activities[id] = nil
-                state.active.remove(id)
-            }
-        }
-        self.state.withLock { $0.activities[id]?.task = task }
-        return task
+        self.state.withLock { $0.table.setTask(task, of: activity.id) }
+        return (activity, task)
     }
 
-    fileprivate func addWaits(_ count: Int, to id: UInt64) {
-        self.change { state in
-            state.activities[id]?.waitCount += count
-            if state.activities[id]?.waitCount == 0 {
-                state.active.insert(id)
-            } else {
-                state.active.remove(id)
-            }
+    func addWaits(_ count: Int, to id: UInt64) {
+        self.change { $0.table.addWaits(count, to: id) }
+    }
+
+    /// Shuts down the scope in which an activity runs. Returns whether that wakes one of its tasks.
+    @discardableResult
+    func shutDown(_ scope: ShutdownScope, of activity: Activity) -> Bool {
+        guard self.state.withLock({ $0.table.beginShutdown(of: activity.id) }) else { return false }
+        Self.callHandlers(of: scope, as: activity) { self.change { $0.table.noteShutdownArrived(at: activity.id) } }
+        return self.state.withLock { $0.table.isWokenByShutdown(activity.id) }
+    }
+
+    /// Calls `onEnd` once the shutdown handlers have returned, and the tasks that they have started have ended.
+    private static func callHandlers(of scope: ShutdownScope, as activity: Activity, onEnd: @escaping @Sendable () -> Void) {
+        TaskToken.$current.withValue(TaskToken(onRelease: onEnd)) {
+            Waits.$observer.withValue(activity) { scope.shutDown() }
         }
     }
 
@@ -102,24 +108,15 @@ final class ApplicationScheduler: TaskExecutor {
     /// Cancels every activity and lets it finish on the global executor, because nothing will run the cluster again.
     func close() {
         self.abandon { _ in true }
-        let jobs = self.state.withLock { state in
-            state.isClosed = true
-            defer { state.jobs = [] }
-            return state.jobs
+        self.state.withLock { $0.isClosed = true }
+        while let job = self.state.withLock({ $0.table.takeJob() }) {
+            Task.detached { job.run() }
         }
-        jobs.forEach(self.runElsewhere)
     }
 
-    private func abandon(where isChosen: (Record) -> Bool) {
+    private func abandon(where isChosen: (Activity.Role) -> Bool) {
         var tasks: [Task<Void, Never>] = []
-        self.change { state in
-            for id in state.activities.filter({ isChosen($0.value) }).keys.sorted() {
-                state.active.remove(id)
-                if let task = state.activities.removeValue(forKey: id)?.task {
-                    tasks.append(task)
-                }
-            }
-        }
+        self.change { tasks = $0.table.removeAll(where: isChosen) }
         for task in tasks {
             task.cancel()
         }
@@ -127,36 +124,65 @@ final class ApplicationScheduler: TaskExecutor {
 
     // MARK: Jobs
 
-    func enqueue(_ job: consuming ExecutorJob) {
-        let job = UnownedJob(job)
+    func enqueue(_ job: Activity.Job) {
+        let isFromSimulation = Self.isRunner || Activity.current != nil
         var isClosed = false
         self.change { state in
             isClosed = state.isClosed
-            if !isClosed {
-                state.jobs.append(job)
+            guard !isClosed else { return }
+            // A job can wake a task without being in one, and between two runs the test may wake any.
+            let isFromOutside = !isFromSimulation && state.running == nil && state.isRunning
+            if isFromOutside, state.table.isWaitingPassively(job.activity.id) {
+                state.stall = state.stall ?? Stall(role: job.activity.role, cause: .wokenFromOutside)
             }
+            state.table.append(job)
         }
         if isClosed {
-            self.runElsewhere(job)
+            Task.detached { job.run() }
         }
+    }
+
+    /// Marks the calling task as the one that runs the cluster.
+    func asRunner<Result>(_ body: () async throws -> Result) async rethrows -> Result {
+        self.state.withLock { $0.isRunning = true }
+        defer { self.state.withLock { $0.isRunning = false } }
+        return try await Self.$isRunner.withValue(true) { try await body() }
     }
 
     /// Runs application code until time may pass.
     ///
-    /// - Throws: `CancellationError`, after it has cancelled the activities that time was standing still for.
-    func settle() async throws {
+    /// - Parameters:
+    ///   - realWaitLimit: How long time stands still for one unknown wait.
+    ///   - onPassive: Called for each activity that has waited for longer.
+    /// - Throws: ``Stall``; `CancellationError`, after it has cancelled the activities that time was standing still for.
+    func settle(realWaitLimit: Duration, onPassive: (Activity.Role) -> Void) async throws {
+        var batchCount = 0
+        var timeOfThisWait = Duration.zero
+        var timeOfAllWaits = Duration.zero
         while !self.isSettled {
+            if let stall = self.state.withLock({ $0.stall.take() }) { throw stall }
             if Task.isCancelled {
-                let tasks = self.state.withLock { state in state.active.sorted().compactMap { state.activities[$0]?.task } }
-                for task in tasks {
-                    task.cancel()
+                for blocker in self.state.withLock({ $0.table.blockers }) {
+                    blocker.task?.cancel()
                 }
                 throw CancellationError()
             }
-            if self.runJobs() {
-                await self.waitForChange()
-            } else {
+            if self.state.withLock({ $0.table.hasJobs }) {
+                timeOfThisWait = .zero
+                guard let last = self.runJobs() else { continue }
+                batchCount += 1
+                if batchCount > Self.batchCountMax { throw Stall(role: last, cause: .spins) }
                 await Task.yield()
+            } else if timeOfThisWait >= realWaitLimit {
+                self.state.withLock { $0.table.makeBlockersPassive() }.forEach(onPassive)
+            } else if timeOfAllWaits >= realWaitLimit * Self.realWaitCountMax,
+                let blocker = self.state.withLock({ $0.table.blockers.first })
+            {
+                throw Stall(role: blocker.role, cause: .repeatsRealWaits)
+            } else {
+                let time = await self.waitForChange()
+                timeOfThisWait += time
+                timeOfAllWaits += time
             }
         }
     }
@@ -164,40 +190,48 @@ final class ApplicationScheduler: TaskExecutor {
     /// Runs the queued jobs without suspending. Returns whether time may pass, which it may not if code waits for something else.
     func settleNow() -> Bool {
         while !self.isSettled {
-            if self.runJobs() { return self.isSettled }
+            if self.runJobs() == nil { return self.isSettled }
         }
         return true
     }
 
-    /// Returns whether the queue became empty.
-    private func runJobs() -> Bool {
-        for _ in 0..<Self.jobCount {
-            guard let job = self.state.withLock({ $0.jobs.popFirst() }) else { return true }
-            job.runSynchronously(on: self.asUnownedTaskExecutor())
-        }
-        return false
-    }
-
-    private func runElsewhere(_ job: UnownedJob) {
-        Task.detached { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
-    }
-
-    private func waitForChange() async {
-        guard !self.isSettled else { return }
-        await withTaskCancellationHandler {
-            await withCheckedContinuation { continuation in
-                let mustWait = self.state.withLock { state in
-                    guard state.jobs.isEmpty, !state.active.isEmpty, !Task.isCancelled else { return false }
-                    state.runner = continuation
-                    return true
-                }
-                if !mustWait {
-                    continuation.resume()
-                }
+    /// Runs one batch. Returns nil if the queue became empty, and otherwise the role of the last job.
+    private func runJobs() -> Activity.Role? {
+        defer { self.state.withLock { $0.running = nil } }
+        for _ in 0..<Self.batchSize {
+            let job = self.state.withLock { state in
+                let job = state.table.takeJob()
+                state.running = job?.activity.role
+                return job
             }
-        } onCancel: {
-            self.change { _ in }
+            guard let job else { return nil }
+            job.run()
         }
+        return self.state.withLock { $0.running }
+    }
+
+    /// Waits until the state changes, for at most one step of real time. Returns how long that counts.
+    private func waitForChange() async -> Duration {
+        let start = ContinuousClock.now
+        // Also ends the wait when the runner is cancelled.
+        async let _: Void = self.wakeRunner(after: Self.realTimeStep)
+        await withCheckedContinuation { continuation in
+            let mustWait = self.state.withLock { state in
+                guard !state.table.hasJobs, !state.table.isSettled, !Task.isCancelled else { return false }
+                guard ContinuousClock.now - start < Self.realTimeStep else { return false }
+                state.runner = continuation
+                return true
+            }
+            if !mustWait {
+                continuation.resume()
+            }
+        }
+        return min(ContinuousClock.now - start, Self.realTimeStep)
+    }
+
+    private func wakeRunner(after duration: Duration) async {
+        try? await Task.sleep(for: duration)
+        self.change { _ in }
     }
 
     /// Changes the state and wakes the task that runs the cluster.

@@ -72,7 +72,11 @@ final class ClusterHost {
         /// What waits until the process can run, apart from the calls of its handlers.
         var work: [ClusterWork] = []
         var makeHandlers: @Sendable () -> [any GossipHandler]
-        var onStart: (@Sendable (SimulatedNode) async throws -> Void)?
+        var program: Program?
+        /// Set once the present process has started a ``Program/closure(_:)``.
+        var runningClosure: RunningService?
+        /// Fulfilled when the present process is to shut down its ``Program/services(_:)``.
+        var sigterm = NodePromise<Void>()
         var problems = ReportedProblems()
         var events = NewestFew<SimulatedNode.Event>(capacity: SimulatedNode.eventCountMax)
         /// How the last life ended, where the node did not end it itself.
@@ -93,6 +97,8 @@ final class ClusterHost {
     let scheduler = ApplicationScheduler()
     var nodes: [HostedNode] = []
     var lastCallID: UInt64 = 0
+    /// The first failure that no run has thrown yet.
+    var serviceFailure: SimulatedCluster.ServiceFailure?
     /// Apart from the simulation's, so that an application's use of it changes no delay or fault.
     var applicationRandom: SimulationRandom
     private(set) var lines: NewestFew<String>
@@ -204,8 +210,10 @@ final class ClusterHost {
 
     /// Plans the code that the node runs at the start of each process.
     func planOnStart(at place: NodePlace) {
-        guard let body = self.nodes[Int(place.slot)].onStart else { return }
-        self.post(to: place.process) { [process = place.process, name = place.name] in $0.start(body, in: process, of: name) }
+        guard let program = self.nodes[Int(place.slot)].program else { return }
+        self.post(to: place.process) { [process = place.process, name = place.name] core in
+            ProcessMain(process: process, node: SimulatedNode(process.slot, name: name, core: core)).start(program)
+        }
     }
 
     private func onLeaveRequest(at place: NodePlace) {
@@ -229,6 +237,8 @@ final class ClusterHost {
         self.nodes[Int(place.slot)].end = status
         self.nodes[Int(place.slot)].work = []
         self.nodes[Int(place.slot)].problems = ReportedProblems()
+        self.nodes[Int(place.slot)].runningClosure = nil
+        self.nodes[Int(place.slot)].sigterm = NodePromise()
         let hooks = self.nodes[Int(place.slot)].leaveHooks
         self.nodes[Int(place.slot)].leaveHooks = LeaveHooks()
         let watches = self.nodes[Int(place.slot)].serviceWatches

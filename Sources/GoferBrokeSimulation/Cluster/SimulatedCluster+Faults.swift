@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What befalls a simulated cluster. Each takes place at once, at the present time of the cluster.
 
-internal import DequeModule
 internal import GoferBroke
 
 extension SimulatedCluster {
@@ -9,36 +8,28 @@ extension SimulatedCluster {
 
     /// The process is gone at once. Its host goes on, and says so to whoever has a connection to it or dials it.
     public func kill(_ node: SimulatedNode) {
-        self.end(node, .killed) { $0.kill($1) }
+        self.core.end(self.slot(node), as: .killed) { $0.kill($1) }
     }
 
     /// The host is gone at once: nobody hears anything of it, and connections to it are silent.
     public func cutPower(_ node: SimulatedNode) {
-        self.end(node, .withoutPower) { $0.cutPower($1) }
+        self.core.end(self.slot(node), as: .withoutPower) { $0.cutPower($1) }
     }
 
-    private func end(_ node: SimulatedNode, _ status: SimulatedNode.Status, _ body: @Sendable (Simulation, NodePlace) -> Void) {
-        self.change(node) { host, place in
-            guard place.isRunning else { return }
-            body(host.simulation, place)
-            host.noteEnd(of: place, as: status)
-        }
-        while let work = self.core.withHost({ $0.endings.popFirst() }) {
-            work(self.core)
-        }
-    }
-
-    /// The node says good-bye, which takes up to two seconds. Does nothing where it is frozen or does not run.
+    /// Sends the process a SIGTERM, so that its node leaves the cluster. It does nothing if the process is frozen or does not run.
     ///
-    /// The closures given to its runtime's `beforeLeaving` run first, for at most five seconds.
+    /// The services of ``addApplication(_:seeds:isBehindNAT:tags:services:)`` shut down first, one by one. The closures given to the
+    /// runtime's `beforeLeaving` run next, for at most five seconds, and the leave itself takes up to two.
+    ///
+    /// The closure of `add` is told of a graceful shutdown too. If it waits for one, it gets the same five seconds to return.
     public func leave(_ node: SimulatedNode) {
         let slot = Int(self.slot(node))
-        let running = self.core.withHost { host -> (process: SimulatedProcess, hooks: LeaveHooks)? in
+        let process = self.core.withHost { host -> SimulatedProcess? in
             let place = host.simulation.places[slot]
-            return place.isRunning && !place.isFrozen ? (place.process, host.nodes[slot].leaveHooks) : nil
+            return place.isRunning && !place.isFrozen ? place.process : nil
         }
-        guard let running else { return }
-        SimulatedRuntime(self.core, process: running.process).leave(after: running.hooks)
+        guard let process else { return }
+        ProcessMain(process: process, node: node).terminate()
     }
 
     /// Starts a process where none runs, under the same name; one that runs is killed first. Its handlers are made anew.
@@ -116,6 +107,9 @@ extension SimulatedCluster {
         case .kill(let number): self.kill(nodes[number])
         case .cutPower(let number): self.cutPower(nodes[number])
         case .start(let number, let keepsData, let isMoved): self.restart(nodes[number], keepsData: keepsData, isMoved: isMoved)
+        case .leave(let number):
+            self.core.withHost { $0.tell("\(fault)") }
+            self.leave(nodes[number])
         default:
             self.core.withHost { host in
                 host.tell("\(fault)")

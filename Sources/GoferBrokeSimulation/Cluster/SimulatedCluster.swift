@@ -22,7 +22,7 @@ public import GoferBrokeMembership
 ///
 /// Handlers are called at the virtual time at which they have something to do, one after the other, nodes in the order in which
 /// they were added; while one runs, time stands still. Time passes while a handler waits for the cluster: for a request, a query, a
-/// receipt, a user event or ``sleep(for:)``. A `Task.sleep` in it sleeps real seconds, in which nothing happens in the cluster. For
+/// receipt, a user event or ``sleep(for:)``. For other waits, see ``Options/realWaitLimit``. For
 /// a run that can be repeated, call the cluster and its nodes from one task and from handlers, and start only child tasks in them.
 ///
 /// Every change of every node's map is compared with what the owners really wrote, and every death with who really runs. What breaks a
@@ -32,7 +32,7 @@ public final class SimulatedCluster: Sendable {
 
     /// A cluster without nodes.
     public init(_ options: Options = Options()) {
-        self.core = ClusterCore(ClusterHost(options))
+        self.core = ClusterCore(ClusterHost(options), realWaitLimit: options.realWaitLimit)
     }
 
     /// A cluster without nodes, on a local network.
@@ -65,7 +65,7 @@ public final class SimulatedCluster: Sendable {
         tags: [String: String] = [:],
         handlers: @autoclosure @escaping @Sendable () -> [any GossipHandler] = []
     ) throws(GoferBrokeError) -> SimulatedNode {
-        try self.add(name, seeds: seeds, isBehindNAT: isBehindNAT, tags: tags, makeHandlers: handlers, onStart: nil)
+        try self.add(name, seeds: seeds, isBehindNAT: isBehindNAT, tags: tags, makeHandlers: handlers, program: nil)
     }
 
     /// Adds a node as ``add(_:seeds:isBehindNAT:tags:handlers:)`` does, with code that runs at each start of its process.
@@ -78,7 +78,7 @@ public final class SimulatedCluster: Sendable {
     ///
     /// `onStart` is the program's `main`: it runs as a task of the new process as soon as the cluster runs, and may wait for the cluster
     /// as a handler does. It is cancelled when the process ends. If it returns or throws, the node keeps running; an error is written
-    /// to ``trace``.
+    /// to ``trace``. To test the order of a shutdown, use ``addApplication(_:seeds:isBehindNAT:tags:services:)``.
     @discardableResult
     public func add(
         _ name: String,
@@ -88,16 +88,16 @@ public final class SimulatedCluster: Sendable {
         handlers: @autoclosure @escaping @Sendable () -> [any GossipHandler] = [],
         onStart: @escaping @Sendable (SimulatedNode) async throws -> Void
     ) throws(GoferBrokeError) -> SimulatedNode {
-        try self.add(name, seeds: seeds, isBehindNAT: isBehindNAT, tags: tags, makeHandlers: handlers, onStart: onStart)
+        try self.add(name, seeds: seeds, isBehindNAT: isBehindNAT, tags: tags, makeHandlers: handlers, program: .closure(onStart))
     }
 
-    private func add(
+    func add(
         _ name: String,
         seeds: [SimulatedNode]?,
         isBehindNAT: Bool,
         tags: [String: String],
         makeHandlers handlers: @escaping @Sendable () -> [any GossipHandler],
-        onStart: (@Sendable (SimulatedNode) async throws -> Void)?
+        program: Program?
     ) throws(GoferBrokeError) -> SimulatedNode {
         guard (1...255).contains(name.utf8.count), !name.unicodeScalars.contains(where: { $0.properties.generalCategory == .control })
         else {
@@ -113,7 +113,7 @@ public final class SimulatedCluster: Sendable {
             let place = host.simulation.addPlace(name)
             place.isBehindNAT = isBehindNAT
             place.configuredTags = tags
-            host.nodes.append(ClusterHost.HostedNode(makeHandlers: handlers, onStart: onStart))
+            host.nodes.append(ClusterHost.HostedNode(makeHandlers: handlers, program: program))
             host.start(place, .init(seeds: slots ?? host.usualSeeds(for: place.slot)), first)
             return place.slot
         }
@@ -150,7 +150,7 @@ public final class SimulatedCluster: Sendable {
     ///
     /// - Throws: ``Violation`` where a rule is broken; the cluster is left as it was at that moment. `CancellationError` where the task
     ///   is cancelled; the cluster can be run on. ``/GoferBroke/GoferBrokeError`` with code `busy` where it runs already, as inside a
-    ///   handler.
+    ///   handler, and with `timedOut` for a wait that the simulator cannot follow (``Options/realWaitLimit``). ``ServiceFailure``.
     public func run(for duration: Duration) async throws {
         try await self.core.exclusively { try await self.core.run(until: self.core.time(after: duration)) }
     }
@@ -201,7 +201,7 @@ public final class SimulatedCluster: Sendable {
     ) async throws -> Value {
         try await self.core.exclusively {
             let outcome = Mutex<Result<Value, any Error>?>(nil)
-            self.core.scheduler.spawn(in: nil) {
+            self.core.scheduler.spawn("the closure of `run`", in: nil) {
                 let result: Result<Value, any Error>
                 do { result = .success(try await body()) } catch { result = .failure(error) }
                 outcome.withLock { $0 = result }
@@ -276,6 +276,13 @@ extension SimulatedCluster {
         public var isFalseDeathFatal = true
         /// How many lines of ``SimulatedCluster/trace`` are kept; 0: none is made.
         public var traceLineCount = 10_000
+        /// The real time for which simulated time stands still while code waits for something other than the cluster: 0.1 s to 24 hours.
+        ///
+        /// A wait that ends within it, such as reading a file, takes no simulated time. A longer one is taken to depend on the simulation,
+        /// as `gracefulShutdown()` and an `AsyncStream` do, and time passes without that code for the rest of its process. A run throws
+        /// if something outside the simulation then wakes the code, or if short waits hold up time for three times this limit.
+        /// A stop in the debugger does not count.
+        public var realWaitLimit = Duration.seconds(2)
 
         /// A local network with a seed.
         public init(seed: UInt64 = 1) {
@@ -305,114 +312,3 @@ extension SimulatedCluster {
 }
 
 extension Violation: Error {}
-
-/// What cluster and nodes share: the simulation, behind a lock.
-final class ClusterCore: Sendable {
-    /// After so many events of a simulation others may have the thread.
-    static let stepCount = 4_096
-
-    private let host: Mutex<ClusterHost>
-    let scheduler: ApplicationScheduler
-    let clusterName: String
-
-    init(_ host: sending ClusterHost) {
-        self.clusterName = host.simulation.options.cluster.name
-        self.scheduler = host.scheduler
-        self.host = Mutex(host)
-    }
-
-    /// Ends the application code that still waits, which would otherwise keep the simulation in memory.
-    func close() {
-        for messenger in self.withHost({ $0.nodes.compactMap(\.messenger) }) {
-            messenger.stop()
-        }
-        self.scheduler.close()
-    }
-
-    /// The caller's activity. Other code must not wait for the cluster, because nothing would run the cluster meanwhile.
-    func activity(for operation: @autoclosure () -> String) throws(GoferBrokeError) -> Activity {
-        guard let activity = Activity.current, activity.scheduler === self.scheduler else {
-            let reason = "this needs simulated time to pass; call it from a handler or inside `cluster.run { ... }`"
-            throw GoferBrokeError(code: .invalidArgument, operation: operation(), reason: reason)
-        }
-        return activity
-    }
-
-    /// Application code is never called in here: it could come back.
-    func withHost<Result, Failure: Error>(
-        _ body: (inout sending ClusterHost) throws(Failure) -> sending Result
-    ) throws(Failure) -> sending Result {
-        try self.host.withLock(body)
-    }
-
-    /// `duration` from now; not past a hundred years.
-    func time(after duration: Duration) -> UInt64 {
-        let micros = min(max(duration, .zero), .seconds(3_153_600_000)).positiveMicros
-        return self.withHost { $0.simulation.now + micros }
-    }
-
-    /// One at a time: two that let time pass would have one run that neither could repeat.
-    func exclusively<Result>(_ body: () async throws -> Result) async throws -> Result {
-        guard self.withHost({ $0.beginRun() }) else {
-            let reason = "the cluster is already running; call run from one task at a time, and never from a handler"
-            throw GoferBrokeError(code: .busy, operation: "run the simulated cluster", reason: reason)
-        }
-        defer { self.withHost { $0.endRun() } }
-        return try await body()
-    }
-
-    /// Runs until `end`, or until application code has made `isDone` true.
-    func run(until end: UInt64, isDone: () -> Bool = { false }) async throws {
-        var workCount = 0
-        while true {
-            try await self.scheduler.settle()
-            try Task.checkCancellation()
-            if isDone() {
-                if let violation = self.withHost({ $0.simulation.violations.first }) { throw violation }
-                return
-            }
-            switch self.withHost({ $0.advance(until: end, stepCount: Self.stepCount) }) {
-            case .reached: return
-            case .violated(let violation): throw violation
-            case .paused: await Task.yield()
-            case .runnable: break
-            case .work(let work):
-                work(self)
-                // Handler calls need not suspend this task, and a long run should not keep its thread.
-                workCount += 1
-                if workCount.isMultiple(of: Self.stepCount) { await Task.yield() }
-            }
-        }
-    }
-
-    func start(_ body: @escaping @Sendable (SimulatedNode) async throws -> Void, in process: SimulatedProcess, of name: String) {
-        guard self.withHost({ $0.isCurrent(process) }) else { return }
-        self.scheduler.spawn(in: process) {
-            do {
-                try await body(SimulatedNode(process.slot, name: name, core: self))
-            } catch {
-                guard !Task.isCancelled else { return }
-                let line = "onStart of \(name) failed: \(error)"
-                self.withHost { $0.tell(line) }
-            }
-        }
-    }
-
-    func make(_ call: PendingCall) {
-        let slot = call.process.slot
-        let name = self.withHost { $0.isCurrent(call.process) ? $0.simulation.places[Int(slot)].name : nil }
-        guard let name else { return }
-        self.scheduler.spawn(in: call.process) {
-            do {
-                try await call.handler.take(call.call, on: SimulatedNode(slot, name: name, core: self))
-            } catch {
-                if !Task.isCancelled {
-                    let line = "the handler of \(call.handler.keyGroup) at \(name) failed: \(error)"
-                    self.withHost { $0.tell(line) }
-                }
-            }
-            let time = call.handler.timeToTick(after: call.call)
-            self.withHost { $0.finish(call, timeToTick: time) }
-        }
-    }
-}

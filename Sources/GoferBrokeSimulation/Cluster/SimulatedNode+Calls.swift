@@ -90,7 +90,7 @@ private struct SimulatedCallBackend: CallBackend {
     }
 
     func spawn(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
-        self.scheduler.spawn(in: self.process, body)
+        self.scheduler.spawn("a request handler", in: self.process, body).task
     }
 
     /// Gives `body` the engine and its clock: now, or when the process thaws, or never if it has ended.

@@ -5,10 +5,17 @@ public import GoferBroke
 internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
 
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
 extension SimulatedNode {
     /// The simulated clock, seeded random numbers, and the tasks of the node's present process. Never nil.
     ///
     /// Its tasks and handlers run while the cluster runs, and end with that process. They wait while the process is frozen.
+    /// Its `date` begins on 15 January 2027 at 08:00:01 UTC, and ``SimulatedCluster/jumpClock(of:by:timeOfDay:)`` moves it.
     public var runtime: (any NodeRuntime)? {
         SimulatedRuntime(self.core, process: self.core.withHost { $0.simulation.places[Int(self.slot)].process })
     }
@@ -31,6 +38,12 @@ struct SimulatedRuntime: NodeRuntime {
         return .microseconds(self.core?.withHost { $0.simulation.places[slot].clock($0.simulation.now) } ?? 0)
     }
 
+    var date: Date {
+        let slot = Int(self.process.slot)
+        let micros = self.core?.withHost { $0.simulation.wallClock(of: $0.simulation.places[slot]) } ?? 0
+        return Date(timeIntervalSince1970: Double(micros) / 1e6)
+    }
+
     func sleep(for duration: Duration) async throws {
         let (isDue, wake) = Waits.signal()
         try self.setTimer(after: duration, wake)
@@ -48,7 +61,7 @@ struct SimulatedRuntime: NodeRuntime {
     }
 
     func spawn(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
-        let task = self.scheduler.spawn(in: self.process, body)
+        let task = self.scheduler.spawn("a task of the runtime", in: self.process) { await ShutdownScope.runOutside(body) }.task
         if self.core?.withHost({ $0.isCurrent(self.process) }) != true { task.cancel() }
         return task
     }

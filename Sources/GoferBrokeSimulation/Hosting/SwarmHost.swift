@@ -46,7 +46,7 @@ package final class SwarmHost: @unchecked Sendable {
         (self.simulation, self.scenario, self.application, self.host) = (simulation, scenario, application, host)
         self.core = ClusterCore(host)
         self.host.nodes = simulation.places.map { _ in
-            .init(makeHandlers: { [] }, onStart: { [unowned self] node in await self.runApplication(on: node) })
+            .init(makeHandlers: { [] }, program: .closure { [unowned self] node in await self.runApplication(on: node) })
         }
         self.host.listsDetectorDetails = false
         self.host.onProblem = { [unowned self] place, problem in
