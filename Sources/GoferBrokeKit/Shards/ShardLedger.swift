@@ -117,7 +117,9 @@ struct ShardLedger {
     }
 
     /// The application has finished with the last change. Returns whether that released anything.
-    mutating func release(now: Duration) -> Bool {
+    ///
+    /// `precedesTakeover` says that no other member can have taken the shards yet, so a later owner that never asked is no rival.
+    mutating func release(now: Duration, precedesTakeover: Bool = false) -> Bool {
         var hasReleased = false
         for shard in self.entries.indices {
             let entry = self.entries[shard]
@@ -126,6 +128,7 @@ struct ShardLedger {
             self.entries[shard].held = entry.announced
             self.entries[shard].releaseRound = self.round
             if entry.announced == .unowned { (self.entries[shard].isRevoked, self.entries[shard].mayBeOutdated) = (false, false) }
+            if entry.announced == .unowned, precedesTakeover { self.entries[shard].announcedEpoch = 0 }
             self.restartWait(shard, now: now)
             hasReleased = true
         }

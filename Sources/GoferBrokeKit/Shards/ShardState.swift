@@ -53,6 +53,8 @@ struct ShardState {
     private(set) var tag: ShardTag
     /// Since when shards in the table lack an owner that serves them, with the reason.
     private(set) var unserved: (since: Duration, reason: String)?
+    /// Since when this node lacks the majority that the options ask for, with the reason.
+    private(set) var majorityShortfall: (since: Duration, reason: String)?
 
     private let node: String
     private let tagKey: String
@@ -99,7 +101,10 @@ struct ShardState {
     mutating func readerAsks(now: Duration) -> Bool {
         if self.tag.state == .stalled, self.readerNeededSince != nil { self.patience = min(self.patience * 2, .seconds(86_400)) }
         (self.reader, self.readerNeededSince) = (.waiting, nil)
-        return self.handoff.ledger.release(now: now) || self.tag.state == .idle || self.tag.state == .stalled
+        // The larger side waits for the settle time after it has declared this node dead, which takes longer than to suspect it.
+        let precedesTakeover = self.majorityShortfall.map { now - $0.since <= self.options.settleTime } ?? false
+        let hasReleased = self.handoff.ledger.release(now: now, precedesTakeover: precedesTakeover)
+        return hasReleased || self.tag.state == .idle || self.tag.state == .stalled
     }
 
     mutating func takeChange() -> ShardChange? {
@@ -118,6 +123,8 @@ struct ShardState {
         self.handoff.observe(all, now: now)
         let live = all.filter(MemberFilter.live.matches)
         self.tag.state = self.ownState(among: live, now: now)
+        let shortfall = ShardMajority(self.options, among: all, tagKey: self.tagKey)?.shortfall
+        self.majorityShortfall = shortfall.map { (self.majorityShortfall?.since ?? now, $0) }
         var due = now + Self.tick
         if let syncTime = self.syncTime {
             let end = syncTime + (live.count > 1 ? min(self.options.foundingTime, self.options.aloneTime) : self.options.aloneTime)
@@ -201,7 +208,8 @@ struct ShardState {
 
     private mutating func updateWants(now: Duration) {
         let isRetiring = self.hasEnded || self.handOverTime.map { now >= $0 } == true
-        let takesShards = self.handoff.isEstablished && !isRetiring && [.serving, .stopping].contains(self.tag.state)
+        let isEligible = self.handoff.isEstablished && self.majorityShortfall == nil
+        let takesShards = isEligible && !isRetiring && [.serving, .stopping].contains(self.tag.state)
         guard takesShards != self.wantsTable, !takesShards || self.wantsTable == nil || self.unsettled == nil else { return }
         self.wantsTable = takesShards
         for (shard, owners) in self.table.owners.enumerated() {
@@ -219,7 +227,9 @@ struct ShardState {
         // Where no member ever reads the changes, the application uses only the table.
         self.hasSeenServing = self.hasSeenServing || self.members.contains { ShardTag(of: $0, key: self.tagKey)?.state == .serving }
         var reason: String?
-        if self.candidates.isEmpty {
+        if let shortfall = self.majorityShortfall {
+            reason = shortfall.reason
+        } else if self.candidates.isEmpty {
             reason = "no live member that matches the filter and has a weight reads the changes"
         } else if self.reader != .notStarted || self.hasSeenServing || self.counts.requests > 0, !idle.isEmpty {
             reason = "the table has members that do not read the changes: \(Shards.list(idle.map(\.name)))"

@@ -60,12 +60,11 @@ extension Shards {
             )
         }
         if let (since, reason) = state.unserved, now - since >= limit {
-            found.append(
-                (
-                    .shardsUnserved, "Shards have no owner.", "\(self.quotedName): \(reason)",
-                    "Start a member that matches the filter and reads `changes`. Until all run release 0.3, select only such members."
-                )
-            )
+            let advice =
+                state.majorityShortfall == nil
+                ? "Start a member that matches the filter and reads `changes`. Until all run release 0.3, select only such members."
+                : "Restore the network or the missing members. If they are gone for good, forget the dead ones and lower majorityOf."
+            found.append((.shardsUnserved, "Shards have no owner.", "\(self.quotedName): \(reason)", advice))
         }
         if state.handoff.omitsHistory {
             found.append(

@@ -20,6 +20,7 @@ public import GoferBroke
 ///
 /// **A partition can give a shard two owners**, and so can a pause that gets a node declared dead. This is not consensus: protect data
 /// that must never have two writers with a lease, or with a conditional write that checks ``epoch(of:)``.
+/// ``Options/majorityOf`` limits that to the first seconds of a partition, unless new members start during it.
 ///
 /// It runs until the node stops or ``stop()`` is called. When the node leaves, it sets the tag `draining` and releases its shards first.
 public final class Shards: Sendable {
@@ -54,6 +55,17 @@ public final class Shards: Sendable {
         public var foundingTime = Duration.seconds(6)
         /// How many requests by key may wait on this node for an owner: 0 to 1,000,000. Their inputs stay in memory meanwhile.
         public var waitingRequestLimit = 10_000
+        /// Lets a node own shards only while it sees a majority, so that the smaller side of a partition gives them up. Set it to the
+        /// usual number of members that get shards, 1 to 65,536, on all of them. With nil, each side of a partition owns every shard.
+        ///
+        /// A node needs more than half of that number, or of the members that it knows if those are more. Members count if they read
+        /// their changes and have the names and tags of ``filter``. Dead ones count until they are forgotten, and those that left do not.
+        /// Before you scale down to half of the number or fewer, lower it on all nodes. Start no new members during a partition: they count
+        /// on the side that they join, so both sides can get a majority.
+        ///
+        /// Two owners can still overlap until the smaller side has noticed the partition and its application has stopped the shards.
+        /// `docs/USES.md` in the repository gives the times.
+        public var majorityOf: Int?
 
         /// Makes settings. ``Shards/init(on:options:)`` checks them.
         public init(
@@ -112,6 +124,10 @@ public final class Shards: Sendable {
         }
         guard (0...1_000_000).contains(options.waitingRequestLimit) else {
             let reason = "expected 0 <= waitingRequestLimit <= 1000000, found \(options.waitingRequestLimit)"
+            throw GoferBrokeError(code: .invalidArgument, operation: "start shards", reason: reason)
+        }
+        if let size = options.majorityOf, !(1...65_536).contains(size) {
+            let reason = "expected 1 <= majorityOf <= 65536, found \(size)"
             throw GoferBrokeError(code: .invalidArgument, operation: "start shards", reason: reason)
         }
         let table = try ShardTable(members: [], count: options.count, replicas: options.replicas)

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+// Shards that need a majority.
+
+import Foundation
+import GoferBroke
+import GoferBrokeKit
+import GoferBrokeSimulation
+import Testing
+
+@Suite(.hangLimit, .cpuBound) struct ShardMajorityTests {
+    /// From docs/USES.md: by then the smaller side has been told to stop its shards.
+    static let statedOverlap = Duration.seconds(6)
+    static let seeds = Array(UInt64(1)...(ProcessInfo.processInfo.environment["GB_TEST_LONG"] == nil ? 8 : 200))
+
+    static func harness(seed: UInt64 = 1, majorityOf size: Int, filter: MemberFilter = .live) -> ShardsHarness {
+        var options = Shards.Options(count: 16, filter: filter)
+        options.majorityOf = size
+        return ShardsHarness(seed: seed, options)
+    }
+
+    static func owned(by nodes: some Sequence<SimulatedNode>, in harness: ShardsHarness) throws -> [Int] {
+        try nodes.flatMap { try harness.process($0).owned }.sorted()
+    }
+
+    static let everyShard = Array(0..<16)
+
+    @Test(arguments: Self.seeds) func onlyTheLargerSideOwnsShards(seed: UInt64) async throws {
+        let size = [3, 4, 5, 7][Int(seed % 4)]
+        let smallerCount = 1 + Int(seed / 4) % ((size - 1) / 2)
+        let harness = Self.harness(seed: seed, majorityOf: size)
+        let nodes = try harness.add(size, release: .milliseconds(100))
+        try await harness.settle()
+        try await harness.cluster.run(for: .milliseconds(seed * 137 % 2_000))
+        let smaller = (0..<smallerCount).map { nodes[($0 + Int(seed / 8)) % size] }
+        let larger = nodes.filter { node in !smaller.contains { $0 === node } }
+        let kept = try larger.map { try harness.process($0).owned }
+
+        harness.cluster.split([larger, smaller])
+        let start = harness.cluster.now
+        var lastOwned = Duration.zero
+        while harness.cluster.now - start < .seconds(30) {
+            try await harness.cluster.run(for: .milliseconds(100))
+            let time = harness.cluster.now - start
+            if try !Self.owned(by: smaller, in: harness).isEmpty { lastOwned = time }
+            if time > .seconds(12) { try #require(try Self.owned(by: larger, in: harness) == Self.everyShard, "after \(time)") }
+            if time < .seconds(3) { try #require(try larger.map { try harness.process($0).owned } == kept) }
+        }
+        #expect(lastOwned <= Self.statedOverlap)
+
+        harness.cluster.heal()
+        try await harness.settle()
+        #expect(harness.overlaps.isEmpty)
+        #expect(harness.problems(.shardHandoffTimedOut).isEmpty)
+        #expect(harness.problems(.shardsTakenOver).isEmpty)
+    }
+
+    @Test(arguments: Self.seeds.prefix(60)) func anOverlapFromASlowStopIsReported(seed: UInt64) async throws {
+        let size = [3, 5][Int(seed % 2)]
+        let harness = Self.harness(seed: seed, majorityOf: size)
+        let nodes = try harness.add(size, release: .milliseconds(seed * 613 % 3_000))
+        try await harness.settle()
+        harness.cluster.split([[], Array(nodes[..<(size / 2)])])
+        try await harness.cluster.run(for: .seconds(20))
+        harness.cluster.heal()
+        try await harness.cluster.run(for: .seconds(10))
+        #expect(harness.overlaps.isEmpty || !harness.problems(.shardsTakenOver).isEmpty)
+    }
+
+    @Test func anEvenSplitStopsBothSidesAndSaysWhy() async throws {
+        let harness = Self.harness(majorityOf: 4)
+        let nodes = try harness.add(4)
+        try await harness.settle()
+        harness.cluster.split([Array(nodes[..<2]), Array(nodes[2...])])
+        try await harness.cluster.run(for: .seconds(45))
+        #expect(try Self.owned(by: nodes, in: harness).isEmpty)
+        #expect(nodes[0].problems.contains { $0.code == .shardsUnserved && $0.summary.contains("sees 2 of 4 members, and needs 3") })
+        let shards = try harness.process(nodes[0]).shards
+        let error = await #expect(throws: GoferBrokeError.self) {
+            try await harness.cluster.run { try await shards.request(RequestKey<Int, Int>("add"), key: "cart", 1) }
+        }
+        #expect(error?.code == .unreachable)
+        #expect(error?.reason.contains("majorityOf") == true)
+        harness.cluster.heal()
+        try await harness.settle()
+    }
+
+    @Test func aNodeThatRestartsAloneTakesNothing() async throws {
+        let harness = Self.harness(majorityOf: 3)
+        let nodes = try harness.add(3)
+        try await harness.settle()
+        harness.cluster.split([[], [nodes[2]]])
+        harness.cluster.restart(nodes[2], keepsData: false, seeds: [])
+        try harness.start(on: nodes[2])
+        try await harness.cluster.run(for: .seconds(60))
+        #expect(try Self.owned(by: [nodes[2]], in: harness).isEmpty)
+        #expect(try Self.owned(by: nodes, in: harness) == Self.everyShard)
+    }
+
+    @Test func aClusterThatHasGrownCountsItsKnownMembers() async throws {
+        let harness = Self.harness(majorityOf: 3)
+        let nodes = try harness.add(5)
+        try await harness.settle()
+        harness.cluster.split([[], Array(nodes[3...])])
+        try await harness.cluster.run(for: .seconds(30))
+        #expect(try Self.owned(by: nodes[3...], in: harness).isEmpty)
+        #expect(try Self.owned(by: nodes, in: harness) == Self.everyShard)
+    }
+
+    @Test func membersThatGetNoShardsDoNotCount() async throws {
+        let harness = Self.harness(majorityOf: 3, filter: .tag("role", "worker"))
+        let workers = try harness.add(3, tags: ["role": "worker"])
+        let others = try harness.add(2) + [harness.cluster.add("plain", tags: ["role": "worker"])]
+        try await harness.cluster.run(for: .seconds(20))
+        harness.cluster.split([[], others + [workers[2]]])
+        try await harness.cluster.run(for: .seconds(30))
+        #expect(try Self.owned(by: [workers[2]], in: harness).isEmpty)
+        #expect(try Self.owned(by: workers, in: harness) == Self.everyShard)
+    }
+
+    @Test func aRollingRestartAndAScaleDownHarmNothing() async throws {
+        let harness = Self.harness(majorityOf: 3)
+        let nodes = try harness.add(5)
+        try await harness.settle()
+        for node in nodes.reversed() {
+            harness.cluster.leave(node)
+            try await harness.cluster.run(until: { !node.isRunning }, within: .seconds(10))
+            try await harness.settle()
+            guard harness.cluster.runningNodes.count < 3 else { continue }
+            harness.cluster.restart(node)
+            try harness.start(on: node)
+            try await harness.settle()
+        }
+        #expect(harness.overlaps.isEmpty)
+        #expect(!harness.cluster.trace.contains { $0.contains("has the problem") })
+    }
+
+    @Test(arguments: [0, -1, 65_537]) func aSizeOutOfRangeIsRefused(size: Int) throws {
+        let error = #expect(throws: GoferBrokeError.self) { try Self.harness(majorityOf: size).add(1) }
+        #expect(error?.code == .invalidArgument)
+    }
+}
