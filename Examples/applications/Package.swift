@@ -40,10 +40,10 @@ let package = Package(
     ],
     targets: [
         .target(name: "Launch", dependencies: [goferBroke, hummingbird, lifecycle, logging], path: "Support/Launch"),
-        .target(name: "Faults", dependencies: [goferBroke, simulation], path: "Support/Faults"),
+        .target(name: "Faults", dependencies: [goferBroke, simulation, lifecycle], path: "Support/Faults"),
     ]
         + application("Chat", dependencies: [goferBroke], resources: [.embedInCode("Page/index.html"), .embedInCode("Page/chat.js")])
         + application("Carts", dependencies: [goferBroke, kit, lifecycle])
-        + application("RateLimit", dependencies: [goferBroke]),
+        + application("RateLimit", dependencies: [goferBroke, lifecycle]),
     swiftLanguageModes: [.v6]
 )

@@ -7,9 +7,8 @@ import ServiceLifecycle
 
 /// The carts of the whole cluster. Any node takes any request, and passes it to the cart's owner.
 public struct Carts: Service {
-    /// List it in the `ServiceGroup` too.
-    public let prices: ClusterCache<Price>
     let shards: Shards
+    private let prices: ClusterCache<Price>
     private let database: Database
     private let owned: OwnedCarts
     private static let request = RequestKey<Command, Cart>("cart")
@@ -23,6 +22,11 @@ public struct Carts: Service {
         try self.shards.serve(Self.request) { [shards, owned] cart, command in
             try await owned.perform(command, on: cart, in: shards.shard(of: cart))
         }
+    }
+
+    /// What a process runs after its node. They stop from last to first, so the server finishes its requests before the handoff.
+    public func services(with server: any Service) -> [any Service] {
+        [self.prices, self, server]
     }
 
     /// Loads and drops shards as they move. At a graceful shutdown it hands them all over.

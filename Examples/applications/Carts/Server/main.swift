@@ -24,7 +24,7 @@ router.put("/prices/:item") { [carts] request, context in
     return HTTPResponse.Status.noContent
 }
 
-await launch.run([launch.node, carts.prices, carts, launch.webServer(router)])
+await launch.run(carts.services(with: launch.webServer(router)))
 
 func change(_ body: () async throws -> Bill) async throws -> Bill {
     do {

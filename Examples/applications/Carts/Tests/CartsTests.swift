@@ -61,8 +61,8 @@ private func withShop(seed: UInt64, _ test: @escaping @Sendable (Deployment<Cart
     let database = try Database(folder: folder.path)
     let deployment = try Deployment(on: SimulatedCluster(seed: seed)) {
         try Carts(on: $0, database: database)
-    } main: {
-        try await $0.run()
+    } services: { carts, server in
+        carts.services(with: server)
     }
     let customers = Customers(deployment)
     try await deployment.run {
@@ -79,6 +79,7 @@ func aRollingRestartLosesNothingAndFailsNoRequest(seed: UInt64) async throws {
             try await deployment.rollingRestart(drainTime: .seconds(2))
         }
         try await customers.check(after: "a rolling restart")
+        #expect(deployment.cluster.trace.filter { $0.contains("has the problem") || $0.contains("without handing over") } == [])
     }
 }
 

@@ -30,7 +30,7 @@ router.post("/messages") { [node = launch.node] request, _ in
     return HTTPResponse.Status.noContent
 }
 
-await launch.run([launch.node, launch.webServer(router)])
+await launch.run([launch.webServer(router)])
 
 func file(_ bytes: [UInt8], type: String) -> Response {
     let policy = "default-src 'self'; style-src 'unsafe-inline'; img-src data:; require-trusted-types-for 'script'"

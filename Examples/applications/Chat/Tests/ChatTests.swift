@@ -101,7 +101,7 @@ private final class Crowd: Sendable {
 
 @Test(arguments: seeds)
 func everyUserSeesWhoIsConnected(seed: UInt64) async throws {
-    let deployment = try Deployment(on: SimulatedCluster(seed: seed)) { _ in }
+    let deployment = try Deployment(on: SimulatedCluster(seed: seed), make: { _ in }, services: { _, server in [server] })
     let crowd = Crowd(deployment)
     @Sendable func underLoad(_ fault: () async throws -> Void) async throws {
         try await deployment.underLoad(every: .milliseconds(500), crowd.comeAndGo, during: fault)

@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The rate limiter over HTTP: RateLimitServer NAME HTTP-ADDRESS GOSSIP-ADDRESS [SEED…]
 
-import Foundation
-import GoferBroke
 import Hummingbird
 import Launch
 import RateLimit
-import ServiceLifecycle
 
 let launch = Launch(cluster: "rate-limit")
-let limiter = RateLimiter(on: launch.node, limit: 20, per: .seconds(10)) { .seconds(Date().timeIntervalSince1970) }
+let limiter = Launch.orExit { try RateLimiter(on: launch.node, limit: 20, per: .seconds(10)) }
 let router = Router()
 
 router.get("/hello/:user") { [limiter] _, context in
@@ -24,8 +21,5 @@ router.get("/hello/:user") { [limiter] _, context in
 }
 
 var web = launch.webServer(router)
-// A node that does not know the others' counts yet would allow too much.
-web.beforeServerStarts { [node = launch.node] in
-    try await cancelWhenGracefulShutdown { try await node.waitUntilSynced() }
-}
-await launch.run([launch.node, web])
+web.beforeServerStarts { [limiter] in try await limiter.prepare() }
+await launch.run(limiter.services(with: web))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Faults
+import Foundation
 import GoferBroke
 import GoferBrokeSimulation
 import RateLimit
@@ -31,10 +32,10 @@ private final class GreedyUser: Sendable {
         return (first..<self.currentWindow).map { number in self.allowedByWindow.withLock { $0[number] ?? 0 } }
     }
 
-    private var currentWindow: Int { Int(self.deployment.cluster.now / window) }
+    private var currentWindow: Int { Int(self.deployment.time / window) }
 
     private func waitForNextWindow() async throws {
-        try await self.deployment.cluster.sleep(for: window * (self.currentWindow + 1) - self.deployment.cluster.now)
+        try await self.deployment.waitForNextWindow(of: window)
     }
 
     @Sendable private func request() async throws {
@@ -45,12 +46,23 @@ private final class GreedyUser: Sendable {
     }
 }
 
-private func deploy(seed: UInt64) throws -> Deployment<RateLimiter> {
-    let cluster = SimulatedCluster(seed: seed)
-    return try Deployment(on: cluster) { [weak cluster] node in
-        try await node.waitUntilSynced()
-        return RateLimiter(on: node, limit: limit, per: window) { [weak cluster] in cluster?.now ?? .zero }
+extension Deployment {
+    /// The time since 1970.
+    fileprivate var time: Duration { .seconds(self.servers.first?.node.runtime?.date.timeIntervalSince1970 ?? 0) }
+
+    /// The extra millisecond covers the rounding of a date.
+    fileprivate func waitForNextWindow(of length: Duration) async throws {
+        try await self.cluster.sleep(for: length * (Int(self.time / length) + 1) - self.time + .milliseconds(1))
     }
+}
+
+private func deploy(seed: UInt64, limit: Int = limit, per window: Duration = window) throws -> Deployment<RateLimiter> {
+    try Deployment(
+        on: SimulatedCluster(seed: seed),
+        make: { node in try RateLimiter(on: node, limit: limit, per: window) },
+        services: { limiter, server in limiter.services(with: server) },
+        beforeServerStarts: { limiter in try await limiter.prepare() }
+    )
 }
 
 @Test(arguments: seeds)
@@ -83,11 +95,47 @@ func theLimitHoldsForTheWholeCluster(seed: UInt64) async throws {
     }
 }
 
-@Test func usersHaveSeparateLimitsAndLearnWhenToRetry() async throws {
-    let deployment = try deploy(seed: 1)
+@Test(arguments: seeds)
+func theCountsOutlastARollingRestartWithoutDataDirectories(seed: UInt64) async throws {
+    let hour = Duration.seconds(3_600)
+    let deployment = try deploy(seed: seed, per: hour)
     try await deployment.run {
-        let limiter = RateLimiter(on: deployment.cluster.nodes[0], limit: 1, per: window) { .seconds(13) }
-        let decisions = try await [limiter.admit("ada"), limiter.admit("ada"), limiter.admit("grace")]
-        #expect(decisions == [.allowed(remaining: 0), .refused(retryAfter: .seconds(7)), .allowed(remaining: 0)])
+        for _ in 0..<limit - 1 { _ = try await deployment.pick(deployment.servers).application.admit("ada") }
+        try await deployment.rollingRestart(keepsData: false)
+        try await deployment.cluster.sleep(for: .seconds(1))
+        let decision = try await deployment.pick(deployment.servers).application.admit("ada")
+        #expect(decision == .allowed(remaining: 0))
+    }
+}
+
+@Test func aNodeThatCannotSyncStillLeavesAtSigterm() async throws {
+    let deployment = try deploy(seed: 1, per: .seconds(3_600))
+    let cluster = deployment.cluster
+    try await deployment.run {
+        let node = cluster.nodes[2]
+        for server in deployment.servers { _ = try await server.application.admit("ada") }
+        try await cluster.sleep(for: .seconds(2))
+        cluster.nodes.forEach(cluster.kill)
+        cluster.restart(node)
+        try await cluster.sleep(for: .seconds(1))
+        cluster.leave(node)
+        try await cluster.sleep(for: .seconds(10))
+        #expect(node.status == .left)
+    }
+}
+
+@Test func usersHaveSeparateLimitsAndLearnWhenToRetry() async throws {
+    let deployment = try deploy(seed: 1, limit: 1)
+    try await deployment.run {
+        try await deployment.waitForNextWindow(of: window)
+        try await deployment.cluster.sleep(for: .seconds(3))
+        let limiter = deployment.servers[0].application
+        let decisions = try await [limiter.admit("ada"), limiter.admit("grace"), limiter.admit("ada")]
+        #expect(decisions.prefix(2) == [.allowed(remaining: 0), .allowed(remaining: 0)])
+        guard case .refused(let wait) = decisions[2] else {
+            Issue.record("the second request was allowed")
+            return
+        }
+        #expect((.milliseconds(6_990)...Duration.seconds(7)).contains(wait))
     }
 }

@@ -4,6 +4,7 @@
 import Foundation
 import GoferBroke
 import GoferBrokeSimulation
+import ServiceLifecycle
 import Synchronization
 
 /// `SEEDS` seeds (3 by default), beginning with `FIRST_SEED` (1 by default). A seed decides everything that is random in a test.
@@ -31,24 +32,41 @@ public final class Deployment<Application: Sendable>: Sendable {
 
     private final class Registry: Sendable {
         let servers = Mutex<[String: Server]>([:])
+        let drainTime = Mutex(Duration.zero)
+    }
+
+    /// Stands in for the web server. It takes requests until its shutdown, and then has some time to finish them.
+    private struct WebServer: Service {
+        let server: Server
+        let registry: Registry
+        let beforeStart: @Sendable (Application) async throws -> Void
+
+        func run() async throws {
+            let node = self.server.node
+            try await self.beforeStart(self.server.application)
+            self.registry.servers.withLock { $0[node.name] = self.server }
+            try await gracefulShutdown()
+            self.registry.servers.withLock { $0[node.name] = nil }
+            try await node.requireRuntime(for: "finish requests").sleep(for: self.registry.drainTime.withLock { $0 })
+        }
     }
 
     /// The simulated cluster.
     public let cluster: SimulatedCluster
     private let registry = Registry()
 
-    /// `make` and then `main` run at each start of a process. The process takes requests once `make` has returned.
+    /// The closures run at each start of a process. `services` gives the list that `main` runs, around a stand-in for the web server.
     public init(
         on cluster: SimulatedCluster,
-        make: @escaping @Sendable (SimulatedNode) async throws -> Application,
-        main: @escaping @Sendable (Application) async throws -> Void = { _ in }
+        make: @escaping @Sendable (SimulatedNode) throws -> Application,
+        services: @escaping @Sendable (Application, _ webServer: any Service) -> [any Service],
+        beforeServerStarts: @escaping @Sendable (Application) async throws -> Void = { _ in }
     ) throws {
         self.cluster = cluster
         for name in ["a", "b", "c"] {
-            try cluster.add(name) { [registry] node in
-                let application = try await make(node)
-                registry.servers.withLock { $0[name] = Server(node: node, application: application) }
-                try await main(application)
+            try cluster.addApplication(name) { [registry] node in
+                let server = Server(node: node, application: try make(node))
+                return services(server.application, WebServer(server: server, registry: registry, beforeStart: beforeServerStarts))
             }
         }
     }
@@ -97,16 +115,15 @@ public final class Deployment<Application: Sendable>: Sendable {
 
     // MARK: Faults
 
-    /// Each node in turn gets no more requests, has `drainTime` to finish those that it has, leaves and starts again.
-    public func rollingRestart(drainTime: Duration = .zero) async throws {
+    /// Each process in turn gets a SIGTERM and starts again. Its web server needs `drainTime` to finish its requests.
+    public func rollingRestart(drainTime: Duration = .zero, keepsData: Bool = true) async throws {
+        self.registry.drainTime.withLock { $0 = drainTime }
         for node in self.cluster.nodes {
             try await self.pause(upTo: .seconds(3))
-            self.registry.servers.withLock { $0[node.name] = nil }
-            try await self.cluster.sleep(for: drainTime)
             self.cluster.leave(node)
             try await self.wait(until: "\(node.name) has left") { !node.isRunning }
             try await self.pause(upTo: .seconds(3))
-            try await self.restart(node)
+            try await self.restart(node, keepsData: keepsData)
         }
     }
 
@@ -119,9 +136,9 @@ public final class Deployment<Application: Sendable>: Sendable {
         }
     }
 
-    /// Starts a node with its data directory, and waits until it is a member.
-    public func restart(_ node: SimulatedNode) async throws {
-        self.cluster.restart(node)
+    /// Starts a node, and waits until it is a member.
+    public func restart(_ node: SimulatedNode, keepsData: Bool = true) async throws {
+        self.cluster.restart(node, keepsData: keepsData)
         try await self.waitUntilWhole()
     }
 

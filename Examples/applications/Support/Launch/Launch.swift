@@ -10,7 +10,7 @@ import ServiceLifecycle
 
 /// A node and the address of its web server, from the arguments `NAME HTTP-ADDRESS GOSSIP-ADDRESS [SEED…]`.
 public struct Launch: Sendable {
-    /// The node, which a `ServiceGroup` must run.
+    /// The node, which ``run(_:)`` starts.
     public let node: GossipNode
     /// The logger of the process.
     public let logger: Logger
@@ -55,10 +55,13 @@ public struct Launch: Sendable {
         )
     }
 
-    /// Runs the services until SIGTERM or SIGINT, and then stops them in reverse order. Exits with a message if one fails.
+    /// Runs the node and the services until SIGTERM or SIGINT, and then stops them from last to first. The node leaves last.
+    ///
+    /// Exits with a message if one fails.
     public func run(_ services: [any Service]) async {
+        let group = ServiceGroup(services: [self.node] + services, gracefulShutdownSignals: [.sigterm, .sigint], logger: self.logger)
         do {
-            try await ServiceGroup(services: services, gracefulShutdownSignals: [.sigterm, .sigint], logger: self.logger).run()
+            try await group.run()
         } catch {
             Self.exit("\(error)")
         }
