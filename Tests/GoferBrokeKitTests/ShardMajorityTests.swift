@@ -66,6 +66,56 @@ import Testing
         #expect(harness.overlaps.isEmpty || !harness.problems(.shardsTakenOver).isEmpty)
     }
 
+    @Test func aVerySlowStopOverlapsAndIsReported() async throws {
+        let harness = Self.harness(majorityOf: 3)
+        let nodes = try harness.add(3, release: .seconds(10))
+        try await harness.cluster.run(for: .seconds(60))
+        harness.cluster.split([[], [nodes[0]]])
+        try await harness.cluster.run(for: .seconds(30))
+        harness.cluster.heal()
+        try await harness.cluster.run(for: .seconds(10))
+        #expect(!harness.overlaps.isEmpty)
+        #expect(!harness.problems(.shardsTakenOver).isEmpty)
+    }
+
+    @Test(arguments: [3, 7, 16, 32, 50], 0..<9) func measure(size: Int, variant: Int) async throws {
+        let harness = Self.harness(seed: UInt64(variant + 1), majorityOf: size)
+        let nodes = try harness.add(size, release: .milliseconds(100))
+        try await harness.cluster.run(for: .seconds(30) + .milliseconds(variant * 377))
+        let count = variant / 3 == 0 ? 1 : (size - 1) / 2
+        let sorted = try nodes.sorted { try harness.process($0).owned.count > harness.process($1).owned.count }
+        let (smaller, larger) = (Array(sorted[..<count]), Array(sorted[count...]))
+        for s in smaller { for l in larger {
+            if variant % 3 != 1 { harness.cluster.cut(from: s, to: l) }
+            if variant % 3 != 2 { harness.cluster.cut(from: l, to: s) }
+        } }
+        let start = harness.cluster.now
+        var (last, lastDouble, firstDouble) = (Duration.zero, Duration.zero, Duration.zero)
+        while harness.cluster.now - start < .seconds(40) {
+            try await harness.cluster.run(for: .milliseconds(100))
+            if try !Self.owned(by: smaller, in: harness).isEmpty { last = harness.cluster.now - start }
+            let all = try Self.owned(by: nodes, in: harness)
+            if Set(all).count != all.count { lastDouble = harness.cluster.now - start; if firstDouble == .zero { firstDouble = lastDouble } }
+        }
+        print("MEASURE", size, count, variant % 3, last, firstDouble, lastDouble, try Self.owned(by: larger, in: harness).count)
+    }
+
+    @Test func theClosureOfAddSavesAfterItsHandoff() async throws {
+        let cluster = SimulatedCluster(seed: 1)
+        let saved = DeltaKey<Bool>("state", "saved")
+        let nodes = try ["a", "b"].map { name in
+            try cluster.add(name) { node in
+                try await Shards(on: node, options: Shards.Options(count: 16)).run { _ in }
+                try await cluster.sleep(for: .seconds(2))
+                try await node.set(saved, to: true)
+            }
+        }
+        try await cluster.run(for: .seconds(30))
+        cluster.leave(nodes[1])
+        try await cluster.run(for: .seconds(10))
+        #expect(nodes[0].value(of: saved, from: "b") == true)
+    }
+
     @Test func anEvenSplitStopsBothSidesAndSaysWhy() async throws {
         let harness = Self.harness(majorityOf: 4)
         let nodes = try harness.add(4)

@@ -94,14 +94,25 @@ extension SimulatedCluster {
         #expect(try await cluster.run(until: { a.status == .left }, within: .seconds(10)))
     }
 
-    @Test func aKillRunsNoShutdown() async throws {
-        let cluster = SimulatedCluster(seed: 1)
-        let a = try cluster.add("a")
-        let b = try cluster.addApplication("b") { Self.services(on: $0, pause: .zero, log: Mutex([])) }
+    @Test func aKillRunsNeitherTaughtFormOfSave() async throws {
+        let cluster = SimulatedCluster.impatient()
+        let database = Mutex([String]())
+        let a = try cluster.addApplication("a") { node in
+            let waiting = ClosureRunner {
+                try await gracefulShutdown()
+                database.withLock { $0.append("after the wait") }
+            }
+            let looping = ClosureRunner {
+                await Self.loopUntilShutdown(on: node)
+                try Task.checkCancellation()
+                database.withLock { $0.append("after the loop") }
+            }
+            return [waiting, looping]
+        }
         try await cluster.run(for: .seconds(5))
-        cluster.kill(b)
+        cluster.kill(a)
         try await cluster.run(for: .seconds(5))
-        #expect(a.values(of: DeltaKey<Int>("saved", "third")).isEmpty)
+        #expect(database.withLock { $0 } == [])
     }
 
     enum Mistake: CaseIterable {

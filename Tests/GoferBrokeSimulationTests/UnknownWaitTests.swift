@@ -81,6 +81,28 @@ import Testing
         #expect(time == .zero)
     }
 
+    @Test func aLongWaitDoesNotAffectALaterRunOrAnotherHandler() async throws {
+        let cluster = SimulatedCluster.impatient()
+        let slow = RequestKey<Int, Int>("slow")
+        let a = try cluster.add("a")
+        let runtime = try a.requireRuntime(for: "test")
+        @Sendable func waitForAnotherTask() async { await runtime.spawn { try? await runtime.sleep(for: .milliseconds(5)) }.value }
+        for key in [slow, Self.double] {
+            try a.serve(key) { number, _ in
+                await waitForAnotherTask()
+                return number
+            }
+        }
+        try await cluster.run(for: .seconds(1))
+        for key in [slow, Self.double] {
+            try await cluster.run {
+                await waitForAnotherTask()
+                _ = try await a.request(key, 1, to: "a")
+            }
+        }
+        #expect(cluster.trace.count { $0.contains("waits for something other") } == 4)
+    }
+
     @Test func aLoopOfRealWaitsFailsTheRun() async throws {
         let cluster = SimulatedCluster.impatient()
         try cluster.addApplication("a") { _ in

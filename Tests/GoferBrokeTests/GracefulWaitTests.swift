@@ -13,10 +13,10 @@ import Testing
     }
 
     enum Wait: CaseIterable {
-        case sync, join, members, flag, clientSync, clientFlag
+        case sync, shortSync, joined, join, members, flag, clientSync, clientFlag
     }
 
-    /// Without the shutdown, each of these would last for an hour or for ever.
+    /// Without the shutdown, each of these would time out or last for ever.
     @Test(arguments: Wait.allCases) func aWaitEndsWithoutFailingTheGroup(wait: Wait) async throws {
         let cluster = Unique.name("graceful")
         let gone = try GossipNode(configuration: .init(cluster: cluster, name: "gone"), logger: quietLogger())
@@ -29,7 +29,11 @@ import Testing
         let service = Body {
             switch wait {
             case .sync: try await node.waitUntilSynced(timeout: hour)
-            case .join: try await node.waitUntilJoined()
+            case .shortSync:
+                try await gracefulShutdown()
+                try await node.waitUntilSynced(timeout: .milliseconds(10))
+            case .joined: try await node.waitUntilJoined()
+            case .join: _ = try await node.join([seed], timeout: hour)
             case .members: try await node.waitForMembers(atLeast: 2)
             case .flag:
                 let followed = try await node.follow(flag, default: true, timeout: hour)

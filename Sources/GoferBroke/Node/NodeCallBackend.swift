@@ -47,7 +47,7 @@ struct NodeCallBackend: CallBackend {
         self.handle.answer(id, with: reply)
     }
 
-    func spawn(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+    func spawnHandler(of topic: String, _ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
         Task.detached { await body() }
     }
 }

@@ -76,6 +76,8 @@ public struct ShardChanges: AsyncSequence, Sendable {
                 await self.shards.nextChange()
             } onGracefulShutdown: { [shards = self.shards] in
                 shards.reduceParticipation(to: .routingOnly)
+                // A simulated node waits before its leave only for code that the shutdown wakes.
+                shards.signals.consumer.raise()
             }
             if change == nil { self.logUnreleased() }
             return change

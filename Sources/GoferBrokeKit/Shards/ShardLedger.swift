@@ -118,7 +118,8 @@ struct ShardLedger {
 
     /// The application has finished with the last change. Returns whether that released anything.
     ///
-    /// `precedesTakeover` says that no other member can have taken the shards yet, so a later owner that never asked is no rival.
+    /// `precedesTakeover` says that no other member can have taken the shards yet. Their epochs are then forgotten, so that
+    /// `skipsHandoff` does not report the next owner as an overlap.
     mutating func release(now: Duration, precedesTakeover: Bool = false) -> Bool {
         var hasReleased = false
         for shard in self.entries.indices {

@@ -101,7 +101,7 @@ struct ShardState {
     mutating func readerAsks(now: Duration) -> Bool {
         if self.tag.state == .stalled, self.readerNeededSince != nil { self.patience = min(self.patience * 2, .seconds(86_400)) }
         (self.reader, self.readerNeededSince) = (.waiting, nil)
-        // The larger side waits for the settle time after it has declared this node dead, which takes longer than to suspect it.
+        // This node suspects the larger side before that side declares it dead. That side then waits for the settle time.
         let precedesTakeover = self.majorityShortfall.map { now - $0.since <= self.options.settleTime } ?? false
         let hasReleased = self.handoff.ledger.release(now: now, precedesTakeover: precedesTakeover)
         return hasReleased || self.tag.state == .idle || self.tag.state == .stalled

@@ -63,7 +63,7 @@ extension Shards {
             let advice =
                 state.majorityShortfall == nil
                 ? "Start a member that matches the filter and reads `changes`. Until all run release 0.3, select only such members."
-                : "Restore the network or the missing members. If they are gone for good, forget the dead ones and lower majorityOf."
+                : "Restore the network or the missing members. Forget those that are gone for good. After a scale-down, lower majorityOf."
             found.append((.shardsUnserved, "Shards have no owner.", "\(self.quotedName): \(reason)", advice))
         }
         if state.handoff.omitsHistory {

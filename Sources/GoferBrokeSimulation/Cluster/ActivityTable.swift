@@ -79,8 +79,7 @@ struct ActivityTable {
         for (id, _) in chosen {
             self.remove(id)
         }
-        // The test's own code keeps what was learnt about it from one run to the next.
-        self.passiveRoles = self.passiveRoles.filter { $0.process == nil || !isChosen($0) }
+        self.passiveRoles = self.passiveRoles.filter { !isChosen($0) }
         return chosen.compactMap(\.value.task)
     }
 

@@ -150,7 +150,8 @@ public final class SimulatedCluster: Sendable {
     ///
     /// - Throws: ``Violation`` where a rule is broken; the cluster is left as it was at that moment. `CancellationError` where the task
     ///   is cancelled; the cluster can be run on. ``/GoferBroke/GoferBrokeError`` with code `busy` where it runs already, as inside a
-    ///   handler, and with `timedOut` for a wait that the simulator cannot follow (``Options/realWaitLimit``). ``ServiceFailure``.
+    ///   handler, and with `timedOut` for a wait that the simulator cannot follow (``Options/realWaitLimit``).
+    ///   ``ServiceFailure`` where a service has failed.
     public func run(for duration: Duration) async throws {
         try await self.core.exclusively { try await self.core.run(until: self.core.time(after: duration)) }
     }

@@ -89,8 +89,8 @@ private struct SimulatedCallBackend: CallBackend {
         self.whenAwake { $0.answer(id, with: reply, now: $1) }
     }
 
-    func spawn(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
-        self.scheduler.spawn("a request handler", in: self.process, body).task
+    func spawnHandler(of topic: String, _ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+        self.scheduler.spawn("the request handler of \(topic)", in: self.process, body).task
     }
 
     /// Gives `body` the engine and its clock: now, or when the process thaws, or never if it has ended.

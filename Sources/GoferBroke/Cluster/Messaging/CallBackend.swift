@@ -16,7 +16,7 @@ package protocol CallBackend: Sendable {
     func startServing(_ topic: String) async throws(GoferBrokeError)
     func answer(_ id: UInt64, with reply: CallReply)
     /// Starts the task of a handler. `body` has answered the call when it returns. A simulator binds ``Waits/observer`` around it.
-    func spawn(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never>
+    func spawnHandler(of topic: String, _ body: @escaping @Sendable () async -> Void) -> Task<Void, Never>
 }
 
 extension CallBackend {

@@ -219,7 +219,7 @@ public final class Messenger: Sendable {
         }
         guard let served else { return self.backend.answer(call.id, with: .noHandler) }
         guard hasRoom else { return self.backend.answer(call.id, with: .overloaded) }
-        let task = self.backend.spawn {
+        let task = self.backend.spawnHandler(of: call.sender.topic) {
             let reply = await self.reply(to: call, by: served.handler)
             let isWanted = self.state.withLock { state -> Bool in
                 guard let running = state.running.removeValue(forKey: call.id) else { return false }

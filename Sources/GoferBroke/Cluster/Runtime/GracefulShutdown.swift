@@ -32,7 +32,7 @@ package enum GracefulShutdown {
         on runtime: (any NodeRuntime)?,
         _ wait: @escaping @Sendable () async -> Value
     ) async -> Value? {
-        guard TaskLocals.gracefulShutdownManager != nil else { return await wait() }
+        guard Self.isInGroup else { return await wait() }
         return await withTaskGroup(of: Value?.self) { group in
             group.addTask { await wait() }
             group.addTask {
@@ -63,7 +63,13 @@ package enum GracefulShutdown {
                 return .failure(error)
             }
         }
-        if let outcome { return try outcome.get() }
+        switch outcome {
+        case .success?: return
+        case .failure(let error)?:
+            // The wait's own timeout can come first.
+            guard error.code == .timedOut, Task.isShuttingDownGracefully, Self.isInGroup else { throw error }
+        case nil: break
+        }
         log?.warn("stopped waiting because the service is shutting down", [("waited-for", subject)])
     }
 
