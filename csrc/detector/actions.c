@@ -53,6 +53,11 @@ static bool take_owed(gb_detector *d, gb_fd_member *m, gb_action *out)
 
 bool gb_detector_action_next(gb_detector *d, gb_action *out)
 {
+    if (d->ticks.is_period_owed) {
+        d->ticks.is_period_owed = false;
+        *out = (gb_action){.kind = GB_ACT_TICK, .timeout_us = d->ticks.period_us};
+        return true;
+    }
     while (d->helper_count == 0) {
         gb_list_node *first = gb_list_first(&d->owing);
         if (first == NULL) {

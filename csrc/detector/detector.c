@@ -124,6 +124,7 @@ void gb_detector_configure(gb_detector *d, const gb_engine_settings *settings)
     d->heartbeat_us = setting(settings->heartbeat_interval_us, 2 * GB_FD_S);
     d->probe_us = setting(settings->probe_timeout_us, 300 * GB_FD_MS);
     d->tick_us = setting(settings->detector_tick_us, 100 * GB_FD_MS);
+    d->ticks.period_us = 0; /* gb_engine_configure resets it, so the next tick asks again */
     if (d->heartbeat_us != before) {
         GB_LIST_EACH(at, &d->members)
         {
@@ -160,7 +161,7 @@ static void review_together(gb_detector *d)
     GB_LIST_EACH(at, &d->members)
     {
         gb_fd_member *m = GB_FD_MEMBER(at);
-        if (!gb_fd_is_known(m) || m == d->self || m->state == GB_FD_LEFT) {
+        if (!gb_fd_is_watched(d, m)) {
             continue;
         }
         if (m->answered_at != 0) {
@@ -184,6 +185,7 @@ static void tick_detector(gb_detector *d)
         gb_fd_find_component(d);
         review_together(d);
     }
+    gb_fd_adapt_ticks(d);
 }
 
 /* The cluster map says that others have forgotten this member. See is_sole_observer. */
@@ -195,12 +197,22 @@ static void note_forgotten_elsewhere(gb_detector *d, gb_fd_member *m, uint64_t i
     }
 }
 
+/* Bytes on a healthy link only postpone what a tick would do. */
+static bool is_routine(const gb_fd_member *m, const gb_event *event)
+{
+    bool has_bytes = event->kind == GB_EVENT_HEARTBEAT || event->kind == GB_EVENT_ACTIVITY;
+    return has_bytes && m->state == GB_FD_ALIVE && gb_fd_is_linked(m);
+}
+
 /* An event about one generation of another member. */
 static void on_fact(gb_detector *d, const gb_event *event)
 {
     gb_fd_member *m = gb_fd_find(d, event->name);
     if (m == NULL || !gb_fd_is_known(m) || m == d->self || m->generation != event->generation) {
         return;
+    }
+    if (!is_routine(m, event)) {
+        gb_fd_wake(d);
     }
     if (event->kind == GB_EVENT_LINK_CLOSED) {
         gb_fd_note_link_closed(d, m, event->cause);
@@ -223,6 +235,7 @@ void gb_detector_handle(gb_detector *d, const gb_event *event)
     switch (event->kind) {
     case GB_EVENT_MEMBER:
         gb_fd_update_member(d, event);
+        gb_fd_wake(d);
         break;
     case GB_EVENT_GENERATION:
         gb_fd_republish_own_reports(d);
@@ -234,9 +247,14 @@ void gb_detector_handle(gb_detector *d, const gb_event *event)
         break;
     case GB_EVENT_ACCUSATION:
         gb_fd_note_report(d, event);
+        gb_fd_wake(d);
         break;
     case GB_EVENT_RETRACTION:
         gb_fd_note_retraction(d, event);
+        gb_fd_wake(d);
+        break;
+    case GB_EVENT_CONFIG:
+        gb_fd_wake(d); /* the timeouts may be shorter now */
         break;
     case GB_EVENT_LINK_OPENED:
     case GB_EVENT_LINK_CLOSED:

@@ -3,7 +3,8 @@
  * healthy members. */
 #include "detector/state.h"
 
-/* No event for this many tick intervals means that the process was paused. */
+/* No event for this many tick intervals means that the process was paused. The ticks that a calm
+ * detector has given up do not count. */
 #define PAUSE_TICKS 5
 /* With very short ticks, a shorter gap is usual scheduling. */
 #define PAUSE_MIN_US (100 * GB_FD_MS)
@@ -18,14 +19,15 @@
  * this many members. */
 #define MEMBERS_PER_OVERLOAD_STEP 100
 
-static void note_pause(gb_detector *d, uint64_t gap)
+/* The pause has lasted at least `unexplained`, and at most `gap`. */
+static void note_pause(gb_detector *d, uint64_t gap, uint64_t unexplained)
 {
     /* Short pauses come from overload, to which final probes would add. */
     if (gap >= d->heartbeat_us) {
         d->unsettled_until = d->now + d->options.suspicion_max_us;
     }
     d->counts.pauses++;
-    d->counts.paused_us += gap - d->tick_us;
+    d->counts.paused_us += unexplained - d->tick_us;
 }
 
 /* A process that did not run could hear no member. So that time counts neither as silence nor
@@ -34,13 +36,15 @@ void gb_fd_discount_own_pause(gb_detector *d, gb_time_us time)
 {
     bool is_first_event = d->host_time == 0;
     uint64_t gap = time > d->host_time ? time - d->host_time : 0;
+    gb_time_us asleep_until = larger(d->ticks.due_at, d->host_time + d->tick_us) - d->tick_us;
+    uint64_t unexplained = gap - smaller(gap, asleep_until - d->host_time);
     d->host_time += gap;
-    if (gap <= PAUSE_TICKS * d->tick_us || gap <= PAUSE_MIN_US) {
+    if (unexplained <= PAUSE_TICKS * d->tick_us || unexplained <= PAUSE_MIN_US) {
         d->now += gap;
         return;
     }
     if (!is_first_event) {
-        note_pause(d, gap);
+        note_pause(d, gap, unexplained);
     }
     GB_LIST_EACH(at, &d->members)
     {
@@ -72,8 +76,8 @@ bool gb_fd_is_too_busy_to_report(const gb_detector *d, const gb_fd_member *m)
  * hardly delays a detection. */
 void gb_fd_note_lateness(gb_detector *d)
 {
-    gb_time_us due = d->ticked_at + d->tick_us + USUAL_LATENESS_US;
-    if (d->ticked_at != 0 && d->host_time > due) {
+    gb_time_us due = d->ticks.due_at + USUAL_LATENESS_US;
+    if (d->ticks.due_at != 0 && d->host_time > due) {
         uint64_t left = gb_fd_excused_silence(d);
         uint64_t scale = larger(d->live.count / MEMBERS_PER_OVERLOAD_STEP, 1);
         uint64_t most = smaller(left + scale * d->heartbeat_us, OVERLOAD_MAX_US);
@@ -81,5 +85,4 @@ void gb_fd_note_lateness(gb_detector *d)
         uint64_t excused = factor * smaller(d->host_time - due, most / factor);
         d->overloaded_until = d->now + larger(left, excused);
     }
-    d->ticked_at = d->host_time;
 }

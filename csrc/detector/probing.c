@@ -15,9 +15,9 @@
 /* A process that pauses all the time must still come to a result. */
 #define REPEATS_MAX 3
 
-static bool is_backoff_over(const gb_detector *d, const gb_fd_member *m)
+static bool is_backoff_over(const gb_fd_member *m, gb_time_us time)
 {
-    return d->now >= m->backoff_until;
+    return time >= m->backoff_until;
 }
 
 /* Each round doubles the pause before the next one. A silent or lost link does not wait for it. */
@@ -41,9 +41,9 @@ static bool link_shows_life(const gb_detector *d, const gb_fd_member *m)
 /* An observer does not repeat the reports of others. It probes each member that is in doubt, and
  * reports it only if that fails too. That includes the dead, because the first reporters may leave.
  */
-static bool confirm_doubt(const gb_detector *d, const gb_fd_member *m)
+static bool confirm_doubt(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
 {
-    if (!m->is_observed || !is_backoff_over(d, m)) {
+    if (!m->is_observed || !is_backoff_over(m, time)) {
         return false;
     }
     if (gb_fd_is_linked(m)) {
@@ -54,19 +54,40 @@ static bool confirm_doubt(const gb_detector *d, const gb_fd_member *m)
 
 /* A suspect may recover without having a link to this node, so its reporter keeps probing it. The
  * engine redials the dead. */
-static bool reprobe_reported(const gb_detector *d, const gb_fd_member *m)
+static bool reprobe_reported(const gb_fd_member *m, gb_time_us time)
 {
-    return gb_fd_is_live(m) && is_backoff_over(d, m);
+    return gb_fd_is_live(m) && is_backoff_over(m, time);
 }
 
 /* Silence may be the fault of one path. So this node reports a member only after its own dials and
  * its helpers have all failed to reach it. */
-static gb_fd_cause probe_before_reporting(const gb_detector *d, const gb_fd_member *m)
+static gb_fd_cause probe_before_reporting(const gb_detector *d, const gb_fd_member *m,
+                                          gb_time_us time)
 {
     if (gb_fd_is_live(m) && m->link.state == GB_FD_LINK_SILENT) {
         return GB_FD_SILENCE;
     }
-    return confirm_doubt(d, m) || gb_fd_is_overdue(d, m) ? GB_FD_DOUBT : GB_FD_NO_ROUND;
+    bool is_in_doubt = confirm_doubt(d, m, time) || gb_fd_is_overdue(d, m, time);
+    return is_in_doubt ? GB_FD_DOUBT : GB_FD_NO_ROUND;
+}
+
+static gb_fd_cause cause_at(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+{
+    if (m->own_reason == 0) {
+        return probe_before_reporting(d, m, time);
+    }
+    return reprobe_reported(m, time) ? GB_FD_RECOVERY : GB_FD_NO_ROUND;
+}
+
+static bool is_verification_due(const gb_fd_member *m, gb_time_us time)
+{
+    bool is_linked_neighbour = m->is_neighbour && gb_fd_is_live(m) && gb_fd_is_linked(m);
+    return is_linked_neighbour && !m->is_diallable && time >= m->link.verify_at;
+}
+
+bool gb_fd_needs_probe_by(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+{
+    return cause_at(d, m, time) != GB_FD_NO_ROUND || is_verification_due(m, time);
 }
 
 void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m)
@@ -74,17 +95,12 @@ void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m)
     if (m->round.cause != GB_FD_NO_ROUND) {
         return;
     }
-    gb_fd_cause cause = GB_FD_NO_ROUND;
-    if (m->own_reason == 0) {
-        cause = probe_before_reporting(d, m);
-    } else if (reprobe_reported(d, m)) {
-        cause = GB_FD_RECOVERY;
-    }
+    gb_fd_cause cause = cause_at(d, m, d->now);
     if (cause == GB_FD_NO_ROUND) {
         return;
     }
     /* A busy node still probes a silent link now and then, because an answer repairs that link. */
-    if (!gb_fd_is_too_busy_to_report(d, m) || (gb_fd_is_linked(m) && is_backoff_over(d, m))) {
+    if (!gb_fd_is_too_busy_to_report(d, m) || (gb_fd_is_linked(m) && is_backoff_over(m, d->now))) {
         gb_fd_start_round(d, m, cause);
     }
 }
@@ -115,7 +131,7 @@ void gb_fd_plan_verification(const gb_detector *d, gb_fd_member *m)
  * dialled this node is dialled back, until it answers once. */
 void gb_fd_verify_address(gb_detector *d, gb_fd_member *m)
 {
-    if (m->is_diallable || !m->is_neighbour || d->now < m->link.verify_at) {
+    if (!is_verification_due(m, d->now)) {
         return;
     }
     if (m->dials_pending == 0 && gb_fd_excused_silence(d) == 0) {

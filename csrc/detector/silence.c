@@ -20,10 +20,15 @@
 
 /* Phi accrual: a link is silent when a heartbeat this late is less likely than the threshold
  * allows. A jittery link thus gets more time than a steady one. */
-static bool is_silent(const gb_detector *d, const gb_fd_link *link)
+static bool is_silent(const gb_detector *d, const gb_fd_link *link, gb_time_us time)
 {
-    return gb_phi_is_over(&link->phi, d->phi_limit, d->now - link->silent_since,
+    return gb_phi_is_over(&link->phi, d->phi_limit, time - link->silent_since,
                           d->options.acceptable_pause_us, d->options.deviation_min_us);
+}
+
+bool gb_fd_falls_silent_by(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+{
+    return gb_fd_is_live(m) && gb_fd_is_linked(m) && is_silent(d, &m->link, time);
 }
 
 /* Other traffic is a sign of life, but the next heartbeat is due as before. So traffic earns half
@@ -40,7 +45,7 @@ static uint64_t silence_after_traffic(const gb_detector *d, const gb_fd_member *
 /* A neighbour without a link sends no heartbeats, so phi cannot notice its failure. It is probed
  * once it has been silent for as long as a link may be. A new neighbour first gets time to link, so
  * that a change of the rings starts no probes. */
-bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m)
+bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
 {
     if (!m->is_neighbour || !gb_fd_is_live(m) || gb_fd_is_linked(m)) {
         return false;
@@ -48,7 +53,7 @@ bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m)
     uint64_t allowed = d->heartbeat_us + d->options.acceptable_pause_us;
     uint64_t linking_time = allowed + (d->live.count > GB_FD_MESH_MAX ? LINKING_ON_RINGS_US : 0);
     uint64_t patience = (allowed << m->patience) * (m->is_diallable ? 1 : UNDIALLABLE_PATIENCE);
-    return d->now - m->neighbour_since > linking_time && d->now - m->heard_at > patience;
+    return time - m->neighbour_since > linking_time && time - m->heard_at > patience;
 }
 
 /* The member runs, but this node cannot reach it. Probing it less often saves failing dials. */
@@ -171,7 +176,7 @@ void gb_fd_note_link_closed(gb_detector *d, gb_fd_member *m, uint8_t cause)
 void gb_fd_watch_link(gb_detector *d, gb_fd_member *m)
 {
     GB_ASSERT(gb_fd_is_linked(m));
-    if (is_silent(d, &m->link)) {
+    if (is_silent(d, &m->link, d->now)) {
         m->link.state = GB_FD_LINK_SILENT;
         m->link.was_late = true;
     } else {

@@ -12,8 +12,8 @@
  *   decision.c    A majority of the observers makes the member dead. Start reading here.
  *
  * detector.c takes the events, and actions.c hands out the actions. rounds.c runs the probes,
- * members.c follows the cluster map, states.c changes a member's state, and own_loop.c keeps a
- * paused or busy node from blaming others.
+ * members.c follows the cluster map, states.c changes a member's state, own_loop.c keeps a paused
+ * or busy node from blaming others, and ticks.c lets a calm one sleep.
  */
 #ifndef GB_DETECTOR_STATE_H
 #define GB_DETECTOR_STATE_H
@@ -176,6 +176,13 @@ typedef struct gb_fd_group {
     uint32_t count;
 } gb_fd_group;
 
+/* When the host's ticks come. */
+typedef struct gb_fd_ticks {
+    uint64_t period_us;  /* as last asked for; 0: the host's period is not known */
+    gb_time_us due_at;   /* of the next one, by the host's clock; 0: there has been none */
+    bool is_period_owed; /* the host has yet to take GB_ACT_TICK */
+} gb_fd_ticks;
+
 struct gb_detector {
     const gb_allocator *allocator;
     gb_detector_options options; /* with defaults filled in */
@@ -187,7 +194,7 @@ struct gb_detector {
 
     gb_time_us now; /* stands still while the process is paused */
     gb_time_us host_time;
-    gb_time_us ticked_at;             /* by the host's clock */
+    gb_fd_ticks ticks;
     gb_time_us overloaded_until;      /* the time left is the silence that late ticks can explain */
     gb_time_us late_heartbeats_until; /* a heartbeat came late shortly before */
     gb_time_us unsettled_until;       /* a member returned, or this process paused for long */
@@ -247,6 +254,12 @@ static inline bool gb_fd_is_known(const gb_fd_member *m)
 static inline bool gb_fd_is_live(const gb_fd_member *m)
 {
     return m->state == GB_FD_ALIVE || m->state == GB_FD_SUSPECT;
+}
+
+/* Whether the ticks look at this member. */
+static inline bool gb_fd_is_watched(const gb_detector *d, const gb_fd_member *m)
+{
+    return gb_fd_is_known(m) && m != d->self && m->state != GB_FD_LEFT;
 }
 
 static inline bool gb_fd_is_linked(const gb_fd_member *m)
@@ -329,6 +342,13 @@ void gb_fd_discount_own_pause(gb_detector *d, gb_time_us time);
 void gb_fd_note_lateness(gb_detector *d);
 bool gb_fd_is_too_busy_to_report(const gb_detector *d, const gb_fd_member *m);
 
+/* ---- ticks.c --------------------------------------------------------------------------------- */
+
+/* Call at the end of each tick. */
+void gb_fd_adapt_ticks(gb_detector *d);
+/* Call for each event that may give the next tick work. */
+void gb_fd_wake(gb_detector *d);
+
 /* ---- silence.c ------------------------------------------------------------------------------- */
 
 void gb_fd_accept_sign_of_life(gb_detector *d, gb_fd_member *m);
@@ -338,12 +358,15 @@ void gb_fd_note_heartbeat(gb_detector *d, gb_fd_member *m, const gb_event *event
 void gb_fd_note_link_closed(gb_detector *d, gb_fd_member *m, uint8_t cause);
 void gb_fd_forget_heartbeat_intervals(const gb_detector *d, gb_fd_member *m);
 void gb_fd_watch_link(gb_detector *d, gb_fd_member *m);
-bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m);
+bool gb_fd_falls_silent_by(const gb_detector *d, const gb_fd_member *m, gb_time_us time);
+bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m, gb_time_us time);
 void gb_fd_grow_patience(gb_fd_member *m);
 
 /* ---- probing.c ------------------------------------------------------------------------------- */
 
 void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m);
+/* Whether a tick at `time` would dial the member, if nothing else changes until then. */
+bool gb_fd_needs_probe_by(const gb_detector *d, const gb_fd_member *m, gb_time_us time);
 void gb_fd_probe_after_lost_link(gb_detector *d, gb_fd_member *m, bool has_hung_up);
 void gb_fd_plan_verification(const gb_detector *d, gb_fd_member *m);
 void gb_fd_verify_address(gb_detector *d, gb_fd_member *m);

@@ -57,8 +57,8 @@ bool gb_node_run_detector(gb_node *node, gb_time_us now)
     bool has_acted = false;
     for (gb_action action; gb_detector_action_next(node->detector, &action);) {
         gb_engine_act(node->engine, now, &action);
+        node->is_members_dirty = node->is_members_dirty || action.kind != GB_ACT_TICK;
         has_acted = true;
     }
-    node->is_members_dirty = node->is_members_dirty || has_acted;
     return has_acted;
 }

@@ -31,7 +31,11 @@ typedef struct rig {
     gb_test *t;
     gb_detector *d;
     gb_time_us now;
-    bool is_overloaded; /* gets only every fourth tick, which is too often to count as a pause */
+    bool is_overloaded; /* each tick is 300 ms late, which is too little to count as a pause */
+    bool is_sleepless;  /* ignores GB_ACT_TICK */
+    uint64_t tick_us;
+    gb_time_us tick_at;
+    uint32_t ticks;
     uint32_t count;
     peer peers[PEERS_MAX];
 } rig;
@@ -61,6 +65,11 @@ static uint32_t index_of(const rig *r, gb_slice name)
 static void take_actions(rig *r)
 {
     for (gb_action action; gb_detector_action_next(r->d, &action);) {
+        if (action.kind == GB_ACT_TICK) {
+            r->tick_us = r->is_sleepless ? 100 * MS : action.timeout_us;
+            r->tick_at = r->now + r->tick_us;
+            continue;
+        }
         uint32_t k = index_of(r, action.name);
         peer *p = &r->peers[k];
         gb_event result = {.kind = GB_EVENT_PROBE_RESULT, .outcome = p->outcome};
@@ -127,7 +136,9 @@ static void run(rig *r, uint64_t duration)
                      (gb_event){.kind = GB_EVENT_PROBE_RESULT, .outcome = GB_PROBE_UNREACHABLE});
             }
         }
-        if (!r->is_overloaded || r->now % (400 * MS) == 0) {
+        if (r->now >= r->tick_at + (r->is_overloaded ? 300 * MS : 0)) {
+            r->tick_at = r->now + r->tick_us;
+            r->ticks++;
             tell(r, 0, (gb_event){.kind = GB_EVENT_TICK});
         }
     }
@@ -135,7 +146,7 @@ static void run(rig *r, uint64_t duration)
 
 static bool rig_try(rig *r, gb_test *t, const gb_allocator *allocator, uint32_t count)
 {
-    *r = (rig){.t = t, .now = 100 * S, .count = count};
+    *r = (rig){.t = t, .now = 100 * S, .tick_us = 100 * MS, .count = count};
     for (uint32_t k = 0; k < PEERS_MAX; k++) {
         (void)snprintf(r->peers[k].name, sizeof r->peers[k].name, "n%u", k);
     }
@@ -251,6 +262,84 @@ GB_TEST(detector, a_healthy_member_is_dialled_once)
     expect_uint(r.peers[1].dials, 1);
     expect_uint(r.peers[1].reports, 0);
     gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_calm_detector_ticks_twice_a_second)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    const peer *p = freeze(&r, 4);
+    run(&r, 10 * S);
+    expect_uint(p->status, GB_STATUS_DEAD);
+    r.ticks = 0;
+    run(&r, 60 * S);
+    expect_uint(r.ticks, 120);
+    expect_uint(gb_detector_read_counts(r.d)->pauses, 0);
+    expect_uint(gb_fd_excused_silence(r.d), 0);
+    gb_detector_close(r.d);
+}
+
+typedef enum trouble {
+    TROUBLE_SILENCE,
+    TROUBLE_REPORTS,
+    TROUBLE_CLOSED_LINK,
+    TROUBLE_UNVERIFIED_LINK,
+    TROUBLE_COUNT,
+} trouble;
+
+static void cause_trouble(rig *r, trouble kind)
+{
+    silence(r, 1);
+    if (kind == TROUBLE_REPORTS) {
+        for (uint32_t by = 2; by <= 4; by++) {
+            report(r, by, 1, GB_ACCUSE_SILENT);
+        }
+    } else if (kind == TROUBLE_CLOSED_LINK) {
+        tell(r, 1, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_BY_US});
+    } else if (kind == TROUBLE_UNVERIFIED_LINK) {
+        update(r, 1, 2, 0);
+        tell(r, 1, (gb_event){.kind = GB_EVENT_LINK_OPENED, .generation = 2});
+    }
+}
+
+GB_TEST(detector, sleeping_delays_no_probe_report_or_death)
+{
+    for (trouble kind = 0; kind < TROUBLE_COUNT; kind++) {
+        for (uint64_t phase = 0; phase < 2 * S; phase += 100 * MS) {
+            rig rigs[2];
+            for (int i = 0; i < 2; i++) {
+                expect_true(rig_try(&rigs[i], t, t->allocator, 5));
+                rigs[i].is_sleepless = i == 1;
+                run(&rigs[i], 20 * S + phase);
+                cause_trouble(&rigs[i], kind);
+            }
+            for (int step = 0; step < 200; step++) {
+                run(&rigs[0], 100 * MS);
+                run(&rigs[1], 100 * MS);
+                expect_uint(rigs[0].peers[1].dials, rigs[1].peers[1].dials);
+                expect_uint(rigs[0].peers[1].reason, rigs[1].peers[1].reason);
+                expect_uint(rigs[0].peers[1].status, rigs[1].peers[1].status);
+            }
+            expect_true(rigs[0].peers[1].status != GB_STATUS_ALIVE);
+            expect_true(rigs[0].ticks < rigs[1].ticks);
+            gb_detector_close(rigs[0].d);
+            gb_detector_close(rigs[1].d);
+        }
+    }
+}
+
+GB_TEST(detector, a_calm_tick_may_be_as_late_as_any_other_before_it_shows_a_pause)
+{
+    for (uint64_t lateness = 400 * MS; lateness <= 401 * MS; lateness += MS) {
+        rig r;
+        rig_open(&r, t, 5);
+        expect_uint(r.tick_us, 500 * MS);
+        r.now = r.tick_at + lateness;
+        tell(&r, 0, (gb_event){.kind = GB_EVENT_TICK});
+        expect_uint(gb_detector_read_counts(r.d)->pauses, lateness > 400 * MS ? 1 : 0);
+        expect_uint(r.tick_us, 100 * MS);
+        gb_detector_close(r.d);
+    }
 }
 
 GB_TEST(detector, a_frozen_member_is_dead_within_8_seconds)

@@ -9760,6 +9760,13 @@ typedef struct gb_fd_group {
     uint32_t count;
 } gb_fd_group;
 
+
+typedef struct gb_fd_ticks {
+    uint64_t period_us;
+    gb_time_us due_at;
+    bool is_period_owed;
+} gb_fd_ticks;
+
 struct gb_detector {
     const gb_allocator *allocator;
     gb_detector_options options;
@@ -9771,7 +9778,7 @@ struct gb_detector {
 
     gb_time_us now;
     gb_time_us host_time;
-    gb_time_us ticked_at;
+    gb_fd_ticks ticks;
     gb_time_us overloaded_until;
     gb_time_us late_heartbeats_until;
     gb_time_us unsettled_until;
@@ -9831,6 +9838,12 @@ static inline bool gb_fd_is_known(const gb_fd_member *m)
 static inline bool gb_fd_is_live(const gb_fd_member *m)
 {
     return m->state == GB_FD_ALIVE || m->state == GB_FD_SUSPECT;
+}
+
+
+static inline bool gb_fd_is_watched(const gb_detector *d, const gb_fd_member *m)
+{
+    return gb_fd_is_known(m) && m != d->self && m->state != GB_FD_LEFT;
 }
 
 static inline bool gb_fd_is_linked(const gb_fd_member *m)
@@ -9915,6 +9928,13 @@ bool gb_fd_is_too_busy_to_report(const gb_detector *d, const gb_fd_member *m);
 
 
 
+
+void gb_fd_adapt_ticks(gb_detector *d);
+
+void gb_fd_wake(gb_detector *d);
+
+
+
 void gb_fd_accept_sign_of_life(gb_detector *d, gb_fd_member *m);
 void gb_fd_note_bytes(gb_detector *d, gb_fd_member *m);
 void gb_fd_note_traffic(gb_detector *d, gb_fd_member *m);
@@ -9922,12 +9942,15 @@ void gb_fd_note_heartbeat(gb_detector *d, gb_fd_member *m, const gb_event *event
 void gb_fd_note_link_closed(gb_detector *d, gb_fd_member *m, uint8_t cause);
 void gb_fd_forget_heartbeat_intervals(const gb_detector *d, gb_fd_member *m);
 void gb_fd_watch_link(gb_detector *d, gb_fd_member *m);
-bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m);
+bool gb_fd_falls_silent_by(const gb_detector *d, const gb_fd_member *m, gb_time_us time);
+bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m, gb_time_us time);
 void gb_fd_grow_patience(gb_fd_member *m);
 
 
 
 void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m);
+
+bool gb_fd_needs_probe_by(const gb_detector *d, const gb_fd_member *m, gb_time_us time);
 void gb_fd_probe_after_lost_link(gb_detector *d, gb_fd_member *m, bool has_hung_up);
 void gb_fd_plan_verification(const gb_detector *d, gb_fd_member *m);
 void gb_fd_verify_address(gb_detector *d, gb_fd_member *m);
@@ -22775,6 +22798,11 @@ static bool take_owed__actions(gb_detector *d, gb_fd_member *m, gb_action *out)
 
 bool gb_detector_action_next(gb_detector *d, gb_action *out)
 {
+    if (d->ticks.is_period_owed) {
+        d->ticks.is_period_owed = false;
+        *out = (gb_action){.kind = GB_ACT_TICK, .timeout_us = d->ticks.period_us};
+        return true;
+    }
     while (d->helper_count == 0) {
         gb_list_node *first = gb_list_first(&d->owing);
         if (first == NULL) {
@@ -23429,6 +23457,7 @@ void gb_detector_configure(gb_detector *d, const gb_engine_settings *settings)
     d->heartbeat_us = setting__detector(settings->heartbeat_interval_us, 2 * GB_FD_S);
     d->probe_us = setting__detector(settings->probe_timeout_us, 300 * GB_FD_MS);
     d->tick_us = setting__detector(settings->detector_tick_us, 100 * GB_FD_MS);
+    d->ticks.period_us = 0;
     if (d->heartbeat_us != before) {
         GB_LIST_EACH(at, &d->members)
         {
@@ -23465,7 +23494,7 @@ static void review_together__detector(gb_detector *d)
     GB_LIST_EACH(at, &d->members)
     {
         gb_fd_member *m = GB_FD_MEMBER__state(at);
-        if (!gb_fd_is_known(m) || m == d->self || m->state == GB_FD_LEFT) {
+        if (!gb_fd_is_watched(d, m)) {
             continue;
         }
         if (m->answered_at != 0) {
@@ -23489,6 +23518,7 @@ static void tick_detector__detector(gb_detector *d)
         gb_fd_find_component(d);
         review_together__detector(d);
     }
+    gb_fd_adapt_ticks(d);
 }
 
 
@@ -23501,11 +23531,21 @@ static void note_forgotten_elsewhere__detector(gb_detector *d, gb_fd_member *m, 
 }
 
 
+static bool is_routine__detector(const gb_fd_member *m, const gb_event *event)
+{
+    bool has_bytes = event->kind == GB_EVENT_HEARTBEAT || event->kind == GB_EVENT_ACTIVITY;
+    return has_bytes && m->state == GB_FD_ALIVE && gb_fd_is_linked(m);
+}
+
+
 static void on_fact__detector(gb_detector *d, const gb_event *event)
 {
     gb_fd_member *m = gb_fd_find(d, event->name);
     if (m == NULL || !gb_fd_is_known(m) || m == d->self || m->generation != event->generation) {
         return;
+    }
+    if (!is_routine__detector(m, event)) {
+        gb_fd_wake(d);
     }
     if (event->kind == GB_EVENT_LINK_CLOSED) {
         gb_fd_note_link_closed(d, m, event->cause);
@@ -23528,6 +23568,7 @@ void gb_detector_handle(gb_detector *d, const gb_event *event)
     switch (event->kind) {
     case GB_EVENT_MEMBER:
         gb_fd_update_member(d, event);
+        gb_fd_wake(d);
         break;
     case GB_EVENT_GENERATION:
         gb_fd_republish_own_reports(d);
@@ -23539,9 +23580,14 @@ void gb_detector_handle(gb_detector *d, const gb_event *event)
         break;
     case GB_EVENT_ACCUSATION:
         gb_fd_note_report(d, event);
+        gb_fd_wake(d);
         break;
     case GB_EVENT_RETRACTION:
         gb_fd_note_retraction(d, event);
+        gb_fd_wake(d);
+        break;
+    case GB_EVENT_CONFIG:
+        gb_fd_wake(d);
         break;
     case GB_EVENT_LINK_OPENED:
     case GB_EVENT_LINK_CLOSED:
@@ -23762,6 +23808,7 @@ void gb_fd_update_member(gb_detector *d, const gb_event *event)
 
 
 
+
 #define PAUSE_TICKS 5
 
 #define PAUSE_MIN_US (100 * GB_FD_MS)
@@ -23776,14 +23823,15 @@ void gb_fd_update_member(gb_detector *d, const gb_event *event)
 
 #define MEMBERS_PER_OVERLOAD_STEP 100
 
-static void note_pause__own_loop(gb_detector *d, uint64_t gap)
+
+static void note_pause__own_loop(gb_detector *d, uint64_t gap, uint64_t unexplained)
 {
 
     if (gap >= d->heartbeat_us) {
         d->unsettled_until = d->now + d->options.suspicion_max_us;
     }
     d->counts.pauses++;
-    d->counts.paused_us += gap - d->tick_us;
+    d->counts.paused_us += unexplained - d->tick_us;
 }
 
 
@@ -23792,13 +23840,15 @@ void gb_fd_discount_own_pause(gb_detector *d, gb_time_us time)
 {
     bool is_first_event = d->host_time == 0;
     uint64_t gap = time > d->host_time ? time - d->host_time : 0;
+    gb_time_us asleep_until = larger(d->ticks.due_at, d->host_time + d->tick_us) - d->tick_us;
+    uint64_t unexplained = gap - smaller(gap, asleep_until - d->host_time);
     d->host_time += gap;
-    if (gap <= PAUSE_TICKS * d->tick_us || gap <= PAUSE_MIN_US) {
+    if (unexplained <= PAUSE_TICKS * d->tick_us || unexplained <= PAUSE_MIN_US) {
         d->now += gap;
         return;
     }
     if (!is_first_event) {
-        note_pause__own_loop(d, gap);
+        note_pause__own_loop(d, gap, unexplained);
     }
     GB_LIST_EACH(at, &d->members)
     {
@@ -23830,8 +23880,8 @@ bool gb_fd_is_too_busy_to_report(const gb_detector *d, const gb_fd_member *m)
 
 void gb_fd_note_lateness(gb_detector *d)
 {
-    gb_time_us due = d->ticked_at + d->tick_us + USUAL_LATENESS_US;
-    if (d->ticked_at != 0 && d->host_time > due) {
+    gb_time_us due = d->ticks.due_at + USUAL_LATENESS_US;
+    if (d->ticks.due_at != 0 && d->host_time > due) {
         uint64_t left = gb_fd_excused_silence(d);
         uint64_t scale = larger(d->live.count / MEMBERS_PER_OVERLOAD_STEP, 1);
         uint64_t most = smaller(left + scale * d->heartbeat_us, OVERLOAD_MAX_US);
@@ -23839,7 +23889,6 @@ void gb_fd_note_lateness(gb_detector *d)
         uint64_t excused = factor * smaller(d->host_time - due, most / factor);
         d->overloaded_until = d->now + larger(left, excused);
     }
-    d->ticked_at = d->host_time;
 }
 #pragma pop_macro("MEMBERS_PER_OVERLOAD_STEP")
 #pragma pop_macro("OVERLOAD_FACTOR")
@@ -23966,9 +24015,9 @@ double gb_phi_value(const gb_phi *phi, uint64_t silence_us, uint64_t pause_us,
 
 #define REPEATS_MAX 3
 
-static bool is_backoff_over__probing(const gb_detector *d, const gb_fd_member *m)
+static bool is_backoff_over__probing(const gb_fd_member *m, gb_time_us time)
 {
-    return d->now >= m->backoff_until;
+    return time >= m->backoff_until;
 }
 
 
@@ -23992,9 +24041,9 @@ static bool link_shows_life__probing(const gb_detector *d, const gb_fd_member *m
 
 
 
-static bool confirm_doubt__probing(const gb_detector *d, const gb_fd_member *m)
+static bool confirm_doubt__probing(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
 {
-    if (!m->is_observed || !is_backoff_over__probing(d, m)) {
+    if (!m->is_observed || !is_backoff_over__probing(m, time)) {
         return false;
     }
     if (gb_fd_is_linked(m)) {
@@ -24005,19 +24054,40 @@ static bool confirm_doubt__probing(const gb_detector *d, const gb_fd_member *m)
 
 
 
-static bool reprobe_reported__probing(const gb_detector *d, const gb_fd_member *m)
+static bool reprobe_reported__probing(const gb_fd_member *m, gb_time_us time)
 {
-    return gb_fd_is_live(m) && is_backoff_over__probing(d, m);
+    return gb_fd_is_live(m) && is_backoff_over__probing(m, time);
 }
 
 
 
-static gb_fd_cause probe_before_reporting__probing(const gb_detector *d, const gb_fd_member *m)
+static gb_fd_cause probe_before_reporting__probing(const gb_detector *d, const gb_fd_member *m,
+                                          gb_time_us time)
 {
     if (gb_fd_is_live(m) && m->link.state == GB_FD_LINK_SILENT) {
         return GB_FD_SILENCE;
     }
-    return confirm_doubt__probing(d, m) || gb_fd_is_overdue(d, m) ? GB_FD_DOUBT : GB_FD_NO_ROUND;
+    bool is_in_doubt = confirm_doubt__probing(d, m, time) || gb_fd_is_overdue(d, m, time);
+    return is_in_doubt ? GB_FD_DOUBT : GB_FD_NO_ROUND;
+}
+
+static gb_fd_cause cause_at__probing(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+{
+    if (m->own_reason == 0) {
+        return probe_before_reporting__probing(d, m, time);
+    }
+    return reprobe_reported__probing(m, time) ? GB_FD_RECOVERY : GB_FD_NO_ROUND;
+}
+
+static bool is_verification_due__probing(const gb_fd_member *m, gb_time_us time)
+{
+    bool is_linked_neighbour = m->is_neighbour && gb_fd_is_live(m) && gb_fd_is_linked(m);
+    return is_linked_neighbour && !m->is_diallable && time >= m->link.verify_at;
+}
+
+bool gb_fd_needs_probe_by(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+{
+    return cause_at__probing(d, m, time) != GB_FD_NO_ROUND || is_verification_due__probing(m, time);
 }
 
 void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m)
@@ -24025,17 +24095,12 @@ void gb_fd_probe_if_needed(gb_detector *d, gb_fd_member *m)
     if (m->round.cause != GB_FD_NO_ROUND) {
         return;
     }
-    gb_fd_cause cause = GB_FD_NO_ROUND;
-    if (m->own_reason == 0) {
-        cause = probe_before_reporting__probing(d, m);
-    } else if (reprobe_reported__probing(d, m)) {
-        cause = GB_FD_RECOVERY;
-    }
+    gb_fd_cause cause = cause_at__probing(d, m, d->now);
     if (cause == GB_FD_NO_ROUND) {
         return;
     }
 
-    if (!gb_fd_is_too_busy_to_report(d, m) || (gb_fd_is_linked(m) && is_backoff_over__probing(d, m))) {
+    if (!gb_fd_is_too_busy_to_report(d, m) || (gb_fd_is_linked(m) && is_backoff_over__probing(m, d->now))) {
         gb_fd_start_round(d, m, cause);
     }
 }
@@ -24066,7 +24131,7 @@ void gb_fd_plan_verification(const gb_detector *d, gb_fd_member *m)
 
 void gb_fd_verify_address(gb_detector *d, gb_fd_member *m)
 {
-    if (m->is_diallable || !m->is_neighbour || d->now < m->link.verify_at) {
+    if (!is_verification_due__probing(m, d->now)) {
         return;
     }
     if (m->dials_pending == 0 && gb_fd_excused_silence(d) == 0) {
@@ -24612,10 +24677,15 @@ void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
 
 
 
-static bool is_silent__silence(const gb_detector *d, const gb_fd_link *link)
+static bool is_silent__silence(const gb_detector *d, const gb_fd_link *link, gb_time_us time)
 {
-    return gb_phi_is_over(&link->phi, d->phi_limit, d->now - link->silent_since,
+    return gb_phi_is_over(&link->phi, d->phi_limit, time - link->silent_since,
                           d->options.acceptable_pause_us, d->options.deviation_min_us);
+}
+
+bool gb_fd_falls_silent_by(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+{
+    return gb_fd_is_live(m) && gb_fd_is_linked(m) && is_silent__silence(d, &m->link, time);
 }
 
 
@@ -24632,7 +24702,7 @@ static uint64_t silence_after_traffic__silence(const gb_detector *d, const gb_fd
 
 
 
-bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m)
+bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
 {
     if (!m->is_neighbour || !gb_fd_is_live(m) || gb_fd_is_linked(m)) {
         return false;
@@ -24640,7 +24710,7 @@ bool gb_fd_is_overdue(const gb_detector *d, const gb_fd_member *m)
     uint64_t allowed = d->heartbeat_us + d->options.acceptable_pause_us;
     uint64_t linking_time = allowed + (d->live.count > GB_FD_MESH_MAX ? LINKING_ON_RINGS_US : 0);
     uint64_t patience = (allowed << m->patience) * (m->is_diallable ? 1 : UNDIALLABLE_PATIENCE);
-    return d->now - m->neighbour_since > linking_time && d->now - m->heard_at > patience;
+    return time - m->neighbour_since > linking_time && time - m->heard_at > patience;
 }
 
 
@@ -24763,7 +24833,7 @@ void gb_fd_note_link_closed(gb_detector *d, gb_fd_member *m, uint8_t cause)
 void gb_fd_watch_link(gb_detector *d, gb_fd_member *m)
 {
     GB_ASSERT(gb_fd_is_linked(m));
-    if (is_silent__silence(d, &m->link)) {
+    if (is_silent__silence(d, &m->link, d->now)) {
         m->link.state = GB_FD_LINK_SILENT;
         m->link.was_late = true;
     } else {
@@ -24947,6 +25017,77 @@ void gb_fd_remove(gb_detector *d, gb_fd_member *m)
     gb_free(d->allocator, m);
 }
 #pragma pop_macro("make_room")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("CALM_TICKS")
+#undef CALM_TICKS
+#line 1 "csrc/detector/ticks.c"
+
+
+
+
+
+
+
+
+#define CALM_TICKS 5
+
+
+
+static uint64_t calm_period__ticks(const gb_detector *d)
+{
+    return larger(d->tick_us, smaller(CALM_TICKS * d->tick_us, d->heartbeat_us / 4));
+}
+
+static bool needs_tick_by__ticks(const gb_detector *d, const gb_fd_member *m, gb_time_us time)
+{
+    if (!gb_fd_is_watched(d, m)) {
+        return false;
+    }
+    return m->state == GB_FD_SUSPECT || gb_fd_falls_silent_by(d, m, time) ||
+           gb_fd_needs_probe_by(d, m, time);
+}
+
+
+static bool is_calm_until__ticks(const gb_detector *d, gb_time_us time)
+{
+
+    bool is_overloaded = gb_fd_excused_silence(d) > 0;
+    if (d->self == NULL || d->round_count > 0 || d->is_component_stale || is_overloaded) {
+        return false;
+    }
+    GB_LIST_EACH(at, &d->members)
+    {
+        if (needs_tick_by__ticks(d, GB_FD_MEMBER__state(at), time)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void expect_tick_after__ticks(gb_detector *d, uint64_t period_us)
+{
+    GB_ASSERT(period_us > 0);
+    d->ticks.is_period_owed = d->ticks.is_period_owed || period_us != d->ticks.period_us;
+    d->ticks.period_us = period_us;
+    d->ticks.due_at = d->host_time + period_us;
+}
+
+void gb_fd_adapt_ticks(gb_detector *d)
+{
+    uint64_t calm = calm_period__ticks(d);
+    expect_tick_after__ticks(d, is_calm_until__ticks(d, d->now + calm) ? calm : d->tick_us);
+}
+
+
+void gb_fd_wake(gb_detector *d)
+{
+    if (d->ticks.due_at > d->host_time + d->tick_us) {
+        uint64_t left = d->ticks.due_at - d->host_time;
+        expect_tick_after__ticks(d, (left - 1) % d->tick_us + 1);
+    }
+}
+#pragma pop_macro("CALM_TICKS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/catalog/catalog.c"
@@ -56810,6 +56951,8 @@ bool gb_legacy_read_stored(gb_delta *delta)
 #pragma pop_macro("MARK_HEADER_SIZE")
 #pragma pop_macro("PURGE_ROW_SIZE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("TRANSIT_ALLOWANCE")
 #pragma push_macro("WALK_PAUSE")
@@ -56991,8 +57134,6 @@ gb_time_us gb_lifetime_work(gb_engine *e)
 #pragma pop_macro("TRANSIT_ALLOWANCE")
 #pragma pop_macro("WALK_PAUSE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("BOOKKEEPING_KEPT")
 #pragma push_macro("PURGE_TURNS_MAX")
@@ -71601,9 +71742,9 @@ bool gb_node_run_detector(gb_node *node, gb_time_us now)
     bool has_acted = false;
     for (gb_action action; gb_detector_action_next(node->detector, &action);) {
         gb_engine_act(node->engine, now, &action);
+        node->is_members_dirty = node->is_members_dirty || action.kind != GB_ACT_TICK;
         has_acted = true;
     }
-    node->is_members_dirty = node->is_members_dirty || has_acted;
     return has_acted;
 }
 #pragma GCC diagnostic pop
