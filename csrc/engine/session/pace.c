@@ -2,7 +2,7 @@
 /* pace.c: decides which heartbeats a healthy link may skip.
  *
  * The first observer that misses a heartbeat makes all others probe. So a node with many links lets
- * them take turns, and each carries only every second, third or fourth heartbeat. */
+ * them take turns, and each carries only one of up to five heartbeats. */
 #include "engine/session/pace.h"
 
 #include "engine/core/base.h"
@@ -11,16 +11,16 @@
 #include "engine/overlay/zones.h"
 #include "platform/list.h"
 
-/* About this many of a node's links carry a heartbeat in each interval, or fewer. */
-#define PACE_LINKS_PER_INTERVAL 5u
-#define PACE_STRIDE_MAX 4u
+/* At least this many of a node's links carry a heartbeat in each interval, if it has so many. */
+#define PACE_LINKS_PER_INTERVAL 3u
+#define PACE_STRIDE_MAX 5u
 
 /* A link carries one of this many heartbeats. */
 static uint32_t stride(const gb_engine *e)
 {
     uint32_t links = e->rings.is_mesh ? e->rings.alive_count : 2 * GB_RING_COUNT;
-    uint32_t needed = links == 0 ? 1 : 1 + (links - 1) / PACE_LINKS_PER_INTERVAL;
-    return needed < PACE_STRIDE_MAX ? needed : PACE_STRIDE_MAX;
+    uint32_t allowed = links < PACE_LINKS_PER_INTERVAL ? 1 : links / PACE_LINKS_PER_INTERVAL;
+    return allowed < PACE_STRIDE_MAX ? allowed : PACE_STRIDE_MAX;
 }
 
 bool pace_is_calm(const gb_engine *e, const gb_link *link)

@@ -9,7 +9,7 @@
 /* After a sign of trouble, and on a new link, no heartbeat is skipped for this long. */
 #define ENGINE_PACE_ALERT (10 * ENGINE_S)
 /* gb_link.heartbeat.turn counts modulo this, which every stride divides. */
-#define ENGINE_PACE_TURNS 12u
+#define ENGINE_PACE_TURNS 60u
 
 /* Something may be wrong in the cluster: each link's next heartbeat is a real one. */
 static inline void pace_alert(gb_engine *e)

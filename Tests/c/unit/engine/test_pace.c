@@ -90,19 +90,19 @@ static void act(world *w, uint32_t at, uint8_t kind, uint32_t on)
 GB_TEST(pace, an_idle_node_exchanges_at_most_three_heartbeats_a_second)
 {
     static const struct {
-        uint32_t nodes, stride;
-    } cases[] = {{6, 1}, {16, 3}, {24, 2}};
+        uint32_t nodes, stride, bytes_per_s;
+    } cases[] = {{6, 1, 250}, {16, 5, 170}, {24, 2, 210}};
     for (size_t c = 0; c < sizeof cases / sizeof *cases; c++) {
         tally seen;
         world *w = open_idle(t, cases[c].nodes, (gb_engine_settings){0}, false, &seen);
-        world_run(w, 6 * INTERVAL);
+        world_run(w, 10 * INTERVAL);
         /* An exchange is counted at both ends, and costs each 99 bytes with TCP's and IP's. */
-        expect_true(seen.real_count <= cases[c].nodes * 12 * 3);
+        expect_true(seen.real_count * 99 <= cases[c].nodes * 20 * cases[c].bytes_per_s);
         for (uint32_t i = 0; i < cases[c].nodes; i++) {
             for (uint32_t k = 0; k < cases[c].nodes; k++) {
                 if (peer_at(w->nodes[i].engine, world_participant(w, i, k)->slot)->is_wanted) {
-                    expect_uint(seen.real[i][k] + seen.assumed[i][k], 6);
-                    expect_true(seen.real[i][k] >= 6 / cases[c].stride);
+                    expect_uint(seen.real[i][k] + seen.assumed[i][k], 10);
+                    expect_true(seen.real[i][k] >= 10 / cases[c].stride);
                 }
             }
         }
@@ -159,7 +159,7 @@ GB_TEST(pace, a_silent_member_is_missed_by_one_observer_in_time_and_by_all_soon)
     expect_true(missing > 0);
     world_run(w, 30 * WORLD_S);
     for (uint32_t i = 0; i < 16; i++) {
-        expect_true(seen.assumed[i][3] <= 2);
+        expect_true(seen.assumed[i][3] <= 4);
         expect_true(peer_at(w->nodes[i].engine, world_participant(w, i, 3)->slot)->link == NULL);
     }
     world_close(w);
@@ -194,9 +194,9 @@ GB_TEST(pace, a_probe_restores_every_heartbeat_for_ten_seconds_without_a_gap)
         expect_uint(seen.assumed[3][i], 0);
     }
     expect_true(seen.longest_gap <= INTERVAL + SLACK);
-    world_run(w, 4 * INTERVAL);
+    world_run(w, 6 * INTERVAL);
     memset(&seen, 0, sizeof seen);
-    world_run(w, 3 * INTERVAL);
+    world_run(w, 5 * INTERVAL);
     uint32_t real = 0;
     for (uint32_t i = 0; i < 16; i++) {
         real += seen.real[3][i];
