@@ -11,6 +11,10 @@
 #define KINDS ALL_WRITES
 #endif
 
+#if defined(LOSER_REPORTS) && !defined(LATE_COPIES)
+#error "LOSER_REPORTS needs LATE_COPIES, or a forgotten note would be used twice"
+#endif
+
 /* With REPLACEMENTS, nodes leave in an orderly way instead. */
 #ifdef REPLACEMENTS
 #define CRASHES false
@@ -63,6 +67,9 @@ inline write(n, index)
     previous = ENTRY(n, KEY_OF(BIT(index)));
 #ifdef REPLACEMENTS
     nodes[n].replaced = nodes[n].replaced | IDS(previous);
+#endif
+#ifdef LOSER_REPORTS
+    nodes[n].wrote = nodes[n].wrote | IDS(BIT(index));
 #endif
     merge(n, index);
     if
@@ -117,6 +124,11 @@ inline start_empty(n)
     nodes[n].obsolete = 0;
     nodes[n].adopted = 0;
     nodes[n].own_report = 0;
+#ifdef LOSER_REPORTS
+    nodes[n].wrote = 0;
+    nodes[n].lost = 0;
+    nodes[n].lost_to = 0;
+#endif
     nodes[n].floors = 0;
     nodes[n].had = 0;
     nodes[n].beaten = 0;
@@ -243,6 +255,9 @@ inline sort_nodes()
             :: ORDER(table, ORDER(obsolete, ORDER(own_report, ORDER(floors, ORDER(had, ORDER(replaced, false)))))) ->
                 SWAP_FIELD(table); SWAP_FIELD(obsolete); SWAP_FIELD(adopted); SWAP_FIELD(own_report);
                 SWAP_FIELD(floors); SWAP_FIELD(had); SWAP_FIELD(beaten); SWAP_FIELD(replaced);
+#ifdef LOSER_REPORTS
+                SWAP_FIELD(wrote); SWAP_FIELD(lost); SWAP_FIELD(lost_to);
+#endif
                 SWAP(duties[b], duties[b + 1]);
                 SWAP(names[b], names[b + 1])
             :: else
@@ -263,8 +278,10 @@ inline forget_what_cannot_matter()
 #ifndef READS_FLOORS
             nodes[a].floors = ALL_WRITES;
 #endif
-            nodes[a].had = 0;
-            nodes[a].own_report = 0
+#ifndef LOSER_REPORTS
+            nodes[a].own_report = 0;
+#endif
+            nodes[a].had = 0
         :: else
         fi
     }
@@ -349,6 +366,9 @@ active proctype cluster()
             d_step { TELL(actor, "purges", BIT(chosen)); purge(actor, BIT(chosen)) }
         :: d_step { duties[actor] && MAY_DO_DUTY(actor) -> do_duty(actor); skip }
         :: d_step { MAY_RESTART && CRASHES -> TELL(actor, "crashes, and starts empty", 0); start_empty(actor) }
+#ifdef LOSER_REPORTS
+        :: d_step { nodes[actor].lost -> report_losers(actor) }
+#endif
 #ifdef DIRECTORIES
         :: MAY_RESTART ->
             /* A whole or partial directory. An old one can have any records that were ever published. */

@@ -30,6 +30,18 @@ hidden int candidates, covered, blocked, named;
 #define REFUSED(n) EXCLUDED(n)
 #endif
 
+/* A writer notes its own write that has lost, for its next report. */
+inline note_own_loser(n, record)
+{
+#ifdef LOSER_REPORTS
+    nodes[n].lost = nodes[n].lost | loser & nodes[n].wrote;
+#ifndef WITHOUT_L_FOR_LOSER
+    nodes[n].lost_to = nodes[n].lost_to | (loser & nodes[n].wrote -> IDS(ENTRY(n, KEY_OF(record))) : 0);
+#endif
+#endif
+    skip
+}
+
 inline merge_write(n, record)
 {
     entry = ENTRY(n, KEY_OF(record));
@@ -47,6 +59,7 @@ inline merge_write(n, record)
         loser = IDS(loser) & ~IDS(nodes[n].table);
 #endif
         note_beaten(n, loser);
+        note_own_loser(n, record);
 #ifndef WITHOUT_LOSERS
         nodes[n].obsolete = nodes[n].obsolete | loser
 #endif
@@ -84,7 +97,8 @@ inline name_later_editions()
     skip
 }
 
-inline report(n, index, replaced_entry)
+/* The report is the note of the write `index`. */
+inline report(n, index, replaced_entry, replacement)
 {
 #ifndef WITHOUT_REPORT
     for (i : FIRST_NOTE .. FIRST_FULL - 1) {
@@ -101,7 +115,13 @@ inline report(n, index, replaced_entry)
     i = NOTE_OF(index);
     SUMMARY(i).obsolete = SUMMARY(i).obsolete | IDS(replaced_entry);
 #ifndef WITHOUT_L_IN_REPORT
-    SUMMARY(i).relies_on = SUMMARY(i).relies_on | IDS(BIT(index));
+    SUMMARY(i).relies_on = SUMMARY(i).relies_on | IDS(replacement);
+#endif
+#ifdef LOSER_REPORTS
+    SUMMARY(i).obsolete = SUMMARY(i).obsolete | nodes[n].lost;
+    SUMMARY(i).relies_on = SUMMARY(i).relies_on | nodes[n].lost_to;
+    nodes[n].lost = 0;
+    nodes[n].lost_to = 0;
 #endif
     made = made | BIT(i);
     merge_summary(n, i);
@@ -258,8 +278,26 @@ inline do_duty(n)
 
 inline after_write(n, index, replaced_entry)
 {
-    report(n, index, replaced_entry)
+    report(n, index, replaced_entry, BIT(index))
 }
+
+/* A report without a write needs a record. It takes the unused note of a write that has replaced nothing. */
+#define HAS_SPARE_NOTE(index) ((IDS(made) & BIT(index)) && !(made & BIT(NOTE_OF(index))))
+
+#ifdef LOSER_REPORTS
+inline report_losers(n)
+{
+    entry = -1;
+    for (k : 0 .. WRITES - 1) {
+        entry = (HAS_SPARE_NOTE(2 * k) -> 2 * k : entry)
+    }
+    if
+    :: entry >= 0 -> TELL(n, "reports its lost", nodes[n].lost); report(n, entry, 0, 0)
+    :: else
+    fi;
+    skip
+}
+#endif
 
 inline merge(n, index)
 {

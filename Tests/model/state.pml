@@ -68,6 +68,11 @@ typedef Node {
     short adopted;  /* the summaries in the table that count here */
     short own_report; /* the latest report of this process */
     byte floors;    /* the ranks that a new write must exceed; 0.4: those that the hybrid clock has passed */
+#ifdef LOSER_REPORTS
+    byte wrote;     /* the ids of this process */
+    byte lost;      /* those of them that have lost since its latest report */
+    byte lost_to;   /* the ids that they lost against */
+#endif
     /* The rest is for the properties. No rule reads it. */
     byte had;       /* the ranks of each key up to the greatest that this process had in its table */
     byte beaten;    /* the ids that this node must never show again */

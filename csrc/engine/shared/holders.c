@@ -9,6 +9,7 @@
 #include "engine/replication/admission.h"
 #include "engine/shared/copies.h"
 #include "engine/shared/lifetime.h"
+#include "engine/shared/report.h"
 #include "platform/hash.h"
 #include "platform/planted.h"
 #include "state/lane.h"
@@ -19,6 +20,8 @@
 #define HOLDER_TURN ENGINE_S
 #define HOLDER_TURNS_MAX 30u
 #define OUTAGE_WAIT (HOLDER_TURNS_MAX * HOLDER_TURN)
+/* Each write replaces its writer's report, so a second holder waits this long for the next one. */
+#define REPORT_PAUSE (5 * ENGINE_S)
 /* After a late copy, the next one may take as long again, up to this. */
 #define SLOW_GAP_MAX (5 * ENGINE_S)
 /* Late copies of other entries put off an entry's turns for at most this long. */
@@ -258,18 +261,38 @@ static uint32_t place_for(const gb_engine *e, gb_shared_table *table, const gb_s
     return place;
 }
 
-static gb_time_us short_since(const gb_engine *e, const gb_shared_entry *entry)
+/* Whether the entry is a report that its live writer publishes, and may soon replace. */
+static bool is_open_report(const gb_engine *e, const gb_shared_table *table,
+                           const gb_shared_entry *entry)
+{
+    if (table->rules->lane != GB_LANE_SYSTEM || !gb_record_is_report(gb_shared_record(entry))) {
+        return false;
+    }
+    gb_slice writer = gb_shared_winner(entry).writer;
+    for (uint32_t i = 0; i < entry->copy_count; i++) {
+        const gb_participant *p = gb_candidate_at(e, table, gb_copies_of(entry)[i]);
+        if (p != NULL && gb_slice_equal(gb_participant_name(p), writer)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* From when an entry with too few holders needs another copy. That may be in the future. */
+static gb_time_us copy_due_at(const gb_engine *e, const gb_shared_table *table,
+                              const gb_shared_entry *entry)
 {
     GB_ASSERT(entry->is_short);
     uint64_t now_ms = e->now / ENGINE_MS;
-    return (now_ms - (uint32_t)(now_ms - entry->short_since_ms)) * ENGINE_MS;
+    gb_time_us short_since = (now_ms - (uint32_t)(now_ms - entry->short_since_ms)) * ENGINE_MS;
+    return is_open_report(e, table, entry) ? short_since + REPORT_PAUSE : short_since;
 }
 
 /* Call when other members have become an entry's holders. If their copies were slow to arrive, this
  * postpones the turns for other entries (see turns_begin_at). */
 static void note_lateness(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry)
 {
-    uint64_t waited = entry->is_short ? e->now - short_since(e, entry) : 0;
+    uint64_t waited = entry->is_short ? e->now - earlier(copy_due_at(e, table, entry), e->now) : 0;
     gb_time_us until = e->now + earlier(waited, SLOW_GAP_MAX);
     if (table->rules->is_spread && waited >= HOLDER_TURN / 2 && until > table->slow_until) {
         table->slow_until = until;
@@ -279,24 +302,28 @@ static void note_lateness(const gb_engine *e, gb_shared_table *table, const gb_s
 /* When the candidates' turns begin. While copies arrive late, a missing one is probably on a slow
  * link, and more copies would only add load, so the turns are postponed. An entry without a live
  * holder does not wait, because the earlier candidates may never receive it. */
-static gb_time_us turns_begin_at(const gb_engine *e, const gb_shared_table *table,
-                                 const gb_shared_entry *entry, const other_holders *others)
+static gb_time_us turns_begin_at(const gb_shared_table *table, gb_time_us due_at,
+                                 const other_holders *others)
 {
-    if (others->count == 0 || table->slow_until < short_since(e, entry)) {
-        return short_since(e, entry);
+    if (others->count == 0 || table->slow_until < due_at) {
+        return due_at;
     }
-    return earlier(table->slow_until, short_since(e, entry) + SLOW_WAIT_MAX);
+    return earlier(table->slow_until, due_at + SLOW_WAIT_MAX);
 }
 
 /* When this node has to publish an entry that lacks holders. The first candidates go at once. */
 static gb_time_us turn_at(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry,
                           uint64_t spread, const other_holders *others)
 {
+    gb_time_us due_at = copy_due_at(e, table, entry);
+    if (e->now < due_at) {
+        return due_at;
+    }
     uint32_t missing = HOLDERS_WANTED - others->domains.count;
     uint32_t place =
         place_for(e, table, entry, spread, others->domains.first, HOLDER_TURNS_MAX + missing - 1);
     if (GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD)) {
-        return others->count > 0 ? GB_NO_TIME : short_since(e, entry) + (place + 1) * HOLDER_TURN;
+        return others->count > 0 ? GB_NO_TIME : due_at + (place + 1) * HOLDER_TURN;
     }
     /* A node that is cut off waits: no member would receive the copy, and after the outage each
      * member would send the whole table. It still replaces an outdated copy of its own. */
@@ -317,7 +344,7 @@ static gb_time_us turn_at(const gb_engine *e, gb_shared_table *table, const gb_s
     if (others->count >= HOLDERS_WANTED && (domain == 0 || domain == others->domains.first)) {
         return GB_NO_TIME; /* one more copy here would not help */
     }
-    return turns_begin_at(e, table, entry, others) + (place - missing + 1) * HOLDER_TURN;
+    return turns_begin_at(table, due_at, others) + (place - missing + 1) * HOLDER_TURN;
 }
 
 static gb_time_us act_on(gb_engine *e, gb_shared_table *table, gb_shared_entry *entry)

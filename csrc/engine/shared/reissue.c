@@ -8,6 +8,8 @@
 #include "platform/bytes.h"
 
 #define MARKER_PAUSE ENGINE_S
+/* A marker that would be due within this time leaves with the write, which saves a send. */
+#define MARKER_LEAD (MARKER_PAUSE / 4)
 /* A node without links gets no confirmation, so its writes may precede the snapshot by any time.
  * Only those from so shortly before it noticed the revert count as later ones. */
 #define LATER_WRITE_AGE_S 30
@@ -19,7 +21,7 @@ static gb_reissue *reissue_of(const gb_engine *e)
 
 void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator)
 {
-    *reissue = (gb_reissue){.needs_process = true};
+    *reissue = (gb_reissue){.needs_process = true, .marker_due_at = GB_NO_TIME};
     gb_id_set_init(&reissue->unconfirmed, allocator);
 }
 
@@ -72,7 +74,8 @@ void gb_reissue_note_write(gb_engine *e, const gb_write *write)
     }
     gb_id_set_add(&r->unconfirmed, write->id);
     GB_ASSERT(r->unconfirmed.err == GB_OK);
-    r->is_marker_due = true;
+    gb_time_us pause_end = r->marker_version != 0 ? r->marked_at + MARKER_PAUSE : e->now;
+    r->marker_due_at = pause_end <= e->now + MARKER_LEAD ? e->now : pause_end;
     gb_timeline_note_unconfirmed_ids(&e->timeline, true);
 }
 
@@ -81,12 +84,12 @@ gb_time_us gb_reissue_mark(gb_engine *e)
     gb_reissue *r = reissue_of(e);
     /* Do not replace the marker before it is confirmed. A peer that has an unconfirmed marker then
      * has the current one, unless the node was reverted. */
-    if (r == NULL || !r->is_marker_due || e->own.kept != NULL ||
+    if (r == NULL || r->marker_due_at == GB_NO_TIME || e->own.kept != NULL ||
         r->marker_version > e->timeline.confirmed.version[GB_LANE_SYSTEM]) {
         return GB_NO_TIME;
     }
-    if (r->marker_version != 0 && e->now < r->marked_at + MARKER_PAUSE) {
-        return r->marked_at + MARKER_PAUSE;
+    if (e->now < r->marker_due_at) {
+        return r->marker_due_at;
     }
     uint8_t bytes[sizeof(uint64_t)];
     gb_store_be64(bytes, gb_engine_moment(e));
@@ -95,7 +98,7 @@ gb_time_us gb_reissue_mark(gb_engine *e)
                  gb_slice_make(bytes, sizeof bytes), 0) != GB_OK) {
         return e->now + MARKER_PAUSE;
     }
-    r->is_marker_due = false;
+    r->marker_due_at = GB_NO_TIME;
     r->marker_version = gb_map_version(e->self, GB_LANE_SYSTEM);
     r->marked_at = e->now;
     return GB_NO_TIME;

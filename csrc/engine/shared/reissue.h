@@ -31,8 +31,8 @@ typedef struct gb_reissue {
     bool is_copying;    /* the node is publishing the entries with repeated ids */
     uint64_t outranked; /* the greatest process of those entries; 0: there are none */
 
-    bool is_marker_due;      /* there are writes after the marker */
-    uint64_t marker_version; /* 0: there is none */
+    gb_time_us marker_due_at; /* GB_NO_TIME: there is no write after the marker */
+    uint64_t marker_version;  /* 0: there is none */
     gb_time_us marked_at;
 } gb_reissue;
 

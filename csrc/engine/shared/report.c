@@ -6,10 +6,12 @@
 
 /* Each write sends the report again, so it must stay small. */
 #define REPORT_RANGES_MAX 32u
+/* A report that has grown to this does not wait. */
+#define WAITING_RANGES_MAX (2 * REPORT_RANGES_MAX)
 
 void gb_report_init(gb_report *report, const gb_allocator *allocator)
 {
-    *report = (gb_report){0};
+    *report = (gb_report){.due_at = GB_NO_TIME};
     gb_summary_init(&report->summary, GB_SUMMARY_REPORT, allocator);
 }
 
@@ -25,17 +27,28 @@ void gb_report_restart(gb_report *report)
     gb_report_init(report, allocator);
 }
 
-void gb_report_add(gb_report *report, gb_write_id replaced, gb_write_id replacement)
+static size_t count_ranges(const gb_report *report)
 {
-    gb_id_set_add(&report->summary.obsolete, replaced);
-    gb_id_set_add(&report->summary.needed, replacement);
-    report->is_changed = true;
+    return gb_id_set_count(&report->summary.obsolete) + gb_id_set_count(&report->summary.needed);
+}
+
+/* The winner's writer reports at once, because it may be the only node that knows the loser. The
+ * loser's writer usually only repeats that report, so it waits for its next write. The wait is
+ * shorter than a turn of purge.c, whose full summary would otherwise name a concurrent loser. */
+void gb_report_add(gb_engine *e, gb_write_id loser, gb_write_id winner)
+{
+    gb_report *report = &gb_values_of(e)->report;
+    gb_id_set_add(&report->summary.obsolete, loser);
+    gb_id_set_add(&report->summary.needed, winner);
+    bool may_wait = !gb_values_is_own(e, winner) && count_ranges(report) < WAITING_RANGES_MAX;
+    gb_time_us at = may_wait ? e->now + e->settings.heartbeat_interval_us : e->now;
+    report->due_at = earlier(report->due_at, at);
 }
 
 void gb_report_publish(gb_engine *e)
 {
     gb_report *report = &gb_values_of(e)->report;
-    if (!report->is_changed) {
+    if (report->due_at == GB_NO_TIME) {
         return;
     }
     /* Each edition of the report gets a new id. A full summary names the summaries that it replaces
@@ -44,13 +57,29 @@ void gb_report_publish(gb_engine *e)
     if (report->first_id.number == 0 || report->first_id.process != id.process) {
         report->first_id = id;
     }
-    report->is_changed = false;
+    report->due_at = GB_NO_TIME;
     gb_summary_normalize(&report->summary);
     gb_err err = gb_values_write_summary(e, &report->summary, report->first_id);
     gb_id_set_add(&report->summary.obsolete, id);
-    size_t range_count =
-        gb_id_set_count(&report->summary.obsolete) + gb_id_set_count(&report->summary.needed);
-    if (err != GB_OK || range_count > REPORT_RANGES_MAX) {
+    if (err != GB_OK || count_ranges(report) > REPORT_RANGES_MAX) {
         gb_report_restart(report);
     }
+}
+
+gb_time_us gb_report_work(gb_engine *e)
+{
+    const gb_report *report = &gb_values_of(e)->report;
+    if (e->now >= report->due_at) {
+        gb_report_publish(e);
+    }
+    return report->due_at;
+}
+
+bool gb_record_is_report(const gb_record *record)
+{
+    if (record->group_size != GB_SHARED_PREFIX_SIZE) {
+        return false;
+    }
+    const gb_write write = gb_write_view(record);
+    return write.type == GB_WRITE_SUMMARY && gb_summary_kind_of(write.value) == GB_SUMMARY_REPORT;
 }

@@ -14,15 +14,20 @@
 typedef struct gb_report {
     gb_summary summary;
     gb_write_id first_id; /* of the first edition; number 0: there is none yet */
-    bool is_changed;
+    gb_time_us due_at;    /* of the next edition; GB_NO_TIME: nothing was added */
 } gb_report;
 
 void gb_report_init(gb_report *report, const gb_allocator *allocator);
 void gb_report_deinit(gb_report *report);
 /* Begins an empty report. What was published stays. */
 void gb_report_restart(gb_report *report);
-void gb_report_add(gb_report *report, gb_write_id replaced, gb_write_id replacement);
+/* One of the two must be an own write. */
+void gb_report_add(gb_engine *e, gb_write_id loser, gb_write_id winner);
 /* Publishes what was added. If that fails, purge.c shares it later. */
 void gb_report_publish(gb_engine *e);
+/* The same, but only if it is due. Returns when it will be. */
+gb_time_us gb_report_work(gb_engine *e);
+/* Whether a valid record of a shared value's table is a report. */
+bool gb_record_is_report(const gb_record *record);
 
 #endif

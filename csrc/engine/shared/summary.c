@@ -139,6 +139,12 @@ static bool read_summary(gb_slice bytes, gb_summary *head, gb_summary *sets)
     return true;
 }
 
+gb_summary_kind gb_summary_kind_of(gb_slice bytes)
+{
+    GB_ASSERT(bytes.len > 0 && bytes.base[0] <= GB_SUMMARY_FULL);
+    return (gb_summary_kind)bytes.base[0];
+}
+
 bool gb_summary_read_head(gb_slice bytes, gb_summary *out)
 {
     return read_summary(bytes, out, NULL);

@@ -35,5 +35,7 @@ void gb_summary_encode(const gb_summary *summary, gb_buf *out);
 bool gb_summary_read_head(gb_slice bytes, gb_summary *out);
 /* For bytes that gb_summary_read_head has accepted. The sets keep the error. */
 void gb_summary_decode(gb_slice bytes, gb_summary *out);
+/* `bytes` must be valid. */
+gb_summary_kind gb_summary_kind_of(gb_slice bytes);
 
 #endif

@@ -303,7 +303,7 @@ static gb_err note_loser(gb_engine *e, gb_write_id loser, gb_write_id winner, bo
         return GB_OK;
     }
     if (gb_values_is_own(e, loser) || gb_values_is_own(e, winner)) {
-        gb_report_add(&gb_values_of(e)->report, loser, winner);
+        gb_report_add(e, loser, winner);
     }
     return gb_history_add_loser(e, loser);
 }
@@ -558,7 +558,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         return GB_NO_TIME;
     }
     gb_departed_announce(e);
-    gb_report_publish(e);
+    (void)gb_report_work(e);
     /* Also review as soon as the lanes have arrived, so that this node does not publish copies of
      * values that the cluster has deleted. */
     bool is_review_due = e->now >= v->history.review_at ||
@@ -577,7 +577,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     if (v->needs_rescan) {
         return e->now + ENGINE_RETRY;
     }
-    gb_report_publish(e); /* a reissue or a rescan may have added to it */
+    at = earlier(at, gb_report_work(e)); /* a reissue or a rescan may have added to it */
     at = earlier(at, gb_lifetime_work(e));
     /* Before the lanes have arrived, the node would publish entries that already have holders. */
     if (has_lanes) {

@@ -8359,7 +8359,7 @@ typedef struct gb_reissue {
     bool is_copying;
     uint64_t outranked;
 
-    bool is_marker_due;
+    gb_time_us marker_due_at;
     uint64_t marker_version;
     gb_time_us marked_at;
 } gb_reissue;
@@ -8461,6 +8461,8 @@ bool gb_summary_read_head(gb_slice bytes, gb_summary *out);
 
 void gb_summary_decode(gb_slice bytes, gb_summary *out);
 
+gb_summary_kind gb_summary_kind_of(gb_slice bytes);
+
 #endif
 #line 1 "csrc/engine/shared/report.h"
 
@@ -8479,16 +8481,21 @@ void gb_summary_decode(gb_slice bytes, gb_summary *out);
 typedef struct gb_report {
     gb_summary summary;
     gb_write_id first_id;
-    bool is_changed;
+    gb_time_us due_at;
 } gb_report;
 
 void gb_report_init(gb_report *report, const gb_allocator *allocator);
 void gb_report_deinit(gb_report *report);
 
 void gb_report_restart(gb_report *report);
-void gb_report_add(gb_report *report, gb_write_id replaced, gb_write_id replacement);
+
+void gb_report_add(gb_engine *e, gb_write_id loser, gb_write_id winner);
 
 void gb_report_publish(gb_engine *e);
+
+gb_time_us gb_report_work(gb_engine *e);
+
+bool gb_record_is_report(const gb_record *record);
 
 #endif
 #line 1 "csrc/engine/shared/values.h"
@@ -11293,7 +11300,7 @@ bool gb_last_holder_loses_data(const gb_engine *e);
 
 #define ENGINE_PACE_ALERT (10 * ENGINE_S)
 
-#define ENGINE_PACE_TURNS 12u
+#define ENGINE_PACE_TURNS 60u
 
 
 static inline void pace_alert(gb_engine *e)
@@ -52936,15 +52943,15 @@ void link_established(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, co
 
 
 
-#define PACE_LINKS_PER_INTERVAL 5u
-#define PACE_STRIDE_MAX 4u
+#define PACE_LINKS_PER_INTERVAL 3u
+#define PACE_STRIDE_MAX 5u
 
 
 static uint32_t stride__pace(const gb_engine *e)
 {
     uint32_t links = e->rings.is_mesh ? e->rings.alive_count : 2 * GB_RING_COUNT;
-    uint32_t needed = links == 0 ? 1 : 1 + (links - 1) / PACE_LINKS_PER_INTERVAL;
-    return needed < PACE_STRIDE_MAX ? needed : PACE_STRIDE_MAX;
+    uint32_t allowed = links < PACE_LINKS_PER_INTERVAL ? 1 : links / PACE_LINKS_PER_INTERVAL;
+    return allowed < PACE_STRIDE_MAX ? allowed : PACE_STRIDE_MAX;
 }
 
 bool pace_is_calm(const gb_engine *e, const gb_link__link *link)
@@ -55573,6 +55580,7 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
 #pragma push_macro("HOLDER_TURNS_MAX")
 #pragma push_macro("LOOKUP_STEPS")
 #pragma push_macro("OUTAGE_WAIT")
+#pragma push_macro("REPORT_PAUSE")
 #pragma push_macro("SLOW_GAP_MAX")
 #pragma push_macro("SLOW_WAIT_MAX")
 #undef FLUSH_STEPS_MAX
@@ -55581,9 +55589,11 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
 #undef HOLDER_TURNS_MAX
 #undef LOOKUP_STEPS
 #undef OUTAGE_WAIT
+#undef REPORT_PAUSE
 #undef SLOW_GAP_MAX
 #undef SLOW_WAIT_MAX
 #line 1 "csrc/engine/shared/holders.c"
+
 
 
 
@@ -55605,6 +55615,8 @@ gb_err gb_history_review(gb_engine *e, gb_review_moment moment)
 #define HOLDER_TURN ENGINE_S
 #define HOLDER_TURNS_MAX 30u
 #define OUTAGE_WAIT (HOLDER_TURNS_MAX * HOLDER_TURN)
+
+#define REPORT_PAUSE (5 * ENGINE_S)
 
 #define SLOW_GAP_MAX (5 * ENGINE_S)
 
@@ -55844,18 +55856,38 @@ static uint32_t place_for__holders(const gb_engine *e, gb_shared_table *table, c
     return place;
 }
 
-static gb_time_us short_since__holders(const gb_engine *e, const gb_shared_entry *entry)
+
+static bool is_open_report__holders(const gb_engine *e, const gb_shared_table *table,
+                           const gb_shared_entry *entry)
+{
+    if (table->rules->lane != GB_LANE_SYSTEM || !gb_record_is_report(gb_shared_record(entry))) {
+        return false;
+    }
+    gb_slice writer = gb_shared_winner(entry).writer;
+    for (uint32_t i = 0; i < entry->copy_count; i++) {
+        const gb_participant *p = gb_candidate_at(e, table, gb_copies_of(entry)[i]);
+        if (p != NULL && gb_slice_equal(gb_participant_name(p), writer)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+
+static gb_time_us copy_due_at__holders(const gb_engine *e, const gb_shared_table *table,
+                              const gb_shared_entry *entry)
 {
     GB_ASSERT(entry->is_short);
     uint64_t now_ms = e->now / ENGINE_MS;
-    return (now_ms - (uint32_t)(now_ms - entry->short_since_ms)) * ENGINE_MS;
+    gb_time_us short_since = (now_ms - (uint32_t)(now_ms - entry->short_since_ms)) * ENGINE_MS;
+    return is_open_report__holders(e, table, entry) ? short_since + REPORT_PAUSE : short_since;
 }
 
 
 
 static void note_lateness__holders(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry)
 {
-    uint64_t waited = entry->is_short ? e->now - short_since__holders(e, entry) : 0;
+    uint64_t waited = entry->is_short ? e->now - earlier(copy_due_at__holders(e, table, entry), e->now) : 0;
     gb_time_us until = e->now + earlier(waited, SLOW_GAP_MAX);
     if (table->rules->is_spread && waited >= HOLDER_TURN / 2 && until > table->slow_until) {
         table->slow_until = until;
@@ -55865,24 +55897,28 @@ static void note_lateness__holders(const gb_engine *e, gb_shared_table *table, c
 
 
 
-static gb_time_us turns_begin_at__holders(const gb_engine *e, const gb_shared_table *table,
-                                 const gb_shared_entry *entry, const other_holders__holders *others)
+static gb_time_us turns_begin_at__holders(const gb_shared_table *table, gb_time_us due_at,
+                                 const other_holders__holders *others)
 {
-    if (others->count == 0 || table->slow_until < short_since__holders(e, entry)) {
-        return short_since__holders(e, entry);
+    if (others->count == 0 || table->slow_until < due_at) {
+        return due_at;
     }
-    return earlier(table->slow_until, short_since__holders(e, entry) + SLOW_WAIT_MAX);
+    return earlier(table->slow_until, due_at + SLOW_WAIT_MAX);
 }
 
 
 static gb_time_us turn_at__holders(const gb_engine *e, gb_shared_table *table, const gb_shared_entry *entry,
                           uint64_t spread, const other_holders__holders *others)
 {
+    gb_time_us due_at = copy_due_at__holders(e, table, entry);
+    if (e->now < due_at) {
+        return due_at;
+    }
     uint32_t missing = HOLDERS_WANTED - others->domains.count;
     uint32_t place =
         place_for__holders(e, table, entry, spread, others->domains.first, HOLDER_TURNS_MAX + missing - 1);
     if (GB_PLANTED(GB_PLANTED_CONFIG_NOT_HELD)) {
-        return others->count > 0 ? GB_NO_TIME : short_since__holders(e, entry) + (place + 1) * HOLDER_TURN;
+        return others->count > 0 ? GB_NO_TIME : due_at + (place + 1) * HOLDER_TURN;
     }
 
 
@@ -55903,7 +55939,7 @@ static gb_time_us turn_at__holders(const gb_engine *e, gb_shared_table *table, c
     if (others->count >= HOLDERS_WANTED && (domain == 0 || domain == others->domains.first)) {
         return GB_NO_TIME;
     }
-    return turns_begin_at__holders(e, table, entry, others) + (place - missing + 1) * HOLDER_TURN;
+    return turns_begin_at__holders(table, due_at, others) + (place - missing + 1) * HOLDER_TURN;
 }
 
 static gb_time_us act_on__holders(gb_engine *e, gb_shared_table *table, gb_shared_entry *entry)
@@ -56145,6 +56181,7 @@ void gb_holders_hand_over(gb_engine *e, gb_shared_table *table)
 #pragma pop_macro("HOLDER_TURNS_MAX")
 #pragma pop_macro("LOOKUP_STEPS")
 #pragma pop_macro("OUTAGE_WAIT")
+#pragma pop_macro("REPORT_PAUSE")
 #pragma pop_macro("SLOW_GAP_MAX")
 #pragma pop_macro("SLOW_WAIT_MAX")
 #pragma GCC diagnostic pop
@@ -57379,8 +57416,10 @@ void gb_purge_hand_over(gb_engine *e)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("LATER_WRITE_AGE_S")
+#pragma push_macro("MARKER_LEAD")
 #pragma push_macro("MARKER_PAUSE")
 #undef LATER_WRITE_AGE_S
+#undef MARKER_LEAD
 #undef MARKER_PAUSE
 #line 1 "csrc/engine/shared/reissue.c"
 
@@ -57394,6 +57433,8 @@ void gb_purge_hand_over(gb_engine *e)
 
 #define MARKER_PAUSE ENGINE_S
 
+#define MARKER_LEAD (MARKER_PAUSE / 4)
+
 
 #define LATER_WRITE_AGE_S 30
 
@@ -57404,7 +57445,7 @@ static gb_reissue *reissue_of__reissue(const gb_engine *e)
 
 void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator)
 {
-    *reissue = (gb_reissue){.needs_process = true};
+    *reissue = (gb_reissue){.needs_process = true, .marker_due_at = GB_NO_TIME};
     gb_id_set_init(&reissue->unconfirmed, allocator);
 }
 
@@ -57457,7 +57498,8 @@ void gb_reissue_note_write(gb_engine *e, const gb_write *write)
     }
     gb_id_set_add(&r->unconfirmed, write->id);
     GB_ASSERT(r->unconfirmed.err == GB_OK);
-    r->is_marker_due = true;
+    gb_time_us pause_end = r->marker_version != 0 ? r->marked_at + MARKER_PAUSE : e->now;
+    r->marker_due_at = pause_end <= e->now + MARKER_LEAD ? e->now : pause_end;
     gb_timeline_note_unconfirmed_ids(&e->timeline, true);
 }
 
@@ -57466,12 +57508,12 @@ gb_time_us gb_reissue_mark(gb_engine *e)
     gb_reissue *r = reissue_of__reissue(e);
 
 
-    if (r == NULL || !r->is_marker_due || e->own.kept != NULL ||
+    if (r == NULL || r->marker_due_at == GB_NO_TIME || e->own.kept != NULL ||
         r->marker_version > e->timeline.confirmed.version[GB_LANE_SYSTEM]) {
         return GB_NO_TIME;
     }
-    if (r->marker_version != 0 && e->now < r->marked_at + MARKER_PAUSE) {
-        return r->marked_at + MARKER_PAUSE;
+    if (e->now < r->marker_due_at) {
+        return r->marker_due_at;
     }
     uint8_t bytes[sizeof(uint64_t)];
     gb_store_be64(bytes, gb_engine_moment(e));
@@ -57480,7 +57522,7 @@ gb_time_us gb_reissue_mark(gb_engine *e)
                  gb_slice_make(bytes, sizeof bytes), 0) != GB_OK) {
         return e->now + MARKER_PAUSE;
     }
-    r->is_marker_due = false;
+    r->marker_due_at = GB_NO_TIME;
     r->marker_version = gb_map_version(e->self, GB_LANE_SYSTEM);
     r->marked_at = e->now;
     return GB_NO_TIME;
@@ -57879,11 +57921,14 @@ gb_err gb_reissue_marked(gb_engine *e)
     return err;
 }
 #pragma pop_macro("LATER_WRITE_AGE_S")
+#pragma pop_macro("MARKER_LEAD")
 #pragma pop_macro("MARKER_PAUSE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("REPORT_RANGES_MAX")
+#pragma push_macro("WAITING_RANGES_MAX")
 #undef REPORT_RANGES_MAX
+#undef WAITING_RANGES_MAX
 #line 1 "csrc/engine/shared/report.c"
 
 
@@ -57894,9 +57939,11 @@ gb_err gb_reissue_marked(gb_engine *e)
 
 #define REPORT_RANGES_MAX 32u
 
+#define WAITING_RANGES_MAX (2 * REPORT_RANGES_MAX)
+
 void gb_report_init(gb_report *report, const gb_allocator *allocator)
 {
-    *report = (gb_report){0};
+    *report = (gb_report){.due_at = GB_NO_TIME};
     gb_summary_init(&report->summary, GB_SUMMARY_REPORT, allocator);
 }
 
@@ -57912,17 +57959,28 @@ void gb_report_restart(gb_report *report)
     gb_report_init(report, allocator);
 }
 
-void gb_report_add(gb_report *report, gb_write_id replaced, gb_write_id replacement)
+static size_t count_ranges__report(const gb_report *report)
 {
-    gb_id_set_add(&report->summary.obsolete, replaced);
-    gb_id_set_add(&report->summary.needed, replacement);
-    report->is_changed = true;
+    return gb_id_set_count(&report->summary.obsolete) + gb_id_set_count(&report->summary.needed);
+}
+
+
+
+
+void gb_report_add(gb_engine *e, gb_write_id loser, gb_write_id winner)
+{
+    gb_report *report = &gb_values_of(e)->report;
+    gb_id_set_add(&report->summary.obsolete, loser);
+    gb_id_set_add(&report->summary.needed, winner);
+    bool may_wait = !gb_values_is_own(e, winner) && count_ranges__report(report) < WAITING_RANGES_MAX;
+    gb_time_us at = may_wait ? e->now + e->settings.heartbeat_interval_us : e->now;
+    report->due_at = earlier(report->due_at, at);
 }
 
 void gb_report_publish(gb_engine *e)
 {
     gb_report *report = &gb_values_of(e)->report;
-    if (!report->is_changed) {
+    if (report->due_at == GB_NO_TIME) {
         return;
     }
 
@@ -57931,17 +57989,34 @@ void gb_report_publish(gb_engine *e)
     if (report->first_id.number == 0 || report->first_id.process != id.process) {
         report->first_id = id;
     }
-    report->is_changed = false;
+    report->due_at = GB_NO_TIME;
     gb_summary_normalize(&report->summary);
     gb_err err = gb_values_write_summary(e, &report->summary, report->first_id);
     gb_id_set_add(&report->summary.obsolete, id);
-    size_t range_count =
-        gb_id_set_count(&report->summary.obsolete) + gb_id_set_count(&report->summary.needed);
-    if (err != GB_OK || range_count > REPORT_RANGES_MAX) {
+    if (err != GB_OK || count_ranges__report(report) > REPORT_RANGES_MAX) {
         gb_report_restart(report);
     }
 }
+
+gb_time_us gb_report_work(gb_engine *e)
+{
+    const gb_report *report = &gb_values_of(e)->report;
+    if (e->now >= report->due_at) {
+        gb_report_publish(e);
+    }
+    return report->due_at;
+}
+
+bool gb_record_is_report(const gb_record *record)
+{
+    if (record->group_size != GB_SHARED_PREFIX_SIZE) {
+        return false;
+    }
+    const gb_write write = gb_write_view(record);
+    return write.type == GB_WRITE_SUMMARY && gb_summary_kind_of(write.value) == GB_SUMMARY_REPORT;
+}
 #pragma pop_macro("REPORT_RANGES_MAX")
+#pragma pop_macro("WAITING_RANGES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("STAMPED_FORM")
@@ -58342,6 +58417,12 @@ static bool read_summary__summary(gb_slice bytes, gb_summary *head, gb_summary *
         before = process;
     }
     return true;
+}
+
+gb_summary_kind gb_summary_kind_of(gb_slice bytes)
+{
+    GB_ASSERT(bytes.len > 0 && bytes.base[0] <= GB_SUMMARY_FULL);
+    return (gb_summary_kind)bytes.base[0];
 }
 
 bool gb_summary_read_head(gb_slice bytes, gb_summary *out)
@@ -59184,7 +59265,7 @@ static gb_err note_loser__values(gb_engine *e, gb_write_id loser, gb_write_id wi
         return GB_OK;
     }
     if (gb_values_is_own(e, loser) || gb_values_is_own(e, winner)) {
-        gb_report_add(&gb_values_of(e)->report, loser, winner);
+        gb_report_add(e, loser, winner);
     }
     return gb_history_add_loser(e, loser);
 }
@@ -59439,7 +59520,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
         return GB_NO_TIME;
     }
     gb_departed_announce(e);
-    gb_report_publish(e);
+    (void)gb_report_work(e);
 
 
     bool is_review_due = e->now >= v->history.review_at ||
@@ -59458,7 +59539,7 @@ gb_time_us gb_values_work(gb_engine *e, bool has_lanes)
     if (v->needs_rescan) {
         return e->now + ENGINE_RETRY;
     }
-    gb_report_publish(e);
+    at = earlier(at, gb_report_work(e));
     at = earlier(at, gb_lifetime_work(e));
 
     if (has_lanes) {
