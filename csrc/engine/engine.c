@@ -57,6 +57,7 @@
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/err_info.h"
+#include "platform/hints.h"
 #include "platform/options.h"
 #include "platform/limits.h"
 #include "platform/list.h"
@@ -646,12 +647,12 @@ void gb_engine_flush(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
     /* A link that closes on the way concerns others that were looked at already. */
-    uint32_t passes = 0;
-    do {
+    bool has_work = true;
+    for (uint32_t pass = 0; has_work && pass < ENGINE_FLUSH_PASSES; pass++) {
         flush_work(e);
-        passes++;
-    } while (passes < ENGINE_FLUSH_PASSES && is_unsettled(e));
-    if (is_unsettled(e)) {
+        has_work = is_unsettled(e);
+    }
+    if (has_work) {
         e->next_due = earlier(e->next_due, e->now + ENGINE_RETRY);
     }
     GB_LIST_EACH_SAFE(node, next, &e->table.touched)
@@ -674,7 +675,7 @@ void gb_engine_flush(gb_engine *e, gb_time_us now)
     }
 }
 
-static void fill_dial(gb_engine *e, const gb_queued_effect *queued, gb_effect *out)
+static GB_NOINLINE void fill_dial(gb_engine *e, const gb_queued_effect *queued, gb_effect *out)
 {
     const gb_link *link = link_find(e, queued->link);
     out->host = gb_slice_make(NULL, 0);
@@ -703,8 +704,10 @@ static void fill_dial(gb_engine *e, const gb_queued_effect *queued, gb_effect *o
 
 bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 {
-    event_free(e, e->output.lent_event);
-    e->output.lent_event = NULL;
+    if (e->output.lent_event != NULL) {
+        event_free(e, e->output.lent_event);
+        e->output.lent_event = NULL;
+    }
     while (e->output.effect_head < e->output.effect_count ||
            (e->nat.needs_flush && tunnels_flush(e))) {
         gb_queued_effect *queued = &e->output.effects[e->output.effect_head];

@@ -95,9 +95,11 @@ bool gb_crc32c_has_hardware(void)
 
 #if defined(__x86_64__)
 #define CRC_STEP_8(crc, word) (uint32_t) _mm_crc32_u64((crc), (word))
+#define CRC_STEP_4(crc, half) _mm_crc32_u32((crc), (half))
 #define CRC_STEP_1(crc, byte) _mm_crc32_u8((crc), (byte))
 #else
 #define CRC_STEP_8(crc, word) __crc32cd((crc), (word))
+#define CRC_STEP_4(crc, half) __crc32cw((crc), (half))
 #define CRC_STEP_1(crc, byte) __crc32cb((crc), (byte))
 #endif
 
@@ -147,6 +149,13 @@ CRC_TARGET static uint32_t crc_hardware(uint32_t crc, const uint8_t *at, size_t 
         crc = CRC_STEP_8(crc, load_word(at));
         at += 8;
         len -= 8;
+    }
+    if (len >= 4) { /* as in each frame's header */
+        uint32_t half;
+        memcpy(&half, at, sizeof half);
+        crc = CRC_STEP_4(crc, half);
+        at += 4;
+        len -= 4;
     }
     while (len > 0) {
         crc = CRC_STEP_1(crc, *at);

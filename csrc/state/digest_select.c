@@ -13,10 +13,10 @@ uint64_t gb_participant_hash(const gb_participant *participant)
     uint64_t hash = 0;
     bool is_known = false;
     for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
-        uint64_t version = gb_map_version(participant, lane);
-        if (version > 0) {
+        const gb_lane_state *state = gb_map_lane_there(participant, lane);
+        if (state != NULL && state->version > 0) {
             is_known = true;
-            hash += gb_hash_combine(gb_hash_combine(identity, lane), version);
+            hash += gb_hash_combine(gb_hash_combine(identity, lane), state->version);
         }
     }
     return is_known ? hash + identity : 0;

@@ -9,6 +9,7 @@
 #include "state/map.h"
 #include "state/table.h"
 
+#include "platform/assert.h"
 #include "platform/heap.h"
 
 /* Places in the version order where selections ended: where the next chunk of a transfer begins.
@@ -88,10 +89,33 @@ uint64_t gb_record_size(const gb_record *record);
 
 /* ---- Lanes ----------------------------------------------------------------------------------- */
 
+/* What a participant's allocation holds before it: the lane that everybody has. */
+typedef struct gb_participant_rest {
+    gb_lane_state membership;
+    uint64_t hash_seed; /* the map's */
+} gb_participant_rest;
+
+_Static_assert(sizeof(gb_participant_rest) % _Alignof(gb_participant) == 0,
+               "a participant follows its rest");
+
+static inline gb_participant_rest *gb_participant_rest_of(const gb_participant *participant)
+{
+    return (gb_participant_rest *)(uintptr_t)participant - 1;
+}
+
+_Static_assert(sizeof(gb_participant_rest) + sizeof(gb_participant) <= 184,
+               "a simulation holds millions of them");
+
 /* The lane to look at: an empty one where it is not there. Any thread inside a read section. */
 const gb_lane_state *gb_map_lane(const gb_participant *participant, gb_lane lane);
 /* As gb_map_lane, to change. NULL: it is not there. */
-gb_lane_state *gb_map_lane_there(const gb_participant *participant, gb_lane lane);
+static inline gb_lane_state *gb_map_lane_there(const gb_participant *participant, gb_lane lane)
+{
+    GB_ASSERT(lane < GB_LANE_COUNT);
+    return lane == GB_LANE_MEMBERSHIP
+               ? &gb_participant_rest_of(participant)->membership
+               : atomic_load_explicit(&participant->data_lanes[lane - 1], memory_order_acquire);
+}
 
 void gb_lane_init(gb_lane_state *lane, gb_participant *participant, gb_lane number);
 /* Make sure that it has an extra. Errors: GB_ENOMEM. */

@@ -105,14 +105,6 @@ gb_err gb_map_reserve(gb_map *map, gb_lane_state *lane, uint32_t key_count, bool
 
 /* ---- Lanes ----------------------------------------------------------------------------------- */
 
-gb_lane_state *gb_map_lane_there(const gb_participant *participant, gb_lane lane)
-{
-    GB_ASSERT(lane < GB_LANE_COUNT);
-    return lane == GB_LANE_MEMBERSHIP
-               ? &gb_participant_rest_of(participant)->membership
-               : atomic_load_explicit(&participant->data_lanes[lane - 1], memory_order_acquire);
-}
-
 const gb_lane_state *gb_map_lane(const gb_participant *participant, gb_lane lane)
 {
     static const gb_lane_state nothing; /* never written */
@@ -144,7 +136,8 @@ void gb_map_totals(gb_map *map, uint64_t *byte_count, uint64_t *key_count)
 
 uint64_t gb_map_version(const gb_participant *participant, gb_lane lane)
 {
-    return gb_map_lane(participant, lane)->version;
+    const gb_lane_state *there = gb_map_lane_there(participant, lane);
+    return there != NULL ? there->version : 0;
 }
 
 uint64_t gb_map_floor(const gb_participant *participant, gb_lane lane)

@@ -65,23 +65,6 @@ struct gb_map {
     gb_list grave_order; /* by the end of their time */
 };
 
-/* What a participant's allocation holds before it: the lane that everybody has. */
-typedef struct gb_participant_rest {
-    gb_lane_state membership;
-    uint64_t hash_seed; /* the map's */
-} gb_participant_rest;
-
-_Static_assert(sizeof(gb_participant_rest) % _Alignof(gb_participant) == 0,
-               "a participant follows its rest");
-
-static inline gb_participant_rest *gb_participant_rest_of(const gb_participant *participant)
-{
-    return (gb_participant_rest *)(uintptr_t)participant - 1;
-}
-
-_Static_assert(sizeof(gb_participant_rest) + sizeof(gb_participant) <= 184,
-               "a simulation holds millions of them");
-
 /* A change of a lane's records stands between these two calls. */
 static inline void gb_map_uncount_lane(gb_map *map, const gb_lane_state *lane)
 {

@@ -10,6 +10,7 @@
 #include "engine/core/peer.h"
 #include "engine/membership/probe_op.h"
 #include "platform/assert.h"
+#include "platform/hints.h"
 
 /* The host's probes leave most of the dials to the detector. */
 #define HOST_PROBES_MAX (GB_DIALS_MAX / 4)
@@ -227,13 +228,18 @@ static gb_probe_op *dial_until_expired(gb_engine *e, gb_time_us *next_at)
     return NULL;
 }
 
-gb_time_us probe_due(gb_engine *e)
+static GB_NOINLINE gb_time_us advance_probes(gb_engine *e)
 {
-    e->probing.is_probe_due = false;
     gb_time_us next_at;
     /* Finishing one probe can change its siblings, so the walk then starts again. */
     for (gb_probe_op *op; (op = dial_until_expired(e, &next_at)) != NULL;) {
         on_deadline(e, op);
     }
     return next_at;
+}
+
+gb_time_us probe_due(gb_engine *e)
+{
+    e->probing.is_probe_due = false;
+    return gb_list_is_empty(&e->probing.probes) ? GB_NO_TIME : advance_probes(e);
 }

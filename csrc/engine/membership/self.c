@@ -17,6 +17,7 @@
 #include "engine/replication/push.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
+#include "platform/hints.h"
 #include "platform/list.h"
 #include "state/map.h"
 
@@ -191,7 +192,7 @@ gb_err self_set_fact(gb_engine *e, gb_slice group, gb_slice key, gb_slice value)
  * data directory), or an older life of ours has left a greater one behind. Links are handshaken
  * under the old one and close; the rings dial them again.
  * Errors: GB_ENOMEM: nothing has changed. */
-static gb_err renew_self(gb_engine *e, uint64_t generation)
+static GB_NOINLINE gb_err renew_self(gb_engine *e, uint64_t generation)
 {
     gb_err err = self_publish_kept(e);
     if (err == GB_OK) {
@@ -238,7 +239,7 @@ static gb_err renew_self(gb_engine *e, uint64_t generation)
 
 /* Somebody told of a later life of our name: does it answer? Those who told know where; if they
  * have gone, others will. */
-static void ask_conflict(gb_engine *e)
+static GB_NOINLINE void ask_conflict(gb_engine *e)
 {
     gb_link *link = link_find(e, e->own.conflict_link);
     if (link == NULL || !link_is_member(link)) {

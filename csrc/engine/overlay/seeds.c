@@ -15,6 +15,7 @@
 #include "engine/overlay/revive.h"
 #include "engine/overlay/sweep.h"
 #include "platform/alloc.h"
+#include "platform/hints.h"
 #include "platform/limits.h"
 #include "platform/list.h"
 #include "platform/rng.h"
@@ -417,11 +418,8 @@ static void joined(gb_engine *e)
     gb_revive_search_soon(e);
 }
 
-void join_check(gb_engine *e)
+static GB_NOINLINE void finish_join_if_done(gb_engine *e)
 {
-    if (!e->join.is_joining || e->join.is_joined) {
-        return;
-    }
     uint32_t others = 0;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
         const gb_seed *seed = &e->join.seeds[i];
@@ -445,16 +443,15 @@ void join_check(gb_engine *e)
     }
 }
 
-gb_time_us join_due(gb_engine *e)
+void join_check(gb_engine *e)
 {
-    if (!e->join.is_joining || e->is_leaving) {
-        return GB_NO_TIME;
+    if (e->join.is_joining && !e->join.is_joined) {
+        finish_join_if_done(e);
     }
-    if (e->join.is_joined) {
-        /* Every flush comes here, and nearly always nothing is due. */
-        gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
-        return e->now < at && !e->join.has_new_seeds ? at : gb_revive_due(e);
-    }
+}
+
+static GB_NOINLINE gb_time_us dial_due_seeds(gb_engine *e)
+{
     gb_time_us next = GB_NO_TIME;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
         gb_seed *seed = &e->join.seeds[i];
@@ -469,4 +466,17 @@ gb_time_us join_due(gb_engine *e)
         }
     }
     return next;
+}
+
+gb_time_us join_due(gb_engine *e)
+{
+    if (!e->join.is_joining || e->is_leaving) {
+        return GB_NO_TIME;
+    }
+    if (e->join.is_joined) {
+        /* Every flush comes here, and nearly always nothing is due. */
+        gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
+        return e->now < at && !e->join.has_new_seeds ? at : gb_revive_due(e);
+    }
+    return dial_due_seeds(e);
 }

@@ -13,6 +13,7 @@
 #include "engine/replication/ring_tree.h"
 #include "engine/replication/send_queue.h"
 #include "platform/assert.h"
+#include "platform/hints.h"
 
 #define GATHER_TIME (20 * ENGINE_MS)
 /* Crashes that follow each other sooner share the batches of news.c instead. */
@@ -114,11 +115,8 @@ static bool forward(gb_engine *e)
     return true;
 }
 
-gb_time_us gb_gather_due(gb_engine *e)
+static GB_NOINLINE gb_time_us advance_gathering(gb_engine *e)
 {
-    if (e->gather.state == GATHER_IDLE) {
-        return GB_NO_TIME;
-    }
     gb_time_us until = e->gather.began_at + GATHER_TIME;
     const gb_peer *crashed = peer_at(e, e->gather.crashed);
     if (e->now < until && !e->is_leaving && crashed != NULL &&
@@ -133,4 +131,9 @@ gb_time_us gb_gather_due(gb_engine *e)
     }
     spread(e);
     return GB_NO_TIME;
+}
+
+gb_time_us gb_gather_due(gb_engine *e)
+{
+    return e->gather.state == GATHER_IDLE ? GB_NO_TIME : advance_gathering(e);
 }

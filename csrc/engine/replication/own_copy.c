@@ -18,6 +18,21 @@ uint64_t gb_own_copy_version(const gb_engine *e, const gb_link *link, gb_lane la
     return know_version(link, e->self, lane, &version) ? version : gb_map_version(e->self, lane);
 }
 
+bool gb_own_copy_is_ahead(const gb_engine *e, const gb_link *link)
+{
+    const gb_know *know = know_find(link, e->self->slot);
+    if (know == NULL || know->known == 0) {
+        return false;
+    }
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
+        bool is_stated = (know->known & GB_LANE_BIT(lane)) != 0;
+        if (is_stated && know_stated(know, lane) > gb_map_version(e->self, lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- Asking ---------------------------------------------------------------------------------- */
 
 static void send_entry(gb_engine *e, gb_link *link, uint8_t frame_type, gb_lane_entry entry)
@@ -219,7 +234,7 @@ bool gb_own_copy_holds(const gb_engine *e, const gb_link *link, gb_lane lane)
 void gb_own_copy_release(gb_engine *e, gb_link *link)
 {
     gb_link_continuity *c = &link->continuity;
-    for (gb_lane lane = 0; c->held_lanes != 0 && lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         uint8_t bit = GB_LANE_BIT(lane);
         if ((c->held_lanes & bit) == 0 || !link_is_member(link) ||
             gb_own_copy_holds(e, link, lane)) {

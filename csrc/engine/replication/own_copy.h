@@ -11,6 +11,8 @@
 /* The version that the link's peer has of one of this node's lanes. If that is unknown, it returns
  * this node's own version. */
 uint64_t gb_own_copy_version(const gb_engine *e, const gb_link *link, gb_lane lane);
+/* Whether the peer has stated a version of an own lane that this node has not reached. */
+bool gb_own_copy_is_ahead(const gb_engine *e, const gb_link *link);
 /* Asks for what the peer has beyond the versions before the break. `check` is CHECK_COMPARING or
  * CHECK_SAMPLING. */
 void gb_own_copy_request(gb_engine *e, gb_link *link, gb_link_check check);

@@ -15,6 +15,7 @@
 #include "engine/replication/digest_out.h"
 #include "engine/replication/graft.h"
 #include "engine/replication/send_queue.h"
+#include "platform/hints.h"
 #include "state/map.h"
 
 /* Bytes that chatter may put off the judgement that a pull has stalled: so many times the stall. */
@@ -244,14 +245,8 @@ static gb_time_us stalled_at(const gb_engine *e, const gb_link *link)
     return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
 }
 
-gb_time_us pull_due(gb_engine *e)
+static GB_NOINLINE void end_stalled_pulls(gb_engine *e)
 {
-    if (e->inflows.sweep_at != 0 && e->now >= e->inflows.sweep_at) {
-        gb_transfer_sweep(e);
-    }
-    if (e->now < e->stall_at) {
-        return e->stall_at;
-    }
     e->stall_at = GB_NO_TIME;
     ENGINE_EACH_LINK(e, link)
     {
@@ -269,6 +264,16 @@ gb_time_us pull_due(gb_engine *e)
         release_pulls(e, link);
         gossip_want(e, link);
         gossip_want_elsewhere(e, link->id);
+    }
+}
+
+gb_time_us pull_due(gb_engine *e)
+{
+    if (e->inflows.sweep_at != 0 && e->now >= e->inflows.sweep_at) {
+        gb_transfer_sweep(e);
+    }
+    if (e->now >= e->stall_at) {
+        end_stalled_pulls(e);
     }
     return e->stall_at;
 }

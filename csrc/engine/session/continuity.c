@@ -11,6 +11,7 @@
 #include "engine/replication/push.h"
 #include "engine/shared/reissue.h"
 #include "engine/shared/values.h"
+#include "platform/hints.h"
 
 /* Between two PINGs for own writes. A write that precedes a snapshot by less than this, plus a
  * round trip, counts as made after the revert. */
@@ -75,7 +76,19 @@ static void send_ping(gb_engine *e, gb_link *link)
     (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, e->timeline.ping));
 }
 
-static gb_time_us repeat_ping(gb_engine *e)
+static GB_NOINLINE gb_time_us begin_ping(gb_engine *e)
+{
+    gb_link *witness = find_witness(e, NULL);
+    if (witness == NULL) {
+        return GB_NO_TIME;
+    }
+    gb_timeline_on_ping(e, engine_request_no(e));
+    gb_reissue_ask(e);
+    send_ping(e, witness);
+    return e->now + REPEAT_PAUSE;
+}
+
+static GB_NOINLINE gb_time_us repeat_ping(gb_engine *e)
 {
     const gb_timeline *t = &e->timeline;
     if (e->now < t->asked.at + REPEAT_PAUSE) {
@@ -115,17 +128,7 @@ gb_time_us gb_continuity_confirm(gb_engine *e)
         return earlier(mark_at, repeat_ping(e));
     }
     gb_time_us ping_at = ping_due_at(e);
-    if (e->now < ping_at) {
-        return earlier(mark_at, ping_at);
-    }
-    gb_link *witness = find_witness(e, NULL);
-    if (witness == NULL) {
-        return mark_at;
-    }
-    gb_timeline_on_ping(e, engine_request_no(e));
-    gb_reissue_ask(e);
-    send_ping(e, witness);
-    return earlier(mark_at, e->now + REPEAT_PAUSE);
+    return earlier(mark_at, e->now < ping_at ? ping_at : begin_ping(e));
 }
 
 /* ---- Checking a link. Each step returns when to look at the link again ----------------------- */
@@ -148,16 +151,6 @@ static void note_break(gb_engine *e)
     }
 }
 
-static bool is_peer_ahead(const gb_engine *e, const gb_link *link)
-{
-    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
-        if (gb_own_copy_version(e, link, lane) > gb_map_version(e->self, lane)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Until when an older link may still vouch for this one; 0 if there is none. */
 static gb_time_us voucher_due_at(gb_engine *e, const gb_link *link)
 {
@@ -178,7 +171,7 @@ static void accept_vouched(gb_engine *e, gb_link *link)
 
 static gb_time_us advance_open(gb_engine *e, gb_link *link)
 {
-    if (is_peer_ahead(e, link)) {
+    if (gb_own_copy_is_ahead(e, link)) {
         gb_timeline_on_peer_ahead(e, link);
         return GB_NO_TIME;
     }
@@ -375,21 +368,25 @@ static gb_time_us advance_timeline(gb_engine *e)
     return GB_NO_TIME;
 }
 
+static GB_NOINLINE gb_time_us advance_all(gb_engine *e)
+{
+    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : advance_checks(e);
+    gb_timeline_sum_up(e);
+    due_at = earlier(due_at, advance_timeline(e));
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (link_of(node)->continuity.held_lanes != 0) {
+            gb_own_copy_release(e, link_of(node));
+        }
+    }
+    return due_at;
+}
+
 gb_time_us gb_continuity_work(gb_engine *e)
 {
     if (e->timeline.generation != e->self->generation) {
         gb_timeline_on_generation(e);
         gb_reissue_follow_generation(e);
     }
-    if (gb_timeline_is_calm(&e->timeline)) {
-        return GB_NO_TIME;
-    }
-    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : advance_checks(e);
-    gb_timeline_sum_up(e);
-    due_at = earlier(due_at, advance_timeline(e));
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_own_copy_release(e, link_of(node));
-    }
-    return due_at;
+    return gb_timeline_is_calm(&e->timeline) ? GB_NO_TIME : advance_all(e);
 }

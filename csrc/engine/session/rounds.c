@@ -249,31 +249,34 @@ void gossip_round(gb_engine *e)
     }
 }
 
-gb_time_us gossip_due(gb_engine *e)
+static GB_NOINLINE void run_visit_timer(gb_engine *e)
 {
-    gossip_round(e);
-    if (e->now >= e->rounds.random_at) {
-        e->rounds.random_at =
-            e->now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
-        if (!engine_is_paper(e) || e->rings.alive_count == 0) {
-            take_visit_turn(e);
-        }
+    e->rounds.random_at =
+        e->now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
+    if (!engine_is_paper(e) || e->rings.alive_count == 0) {
+        take_visit_turn(e);
     }
-    if (e->now >= e->links_look_at) {
-        e->links_look_at = GB_NO_TIME;
-        /* They lie apart in memory, and where many nodes run, none is in the cache: asked for
-         * together they come together. */
-        for (uint32_t i = 0; i < link_count_without_clients(e); i++) {
-            GB_PREFETCH(e->table.link_index[i].link);
-        }
-        ENGINE_EACH_LINK(e, link)
-        {
-            if (e->now >= link->due_at) {
-                link->due_at = link_due(e, link);
-            }
-            e->links_look_at = earlier(e->links_look_at, link->due_at);
-        }
+}
+
+static GB_NOINLINE void run_link_timers(gb_engine *e)
+{
+    e->links_look_at = GB_NO_TIME;
+    /* They lie apart in memory, and where many nodes run, none is in the cache: asked for
+     * together they come together. */
+    for (uint32_t i = 0; i < link_count_without_clients(e); i++) {
+        GB_PREFETCH(e->table.link_index[i].link);
     }
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (e->now >= link->due_at) {
+            link->due_at = link_due(e, link);
+        }
+        e->links_look_at = earlier(e->links_look_at, link->due_at);
+    }
+}
+
+static GB_NOINLINE void begin_exchanges(gb_engine *e)
+{
     while (e->rounds.exchange_tokens > 0 && e->wants_exchange) {
         gb_link *link = pick_wanting(e);
         if (link == NULL) {
@@ -285,6 +288,19 @@ gb_time_us gossip_due(gb_engine *e)
         if (link->exchange.exchange_no == 0) {
             break; /* no memory: the next round tries again */
         }
+    }
+}
+
+gb_time_us gossip_due(gb_engine *e)
+{
+    if (e->now >= e->rounds.random_at) {
+        run_visit_timer(e);
+    }
+    if (e->now >= e->links_look_at) {
+        run_link_timers(e);
+    }
+    if (e->wants_exchange) {
+        begin_exchanges(e);
     }
     return earlier(e->links_look_at, earlier(e->rounds.round_at, e->rounds.random_at));
 }

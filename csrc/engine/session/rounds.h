@@ -12,7 +12,8 @@
 
 /* Begin a round if it is time. */
 void gossip_round(gb_engine *e);
-/* Rounds and heartbeats that are due. Returns when the next thing is. */
+/* Visits, heartbeats and exchanges that are due. Call it after gossip_round. Returns when either
+ * has work again. */
 gb_time_us gossip_due(gb_engine *e);
 
 #endif
