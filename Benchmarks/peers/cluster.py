@@ -29,7 +29,7 @@ def isolate() -> None:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
 
 
-def loopback_bytes():
+def loopback_bytes() -> int:
     """What was sent in this network namespace so far, with all headers."""
     line = next(line for line in pathlib.Path("/proc/self/net/dev").read_text().splitlines() if line.strip().startswith("lo:"))
     return int(line.split(":")[1].split()[8])
@@ -202,7 +202,10 @@ class Cluster:
         )
         self.selector.register(node.process.stdout, selectors.EVENT_READ, node)
 
-    def connect_all(self):
+    def cpu_seconds(self) -> float:
+        return sum(node.cpu_seconds() for node in self.nodes)
+
+    def connect_all(self) -> None:
         for node in self.nodes:
             self.attach(node)
 
@@ -278,7 +281,7 @@ class Cluster:
         if self.seconds_until(action, condition, nodes, limit) == math.inf:
             raise OSError(f"waited {limit} s in vain until {what}")
 
-    def listen(self, seconds):
+    def listen(self, seconds: float) -> None:
         """Lets time pass."""
         self.seconds_until(lambda: None, lambda node: False, self.nodes, seconds)
 

@@ -35,6 +35,9 @@ class Plan:
     writes: int = 10
     reads: int = 3
     read_seconds: int = 2
+    load_seconds: float = 10
+    load_margin_seconds: float = 3  # of writes before and after the counted ones
+    loss_seconds: float = 30  # for each rate of packet loss
     losses_min: int = 0  # kills, and freezes; further clusters are started until there are as many
 
     def for_ours(self) -> "Plan":
@@ -42,7 +45,7 @@ class Plan:
         return dataclasses.replace(self, joins=(10, None), cuts=(10, None), freezes=(self.freezes[0], None), losses_min=10)
 
 
-QUICK = Plan(1, 2, 3, (20, 21), (5, 5), (1, 1), (2, 5), (1, 1), (1, 1), 1, 1, 1)
+QUICK = Plan(1, 2, 3, (20, 21), (5, 5), (1, 1), (2, 5), (1, 1), (1, 1), 1, 1, 1, 2, 2, 2)
 
 
 class Samples:
@@ -50,8 +53,8 @@ class Samples:
 
     def __init__(self):
         self.propagation = []  # seconds, one for each update
-        self.traffic = []  # bytes a second and node
-        self.cpu = []  # seconds a second and node
+        self.traffic = []  # bytes a second and node; in the phase "load", for each delivered update
+        self.cpu = []  # seconds a second and node; in the phase "load", for each delivered update
         self.private = []  # bytes a node
         self.resident = []  # bytes a node
         self.killed = []  # seconds until all others knew
@@ -59,6 +62,10 @@ class Samples:
         self.joined = []  # seconds until a new node had all values
         self.healed = []  # seconds until all nodes had all values
         self.writes = []  # pipelined writes a second
+        self.delays = []  # seconds, one for each update and receiver while all write
+        self.arrived = []  # the share of those that arrived, from 0 to 1
+        self.false_deaths = []  # members that some node declared dead, for each rate of packet loss
+        self.death_reports = []  # how often any node did so
 
 
 def trials(most: int, seconds: float | None) -> Iterator[int]:
@@ -174,10 +181,10 @@ def lose_nodes(cluster: Cluster, found: list[float], number: int, limits: tuple[
 
 def measure_idle(cluster, samples, seconds):
     nodes = cluster.nodes
-    bytes_before, cpu_before = loopback_bytes(), sum(node.cpu_seconds() for node in nodes)
+    bytes_before, cpu_before = loopback_bytes(), cluster.cpu_seconds()
     cluster.listen(seconds)
     samples.traffic.append((loopback_bytes() - bytes_before) / seconds / len(nodes))
-    samples.cpu.append((sum(node.cpu_seconds() for node in nodes) - cpu_before) / seconds / len(nodes))
+    samples.cpu.append((cluster.cpu_seconds() - cpu_before) / seconds / len(nodes))
     private, resident = zip(*(node.memory() for node in nodes))
     samples.private.append(sum(private) / len(nodes))
     samples.resident.append(sum(resident) / len(nodes))

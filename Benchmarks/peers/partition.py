@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Splits a cluster in two with nftables. Call this only inside the cluster's own network namespace.
+"""Splits a cluster, or drops some of its packets. Call this only inside the cluster's own network namespace.
 
 On loopback, the source address of a connection does not identify the node that dialled. So each half runs under its own group id,
 and a connection to the other half gets a mark when it is opened. A cut drops the marked packets on arrival, without any error.
@@ -40,3 +40,14 @@ def cut() -> None:
 
 def heal() -> None:
     nft("flush chain ip peers cut\n")
+
+
+def drop_randomly(percent: int) -> None:
+    """Replaces the previous rate. Packets are dropped on arrival, because the sender would get an error otherwise."""
+    lines = [
+        "add table ip peers",
+        "add chain ip peers loss { type filter hook input priority 0; }",
+        "flush chain ip peers loss",
+        f"add rule ip peers loss numgen random mod 100 < {percent} drop",
+    ]
+    nft("\n".join(lines) + "\n")

@@ -7,7 +7,7 @@ import pytest
 from run import has_own_stage
 from support import GOFER
 
-MODULES_WITHOUT_GOFER = ("test_go_core", "test_other_systems", "test_release")
+MODULES_WITHOUT_GOFER = ("test_go_core", "test_other_systems", "test_peers_benchmark", "test_release")
 COMMON_PROGRAMS = ("dig", "gcc", "git", "openssl", "ps")
 EXTRA_PROGRAMS = {"test_handlers": ("serf",), "test_stored_data": ("strace",)}
 
