@@ -24,11 +24,18 @@ func (m message) Invalidates(memberlist.Broadcast) bool { return false }
 func (m message) Message() []byte                       { return m }
 func (m message) Finished()                             {}
 
+// UniqueBroadcast saves the queue a search for messages that this one replaces. Serf's messages have it too.
+func (m message) UniqueBroadcast() {}
+
+// memberlist never contacts a member again once it has given up on it, so its users do. Alertmanager has this interval.
+const reconnectInterval = 10 * time.Second
+
 type node struct {
-	lock  sync.Mutex
-	known map[string]bool
-	meta  []byte
-	queue memberlist.TransmitLimitedQueue
+	lock   sync.Mutex
+	failed map[string]string // addresses by name
+	known  map[string]bool
+	meta   []byte
+	queue  memberlist.TransmitLimitedQueue
 }
 
 // spread queues a message that is new here, as memberlist leaves it to its users to pass on what they hear.
@@ -62,13 +69,45 @@ func (n *node) NodeMeta(int) []byte {
 func (n *node) LocalState(bool) []byte        { return nil }
 func (n *node) MergeRemoteState([]byte, bool) {}
 
-func (n *node) NotifyJoin(m *memberlist.Node)   { fmt.Println("joined", m.Name, string(m.Meta)) }
-func (n *node) NotifyLeave(m *memberlist.Node)  { fmt.Println("failed", m.Name) }
+func (n *node) NotifyJoin(m *memberlist.Node) {
+	fmt.Println("joined", m.Name, string(m.Meta))
+	n.lock.Lock()
+	defer n.lock.Unlock()
+	delete(n.failed, m.Name)
+}
+
+func (n *node) NotifyLeave(m *memberlist.Node) {
+	fmt.Println("failed", m.Name)
+	n.lock.Lock()
+	defer n.lock.Unlock()
+	n.failed[m.Name] = m.Address()
+}
+
 func (n *node) NotifyUpdate(m *memberlist.Node) { fmt.Println("updated", m.Name, string(m.Meta)) }
+
+// reconnect tries the failed members in turn. One success is enough, because a join exchanges the whole member list.
+func (n *node) reconnect(members *memberlist.Memberlist) {
+	for range time.Tick(reconnectInterval) {
+		for _, address := range n.failedAddresses() {
+			if _, err := members.Join([]string{address}); err == nil {
+				break
+			}
+		}
+	}
+}
+
+func (n *node) failedAddresses() (addresses []string) {
+	n.lock.Lock()
+	defer n.lock.Unlock()
+	for _, address := range n.failed {
+		addresses = append(addresses, address)
+	}
+	return addresses
+}
 
 func main() {
 	config := memberlist.DefaultLANConfig()
-	self := &node{known: map[string]bool{}}
+	self := &node{known: map[string]bool{}, failed: map[string]string{}}
 	self.queue.RetransmitMult = config.RetransmitMult
 	config.Name, config.BindAddr = os.Args[1], os.Args[2]
 	config.Delegate, config.Events = self, self
@@ -83,6 +122,7 @@ func main() {
 	if _, err := members.Join(os.Args[3:]); err != nil {
 		log.Fatal(err)
 	}
+	go self.reconnect(members)
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		switch verb, text, _ := strings.Cut(lines.Text(), " "); verb {
 		case "send":

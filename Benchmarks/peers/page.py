@@ -58,8 +58,8 @@ encodes an update before the clock starts, and only searches the received bytes.
   - zenoh: an advanced publisher with a cache, and an advanced subscriber with history that detects late publishers.
 - **A healed partition agrees**: nftables drops all packets between two halves of the cluster for {cut} s. Halfway through,
   every node changes its value. The time runs from the end of the cut until every node has every new value. The benchmark does
-  not reconnect the nodes. memberlist leaves that to the application once it has given up on a member. Serf
-  tries every 30 s, so its figure depends much on when the cut ends.
+  not reconnect the nodes. memberlist leaves that to the application, so our program joins the failed members again every
+  10 s, as Prometheus Alertmanager does. Serf tries every 30 s, so its figure depends much on when the cut ends.
 - **A killed process is dead to all others**: the time from SIGKILL until the last other node has logged the death. gofer
   takes refused connections as proof once a majority of the observers see them. Zenoh withdraws a peer's liveliness token
   as soon as the connection closes. The other products give the node time to answer.
