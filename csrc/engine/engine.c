@@ -632,6 +632,9 @@ static void flush_work(gb_engine *e)
                 leave_feed(e, link);
             }
         }
+        if (link->tree.i_have_count > 0 && link_is_member(link)) {
+            gb_push_share_send(e, link);
+        }
     }
     if (e->is_leaving) {
         e->next_due = earlier(e->next_due, leave_check(e));

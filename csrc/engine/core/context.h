@@ -364,7 +364,7 @@ struct gb_engine {
         uint32_t search_count;   /* how many it needed at that time */
         bool is_settled;         /* the members have not changed for RING_SETTLE_TIME */
         bool is_computed;        /* settled, and trees are computed from the rings */
-        bool is_calm;            /* computed, and quiet links omit I-HAVE */
+        bool is_calm;            /* computed, and links may be quiet */
         gb_slot_set treeless;    /* at least the peers that are not known to compute trees */
     } tree;
 

@@ -102,7 +102,7 @@ typedef struct gb_link {
     gb_time_us heard_at;
     gb_time_us activity_at;
     gb_time_us unwanted_since;  /* GB_NO_TIME: wanted */
-    gb_time_us delta_at;        /* last DELTAS sent or received, or I-HAVE omitted */
+    gb_time_us delta_at;        /* last DELTAS sent or received, or update on a quiet link */
     gb_time_us walks_paid_at;   /* see session/dispatch.c */
     uint32_t asked_probe_count; /* PROBE_FOR_PEER of this peer */
 
@@ -193,7 +193,8 @@ typedef struct gb_link {
         uint32_t *i_have_slots; /* whose know has something in told_soon */
         uint32_t i_have_count;
         uint32_t i_have_capacity;
-        gb_time_us i_have_at; /* when they are told; where there are any */
+        gb_time_us i_have_at; /* when they are told, if any; GB_NO_TIME: with the next send */
+        gb_time_us share_at;  /* the earliest time for an I-HAVE to share a send */
         bool wants_all;       /* the peer has asked for I-HAVE even where the link is quiet */
         bool asked_for_all;   /* this node has asked the same of the peer */
     } tree;

@@ -393,7 +393,7 @@ void push_tell_soon(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what)
 {
     /* An I-HAVE does not wait for a batch. */
     bool needs_time =
-        link->tree.i_have_count == 0 ||
+        !link_has_i_have_timer(link) ||
         (what != TOLD_BATCH && link->tree.i_have_at > e->now + 2 * ENGINE_I_HAVE_DELAY);
     gb_time_us at = needs_time ? e->now + tell_delay(e, link, what) : link->tree.i_have_at;
     gb_push_tell_by(e, link, slot, what, at);

@@ -62,14 +62,19 @@ struct gb_know_page {
 typedef enum gb_plan {
     PLAN_NONE,  /* not decided since the members last changed */
     PLAN_PLAIN, /* it carries pushes or I-HAVE, as PRUNE and GRAFT decide */
-    PLAN_QUIET, /* the tree needs neither pushes nor I-HAVE here */
+    PLAN_QUIET, /* the tree needs neither pushes nor a prompt I-HAVE here */
     PLAN_FIXED, /* it is part of a tree that follows zones, and is not pruned */
 } gb_plan;
 
 /* Say soon what we hold of a participant (`what`: lanes, by I-HAVE), or that we have its news from
  * elsewhere. */
 void push_tell_soon(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what);
-/* The same, no later than `at`. */
+/* Whether a timer will send what waits for the link's next I-HAVE. */
+static inline bool link_has_i_have_timer(const gb_link *link)
+{
+    return link->tree.i_have_count > 0 && link->tree.i_have_at != GB_NO_TIME;
+}
+/* Like push_tell_soon, no later than `at`. GB_NO_TIME: with the link's next send. */
 void gb_push_tell_by(gb_engine *e, gb_link *link, uint32_t slot, uint8_t what, gb_time_us at);
 /* The entry for a slot, made where there is none; NULL (and the link is doomed) without memory.
  * Lives until an agreement, or until the slot's life is over. */

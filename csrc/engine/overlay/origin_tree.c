@@ -64,11 +64,14 @@ bool gb_origin_tree_graph(gb_engine *e, gb_tree_graph *out)
     if (e->rings.is_ring_dirty || !ring_update_neighbours(e)) {
         return false;
     }
+    /* All nodes must compute the same tree, so it does not matter whether this one has kept a
+     * larger mesh. A mesh has the links of the rings too. */
+    bool is_mesh = e->rings.alive_count + 1 <= e->settings.full_mesh_max;
     *out = (gb_tree_graph){.neighbours = e->rings.neighbours,
                            .zones = e->rings.zones,
                            .slot_count = e->rings.neighbour_slots,
                            .avoided = RING_NONE,
-                           .is_mesh = e->rings.is_mesh};
+                           .is_mesh = is_mesh};
     return true;
 }
 

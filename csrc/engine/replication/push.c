@@ -58,6 +58,16 @@ static bool follows_join(const gb_engine *e, const gb_link *link, const gb_parti
            gb_map_bytes_after(p, lane, 0) <= NEWS_FIRST_SIZE_MAX;
 }
 
+/* The I-HAVE shares a later send of the link, such as a heartbeat. With zones it is omitted,
+ * because one that overtakes the push would draw a second copy across zones. */
+static void announce_quietly(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane)
+{
+    link->delta_at = e->now; /* the hashes may differ for a moment, which needs no exchange */
+    if (e->rings.zones == NULL) {
+        gb_push_tell_by(e, link, p->slot, GB_LANE_BIT(lane), GB_NO_TIME);
+    }
+}
+
 static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, gb_lane lane,
                          uint64_t before)
 {
@@ -70,9 +80,8 @@ static void push_on_link(gb_engine *e, gb_link *link, const gb_participant *p, g
     if (is_known && known >= gb_map_version(p, lane)) {
         return;
     }
-    if (e->tree.is_calm && lane_is_data(lane) && is_known && !link->tree.wants_all &&
-        know_plan_of(link, p->slot) == PLAN_QUIET && know_is_lazy(link, p->slot)) {
-        link->delta_at = e->now; /* the hashes may differ for a moment, which needs no exchange */
+    if (is_known && lane_is_data(lane) && gb_ring_tree_is_quiet(e, link, p->slot)) {
+        announce_quietly(e, link, p, lane);
         return;
     }
     if (e->rings.has_seen_zone && is_being_sent(link, p, lane)) {

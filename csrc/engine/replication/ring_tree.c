@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ring_tree.c: the push tree that every node computes from the rings, and when a link may omit
- * I-HAVE.
+/* ring_tree.c: the push tree that every node computes from the rings, and which links are quiet.
  *
  * Nodes that know the same members compute the same breadth-first tree for an origin. Each leaf
  * also has a backup: a neighbour in another branch, which sends it I-HAVE. Every subtree contains a
  * leaf, and tree links carry updates in both directions, so these links reach every node after any
- * single link or relay has failed. All other links between neighbours are quiet.
+ * single link or relay has failed. All other links between neighbours are quiet. A mesh has no
+ * relays, so it needs no backups.
  *
  * overlay/origin_tree.c computes the tree. With zones, the first copy of an update often comes over
  * a needless crossing. So PRUNE leaves the tree's links alone then, and a GRAFT lasts only as long
@@ -24,8 +24,6 @@
 /* A node announces on all links for this long after a fault or a change of members. It exceeds
  * RING_SETTLE_TIME, because the nodes do not all switch to the new trees at the same moment. */
 #define ANNOUNCE_TIME (3 * ENGINE_S)
-/* In a smaller mesh, backups would need at least as many I-HAVEs as all links together. */
-#define MEMBERS_MIN 5u
 
 uint16_t gb_ring_next_hop(gb_engine *e, uint16_t goal, uint16_t avoided)
 {
@@ -48,6 +46,13 @@ static gb_origin_tree *open_tree(gb_engine *e, uint32_t origin)
                                            : NULL;
 }
 
+/* Whether every origin pushes straight to this node and its peers. Zones use relays in a mesh too.
+ */
+static bool is_plain_mesh(const gb_engine *e)
+{
+    return e->rings.is_mesh && e->rings.zones == NULL;
+}
+
 static void plan_link(gb_engine *e, gb_origin_tree *tree, gb_link *link, uint32_t origin)
 {
     uint16_t self = (uint16_t)e->self->slot;
@@ -60,9 +65,31 @@ static void plan_link(gb_engine *e, gb_origin_tree *tree, gb_link *link, uint32_
         know_plan(e, link, origin, false, e->rings.zones != NULL ? PLAN_FIXED : PLAN_PLAIN);
         return;
     }
-    bool is_quiet = (link->features & GB_FEATURE_QUIET_LINKS) != 0 &&
-                    !gb_origin_tree_is_backup(tree, self, peer);
-    know_plan(e, link, origin, true, is_quiet ? PLAN_QUIET : PLAN_PLAIN);
+    bool is_backup = !is_plain_mesh(e) && gb_origin_tree_is_backup(tree, self, peer);
+    know_plan(e, link, origin, true, is_backup ? PLAN_PLAIN : PLAN_QUIET);
+}
+
+/* A link outside the rings becomes lazy, or pushes on it would displace the tree. But it may be the
+ * only path of a node that has a fault, or that is not on the rings yet. */
+static void plan_outside_link(gb_engine *e, gb_link *link, uint32_t origin)
+{
+    bool has_fault = link->tree.wants_all || link->tree.asked_for_all;
+    if (e->rings.zones != NULL) {
+        know_plan(e, link, origin, true, PLAN_PLAIN);
+    } else if (!has_fault && ring_has(e, link->peer)) {
+        know_plan(e, link, origin, true, PLAN_QUIET);
+    }
+}
+
+bool gb_ring_tree_is_quiet(const gb_engine *e, const gb_link *link, uint32_t origin)
+{
+    bool may_be_quiet = (link->features & GB_FEATURE_QUIET_LINKS) != 0 && !link->tree.wants_all;
+    if (!e->tree.is_calm || !may_be_quiet || !know_is_lazy(link, origin)) {
+        return false;
+    }
+    GB_ASSERT(e->tree.is_computed);
+    /* A mesh member whose push comes through a relay has the origin as its backup. */
+    return is_plain_mesh(e) ? origin != e->self->slot : know_plan_of(link, origin) == PLAN_QUIET;
 }
 
 /* Among 10,000 members a search takes about 0.1 ms, and one read can bring the first updates of a
@@ -93,9 +120,7 @@ void ring_tree_plan(gb_engine *e, uint32_t slot)
             continue;
         }
         if (!link->peer->is_wanted) {
-            if (has_zones) {
-                know_plan(e, link, slot, true, PLAN_PLAIN); /* or the origin would push on it */
-            }
+            plan_outside_link(e, link, slot);
             continue;
         }
         if (!has_zones && slot == e->self->slot) {
@@ -145,11 +170,6 @@ void gb_ring_tree_check(const gb_engine *e)
 /* Whether all members can be expected to compute the same trees as this node. */
 static bool members_agree_on_trees(gb_engine *e)
 {
-    /* Just above the limit of a mesh, a node's history decides whether it keeps the mesh. */
-    uint32_t count = e->rings.alive_count + 1;
-    if (count > e->settings.full_mesh_max && count <= ring_mesh_kept_max(e)) {
-        return false;
-    }
     for (uint32_t slot = 0; gb_slot_set_next(&e->tree.treeless, &slot); slot++) {
         const gb_peer *peer = peer_at(e, slot);
         if (!is_treeless(e, peer)) {
@@ -203,18 +223,15 @@ void ring_tree_work(gb_engine *e)
         e->tree.look_at = settled_at;
         return;
     }
-    /* A tree that follows zones uses only the links of the rings, which a mesh has too. */
-    bool has_zones = e->rings.zones != NULL;
-    bool is_large = has_zones || e->rings.alive_count + 1 >= MEMBERS_MIN;
     if (!e->tree.is_settled) {
         GB_LIST_EACH(node, &e->table.links)
         {
             know_forget_plans(link_of(node));
         }
         e->tree.is_settled = true;
-        e->tree.is_computed = has_zones || (is_large && members_agree_on_trees(e));
+        e->tree.is_computed = e->rings.zones != NULL || members_agree_on_trees(e);
     }
-    bool is_faulty = is_large && (e->now < e->tree.faulty_until || lacks_a_neighbour(e));
+    bool is_faulty = e->now < e->tree.faulty_until || lacks_a_neighbour(e);
     ask_for_announcements(e, is_faulty);
     gb_time_us calm_at = e->rings.changed_at + ANNOUNCE_TIME;
     e->tree.is_calm = e->tree.is_computed && !is_faulty && e->now >= calm_at;

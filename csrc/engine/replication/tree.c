@@ -18,6 +18,7 @@
 #include "engine/replication/push.h"
 #include "engine/replication/ring_tree.h"
 #include "engine/replication/send_queue.h"
+#include "platform/assert.h"
 #include "platform/list.h"
 #include "platform/rng.h"
 #include "state/map.h"
@@ -30,6 +31,8 @@
 #define ENGINE_OWNER_LATE_MS 10u
 /* Whose last news are not older than that are about to have more. */
 #define ENGINE_FLOWING_MS 1000u
+/* On a busy link, an I-HAVE in every send would add two thirds to the bytes of small updates. */
+#define SHARE_PAUSE (200 * ENGINE_MS)
 
 /* Once a second at most: what was under way meanwhile is no reason to say it again. */
 static bool prune_is_due(const gb_engine *e, gb_know *know)
@@ -361,6 +364,15 @@ static void send_told(gb_engine *e, gb_link *link)
     tell(e, link, &all);
 }
 
+void gb_push_share_send(gb_engine *e, gb_link *link)
+{
+    GB_ASSERT(link_is_member(link));
+    if (link->out.len > 0 && !link_has_i_have_timer(link) && e->now >= link->tree.share_at) {
+        link->tree.share_at = e->now + SHARE_PAUSE;
+        send_told(e, link);
+    }
+}
+
 /* Does the link's peer know more of it than we do, and nobody is asked? */
 static bool is_behind(const gb_engine *e, const gb_link *link, const gb_peer *peer)
 {
@@ -509,7 +521,6 @@ static gb_time_us grafts_due(gb_engine *e)
     e->tree.graft_count = kept;
     if (count > 0) {
         push_send_graft(e, asked, slots, count);
-        ring_tree_note_fault(e);
     }
     /* Sending may have deferred a lane. */
     for (uint32_t i = kept; i < e->tree.graft_count; i++) {

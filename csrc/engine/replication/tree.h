@@ -17,6 +17,8 @@ void push_graft(gb_engine *e, gb_link *link, gb_list_cursor *cursor);
 void push_link_lost(gb_engine *e, const gb_link *link);
 /* I-HAVEs and GRAFTs that are due. Returns when the next one is. */
 gb_time_us push_due(gb_engine *e);
+/* Adds the I-HAVE of a quiet link to the bytes that the link is about to send, if there are any. */
+void gb_push_share_send(gb_engine *e, gb_link *link);
 /* The clock of gb_peer.news_ms, which begins anew each minute. */
 static inline uint16_t short_ms(const gb_engine *e)
 {

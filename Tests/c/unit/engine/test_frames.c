@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The frames that one update costs, and the repair of trees whose links are mostly quiet.
+/* The sends that one update costs, and the repair of trees whose links are mostly quiet.
  *
  * `GB_FRAMES_NODES=1000 test_engine frames.an_update_takes --seed 1` prints the counts. */
 #include "world.h"
@@ -11,9 +11,9 @@
 #include <stdlib.h>
 
 #define WRITERS 16u
-/* Far enough apart that updates share no frame. */
+/* Far enough apart that updates share no send. */
 #define UPDATE_PAUSE (100 * WORLD_MS)
-/* Frames that follow this long after the last update still count. */
+/* Sends that follow this long after the last update still count. */
 #define TAIL (5 * WORLD_S)
 
 static void join_all(world *w)
@@ -27,9 +27,23 @@ static void join_all(world *w)
     expect_true(world_is_converged(w, NULL));
 }
 
+static uint64_t send_count;
+static uint64_t lone_i_have_count; /* sends with nothing before an I-HAVE or the names for it */
+
+static void count_send(uint32_t from, uint32_t to, gb_slice bytes, void *user)
+{
+    (void)from;
+    (void)to;
+    (void)user;
+    uint8_t first_type = bytes.base[3];
+    send_count++;
+    lone_i_have_count += first_type == GB_FRAME_I_HAVE || first_type == GB_FRAME_INDEX ? 1 : 0;
+}
+
 static world *start_cluster(gb_test *t, uint32_t count)
 {
-    world_options options = {.node_count = count, .has_detector = true, .jitter_us = 100};
+    world_options options = {
+        .node_count = count, .has_detector = true, .jitter_us = 100, .on_send = count_send};
     world *w = world_open(t, &options);
     join_all(w);
     return w;
@@ -43,7 +57,6 @@ static gb_engine_stats totals(const world *w)
         if (w->nodes[i].engine != NULL) {
             gb_engine_read_stats(w->nodes[i].engine, &stats);
         }
-        sum.frames_sent += stats.frames_sent;
         sum.deltas_duplicate += stats.deltas_duplicate;
         sum.i_haves_sent += stats.i_haves_sent;
     }
@@ -64,10 +77,10 @@ static void expect_spread(world *w, uint32_t writer, uint64_t bound)
     }
 }
 
-/* The frames of all types that are sent during one update of each writer, and in the time after. */
-static uint64_t frames_of_round(world *w, bool is_idle)
+/* All sends during one update of each writer, and in the time after. */
+static uint64_t sends_of_round(world *w, bool is_idle)
 {
-    uint64_t before = totals(w).frames_sent;
+    uint64_t before = send_count;
     for (uint32_t i = 0; i < WRITERS; i++) {
         if (!is_idle) {
             expect_spread(w, i * w->options.node_count / WRITERS, 10 * WORLD_MS);
@@ -75,40 +88,43 @@ static uint64_t frames_of_round(world *w, bool is_idle)
         world_run(w, UPDATE_PAUSE - (is_idle ? 0 : 10 * WORLD_MS));
     }
     world_run(w, TAIL);
-    return totals(w).frames_sent - before;
+    return send_count - before;
 }
 
-static void expect_few_frames(gb_test *t, uint32_t count, bool is_printed)
+static void expect_few_sends(gb_test *t, uint32_t count, bool is_printed)
 {
     world *w = start_cluster(t, count);
     world_run(w, 40 * WORLD_S); /* heartbeats and random visits reach their steady rates */
-    double idle = (double)frames_of_round(w, true);
-    double first = ((double)frames_of_round(w, false) - idle) / WRITERS;
-    double later = ((double)frames_of_round(w, false) - idle) / WRITERS;
+    double idle = (double)sends_of_round(w, true);
+    double first = ((double)sends_of_round(w, false) - idle) / WRITERS;
+    double later = ((double)sends_of_round(w, false) - idle) / WRITERS;
     if (is_printed) {
-        printf("%u nodes: %.0f frames for a first update (%.2f a node), %.0f for a later one "
+        printf("%u nodes: %.0f sends for a first update (%.2f a node), %.0f for a later one "
                "(%.2f a node)\n",
                count, first, first / count, later, later / count);
     }
-    expect_true(first <= 4 * count);
+    expect_true(first <= 2 * count);
     expect_true(later <= 2 * count);
     world_close(w);
 }
 
-GB_TEST(frames, an_update_takes_two_frames_a_node_and_a_first_update_four)
+GB_TEST(frames, an_update_takes_at_most_two_sends_a_node)
 {
     const char *count = getenv("GB_FRAMES_NODES");
-    expect_few_frames(t, count == NULL ? 64 : (uint32_t)strtoul(count, NULL, 10), count != NULL);
+    expect_few_sends(t, count == NULL ? 64 : (uint32_t)strtoul(count, NULL, 10), count != NULL);
 }
 
-GB_TEST(frames, a_full_mesh_announces_an_update_once_to_each_node)
+GB_TEST(frames, a_full_mesh_announces_an_update_once_on_each_link_and_in_no_send_of_its_own)
 {
     world *w = start_cluster(t, 16);
+    world_run(w, 40 * WORLD_S); /* heartbeats reach their steady rate */
     gb_engine_stats before = totals(w);
     expect_spread(w, 3, WORLD_MS);
-    world_run(w, 5 * WORLD_S);
-    expect_uint(totals(w).i_haves_sent - before.i_haves_sent, 15);
+    lone_i_have_count = 0;
+    world_run(w, 8 * WORLD_S);
+    expect_uint(totals(w).i_haves_sent - before.i_haves_sent, 15 * 14 / 2);
     expect_uint(totals(w).deltas_duplicate, before.deltas_duplicate);
+    expect_uint(lone_i_have_count, 0);
     world_close(w);
 }
 

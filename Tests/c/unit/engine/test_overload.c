@@ -9,6 +9,7 @@
 #include "engine/membership/own_accusations.h"
 #include "engine/replication/digest_out.h"
 #include "engine/replication/pull.h"
+#include "engine/replication/ring_tree.h"
 
 #define COUNT 24u /* enough for rings; two further nodes can join */
 
@@ -91,7 +92,7 @@ GB_TEST(overload, the_i_have_of_a_user_update_does_not_wait_for_a_batch)
     world_run(w, WORLD_MS);
     world_set(w, 0, "k", "v");
     world_run(w, 5 * WORLD_MS);
-    uint32_t shared_count = 0; /* I-HAVEs on a link on which a batch waits too */
+    uint32_t shared_count = 0; /* I-HAVEs on a link that is not quiet, and has a batch too */
     for (uint32_t i = 0; i < COUNT; i++) {
         gb_engine *e = w->nodes[i].engine;
         GB_LIST_EACH(node, &e->table.links)
@@ -101,7 +102,9 @@ GB_TEST(overload, the_i_have_of_a_user_update_does_not_wait_for_a_batch)
             for (uint32_t k = 0; k < link->tree.i_have_count; k++) {
                 waiting |= know_find(link, link->tree.i_have_slots[k])->told_soon;
             }
-            if ((waiting & TOLD_BATCH) != 0 && (waiting & GB_LANE_BIT(GB_LANE_USER)) != 0) {
+            bool has_both =
+                (waiting & TOLD_BATCH) != 0 && (waiting & GB_LANE_BIT(GB_LANE_USER)) != 0;
+            if (has_both && !gb_ring_tree_is_quiet(e, link, world_participant(w, i, 0)->slot)) {
                 shared_count++;
                 expect_true(link->tree.i_have_at <= w->now + 40 * WORLD_MS);
                 expect_true(gb_engine_deadline(e) <= link->tree.i_have_at);

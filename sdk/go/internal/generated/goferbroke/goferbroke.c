@@ -6805,6 +6805,7 @@ typedef struct gb_link {
         uint32_t i_have_count;
         uint32_t i_have_capacity;
         gb_time_us i_have_at;
+        gb_time_us share_at;
         bool wants_all;
         bool asked_for_all;
     } tree;
@@ -10635,6 +10636,7 @@ static inline void gb_by_name_remove(const gb_engine *e, gb_hash_map *map, const
 
 
 
+
 #define GB_LANE_CURSOR_COUNT 4
 
 typedef struct gb_lane_extra gb_lane_extra;
@@ -10711,9 +10713,32 @@ uint64_t gb_record_size(const gb_record *record);
 
 
 
+typedef struct gb_participant_rest {
+    gb_lane_state membership;
+    uint64_t hash_seed;
+} gb_participant_rest;
+
+_Static_assert(sizeof(gb_participant_rest) % _Alignof(gb_participant) == 0,
+               "a participant follows its rest");
+
+static inline gb_participant_rest *gb_participant_rest_of(const gb_participant *participant)
+{
+    return (gb_participant_rest *)(uintptr_t)participant - 1;
+}
+
+_Static_assert(sizeof(gb_participant_rest) + sizeof(gb_participant) <= 184,
+               "a simulation holds millions of them");
+
+
 const gb_lane_state *gb_map_lane(const gb_participant *participant, gb_lane lane);
 
-gb_lane_state *gb_map_lane_there(const gb_participant *participant, gb_lane lane);
+static inline gb_lane_state *gb_map_lane_there(const gb_participant *participant, gb_lane lane)
+{
+    GB_ASSERT(lane < GB_LANE_COUNT);
+    return lane == GB_LANE_MEMBERSHIP
+               ? &gb_participant_rest_of(participant)->membership
+               : atomic_load_explicit(&participant->data_lanes[lane - 1], memory_order_acquire);
+}
 
 void gb_lane_init(gb_lane_state *lane, gb_participant *participant, gb_lane number);
 
@@ -11558,6 +11583,11 @@ typedef enum gb_plan {
 
 
 void push_tell_soon(gb_engine *e, gb_link__link *link, uint32_t slot, uint8_t what);
+
+static inline bool link_has_i_have_timer(const gb_link__link *link)
+{
+    return link->tree.i_have_count > 0 && link->tree.i_have_at != GB_NO_TIME;
+}
 
 void gb_push_tell_by(gb_engine *e, gb_link__link *link, uint32_t slot, uint8_t what, gb_time_us at);
 
@@ -12490,6 +12520,8 @@ void push_changed(gb_engine *e, const gb_participant *p, gb_lane lane, uint64_t 
 
 void ring_tree_plan(gb_engine *e, uint32_t slot);
 
+bool gb_ring_tree_is_quiet(const gb_engine *e, const gb_link__link *link, uint32_t origin);
+
 uint16_t gb_ring_next_hop(gb_engine *e, uint16_t goal, uint16_t avoided);
 
 void ring_tree_note_fault(gb_engine *e);
@@ -12573,6 +12605,8 @@ void push_graft(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
 void push_link_lost(gb_engine *e, const gb_link__link *link);
 
 gb_time_us push_due(gb_engine *e);
+
+void gb_push_share_send(gb_engine *e, gb_link__link *link);
 
 static inline uint16_t short_ms(const gb_engine *e)
 {
@@ -12752,6 +12786,7 @@ bool make_room(gb_engine *e, uint8_t role);
 
 
 void gossip_round(gb_engine *e);
+
 
 gb_time_us gossip_due(gb_engine *e);
 
@@ -13897,6 +13932,8 @@ gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *wh
 
 
 uint64_t gb_own_copy_version(const gb_engine *e, const gb_link__link *link, gb_lane lane);
+
+bool gb_own_copy_is_ahead(const gb_engine *e, const gb_link__link *link);
 
 
 void gb_own_copy_request(gb_engine *e, gb_link__link *link, gb_link_check check);
@@ -15901,23 +15938,6 @@ struct gb_map {
     gb_hash_map graves;
     gb_list grave_order;
 };
-
-
-typedef struct gb_participant_rest {
-    gb_lane_state membership;
-    uint64_t hash_seed;
-} gb_participant_rest;
-
-_Static_assert(sizeof(gb_participant_rest) % _Alignof(gb_participant) == 0,
-               "a participant follows its rest");
-
-static inline gb_participant_rest *gb_participant_rest_of(const gb_participant *participant)
-{
-    return (gb_participant_rest *)(uintptr_t)participant - 1;
-}
-
-_Static_assert(sizeof(gb_participant_rest) + sizeof(gb_participant) <= 184,
-               "a simulation holds millions of them");
 
 
 static inline void gb_map_uncount_lane(gb_map *map, const gb_lane_state *lane)
@@ -31217,7 +31237,7 @@ void push_tell_soon(gb_engine *e, gb_link__link *link, uint32_t slot, uint8_t wh
 {
 
     bool needs_time =
-        link->tree.i_have_count == 0 ||
+        !link_has_i_have_timer(link) ||
         (what != TOLD_BATCH && link->tree.i_have_at > e->now + 2 * ENGINE_I_HAVE_DELAY);
     gb_time_us at = needs_time ? e->now + tell_delay__peer_versions(e, link, what) : link->tree.i_have_at;
     gb_push_tell_by(e, link, slot, what, at);
@@ -32249,6 +32269,7 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 
 
 
+
 #include <string.h>
 
 
@@ -32815,6 +32836,9 @@ static void flush_work__engine(gb_engine *e)
                 leave_feed(e, link);
             }
         }
+        if (link->tree.i_have_count > 0 && link_is_member(link)) {
+            gb_push_share_send(e, link);
+        }
     }
     if (e->is_leaving) {
         e->next_due = earlier(e->next_due, leave_check(e));
@@ -32830,12 +32854,12 @@ void gb_engine_flush(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
 
-    uint32_t passes = 0;
-    do {
+    bool has_work = true;
+    for (uint32_t pass = 0; has_work && pass < ENGINE_FLUSH_PASSES; pass++) {
         flush_work__engine(e);
-        passes++;
-    } while (passes < ENGINE_FLUSH_PASSES && is_unsettled__engine(e));
-    if (is_unsettled__engine(e)) {
+        has_work = is_unsettled__engine(e);
+    }
+    if (has_work) {
         e->next_due = earlier(e->next_due, e->now + ENGINE_RETRY);
     }
     GB_LIST_EACH_SAFE(node, next, &e->table.touched)
@@ -32858,7 +32882,7 @@ void gb_engine_flush(gb_engine *e, gb_time_us now)
     }
 }
 
-static void fill_dial__engine(gb_engine *e, const gb_queued_effect *queued, gb_effect *out)
+static GB_NOINLINE void fill_dial__engine(gb_engine *e, const gb_queued_effect *queued, gb_effect *out)
 {
     const gb_link__link *link = link_find(e, queued->link);
     out->host = gb_slice_make(NULL, 0);
@@ -32887,8 +32911,10 @@ static void fill_dial__engine(gb_engine *e, const gb_queued_effect *queued, gb_e
 
 bool gb_engine_effect_next(gb_engine *e, gb_effect *out)
 {
-    event_free(e, e->output.lent_event);
-    e->output.lent_event = NULL;
+    if (e->output.lent_event != NULL) {
+        event_free(e, e->output.lent_event);
+        e->output.lent_event = NULL;
+    }
     while (e->output.effect_head < e->output.effect_count ||
            (e->nat.needs_flush && tunnels_flush(e))) {
         gb_queued_effect *queued = &e->output.effects[e->output.effect_head];
@@ -34432,6 +34458,7 @@ void act_retract(gb_engine *e, gb_slice target)
 
 
 
+
 #define HOST_PROBES_MAX (GB_DIALS_MAX / 4)
 #define RESERVED_PROBES_MAX (GB_DIALS_MAX / 8)
 
@@ -34647,15 +34674,20 @@ static gb_probe_op *dial_until_expired__probe(gb_engine *e, gb_time_us *next_at)
     return NULL;
 }
 
-gb_time_us probe_due(gb_engine *e)
+static GB_NOINLINE gb_time_us advance_probes__probe(gb_engine *e)
 {
-    e->probing.is_probe_due = false;
     gb_time_us next_at;
 
     for (gb_probe_op *op; (op = dial_until_expired__probe(e, &next_at)) != NULL;) {
         on_deadline__probe(e, op);
     }
     return next_at;
+}
+
+gb_time_us probe_due(gb_engine *e)
+{
+    e->probing.is_probe_due = false;
+    return gb_list_is_empty(&e->probing.probes) ? GB_NO_TIME : advance_probes__probe(e);
 }
 #pragma pop_macro("HOST_PROBES_MAX")
 #pragma pop_macro("RESERVED_PROBES_MAX")
@@ -36429,6 +36461,7 @@ gb_time_us peer_forget_departed(gb_engine *e)
 
 
 
+
 #define ENGINE_REFUTE_PAUSE (500 * ENGINE_MS)
 
 #define ENGINE_CONFLICT_PAUSE (2 * ENGINE_S)
@@ -36598,7 +36631,7 @@ gb_err self_set_fact(gb_engine *e, gb_slice group, gb_slice key, gb_slice value)
 
 
 
-static gb_err renew_self__self(gb_engine *e, uint64_t generation)
+static GB_NOINLINE gb_err renew_self__self(gb_engine *e, uint64_t generation)
 {
     gb_err err = self_publish_kept(e);
     if (err == GB_OK) {
@@ -36645,7 +36678,7 @@ static gb_err renew_self__self(gb_engine *e, uint64_t generation)
 
 
 
-static void ask_conflict__self(gb_engine *e)
+static GB_NOINLINE void ask_conflict__self(gb_engine *e)
 {
     gb_link__link *link = link_find(e, e->own.conflict_link);
     if (link == NULL || !link_is_member(link)) {
@@ -41918,11 +41951,14 @@ bool gb_origin_tree_graph(gb_engine *e, gb_tree_graph *out)
     if (e->rings.is_ring_dirty || !ring_update_neighbours(e)) {
         return false;
     }
+
+
+    bool is_mesh = e->rings.alive_count + 1 <= e->settings.full_mesh_max;
     *out = (gb_tree_graph){.neighbours = e->rings.neighbours,
                            .zones = e->rings.zones,
                            .slot_count = e->rings.neighbour_slots,
                            .avoided = RING_NONE,
-                           .is_mesh = e->rings.is_mesh};
+                           .is_mesh = is_mesh};
     return true;
 }
 
@@ -43253,6 +43289,7 @@ void ring_check(const gb_engine *e)
 
 
 
+
 #define ENGINE_FOUNDING_TIME ENGINE_S
 
 #define ENGINE_FORMER_MEMBER_WAIT (2800 * ENGINE_MS)
@@ -43650,11 +43687,8 @@ static void joined__seeds(gb_engine *e)
     gb_revive_search_soon(e);
 }
 
-void join_check(gb_engine *e)
+static GB_NOINLINE void finish_join_if_done__seeds(gb_engine *e)
 {
-    if (!e->join.is_joining || e->join.is_joined) {
-        return;
-    }
     uint32_t others = 0;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
         const gb_seed *seed = &e->join.seeds[i];
@@ -43678,16 +43712,15 @@ void join_check(gb_engine *e)
     }
 }
 
-gb_time_us join_due(gb_engine *e)
+void join_check(gb_engine *e)
 {
-    if (!e->join.is_joining || e->is_leaving) {
-        return GB_NO_TIME;
+    if (e->join.is_joining && !e->join.is_joined) {
+        finish_join_if_done__seeds(e);
     }
-    if (e->join.is_joined) {
+}
 
-        gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
-        return e->now < at && !e->join.has_new_seeds ? at : gb_revive_due(e);
-    }
+static GB_NOINLINE gb_time_us dial_due_seeds__seeds(gb_engine *e)
+{
     gb_time_us next = GB_NO_TIME;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
         gb_seed *seed = &e->join.seeds[i];
@@ -43702,6 +43735,19 @@ gb_time_us join_due(gb_engine *e)
         }
     }
     return next;
+}
+
+gb_time_us join_due(gb_engine *e)
+{
+    if (!e->join.is_joining || e->is_leaving) {
+        return GB_NO_TIME;
+    }
+    if (e->join.is_joined) {
+
+        gb_time_us at = earlier(e->join.revive_at, e->join.search_at);
+        return e->now < at && !e->join.has_new_seeds ? at : gb_revive_due(e);
+    }
+    return dial_due_seeds__seeds(e);
 }
 #pragma pop_macro("ENGINE_FORMER_MEMBER_WAIT")
 #pragma pop_macro("ENGINE_FOUNDING_TIME")
@@ -45844,6 +45890,7 @@ void flow_link_lost(gb_engine *e, const gb_link__link *link)
 
 
 
+
 #define GATHER_TIME (20 * ENGINE_MS)
 
 #define GATHER_INTERVAL (500 * ENGINE_MS)
@@ -45944,11 +45991,8 @@ static bool forward__gather(gb_engine *e)
     return true;
 }
 
-gb_time_us gb_gather_due(gb_engine *e)
+static GB_NOINLINE gb_time_us advance_gathering__gather(gb_engine *e)
 {
-    if (e->gather.state == GATHER_IDLE) {
-        return GB_NO_TIME;
-    }
     gb_time_us until = e->gather.began_at + GATHER_TIME;
     const gb_peer__peer *crashed = peer_at(e, e->gather.crashed);
     if (e->now < until && !e->is_leaving && crashed != NULL &&
@@ -45963,6 +46007,11 @@ gb_time_us gb_gather_due(gb_engine *e)
     }
     spread__gather(e);
     return GB_NO_TIME;
+}
+
+gb_time_us gb_gather_due(gb_engine *e)
+{
+    return e->gather.state == GATHER_IDLE ? GB_NO_TIME : advance_gathering__gather(e);
 }
 #pragma pop_macro("GATHER_INTERVAL")
 #pragma pop_macro("GATHER_TIME")
@@ -47110,6 +47159,21 @@ uint64_t gb_own_copy_version(const gb_engine *e, const gb_link__link *link, gb_l
     return know_version(link, e->self, lane, &version) ? version : gb_map_version(e->self, lane);
 }
 
+bool gb_own_copy_is_ahead(const gb_engine *e, const gb_link__link *link)
+{
+    const gb_know *know = know_find(link, e->self->slot);
+    if (know == NULL || know->known == 0) {
+        return false;
+    }
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
+        bool is_stated = (know->known & GB_LANE_BIT(lane)) != 0;
+        if (is_stated && know_stated(know, lane) > gb_map_version(e->self, lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 
 
 static void send_entry__own_copy(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_lane_entry entry)
@@ -47311,7 +47375,7 @@ bool gb_own_copy_holds(const gb_engine *e, const gb_link__link *link, gb_lane la
 void gb_own_copy_release(gb_engine *e, gb_link__link *link)
 {
     gb_link_continuity *c = &link->continuity;
-    for (gb_lane lane = 0; c->held_lanes != 0 && lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         uint8_t bit = GB_LANE_BIT(lane);
         if ((c->held_lanes & bit) == 0 || !link_is_member(link) ||
             gb_own_copy_holds(e, link, lane)) {
@@ -47364,6 +47428,7 @@ void gb_partial_receive(gb_engine *e, gb_link__link *link, gb_list_cursor *curso
 #pragma push_macro("ENGINE_STALL_PATIENCE")
 #undef ENGINE_STALL_PATIENCE
 #line 1 "csrc/engine/replication/pull.c"
+
 
 
 
@@ -47610,14 +47675,8 @@ static gb_time_us stalled_at__pull(const gb_engine *e, const gb_link__link *link
     return (heard > link->pull.pull_at ? heard : link->pull.pull_at) + stall;
 }
 
-gb_time_us pull_due(gb_engine *e)
+static GB_NOINLINE void end_stalled_pulls__pull(gb_engine *e)
 {
-    if (e->inflows.sweep_at != 0 && e->now >= e->inflows.sweep_at) {
-        gb_transfer_sweep(e);
-    }
-    if (e->now < e->stall_at) {
-        return e->stall_at;
-    }
     e->stall_at = GB_NO_TIME;
     ENGINE_EACH_LINK(e, link)
     {
@@ -47635,6 +47694,16 @@ gb_time_us pull_due(gb_engine *e)
         release_pulls__pull(e, link);
         gossip_want(e, link);
         gossip_want_elsewhere(e, link->id);
+    }
+}
+
+gb_time_us pull_due(gb_engine *e)
+{
+    if (e->inflows.sweep_at != 0 && e->now >= e->inflows.sweep_at) {
+        gb_transfer_sweep(e);
+    }
+    if (e->now >= e->stall_at) {
+        end_stalled_pulls__pull(e);
     }
     return e->stall_at;
 }
@@ -47704,6 +47773,16 @@ static bool follows_join__push(const gb_engine *e, const gb_link__link *link, co
            gb_map_bytes_after(p, lane, 0) <= NEWS_FIRST_SIZE_MAX;
 }
 
+
+
+static void announce_quietly__push(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane)
+{
+    link->delta_at = e->now;
+    if (e->rings.zones == NULL) {
+        gb_push_tell_by(e, link, p->slot, GB_LANE_BIT(lane), GB_NO_TIME);
+    }
+}
+
 static void push_on_link__push(gb_engine *e, gb_link__link *link, const gb_participant *p, gb_lane lane,
                          uint64_t before)
 {
@@ -47716,9 +47795,8 @@ static void push_on_link__push(gb_engine *e, gb_link__link *link, const gb_parti
     if (is_known && known >= gb_map_version(p, lane)) {
         return;
     }
-    if (e->tree.is_calm && lane_is_data(lane) && is_known && !link->tree.wants_all &&
-        know_plan_of(link, p->slot) == PLAN_QUIET && know_is_lazy(link, p->slot)) {
-        link->delta_at = e->now;
+    if (is_known && lane_is_data(lane) && gb_ring_tree_is_quiet(e, link, p->slot)) {
+        announce_quietly__push(e, link, p, lane);
         return;
     }
     if (e->rings.has_seen_zone && is_being_sent__push(link, p, lane)) {
@@ -47780,11 +47858,9 @@ void push_own(gb_engine *e, gb_lane lane)
 #pragma GCC diagnostic push
 #pragma push_macro("ANNOUNCE_TIME")
 #pragma push_macro("LARGE_CLUSTER_SIZE")
-#pragma push_macro("MEMBERS_MIN")
 #pragma push_macro("SEARCHES_PER_EVENT_MAX")
 #undef ANNOUNCE_TIME
 #undef LARGE_CLUSTER_SIZE
-#undef MEMBERS_MIN
 #undef SEARCHES_PER_EVENT_MAX
 #line 1 "csrc/engine/replication/ring_tree.c"
 
@@ -47814,8 +47890,6 @@ void push_own(gb_engine *e, gb_lane lane)
 
 #define ANNOUNCE_TIME (3 * ENGINE_S)
 
-#define MEMBERS_MIN 5u
-
 uint16_t gb_ring_next_hop(gb_engine *e, uint16_t goal, uint16_t avoided)
 {
     gb_tree_graph graph;
@@ -47837,6 +47911,13 @@ static gb_origin_tree *open_tree__ring_tree(gb_engine *e, uint32_t origin)
                                            : NULL;
 }
 
+
+
+static bool is_plain_mesh__ring_tree(const gb_engine *e)
+{
+    return e->rings.is_mesh && e->rings.zones == NULL;
+}
+
 static void plan_link__ring_tree(gb_engine *e, gb_origin_tree *tree, gb_link__link *link, uint32_t origin)
 {
     uint16_t self = (uint16_t)e->self->slot;
@@ -47849,9 +47930,31 @@ static void plan_link__ring_tree(gb_engine *e, gb_origin_tree *tree, gb_link__li
         know_plan(e, link, origin, false, e->rings.zones != NULL ? PLAN_FIXED : PLAN_PLAIN);
         return;
     }
-    bool is_quiet = (link->features & GB_FEATURE_QUIET_LINKS) != 0 &&
-                    !gb_origin_tree_is_backup(tree, self, peer);
-    know_plan(e, link, origin, true, is_quiet ? PLAN_QUIET : PLAN_PLAIN);
+    bool is_backup = !is_plain_mesh__ring_tree(e) && gb_origin_tree_is_backup(tree, self, peer);
+    know_plan(e, link, origin, true, is_backup ? PLAN_PLAIN : PLAN_QUIET);
+}
+
+
+
+static void plan_outside_link__ring_tree(gb_engine *e, gb_link__link *link, uint32_t origin)
+{
+    bool has_fault = link->tree.wants_all || link->tree.asked_for_all;
+    if (e->rings.zones != NULL) {
+        know_plan(e, link, origin, true, PLAN_PLAIN);
+    } else if (!has_fault && ring_has(e, link->peer)) {
+        know_plan(e, link, origin, true, PLAN_QUIET);
+    }
+}
+
+bool gb_ring_tree_is_quiet(const gb_engine *e, const gb_link__link *link, uint32_t origin)
+{
+    bool may_be_quiet = (link->features & GB_FEATURE_QUIET_LINKS) != 0 && !link->tree.wants_all;
+    if (!e->tree.is_calm || !may_be_quiet || !know_is_lazy(link, origin)) {
+        return false;
+    }
+    GB_ASSERT(e->tree.is_computed);
+
+    return is_plain_mesh__ring_tree(e) ? origin != e->self->slot : know_plan_of(link, origin) == PLAN_QUIET;
 }
 
 
@@ -47882,9 +47985,7 @@ void ring_tree_plan(gb_engine *e, uint32_t slot)
             continue;
         }
         if (!link->peer->is_wanted) {
-            if (has_zones) {
-                know_plan(e, link, slot, true, PLAN_PLAIN);
-            }
+            plan_outside_link__ring_tree(e, link, slot);
             continue;
         }
         if (!has_zones && slot == e->self->slot) {
@@ -47934,11 +48035,6 @@ void gb_ring_tree_check(const gb_engine *e)
 
 static bool members_agree_on_trees__ring_tree(gb_engine *e)
 {
-
-    uint32_t count = e->rings.alive_count + 1;
-    if (count > e->settings.full_mesh_max && count <= ring_mesh_kept_max(e)) {
-        return false;
-    }
     for (uint32_t slot = 0; gb_slot_set_next(&e->tree.treeless, &slot); slot++) {
         const gb_peer__peer *peer = peer_at(e, slot);
         if (!is_treeless__ring_tree(e, peer)) {
@@ -47992,18 +48088,15 @@ void ring_tree_work(gb_engine *e)
         e->tree.look_at = settled_at;
         return;
     }
-
-    bool has_zones = e->rings.zones != NULL;
-    bool is_large = has_zones || e->rings.alive_count + 1 >= MEMBERS_MIN;
     if (!e->tree.is_settled) {
         GB_LIST_EACH(node, &e->table.links)
         {
             know_forget_plans(link_of(node));
         }
         e->tree.is_settled = true;
-        e->tree.is_computed = has_zones || (is_large && members_agree_on_trees__ring_tree(e));
+        e->tree.is_computed = e->rings.zones != NULL || members_agree_on_trees__ring_tree(e);
     }
-    bool is_faulty = is_large && (e->now < e->tree.faulty_until || lacks_a_neighbour__ring_tree(e));
+    bool is_faulty = e->now < e->tree.faulty_until || lacks_a_neighbour__ring_tree(e);
     ask_for_announcements__ring_tree(e, is_faulty);
     gb_time_us calm_at = e->rings.changed_at + ANNOUNCE_TIME;
     e->tree.is_calm = e->tree.is_computed && !is_faulty && e->now >= calm_at;
@@ -48016,7 +48109,6 @@ void ring_tree_work(gb_engine *e)
 }
 #pragma pop_macro("ANNOUNCE_TIME")
 #pragma pop_macro("LARGE_CLUSTER_SIZE")
-#pragma pop_macro("MEMBERS_MIN")
 #pragma pop_macro("SEARCHES_PER_EVENT_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -48915,10 +49007,13 @@ void trace_note(gb_engine *e, const gb_participant *p, uint64_t before, const gb
 #pragma push_macro("ENGINE_FLOWING_MS")
 #pragma push_macro("ENGINE_GRAFT_LATE_MAX")
 #pragma push_macro("ENGINE_OWNER_LATE_MS")
+#pragma push_macro("SHARE_PAUSE")
 #undef ENGINE_FLOWING_MS
 #undef ENGINE_GRAFT_LATE_MAX
 #undef ENGINE_OWNER_LATE_MS
+#undef SHARE_PAUSE
 #line 1 "csrc/engine/replication/tree.c"
+
 
 
 
@@ -48951,6 +49046,8 @@ void trace_note(gb_engine *e, const gb_participant *p, uint64_t before, const gb
 #define ENGINE_OWNER_LATE_MS 10u
 
 #define ENGINE_FLOWING_MS 1000u
+
+#define SHARE_PAUSE (200 * ENGINE_MS)
 
 
 static bool prune_is_due__tree(const gb_engine *e, gb_know *know)
@@ -49282,6 +49379,15 @@ static void send_told__tree(gb_engine *e, gb_link__link *link)
     tell__tree(e, link, &all);
 }
 
+void gb_push_share_send(gb_engine *e, gb_link__link *link)
+{
+    GB_ASSERT(link_is_member(link));
+    if (link->out.len > 0 && !link_has_i_have_timer(link) && e->now >= link->tree.share_at) {
+        link->tree.share_at = e->now + SHARE_PAUSE;
+        send_told__tree(e, link);
+    }
+}
+
 
 static bool is_behind__tree(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *peer)
 {
@@ -49430,7 +49536,6 @@ static gb_time_us grafts_due__tree(gb_engine *e)
     e->tree.graft_count = kept;
     if (count > 0) {
         push_send_graft(e, asked, slots, count);
-        ring_tree_note_fault(e);
     }
 
     for (uint32_t i = kept; i < e->tree.graft_count; i++) {
@@ -49464,6 +49569,7 @@ gb_time_us push_due(gb_engine *e)
 #pragma pop_macro("ENGINE_FLOWING_MS")
 #pragma pop_macro("ENGINE_GRAFT_LATE_MAX")
 #pragma pop_macro("ENGINE_OWNER_LATE_MS")
+#pragma pop_macro("SHARE_PAUSE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/seed_changes.c"
@@ -49734,6 +49840,7 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 
 
 
+
 #define CONFIRM_PAUSE (100 * ENGINE_MS)
 
 #define REPEAT_PAUSE (500 * ENGINE_MS)
@@ -49795,7 +49902,19 @@ static void send_ping__continuity(gb_engine *e, gb_link__link *link)
     (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, e->timeline.ping));
 }
 
-static gb_time_us repeat_ping__continuity(gb_engine *e)
+static GB_NOINLINE gb_time_us begin_ping__continuity(gb_engine *e)
+{
+    gb_link__link *witness = find_witness__continuity(e, NULL);
+    if (witness == NULL) {
+        return GB_NO_TIME;
+    }
+    gb_timeline_on_ping(e, engine_request_no(e));
+    gb_reissue_ask(e);
+    send_ping__continuity(e, witness);
+    return e->now + REPEAT_PAUSE;
+}
+
+static GB_NOINLINE gb_time_us repeat_ping__continuity(gb_engine *e)
 {
     const gb_timeline *t = &e->timeline;
     if (e->now < t->asked.at + REPEAT_PAUSE) {
@@ -49835,17 +49954,7 @@ gb_time_us gb_continuity_confirm(gb_engine *e)
         return earlier(mark_at, repeat_ping__continuity(e));
     }
     gb_time_us ping_at = ping_due_at__continuity(e);
-    if (e->now < ping_at) {
-        return earlier(mark_at, ping_at);
-    }
-    gb_link__link *witness = find_witness__continuity(e, NULL);
-    if (witness == NULL) {
-        return mark_at;
-    }
-    gb_timeline_on_ping(e, engine_request_no(e));
-    gb_reissue_ask(e);
-    send_ping__continuity(e, witness);
-    return earlier(mark_at, e->now + REPEAT_PAUSE);
+    return earlier(mark_at, e->now < ping_at ? ping_at : begin_ping__continuity(e));
 }
 
 
@@ -49868,16 +49977,6 @@ static void note_break__continuity(gb_engine *e)
     }
 }
 
-static bool is_peer_ahead__continuity(const gb_engine *e, const gb_link__link *link)
-{
-    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
-        if (gb_own_copy_version(e, link, lane) > gb_map_version(e->self, lane)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 
 static gb_time_us voucher_due_at__continuity(gb_engine *e, const gb_link__link *link)
 {
@@ -49898,7 +49997,7 @@ static void accept_vouched__continuity(gb_engine *e, gb_link__link *link)
 
 static gb_time_us advance_open__continuity(gb_engine *e, gb_link__link *link)
 {
-    if (is_peer_ahead__continuity(e, link)) {
+    if (gb_own_copy_is_ahead(e, link)) {
         gb_timeline_on_peer_ahead(e, link);
         return GB_NO_TIME;
     }
@@ -50095,23 +50194,27 @@ static gb_time_us advance_timeline__continuity(gb_engine *e)
     return GB_NO_TIME;
 }
 
+static GB_NOINLINE gb_time_us advance_all__continuity(gb_engine *e)
+{
+    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : advance_checks__continuity(e);
+    gb_timeline_sum_up(e);
+    due_at = earlier(due_at, advance_timeline__continuity(e));
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (link_of(node)->continuity.held_lanes != 0) {
+            gb_own_copy_release(e, link_of(node));
+        }
+    }
+    return due_at;
+}
+
 gb_time_us gb_continuity_work(gb_engine *e)
 {
     if (e->timeline.generation != e->self->generation) {
         gb_timeline_on_generation(e);
         gb_reissue_follow_generation(e);
     }
-    if (gb_timeline_is_calm(&e->timeline)) {
-        return GB_NO_TIME;
-    }
-    gb_time_us due_at = e->is_leaving ? GB_NO_TIME : advance_checks__continuity(e);
-    gb_timeline_sum_up(e);
-    due_at = earlier(due_at, advance_timeline__continuity(e));
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_own_copy_release(e, link_of(node));
-    }
-    return due_at;
+    return gb_timeline_is_calm(&e->timeline) ? GB_NO_TIME : advance_all__continuity(e);
 }
 #pragma pop_macro("CONFIRM_PAUSE")
 #pragma pop_macro("REPEAT_PAUSE")
@@ -53264,31 +53367,34 @@ void gossip_round(gb_engine *e)
     }
 }
 
-gb_time_us gossip_due(gb_engine *e)
+static GB_NOINLINE void run_visit_timer__rounds(gb_engine *e)
 {
-    gossip_round(e);
-    if (e->now >= e->rounds.random_at) {
-        e->rounds.random_at =
-            e->now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
-        if (!engine_is_paper(e) || e->rings.alive_count == 0) {
-            take_visit_turn__rounds(e);
-        }
+    e->rounds.random_at =
+        e->now + ENGINE_RANDOM_INTERVAL / 2 + gb_rng_below(&e->rng, ENGINE_RANDOM_INTERVAL);
+    if (!engine_is_paper(e) || e->rings.alive_count == 0) {
+        take_visit_turn__rounds(e);
     }
-    if (e->now >= e->links_look_at) {
-        e->links_look_at = GB_NO_TIME;
+}
+
+static GB_NOINLINE void run_link_timers__rounds(gb_engine *e)
+{
+    e->links_look_at = GB_NO_TIME;
 
 
-        for (uint32_t i = 0; i < link_count_without_clients(e); i++) {
-            GB_PREFETCH(e->table.link_index[i].link);
-        }
-        ENGINE_EACH_LINK(e, link)
-        {
-            if (e->now >= link->due_at) {
-                link->due_at = link_due__rounds(e, link);
-            }
-            e->links_look_at = earlier(e->links_look_at, link->due_at);
-        }
+    for (uint32_t i = 0; i < link_count_without_clients(e); i++) {
+        GB_PREFETCH(e->table.link_index[i].link);
     }
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (e->now >= link->due_at) {
+            link->due_at = link_due__rounds(e, link);
+        }
+        e->links_look_at = earlier(e->links_look_at, link->due_at);
+    }
+}
+
+static GB_NOINLINE void begin_exchanges__rounds(gb_engine *e)
+{
     while (e->rounds.exchange_tokens > 0 && e->wants_exchange) {
         gb_link__link *link = pick_wanting__rounds(e);
         if (link == NULL) {
@@ -53300,6 +53406,19 @@ gb_time_us gossip_due(gb_engine *e)
         if (link->exchange.exchange_no == 0) {
             break;
         }
+    }
+}
+
+gb_time_us gossip_due(gb_engine *e)
+{
+    if (e->now >= e->rounds.random_at) {
+        run_visit_timer__rounds(e);
+    }
+    if (e->now >= e->links_look_at) {
+        run_link_timers__rounds(e);
+    }
+    if (e->wants_exchange) {
+        begin_exchanges__rounds(e);
     }
     return earlier(e->links_look_at, earlier(e->rounds.round_at, e->rounds.random_at));
 }
@@ -77840,6 +77959,7 @@ void gb_buf_consume(gb_buf *buf, size_t count)
 #pragma push_macro("CRC_ENTRY")
 #pragma push_macro("CRC_HARDWARE")
 #pragma push_macro("CRC_STEP_1")
+#pragma push_macro("CRC_STEP_4")
 #pragma push_macro("CRC_STEP_8")
 #pragma push_macro("CRC_STRIP_SIZE")
 #pragma push_macro("CRC_TABLE")
@@ -77851,6 +77971,7 @@ void gb_buf_consume(gb_buf *buf, size_t count)
 #undef CRC_ENTRY
 #undef CRC_HARDWARE
 #undef CRC_STEP_1
+#undef CRC_STEP_4
 #undef CRC_STEP_8
 #undef CRC_STRIP_SIZE
 #undef CRC_TABLE
@@ -77953,9 +78074,11 @@ bool gb_crc32c_has_hardware(void)
 
 #if defined(__x86_64__)
 #define CRC_STEP_8(crc, word) (uint32_t) _mm_crc32_u64((crc), (word))
+#define CRC_STEP_4(crc, half) _mm_crc32_u32((crc), (half))
 #define CRC_STEP_1(crc, byte) _mm_crc32_u8((crc), (byte))
 #else
 #define CRC_STEP_8(crc, word) __crc32cd((crc), (word))
+#define CRC_STEP_4(crc, half) __crc32cw((crc), (half))
 #define CRC_STEP_1(crc, byte) __crc32cb((crc), (byte))
 #endif
 
@@ -78006,6 +78129,13 @@ CRC_TARGET static uint32_t crc_hardware__crc32c(uint32_t crc, const uint8_t *at,
         at += 8;
         len -= 8;
     }
+    if (len >= 4) {
+        uint32_t half;
+        memcpy(&half, at, sizeof half);
+        crc = CRC_STEP_4(crc, half);
+        at += 4;
+        len -= 4;
+    }
     while (len > 0) {
         crc = CRC_STEP_1(crc, *at);
         at++;
@@ -78052,6 +78182,7 @@ uint32_t gb_crc32c(uint32_t crc, const void *bytes, size_t len)
 #pragma pop_macro("CRC_ENTRY")
 #pragma pop_macro("CRC_HARDWARE")
 #pragma pop_macro("CRC_STEP_1")
+#pragma pop_macro("CRC_STEP_4")
 #pragma pop_macro("CRC_STEP_8")
 #pragma pop_macro("CRC_STRIP_SIZE")
 #pragma pop_macro("CRC_TABLE")
@@ -83813,10 +83944,10 @@ uint64_t gb_participant_hash(const gb_participant *participant)
     uint64_t hash = 0;
     bool is_known = false;
     for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
-        uint64_t version = gb_map_version(participant, lane);
-        if (version > 0) {
+        const gb_lane_state *state = gb_map_lane_there(participant, lane);
+        if (state != NULL && state->version > 0) {
             is_known = true;
-            hash += gb_hash_combine(gb_hash_combine(identity, lane), version);
+            hash += gb_hash_combine(gb_hash_combine(identity, lane), state->version);
         }
     }
     return is_known ? hash + identity : 0;
@@ -83906,6 +84037,8 @@ void gb_map_fingerprints(const gb_map *map, uint8_t bits, uint64_t *out)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/expiry.c"
 
@@ -83986,8 +84119,6 @@ void gb_map_expire_copies(gb_map *map, gb_time_us now, uint32_t count_max)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/former.c"
 
@@ -85009,14 +85140,6 @@ gb_err gb_map_reserve(gb_map *map, gb_lane_state *lane, uint32_t key_count, bool
 
 
 
-gb_lane_state *gb_map_lane_there(const gb_participant *participant, gb_lane lane)
-{
-    GB_ASSERT(lane < GB_LANE_COUNT);
-    return lane == GB_LANE_MEMBERSHIP
-               ? &gb_participant_rest_of(participant)->membership
-               : atomic_load_explicit(&participant->data_lanes[lane - 1], memory_order_acquire);
-}
-
 const gb_lane_state *gb_map_lane(const gb_participant *participant, gb_lane lane)
 {
     static const gb_lane_state nothing;
@@ -85048,7 +85171,8 @@ void gb_map_totals(gb_map *map, uint64_t *byte_count, uint64_t *key_count)
 
 uint64_t gb_map_version(const gb_participant *participant, gb_lane lane)
 {
-    return gb_map_lane(participant, lane)->version;
+    const gb_lane_state *there = gb_map_lane_there(participant, lane);
+    return there != NULL ? there->version : 0;
 }
 
 uint64_t gb_map_floor(const gb_participant *participant, gb_lane lane)
