@@ -121,7 +121,7 @@ GB_TEST(frames, a_full_mesh_announces_an_update_once_on_each_link_and_in_no_send
     gb_engine_stats before = totals(w);
     expect_spread(w, 3, WORLD_MS);
     lone_i_have_count = 0;
-    world_run(w, 8 * WORLD_S);
+    world_run(w, 11 * WORLD_S); /* every link carries a heartbeat */
     expect_uint(totals(w).i_haves_sent - before.i_haves_sent, 15 * 14 / 2);
     expect_uint(totals(w).deltas_duplicate, before.deltas_duplicate);
     expect_uint(lone_i_have_count, 0);
