@@ -32,7 +32,7 @@
 /* Whose last news are not older than that are about to have more. */
 #define ENGINE_FLOWING_MS 1000u
 /* On a busy link, an I-HAVE in every send would add two thirds to the bytes of small updates. */
-#define SHARE_PAUSE (200 * ENGINE_MS)
+#define SHARE_PAUSE (750 * ENGINE_MS)
 
 /* Once a second at most: what was under way meanwhile is no reason to say it again. */
 static bool prune_is_due(const gb_engine *e, gb_know *know)
@@ -367,7 +367,11 @@ static void send_told(gb_engine *e, gb_link *link)
 void gb_push_share_send(gb_engine *e, gb_link *link)
 {
     GB_ASSERT(link_is_member(link));
-    if (link->out.len > 0 && !link_has_i_have_timer(link) && e->now >= link->tree.share_at) {
+    /* A heartbeat may be the link's only send for seconds, so it ignores the pause. */
+    bool is_heartbeat =
+        link->heartbeat.heartbeat_sent == e->now || link->heartbeat.asked_at == e->now;
+    bool is_allowed = is_heartbeat || e->now >= link->tree.share_at;
+    if (link->out.len > 0 && !link_has_i_have_timer(link) && is_allowed) {
         link->tree.share_at = e->now + SHARE_PAUSE;
         send_told(e, link);
     }

@@ -254,6 +254,22 @@ GB_TEST(sends, a_heartbeat_reveals_what_a_silent_link_of_a_mesh_has_lost)
     }
 }
 
+/* The third member has just announced an update, so its link to the victim is in its pause. */
+GB_TEST(sends, a_heartbeat_announces_even_shortly_after_another_send)
+{
+    for (uint32_t phase = 0; phase < 8; phase++) {
+        cluster c;
+        cluster_open(t, &c, 100);
+        resize(&c, 3, QUIET_TIME + phase * 250 * WORLD_MS);
+        expect_true(spreads_within(&c, ORIGIN, WORLD_MS));
+        expect_true(spreads_within(&c, 2, WORLD_MS));
+        world_run(c.world, 5 * WORLD_MS);
+        is_silent = true;
+        expect_true(spreads_within(&c, ORIGIN, 2100 * WORLD_MS));
+        world_close(c.world);
+    }
+}
+
 /* After a repair the victim has a relay, and no backup neighbour would cover its failure. */
 GB_TEST(sends, in_a_mesh_the_origin_announces_on_its_pruned_link)
 {
