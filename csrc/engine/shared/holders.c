@@ -366,6 +366,13 @@ static gb_time_us act_on(gb_engine *e, gb_shared_table *table, gb_shared_entry *
     if (is_holder || has_enough) {
         entry->is_short = false;
         entry->has_own_copy_expired = false;
+        /* The writer of a value that has lost withdraws it with its report. Its next write may
+         * replace the value before then. */
+        bool is_losing_value = own != NULL && !is_holder && table->rules->lane == GB_LANE_SYSTEM;
+        gb_time_us report_at = is_losing_value ? gb_report_due_for(e, own) : GB_NO_TIME;
+        if (report_at != GB_NO_TIME) {
+            return report_at;
+        }
         /* Withdraw a losing or surplus copy. The preferred holder in each of the first two domains
          * never withdraws, so holders that decide at the same time cannot remove all copies. */
         if (own != NULL && has_enough &&

@@ -43,6 +43,7 @@ void gb_report_add(gb_engine *e, gb_write_id loser, gb_write_id winner)
     bool may_wait = !gb_values_is_own(e, winner) && count_ranges(report) < WAITING_RANGES_MAX;
     gb_time_us at = may_wait ? e->now + e->settings.heartbeat_interval_us : e->now;
     report->due_at = earlier(report->due_at, at);
+    report->last_loser = loser;
 }
 
 void gb_report_publish(gb_engine *e)
@@ -73,6 +74,14 @@ gb_time_us gb_report_work(gb_engine *e)
         gb_report_publish(e);
     }
     return report->due_at;
+}
+
+gb_time_us gb_report_due_for(const gb_engine *e, const gb_record *record)
+{
+    const gb_report *report = &gb_values_of(e)->report;
+    bool is_waiting = e->now < report->due_at && gb_write_is_valid(record) &&
+                      gb_write_id_equal(gb_write_view(record).id, report->last_loser);
+    return is_waiting ? report->due_at : GB_NO_TIME;
 }
 
 bool gb_record_is_report(const gb_record *record)

@@ -13,8 +13,9 @@
 /* One summary, which is rewritten until it has grown too large for that. */
 typedef struct gb_report {
     gb_summary summary;
-    gb_write_id first_id; /* of the first edition; number 0: there is none yet */
-    gb_time_us due_at;    /* of the next edition; GB_NO_TIME: nothing was added */
+    gb_write_id first_id;   /* of the first edition; number 0: there is none yet */
+    gb_time_us due_at;      /* of the next edition; GB_NO_TIME: nothing was added */
+    gb_write_id last_loser; /* the last one added; only while an edition is due */
 } gb_report;
 
 void gb_report_init(gb_report *report, const gb_allocator *allocator);
@@ -27,6 +28,8 @@ void gb_report_add(gb_engine *e, gb_write_id loser, gb_write_id winner);
 void gb_report_publish(gb_engine *e);
 /* The same, but only if it is due. Returns when it will be. */
 gb_time_us gb_report_work(gb_engine *e);
+/* When the report of this own, losing record is due, or GB_NO_TIME if it does not wait. */
+gb_time_us gb_report_due_for(const gb_engine *e, const gb_record *record);
 /* Whether a valid record of a shared value's table is a report. */
 bool gb_record_is_report(const gb_record *record);
 

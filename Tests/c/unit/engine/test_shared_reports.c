@@ -92,6 +92,20 @@ GB_TEST(shared_reports, a_loser_reports_after_one_heartbeat_interval)
     world_close(w);
 }
 
+GB_TEST(shared_reports, a_loser_withdraws_its_value_with_its_report)
+{
+    world *w = open_cluster(t, NODES, NODES);
+    set(w, 0, "k", "loses");
+    set(w, 1, "k", "wins");
+    world_run(w, WORLD_S);
+    expect_everywhere(w, "k", "wins");
+    expect_int(__builtin_popcount(publishers(w, "k")), 3); /* two holders, and the loser */
+    expect_true((publishers(w, "k") & 1u) != 0);
+    world_run(w, WORLD_S);
+    expect_uint(publishers(w, "k") & 1u, 0);
+    world_close(w);
+}
+
 GB_TEST(shared_reports, a_loser_reports_when_it_leaves)
 {
     world *w = open_with_loser(t);

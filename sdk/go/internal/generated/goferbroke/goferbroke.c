@@ -8483,6 +8483,7 @@ typedef struct gb_report {
     gb_summary summary;
     gb_write_id first_id;
     gb_time_us due_at;
+    gb_write_id last_loser;
 } gb_report;
 
 void gb_report_init(gb_report *report, const gb_allocator *allocator);
@@ -8495,6 +8496,8 @@ void gb_report_add(gb_engine *e, gb_write_id loser, gb_write_id winner);
 void gb_report_publish(gb_engine *e);
 
 gb_time_us gb_report_work(gb_engine *e);
+
+gb_time_us gb_report_due_for(const gb_engine *e, const gb_record *record);
 
 bool gb_record_is_report(const gb_record *record);
 
@@ -49047,7 +49050,7 @@ void trace_note(gb_engine *e, const gb_participant *p, uint64_t before, const gb
 
 #define ENGINE_FLOWING_MS 1000u
 
-#define SHARE_PAUSE (200 * ENGINE_MS)
+#define SHARE_PAUSE (750 * ENGINE_MS)
 
 
 static bool prune_is_due__tree(const gb_engine *e, gb_know *know)
@@ -49382,7 +49385,11 @@ static void send_told__tree(gb_engine *e, gb_link__link *link)
 void gb_push_share_send(gb_engine *e, gb_link__link *link)
 {
     GB_ASSERT(link_is_member(link));
-    if (link->out.len > 0 && !link_has_i_have_timer(link) && e->now >= link->tree.share_at) {
+
+    bool is_heartbeat =
+        link->heartbeat.heartbeat_sent == e->now || link->heartbeat.asked_at == e->now;
+    bool is_allowed = is_heartbeat || e->now >= link->tree.share_at;
+    if (link->out.len > 0 && !link_has_i_have_timer(link) && is_allowed) {
         link->tree.share_at = e->now + SHARE_PAUSE;
         send_told__tree(e, link);
     }
@@ -56082,6 +56089,13 @@ static gb_time_us act_on__holders(gb_engine *e, gb_shared_table *table, gb_share
         entry->has_own_copy_expired = false;
 
 
+        bool is_losing_value = own != NULL && !is_holder && table->rules->lane == GB_LANE_SYSTEM;
+        gb_time_us report_at = is_losing_value ? gb_report_due_for(e, own) : GB_NO_TIME;
+        if (report_at != GB_NO_TIME) {
+            return report_at;
+        }
+
+
         if (own != NULL && has_enough &&
             (!is_holder || others.is_own_domain_taken ||
              others.domains_before.count == HOLDERS_WANTED)) {
@@ -58094,6 +58108,7 @@ void gb_report_add(gb_engine *e, gb_write_id loser, gb_write_id winner)
     bool may_wait = !gb_values_is_own(e, winner) && count_ranges__report(report) < WAITING_RANGES_MAX;
     gb_time_us at = may_wait ? e->now + e->settings.heartbeat_interval_us : e->now;
     report->due_at = earlier(report->due_at, at);
+    report->last_loser = loser;
 }
 
 void gb_report_publish(gb_engine *e)
@@ -58124,6 +58139,14 @@ gb_time_us gb_report_work(gb_engine *e)
         gb_report_publish(e);
     }
     return report->due_at;
+}
+
+gb_time_us gb_report_due_for(const gb_engine *e, const gb_record *record)
+{
+    const gb_report *report = &gb_values_of(e)->report;
+    bool is_waiting = e->now < report->due_at && gb_write_is_valid(record) &&
+                      gb_write_id_equal(gb_write_view(record).id, report->last_loser);
+    return is_waiting ? report->due_at : GB_NO_TIME;
 }
 
 bool gb_record_is_report(const gb_record *record)
