@@ -231,6 +231,28 @@ GB_TEST(zones, backups_repair_the_silent_failure_of_any_one_node)
     cluster_close(&c);
 }
 
+static uint64_t count_i_haves(const cluster *c)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < c->count; i++) {
+        count += c->world->nodes[i].engine->stats.i_haves_sent;
+    }
+    return count;
+}
+
+GB_TEST(zones, a_quiet_link_adds_no_i_have_to_later_sends)
+{
+    cluster c;
+    cluster_open(&c, t, (world_options){.node_count = 12}, 3);
+    world_run(c.world, 10 * WORLD_S);
+    (void)update(&c, 0, 10 * WORLD_MS);
+    world_run(c.world, 200 * WORLD_MS); /* the backup neighbours have announced it */
+    uint64_t before = count_i_haves(&c);
+    world_run(c.world, 11 * WORLD_S);
+    expect_uint(count_i_haves(&c), before);
+    cluster_close(&c);
+}
+
 GB_TEST(zones, updates_in_another_lane_do_not_postpone_a_graft)
 {
     cluster c;
