@@ -7,7 +7,7 @@
 /* Each write sends the report again, so it must stay small. */
 #define REPORT_RANGES_MAX 32u
 /* A report that has grown to this does not wait. */
-#define WAITING_RANGES_MAX (2 * REPORT_RANGES_MAX)
+#define WAITING_RANGES_MAX ((size_t)2 * REPORT_RANGES_MAX)
 
 void gb_report_init(gb_report *report, const gb_allocator *allocator)
 {

@@ -260,7 +260,7 @@ GB_TEST(sends, a_heartbeat_announces_even_shortly_after_another_send)
     for (uint32_t phase = 0; phase < 8; phase++) {
         cluster c;
         cluster_open(t, &c, 100);
-        resize(&c, 3, QUIET_TIME + phase * 250 * WORLD_MS);
+        resize(&c, 3, QUIET_TIME + 250 * WORLD_MS * phase);
         expect_true(spreads_within(&c, ORIGIN, WORLD_MS));
         expect_true(spreads_within(&c, 2, WORLD_MS));
         world_run(c.world, 5 * WORLD_MS);

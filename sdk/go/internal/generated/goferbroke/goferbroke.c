@@ -58072,7 +58072,7 @@ gb_err gb_reissue_marked(gb_engine *e)
 
 #define REPORT_RANGES_MAX 32u
 
-#define WAITING_RANGES_MAX (2 * REPORT_RANGES_MAX)
+#define WAITING_RANGES_MAX ((size_t)2 * REPORT_RANGES_MAX)
 
 void gb_report_init(gb_report *report, const gb_allocator *allocator)
 {
