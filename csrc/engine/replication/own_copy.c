@@ -234,7 +234,7 @@ bool gb_own_copy_holds(const gb_engine *e, const gb_link *link, gb_lane lane)
 void gb_own_copy_release(gb_engine *e, gb_link *link)
 {
     gb_link_continuity *c = &link->continuity;
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         uint8_t bit = GB_LANE_BIT(lane);
         if ((c->held_lanes & bit) == 0 || !link_is_member(link) ||
             gb_own_copy_holds(e, link, lane)) {
