@@ -32,7 +32,7 @@
 /* Whose last news are not older than that are about to have more. */
 #define ENGINE_FLOWING_MS 1000u
 /* On a busy link, an I-HAVE in every send would add two thirds to the bytes of small updates. */
-#define SHARE_PAUSE (750 * ENGINE_MS)
+#define SHARE_PAUSE (1250 * ENGINE_MS)
 
 /* Once a second at most: what was under way meanwhile is no reason to say it again. */
 static bool prune_is_due(const gb_engine *e, gb_know *know)

@@ -49050,7 +49050,7 @@ void trace_note(gb_engine *e, const gb_participant *p, uint64_t before, const gb
 
 #define ENGINE_FLOWING_MS 1000u
 
-#define SHARE_PAUSE (750 * ENGINE_MS)
+#define SHARE_PAUSE (1250 * ENGINE_MS)
 
 
 static bool prune_is_due__tree(const gb_engine *e, gb_know *know)
