@@ -99,6 +99,7 @@ gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out);
 gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size);
 gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
 gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user);
+gb_err gb_bridge_time_since_departure(gb_node *node, gb_slice member, uint64_t *microseconds);
 /* These three do not wait for the loop. */
 gb_err gb_bridge_list_instances_on(gb_node *node, gb_slice member, gb_instance_visitor *visit,
                                    void *user);

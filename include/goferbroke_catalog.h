@@ -36,6 +36,7 @@ typedef struct gb_service_change {
     uint8_t kind;
     uint8_t scope;
     uint8_t health;
+    bool is_timed_out; /* a report of GB_HEALTH_FAILING: the check got no answer in time */
     uint32_t grace_ms;
     const gb_instance *instance;
     gb_slice name;
@@ -77,7 +78,7 @@ gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
                        gb_instance_visitor *visit, void *user);
 uint64_t gb_catalog_revision(const gb_engine *e, gb_slice service);
 gb_err gb_catalog_pick_with(const gb_engine *e, gb_time_us now, gb_slice service,
-                            const gb_pick_options *options, uint64_t random,
+                            const gb_pick_options *options, bool allows_timed_out, uint64_t random,
                             gb_instance_visitor *visit, void *user);
 
 /* The instance is lent for the call. Its offer ended `lost_ms` ago. */
@@ -108,6 +109,8 @@ typedef void gb_gone_visitor(void *user, gb_slice member, gb_slice id);
 /* Visits the members that have left for good, and the latest withdrawals of the others. It is for a
  * client that remembers more than this process does. */
 void gb_catalog_visit_gone(const gb_engine *e, gb_gone_visitor *visit, void *user);
+/* The microseconds since a member died or left. 0 if it is live or unknown. */
+uint64_t gb_catalog_time_since_departure(const gb_engine *e, gb_time_us now, gb_slice member);
 
 /* Checks an instance as gb_node_announce does. */
 gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info);

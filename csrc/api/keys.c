@@ -128,6 +128,7 @@ static const struct {
     {"DNSNegativeTimeToLive", NULL},
     {"DNSMaxAddresses", NULL},
     {"DNSFallback", NULL},
+    {"DNSAllowTimedOut", NULL},
     {"ConsulAPIPort", NULL},
     {"ConsulAPIHost", NULL},
     {"ConsulAPITLS", NULL},

@@ -4,6 +4,7 @@
 #include "node/cluster_config.h"
 
 #include "engine/shared/values.h"
+#include "monitor/problems/conditions.h"
 #include "node/commands.h"
 #include "node/own_size.h"
 #include "platform/alloc.h"
@@ -102,6 +103,9 @@ void gb_node_follow_config(gb_node *node, gb_time_us now)
     follow_limits(node); /* before a reader can see the entries */
     node->config_at = replace_snapshot(node) ? UINT64_MAX : now + RETRY_PAUSE_US;
     gb_node_follow_settings(node);
+    gb_engine_settings settings;
+    gb_engine_read_settings(node->engine, &settings);
+    gb_check_heartbeat_interval(&node->problems, settings.heartbeat_interval_us);
 }
 
 bool gb_node_read_config(gb_node *node, gb_config_visitor *visit, void *user)

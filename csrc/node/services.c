@@ -213,6 +213,26 @@ gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user)
     return gb_command_run(node, run_gone_visit, &(gone_visit){visit, user});
 }
 
+typedef struct departure_question {
+    gb_slice member;
+    uint64_t microseconds;
+} departure_question;
+
+static gb_err run_departure_question(gb_node *node, void *argument, gb_time_us now)
+{
+    departure_question *call = argument;
+    call->microseconds = gb_catalog_time_since_departure(node->engine, now, call->member);
+    return GB_OK;
+}
+
+gb_err gb_bridge_time_since_departure(gb_node *node, gb_slice member, uint64_t *microseconds)
+{
+    departure_question call = {.member = member};
+    gb_err err = gb_command_run(node, run_departure_question, &call);
+    *microseconds = call.microseconds;
+    return err;
+}
+
 void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user)
 {
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
@@ -248,8 +268,8 @@ gb_err gb_node_pick_instance(gb_node *node, gb_slice service, gb_instance_visito
     return err;
 }
 
-gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick_options *options,
-                                  gb_instance_visitor *visit, void *user)
+static gb_err pick_with_options(gb_node *node, gb_slice service, const gb_pick_options *options,
+                                bool allows_timed_out, gb_instance_visitor *visit, void *user)
 {
     GB_DEFER_CANCEL();
     if (gb_node_is_inherited(node)) {
@@ -262,10 +282,23 @@ gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick
         return err;
     }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    err = gb_catalog_pick_with(node->engine, gb_now(), service, &known, random_for_pick(node),
-                               visit, user);
+    err = gb_catalog_pick_with(node->engine, gb_now(), service, &known, allows_timed_out,
+                               random_for_pick(node), visit, user);
     gb_epoch_exit(section);
     return err;
+}
+
+gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick_options *options,
+                                  gb_instance_visitor *visit, void *user)
+{
+    return pick_with_options(node, service, options, false, visit, user);
+}
+
+gb_err gb_node_pick_allowing_timed_out(gb_node *node, gb_slice service,
+                                       const gb_pick_options *options, gb_instance_visitor *visit,
+                                       void *user)
+{
+    return pick_with_options(node, service, options, true, visit, user);
 }
 
 uint64_t gb_node_service_revision(gb_node *node, gb_slice service)

@@ -72,7 +72,7 @@ typedef struct gb_instance_check {
     uint8_t health; /* when announcing: its first state */
 } gb_instance_check;
 
-/* gb_instance.flags. Only the first counts when announcing. */
+/* gb_instance.flags. Only the first and the last count when announcing. */
 #define GB_INSTANCE_HAS_NO_PORT 0x01u     /* port 0 is meant */
 #define GB_INSTANCE_IS_DRAINED 0x02u      /* by its id or its service */
 #define GB_INSTANCE_IS_NODE_DRAINED 0x04u /* with its whole node */
@@ -80,6 +80,9 @@ typedef struct gb_instance_check {
 #define GB_INSTANCE_IS_IN_OWN_ZONE 0x10u  /* its node and this one have the same tag `zone` */
 #define GB_INSTANCE_IS_RESTARTING 0x20u   /* see gb_node_announce_restart */
 #define GB_INSTANCE_IS_FALLBACK 0x40u     /* see gb_pick_options */
+/* It is GB_HEALTH_FAILING only because checks got no answer in time, so it may merely be busy. When
+ * announcing, it says that of the checks whose first state is GB_HEALTH_FAILING. */
+#define GB_INSTANCE_IS_TIMED_OUT 0x80u
 
 /* An options struct; see goferbroke.h. All texts are UTF-8. Only tags and the values of metadata
  * may have control characters. */
@@ -169,6 +172,11 @@ typedef struct gb_pick_options {
 GB_EXTERN gb_err gb_node_pick_instance_with(struct gb_node *node, gb_slice service,
                                             const gb_pick_options *options,
                                             gb_instance_visitor *visit, void *user);
+/* The same, but if none is offered, it first chooses among those with GB_INSTANCE_IS_TIMED_OUT, and
+ * only then falls back to lost ones. The result may be a server that hangs. */
+GB_EXTERN gb_err gb_node_pick_allowing_timed_out(struct gb_node *node, gb_slice service,
+                                                 const gb_pick_options *options,
+                                                 gb_instance_visitor *visit, void *user);
 
 #ifdef __cplusplus
 }

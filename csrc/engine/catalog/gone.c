@@ -63,3 +63,10 @@ void gb_catalog_visit_gone(const gb_engine *e, gb_gone_visitor *visit, void *use
         }
     }
 }
+
+uint64_t gb_catalog_time_since_departure(const gb_engine *e, gb_time_us now, gb_slice member)
+{
+    const gb_participant *p = gb_map_find(e->map, member);
+    const gb_peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    return peer == NULL || peer->departed_at == GB_NO_TIME ? 0 : now - peer->departed_at;
+}

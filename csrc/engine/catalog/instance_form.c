@@ -224,7 +224,7 @@ bool gb_instance_is_acceptable(const gb_instance *instance)
 
 /* ---- Encoding -------------------------------------------------------------------------------- */
 
-#define ENCODED_FLAGS 0x0Fu
+#define ENCODED_FLAGS (0x0Fu | GB_INSTANCE_IS_TIMED_OUT)
 
 static void write_instance(gb_writer *w, const gb_instance *in)
 {

@@ -105,7 +105,7 @@ static gb_own_instance *allocate_own(gb_engine *e, gb_own_service *service, uint
     gb_heap_node_init(&own->candidate);
     gb_heap_node_init(&own->due);
     for (size_t i = 0; i < count; i++) {
-        own->times[i] = (gb_check_times){e->now, e->now};
+        own->times[i] = (gb_check_times){.reported_at = e->now, .started_at = e->now};
     }
     return own;
 }
@@ -139,7 +139,7 @@ static gb_time_us grace_ends_at(const gb_instance_check *check, const gb_check_t
 
 static gb_time_us check_expires_at(const gb_instance_check *check, const gb_check_times *times)
 {
-    if (check->ttl_ms == 0 || check->health == GB_HEALTH_FAILING) {
+    if (check->ttl_ms == 0 || (check->health == GB_HEALTH_FAILING && !times->is_timed_out)) {
         return GB_NO_TIME;
     }
     gb_time_us at = times->reported_at + check->ttl_ms * ENGINE_MS;
@@ -181,7 +181,17 @@ static gb_err add_application_check(gb_instance_form *form, uint32_t ttl_ms, gb_
 
 /* ---- Publishing ------------------------------------------------------------------------------ */
 
-static void judge_own(const gb_engine *e, gb_instance *in)
+static bool has_only_timeouts(const gb_own_instance *own, const gb_instance *in)
+{
+    for (uint32_t i = 0; i < in->check_count; i++) {
+        if (!gb_health_is_offered(in->checks[i].health) && !own->times[i].is_timed_out) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void judge_own(const gb_engine *e, const gb_own_instance *own, gb_instance *in)
 {
     in->health = GB_HEALTH_HEALTHY;
     in->output = gb_slice_from_str("");
@@ -203,6 +213,8 @@ static void judge_own(const gb_engine *e, gb_instance *in)
     if (offline != NULL) {
         in->health = offline->health;
         in->output = offline->output;
+    } else if (in->health == GB_HEALTH_FAILING && has_only_timeouts(own, in)) {
+        in->flags |= GB_INSTANCE_IS_TIMED_OUT;
     }
 }
 
@@ -216,7 +228,7 @@ static bool instance_fits_tag(const gb_instance *in)
 static gb_err publish_own(gb_engine *e, gb_own_instance *own, gb_instance_form *form)
 {
     gb_instance *in = &form->instance;
-    judge_own(e, in);
+    judge_own(e, own, in);
     gb_slice group = gb_slice_from_str(GB_GROUP_INSTANCES);
     gb_record *encoded = gb_instance_encode(e->allocator, in);
     if (encoded == NULL) {
@@ -270,6 +282,7 @@ static gb_err inherit_checks(const gb_own_instance *old, gb_own_instance *own,
             form->checks[i].health = same->health;
             form->checks[i].output = same->output;
             own->times[i].started_at = old->times[same - before.checks].started_at;
+            own->times[i].is_timed_out = old->times[same - before.checks].is_timed_out;
         }
     }
     return err;
@@ -283,6 +296,10 @@ static gb_err replace_own(gb_engine *e, gb_own_instance *old, gb_own_service *se
     gb_own_instance *own = allocate_own(e, service, form->instance.check_count);
     if (own == NULL) {
         return GB_ENOMEM;
+    }
+    for (uint32_t i = 0; i < form->instance.check_count; i++) {
+        own->times[i].is_timed_out = form->checks[i].health == GB_HEALTH_FAILING &&
+                                     (form->instance.flags & GB_INSTANCE_IS_TIMED_OUT) != 0;
     }
     gb_map_exempt_system_lane(e->map);
     gb_err err = old != NULL ? inherit_checks(old, own, form, info) : GB_OK;
@@ -355,7 +372,7 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
 /* Applies a result to the check that it names, or to all checks with a TTL if it names none.
  * Returns whether any check matched. */
 static bool apply_report(const gb_engine *e, gb_own_instance *own, gb_instance_form *form,
-                         const gb_instance_check *report)
+                         const gb_instance_check *report, bool is_timed_out)
 {
     bool is_found = false;
     for (uint32_t i = 0; i < form->instance.check_count; i++) {
@@ -368,8 +385,11 @@ static bool apply_report(const gb_engine *e, gb_own_instance *own, gb_instance_f
         if (report->health == GB_HEALTH_STARTING) {
             own->times[i].started_at = e->now;
         }
-        if (check->health != report->health && (report->health != GB_HEALTH_FAILING ||
-                                                e->now >= grace_ends_at(check, &own->times[i]))) {
+        bool is_change =
+            check->health != report->health || own->times[i].is_timed_out != is_timed_out;
+        if (is_change && (report->health != GB_HEALTH_FAILING ||
+                          e->now >= grace_ends_at(check, &own->times[i]))) {
+            own->times[i].is_timed_out = is_timed_out;
             check->health = report->health;
             check->output = report->output;
         }
@@ -390,7 +410,8 @@ gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change
                                 .output = gb_instance_line(report->output, line)};
     gb_instance_form form;
     (void)gb_instance_decode(own->record, &form);
-    if (!apply_report(e, own, &form, &result)) {
+    bool is_timed_out = report->is_timed_out && report->health == GB_HEALTH_FAILING;
+    if (!apply_report(e, own, &form, &result, is_timed_out)) {
         char shown[GB_SHOWN_SIZE];
         gb_err err = result.id.len == 0 ? add_application_check(&form, 0, info)
                                         : gb_err_info_set(info, GB_ENOTFOUND, 0,
@@ -400,7 +421,7 @@ gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change
             return err;
         }
         result.id = gb_slice_from_str(GB_CHECK_APPLICATION);
-        (void)apply_report(e, own, &form, &result);
+        (void)apply_report(e, own, &form, &result, is_timed_out);
     }
     return publish_own(e, own, &form);
 }
@@ -425,6 +446,7 @@ static gb_err refresh_own(gb_engine *e, gb_own_instance *own)
         if (e->now >= check_expires_at(&form.checks[i], &own->times[i])) {
             form.checks[i].health = GB_HEALTH_FAILING;
             form.checks[i].output = gb_slice_from_str("no report within the TTL");
+            own->times[i].is_timed_out = false;
         }
     }
     return publish_own(e, own, &form);
@@ -513,7 +535,7 @@ static void check_own_instance(const gb_engine *e, const gb_own_instance *own)
     GB_ASSERT(gb_slice_equal(gb_record_value(published), gb_record_value(own->record)));
     GB_ASSERT(own->due.key <= own_expires_at(own, in));
     gb_instance judged = *in;
-    judge_own(e, &judged);
+    judge_own(e, own, &judged);
     GB_ASSERT(judged.health == in->health && judged.flags == in->flags);
 }
 

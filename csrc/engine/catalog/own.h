@@ -8,6 +8,7 @@
 typedef struct gb_check_times {
     gb_time_us reported_at;
     gb_time_us started_at; /* when it last became GB_HEALTH_STARTING */
+    bool is_timed_out;     /* it is GB_HEALTH_FAILING because it got no answer in time */
 } gb_check_times;
 
 /* A service of which this node has announced at least one instance. */

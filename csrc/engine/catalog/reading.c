@@ -119,7 +119,7 @@ static const gb_instance *read_listed(const gb_listed *listed, gb_instance_form 
     in->zone = gb_record_key(listed->origin);
     in->output.len = in->health == listed->health ? in->output.len : 0;
     in->health = listed->health;
-    in->flags |= listed->flags;
+    in->flags = (in->flags & ~GB_INSTANCE_IS_TIMED_OUT) | listed->flags;
     in->revision = listed->revision;
     in->weight = is_fallback(listed) ? listed->weight : in->weight;
     return in;
@@ -333,11 +333,13 @@ static void keep_tagged(found *f, gb_slice tag)
 
 static uint32_t share_of(const gb_listed *listed, uint8_t flags)
 {
-    bool is_usable = gb_health_is_offered(listed->health) || (flags & GB_INSTANCE_IS_FALLBACK) != 0;
+    bool is_usable = gb_health_is_offered(listed->health) ||
+                     (flags & (GB_INSTANCE_IS_TIMED_OUT | GB_INSTANCE_IS_FALLBACK)) != 0;
     return is_usable && (listed->flags & flags) == flags ? listed->weight : 0;
 }
 
-/* Among the instances with these flags. Without GB_INSTANCE_IS_FALLBACK, they must be offered. */
+/* Among the instances with these flags. Unless those ask for timed-out or lost ones, they must be
+ * offered. */
 static const gb_listed *choose_listed(const found *f, uint8_t flags, uint64_t random)
 {
     uint64_t total = 0;
@@ -364,11 +366,11 @@ static const gb_listed *choose_nearest(const found *f, uint8_t flags, uint64_t r
 gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
                        gb_instance_visitor *visit, void *user)
 {
-    return gb_catalog_pick_with(e, 0, service, &(gb_pick_options){0}, random, visit, user);
+    return gb_catalog_pick_with(e, 0, service, &(gb_pick_options){0}, false, random, visit, user);
 }
 
 gb_err gb_catalog_pick_with(const gb_engine *e, gb_time_us now, gb_slice service,
-                            const gb_pick_options *options, uint64_t random,
+                            const gb_pick_options *options, bool allows_timed_out, uint64_t random,
                             gb_instance_visitor *visit, void *user)
 {
     gb_err err = atomic_load(&e->shared.is_synced) ? GB_ENOTFOUND : GB_EAGAIN;
@@ -381,6 +383,9 @@ gb_err gb_catalog_pick_with(const gb_engine *e, gb_time_us now, gb_slice service
             keep_tagged(&f, options->tag);
         }
         chosen = choose_nearest(&f, 0, random);
+        if (chosen == NULL && allows_timed_out) {
+            chosen = choose_nearest(&f, GB_INSTANCE_IS_TIMED_OUT, random);
+        }
         chosen = chosen != NULL ? chosen : choose_nearest(&f, GB_INSTANCE_IS_FALLBACK, random);
     } else {
         err = GB_ENOMEM;

@@ -8,7 +8,8 @@
 #include "platform/utf8.h"
 
 #define CATALOG_SNAPSHOT_VERSION 1
-#define SAVED_FLAGS (GB_INSTANCE_IS_IN_OWN_ZONE | GB_INSTANCE_IS_RESTARTING)
+#define SAVED_FLAGS                                                                                \
+    (GB_INSTANCE_IS_IN_OWN_ZONE | GB_INSTANCE_IS_RESTARTING | GB_INSTANCE_IS_TIMED_OUT)
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 

@@ -96,9 +96,12 @@ static void list_instance(source_pass *pass, gb_listed *old, const gb_instance *
                         .health = in->health,
                         .flags = source->standing.flags};
     gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
-    if (gb_health_is_offered(in->health) && source->standing.is_elsewhere &&
-        gb_host_is_loopback(host)) {
+    bool is_unreachable = source->standing.is_elsewhere && gb_host_is_loopback(host);
+    if (gb_health_is_offered(in->health) && is_unreachable) {
         wanted.health = GB_HEALTH_UNREACHABLE;
+    }
+    if (in->health == GB_HEALTH_FAILING && status == GB_STATUS_ALIVE && !is_unreachable) {
+        wanted.flags |= (uint8_t)(in->flags & GB_INSTANCE_IS_TIMED_OUT);
     }
     bool is_lost = status != GB_STATUS_ALIVE && gb_health_is_offered(wanted.health);
     if (is_lost) {

@@ -36,6 +36,7 @@ void gb_check_stall(gb_problems *problems, const gb_event *event);
 void gb_check_storage(gb_problems *problems, const gb_err_info *result);
 /* `awaited` is 0 once the node has seen enough members. */
 void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t awaited);
+void gb_check_heartbeat_interval(gb_problems *problems, uint64_t interval_us);
 /* `progress_at` is gb_sync_progress_at, and `awaited` says what the sync waits for. Returns when to
  * call it again if `progress_at` stays the same; UINT64_MAX: only when that changes. */
 gb_time_us gb_check_sync(gb_problems *problems, gb_time_us now, gb_time_us progress_at,

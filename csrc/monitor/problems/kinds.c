@@ -228,6 +228,14 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
                       "owners, and gofer forget NAME removes one that is gone",
             .quiet_us = SECONDS(120),
         },
+    [GB_PROBLEM_HEARTBEAT_INTERVAL_LONG] =
+        {
+            .code = "heartbeat_interval_long",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "Cluster.HeartbeatInterval is so long that a frozen or cut-off member stays "
+                       "alive for a minute or more",
+            .advice = "lower it to 30s or less with gofer config set; the default is 2s",
+        },
     [GB_PROBLEM_KEYS_NEAR_LIMIT] =
         {
             .code = "keys_near_limit",

@@ -104,6 +104,15 @@ void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t await
     gb_problems_set(problems, GB_PROBLEM_TOO_FEW_MEMBERS, "", alive < awaited ? detail : NULL);
 }
 
+void gb_check_heartbeat_interval(gb_problems *problems, uint64_t interval_us)
+{
+    const uint64_t second_us = 1000000;
+    char detail[64];
+    (void)snprintf(detail, sizeof detail, "%" PRIu64 " s", interval_us / second_us);
+    gb_problems_set(problems, GB_PROBLEM_HEARTBEAT_INTERVAL_LONG, "",
+                    interval_us > 30 * second_us ? detail : NULL);
+}
+
 gb_time_us gb_check_sync(gb_problems *problems, gb_time_us now, gb_time_us progress_at,
                          gb_slice awaited)
 {

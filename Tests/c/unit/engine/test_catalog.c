@@ -741,20 +741,30 @@ GB_TEST(catalog, a_change_costs_about_the_same_with_many_instances_and_drains)
 static bool mark_port(void *user, const gb_instance *in)
 {
     ((char *)user)[in->port - 1] = (in->flags & GB_INSTANCE_IS_FALLBACK) != 0 ? 'F' : 'o';
+    if ((in->flags & GB_INSTANCE_IS_TIMED_OUT) != 0) {
+        ((char *)user)[in->port - 1] = 'T';
+    }
     return true;
 }
 
-/* For the ports 1 to 4: whether node 0 picks it as offered (o), as a fallback (F) or never (-). */
-static const char *picked(world *w, const char *tag, uint64_t fallback_ms)
+/* For the ports 1 to 4: whether node 0 picks it as offered (o), as timed out (T), as a fallback (F)
+ * or never (-). */
+static const char *picked_with(world *w, const char *tag, uint64_t fallback_ms,
+                               bool allows_timed_out)
 {
     (void)listed(w);
     const gb_pick_options options = {.tag = TEXT(tag), .fallback_ms = fallback_ms};
     (void)snprintf(listing, sizeof listing, "----");
     for (uint64_t random = 0; random < 12; random++) {
-        (void)gb_catalog_pick_with(w->nodes[0].engine, w->now, TEXT("web"), &options, random,
-                                   mark_port, listing);
+        (void)gb_catalog_pick_with(w->nodes[0].engine, w->now, TEXT("web"), &options,
+                                   allows_timed_out, random, mark_port, listing);
     }
     return listing;
+}
+
+static const char *picked(world *w, const char *tag, uint64_t fallback_ms)
+{
+    return picked_with(w, tag, fallback_ms, false);
 }
 
 /* Node 1 has a healthy instance with a tag, a failing one, a drained one and a withdrawn one. */
@@ -802,6 +812,52 @@ GB_TEST(catalog, a_pick_falls_back_for_a_time_while_gossip_is_blocked)
     w->nodes[1].part = 0;
     world_run(w, 60 * WORLD_S);
     expect_str(picked(w, "v2", UINT64_MAX), "----");
+    world_close(w);
+}
+
+static gb_err report_timeout(world *w, const char *id, const char *check)
+{
+    return CHANGE(w, 1, .kind = GB_SERVICE_REPORT, .name = TEXT(id), .check = TEXT(check),
+                  .health = GB_HEALTH_FAILING, .is_timed_out = true);
+}
+
+GB_TEST(catalog, a_pick_may_choose_what_only_timed_out_if_nothing_is_offered)
+{
+    world *w = start_provider(t);
+    const gb_instance_check checks[] = {{.id = TEXT("http")}, {.id = TEXT("tcp")}};
+    expect_ok(ANNOUNCE(w, 1, .port = 4, .checks = checks, .check_count = 2));
+    expect_ok(report_timeout(w, "web", "http"));
+    expect_ok(report_timeout(w, "c", ""));
+    expect_str(picked_with(w, "", 0, true), "o---");
+    expect_ok(report_timeout(w, "a", ""));
+    expect_str(picked(w, "", 60000), "----");
+    expect_str(picked_with(w, "", 0, true), "T--T");
+    expect_str(picked_with(w, "v2", 0, true), "T---");
+    expect_ok(ANNOUNCE(w, 1, .port = 4, .checks = checks, .check_count = 2, .weight = 2));
+    expect_ok(report(w, "a", GB_HEALTH_FAILING, "status 503"));
+    expect_str(picked_with(w, "", 0, true), "---T");
+    for (int health = GB_HEALTH_STARTING; health <= GB_HEALTH_FAILING; health++) {
+        expect_ok(CHANGE(w, 1, .kind = GB_SERVICE_REPORT, .name = TEXT("web"), .check = TEXT("tcp"),
+                         .health = (uint8_t)health));
+        expect_str(picked_with(w, "", 0, true), "----");
+    }
+    expect_ok(report_timeout(w, "b", ""));
+    expect_str(picked_with(w, "", 0, true), "-T--");
+    w->nodes[1].part = 1;
+    world_run(w, 60 * WORLD_S);
+    expect_str(picked_with(w, "", GB_FALLBACK_MAX_MS, true), "----");
+    world_close(w);
+}
+
+GB_TEST(catalog, a_reported_timeout_ends_with_the_ttl)
+{
+    world *w = start_provider(t);
+    expect_ok(report(w, "a", GB_HEALTH_FAILING, "status 503"));
+    expect_ok(ANNOUNCE(w, 1, .port = 4, .ttl_ms = 30000));
+    expect_ok(report_timeout(w, "web", ""));
+    expect_str(picked_with(w, "", 0, true), "---T");
+    world_run(w, 31 * WORLD_S);
+    expect_str(picked_with(w, "", 0, true), "----");
     world_close(w);
 }
 

@@ -900,6 +900,7 @@ typedef struct gb_service_change {
     uint8_t kind;
     uint8_t scope;
     uint8_t health;
+    bool is_timed_out;
     uint32_t grace_ms;
     const gb_instance *instance;
     gb_slice name;
@@ -941,7 +942,7 @@ gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
                        gb_instance_visitor *visit, void *user);
 uint64_t gb_catalog_revision(const gb_engine *e, gb_slice service);
 gb_err gb_catalog_pick_with(const gb_engine *e, gb_time_us now, gb_slice service,
-                            const gb_pick_options *options, uint64_t random,
+                            const gb_pick_options *options, bool allows_timed_out, uint64_t random,
                             gb_instance_visitor *visit, void *user);
 
 
@@ -972,6 +973,8 @@ typedef void gb_gone_visitor(void *user, gb_slice member, gb_slice id);
 
 
 void gb_catalog_visit_gone(const gb_engine *e, gb_gone_visitor *visit, void *user);
+
+uint64_t gb_catalog_time_since_departure(const gb_engine *e, gb_time_us now, gb_slice member);
 
 
 gb_err gb_instance_validate(const gb_instance *instance, gb_err_info *info);
@@ -1084,6 +1087,7 @@ gb_err gb_bridge_is_host_tag(gb_node *node, gb_slice key, bool *out);
 gb_err gb_bridge_catalog_snapshot(gb_node *node, uint8_t *out, size_t capacity, size_t *size);
 gb_err gb_bridge_catalog_inherit(gb_node *node, gb_slice snapshot);
 gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user);
+gb_err gb_bridge_time_since_departure(gb_node *node, gb_slice member, uint64_t *microseconds);
 
 gb_err gb_bridge_list_instances_on(gb_node *node, gb_slice member, gb_instance_visitor *visit,
                                    void *user);
@@ -3648,6 +3652,7 @@ typedef enum gb_problem_id {
     GB_PROBLEM_OWN_VALUES_LARGE,
     GB_PROBLEM_OWN_SIZE_NEAR_LIMIT,
     GB_PROBLEM_OUT_OF_MEMORY,
+    GB_PROBLEM_HEARTBEAT_INTERVAL_LONG,
     GB_PROBLEM_CODE_COUNT,
 
     GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
@@ -3919,6 +3924,7 @@ void gb_check_stall(gb_problems *problems, const gb_event *event);
 void gb_check_storage(gb_problems *problems, const gb_err_info *result);
 
 void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t awaited);
+void gb_check_heartbeat_interval(gb_problems *problems, uint64_t interval_us);
 
 
 gb_time_us gb_check_sync(gb_problems *problems, gb_time_us now, gb_time_us progress_at,
@@ -10293,6 +10299,7 @@ void gb_lost_close(gb_engine *e);
 typedef struct gb_check_times {
     gb_time_us reported_at;
     gb_time_us started_at;
+    bool is_timed_out;
 } gb_check_times;
 
 
@@ -17832,6 +17839,7 @@ static const struct {
     {"DNSNegativeTimeToLive", NULL},
     {"DNSMaxAddresses", NULL},
     {"DNSFallback", NULL},
+    {"DNSAllowTimedOut", NULL},
     {"ConsulAPIPort", NULL},
     {"ConsulAPIHost", NULL},
     {"ConsulAPITLS", NULL},
@@ -25861,6 +25869,13 @@ void gb_catalog_visit_gone(const gb_engine *e, gb_gone_visitor *visit, void *use
         }
     }
 }
+
+uint64_t gb_catalog_time_since_departure(const gb_engine *e, gb_time_us now, gb_slice member)
+{
+    const gb_participant *p = gb_map_find(e->map, member);
+    const gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+    return peer == NULL || peer->departed_at == GB_NO_TIME ? 0 : now - peer->departed_at;
+}
 #pragma pop_macro("GONE_MAX")
 #pragma pop_macro("GONE_RECORDS_MAX")
 #pragma GCC diagnostic pop
@@ -26319,7 +26334,7 @@ bool gb_instance_is_acceptable(const gb_instance *instance)
 
 
 
-#define ENCODED_FLAGS 0x0Fu
+#define ENCODED_FLAGS (0x0Fu | GB_INSTANCE_IS_TIMED_OUT)
 
 static void write_instance__instance_form(gb_writer *w, const gb_instance *in)
 {
@@ -27208,7 +27223,7 @@ static gb_own_instance *allocate_own__own(gb_engine *e, gb_own_service *service,
     gb_heap_node_init(&own->candidate);
     gb_heap_node_init(&own->due);
     for (size_t i = 0; i < count; i++) {
-        own->times[i] = (gb_check_times){e->now, e->now};
+        own->times[i] = (gb_check_times){.reported_at = e->now, .started_at = e->now};
     }
     return own;
 }
@@ -27242,7 +27257,7 @@ static gb_time_us grace_ends_at__own(const gb_instance_check *check, const gb_ch
 
 static gb_time_us check_expires_at__own(const gb_instance_check *check, const gb_check_times *times)
 {
-    if (check->ttl_ms == 0 || check->health == GB_HEALTH_FAILING) {
+    if (check->ttl_ms == 0 || (check->health == GB_HEALTH_FAILING && !times->is_timed_out)) {
         return GB_NO_TIME;
     }
     gb_time_us at = times->reported_at + check->ttl_ms * ENGINE_MS;
@@ -27284,7 +27299,17 @@ static gb_err add_application_check__own(gb_instance_form *form, uint32_t ttl_ms
 
 
 
-static void judge_own__own(const gb_engine *e, gb_instance *in)
+static bool has_only_timeouts__own(const gb_own_instance *own, const gb_instance *in)
+{
+    for (uint32_t i = 0; i < in->check_count; i++) {
+        if (!gb_health_is_offered(in->checks[i].health) && !own->times[i].is_timed_out) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void judge_own__own(const gb_engine *e, const gb_own_instance *own, gb_instance *in)
 {
     in->health = GB_HEALTH_HEALTHY;
     in->output = gb_slice_from_str("");
@@ -27306,6 +27331,8 @@ static void judge_own__own(const gb_engine *e, gb_instance *in)
     if (offline != NULL) {
         in->health = offline->health;
         in->output = offline->output;
+    } else if (in->health == GB_HEALTH_FAILING && has_only_timeouts__own(own, in)) {
+        in->flags |= GB_INSTANCE_IS_TIMED_OUT;
     }
 }
 
@@ -27319,7 +27346,7 @@ static bool instance_fits_tag__own(const gb_instance *in)
 static gb_err publish_own__own(gb_engine *e, gb_own_instance *own, gb_instance_form *form)
 {
     gb_instance *in = &form->instance;
-    judge_own__own(e, in);
+    judge_own__own(e, own, in);
     gb_slice group = gb_slice_from_str(GB_GROUP_INSTANCES);
     gb_record *encoded = gb_instance_encode(e->allocator, in);
     if (encoded == NULL) {
@@ -27373,6 +27400,7 @@ static gb_err inherit_checks__own(const gb_own_instance *old, gb_own_instance *o
             form->checks[i].health = same->health;
             form->checks[i].output = same->output;
             own->times[i].started_at = old->times[same - before.checks].started_at;
+            own->times[i].is_timed_out = old->times[same - before.checks].is_timed_out;
         }
     }
     return err;
@@ -27386,6 +27414,10 @@ static gb_err replace_own__own(gb_engine *e, gb_own_instance *old, gb_own_servic
     gb_own_instance *own = allocate_own__own(e, service, form->instance.check_count);
     if (own == NULL) {
         return GB_ENOMEM;
+    }
+    for (uint32_t i = 0; i < form->instance.check_count; i++) {
+        own->times[i].is_timed_out = form->checks[i].health == GB_HEALTH_FAILING &&
+                                     (form->instance.flags & GB_INSTANCE_IS_TIMED_OUT) != 0;
     }
     gb_map_exempt_system_lane(e->map);
     gb_err err = old != NULL ? inherit_checks__own(old, own, form, info) : GB_OK;
@@ -27458,7 +27490,7 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
 
 
 static bool apply_report__own(const gb_engine *e, gb_own_instance *own, gb_instance_form *form,
-                         const gb_instance_check *report)
+                         const gb_instance_check *report, bool is_timed_out)
 {
     bool is_found = false;
     for (uint32_t i = 0; i < form->instance.check_count; i++) {
@@ -27471,8 +27503,11 @@ static bool apply_report__own(const gb_engine *e, gb_own_instance *own, gb_insta
         if (report->health == GB_HEALTH_STARTING) {
             own->times[i].started_at = e->now;
         }
-        if (check->health != report->health && (report->health != GB_HEALTH_FAILING ||
-                                                e->now >= grace_ends_at__own(check, &own->times[i]))) {
+        bool is_change =
+            check->health != report->health || own->times[i].is_timed_out != is_timed_out;
+        if (is_change && (report->health != GB_HEALTH_FAILING ||
+                          e->now >= grace_ends_at__own(check, &own->times[i]))) {
+            own->times[i].is_timed_out = is_timed_out;
             check->health = report->health;
             check->output = report->output;
         }
@@ -27493,7 +27528,8 @@ gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change
                                 .output = gb_instance_line(report->output, line)};
     gb_instance_form form;
     (void)gb_instance_decode(own->record, &form);
-    if (!apply_report__own(e, own, &form, &result)) {
+    bool is_timed_out = report->is_timed_out && report->health == GB_HEALTH_FAILING;
+    if (!apply_report__own(e, own, &form, &result, is_timed_out)) {
         char shown[GB_SHOWN_SIZE];
         gb_err err = result.id.len == 0 ? add_application_check__own(&form, 0, info)
                                         : gb_err_info_set(info, GB_ENOTFOUND, 0,
@@ -27503,7 +27539,7 @@ gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change
             return err;
         }
         result.id = gb_slice_from_str(GB_CHECK_APPLICATION);
-        (void)apply_report__own(e, own, &form, &result);
+        (void)apply_report__own(e, own, &form, &result, is_timed_out);
     }
     return publish_own__own(e, own, &form);
 }
@@ -27528,6 +27564,7 @@ static gb_err refresh_own__own(gb_engine *e, gb_own_instance *own)
         if (e->now >= check_expires_at__own(&form.checks[i], &own->times[i])) {
             form.checks[i].health = GB_HEALTH_FAILING;
             form.checks[i].output = gb_slice_from_str("no report within the TTL");
+            own->times[i].is_timed_out = false;
         }
     }
     return publish_own__own(e, own, &form);
@@ -27616,7 +27653,7 @@ static void check_own_instance__own(const gb_engine *e, const gb_own_instance *o
     GB_ASSERT(gb_slice_equal(gb_record_value(published), gb_record_value(own->record)));
     GB_ASSERT(own->due.key <= own_expires_at__own(own, in));
     gb_instance judged = *in;
-    judge_own__own(e, &judged);
+    judge_own__own(e, own, &judged);
     GB_ASSERT(judged.health == in->health && judged.flags == in->flags);
 }
 
@@ -27763,7 +27800,7 @@ static const gb_instance *read_listed__reading(const gb_listed *listed, gb_insta
     in->zone = gb_record_key(listed->origin);
     in->output.len = in->health == listed->health ? in->output.len : 0;
     in->health = listed->health;
-    in->flags |= listed->flags;
+    in->flags = (in->flags & ~GB_INSTANCE_IS_TIMED_OUT) | listed->flags;
     in->revision = listed->revision;
     in->weight = is_fallback__reading(listed) ? listed->weight : in->weight;
     return in;
@@ -27977,9 +28014,11 @@ static void keep_tagged__reading(found__reading *f, gb_slice tag)
 
 static uint32_t share_of__reading(const gb_listed *listed, uint8_t flags)
 {
-    bool is_usable = gb_health_is_offered(listed->health) || (flags & GB_INSTANCE_IS_FALLBACK) != 0;
+    bool is_usable = gb_health_is_offered(listed->health) ||
+                     (flags & (GB_INSTANCE_IS_TIMED_OUT | GB_INSTANCE_IS_FALLBACK)) != 0;
     return is_usable && (listed->flags & flags) == flags ? listed->weight : 0;
 }
+
 
 
 static const gb_listed *choose_listed__reading(const found__reading *f, uint8_t flags, uint64_t random)
@@ -28008,11 +28047,11 @@ static const gb_listed *choose_nearest__reading(const found__reading *f, uint8_t
 gb_err gb_catalog_pick(const gb_engine *e, gb_slice service, uint64_t random,
                        gb_instance_visitor *visit, void *user)
 {
-    return gb_catalog_pick_with(e, 0, service, &(gb_pick_options){0}, random, visit, user);
+    return gb_catalog_pick_with(e, 0, service, &(gb_pick_options){0}, false, random, visit, user);
 }
 
 gb_err gb_catalog_pick_with(const gb_engine *e, gb_time_us now, gb_slice service,
-                            const gb_pick_options *options, uint64_t random,
+                            const gb_pick_options *options, bool allows_timed_out, uint64_t random,
                             gb_instance_visitor *visit, void *user)
 {
     gb_err err = atomic_load(&e->shared.is_synced) ? GB_ENOTFOUND : GB_EAGAIN;
@@ -28025,6 +28064,9 @@ gb_err gb_catalog_pick_with(const gb_engine *e, gb_time_us now, gb_slice service
             keep_tagged__reading(&f, options->tag);
         }
         chosen = choose_nearest__reading(&f, 0, random);
+        if (chosen == NULL && allows_timed_out) {
+            chosen = choose_nearest__reading(&f, GB_INSTANCE_IS_TIMED_OUT, random);
+        }
         chosen = chosen != NULL ? chosen : choose_nearest__reading(&f, GB_INSTANCE_IS_FALLBACK, random);
     } else {
         err = GB_ENOMEM;
@@ -28272,7 +28314,8 @@ const char *gb_service_tag_mistake(gb_tag tag)
 
 
 #define CATALOG_SNAPSHOT_VERSION 1
-#define SAVED_FLAGS (GB_INSTANCE_IS_IN_OWN_ZONE | GB_INSTANCE_IS_RESTARTING)
+#define SAVED_FLAGS                                                                                \
+    (GB_INSTANCE_IS_IN_OWN_ZONE | GB_INSTANCE_IS_RESTARTING | GB_INSTANCE_IS_TIMED_OUT)
 
 
 
@@ -28598,9 +28641,12 @@ static void list_instance__sources(source_pass__sources *pass, gb_listed *old, c
                         .health = in->health,
                         .flags = source->standing.flags};
     gb_slice host = in->address.len > 0 ? in->address : gb_origin_host(source->origin);
-    if (gb_health_is_offered(in->health) && source->standing.is_elsewhere &&
-        gb_host_is_loopback(host)) {
+    bool is_unreachable = source->standing.is_elsewhere && gb_host_is_loopback(host);
+    if (gb_health_is_offered(in->health) && is_unreachable) {
         wanted.health = GB_HEALTH_UNREACHABLE;
+    }
+    if (in->health == GB_HEALTH_FAILING && status == GB_STATUS_ALIVE && !is_unreachable) {
+        wanted.flags |= (uint8_t)(in->flags & GB_INSTANCE_IS_TIMED_OUT);
     }
     bool is_lost = status != GB_STATUS_ALIVE && gb_health_is_offered(wanted.health);
     if (is_lost) {
@@ -64418,6 +64464,14 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
                       "owners, and gofer forget NAME removes one that is gone",
             .quiet_us = SECONDS(120),
         },
+    [GB_PROBLEM_HEARTBEAT_INTERVAL_LONG] =
+        {
+            .code = "heartbeat_interval_long",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "Cluster.HeartbeatInterval is so long that a frozen or cut-off member stays "
+                       "alive for a minute or more",
+            .advice = "lower it to 30s or less with gofer config set; the default is 2s",
+        },
     [GB_PROBLEM_KEYS_NEAR_LIMIT] =
         {
             .code = "keys_near_limit",
@@ -65255,6 +65309,15 @@ void gb_check_member_count(gb_problems *problems, uint32_t alive, uint32_t await
     (void)snprintf(detail, sizeof detail, "%" PRIu32 " of %" PRIu32 " members are alive", alive,
                    awaited);
     gb_problems_set(problems, GB_PROBLEM_TOO_FEW_MEMBERS, "", alive < awaited ? detail : NULL);
+}
+
+void gb_check_heartbeat_interval(gb_problems *problems, uint64_t interval_us)
+{
+    const uint64_t second_us = 1000000;
+    char detail[64];
+    (void)snprintf(detail, sizeof detail, "%" PRIu64 " s", interval_us / second_us);
+    gb_problems_set(problems, GB_PROBLEM_HEARTBEAT_INTERVAL_LONG, "",
+                    interval_us > 30 * second_us ? detail : NULL);
 }
 
 gb_time_us gb_check_sync(gb_problems *problems, gb_time_us now, gb_time_us progress_at,
@@ -71160,6 +71223,7 @@ void gb_node_retry_answers(gb_node *node, gb_time_us now)
 
 
 
+
 #define RETRY_PAUSE_US 10000
 
 
@@ -71253,6 +71317,9 @@ void gb_node_follow_config(gb_node *node, gb_time_us now)
     follow_limits__cluster_config(node);
     node->config_at = replace_snapshot__cluster_config(node) ? UINT64_MAX : now + RETRY_PAUSE_US;
     gb_node_follow_settings(node);
+    gb_engine_settings settings;
+    gb_engine_read_settings(node->engine, &settings);
+    gb_check_heartbeat_interval(&node->problems, settings.heartbeat_interval_us);
 }
 
 bool gb_node_read_config(gb_node *node, gb_config_visitor *visit, void *user)
@@ -76240,6 +76307,26 @@ gb_err gb_bridge_visit_gone(gb_node *node, gb_gone_visitor *visit, void *user)
     return gb_command_run(node, run_gone_visit__services, &(gone_visit__services){visit, user});
 }
 
+typedef struct departure_question__services {
+    gb_slice member;
+    uint64_t microseconds;
+} departure_question__services;
+
+static gb_err run_departure_question__services(gb_node *node, void *argument, gb_time_us now)
+{
+    departure_question__services *call = argument;
+    call->microseconds = gb_catalog_time_since_departure(node->engine, now, call->member);
+    return GB_OK;
+}
+
+gb_err gb_bridge_time_since_departure(gb_node *node, gb_slice member, uint64_t *microseconds)
+{
+    departure_question__services call = {.member = member};
+    gb_err err = gb_command_run(node, run_departure_question__services, &call);
+    *microseconds = call.microseconds;
+    return err;
+}
+
 void gb_bridge_visit_lost(gb_node *node, gb_slice service, gb_lost_visitor *visit, void *user)
 {
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
@@ -76275,8 +76362,8 @@ gb_err gb_node_pick_instance(gb_node *node, gb_slice service, gb_instance_visito
     return err;
 }
 
-gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick_options *options,
-                                  gb_instance_visitor *visit, void *user)
+static gb_err pick_with_options__services(gb_node *node, gb_slice service, const gb_pick_options *options,
+                                bool allows_timed_out, gb_instance_visitor *visit, void *user)
 {
     GB_DEFER_CANCEL();
     if (gb_node_is_inherited(node)) {
@@ -76289,10 +76376,23 @@ gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick
         return err;
     }
     _Atomic uint32_t *section = gb_epoch_enter(&node->epoch);
-    err = gb_catalog_pick_with(node->engine, gb_now(), service, &known, random_for_pick__services(node),
-                               visit, user);
+    err = gb_catalog_pick_with(node->engine, gb_now(), service, &known, allows_timed_out,
+                               random_for_pick__services(node), visit, user);
     gb_epoch_exit(section);
     return err;
+}
+
+gb_err gb_node_pick_instance_with(gb_node *node, gb_slice service, const gb_pick_options *options,
+                                  gb_instance_visitor *visit, void *user)
+{
+    return pick_with_options__services(node, service, options, false, visit, user);
+}
+
+gb_err gb_node_pick_allowing_timed_out(gb_node *node, gb_slice service,
+                                       const gb_pick_options *options, gb_instance_visitor *visit,
+                                       void *user)
+{
+    return pick_with_options__services(node, service, options, true, visit, user);
 }
 
 uint64_t gb_node_service_revision(gb_node *node, gb_slice service)

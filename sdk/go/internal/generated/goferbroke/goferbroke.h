@@ -2172,6 +2172,9 @@ typedef struct gb_instance_check {
 #define GB_INSTANCE_IS_FALLBACK 0x40u
 
 
+#define GB_INSTANCE_IS_TIMED_OUT 0x80u
+
+
 
 typedef struct gb_instance {
     size_t size;
@@ -2259,6 +2262,11 @@ typedef struct gb_pick_options {
 GB_EXTERN gb_err gb_node_pick_instance_with(struct gb_node *node, gb_slice service,
                                             const gb_pick_options *options,
                                             gb_instance_visitor *visit, void *user);
+
+
+GB_EXTERN gb_err gb_node_pick_allowing_timed_out(struct gb_node *node, gb_slice service,
+                                                 const gb_pick_options *options,
+                                                 gb_instance_visitor *visit, void *user);
 
 #ifdef __cplusplus
 }
