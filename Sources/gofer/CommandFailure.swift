@@ -32,8 +32,6 @@ struct CommandFailure: Error, Sendable, CustomStringConvertible {
     var status: ExitStatus
     /// What is said: a code for programs and a sentence for people.
     var failure: ClientFailure
-    /// Whether the exit status is all that is reported.
-    var isSilent = false
 
     /// Makes a failure.
     init(_ status: ExitStatus, _ code: ClientFailure.Code, _ message: String) {

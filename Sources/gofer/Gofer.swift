@@ -144,7 +144,7 @@ enum Main {
     private static func report(_ error: any Error, _ arguments: [String], isJSON: Bool) -> ExitStatus {
         if error is CommandFailure || !isParserError(error) {
             let failure = CommandFailure(any: error)
-            if !failure.isSilent { Console.complain(failure.line(isJSON: isJSON), within: .seconds(1)) }
+            Console.complain(failure.line(isJSON: isJSON), within: .seconds(1))
             return failure.status
         }
         let code = Gofer.exitCode(for: error)

@@ -91,6 +91,50 @@ private final class TestServer: Service {
         }
     }
 
+    @Test(arguments: [true, false])
+    func aServerThatFailsItsFirstCheckIsListedWithTheHost(usesClient: Bool) async throws {
+        try await ClientFixture.run(settleTime: .milliseconds(1)) { fixture, client in
+            let node = try await fixture.start()
+            let discovery: any GossipDiscovery = usesClient ? client : node
+            self.server.open()
+            let service = discovery.announcing(
+                self.server,
+                as: ServiceDefinition("cart", port: self.server.port),
+                healthPath: "/health",
+                healthHost: "cart.example",
+                healthTimeout: .milliseconds(100),
+                logger: quietLogger()
+            )
+            let life = Task { try await service.run() }
+            defer { life.cancel() }
+            try await eventually("it is listed as timed out") { try node.catalog.instances().first?.isTimedOut == true }
+            #expect(try node.catalog.pick("cart", allowTimedOut: true).output.hasSuffix("(Host: cart.example)"))
+            #expect(throws: GoferBrokeError.self) { try node.catalog.pick("cart", fallback: .seconds(60)) }
+            let carts = try await client.follow(service: "cart")
+            try await eventually("the client picks it") { (try? carts.pick(allowTimedOut: true))?.isTimedOut == true }
+            #expect(throws: GoferBrokeError.self) { try carts.pick(fallback: .seconds(60)) }
+        }
+    }
+
+    @Test func invalidOptionsOfTheHealthPathAreRefused() async throws {
+        let cases: [(path: String?, host: String?, timeout: Duration?)] = [
+            (nil, "cart", nil), (nil, nil, .seconds(1)), ("/", "a\r\nb", nil), ("/", "", nil), ("/", nil, .seconds(-1)),
+            ("/", nil, .seconds(61)),
+        ]
+        let definition = ServiceDefinition("cart", port: self.server.port)
+        for (path, host, timeout) in cases {
+            let service = FakeClient().announcing(
+                self.server,
+                as: definition,
+                healthPath: path,
+                healthHost: host,
+                healthTimeout: timeout,
+                logger: quietLogger()
+            )
+            await #expect(throws: GoferBrokeError.self) { try await service.run() }
+        }
+    }
+
     @Test func aServerThatNeverListensCanBeShutDown() async throws {
         let group = self.group(on: FakeClient())
         async let life: Void = group.run()

@@ -190,6 +190,7 @@ struct KeyConsumerTests {
         "node DNSNegativeTimeToLive": dns,
         "node DNSMaxAddresses": dns,
         "node DNSFallback": dns,
+        "node DNSAllowTimedOut": dns,
         "node DNSDomain": dns,
         "node DNSTimeToLive": dns,
         "node ConsulAPIPort": consul,

@@ -167,6 +167,7 @@ extension ServiceDefinition {
         (core.service, core.id, core.address) = (pool.slice(self.service), pool.slice(self.id), pool.slice(self.address))
         (core.port, core.weight, core.warning_weight) = (self.port, self.weight, self.warningWeight ?? 0)
         (core.flags, core.ttl_ms) = (self.hasNoPort ? GB_INSTANCE_HAS_NO_PORT : 0, milliseconds(self.timeToLive))
+        if self.isTimedOut { core.flags |= GB_INSTANCE_IS_TIMED_OUT }
         (core.tags, core.tag_count) = (pool.copy(self.tags.map(pool.slice)), UInt32(clamping: self.tags.count))
         (core.metadata, core.metadata_count) = (pool.tags(self.metadata), UInt32(clamping: self.metadata.count))
         (core.checks, core.check_count) = (pool.copy(checks), UInt32(clamping: checks.count))
@@ -212,7 +213,8 @@ extension ServiceChange {
         switch self {
         case .announce(let definition): core.instance = pool.copy([try definition.core(in: pool)])
         case .withdraw(let id): core.name = pool.slice(id)
-        case .report(let id, let check, let health, let output):
+        case .report(let id, let check, let health, let output, let isTimedOut):
+            core.is_timed_out = isTimedOut
             (core.name, core.check, core.health, core.output) = (pool.slice(id), pool.slice(check), health.core, pool.slice(output))
         case .drain(let rule), .drainOnly(let rule):
             (core.scope, core.name, core.output) = (rule.scope.rawValue, pool.slice(rule.name), pool.slice(rule.reason))
@@ -246,10 +248,12 @@ extension NodeHandle {
         }
     }
 
-    func pickInstance(of service: String, tag: String?, fallback: Duration) throws(GoferBrokeError) -> ServiceInstance {
+    func pickInstance(of service: String, tag: String?, fallback: Duration, allowTimedOut: Bool) throws(GoferBrokeError) -> ServiceInstance
+    {
         try ServiceInstance.picking(service) { name, visit, user in
             gb_pick_options.with(tag: tag, fallback: fallback) { options in
-                self.withCore { gb_node_pick_instance_with($0, name, options, visit, user) } ?? GB_ECLOSED
+                let pick = allowTimedOut ? gb_node_pick_allowing_timed_out : gb_node_pick_instance_with
+                return self.withCore { pick($0, name, options, visit, user) } ?? GB_ECLOSED
             }
         }
     }
@@ -289,6 +293,15 @@ extension NodeHandle {
         let err = withUnsafeMutablePointer(to: &found) { found in self.withCore { gb_bridge_visit_gone($0, visit, found) } }
         try GoferBrokeError.check(err ?? GB_ECLOSED, "list withdrawn instances")
         return found
+    }
+
+    /// Zero for a member that is live or unknown. Only for the event loop.
+    func timeSinceDeparture(of member: String) throws(GoferBrokeError) -> Duration {
+        var name = member
+        var microseconds: UInt64 = 0
+        let err = name.withUTF8 { name in self.withCore { gb_bridge_time_since_departure($0, gb_slice(name), &microseconds) } }
+        try GoferBrokeError.check(err ?? GB_ECLOSED, "read when a member died")
+        return .microseconds(microseconds)
     }
 
     func revision(ofService service: String?) -> UInt64 {
@@ -368,11 +381,14 @@ extension EngineHandle {
         of service: String,
         tag: String?,
         fallback: Duration,
+        allowTimedOut: Bool,
         random: UInt64,
         now: UInt64
     ) throws(GoferBrokeError) -> ServiceInstance {
         try ServiceInstance.picking(service) { name, visit, user in
-            gb_pick_options.with(tag: tag, fallback: fallback) { gb_catalog_pick_with(self.engine, now, name, $0, random, visit, user) }
+            gb_pick_options.with(tag: tag, fallback: fallback) {
+                gb_catalog_pick_with(self.engine, now, name, $0, allowTimedOut, random, visit, user)
+            }
         }
     }
 }

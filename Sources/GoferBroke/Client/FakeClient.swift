@@ -38,11 +38,12 @@ public final class FakeClient: GossipDiscovery {
         let serial: UInt64
         let client: FakeClient
 
-        func report(_ health: ServiceInstance.Health, output: String) throws(GoferBrokeError) {
+        func report(_ report: HealthReport) throws(GoferBrokeError) {
             let isHeld = try self.client.change("report the health of \(self.id)") { state in
                 guard state.announced[self.id]?.serial == self.serial else { return false }
-                state.announced[self.id]?.instance.health = health
-                state.announced[self.id]?.instance.output = health == .healthy ? "" : output
+                state.announced[self.id]?.instance.health = report.health
+                state.announced[self.id]?.instance.output = report.health == .healthy ? "" : report.output
+                state.announced[self.id]?.instance.isTimedOut = report.isTimedOut
                 return true
             }
             if !isHeld { throw self.withdrawnError }

@@ -62,7 +62,15 @@ extension GossipClient {
         public func pick(_ service: String, tag: String? = nil, fallback: Duration = .zero) async throws(GoferBrokeError)
             -> ServiceInstance
         {
-            let pick = try InstancePick(service, tag: tag, fallback: fallback)
+            try await self.pick(service, tag: tag, fallback: fallback, allowTimedOut: false)
+        }
+
+        /// The same, with the choice of ``FollowedService/pick(tag:fallback:allowTimedOut:)``.
+        public func pick(_ service: String, tag: String? = nil, fallback: Duration = .zero, allowTimedOut: Bool)
+            async throws(GoferBrokeError)
+            -> ServiceInstance
+        {
+            let pick = try InstancePick(service, tag: tag, fallback: fallback, allowTimedOut: allowTimedOut)
             if let instance = try await self.attempt(pick) { return instance }
             try await self.client.requireSynced(timeout: self.client.session.configuration.timeout)
             guard let instance = try await self.attempt(pick) else { throw pick.notFound }

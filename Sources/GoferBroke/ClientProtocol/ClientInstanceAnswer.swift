@@ -38,6 +38,7 @@ package struct InstanceAnswer: Codable, Sendable {
     var weight: UInt16?
     var checks: [Check]?
     var isRestarting: Bool?
+    var isTimedOut: Bool?
     /// Set if a pick may fall back to it: the time since it was last offered.
     package var lostMilliseconds: Int64?
 
@@ -47,6 +48,7 @@ package struct InstanceAnswer: Codable, Sendable {
         case otherAddress = "other_address"
         case isInOwnZone = "same_zone"
         case isRestarting = "restarting"
+        case isTimedOut = "timed_out"
         case lostMilliseconds = "lost_ms"
     }
 
@@ -66,6 +68,7 @@ package struct InstanceAnswer: Codable, Sendable {
         self.metadata = instance.metadata.unless([:])
         self.weight = instance.currentWeight.unless(1)
         self.isRestarting = instance.flags.contains(.restarting).unless(false)
+        self.isTimedOut = instance.isTimedOut.unless(false)
         self.checks = instance.checks.unless([])?.map { check in
             Check(
                 id: check.id,
@@ -92,6 +95,7 @@ package struct InstanceAnswer: Codable, Sendable {
         instance.warningWeight = instance.weight
         if self.isInOwnZone == true { instance.flags.insert(.inOwnZone) }
         if self.isRestarting == true { instance.flags.insert(.restarting) }
+        instance.isTimedOut = self.isTimedOut == true
         instance.checks = (self.checks ?? []).map { answer in
             var check = ServiceInstance.Check(id: answer.id, health: ServiceInstance.Health(rawValue: answer.health))
             (check.name, check.kind, check.output) = (answer.name ?? "", answer.kind ?? "", answer.output ?? "")

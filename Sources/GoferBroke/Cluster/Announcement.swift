@@ -8,7 +8,7 @@ protocol AnnouncementBackend: Sendable {
     var id: String { get }
     /// How long callers may still come, in real time, after the withdrawal has begun.
     var settleTime: Duration { get }
-    func report(_ health: ServiceInstance.Health, output: String) async throws(GoferBrokeError)
+    func report(_ report: HealthReport) async throws(GoferBrokeError)
     func withdraw() async
     /// The host of an instance that has no address of its own.
     func nodeHost() async throws(GoferBrokeError) -> String?
@@ -34,7 +34,7 @@ public final class Announcement: Service {
     /// While the node is away, this returns at once, and the last report is sent after the reconnect.
     public func report(_ health: ServiceInstance.Health, output: String = "") async throws(GoferBrokeError) {
         try health.checkAsReport(operation: "report the health of \(self.id)")
-        try await self.backend.report(health, output: output)
+        try await self.backend.report(HealthReport(health, output: output))
     }
 
     /// Ends this hold. If that removes the instance, it returns after the settle time, when callers have turned away.

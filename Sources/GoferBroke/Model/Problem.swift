@@ -92,6 +92,8 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let ownSizeNearLimit = Self(rawValue: "own_size_near_limit")
         /// In the last two minutes, this node closed a connection or dropped a change because it had no memory.
         public static let outOfMemory = Self(rawValue: "out_of_memory")
+        /// `Cluster.HeartbeatInterval` is above 30 seconds, so a frozen member stays alive for a long time.
+        public static let heartbeatIntervalLong = Self(rawValue: "heartbeat_interval_long")
         /// A tag of this node looks like a service, but describes no instance.
         public static let serviceTagInvalid = Self(rawValue: "service_tag_invalid")
         /// The node keeps shared values that were deleted or replaced, because writes that it needs to remove them have not arrived.

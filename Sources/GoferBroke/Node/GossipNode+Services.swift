@@ -29,6 +29,13 @@ extension GossipNode {
         try await self.handle.onLoop("list withdrawn instances") { [handle] () throws(GoferBrokeError) in try handle.goneInstances() }
     }
 
+    /// Zero for a member that is live or unknown.
+    package func timeSinceDeparture(of member: String) async throws(GoferBrokeError) -> Duration {
+        try await self.handle.onLoop("read when a member died") { [handle] () throws(GoferBrokeError) in
+            try handle.timeSinceDeparture(of: member)
+        }
+    }
+
     /// Differs after each change of a service, or of any. It takes one lookup, so a cache can check it on each read.
     package func revision(ofService service: String?) -> UInt64 {
         self.handle.revision(ofService: service)
@@ -44,7 +51,9 @@ extension GossipNode: CatalogBackend {
         try self.handle.instances(of: service)
     }
 
-    package func pickInstance(of service: String, tag: String?, fallback: Duration) throws(GoferBrokeError) -> ServiceInstance {
-        try self.handle.pickInstance(of: service, tag: tag, fallback: fallback)
+    package func pickInstance(of service: String, tag: String?, fallback: Duration, allowTimedOut: Bool) throws(GoferBrokeError)
+        -> ServiceInstance
+    {
+        try self.handle.pickInstance(of: service, tag: tag, fallback: fallback, allowTimedOut: allowTimedOut)
     }
 }

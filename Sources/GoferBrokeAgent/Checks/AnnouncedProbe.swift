@@ -28,7 +28,7 @@ struct AnnouncedProbe {
     private func run(at host: String) async -> CheckResult {
         let check = self.check.check(host: host, port: self.instance.port)
         do {
-            return try await CheckProbe(
+            var result = try await CheckProbe(
                 check,
                 of: self.instance,
                 settings: NodeConfiguration.Services().applying(check),
@@ -36,10 +36,13 @@ struct AnnouncedProbe {
                 environment: [:],
                 logger: self.node.logger
             ).run()
-        } catch {
-            var result = CheckResult(passed: false, cause: "\(error)")
-            result.couldNotStart = true
+            guard !result.passed else { return result }
+            let note = self.check.hostNote(for: Endpoint(host: host, port: self.instance.port))
+            result.output += note
+            result.cause += note
             return result
+        } catch {
+            return CheckResult(notStarted: error)
         }
     }
 }

@@ -70,7 +70,9 @@ final class CheckCommand: Sendable {
             }
             guard hasRoom || Task.isCancelled else { return Self.processShortage }
             let cause = "the command did not finish within \(Quantity.text(self.timeout)) and was killed"
-            return CheckResult(passed: false, cause: Task.isCancelled ? "the check was cancelled" : cause, quoting: output)
+            var result = CheckResult(passed: false, cause: Task.isCancelled ? "the check was cancelled" : cause, quoting: output)
+            result.isTimedOut = true
+            return result
         }
         let ending = child.reap()
         guard lackedProcesses != true else { return Self.processShortage }

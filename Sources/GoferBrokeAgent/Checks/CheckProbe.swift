@@ -16,6 +16,9 @@ package struct CheckProbe: Sendable {
 
     static let addressRefusal = "it is not an address of this node; list its network with --consul-check-network"
 
+    /// It depends on no setting, and is costly to make.
+    private static let sharedUnverifiedTLS = Mutex<ClientTLS?>(nil)
+
     private let service: String
     private let action: Action
     private let timeout: Duration
@@ -97,8 +100,15 @@ package struct CheckProbe: Sendable {
     }
 
     static func tls(_ settings: NodeConfiguration.Services) throws(GoferBrokeError) -> ClientTLS {
-        guard settings.verifiesTLS else { return try .unverified() }
+        guard settings.verifiesTLS else { return try self.unverifiedTLS() }
         return settings.tlsCAFile.isEmpty ? try .trustingSystem() : try .trusting(file: settings.tlsCAFile)
+    }
+
+    private static func unverifiedTLS() throws(GoferBrokeError) -> ClientTLS {
+        if let tls = self.sharedUnverifiedTLS.withLock({ $0 }) { return tls }
+        let tls = try ClientTLS.unverified()
+        self.sharedUnverifiedTLS.withLock { $0 = tls }
+        return tls
     }
 
     /// The status alone decides, even if the body is cut short.
@@ -124,6 +134,7 @@ package struct CheckProbe: Sendable {
         let cause =
             switch failure {
             case .cannotConnect(let reason), .shortage(let reason): "cannot connect to \(server): \(reason)"
+            case .connectTimedOut: "cannot connect to \(server): timed out"
             case .refused: "cannot connect to \(server): connection refused"
             case .addressNotAllowed: "cannot connect to \(server): \(Self.addressRefusal)"
             case .tls(let reason): "TLS with \(server) failed: \(reason)"
@@ -138,7 +149,8 @@ package struct CheckProbe: Sendable {
         case .shortage: result.couldNotStart = true
         case .refused: result.obstacle = .refused
         case .addressNotAllowed: result.obstacle = .notAllowed
-        case .cannotConnect, .tls, .timedOut, .connectionLost, .notHTTP, .tooLarge, .cancelled: break
+        case .connectTimedOut, .timedOut: result.isTimedOut = true
+        case .cannotConnect, .tls, .connectionLost, .notHTTP, .tooLarge, .cancelled: break
         }
         return result
     }

@@ -14,6 +14,8 @@ package struct CheckResult: Sendable, Hashable {
 
     package var passed: Bool
     var obstacle: Obstacle?
+    /// It failed because no answer came in time, so the service may merely be busy.
+    var isTimedOut = false
     /// One line without control characters: the cause, and then the start of the response body or of the command's output.
     package var output: String
     /// The start of ``output``, in the node's own words. Log only this, because the rest may repeat a secret of the check.
@@ -34,6 +36,11 @@ package struct CheckResult: Sendable, Hashable {
         self.init(passed: passed, output: Self.line((cause + detail).utf8) + (quote.isEmpty ? "" : ": \(quote)"))
         self.cause = Self.line(cause.utf8)
         self.status = status
+    }
+
+    init(notStarted error: any Error) {
+        self.init(passed: false, cause: "\(error)")
+        self.couldNotStart = true
     }
 
     /// The text goes into tags, logs and terminals, so each run of spaces and unprintable characters becomes one space.

@@ -31,6 +31,7 @@ struct DNSIndex: Sendable {
     let domain: DNSName
     let authority: DNSRecord
     let fallback: Duration
+    let allowsTimedOut: Bool
     private(set) var knowledge = Knowledge.nothing
     private(set) var services: [String: DNSService] = [:]
 
@@ -58,6 +59,7 @@ struct DNSIndex: Sendable {
         (self.source, self.domain, self.timeToLive, self.authority) = (source, domain, UInt32(clamping: settings.timeToLive), authority)
         (self.serviceParent, self.nameServer, self.serverAddress) = (service, nameServer, serverAddress)
         self.fallback = settings.fallback
+        self.allowsTimedOut = settings.allowsTimedOut
         self.aliases = DNSAliases(datacenter: datacenter, domain: domain, serviceParent: service)
         self.hosts = DNSHosts(nodes: node, addresses: address, timeToLive: self.timeToLive)
         // RFC 8020: NXDOMAIN for these would deny every name below them.
@@ -133,7 +135,7 @@ struct DNSIndex: Sendable {
         let revision = self.source.revision(ofService: name)
         let isOutdated = revision != self.services[name]?.revision ?? 0 || self.hasExpiredFallback(name)
         guard isOutdated, let entries = try? self.source.catalogEntries(of: name) else { return }
-        self.store(DNSService(entries, revision: revision, fallback: self.fallback), named: name)
+        self.store(DNSService(entries, revision: revision, fallback: self.fallback, allowsTimedOut: self.allowsTimedOut), named: name)
     }
 
     private func hasExpiredFallback(_ name: String) -> Bool {

@@ -35,14 +35,15 @@ struct DNSService: Sendable {
     let instanceCount: Int
     /// When the first fallback in its answers ends.
     private(set) var firstExpiry: ContinuousClock.Instant?
-    /// The offered instances, and then the fallbacks that some answer has.
+    /// The instances that some answer has: the offered, the timed-out and then the lost ones.
     private var usable: [Instance] = []
-    private var offeredCount = 0
+    /// So many of the first ones answer the name without a tag.
+    private var untaggedCount = 0
     /// Places in `usable`, by the tags of all instances in lower case.
     private var tagged: [String: [Int]] = [:]
 
     /// Nil if there are no instances.
-    init?(_ entries: [CatalogEntry], revision: UInt64, fallback: Duration) {
+    init?(_ entries: [CatalogEntry], revision: UInt64, fallback: Duration, allowsTimedOut: Bool) {
         let instances = entries.compactMap { $0.listed }
         let lost = entries.compactMap { $0.lost }.filter { $0.age < fallback }
         guard !instances.isEmpty || !lost.isEmpty else { return nil }
@@ -53,25 +54,26 @@ struct DNSService: Sendable {
             for tag in instance.tags { self.tagged[tag.lowercased(), default: []] += isOffered ? [self.usable.count] : [] }
             if isOffered { self.usable.append(Instance(instance)) }
         }
-        self.offeredCount = self.usable.count
-        self.addFallbacks(lost, lasting: fallback)
+        self.untaggedCount = self.usable.count
+        if allowsTimedOut { self.addFallbacks(instances.filter(\.isTimedOut).map { ($0, nil) }) }
+        self.addFallbacks(lost.map { ($0.instance, .now.advanced(by: fallback - $0.age)) })
         // RFC 8020: NXDOMAIN for `2.web` would deny `v1.2.web`. A longer tag fits into no name.
         for tag in self.tagged.keys where tag.utf8.count < 255 {
             for dot in tag.indices where tag[dot] == "." { self.tagged[String(tag[dot...].dropFirst()), default: []] += [] }
         }
     }
 
-    /// A lost instance serves only the names that have no offered one.
-    private mutating func addFallbacks(_ candidates: [LostInstance], lasting fallback: Duration) {
-        let offeredByTag = self.tagged
-        for lost in candidates {
-            let tags = lost.instance.tags.map { $0.lowercased() }.filter { offeredByTag[$0, default: []].isEmpty }
-            guard self.offeredCount == 0 || !tags.isEmpty else { continue }
+    /// These serve only the names that have no instance so far.
+    private mutating func addFallbacks(_ candidates: [(instance: ServiceInstance, expiry: ContinuousClock.Instant?)]) {
+        let earlierByTag = self.tagged
+        for (instance, expiry) in candidates {
+            let tags = instance.tags.map { $0.lowercased() }.filter { earlierByTag[$0, default: []].isEmpty }
+            guard self.untaggedCount == 0 || !tags.isEmpty else { continue }
             for tag in tags { self.tagged[tag, default: []].append(self.usable.count) }
-            self.usable.append(Instance(lost.instance))
-            let expiry = ContinuousClock.now.advanced(by: fallback - lost.age)
-            self.firstExpiry = min(self.firstExpiry ?? expiry, expiry)
+            self.usable.append(Instance(instance))
+            if let expiry { self.firstExpiry = min(self.firstExpiry ?? expiry, expiry) }
         }
+        if self.untaggedCount == 0 { self.untaggedCount = self.usable.count }
     }
 
     var tags: [String] { Array(self.tagged.keys) }
@@ -79,7 +81,7 @@ struct DNSService: Sendable {
     var hosts: Set<DNSHosts.Host> { Set(self.usable.lazy.map { $0.host }) }
 
     /// The answer for a name without a tag.
-    private var untagged: [Instance] { self.offeredCount == 0 ? self.usable : Array(self.usable.prefix(self.offeredCount)) }
+    private var untagged: [Instance] { Array(self.usable.prefix(self.untaggedCount)) }
 
     /// HAProxy divides SRV weights by 256 and rounds up. A common factor makes up for that, and keeps the shares for other clients.
     private static func weightFactor(of instances: [Instance]) -> UInt16 {

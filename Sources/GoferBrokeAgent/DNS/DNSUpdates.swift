@@ -85,7 +85,8 @@ struct DNSUpdates: Sendable {
         for name in names {
             let (known, revision) = (self.index.withLock { $0.services[name]?.revision }, self.node.revision(ofService: name))
             guard known != revision, let entries = try? self.node.catalogEntries(of: name) else { continue }
-            let service = DNSService(entries, revision: revision, fallback: self.fallback)
+            let allowsTimedOut = self.index.withLock { $0.allowsTimedOut }
+            let service = DNSService(entries, revision: revision, fallback: self.fallback, allowsTimedOut: allowsTimedOut)
             // A query may have stored a later list meanwhile.
             self.index.withLock { if $0.services[name]?.revision ?? 0 <= max(known ?? 0, revision) { $0.store(service, named: name) } }
         }

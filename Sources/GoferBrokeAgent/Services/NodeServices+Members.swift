@@ -6,6 +6,9 @@ internal import GoferBroke
 extension NodeServices {
     /// The host fact of a member that serves DNS.
     static let dnsFact: DeltaLabel = "serves_dns"
+    /// Its `DNSFallback` in milliseconds. Release 0.6 and earlier lack it.
+    static let dnsFallbackFact: DeltaLabel = "dns_fallback_ms"
+    private static let fallbackMax = Duration.seconds(3_600)
     private static let confirmationTime = Duration.seconds(3)
     private static let syncTime = Duration.seconds(2)
 
@@ -18,8 +21,13 @@ extension NodeServices {
         let isSynced = (try? await self.node.requireSynced(timeout: Self.syncTime)) != nil
         let unknown = isSynced ? [] : ["any that this node does not know, because it has not synced"]
         // Only those are asked, because other members might run a catch-all script for the query.
-        let servers = self.node.members(matching: .live).map(\.name).filter { self.node.fact(Self.dnsFact, of: $0) != nil }
-        guard !servers.isEmpty else { return unknown }
+        let known = self.node.members.filter { self.node.fact(Self.dnsFact, of: $0.name) != nil }
+        let servers = known.filter { $0.status < .dead }.map(\.name)
+        var dead: [String] = []
+        for server in known where server.status == .dead {
+            if try await self.mayFallBack(server.name) { dead.append("\(server.name) (dead, but it may be cut off and fall back)") }
+        }
+        guard !servers.isEmpty else { return dead + unknown }
 
         // Release 0.3 reads only the names, and waits until the sender's tags no longer offer them. No tag has an address.
         let member = instances.first?.node ?? self.node.name
@@ -31,9 +39,15 @@ extension NodeServices {
         request.member = member
         request.services = services
         let answers = try await self.ask(servers, request, timeout: Self.confirmationTime)
-        let silent = servers.filter { answers[$0] == nil && self.node.member(named: $0).map(MemberFilter.live.matches) == true }
+        let silent = servers.filter { answers[$0] == nil && self.node.member(named: $0)?.status != .left }
         let tooOld = needsIDs ? answers.filter { $0.value.checkedIDs != true }.keys.sorted() : []
-        return silent + tooOld.map { "\($0) (too old to confirm this)" } + unknown
+        return silent + tooOld.map { "\($0) (too old to confirm this)" } + dead + unknown
+    }
+
+    /// A server that is cut off declares this node dead at about the same time, and its fallback counts from then.
+    private func mayFallBack(_ server: String) async throws -> Bool {
+        let fallback = self.node.fact(Self.dnsFallbackFact, of: server).flatMap { UInt32($0) }.map { Duration.milliseconds($0) }
+        return try await self.node.timeSinceDeparture(of: server) < fallback ?? Self.fallbackMax
     }
 
     /// Answers once this node no longer offers what the request names.
@@ -44,7 +58,7 @@ extension NodeServices {
         _ = try await self.poll(for: nil) {
             try self.node.instances(on: member) { service, id in isWholeNode || services.contains(service) || ids.contains(id) }
         } untilAll: {
-            !$0.health.isOffered
+            !$0.health.isOffered && !$0.isTimedOut
         }
         var answer = ServiceAnswer()
         if request.ids != nil { answer.checkedIDs = true }

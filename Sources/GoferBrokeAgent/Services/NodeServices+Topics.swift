@@ -6,7 +6,11 @@ internal import GoferBrokeConfiguration
 
 extension NodeServices {
     func serveRequests() throws(GoferBrokeError) {
-        if !self.node.nodeConfiguration.dns.endpoints.isEmpty { try self.node.setFact(Self.dnsFact, to: "true") }
+        let dns = self.node.nodeConfiguration.dns
+        if !dns.endpoints.isEmpty {
+            try self.node.setFact(Self.dnsFallbackFact, to: "\(dns.fallback.wholeMilliseconds)")
+            try self.node.setFact(Self.dnsFact, to: "true")
+        }
         try self.node.serve(ServiceRequest.key) { payload, sender in
             // A failure travels as an answer, because an error of a handler would lose its code.
             do {

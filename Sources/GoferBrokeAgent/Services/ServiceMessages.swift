@@ -94,6 +94,7 @@ package struct ServiceAnswer: Codable, Sendable {
 
     /// Commands of release 0.4 recognise it by its start.
     package static func note(onUnconfirmed members: [String]) -> String {
-        "these members have not confirmed, so their DNS may still list it: " + members.prefix(10).joined(separator: ", ")
+        let rest = members.count > 100 ? " and \(members.count - 100) more" : ""
+        return "these members have not confirmed, so their DNS may still list it: " + members.prefix(100).joined(separator: ", ") + rest
     }
 }

@@ -80,7 +80,7 @@ public struct ConfigurationKey: Sendable, Hashable {
         "CheckCAFile": "checkCaFile", "DNSPort": "dnsPort", "DNSHost": "dnsHost", "DNSDomain": "dnsDomain",
         "DNSTimeToLive": "dnsTimeToLive", "DNSNegativeTimeToLive": "dnsNegativeTimeToLive", "DNSAddresses": "dnsAddresses",
         "DNSMaxAddresses": "dnsMaxAddresses", "ConsulAPIPort": "consulApiPort", "ConsulAPIHost": "consulApiHost",
-        "ConsulAPITLS": "consulApiTLS", "DNSFallback": "dnsFallback",
+        "ConsulAPITLS": "consulApiTLS", "DNSFallback": "dnsFallback", "DNSAllowTimedOut": "dnsAllowTimedOut",
     ]
 
     /// A path with the first letter of each part in lower case and nothing else changed.

@@ -11,6 +11,7 @@ extension NodeConfiguration {
         package var addressCountMax = 0
         /// Zero means off.
         package var fallback = Duration.zero
+        package var allowsTimedOut = false
         var lifetime = Duration.zero
         // The texts are checked before they are set.
         var negativeLifetimeText = ""
@@ -92,6 +93,12 @@ extension NodeConfiguration {
             Duration.zero ... .seconds(3_600),
             .restart,
             "How long answers fall back to instances whose node is no longer heard; 0s means never"
+        ),
+        .boolean(
+            "DNSAllowTimedOut",
+            \.dns.allowsTimedOut,
+            .restart,
+            "Whether a name without an offered instance gets those whose check only timed out"
         ),
     ]
 }

@@ -11,6 +11,8 @@ public struct ParsedConfiguration<Configuration: KeyedConfiguration>: Sendable, 
     public var warnings: [String]
     /// Where layers found each key that was given: a flag, a variable or a file. Empty where one document was read alone.
     public internal(set) var sources: [String: String] = [:]
+    /// The file's text for each key that a flag or a variable overrides.
+    package var overridden: [String: String] = [:]
 
     /// A configuration that nothing was read for: all defaults.
     public init(_ configuration: Configuration = Configuration(), givenKeys: [String] = [], warnings: [String] = []) {

@@ -2,10 +2,15 @@
 // The settings that one check may have for itself.
 
 extension ServiceRegistration.Check {
-    static let options = ["interval", "timeout", "grace", "failures", "successes", "warn"]
+    static let options = ["interval", "timeout", "grace", "failures", "successes", "warn", "host"]
     package static let times: ClosedRange<UInt32> = 50...3_600_000
     static let timesToLive: ClosedRange<UInt32> = 50...86_400_000
     private static let counts = 1...100
+    package static let hostHeaderForm = "a host name or address with an optional port, of at most 255 characters"
+
+    package static func isHostHeader(_ text: String) -> Bool {
+        (1...255).contains(text.utf8.count) && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.:[]".contains($0)) }
+    }
 
     /// Options come before the target. They may also follow it, unless it is a command.
     init(text: String) throws(ValueProblem) {
@@ -34,7 +39,11 @@ extension ServiceRegistration.Check {
         }
     }
 
-    private static func isOption(_ word: Substring) -> Bool { word.first { !$0.isLetter } == "=" && !word.contains(":") }
+    private static func isOption(_ word: Substring) -> Bool {
+        // Only a host may have a colon, for its port.
+        let mayHaveColon = word.lowercased().hasPrefix("host=") && ServiceCheck.targetMark(in: String(word)) == nil
+        return word.first { !$0.isLetter } == "=" && (mayHaveColon || !word.contains(":"))
+    }
 
     /// In `/health, interval=5s` and `/health,interval=5s`, the comma is not meant to be requested.
     private func refuseSeparatorInPath(isLastWord: Bool) throws(ValueProblem) {
@@ -43,7 +52,8 @@ extension ServiceRegistration.Check {
         // A query may end with a separator, and may have semicolons between its parameters.
         let isInQuery = path[..<separator].contains("?")
         let endsURL = rest.isEmpty && !(isInQuery && isLastWord)
-        let beginsOption = Self.options.contains { rest.hasPrefix($0 + "=") } && !(isInQuery && path[separator] == ";")
+        // Releases without the option `host` have accepted it in a path.
+        let beginsOption = Self.options.contains { $0 != "host" && rest.hasPrefix($0 + "=") } && !(isInQuery && path[separator] == ";")
         guard endsURL || beginsOption else { return }
         throw ValueProblem(
             code: .wrongType,
@@ -54,7 +64,8 @@ extension ServiceRegistration.Check {
     }
 
     private mutating func set(_ given: [Substring]) throws(ValueProblem) {
-        let known = Self.options.filter { target.kind == "ttl" ? $0 == "grace" : target.kind != "tcp" || $0 != "warn" }
+        let lacking = ["tcp": ["warn", "host"], "exec": ["host"]][target.kind] ?? []
+        let known = Self.options.filter { target.kind == "ttl" ? $0 == "grace" : !lacking.contains($0) }
         var unused = Set(known)
         for option in given {
             let (key, value) = ServiceName.entry(String(option)) ?? (String(option), "")
@@ -65,6 +76,15 @@ extension ServiceRegistration.Check {
             case "failures": failures = try Self.number(value, Self.counts)
             case "successes": successes = try Self.number(value, Self.counts)
             case "warn": warningStatus = try Self.number(value, target.kind == "exec" ? 1...255 : 200...599)
+            case "host":
+                guard Self.isHostHeader(value) else {
+                    throw ValueProblem(
+                        code: .wrongType,
+                        expected: Self.hostHeaderForm,
+                        found: ServiceCheck.quoted(word: value) ?? ServiceCheck.hiddenText
+                    )
+                }
+                headers = ["Host": [value]]
             default:
                 let expected = "the options of \(target.kind) checks, each once (\(known.joined(separator: ", ")))"
                 throw ValueProblem(code: .wrongType, expected: expected, found: key.quotedForError)
@@ -100,7 +120,7 @@ extension ServiceRegistration.Check {
     static func text(of block: ConfigurationBlock) throws(ValueProblem) -> String {
         let given = block.statements.filter { $0.key.foldedName != "check" }
         if let other = given.first(where: { !options.contains($0.key.foldedName) }) {
-            let expected = "Check, Interval, Timeout, Grace, Failures, Successes or Warn"
+            let expected = "Check, Interval, Timeout, Grace, Failures, Successes, Warn or Host"
             throw other.placing(
                 ValueProblem(code: .wrongType, expected: expected, found: ServiceCheck.quoted(word: other.key) ?? ServiceCheck.hiddenText),
                 key: "Checks"

@@ -71,6 +71,11 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
             var parsed = try assembly.finished()
             parsed.warnings = file?.snapshot.warnings ?? []
             parsed.sources = found
+            // The entries of services and checks are merged, not overridden.
+            for key in ConfigurationAssembly<Root>.settings.map(\.key) where !key.takesServiceEntries {
+                guard let source = found[key.path], source != file?.name else { continue }
+                parsed.overridden[key.path] = file?.snapshot.text(of: key)
+            }
             return parsed
         } catch {
             throw error.key.flatMap { found[$0] }.map { error.from(source: $0) } ?? error

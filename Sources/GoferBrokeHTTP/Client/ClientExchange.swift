@@ -102,7 +102,7 @@ final class ClientExchange: @unchecked Sendable {
         let addresses = found.filter(self.client.mayConnect)
         guard self.client.networks == nil || !addresses.isEmpty else { return self.finish(.addressNotAllowed) }
         guard let use else { return self.finish(nil) }
-        self.timeoutFailure = .cannotConnect("timed out")
+        self.timeoutFailure = .connectTimedOut
         let bootstrap = ClientBootstrap(group: self.loop).connectTimeout(TimeAmount(self.client.timeout))
             .resolver(KnownAddresses(addresses: addresses, loop: self.loop))
             .channelInitializer { channel in
@@ -121,6 +121,7 @@ final class ClientExchange: @unchecked Sendable {
     }
 
     private static func failure(toConnect error: any Error) -> Failure {
+        if case ChannelError.connectTimeout = error { return .connectTimedOut }
         let cause = (error as? NIOConnectionError).flatMap(self.mainCause) ?? error
         return (cause as? IOError)?.errnoCode == ECONNREFUSED ? .refused : .cannotConnect(self.describe(error))
     }
@@ -157,7 +158,6 @@ final class ClientExchange: @unchecked Sendable {
         if let error = error as? NIOConnectionError {
             return self.mainCause(of: error).map(self.describe) ?? "the host name has no address"
         }
-        if case ChannelError.connectTimeout = error { return "timed out" }
         if let error = error as? IOError { return String(cString: strerror(error.errnoCode)).lowercased() }
         return "\(error)"
     }

@@ -13,7 +13,9 @@ package struct HTTPClient: Sendable {
     package enum Failure: Error, Sendable, Equatable {
         /// Nothing listens on the port.
         case refused
-        /// No connection was made for another reason, which is a fragment such as "timed out".
+        /// The host neither accepted nor refused the connection in time, as with a full backlog.
+        case connectTimedOut
+        /// No connection was made for another reason, which is a fragment such as "no route to host".
         case cannotConnect(String)
         /// The host has addresses, but none in the networks that may be used.
         case addressNotAllowed
@@ -54,6 +56,7 @@ package struct HTTPClient: Sendable {
 
     /// The one thread of all `async` calls. The first call starts it.
     private static let sharedGroup = Mutex<MultiThreadedEventLoopGroup?>(nil)
+    private static let ownAddresses = Mutex(OwnAddresses())
     /// An event loop takes three. The rest is for what other threads open meanwhile.
     private static let loopDescriptorCount = 16
 
@@ -106,8 +109,7 @@ package struct HTTPClient: Sendable {
         guard let networks = self.networks, !address.isLoopback, !address.isWildcard else { return true }
         guard let wanted = address.ipAddress.flatMap({ IPNetwork($0) }) else { return false }
         if networks.contains(where: { $0.contains(wanted) }) { return true }
-        // Interfaces come and go, so they are read each time.
-        return ((try? System.enumerateDevices()) ?? []).contains { $0.address?.ipAddress.flatMap { IPNetwork($0) } == wanted }
+        return Self.ownAddresses.withLock { $0.contains(wanted, now: .now) }
     }
 
     /// The headers that every request starts with.

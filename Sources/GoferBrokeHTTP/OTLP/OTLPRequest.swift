@@ -61,6 +61,7 @@ enum OTLPRequest {
         switch failure {
         case .cannotConnect(let reason), .shortage(let reason), .tls(let reason):
             .retry(reason: "cannot connect: \(reason)", afterSeconds: nil)
+        case .connectTimedOut: .retry(reason: "cannot connect: timed out", afterSeconds: nil)
         case .refused: .retry(reason: "cannot connect: connection refused", afterSeconds: nil)
         case .addressNotAllowed: .failed(reason: "the address is not allowed")
         case .timedOut: .retry(reason: "no response in time", afterSeconds: nil)

@@ -17,10 +17,12 @@ extension SimulatedNode: CatalogBackend {
         try self.read("list service instances", life: nil) { engine, _ throws(GoferBrokeError) in try engine.instances(of: service) }
     }
 
-    package func pickInstance(of service: String, tag: String?, fallback: Duration) throws(GoferBrokeError) -> ServiceInstance {
+    package func pickInstance(of service: String, tag: String?, fallback: Duration, allowTimedOut: Bool) throws(GoferBrokeError)
+        -> ServiceInstance
+    {
         let random = self.runtime?.random() ?? 0
         return try self.read("pick an instance", life: nil) { engine, now throws(GoferBrokeError) in
-            try engine.pickInstance(of: service, tag: tag, fallback: fallback, random: random, now: now)
+            try engine.pickInstance(of: service, tag: tag, fallback: fallback, allowTimedOut: allowTimedOut, random: random, now: now)
         }
     }
 

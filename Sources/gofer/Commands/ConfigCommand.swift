@@ -114,9 +114,15 @@ struct ConfigCommand: ParsableCommand {
 
         func run() throws {
             let message = Requests.ConfigSet(key: DeltaLabel(self.key), value: self.value)
-            let (answer, payload) = try self.client.session().ask(message, ConfigurationSetAnswer.self)
+            let session = try self.client.session()
+            let (answer, payload) = try session.ask(message, ConfigurationSetAnswer.self)
             try self.client.print(payload) { _ in
                 "\(answer.key.shown()) = \(answer.value.shown()), was \(answer.before.shown())\n"
+            }
+            // The change is made, so a failure to read the problems is no error.
+            guard !self.client.json, let info = try? session.ask(Requests.Info(), InfoAnswer.self).answer else { return }
+            for problem in info.problems ?? [] where problem.code == Problem.Code.heartbeatIntervalLong.rawValue {
+                Console.complain("warning: \(problem.summary.shown()); \(problem.advice.shown())")
             }
         }
     }

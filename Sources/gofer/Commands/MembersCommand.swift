@@ -52,17 +52,28 @@ struct MembersCommand: ParsableCommand {
         shown.members.removeAll { member in tags.contains { member.tags?[$0.key] != $0.value } }
         shown.members.removeAll { !statuses.isEmpty && !statuses.contains($0.status) }
         // The members are still worth showing if the versions cannot be read, as with a scoped token.
-        let versions: [String: String]? = self.client.json ? nil : try? Self.versions(in: session, selfName: answer.selfName)
+        let versions: [String: String]? = self.client.json ? nil : try? Self.versions(of: answer, in: session)
         try self.client.print(statuses.isEmpty && tags.isEmpty ? payload : try ClientJSON.encode(shown)) {
             MembersText.text(answer, showing: shown.members, versions: versions ?? [:], isVerbose: self.verbose, for: $0)
         }
     }
 
-    private static func versions(in session: NodeSession, selfName: String) throws -> [String: String] {
+    private static func versions(of answer: MembersAnswer, in session: NodeSession) throws -> [String: String] {
+        let selfName = answer.selfName
         var versions = try session.memberVersions()
         // A node publishes its host facts up to a second after its start, or never if they are turned off.
         if versions[selfName] == nil {
             versions[selfName] = try session.ask(Requests.Info(), InfoAnswer.self).answer.version
+        }
+        // Members in C, Go and Python publish no host facts. A survey asks every member, so a large cluster is spared it.
+        let alive = answer.members.filter { $0.status == "alive" }
+        guard alive.count <= 256, alive.contains(where: { versions[$0.name] == nil }) else { return versions }
+        var survey = Requests.Survey(check: nil)
+        survey.timeoutMilliseconds = 500
+        try? session.readAll(survey) { payload throws(CommandFailure) in
+            guard (try NodeSession.decode(payload) as EventWord).event == "report" else { return }
+            let report: NodeReport = try NodeSession.decode(payload)
+            versions[report.node] = report.info.version
         }
         return versions
     }

@@ -69,7 +69,7 @@ struct SharedCommand: ParsableCommand {
             discussion: """
                 Prints the value and a line break, as gofer get does. --raw prints the exact bytes. --json adds who wrote it and when.
 
-                If the key is not set, it exits with 1, and says so only on a terminal. If the node has not caught up with the \
+                If the key is not set, it says so and exits with 1. If the node has not caught up with the \
                 cluster and does not know the key, it says so and exits with 75; gofer wait --synced waits for that.
 
                 Examples:
@@ -101,8 +101,6 @@ struct SharedCommand: ParsableCommand {
                 guard error.failure.code == .notFound else { throw error }
                 var failure = error
                 failure.status = .failed
-                // Scripts rely on the silence, as in `gofer shared get flags checkout || echo false`.
-                failure.isSilent = !self.client.json && !Terminal.isErrorTerminal
                 throw failure
             }
         }

@@ -61,7 +61,10 @@ struct Diagnosis {
                 }
                 finding.summary = isShared ? String(message.dropLast()) : "reported by \(SurveyText.count(finding.nodes.count, "node"))"
             }
-            return finding
+            let isAboutMember = [Finding.memberDead, .memberUnresponsive, .memberSuspect, .tlsMemberCutOff].contains {
+                $0.code == finding.code
+            }
+            return isAboutMember ? finding.filling("NAME", from: finding.nodes) : finding
         }
     }
 

@@ -27,6 +27,16 @@ struct Finding: Encodable, Equatable {
         return finding
     }
 
+    /// Puts the only candidate in place of a word such as `NAME` in the advice, unless a shell would need quotes for it.
+    func filling(_ placeholder: String, from candidates: [String]) -> Finding {
+        guard Set(candidates).count == 1, let name = candidates.first, !name.hasPrefix("-"),
+            name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) })
+        else { return self }
+        var finding = self
+        finding.advice = self.advice.replacing(" \(placeholder)`", with: " \(name)`")
+        return finding
+    }
+
     static let memberDead = Finding(
         code: "member_dead",
         severity: .critical,

@@ -9,7 +9,11 @@ enum ServiceDiagnosis {
         let unreachable = instances.filter { $0.health == .unreachable }.map {
             Finding.instanceUnreachable.about([$0.node], "\($0.id) on \($0.node) has the address \($0.authority)")
         }
-        return Dictionary(grouping: instances, by: \.service).sorted { $0.key < $1.key }.compactMap(self.outage) + unreachable
+        let outages = Dictionary(grouping: instances, by: \.service).sorted { $0.key < $1.key }.compactMap { service, instances in
+            self.outage(of: service, instances: instances).map { (service: service, finding: $0) }
+        }
+        let services = Dictionary(grouping: outages, by: \.finding.code).mapValues { $0.map(\.service) }
+        return outages.map { $0.finding.filling("NAME", from: services[$0.finding.code] ?? []) } + unreachable
     }
 
     /// For members of earlier releases, which do not raise this problem themselves.

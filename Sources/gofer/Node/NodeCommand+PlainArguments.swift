@@ -26,6 +26,7 @@ extension NodeCommand {
         (dns.dns, dns.dnsDomain, dns.dnsTtl) = (all("dns"), last("dns-domain"), last("dns-ttl"))
         (dns.dnsNegativeTtl, dns.dnsMaxAddresses) = (last("dns-negative-ttl"), last("dns-max-addresses"))
         dns.dnsFallback = last("dns-fallback")
+        dns.dnsAllowTimedOut = has("dns-allow-timed-out")
 
         var consul = NodeConsulOptions()
         (consul.consulApi, consul.consulDatacenter) = (last("consul-api"), last("consul-datacenter"))

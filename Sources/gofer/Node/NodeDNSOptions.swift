@@ -19,6 +19,7 @@ struct NodeDNSOptions: ParsableArguments {
     var dnsMaxAddresses: String?
     @Option(help: ArgumentHelp("If no instance is offered, how long to answer with those of lost nodes (default: 0s).", valueName: "time"))
     var dnsFallback: String?
+    @Flag(help: "If no instance is offered, answer with those whose check only timed out.") var dnsAllowTimedOut = false
 
     func settings() throws(CommandFailure) -> [NodeServiceOptions.Setting] {
         var given: [(flag: String, key: String, value: String?)] = [
@@ -27,6 +28,7 @@ struct NodeDNSOptions: ParsableArguments {
             ("--dns-negative-ttl", "DNSNegativeTimeToLive", self.dnsNegativeTtl),
             ("--dns-max-addresses", "DNSMaxAddresses", self.dnsMaxAddresses),
             ("--dns-fallback", "DNSFallback", self.dnsFallback),
+            ("--dns-allow-timed-out", "DNSAllowTimedOut", self.dnsAllowTimedOut ? "true" : nil),
         ]
         if !self.dns.isEmpty {
             // `off` cancels the addresses before it.

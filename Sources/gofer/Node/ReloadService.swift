@@ -133,7 +133,7 @@ final class ReloadService: Service {
         let reload = SettingsReload(from: current, to: new, startedWith: self.settings)
         if !reload.awaitingRestart.isEmpty { refusals += self.checkRestart(with: new) }
         self.node.setProblem(.configReloadFailed, detail: refusals.isEmpty ? nil : Self.problemDetail)
-        let answer = self.report(reload, of: new)
+        let answer = self.report(reload, of: new, over: current)
         refusals += securityRefusals
         let count = reload.applied.count + reload.postponed.count + reload.clusters.count
         self.logger.info(
@@ -180,8 +180,10 @@ final class ReloadService: Service {
         }
     }
 
-    private func report(_ reload: SettingsReload, of new: NodeSettings) -> ReloadAnswer {
-        for warning in new.warnings {
+    private func report(_ reload: SettingsReload, of new: NodeSettings, over old: NodeSettings) -> ReloadAnswer {
+        let warnings =
+            new.warnings + Self.overriddenEdits(from: old.node, to: new.node) + Self.overriddenEdits(from: old.cluster, to: new.cluster)
+        for warning in warnings {
             self.logger.warning("configuration warning", metadata: ["warning": "\(warning)"])
         }
         self.say("configuration key changed", reload.applied)
@@ -194,8 +196,14 @@ final class ReloadService: Service {
         answer.afterRestart = reload.awaitingRestart.map(\.key.path)
         let differing = self.node.configuration.differences(from: new.cluster.configuration).map(\.key.path)
         answer.ignored = reload.clusters.map(\.key.path).filter(differing.contains)
-        answer.warnings = new.warnings
+        answer.warnings = warnings
         return answer
+    }
+
+    private static func overriddenEdits<Root>(from old: ParsedConfiguration<Root>, to new: ParsedConfiguration<Root>) -> [String] {
+        new.overridden.filter { old.overridden[$0.key] != $0.value }.keys.sorted().map { path in
+            "the change of \(path) in the file has no effect, because the node's \(new.sources[path] ?? "flag") overrides it"
+        }
     }
 
     /// For the keys whose change can fail.

@@ -22,11 +22,14 @@ extension ServicesCommand {
         )
 
         @Argument(help: ArgumentHelp("The services or ids to remove.", valueName: "name")) var names: [String]
+        @Flag(help: "Exit with status 75 if a DNS server has not confirmed.") var strict = false
         @OptionGroup var client: ClientOptions
 
         func run() throws {
             try ServicesCommand.refuseEmpty(self.names)
-            try ServicesCommand.print(try ServicesSession(self.client).ask(Requests.ServicesRemove(names: self.names)), for: self.client)
+            let answer = try ServicesSession(self.client).ask(Requests.ServicesRemove(names: self.names))
+            if self.strict { try ServicesCommand.requireConfirmed(answer, change: "removal") }
+            try ServicesCommand.print(answer, for: self.client)
         }
     }
 
@@ -55,10 +58,7 @@ extension ServicesCommand {
         func run() throws {
             try ServicesCommand.refuseEmpty(self.names + [self.member])
             let answer = try ServicesSession(self.client).changeDrains(of: self.names, on: self.member, isDrain: true)
-            if self.strict, !answer.unconfirmedMembers.isEmpty {
-                let note = ServiceAnswer.note(onUnconfirmed: answer.unconfirmedMembers)
-                throw CommandFailure(.temporary, .timedOut, "the drain is in force, but \(note.shown())")
-            }
+            if self.strict { try ServicesCommand.requireConfirmed(answer, change: "drain") }
             try ServicesCommand.print(answer, for: self.client)
             // A catch-all handler of an older release answers the request without draining anything.
             if let member, answer.services.contains(where: \.instance.health.isOffered) {
@@ -129,6 +129,12 @@ extension ServicesCommand {
             let request = Requests.ServicesReport(id: id, health: self.health.lowercased(), output: self.output, check: self.check)
             try ServicesCommand.print(try ServicesSession(self.client).ask(request), for: self.client)
         }
+    }
+
+    private static func requireConfirmed(_ answer: ServiceAnswer, change: String) throws(CommandFailure) {
+        guard !answer.unconfirmedMembers.isEmpty else { return }
+        let note = ServiceAnswer.note(onUnconfirmed: answer.unconfirmedMembers)
+        throw CommandFailure(.temporary, .timedOut, "the \(change) is in force, but \(note.shown())")
     }
 
     /// An unset shell variable must not drain the whole node.

@@ -43,6 +43,29 @@ import Testing
         #expect(self.health == .healthy)
     }
 
+    @Test func anInstanceIsTimedOutOnlyWhileNothingElseFailsAlsoAfterARestart() throws {
+        func timeOut() throws {
+            let probe = try #require(self.bench.probes[self.id]?.first { $0.announced != .port })
+            for _ in 1...2 { try self.bench.send(.probed(probe.key, HealthReport(.failing, isTimedOut: true))) }
+        }
+        let path = self.path.applying(AnnouncedCheck.Options(host: "cart.example", timeoutMilliseconds: 200))
+        try self.announce([.port, path])
+        try self.probe(.port, .healthy)
+        try timeOut()
+        #expect(self.bench["w"]?.isTimedOut == true)
+        try self.bench.restart(isAnnounced: true)
+        #expect(self.bench["w"]?.isTimedOut == true)
+        try self.probe(path, .failing, .failing)
+        #expect(self.bench["w"]?.isTimedOut == false)
+        try timeOut()
+        #expect(self.bench["w"]?.isTimedOut == true)
+        try self.probe(.port, .failing, .failing)
+        #expect(self.bench["w"]?.isTimedOut == false)
+        try self.probe(.port, .healthy)
+        try self.bench.send(.command(.drain(names: ["web"])))
+        #expect(self.bench["w"]?.isTimedOut == false)
+    }
+
     @Test func aHealthPathMustPassFirstUnlessTheInstanceIsOffered() throws {
         try self.announce([.port])
         try self.announce([.port, self.path], link: 2)

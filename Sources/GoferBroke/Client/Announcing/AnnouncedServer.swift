@@ -18,7 +18,8 @@ extension GossipDiscovery {
     /// A service that runs `server`, and offers it while its TCP port accepts connections and its health path answers.
     ///
     /// A closed port is withdrawn within 2 s, and a server that hangs within 12 s. A `gofer node` runs these checks. If the node
-    /// cannot, this process does.
+    /// cannot, this process does. The instance is listed once its port is open, with the check's output if the health path fails.
+    /// A ``FakeClient`` gets it only when the checks have passed.
     ///
     /// At a graceful shutdown, it withdraws the instance, waits for the settle time, and only then shuts the server down. List it after
     /// the client or node. It logs an error if the server listens only on loopback while the instance has another address.
@@ -37,8 +38,43 @@ extension GossipDiscovery {
         localPort: UInt16? = nil,
         logger: Logger = Logger(label: "goferbroke")
     ) -> any Service {
+        self.announcing(
+            server,
+            as: definition,
+            healthPath: healthPath,
+            healthHost: nil,
+            healthTimeout: nil,
+            localPort: localPort,
+            logger: logger
+        )
+    }
+
+    /// As ``announcing(_:as:healthPath:localPort:logger:)``, with options for the request of the health path.
+    ///
+    /// `healthHost` is its `Host` header, such as `cart.example.com`; by default the address and port that are checked. `healthTimeout`
+    /// is from 100 ms to 60 s, and 5 s by default. The service throws if either is invalid, or is given without a path.
+    public func announcing(
+        _ server: any Service,
+        as definition: ServiceDefinition,
+        healthPath: String?,
+        healthHost: String? = nil,
+        healthTimeout: Duration? = nil,
+        localPort: UInt16? = nil,
+        logger: Logger = Logger(label: "goferbroke")
+    ) -> any Service {
         let port = LocalPort(number: localPort ?? definition.port, announcedHost: definition.address)
-        let announcer = Announcer(discovery: self, definition: definition, healthPath: healthPath, port: port, logger: logger)
+        let options = AnnouncedCheck.Options(
+            host: healthHost,
+            timeoutMilliseconds: healthTimeout.map { UInt64(clamping: $0.clampedMilliseconds) }
+        )
+        let announcer = Announcer(
+            discovery: self,
+            definition: definition,
+            healthPath: healthPath,
+            healthOptions: options,
+            port: port,
+            logger: logger
+        )
         // A group stops its services from last to first.
         let services: [ServiceGroupConfiguration.ServiceConfiguration] = [
             .init(service: server, successTerminationBehavior: .gracefullyShutdownGroup),
@@ -55,22 +91,28 @@ private struct Announcer: Service {
     let discovery: any GossipDiscovery
     let definition: ServiceDefinition
     let healthPath: String?
+    let healthOptions: AnnouncedCheck.Options
     let port: LocalPort
     let logger: Logger
 
     func run() async throws {
         try self.validate()
         // Behind a mapped port, the node would reach the container's proxy, which accepts connections without the server.
-        let client = self.port.number == self.definition.port ? self.discovery as? GossipClient : nil
+        let client = self.discovery as? GossipClient
+        let runner: ServerChecks.Runner = client != nil && self.port.number == self.definition.port ? .node : .thisProcess
         let wanted = try self.checks()
-        guard let server = await cancelWhenGracefulShutdown({ await self.waitForServer(passing: wanted) }) else { return }
-        let checks = ServerChecks(wanted, of: server, runner: client == nil ? .thisProcess : .node, logger: self.logger)
+        guard let server = await cancelWhenGracefulShutdown({ await self.waitForServer() }) else { return }
+        let checks = ServerChecks(wanted, of: server, runner: runner, logger: self.logger)
+        var failure: HealthReport?
+        if runner == .thisProcess { failure = await cancelWhenGracefulShutdown { await self.firstFailure(of: checks) } }
+        guard !Task.isCancelled, !Task.isShuttingDownGracefully else { return }
         // A shutdown does not interrupt this call: the node may have the instance already, and it must then settle.
+        let health: ServiceInstance.Health? = failure == nil ? nil : .starting
         let announcement =
             if let client {
-                try await client.announce(self.definition, health: nil, checks: checks)
+                try await client.announce(self.definition, health: health, checks: checks)
             } else {
-                try await self.discovery.announce(self.definition, health: nil)
+                try await self.discovery.announce(self.definition, health: health)
             }
         await cancelWhenGracefulShutdown {
             await withDiscardingTaskGroup { group in
@@ -92,27 +134,39 @@ private struct Announcer: Service {
     }
 
     private func checks() throws(GoferBrokeError) -> [AnnouncedCheck] {
-        guard let healthPath else { return [.port] }
-        do {
-            return [.port, try AnnouncedCheck(path: healthPath, usesTLS: false)]
+        do throws(ClientFailure) {
+            try self.healthOptions.validate()
+            if let healthPath { return [.port, try AnnouncedCheck(path: healthPath, usesTLS: false).applying(self.healthOptions)] }
+            guard self.healthOptions == AnnouncedCheck.Options() else {
+                throw ClientFailure(.badRequest, "healthHost and healthTimeout need a healthPath")
+            }
+            return [.port]
         } catch {
             throw GoferBrokeError(error, operation: "announce \(self.definition.service)")
         }
     }
 
+    /// With the stand-in it waits until they pass, because applications' tests take ``FakeClient/announced`` to mean that.
+    private func firstFailure(of checks: ServerChecks) async -> HealthReport? {
+        var backoff = ReconnectBackoff()
+        while let failure = await checks.runFirst() {
+            guard self.discovery is FakeClient, !Task.isCancelled else { return failure }
+            try? await Task.sleep(for: backoff.next())
+        }
+        return nil
+    }
+
     /// Returns nil if the task is cancelled first.
-    private func waitForServer(passing checks: [AnnouncedCheck]) async -> LocalServer? {
+    private func waitForServer() async -> LocalServer? {
         let host = await self.expectedHost()
         var backoff = ReconnectBackoff()
         var warnsAt: ContinuousClock.Instant? = .now + Self.patience
         while !Task.isCancelled {
-            let server = await self.port.server(at: host)
-            var outcome = LocalServer.Outcome.passed
-            for check in checks where check != .port { outcome = await server?.run(check) ?? .unknown }
-            if let server, outcome == .passed { return server }
+            if let server = await self.port.server(at: host) { return server }
             if let time = warnsAt, time <= .now, !Task.isCancelled {
                 warnsAt = nil
-                self.warnOfWait(outcome)
+                let metadata: Logger.Metadata = ["service": "\(self.definition.service)", "port": "\(self.port.number)"]
+                self.logger.warning("the server's port accepts no connections yet, so it is not announced", metadata: metadata)
             }
             try? await Task.sleep(for: backoff.next())
         }
@@ -124,15 +178,6 @@ private struct Announcer: Service {
         if let address = self.definition.address, !address.isEmpty { return address }
         if let node = self.discovery as? any ClusterNode { return node.member(named: node.name)?.address?.host }
         return try? await (self.discovery as? GossipClient)?.ownMember()?.address?.host
-    }
-
-    private func warnOfWait(_ outcome: LocalServer.Outcome) {
-        var metadata: Logger.Metadata = ["service": "\(self.definition.service)", "port": "\(self.port.number)"]
-        guard case .failed(let cause) = outcome else {
-            return self.logger.warning("the server's port accepts no connections yet, so it is not announced", metadata: metadata)
-        }
-        metadata["cause"] = "\(cause)"
-        self.logger.warning("the server's health path fails, so it is not announced yet", metadata: metadata)
     }
 
     private func checkAddress(of announcement: Announcement) async {

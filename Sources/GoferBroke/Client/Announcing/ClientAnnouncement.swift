@@ -28,7 +28,7 @@ extension GossipClient {
         -> Announcement
     {
         let announcement = try ClientAnnouncement(definition, checks: checks, client: self)
-        if let health { try announcement.note(health, output: "") }
+        if let health { try announcement.note(HealthReport(health)) }
         let task: Task<Void, Never>
         do {
             task = try await self.session.establish("announce \(announcement.id)") { link, ready in
@@ -67,9 +67,13 @@ final class ClientAnnouncement: AnnouncementBackend {
         var reported = ContinuousClock.now
 
         /// Reconnecting must not count as a report. A worker that never reports leaves the health to the others.
-        func announcement(withAges: Bool, checks: [AnnouncedCheck]?) -> Requests.Announce {
+        func announcement(withAges: Bool, checks: [AnnouncedCheck]?, on link: ClientLink) -> Requests.Announce {
             var message = self.message
+            message.isTimedOut = self.isTimedOut(on: link)
             message.checks = checks
+            let options = checks?.compactMap(\.options).first
+            message.checkHost = options?.host
+            message.checkTimeoutMilliseconds = options?.timeoutMilliseconds
             let now = ContinuousClock.now
             if withAges { message.ageMilliseconds = UInt64((now - self.announced).wholeMilliseconds) }
             guard message.health != nil else { return message }
@@ -77,12 +81,21 @@ final class ClientAnnouncement: AnnouncementBackend {
             if let time = message.instance.ttlMilliseconds, self.reported + .milliseconds(time) < now {
                 message.health = ServiceInstance.Health.failing.rawValue
                 message.output = "no report within the TTL"
+                message.isTimedOut = nil
             }
             return message
         }
 
-        var report: Requests.ReportHealth? {
-            self.message.health.map { Requests.ReportHealth(id: self.message.instance.instanceID, health: $0, output: self.message.output) }
+        func report(on link: ClientLink) -> Requests.ReportHealth? {
+            let id = self.message.instance.instanceID
+            return self.message.health.map {
+                Requests.ReportHealth(id: id, health: $0, output: self.message.output, isTimedOut: self.isTimedOut(on: link))
+            }
+        }
+
+        /// Nil for a node that would refuse the field. To that node, a timeout is an ordinary failure.
+        private func isTimedOut(on link: ClientLink) -> Bool? {
+            link.knownCapabilities.withLock { $0?.has(.isTimedOut, of: Requests.Announce.self) } == true ? self.message.isTimedOut : nil
         }
     }
 
@@ -104,8 +117,8 @@ final class ClientAnnouncement: AnnouncementBackend {
         return wasSent ? self.client.session.configuration.settleTime : .zero
     }
 
-    func report(_ health: ServiceInstance.Health, output: String) async throws(GoferBrokeError) {
-        try self.note(health, output: output)
+    func report(_ report: HealthReport) async throws(GoferBrokeError) {
+        try self.note(report)
         do {
             try await self.client.session.run(waitsForNode: false, repeats: { $0.code == .busy }, { try await self.sendReport(on: $0) })
         } catch {
@@ -126,12 +139,14 @@ final class ClientAnnouncement: AnnouncementBackend {
         try await self.client.ownMember()?.address?.host
     }
 
-    fileprivate func note(_ health: ServiceInstance.Health, output: String) throws(GoferBrokeError) {
+    fileprivate func note(_ report: HealthReport) throws(GoferBrokeError) {
         let operation = "report the health of \(self.id)"
-        try health.checkAsReport(operation: operation)
+        try report.health.checkAsReport(operation: operation)
         try self.state.withLock { state throws(GoferBrokeError) in
             guard state.withdrawal == nil else { throw self.withdrawnError }
-            (state.message.health, state.message.output) = (health.rawValue, String(decoding: output.utf8.prefix(1_024), as: UTF8.self))
+            state.message.health = report.health.rawValue
+            state.message.output = String(decoding: report.output.utf8.prefix(1_024), as: UTF8.self)
+            state.message.isTimedOut = report.isTimedOut ? true : nil
             state.reported = .now
         }
     }
@@ -142,15 +157,18 @@ final class ClientAnnouncement: AnnouncementBackend {
 
     /// Calls `send` with the checks for as long as nodes take them, and otherwise with nil.
     private func tryChecks(on link: ClientLink, _ send: ([AnnouncedCheck]?) async throws -> Void) async throws {
-        guard let checks, checks.areRunByNode else { return try await send(nil) }
-        var cause = "the node is of release 0.5 or earlier, or runs inside an application"
+        guard let checks else { return try await send(nil) }
+        // This process's own reports need them too.
+        let capabilities = try await link.capabilities()
+        guard checks.areRunByNode else { return try await send(nil) }
+        var cause = "the node is too old for these checks, or runs inside an application"
         do {
-            if try await link.capabilities().has(.checks, of: Requests.Announce.self) { return try await send(checks.all) }
+            if checks.fields.allSatisfy({ capabilities.has($0, of: Requests.Announce.self) }) { return try await send(checks.all) }
         } catch let failure as ClientFailure where failure.code == .checkRefused {
             cause = failure.message
         }
         // Only a withdrawn announcement refuses the note, and that needs none.
-        await checks.takeOver(because: cause) { try? self.note(.failing, output: $0) }
+        await checks.takeOver(because: cause) { try? self.note($0) }
         try await send(nil)
     }
 
@@ -161,7 +179,7 @@ final class ClientAnnouncement: AnnouncementBackend {
             let exchange = self.state.withLock { state -> ClientLink.Exchange? in
                 guard state.withdrawal == nil else { return nil }
                 state.wasSent = true
-                return link.start(state.announcement(withAges: withAges, checks: checks))
+                return link.start(state.announcement(withAges: withAges, checks: checks, on: link))
             }
             guard let exchange else { return }
             try await link.finish(exchange)
@@ -174,7 +192,7 @@ final class ClientAnnouncement: AnnouncementBackend {
     private func sendReport(on link: ClientLink) async throws {
         let exchange = self.state.withLock { state -> ClientLink.Exchange? in
             guard state.withdrawal == nil, state.holder === link else { return nil }
-            return state.report.map { link.start($0) }
+            return state.report(on: link).map { link.start($0) }
         }
         guard let exchange else { return try await self.send(on: link) }
         do throws(ClientFailure) {
@@ -199,7 +217,9 @@ final class ClientAnnouncement: AnnouncementBackend {
                 // Only a holder can withdraw what the node's previous process has handed over.
                 if link !== last.holder {
                     try await self.tryChecks(on: link) { checks in
-                        try await ClientLink.tryFieldsOfRelease05 { try await link.ask(last.announcement(withAges: $0, checks: checks)) }
+                        try await ClientLink.tryFieldsOfRelease05 {
+                            try await link.ask(last.announcement(withAges: $0, checks: checks, on: link))
+                        }
                     }
                 }
                 return try ClientJSON.decode(Answer.self, from: await link.ask(Requests.Withdraw(id: self.id))).removed

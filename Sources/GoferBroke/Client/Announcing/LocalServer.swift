@@ -15,7 +15,7 @@ internal import GoferBrokeConfiguration
 struct LocalServer: Sendable {
     enum Outcome: Equatable {
         case passed
-        case failed(String)
+        case failed(HealthReport)
         /// It says nothing about the server.
         case unknown
     }
@@ -67,17 +67,24 @@ struct LocalServer: Sendable {
             var code: Int32 = 0
             var size = socklen_t(MemoryLayout<Int32>.size)
             guard getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size) == 0, code == 0 else { throw SystemError(code: code) }
-            guard case .http(let path, _) = check else { return .passed }
-            return try self.get(path, on: descriptor, until: deadline)
+            guard case .http(let path, _, _) = check else { return .passed }
+            return try self.get(path, for: check, on: descriptor, until: deadline)
         } catch {
             let faults: [Int32] = check == .port ? [ECONNREFUSED] : [ECONNREFUSED, ETIMEDOUT, ECONNRESET, EPIPE]
-            return faults.contains(error.code)
-                ? .failed("\(self.endpoint): \(String(cString: strerror(error.code)).lowercased())") : .unknown
+            guard faults.contains(error.code) else { return .unknown }
+            let cause = "\(self.endpoint): \(String(cString: strerror(error.code)).lowercased())"
+            return self.failure(of: check, cause, isTimedOut: error.code == ETIMEDOUT)
         }
     }
 
-    private func get(_ path: String, on descriptor: Int32, until deadline: ContinuousClock.Instant) throws(SystemError) -> Outcome {
-        let request = Array("GET \(path) HTTP/1.1\r\nHost: \(self.endpoint)\r\nConnection: close\r\n\r\n".utf8)
+    private func failure(of check: AnnouncedCheck, _ cause: String, isTimedOut: Bool = false) -> Outcome {
+        .failed(HealthReport(.failing, output: cause + check.hostNote(for: self.endpoint), isTimedOut: isTimedOut))
+    }
+
+    private func get(_ path: String, for check: AnnouncedCheck, on descriptor: Int32, until deadline: ContinuousClock.Instant)
+        throws(SystemError) -> Outcome
+    {
+        let request = Array("GET \(path) HTTP/1.1\r\nHost: \(check.hostHeader(for: self.endpoint))\r\nConnection: close\r\n\r\n".utf8)
         // It fits the buffer of a new socket.
         guard send(descriptor, request, request.count, Int32(MSG_NOSIGNAL)) == request.count else { throw SystemError(code: errno) }
         var answer: [UInt8] = []
@@ -89,8 +96,10 @@ struct LocalServer: Sendable {
             answer += chunk.prefix(count)
         }
         let digits = String(decoding: answer.prefix(Self.statusSize).suffix(3), as: UTF8.self)
-        guard answer.starts(with: "HTTP/1.".utf8), let status = Int(digits) else { return .failed("the answer is not HTTP/1.x") }
-        return (200...299).contains(status) ? .passed : .failed("HTTP status \(status)")
+        guard answer.starts(with: "HTTP/1.".utf8), let status = Int(digits) else {
+            return self.failure(of: check, "the answer is not HTTP/1.x")
+        }
+        return (200...299).contains(status) ? .passed : self.failure(of: check, "HTTP status \(status)")
     }
 
     private static func wait(for events: Int32, on descriptor: Int32, until deadline: ContinuousClock.Instant) throws(SystemError) {

@@ -20,7 +20,7 @@ extension GossipDiscovery where Self: ClusterNode {
         let backend = NodeAnnouncement(id: definition.instanceID, check: definition.checks.first?.id, node: self, runtime: runtime)
         try await self.catalog.announce(definition)
         // An instance that is replaced keeps the states of its checks.
-        if let health { try await backend.report(health, output: "") }
+        if let health { try await backend.report(HealthReport(health)) }
         return Announcement(backend)
     }
 }
@@ -41,9 +41,9 @@ private struct NodeAnnouncement: AnnouncementBackend {
         return Announcement.defaultSettleTime
     }
 
-    func report(_ health: ServiceInstance.Health, output: String) async throws(GoferBrokeError) {
+    func report(_ report: HealthReport) async throws(GoferBrokeError) {
         guard self.phase.read({ $0 == .announced }) else { throw self.withdrawnError }
-        try await self.node.catalog.report(health, of: self.id, check: self.check, output: output)
+        try await self.node.catalog.report(report, of: self.id, check: self.check)
     }
 
     func withdraw() async {

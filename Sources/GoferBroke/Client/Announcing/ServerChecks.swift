@@ -12,8 +12,8 @@ final class ServerChecks: Sendable {
     let all: [AnnouncedCheck]
     private let runner: Observed<Runner>
     private let server: LocalServer
-    /// The cause for each check that fails in this process.
-    private let failures = Observed([AnnouncedCheck: String]())
+    /// The checks that fail in this process.
+    private let failures = Observed([AnnouncedCheck: HealthReport]())
     private let logger: Logger
 
     init(_ all: [AnnouncedCheck], of server: LocalServer, runner: Runner, logger: Logger) {
@@ -25,14 +25,35 @@ final class ServerChecks: Sendable {
 
     var areRunByNode: Bool { self.runner.read { $0 == .node } }
 
+    /// What a node must take in `announce` to run them.
+    var fields: [Requests.Announce.CodingKeys] {
+        let hasOptions = self.all.compactMap(\.options).contains { $0 != AnnouncedCheck.Options() }
+        return hasOptions ? [.checks, .checkHost, .checkTimeoutMilliseconds] : [.checks]
+    }
+
+    /// Runs each check in this process, and returns the failure that the announcement must begin with.
+    func runFirst() async -> HealthReport? {
+        for check in self.all {
+            switch await self.server.run(check) {
+            case .passed: self.failures.update { $0[check] = nil }
+            case .failed(let failure): self.failures.update { $0[check] = failure }
+            case .unknown: break
+            }
+        }
+        let report = self.failures.read(Self.worst)
+        return report.health.isOffered ? nil : report
+    }
+
+    /// A closed port comes first, so that a timeout of the health path does not hide it.
+    private static func worst(of failures: [AnnouncedCheck: HealthReport]) -> HealthReport {
+        failures[.port] ?? failures.values.first ?? HealthReport(.healthy)
+    }
+
     /// They never go back to a node, because the last report would then stay for good.
     ///
     /// The node may have refused because the server is down. So they run once first, and `noteFailure` gets what the announcement must say.
-    func takeOver(because cause: String, noteFailure: (String) -> Void) async {
-        for check in self.all {
-            if case .failed(let failure) = await self.server.run(check) { self.failures.update { $0[check] = failure } }
-        }
-        if let failure = self.failures.read({ $0.values.min() }) { noteFailure(failure) }
+    func takeOver(because cause: String, noteFailure: (HealthReport) -> Void) async {
+        if let failure = await self.runFirst() { noteFailure(failure) }
         guard self.runner.update({ exchange(&$0, with: .thisProcess) }) == .node else { return }
         self.logger.warning("the node does not check the server, so this process does", metadata: ["cause": "\(cause)"])
     }
@@ -40,6 +61,7 @@ final class ServerChecks: Sendable {
     /// Reports each change of the server's health once the node does not check it. Returns when the task is cancelled.
     func run(for announcement: Announcement) async {
         guard await self.runner.wait(until: { $0 == .thisProcess }) != nil else { return }
+        // The announcement may lack the cause of a first failure, so that is reported in any case.
         let wasHealthy = self.failures.read(\.isEmpty)
         await withDiscardingTaskGroup { group in
             for check in self.all {
@@ -64,16 +86,16 @@ final class ServerChecks: Sendable {
 
     private func reportChanges(to announcement: Announcement, wasHealthy: Bool) async {
         // Nil after an error, when the node may have either state.
-        var isReportedHealthy: Bool? = wasHealthy
-        while let current = await self.failures.wait(until: { $0.isEmpty != isReportedHealthy }) {
+        var reported: HealthReport? = HealthReport(wasHealthy ? .healthy : .starting)
+        while let current = await self.failures.wait(until: { Self.worst(of: $0) != reported }) {
             do {
-                try await announcement.report(current.isEmpty ? .healthy : .failing, output: current.values.min() ?? "")
-                isReportedHealthy = current.isEmpty
+                try await announcement.backend.report(Self.worst(of: current))
+                reported = Self.worst(of: current)
             } catch {
-                if isReportedHealthy != nil, !Task.isCancelled {
+                if reported != nil, !Task.isCancelled {
                     self.logger.warning("cannot report the server's health; trying again", metadata: ["error": "\(error)"])
                 }
-                isReportedHealthy = nil
+                reported = nil
                 try? await Task.sleep(for: .seconds(1))
             }
         }

@@ -61,7 +61,12 @@ extension Requests {
         package var ageMilliseconds: UInt64?
         /// How long ago it made the report in `health`; nil means now.
         package var reportAgeMilliseconds: UInt64?
+        /// Whether `health` is `failing` only because a check got no answer in time.
+        package var isTimedOut: Bool?
         package var checks: [AnnouncedCheck]?
+        /// These two apply to the `http` or `https` check.
+        package var checkHost: String?
+        package var checkTimeoutMilliseconds: UInt64?
 
         package enum CodingKeys: String, ClientFields {
             case instance
@@ -69,7 +74,14 @@ extension Requests {
             case health, output
             case ageMilliseconds = "age_ms"
             case reportAgeMilliseconds = "report_age_ms"
+            case isTimedOut = "timed_out"
             case checks
+            case checkHost = "check_host"
+            case checkTimeoutMilliseconds = "check_timeout_ms"
+        }
+
+        var checkOptions: AnnouncedCheck.Options {
+            AnnouncedCheck.Options(host: self.checkHost, timeoutMilliseconds: self.checkTimeoutMilliseconds)
         }
 
         package init(instance: ClientInstance) {
@@ -78,6 +90,10 @@ extension Requests {
 
         package func validate() throws(ClientFailure) {
             let checks = self.checks ?? []
+            try self.checkOptions.validate()
+            guard self.checkOptions == AnnouncedCheck.Options() || checks.contains(where: { $0 != .port }) else {
+                throw ClientFailure(.badRequest, "\"check_host\" and \"check_timeout_ms\" need an http or https check")
+            }
             guard checks.count(where: { $0 == .port }) > 1 || checks.count(where: { $0 != .port }) > 1 else { return }
             throw ClientFailure(.badRequest, "\"checks\" may have one tcp check, and one http or https check")
         }
@@ -120,12 +136,16 @@ extension Requests {
         package var health: String
         package var output: String?
         package var check: String?
+        /// As in ``Announce``.
+        package var isTimedOut: Bool?
 
         package enum CodingKeys: String, ClientFields {
             case id, health, output, check
+            case isTimedOut = "timed_out"
         }
 
-        package init(id: String, health: String, output: String?) {
+        package init(id: String, health: String, output: String?, isTimedOut: Bool? = nil) {
+            self.isTimedOut = isTimedOut
             self.id = id
             self.health = health
             self.output = output

@@ -196,7 +196,15 @@ public final class FollowedService: AsyncSequence, Sendable {
     ///   - fallback: If none is offered, the result may be one that was lost with its node within this time, at most an hour. It has
     ///     ``ServiceInstance/isFallback``, and is never one that was known to be failing, drained or withdrawn.
     public func pick(tag: String? = nil, fallback: Duration = .zero) throws(GoferBrokeError) -> ServiceInstance {
-        let pick = try InstancePick(self.name, tag: tag, fallback: fallback)
+        try self.pick(tag: tag, fallback: fallback, allowTimedOut: false)
+    }
+
+    /// As ``pick(tag:fallback:)``, with a choice for the case that all instances are overloaded.
+    ///
+    /// With `allowTimedOut`, a pick that finds no offered instance chooses among those with ``ServiceInstance/isTimedOut``, and only
+    /// then among the lost ones. The result may be a server that hangs, so give your request a timeout.
+    public func pick(tag: String? = nil, fallback: Duration = .zero, allowTimedOut: Bool) throws(GoferBrokeError) -> ServiceInstance {
+        let pick = try InstancePick(self.name, tag: tag, fallback: fallback, allowTimedOut: allowTimedOut)
         let sorted = self.sorted
         guard sorted.revision > 0 || self.allowsStale else {
             throw GoferBrokeError(
@@ -212,7 +220,7 @@ public final class FollowedService: AsyncSequence, Sendable {
         if let instance = pick.choose(from: sorted.records, random: random, now: self.replica.now) { return instance }
         guard fallback > .zero, let catalog = self.catalog, !self.replica.state.read(\.isClosed) else { throw pick.notFound }
         do throws(GoferBrokeError) {
-            return try catalog.pick(self.name, tag: pick.tag, fallback: fallback)
+            return try catalog.pick(self.name, tag: pick.tag, fallback: fallback, allowTimedOut: allowTimedOut)
         } catch {
             throw self.allowsStale && error.code == .notSynced ? pick.notFound : error
         }

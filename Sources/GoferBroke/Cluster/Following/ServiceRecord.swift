@@ -32,6 +32,7 @@ struct InstancePick {
     let service: String
     let tag: String?
     let fallback: Duration
+    let allowsTimedOut: Bool
 
     var notFound: GoferBrokeError {
         let condition = self.tag.map { " with the tag \($0.debugDescription)" } ?? ""
@@ -39,19 +40,21 @@ struct InstancePick {
         return GoferBrokeError(code: .notFound, operation: "pick an instance of \(self.service)", reason: reason)
     }
 
-    init(_ service: String, tag: String?, fallback: Duration) throws(GoferBrokeError) {
+    init(_ service: String, tag: String?, fallback: Duration, allowTimedOut: Bool = false) throws(GoferBrokeError) {
         guard fallback >= .zero else {
             throw GoferBrokeError(code: .invalidArgument, operation: "pick an instance of \(service)", reason: "the fallback is negative")
         }
         self.service = service
         self.tag = tag == "" ? nil : tag
         self.fallback = fallback
+        self.allowsTimedOut = allowTimedOut
     }
 
     /// The clock is read only if no instance is offered.
     func choose(from records: [ServiceRecord], random: UInt64, now: () -> Duration) -> ServiceInstance? {
         let tagged = records.lazy.filter { self.hasTag($0.instance) }
         if let offered = Self.draw(from: tagged.filter(\.instance.health.isOffered), random: random) { return offered }
+        if self.allowsTimedOut, let busy = Self.draw(from: tagged.filter(\.instance.isTimedOut), random: random) { return busy }
         guard self.fallback > .zero else { return nil }
         let now = now()
         var lost = Self.draw(from: tagged.filter { $0.isLost(within: self.fallback, at: now) }, random: random)

@@ -5,7 +5,7 @@
 package protocol CatalogBackend: Sendable {
     func changeServices(_ change: ServiceChange) async throws(GoferBrokeError)
     func listInstances(of service: String?) throws(GoferBrokeError) -> [ServiceInstance]
-    func pickInstance(of service: String, tag: String?, fallback: Duration) throws(GoferBrokeError) -> ServiceInstance
+    func pickInstance(of service: String, tag: String?, fallback: Duration, allowTimedOut: Bool) throws(GoferBrokeError) -> ServiceInstance
     /// The service watches of the node's current process.
     var serviceWatches: ServiceWatches { get }
 }
@@ -59,7 +59,13 @@ public struct ServiceCatalog: Sendable {
         check: String? = nil,
         output: String = ""
     ) async throws(GoferBrokeError) {
-        try await self.node().changeServices(.report(id: id, check: check, health: health, output: output))
+        try await self.report(HealthReport(health, output: output), of: id, check: check)
+    }
+
+    func report(_ report: HealthReport, of id: String, check: String?) async throws(GoferBrokeError) {
+        try await self.node().changeServices(
+            .report(id: id, check: check, health: report.health, output: report.output, isTimedOut: report.isTimedOut)
+        )
     }
 
     /// Stops offering a service or an instance of this node, or all of them, including those that are announced later.
@@ -100,7 +106,14 @@ public struct ServiceCatalog: Sendable {
     ///   - fallback: If none is offered, it chooses among those that were offered when their node was last heard, for this long
     ///     after their offer ended, and for at most an hour. The result then has ``ServiceInstance/isFallback``.
     public func pick(_ service: String, tag: String? = nil, fallback: Duration = .zero) throws(GoferBrokeError) -> ServiceInstance {
-        try self.node().pickInstance(of: service, tag: tag, fallback: fallback)
+        try self.pick(service, tag: tag, fallback: fallback, allowTimedOut: false)
+    }
+
+    /// The same, but with `allowTimedOut` an instance with ``ServiceInstance/isTimedOut`` comes after the offered ones, and before the lost.
+    public func pick(_ service: String, tag: String? = nil, fallback: Duration = .zero, allowTimedOut: Bool) throws(GoferBrokeError)
+        -> ServiceInstance
+    {
+        try self.node().pickInstance(of: service, tag: tag, fallback: fallback, allowTimedOut: allowTimedOut)
     }
 
     /// The result of ``instances(of:)`` now, and again after each change. A slow reader skips to the latest list.

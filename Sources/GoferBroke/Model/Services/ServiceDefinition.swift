@@ -25,6 +25,8 @@ public struct ServiceDefinition: Sendable, Hashable {
     public var checks: [ServiceInstance.Check] = []
     /// Allows port 0.
     package var hasNoPort = false
+    /// Whether the checks that begin as `failing` only got no answer in time.
+    package var isTimedOut = false
 
     /// Makes a definition.
     public init(
@@ -69,7 +71,7 @@ package struct ServiceDrain: Codable, Sendable, Hashable {
 package enum ServiceChange: Sendable, Hashable {
     case announce(ServiceDefinition)
     case withdraw(id: String)
-    case report(id: String, check: String?, health: ServiceInstance.Health, output: String)
+    case report(id: String, check: String?, health: ServiceInstance.Health, output: String, isTimedOut: Bool = false)
     /// Adds a drain rule, and removes the narrower rules that it covers.
     case drain(ServiceDrain)
     /// Adds or removes only this rule.
@@ -83,7 +85,7 @@ package enum ServiceChange: Sendable, Hashable {
         switch self {
         case .announce(let definition): return "announce \(shown(definition.instanceID))"
         case .withdraw(let id): return "withdraw \(shown(id))"
-        case .report(let id, _, _, _): return "report the health of \(shown(id))"
+        case .report(let id, _, _, _, _): return "report the health of \(shown(id))"
         case .drain(let rule), .drainOnly(let rule): return "\(rule.isDrained ? "drain" : "resume") \(shown(rule.name))"
         case .restart, .cancelRestart: return "announce a restart"
         case .leave: return "leave"

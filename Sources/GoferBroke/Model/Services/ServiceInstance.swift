@@ -76,6 +76,7 @@ public struct ServiceInstance: Sendable, Hashable {
         package static let inOwnZone = Flags(rawValue: 0x10)
         package static let restarting = Flags(rawValue: 0x20)
         package static let fallback = Flags(rawValue: 0x40)
+        package static let timedOut = Flags(rawValue: 0x80)
     }
 
     /// The service's name: a DNS label of at most 63 bytes, in lower case.
@@ -124,6 +125,12 @@ public struct ServiceInstance: Sendable, Hashable {
         set { self.flags = newValue ? self.flags.union(.fallback) : self.flags.subtracting(.fallback) }
     }
 
+    /// Whether it is `failing` only because checks got no answer in time. It may be busy, or hang.
+    public package(set) var isTimedOut: Bool {
+        get { self.flags.contains(.timedOut) }
+        set { self.flags = newValue ? self.flags.union(.timedOut) : self.flags.subtracting(.timedOut) }
+    }
+
     /// `HOST:PORT` for a URL, with an IPv6 address in brackets.
     public var authority: String { Endpoint(host: self.host ?? "", port: self.port).description }
 
@@ -133,7 +140,7 @@ public struct ServiceInstance: Sendable, Hashable {
     /// Compares what a caller of the instance depends on.
     public static func == (a: Self, b: Self) -> Bool {
         (a.service, a.node, a.id, a.port, a.health, a.output) == (b.service, b.node, b.id, b.port, b.health, b.output)
-            && (a.host, a.tags, a.metadata, a.currentWeight) == (b.host, b.tags, b.metadata, b.currentWeight)
+            && (a.host, a.tags, a.metadata, a.currentWeight, a.isTimedOut) == (b.host, b.tags, b.metadata, b.currentWeight, b.isTimedOut)
     }
 
     /// Hashes its member and id.

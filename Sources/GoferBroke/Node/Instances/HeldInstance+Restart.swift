@@ -22,6 +22,8 @@ extension HeldInstance {
         var reportedAt: Int64 = 0
         var isExpired = false
         var checks: [AnnouncedCheck]?
+        var checkOptions: AnnouncedCheck.Options?
+        var isTimedOut: Bool?
     }
 
     private static let reconnectTime = Duration.seconds(3)
@@ -43,7 +45,9 @@ extension HeldInstance {
                 announcedAt: Self.nanoseconds(hold.announcedAt),
                 reportedAt: Self.nanoseconds(hold.reportedAt),
                 isExpired: hold.isExpired(at: now),
-                checks: hold.checks.isEmpty ? nil : hold.checks
+                checks: hold.checks.isEmpty ? nil : hold.checks,
+                checkOptions: hold.checks.compactMap(\.options).first,
+                isTimedOut: hold.report?.isTimedOut
             )
         }
         return result
@@ -56,9 +60,11 @@ extension HeldInstance {
         self.handedOverAt = inherited.handedOverAt.map { .nanoseconds($0) } ?? now
         let single = InheritedHold(instance: inherited.instance, health: inherited.health, output: inherited.output)
         for (index, former) in (inherited.holds ?? [single]).enumerated() {
-            let report = former.health.map { HealthReport(ServiceInstance.Health(rawValue: $0), output: former.output ?? "") }
+            let report = former.health.map {
+                HealthReport(ServiceInstance.Health(rawValue: $0), output: former.output ?? "", isTimedOut: former.isTimedOut == true)
+            }
             var hold = Hold(former.instance, report: report, leaseTime: Self.reconnectTime, now: now)
-            hold.checks = former.checks ?? []
+            hold.checks = (former.checks ?? []).map { $0.applying(former.checkOptions) }
             // Release 0.4 kept only what was the latest.
             hold.announcedAt = inherited.holds == nil ? now : .nanoseconds(former.announcedAt)
             hold.reportedAt = inherited.holds == nil ? now : .nanoseconds(former.reportedAt)

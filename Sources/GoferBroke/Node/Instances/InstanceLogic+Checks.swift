@@ -12,6 +12,8 @@ struct CheckState: Sendable {
     var streak = CheckStreak(failures: 1, successes: 1)
     /// The latest result that the thresholds let count. The catalog has only the first output, because later ones would cause gossip.
     var result: HealthReport?
+    /// Whether the catalog has it as timed out. Nil until this state has published a result.
+    var isListedAsTimedOut: Bool?
     /// Whether its latest run in this process did not fail.
     var isVerified = false
     /// Nil unless it fails and has a time limit for that.
@@ -95,7 +97,9 @@ extension InstanceLogic {
     // MARK: Results
 
     func publish(_ report: HealthReport, of id: InstanceID, check: String?) throws(GoferBrokeError) {
-        try self.catalog.apply(.report(id: id.text, check: check, health: report.health, output: report.output))
+        try self.catalog.apply(
+            .report(id: id.text, check: check, health: report.health, output: report.output, isTimedOut: report.isTimedOut)
+        )
     }
 
     mutating func record(_ result: HealthReport, of probe: Probe.Key) {
@@ -108,10 +112,17 @@ extension InstanceLogic {
         let checkID = entry.checks[probe.index].id
         guard isDecisive, let listed = self.listed[probe.id]?.checks.first(where: { $0.id == checkID }) else { return }
         let results = entry.checks.filter { $0.id == checkID }.map { $0.result ?? HealthReport(listed.health) }
-        let worst = Self.worstFirst.compactMap { health in results.first { $0.health == health } }.first ?? result
-        guard worst.health != listed.health else { return }
+        let timeoutsLast = results.filter { !$0.isTimedOut } + results.filter(\.isTimedOut)
+        let worst = Self.worstFirst.compactMap { health in timeoutsLast.first { $0.health == health } }.first ?? result
+        let isOtherFailure = worst.health == .failing && worst.isTimedOut != entry.checks[probe.index].isListedAsTimedOut
+        guard worst.health != listed.health || isOtherFailure else { return }
         // After an error, the next result tries again.
-        self.attempt(on: probe.id) { logic throws(GoferBrokeError) in try logic.publish(worst, of: probe.id, check: checkID) }
+        self.attempt(on: probe.id) { logic throws(GoferBrokeError) in
+            try logic.publish(worst, of: probe.id, check: checkID)
+            for (index, state) in entry.checks.enumerated() where state.id == checkID {
+                logic.checked[probe.id]?.checks[index].isListedAsTimedOut = worst.isTimedOut
+            }
+        }
         self.observe(probe.id)
     }
 

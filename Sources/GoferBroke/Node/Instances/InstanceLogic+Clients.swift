@@ -184,8 +184,13 @@ extension InstanceLogic {
         if var probed = offer.checked?.definition {
             known?.pass(to: &probed)
             definition.checks = probed.checks
+            definition.isTimedOut = probed.isTimedOut
         }
         guard let report = offer.report else { return definition }
+        if report.health == .failing {
+            let hasOtherFailure = !definition.isTimedOut && definition.checks.contains { $0.health == .failing }
+            definition.isTimedOut = report.isTimedOut && !hasOtherFailure
+        }
         var check = ServiceInstance.Check(id: self.applicationCheck, health: report.health, timeToLive: definition.timeToLive.take())
         check.kind = check.timeToLive == nil ? "report" : "ttl"
         check.output = report.output

@@ -15,20 +15,6 @@ package struct InstanceID: Sendable, Hashable, Comparable {
     package static func < (a: Self, b: Self) -> Bool { a.text.utf8.lexicographicallyPrecedes(b.text.utf8) }
 }
 
-/// A state and its cause, from an application or a probe.
-package struct HealthReport: Sendable, Hashable {
-    package var health: ServiceInstance.Health
-    package var output: String
-    /// For a probe: the part of the output that the node wrote. The rest may repeat a secret of the check, so it is not logged.
-    var cause: String?
-
-    package init(_ health: ServiceInstance.Health, output: String = "", cause: String? = nil) {
-        self.cause = cause
-        self.health = health
-        self.output = output
-    }
-}
-
 package enum InstanceRequest: Sendable {
     /// The first configuration, with what earlier processes have left.
     case start(ConfiguredServices, StoredInstances, InheritedInstances?)

@@ -109,6 +109,8 @@ package struct CheckResults: Codable, Sendable {
     var address: String?
     var port: UInt16
     var isOffered = false
+    /// Nil means false.
+    var isTimedOut: Bool?
     /// These two are by the check's id.
     var health: [String: String] = [:]
     var output: [String: String] = [:]
@@ -122,6 +124,7 @@ package struct CheckResults: Codable, Sendable {
     func pass(to definition: inout ServiceDefinition) {
         let isSameAddress = IPv4Form.standardized(self.address ?? "") == IPv4Form.standardized(definition.address ?? "")
         guard isSameAddress, self.port == definition.port else { return }
+        definition.isTimedOut = self.isTimedOut == true
         for (index, check) in definition.checks.enumerated() {
             let known = [ServiceInstance.Health.healthy, .warning, .failing].first { $0.rawValue == self.health[check.id] }
             definition.checks[index].health = known ?? (self.isOffered ? .healthy : .starting)
@@ -133,6 +136,7 @@ package struct CheckResults: Codable, Sendable {
 extension CheckResults {
     init(_ instance: ServiceInstance) {
         self.init(service: instance.service, address: instance.address, port: instance.port, isOffered: instance.health.isOffered)
+        if instance.isTimedOut { self.isTimedOut = true }
         for check in instance.checks { self.add(check) }
     }
 }

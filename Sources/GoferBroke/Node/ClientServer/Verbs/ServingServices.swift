@@ -22,9 +22,10 @@ extension Requests.Announce: ServedRequest {
         guard self.output == nil || self.health != nil else {
             throw ClientFailure(.badRequest, "announce takes \"output\" only together with \"health\"")
         }
-        let checks = self.checks ?? []
+        try HealthReport.requireFailing(self.health, ifTimedOut: self.isTimedOut)
+        let checks = (self.checks ?? []).map { $0.applying(self.checkOptions) }
         let havePassed = checks.isEmpty ? false : try await self.runFirst(checks, in: context)
-        let report = self.health.map { HealthReport(word: $0, output: self.output) }
+        let report = self.health.map { HealthReport(word: $0, output: self.output, isTimedOut: self.isTimedOut == true) }
         try await context.perform(.announce(self.instance, report, lease: lease, self.ages, checks: checks, havePassed: havePassed))
         return .answer(["id": self.instance.instanceID])
     }
@@ -80,7 +81,9 @@ extension Requests.Withdraw: ServedRequest {
 
 extension Requests.ReportHealth: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
-        try await context.perform(.report(HealthReport(word: self.health, output: self.output), InstanceID(self.id), check: self.check))
+        try HealthReport.requireFailing(self.health, ifTimedOut: self.isTimedOut)
+        let report = HealthReport(word: self.health, output: self.output, isTimedOut: self.isTimedOut == true)
+        try await context.perform(.report(report, InstanceID(self.id), check: self.check))
         return .empty
     }
 }
@@ -100,10 +103,16 @@ extension ClientContext {
 extension HealthReport {
     private static let outputSizeMax = 1_024
 
-    init(word: String, output: String?) {
+    fileprivate static func requireFailing(_ word: String?, ifTimedOut isTimedOut: Bool?) throws(ClientFailure) {
+        guard isTimedOut == true, word != ServiceInstance.Health.failing.rawValue else { return }
+        throw ClientFailure(.badRequest, "\"timed_out\" needs the health failing")
+    }
+
+    init(word: String, output: String?, isTimedOut: Bool = false) {
         self.init(
             ServiceInstance.Health(rawValue: word),
-            output: String(decoding: (output ?? "").utf8.prefix(Self.outputSizeMax), as: UTF8.self)
+            output: String(decoding: (output ?? "").utf8.prefix(Self.outputSizeMax), as: UTF8.self),
+            isTimedOut: isTimedOut
         )
     }
 }
