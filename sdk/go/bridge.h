@@ -207,10 +207,14 @@ static inline gb_err bridge_instances(gb_node *node, _GoString_ service, uintptr
 }
 
 static inline gb_err bridge_pick(gb_node *node, _GoString_ service, _GoString_ tag,
-                                 uint64_t fallback_ms, uintptr_t visitor)
+                                 uint64_t fallback_ms, bool allows_timed_out, uintptr_t visitor)
 {
     const gb_pick_options options = {
         .size = sizeof options, .tag = bridge_slice(tag), .fallback_ms = fallback_ms};
+    if (allows_timed_out) {
+        return gb_node_pick_allowing_timed_out(node, bridge_slice(service), &options,
+                                               bridge_visit_instance, &visitor);
+    }
     return gb_node_pick_instance_with(node, bridge_slice(service), &options, bridge_visit_instance,
                                       &visitor);
 }

@@ -103,7 +103,7 @@ func (n *Node) FollowService(ctx context.Context, service string) (*follow.Servi
 	}
 	return follow.NewService(instances, func(options catalog.PickOptions) (catalog.Instance, error) {
 		isSynced := instances.Age() != follow.Never
-		if chosen := mirror.PickTagged(instances, options.Tag); chosen != nil {
+		if chosen := mirror.PickWith(instances, options); chosen != nil {
 			return chosen.Instance, nil
 		}
 		if options.Fallback > 0 {

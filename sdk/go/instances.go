@@ -28,7 +28,7 @@ func newInstance(view *C.gb_instance) catalog.Instance {
 		Host: goString(view.host), Port: int(view.port), Zone: goString(view.zone),
 		Health: newHealth(view.health), Output: goString(view.output),
 		Weight: int(view.weight), WarningWeight: int(view.warning_weight), Metadata: map[string]string{},
-		IsFallback: view.flags&C.GB_INSTANCE_IS_FALLBACK != 0,
+		IsFallback: view.flags&C.GB_INSTANCE_IS_FALLBACK != 0, IsTimedOut: view.flags&C.GB_INSTANCE_IS_TIMED_OUT != 0,
 	}
 	for _, tag := range unsafe.Slice(view.tags, view.tag_count) {
 		instance.Tags = append(instance.Tags, goString(tag))
@@ -91,7 +91,7 @@ func (n *Node) Pick(service string) (catalog.Instance, error) {
 	return n.PickWith(service, catalog.PickOptions{})
 }
 
-// PickWith is Pick with a tag, a fallback or both.
+// PickWith is Pick with options.
 func (n *Node) PickWith(service string, options catalog.PickOptions) (catalog.Instance, error) {
 	instance, code := n.pick(service, options)
 	if code == C.GB_OK {
@@ -114,7 +114,7 @@ func (n *Node) pick(service string, options catalog.PickOptions) (instance catal
 	}
 	visitor := cgo.NewHandle(func(view *C.gb_instance) { instance = newInstance(view) })
 	defer visitor.Delete()
-	code = C.bridge_pick(n.c, service, options.Tag, fallback, C.uintptr_t(visitor))
+	code = C.bridge_pick(n.c, service, options.Tag, fallback, C.bool(options.AllowTimedOut), C.uintptr_t(visitor))
 	return instance, code
 }
 

@@ -67,6 +67,7 @@ type Instance struct {
 	Weight, WarningWeight int
 	Checks                []Check // empty if nothing checks it, or if only a tag describes it
 	IsFallback            bool    // a pick returned it because of PickOptions.Fallback; its Health is Dead
+	IsTimedOut            bool    // it is Failing only because checks got no answer in time; it may be busy, or hang
 }
 
 // PickOptions narrow or widen a pick. The zero value picks among all offered instances.
@@ -77,6 +78,9 @@ type PickOptions struct {
 	// last heard, for this long after it stopped being offered, and at most for an hour. It never returns one that is
 	// known to have failed its check, or to be drained or withdrawn.
 	Fallback time.Duration
+	// AllowTimedOut applies if no selected instance is offered, and before Fallback. The pick then returns one with
+	// IsTimedOut. That may be a server that hangs, so give your request a timeout.
+	AllowTimedOut bool
 }
 
 // HostPort returns "host:port" for a URL or net.Dial, with an IPv6 address in brackets.

@@ -30,6 +30,13 @@ const (
 	holdWithdrawn
 )
 
+// A report is an instance's health as this process sees it.
+type report struct {
+	health     catalog.Health
+	output     string
+	isTimedOut bool // it is failing only because a check got no answer in time
+}
+
 // An Announcement offers a service instance until it is withdrawn or its client ends.
 type Announcement struct {
 	task      *task
@@ -46,11 +53,10 @@ type Announcement struct {
 	endpoint string
 	order    uint64
 
-	turn     chan struct{} // a lock that a context can give up on; twins share it; it orders the requests and guards the rest
-	state    holdState
-	holder   *Client // the connection that last announced it
-	health   catalog.Health
-	output   string
+	turn   chan struct{} // a lock that a context can give up on; twins share it; it orders the requests and guards the rest
+	state  holdState
+	holder *Client // the connection that last announced it
+	report
 	reported time.Time
 	settled  time.Time // when callers have learnt of the withdrawal
 }
@@ -255,15 +261,22 @@ func (a *Announcement) fields(conn *Client) request {
 		age := time.Since(last.reported)
 		fields["report_age_ms"] = age.Milliseconds()
 		fields["health"], fields["output"] = last.health, last.output
+		if last.isTimedOut {
+			fields["timed_out"] = true
+		}
 		if a.ttl > 0 && age > a.ttl {
 			// Reconnecting must not count as a report.
 			fields["health"], fields["output"] = catalog.Failing, "no report within the TTL"
+			delete(fields, "timed_out")
 		}
 	}
 	return fields
 }
 
 func (a *Announcement) sendFields(ctx context.Context, conn *Client, fields request) error {
+	if err := conn.omitUnsupported(ctx, "announce", fields, "timed_out"); err != nil {
+		return err
+	}
 	a.wasSent.Store(true)
 	var answer struct{ ID string }
 	err := sendAllowing04("announce", fields, func() error { return conn.do(ctx, classPlain, "announce", fields, &answer) })
@@ -290,24 +303,35 @@ func (a *Announcement) Report(ctx context.Context, health catalog.Health, output
 	if !health.IsOffered() && health != catalog.Starting && health != catalog.Failing {
 		return failure(ErrBadRequest, "the health must be healthy, warning, starting or failing, not %q", health)
 	}
+	return a.sendReport(ctx, report{health: health, output: output})
+}
+
+func (a *Announcement) sendReport(ctx context.Context, r report) error {
 	if err := a.lock(ctx); err != nil {
 		return err
 	}
 	defer a.unlock()
-	a.noteReport(health, output)
-	err := a.holder.do(ctx, classPlain, "report_health", request{"id": a.ID(), "health": health, "output": a.output}, nil)
+	a.noteReport(r)
+	fields := request{"id": a.ID(), "health": a.health, "output": a.output}
+	if a.isTimedOut {
+		fields["timed_out"] = true
+	}
+	err := a.holder.omitUnsupported(ctx, "report_health", fields, "timed_out")
+	if err == nil {
+		err = a.holder.do(ctx, classPlain, "report_health", fields, nil)
+	}
 	if c := a.task.client; c.reconnects() && isOutage(err) {
 		return c.Err()
 	}
 	return err
 }
 
-func (a *Announcement) noteReport(health catalog.Health, output string) {
-	if len(output) > maxOutput {
-		output = output[:maxOutput]
+func (a *Announcement) noteReport(r report) {
+	if len(r.output) > maxOutput {
+		r.output = r.output[:maxOutput]
 	}
-	a.health = health
-	a.output = strings.ToValidUTF8(output, "?")
+	r.output = strings.ToValidUTF8(r.output, "?")
+	a.report = r
 	a.reported = time.Now()
 }
 
@@ -357,7 +381,7 @@ func (a *Announcement) release() error {
 		return nil
 	}
 	if heir != nil && heir.reported.IsZero() && a.check.is(runByClient) {
-		heir.noteReport(catalog.Healthy, "") // Otherwise the node would keep the check's last result.
+		heir.noteReport(report{health: catalog.Healthy}) // Otherwise the node would keep the check's last result.
 	}
 	c := a.task.client
 	wait, cancel := context.WithTimeout(context.Background(), handOverTime)

@@ -34,3 +34,15 @@ func (c *Client) supports(ctx context.Context, verb, field string) (bool, error)
 	}
 	return false, nil
 }
+
+// omitUnsupported removes a field that only adds detail, if the node would refuse it. c is nil if no node has come yet.
+func (c *Client) omitUnsupported(ctx context.Context, verb string, fields request, name string) error {
+	if c == nil || fields[name] == nil {
+		return nil
+	}
+	isTaken, err := c.supports(ctx, verb, name)
+	if !isTaken {
+		delete(fields, name)
+	}
+	return err
+}

@@ -53,9 +53,14 @@ type Options struct {
 	// ShutdownTimeout is how long ListenAndServe and ServeListener let open requests finish. The default is 25 seconds.
 	ShutdownTimeout time.Duration
 	// HealthPath, such as "/health", is requested every 2 seconds from each server of ListenAndServe and ServeListener.
-	// The instance is offered after an answer with a 2xx status, until two requests in a row get none within 5 seconds.
+	// The instance is offered after an answer with a 2xx status, until two requests in a row get none within HealthTimeout.
 	// The node makes the requests. If it cannot, the client makes them, and logs that once.
 	HealthPath string
+	// HealthHost is the Host header of those requests, such as "cart.example.com". By default the node sends the address
+	// and port that it checks, and the client sends "localhost".
+	HealthHost string
+	// HealthTimeout limits each of them. It is from 100 milliseconds to a minute, and the default is 5 seconds.
+	HealthTimeout time.Duration
 }
 
 // Dial connects to a node. The target is one of:
@@ -85,6 +90,13 @@ func Dial(ctx context.Context, target string, options *Options) (*Client, error)
 	case o.HealthPath != "" && !isHealthPath(o.HealthPath):
 		return nil, failure(ErrBadRequest, `HealthPath must begin with "/" and have at most %d visible ASCII characters `+
 			`other than "#", but it is %.80q`, maxHealthPath, o.HealthPath)
+	case o.HealthPath == "" && (o.HealthHost != "" || o.HealthTimeout != 0):
+		return nil, failure(ErrBadRequest, "HealthHost and HealthTimeout need a HealthPath")
+	case !isHealthHost(o.HealthHost):
+		return nil, failure(ErrBadRequest, "HealthHost must be a host name or address with an optional port, of at most %d "+
+			"characters, but it is %.80q", maxHealthHost, o.HealthHost)
+	case o.HealthTimeout != 0 && (o.HealthTimeout < 100*time.Millisecond || o.HealthTimeout > time.Minute):
+		return nil, failure(ErrBadRequest, "HealthTimeout must be from 100ms to 1m, not %v", o.HealthTimeout)
 	}
 	o.setDefaults()
 	if target == "" {

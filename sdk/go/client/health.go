@@ -21,7 +21,10 @@ const (
 	checkTimeout      = 5 * time.Second
 	checkFailureLimit = 2
 	maxHealthPath     = 1024
+	maxHealthHost     = 255
 )
+
+var errNoAnswer = errors.New("got no answer")
 
 type checkRunner int
 
@@ -35,6 +38,8 @@ const (
 type serverCheck struct {
 	scheme   string // "http" or "https"
 	path     string
+	host     string        // empty for the default
+	timeout  time.Duration // 0 for the default
 	listener net.Addr
 	runner   checkRunner // guarded by Announcement.turn
 }
@@ -46,17 +51,36 @@ func isHealthPath(path string) bool {
 	return strings.HasPrefix(path, "/") && len(path) <= maxHealthPath && strings.IndexFunc(path, isForbidden) < 0
 }
 
+func isHealthHost(host string) bool {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:[]"
+	return len(host) <= maxHealthHost && strings.Trim(host, allowed) == ""
+}
+
+// fields returns what announce needs for it. Release 0.6 has only "checks".
+func (c *serverCheck) fields() request {
+	fields := request{"checks": []request{{"kind": c.scheme, "path": c.path}}}
+	if c.host != "" {
+		fields["check_host"] = c.host
+	}
+	if c.timeout != 0 {
+		fields["check_timeout_ms"] = milliseconds(c.timeout)
+	}
+	return fields
+}
+
 // sendWithCheck returns ErrCheckRefused if the node does not run the check.
 func (a *Announcement) sendWithCheck(ctx context.Context, conn *Client) error {
-	runsChecks, err := conn.supports(ctx, "announce", "checks")
-	if err != nil {
-		return err
-	}
-	if !runsChecks {
-		return failure(ErrCheckRefused, "the node is embedded in an application, or of release 0.5 or earlier")
-	}
 	fields := a.fields(conn)
-	fields["checks"] = []request{{"kind": a.check.scheme, "path": a.check.path}}
+	for name, value := range a.check.fields() {
+		isTaken, err := conn.supports(ctx, "announce", name)
+		if err != nil {
+			return err
+		}
+		if !isTaken {
+			return failure(ErrCheckRefused, "the node is embedded in an application, or too old for this check")
+		}
+		fields[name] = value
+	}
 	return a.sendFields(ctx, conn, fields)
 }
 
@@ -67,8 +91,8 @@ func (a *Announcement) takeOverCheck(reason error) {
 		return
 	}
 	a.task.client.options.Logger.Printf("goferbroke: the node does not check the server of %q, so this process does: %v", a.key, reason)
-	state := checkState{health: catalog.Starting}.after(a.check.run(a.task.life))
-	a.noteReport(state.health, state.output)
+	state := checkState{report: report{health: catalog.Starting}}.after(a.check.run(a.task.life))
+	a.noteReport(state.report)
 	go a.keepChecking(state)
 }
 
@@ -77,61 +101,74 @@ func (a *Announcement) keepChecking(state checkState) {
 	started := time.Now()
 	for sleep(life, checkInterval-time.Since(started)) == nil {
 		started = time.Now()
-		previous := state.health
+		previous := state
 		state = state.after(a.check.run(life))
-		if state.health == previous {
+		if state.health == previous.health && state.isTimedOut == previous.isTimedOut {
 			continue
 		}
-		if err := a.Report(life, state.health, state.output); err != nil && a.isRunning() {
+		if err := a.sendReport(life, state.report); err != nil && a.isRunning() {
 			a.task.client.options.Logger.Printf("goferbroke: cannot report that %q is %s: %v", a.key, state.health, err)
 		}
 	}
 }
 
 type checkState struct {
-	health   catalog.Health
-	output   string
+	report
 	failures int // in a row
 }
 
 func (s checkState) after(result error) checkState {
 	if result == nil {
-		return checkState{health: catalog.Healthy}
+		return checkState{report: report{health: catalog.Healthy}}
 	}
 	s.output = result.Error()
 	s.failures++
 	if s.failures >= checkFailureLimit {
 		s.health = catalog.Failing
+		s.isTimedOut = errors.Is(result, errNoAnswer)
 	}
 	return s
 }
 
-// run makes one request on a new connection, without a proxy, and follows no redirect.
+// run names the Host in its error, because servers often refuse one that they do not know.
 func (c *serverCheck) run(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	host, timeout := c.host, c.timeout
+	setDefault(&host, "localhost")
+	setDefault(&timeout, checkTimeout)
+	if err := c.get(ctx, host, timeout); err != nil {
+		return fmt.Errorf("GET %s %w (Host: %s)", c.path, err, host)
+	}
+	return nil
+}
+
+// get makes one request on a new connection, without a proxy, and follows no redirect.
+func (c *serverCheck) get(ctx context.Context, host string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	transport := http.Transport{
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, c.listener.Network(), c.listener.String())
 		},
 		TLSClientConfig:     &tls.Config{InsecureSkipVerify: true}, // The peer is this process.
-		TLSHandshakeTimeout: checkTimeout,
+		TLSHandshakeTimeout: timeout,
 		DisableKeepAlives:   true,
 	}
 	get, err := http.NewRequestWithContext(ctx, http.MethodGet, c.scheme+"://localhost"+c.path, nil)
 	if err != nil {
 		return err
 	}
+	get.Host = host
 	response, err := transport.RoundTrip(get)
-	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("GET %s got no answer within %v", c.path, checkTimeout)
+	var netErr net.Error
+	if errors.As(err, &netErr) && netErr.Timeout() {
+		return fmt.Errorf("%w within %v", errNoAnswer, timeout)
 	}
 	if err != nil {
-		return fmt.Errorf("GET %s failed: %w", c.path, err)
+		return fmt.Errorf("failed: %w", err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode < 200 || response.StatusCode > 299 {
-		return fmt.Errorf("GET %s got the status %d", c.path, response.StatusCode)
+		return fmt.Errorf("got the status %d", response.StatusCode)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/kristianJW54/GoferBroke/sdk/go/catalog"
 )
@@ -29,9 +30,20 @@ func TestInvalidHealthPathFailsDial(t *testing.T) {
 	}
 }
 
+func TestInvalidHealthOptionsFailDial(t *testing.T) {
+	absent := t.TempDir() + "/absent"
+	for _, o := range []Options{
+		{HealthHost: "cart"}, {HealthTimeout: time.Second}, {HealthPath: "/", HealthHost: "a\r\nb"}, {HealthPath: "/", HealthHost: "a b"},
+		{HealthPath: "/", HealthTimeout: -1}, {HealthPath: "/", HealthTimeout: time.Hour},
+	} {
+		fails(t, errorOf(Dial(testContext(t), absent, &o)), ErrBadRequest)
+	}
+	fails(t, errorOf(Dial(testContext(t), absent, &Options{HealthPath: "/", HealthHost: "[::1]:80"})), ErrNoNode)
+}
+
 func TestOnlyTwoFailuresInARowFailACheck(t *testing.T) {
 	failed := errors.New("failed")
-	state := checkState{health: catalog.Starting}
+	state := checkState{report: report{health: catalog.Starting}}
 	var healths []catalog.Health
 	for _, result := range []error{failed, nil, failed, nil, failed, failed, failed, nil} {
 		state = state.after(result)
@@ -91,6 +103,39 @@ func TestTLSServerIsOfferedOnceItsHealthPathPasses(t *testing.T) {
 		status.Store(http.StatusOK)
 		eventually(t, func() bool { return errorOf(carts.Pick()) == nil })
 		equal(t, len(logs) > 0, runner == runByClient)
+	})
+}
+
+func TestServerThatOnlyTimesOutCanBePickedUntilItRefuses(t *testing.T) {
+	withEachRunner(t, func(t *testing.T, runner checkRunner) {
+		t.Parallel()
+		ctx, admin, node := oneNode(t)
+		c := dial(t, node.socket, &Options{
+			HealthPath: "/health", HealthHost: "cart.example", HealthTimeout: time.Second, SettleTime: -1, Logger: make(logChannel, 8),
+		})
+		if runner == runByClient {
+			c.capabilities.isKnown = true
+			c.capabilities.verbs = map[string][]string{"announce": {"checks", "timed_out"}, "report_health": {"timed_out"}}
+		}
+		carts, err := admin.FollowService(ctx, "cart")
+		check(t, err)
+		var refuses atomic.Bool
+		server := &http.Server{Addr: "127.0.0.1:0", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Host == "cart.example" && !refuses.Load() {
+				<-r.Context().Done()
+			}
+			w.WriteHeader(http.StatusServiceUnavailable)
+		})}
+		serving, cancel := context.WithCancel(ctx)
+		served := inBackground(func() error { return c.ListenAndServe(serving, server, catalog.Definition{Service: "cart"}) })
+		allowed := catalog.PickOptions{AllowTimedOut: true}
+		eventually(t, func() bool { return errorOf(carts.PickWith(allowed)) == nil })
+		fails(t, errorOf(carts.PickWith(catalog.PickOptions{Fallback: time.Hour})), ErrNotFound)
+		refuses.Store(true)
+		eventually(t, func() bool { return errorOf(carts.PickWith(allowed)) != nil })
+		equal(t, strings.HasSuffix(carts.Instances()[0].Output, "503 (Host: cart.example)"), true)
+		cancel()
+		check(t, <-served)
 	})
 }
 

@@ -125,6 +125,7 @@ func (c *Client) checkOf(server *http.Server, listener net.Listener) *serverChec
 		return nil
 	}
 	check := &serverCheck{scheme: "http", path: c.options.HealthPath, listener: listener.Addr()}
+	check.host, check.timeout = c.options.HealthHost, c.options.HealthTimeout
 	if usesTLS(server) {
 		check.scheme = "https"
 	}

@@ -128,7 +128,7 @@ func (s *serviceCopy) carryOver(next map[string]mirror.Instance, pending mirror.
 func (s *serviceCopy) pick(options catalog.PickOptions) (catalog.Instance, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	chosen := mirror.PickTagged(s.instances, options.Tag)
+	chosen := mirror.PickWith(s.instances, options)
 	if chosen == nil {
 		chosen = s.lost.Pick(options)
 	}

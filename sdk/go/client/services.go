@@ -17,6 +17,7 @@ func decodeInstance(item []byte) (element[mirror.Instance], error) {
 		catalog.Instance
 		Event, Node, Address string
 		SameZone             bool `json:"same_zone"`
+		TimedOut             bool `json:"timed_out"`
 		Checks               []struct {
 			catalog.Check
 			TTLMs   int64 `json:"ttl_ms"`
@@ -27,6 +28,7 @@ func decodeInstance(item []byte) (element[mirror.Instance], error) {
 	err := unmarshal(item, &w)
 	i := w.Instance
 	i.Member, i.Host, i.WarningWeight = w.Node, w.Address, w.Weight
+	i.IsTimedOut = w.TimedOut
 	if i.ID == "" {
 		i.ID = i.Service
 	}
@@ -98,7 +100,7 @@ func (c *Client) Pick(ctx context.Context, service string) (catalog.Instance, er
 	return c.PickWith(ctx, service, catalog.PickOptions{})
 }
 
-// PickWith is Pick with a tag, a fallback or both. A followed service also remembers what its node has forgotten.
+// PickWith is Pick with options. A followed service also remembers what its node has forgotten.
 func (c *Client) PickWith(ctx context.Context, service string, options catalog.PickOptions) (catalog.Instance, error) {
 	if service == "" {
 		return catalog.Instance{}, errNoServiceName

@@ -124,6 +124,7 @@ func (s *StandIn) instances() map[standInTopic]request {
 		fields := request{
 			"service": i.Service, "node": i.Member, "id": i.ID, "address": i.Host, "port": i.Port, "health": i.Health,
 			"output": i.Output, "zone": i.Zone, "tags": i.Tags, "metadata": i.Metadata, "weight": i.Weight,
+			"timed_out": i.IsTimedOut,
 		}
 		if i.IsFallback {
 			fields["lost_ms"] = 0

@@ -119,7 +119,7 @@ func (s *Service) Instances() []catalog.Instance {
 // It fails with ErrNotFound of the client or node. Without AllowStale, it fails with ErrNotSynced while Age is Never.
 func (s *Service) Pick() (catalog.Instance, error) { return s.PickWith(catalog.PickOptions{}) }
 
-// PickWith is Pick with a tag, a fallback or both.
+// PickWith is Pick with options.
 func (s *Service) PickWith(options catalog.PickOptions) (catalog.Instance, error) {
 	if s.isZero() {
 		return catalog.Instance{}, errors.New("goferbroke: the service does not come from FollowService")

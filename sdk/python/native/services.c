@@ -136,11 +136,12 @@ static bool visit_instance(void *found, const gb_instance *in)
     PyObject *checks = PyList_New(0);
     /* From here on, `found` owns the three lists. */
     bool is_whole = append(
-        found, Py_BuildValue("KNNNNisNNiiNNNi", (unsigned long long)in->revision,
+        found, Py_BuildValue("KNNNNisNNiiNNNii", (unsigned long long)in->revision,
                              to_text(in->service), to_text(in->node), to_text(in->id),
                              to_text(in->host), in->port, gb_health_name(in->health),
                              to_text(in->output), to_text(in->zone), in->weight, in->warning_weight,
-                             tags, metadata, checks, (in->flags & GB_INSTANCE_IS_FALLBACK) != 0));
+                             tags, metadata, checks, (in->flags & GB_INSTANCE_IS_FALLBACK) != 0,
+                             (in->flags & GB_INSTANCE_IS_TIMED_OUT) != 0));
     for (uint32_t i = 0; is_whole && i < in->tag_count; i++) {
         is_whole = append(tags, to_text(in->tags[i]));
     }
@@ -164,8 +165,9 @@ static PyObject *handle_instances(handle *self, PyObject *args)
     int is_pick = 0;
     gb_slice tag = {0};
     unsigned fallback_ms = 0;
-    if (!PyArg_ParseTuple(args, "O&p|O&I", text_slice, &service, &is_pick, text_slice, &tag,
-                          &fallback_ms) ||
+    int allows_timed_out = 0;
+    if (!PyArg_ParseTuple(args, "O&p|O&Ip", text_slice, &service, &is_pick, text_slice, &tag,
+                          &fallback_ms, &allows_timed_out) ||
         !is_usable(self)) {
         return NULL;
     }
@@ -174,7 +176,9 @@ static PyObject *handle_instances(handle *self, PyObject *args)
     int was_enabled = PyGC_Disable();
     PyObject *found = PyList_New(0);
     gb_err err = GB_OK;
-    if (found != NULL) {
+    if (found != NULL && allows_timed_out) {
+        err = gb_node_pick_allowing_timed_out(self->node, service, &options, visit_instance, found);
+    } else if (found != NULL) {
         err = is_pick
                   ? gb_node_pick_instance_with(self->node, service, &options, visit_instance, found)
                   : gb_node_list_instances(self->node, service, visit_instance, found);

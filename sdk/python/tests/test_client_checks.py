@@ -12,7 +12,7 @@ import goferbroke as gb
 from client_support import ClientTest
 from goferbroke.client import _messages
 from goferbroke.servers import _offer
-from goferbroke.servers._checks import LocalChecks, PathCheck, PortCheck, Result, Verdict
+from goferbroke.servers._checks import LocalChecks, PathCheck, PortCheck, Result, Verdict, health_request
 from goferbroke.servers._ports import Target
 from support import CLUSTER, PATIENCE
 
@@ -22,7 +22,7 @@ PASSED, FAILED, UNDECIDED = Verdict.PASSED, Verdict.FAILED, Verdict.UNDECIDED
 class Rules(unittest.TestCase):
     def setUp(self):
         self.reports = []
-        self.checks = LocalChecks(lambda health, _: self.reports.append(health))
+        self.checks = LocalChecks(lambda health, *_: self.reports.append(health))
 
     def play(self, *verdicts):
         check = mock.Mock(run=mock.Mock(side_effect=map(Result, verdicts)), interval=0)
@@ -40,6 +40,11 @@ class Rules(unittest.TestCase):
         self.play(FAILED, FAILED)
         self.play(FAILED, FAILED, PASSED)
         self.assertEqual(set(self.reports), {"failing"})
+
+    def test_invalid_options_are_refused(self):
+        for wrong in ((None, "a", None), (None, None, 1), ("/", "a\r\nb", None), ("/", "a\n", None), ("/", "", None), ("/", None, 0)):
+            self.assertRaises(gb.InvalidArgumentError, health_request, *wrong)
+        self.assertEqual(health_request("/", "[::1]:80", 0.5).options(), {"check_host": "[::1]:80", "check_timeout_ms": 500})
 
     def test_a_full_backlog_is_no_failure_even_if_the_announced_address_refuses(self):
         listener = self.enterContext(socket.create_server(("127.0.0.1", 0), backlog=0))
@@ -59,8 +64,18 @@ class Rules(unittest.TestCase):
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
+    def handle(self):
+        if self.rfile.peek(1).startswith(b"\x16"):
+            self.server.tls_attempts.append(self.rfile.read1())
+        else:
+            super().handle()
+
     def do_GET(self):
-        self.send_response_only(self.server.status if self.path == "/health" else 404)
+        self.server.hosts.append(self.headers["Host"])
+        if (status := self.server.status) is None:
+            self.rfile.read()  # until the check gives up
+            return
+        self.send_response_only(status if self.path == "/health" else 404)
         self.end_headers()
 
 
@@ -79,8 +94,10 @@ class WithNode(ClientTest):
 
         self.enterContext(mock.patch.object(_messages, "request", request))
         self.enterContext(mock.patch.object(PathCheck, "interval", 0.05))
-        self.server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Handler))
+        self.server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
         self.server.status = 200
+        self.server.hosts = []
+        self.server.tls_attempts = []
 
     def serve(self):
         threading.Thread(target=self.server.serve_forever, args=(0.02,)).start()
@@ -92,9 +109,9 @@ class WithNode(ClientTest):
         context.load_cert_chain(self.home / "ca/ca.crt", self.home / "ca/ca.key")
         self.server.socket = context.wrap_socket(self.server.socket, server_side=True)
 
-    def offer(self, health_path=None, service="cart"):
-        definition = gb.ServiceDefinition(service, self.server.server_port)
-        offer = _offer.Offer(self.subject, definition, lambda: definition.port, health_path)
+    def offer(self, health_path=None, service="cart", host=None, timeout=None, address=None, **options):
+        definition = gb.ServiceDefinition(service, self.server.server_port, address=address)
+        offer = _offer.Offer(self.subject, definition, lambda: definition.port, health_request(health_path, host, timeout), **options)
         offer.start()
         self.addCleanup(offer.ended.wait, PATIENCE)
         self.addCleanup(offer.stop)
@@ -138,16 +155,70 @@ class WithNode(ClientTest):
         self.expect("healthy")
         self.assertEqual(self.sent_checks(), [[{"kind": "tcp"}, {"kind": "https", "path": "/health"}]])
 
-    def test_the_announcement_waits_for_the_health_path_and_says_so(self):
-        self.server.status = 302
+    def test_a_tls_server_that_answers_late_is_listed_meanwhile(self):
+        self.use_tls()
+        self.enterContext(mock.patch.object(_offer, "_GUESS_WAIT_SECONDS", 0))
+        self.offer("/health")
+        self.until(self.sent_checks)
         self.serve()
-        with mock.patch.object(_offer, "_SLOW_START_SECONDS", 0), self.assertLogs("goferbroke", "ERROR") as logs:
-            self.offer("/health")
-            self.until(lambda: logs.output)
-        self.assertIn("GET /health: status 302", logs.output[0])
-        self.assertEqual(self.sent_checks(), [])
+        self.expect("healthy")
+        self.assertEqual([checks[1]["kind"] for checks in self.sent_checks()], ["http", "https"])
+
+    def test_a_port_that_closes_connections_at_first_can_turn_out_to_have_tls(self):
+        self.enterContext(mock.patch.object(_offer, "_TICK_SECONDS", 0.05))
+        self.server.socket.settimeout(PATIENCE)
+        self.enterContext(mock.patch.object(_offer, "_GUESS_WAIT_SECONDS", PATIENCE))
+        self.offer("/health")
+        openings = []
+        while not openings or openings[-1] != b"\x16":
+            with self.server.socket.accept()[0] as connection:
+                openings.append(connection.recv(1))
+        self.use_tls()
+        self.serve()
+        self.expect("healthy")
+
+    def expect_output(self, ending):
+        self.until(lambda: [(each.health, each.output.endswith(ending)) for each in self.subject.instances()] == [("failing", True)])
+
+    def test_a_server_that_refuses_the_host_is_listed_and_gets_tls_once(self):
+        self.server.status = 400
+        self.serve()
+        self.offer("/health")
+        self.expect_output(f"status 400 (Host: 127.0.0.1:{self.server.server_port})")
+        self.assertEqual([attempt[-4:] for attempt in self.server.tls_attempts], [b"\r\n\r\n"])
         self.server.status = 204
         self.expect("healthy")
+
+    def test_a_known_scheme_is_not_guessed(self):
+        self.server.status = 400
+        self.serve()
+        self.offer("/health", scheme=lambda: "http")
+        self.until(self.subject.instances)
+        self.assertEqual(self.server.tls_attempts, [])
+
+    def test_the_process_reports_a_timeout_until_the_server_refuses(self):
+        self.server.status = None
+        self.serve()
+        carts = self.subject.follow_service("cart")
+        with self.assertLogs("goferbroke", "WARNING"):
+            self.offer("/health", host="cart.example", timeout=0.2, address="127.0.0.3", scheme=lambda: "http")
+            self.until(lambda: carts.instances)
+        self.assertTrue(carts.pick(allow_timed_out=True).is_timed_out)
+        self.assertTrue(self.subject.pick("cart", allow_timed_out=True).is_timed_out)
+        self.assertRaises(gb.NotFoundError, carts.pick, fallback=60)
+        self.server.status = 503
+        self.expect_output("status 503 (Host: cart.example)")
+        self.until(lambda: not carts.instances[0].is_timed_out)
+        self.assertEqual(set(self.server.hosts), {"cart.example"})
+
+    def test_an_old_node_gets_a_timeout_as_a_failure(self):
+        self.lacks_capabilities = True
+        self.server.status = None
+        self.serve()
+        with self.assertLogs("goferbroke", "WARNING"):
+            self.offer("/health", timeout=0.1, scheme=lambda: "http")
+            self.expect("failing")
+        self.assertEqual([fields for _, fields in self.requests if fields.keys() & {"timed_out", "check_timeout_ms"}], [])
 
     def test_the_process_takes_the_checks_over_after_a_rollback_and_keeps_them(self):
         self.use_tls()

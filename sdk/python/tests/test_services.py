@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 import asyncio
 import dataclasses
+import re
+import socket
 
 import goferbroke as gb
+from client_support import ClientTest
 from support import PATIENCE, NodeTest, options
 
 WEB = gb.ServiceDefinition("web", 80)
@@ -62,3 +65,23 @@ class Services(NodeTest):
                     self.assertFalse((await anext(lists))[0].health.is_offered)
 
         asyncio.run(follow())
+
+
+class BesideGofer(ClientTest):
+    def setUp(self):
+        super().setUp()
+        self.agent = self.start("a")
+        self.member = self.node("b", seeds=[self.agent.gossip])
+
+    def test_a_member_can_pick_what_only_timed_out(self):
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        port = silent.getsockname()[1]
+        self.start("c", "--service", f"web={port}", "--check", f"web=timeout=50ms failures=1 http://127.0.0.1:{port}/", seed=self.agent)
+        self.until(lambda: any(instance.is_timed_out for instance in self.member.instances("web")))
+        self.assertTrue(self.member.pick("web", allow_timed_out=True).is_timed_out)
+        self.assertEqual(self.member.follow_service("web").pick(allow_timed_out=True).port, port)
+        self.assertRaises(gb.NotFoundError, self.member.pick, "web", fallback=60)
+
+    def test_gofer_members_shows_a_member_s_version(self):
+        row = re.compile(r"^\W*b .* \d+\.\d+\.\d+(?![.\d])", re.MULTILINE)
+        self.until(lambda: row.search(self.gofer("members", "--node", self.agent.socket).replace("127.0.0.1", "")))

@@ -21,17 +21,22 @@ func Key(i catalog.Instance) string { return i.Service + "\x00" + i.Member + "\x
 func Random() uint64 { return new(maphash.Hash).Sum64() }
 
 // Pick follows the rule of docs/CLIENT.md. It returns nil if no instance is offered.
-func Pick(instances *Map[Instance]) *Instance { return PickTagged(instances, "") }
+func Pick(instances *Map[Instance]) *Instance { return PickWith(instances, catalog.PickOptions{}) }
 
-// PickTagged is Pick among the instances with a tag, or among all for "".
-func PickTagged(instances *Map[Instance], tag string) *Instance {
-	d := draw{tag: tag}
+// PickWith is Pick with the options' tag, and with timed-out instances if they are allowed. It knows no lost ones.
+func PickWith(instances *Map[Instance], options catalog.PickOptions) *Instance {
+	offered, timedOut := draw{tag: options.Tag}, draw{tag: options.Tag}
 	instances.Each(func(_ string, i *Instance) {
 		if i.Health.IsOffered() {
-			d.consider(i)
+			offered.consider(i)
+		} else if i.IsTimedOut && options.AllowTimedOut {
+			timedOut.consider(i)
 		}
 	})
-	return d.chosen
+	if offered.chosen != nil {
+		return offered.chosen
+	}
+	return timedOut.chosen
 }
 
 // A draw chooses by tag, zone and weight in one pass.

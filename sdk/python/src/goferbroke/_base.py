@@ -262,17 +262,18 @@ class BaseNode:
         """Lists instances in any state, by service, member and id. Some may be missing until the node is synced."""
         return list(map(instance_of, self._handle.instances(name_or_all(service), False)))
 
-    def pick(self, service: str, *, tag: str | None = None, fallback: float | None = None) -> Instance:
+    def pick(self, service: str, *, tag: str | None = None, fallback: float | None = None, allow_timed_out: bool = False) -> Instance:
         """Returns an offered instance, chosen at random by weight, from this node's zone if that has one.
 
         `tag` selects the instances with that tag. If none is offered, `fallback` allows those that were offered when their node
         was last heard, for so many seconds (at most 3,600). Such a result has `is_fallback`.
+        With `allow_timed_out`, those with `is_timed_out` come before these.
 
         Raises NotFoundError if there is none, or NotSyncedError if the node cannot know that yet.
         """
         fallback_ms = ticks("fallback", min(fallback, 3600), 1000, 3600) if fallback else 0
         try:
-            return instance_of(self._handle.instances(service, True, "" if tag is None else tag, fallback_ms)[0])
+            return instance_of(self._handle.instances(service, True, "" if tag is None else tag, fallback_ms, allow_timed_out)[0])
         except (NotFoundError, NotSyncedError) as error:
             cause = "the node is not synced yet; see wait_synced()" if error.code == EAGAIN else "the service has no healthy instance"
             raise error_for(error.code, cause, about=f"pick an instance of {service!r}") from None

@@ -49,10 +49,11 @@ def _check_of(id: str, health: str, output: str, name: str, kind: str, ttl: int,
 
 
 def instance_of(fields: tuple[Any, ...]) -> Instance:
-    _revision, service, member, id, host, port, health, output, zone, weight, warning_weight, tags, metadata, checks, is_fallback = fields
+    _revision, service, member, id, host, port, health, output, zone, weight, warning_weight, tags, metadata, checks, *marks = fields
+    is_fallback, is_timed_out = map(bool, marks)
     return Instance(
         service, member, id, host, port, Health(health), output, zone, weight, warning_weight, tuple(tags), dict(metadata),
-        tuple(_check_of(*check) for check in checks), is_fallback=bool(is_fallback),
+        tuple(_check_of(*check) for check in checks), is_fallback=is_fallback, is_timed_out=is_timed_out,
     )
 
 

@@ -272,7 +272,7 @@ def sorted_instances(candidates: Iterable[Candidate]) -> list[Instance]:
     return sorted(listed, key=lambda instance: (instance.service, instance.member, instance.id))
 
 
-def pick_among(service: str, candidates: Iterable[Candidate], tag: str | None, fallback: float) -> Instance:
+def pick_among(service: str, candidates: Iterable[Candidate], tag: str | None, fallback: float, allow_timed_out: bool = False) -> Instance:
     """The rule of docs/CLIENT.md, where `weight` is that of the present health."""
     if not isinstance(tag, str | None):
         raise TypeError(f"tag must be a str or None, not {type(tag).__name__}")
@@ -281,6 +281,8 @@ def pick_among(service: str, candidates: Iterable[Candidate], tag: str | None, f
     tagged = [each for each in candidates if not tag or tag in each.instance.tags]
     if offered := [each for each in tagged if each.instance.health.is_offered]:
         return _choose(offered)
+    if allow_timed_out and (timed_out := [each for each in tagged if each.instance.is_timed_out]):
+        return _choose(timed_out)
     earliest = time.monotonic() - min(fallback, _LOST_SECONDS_MAX)
     if lost := [each for each in tagged if each.lost_at > earliest]:
         return dataclasses.replace(_choose(lost), is_fallback=True)
@@ -306,23 +308,24 @@ class FollowedService(Followed[list[Instance]]):
         self._notice_fork()
         return sorted_instances(self._items.copy().values())
 
-    def pick(self, *, tag: str | None = None, fallback: float = 0) -> Instance:
+    def pick(self, *, tag: str | None = None, fallback: float = 0, allow_timed_out: bool = False) -> Instance:
         """As Node.pick. Raises NotFoundError. Without `allow_stale`, it raises NotSyncedError before the first complete state.
 
         With `tag`, only instances with that tag count. If none is offered, `fallback` allows one that was offered until its node
-        was lost, for so many seconds (at most 3,600). Such a result has `is_fallback`.
+        was lost, for so many seconds (at most 3,600). Such a result has `is_fallback`. With `allow_timed_out`, one whose check only
+        timed out comes before that. It has `is_timed_out` and may hang, so give your request a timeout.
         """
         self._notice_fork()
         try:
             if self._pick is not None and not self._is_closed:
-                return self._pick(self._name, tag=tag, fallback=fallback)
+                return self._pick(self._name, tag=tag, fallback=fallback, allow_timed_out=allow_timed_out)
             if self._content is Content.NOTHING:
                 raise error_for(EAGAIN, "no synced node has answered yet", about=f"pick an instance of {self._name!r}")
         except NotSyncedError as error:
             if self._allows_stale:
                 raise error_for(CODES["GB_ENOTFOUND"], error.message) from None
             raise
-        return pick_among(self._name, self._items.copy().values(), tag, fallback)
+        return pick_among(self._name, self._items.copy().values(), tag, fallback, allow_timed_out)
 
     def _remembered(self) -> list[tuple[str, str, str]]:
         """The keys of the possible fallbacks, for the request of a new watch."""

@@ -104,6 +104,8 @@ class Instance:
     checks: tuple[Check, ...] = ()
     is_fallback: bool = False
     """Whether pick() found no offered instance, and chose this one because it was offered when its node was last heard."""
+    is_timed_out: bool = False
+    """Whether it is FAILING only because checks got no answer in time. It may be busy, or hang."""
 
     @property
     def host_port(self) -> str:

@@ -61,7 +61,7 @@ def _candidate(service: str, given: str | Instance) -> Candidate:
             raise failure("GB_EINVAL", f"an instance must be HOST:PORT or a goferbroke.Instance, not {given!r}")
         host = host.strip("[]")
         return Candidate(Instance(service, host, default_id(service, None, int(port)), host, int(port)))
-    health = Health.DEAD if given.is_fallback else Health(given.health)
+    health = Health.DEAD if given.is_fallback else Health.FAILING if given.is_timed_out else Health(given.health)
     lost_at = time.monotonic() if given.is_fallback else -math.inf
     return Candidate(dataclasses.replace(given, service=service, health=health, is_fallback=False), lost_at=lost_at)
 
@@ -165,6 +165,7 @@ class FakeNode:
         """Replaces a service's instances, apart from those that the application has announced.
 
         "HOST:PORT" is a healthy instance. An Instance with `is_fallback` is one whose node has just been lost.
+        One with `is_timed_out` is failing, and only a pick with `allow_timed_out` finds it.
         """
         if isinstance(instances, str):
             raise TypeError(f"instances must be a list, such as [{instances!r}]")

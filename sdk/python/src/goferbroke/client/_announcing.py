@@ -70,8 +70,9 @@ class AsyncAnnouncement:
         if is_inherited or not (session.link is Link.AWAY and self._client._reconnect):
             await self._send()
 
-    def _report_without_waiting(self, health: Health, output: str) -> None:
-        self._hold.report = HealthReport(_messages.health_state(health, output), time.monotonic())
+    def _report_without_waiting(self, health: Health, output: str, is_timed_out: bool) -> None:
+        state = _messages.health_state(health, output) | ({"timed_out": True} if is_timed_out else {})
+        self._hold.report = HealthReport(state, time.monotonic())
         self._hold.due = 0
         self._session.wake()
 

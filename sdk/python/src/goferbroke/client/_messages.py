@@ -289,6 +289,7 @@ def keyed_candidate(item: Json) -> tuple[object, Candidate | None]:
     instance = Instance(
         *key, item.get("address", ""), item["port"], Health(item["health"]), item.get("output", ""), item.get("zone", ""), weight, weight,
         tuple(item.get("tags", ())), item.get("metadata", {}), tuple(map(_check, item.get("checks", ()))),
+        is_timed_out=item.get("timed_out", False),
     )
     return key, Candidate(instance, item.get("same_zone", False), lost_at, is_listed)
 

@@ -490,14 +490,15 @@ class Operations:
         """Lists instances in any state, by service, member and id. Without `reconnect`, some may be missing until the node is synced."""
         return sorted_instances(await self._candidates(service, synced=self._reconnect))
 
-    async def pick(self, service: str, *, tag: str | None = None, fallback: float = 0) -> Instance:
+    async def pick(self, service: str, *, tag: str | None = None, fallback: float = 0, allow_timed_out: bool = False) -> Instance:
         """As FollowedService.pick, which is faster. Without `allow_stale`, it waits for a synced node before it raises NotFoundError."""
         try:
-            return pick_among(service, await self._candidates(checked_name("service", service), synced=False), tag, fallback)
+            candidates = await self._candidates(checked_name("service", service), synced=False)
+            return pick_among(service, candidates, tag, fallback, allow_timed_out)
         except NotFoundError:
             if self._allows_stale:
                 raise
-        return pick_among(service, await self._candidates(service, synced=True), tag, fallback)
+        return pick_among(service, await self._candidates(service, synced=True), tag, fallback, allow_timed_out)
 
     async def watch_service(self, service: str | None = None) -> Stream[list[Instance]]:
         """Streams the result of instances() once the node is synced, and again after each change."""

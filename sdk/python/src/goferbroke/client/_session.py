@@ -77,7 +77,8 @@ class _Holding(enum.Enum):
 class NodeChecks(NamedTuple):
     """Checks that the node should run."""
 
-    definitions: list[Json]
+    fields: Json
+    """`checks`, and the other fields of `announce` that describe them."""
     on_declined: Callable[[str], None]
     """Gets the reason, at most once and on the session's thread. The hold has no checks from then on."""
 
@@ -110,7 +111,7 @@ class Hold(_Wish):
         now = time.monotonic()
         fields: Json = {"instance": self.instance, "age_ms": int((now - self.announced_at) * 1000)}
         if self.checks is not None:
-            fields["checks"] = self.checks.definitions
+            fields |= self.checks.fields
         if report is None:
             return fields
         fields["report_age_ms"] = int((now - report.made_at) * 1000)
@@ -390,7 +391,7 @@ class NodeSession:
     async def _report_or_announce(self, connection: Connection, hold: Hold) -> Json | Error:
         if hold.next_verb == "announce" or hold.report is None:
             return await self._announce(connection, hold)
-        answer = await self._ask(connection, "report_health", {"id": hold.name} | hold.report.state)
+        answer = await self._ask_with_report(connection, "report_health", {"id": hold.name} | hold.report.state)
         if isinstance(answer, Error) and answer.name == "GB_ENOTFOUND":
             # The hold has ended because the node used the id itself for a while.
             return await self._announce(connection, hold)
@@ -409,22 +410,32 @@ class NodeSession:
             capabilities = await self._capabilities(connection)
             if isinstance(capabilities, Error):
                 return capabilities
-            if "checks" not in capabilities["verbs"].get("announce", ()):
-                hold.drop_checks("the node is of release 0.5 or earlier, or is embedded in an application")
+            if not hold.checks.fields.keys() <= set(capabilities["verbs"].get("announce", ())):
+                hold.drop_checks("the node is too old for these checks, or is embedded in an application")
         if hold.state is _Holding.UNSENT:
             hold.state = _Holding.UNCERTAIN
         fields = hold.fields() | {"lease_ms": math.ceil(UNANSWERED_MAX * connection.heartbeat_interval * 1000)}
-        answer = await self._ask(connection, "announce", fields)
+        answer = await self._ask_with_report(connection, "announce", fields)
         if isinstance(answer, Error) and answer._node_code == "check_refused" and hold.checks is not None:
             hold.drop_checks(answer.message)
             return await self._send_definition(connection, hold)
         if isinstance(answer, Error) and _released.may_be_from_0_4(answer):
-            answer = await self._ask(connection, "announce", _released.fields_for_0_4("announce", fields))
+            answer = await self._ask_with_report(connection, "announce", _released.fields_for_0_4("announce", fields))
         if not isinstance(answer, Error):
             hold.name = answer.get("id", hold.name)
             hold.state = _Holding.HELD
             hold.next_verb = "report_health"
         return answer
+
+    async def _ask_with_report(self, connection: Connection, verb: str, fields: Json) -> Json | Error:
+        """To a node that lacks the field, a timeout is an ordinary failure."""
+        if "timed_out" in fields:
+            capabilities = await self._capabilities(connection)
+            if isinstance(capabilities, Error):
+                return capabilities
+            if "timed_out" not in capabilities["verbs"].get(verb, ()):
+                fields = {name: value for name, value in fields.items() if name != "timed_out"}
+        return await self._ask(connection, verb, fields)
 
     async def _capabilities(self, connection: Connection) -> Json | Error:
         if connection.capabilities is None:

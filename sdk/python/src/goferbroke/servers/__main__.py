@@ -11,6 +11,7 @@ import sys
 from .._errors import Error
 from .._instances import ServiceDefinition
 from ..client import Client
+from ._checks import health_request
 from ._offer import STOP_SIGNALS, Offer, check_definition
 from ._ports import is_taken
 
@@ -53,6 +54,8 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--address", help="the instance's address; by default the node's")
     parser.add_argument("--tag", action="append", default=[], help="a tag of the instance; may be repeated")
     parser.add_argument("--health-path", metavar="PATH", help="offer the server only while a GET of this path gives 2xx")
+    parser.add_argument("--health-host", metavar="HOST", help="the Host header of that request; by default the address and port")
+    parser.add_argument("--health-timeout", type=float, metavar="SECONDS", help="its time limit, from 0.1 to 60; by default 5")
     parser.add_argument("--settle-time", type=float, default=1, metavar="SECONDS", help="the wait after the withdrawal; by default 1")
     parser.add_argument("--shared-port", action="store_true", help="allow a port that is already open, such as that of a proxy")
     parser.add_argument("service")
@@ -70,11 +73,12 @@ def main() -> int:
         parser.error(f"put {given.command[0]} before the service's name; everything after the port is the server's command")
     try:
         definition = ServiceDefinition(given.service, given.port, address=given.address, tags=given.tag)
-        check_definition(definition, given.health_path)
+        check_definition(definition)
+        health = health_request(given.health_path, given.health_host, given.health_timeout)
         if not given.shared_port and is_taken(given.address, given.port):
             parser.error(f"port {given.port} is already in use; stop the program that has it, or give --shared-port")
         client = Client(given.node, token_file=given.token_file, reconnect=True, settle_time=given.settle_time)
-        offer = Offer(client, definition, lambda: definition.port, given.health_path)
+        offer = Offer(client, definition, lambda: definition.port, health)
         server = _Server(given.command)
     except (Error, OSError) as error:
         parser.error(str(error))

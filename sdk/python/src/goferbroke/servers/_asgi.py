@@ -10,6 +10,7 @@ from .._instances import ServiceDefinition, definition_of
 from ..client._clients import AsyncClient, Client
 from ..client._errors import log
 from ..testing import FakeClient, _default_stand_in, _FakeOperations
+from ._checks import health_request
 from ._offer import Offer, check_definition
 from ._ports import is_taken
 
@@ -36,16 +37,17 @@ class AnnounceMiddleware:
         app = AnnounceMiddleware(app, "cart", 8000, health_path="/health")           # any framework
 
     The instance is offered while its port is open, and a GET of `health_path`, if given, answers with 2xx.
+    `health_host` is that request's Host header. `health_timeout` is its time limit, from 0.1 to 60 seconds, and 5 by default.
     """
 
     def __init__(
         self, app: Application, service: str | ServiceDefinition, port: int | None = None, *, client: Client | AsyncClient | None = None,
-        health_path: str | None = None,
+        health_path: str | None = None, health_host: str | None = None, health_timeout: float | None = None,
     ) -> None:
         self._app = app
         self._definition = definition_of(service, port, {})
-        check_definition(self._definition, health_path)
-        self._health_path = health_path
+        check_definition(self._definition)
+        self._health = health_request(health_path, health_host, health_timeout)
         self._client = client or _default_stand_in()
         self._lifespan = _LifespanSupport.UNKNOWN
 
@@ -79,7 +81,7 @@ class AnnounceMiddleware:
             async with await client.announce(self._definition):
                 yield
         else:
-            offer = Offer(client, self._definition, lambda: self._definition.port, self._health_path)
+            offer = Offer(client, self._definition, lambda: self._definition.port, self._health)
             offer.delay_stop_signals()
             # An open port belongs to another worker, or to another program. In that case uvicorn is about to fail.
             offer.start(_BIND_SECONDS if is_taken(None, self._definition.port) else 0)

@@ -2,9 +2,11 @@
 """A server's checks. The node runs them if it can. Otherwise this process does, by the node's rules."""
 
 import _thread
+import contextlib
 import dataclasses
 import enum
 import functools
+import math
 import re
 import time
 from collections.abc import Callable, Sequence
@@ -13,18 +15,60 @@ from typing import NamedTuple
 
 from .._instances import Health
 from .._runtime import start_native_thread, unpatched
+from .._values import check_seconds
 from .._waiting import Outcome
 from ..client._errors import failure
 from ..client._messages import Json, text
-from ._http import Scheme, get_status
+from ._http import Scheme, answers_tls, authority_of, get_status
 from ._ports import Target
 
 _FAILURES_TO_FAIL = 2
+_DEFAULT_TIMEOUT_SECONDS = 5.0
+_GUESS_SECONDS = 60  # A server may open its port long before it answers.
 
 
-def check_health_path(path: str | None) -> None:
-    if path is not None and (not re.fullmatch("/[!-~]{0,1023}", text("health_path", path)) or "#" in path):
+class HealthRequest(NamedTuple):
+    path: str
+    host: str | None = None
+    timeout: float | None = None
+
+    def options(self) -> Json:
+        """The fields of `announce`. Release 0.6 has none of them."""
+        given = {"check_host": self.host, "check_timeout_ms": self.timeout and round(self.timeout * 1000)}
+        return {name: value for name, value in given.items() if value is not None}
+
+
+def health_request(path: str | None, host: str | None, timeout: float | None) -> HealthRequest | None:
+    """Raises what the node would, while the caller can still see it."""
+    if path is None:
+        if host is not None or timeout is not None:
+            raise failure("GB_EINVAL", "a health check's host and timeout need a health path")
+        return None
+    if not re.fullmatch("/[!-~]{0,1023}", text("health_path", path)) or "#" in path:
         raise failure("GB_EINVAL", f'a health path begins with "/" and has up to 1024 visible ASCII characters but no "#", unlike {path!r}')
+    if host is not None and not re.fullmatch(r"[-\w.:\[\]]{1,255}", text("health_host", host), re.ASCII):
+        raise failure("GB_EINVAL", f"a health check's host is a name or address with an optional port, up to 255 characters, not {host!r}")
+    if timeout is not None:
+        check_seconds("health_timeout", timeout)
+        if not 0.1 <= timeout <= 60:
+            raise failure("GB_EINVAL", f"a health check's timeout must be from 0.1 to 60 seconds, not {timeout!r}")
+    return HealthRequest(path, host, timeout)
+
+
+def guess_scheme(target: Target, request: HealthRequest) -> Scheme | None:
+    """Only a server that has refused plain HTTP gets TLS. None if it answers neither, as a TCP proxy does before its server is up."""
+    plain: Scheme | None = None
+    try:
+        with target.connect(_GUESS_SECONDS) as connection, contextlib.suppress(ConnectionError):
+            host = request.host or authority_of(connection)
+            # nginx and Go answer plain HTTP on a TLS port with 400. Other servers close the connection.
+            if get_status(connection, "http", host, request.path, time.monotonic() + _GUESS_SECONDS) != HTTPStatus.BAD_REQUEST:
+                return "http"
+            plain = "http"
+        with target.connect(_GUESS_SECONDS) as connection:
+            return "https" if answers_tls(connection, time.monotonic() + _GUESS_SECONDS) else plain
+    except OSError:
+        return None
 
 
 class Verdict(enum.Enum):
@@ -36,7 +80,7 @@ class Verdict(enum.Enum):
 class Result(NamedTuple):
     verdict: Verdict
     output: str = ""
-    may_need_tls: bool = False
+    is_timed_out: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -48,9 +92,9 @@ class PortCheck:
     def definition(self) -> Json:
         return {"kind": "tcp"}
 
-    def run(self) -> Result:
+    def run(self, timeout_max: float = math.inf) -> Result:
         try:
-            with self.target.connect(self.timeout):
+            with self.target.connect(min(self.timeout, timeout_max)):
                 return Result(Verdict.PASSED)
         except ConnectionRefusedError:
             return Result(Verdict.FAILED, "the port refuses connections")
@@ -62,23 +106,29 @@ class PortCheck:
 class PathCheck:
     target: Target
     scheme: Scheme
-    path: str
+    request: HealthRequest
     interval = 2.0
-    timeout = 5.0
+
+    @property
+    def timeout(self) -> float:
+        return self.request.timeout or _DEFAULT_TIMEOUT_SECONDS
 
     def definition(self) -> Json:
-        return {"kind": self.scheme, "path": self.path}
+        return {"kind": self.scheme, "path": self.request.path}
 
-    def run(self) -> Result:
+    def run(self, timeout_max: float = math.inf) -> Result:
+        path, host, _ = self.request
+        timeout = min(self.timeout, timeout_max)
         try:
-            with self.target.connect(self.timeout) as connection:
-                status = get_status(connection, self.scheme, self.path, time.monotonic() + self.timeout)
+            with self.target.connect(timeout) as connection:
+                host = host or authority_of(connection)
+                status = get_status(connection, self.scheme, host, path, time.monotonic() + timeout)
         except OSError as error:
-            return Result(Verdict.FAILED, f"GET {self.path}: {error}", may_need_tls=isinstance(error, ConnectionError))
-        if 200 <= status < 300:
-            return Result(Verdict.PASSED)
-        # nginx and Go answer plain HTTP on a TLS port with 400.
-        return Result(Verdict.FAILED, f"GET {self.path}: status {status}", may_need_tls=status == HTTPStatus.BAD_REQUEST)
+            return self._failure(str(error), host, is_timed_out=isinstance(error, TimeoutError))
+        return Result(Verdict.PASSED) if 200 <= status < 300 else self._failure(f"status {status}", host)
+
+    def _failure(self, cause: str, host: str | None, is_timed_out: bool = False) -> Result:
+        return Result(Verdict.FAILED, f"GET {self.request.path}: {cause}" + (f" (Host: {host})" if host else ""), is_timed_out)
 
 
 Check = PortCheck | PathCheck
@@ -87,16 +137,18 @@ Check = PortCheck | PathCheck
 class LocalChecks:
     """Reports each change of the worst state."""
 
-    def __init__(self, report: Callable[[Health, str], None]) -> None:
+    def __init__(self, report: Callable[[Health, str, bool], None]) -> None:
+        """`report` gets the health, the output, and whether all failures are timeouts."""
         self._report = report
-        self._failing: dict[Check, str] = {}
+        self._failing: dict[Check, Result] = {}
         self._lock = unpatched(_thread, "allocate_lock")()
         self._stopped: Outcome[None] = Outcome("the checks still run")
 
     def start(self, checks: Sequence[Check]) -> None:
         """The first run comes before the announcement, because the node may have declined for a server that is down."""
         for check in checks:
-            if (result := check.run()).verdict is Verdict.FAILED:
+            # The client's only thread waits for this run.
+            if (result := check.run(_DEFAULT_TIMEOUT_SECONDS)).verdict is Verdict.FAILED:
                 self._publish(check, result)
             start_native_thread(functools.partial(self._repeat, check))
 
@@ -113,7 +165,8 @@ class LocalChecks:
                 failures = 0
             elif result.verdict is Verdict.FAILED:
                 failures += 1
-                if failures == _FAILURES_TO_FAIL:
+                known = self._failing.get(check)
+                if failures >= _FAILURES_TO_FAIL and (known is None or known.is_timed_out != result.is_timed_out):
                     self._publish(check, result)
             if self._stopped.ends_within(check.interval):
                 return
@@ -121,7 +174,9 @@ class LocalChecks:
     def _publish(self, check: Check, result: Result) -> None:
         with self._lock:
             if result.verdict is Verdict.FAILED:
-                self._failing[check] = result.output
+                self._failing[check] = result
             else:
                 del self._failing[check]
-            self._report(Health.FAILING if self._failing else Health.HEALTHY, "; ".join(self._failing.values()))
+            failures = self._failing.values()
+            is_timed_out = bool(failures) and all(each.is_timed_out for each in failures)
+            self._report(Health.FAILING if failures else Health.HEALTHY, "; ".join(each.output for each in failures), is_timed_out)

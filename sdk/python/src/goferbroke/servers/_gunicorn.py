@@ -10,21 +10,26 @@ from typing import Any
 from .._instances import ServiceDefinition, definition_of
 from ..client._clients import Client
 from ..testing import _default_stand_in
+from ._checks import health_request
+from ._http import Scheme
 from ._offer import Offer, check_definition
 from ._workers import GroupStop
 
 
 def gunicorn_hook(
-    service: str | ServiceDefinition, port: int | None = None, *, client: Client | None = None, health_path: str | None = None
+    service: str | ServiceDefinition, port: int | None = None, *, client: Client | None = None, health_path: str | None = None,
+    health_host: str | None = None, health_timeout: float | None = None,
 ) -> Callable[[Any], None]:
     """For gunicorn.conf.py: `when_ready = gunicorn_hook("cart", health_path="/health")`.
 
     The instance is offered while its port is open, and a GET of `health_path`, if given, answers with 2xx.
+    `health_host` is that request's Host header. `health_timeout` is its time limit, from 0.1 to 60 seconds, and 5 by default.
     Without `client`, it makes a Client(reconnect=True).
     Without a port, or with 0, the instance has that of the first TCP address in `bind`.
     """
     definition = definition_of(service, (port or 0) if isinstance(service, str) else port, {})
-    check_definition(dataclasses.replace(definition, port=definition.port or 1), health_path)  # The port may not be known yet.
+    check_definition(dataclasses.replace(definition, port=definition.port or 1))  # The port may not be known yet.
+    health = health_request(health_path, health_host, health_timeout)
     chosen_client = client or _default_stand_in()
 
     def when_ready(server: Any) -> None:
@@ -40,7 +45,13 @@ def gunicorn_hook(
         def present_port() -> int | None:
             return (definition.port or _bound_port(server)) if booted[0] else None
 
-        offer = Offer(chosen_client, definition, present_port, health_path, has_port_check=_needs_port_check(server, definition.port))
+        def scheme() -> Scheme | None:
+            if definition.port not in (0, _bound_port(server)):
+                return None  # The port is a proxy's.
+            return "https" if server.cfg.is_ssl else "http"
+
+        has_port_check = _needs_port_check(server, definition.port)
+        offer = Offer(chosen_client, definition, present_port, health, has_port_check=has_port_check, scheme=scheme)
         stop = GroupStop()
         stop.delay_in_master(offer)
         _after_worker_boot(server, stop.delay_in_worker)

@@ -12,6 +12,7 @@ from typing import Literal, TypeVar
 T = TypeVar("T")
 Scheme = Literal["http", "https"]
 _ANSWER_SIZE_MAX = 65536
+_TLS_ALERT_OR_HANDSHAKE = (b"\x15", b"\x16")
 _FINAL_STATUS = re.compile(rb"^HTTP/1\.[01] ([2-9]\d\d)", re.MULTILINE)
 
 
@@ -49,6 +50,11 @@ class _Encrypted:
     def receive(self) -> bytes:
         return self._complete(lambda: self._tls.read(_ANSWER_SIZE_MAX))
 
+    def hello(self) -> bytes:
+        with contextlib.suppress(ssl.SSLWantReadError):
+            self._tls.do_handshake()
+        return self._outgoing.read()
+
     def _complete(self, step: Callable[[], T]) -> T:
         while True:
             with contextlib.suppress(ssl.SSLWantReadError):
@@ -59,13 +65,26 @@ class _Encrypted:
             self._incoming.write(data)
 
 
-def get_status(connection: socket.socket, scheme: Scheme, path: str, deadline: float) -> int:
-    """Raises OSError unless the server sends a status."""
+def authority_of(connection: socket.socket) -> str:
     host, port = connection.getpeername()[:2]
-    authority = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def answers_tls(connection: socket.socket, deadline: float) -> bool:
+    plain = _Plain(connection, deadline)
+    try:
+        # A plain server would block a worker until its "request" ends. To a TLS server, these four bytes are less than a record's header.
+        plain.send(_Encrypted(plain).hello() + b"\r\n\r\n")
+        return plain.receive().startswith(_TLS_ALERT_OR_HANDSHAKE)
+    except OSError:
+        return False
+
+
+def get_status(connection: socket.socket, scheme: Scheme, host: str, path: str, deadline: float) -> int:
+    """Raises OSError unless the server sends a status."""
     plain = _Plain(connection, deadline)
     stream: _Plain | _Encrypted = _Encrypted(plain) if scheme == "https" else plain
-    stream.send(f"GET {path} HTTP/1.1\r\nHost: {authority}\r\nConnection: close\r\n\r\n".encode())
+    stream.send(f"GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode())
     answer = stream.receive()
     # It reads the body too, because the server might log a connection that was reset.
     with contextlib.suppress(OSError):

@@ -4,6 +4,7 @@
 import asyncio
 import dataclasses
 import enum
+import functools
 import logging
 import os
 import signal
@@ -24,7 +25,8 @@ from ..client._operations import Operations
 from ..client._retrying import is_passing
 from ..client._session import Hold, NodeChecks
 from ..client._waiters import BLOCKING, run_blocking, sleep_until
-from ._checks import Check, LocalChecks, PathCheck, PortCheck, Verdict, check_health_path
+from ._checks import Check, HealthRequest, LocalChecks, PathCheck, PortCheck, guess_scheme
+from ._http import Scheme
 from ._ports import Reach, Target, probe
 
 T = TypeVar("T")
@@ -32,13 +34,14 @@ STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _STARTING_TICK_SECONDS = 0.1
 _TICK_SECONDS = 1.0
 _SLOW_START_SECONDS = 10
+_GUESS_WAIT_SECONDS = 2
+_GUESS_PAUSE_SECONDS_MAX = 60
 _WITHDRAWAL_SECONDS = 3  # A restarted node offers an instance for this long without its client.
 
 
-def check_definition(definition: ServiceDefinition, health_path: str | None) -> None:
+def check_definition(definition: ServiceDefinition) -> None:
     """Raises what announce() would, while the caller can still see it."""
     _messages.definition(definition)
-    check_health_path(health_path)
     if definition.ttl is not None:
         raise failure("GB_EINVAL", "a server's instance takes no ttl, because nothing renews it; use health_path or Client.announce")
 
@@ -61,19 +64,22 @@ class _Phase(enum.Enum):
 
 
 class Offer:
-    """Offers an instance from the moment that its checks pass until stop()."""
+    """Announces an instance from the moment that its port is open until stop(). Its checks decide whether it is offered."""
 
     def __init__(
         self, client: Client | Operations | None, definition: ServiceDefinition, port: Callable[[], int | None],
-        health_path: str | None = None, *, has_port_check: bool = True,
+        health: HealthRequest | None = None, *, has_port_check: bool = True, scheme: Callable[[], Scheme | None] = lambda: None,
     ) -> None:
-        """`port` gives the server's present port, or None while the server cannot answer."""
+        """`port` gives the server's present port, or None while the server cannot answer. `scheme` gives None if it is unknown."""
         self._owns_client = client is None
         client = client or Client(reconnect=True)
         self._client = client._operations if isinstance(client, Client) else client
         self._definition = definition
         self._port = port
-        self._health_path = health_path
+        self._health = health
+        self._configured_scheme = scheme
+        self._guessed_scheme: Scheme = "http"
+        self._guess: Outcome[None] | None = None
         self._has_port_check = has_port_check
         self._phase = _Phase.WAITING
         self._started_at = time.monotonic()
@@ -157,12 +163,9 @@ class Offer:
         while not self._stopping.ends_within(pause):
             pause = _STARTING_TICK_SECONDS
             try:
-                if (port := self._port()) is None or not self._is_listening(port):
-                    continue
-                if (checks := self._passing_checks(port)) is None:
-                    pause = _TICK_SECONDS
-                else:
-                    self._offer(port, checks)
+                if (port := self._port()) is not None and self._is_listening(port):
+                    self._begin_guess(port)
+                    self._offer(port)
             except Error as error:
                 self._phase = _Phase.WAITING
                 if self._client._is_closed:
@@ -195,29 +198,35 @@ class Offer:
             self._log_once("the port accepts no connections, so the instance is not announced yet; check the port", details)
         return reach is not Reach.CLOSED
 
-    def _passing_path_check(self, target: Target, path: str) -> PathCheck | None:
-        """Also finds out whether the port has TLS, which neither a lifespan nor a command line says."""
-        outputs = []
-        for check in (PathCheck(target, "http", path), PathCheck(target, "https", path)):
-            result = check.run()
-            if result.verdict is Verdict.PASSED:
-                return check
-            outputs.append(f"{check.scheme}={result.output!r}")
-            if not result.may_need_tls:
-                break
-        if self._is_start_slow:
-            self._log_once("the health path does not answer with 2xx, so the instance is not announced yet", " ".join(outputs))
-        return None
+    def _scheme(self) -> Scheme:
+        return self._configured_scheme() or self._guessed_scheme
 
-    def _passing_checks(self, port: int) -> list[Check] | None:
+    def _begin_guess(self, port: int) -> None:
+        """Neither a lifespan nor a command line says whether a port has TLS. A server that does not answer yet is announced meanwhile."""
+        if self._health is None or self._guess is not None or self._configured_scheme() is not None:
+            return
+        guess = self._guess = Outcome[None]("the server has not answered yet")
+
+        def run(request: HealthRequest) -> None:
+            pause = _TICK_SECONDS
+            while (scheme := guess_scheme(Target(self._host, port), request)) is None:
+                if self._stopping.ends_within(pause):
+                    return
+                pause = min(2 * pause, _GUESS_PAUSE_SECONDS_MAX)
+            self._guessed_scheme = scheme
+            guess.succeed(None)
+
+        start_native_thread(functools.partial(run, self._health))
+        guess.ends_within(_GUESS_WAIT_SECONDS)
+
+    def _checks(self, port: int, scheme: Scheme) -> list[Check]:
         target = Target(self._host, port)
         checks: list[Check] = [PortCheck(target)] if self._has_port_check else []
-        if self._health_path is None:
-            return checks
-        path_check = self._passing_path_check(target, self._health_path)
-        return None if path_check is None else [*checks, path_check]
+        return checks if self._health is None else [*checks, PathCheck(target, scheme, self._health)]
 
-    def _hold_while_serving(self, port: int, checks: list[Check]) -> AsyncAnnouncement:
+    def _hold_while_serving(self, port: int) -> AsyncAnnouncement:
+        scheme = self._scheme()
+        checks = self._checks(port, scheme)
         hold = Hold(_messages.definition(dataclasses.replace(self._definition, port=port)), time.monotonic(), None)
         announcement = AsyncAnnouncement(self._client, hold)
         local_checks = LocalChecks(announcement._report_without_waiting)
@@ -227,21 +236,22 @@ class Offer:
             local_checks.start(checks)
 
         if checks:
-            hold.checks = NodeChecks([check.definition() for check in checks], on_declined=check_locally)
+            options = {} if self._health is None else self._health.options()
+            hold.checks = NodeChecks({"checks": [check.definition() for check in checks]} | options, on_declined=check_locally)
         try:
             self._finish(announcement._start())
-            while self._port() == port and not self._stopping.ends_within(_TICK_SECONDS):
+            while self._port() == port and self._scheme() == scheme and not self._stopping.ends_within(_TICK_SECONDS):
                 pass
         finally:
             local_checks.stop()
         return announcement
 
-    def _offer(self, port: int, checks: list[Check]) -> None:
-        """Returns when the server stops, or moves to another port."""
+    def _offer(self, port: int) -> None:
+        """Returns when the server stops, or has another port or scheme."""
         self._phase = _Phase.OFFERED
         if self._stopping.ends_within(0):
             return
-        announcement = self._hold_while_serving(port, checks)
+        announcement = self._hold_while_serving(port)
         self._finish(announcement._withdraw(settle_time=0))
         if self._phase is _Phase.ENDED:
             return
