@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The checks that an announcement carries, against real ports."""
 
+import contextlib
 import http.server
 import signal
 import socket
@@ -8,7 +9,8 @@ import threading
 
 import network
 from client import StreamClient
-from support import Case, interrupt, wait_until
+from dns_support import dig, serving
+from support import PATIENCE, Case, Node, interrupt, wait_until
 
 TCP = {"kind": "tcp"}
 HEALTH = {"kind": "http", "path": "/health"}
@@ -16,6 +18,7 @@ HEALTH = {"kind": "http", "path": "/health"}
 
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
+        self.server.hosts.append(self.headers["Host"])
         self.send_error(self.server.status if self.path == "/health" else 404, explain="secret")
 
     def log_message(self, *_):
@@ -35,6 +38,15 @@ class AnnouncedCheckTests(Case):
         listener = self.enterContext(socket.create_server((host, port), backlog=backlog))
         self.port = listener.getsockname()[1]
         return listener
+
+    def serve(self, status: int) -> http.server.HTTPServer:
+        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Handler))
+        server.status = status
+        server.hosts = []
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        self.addCleanup(server.shutdown)
+        self.port = server.server_port
+        return server
 
     def announce(self, *checks, **fields):
         instance = {"service": "cart", "id": "cart", "port": self.port, **fields}
@@ -65,14 +77,10 @@ class AnnouncedCheckTests(Case):
         self.assertEqual(self.instances()[0]["health"], "healthy")
 
     def test_a_health_path_decides_and_its_body_stays_private(self):
-        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Handler))
-        server.status = 503
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.addCleanup(server.shutdown)
-        self.port = server.server_port
+        server = self.serve(503)
         self.announce(TCP, HEALTH)
         self.wait_for("failing")
-        self.assertEqual(self.instances()[0]["output"], "HTTP status 503")
+        self.assertEqual(self.instances()[0]["output"], f"HTTP status 503 (Host: 127.0.0.1:{self.port})")
         server.status = 200
         self.wait_for("healthy")
         # After a crash of the node, "starting" would end the fallback of its callers.
@@ -81,6 +89,63 @@ class AnnouncedCheckTests(Case):
         self.announce(TCP, HEALTH)
         self.node.expect("service is healthy")
         self.assertNotIn("service is starting", self.node.text)
+
+    def test_the_host_can_be_set_but_only_to_a_host(self) -> None:
+        server = self.serve(200)
+        request = {"verb": "announce", "instance": {"service": "cart", "port": self.port}, "checks": [HEALTH]}
+        wrong = [{"check_host": host} for host in ("", "a\r\nb: c", "a b", "a" * 256)]
+        wrong += [{"check_timeout_ms": 99}, {"check_timeout_ms": 60_001}, {"checks": [TCP], "check_host": "a"}, {"timed_out": True}]
+        for fields in wrong:
+            self.assertEqual(self.client.ask(**request | fields)["error"]["code"], "bad_request", fields)
+        self.client.ask(**request, check_host="cart.example")
+        self.wait_for("healthy")
+        self.start("--service", "web=80", "--check", f"web=host=web.example:80 http://127.0.0.1:{self.port}/health", name="n2")
+        self.wait_for("healthy")
+        self.assertEqual(set(server.hosts), {"cart.example", "web.example:80"})
+
+    def test_dns_can_answer_with_what_only_timed_out_until_it_is_drained_or_closed(self) -> None:
+        def ports(node: Node, name: str = "cart") -> list[int]:
+            return [int(record.split()[2]) for record in dig(serving(node), f"{name}.service.gofer", "SRV").data]
+
+        allowing = self.place.join("n2", self.node, arguments=("--dns", "0", "--dns-allow-timed-out"))
+        plain = self.place.join("n3", self.node, arguments=("--dns", "0", "--dns-fallback", "5m"))
+        silent = self.listen()
+        instance = {"service": "cart", "id": "busy", "port": self.port, "tags": ["v2"]}
+        self.client.ask(verb="announce", instance=instance, checks=[TCP, HEALTH], check_timeout_ms=100, lease_ms=600_000)
+        wait_until(lambda: ports(allowing) == [self.port], "the instance has timed out")
+        wait_until(lambda: plain.ask("services", "--json").json["services"][0].get("timed_out"), "n3 knows that")
+        self.assertEqual(ports(plain), [])
+        self.assert_exit(allowing.ask("services", "add", "cart=80"), 0)
+        self.assertEqual((ports(allowing), ports(allowing, "v2.cart")), ([80], [self.port]))
+        silent.close()
+        wait_until(lambda: ports(allowing, "v2.cart") == [], "the closed port is not in the answer")
+        self.client.ask(verb="announce", instance=instance | {"port": 81}, health="failing", timed_out=True, lease_ms=600_000)
+        wait_until(lambda: ports(allowing, "v2.cart") == [81], "the application's own timeout counts")
+        self.assert_exit(self.node.ask("services", "drain", "busy", "--strict"), 0)
+        self.assertEqual(ports(allowing, "v2.cart"), [])
+
+    def test_a_hundred_ids_on_one_port_cause_as_many_connections_as_one(self) -> None:
+        def accept_all(listener: socket.socket) -> int:
+            count = 0
+            with contextlib.suppress(BlockingIOError):
+                while True:
+                    listener.accept()[0].close()
+                    count += 1
+            return count
+
+        crowded = self.listen(backlog=1024)
+        for number in range(100):
+            self.announce(TCP, id=f"cart-{number}")
+        single = self.listen()
+        self.announce(TCP)
+        crowded.setblocking(False)
+        accept_all(crowded)
+        single.settimeout(PATIENCE)
+        for _ in range(4):  # the announcement's own connection, and three runs
+            single.accept()[0].close()
+        self.assertIn(accept_all(crowded), range(1, 6))
+        crowded.close()
+        wait_until(lambda: [each["health"] for each in self.instances()].count("failing") == 100, "all ids have the result")
 
     def test_a_server_that_the_node_cannot_reach_is_refused(self):
         self.listen("127.0.0.2")

@@ -3,10 +3,13 @@
 
 import os
 import re
+import socket
 import statistics
+import subprocess
 import time
 from pathlib import Path
 
+import network
 import test_dns_load
 from client import StreamClient
 from consul_support import OPEN_API, PASSING, api_of
@@ -33,6 +36,31 @@ def bytes_sent(clients):
 def cpu_seconds(node):
     fields = Path(f"/proc/{node.popen.pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+class CheckCostTests(Case):
+    def test_ten_announced_servers_cost_the_same_beside_100_interfaces(self):
+        if reason := network.obstacle():
+            self.skipTest(reason)
+        hosts = network.Network(2)
+        self.addCleanup(hosts.close)
+        commands = "".join(f"link add v{n} type veth peer name w{n}\naddress add 10.78.{n}.1/24 dev v{n}\n" for n in range(50))
+        subprocess.run([*hosts.inside(2), "ip", "-batch", "-"], input=commands, text=True, check=True)
+        nodes = []
+        for host in (1, 2):
+            with hosts.entered(host):
+                node = self.place.found(f"n{host}", host=hosts.address(host), cluster=f"checks-{host}")
+                listeners = [self.enterContext(socket.create_server(("", 0), backlog=1024)) for _ in range(10)]
+            client = self.enterContext(StreamClient(node.socket))
+            for number, listener in enumerate(listeners):
+                instance = {"service": f"s{number}", "port": listener.getsockname()[1]}
+                self.assertIn("id", client.ask(verb="announce", instance=instance, checks=[{"kind": "tcp"}], lease_ms=600_000))
+            nodes.append(node)
+        before = [cpu_seconds(node) for node in nodes]
+        time.sleep(IDLE_SECONDS)
+        few, many = ((cpu_seconds(node) - start) / IDLE_SECONDS for node, start in zip(nodes, before, strict=True))
+        print(f"services: ten port checks take {few:.2%} of a core beside 2 interfaces, and {many:.2%} beside 102")
+        self.assertLessEqual(many, 1.2 * few)
 
 
 class RegistrationTests(Case):

@@ -139,6 +139,14 @@ class FaultTests(TLSCase):
         self.assert_exit(other.ask("tags", "delete", "service.web"), 0)
         code, findings = expect_findings(first, {"service_down": ["n1"]})
         self.assertEqual((code, findings["service_down"]["details"]), (1, ["web is failing on n1 (connection refused)"]))
+        self.assertIn("`gofer services web`", findings["service_down"]["advice"])
+
+    def test_a_long_heartbeat_interval(self) -> None:
+        node = self.place.found("n1")
+        self.assert_exit(node.ask("config", "set", "Cluster.HeartbeatInterval", "1h"), 0, "warning", "3600 s")
+        expect_findings(node, {"heartbeat_interval_long": ["n1"]})
+        self.assertEqual(node.ask("config", "set", "Cluster.HeartbeatInterval", "30s").error, "")
+        expect_findings(node, {})
 
     def test_a_full_disk_is_critical(self):
         disk = self.folder / "disk"
@@ -176,6 +184,7 @@ class FaultTests(TLSCase):
         wait_until(lambda: statuses(first)["n3"] == "dead", "n3 is dead")
         code, found = expect_findings(first, {"member_dead": ["n3"]})
         self.assertEqual((code, found["member_dead"]["severity"]), (1, "critical"))
+        self.assertIn("`gofer forget n3`", found["member_dead"]["advice"])
 
 
 class TLSFaultTests(TLSCase):

@@ -40,6 +40,14 @@ class VerdictTests(ReloadCase):
         self.configure("Tags { role = web }")
         self.assertEqual(self.node.ask("reload", "--json").json["after_restart"], [])
 
+    def test_it_warns_of_an_edit_that_a_flag_overrides(self) -> None:
+        self.start("--log-level", "info")
+        self.configure("LogLevel = debug")
+        warnings = self.node.ask("reload", "--json").json["warnings"]
+        self.assertEqual(len(warnings), 1, warnings)
+        self.assertRegex(warnings[0], "LogLevel .* no effect.*--log-level")
+        self.assertEqual(self.node.ask("reload", "--json").json["warnings"], [])
+
     def test_a_wrong_file_is_a_problem_until_a_reload_succeeds(self):
         self.start()
         self.configure("Tags { role = api }", "LogLevel = loud")

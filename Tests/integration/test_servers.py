@@ -17,6 +17,7 @@ from support import PATIENCE, ROOT, Case, interrupt, wait_until
 
 PYTHON_RECIPES = recipes_of("sdk/python/SERVERS.md")
 SETTLE_SECONDS = 1
+SITE = "cart.example.com"
 # Callers learn of a withdrawal late. On loopback they would not, and a server that did not settle would pass.
 CALLER_LAG_SECONDS = 0.15
 # It answers the health path, and is quick to import.
@@ -66,7 +67,7 @@ class Callers:
                 port = self.carts.pick(fallback=self.fallback).port
                 time.sleep(CALLER_LAG_SECONDS)
                 with connect(port) as connection:
-                    connection.request("GET", "/")
+                    connection.request("GET", "/", headers={"Host": SITE})
                     self.answers.append(answer_of(connection))
             except Exception as error:
                 self.failures.append(repr(error))
@@ -148,7 +149,7 @@ class RecipeCase(Case):
     def stop_during_upload(self, server):
         left = 10_000
         with connect(server.port) as upload:
-            upload.request("POST", "/", headers={"Content-Length": str(left)})
+            upload.request("POST", "/", headers={"Host": SITE, "Content-Length": str(left)})
             server.send(signal.SIGTERM)
             deadline = time.monotonic() + PATIENCE
             offered_at = time.monotonic()
@@ -236,6 +237,53 @@ class GunicornTests(RecipeCase):
         self.place.file("gunicorn.conf.py", PYTHON_RECIPES["gunicorn.conf.py"] + f"bind = '127.0.0.1:{port}'")
         server.send(signal.SIGHUP)
         wait_until(lambda: self.offered() == {port}, self.logs)
+
+
+DJANGO_APPLICATION = f"""
+from django.conf import settings
+from django.core.wsgi import get_wsgi_application
+from django.http import HttpResponse
+from django.urls import path
+from goferbroke.client import Client
+
+sale = Client(reconnect=True, allow_stale=True).follow("flags", "sale", False)
+settings.configure(ALLOWED_HOSTS=[{SITE!r}], ROOT_URLCONF=__name__, MIDDLEWARE=["django.middleware.common.CommonMiddleware"])
+urlpatterns = [
+    path("health", lambda request: HttpResponse("ok")),
+    path("", lambda request: HttpResponse(f"sale={{sale.value}} bytes={{len(request.body)}}")),
+]
+app = get_wsgi_application()
+"""
+
+
+class DjangoTests(RecipeCase):
+    """A long run has them twice, with gunicorn 23 and with the newest."""
+
+    def setUp(self):
+        super().setUp()
+        self.place.file("cart.py", DJANGO_APPLICATION)
+
+    def test_the_hook_with_a_host(self):
+        self.place.file("gunicorn.conf.py", PYTHON_RECIPES["gunicorn.conf.py"].replace('"/health"', f'"/health", health_host={SITE!r}'))
+        self.check(command_of("gunicorn"))
+
+    def wrapped(self, flags=""):
+        self.place.file("empty.py", "")
+        return f"python -m goferbroke.servers --health-path /health {flags} cart $PORT " + command_of("gunicorn", "-c empty.py --workers 1")
+
+    def test_the_wrapper_with_a_host(self):
+        self.start(self.wrapped(f"--health-host {SITE}"))
+
+    def test_without_a_host_the_instance_is_listed_with_the_cause_and_the_site_answers(self):
+        servers = [self.launch(command_of("gunicorn", "--workers 1")), self.launch(self.wrapped())]
+        wanted = {("failing", f"HTTP status 400 (Host: 127.0.0.1:{server.port})") for server in servers}
+        wait_until(lambda: {(each.health, each.output) for each in self.carts.instances} == wanted, lambda: f"{self.carts.instances}")
+        for server in servers:
+            with connect(server.port) as connection:
+                connection.request("GET", "/", headers={"Host": SITE})
+                self.assertIn("sale=false", answer_of(connection))
+        # gunicorn logs a TLS handshake as an invalid request.
+        self.assertEqual([server.text.count("Invalid request") for server in servers], [0, 1], self.logs())
 
 
 class GeventTests(RecipeCase):

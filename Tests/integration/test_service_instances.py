@@ -10,7 +10,7 @@ import socket
 import subprocess
 import unittest
 
-from support import interrupt, wait_until
+from support import GOFER, interrupt, wait_until
 from test_services import CHECK, QUICK, ServiceCase
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -108,11 +108,36 @@ class InstanceTests(ServiceCase):
 
     def test_a_strict_drain_fails_if_a_dns_server_does_not_confirm(self):
         self.place.detect_only_crashes()
+        self.place.cluster_name += "-strict"
         a = self.place.found("a", "--dns", "0")
         b = self.place.join("b", a, arguments=("--service", "web=80"))
         self.assert_exit(b.ask("wait", "--synced"), 0)
         a.send(signal.SIGSTOP)
-        self.assert_exit(b.ask("services", "drain", "--strict"), 75, "have not confirmed")
+        answer = b.ask("services", "drain", "--strict")
+        self.assertEqual(answer.code, 75, (answer, b.members()))
+        self.assert_exit(answer, 75, "have not confirmed")
+
+    def test_a_strict_change_names_the_dns_servers_that_died_within_their_fallback_or_during_the_wait(self) -> None:
+        self.place.detect_only_crashes()
+        a = self.place.found("a", "--service", "web=80", "--service", "api=81")
+        fallbacks = {"lasting": "5m", "expired": "1ms", "departed": "5m", "frozen": "0s"}
+        servers = {name: self.place.join(name, a, arguments=("--dns", "0", "--dns-fallback", time)) for name, time in fallbacks.items()}
+        for server in servers.values():
+            self.assert_exit(server.ask("shared", "set", "seen", server.name, "yes", "--wait", "all"), 0)
+        interrupt(servers["departed"])
+        for name in ("lasting", "expired"):
+            servers[name].kill()
+            wait_until(lambda name=name: a.status_of(name) == "dead", f"{name} is dead")
+        answer = a.ask("services", "remove", "api", "--strict")
+        self.assert_exit(answer, 75, "the removal is in force")
+        self.assertEqual([name for name in servers if name in answer.error], ["lasting"])
+
+        servers["frozen"].send(signal.SIGSTOP)
+        drain = self.place.run([GOFER, "services", "drain", "--strict", "--node", a.socket])
+        await_states(a, web="draining")
+        servers["frozen"].kill()
+        self.assertEqual(drain.end(), 75, drain.text)
+        drain.expect("still list it: frozen, lasting")
 
     def test_a_strict_drain_fails_on_a_node_that_has_not_synced(self):
         with socket.create_server(("127.0.0.1", 0)) as silent:

@@ -8,6 +8,13 @@ servers_lane() {
     SWIFT_DRIVER=$(plain_path ConformanceDriver) GO_DRIVER=${sdk_scratch:?}/go-driver run_suite integration 600 "$@"
 }
 
+# django_tests GUNICORN-VERSION
+django_tests() {
+    local venv=${c_scratch:?}/django-gunicorn-$1
+    need_pip_packages "$venv" "gunicorn==$1" django==5.2.20
+    PATH=$venv/bin:$PATH servers_lane DjangoTests
+}
+
 # The tests mostly wait, so they run in lanes. With the flags of sdks-build, Go only has to link.
 stage_servers() {
     local status=0
@@ -18,6 +25,8 @@ stage_servers() {
     check "the storefront's unit test" go_in Examples/shop/storefront test -vet=off -count=1 || status=1
     if [ "${is_long:?}" = yes ]; then
         check "the Python client under gevent" python3 -B -m unittest discover -s sdk/python/tests -p test_client_outages.py -k gevent || status=1
+        django_tests 23.0.0 || status=1
+        django_tests 27.0.1 || status=1
     fi
     in_parallel servers_lane 'GunicornTests UwsgiTests' 'GeventTests UvicornTests GoTests' HealthTests test_server_health || status=1
     return $status
