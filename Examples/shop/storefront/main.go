@@ -37,7 +37,7 @@ func pages(ctx context.Context, gofer *client.Client) http.Handler {
 	mux.HandleFunc("/currency", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "EUR") })
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		var body []byte
-		cart, err := carts.PickWith(catalog.PickOptions{Fallback: 5 * time.Minute})
+		cart, err := carts.PickWith(catalog.PickOptions{Fallback: 5 * time.Minute, AllowTimedOut: true})
 		if err == nil {
 			body, err = fetch("http://" + cart.HostPort())
 		}

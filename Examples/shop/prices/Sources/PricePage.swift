@@ -13,7 +13,7 @@ struct PricePage {
     }
 
     func text(port: UInt16) async throws -> String {
-        let storefront = try self.storefronts.pick(fallback: .seconds(300))
+        let storefront = try self.storefronts.pick(fallback: .seconds(300), allowTimedOut: true)
         let currency = try await fetch("/currency", host: storefront.host ?? "", port: storefront.port)
         let isSale = self.sale.value
         return "prices:\(port) sale=\(isSale)\ntea costs \(isSale ? 3 : 4) \(currency)\n"
