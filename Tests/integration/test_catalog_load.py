@@ -49,7 +49,7 @@ class CheckCostTests(Case):
         nodes = []
         for host in (1, 2):
             with hosts.entered(host):
-                node = self.place.found(f"n{host}", host=hosts.address(host), cluster=f"checks-{host}")
+                node = self.place.found(f"n{host}", "--cluster-network", "PRIVATE", host=hosts.address(host), cluster=f"checks-{host}")
                 listeners = [self.enterContext(socket.create_server(("", 0), backlog=1024)) for _ in range(10)]
             client = self.enterContext(StreamClient(node.socket))
             for number, listener in enumerate(listeners):

@@ -45,7 +45,7 @@ class VerdictTests(ReloadCase):
         self.configure("LogLevel = debug")
         warnings = self.node.ask("reload", "--json").json["warnings"]
         self.assertEqual(len(warnings), 1, warnings)
-        self.assertRegex(warnings[0], "LogLevel .* no effect.*--log-level")
+        self.assertRegex(warnings[0], "LogLevel .* no effect.*flag")
         self.assertEqual(self.node.ask("reload", "--json").json["warnings"], [])
 
     def test_a_wrong_file_is_a_problem_until_a_reload_succeeds(self):

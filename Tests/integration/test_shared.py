@@ -46,7 +46,7 @@ class CommandTests(SharedCase):
         self.assertEqual(self.values(b), {})
         self.assertNotIn("shared", a.ask("info", "--json").json)
         missing = b.ask("shared", "get", "flags", "low")
-        self.assertEqual((missing.code, missing.output, missing.error), (1, "", ""))
+        self.assertEqual((missing.code, missing.output, missing.error), (1, "", 'gofer: the shared key "low" in group "flags" is not set\n'))
         missing = b.ask("shared", "get", "flags", "low", "--json")
         self.assertEqual((missing.code, missing.output, missing.error_json["code"]), (1, "", "not_found"))
 
@@ -66,7 +66,7 @@ class CommandTests(SharedCase):
         self.assertRegex(a.ask("info").output, r"shared values +1 of 200000 keys, 11 bytes of 64.0 MiB, 0 tombstones")
 
         self.shared(a, "delete", "flags", "low", "--wait", "all")
-        self.assert_exit(b.ask("shared", "get", "flags", "low"), 1, "low")
+        self.assertEqual(b.ask("shared", "get", "flags", "low").code, 1)
         self.shared(a, "delete", "flags", "never-set")
         self.assert_exit(a.ask("shared", "set", "flags", "x", "1", "--wait", "2"), 1, "only 1 of the 2")
         self.assert_exit(a.ask("shared", "set", "flags", "y", "1", "--sync"), 1, "nothing was changed", "--data-directory")

@@ -108,7 +108,6 @@ func TestTLSServerIsOfferedOnceItsHealthPathPasses(t *testing.T) {
 
 func TestServerThatOnlyTimesOutCanBePickedUntilItRefuses(t *testing.T) {
 	withEachRunner(t, func(t *testing.T, runner checkRunner) {
-		t.Parallel()
 		ctx, admin, node := oneNode(t)
 		c := dial(t, node.socket, &Options{
 			HealthPath: "/health", HealthHost: "cart.example", HealthTimeout: time.Second, SettleTime: -1, Logger: make(logChannel, 8),
