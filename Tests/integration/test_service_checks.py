@@ -362,7 +362,8 @@ class HungTests(Checks):
     def test_hung_checks_delay_neither_another_check_nor_the_exit(self):
         server, pids = self.serve(), pathlib.Path(self.place.file("pids", ""))
         checks = {f"command{i}": f"exec:sleep 100 & echo $$ $! >>{pids}; wait" for i in range(10)}
-        checks |= {f"silent{i}": f"http://127.0.0.1:{server.port}/silent" for i in range(10)}
+        # With equal timeouts, they would share one probe.
+        checks |= {f"silent{i}": f"timeout={60 + i}s http://127.0.0.1:{server.port}/silent" for i in range(10)}
         checks |= {"full": f"tcp://127.0.0.1:{self.full_port()}", "web": f"http://127.0.0.1:{server.port}/ok"}
         node = self.start(checks, "--check-timeout", "60s")  # longer than the test waits for the exit
         wait_until(lambda: len(pids.read_text().split()) == 20 and server.count("/silent") == 10, "all checks hang")
