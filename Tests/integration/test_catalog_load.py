@@ -49,7 +49,9 @@ class CheckCostTests(Case):
         nodes = []
         for host in (1, 2):
             with hosts.entered(host):
-                node = self.place.found(f"n{host}", "--cluster-network", "PRIVATE", host=hosts.address(host), cluster=f"checks-{host}")
+                flags = ("--cluster-network", "PRIVATE", "--seed", f"{hosts.address(1)}:8081")
+                node = self.place.launch(f"n{host}", *flags, host=hosts.address(host))
+                node.expect(r"\bjoined ")
                 listeners = [self.enterContext(socket.create_server(("", 0), backlog=1024)) for _ in range(10)]
             client = self.enterContext(StreamClient(node.socket))
             for number, listener in enumerate(listeners):
