@@ -46,7 +46,8 @@ class CommandTests(SharedCase):
         self.assertEqual(self.values(b), {})
         self.assertNotIn("shared", a.ask("info", "--json").json)
         missing = b.ask("shared", "get", "flags", "low")
-        self.assertEqual((missing.code, missing.output, missing.error), (1, "", 'gofer: the shared key "low" in group "flags" is not set\n'))
+        self.assertEqual((missing.code, missing.output), (1, ""))
+        self.assertEqual(missing.error, 'gofer: the shared key "low" in group "flags" is not set\n')
         missing = b.ask("shared", "get", "flags", "low", "--json")
         self.assertEqual((missing.code, missing.output, missing.error_json["code"]), (1, "", "not_found"))
 
