@@ -54,7 +54,8 @@ GB_EXTERN void gb_detector_handle(gb_detector *detector, const gb_event *event);
  * it a GB_EVENT_MEMBER for each member of the engine. */
 GB_EXTERN bool gb_detector_needs_members(gb_detector *detector);
 /* The next action for gb_engine_act; false if there is none. Take all of them after each batch of
- * events. Slices are lent until the next call of any function here. */
+ * events, and pass on every kind: GB_ACT_TICK, which names no member, sets the rate of ticks.
+ * Slices are lent until the next call of any function here. */
 GB_EXTERN bool gb_detector_action_next(gb_detector *detector, gb_action *out);
 
 #ifdef __cplusplus

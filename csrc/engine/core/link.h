@@ -194,9 +194,11 @@ typedef struct gb_link {
         uint32_t i_have_count;
         uint32_t i_have_capacity;
         gb_time_us i_have_at; /* when they are told, if any; GB_NO_TIME: with the next send */
-        gb_time_us share_at;  /* the earliest time for an I-HAVE to share a send */
-        bool wants_all;       /* the peer has asked for I-HAVE even where the link is quiet */
-        bool asked_for_all;   /* this node has asked the same of the peer */
+        /* The earliest time for an I-HAVE to share a send. A heartbeat or its answer resets it,
+         * because that may be the link's only send for seconds. */
+        gb_time_us share_at;
+        bool wants_all;     /* the peer has asked for I-HAVE even where the link is quiet */
+        bool asked_for_all; /* this node has asked the same of the peer */
     } tree;
 
     /* session/heartbeat.c */

@@ -367,11 +367,7 @@ static void send_told(gb_engine *e, gb_link *link)
 void gb_push_share_send(gb_engine *e, gb_link *link)
 {
     GB_ASSERT(link_is_member(link));
-    /* A heartbeat may be the link's only send for seconds, so it ignores the pause. */
-    bool is_heartbeat =
-        link->heartbeat.heartbeat_sent == e->now || link->heartbeat.asked_at == e->now;
-    bool is_allowed = is_heartbeat || e->now >= link->tree.share_at;
-    if (link->out.len > 0 && !link_has_i_have_timer(link) && is_allowed) {
+    if (link->out.len > 0 && !link_has_i_have_timer(link) && e->now >= link->tree.share_at) {
         link->tree.share_at = e->now + SHARE_PAUSE;
         send_told(e, link);
     }

@@ -70,6 +70,7 @@ static bool note_asked(gb_engine *e, gb_link *link)
                    e->now - link->heartbeat.asked_at > interval + interval / 2;
     link->heartbeat.asked_in_time = is_slow ? 0 : link->heartbeat.asked_in_time + 1;
     link->heartbeat.asked_at = e->now;
+    link->tree.share_at = 0;
     bool is_left_to_peer = is_peers_turn(e, link) && !is_slow &&
                            (link->heartbeat.asked_in_time >= ENGINE_ASKED_IN_TIME ||
                             link->heartbeat.heartbeat_sent == 0);
@@ -206,6 +207,7 @@ void send_heartbeat(gb_engine *e, gb_link *link)
         link->heartbeat.heartbeat_hash = heartbeat.map_hash;
         link->heartbeat.heartbeat_sent = e->now;
     }
+    link->tree.share_at = 0;
     uint64_t interval = e->settings.heartbeat_interval_us;
     link->heartbeat.heartbeat_at = next_heartbeat(e);
     link->heartbeat.expected_at = link->heartbeat.heartbeat_at + offered * interval;

@@ -6811,6 +6811,8 @@ typedef struct gb_link {
         uint32_t i_have_count;
         uint32_t i_have_capacity;
         gb_time_us i_have_at;
+
+
         gb_time_us share_at;
         bool wants_all;
         bool asked_for_all;
@@ -49431,11 +49433,7 @@ static void send_told__tree(gb_engine *e, gb_link__link *link)
 void gb_push_share_send(gb_engine *e, gb_link__link *link)
 {
     GB_ASSERT(link_is_member(link));
-
-    bool is_heartbeat =
-        link->heartbeat.heartbeat_sent == e->now || link->heartbeat.asked_at == e->now;
-    bool is_allowed = is_heartbeat || e->now >= link->tree.share_at;
-    if (link->out.len > 0 && !link_has_i_have_timer(link) && is_allowed) {
+    if (link->out.len > 0 && !link_has_i_have_timer(link) && e->now >= link->tree.share_at) {
         link->tree.share_at = e->now + SHARE_PAUSE;
         send_told__tree(e, link);
     }
@@ -51767,6 +51765,7 @@ static bool note_asked__heartbeat(gb_engine *e, gb_link__link *link)
                    e->now - link->heartbeat.asked_at > interval + interval / 2;
     link->heartbeat.asked_in_time = is_slow ? 0 : link->heartbeat.asked_in_time + 1;
     link->heartbeat.asked_at = e->now;
+    link->tree.share_at = 0;
     bool is_left_to_peer = is_peers_turn__heartbeat(e, link) && !is_slow &&
                            (link->heartbeat.asked_in_time >= ENGINE_ASKED_IN_TIME ||
                             link->heartbeat.heartbeat_sent == 0);
@@ -51903,6 +51902,7 @@ void send_heartbeat(gb_engine *e, gb_link__link *link)
         link->heartbeat.heartbeat_hash = heartbeat.map_hash;
         link->heartbeat.heartbeat_sent = e->now;
     }
+    link->tree.share_at = 0;
     uint64_t interval = e->settings.heartbeat_interval_us;
     link->heartbeat.heartbeat_at = next_heartbeat__heartbeat(e);
     link->heartbeat.expected_at = link->heartbeat.heartbeat_at + offered * interval;

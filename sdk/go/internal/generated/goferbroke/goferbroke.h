@@ -1543,6 +1543,7 @@ GB_EXTERN void gb_detector_handle(gb_detector *detector, const gb_event *event);
 GB_EXTERN bool gb_detector_needs_members(gb_detector *detector);
 
 
+
 GB_EXTERN bool gb_detector_action_next(gb_detector *detector, gb_action *out);
 
 #ifdef __cplusplus
