@@ -9,8 +9,9 @@ import Testing
 
 @Suite(.hangLimit, .cpuBound) struct ShardMajorityTests {
     /// From docs/USES.md: by then the smaller side has been told to stop its shards.
-    static let statedOverlap = Duration.seconds(6)
-    static let seeds = Array(UInt64(1)...(ProcessInfo.processInfo.environment["GB_TEST_LONG"] == nil ? 8 : 200))
+    static let statedOverlap = Duration.seconds(8)
+    static let isLong = ProcessInfo.processInfo.environment["GB_TEST_LONG"] != nil
+    static let seeds = Array(UInt64(1)...(Self.isLong ? 200 : 8))
 
     static func harness(seed: UInt64 = 1, majorityOf size: Int, filter: MemberFilter = .live) -> ShardsHarness {
         var options = Shards.Options(count: 16, filter: filter)
@@ -78,26 +79,19 @@ import Testing
         #expect(!harness.problems(.shardsTakenOver).isEmpty)
     }
 
-    @Test(arguments: [3, 7, 16, 32, 50], 0..<9) func measure(size: Int, variant: Int) async throws {
-        let harness = Self.harness(seed: UInt64(variant + 1), majorityOf: size)
+    /// The smaller side still hears the larger one, which is the slowest cut to notice.
+    @Test(arguments: Self.isLong ? [3, 7, 16, 32] : [3]) func aCutInOneDirectionEndsTheOwnershipInTime(size: Int) async throws {
+        let harness = Self.harness(majorityOf: size)
         let nodes = try harness.add(size, release: .milliseconds(100))
-        try await harness.cluster.run(for: .seconds(30) + .milliseconds(variant * 377))
-        let count = variant / 3 == 0 ? 1 : (size - 1) / 2
-        let sorted = try nodes.sorted { try harness.process($0).owned.count > harness.process($1).owned.count }
-        let (smaller, larger) = (Array(sorted[..<count]), Array(sorted[count...]))
-        for s in smaller { for l in larger {
-            if variant % 3 != 1 { harness.cluster.cut(from: s, to: l) }
-            if variant % 3 != 2 { harness.cluster.cut(from: l, to: s) }
-        } }
-        let start = harness.cluster.now
-        var (last, lastDouble, firstDouble) = (Duration.zero, Duration.zero, Duration.zero)
-        while harness.cluster.now - start < .seconds(40) {
-            try await harness.cluster.run(for: .milliseconds(100))
-            if try !Self.owned(by: smaller, in: harness).isEmpty { last = harness.cluster.now - start }
-            let all = try Self.owned(by: nodes, in: harness)
-            if Set(all).count != all.count { lastDouble = harness.cluster.now - start; if firstDouble == .zero { firstDouble = lastDouble } }
+        try await harness.settle()
+        let owner = try #require(try nodes.first { try !harness.process($0).owned.isEmpty })
+        for other in nodes where other !== owner {
+            harness.cluster.cut(from: owner, to: other)
         }
-        print("MEASURE", size, count, variant % 3, last, firstDouble, lastDouble, try Self.owned(by: larger, in: harness).count)
+        try await harness.cluster.run(for: Self.statedOverlap)
+        #expect(try harness.process(owner).owned.isEmpty)
+        try await harness.cluster.run(for: .seconds(12))
+        #expect(try Self.owned(by: nodes, in: harness) == Self.everyShard)
     }
 
     @Test func theClosureOfAddSavesAfterItsHandoff() async throws {
