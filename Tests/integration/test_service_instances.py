@@ -119,7 +119,7 @@ class InstanceTests(ServiceCase):
 
     def test_a_strict_change_names_the_dns_servers_that_died_within_their_fallback_or_during_the_wait(self) -> None:
         self.place.detect_only_crashes()
-        a = self.place.found("a", "--service", "web=80", "--service", "api=81")
+        a = self.place.found("a", "--service", "web=80", "--service", "api=81", "--service", "db=82")
         fallbacks = {"lasting": "5m", "expired": "1ms", "departed": "5m", "frozen": "0s"}
         servers = {name: self.place.join(name, a, arguments=("--dns", "0", "--dns-fallback", time)) for name, time in fallbacks.items()}
         for server in servers.values():
@@ -130,7 +130,8 @@ class InstanceTests(ServiceCase):
             wait_until(lambda name=name: a.status_of(name) == "dead", f"{name} is dead")
         answer = a.ask("services", "remove", "api", "--strict")
         self.assert_exit(answer, 75, "the removal is in force")
-        self.assertEqual([name for name in servers if name in answer.error], ["lasting"])
+        self.assertEqual([name for name in servers if name in answer.error], ["lasting", "expired"])
+        wait_until(lambda: "expired" not in a.ask("services", "drain", "db", "--strict").error, "the server has had time to notice a cut")
 
         servers["frozen"].send(signal.SIGSTOP)
         drain = self.place.run([GOFER, "services", "drain", "--strict", "--node", a.socket])

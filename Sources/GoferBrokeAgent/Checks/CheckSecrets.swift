@@ -27,7 +27,7 @@ struct CheckSecrets: Sendable {
             }
         case .tcp, .ttl: break
         }
-        for value in (check.headers ?? [:]).values.joined() {
+        for value in (check.headers ?? [:]).filter({ $0.key.lowercased() != "host" }).values.joined() {
             let bytes = Array(value.utf8)
             self.addWords(of: bytes)
             for word in bytes.split(whereSeparator: Self.wordEnds.contains) { self.add(word) }

@@ -9,6 +9,8 @@ extension NodeServices {
     /// Its `DNSFallback` in milliseconds. Release 0.6 and earlier lack it.
     static let dnsFallbackFact: DeltaLabel = "dns_fallback_ms"
     private static let fallbackMax = Duration.seconds(3_600)
+    /// A node that is cut off has no majority of observers, so it declares the others dead later than they do: 8 s later among three.
+    private static let lateVerdictTime = Duration.seconds(30)
     private static let confirmationTime = Duration.seconds(3)
     private static let syncTime = Duration.seconds(2)
 
@@ -25,7 +27,8 @@ extension NodeServices {
         let servers = known.filter { $0.status < .dead }.map(\.name)
         var dead: [String] = []
         for server in known where server.status == .dead {
-            if try await self.mayFallBack(server.name) { dead.append("\(server.name) (dead, but it may be cut off and fall back)") }
+            guard try await self.mayStillAnswer(server.name) else { continue }
+            dead.append("\(server.name) (dead, but it may only be cut off; if it is gone, use gofer forget)")
         }
         guard !servers.isEmpty else { return dead + unknown }
 
@@ -44,10 +47,10 @@ extension NodeServices {
         return silent + tooOld.map { "\($0) (too old to confirm this)" } + dead + unknown
     }
 
-    /// A server that is cut off declares this node dead at about the same time, and its fallback counts from then.
-    private func mayFallBack(_ server: String) async throws -> Bool {
+    /// A server that is cut off answers until it declares this node dead, and then for its fallback time.
+    private func mayStillAnswer(_ server: String) async throws -> Bool {
         let fallback = self.node.fact(Self.dnsFallbackFact, of: server).flatMap { UInt32($0) }.map { Duration.milliseconds($0) }
-        return try await self.node.timeSinceDeparture(of: server) < fallback ?? Self.fallbackMax
+        return try await self.node.timeSinceDeparture(of: server) < Self.lateVerdictTime + (fallback ?? Self.fallbackMax)
     }
 
     /// Answers once this node no longer offers what the request names.

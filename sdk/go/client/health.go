@@ -91,7 +91,11 @@ func (a *Announcement) takeOverCheck(reason error) {
 		return
 	}
 	a.task.client.options.Logger.Printf("goferbroke: the node does not check the server of %q, so this process does: %v", a.key, reason)
-	state := checkState{report: report{health: catalog.Starting}}.after(a.check.run(a.task.life))
+	first := *a.check
+	if first.timeout > checkTimeout {
+		first.timeout = checkTimeout // The announcement waits for this run.
+	}
+	state := checkState{report: report{health: catalog.Starting}}.after(first.run(a.task.life))
 	a.noteReport(state.report)
 	go a.keepChecking(state)
 }

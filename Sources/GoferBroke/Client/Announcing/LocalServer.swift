@@ -43,8 +43,9 @@ struct LocalServer: Sendable {
         return await outcome.next()
     }
 
-    func run(_ check: AnnouncedCheck) async -> Outcome {
-        await Self.blocking { self.runBlocking(check, timeout: check.timeout) } ?? .unknown
+    func run(_ check: AnnouncedCheck, timeoutMax: Duration? = nil) async -> Outcome {
+        let timeout = min(check.timeout, timeoutMax ?? check.timeout)
+        return await Self.blocking { self.runBlocking(check, timeout: timeout) } ?? .unknown
     }
 
     func runBlocking(_ check: AnnouncedCheck, timeout: Duration) -> Outcome {

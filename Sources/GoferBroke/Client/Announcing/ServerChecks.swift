@@ -9,6 +9,9 @@ final class ServerChecks: Sendable {
         case thisProcess
     }
 
+    /// The announcement waits for the first run.
+    private static let firstTimeoutMax = Duration.seconds(5)
+
     let all: [AnnouncedCheck]
     private let runner: Observed<Runner>
     private let server: LocalServer
@@ -34,10 +37,11 @@ final class ServerChecks: Sendable {
     /// Runs each check in this process, and returns the failure that the announcement must begin with.
     func runFirst() async -> HealthReport? {
         for check in self.all {
-            switch await self.server.run(check) {
+            switch await self.server.run(check, timeoutMax: Self.firstTimeoutMax) {
             case .passed: self.failures.update { $0[check] = nil }
             case .failed(let failure): self.failures.update { $0[check] = failure }
-            case .unknown: break
+            case .unknown where check == .port: break
+            case .unknown: self.failures.update { $0[check] = HealthReport(.starting, output: "the health check could not run") }
             }
         }
         let report = self.failures.read(Self.worst)

@@ -126,7 +126,7 @@ public struct ServiceInstance: Sendable, Hashable {
     }
 
     /// Whether it is `failing` only because checks got no answer in time. It may be busy, or hang.
-    public package(set) var isTimedOut: Bool {
+    public var isTimedOut: Bool {
         get { self.flags.contains(.timedOut) }
         set { self.flags = newValue ? self.flags.union(.timedOut) : self.flags.subtracting(.timedOut) }
     }

@@ -8,7 +8,8 @@ extension Requests.Capabilities: ServedRequest {
         for verb in ClientVerb.allCases where hasAgent || !verb.requestType.traits.contains(.needsAgent) {
             verbs[verb.rawValue] = verb.requestType.fields
         }
-        if !hasAgent { verbs[ClientVerb.announce.rawValue]?.removeAll { $0 == Requests.Announce.CodingKeys.checks.rawValue } }
+        let checkFields: [Requests.Announce.CodingKeys] = [.checks, .checkHost, .checkTimeoutMilliseconds]
+        if !hasAgent { verbs[ClientVerb.announce.rawValue]?.removeAll(where: checkFields.map(\.rawValue).contains) }
         return .answer(CapabilitiesAnswer(verbs: verbs))
     }
 }

@@ -76,6 +76,8 @@ def answers_tls(connection: socket.socket, deadline: float) -> bool:
         # A plain server would block a worker until its "request" ends. To a TLS server, these four bytes are less than a record's header.
         plain.send(_Encrypted(plain).hello() + b"\r\n\r\n")
         return plain.receive().startswith(_TLS_ALERT_OR_HANDSHAKE)
+    except TimeoutError:
+        raise  # A busy TLS server must not pass for a plain one.
     except OSError:
         return False
 
