@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Joins csrc/ and include/ into goferbroke.c and goferbroke.h. docs/decisions/0024-go-module.md explains the rules."""
+"""Joins csrc/ and include/ into goferbroke.c and goferbroke.h. docs/internals/decisions/0024-go-module.md explains the rules."""
 
 import collections
 import pathlib

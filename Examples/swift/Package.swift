@@ -3,7 +3,7 @@
 
 import PackageDescription
 
-// The short examples of docs/USES.md.
+// The short examples of docs/build/KIT.md.
 let uses = ["Balancer", "Files"]
 
 let useTargets: [Target] = uses.map { name in

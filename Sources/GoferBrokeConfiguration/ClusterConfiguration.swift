@@ -34,7 +34,7 @@ public enum DeltaOrder: String, Sendable, Hashable, CaseIterable {
 
 /// The cluster document: what all nodes share.
 ///
-/// Every property has a default that suits a cluster of a few to a few thousand nodes. docs/CONFIGURATION.md has the ranges.
+/// Every property has a default that suits a cluster of a few to a few thousand nodes. docs/reference/CONFIGURATION.md has the ranges.
 /// Values read from text are checked; values set from code are checked by ``KeyedConfiguration/validate()``.
 public struct ClusterConfiguration: KeyedConfiguration {
     /// The cluster's name. Nodes of different clusters refuse each other.

@@ -41,7 +41,7 @@ public enum ClientSocket: Sendable, Hashable {
 
 /// The node document: what only this node uses.
 ///
-/// docs/CONFIGURATION.md has the ranges. Values read from text are checked; values set from code are checked by
+/// docs/reference/CONFIGURATION.md has the ranges. Values read from text are checked; values set from code are checked by
 /// ``KeyedConfiguration/validate()``.
 public struct NodeConfiguration: KeyedConfiguration {
     /// The first part of the node's name.

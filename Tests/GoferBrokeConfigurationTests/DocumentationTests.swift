@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Holds docs/CONFIGURATION.md to the table of keys, both ways.
+// Holds docs/reference/CONFIGURATION.md to the table of keys, both ways.
 
 import GoferBrokeConfiguration
 import Testing
@@ -8,7 +8,7 @@ import Testing
     /// The page, from where this file stands: Tests/GoferBrokeConfigurationTests/ beside docs/.
     private func pageLines() throws -> [String] {
         let root = #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
-        let bytes = try LocalConfigurationFileSystem().contents(of: "/\(root)/docs/CONFIGURATION.md", limit: 1 << 20)
+        let bytes = try LocalConfigurationFileSystem().contents(of: "/\(root)/docs/reference/CONFIGURATION.md", limit: 1 << 20)
         return try #require(String(validating: bytes, as: UTF8.self)).split(separator: "\n").map(String.init)
     }
 
@@ -31,10 +31,10 @@ import Testing
             let documented = lines[begin..<end].filter { $0.hasPrefix("| `") }
             let expected = rows(of: document, meaningless: false) + rows(of: document, meaningless: true)
             for row in expected where !documented.contains(row) {
-                Issue.record("docs/CONFIGURATION.md lacks the row: \(row)")
+                Issue.record("docs/reference/CONFIGURATION.md lacks the row: \(row)")
             }
             for row in documented where !expected.contains(row) {
-                Issue.record("docs/CONFIGURATION.md has a row that no key has: \(row)")
+                Issue.record("docs/reference/CONFIGURATION.md has a row that no key has: \(row)")
             }
             #expect(documented == expected, "the rows are in the order of the table of keys")
         }
@@ -76,7 +76,7 @@ import Testing
         var examples: [(kind: String, text: String)] = []
         var current: (kind: String, text: String)?
         let source = #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
-        let bytes = try LocalConfigurationFileSystem().contents(of: "/\(source)/docs/CONFIGURATION.md", limit: 1 << 20)
+        let bytes = try LocalConfigurationFileSystem().contents(of: "/\(source)/docs/reference/CONFIGURATION.md", limit: 1 << 20)
         for line in String(decoding: bytes, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false) {
             if let example = current {
                 if line == "```" {

@@ -34,7 +34,7 @@ import Testing
         bytes.reduce(0) { $0 << 8 | UInt32($1) }
     }
 
-    /// The header as docs/WIRE.md gives it, read without the core.
+    /// The header as docs/internals/WIRE.md gives it, read without the core.
     @Test func framesHaveTheHeaderOfTheDocument() throws {
         let frames = try Self.lines(of: "frames.txt")
         #expect(frames.count >= 24)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A real Kubernetes cluster with one worker, and a base class for tests that follow docs/KUBERNETES.md on it.
+"""A real Kubernetes cluster with one worker, and a base class for tests that follow docs/operate/KUBERNETES.md on it.
 
 The kubelet, containerd, kube-proxy and all pods run in the emulated machine. The control plane and kubectl run beside it, because
 they would take much of the emulated CPU. The two share a bridge that leads nowhere else.
@@ -39,7 +39,7 @@ KEEP_LOGS = "mkdir /logs; systemd-run sh -c 'while sleep 5; do cp -rln /var/log/
 
 def manual(heading, language="sh"):
     """The code blocks below a heading of the manual, up to the next heading."""
-    [section] = re.findall(rf"(?ms)^#+ {heading}\n(.*?)(?:^##|\Z)", (ROOT / "docs/KUBERNETES.md").read_text())
+    [section] = re.findall(rf"(?ms)^#+ {heading}\n(.*?)(?:^##|\Z)", (ROOT / "docs/operate/KUBERNETES.md").read_text())
     return [textwrap.dedent(block) for block in re.findall(rf"(?ms)^ *```{language}\n(.*?)^ *```", section)]
 
 

@@ -210,7 +210,7 @@ class LoadTests(DataCase):
 
 def documented_files():
     """The table's file name patterns, each with its column "in a backup"."""
-    section = (ROOT / "docs/CONFIGURATION.md").read_text().partition("## The data directory\n")[2].partition("\n#")[0]
+    section = (ROOT / "docs/reference/CONFIGURATION.md").read_text().partition("## The data directory\n")[2].partition("\n#")[0]
     rows = [line.split("|") for line in section.splitlines() if line.startswith("| `")]
     return {re.sub("/$", "/*", name): row[-2].strip() for row in rows for name in re.findall("`(.+?)`", row[1])}
 
@@ -262,7 +262,7 @@ class InventoryTests(DataCase):
         included, excluded = set(), set()
         for pattern, verdict in table.items():
             (included if verdict in ("yes", "with `--files`") else excluded).update(fnmatch.filter(written, pattern))
-        self.assertEqual(written - archived - excluded, set(), "add these to the backup, or exclude them in docs/CONFIGURATION.md")
-        self.assertEqual(archived, included - excluded, "the table in docs/CONFIGURATION.md differs from the archive")
+        self.assertEqual(written - archived - excluded, set(), "add these to the backup, or exclude them in docs/reference/CONFIGURATION.md")
+        self.assertEqual(archived, included - excluded, "the table in docs/reference/CONFIGURATION.md differs from the archive")
         unseen = {pattern for pattern in table if not fnmatch.filter(written, pattern)}
         self.assertEqual(unseen, {"unfinished-restore/*", "files/*.unlisted"}, "use_every_feature must make the node write each file")

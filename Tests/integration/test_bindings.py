@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The installed binding.h, the examples that use it, and docs/OTHER-LANGUAGES.md.
+"""The installed binding.h, the examples that use it, and docs/build/OTHER-LANGUAGES.md.
 
 BINDINGS is the folder in which scripts/stages/languages.sh has installed the library and built the examples.
 """
@@ -152,7 +152,7 @@ class NodeTests(ExampleTests, MemberCase):
 class PageTests(MemberCase):
     def setUp(self):
         super().setUp()
-        [program] = re.findall(r"^```php\n(.*?)^```$", (ROOT / "docs/OTHER-LANGUAGES.md").read_text(), re.M | re.S)
+        [program] = re.findall(r"^```php\n(.*?)^```$", (ROOT / "docs/build/OTHER-LANGUAGES.md").read_text(), re.M | re.S)
         self.command = ("php", self.place.file("member.php", program))
 
     def test_the_first_member_watches_answers_and_leaves(self):
@@ -169,7 +169,7 @@ class RustPageTests(PageTests):
         super().setUp()
         package = self.place.folder / "member"
         subprocess.run(["cargo", "new", "--quiet", "--edition", "2021", package], check=True)
-        recipes = recipes_of("docs/OTHER-LANGUAGES.md")
+        recipes = recipes_of("docs/build/OTHER-LANGUAGES.md")
         for name in ("build.rs", "src/gb.rs", "src/main.rs"):
             (package / name).write_text(recipes[name])
         subprocess.run(["cargo", "rustc", "--quiet", "--offline", "--", "-D", "warnings"], cwd=package, check=True)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the commands of docs/CONSUL-MIGRATION.md on three hosts with real Consul servers, behind Traefik."""
+"""Runs the commands of docs/operate/CONSUL-MIGRATION.md on three hosts with real Consul servers, behind Traefik."""
 
 import base64
 import contextlib
@@ -22,7 +22,7 @@ from support import GOFER, PATIENCE, ROOT, Process, interrupt, wait_until
 from test_consul_programs import RecipeCase, recipes, routed
 
 HOSTS = (1, 2, 3)
-GUIDE = (ROOT / "docs/CONSUL-MIGRATION.md").read_text()
+GUIDE = (ROOT / "docs/operate/CONSUL-MIGRATION.md").read_text()
 API = Api(8500, MANAGEMENT_TOKEN)
 ODD_KEY = "kv/odd/a%20b%3F/%C3%A9"
 

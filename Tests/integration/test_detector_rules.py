@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Holds the failure detector's rules in docs/ALGORITHM.md to the two implementations and their tests."""
+"""Holds the failure detector's rules in docs/internals/ALGORITHM.md to the two implementations and their tests."""
 
 import re
 import unittest
@@ -13,7 +13,7 @@ def text_of(folder, pattern):
 
 class RuleTests(unittest.TestCase):
     def setUp(self):
-        self.page = (ROOT / "docs/ALGORITHM.md").read_text()
+        self.page = (ROOT / "docs/internals/ALGORITHM.md").read_text()
         section = self.page[self.page.index("### 8.1 ") : self.page.index("### 8.2 ")]
         self.rules = re.findall(r"^- \*\*`(\w+)`\.\*\*", section, re.M)
         self.assertIn("isMajority", self.rules)

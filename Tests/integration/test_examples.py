@@ -167,7 +167,7 @@ class CMemberTests(Case):
     def test_it_has_at_most_30_lines_and_the_manual_shows_them(self):
         lines = (ROOT / "Examples/c/member.c").read_text().splitlines(keepends=True)
         self.assertLessEqual(len(lines), 30)
-        self.assertIn("".join(lines[1:]), (ROOT / "docs/C-API.md").read_text())
+        self.assertIn("".join(lines[1:]), (ROOT / "docs/build/C-API.md").read_text())
 
     def test_it_joins_a_default_gofer_node_and_notices_its_death(self):
         first = self.place.found("n1", cluster="default")
@@ -265,7 +265,7 @@ class ReadmeTests(ShellCase):
 class GuideTests(ShellCase):
     def test_the_transcripts(self):
         self.check(f"PATH=$PATH:{shlex.quote(os.path.dirname(os.path.abspath(POLL)))}", [])
-        self.run_page("docs/GUIDE.md")
+        self.run_page("docs/start/GUIDE.md")
 
 
 @unittest.skipUnless(SWIFT_EXAMPLES, "SWIFT_EXAMPLES is not set")

@@ -340,7 +340,7 @@ class RestartTests(HandlerCase):
         self.assertEqual(problems(proxy), set())
 
     def test_the_manuals_script_follows_a_service_also_through_a_restart(self):
-        (script,) = re.findall(r"^    cd /etc/nginx/web.d.*?^    done\n", (ROOT / "docs/HANDLERS.md").read_text(), re.M | re.S)
+        (script,) = re.findall(r"^    cd /etc/nginx/web.d.*?^    done\n", (ROOT / "docs/build/HANDLERS.md").read_text(), re.M | re.S)
         path = self.place.file("web.sh", script.replace("/etc/nginx/web.d", "$DIR"))
 
         def expect(**ports):

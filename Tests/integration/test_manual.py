@@ -123,31 +123,31 @@ class ManualTests(ShellCase):
         self.check(f"no_proxy=localhost python3 -c '{fetch}' {url}", ["text/html"])
 
     def test_the_page_on_the_command_line(self):
-        self.run_page("docs/COMMAND-LINE.md")
+        self.run_page("docs/start/COMMAND-LINE.md")
 
     def test_the_page_on_shared_values(self):
-        self.run_page("docs/SHARED-VALUES.md")
+        self.run_page("docs/build/SHARED-VALUES.md")
 
     def test_the_services_page(self):
-        self.run_page("docs/SERVICES.md")
+        self.run_page("docs/build/SERVICES.md")
 
     def test_the_first_request_of_the_client_protocol(self):
-        program = self.place.file("first.py", recipes_of("docs/CLIENT.md")["first.py"])
+        program = self.place.file("first.py", recipes_of("docs/reference/CLIENT.md")["first.py"])
         self.check("gofer node --name web-1 --client-socket ./node.sock > web-1.log &", [])
         self.check(f"python3 {program}", ["web-1"])
 
     def test_the_dns_page(self):
-        self.run_page("docs/DNS.md", more_than=3)
+        self.run_page("docs/reference/DNS.md", more_than=3)
 
     def test_the_handlers_page(self):
-        self.run_page("docs/HANDLERS.md", more_than=3)
+        self.run_page("docs/build/HANDLERS.md", more_than=3)
 
     def test_the_security_page(self):
-        self.run_page("docs/SECURITY.md")
+        self.run_page("docs/operate/SECURITY.md")
 
     def test_the_deployment_page(self):
         self.check("previous=gofer", [])
-        self.run_page("docs/DEPLOYMENT.md")
+        self.run_page("docs/operate/INSTALL.md")
 
 
 class ReleasedRollbackTests(ShellCase):
@@ -156,7 +156,7 @@ class ReleasedRollbackTests(ShellCase):
         if not released:
             self.skipTest("tests with a released gofer run in scripts/test long mixed-releases")
         self.check(f"previous={shlex.quote(os.path.abspath(released))}", [])
-        commands = commands_of("docs/DEPLOYMENT.md")
+        commands = commands_of("docs/operate/INSTALL.md")
         for command, shown in commands:
             if command.startswith("kill -9"):
                 # With so many instances, the drain goes to services.journal.
@@ -201,7 +201,7 @@ class ListingTests(unittest.TestCase):
 
     def test_the_guide(self):
         files = ("Package.swift", "Sources/Tally.swift", "Sources/main.swift", "Tests/TallyTests.swift")
-        self.assert_shows("docs/GUIDE.md", *(f"poll/{file}" for file in files))
+        self.assert_shows("docs/start/GUIDE.md", *(f"poll/{file}" for file in files))
 
 
 class CommandReferenceTests(unittest.TestCase):

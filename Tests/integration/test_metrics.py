@@ -16,7 +16,7 @@ from http_support import HTTP, READER, fetch, http_address, http_port, token_arg
 from support import CLUSTER, PATIENCE, ROOT, Case, wait_until
 
 DEPLOY = ROOT / "deploy/prometheus"
-MANUAL = ROOT / "docs/MONITORING.md"
+MANUAL = ROOT / "docs/operate/MONITORING.md"
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -151,7 +151,7 @@ class Metrics(MetricsCase):
         # This node has every metric, so it must match the manual's tables exactly.
         rows = re.findall(r"^\| `((?:goferbroke|process)_\w+)` \| (\w+) \|([^|]*)\|", MANUAL.read_text(), re.M)
         documented = {name: (kind, set(re.findall(r"\w+", labels))) for name, kind, labels in rows}
-        files = re.findall(r"^\| `(goferbroke_files_\w+)` \| (\w+) \|", (ROOT / "docs/USES.md").read_text(), re.M)
+        files = re.findall(r"^\| `(goferbroke_files_\w+)` \| (\w+) \|", (ROOT / "docs/build/KIT.md").read_text(), re.M)
         documented |= {name: (kind, {"name"}) for name, kind in files}
         labels = {name: set(labels) for name, labels, _ in scrape.samples}
         self.maxDiff = None

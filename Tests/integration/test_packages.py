@@ -117,7 +117,7 @@ class ContentTests(Case):
         self.assertIn("gofer-node(1)", texts["gofer.1.gz"])
         self.assertIn("--cluster-config", texts["gofer-node.1.gz"])
         self.assertIn("gofer config check", texts["gofer-config-check.1.gz"])
-        for variable in re.findall(r"`(GOFERBROKE_\w+)` \|$", (ROOT / "docs/CONFIGURATION.md").read_text(), re.MULTILINE):
+        for variable in re.findall(r"`(GOFERBROKE_\w+)` \|$", (ROOT / "docs/reference/CONFIGURATION.md").read_text(), re.MULTILINE):
             self.assertIn(variable, texts["gofer.conf.5.gz"])
 
     def test_tarball_has_completions_and_every_licence_notice(self):

@@ -42,8 +42,8 @@ class ScriptTests(Case):
             (HEADER, "#define GB_VERSION_PATCH ", "#define GB_VERSION_PATCH 1"),
             ("CHANGELOG.md", "\n## ", "\n## Unreleased\n\n## "),
             ("deploy/kubernetes/base/statefulset.yaml", "/gofer:", "/gofer:1"),
-            ("docs/DEPLOYMENT.md", f"gofer_{version}", f"gofer_{version}1"),
-            ("docs/GUIDE.md", 'GoferBroke", from: "', 'GoferBroke", from: "1'),
+            ("docs/operate/INSTALL.md", f"gofer_{version}", f"gofer_{version}1"),
+            ("docs/start/GUIDE.md", 'GoferBroke", from: "', 'GoferBroke", from: "1'),
             ("sdk/go/internal/generated/goferbroke/goferbroke.h", f'"{version}"', '"0.0.1"'),
         ):
             self.clone.commit(name, old, new)

@@ -183,7 +183,7 @@ class SharedValueUpgrade(PurgingCluster):
         self.open_alone(name, self.released)
 
     def prepare_downgrade(self, name):
-        """The steps of docs/COMPATIBILITY.md for a stopped node."""
+        """The steps of docs/reference/COMPATIBILITY.md for a stopped node."""
 
     def upgrade(self, order, stored):
         self.stored = stored

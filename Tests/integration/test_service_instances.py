@@ -275,7 +275,7 @@ class InputTests(ServiceCase):
         (self.place.folder / "conf.d").mkdir()
         for n in range(70):
             self.place.file(f"conf.d/{n}.conf", f"Services {{ s{n} = 80 }}\n")
-        self.place.file("conf.d/web.conf", re.search(r"(?s)```\w+\n(Services \{.*?)```", (ROOT / "docs/SERVICES.md").read_text())[1])
+        self.place.file("conf.d/web.conf", re.search(r"(?s)```\w+\n(Services \{.*?)```", (ROOT / "docs/build/SERVICES.md").read_text())[1])
         self.place.file("conf.d/web.conf~", "{")
         shown = self.place.gofer("node", "--show-config", "--json", "--config", path).output
         for text in ("s69=80", "web=10.0.3.7:8000 id=web-2 tag=canary meta.version=2.1 weight=3", "web-2=interval=5s grace=1m http"):

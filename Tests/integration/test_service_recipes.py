@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the recipes of docs/SERVICES.md with the real programs. They use fixed ports, so each test has a network namespace.
+"""Runs the recipes of docs/build/SERVICES.md with the real programs. They use fixed ports, so each test has a network namespace.
 
 SYSTEMD_RESOLVED_ROOT names a folder into which the packages systemd-resolved and libsystemd-shared were unpacked.
 """
@@ -40,7 +40,7 @@ server.serve_forever()
 
 def recipe(heading):
     """The first code block below a heading."""
-    return re.search(rf"^#+ {heading}\n.*?^```\w+\n(.*?)^```$", (ROOT / "docs/SERVICES.md").read_text(), re.M | re.S)[1]
+    return re.search(rf"^#+ {heading}\n.*?^```\w+\n(.*?)^```$", (ROOT / "docs/build/SERVICES.md").read_text(), re.M | re.S)[1]
 
 
 def dig(name, kind="A", server="127.0.0.1", port=8600):

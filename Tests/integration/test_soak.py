@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Real nodes with TLS, data directories and HTTP go through operations and random faults, under client load.
 
-The guarantees of docs/GUARANTEES.md must hold throughout, and the cluster must converge after each round.
+The guarantees of docs/reference/GUARANTEES.md must hold throughout, and the cluster must converge after each round.
 A cycle has each operation once,
 three rounds of faults, two operations among faults, and the crash of a writer of shared values. Each round begins with a rewrite of 3,000
 shared values, and ends with a check of all of them. GB_TEST_SEED fixes the choices, but not the timing.

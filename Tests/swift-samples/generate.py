@@ -16,7 +16,7 @@ PACKAGE = Path(__file__).resolve().parent
 ROOT = PACKAGE.parent.parent
 
 # ListingTests in test_manual.py compares every sample of this page, and of the README, with an example that is built.
-LISTED_PAGE = ROOT / "docs/GUIDE.md"
+LISTED_PAGE = ROOT / "docs/start/GUIDE.md"
 # The stage `hummingbird` builds this sample, which needs that package.
 HUMMINGBIRD_PAGE = ROOT / "Sources/GoferBroke/GoferBroke.docc/UsingAClient.md"
 HUMMINGBIRD_MARK = "<!-- recipe: main.swift -->\n"

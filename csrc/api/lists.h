@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lists.h: reads address lists and tags, in the forms of docs/CONFIGURATION.md.
+/* lists.h: reads address lists and tags, in the forms of docs/reference/CONFIGURATION.md.
  *
  * Errors: GB_EINVAL. `info` then says what was expected, without naming the key. */
 #ifndef GB_TRANSPORT_API_LISTS_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* endpoint_text.h: reads hosts and addresses, in the forms of docs/CONFIGURATION.md. */
+/* endpoint_text.h: reads hosts and addresses, in the forms of docs/reference/CONFIGURATION.md. */
 #ifndef GB_TRANSPORT_NET_ENDPOINT_TEXT_H
 #define GB_TRANSPORT_NET_ENDPOINT_TEXT_H
 

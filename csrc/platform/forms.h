@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* forms.h: reads the value forms of docs/CONFIGURATION.md, independently of the locale.
+/* forms.h: reads the value forms of docs/reference/CONFIGURATION.md, independently of the locale.
  *
  * Each reader takes text without surrounding spaces. It returns false for text of another form, and
  * leaves `out` unchanged then. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* batch_line.c: see batch_line.h. docs/CLIENT.md has the encoding. */
+/* batch_line.c: see batch_line.h. docs/reference/CLIENT.md has the encoding. */
 #include "store/batch_line.h"
 
 #include "platform/assert.h"

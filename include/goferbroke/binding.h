@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* binding.h: what an application in another language needs. docs/OTHER-LANGUAGES.md is the guide.
+/* binding.h: what an application in another language needs. docs/build/OTHER-LANGUAGES.md is the guide.
  *
  * This file has no preprocessor directive, so that LuaJIT, PHP's FFI and cffi read it as it is.
  * C and C++ include <goferbroke/binding_c.h> instead, which adds the standard headers. bindgen

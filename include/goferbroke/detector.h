@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* detector.h: the built-in failure detector. docs/ALGORITHM.md describes its rules.
+/* detector.h: the built-in failure detector. docs/internals/ALGORITHM.md describes its rules.
  *
  * A node runs it by itself if gb_node_options.detector is set, as gb_node_start does. The functions
  * here are for hosts that drive an engine, such as a simulator. The detector is pure: events go in,
@@ -19,7 +19,7 @@ extern "C" {
 #define GB_DETECTOR_NO_PAUSE 0x02u   /* acceptable_pause_us */
 #define GB_DETECTOR_NO_HELPERS 0x04u /* helper_count */
 
-/* The comments name the equivalent keys in docs/CONFIGURATION.md, which has their ranges. Zero in a
+/* The comments name the equivalent keys in docs/reference/CONFIGURATION.md, which has their ranges. Zero in a
  * field means its default. May grow at the end; see goferbroke.h. */
 typedef struct gb_detector_options {
     size_t size;                  /* sizeof(gb_detector_options) */

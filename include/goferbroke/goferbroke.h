@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The one header that an application includes. It declares everything public, in layer order.
  *
- * Begin with gb_node_start in config.h; docs/C-API.md lists the few calls that most programs need.
+ * Begin with gb_node_start in config.h; docs/build/C-API.md lists the few calls that most programs need.
  * The functions of the codec, the engine and the detector are for tools and simulators. binding.h
  * and binding_c.h are only for bindings to other languages, and cannot be combined with this file.
  *

@@ -2,7 +2,7 @@
 /* services.h: the catalog of service instances.
  *
  * Each node announces its own instances, and every member has the whole catalog in its memory.
- * docs/SERVICES.md describes the model. Any thread may call these functions.
+ * docs/build/SERVICES.md describes the model. Any thread may call these functions.
  *
  * The functions that change something copy their arguments and wait for the loop. On return,
  * readers of this node see the change. `info` (may be NULL) names the cause of an error. All of

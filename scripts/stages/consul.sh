@@ -31,5 +31,5 @@ stage_consul() {
         test_consul_registrations.Compared
 }
 
-# The commands of docs/CONSUL-MIGRATION.md, from three Consul servers to three nodes and back. Only in a long run.
+# The commands of docs/operate/CONSUL-MIGRATION.md, from three Consul servers to three nodes and back. Only in a long run.
 stage_consul-migration() { tests_with_consul_programs test_consul_migration_guards test_consul_migration; }

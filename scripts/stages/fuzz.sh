@@ -43,7 +43,7 @@ build_fuzz_backup() {
         -o "$c_scratch/fuzz/fuzz_backup" Sources/GoferBroke/ClientProtocol/Backup/Backup{Format,Reader}.swift Tests/fuzz/BackupFuzzer.swift
 }
 
-# The golden frames, samples of identities and secrets, and the documents that docs/CONFIGURATION.md shows; other programs begin with nothing.
+# The golden frames, samples of identities and secrets, and the documents that docs/reference/CONFIGURATION.md shows; other programs begin with nothing.
 make_corpora() {
     local name
     for name in $1; do mkdir -p "$corpora/$name"; done
@@ -63,7 +63,7 @@ make_corpora() {
     awk -v folder="$corpora/configuration" '
         /^```conf/ { number++; is_in = 1; next }
         /^```/ { is_in = 0 }
-        is_in { print > (folder "/" number) }' docs/CONFIGURATION.md
+        is_in { print > (folder "/" number) }' docs/reference/CONFIGURATION.md
 }
 
 # Builds ahead for the fuzz stage, whose time limits do not allow an idle lane.

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The Kubernetes stages of scripts/test long: deploy/kubernetes and the steps of docs/KUBERNETES.md on a real cluster.
+# The Kubernetes stages of scripts/test long: deploy/kubernetes and the steps of docs/operate/KUBERNETES.md on a real cluster.
 # PACKAGED_GOFER may name an executable from scripts/package, which is then not linked again.
 # shellcheck shell=bash
 

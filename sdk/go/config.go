@@ -12,7 +12,7 @@ import (
 	"unsafe"
 )
 
-// Config describes a node. Empty fields have the defaults of docs/CONFIGURATION.md, except Port.
+// Config describes a node. Empty fields have the defaults of docs/reference/CONFIGURATION.md, except Port.
 type Config struct {
 	Name               string   // unique in the cluster
 	ClusterName        string   // the same on all members

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a node answers to a client, as JSON. docs/CLIENT.md describes every answer.
+// What a node answers to a client, as JSON. docs/reference/CLIENT.md describes every answer.
 
 internal import GoferBrokeConfiguration
 
@@ -425,7 +425,7 @@ package struct ConfigurationAnswer: Codable, Sendable, Hashable {
 
     /// The cluster's name.
     package var cluster: String
-    /// Every key, in the order of docs/CONFIGURATION.md.
+    /// Every key, in the order of docs/reference/CONFIGURATION.md.
     package var entries: [Entry]
 
     /// Makes an answer.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Client frames that carry raw bytes after their JSON. See "Binary messages" in docs/CLIENT.md.
+// Client frames that carry raw bytes after their JSON. See "Binary messages" in docs/reference/CLIENT.md.
 
 /// The payload of a frame: a marker, the size of the JSON (u16, big-endian), the JSON, and raw bytes up to the end.
 package struct ClientBinaryMessage: Sendable {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The JSON of tags, receipts, requests, queries and user events. docs/CLIENT.md describes the fields.
+// The JSON of tags, receipts, requests, queries and user events. docs/reference/CLIENT.md describes the fields.
 
 /// The bytes of a call or an answer: a string if they are UTF-8, otherwise `{"base64": …}`.
 package struct ClientPayload: Codable, Sendable, Hashable {

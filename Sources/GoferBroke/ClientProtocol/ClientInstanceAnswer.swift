@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The JSON of service instances. docs/CLIENT.md describes the fields.
+// The JSON of service instances. docs/reference/CLIENT.md describes the fields.
 
 /// A service instance in the client protocol, over HTTP and in the output of commands. A field that has its default is nil.
 package struct InstanceAnswer: Codable, Sendable {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The `network` object of the answer to `info`. docs/CLIENT.md describes it.
+// The `network` object of the answer to `info`. docs/reference/CLIENT.md describes it.
 
 internal import GoferBrokeConfiguration
 

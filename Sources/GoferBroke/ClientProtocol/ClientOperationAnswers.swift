@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The JSON of join, forget, monitor and of problems. docs/CLIENT.md describes the fields.
+// The JSON of join, forget, monitor and of problems. docs/reference/CLIENT.md describes the fields.
 
 internal import GoferBrokeConfiguration
 

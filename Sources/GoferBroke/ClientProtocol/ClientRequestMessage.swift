@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What every request of a client has. docs/CLIENT.md describes the JSON.
+// What every request of a client has. docs/reference/CLIENT.md describes the JSON.
 
 /// The requests, one type for each verb. A node refuses a field that its release lacks, so an option stays nil unless it is wanted.
 package enum Requests {}

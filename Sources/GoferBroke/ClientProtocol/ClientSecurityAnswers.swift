@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The JSON of the verb security, and of the field security in info. docs/CLIENT.md describes the fields.
+// The JSON of the verb security, and of the field security in info. docs/reference/CLIENT.md describes the fields.
 
 internal import GoferBrokeConfiguration
 

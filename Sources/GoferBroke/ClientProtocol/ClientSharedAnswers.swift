@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The JSON of shared values. docs/CLIENT.md describes the fields.
+// The JSON of shared values. docs/reference/CLIENT.md describes the fields.
 
 /// What the answers about a node's own value and about a shared value have in common.
 package protocol ValueAnswer: Codable, Sendable {

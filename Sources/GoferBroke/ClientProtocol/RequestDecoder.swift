@@ -146,7 +146,7 @@ final class RequestDecoder {
         case is [ServiceRegistration].Type: "an array of objects with id, service, port, tags, metadata, weight and checks"
         case is [InstanceKey].Type: "an array of objects with service, node and id"
         case is [ClientKeyGroup].Type: "an array of objects with group and keys"
-        default: "as docs/CLIENT.md describes it"
+        default: "as docs/reference/CLIENT.md describes it"
         }
     }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides the response to one message. docs/DNS.md describes the rules.
+// Decides the response to one message. docs/reference/DNS.md describes the rules.
 
 internal import GoferBroke
 

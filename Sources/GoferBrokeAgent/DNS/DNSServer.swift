@@ -12,7 +12,7 @@ package import GoferBrokeConfiguration
     internal import Darwin
 #endif
 
-/// Answers queries for a cluster's services and members over UDP and TCP. docs/DNS.md describes the answers and the limits.
+/// Answers queries for a cluster's services and members over UDP and TCP. docs/reference/DNS.md describes the answers and the limits.
 package final class DNSServer: Sendable {
     /// Returns the IP address of a host name, or nil if it has none now. Up to four calls run at the same time.
     package typealias Resolver = @Sendable (String) async -> String?

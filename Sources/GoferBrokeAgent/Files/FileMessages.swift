@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What `gofer file` and the file store of `gofer node` send each other. See "Files" in docs/CLIENT.md.
+// What `gofer file` and the file store of `gofer node` send each other. See "Files" in docs/reference/CLIENT.md.
 
 package import GoferBroke
 internal import GoferBrokeKit

@@ -28,7 +28,7 @@ public enum ConfigurationValueType: Sendable, Hashable {
     /// Anything: the key is known and means nothing here.
     case ignored
 
-    /// The name of the type, as docs/CONFIGURATION.md gives it.
+    /// The name of the type, as docs/reference/CONFIGURATION.md gives it.
     public var name: String {
         switch self {
         case .boolean, .booleanFixedOff: return "boolean"
@@ -45,7 +45,7 @@ public enum ConfigurationValueType: Sendable, Hashable {
         }
     }
 
-    /// The range in words, as errors and docs/CONFIGURATION.md give it.
+    /// The range in words, as errors and docs/reference/CONFIGURATION.md give it.
     public var range: String {
         switch self {
         case .boolean: return "true or false"

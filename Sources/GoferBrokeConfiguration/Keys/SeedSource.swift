@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The seeds `file=PATH` and `exec=COMMAND`, and how they are written in a list.
 
-/// A file or a command that lists the addresses of seeds. docs/CONFIGURATION.md describes the format and the timing.
+/// A file or a command that lists the addresses of seeds. docs/reference/CONFIGURATION.md describes the format and the timing.
 public struct SeedSource: Sendable, Hashable, CustomStringConvertible {
     /// The most sources that a node can have.
     public static let countMax = 8

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The syntax of a typed tag, for every flag, argument, variable and file. csrc/api/lists.c reads the same lists.
 
-/// Reads and writes `KEY=VALUE`. docs/CONFIGURATION.md has the rules, and ``TagList`` checks the limits.
+/// Reads and writes `KEY=VALUE`. docs/reference/CONFIGURATION.md has the rules, and ``TagList`` checks the limits.
 package enum TagText {
     typealias Tag = (key: String, value: String)
     private typealias Scalars = Substring.UnicodeScalarView

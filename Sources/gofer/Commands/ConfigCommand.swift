@@ -99,7 +99,7 @@ struct ConfigCommand: ParsableCommand {
             commandName: "set",
             abstract: "Changes a key of the cluster's configuration for every node.",
             discussion: """
-                docs/CONFIGURATION.md lists the keys and says which can change while the cluster runs.
+                docs/reference/CONFIGURATION.md lists the keys and says which can change while the cluster runs.
 
                 Examples:
 

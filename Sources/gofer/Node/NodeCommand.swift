@@ -26,7 +26,7 @@ struct NodeCommand: AsyncParsableCommand {
         abstract: "Runs a node until it receives a signal or a request to leave.",
         discussion: """
             Flags override GOFERBROKE_* environment variables, which override the configuration files. \
-            docs/CONFIGURATION.md lists every setting.
+            docs/reference/CONFIGURATION.md lists every setting.
 
             SIGTERM and SIGINT make the node leave the cluster and exit. gofer reload and SIGHUP reload the configuration files \
             and the credentials. SIGUSR2 is for a restart: the node exits, and its services stay offered for RestartGrace. \
@@ -114,7 +114,7 @@ struct NodeCommand: AsyncParsableCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Serves metrics, health checks, a JSON API and a web page. A port alone means localhost. See docs/MONITORING.md.",
+            "Serves metrics, health checks, a JSON API and a web page. A port alone means localhost. See docs/operate/MONITORING.md.",
             valueName: "host:port"
         )
     )
@@ -137,7 +137,7 @@ struct NodeCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             "A shell command to run for events. The filter is member-join, member-leave, member-failed, member-update, member-reap, "
                 + "user[:NAME], query[:NAME], change[:GROUP], shared[:GROUP] or service[:NAME]. Can be repeated. "
-                + "See docs/HANDLERS.md.",
+                + "See docs/build/HANDLERS.md.",
             valueName: "[filter=]command"
         )
     )

@@ -20,7 +20,7 @@ final class NodeProcess: ClientProcess {
 
     var holdsFiles: Bool { self.files?.holdsContent == true }
 
-    /// docs/CONFIGURATION.md says for each file of a data directory whether a backup has it.
+    /// docs/reference/CONFIGURATION.md says for each file of a data directory whether a backup has it.
     func backupFiles(withFileStore: Bool) async throws -> [BackupFile] {
         let state = try await self.services.backupFiles() + self.handlers.backupFiles()
         guard withFileStore else { return state }

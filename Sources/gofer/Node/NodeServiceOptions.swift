@@ -14,7 +14,7 @@ struct NodeServiceOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "A service instance, such as web=8000 or 'web=10.0.3.7:8000 id=web-2'. Can be repeated. See docs/SERVICES.md.",
+            "A service instance, such as web=8000 or 'web=10.0.3.7:8000 id=web-2'. Can be repeated. See docs/build/SERVICES.md.",
             valueName: "name=port"
         )
     )

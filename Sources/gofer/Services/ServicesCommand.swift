@@ -11,7 +11,7 @@ struct ServicesCommand: ParsableCommand {
         discussion: """
             An instance is a port with a service's name. gofer node --service declares one, --check watches it, and --dns \
             lets any program find the healthy instances. Changes made here are kept in the node's data directory, if it has one. \
-            See docs/SERVICES.md.
+            See docs/build/SERVICES.md.
 
             Examples:
 

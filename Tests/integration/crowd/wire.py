@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Encodings, hashes and frames: sections 2 to 4 of docs/WIRE.md."""
+"""Encodings, hashes and frames: sections 2 to 4 of docs/internals/WIRE.md."""
 
 import ctypes
 import enum

@@ -18,7 +18,7 @@ const (
 	Left    Status = "left"
 )
 
-// Member is a member as the node sees it. docs/CLIENT.md describes the fields under `members`.
+// Member is a member as the node sees it. docs/reference/CLIENT.md describes the fields under `members`.
 type Member struct {
 	Name         string            `json:"name"`
 	Generation   uint64            `json:"generation"`
@@ -129,7 +129,7 @@ func (c *Client) DeleteTags(ctx context.Context, keys ...string) (map[string]str
 
 // Event is a change of the membership, the configuration or the node's state.
 type Event struct {
-	// Kind is "snapshot", "member_joined", "member_dead", "lagged" or another event of docs/CLIENT.md.
+	// Kind is "snapshot", "member_joined", "member_dead", "lagged" or another event of docs/reference/CLIENT.md.
 	Kind string    `json:"event"`
 	Time time.Time `json:"time"`
 	// Member is set if Kind starts with "member_".
@@ -155,7 +155,7 @@ func (c *Client) Events(ctx context.Context) (*Stream[Event], error) {
 	return openResumed[Event](ctx, c, "events", nil)
 }
 
-// Problem is a condition that an operator should fix. docs/TROUBLESHOOTING.md lists the codes.
+// Problem is a condition that an operator should fix. docs/operate/TROUBLESHOOTING.md lists the codes.
 type Problem struct {
 	Code     string    `json:"code"`
 	Severity string    `json:"severity"`

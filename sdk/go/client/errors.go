@@ -8,11 +8,11 @@ import (
 // Error is a failure that the node or this package reports. Match it with errors.Is and one of the Err values,
 // or read its code with errors.As. A cancelled or expired context gives the context's own error instead.
 type Error struct {
-	// Code is a code of docs/CLIENT.md, such as "not_found", or that of an Err value. Later nodes may add codes.
+	// Code is a code of docs/reference/CLIENT.md, such as "not_found", or that of an Err value. Later nodes may add codes.
 	Code string `json:"code"`
 	// Message is for people. Its wording may change.
 	Message string `json:"message"`
-	// WireCode is the negative code (docs/WIRE.md, section 10) with which the node closed the connection, or 0.
+	// WireCode is the negative code (docs/internals/WIRE.md, section 10) with which the node closed the connection, or 0.
 	WireCode int `json:"-"`
 	// Cause refines Code, such as "unknown_field" for "bad_request". It may be empty, and always is up to release 0.5.
 	Cause string `json:"cause,omitempty"`
@@ -39,7 +39,7 @@ func (e *Error) Is(target error) bool {
 // Unwrap returns the network, TLS or file error behind e, if there is one.
 func (e *Error) Unwrap() error { return e.wrapped }
 
-// Errors that the node reports. docs/CLIENT.md says when.
+// Errors that the node reports. docs/reference/CLIENT.md says when.
 var (
 	ErrNotFound      = &Error{Code: "not_found"}
 	ErrUnknownNode   = &Error{Code: "unknown_node"}

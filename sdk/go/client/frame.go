@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// The numbers of docs/WIRE.md.
+// The numbers of docs/internals/WIRE.md.
 const (
 	typeHello    = 1
 	typeWelcome  = 2

@@ -182,7 +182,7 @@ func (r request) withTimeout(ctx context.Context, timeout time.Duration) request
 	return r
 }
 
-// Call sends any verb of docs/CLIENT.md that answers with one object, and decodes the answer into result as
+// Call sends any verb of docs/reference/CLIENT.md that answers with one object, and decodes the answer into result as
 // encoding/json does. Numbers in an `any` become json.Number. Both fields and result may be nil.
 func (c *Client) Call(ctx context.Context, verb string, fields map[string]any, result any) error {
 	payload, err := encodeRequest(verb, fields)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What members say about themselves in a survey or a trace, as JSON. docs/CLIENT.md describes the fields.
+// What members say about themselves in a survey or a trace, as JSON. docs/reference/CLIENT.md describes the fields.
 
 /// One member's answer to `survey`.
 package struct NodeReport: Codable, Sendable, Hashable {

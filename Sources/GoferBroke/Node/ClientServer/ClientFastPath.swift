@@ -2,7 +2,7 @@
 // Serves get, set and delete of own and shared values, and the changes of watches on the loop's thread, without a hand-off.
 //
 // Whatever is not simple is declined unchanged and takes the event queue to ClientDoor, which also words the errors.
-// docs/decisions/0022-client-fast-path.md has the reasons.
+// docs/internals/decisions/0022-client-fast-path.md has the reasons.
 
 /// It does not hold the `GossipNode`: releasing the last reference would run the application's deinitializers on the loop.
 final class ClientFastPath: LoopServing {

@@ -411,7 +411,7 @@ static void expect_row_has(gb_test *t, const char *row, const gb_config_key *key
 
 GB_TEST(config, the_manual_lists_exactly_the_keys)
 {
-    char *page = read_page(t, "../../docs/C-API.md");
+    char *page = read_page(t, "../../docs/build/C-API.md");
     char *table = strstr(page, "<!-- keys -->");
     char *end = strstr(page, "<!-- end: keys -->");
     expect_true(table != NULL && end != NULL);
@@ -428,7 +428,7 @@ GB_TEST(config, the_manual_lists_exactly_the_keys)
 
 GB_TEST(config, each_key_of_gofer_node_is_the_same_or_unsupported)
 {
-    char *page = read_page(t, "../../docs/CONFIGURATION.md");
+    char *page = read_page(t, "../../docs/reference/CONFIGURATION.md");
     const char *tables = strstr(page, "<!-- keys: cluster -->");
     char *end = strstr(page, "<!-- end: node -->");
     expect_true(tables != NULL && end != NULL);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The golden bytes of Tests/Vectors: what we encode today is what we encoded when they were
- * checked, and what docs/WIRE.md says.
+ * checked, and what docs/internals/WIRE.md says.
  *
  * With GB_VECTORS_WRITE set in the environment the files are written first: for a change of the
  * format that is meant, to be looked at in the diff. */
@@ -102,7 +102,7 @@ GB_TEST(vectors, every_frame_is_encoded_and_decoded_as_its_golden_bytes)
 {
     if (getenv("GB_VECTORS_WRITE") != NULL) {
         write_vectors(t, "frames.txt", codec_samples, codec_sample_count,
-                      "# Frames as on the wire (docs/WIRE.md), header included: name, two spaces, "
+                      "# Frames as on the wire (docs/internals/WIRE.md), header included: name, two spaces, "
                       "hexadecimal.\n"
                       "# What each holds stands in Tests/c/unit/codec/samples.c.\n");
     }
@@ -113,7 +113,7 @@ GB_TEST(vectors, every_membership_value_is_encoded_and_decoded_as_its_golden_byt
 {
     if (getenv("GB_VECTORS_WRITE") != NULL) {
         write_vectors(t, "records.txt", codec_records, codec_record_count,
-                      "# Values of the membership lane (docs/WIRE.md, section 7), without a frame: "
+                      "# Values of the membership lane (docs/internals/WIRE.md, section 7), without a frame: "
                       "name, two spaces, hexadecimal.\n"
                       "# What each holds stands in Tests/c/unit/codec/samples.c.\n");
     }
@@ -133,7 +133,7 @@ GB_TEST(vectors, there_is_one_for_every_frame_type)
     }
 }
 
-/* docs/WIRE.md prints the minus sign as U+2212. */
+/* docs/internals/WIRE.md prints the minus sign as U+2212. */
 GB_TEST(vectors, the_page_of_the_wire_lists_every_error_code)
 {
 #define GB_ERR_ROW(name, value, text) {#name, value, text},
@@ -143,7 +143,7 @@ GB_TEST(vectors, the_page_of_the_wire_lists_every_error_code)
         const char *text;
     } errors[] = {GB_ERR_MAP(GB_ERR_ROW)};
     size_t len;
-    char *page = (char *)gb_test_vector(t, "../../docs/WIRE.md", &len);
+    char *page = (char *)gb_test_vector(t, "../../docs/internals/WIRE.md", &len);
     for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
         if (errors[i].value == 0) {
             continue;
@@ -152,7 +152,7 @@ GB_TEST(vectors, the_page_of_the_wire_lists_every_error_code)
         (void)snprintf(row, sizeof row, "\n| \xe2\x88\x92%d | %s | %s |\n", -errors[i].value,
                        errors[i].name, errors[i].text);
         if (strstr(page, row) == NULL) {
-            gb_test_fail(t, __FILE__, __LINE__, "docs/WIRE.md lacks the row:%s", row);
+            gb_test_fail(t, __FILE__, __LINE__, "docs/internals/WIRE.md lacks the row:%s", row);
         }
     }
     gb_free(t->allocator, page);

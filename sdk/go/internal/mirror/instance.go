@@ -20,7 +20,7 @@ func Key(i catalog.Instance) string { return i.Service + "\x00" + i.Member + "\x
 // Random differs between processes, which math/rand does only from Go 1.20 on.
 func Random() uint64 { return new(maphash.Hash).Sum64() }
 
-// Pick follows the rule of docs/CLIENT.md. It returns nil if no instance is offered.
+// Pick follows the rule of docs/reference/CLIENT.md. It returns nil if no instance is offered.
 func Pick(instances *Map[Instance]) *Instance { return PickWith(instances, catalog.PickOptions{}) }
 
 // PickWith is Pick with the options' tag, and with timed-out instances if they are allowed. It knows no lost ones.

@@ -74,7 +74,7 @@ class BaseNode:
         """Starts a node, which begins to join through `seeds` ("HOST:PORT" or "file=PATH"). Without seeds it starts a cluster.
 
         The defaults are cluster "default", host "localhost" and port 8081; port 0 picks a free one. `settings` takes the keys of
-        docs/CONFIGURATION.md, such as {"Cluster.HeartbeatInterval": "500ms"}. The named arguments take precedence over it.
+        docs/reference/CONFIGURATION.md, such as {"Cluster.HeartbeatInterval": "500ms"}. The named arguments take precedence over it.
         """
         self._prepare()
         named: dict[str, object] = {"ClusterName": cluster, "Host": host, "Port": port, "DataDirectory": data_directory}
@@ -330,7 +330,7 @@ class BaseNode:
         return Statistics(**self._handle.statistics())
 
     def metrics(self, *, process: bool = True) -> str:
-        """Returns the metrics of docs/MONITORING.md in Prometheus' text format. A stuck disk can make it wait for a second.
+        """Returns the metrics of docs/operate/MONITORING.md in Prometheus' text format. A stuck disk can make it wait for a second.
 
         Pass process=False to leave out the process_... metrics, if the application's own Prometheus client exports them.
         """

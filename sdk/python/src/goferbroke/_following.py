@@ -273,7 +273,7 @@ def sorted_instances(candidates: Iterable[Candidate]) -> list[Instance]:
 
 
 def pick_among(service: str, candidates: Iterable[Candidate], tag: str | None, fallback: float, allow_timed_out: bool = False) -> Instance:
-    """The rule of docs/CLIENT.md, where `weight` is that of the present health."""
+    """The rule of docs/reference/CLIENT.md, where `weight` is that of the present health."""
     if not isinstance(tag, str | None):
         raise TypeError(f"tag must be a str or None, not {type(tag).__name__}")
     if isinstance(fallback, bool) or not fallback >= 0:

@@ -17,7 +17,7 @@ Path: TypeAlias = str | os.PathLike[str]
 
 @dataclass(frozen=True, kw_only=True)
 class TLS:
-    """Credentials: either `cluster_key_file`, or `ca_file`, `cert_file` and `key_file`. See docs/SECURITY.md.
+    """Credentials: either `cluster_key_file`, or `ca_file`, `cert_file` and `key_file`. See docs/operate/SECURITY.md.
 
     Each `_data` field takes the text of a file, up to 4 MiB, in place of its path. Changing one needs a new node or client.
     """

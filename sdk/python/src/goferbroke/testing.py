@@ -86,7 +86,7 @@ class _FakeSession:
         return [each for each in given + self.announced() if service is None or each.instance.service == service.lower()]
 
     def answer(self, verb: str, fields: Json) -> Json:
-        """The answer of docs/CLIENT.md."""
+        """The answer of docs/reference/CLIENT.md."""
         place = str(fields.get("group")), str(fields.get("key"))
         match verb:
             case "shared_set":

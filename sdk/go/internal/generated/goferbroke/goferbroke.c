@@ -17975,7 +17975,7 @@ const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info)
                               gb_form_show(name, shown), similar);
     } else {
         (void)gb_err_info_set(info, GB_EINVAL, 0,
-                              "unknown setting \"%s\"; docs/C-API.md lists the keys",
+                              "unknown setting \"%s\"; docs/build/C-API.md lists the keys",
                               gb_form_show(name, shown));
     }
     return NULL;

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Finds a node as `gofer` does (docs/CLIENT.md, "Connecting"), and connects to it."""
+"""Finds a node as `gofer` does (docs/reference/CLIENT.md, "Connecting"), and connects to it."""
 
 import contextlib
 import functools

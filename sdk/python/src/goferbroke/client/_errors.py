@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The exceptions that only a client has, and how the error codes of docs/CLIENT.md map to the package's exceptions."""
+"""The exceptions that only a client has, and how the error codes of docs/reference/CLIENT.md map to the package's exceptions."""
 
 import logging
 

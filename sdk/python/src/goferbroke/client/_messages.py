@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The JSON of docs/CLIENT.md to and from the package's types, without I/O."""
+"""The JSON of docs/reference/CLIENT.md to and from the package's types, without I/O."""
 
 import base64
 import contextlib

@@ -516,7 +516,7 @@ class Operations:
         return await self._watch("events", {}, lambda item: _messages.member_event(item, self._node_name), Gap(), skips_first=True)
 
     async def events(self) -> Stream[dict[str, Any]]:
-        """Streams a snapshot of the members and then every event of the node, as the objects of docs/CLIENT.md."""
+        """Streams a snapshot of the members and then every event of the node, as the objects of docs/reference/CLIENT.md."""
         return await self._watch("events", {}, whole, Gap())
 
     async def wait_members(self, count: int, timeout: float = 30) -> None:
@@ -639,7 +639,7 @@ class Operations:
     # The node
 
     async def info(self) -> dict[str, Any]:
-        """The node's name (`node`), `cluster`, counters and problems, as the object of docs/CLIENT.md."""
+        """The node's name (`node`), `cluster`, counters and problems, as the object of docs/reference/CLIENT.md."""
         return await self.call("info")
 
     async def problems(self) -> list[Problem]:
@@ -670,9 +670,9 @@ class Operations:
             connection.close()
 
     async def call(self, verb: str, fields: Mapping[str, Any] | None = None, *, timeout: float | None = None) -> dict[str, Any]:
-        """Sends any verb of docs/CLIENT.md that has one answer. `timeout` should exceed a `timeout_ms` in `fields`."""
+        """Sends any verb of docs/reference/CLIENT.md that has one answer. `timeout` should exceed a `timeout_ms` in `fields`."""
         return await self._exchange(verb, dict(pairs_of("fields", fields)), whole, timeout=timeout)
 
     async def call_stream(self, verb: str, fields: Mapping[str, Any] | None = None) -> Stream[dict[str, Any]]:
-        """Sends any verb of docs/CLIENT.md that answers with a stream. The first read raises the error of a refused request."""
+        """Sends any verb of docs/reference/CLIENT.md that answers with a stream. The first read raises the error of a refused request."""
         return Stream(*await self._open(verb, dict(pairs_of("fields", fields))), whole, verb)
