@@ -10,6 +10,16 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PUBLISHED = re.compile(r"https://github\.com/[^/]+/GoferBroke/(?:blob|tree)/[^/]+/")
+# The messages, help, headers and packages of releases up to 0.6 name these places in docs/.
+RELEASED_LINKS = """
+    ALGORITHM.md C-API.md C-API.md#keys CHECKS.md CLIENT.md CLIENT.md#announce CLIENT.md#checks-of-an-announcement
+    CLIENT.md#connecting CLIENT.md#errors CLIENT.md#heartbeats CLIENT.md#order-and-limits
+    CLIENT.md#several-announcements-of-one-instance CLIENT.md#shared COMPATIBILITY.md COMPATIBILITY.md#mixed-clusters
+    CONFIGURATION.md CONSUL-MIGRATION.md CONSUL.md DEPLOYMENT.md DEPLOYMENT.md#applications-with-their-own-user
+    DEPLOYMENT.md#install DNS.md GUARANTEES.md#emitted-events GUIDE.md GUIDE.md#own-or-shared HANDLERS.md KUBERNETES.md
+    MONITORING.md MONITORING.md#metrics NETWORKS.md OTHER-LANGUAGES.md RESULTS.md SECURITY.md SECURITY.md#credential-files
+    SERVICES.md SERVICES.md#when-discovery-fails SHARED-VALUES.md TROUBLESHOOTING.md USES.md USES.md#the-assignment WIRE.md
+""".split()
 
 
 def pages():
@@ -57,4 +67,11 @@ class LinkTests(unittest.TestCase):
     def test_the_index_lists_every_page(self):
         index = ROOT / "docs/README.md"
         listed = {target for target, _ in links(index)}
-        self.assertEqual(set(ROOT.glob("docs/*.md")) - listed, {index})
+        self.assertEqual(set(ROOT.glob("docs/*/*.md")) - listed, set())
+
+    def test_the_links_of_released_versions_are_forwarded(self):
+        forwarding = {ROOT / "docs" / link.partition("#")[0] for link in RELEASED_LINKS}
+        self.assertEqual(set(ROOT.glob("docs/*.md")), forwarding | {ROOT / "docs/README.md"})
+        for name, _, anchor in (link.partition("#") for link in RELEASED_LINKS if "#" in link):
+            self.assertIn(anchor, anchors(ROOT / "docs" / name))
+        self.assertEqual([(page, target) for page in pages() for target, _ in links(page) if target in forwarding], [])
