@@ -15,7 +15,7 @@ from report import LONGEST, Row, duration, quantile
 
 PAGE = """# Comparison with Consul
 
-Three gofer nodes and three Consul servers get the same requests through [Consul's HTTP API](../CONSUL.md). All have data
+Three gofer nodes and three Consul servers get the same requests through [Consul's HTTP API](../../build/CONSUL.md). All have data
 directories and run on one machine ({ours.machine}).
 
 **Consul writes a change to the disks of a quorum before a watcher sees it.** gofer has no consensus, and every read is

@@ -8,7 +8,7 @@ import GoferBrokeSimulation
 import Testing
 
 @Suite(.hangLimit, .cpuBound) struct ShardMajorityTests {
-    /// From docs/build/KIT.md: by then the smaller side has been told to stop its shards.
+    /// From docs/build/SHARDS.md: by then the smaller side has been told to stop its shards.
     static let statedOverlap = Duration.seconds(8)
     static let isLong = ProcessInfo.processInfo.environment["GB_TEST_LONG"] != nil
     static let seeds = Array(UInt64(1)...(Self.isLong ? 200 : 8))

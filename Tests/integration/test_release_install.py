@@ -79,7 +79,8 @@ class SwiftTests(InstallCase):
     def setUp(self) -> None:
         super().setUp()
         self.package = shutil.copytree(self.clone.path / "Examples/swift", self.place.folder / "program")
-        dependency = re.findall(rf'\.package\(url: "https://{REPOSITORY}", from: ".+"\)', (self.clone.path / "docs/start/GUIDE.md").read_text())
+        guide = (self.clone.path / "docs/start/GUIDE.md").read_text()
+        dependency = re.findall(rf'\.package\(url: "https://{REPOSITORY}", from: ".+"\)', guide)
         manifest = self.package / "Package.swift"
         manifest.write_text(manifest.read_text().replace('.package(name: "goferbroke", path: "../..")', dependency[0]))
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* abi.c: fails the build if a public struct changes in a way that breaks compiled programs.
  *
- * Never change a number here to make the build pass. docs/reference/COMPATIBILITY.md says how to add an
- * option or a statistic. This file is in the top layer because it needs every public header. */
+ * Never change a number here to make the build pass. docs/reference/COMPATIBILITY.md says how to
+ * add an option or a statistic. This file is in the top layer because it needs every public header.
+ */
 #include <goferbroke/node.h>
 #include <goferbroke/placement.h>
 

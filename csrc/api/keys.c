@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keys.c: the table of keys. A test holds it to docs/build/C-API.md and docs/reference/CONFIGURATION.md. */
+/* keys.c: the table of keys. A test holds it to docs/reference/C-REFERENCE.md and
+ * docs/reference/CONFIGURATION.md. */
 #include "api/keys.h"
 
 #include "engine/shared/config_keys.h"
@@ -261,9 +262,10 @@ const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info)
         (void)gb_err_info_set(info, GB_EINVAL, 0, "unknown setting \"%s\"; did you mean %s?",
                               gb_form_show(name, shown), similar);
     } else {
-        (void)gb_err_info_set(info, GB_EINVAL, 0,
-                              "unknown setting \"%s\"; docs/build/C-API.md lists the keys",
-                              gb_form_show(name, shown));
+        (void)gb_err_info_set(
+            info, GB_EINVAL, 0,
+            "unknown setting \"%s\"; docs/reference/C-REFERENCE.md lists the keys",
+            gb_form_show(name, shown));
     }
     return NULL;
 }

@@ -2,8 +2,8 @@
 /* state.h: what the files of the built-in detector share.
  *
  * It has the states and rules of the Swift detector in Sources/GoferBrokeMembership/PhiAccrual,
- * under the same names. docs/internals/ALGORITHM.md lists the rules, and the differences. A failure takes
- * this path:
+ * under the same names. docs/internals/ALGORITHM.md lists the rules, and the differences. A failure
+ * takes this path:
  *
  *   silence.c     An observer notices that a link is silent or lost.
  *   probing.c     It probes the member, and publishes a suspicion report if nothing answers.

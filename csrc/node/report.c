@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* report.c: what a node says about itself in a survey. docs/reference/CLIENT.md describes the fields, and
- * "info" has those of the client verb. */
+/* report.c: what a node says about itself in a survey. docs/reference/CLIENT.md describes the
+ * fields, and "info" has those of the client verb. */
 #include "node/report.h"
 
 #include <goferbroke/version.h>

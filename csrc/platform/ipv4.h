@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ipv4.h: the rule for IPv4 addresses that users give (docs/reference/CONFIGURATION.md). IPv4Form.swift has
- * the same rule, and Tests/Vectors/ipv4.txt has the cases for both.
+/* ipv4.h: the rule for IPv4 addresses that users give (docs/reference/CONFIGURATION.md).
+ * IPv4Form.swift has the same rule, and Tests/Vectors/ipv4.txt has the cases for both.
  *
  * Do not apply it to the addresses of other members. An older member that advertises 10.9.0.010
  * listens where the resolver says. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* token_scope.h: the rules that may follow a token in place of a role. docs/operate/SECURITY.md has their
- * form. The host enforces them, because only the host reads requests. */
+/* token_scope.h: the rules that may follow a token in place of a role.
+ * docs/operate/CLIENT-ACCESS.md has their form. The host enforces them, because only the host reads
+ * requests. */
 #ifndef GB_TLS_TOKEN_SCOPE_H
 #define GB_TLS_TOKEN_SCOPE_H
 

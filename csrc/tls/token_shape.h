@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* token_shape.h: tells tokens from the other words that end up in a token file. docs/operate/SECURITY.md
- * has the rules. Each `word` has GB_TOKEN_SIZE_MIN or more printable ASCII characters. */
+/* token_shape.h: tells tokens from the other words that end up in a token file.
+ * docs/operate/CLIENT-ACCESS.md has the rules. Each `word` has GB_TOKEN_SIZE_MIN or more printable
+ * ASCII characters. */
 #ifndef GB_TRANSPORT_TLS_TOKEN_SHAPE_H
 #define GB_TRANSPORT_TLS_TOKEN_SHAPE_H
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* binding.h: what an application in another language needs. docs/build/OTHER-LANGUAGES.md is the guide.
+/* binding.h: what an application in another language needs. docs/build/OTHER-LANGUAGES.md is the
+ * guide.
  *
  * This file has no preprocessor directive, so that LuaJIT, PHP's FFI and cffi read it as it is.
  * C and C++ include <goferbroke/binding_c.h> instead, which adds the standard headers. bindgen
@@ -17,7 +18,7 @@ typedef struct gb_event gb_event;
 typedef struct gb_snapshot gb_snapshot;
 typedef struct gb_err_info gb_err_info;
 
-/* The version of the library, such as "0.6.0". Do not free it. */
+/* The version of the library, such as "0.7.0". Do not free it. */
 const char *gb_version_string(void);
 
 /* ---- Error codes ----------------------------------------------------------------------------- */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cluster_config.h: the cluster configuration in an engine. docs/reference/CONFIGURATION.md has the rules.
+/* cluster_config.h: the cluster configuration in an engine. docs/reference/CONFIGURATION.md has the
+ * rules.
  *
  * A gb_node keeps and follows the configuration by itself; see gb_node_read_config. An engine that
  * the host drives does so only after gb_engine_keep_config, and merely relays it otherwise. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* config.h: starts and stops a member. docs/build/C-API.md has a complete program and the keys.
+/* config.h: starts and stops a member. docs/build/C-API.md has a complete program.
  *
  * gb_node_start returns an ordinary gb_node, so all of node.h and values.h works with it. In all
  * functions here strings are NUL-terminated and copied, and `info` may be NULL. */

@@ -19,8 +19,8 @@ extern "C" {
 #define GB_DETECTOR_NO_PAUSE 0x02u   /* acceptable_pause_us */
 #define GB_DETECTOR_NO_HELPERS 0x04u /* helper_count */
 
-/* The comments name the equivalent keys in docs/reference/CONFIGURATION.md, which has their ranges. Zero in a
- * field means its default. May grow at the end; see goferbroke.h. */
+/* The comments name the equivalent keys in docs/reference/CONFIGURATION.md, which has their ranges.
+ * Zero in a field means its default. May grow at the end; see goferbroke.h. */
 typedef struct gb_detector_options {
     size_t size;                  /* sizeof(gb_detector_options) */
     double phi_threshold;         /* PhiThreshold; default 8 */

@@ -151,7 +151,7 @@ enum {
  */
 #define GB_CLIENT_IS_READ_ONLY 0x01u
 /* The host must allow only what the rules in `text` list, which single spaces separate. See
- * gb_security_options.enforces_scopes and docs/operate/SECURITY.md. */
+ * gb_security_options.enforces_scopes and docs/operate/CLIENT-ACCESS.md. */
 #define GB_CLIENT_IS_SCOPED 0x02u
 /* The host must refuse administrative requests. See gb_security_options.socket_group_id. */
 #define GB_CLIENT_IS_APPLICATION 0x04u
@@ -244,8 +244,8 @@ typedef struct gb_event {
     uint64_t call;
     gb_slice context;
     /* The members that a call left out because they were dead when it selected the others. A node
-     * that is alone also counts those that it knows of but does not list; see docs/reference/GUARANTEES.md.
-     */
+     * that is alone also counts those that it knows of but does not list; see
+     * docs/reference/GUARANTEES.md. */
     uint32_t dead_count;
     uint32_t needed; /* gb_call.needed, or the other members that a majority needed */
 } gb_event;

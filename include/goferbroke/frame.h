@@ -59,7 +59,8 @@ enum {
     GB_FRAME_PUNCH = 23,
     GB_FRAME_TUNNEL = 24,
     GB_FRAME_MESSAGE = 25, /* with GB_FEATURE_CALLS */
-    /* Role client: payloads are JSON texts, docs/internals/WIRE.md, section 8, and docs/reference/CLIENT.md. */
+    /* Role client: payloads are JSON texts, docs/internals/WIRE.md, section 8, and
+       docs/reference/CLIENT.md. */
     GB_FRAME_CLIENT_REQUEST = 64,
     GB_FRAME_CLIENT_RESPONSE = 65, /* the only or the last answer to a request */
     GB_FRAME_CLIENT_ITEM = 66,     /* one element of a stream; more follow */

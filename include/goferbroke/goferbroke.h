@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The one header that an application includes. It declares everything public, in layer order.
  *
- * Begin with gb_node_start in config.h; docs/build/C-API.md lists the few calls that most programs need.
- * The functions of the codec, the engine and the detector are for tools and simulators. binding.h
- * and binding_c.h are only for bindings to other languages, and cannot be combined with this file.
+ * Begin with gb_node_start in config.h; docs/build/C-API.md lists the few calls that most programs
+ * need. The functions of the codec, the engine and the detector are for tools and simulators.
+ * binding.h and binding_c.h are only for bindings to other languages, and cannot be combined with
+ * this file.
  *
  * A program compiled against one release runs with every later library. For that, each public
  * struct is one of three kinds:

@@ -18,7 +18,7 @@ enum {
 /* A lasting condition that an operator should fix. Texts are UTF-8. Its summary, as `gofer doctor`
  * shows it, is "MESSAGE (DETAIL)". The library allocates it, so it may grow at the end. */
 typedef struct gb_problem {
-    gb_slice code;     /* stable, such as "data_directory_full"; docs/operate/TROUBLESHOOTING.md has all */
+    gb_slice code;     /* stable, such as "data_directory_full"; PROBLEM-CODES.md has all */
     gb_slice message;  /* what is wrong; constant, so it suits a log message */
     gb_slice detail;   /* this case's values */
     gb_slice advice;   /* what to do */
@@ -39,11 +39,11 @@ GB_EXTERN gb_err gb_node_problems(gb_node *node,
  * application's own Prometheus client exports them. */
 #define GB_METRICS_PROCESS 0x01u
 
-/* Writes the metrics of docs/operate/MONITORING.md to `out` in Prometheus' text format, without a NUL, and
- * sets `*size` to their length in bytes. 32 KiB are usually enough. It waits at most a second in
- * all for the loop and the disk, and then reports what it has.
- * Errors: GB_ETOOBIG (`*size` is the capacity that this call needed; retry with some more),
- * GB_EINVAL (`flags`), GB_ENOMEM. */
+/* Writes the metrics of docs/reference/METRICS.md to `out` in Prometheus' text format, without a
+ * NUL, and sets `*size` to their length in bytes. 32 KiB are usually enough. It waits at most a
+ * second in all for the loop and the disk, and then reports what it has. Errors: GB_ETOOBIG
+ * (`*size` is the capacity that this call needed; retry with some more), GB_EINVAL (`flags`),
+ * GB_ENOMEM. */
 GB_EXTERN gb_err gb_node_metrics(gb_node *node, uint32_t flags, char *out, size_t capacity,
                                  size_t *size);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* network.h: a node's addresses and how it is reached. docs/operate/NETWORKS.md explains the rules. */
+/* network.h: a node's addresses and how it is reached. docs/operate/NETWORKS.md has the rules. */
 #ifndef GOFERBROKE_NETWORK_H
 #define GOFERBROKE_NETWORK_H
 

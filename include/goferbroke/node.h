@@ -11,7 +11,8 @@
  *     gb_node_stop(node, &info);                             leaves the cluster and closes
  *
  * config.h and values.h document those calls, and this header has the others for such a node.
- * gb_loop_open and gb_node_open are the low-level way to start: see "Advanced" in docs/build/C-API.md.
+ * gb_loop_open and gb_node_open are the low-level way to start: see "Advanced" in
+ * docs/reference/C-REFERENCE.md.
  *
  * All functions may be called from any thread at the same time, except that gb_node_close and
  * gb_loop_close end an object: nobody may use it any more then. No callback of the library runs
@@ -21,8 +22,8 @@
  * Threads do not survive fork. In a child, closing a parent's node, loop or poller does nothing,
  * and other calls on them return GB_ECLOSED or an empty result. The child holds none of their
  * ports, links, files or locks: the library closes them before fork returns. It may open nodes of
- * its own, keep a gb_client, and call exit(). "Inside a host" in docs/build/C-API.md also covers exiting,
- * unloading and cancelling threads. */
+ * its own, keep a gb_client, and call exit(). "Inside a host" in docs/reference/C-REFERENCE.md also
+ * covers exiting, unloading and cancelling threads. */
 #ifndef GOFERBROKE_NODE_H
 #define GOFERBROKE_NODE_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* security.h: TLS 1.3 between nodes, and authentication of clients. docs/operate/SECURITY.md explains the
- * set-up and the threat model. */
+/* security.h: TLS 1.3 between nodes, and authentication of clients. docs/operate/SECURITY.md
+ * explains the set-up and the threat model. */
 #ifndef GOFERBROKE_SECURITY_H
 #define GOFERBROKE_SECURITY_H
 
@@ -84,7 +84,8 @@ typedef struct gb_security_options {
 
     /* Up to 256 lines "TOKEN [read-write|read-only]". A token has 16 to 255 printable ASCII
      * characters and no spaces. The default role is read-write. A line that is not clearly a token
-     * is an error; see docs/operate/SECURITY.md. A node whose source has no token accepts none. */
+     * is an error; see docs/operate/CLIENT-ACCESS.md. A node whose source has no token accepts
+     * none. */
     gb_source client_tokens;
     /* Users who may use the Unix socket, in addition to root, this process's user and the owner of
      * the socket file. */
@@ -180,8 +181,9 @@ GB_EXTERN gb_err gb_security_normalize_pem(gb_slice text, uint8_t *out, size_t c
  * has lines "NAME=VALUE": mode (accept, prefer, require), proof (shared-key, ca, identity), trusted
  * and own (as in gb_security_status). With a certificate it also has issuer, not_before, not_after
  * and ca_not_after; crl_count and revoked_count (as in gb_revocation_status); crl_next_update and
- * revoked_id, unless they are 0 or empty; and trusted_keys, chain_keys and serials (docs/internals/WIRE.md).
- * Readers must ignore unknown names. A node that turns TLS off publishes "mode=off". */
+ * revoked_id, unless they are 0 or empty; and trusted_keys, chain_keys and serials
+ * (docs/internals/WIRE.md). Readers must ignore unknown names. A node that turns TLS off publishes
+ * "mode=off". */
 #define GB_GROUP_TLS "tls"
 #define GB_KEY_TLS_STATUS "status"
 

@@ -43,7 +43,8 @@ build_fuzz_backup() {
         -o "$c_scratch/fuzz/fuzz_backup" Sources/GoferBroke/ClientProtocol/Backup/Backup{Format,Reader}.swift Tests/fuzz/BackupFuzzer.swift
 }
 
-# The golden frames, samples of identities and secrets, and the documents that docs/reference/CONFIGURATION.md shows; other programs begin with nothing.
+# The golden frames, samples of identities and secrets, and the documents that docs/reference/CONFIGURATION.md shows;
+# other programs begin with nothing.
 make_corpora() {
     local name
     for name in $1; do mkdir -p "$corpora/$name"; done

@@ -105,7 +105,7 @@ stage_ten-thousand() { integration_tests test_ten_thousand; }
 # The instructions for one read or change must not grow with the members or the keys.
 stage_growth() { integration_tests test_growth; }
 
-# The recipes of docs/build/SERVICES.md with real proxies and resolvers. Only in a long run.
+# The recipes of docs/build/PROXIES.md with real proxies and resolvers. Only in a long run.
 stage_service-recipes() {
     local unpacked=$c_scratch/systemd-resolved package
     # Installing systemd-resolved would replace this machine's resolver, so it is only unpacked.

@@ -12,7 +12,7 @@ const MetricsContentType = C.GB_METRICS_CONTENT_TYPE
 
 const usualMetricsSize = 16 << 10
 
-// Metrics returns the metrics of docs/operate/MONITORING.md in Prometheus' text format. It waits at most a
+// Metrics returns the metrics of docs/reference/METRICS.md in Prometheus' text format. It waits at most a
 // second each for the node's thread and the disk.
 func (n *Node) Metrics() (string, error) { return n.metrics(C.GB_METRICS_PROCESS, usualMetricsSize) }
 

@@ -21,7 +21,7 @@ const (
 
 // A Problem is a lasting condition that an operator should fix.
 type Problem struct {
-	Code     string // stable, such as "data_directory_full"; docs/operate/TROUBLESHOOTING.md lists all
+	Code     string // stable, such as "data_directory_full"; docs/reference/PROBLEM-CODES.md lists all
 	Severity Severity
 	Summary  string    // what is wrong: "Message (Detail)"
 	Message  string    // the constant part of Summary

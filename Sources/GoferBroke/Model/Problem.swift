@@ -9,7 +9,7 @@
 
 /// A lasting condition that an operator should fix, such as a full disk. See ``GossipNode/problems``.
 ///
-/// docs/operate/TROUBLESHOOTING.md describes each code. Programs should match on ``code``, because the wording may change.
+/// docs/reference/PROBLEM-CODES.md describes each code. Programs should match on ``code``, because the wording may change.
 public struct Problem: Sendable, Hashable, CustomStringConvertible {
     /// The kind of a problem. Later releases add codes, so a `switch` needs a `default`.
     public struct Code: RawRepresentable, Sendable, Hashable, CustomStringConvertible {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// gofer node --consul-api: the paths of the API. docs/build/CONSUL.md describes the subset.
+// gofer node --consul-api: the paths of the API. docs/reference/CONSUL-API.md describes the subset.
 
 internal import GoferBroke
 internal import GoferBrokeConfiguration
@@ -196,7 +196,8 @@ package struct ConsulAPI: Sendable {
         default:
             // Not 404, which clients read as an empty result.
             let why = Self.refusals.first { $0.prefixes.contains(where: endpoint.hasPrefix) }?.why
-            throw ConsulRegistry.unsupported(request.path.quoted, why ?? "GoferBroke serves a subset of Consul's API; see docs/build/CONSUL.md")
+            let subset = "GoferBroke serves a subset of Consul's API; see docs/reference/CONSUL-API.md"
+            throw ConsulRegistry.unsupported(request.path.quoted, why ?? subset)
         }
     }
 }

@@ -64,7 +64,7 @@ public final class Shards: Sendable {
         /// on the side that they join, so both sides can get a majority.
         ///
         /// Two owners can still overlap until the smaller side has noticed the partition and its application has stopped the shards.
-        /// `docs/build/KIT.md` in the repository gives the times.
+        /// `docs/build/SHARDS.md` in the repository gives the times.
         public var majorityOf: Int?
 
         /// Makes settings. ``Shards/init(on:options:)`` checks them.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* dial_reason.h: why a node opens a connection. docs/operate/MONITORING.md describes each reason. */
+/* dial_reason.h: why a node opens a connection. docs/reference/METRICS.md describes each reason. */
 #ifndef GB_ENGINE_CORE_DIAL_REASON_H
 #define GB_ENGINE_CORE_DIAL_REASON_H
 

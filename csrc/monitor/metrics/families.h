@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* families.h: the names, help texts and values of a node's metrics.
  *
- * docs/operate/MONITORING.md lists every metric, and a test compares that list with a scrape. */
+ * docs/reference/METRICS.md lists every metric, and a test compares that list with a scrape. */
 #ifndef GB_TRANSPORT_METRICS_FAMILIES_H
 #define GB_TRANSPORT_METRICS_FAMILIES_H
 

@@ -2,7 +2,7 @@
 /* kinds.h: the wording and timing of each problem.
  *
  * To add a problem, add its id here and its row to kinds.c, declare its Problem.Code in Swift, and
- * describe it in docs/operate/TROUBLESHOOTING.md. */
+ * describe it in docs/reference/PROBLEM-CODES.md. */
 #ifndef GB_TRANSPORT_PROBLEMS_KINDS_H
 #define GB_TRANSPORT_PROBLEMS_KINDS_H
 

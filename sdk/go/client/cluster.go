@@ -155,7 +155,7 @@ func (c *Client) Events(ctx context.Context) (*Stream[Event], error) {
 	return openResumed[Event](ctx, c, "events", nil)
 }
 
-// Problem is a condition that an operator should fix. docs/operate/TROUBLESHOOTING.md lists the codes.
+// Problem is a condition that an operator should fix. docs/reference/PROBLEM-CODES.md lists the codes.
 type Problem struct {
 	Code     string    `json:"code"`
 	Severity string    `json:"severity"`

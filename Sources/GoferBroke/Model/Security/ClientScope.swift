@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The values, services and topics that a limited client may use. docs/operate/SECURITY.md describes the rules.
+// The values, services and topics that a limited client may use. docs/operate/CLIENT-ACCESS.md describes the rules.
 
 /// A list of rules. What no rule allows is denied.
 package struct ClientScope: Sendable, Hashable {

@@ -64,7 +64,7 @@ public struct SecurityOptions: Sendable, Hashable {
     /// and the cluster's name. Nil accepts every member certificate of the CA.
     public var identity: String?
     /// Up to 256 lines `TOKEN [read-write|read-only]` for the client port. A token has 16 to 255 printable ASCII characters.
-    /// Rules such as `read:value:flags` in place of the role limit a token; see docs/operate/SECURITY.md.
+    /// Rules such as `read:value:flags` in place of the role limit a token; see docs/operate/CLIENT-ACCESS.md.
     public var clientTokens: Source?
     /// Whether the client port accepts only clients with a certificate or the shared key.
     public var isClientTLSRequired = false

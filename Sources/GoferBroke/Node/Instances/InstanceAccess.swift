@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The access rules for instances. docs/operate/SECURITY.md shows the same table.
+// The access rules for instances. docs/reference/SECURITY-REFERENCE.md shows the same table.
 
 /// Where an instance comes from.
 package enum InstanceOwner: Codable, Sendable, Hashable {

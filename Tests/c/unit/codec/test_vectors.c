@@ -101,10 +101,11 @@ static void check_vectors(gb_test *t, const char *name, const codec_sample *samp
 GB_TEST(vectors, every_frame_is_encoded_and_decoded_as_its_golden_bytes)
 {
     if (getenv("GB_VECTORS_WRITE") != NULL) {
-        write_vectors(t, "frames.txt", codec_samples, codec_sample_count,
-                      "# Frames as on the wire (docs/internals/WIRE.md), header included: name, two spaces, "
-                      "hexadecimal.\n"
-                      "# What each holds stands in Tests/c/unit/codec/samples.c.\n");
+        write_vectors(
+            t, "frames.txt", codec_samples, codec_sample_count,
+            "# Frames as on the wire (docs/internals/WIRE.md), header included: name, two spaces, "
+            "hexadecimal.\n"
+            "# What each holds stands in Tests/c/unit/codec/samples.c.\n");
     }
     check_vectors(t, "frames.txt", codec_samples, codec_sample_count);
 }
@@ -112,10 +113,11 @@ GB_TEST(vectors, every_frame_is_encoded_and_decoded_as_its_golden_bytes)
 GB_TEST(vectors, every_membership_value_is_encoded_and_decoded_as_its_golden_bytes)
 {
     if (getenv("GB_VECTORS_WRITE") != NULL) {
-        write_vectors(t, "records.txt", codec_records, codec_record_count,
-                      "# Values of the membership lane (docs/internals/WIRE.md, section 7), without a frame: "
-                      "name, two spaces, hexadecimal.\n"
-                      "# What each holds stands in Tests/c/unit/codec/samples.c.\n");
+        write_vectors(
+            t, "records.txt", codec_records, codec_record_count,
+            "# Values of the membership lane (docs/internals/WIRE.md, section 7), without a frame: "
+            "name, two spaces, hexadecimal.\n"
+            "# What each holds stands in Tests/c/unit/codec/samples.c.\n");
     }
     check_vectors(t, "records.txt", codec_records, codec_record_count);
 }

@@ -330,7 +330,7 @@ class BaseNode:
         return Statistics(**self._handle.statistics())
 
     def metrics(self, *, process: bool = True) -> str:
-        """Returns the metrics of docs/operate/MONITORING.md in Prometheus' text format. A stuck disk can make it wait for a second.
+        """Returns the metrics of docs/reference/METRICS.md in Prometheus' text format. A stuck disk can make it wait for a second.
 
         Pass process=False to leave out the process_... metrics, if the application's own Prometheus client exports them.
         """

@@ -16,7 +16,7 @@ class Severity(enum.StrEnum):
 
 @dataclass(frozen=True)
 class Problem:
-    """A lasting condition that an operator should fix. docs/operate/TROUBLESHOOTING.md has a row for each `code`."""
+    """A lasting condition that an operator should fix. docs/reference/PROBLEM-CODES.md has a row for each `code`."""
 
     code: str
     severity: Severity

@@ -609,6 +609,7 @@ gb_slice gb_security_first_token(const gb_security *security);
 
 
 
+
 #ifndef GB_TLS_TOKEN_SCOPE_H
 #define GB_TLS_TOKEN_SCOPE_H
 
@@ -13491,6 +13492,7 @@ void history_work(gb_engine *e);
 #line 1 "csrc/engine/messaging/receipt_list.h"
 
 
+
 #ifndef GB_ENGINE_MESSAGING_RECEIPT_LIST_H
 #define GB_ENGINE_MESSAGING_RECEIPT_LIST_H
 
@@ -16580,6 +16582,7 @@ bool gb_policy_equal(const gb_security_policy *a, const gb_security_policy *b);
 
 
 
+
 #ifndef GB_TRANSPORT_TLS_TOKEN_SHAPE_H
 #define GB_TRANSPORT_TLS_TOKEN_SHAPE_H
 
@@ -16611,6 +16614,7 @@ unsigned gb_token_comment_roles(gb_slice comment);
 #undef FROZEN
 #undef GROWS_AFTER
 #line 1 "csrc/api/abi.c"
+
 
 
 
@@ -17719,6 +17723,7 @@ gb_err gb_node_join_through(gb_node *node, const char *addresses, uint64_t timeo
 
 
 
+
 #define FIELD(name) offsetof(gb_config, name), sizeof(((gb_config *)NULL)->name)
 #define SETTING(name) FIELD(node.settings.name)
 #define SHARED_LIMIT(name) FIELD(shared_limits.name)
@@ -17974,9 +17979,10 @@ const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info)
         (void)gb_err_info_set(info, GB_EINVAL, 0, "unknown setting \"%s\"; did you mean %s?",
                               gb_form_show(name, shown), similar);
     } else {
-        (void)gb_err_info_set(info, GB_EINVAL, 0,
-                              "unknown setting \"%s\"; docs/build/C-API.md lists the keys",
-                              gb_form_show(name, shown));
+        (void)gb_err_info_set(
+            info, GB_EINVAL, 0,
+            "unknown setting \"%s\"; docs/reference/C-REFERENCE.md lists the keys",
+            gb_form_show(name, shown));
     }
     return NULL;
 }

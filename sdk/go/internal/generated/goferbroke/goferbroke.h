@@ -301,6 +301,7 @@ enum {
     GB_FRAME_TUNNEL = 24,
     GB_FRAME_MESSAGE = 25,
 
+
     GB_FRAME_CLIENT_REQUEST = 64,
     GB_FRAME_CLIENT_RESPONSE = 65,
     GB_FRAME_CLIENT_ITEM = 66,
@@ -1426,6 +1427,7 @@ GB_EXTERN uint32_t gb_ring_neighbours(const gb_slice *names, uint32_t count, gb_
 
 
 
+
 #ifndef GOFERBROKE_CLUSTER_CONFIG_H
 #define GOFERBROKE_CLUSTER_CONFIG_H
 
@@ -1983,6 +1985,7 @@ typedef struct gb_security_options {
 
 
 
+
     gb_source client_tokens;
 
 
@@ -2073,6 +2076,7 @@ GB_EXTERN gb_err gb_security_check(const gb_security_options *options, const cha
 
 GB_EXTERN gb_err gb_security_normalize_pem(gb_slice text, uint8_t *out, size_t capacity,
                                            size_t *size, gb_err_info *info);
+
 
 
 
@@ -2391,6 +2395,7 @@ GB_EXTERN gb_err gb_engine_restore_shared(gb_engine *engine, gb_time_us now, con
 
 #endif
 #line 1 "include/goferbroke/node.h"
+
 
 
 
@@ -3080,9 +3085,9 @@ GB_EXTERN gb_err gb_node_broadcast(gb_node *node, const char *topic, const void 
 
 
 #define GB_VERSION_MAJOR 0
-#define GB_VERSION_MINOR 6
+#define GB_VERSION_MINOR 7
 #define GB_VERSION_PATCH 0
-#define GB_VERSION_STRING "0.6.0"
+#define GB_VERSION_STRING "0.7.0"
 
 
 #define GB_VERSION_NUMBER ((GB_VERSION_MAJOR << 16) | (GB_VERSION_MINOR << 8) | GB_VERSION_PATCH)
@@ -3095,6 +3100,7 @@ GB_EXTERN const char *gb_version_string(void);
 
 #endif
 #line 1 "include/goferbroke/placement.h"
+
 
 
 
@@ -3330,6 +3336,7 @@ GB_EXTERN gb_err gb_node_metrics(gb_node *node, uint32_t flags, char *out, size_
 
 #endif
 #line 1 "include/goferbroke/goferbroke.h"
+
 
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Reads credential files by the rules of a node (docs/operate/SECURITY.md). Errors never quote a file's text."""
+"""Reads credential files by the rules of a node (docs/reference/SECURITY-REFERENCE.md). Errors never quote a file's text."""
 
 import base64
 import hashlib
