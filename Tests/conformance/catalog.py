@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Lists the tests of the suite, and holds the table in docs/build/CLIENTS.md to them."""
+"""Lists the tests of the suite, and holds the table in docs/reference/LANGUAGES.md to them."""
 
 import importlib
 import pathlib
@@ -27,7 +27,7 @@ def all_tests():
 
 class LanguageTable(unittest.TestCase):
     def setUp(self):
-        table = re.search(r"(?s)<!-- languages -->\n(.*)<!-- end: languages -->", (ROOT / "docs/build/CLIENTS.md").read_text())[1]
+        table = re.search(r"(?s)<!-- languages -->\n(.*)<!-- end: languages -->", (ROOT / "docs/reference/LANGUAGES.md").read_text())[1]
         header, _, *rows = ([cell.strip() for cell in line.strip("|").split("|")] for line in table.splitlines())
         self.assertEqual([name.lower() for name in header[1:]], list(LANGUAGES))
         self.cells = {(row[0], language): cell for row in rows for language, cell in zip(LANGUAGES, row[1:], strict=True)}

@@ -309,7 +309,7 @@ class ClusterCase(Case):
 
 
 class Scenario(ClusterCase):
-    """The tests of one row of the table in docs/build/CLIENTS.md. run.py runs each of them once for every language."""
+    """The tests of one row of the table in docs/reference/LANGUAGES.md. run.py runs each of them once for every language."""
 
     feature = ""
     languages = LANGUAGES

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The installed binding.h, the examples that use it, and docs/build/OTHER-LANGUAGES.md.
+"""The installed binding.h, the examples that use it, and the members in the manual.
 
 BINDINGS is the folder in which scripts/stages/languages.sh has installed the library and built the examples.
 """
@@ -152,7 +152,7 @@ class NodeTests(ExampleTests, MemberCase):
 class PageTests(MemberCase):
     def setUp(self):
         super().setUp()
-        [program] = re.findall(r"^```php\n(.*?)^```$", (ROOT / "docs/build/OTHER-LANGUAGES.md").read_text(), re.M | re.S)
+        [program] = re.findall(r"^```php\n(.*?)^```$", (ROOT / "docs/reference/BINDING-HEADER.md").read_text(), re.M | re.S)
         self.command = ("php", self.place.file("member.php", program))
 
     def test_the_first_member_watches_answers_and_leaves(self):

@@ -150,7 +150,7 @@ extension NodeConfiguration {
             \.scripts.handlersText,
             bytes: 0...65_536,
             .restart,
-            "One `[FILTER=]COMMAND` that `gofer node` runs for events, or a list of up to 64; see [HANDLERS.md](HANDLERS.md)"
+            "One `[FILTER=]COMMAND` that `gofer node` runs for events, or a list of up to 64; see [HANDLERS.md](../build/HANDLERS.md)"
         ),
         .duration("HandlerTimeout", \.scripts.timeout, .milliseconds(10) ... .seconds(86_400), .restart, "How long a script may run"),
         .size("MaxHandlerOutputSize", \.scripts.outputSizeMax, 1_024...(4 << 20), .restart, "Maximum size of a script's answer"),

@@ -39,7 +39,7 @@ extension NodeConfiguration {
             \.services.instancesText,
             bytes: 0...ServiceName.textSizeMax,
             .live,
-            "The services of this node as `NAME=PORT,NAME=PORT`, or as a block in a file; see [SERVICES.md](SERVICES.md)"
+            "The services of this node as `NAME=PORT,NAME=PORT`, or as a block in a file; see [SERVICES.md](../build/SERVICES.md)"
         ),
         .name(
             "Checks",

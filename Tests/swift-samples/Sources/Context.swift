@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The names that the samples of the manual assume. Nothing here runs.
 //
-// Each page with a sample has a struct, such as `USESPage`. A section that assumes other types has its own, whose name ends with the
+// Each page with a sample has a struct, such as `SHARDSPage`. A section that assumes other types has its own, whose name ends with the
 // heading. Give each name the weakest type that the page promises.
 
 import GoferBroke
@@ -38,22 +38,45 @@ struct BuildingAnApplicationPageServices {
     let server: Server
 }
 
+struct CACHEPage {
+    let node: any ClusterNode
+    let database: Database
+}
+
+struct CLIENTSPage {
+    let server: Server
+    let logger: Logger
+}
+
+struct FILESPage {
+    let node: any ClusterNode
+}
+
 struct GoferBrokePage {
     let seeds: [Endpoint]
 }
 
 struct GoferBrokeSimulationPage {}
 
-struct LANGUAGESPage {
-    let server: Server
+struct HTTPSERVERPage {
+    let node: GossipNode
+    let logger: Logger
+}
+
+struct KITPage {
+    let node: GossipNode
+    let cache: ClusterCache<String>
+    let files: FileStore
+    let balancedServer: BalancedServer
+    let worker: Worker
+    let webServer: Server
     let logger: Logger
 }
 
 struct LivingWithANodePage {}
 
-struct MONITORINGPage {
-    let node: GossipNode
-    let logger: Logger
+struct LOADBALANCINGPage {
+    let node: any ClusterNode
 }
 
 struct SecuringANodePage {
@@ -68,6 +91,15 @@ struct SecuringANodePage {
     }
 }
 
+struct SHARDSPage {
+    let node: any ClusterNode
+    let shards: Shards
+    let counts: Counts
+
+    func start(_ shard: Int) async throws {}
+    func stop(_ shard: Int, save: Bool) async {}
+}
+
 struct SharingValuesPage {
     let node: any ClusterNode
     let checkout: Checkout
@@ -78,26 +110,6 @@ struct TestingAHandlerPage {
     let nodes: [SimulatedNode]
     let a: SimulatedNode
     let b: SimulatedNode
-}
-
-struct USESPage {
-    let node: any ClusterNode
-    let shards: Shards
-    let counts: Counts
-    let database: Database
-
-    func start(_ shard: Int) async throws {}
-    func stop(_ shard: Int, save: Bool) async {}
-}
-
-struct USESPageInAServiceGroup {
-    let node: GossipNode
-    let cache: ClusterCache<String>
-    let files: FileStore
-    let balancedServer: BalancedServer
-    let worker: Worker
-    let webServer: Server
-    let logger: Logger
 }
 
 struct UsingAClientPage {

@@ -411,7 +411,7 @@ static void expect_row_has(gb_test *t, const char *row, const gb_config_key *key
 
 GB_TEST(config, the_manual_lists_exactly_the_keys)
 {
-    char *page = read_page(t, "../../docs/build/C-API.md");
+    char *page = read_page(t, "../../docs/reference/C-REFERENCE.md");
     char *table = strstr(page, "<!-- keys -->");
     char *end = strstr(page, "<!-- end: keys -->");
     expect_true(table != NULL && end != NULL);
