@@ -249,9 +249,9 @@ from goferbroke.client import Client
 sale = Client(reconnect=True, allow_stale=True).follow("flags", "sale", False)
 settings.configure(ALLOWED_HOSTS=[{SITE!r}], ROOT_URLCONF=__name__, MIDDLEWARE=["django.middleware.common.CommonMiddleware"])
 urlpatterns = [
-    path("health", lambda request: HttpResponse("ok")),
     path("", lambda request: HttpResponse(f"sale={{sale.value}} bytes={{len(request.body)}}")),
 ]
+{PYTHON_RECIPES["django-urls"]}
 app = get_wsgi_application()
 """
 
@@ -264,8 +264,11 @@ class DjangoTests(RecipeCase):
         self.place.file("cart.py", DJANGO_APPLICATION)
 
     def test_the_hook_with_a_host(self):
-        self.place.file("gunicorn.conf.py", PYTHON_RECIPES["gunicorn.conf.py"].replace('"/health"', f'"/health", health_host={SITE!r}'))
+        self.place.file("gunicorn.conf.py", PYTHON_RECIPES["django-gunicorn.conf.py"])
         self.check(command_of("gunicorn"))
+
+    def test_the_proxy_has_the_recipe_that_test_service_recipes_runs(self):
+        self.assertIn(PYTHON_RECIPES["haproxy.cfg"].replace("_cart._tcp", "_web._tcp"), (ROOT / "docs/build/PROXIES.md").read_text())
 
     def wrapped(self, flags=""):
         self.place.file("empty.py", "")
