@@ -9,8 +9,8 @@ import Testing
 @testable import GoferBroke
 
 @Suite struct ProblemCodeTests {
-    @Test func theTroubleshootingPageListsExactlyTheCodesWithTheirSeverities() throws {
-        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/operate/TROUBLESHOOTING.md")
+    @Test func theReferenceListsExactlyTheCodesWithTheirSeverities() throws {
+        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/reference/PROBLEM-CODES.md")
         let sections = try String(contentsOf: page, encoding: .utf8).components(separatedBy: "\n## ")
         let section = try #require(sections.first { $0.hasPrefix("Problem codes") })
         let rows = section.split(separator: "\n").filter { $0.hasPrefix("| `") }.map { $0.split(separator: "|").prefix(2).joined() }

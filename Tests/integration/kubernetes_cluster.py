@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A real Kubernetes cluster with one worker, and a base class for tests that follow docs/operate/KUBERNETES.md on it.
+"""A real Kubernetes cluster with one worker, and a base class for tests that follow the manual on it.
 
 The kubelet, containerd, kube-proxy and all pods run in the emulated machine. The control plane and kubectl run beside it, because
 they would take much of the emulated CPU. The two share a bridge that leads nowhere else.
@@ -33,13 +33,14 @@ TUNSETIFF = 0x400454CA
 IFF_TAP = 0x0002
 IFF_NO_PI = 0x1000
 KUBECTL = "kubectl -n gofer"
+PAGES = (*ROOT.glob("docs/operate/KUBERNETES*.md"), ROOT / "docs/reference/RARE-CASES.md")
 # The kubelet deletes a pod's logs with the pod. A hard link keeps each of them.
 KEEP_LOGS = "mkdir /logs; systemd-run sh -c 'while sleep 5; do cp -rln /var/log/pods /logs; done'"
 
 
 def manual(heading, language="sh"):
     """The code blocks below a heading of the manual, up to the next heading."""
-    [section] = re.findall(rf"(?ms)^#+ {heading}\n(.*?)(?:^##|\Z)", (ROOT / "docs/operate/KUBERNETES.md").read_text())
+    [section] = re.findall(rf"(?ms)^#+ {heading}\n(.*?)(?:^#+ |\Z)", "".join(page.read_text() for page in PAGES))
     return [textwrap.dedent(block) for block in re.findall(rf"(?ms)^ *```{language}\n(.*?)^ *```", section)]
 
 

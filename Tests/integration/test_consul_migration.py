@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the commands of docs/operate/CONSUL-MIGRATION.md on three hosts with real Consul servers, behind Traefik."""
+"""Runs the commands of CONSUL-MIGRATION.md and BACK-TO-CONSUL.md on three hosts with real Consul servers, behind Traefik."""
 
 import base64
 import contextlib
@@ -22,14 +22,14 @@ from support import GOFER, PATIENCE, ROOT, Process, interrupt, wait_until
 from test_consul_programs import RecipeCase, recipes, routed
 
 HOSTS = (1, 2, 3)
-GUIDE = (ROOT / "docs/operate/CONSUL-MIGRATION.md").read_text()
+GUIDE = "".join((ROOT / "docs/operate" / page).read_text() for page in ("CONSUL-MIGRATION.md", "BACK-TO-CONSUL.md"))
 API = Api(8500, MANAGEMENT_TOKEN)
 ODD_KEY = "kv/odd/a%20b%3F/%C3%A9"
 
 
 def block(heading: str) -> str:
     """The first code block below the heading that begins like this."""
-    return re.findall(rf"^### {re.escape(heading)}.*?^```\w+\n(.*?)^```$", GUIDE, re.M | re.S)[0]
+    return re.findall(rf"^##+ {re.escape(heading)}.*?^```\w+\n(.*?)^```$", GUIDE, re.M | re.S)[0]
 
 
 def eventually(action: Callable[[], object]) -> None:

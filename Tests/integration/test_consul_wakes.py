@@ -56,7 +56,8 @@ CHANGES = {
     "node maintenance ends": put("agent/maintenance?enable=false"),
     "service removed": put("agent/service/deregister/web-1"),
 }
-# Each pattern is searched in "QUERY after CHANGE: only PROGRAM wakes, with (the same|a new) body". docs/build/CONSUL.md lists them too.
+# Each pattern is searched in "QUERY after CHANGE: only PROGRAM wakes, with (the same|a new) body".
+# docs/reference/CONSUL-API.md lists them too.
 ALLOWED = {
     r"^\S+/none\S* after .*: only Consul wakes, with the same": "For an empty answer, Consul watches a whole table.",
     r"^health/state/critical after other service: only Consul wakes, with the same": "This answer is empty too.",

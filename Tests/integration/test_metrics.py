@@ -16,7 +16,8 @@ from http_support import HTTP, READER, fetch, http_address, http_port, token_arg
 from support import CLUSTER, PATIENCE, ROOT, Case, wait_until
 
 DEPLOY = ROOT / "deploy/prometheus"
-MANUAL = ROOT / "docs/operate/MONITORING.md"
+METRICS_PAGE = ROOT / "docs/reference/METRICS.md"
+PROMETHEUS_PAGE = ROOT / "docs/operate/PROMETHEUS.md"
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -149,9 +150,9 @@ class Metrics(MetricsCase):
         self.assertEqual(scrape.value("storage_writes_failing"), 0)
 
         # This node has every metric, so it must match the manual's tables exactly.
-        rows = re.findall(r"^\| `((?:goferbroke|process)_\w+)` \| (\w+) \|([^|]*)\|", MANUAL.read_text(), re.M)
+        rows = re.findall(r"^\| `((?:goferbroke|process)_\w+)` \| (\w+) \|([^|]*)\|", METRICS_PAGE.read_text(), re.M)
         documented = {name: (kind, set(re.findall(r"\w+", labels))) for name, kind, labels in rows}
-        files = re.findall(r"^\| `(goferbroke_files_\w+)` \| (\w+) \|", (ROOT / "docs/build/KIT.md").read_text(), re.M)
+        files = re.findall(r"^\| `(goferbroke_files_\w+)` \| (\w+) \|", (ROOT / "docs/reference/KIT-REFERENCE.md").read_text(), re.M)
         documented |= {name: (kind, {"name"}) for name, kind in files}
         labels = {name: set(labels) for name, labels, _ in scrape.samples}
         self.maxDiff = None
@@ -169,11 +170,11 @@ class Prometheus(MetricsCase):
         self.promtool("test", "rules", DEPLOY / "alerts_test.yml")
         alerts = set(re.findall(r"- alert: (\w+)", (DEPLOY / "alerts.yml").read_text()))
         self.assertEqual(alerts, set(re.findall(r"- alertname: (\w+)", (DEPLOY / "alerts_test.yml").read_text())))
-        self.assertEqual(alerts, set(re.findall(r"^\| `(GoferBroke\w+)` \|", MANUAL.read_text(), re.M)))
+        self.assertEqual(alerts, set(re.findall(r"^\| `(GoferBroke\w+)` \|", PROMETHEUS_PAGE.read_text(), re.M)))
 
     def start_prometheus(self, node):
         """Runs the shipped files and the manual's job with another address, token file and intervals. Returns a query function."""
-        (job,) = re.findall(r"```yaml\n(- job_name: web\n.*?)```", MANUAL.read_text(), re.S)
+        (job,) = re.findall(r"```yaml\n(- job_name: web\n.*?)```", PROMETHEUS_PAGE.read_text(), re.S)
         text = ((DEPLOY / "prometheus.yml").read_text() + textwrap.indent(job, "  ")).replace("10.0.0.1:9081", http_address(node))
         text = text.replace("/etc/prometheus/goferbroke.token", self.place.file("token", READER + "\n"))
         configuration = self.place.file("prometheus.yml", re.sub(r"_interval: \w+", "_interval: 1s", text))

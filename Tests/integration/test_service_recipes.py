@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the recipes of docs/build/SERVICES.md with the real programs. They use fixed ports, so each test has a network namespace.
+"""Runs the manual's recipes for services with the real programs. They use fixed ports, so each test has a network namespace.
 
 SYSTEMD_RESOLVED_ROOT names a folder into which the packages systemd-resolved and libsystemd-shared were unpacked.
 """
@@ -20,6 +20,7 @@ from support import GOFER, PATIENCE, ROOT, Case, alive, interrupt, wait_until
 
 ADDRESSES = ("127.0.0.11", "127.0.0.12", "127.0.0.13")
 NAME = "web.service.gofer"
+PAGES = ("docs/build/SERVICES.md", "docs/build/PROXIES.md", "docs/operate/DRAINING.md")
 # It answers with its address. The delay keeps requests open, so that a restart that comes too early would interrupt some.
 WEB_SERVER = """
 import http.server, sys, time
@@ -40,7 +41,8 @@ server.serve_forever()
 
 def recipe(heading):
     """The first code block below a heading."""
-    return re.search(rf"^#+ {heading}\n.*?^```\w+\n(.*?)^```$", (ROOT / "docs/build/SERVICES.md").read_text(), re.M | re.S)[1]
+    text = "".join((ROOT / page).read_text() for page in PAGES)
+    return re.search(rf"^#+ {heading}\n.*?^```\w+\n(.*?)^```$", text, re.M | re.S)[1]
 
 
 def dig(name, kind="A", server="127.0.0.1", port=8600):
