@@ -76,7 +76,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has the error {{ $labels.code }}."
-          description: Run gofer doctor, and look up the code in docs/operate/TROUBLESHOOTING.md.
+          description: Run gofer doctor, and look up the code in docs/reference/PROBLEM-CODES.md.
 
       # Sustained pacing has its own alert.
       - alert: GoferBrokeWarningProblem
@@ -86,7 +86,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has the warning {{ $labels.code }}."
-          description: Run gofer doctor, and look up the code in docs/operate/TROUBLESHOOTING.md.
+          description: Run gofer doctor, and look up the code in docs/reference/PROBLEM-CODES.md.
 
       # The last tenth of the lifetime, at most 7 days. The warning certificate_expiring begins at the last fifth.
       # "ca" is the CA of the chain that expires first. An outdated revocation list still applies, so it is only a warning problem.

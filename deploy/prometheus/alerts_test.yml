@@ -119,7 +119,7 @@ tests:
           - exp_labels: {job: goferbroke, cluster: shop, instance: a, code: data_directory_full, severity: critical}
             exp_annotations:
               summary: "a has the error data_directory_full."
-              description: Run gofer doctor, and look up the code in docs/operate/TROUBLESHOOTING.md.
+              description: Run gofer doctor, and look up the code in docs/reference/PROBLEM-CODES.md.
 
   - interval: 1m
     input_series:
@@ -135,7 +135,7 @@ tests:
           - exp_labels: {job: goferbroke, cluster: shop, instance: a, code: link_stalls, severity: warning}
             exp_annotations:
               summary: "a has the warning link_stalls."
-              description: Run gofer doctor, and look up the code in docs/operate/TROUBLESHOOTING.md.
+              description: Run gofer doctor, and look up the code in docs/reference/PROBLEM-CODES.md.
 
   - interval: 1m
     input_series:
