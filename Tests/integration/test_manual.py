@@ -3,6 +3,7 @@
 
 A line that starts with "$ " is a command, "> " continues it, and other lines are its output. Every command must succeed.
 In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
+The pages for operators also have their `sh` blocks run, on three hosts with stand-ins for systemd and apt (ServiceCase).
 The command reference is compared with the help of the commands.
 RELEASE_0_4_GOFER to RELEASE_0_6_GOFER name the released executables for the rollback.
 
@@ -25,11 +26,57 @@ from support import GOFER, PATIENCE, ROOT, Case, wait_until
 ADDRESSES = ("10.0.0.7", "10.0.0.8", "10.0.0.9")
 PAGE_SECONDS = 10 * PATIENCE
 
+SECURITY = "docs/operate/SECURITY.md"
+CLIENT_ACCESS = "docs/operate/CLIENT-ACCESS.md"
+ROTATION = "docs/operate/ROTATION.md"
+SEVERAL_HOSTS = "docs/operate/SEVERAL-HOSTS.md"
+REHEARSAL = "docs/operate/REHEARSE-A-RESTORE.md"
+UNDO = "docs/operate/UNDO-A-DELETE.md"
+SHARED_VALUES = "docs/build/SHARED-VALUES.md"
+# Each of these has its own test. PageTests runs all others.
+PAGES_WITH_SETUP = {SECURITY, CLIENT_ACCESS, ROTATION, SEVERAL_HOSTS, REHEARSAL, UNDO, SHARED_VALUES, "docs/start/GUIDE.md"}
 
-def commands_of(page):
+# They act on the host in $root, as the unit and the package do. The user gofer need not exist.
+STAND_INS = r"""
+is_running() { [ -e "$root/pid" ]; }
+start_node() {
+    is_running && return
+    "${inside[@]}" gofer node --config "$root"/etc/*/node.conf --cluster-config "$root"/etc/*/cluster.conf >>"$HOSTNAME.log" 2>&1 &
+    echo $! >"$root/pid"
+}
+stop_node() {
+    is_running || return 0
+    local pid=$(<"$root/pid")
+    rm "$root/pid" && kill "-$1" "$pid" && wait "$pid"
+}
+systemctl() {
+    case "$*" in
+        "start gofer" | "enable --now gofer") start_node ;;
+        "stop gofer") stop_node TERM ;;
+        "restart gofer") stop_node USR2 && start_node ;;
+        *) return 64 ;;
+    esac
+}
+apt() {
+    case "$*" in
+        "install --allow-downgrades "*" ./gofer_VERSION_amd64.deb") ln -sf "$previous" "$root/bin/gofer" ;;
+        "install "*" ./gofer_"[0-9]*_amd64.deb) ln -sf "$current" "$root/bin/gofer" ;;
+        *) false ;;
+    esac && if is_running; then systemctl restart gofer; fi
+}
+install() { mkdir -m 700 "${@: -1}"; }
+chown() { test -e "$2"; }
+"""
+
+
+def commands_of(page, with_scripts=False):
     """Pairs of a command and the lines of output that the page shows for it."""
     commands = []
-    for block in re.findall(r"^```console\n(.*?)^```$", (ROOT / page).read_text(), re.M | re.S):
+    for kind, block in re.findall(r"^```(console|sh)\n(.*?)^```$", (ROOT / page).read_text(), re.M | re.S):
+        if kind == "sh":
+            if with_scripts:
+                commands += [[command, []] for command in re.split(r"(?<![\\&])\n", block.strip())]
+            continue
         for line in block.splitlines():
             if line.startswith("$ "):
                 commands.append([line[2:], []])
@@ -40,6 +87,14 @@ def commands_of(page):
     return commands
 
 
+def pages_with_transcripts():
+    pages = (page.relative_to(ROOT).as_posix() for page in ROOT.glob("docs/**/*.md"))
+    return {page for page in pages if commands_of(page)}
+
+
+SELF_CONTAINED_PAGES = sorted(pages_with_transcripts() - PAGES_WITH_SETUP)
+
+
 def matches(shown, output):
     text = " ".join(" ".join(shown).split())
     # A bare number is a value that the page has set, so it must be exact.
@@ -48,19 +103,25 @@ def matches(shown, output):
 
 
 class ShellCase(Case):
-    def isolate(self):
-        """The words that run a command in a network of its own, because the pages use fixed ports and addresses."""
+    def make_network(self, count):
         reason = network.obstacle()
         if reason:
             self.skipTest(f"the commands of the manual are not run: {reason}")
-        hosts = network.Network(1)
+        hosts = network.Network(count)
         self.addCleanup(hosts.close)
+        return hosts
+
+    def isolate(self):
+        """The words that run a command in a network of its own, because the pages use fixed ports and addresses."""
+        if os.environ.get("MANUAL_ON_HOST"):
+            return []
+        hosts = self.make_network(1)
         for address in ADDRESSES:
             subprocess.run([*hosts.inside(1), "ip", "address", "add", f"{address}/32", "dev", "lo"], check=True)
         return hosts.inside(1)
 
     def setUp(self):
-        inside = [] if os.environ.get("MANUAL_ON_HOST") else self.isolate()
+        inside = self.isolate()
         super().setUp()
         path = f"{os.path.dirname(os.path.abspath(GOFER))}:{os.environ['PATH']}"
         self.shell = subprocess.Popen(
@@ -122,71 +183,222 @@ class ManualTests(ShellCase):
         url = re.search(r"http://\S+", text)[0]
         self.check(f"no_proxy=localhost python3 -c '{fetch}' {url}", ["text/html"])
 
-    def test_the_page_on_the_command_line(self):
-        self.run_page("docs/start/COMMAND-LINE.md")
-
-    def test_the_page_on_shared_values(self):
-        self.run_page("docs/build/SHARED-VALUES.md")
-
-    def test_the_services_page(self):
-        self.run_page("docs/build/SERVICES.md")
-
     def test_the_first_request_of_the_client_protocol(self):
         program = self.place.file("first.py", recipes_of("docs/reference/CLIENT.md")["first.py"])
         self.check("gofer node --name web-1 --client-socket ./node.sock > web-1.log &", [])
         self.check(f"python3 {program}", ["web-1"])
 
-    def test_the_dns_page(self):
-        self.run_page("docs/reference/DNS.md", more_than=3)
+    def test_the_pages_on_security(self):
+        self.check("export GOFERBROKE_CLIENT_PORT=7081", [])
+        self.run_page(SECURITY, more_than=3)
+        self.check("unset GOFERBROKE_CLIENT_PORT; gofer cert issue web-2", [])
+        [start] = (command for command, _ in commands_of(SECURITY) if command.startswith("gofer node"))
+        self.check("GOFERBROKE_PORT=8082 " + start.replace("web-1", "web-2"), [])
+        self.check("gofer wait --node web-1 --members 2 && gofer cert status --node web-1", [])
+        self.run_page(CLIENT_ACCESS, more_than=2)
+        self.check("gofer set limits rate 5 --node localhost:7081 --json 2>&1 | grep -o forbidden", ["forbidden"])
+        self.run_page(ROTATION, more_than=0)
+        self.check("grep -o -m 1 'certificate.* revoked' web-1.log", ["certificate…revoked"])
 
-    def test_the_handlers_page(self):
-        self.run_page("docs/build/HANDLERS.md", more_than=3)
 
-    def test_the_security_page(self):
-        self.run_page("docs/operate/SECURITY.md")
+class PageTests(ShellCase):
+    """Has a test for each page whose transcript needs no setup."""
 
-    def test_the_deployment_page(self):
-        self.check("previous=gofer", [])
-        self.run_page("docs/operate/INSTALL.md")
+    def test_the_pages_are_found(self):
+        self.assertIn("docs/start/COMMAND-LINE.md", SELF_CONTAINED_PAGES)
 
 
-class ReleasedRollbackTests(ShellCase):
-    def roll_back(self, release):
-        released = os.environ.get(f"RELEASE_{release.replace('.', '_')}_GOFER")
-        if not released:
-            self.skipTest("tests with a released gofer run in scripts/test long mixed-releases")
-        self.check(f"previous={shlex.quote(os.path.abspath(released))}", [])
-        commands = commands_of("docs/operate/INSTALL.md")
-        for command, shown in commands:
-            if command.startswith("kill -9"):
-                # With so many instances, the drain goes to services.journal.
-                self.check(f"gofer services add a1=7000 {'a' * 50}{{2..300}}=7000 --node web-3", [])
-                self.check("test $(wc -c < web-3/services) -gt 16384 && gofer services drain a1 --node web-3", [])
+for _page in SELF_CONTAINED_PAGES:
+    _name = re.sub(r"\W", "_", _page.removeprefix("docs/").removesuffix(".md").lower())
+    setattr(PageTests, f"test_{_name}", lambda self, page=_page: self.run_page(page, more_than=0))
+
+
+class ServiceCase(ShellCase):
+    """The cluster of SEVERAL-HOSTS.md with the packaged configuration files. test_deployment.py has the real systemd.
+
+    Each host has a network namespace, and a folder that stands for its root. The shell acts on one host at a time.
+    """
+
+    def isolate(self):
+        self.network = self.make_network(len(ADDRESSES))
+        for host, address in enumerate(ADDRESSES, 1):
+            subprocess.run([*self.network.inside(host), "ip", "address", "add", f"{address}/24", "dev", "eth0"], check=True)
+        return self.network.inside(1)
+
+    def setUp(self):
+        super().setUp()
+        self.root = self.place.folder
+        self.check(f"current={shlex.quote(GOFER)} previous={shlex.quote(GOFER)} base_path=$PATH\n{STAND_INS}", [])
+        keygen, validate, start, *inspect, self.without_package = commands_of(SEVERAL_HOSTS, with_scripts=True)
+        recipes = recipes_of(SEVERAL_HOSTS)
+        for host, address in enumerate(ADDRESSES, 1):
+            self.log_in(host)
+            self.check('mkdir -p -m 700 /etc/gofer /var/lib/gofer /var/backups "$root"/{bin,run}; ln -s "$current" "$root/bin/gofer"', [])
+            self.check(*keygen if host == 1 else ("cp -p web-1/etc/*/cluster.key /etc/gofer", []))
+            for name, added in recipes.items():
+                if name == "node.conf":
+                    added = added.replace(ADDRESSES[0], address) + ("IsSeed = true\n" if address in recipes["cluster.conf"] else "")
+                (self.root / "etc/gofer" / name).write_text(self.rooted((ROOT / "deploy/systemd" / name).read_text() + added))
+            self.check(*validate)
+            self.check(*start)
+        self.log_in(1)
+        for command in inspect:
+            self.check(*command)
+
+    def log_in(self, host):
+        self.root = self.place.folder / f"web-{host}"
+        self.check(f"root={shlex.quote(str(self.root))} inside=({shlex.join(self.network.inside(host))})", [])
+        self.check(f'export HOSTNAME=web-{host} GOFER_NODE=web-{host} XDG_RUNTIME_DIR="$root/run" PATH="$root/bin:$base_path"', [])
+
+    def rooted(self, text):
+        return re.sub(r"/etc/gofer|/var/lib/gofer|/var/backups", lambda path: f"{self.root}{path[0]}", text)
+
+    def execute(self, command):
+        return super().execute(self.rooted(command))
+
+    def follow(self, page):
+        """Runs a page's commands, apart from those for containers."""
+        commands = [(command, shown) for command, shown in commands_of(page, with_scripts=True) if "docker " not in command]
+        self.assertTrue(commands)
+        for command in commands:
+            self.check(*command)
+
+    def add_data(self):
+        self.check("gofer set limits rate 100 && gofer shared set limits total 500", [])
+        self.check("gofer services add api=9000 web=8000 && gofer services drain api", [])
+
+    def assert_data_is_kept(self, owner, healthy=1, draining=1):
+        self.check("gofer wait --members 3 --synced", [])
+        self.check(f"gofer get {owner} limits rate", ["100"])
+        self.check("gofer shared get limits total", ["500"])
+        for health, count in (("healthy", healthy), ("draining", draining)):
+            self.check(f"gofer services | grep -c '{owner} .* {health}'", [str(count)])
+
+    def roll_back_after_a_crash(self, executable, version):
+        self.check(f"previous={shlex.quote(executable)}", [])
+        self.log_in(3)
+        self.add_data()
+        # With so many instances, the drain goes to services.journal.
+        self.check(f"gofer services add a1=7000 {'a' * 50}{{2..300}}=7000", [])
+        self.check("test $(wc -c < /var/lib/gofer/services) -gt 16384 && gofer services drain a1", [])
+        self.check("stop_node KILL; test -e /var/lib/gofer/services.journal", [])
+        self.follow("docs/operate/ROLL-BACK.md")
+        self.assert_is_rolled_back(version)
+
+        self.check("systemctl stop gofer && rm -r /var/lib/gofer", [])
+        self.check('"$current" restore /var/backups/gofer-before-rollback.tar --data-directory /var/lib/gofer', [])
+        self.check("systemctl start gofer", [])
+        self.assert_is_rolled_back(version)
+
+    def assert_is_rolled_back(self, version):
+        self.assert_data_is_kept("web-3", healthy=300, draining=2)
+        self.check(f"gofer get web-3 system version | grep -Fx {version}", ["…"])
+
+
+class OperationTests(ServiceCase):
+    def test_a_backup_and_a_restore(self):
+        self.log_in(3)
+        self.add_data()
+        self.follow("docs/operate/BACKUP.md")
+        self.check("gofer set limits rate 200 --wait all && gofer services remove web", [])
+        self.follow("docs/operate/RESTORE.md")
+        for host in (3, 2):
+            self.log_in(host)
+            self.assert_data_is_kept("web-3")
+
+        # Now no member can supply the shared value.
+        for host in (2, 1, 3):
+            self.log_in(host)
+            self.check("systemctl stop gofer", [])
+        self.check(f"sed -i 's/^SeedServers.*/SeedServers = [ {ADDRESSES[2]}:8081 ]/' /etc/gofer/cluster.conf", [])
+        self.follow("docs/operate/RESTORE.md")
+        self.check("gofer get web-3 limits rate", ["100"])
+        self.check("gofer shared get limits total", ["500"])
+
+    def test_a_rehearsal(self):
+        self.add_data()
+        # The copy must not make a command without --node ambiguous.
+        self.check("unset GOFER_NODE", [])
+        for command, shown in commands_of(REHEARSAL):
+            if command.startswith("gofer leave"):
+                self.check("gofer shared get limits total --node ./copy.sock", ["500"])
+                self.check("gofer get copy limits rate --node ./copy.sock", ["100"])
+                self.check("gofer members | tail -n 1 | grep -Fx '3 members (3 alive) in cluster shop'", [])
             self.check(command, shown)
-        self.assert_all_is_kept(release)
 
-        [start] = (command for command, _ in commands if command.startswith('"$previous" node'))
-        self.check("gofer leave --node web-3; wait $!", [])
-        self.check("rm -r web-3 && gofer restore rollback.tar --data-directory web-3", [])
-        self.check(start, [])
-        self.assert_all_is_kept(release)
+    def test_an_upgrade_and_a_restart(self):
+        self.add_data()
+        self.follow("docs/operate/UPGRADE.md")
+        self.check("grep -c 'node started' web-1.log", ["3"])
+        self.assert_data_is_kept("web-1")
 
-    def assert_all_is_kept(self, release):
-        self.check("gofer wait --node web-3 --members 3 --synced", [])
-        self.check(f"gofer get web-3 system version --node web-3 | grep -Fx {release}.0", ["…"])
-        self.check("gofer get web-3 limits rate --node web-3", ["100"])
-        self.check("gofer shared get limits total --node web-3", ["500"])
-        for health, count in (("healthy", "300"), ("draining", "2")):
-            self.check(f"gofer services --node web-3 | grep -c 'web-3 .* {health}'", [count])
+    def test_a_rollback(self):
+        self.roll_back_after_a_crash(GOFER, self.place.gofer("--version").output.strip())
+
+    def test_undoing_a_delete(self):
+        from_archive, write, read, save, from_listing = commands_of(UNDO, with_scripts=True)
+        self.check("gofer shared set flags sale true --type bool && gofer shared set flags other on", [])
+        self.follow("docs/operate/BACKUP.md")
+        self.check(*save)
+        for select in (from_archive, from_listing):
+            self.log_in(1)
+            self.check("rm -f flags.jsonl; gofer shared delete flags --all --wait all", [])
+            self.check(*select)
+            self.check(*write)
+            self.log_in(2)
+            self.check(*read)
+            self.check("! gofer shared get flags other", [])
+
+    def test_shared_values_and_a_partition(self):
+        *basics, with_majority, with_all, read = commands_of(SHARED_VALUES)
+        for command in basics:
+            self.check(*command)
+        self.log_in(3)
+        self.check("gofer shared get flags sale", ["true"])
+        self.network.split([1, 2], [3])
+        self.log_in(1)
+        self.check(*with_majority)
+        self.log_in(3)
+        self.check("gofer shared get flags sale", ["true"])
+        self.assertEqual(self.execute(with_majority[0])[0], 1)
+        self.check(*read)
+        self.check("gofer members | grep -c '^web-[12] *dead'", ["2"])
+        self.check(*with_all)
+        self.network.heal()
+        for host in (3, 2, 1):
+            self.log_in(host)
+            self.check("gofer wait --members 3 --synced", [])
+            self.check(*read)
+
+        self.check("gofer shared set flags sale true --type bool --wait all && gofer leave", [])
+        self.log_in(2)
+        self.check("gofer shared get flags sale", ["true"])
+
+    def test_a_host_without_the_package(self):
+        self.check("systemctl stop gofer && cp -p /etc/gofer/cluster.key .", [])
+        self.check(f"{self.without_package[0]} > plain.log &", [])
+        self.check("gofer wait --members 3 --synced", [])
+
+
+class ReleasedRollbackTests(ServiceCase):
+    def setUp(self):
+        self.release = self._testMethodName.removeprefix("test_release_")
+        self.released = os.environ.get(f"RELEASE_{self.release}_GOFER")
+        if not self.released:
+            self.skipTest("tests with a released gofer run in scripts/test long mixed-releases")
+        super().setUp()
+
+    def roll_back(self):
+        self.roll_back_after_a_crash(os.path.abspath(self.released), f"{self.release.replace('_', '.')}.0")
 
     def test_release_0_4(self):
-        self.roll_back("0.4")
+        self.roll_back()
 
     def test_release_0_5(self):
-        self.roll_back("0.5")
+        self.roll_back()
 
     def test_release_0_6(self):
-        self.roll_back("0.6")
+        self.roll_back()
 
 
 class ListingTests(unittest.TestCase):
