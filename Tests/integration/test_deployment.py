@@ -185,7 +185,7 @@ class SystemdTests(GuestCase):
         self.append("/run/test/load", REQUESTS)
         self.sh(": >/run/test/events; systemd-run --collect --unit requests bash /run/test/load")
         self.soon("grep -q ok /run/test/requests")
-        restart, wait = documented("docs/build/SERVICES.md", r"^systemctl restart gofer\n[^\n]+").splitlines()
+        restart, wait = documented("docs/operate/DRAINING.md", r"^systemctl restart gofer\n[^\n]+").splitlines()
         for command in (UPGRADE, restart):
             old = self.unit("MainPID")
             self.sh(f"{command}; {wait}")
@@ -202,10 +202,10 @@ class SystemdTests(GuestCase):
     def test_the_documented_backup_restores_values_services_and_a_drain(self) -> None:
         self.start()
         self.sh("gofer services add api=9000 web=80; gofer services drain web")
-        self.sh(documented("docs/operate/INSTALL.md", r"^gofer backup /var/backups/[^`]+"))
+        self.sh(documented("docs/operate/BACKUP.md", r"^gofer backup /var/backups/[^`]+"))
         self.sh("stat -c '%U %a' /var/backups/gofer.tar", "^root 600$")
         self.sh("gofer set g own later --sync; gofer services remove api; gofer services resume web")
-        self.sh(documented("docs/operate/INSTALL.md", r"^gofer restore /var/backups/[^`]+"))
+        self.sh(documented("docs/operate/RESTORE.md", r"^gofer restore /var/backups/[^`]+"))
         self.assert_values_are_kept()
         self.soon("gofer services", r"api .* healthy.*\nweb .* draining")
         self.sh("find /var/lib/gofer ! -user gofer", "^$")
@@ -256,7 +256,7 @@ class SystemdTests(GuestCase):
 
     def test_another_group_can_replace_the_group_of_clients(self) -> None:
         self.start()
-        self.sh(documented("docs/operate/INSTALL.md", r"^mkdir -p /etc/systemd/system/gofer.service.d\n[^`]+"))
+        self.sh(documented("docs/reference/RARE-CASES.md", r"^mkdir -p /etc/systemd/system/gofer.service.d\n[^`]+"))
         self.sh("runuser -u www-data gofer set g k v")
         self.sh("runuser -u nobody -g gofer-clients gofer members", status=69)
 
@@ -270,7 +270,7 @@ class SystemdTests(GuestCase):
             "http": "http://127.0.0.1/",
             "https": "https://127.0.0.1/",
             "tcp": "tcp://127.0.0.1:80",
-            "process": documented("docs/operate/INSTALL.md", "`(exec:pgrep.*?)`"),
+            "process": documented("docs/operate/SYSTEMD.md", "`(exec:pgrep.*?)`"),
             "curl": "exec:curl --fail --head http://127.0.0.1/",
             "socket": "exec:curl --fail --unix-socket /run/web.sock http://localhost/",
         }
@@ -286,7 +286,7 @@ class SystemdTests(GuestCase):
         self.sh("systemctl start docker")
         self.start('Services = ["web=80"]\nChecks = ["web=exec:docker ps"]\n')
         self.soon("gofer services --json", "permission denied")
-        self.add_drop_in("[Service]\n" + documented("docs/operate/INSTALL.md", "`(SupplementaryGroups=docker)`"))
+        self.add_drop_in("[Service]\n" + documented("docs/operate/SYSTEMD.md", "`(SupplementaryGroups=docker)`"))
         self.sh("gofer wait --service web --own --timeout 90s")
 
     def test_a_check_that_compiles_at_run_time_needs_its_drop_in(self) -> None:
@@ -294,7 +294,7 @@ class SystemdTests(GuestCase):
         self.append("/etc/gofer/jit.pl", 'syscall(9, 0, 4096, 7, 0x22, -1, 0) != -1 or die "mmap: $!"')
         self.start('Services = ["web=80"]\nChecks = ["web=exec:perl /etc/gofer/jit.pl"]\n')
         self.soon("gofer services --json", "mmap: ")
-        self.add_drop_in("[Service]\n" + documented("docs/operate/INSTALL.md", "`(MemoryDenyWriteExecute=no)`"))
+        self.add_drop_in("[Service]\n" + documented("docs/operate/SYSTEMD.md", "`(MemoryDenyWriteExecute=no)`"))
         self.sh("gofer wait --service web --own --timeout 90s")
 
     def test_the_simple_handlers_need_no_drop_in(self) -> None:
@@ -313,7 +313,7 @@ class SystemdTests(GuestCase):
         proxy = "upstream web { server 127.0.0.1:1 down; include web.d/*.conf; }\n"
         proxy += "server { listen 81; location / { proxy_pass http://web; } }"
         self.append("/etc/nginx/conf.d/proxy.conf", proxy)
-        self.sh(documented("docs/operate/INSTALL.md", "`(install -d .*?)`") + "; chmod +x /etc/gofer/update-proxy; systemctl restart nginx")
+        self.sh(documented("docs/operate/SYSTEMD.md", "`(install -d .*?)`") + "; chmod +x /etc/gofer/update-proxy; systemctl restart nginx")
         self.start(WEB + 'Handlers = ["service:web=/etc/gofer/update-proxy"]\n')
         self.sh("gofer wait --service web")
         self.assert_journal(self.unit("InvocationID"), "handler failed")
@@ -321,7 +321,7 @@ class SystemdTests(GuestCase):
         self.sh(request, "502")
         # A restart would not repeat the event for which the handler has failed.
         self.sh("systemctl stop gofer")
-        self.add_drop_in(documented("docs/operate/INSTALL.md", r"^\[Service\]\nReadWritePaths[^`]+"))
+        self.add_drop_in(documented("docs/operate/SYSTEMD.md", r"^\[Service\]\nReadWritePaths[^`]+"))
         self.soon(request, "200")
         self.sh("gofer services drain web")
         self.soon(request, "502")
@@ -361,7 +361,7 @@ class DockerTests(GuestCase):
         self.sh("docker start web-1; docker exec web-1 gofer wait; docker exec web-1 gofer get node group key", "kept")
 
     def test_the_command_of_the_manual_starts_a_node(self) -> None:
-        self.sh(documented("docs/operate/INSTALL.md", r"^ *docker run -d .*?[^\\]$"))
+        self.sh(documented("docs/operate/CONTAINERS.md", r"^ *docker run -d .*?[^\\]$"))
         self.soon("docker exec web-1 gofer members", "web-1 .*alive")
 
     def test_the_image_has_cas_and_the_notices_of_what_is_linked(self) -> None:
