@@ -11,9 +11,10 @@ internal import GoferBrokeConfiguration
 #endif
 
 extension SecurityOptions.Mode {
-    fileprivate static let constants: [Self: Int] = [
-        .automatic: GB_TLS_MODE_DEFAULT, .off: GB_TLS_MODE_OFF, .accept: GB_TLS_MODE_ACCEPT, .prefer: GB_TLS_MODE_PREFER,
-        .require: GB_TLS_MODE_REQUIRE,
+    /// Pairs, because each new type of dictionary key makes the Swift runtime search its conformances when a node starts.
+    fileprivate static let constants: [(key: Self, value: Int)] = [
+        (.automatic, GB_TLS_MODE_DEFAULT), (.off, GB_TLS_MODE_OFF), (.accept, GB_TLS_MODE_ACCEPT), (.prefer, GB_TLS_MODE_PREFER),
+        (.require, GB_TLS_MODE_REQUIRE),
     ]
 }
 
@@ -36,7 +37,7 @@ extension SecurityOptions {
             guard value > 0 else { throw invalid("\(name) must be positive, but it is \(value)") }
             return UInt32(clamping: value)
         }
-        guard let mode = Mode.constants[self.mode] else {
+        guard let mode = Mode.constants.first(where: { $0.key == self.mode })?.value else {
             throw invalid("unknown TLS mode \(self.mode.rawValue.clientQuoted); the modes are auto, off, accept, prefer and require")
         }
         var c = gb_security_options()

@@ -39,6 +39,9 @@ public struct ConfigurationKey: Sendable, Hashable {
     /// Whether the key is accepted but means nothing here.
     public var isMeaningless: Bool { type == .ignored }
 
+    /// False for an alias and for a key that is ignored.
+    var hasOwnValue: Bool { !isMeaningless && aliasOf == nil }
+
     /// Bounds that a node is set up with before it knows of any cluster.
     private static let boundsOfTheNode: Set<String> = ["Cluster.MaxNumberOfNodes", "Cluster.MaxConnections", "Cluster.StrictNetworkType"]
 

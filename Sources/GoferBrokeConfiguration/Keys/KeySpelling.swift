@@ -4,7 +4,12 @@
 extension String {
     /// The name in lower case and without word separators: `LogLevel`, `log_level` and `log-level` all give `loglevel`.
     package var foldedName: String {
-        let kept = utf8.filter { !"_-. ".utf8.contains($0) }
+        let kept = utf8.filter { byte in
+            switch Unicode.Scalar(byte) {
+            case "_", "-", ".", " ": false
+            default: true
+            }
+        }
         return String(decoding: kept.map { (0x41...0x5A).contains($0) ? $0 + 0x20 : $0 }, as: UTF8.self)
     }
 }

@@ -82,7 +82,7 @@ extension KeyedConfiguration {
 
     /// Checks every property against the table, for values that were set from code.
     public func validate() throws(ConfigurationError) {
-        for setting in meaningfulSettings {
+        for setting in Self.settings where setting.key.hasOwnValue {
             let value = setting.read(self)
             let text = setting.key.type.text(of: value)
             do throws(ValueProblem) {
@@ -102,7 +102,8 @@ extension KeyedConfiguration {
 
     /// The keys whose values differ from those of another configuration.
     public func differences(from other: Self) -> [ConfigurationDifference] {
-        meaningfulSettings.compactMap { setting in
+        guard self != other else { return [] }
+        return meaningfulSettings.compactMap { setting in
             let text = setting.key.type.text(of: setting.read(self))
             let otherText = setting.key.type.text(of: setting.read(other))
             guard text != otherText else { return nil }
@@ -130,7 +131,7 @@ extension KeyedConfiguration {
     }
 
     private var meaningfulSettings: [Setting<Self>] {
-        Self.settings.filter { !$0.key.isMeaningless && $0.key.aliasOf == nil }
+        Self.settings.filter { $0.key.hasOwnValue }
     }
 
     /// The setting with any spelling of this path, or an error that names the nearest.

@@ -27,7 +27,7 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
     ) throws(ConfigurationError) {
         self.flags = try Self.byMainPath(flags)
         self.environment = environment
-        self.variables = ConfigurationEnvironment.settings(of: Root.settings.map { $0.key }, in: environment)
+        self.variables = ConfigurationEnvironment.settings(of: Root.self, in: environment)
         if let file {
             self.file = (file, try Self.snapshot(file, environment: environment, fileSystem: fileSystem))
         } else {
@@ -56,9 +56,14 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
     public func resolved() throws(ConfigurationError) -> ParsedConfiguration<Root> {
         var assembly = ConfigurationAssembly<Root>()
         var found: [String: String] = [:]
-        for setting in ConfigurationAssembly<Root>.settings {
+        var overridden: [String: String] = [:]
+        for setting in Root.settings where setting.key.hasOwnValue {
             guard let (text, source) = lookup(setting.key) else { continue }
             found[setting.key.path] = source
+            // The entries of services and checks are merged, not overridden.
+            if source != file?.name, !setting.key.takesServiceEntries {
+                overridden[setting.key.path] = file?.snapshot.text(of: setting.key)
+            }
             do {
                 // The lexer has checked the file, where an escape may produce any character on purpose.
                 if source != file?.name { try text.checkForPastedCharacters() }
@@ -71,11 +76,7 @@ public struct ConfigurationLayers<Root: KeyedConfiguration>: Sendable {
             var parsed = try assembly.finished()
             parsed.warnings = file?.snapshot.warnings ?? []
             parsed.sources = found
-            // The entries of services and checks are merged, not overridden.
-            for key in ConfigurationAssembly<Root>.settings.map(\.key) where !key.takesServiceEntries {
-                guard let source = found[key.path], source != file?.name else { continue }
-                parsed.overridden[key.path] = file?.snapshot.text(of: key)
-            }
+            parsed.overridden = overridden
             return parsed
         } catch {
             throw error.key.flatMap { found[$0] }.map { error.from(source: $0) } ?? error
@@ -135,10 +136,9 @@ extension KeyedConfiguration {
     /// Unlike a plain `EnvironmentVariablesProvider`, it reads them as `gofer` does. Names match in any spelling, and an alias sets its
     /// key. An empty host, port or list counts as not set, and so do the variables that Kubernetes adds for a Service.
     public static func provider(environment: [String: String]) -> some ConfigProvider {
-        let keys = settings.map(\.key)
-        let given = ConfigurationEnvironment.settings(of: keys, in: environment)
+        let given = ConfigurationEnvironment.settings(of: Self.self, in: environment)
         var variables = environment
-        for key in keys {
+        for key in settings.map(\.key) {
             variables[key.environmentName] = given[key.path]?.text
         }
         return EnvironmentVariablesProvider(environmentVariables: variables).prefixKeys(with: "goferbroke")
@@ -150,7 +150,7 @@ extension KeyedConfiguration {
     /// can't convert and what the table refuses are errors, not silently the default.
     public init(reading reader: ConfigReader) async throws(ConfigurationError) {
         var assembly = ConfigurationAssembly<Self>()
-        for setting in ConfigurationAssembly<Self>.settings {
+        for setting in Self.settings where setting.key.hasOwnValue {
             if let text = try await reader.text(of: setting.key) {
                 try assembly.set(setting, to: text)
             }
@@ -187,10 +187,6 @@ extension ConfigReader {
 private struct ConfigurationAssembly<Root: KeyedConfiguration> {
     private var configuration = Root()
     private var given: [String] = []
-
-    static var settings: [Setting<Root>] {
-        Root.settings.filter { !$0.key.isMeaningless && $0.key.aliasOf == nil }
-    }
 
     mutating func set(_ setting: Setting<Root>, to text: String) throws(ConfigurationError) {
         if text.isEmpty, setting.key.type.emptyMeansDefault { return }

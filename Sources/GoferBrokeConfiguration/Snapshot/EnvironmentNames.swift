@@ -30,9 +30,13 @@ public enum ConfigurationEnvironment {
     }
 
     /// The variable that sets each key of one configuration, by the key's path. A key's own variable wins over that of its alias.
-    static func settings(of keys: [ConfigurationKey], in environment: [String: String]) -> [String: (name: String, text: String)] {
+    static func settings<Root: KeyedConfiguration>(
+        of root: Root.Type,
+        in environment: [String: String]
+    ) -> [String: (name: String, text: String)] {
         let candidates = self.candidates(in: environment)
         guard !candidates.isEmpty else { return [:] }
+        let keys = root.settings.map { $0.key }
         var settings: [String: (name: String, text: String)] = [:]
         for key in keys.filter({ $0.aliasOf != nil }) + keys.filter({ $0.aliasOf == nil }) {
             guard let name = variable(named: key.environmentName, among: candidates), let text = environment[name]?.withoutStrayPadding,
