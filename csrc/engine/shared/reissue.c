@@ -405,7 +405,11 @@ bool gb_reissue_overtakes(gb_engine *e, gb_shared_entry *entry, const gb_record 
         gb_map_get(e->self, GB_LANE_SYSTEM, gb_record_group(record), gb_record_key(record));
     bool is_own_write = own == record || (own != NULL && gb_slice_equal(gb_record_value(own),
                                                                         gb_record_value(record)));
-    if (is_own_write || stamp <= gb_shared_winner(entry).stamp || stamp >= GB_STAMP_MAX ||
+    /* Both timelines take the same stamp above a value that is dated ahead, so only the time of
+     * writing tells another write from a copy or the expiry of this one. */
+    const gb_write held = gb_write_view(gb_shared_record(entry));
+    bool is_same_write = stamp == held.stamp && write->written_ms == held.written_ms;
+    if (is_own_write || is_same_write || stamp < held.stamp || stamp >= GB_STAMP_MAX ||
         !may_be_later(e, entry)) {
         return false;
     }

@@ -172,6 +172,34 @@ GB_TEST(revert, so_it_does_if_that_timeline_has_restarted)
     close_lab(&l);
 }
 
+/* Both timelines overwrite a value that is dated ahead, so both take the stamp just above it. */
+GB_TEST(revert, so_it_does_if_both_writes_have_the_same_stamp)
+{
+    for (uint32_t variant = 0; variant < 4; variant++) {
+        bool has_other_process = (variant & 1) != 0;
+        uint32_t ttl_ms = (variant & 2) != 0 ? 1000 : 0;
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        gb_engine_set_clock(engine(w, 0), w->now, EPOCH + w->now + 3600 * WORLD_S);
+        set(w, 0, "sale", "ahead");
+        world_run(w, 3 * WORLD_S);
+        save_machine(&l);
+        world_run(w, 100 * WORLD_S);
+        if (has_other_process) {
+            gb_reissue_change_process(engine(w, VM));
+        }
+        expect_ok(try_set(w, VM, "sale", "was abandoned", ttl_ms, NULL));
+        uint64_t stamp = write_of(w, VM, "sale").stamp;
+        world_run(w, 3 * WORLD_S);
+        revert(&l, false);
+        write_now(w, "sale", "off");
+        expect_uint(write_of(w, VM, "sale").stamp, stamp);
+        world_run(w, 40 * WORLD_S);
+        expect_everywhere(w, "sale", "off");
+        close_lab(&l);
+    }
+}
+
 GB_TEST(revert, an_old_write_that_nobody_could_confirm_beats_nothing)
 {
     lab l;
