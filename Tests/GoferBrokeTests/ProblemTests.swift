@@ -10,7 +10,8 @@ import Testing
 
 @Suite struct ProblemCodeTests {
     @Test func theReferenceListsExactlyTheCodesWithTheirSeverities() throws {
-        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/reference/PROBLEM-CODES.md")
+        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+            .appendingPathComponent("../../docs/reference/PROBLEM-CODES.md")
         let sections = try String(contentsOf: page, encoding: .utf8).components(separatedBy: "\n## ")
         let section = try #require(sections.first { $0.hasPrefix("Problem codes") })
         let rows = section.split(separator: "\n").filter { $0.hasPrefix("| `") }.map { $0.split(separator: "|").prefix(2).joined() }

@@ -205,7 +205,9 @@ class PageTests(ShellCase):
     """Has a test for each page whose transcript needs no setup."""
 
     def test_the_pages_are_found(self):
-        self.assertIn("docs/start/COMMAND-LINE.md", SELF_CONTAINED_PAGES)
+        for page, more_than in (("start/COMMAND-LINE", 10), ("build/SERVICES", 10), ("build/HANDLERS", 3), ("reference/DNS", 3)):
+            self.assertIn(f"docs/{page}.md", SELF_CONTAINED_PAGES)
+            self.assertGreater(len(commands_of(f"docs/{page}.md")), more_than)
 
 
 for _page in SELF_CONTAINED_PAGES:
@@ -311,6 +313,8 @@ class OperationTests(ServiceCase):
             self.log_in(host)
             self.check("systemctl stop gofer", [])
         self.check(f"sed -i 's/^SeedServers.*/SeedServers = [ {ADDRESSES[2]}:8081 ]/' /etc/gofer/cluster.conf", [])
+        # The page names the old directory after the current second.
+        self.check("sleep 1", [])
         self.follow("docs/operate/RESTORE.md")
         self.check("gofer get web-3 limits rate", ["100"])
         self.check("gofer shared get limits total", ["500"])
