@@ -8,8 +8,9 @@ import GoferBrokeSimulation
 import Testing
 
 @Suite(.hangLimit, .cpuBound) struct ShardMajorityTests {
-    /// From docs/build/SHARDS.md: by then the smaller side has been told to stop its shards.
+    /// From docs/reference/KIT-REFERENCE.md: by then the smaller side has been told to stop its shards.
     static let statedOverlap = Duration.seconds(8)
+    static let statedOneWayOverlap = Duration.seconds(13)
     static let isLong = ProcessInfo.processInfo.environment["GB_TEST_LONG"] != nil
     static let seeds = Array(UInt64(1)...(Self.isLong ? 200 : 8))
 
@@ -88,10 +89,13 @@ import Testing
         for other in nodes where other !== owner {
             harness.cluster.cut(from: owner, to: other)
         }
-        try await harness.cluster.run(for: Self.statedOverlap)
+        try await harness.cluster.run(for: Self.statedOneWayOverlap)
         #expect(try harness.process(owner).owned.isEmpty)
         try await harness.cluster.run(for: .seconds(12))
         #expect(try Self.owned(by: nodes, in: harness) == Self.everyShard)
+        harness.cluster.heal()
+        try await harness.cluster.run(for: .seconds(20))
+        #expect(harness.overlaps.isEmpty || !harness.problems(.shardsTakenOver).isEmpty)
     }
 
     @Test func theClosureOfAddSavesAfterItsHandoff() async throws {

@@ -135,7 +135,7 @@ class InstanceTests(ServiceCase):
 
         servers["frozen"].send(signal.SIGSTOP)
         drain = self.place.run([GOFER, "services", "drain", "--strict", "--node", a.socket])
-        await_states(a, web="draining")
+        await_states(a, web="draining", db="draining")
         servers["frozen"].kill()
         self.assertEqual(drain.end(), 75, drain.text)
         drain.expect("still list it: frozen, lasting")
