@@ -81,9 +81,17 @@ import Testing
     }
 
     /// The smaller side still hears the larger one, which is the slowest cut to notice.
-    @Test(arguments: Self.isLong ? [3, 7, 16, 32] : [3]) func aCutInOneDirectionEndsTheOwnershipInTime(size: Int) async throws {
-        let harness = Self.harness(majorityOf: size)
+    @Test(arguments: Self.isLong ? [3, 7, 16, 32] : [3], [false, true])
+    func aCutInOneDirectionEndsTheOwnershipInTime(size: Int, waitsOutTheOverlap: Bool) async throws {
+        var options = Shards.Options(count: 16)
+        options.majorityOf = size
+        if waitsOutTheOverlap {
+            options.settleTime += .seconds(7)
+            options.settleTimeLimit += .seconds(7)
+        }
+        let harness = ShardsHarness(seed: 1, options)
         let nodes = try harness.add(size, release: .milliseconds(100))
+        try await harness.cluster.run(for: options.settleTime)
         try await harness.settle()
         let owner = try #require(try nodes.first { try !harness.process($0).owned.isEmpty })
         for other in nodes where other !== owner {
@@ -93,9 +101,7 @@ import Testing
         #expect(try harness.process(owner).owned.isEmpty)
         try await harness.cluster.run(for: .seconds(12))
         #expect(try Self.owned(by: nodes, in: harness) == Self.everyShard)
-        harness.cluster.heal()
-        try await harness.cluster.run(for: .seconds(20))
-        #expect(harness.overlaps.isEmpty || !harness.problems(.shardsTakenOver).isEmpty)
+        if waitsOutTheOverlap { #expect(harness.overlaps.isEmpty) }
     }
 
     @Test func theClosureOfAddSavesAfterItsHandoff() async throws {
