@@ -63,8 +63,7 @@ def call(node: Node, path: str, body: object = None) -> bytes:
 class APICluster(Cluster):
     packages: tuple[str, ...] = ("wrk",)
     read_modes: tuple[str, ...] = ("default",)
-    # Cluster declares these without types.
-    listen: Callable[[float], None]
+    # Cluster declares it without types.
     signal: Callable[[Node, int], None]
 
     def leader(self) -> Node:

@@ -262,7 +262,7 @@ class InventoryTests(DataCase):
         included, excluded = set(), set()
         for pattern, verdict in table.items():
             (included if verdict in ("yes", "with `--files`") else excluded).update(fnmatch.filter(written, pattern))
-        self.assertEqual(written - archived - excluded, set(), "add these to the backup, or exclude them in docs/reference/CONFIGURATION.md")
+        self.assertEqual(written - archived - excluded, set(), "back these up, or exclude them in docs/reference/CONFIGURATION.md")
         self.assertEqual(archived, included - excluded, "the table in docs/reference/CONFIGURATION.md differs from the archive")
         unseen = {pattern for pattern in table if not fnmatch.filter(written, pattern)}
         self.assertEqual(unseen, {"unfinished-restore/*", "files/*.unlisted"}, "use_every_feature must make the node write each file")

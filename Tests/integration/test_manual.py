@@ -237,9 +237,9 @@ class ServiceCase(ShellCase):
             self.log_in(host)
             self.check('mkdir -p -m 700 /etc/gofer /var/lib/gofer /var/backups "$root"/{bin,run}; ln -s "$current" "$root/bin/gofer"', [])
             self.check(*keygen if host == 1 else ("cp -p web-1/etc/*/cluster.key /etc/gofer", []))
-            for name, added in recipes.items():
-                if name == "node.conf":
-                    added = added.replace(ADDRESSES[0], address) + ("IsSeed = true\n" if address in recipes["cluster.conf"] else "")
+            is_seed = address in recipes["cluster.conf"]
+            own_settings = recipes["node.conf"].replace(ADDRESSES[0], address) + ("IsSeed = true\n" if is_seed else "")
+            for name, added in {**recipes, "node.conf": own_settings}.items():
                 (self.root / "etc/gofer" / name).write_text(self.rooted((ROOT / "deploy/systemd" / name).read_text() + added))
             self.check(*validate)
             self.check(*start)
