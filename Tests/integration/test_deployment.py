@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Debian package in dist/ under real systemd, and the files of deploy/container under real Docker, in an emulated machine.
 
-RELEASE_0_3_DEB and RELEASE_0_5_DEB name the packages of those releases.
+RELEASE_0_3_DEB, RELEASE_0_5_DEB and RELEASE_0_6_DEB name the packages of those releases.
 """
 
 import ipaddress
@@ -42,6 +42,11 @@ def documented(page: str, pattern: str) -> str:
     return textwrap.dedent(found)
 
 
+def documented_for_two_nodes(page: str) -> str:
+    """The first commands of the page."""
+    return documented(page, r"\A.*?^```sh\n(.*?)^```").replace("--members 3", "--members 2")
+
+
 class GuestCase(unittest.TestCase):
     guest: Guest
     # Prints the logs that explain a failure.
@@ -78,7 +83,7 @@ class SystemdTests(GuestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.boot({f"0.{minor}.deb": pathlib.Path(os.environ[f"RELEASE_0_{minor}_DEB"]) for minor in (3, 5)})
+        cls.boot({f"0.{minor}.deb": pathlib.Path(os.environ[f"RELEASE_0_{minor}_DEB"]) for minor in (3, 5, 6)})
 
     def setUp(self) -> None:
         self.sh("""
@@ -111,6 +116,11 @@ class SystemdTests(GuestCase):
 
     def wait_for_web(self) -> None:
         self.sh("/job/today/usr/bin/gofer wait --node /run/test/peer.sock --members 2 --synced --service web --timeout 90s")
+
+    def start_requests(self) -> None:
+        self.append("/run/test/load", REQUESTS)
+        self.sh(": >/run/test/events; systemd-run --collect --unit requests bash /run/test/load")
+        self.soon("grep -q ok /run/test/requests")
 
     def add_drop_in(self, text: str) -> None:
         self.append("/etc/systemd/system/gofer.service.d/override.conf", text)
@@ -182,9 +192,7 @@ class SystemdTests(GuestCase):
         self.start(WEB + RESTART_GRACE)
         self.sh("gofer wait --service web")
         self.start_peer()
-        self.append("/run/test/load", REQUESTS)
-        self.sh(": >/run/test/events; systemd-run --collect --unit requests bash /run/test/load")
-        self.soon("grep -q ok /run/test/requests")
+        self.start_requests()
         restart, wait = documented("docs/operate/DRAINING.md", r"^systemctl restart gofer\n[^\n]+").splitlines()
         for command in (UPGRADE, restart):
             old = self.unit("MainPID")
@@ -198,6 +206,45 @@ class SystemdTests(GuestCase):
         self.sh("grep -v member-leave /run/test/events", status=1)
         self.sh("systemctl stop gofer")
         self.soon("grep failed /run/test/requests; grep service /run/test/events")
+
+    def prepare_apt(self) -> None:
+        """Gives the packages the names that the manual uses, and answers apt's questions with yes."""
+        self.sh("""
+            rm -f /var/backups/gofer-before-*
+            for deb in today.deb 0.6.deb; do cp $deb gofer_$(dpkg-deb --field $deb Version)_amd64.deb; done
+            echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/yes""")
+
+    def roll_back_to_0_6(self) -> None:
+        self.sh(documented_for_two_nodes("docs/operate/ROLL-BACK.md").replace("VERSION", "0.6.0"), r"\nguest .*\b0\.6\.0\b")
+        self.assert_values_are_kept()
+        self.wait_for_web()
+
+    def test_the_documented_upgrade_from_0_6_fails_no_request_and_can_be_rolled_back(self) -> None:
+        self.prepare_apt()
+        self.sh("dpkg --purge gofer; dpkg --install 0.6.deb")
+        self.start(WEB + RESTART_GRACE)
+        self.sh("gofer wait --service web")
+        self.start_peer()
+        self.start_requests()
+        version = self.sh("dpkg-deb --field today.deb Version")
+        self.sh(documented_for_two_nodes("docs/operate/UPGRADE.md"), rf"\nguest .*\b{re.escape(version)}\b")
+        self.sh(documented("docs/operate/UPGRADE.md", r"^gofer wait --synced --service [^\n]+"))
+        self.sh(f"cmp /proc/{self.unit('MainPID')}/exe today/usr/bin/gofer; gofer doctor")
+        self.assert_values_are_kept()
+        self.sh("sort -u /run/test/requests", "^ok$")
+        self.sh("grep -v member-leave /run/test/events", status=1)
+        self.sh("systemctl stop requests")
+        self.roll_back_to_0_6()
+
+    def test_the_documented_rollback_of_a_first_installation_keeps_a_drain_from_before_a_crash(self) -> None:
+        self.prepare_apt()
+        self.sh("dpkg --purge gofer; dpkg --install today.deb; test -e /etc/systemd/system/gofer.service.d/own-size.conf")
+        self.start(WEB)
+        self.start_peer()
+        self.sh("gofer services add api=9000; gofer services drain api")
+        self.sh(f"kill -KILL {self.unit('MainPID')}")
+        self.roll_back_to_0_6()
+        self.soon("gofer services", r"api .* draining")
 
     def test_the_documented_backup_restores_values_services_and_a_drain(self) -> None:
         self.start()
