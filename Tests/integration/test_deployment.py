@@ -42,11 +42,6 @@ def documented(page: str, pattern: str) -> str:
     return textwrap.dedent(found)
 
 
-def documented_for_two_nodes(page: str) -> str:
-    """The first commands of the page."""
-    return documented(page, r"\A.*?^```sh\n(.*?)^```").replace("--members 3", "--members 2")
-
-
 class GuestCase(unittest.TestCase):
     guest: Guest
     # Prints the logs that explain a failure.
@@ -214,8 +209,14 @@ class SystemdTests(GuestCase):
             for deb in today.deb 0.6.deb; do cp $deb gofer_$(dpkg-deb --field $deb Version)_amd64.deb; done
             echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/yes""")
 
+    def install_as_documented(self, page: str, version: str) -> None:
+        """Runs the first commands of the page, for a cluster of two."""
+        steps = documented(page, r"\A.*?^```sh\n(.*?)^gofer members$")
+        self.sh(steps.replace("--members 3", "--members 2").replace("VERSION", version))
+        self.soon("gofer members", rf"\nguest .*\b{re.escape(version)}\b")
+
     def roll_back_to_0_6(self) -> None:
-        self.sh(documented_for_two_nodes("docs/operate/ROLL-BACK.md").replace("VERSION", "0.6.0"), r"\nguest .*\b0\.6\.0\b")
+        self.install_as_documented("docs/operate/ROLL-BACK.md", "0.6.0")
         self.assert_values_are_kept()
         self.wait_for_web()
 
@@ -226,8 +227,7 @@ class SystemdTests(GuestCase):
         self.sh("gofer wait --service web")
         self.start_peer()
         self.start_requests()
-        version = self.sh("dpkg-deb --field today.deb Version")
-        self.sh(documented_for_two_nodes("docs/operate/UPGRADE.md"), rf"\nguest .*\b{re.escape(version)}\b")
+        self.install_as_documented("docs/operate/UPGRADE.md", self.sh("dpkg-deb --field today.deb Version"))
         self.sh(documented("docs/operate/UPGRADE.md", r"^gofer wait --synced --service [^\n]+"))
         self.sh(f"cmp /proc/{self.unit('MainPID')}/exe today/usr/bin/gofer; gofer doctor")
         self.assert_values_are_kept()

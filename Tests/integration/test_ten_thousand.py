@@ -128,7 +128,13 @@ class TenThousandTests(CrowdCase):
         for _ in range(REAL - 1):
             beside_first = (name for name in names if set(self.crowd.rings.neighbours(name)) & self.real_names() == {self.first.name})
             self.start_node(next(beside_first), seed=self.first.address)
+        # A node publishes its host facts up to a second after it has joined.
+        for name in self.real_names():
+            wait_until(lambda name=name: self.has_version(name), f"the first node has the version of {name}", STEP_SECONDS, 0.1)
         self.await_all()
+
+    def has_version(self, name):
+        return "value" in self.clients[0].ask(verb="get", node=name, group="system", key="version")
 
     def real_names(self):
         return {node.name for node in self.nodes}
