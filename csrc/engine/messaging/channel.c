@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/messaging/channel.h"
 
+#include "engine/overlay/dial.h"
 #include "engine/replication/send_queue.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -79,6 +80,13 @@ uint8_t *channel_grow(gb_out *buffer, size_t size)
     }
     buffer->len += size;
     return buffer->base + buffer->len - size;
+}
+
+void gb_channel_dial(gb_engine *e, gb_peer *peer)
+{
+    if (peer->link == NULL && peer->dialling == NULL && !e->is_leaving) {
+        (void)ring_dial(e, peer, DIAL_FOR_CALL);
+    }
 }
 
 static bool can_send(const gb_engine *e, const gb_link *link)

@@ -31,6 +31,8 @@ void channel_withdraw(gb_engine *e, const gb_blob *blob);
 /* Adds `size` bytes to a buffer, and returns them; NULL without memory. */
 uint8_t *channel_grow(gb_out *buffer, size_t size);
 
+/* Dials the member, unless it has a link or is being dialled. */
+void gb_channel_dial(gb_engine *e, gb_peer *peer);
 /* Sends or queues a message. `blob`, if not NULL, holds the bytes of its tail. A link that is NULL
  * or closing is ignored, and a failure closes the link. */
 void channel_send(gb_engine *e, gb_link *link, const gb_call_message *message, gb_blob *blob);

@@ -167,9 +167,30 @@ static void retire(gb_engine *e, gb_inbound *in)
     history_add(e, in);
 }
 
+static void break_branch(gb_engine *e, gb_inbound *in, gb_branch *branch)
+{
+    const gb_peer *child = peer_at(e, branch->slot);
+    report_broken(e, in, child == NULL ? engine_name(e) : peer_name(e, child));
+    branch->link = 0;
+    in->open_count--;
+}
+
+static void break_silent_branches(gb_engine *e, gb_inbound *in)
+{
+    for (uint32_t i = 0; i < in->branch_count; i++) {
+        gb_time_us silent_at = link_silent_at(e, link_find(e, in->branches[i].link));
+        if (e->now >= silent_at) {
+            break_branch(e, in, &in->branches[i]);
+        } else {
+            messaging_wake_at(e, silent_at);
+        }
+    }
+}
+
 /* Sends what is due after a change. `in` may be gone afterwards. */
 static void settle(gb_engine *e, gb_inbound *in)
 {
+    break_silent_branches(e, in);
     if (!in->is_running && in->open_count == 0) {
         send_held(e, in, true);
         retire(e, in);
@@ -385,6 +406,16 @@ static uint32_t count_children(gb_slice children)
     return count;
 }
 
+/* The caller names a child outside the rings only if it has no other way, and will ask again. */
+static void dial_child(gb_engine *e, gb_peer *peer)
+{
+    bool can_dial = peer != NULL && !peer_is_self(e, peer) && peer->status == GB_STATUS_ALIVE &&
+                    (!peer->is_behind_nat || peer->is_diallable) && e->now >= peer->dial_at;
+    if (can_dial && !peer->is_wanted) {
+        gb_channel_dial(e, peer);
+    }
+}
+
 static void pass_on(gb_engine *e, gb_inbound *in, const gb_call_message *message, gb_slice children)
 {
     uint32_t count = count_children(children);
@@ -402,9 +433,10 @@ static void pass_on(gb_engine *e, gb_inbound *in, const gb_call_message *message
         copy.route = gb_reader_rest(&reader);
         gb_route_node_read(&reader, &child);
         copy.route.len -= gb_reader_remaining(&reader);
-        const gb_peer *peer = peer_named(e, child.name);
-        if (blob == NULL || peer == NULL || !link_takes_calls(peer->link)) {
+        gb_peer *peer = peer_named(e, child.name);
+        if (blob == NULL || peer == NULL || !link_passes_calls(e, peer->link)) {
             report_broken(e, in, child.name);
+            dial_child(e, peer);
             continue;
         }
         in->branches[in->branch_count++] = (gb_branch){peer->link->id, peer->slot};
@@ -544,10 +576,7 @@ void inbound_link_lost(gb_engine *e, const gb_link *link)
         if (branch == NULL) {
             continue;
         }
-        const gb_peer *child = peer_at(e, branch->slot);
-        report_broken(e, in, child == NULL ? engine_name(e) : peer_name(e, child));
-        branch->link = 0;
-        in->open_count--;
+        break_branch(e, in, branch);
         settle(e, in);
     }
 }

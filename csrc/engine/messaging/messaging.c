@@ -47,6 +47,7 @@ void messaging_deinit(gb_engine *e)
     outbound_deinit(e);
     emit_deinit(e);
     inbound_deinit(e);
+    gb_free(e->allocator, e->calls.state->breaks.items);
     gb_free(e->allocator, e->calls.state);
     e->calls.state = NULL;
 }

@@ -69,7 +69,8 @@ static gb_call_place place_of(const gb_engine *e, uint64_t id)
 static void call_free(gb_engine *e, gb_outbound *call)
 {
     blob_release(e, call->payload);
-    gb_free(e->allocator, call->relays);
+    gb_free(e->allocator, call->parents);
+    gb_free(e->allocator, call->limits.doubted);
     gb_free(e->allocator, call->early_filter);
     if (call->targets != call->first_targets) {
         gb_free(e->allocator, call->targets);
@@ -158,6 +159,7 @@ static void close_target(gb_engine *e, gb_outbound *call, gb_target *target, gb_
     release_target(e, call, target, code);
     target->is_open = false;
     call->open_count--;
+    call->progress_at = e->now;
     call->success_count += code == GB_OK ? 1 : 0;
     call->failure_count += code != GB_OK && code != GB_ETOO_OLD ? 1 : 0;
     if (call->message.kind == GB_CALL_REQUEST) {
@@ -439,13 +441,12 @@ static void look_at_targets(gb_engine *e, gb_outbound *call)
             pause = LEFT_LOOK_PAUSE;
         }
     }
-    bool is_held = must_wait_for_timeline(e, call);
-    if (!call->is_finished && !call->is_paced && !is_held) {
-        sending_advance(e, call);
+    gb_time_us look_at = earlier(call->deadline, e->now + pause);
+    if (!call->is_finished && !call->is_paced && !must_wait_for_timeline(e, call)) {
+        look_at = earlier(look_at, sending_advance(e, call));
     }
     call->epoch = e->calls.epoch;
-    call->look_at = earlier(call->deadline, e->now + pause);
-    call->look_at = is_held ? call->look_at : earlier(call->look_at, call->retry_at);
+    call->look_at = look_at;
 }
 
 void outbound_advance(gb_engine *e, gb_outbound *call)
@@ -567,6 +568,7 @@ static gb_outbound *call_make_with(gb_engine *e, const gb_call *request,
     call->open_count = list->count;
     call->is_bulk = request->kind == GB_CALL_REQUEST && (request->flags & GB_CALL_IS_BULK) != 0;
     call->retry_at = GB_NO_TIME;
+    call->limits.retried_at = e->now;
     return call;
 }
 

@@ -6,14 +6,13 @@
 #include "engine/messaging/channel.h"
 #include "engine/messaging/route.h"
 
-#define OUTBOUND_AVOIDED_MAX 32u
-
 typedef struct gb_target {
     gb_slice name;
     uint64_t generation; /* 0: no member has this name */
     uint64_t link;       /* on which the latest attempt left for it; 0: it has no path */
     uint16_t slot;
     bool is_open;
+    bool was_link_silent; /* already then, so there was no better one */
 } gb_target;
 
 typedef struct gb_outbound {
@@ -43,16 +42,18 @@ typedef struct gb_outbound {
     uint32_t failure_count; /* without members that are too old */
 
     /* sending.c */
-    bool is_broken; /* a path of the latest attempt has failed */
-    bool is_bulk;   /* until its bulk connection fails */
+    bool is_broken;    /* a path of the latest attempt has failed */
+    bool is_bulk;      /* until its bulk connection fails */
+    bool awaits_retry; /* a report has taught it nothing, so a new route would be the same */
+    uint8_t stall_count;
     gb_time_us sent_at;
+    gb_time_us progress_at;   /* its first attempt, or its latest outcome or stall */
     gb_time_us dialled_until; /* a request waits for its own link until then; 0: not dialled */
     gb_time_us retry_at;      /* GB_NO_TIME: every open target has a path */
     uint64_t retry_pause;
-    uint16_t *relays; /* slots, in the latest attempt */
-    uint32_t relay_count;
-    uint32_t avoided_count;
-    gb_route_edge avoided[OUTBOUND_AVOIDED_MAX];
+    uint16_t *parents; /* by slot, in the latest attempt; NULL if that had no route */
+    uint32_t parent_count;
+    gb_route_limits limits;
 
     uint32_t target_count;
     gb_target *targets; /* first_targets, or an allocation if they were selected later */

@@ -1,31 +1,65 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/messaging/route.h"
 
+#include "engine/messaging/breaks.h"
 #include "engine/overlay/origin_tree.h"
 #include "engine/overlay/rings.h"
 #include "engine/overlay/zones.h"
 #include "platform/alloc.h"
 
+/* The search goes through these stages. Each accepts more than the one before, but only for the
+ * members that are not reached yet. */
+typedef enum search_stage {
+    STAGE_RING_LINKS,
+    STAGE_OTHER_LINKS, /* own links outside the rings, which may close at any moment */
+    STAGE_DOUBTED_RELAYS,
+    STAGE_SILENT_LINKS, /* own ones: the member may only be paused */
+    STAGE_OLD_BREAKS,
+} search_stage;
+
 typedef struct search {
     gb_engine *engine;
     gb_route *route;
-    const gb_route_edge *avoided;
-    uint32_t avoided_count;
+    const gb_route_limits *limits;
+    search_stage stage;
     uint32_t expanded; /* of route->order */
 } search;
+
+static bool can_use_own_link(const search *s, const gb_link *link)
+{
+    return s->stage >= STAGE_SILENT_LINKS ? link_takes_calls(link)
+                                          : link_passes_calls(s->engine, link);
+}
+
+static bool can_relay(const search *s, uint16_t slot)
+{
+    const gb_engine *e = s->engine;
+    const gb_route_place *place = &s->route->places[slot];
+    if (place->parent == ROUTE_NONE || peer_at(e, slot)->status != GB_STATUS_ALIVE ||
+        !link_passes_calls(e, peer_at(e, place->first)->link)) {
+        return false;
+    }
+    return s->stage >= STAGE_DOUBTED_RELAYS || s->limits->doubted == NULL ||
+           !gb_slot_set_has(s->limits->doubted, slot);
+}
+
+static bool is_broken(const search *s, uint16_t from, uint16_t to)
+{
+    if (from == s->engine->self->slot) {
+        return false; /* this node knows its own links better */
+    }
+    gb_time_us reported_at = gb_breaks_reported_at(s->engine, from, to);
+    return reported_at != GB_NO_TIME &&
+           (s->stage < STAGE_OLD_BREAKS || reported_at >= s->limits->retried_at);
+}
 
 static void reach(search *s, uint16_t from, uint16_t to)
 {
     const gb_engine *e = s->engine;
     const gb_peer *peer = peer_at(e, to);
     if (peer == NULL || !ring_has(e, peer) || peer_is_self(e, peer) || !peer_takes_calls(peer) ||
-        s->route->places[to].parent != ROUTE_NONE) {
+        s->route->places[to].parent != ROUTE_NONE || is_broken(s, from, to)) {
         return;
-    }
-    for (uint32_t i = 0; i < s->avoided_count; i++) {
-        if (s->avoided[i].from == from && s->avoided[i].to == to) {
-            return;
-        }
     }
     s->route->places[to].parent = from;
     s->route->places[to].first = from == e->self->slot ? to : s->route->places[from].first;
@@ -47,9 +81,8 @@ static void follow_zones(search *s)
     for (uint16_t to = gb_origin_tree_next(tree, (uint16_t)e->self->slot); to != RING_NONE;
          to = gb_origin_tree_next(tree, to)) {
         uint16_t from = gb_origin_tree_parent(tree, to);
-        bool is_usable = from == e->self->slot ? link_takes_calls(peer_at(e, to)->link)
-                                               : s->route->places[from].parent != ROUTE_NONE &&
-                                                     peer_at(e, from)->status == GB_STATUS_ALIVE;
+        bool is_usable =
+            from == e->self->slot ? can_use_own_link(s, peer_at(e, to)->link) : can_relay(s, from);
         if (is_usable) {
             reach(s, from, to);
         }
@@ -58,20 +91,25 @@ static void follow_zones(search *s)
 }
 
 /* Breadth first, from the members that this node is linked to. */
-static void spread(search *s, bool takes_any_link)
+static void spread(search *s)
 {
     const gb_engine *e = s->engine;
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
-        if (link_takes_calls(link) && link->peer->link == link &&
-            (takes_any_link || link->peer->is_wanted)) {
+        if (can_use_own_link(s, link) && link->peer->link == link &&
+            (s->stage >= STAGE_OTHER_LINKS || link->peer->is_wanted)) {
             reach(s, (uint16_t)e->self->slot, link->peer->slot);
         }
     }
+    /* These stages let the members that are already reached reach more. */
+    if ((s->stage == STAGE_DOUBTED_RELAYS && s->limits->doubted != NULL) ||
+        (s->stage == STAGE_OLD_BREAKS && e->calls.state->breaks.count > 0)) {
+        s->expanded = 0;
+    }
     for (; s->expanded < s->route->count; s->expanded++) {
         uint16_t from = s->route->order[s->expanded];
-        if (peer_at(e, from)->status != GB_STATUS_ALIVE) {
+        if (!can_relay(s, from)) {
             continue;
         }
         size_t degree = e->rings.is_mesh ? e->members.peer_count : RING_DEGREE;
@@ -82,7 +120,29 @@ static void spread(search *s, bool takes_any_link)
     }
 }
 
-bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_count, gb_route *out)
+/* All ring neighbours of a member can be on the other side of a broken link. The members that are
+ * furthest from this node are the most likely to be on its side. They dial it when they are first
+ * asked, and so have a link for the next retry. */
+static void reach_past_the_rings(search *s)
+{
+    const gb_engine *e = s->engine;
+    uint32_t end = s->route->count;
+    uint32_t begin = end > RING_DEGREE ? end - (uint32_t)RING_DEGREE : 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = peer_at(e, slot);
+        if (s->route->places[slot].parent != ROUTE_NONE || peer == NULL ||
+            peer->status != GB_STATUS_ALIVE) {
+            continue;
+        }
+        for (uint32_t i = begin; i < end; i++) {
+            if (can_relay(s, s->route->order[i])) {
+                reach(s, s->route->order[i], (uint16_t)slot);
+            }
+        }
+    }
+}
+
+bool route_search(gb_engine *e, const gb_route_limits *limits, gb_route *out)
 {
     uint32_t slots = e->members.peer_count;
     *out = (gb_route){.places = gb_alloc_array(e->allocator, slots, sizeof *out->places),
@@ -94,13 +154,16 @@ bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_c
     for (uint32_t slot = 0; slot < slots; slot++) {
         out->places[slot] = (gb_route_place){.parent = ROUTE_NONE, .target = GB_ROUTE_NO_TARGET};
     }
-    search s = {e, out, avoided, avoided_count, 0};
+    gb_breaks_expire(e);
+    search s = {.engine = e, .route = out, .limits = limits, .stage = STAGE_RING_LINKS};
     if (zones_are_current(e)) {
         follow_zones(&s);
     }
-    /* Links outside the rings may close at any moment, so they come last. */
-    spread(&s, false);
-    spread(&s, true);
+    for (int stage = STAGE_RING_LINKS; stage <= STAGE_OLD_BREAKS; stage++) {
+        s.stage = (search_stage)stage;
+        spread(&s);
+    }
+    reach_past_the_rings(&s);
     return true;
 }
 

@@ -6,15 +6,18 @@
 #ifndef GB_ENGINE_MESSAGING_ROUTE_H
 #define GB_ENGINE_MESSAGING_ROUTE_H
 
+#include "engine/core/slot_set.h"
 #include "engine/messaging/state.h"
 
 #define ROUTE_NONE UINT16_MAX
 
-/* Two members, by slot, between which a call could not pass. */
-typedef struct gb_route_edge {
-    uint16_t from;
-    uint16_t to;
-} gb_route_edge;
+/* What one call has learnt about its paths. */
+typedef struct gb_route_limits {
+    /* Breaks that were reported before this time may be tried again, if nothing else is left. */
+    gb_time_us retried_at;
+    /* Members that relay only where no others can; NULL: none. */
+    gb_slot_set *doubted;
+} gb_route_limits;
 
 typedef struct gb_route_place {
     uint16_t parent;        /* ROUTE_NONE: not reached */
@@ -35,8 +38,7 @@ typedef struct gb_route {
 
 /* Finds a path to every member that takes calls. Only members that are alive relay. Both functions
  * return false without memory; route_free is needed in any case. */
-bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_count,
-                  gb_route *out);
+bool route_search(gb_engine *e, const gb_route_limits *limits, gb_route *out);
 /* Encodes the branches that lead to targets. */
 bool route_encode(const gb_engine *e, gb_route *route);
 void route_free(const gb_engine *e, gb_route *route);

@@ -3,8 +3,8 @@
 
 #include "engine/core/addresses.h"
 #include "engine/core/link_table.h"
+#include "engine/messaging/breaks.h"
 #include "engine/messaging/inbound.h"
-#include "engine/overlay/dial.h"
 #include "platform/alloc.h"
 
 /* gb_target.link of this node, once the call is delivered here. */
@@ -13,6 +13,12 @@
 #define DIAL_PATIENCE (500 * ENGINE_MS)
 #define RETRY_PAUSE_MIN (50 * ENGINE_MS)
 #define RETRY_PAUSE_MAX (2 * ENGINE_S)
+/* Members confirm an event at once. So it waits for relays only this long, plus the time that its
+ * payload needs on a very slow link. */
+#define EVENT_PATIENCE ENGINE_S
+#define SLOW_BYTES_PER_S (32 * GB_KIB)
+/* A call waits for relays for at most this fraction of its timeout. */
+#define PATIENCES_PER_TIMEOUT 3u
 /* Members without a path that one retry dials. */
 #define DIALS_MAX 32u
 /* An encoded route node without children. */
@@ -21,16 +27,26 @@
 static gb_call_message begin_attempt(gb_engine *e, gb_outbound *call)
 {
     e->calls.state->reroutes += call->sent_at != 0 ? 1 : 0;
+    call->progress_at = call->sent_at == 0 ? e->now : call->progress_at;
     call->sent_at = e->now + 1;
     call->is_broken = false;
     call->message.attempt++;
-    gb_free(e->allocator, call->relays);
-    call->relays = NULL;
-    call->relay_count = 0;
+    gb_free(e->allocator, call->parents);
+    call->parents = NULL;
+    call->parent_count = 0;
+    if (call->payload->reference_count > 1) {
+        channel_withdraw(e, call->payload);
+    }
     gb_call_message message = call->message;
     message.caller = engine_name(e);
     message.timeout_us = call->deadline - e->now;
     return message;
+}
+
+static void set_link(const gb_engine *e, gb_target *target, const gb_link *link)
+{
+    target->link = link->id;
+    target->was_link_silent = e->now >= link_silent_at(e, link);
 }
 
 static gb_slice encode_leaf(const gb_outbound *call, const gb_target *target, uint64_t generation,
@@ -88,31 +104,24 @@ static gb_link *bulk_link(gb_engine *e, const gb_peer *peer)
     return link;
 }
 
-static void dial(gb_engine *e, gb_peer *peer)
-{
-    if (peer->link == NULL && peer->dialling == NULL && !e->is_leaving) {
-        (void)ring_dial(e, peer, DIAL_FOR_CALL);
-    }
-}
-
 /* Returns false if the request needs a route. */
 static bool send_directly(gb_engine *e, gb_outbound *call)
 {
     gb_target *target = &call->targets[0];
     gb_peer *peer = peer_at(e, target->slot);
     gb_link *link = call->is_bulk && peer_takes_calls(peer) ? bulk_link(e, peer) : NULL;
-    link = link == NULL && link_takes_calls(peer->link) ? peer->link : link;
+    link = link == NULL && link_passes_calls(e, peer->link) ? peer->link : link;
     if (link == NULL) {
         if (call->dialled_until == 0 && (!peer->is_behind_nat || peer->is_diallable)) {
             call->dialled_until = e->now + DIAL_PATIENCE;
-            dial(e, peer);
+            gb_channel_dial(e, peer);
         }
         return peer->dialling != NULL && e->now < call->dialled_until;
     }
     uint8_t leaf[LEAF_SIZE_MAX];
     gb_call_message message = begin_attempt(e, call);
     message.route = encode_leaf(call, target, target->generation, leaf);
-    target->link = link->id;
+    set_link(e, target, link);
     link_keep(e, link);
     channel_send(e, link, &message, call->payload);
     return true;
@@ -125,18 +134,19 @@ static bool is_remote(const gb_target *target)
     return target->is_open && target->link != LINK_SELF;
 }
 
-static void send_route(gb_engine *e, gb_outbound *call, const gb_route *route, uint16_t *relays)
+static void send_route(gb_engine *e, gb_outbound *call, const gb_route *route, uint16_t *parents)
 {
     gb_call_message message = begin_attempt(e, call);
-    call->relays = relays;
+    call->parents = parents;
+    call->parent_count = e->members.peer_count;
+    for (uint32_t slot = 0; slot < call->parent_count; slot++) {
+        parents[slot] = route->places[slot].size > 0 ? route->places[slot].parent : ROUTE_NONE;
+    }
     for (uint32_t i = 0; i < route->count; i++) {
         const gb_route_place *place = &route->places[route->order[i]];
         gb_link *link = peer_at(e, place->first)->link;
         if (place->target != GB_ROUTE_NO_TARGET) {
-            call->targets[place->target].link = link->id;
-        }
-        if (place->children_size > 0) {
-            relays[call->relay_count++] = route->order[i];
+            set_link(e, &call->targets[place->target], link);
         }
         if (place->size > 0 && place->parent == e->self->slot) {
             message.route = gb_slice_make(route->bytes + place->offset, place->size);
@@ -151,7 +161,7 @@ static void send_routed(gb_engine *e, gb_outbound *call)
 {
     gb_route route;
     bool is_useful = false;
-    bool is_found = route_search(e, call->avoided, call->avoided_count, &route);
+    bool is_found = route_search(e, &call->limits, &route);
     for (uint32_t i = 0; is_found && i < call->target_count; i++) {
         const gb_target *target = &call->targets[i];
         if (is_remote(target) && route.places[target->slot].parent != ROUTE_NONE) {
@@ -159,28 +169,93 @@ static void send_routed(gb_engine *e, gb_outbound *call)
             is_useful = is_useful || target->link == 0;
         }
     }
-    uint16_t *relays = is_useful && route_encode(e, &route)
-                           ? gb_alloc_array(e->allocator, route.count, sizeof *relays)
-                           : NULL;
-    if (relays != NULL) {
+    uint16_t *parents = is_useful && route_encode(e, &route)
+                            ? gb_alloc_array(e->allocator, e->members.peer_count, sizeof *parents)
+                            : NULL;
+    if (parents != NULL) {
         for (uint32_t i = 0; i < call->target_count; i++) {
             call->targets[i].link = is_remote(&call->targets[i]) ? 0 : call->targets[i].link;
         }
-        send_route(e, call, &route, relays);
+        send_route(e, call, &route, parents);
     }
     route_free(e, &route);
 }
 
-static bool has_lost_relay(const gb_engine *e, const gb_outbound *call)
+/* ---- Paths that fail without a report ----------------------------------------------------------
+ */
+
+/* The member that passes the latest attempt to this one; ROUTE_NONE if no other member does. */
+static uint16_t relay_of(const gb_engine *e, const gb_outbound *call, uint16_t slot)
 {
-    for (uint32_t i = 0; i < call->relay_count; i++) {
-        const gb_peer *relay = peer_at(e, call->relays[i]);
+    bool has_relay = slot < call->parent_count && call->parents[slot] != e->self->slot;
+    return has_relay ? call->parents[slot] : ROUTE_NONE;
+}
+
+static bool is_on_its_way(const gb_target *target)
+{
+    return is_remote(target) && target->link != 0;
+}
+
+/* When the call has waited too long for members behind relays. A relay can be alive and yet too
+ * slow, or lose large frames. That looks like a slow handler or a value that is still on its way,
+ * so only events have little patience. */
+static gb_time_us stalled_at(const gb_outbound *call)
+{
+    uint64_t patience = (call->deadline - call->started_at) / PATIENCES_PER_TIMEOUT;
+    if (call->message.kind == GB_CALL_EVENT) {
+        uint64_t first = EVENT_PATIENCE + call->payload->size * ENGINE_S / SLOW_BYTES_PER_S;
+        patience = earlier(patience, first << call->stall_count);
+    }
+    return call->progress_at + patience + 1;
+}
+
+/* From when the path to this target counts as failed, if nothing arrives until then. */
+static gb_time_us path_fails_at(const gb_engine *e, const gb_outbound *call,
+                                const gb_target *target)
+{
+    gb_time_us at =
+        target->was_link_silent ? GB_NO_TIME : link_silent_at(e, link_find(e, target->link));
+    for (uint16_t slot = relay_of(e, call, target->slot); slot != ROUTE_NONE;
+         slot = relay_of(e, call, slot)) {
+        const gb_peer *relay = peer_at(e, slot);
         if (relay == NULL || relay->status != GB_STATUS_ALIVE) {
-            return true;
+            return e->now;
+        }
+        at = earlier(at, stalled_at(call));
+    }
+    return at;
+}
+
+static gb_time_us any_path_fails_at(const gb_engine *e, const gb_outbound *call)
+{
+    gb_time_us at = GB_NO_TIME;
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        if (is_on_its_way(&call->targets[i])) {
+            at = earlier(at, path_fails_at(e, call, &call->targets[i]));
         }
     }
-    return false;
+    return at;
 }
+
+/* Any relay before a member that has not answered may be the cause. Without memory, the next route
+ * may be the same. */
+static void note_stall(gb_engine *e, gb_outbound *call)
+{
+    call->progress_at = e->now;
+    call->stall_count++;
+    if (call->limits.doubted == NULL && call->parents != NULL) {
+        call->limits.doubted = gb_alloc_zeroed(e->allocator, sizeof *call->limits.doubted);
+    }
+    for (uint32_t i = 0; call->limits.doubted != NULL && i < call->target_count; i++) {
+        const gb_target *target = &call->targets[i];
+        uint16_t slot = is_on_its_way(target) ? relay_of(e, call, target->slot) : ROUTE_NONE;
+        for (; slot != ROUTE_NONE; slot = relay_of(e, call, slot)) {
+            gb_slot_set_add(call->limits.doubted, slot);
+        }
+    }
+}
+
+/* ---- Attempts -------------------------------------------------------------------------------- */
 
 static bool has_target_without_path(const gb_outbound *call)
 {
@@ -200,18 +275,23 @@ static void retry(gb_engine *e, gb_outbound *call)
         gb_peer *peer = peer_at(e, call->targets[i].slot);
         if (call->targets[i].is_open && call->targets[i].link == 0 && peer->link == NULL &&
             e->now >= peer->dial_at) {
-            dial(e, peer);
+            gb_channel_dial(e, peer);
             dial_count++;
         }
     }
-    call->avoided_count = 0;
+    call->limits.retried_at = e->now;
+    call->awaits_retry = false;
     call->retry_pause = earlier(2 * call->retry_pause, RETRY_PAUSE_MAX);
     call->retry_at = GB_NO_TIME;
 }
 
-void sending_advance(gb_engine *e, gb_outbound *call)
+gb_time_us sending_advance(gb_engine *e, gb_outbound *call)
 {
-    bool is_broken = call->is_broken || has_lost_relay(e, call);
+    bool has_failed_path = e->now >= any_path_fails_at(e, call);
+    if (call->sent_at != 0 && e->now >= stalled_at(call)) {
+        note_stall(e, call);
+    }
+    bool is_broken = call->is_broken || has_failed_path;
     gb_target *self = NULL;
     for (uint32_t i = 0; i < call->target_count; i++) {
         gb_target *target = &call->targets[i];
@@ -225,17 +305,16 @@ void sending_advance(gb_engine *e, gb_outbound *call)
         }
     }
     call->is_broken = false;
-    call->relay_count = is_broken ? 0 : call->relay_count;
     if (e->now >= call->retry_at) {
         retry(e, call);
     }
     if (has_target_without_path(call) &&
-        !(call->message.kind == GB_CALL_REQUEST && send_directly(e, call)) &&
-        call->avoided_count < OUTBOUND_AVOIDED_MAX) {
+        !(call->message.kind == GB_CALL_REQUEST && send_directly(e, call)) && !call->awaits_retry) {
         send_routed(e, call);
     }
     if (!has_target_without_path(call)) {
         call->retry_at = GB_NO_TIME;
+        call->awaits_retry = false;
     } else if (call->retry_at == GB_NO_TIME) {
         call->retry_pause = call->retry_pause == 0 ? RETRY_PAUSE_MIN : call->retry_pause;
         call->retry_at = e->now + call->retry_pause;
@@ -243,23 +322,21 @@ void sending_advance(gb_engine *e, gb_outbound *call)
     if (self != NULL) {
         deliver_here(e, call, self);
     }
+    return earlier(call->retry_at, any_path_fails_at(e, call));
 }
 
 /* ---- Faults ---------------------------------------------------------------------------------- */
 
 void sending_broken(gb_engine *e, gb_outbound *call, const gb_call_message *report)
 {
+    const gb_peer *relay = peer_named(e, report->relay);
+    const gb_peer *child = peer_named(e, report->child);
+    bool is_noted = relay != NULL && child != NULL && gb_breaks_add(e, relay->slot, child->slot);
     if (report->attempt == call->message.attempt) {
+        bool changes_route = is_noted && relay_of(e, call, child->slot) == relay->slot;
+        call->awaits_retry = call->awaits_retry || !changes_route;
         call->is_broken = true;
         messaging_wake_at(e, e->now);
-    }
-    if (call->avoided_count < OUTBOUND_AVOIDED_MAX) {
-        /* Record the link even if a name is unknown. The list then still fills up, which limits the
-         * attempts between two retries. */
-        const gb_peer *relay = peer_named(e, report->relay);
-        const gb_peer *child = peer_named(e, report->child);
-        call->avoided[call->avoided_count++] = (gb_route_edge){
-            relay == NULL ? ROUTE_NONE : relay->slot, child == NULL ? ROUTE_NONE : child->slot};
     }
 }
 

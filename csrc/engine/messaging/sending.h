@@ -6,8 +6,9 @@
 
 #include "engine/messaging/outbound.h"
 
-/* Starts a new attempt if that helps. Every open target must be a live member. Sets `retry_at`. */
-void sending_advance(gb_engine *e, gb_outbound *call);
+/* Starts a new attempt if that helps. Every open target must be a live member. Returns when to call
+ * it again. */
+gb_time_us sending_advance(gb_engine *e, gb_outbound *call);
 void sending_broken(gb_engine *e, gb_outbound *call, const gb_call_message *report);
 void sending_link_lost(gb_engine *e, gb_outbound *call, const gb_link *link);
 void sending_timed_out(gb_engine *e, const gb_outbound *call);

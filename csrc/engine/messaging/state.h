@@ -48,6 +48,13 @@ typedef struct gb_emitter {
     gb_time_us routed_at;  /* members without a link are not served before */
 } gb_emitter;
 
+/* breaks.c */
+typedef struct gb_breaks {
+    struct gb_break *items; /* sorted by their pairs of slots */
+    uint32_t count;
+    uint32_t capacity;
+} gb_breaks;
+
 typedef struct gb_messaging {
     size_t blob_bytes;     /* payloads of own calls and of calls that are being passed on */
     size_t buffered_bytes; /* everything else that waits to be sent */
@@ -74,6 +81,7 @@ typedef struct gb_messaging {
     gb_time_us overdue_look_at;
 
     gb_emitter emitter;
+    gb_breaks breaks;
 
     /* inbound.c */
     gb_hash_map inbounds; /* by id; those in `active` and in `history` */
@@ -127,6 +135,23 @@ static inline bool peer_takes_calls(const gb_peer *peer)
 static inline bool link_takes_calls(const gb_link *link)
 {
     return link != NULL && link_is_member(link) && (link->features & GB_FEATURE_CALLS) != 0;
+}
+
+/* From when calls avoid this link, unless more arrives on it. A peer that works sends a heartbeat
+ * within two intervals, long before the link timeout. A suspect is silent for others too, so no
+ * detour would reach it. GB_NO_TIME: never. NULL is allowed. */
+static inline gb_time_us link_silent_at(const gb_engine *e, const gb_link *link)
+{
+    if (!link_takes_calls(link) || link->peer->status != GB_STATUS_ALIVE) {
+        return GB_NO_TIME;
+    }
+    return link_silent_since(link) + e->settings.heartbeat_interval_us * 5 / 2;
+}
+
+/* NULL is allowed. */
+static inline bool link_passes_calls(const gb_engine *e, const gb_link *link)
+{
+    return link_takes_calls(link) && e->now < link_silent_at(e, link);
 }
 
 static inline gb_peer *peer_named(const gb_engine *e, gb_slice name)

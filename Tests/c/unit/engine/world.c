@@ -206,6 +206,12 @@ static gb_time_us arrival(world *w, world_end *from, uint32_t to, size_t len)
     return at;
 }
 
+static bool is_cut(const world *w, uint32_t from, uint32_t to)
+{
+    return w->nodes[from].part != w->nodes[to].part ||
+           (w->options.is_cut != NULL && w->options.is_cut(w, from, to));
+}
+
 static bool is_too_large(const world_node *node, size_t len)
 {
     return node->send_size_max != 0 && len > node->send_size_max;
@@ -408,7 +414,7 @@ static void node_dial(world_node *node, const gb_effect *effect)
     uint32_t c = connection_add(w);
     w->connections[c].ends[0] =
         (world_end){.node = node->index, .life = node->life, .link = effect->link, .is_open = true};
-    if (target == UINT32_MAX || w->nodes[target].part != node->part ||
+    if (target == UINT32_MAX || is_cut(w, node->index, target) || is_cut(w, target, node->index) ||
         is_behind_nat_for(&w->nodes[target], node)) {
         packet_push(w, (world_packet){.at = w->now + effect->timeout_us,
                                       .kind = PACKET_FAILED,
@@ -620,7 +626,7 @@ static bool is_held(world *w, const world_packet *packet)
     }
     const world_node *target = &w->nodes[c->ends[packet->side].node];
     const world_node *other = &w->nodes[c->ends[1 - packet->side].node];
-    if (other->part != target->part) {
+    if (is_cut(w, other->index, target->index)) {
         return true;
     }
     if (packet->kind == PACKET_CONNECT || packet->kind == PACKET_PASSED) {

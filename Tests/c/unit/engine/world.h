@@ -73,6 +73,8 @@ typedef struct world_options {
     uint64_t jitter_us;  /* added, uniform */
     /* Added between two nodes, one way; NULL: nothing */
     uint64_t (*distance_us)(uint32_t a, uint32_t b);
+    /* Whether nothing passes now from one node to another; NULL: never. Dials need both ways. */
+    bool (*is_cut)(const world *w, uint32_t from, uint32_t to);
     uint64_t byte_rate; /* bytes per second and connection direction; 0: unlimited */
     /* Bytes per second and direction that all connections between far and other nodes share
      * fairly; 0: there is no bottleneck. */
