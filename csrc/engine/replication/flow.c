@@ -8,7 +8,7 @@
  *
  * In the paper's mode overload is a message of deltas that has more to say than it may, several
  * times in a row: tau is multiplied by alpha; room in as many adds beta. In the default mode there
- * is no such limit; overload is a link whose queue is full for a whole interval and whose peer
+ * is no such limit; overload is that most links have a full queue for a whole interval, and a peer
  * falls behind in our own changes meanwhile. tau then becomes alpha times the rate in use, grows
  * by a part of itself in each calm interval (it doubles for what a burst has left), and pacing ends
  * when tau is at its ceiling, or when half of it is not needed for a while. A peer that catches up
@@ -186,17 +186,27 @@ static link_verdict judge_link(const gb_engine *e, gb_link *link, uint64_t admit
     return lag >= lag_before && lag > admitted ? LINK_FALLS_BEHIND : LINK_CATCHES_UP;
 }
 
+/* Only the links that get this node's pushes count, because the others carry none of its load. A
+ * slow minority of them skips to the newest values, and holds nobody back. */
 static link_verdict judge_links(gb_engine *e, uint64_t admitted)
 {
     link_verdict worst = LINK_IS_CALM;
+    uint32_t busy_count = 0;
+    uint32_t calm_count = 0;
     e->flow.has_backlog = false;
     GB_LIST_EACH(node, &e->table.links)
     {
-        link_verdict verdict = judge_link(e, link_of(node), admitted);
-        e->flow.has_backlog |= link_of(node)->sending.backed_up_since != GB_NO_TIME;
+        gb_link *link = link_of(node);
+        link_verdict verdict = judge_link(e, link, admitted);
+        e->flow.has_backlog |= link->sending.backed_up_since != GB_NO_TIME;
         worst = verdict < worst ? verdict : worst;
+        if (verdict != LINK_IS_CALM) {
+            busy_count++;
+        } else if (link_is_member(link) && !know_is_lazy(link, e->self->slot)) {
+            calm_count++;
+        }
     }
-    return worst;
+    return busy_count > calm_count ? worst : LINK_IS_CALM;
 }
 
 static void overloaded(gb_engine *e, uint64_t admitted)
