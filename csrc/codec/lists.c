@@ -2,6 +2,7 @@
 /* lists.c: INDEX, I-HAVE, PULL, PULL-CANCEL and PRUNE: a count and entries. */
 #include "codec/fields.h"
 #include "codec/out.h"
+#include "codec/synced.h"
 #include "codec/transfers.h"
 
 #define VARINT32_SIZE_MAX 5
@@ -210,7 +211,7 @@ bool gb_lane_list_next(uint8_t frame_type, gb_list_cursor *cursor, gb_lane_entry
 
 /* ---- PRUNE ----------------------------------------------------------------------------------- */
 
-gb_err gb_prune_encode(gb_out *out, const uint32_t *indexes, uint32_t count)
+static gb_err encode_indexes(gb_out *out, uint8_t type, const uint32_t *indexes, uint32_t count)
 {
     if (count > GB_LIST_COUNT_MAX) {
         return GB_EINVAL;
@@ -231,8 +232,28 @@ gb_err gb_prune_encode(gb_out *out, const uint32_t *indexes, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         gb_writer_varint(&writer, indexes[i]);
     }
-    gb_out_frame_close(out, &writer, size, GB_FRAME_PRUNE, 0);
+    gb_out_frame_close(out, &writer, size, type, 0);
     return GB_OK;
+}
+
+gb_err gb_prune_encode(gb_out *out, const uint32_t *indexes, uint32_t count)
+{
+    return encode_indexes(out, GB_FRAME_PRUNE, indexes, count);
+}
+
+gb_err gb_synced_encode(gb_out *out, const uint32_t *restarted, uint32_t count)
+{
+    return encode_indexes(out, GB_FRAME_SYNCED, restarted, count);
+}
+
+gb_err gb_ask_synced_encode(gb_out *out)
+{
+    gb_writer writer;
+    gb_err err = gb_out_frame_open(out, 0, &writer);
+    if (err == GB_OK) {
+        gb_out_frame_close(out, &writer, 0, GB_FRAME_ASK_SYNCED, 0);
+    }
+    return err;
 }
 
 gb_err gb_prune_decode(gb_slice payload, gb_list_cursor *cursor)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine.c: opening an engine, input events, the tick, the flush and the output of effects. */
 #include "codec/hello.h"
+#include "codec/synced.h"
 #include "codec/transfers.h"
 #include "engine/engine.h"
 
@@ -23,6 +24,7 @@
 #include "engine/membership/retention.h"
 #include "engine/membership/self.h"
 #include "engine/membership/verdicts.h"
+#include "engine/messaging/lagging.h"
 #include "engine/messaging/messaging.h"
 #include "engine/messaging/sync.h"
 #include "engine/overlay/dial.h"
@@ -242,7 +244,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS | GB_FEATURE_PAUSE |
-                  GB_FEATURE_OUTDATED | (e->has_detector ? GB_FEATURE_SKIP : 0);
+                  GB_FEATURE_OUTDATED | GB_FEATURE_SYNCED | (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
     e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
@@ -303,6 +305,7 @@ void gb_engine_close(gb_engine *e)
     }
     traversal_deinit(e);
     sync_reset(e);
+    gb_lagging_clear(e);
     if (e->calls.state != NULL) {
         messaging_deinit(e);
     }

@@ -9,6 +9,7 @@
 
 #include "codec/calls.h"
 #include "codec/offers.h"
+#include "codec/synced.h"
 #include "codec/transfers.h"
 #include "goferbroke/message.h"
 #include "platform/assert.h"
@@ -135,7 +136,7 @@ static inline gb_err walk_offer(gb_slice payload, gb_out *out)
     return GB_OK;
 }
 
-static inline gb_err walk_prune(gb_slice payload, gb_out *out)
+static inline gb_err walk_indexes(uint8_t type, gb_slice payload, gb_out *out)
 {
     gb_list_cursor cursor;
     gb_err err = gb_prune_decode(payload, &cursor);
@@ -148,7 +149,9 @@ static inline gb_err walk_prune(gb_slice payload, gb_out *out)
         GB_ASSERT(gb_prune_next(&cursor, &indexes[i]));
     }
     GB_ASSERT(!gb_prune_next(&cursor, &indexes[count]));
-    GB_ASSERT(gb_prune_encode(out, indexes, count) == GB_OK);
+    err = type == GB_FRAME_PRUNE ? gb_prune_encode(out, indexes, count)
+                                 : gb_synced_encode(out, indexes, count);
+    GB_ASSERT(err == GB_OK);
     free(indexes);
     return GB_OK;
 }
@@ -350,7 +353,8 @@ static inline gb_err walk_payload(uint8_t type, gb_slice payload, gb_out *out)
     case GB_FRAME_OFFER:
         return walk_offer(payload, out);
     case GB_FRAME_PRUNE:
-        return walk_prune(payload, out);
+    case GB_FRAME_SYNCED:
+        return walk_indexes(type, payload, out);
     case GB_FRAME_GRAFT:
         return walk_graft(payload, out);
     case GB_FRAME_PROBE:

@@ -27,7 +27,8 @@ STORIES = {
 # Combinations of the OPTION_ bits of fuzz_cluster.c.
 OPTIONS = (0, 1, 2 | 32, 4 | 8 | 32, 16)
 DELTAS = 9
-FRAME_TYPE_COUNT = 34
+SYNCED = 35
+FRAME_TYPE_COUNT = 36
 
 # Commands of fuzz_engine.c.
 HELLO, LISTS, SMALL, CONNECTED, ACCEPT, OFFERS, ANY_FRAME, SEEN, INVENTORY = (64 + number for number in (0, 8, 11, 15, 17, 26, 29, 30, 31))
@@ -67,6 +68,7 @@ def engine_seeds() -> dict[str, bytes]:
     seeds = {
         # An offer in each direction, with its answer and a reference.
         "offers": WITH_MEMBER + command(OFFERS, 0) + command(OFFERS, 3, 1) + command(OFFERS, 65, 1) + command(OFFERS, 66),
+        "synced": WITH_MEMBER + command(ANY_FRAME, SYNCED, 1, 0),
         "reject": WITH_SEED + command(CONNECTED) + command(SMALL, 0, 1, 0, 3),
     }
     for request_id in (0, 1):

@@ -15,6 +15,7 @@
 #include "codec/calls.h"
 #include "codec/hello.h"
 #include "codec/inventory.h"
+#include "codec/synced.h"
 #include "codec/offers.h"
 #include "codec/transfers.h"
 #include "codec/traversal.h"
@@ -143,10 +144,10 @@ static void make_hello(fuzz_state *s, uint8_t type, fuzz_bytes *b)
     hello.map_hash = take_u8(b);
     uint8_t more = take_u8(b);
     hello.role = more % 16 == 15 ? GB_ROLE_BULK : hello.role;
-    hello.features =
-        (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS | GB_FEATURE_PAUSE |
-         GB_FEATURE_OUTDATED | GB_FEATURE_OFFERS | GB_FEATURE_INVENTORY | GB_FEATURE_QUIET_LINKS) &
-        ~(uint64_t)(more >> 6);
+    hello.features = (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS |
+                      GB_FEATURE_PAUSE | GB_FEATURE_OUTDATED | GB_FEATURE_OFFERS |
+                      GB_FEATURE_INVENTORY | GB_FEATURE_QUIET_LINKS | GB_FEATURE_SYNCED) &
+                     ~(uint64_t)(more >> 6);
     hello.address_count = more % 3;
     for (uint8_t i = 0; i < hello.address_count; i++) {
         hello.addresses[i] = (gb_address){
@@ -768,7 +769,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         rest.at += argument.left;
         rest.left -= argument.left;
         if (what < 64) {
-            raw_frame(&s, what % (GB_FRAME_INVENTORY + 1), &argument);
+            raw_frame(&s, what % (GB_FRAME_SYNCED + 1), &argument);
         } else {
             command(&s, what, &argument);
         }

@@ -175,16 +175,6 @@ typedef struct gb_sync_goal {
     uint64_t version[GB_LANE_COUNT];
 } gb_sync_goal;
 
-/* How close a joining node was to its first sync when it last looked; see messaging/sync.c. */
-typedef struct gb_sync_progress {
-    gb_time_us look_at; /* 0: the node is not catching up */
-    gb_time_us advanced_at;
-    uint64_t reached;  /* the greatest sum of the versions that count towards the goals */
-    uint64_t lag;      /* versions and writes that peers have, and this node lacks */
-    size_t arrived;    /* bytes of the largest unfinished frame */
-    uint64_t link_sum; /* of the ids of the links to members */
-} gb_sync_progress;
-
 struct gb_engine {
     const gb_allocator *allocator;
     gb_time_us now;
@@ -461,7 +451,12 @@ struct gb_engine {
         uint32_t goals_met;  /* all slots below it */
         uint32_t pass_count; /* how often the goals were raised for peers without an inventory */
         gb_time_us due_at;   /* of the next check, if no event causes one */
-        gb_sync_progress progress;
+        gb_time_us look_at;  /* when progress is measured next; 0: the node is not catching up */
+        /* messaging/lagging.c */
+        gb_time_us advanced_at;    /* see gb_sync_progress_at */
+        struct gb_debtor *debtors; /* by slot; see core/debt.h */
+        uint32_t debtor_count;
+        bool passes_over; /* one of them may be passed over */
     } sync;
 
     /* shared/config.c. NULL: the engine only relays the cluster configuration. */

@@ -64,6 +64,14 @@ typedef struct gb_link_inventory {
         *requests[2]; /* owned: the peer's unanswered SEEN of each kind, or NULL */
 } gb_link_inventory;
 
+/* Whether the peer is known to be synced; see messaging/sync_sources.h. */
+typedef enum gb_source_state {
+    SOURCE_UNASKED,
+    SOURCE_ASKED,
+    SOURCE_COMPARING, /* it is synced, and an exchange that began afterwards is awaited */
+    SOURCE_SYNCED,
+} gb_source_state;
+
 typedef struct gb_know_page gb_know_page; /* core/peer_versions.h */
 
 typedef struct gb_loose_index gb_loose_index; /* core/name_index.h */
@@ -238,6 +246,10 @@ typedef struct gb_link {
         uint32_t held_ping;    /* a leaver's PING that is answered when they end; 0: none */
         gb_time_us pull_at;    /* last progress of them */
         gb_time_us stalled_at; /* when they were last given up; 0: never */
+        /* replication/slow_source.c */
+        gb_time_us measured_since;
+        uint64_t measured_bytes;
+        uint64_t rate; /* of pulled bytes in the latest measurement, a second; 0: there was none */
     } pull;
 
     /* traversal/ */
@@ -268,8 +280,14 @@ typedef struct gb_link {
         size_t queued_bytes;   /* without shared payloads */
         bool is_retired;       /* a bulk connection that gets no further requests */
         bool is_gossip_first;
-        bool has_sync_goals;
     } messages;
+
+    /* messaging/sync.c, sync_sources.c */
+    struct {
+        gb_source_state source;
+        bool has_goals;
+        bool owes_answer; /* the peer waits to hear that this node is synced */
+    } sync;
 
     gb_link_continuity continuity; /* session/continuity.c, replication/own_copy.c */
     gb_link_inventory inventory;   /* shared/inventory.c */

@@ -53,6 +53,7 @@ typedef struct gb_peer {
     uint16_t news_ms;            /* when its parent link brought the last; tree.h's short clock */
     uint8_t dial_failures : 6;
     bool is_dial_delayed : 1;   /* plan_dial must not delay the next dial (again) */
+    bool has_restarted : 1;     /* an earlier generation of the name is known to have run */
     uint8_t record_flags : 3;   /* GB_NODE_RECORD_… */
     bool is_behind_nat : 1;     /* it publishes the fact ENGINE_NAT_GROUP */
     uint8_t answered_at : 4;    /* 1 + the index of the address at which this generation answered */

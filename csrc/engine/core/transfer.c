@@ -254,6 +254,10 @@ static bool take_source(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane
     }
     enter(transfer, state);
     transfer->pull.source = link->id;
+    if (link->pull.pull_count == 0) {
+        link->pull.measured_since = e->now;
+        link->pull.measured_bytes = 0;
+    }
     link->pull.pull_count++;
     link->pull.pull_at = e->now;
     e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);

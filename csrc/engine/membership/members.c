@@ -132,6 +132,7 @@ gb_err peer_renew(gb_engine *e, gb_peer *peer, uint64_t generation)
     know_forget_slot(e, peer->slot);
     const gb_peer before = *peer;
     peer_begin_life(e, peer, generation);
+    peer->has_restarted = true;
     gb_ring_member_changed(e, &before, peer);
     gb_count_early_accusations(e, peer);
     /* What we said of its former life is taken back when others have heard of this one. */
@@ -175,6 +176,7 @@ gb_peer *peer_learn(gb_engine *e, gb_slice name, uint64_t generation, uint64_t i
     if (peer == NULL) {
         return NULL;
     }
+    peer->has_restarted = is_buried;
     /* Otherwise the tombstone stays, in case this entry is removed before its record arrives. */
     if (is_buried && generation < grave_generation) {
         gb_map_open_grave(e->map, name);

@@ -5,6 +5,9 @@
 #include "engine/catalog/catalog.h"
 #include "engine/core/peer_versions.h"
 #include "engine/core/transfer.h"
+#include "engine/messaging/lagging.h"
+#include "engine/messaging/sync_sources.h"
+#include "engine/replication/digest_out.h"
 #include "engine/replication/handover.h"
 #include "engine/shared/completeness.h"
 #include "engine/shared/config.h"
@@ -12,14 +15,13 @@
 #include "engine/shared/inventory.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
-#include "platform/limits.h"
 
 #include <stdio.h>
 
 /* With a peer that sends no inventory, the goals are raised at most this many times. Under steady
  * writes they would otherwise never be met. */
 #define PASSES_MAX 8u
-#define PROGRESS_LOOK_PAUSE ENGINE_S
+#define CATCHING_UP_TEXT "the node has not caught up with its peers"
 
 void sync_reset(gb_engine *e)
 {
@@ -29,7 +31,7 @@ void sync_reset(gb_engine *e)
     e->sync.goals_met = 0;
     GB_LIST_EACH(node, &e->table.links)
     {
-        link_of(node)->messages.has_sync_goals = false;
+        link_of(node)->sync.has_goals = false;
     }
 }
 
@@ -48,7 +50,7 @@ static bool lacks_shared_values(const gb_engine *e, const gb_link *link)
 
 void gb_sync_link_lost(gb_engine *e, const gb_link *link)
 {
-    if (!link->messages.has_sync_goals) {
+    if (!link->sync.has_goals) {
         return;
     }
     if (e->shared.is_used && lacks_shared_values(e, link)) {
@@ -90,8 +92,19 @@ static bool add_goals(gb_engine *e, gb_link *link)
         }
     }
     e->sync.goals_met = 0;
-    link->messages.has_sync_goals = true;
+    link->sync.has_goals = true;
     return true;
+}
+
+static bool is_awaited(const gb_engine *e, const gb_peer *peer)
+{
+    return peer != NULL && peer_is_live(peer) && !gb_sync_passes_over(e, peer);
+}
+
+static bool has_more(const gb_link *link, const gb_participant *p, gb_lane lane)
+{
+    uint64_t stated;
+    return know_version(link, p, lane, &stated) && stated > gb_map_version(p, lane);
 }
 
 /* Classic Scuttlebutt mode has no pulls, so a transfer is over when no peer has stated more.
@@ -107,9 +120,7 @@ static bool is_arriving(const gb_engine *e, const gb_participant *p, gb_lane lan
     }
     GB_LIST_EACH(node, &e->table.links)
     {
-        uint64_t stated;
-        if (link_is_member(link_of(node)) && know_version(link_of(node), p, lane, &stated) &&
-            stated > gb_map_version(p, lane)) {
+        if (link_is_member(link_of(node)) && has_more(link_of(node), p, lane)) {
             return true;
         }
     }
@@ -127,6 +138,29 @@ bool gb_sync_is_arriving(const gb_engine *e, gb_lane lane)
     return false;
 }
 
+/* A member that is passed over counts as a departed one: neither its link nor its own partial lane
+ * keeps a transfer open. */
+static bool awaits_transfer(const gb_engine *e, const gb_participant *p, gb_lane lane)
+{
+    if (!is_arriving(e, p, lane)) {
+        return false;
+    }
+    if (!e->sync.passes_over) {
+        return true;
+    }
+    const gb_peer *peer = peer_at(e, p->slot);
+    if (is_awaited(e, peer) && gb_lane_is_partial(e, peer, lane)) {
+        return true;
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (gb_sync_awaits_link(e, link_of(node)) && has_more(link_of(node), p, lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* For the first `lane_count` lanes. */
 static bool is_met(const gb_engine *e, uint32_t slot, int lane_count)
 {
@@ -136,7 +170,7 @@ static bool is_met(const gb_engine *e, uint32_t slot, int lane_count)
          lane++) {
         /* Until a transfer ends, a key that was overwritten after the goal may be missing. */
         if (gb_map_version(p, (gb_lane)lane) < goal->version[lane] ||
-            is_arriving(e, p, (gb_lane)lane)) {
+            awaits_transfer(e, p, (gb_lane)lane)) {
             return false;
         }
     }
@@ -149,11 +183,19 @@ static bool awaits_neighbour(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->is_wanted && peer->link == NULL && peer->dial_failures == 0) {
+        if (peer != NULL && peer->is_wanted && peer->link == NULL && peer->dial_failures == 0 &&
+            !gb_sync_passes_over(e, peer)) {
             return true;
         }
     }
     return e->rings.is_ring_dirty;
+}
+
+/* If the hashes agree before an exchange has ended, there may never be one. */
+static bool knows_versions(const gb_link *link)
+{
+    return (link->exchange.was_exchanged || link->versions.is_agreed) &&
+           link->sync.source != SOURCE_COMPARING;
 }
 
 /* Whether the goals include what each linked member held when its link opened. */
@@ -163,10 +205,8 @@ static bool has_goals(gb_engine *e)
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
-        if (link_is_member(link) && !link->messages.has_sync_goals) {
-            /* If the hashes agree before an exchange has ended, there may never be one. */
-            bool is_known = link->exchange.was_exchanged || link->versions.is_agreed;
-            is_waiting = !(is_known && add_goals(e, link)) || is_waiting;
+        if (gb_sync_awaits_link(e, link) && !link->sync.has_goals) {
+            is_waiting = !(knows_versions(link) && add_goals(e, link)) || is_waiting;
         }
     }
     /* A node without other alive members needs no goals. */
@@ -188,12 +228,12 @@ static bool awaits_restarted_lane(const gb_engine *e)
     for (uint32_t slot = 0; slot < e->sync.goal_count; slot++) {
         const gb_peer *peer = peer_at(e, slot);
         uint64_t generation = e->sync.goals[slot].generation;
-        if (peer == NULL || generation == 0 || !peer_is_live(peer)) {
+        if (generation == 0 || !is_awaited(e, peer)) {
             continue;
         }
         const gb_participant *p = peer_participant(e, peer);
         if (!gb_handover_has_restored(p) ||
-            (p->generation != generation && is_arriving(e, p, GB_LANE_USER))) {
+            (p->generation != generation && awaits_transfer(e, p, GB_LANE_USER))) {
             return true;
         }
     }
@@ -205,7 +245,7 @@ static bool has_peer_without_inventory(const gb_engine *e)
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link *link = link_of(node);
-        if (link_is_member(link) && (link->features & GB_FEATURE_INVENTORY) == 0) {
+        if (gb_sync_awaits_link(e, link) && (link->features & GB_FEATURE_INVENTORY) == 0) {
             return true;
         }
     }
@@ -247,10 +287,8 @@ static bool is_record_offered(const gb_engine *e, const gb_peer *peer)
     {
         const gb_link *link = link_of(node);
         const gb_participant *p = peer_participant(e, peer);
-        uint64_t stated;
-        if (link_is_member(link) &&
-            (link->peer == peer || (know_version(link, p, GB_LANE_MEMBERSHIP, &stated) &&
-                                    stated > gb_map_version(p, GB_LANE_MEMBERSHIP)))) {
+        if (gb_sync_awaits_link(e, link) &&
+            (link->peer == peer || has_more(link, p, GB_LANE_MEMBERSHIP))) {
             return true;
         }
     }
@@ -263,7 +301,7 @@ static bool awaits_member(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        if (peer == NULL || !peer->is_announced || !peer_is_live(peer) || peer_is_self(e, peer)) {
+        if (!is_awaited(e, peer) || !peer->is_announced || peer_is_self(e, peer)) {
             continue;
         }
         if (lane_is_pulled(peer, GB_LANE_MEMBERSHIP) || handover_is_ending(e, peer) ||
@@ -307,7 +345,7 @@ static bool has_caught_up(gb_engine *e)
         return false;
     }
     if (awaits_lost_member(e) || awaits_neighbour(e) || awaits_member(e) ||
-        awaits_restarted_lane(e)) {
+        awaits_restarted_lane(e) || !gb_lagging_has_sources(e)) {
         return false;
     }
     if (!e->shared.is_kept) {
@@ -338,105 +376,71 @@ bool sync_check(gb_engine *e)
     if (e->join.has_met_member && !has_lost_peers) {
         e->sync.is_synced = true;
         sync_reset(e);
+        gb_lagging_clear(e);
+        gb_sync_sources_announce(e);
     }
     return true;
 }
 
 /* ---- Progress -------------------------------------------------------------------------------- */
 
-static uint64_t greatest_stated(const gb_engine *e, const gb_participant *p, gb_lane lane)
-{
-    uint64_t greatest = 0;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        uint64_t stated;
-        if (link_is_member(link_of(node)) && know_version(link_of(node), p, lane, &stated) &&
-            stated > greatest) {
-            greatest = stated;
-        }
-    }
-    return greatest;
-}
-
-static void measure_lane(const gb_engine *e, const gb_participant *p, gb_lane lane,
-                         gb_sync_progress *out)
-{
-    uint64_t goal = e->sync.goals[p->slot].version[lane];
-    uint64_t version = gb_map_version(p, lane);
-    uint64_t staged_floor;
-    /* A reset may restart from version 0, so a staged lane counts only in `reached`, and not in
-     * `lag`. */
-    bool is_staged = gb_map_staged(p, lane, &version, &staged_floor);
-    out->reached += earlier(version, goal);
-    if (!is_staged && is_arriving(e, p, lane)) {
-        uint64_t stated = greatest_stated(e, p, lane);
-        out->lag += stated - earlier(stated, version);
-    }
-}
-
-static gb_sync_progress measure(const gb_engine *e)
-{
-    gb_sync_progress now = {.lag = gb_inventory_missing_count(e)};
-    for (uint32_t slot = 0; slot < e->sync.goal_count; slot++) {
-        const gb_participant *p = gb_map_at(e->map, slot);
-        for (gb_lane lane = 0; p != NULL && !p->is_self && lane < GB_LANE_COUNT; lane++) {
-            measure_lane(e, p, lane, &now);
-        }
-    }
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        const gb_link *link = link_of(node);
-        size_t size = link_is_member(link) ? gb_parser_pending_size(link->parser) : 0;
-        now.link_sum += link_is_member(link) ? link->id : 0;
-        now.arrived = size > now.arrived ? size : now.arrived;
-    }
-    return now;
-}
-
 static bool waits_by_choice(const gb_engine *e)
 {
     return !e->join.is_joined || e->sync.awaited_members > 0 || e->now < e->sync.former_until;
 }
 
-/* Records when the sync last advanced, so that a stall can be reported. Versions beyond the goals
- * count as progress only while the lag shrinks, or steady writes would hide a stall. */
-static void note_progress(gb_engine *e, bool is_caught_up)
+/* The dialler begins a link's first exchange, unless it has found the hashes equal. The acceptor
+ * has compared them at another time, and may have found a difference. */
+static void begin_missing_exchanges(gb_engine *e)
 {
-    gb_sync_progress *last = &e->sync.progress;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        if (link_is_member(link) && !knows_versions(link) &&
+            e->now >= link->established_at + LAGGING_LOOK_PAUSE) {
+            gossip_begin(e, link);
+        }
+    }
+}
+
+/* Returns true if the goals have changed. */
+static bool watch_progress(gb_engine *e, bool is_caught_up)
+{
     if (is_caught_up || waits_by_choice(e)) {
-        *last = (gb_sync_progress){0};
-        return;
+        e->sync.look_at = 0;
+        return false;
     }
-    if (last->look_at == 0) {
-        *last = (gb_sync_progress){.look_at = e->now + PROGRESS_LOOK_PAUSE, .advanced_at = e->now};
+    if (e->sync.look_at == 0) {
+        e->sync.look_at = e->now + LAGGING_LOOK_PAUSE;
+        e->sync.advanced_at = e->now;
     }
-    if (e->now < last->look_at) {
-        return;
+    if (e->now < e->sync.look_at) {
+        return false;
     }
-    gb_sync_progress now = measure(e);
-    bool is_large_value_arriving = now.arrived > GB_CHUNK_SIZE && now.arrived > last->arrived;
-    /* The lag also shrinks when a link closes. */
-    bool has_gained = now.lag < last->lag && now.link_sum == last->link_sum;
-    bool has_advanced = now.reached > last->reached || has_gained || is_large_value_arriving;
-    now.reached = now.reached > last->reached ? now.reached : last->reached;
-    now.advanced_at = has_advanced ? e->now : last->advanced_at;
-    now.look_at = e->now + PROGRESS_LOOK_PAUSE;
-    *last = now;
+    e->sync.look_at = e->now + LAGGING_LOOK_PAUSE;
+    begin_missing_exchanges(e);
+    if (!gb_lagging_look(e)) {
+        return false;
+    }
+    sync_reset(e);
+    return true;
 }
 
 gb_time_us gb_sync_progress_at(const gb_engine *e)
 {
-    return e->sync.is_synced || e->sync.progress.look_at == 0 ? GB_NO_TIME
-                                                              : e->sync.progress.advanced_at;
+    return e->sync.is_synced || e->sync.look_at == 0 ? GB_NO_TIME : e->sync.advanced_at;
 }
 
 /* ---- The stage ------------------------------------------------------------------------------- */
 
 gb_time_us gb_sync_work(gb_engine *e)
 {
-    note_progress(e, sync_check(e));
-    return e->now < e->sync.former_until ? earlier(e->sync.due_at, e->sync.former_until)
-                                         : e->sync.due_at;
+    if (watch_progress(e, sync_check(e))) {
+        (void)sync_check(e);
+    }
+    gb_time_us at =
+        e->sync.look_at == 0 ? e->sync.due_at : earlier(e->sync.due_at, e->sync.look_at);
+    return e->now < e->sync.former_until ? earlier(at, e->sync.former_until) : at;
 }
 
 gb_sync_stage gb_sync_stage_of(gb_engine *e)
@@ -454,6 +458,23 @@ gb_sync_stage gb_sync_stage_of(gb_engine *e)
     return knows_members ? SYNC_KNOWS_MEMBERS : SYNC_JOINED;
 }
 
+static gb_slice explain_members(const gb_engine *e, char text[SYNC_TEXT_SIZE])
+{
+    uint32_t count;
+    const gb_peer *worst = gb_lagging_worst(e, &count);
+    if (worst == NULL) {
+        return gb_slice_from_str(CATCHING_UP_TEXT);
+    }
+    char others[32] = "";
+    if (count > 1) {
+        (void)snprintf(others, sizeof others, " and %u more", (unsigned)(count - 1));
+    }
+    const gb_slice name = peer_name(e, worst);
+    (void)snprintf(text, SYNC_TEXT_SIZE, CATCHING_UP_TEXT ": it waits for data from member %.*s%s",
+                   (int)name.len, (const char *)name.base, others);
+    return gb_slice_from_str(text);
+}
+
 gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
 {
     if (!e->join.is_joined) {
@@ -467,7 +488,7 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
         return gb_slice_from_str("the node lost all members before it had their shared values");
     }
     if (e->sync.awaited_members == 0) {
-        return gb_slice_from_str("the node has not caught up with its peers");
+        return explain_members(e, text);
     }
     (void)snprintf(text, SYNC_TEXT_SIZE, "the node sees %u of %u members alive (MinimumMembers)",
                    (unsigned)count_alive(e), (unsigned)e->sync.awaited_members);

@@ -4,13 +4,13 @@
  * A synced node has a value or a later deletion for each key that those members had when it began.
  * An own key stays in its owner's lane, so the versions that the peers state in their first
  * exchange decide. A shared key moves between lanes, so the tables are compared afterwards
- * (shared/inventory.h). */
+ * (shared/inventory.h). The sync may pass over a member that delivers nothing (lagging.h). */
 #ifndef GB_ENGINE_MESSAGING_SYNC_H
 #define GB_ENGINE_MESSAGING_SYNC_H
 
 #include "engine/messaging/state.h"
 
-#define SYNC_TEXT_SIZE 80
+#define SYNC_TEXT_SIZE (GB_NAME_SIZE_MAX + 128)
 
 /* How far a node has come on its way to the first sync, in rising order. */
 typedef enum gb_sync_stage {
@@ -26,8 +26,8 @@ gb_sync_stage gb_sync_stage_of(gb_engine *e);
 bool sync_check(gb_engine *e);
 /* Each flush calls it until e->sync.is_synced is set. Returns when to call it again. */
 gb_time_us gb_sync_work(gb_engine *e);
-/* When the node last came closer to its first sync. GB_NO_TIME if it is synced, has not joined, or
- * waits only for MinimumMembers or for former members. */
+/* When the awaited member that has delivered least recently did so. GB_NO_TIME if the node is
+ * synced, has not joined, or waits only for MinimumMembers or for former members. */
 gb_time_us gb_sync_progress_at(const gb_engine *e);
 /* Says what a node that is not synced waits for. The result may point into `text`. */
 gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE]);

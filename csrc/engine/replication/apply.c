@@ -20,6 +20,7 @@
 #include "engine/replication/own_copy.h"
 #include "engine/replication/pull.h"
 #include "engine/replication/push.h"
+#include "engine/replication/slow_source.h"
 #include "engine/replication/trace.h"
 #include "engine/replication/tree.h"
 #include "engine/replication/news.h"
@@ -257,10 +258,13 @@ static void apply_frame(gb_engine *e, gb_link *link, const gb_frame *frame, gb_o
     if (err != GB_EGAP && (!is_end || transfer_is_tracked(peer) || size >= BULK_FRAME_SIZE)) {
         note_transfer(e, link, peer, &deltas, size, duplicate);
     }
-    if (is_end && is_source(link, peer, lane) &&
-        (deltas.flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0) {
+    if (!is_source(link, peer, lane)) {
+        return;
+    }
+    if (is_end && (deltas.flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0) {
         pull_finished(e, peer, lane);
     }
+    gb_slow_source_note(e, link, frame->payload.len);
 }
 
 void push_deltas(gb_engine *e, gb_link *link, const gb_frame *frame)

@@ -217,6 +217,9 @@ void gossip_ended(gb_engine *e, gb_link *link)
     effect_notify(e, &event);
     link->exchange.exchange_no = 0;
     link->exchange.was_exchanged = true;
+    if (link->sync.source == SOURCE_COMPARING) {
+        link->sync.source = SOURCE_SYNCED;
+    }
 }
 
 void gossip_want_elsewhere(gb_engine *e, uint64_t except)

@@ -3,6 +3,7 @@
 #include "engine/session/dispatch.h"
 
 #include "codec/inventory.h"
+#include "codec/synced.h"
 #include "codec/transfers.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
@@ -11,6 +12,7 @@
 #include "engine/membership/index_frame.h"
 #include "engine/membership/probe.h"
 #include "engine/messaging/messaging.h"
+#include "engine/messaging/sync_sources.h"
 #include "engine/replication/apply.h"
 #include "engine/replication/crossing.h"
 #include "engine/replication/exchange.h"
@@ -233,6 +235,14 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
             gb_inventory_receive(e, link, frame);
         } else {
             receive_unknown(e, link, frame);
+        }
+        return;
+    case GB_FRAME_ASK_SYNCED:
+    case GB_FRAME_SYNCED:
+        if ((link->features & GB_FEATURE_SYNCED) == 0) {
+            receive_unknown(e, link, frame);
+        } else if (charge_member_walk(e, link)) {
+            gb_sync_sources_receive(e, link, frame);
         }
         return;
     case GB_FRAME_SYN:

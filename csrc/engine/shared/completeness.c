@@ -2,19 +2,25 @@
 /* completeness.c: see completeness.h. */
 #include "engine/shared/completeness.h"
 
-#include "engine/core/peer.h"
+#include "engine/core/debt.h"
 #include "engine/shared/holders.h"
 #include "engine/shared/values.h"
 
 #define RESTORED_FLAG "restored"
 #define FLAG_RETRY ENGINE_S
 
+bool gb_completeness_is_restoring(const gb_engine *e, const gb_peer *peer)
+{
+    return peer->holds_shared &&
+           gb_values_has_flag(peer_participant(e, peer), GB_SHARED_FLAG_GROUP, RESTORED_FLAG);
+}
+
 bool gb_completeness_awaits_member(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->holds_shared && peer_is_live(peer) && !peer_is_self(e, peer) &&
-            gb_values_has_flag(peer_participant(e, peer), GB_SHARED_FLAG_GROUP, RESTORED_FLAG)) {
+        if (peer != NULL && peer_is_live(peer) && !peer_is_self(e, peer) &&
+            !gb_sync_passes_over(e, peer) && gb_completeness_is_restoring(e, peer)) {
             return true;
         }
     }

@@ -6,7 +6,7 @@
 #ifndef GB_ENGINE_SHARED_COMPLETENESS_H
 #define GB_ENGINE_SHARED_COMPLETENESS_H
 
-#include "engine/core/base.h"
+#include "engine/core/peer.h"
 
 typedef struct gb_completeness {
     bool is_restored;
@@ -15,6 +15,8 @@ typedef struct gb_completeness {
 
 /* Returns when to call it again if nothing changes before. */
 gb_time_us gb_completeness_work(gb_engine *e, bool has_lanes);
+/* Whether the member has that flag. */
+bool gb_completeness_is_restoring(const gb_engine *e, const gb_peer *peer);
 /* Whether the first sync must wait for what live members have. */
 bool gb_completeness_awaits_member(const gb_engine *e);
 

@@ -3,6 +3,7 @@
 #include "engine/shared/inventory.h"
 
 #include "codec/inventory.h"
+#include "engine/core/debt.h"
 #include "engine/shared/legacy.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
@@ -215,9 +216,9 @@ static void add_seen(gb_engine *e, gb_buf *seen)
     gb_id_set_normalize(seen);
 }
 
-static bool is_awaited(const gb_link *link)
+static bool is_awaited(const gb_engine *e, const gb_link *link)
 {
-    return link_is_member(link) && (link->features & GB_FEATURE_INVENTORY) != 0 &&
+    return gb_sync_awaits_link(e, link) && (link->features & GB_FEATURE_INVENTORY) != 0 &&
            link->inventory.state != INVENTORY_MET;
 }
 
@@ -251,7 +252,7 @@ static void compare_with_all(gb_engine *e)
     add_seen(e, &seen.obsolete);
     GB_LIST_EACH(node, &e->table.links)
     {
-        if (seen.obsolete.err == GB_OK && is_awaited(link_of(node))) {
+        if (seen.obsolete.err == GB_OK && is_awaited(e, link_of(node))) {
             compare_with(e, link_of(node), &seen);
         }
     }
@@ -263,7 +264,7 @@ static bool awaits_peer(const gb_engine *e, gb_inventory_state except)
 {
     GB_LIST_EACH(node, &e->table.links)
     {
-        if (is_awaited(link_of(node)) && link_of(node)->inventory.state != except) {
+        if (is_awaited(e, link_of(node)) && link_of(node)->inventory.state != except) {
             return true;
         }
     }
@@ -291,12 +292,13 @@ bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at)
     return !awaits_peer(e, INVENTORY_MET) && !e->table.has_doomed;
 }
 
-uint64_t gb_inventory_missing_count(const gb_engine *e)
+void gb_inventory_forget(gb_link *link)
 {
-    uint64_t count = 0;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        count += gb_id_set_size(&link_of(node)->inventory.missing);
+    gb_link_inventory *inventory = &link->inventory;
+    /* An answer that is still to come is recent enough. */
+    if (inventory->state == INVENTORY_LISTED || inventory->state == INVENTORY_MET) {
+        gb_id_set_clear(&inventory->missing);
+        inventory->state = INVENTORY_UNASKED;
+        inventory->ask_at = 0;
     }
-    return count;
 }

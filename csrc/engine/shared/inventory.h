@@ -13,8 +13,8 @@
 /* Asks the peers as needed. Returns whether each write that they have listed is in this node's
  * table or obsolete. If not, `*due_at` gets the time for the next call, or GB_NO_TIME. */
 bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at);
-/* The number of listed writes that were missing at the latest comparison, summed over all peers. */
-uint64_t gb_inventory_missing_count(const gb_engine *e);
+/* Drops what the link's peer has listed, so that it is asked again. */
+void gb_inventory_forget(gb_link *link);
 /* Answers the oldest SEEN frames, at a pace that leaves the loop most of its time. Returns the time
  * for the next call, or GB_NO_TIME. */
 gb_time_us gb_inventory_answer_due(gb_engine *e);

@@ -174,8 +174,11 @@ GB_TEST(inventory, a_joiner_has_the_own_values_of_a_member_that_restarts)
 GB_TEST(inventory, a_join_that_stands_still_shows_no_progress_under_steady_writes)
 {
     world *w = open_holders(t, 0);
-    /* A member with this flag is still publishing what it has restored. */
-    expect_ok(gb_values_set_flag(engine(w, 0), GB_SHARED_FLAG_GROUP, "restored", true));
+    /* A member with this flag is still publishing what it has restored. Two of four are too many to
+     * be passed over. */
+    for (uint32_t i = 0; i < 2; i++) {
+        expect_ok(gb_values_set_flag(engine(w, i), GB_SHARED_FLAG_GROUP, "restored", true));
+    }
     start(w, JOINER, 0, (start_options){0});
     world_run(w, 20 * WORLD_S);
     gb_time_us advanced_at = gb_sync_progress_at(engine(w, JOINER));

@@ -1,0 +1,283 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A sync passes over a minority that delivers nothing, and over nobody else. */
+#include "shared_world.h"
+
+#include "codec/synced.h"
+#include "engine/core/link.h"
+#include "engine/messaging/sync.h"
+
+#define SICK 2u
+#define SMALL_SEND 1200u
+
+static uint32_t asks;
+
+static void count_asks(uint32_t from, uint32_t to, gb_slice bytes, void *user)
+{
+    (void)from;
+    (void)to;
+    (void)user;
+    for (size_t at = 0; at + GB_FRAME_HEADER_SIZE <= bytes.len;) {
+        asks += bytes.base[at + 3] == GB_FRAME_ASK_SYNCED ? 1 : 0;
+        at += GB_FRAME_HEADER_SIZE + (gb_load_be32(bytes.base + at + 4) & 0xffffffu);
+    }
+}
+
+static world *open_members(gb_test *t, uint32_t count, world_options options)
+{
+    options.node_count = count + 8;
+    options.has_detector = true;
+    options.on_send = count_asks;
+    asks = 0;
+    world *w = world_open(t, &options);
+    start(w, 0, 0, (start_options){0});
+    for (uint32_t i = 1; i < count; i++) {
+        join(w, i, 0, (start_options){0});
+    }
+    set(w, 0, "old", "value");
+    world_run(w, 3 * WORLD_S);
+    return w;
+}
+
+static const char *large_value(void)
+{
+    static char value[2001];
+    memset(value, 'x', sizeof value - 1);
+    return value;
+}
+
+/* The member announces values that no link can carry. */
+static void open_mtu_hole(world *w, uint32_t index)
+{
+    w->nodes[index].send_size_max = SMALL_SEND;
+    world_set(w, index, "report", large_value());
+    world_flush(w, index);
+    set(w, index, numbered(index), large_value());
+}
+
+/* The member delivers all lanes, but claims that it still has entries to publish. */
+static void keep_restoring(world *w, uint32_t index)
+{
+    gb_test *t = w->test;
+    expect_ok(gb_values_set_flag(engine(w, index), GB_SHARED_FLAG_GROUP, "restored", true));
+    world_flush(w, index);
+}
+
+/* Node 0 writes meanwhile, which must not count as progress. */
+static bool syncs_within(world *w, uint32_t index, uint64_t bound)
+{
+    for (gb_time_us end = w->now + bound; w->now < end;) {
+        if (engine(w, index)->sync.is_synced) {
+            return true;
+        }
+        world_set(w, 0, "load", numbered((uint32_t)(w->now / WORLD_MS)));
+        world_flush(w, 0);
+        world_run(w, 100 * WORLD_MS);
+    }
+    return false;
+}
+
+static void restart(world *w, uint32_t index)
+{
+    world_kill(w, index);
+    start(w, index, 0, (start_options){0});
+}
+
+static void expect_stall(world *w, uint32_t index, const char *awaited)
+{
+    gb_test *t = w->test;
+    char text[SYNC_TEXT_SIZE];
+    expect_false(syncs_within(w, index, 90 * WORLD_S));
+    expect_true(gb_sync_progress_at(engine(w, index)) < w->now - 60 * WORLD_S);
+    (void)sync_explain(engine(w, index), text);
+    expect_true(strstr(text, awaited) != NULL);
+}
+
+GB_TEST(lagging, a_joiner_passes_over_a_member_behind_an_mtu_hole)
+{
+    static const uint32_t sizes[] = {3, 5, 12};
+    for (uint32_t i = 0; i < 3; i++) {
+        world *w = open_members(t, sizes[i], (world_options){0});
+        open_mtu_hole(w, SICK);
+        start(w, sizes[i], 0, (start_options){0});
+        expect_false(syncs_within(w, sizes[i], 9 * WORLD_S));
+        expect_true(syncs_within(w, sizes[i], 5 * WORLD_S));
+        expect_slice(get(w, sizes[i], "old"), TEXT("value"));
+        expect_slice(get(w, sizes[i], "unset"), TEXT("not set"));
+        world_check(w);
+        world_close(w);
+    }
+}
+
+GB_TEST(lagging, so_it_does_on_rings)
+{
+    world *w = open_members(t, 24, (world_options){0});
+    keep_restoring(w, SICK);
+    start(w, 24, 0, (start_options){0});
+    expect_true(syncs_within(w, 24, 14 * WORLD_S));
+    world_close(w);
+}
+
+GB_TEST(lagging, so_does_a_restarted_member)
+{
+    world *w = open_members(t, 4, (world_options){0});
+    open_mtu_hole(w, SICK);
+    restart(w, 3);
+    expect_true(syncs_within(w, 3, 14 * WORLD_S));
+    expect_slice(get(w, 3, "old"), TEXT("value"));
+    world_close(w);
+}
+
+GB_TEST(lagging, new_members_that_outnumber_the_old_ones_do_not_wait_for_each_other)
+{
+    world *w = open_members(t, 3, (world_options){0});
+    keep_restoring(w, SICK);
+    for (uint32_t i = 3; i < 9; i++) {
+        start(w, i, i % 2, (start_options){0});
+    }
+    world_run(w, 14 * WORLD_S);
+    for (uint32_t i = 3; i < 9; i++) {
+        expect_true(engine(w, i)->sync.is_synced);
+    }
+    world_close(w);
+}
+
+GB_TEST(lagging, a_healthy_join_asks_nobody)
+{
+    world *w = open_members(t, 5, (world_options){0});
+    restart(w, 4);
+    expect_true(syncs_within(w, 4, WORLD_S));
+    world_run(w, 20 * WORLD_S);
+    expect_uint(asks, 0);
+    world_close(w);
+}
+
+GB_TEST(lagging, a_join_over_a_slow_link_passes_over_nobody)
+{
+    world *w = open_members(t, 5, (world_options){.bottleneck_rate = 20000});
+    for (uint32_t i = 0; i < 400; i++) {
+        world_set(w, SICK, numbered(i), large_value());
+    }
+    world_flush(w, SICK);
+    world_run(w, WORLD_S);
+    w->nodes[5].is_far = true;
+    start(w, 5, 0, (start_options){0});
+    while (!syncs_within(w, 5, WORLD_S)) {
+        gb_time_us advanced_at = gb_sync_progress_at(engine(w, 5));
+        expect_true(advanced_at == GB_NO_TIME || w->now - advanced_at < 7 * WORLD_S);
+        expect_true(w->now < 200 * WORLD_S);
+    }
+    for (uint32_t i = 0; i < 400; i++) {
+        expect_true(world_has(w, 5, SICK, numbered(i), large_value()));
+    }
+    expect_uint(asks, 0);
+    world_close(w);
+}
+
+GB_TEST(lagging, a_joiner_behind_an_mtu_hole_is_not_synced)
+{
+    world *w = open_members(t, 5, (world_options){0});
+    set(w, 0, "large", large_value());
+    w->nodes[5].send_size_max = SMALL_SEND;
+    start(w, 5, 0, (start_options){0});
+    expect_false(syncs_within(w, 5, 90 * WORLD_S));
+    world_close(w);
+}
+
+GB_TEST(lagging, half_of_the_peers_are_not_passed_over)
+{
+    world *w = open_members(t, 4, (world_options){0});
+    open_mtu_hole(w, SICK);
+    open_mtu_hole(w, 3);
+    start(w, 4, 0, (start_options){0});
+    expect_stall(w, 4, "member n0");
+    world_close(w);
+}
+
+/* The lagging member and the earlier process may be the majority that confirmed a write. */
+GB_TEST(lagging, a_restarted_member_of_three_waits_and_names_the_lagging_one)
+{
+    world *w = open_members(t, 3, (world_options){0});
+    open_mtu_hole(w, SICK);
+    restart(w, 1);
+    expect_stall(w, 1, "member n02");
+    w->nodes[SICK].send_size_max = 0;
+    expect_true(syncs_within(w, 1, 30 * WORLD_S));
+    expect_slice(get(w, 1, numbered(SICK)), TEXT(large_value()));
+    world_close(w);
+}
+
+GB_TEST(lagging, so_do_two_restarted_members_of_five)
+{
+    world *w = open_members(t, 5, (world_options){0});
+    keep_restoring(w, SICK);
+    restart(w, 3);
+    restart(w, 4);
+    expect_stall(w, 3, "member n02");
+    expect_false(engine(w, 4)->sync.is_synced);
+    world_close(w);
+}
+
+GB_TEST(lagging, dead_members_count_against_the_sources)
+{
+    world *w = open_members(t, 5, (world_options){0});
+    keep_restoring(w, SICK);
+    start(w, 5, 0, (start_options){0});
+    for (uint32_t dead = 3; dead < 5; dead++) {
+        world_run(w, 4 * WORLD_S);
+        world_kill(w, dead);
+        for (uint32_t i = 0; i < 6; i++) {
+            if (engine(w, i) != NULL) {
+                act_on(w, i, dead, GB_ACT_DEAD);
+            }
+        }
+    }
+    expect_stall(w, 5, "member n02");
+    world_close(w);
+}
+
+GB_TEST(lagging, peers_of_earlier_releases_do_not_count_as_synced)
+{
+    world *w = open_members(t, 4, (world_options){0});
+    for (uint32_t i = 0; i < 4; i++) {
+        engine(w, i)->features &= ~GB_FEATURE_SYNCED;
+    }
+    keep_restoring(w, SICK);
+    start(w, 4, 0, (start_options){0});
+    expect_stall(w, 4, "member n02");
+    expect_uint(asks, 0);
+    world_close(w);
+}
+
+GB_TEST(lagging, a_peer_that_says_it_is_synced_is_compared_again)
+{
+    world *w = open_members(t, 4, (world_options){0});
+    keep_restoring(w, SICK);
+    start(w, 4, 0, (start_options){0});
+    world_run(w, 5 * WORLD_S);
+    uint64_t before = engine(w, 4)->stats.exchanges_begun;
+    world_run(w, 10 * WORLD_S);
+    expect_true(engine(w, 4)->sync.is_synced);
+    expect_uint(engine(w, 4)->stats.exchanges_begun - before, 3);
+    world_close(w);
+}
+
+/* The dialler has found the hashes equal, and the joiner has not. Under steady writes, no later
+ * heartbeat shows equal hashes to the joiner either. */
+GB_TEST(lagging, a_joiner_begins_the_exchange_that_its_peer_has_omitted)
+{
+    world *w = open_members(t, 2, (world_options){.settings.heartbeat_interval_us = 20 * WORLD_S});
+    keep_restoring(w, 1);
+    start(w, 2, 0, (start_options){0});
+    world_run(w, 500 * WORLD_MS);
+    expect_ok(gb_values_set_flag(engine(w, 1), GB_SHARED_FLAG_GROUP, "restored", false));
+    ENGINE_EACH_LINK(engine(w, 2), link)
+    {
+        link->sync.has_goals = false;
+        link->exchange.was_exchanged = false;
+        link->versions.is_agreed = false;
+    }
+    world_flush(w, 1);
+    world_run(w, 2 * WORLD_S);
+    expect_true(engine(w, 2)->sync.is_synced);
+    world_close(w);
+}

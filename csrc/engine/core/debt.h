@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* debt.h: what a member still has to deliver before this node is synced. messaging/lagging.c keeps
+ * these records. Lower folders only ask whether the sync has passed over a member. */
+#ifndef GB_ENGINE_CORE_DEBT_H
+#define GB_ENGINE_CORE_DEBT_H
+
+#include "engine/core/context.h"
+#include "engine/core/link.h"
+#include "engine/core/peer.h"
+
+typedef struct gb_debt {
+    uint64_t amount; /* versions and listed writes */
+    /* A dial, an answer or the like is awaited. Each new link repeats such steps, so finishing one
+     * is no progress while an amount remains. */
+    bool has_step;
+    uint64_t staged; /* the sum of the versions that unfinished resets have reached */
+    size_t arrived;  /* bytes of the link's unfinished frame */
+    uint64_t link;   /* 0: there is none */
+} gb_debt;
+
+static inline bool gb_debt_is_open(const gb_debt *debt)
+{
+    return debt->amount > 0 || debt->has_step;
+}
+
+typedef struct gb_debtor {
+    uint64_t generation;
+    gb_debt debt;            /* at the latest look */
+    uint64_t earlier_amount; /* at the look before that */
+    uint64_t staged_most;    /* a reset that starts again is no progress below this */
+    gb_time_us advanced_at;  /* of the look before the first idle one */
+    uint32_t idle_looks;     /* that found a debt and no progress, since the last progress */
+    bool is_passed_over;
+} gb_debtor;
+
+static inline bool gb_sync_passes_over(const gb_engine *e, const gb_peer *peer)
+{
+    if (!e->sync.passes_over || peer->slot >= e->sync.debtor_count) {
+        return false;
+    }
+    const gb_debtor *debtor = &e->sync.debtors[peer->slot];
+    return debtor->is_passed_over && debtor->generation == peer->generation;
+}
+
+/* Whether the sync waits for what the link's peer has. */
+static inline bool gb_sync_awaits_link(const gb_engine *e, const gb_link *link)
+{
+    return link_is_member(link) && !gb_sync_passes_over(e, link->peer);
+}
+
+#endif

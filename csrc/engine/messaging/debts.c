@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* debts.c: see debts.h. */
+#include "engine/messaging/debts.h"
+
+#include "engine/core/peer_versions.h"
+#include "engine/core/transfer.h"
+#include "engine/replication/handover.h"
+#include "engine/shared/completeness.h"
+#include "engine/shared/id_set.h"
+#include "platform/assert.h"
+
+/* The goals of this generation, or NULL. */
+static const gb_sync_goal *goal_of(const gb_engine *e, const gb_participant *p)
+{
+    if (p->slot >= e->sync.goal_count || e->sync.goals[p->slot].generation != p->generation) {
+        return NULL;
+    }
+    return &e->sync.goals[p->slot];
+}
+
+static bool has_met_goals(const gb_engine *e, const gb_participant *p)
+{
+    return goal_of(e, p) != NULL && p->slot < e->sync.goals_met;
+}
+
+/* The version up to which the sync waits for a lane. An open transfer is awaited to its end. */
+static uint64_t awaited_version(const gb_engine *e, const gb_peer *origin, gb_lane lane)
+{
+    const gb_participant *p = peer_participant(e, origin);
+    const gb_sync_goal *goal = goal_of(e, p);
+    if (goal != NULL && gb_map_version(p, lane) < goal->version[lane]) {
+        return goal->version[lane];
+    }
+    bool is_open = engine_is_paper(e) || gb_lane_is_in_transfer(e, origin, lane) ||
+                   gb_lane_is_partial(e, origin, lane);
+    return is_open && !has_met_goals(e, p) ? UINT64_MAX : 0;
+}
+
+static void add_lane(const gb_engine *e, const gb_link *link, const gb_peer *origin, gb_lane lane,
+                     gb_debt *debt)
+{
+    const gb_participant *p = peer_participant(e, origin);
+    uint64_t stated;
+    if (!know_version(link, p, lane, &stated)) {
+        return;
+    }
+    uint64_t owed = earlier(stated, awaited_version(e, origin, lane));
+    uint64_t version = gb_map_version(p, lane);
+    if (owed <= version) {
+        return;
+    }
+    debt->amount += owed - version;
+    uint64_t staged;
+    uint64_t staged_floor;
+    if (gb_map_staged(p, lane, &staged, &staged_floor)) {
+        debt->staged += staged;
+    }
+}
+
+static void add_link(const gb_engine *e, const gb_link *link, gb_debt *debt)
+{
+    debt->link = link->id;
+    debt->arrived = gb_parser_pending_size(link->parser);
+    debt->has_step |= !link->sync.has_goals || !link->peer->has_record;
+    debt->has_step |= link->inventory.state == INVENTORY_ASKED;
+    debt->amount += gb_id_set_size(&link->inventory.missing);
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *origin = peer_at(e, slot);
+        if (origin == NULL || peer_is_self(e, origin)) {
+            continue;
+        }
+        for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+            add_lane(e, link, origin, lane, debt);
+        }
+    }
+}
+
+/* What may be nowhere else than on the member itself. */
+static void add_own_lanes(const gb_engine *e, const gb_peer *peer, gb_debt *debt)
+{
+    const gb_participant *p = peer_participant(e, peer);
+    debt->has_step |= !gb_handover_has_restored(p) || gb_completeness_is_restoring(e, peer);
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT && !has_met_goals(e, p); lane++) {
+        if (gb_lane_is_partial(e, peer, lane)) {
+            uint64_t whole = gb_transfer_whole_version(peer, lane);
+            debt->amount +=
+                earlier(whole, awaited_version(e, peer, lane)) - gb_map_version(p, lane);
+        }
+    }
+}
+
+gb_debt gb_debt_of(const gb_engine *e, const gb_peer *peer)
+{
+    GB_ASSERT(peer_is_live(peer) && !peer_is_self(e, peer));
+    gb_debt debt = {0};
+    if (peer->link != NULL && link_is_member(peer->link)) {
+        add_link(e, peer->link, &debt);
+    } else {
+        debt.has_step = peer->is_wanted && peer->dial_failures == 0;
+    }
+    add_own_lanes(e, peer, &debt);
+    return debt;
+}

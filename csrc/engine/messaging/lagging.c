@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lagging.c: see lagging.h. */
+#include "engine/messaging/lagging.h"
+
+#include "engine/messaging/debts.h"
+#include "engine/messaging/sync_sources.h"
+#include "platform/alloc.h"
+#include "platform/limits.h"
+
+#include <string.h>
+
+/* Time is counted in looks, so a pause of this process makes no member lagging. */
+#define LAGGING_LOOKS 10u
+/* The answers and the exchanges that follow them should be complete by then. */
+#define ASKING_LOOKS (LAGGING_LOOKS - 2)
+/* A single look can fall between a request and its answer. */
+#define NAMING_LOOKS 2u
+
+/* ---- Progress -------------------------------------------------------------------------------- */
+
+static bool is_other_live(const gb_engine *e, const gb_peer *peer)
+{
+    return peer != NULL && peer_is_live(peer) && !peer_is_self(e, peer);
+}
+
+/* The record of another live member, or NULL. */
+static gb_debtor *debtor_at(const gb_engine *e, uint32_t slot)
+{
+    const gb_peer *peer = peer_at(e, slot);
+    if (slot >= e->sync.debtor_count || !is_other_live(e, peer)) {
+        return NULL;
+    }
+    return e->sync.debtors[slot].generation == peer->generation ? &e->sync.debtors[slot] : NULL;
+}
+
+static bool reserve_debtors(gb_engine *e)
+{
+    uint32_t count = e->members.peer_count;
+    uint32_t before = e->sync.debtor_count;
+    if (count <= before) {
+        return true;
+    }
+    gb_debtor *debtors = gb_realloc_array(e->allocator, e->sync.debtors, count, sizeof *debtors);
+    if (debtors == NULL) {
+        return false;
+    }
+    memset(debtors + before, 0, (count - before) * sizeof *debtors);
+    e->sync.debtors = debtors;
+    e->sync.debtor_count = count;
+    return true;
+}
+
+static bool has_advanced(const gb_debtor *debtor, const gb_debt *now)
+{
+    const gb_debt *last = &debtor->debt;
+    if (!gb_debt_is_open(now)) {
+        return now->link != 0;
+    }
+    /* A debt also shrinks when a link closes, and the next link restores it. */
+    if (now->link != last->link) {
+        return false;
+    }
+    /* One look may have counted updates that were just on their way. */
+    bool has_shrunk = now->amount < last->amount && now->amount < debtor->earlier_amount;
+    bool is_large_value_arriving = now->arrived > GB_CHUNK_SIZE && now->arrived > last->arrived;
+    return has_shrunk || now->staged > debtor->staged_most || is_large_value_arriving;
+}
+
+/* Returns whether the member has delivered something. */
+static bool measure(gb_engine *e, const gb_peer *peer)
+{
+    gb_debtor *debtor = &e->sync.debtors[peer->slot];
+    if (debtor->generation != peer->generation) {
+        *debtor = (gb_debtor){.generation = peer->generation, .advanced_at = e->now};
+    }
+    if (debtor->is_passed_over) {
+        return false;
+    }
+    const gb_debt now = gb_debt_of(e, peer);
+    bool is_progress = has_advanced(debtor, &now);
+    bool was_awaited = gb_debt_is_open(&debtor->debt);
+    if (is_progress) {
+        debtor->idle_looks = 0;
+        debtor->staged_most = now.staged;
+    }
+    if (debtor->idle_looks == 0) {
+        debtor->advanced_at = e->now;
+    }
+    if (!is_progress && gb_debt_is_open(&now) && debtor->idle_looks < UINT32_MAX) {
+        debtor->idle_looks++;
+    }
+    debtor->earlier_amount = debtor->debt.amount;
+    debtor->debt = now;
+    return is_progress && was_awaited;
+}
+
+static bool is_idle(const gb_debtor *debtor, uint32_t looks)
+{
+    return debtor != NULL && gb_debt_is_open(&debtor->debt) && debtor->idle_looks >= looks;
+}
+
+static const gb_peer *find_worst(const gb_engine *e, uint32_t looks, uint32_t *count)
+{
+    const gb_peer *worst = NULL;
+    *count = 0;
+    for (uint32_t slot = 0; slot < e->sync.debtor_count; slot++) {
+        const gb_debtor *debtor = debtor_at(e, slot);
+        if (!is_idle(debtor, looks) || debtor->is_passed_over) {
+            continue;
+        }
+        (*count)++;
+        if (worst == NULL || debtor->advanced_at < e->sync.debtors[worst->slot].advanced_at) {
+            worst = peer_at(e, slot);
+        }
+    }
+    return worst;
+}
+
+const gb_peer *gb_lagging_worst(const gb_engine *e, uint32_t *count)
+{
+    return find_worst(e, NAMING_LOOKS, count);
+}
+
+/* The progress of other members must not hide one that holds up the sync. */
+static void note_progress(gb_engine *e)
+{
+    uint32_t count;
+    const gb_peer *worst = find_worst(e, 1, &count);
+    e->sync.advanced_at = worst == NULL ? e->now : e->sync.debtors[worst->slot].advanced_at;
+}
+
+/* ---- Passing over ---------------------------------------------------------------------------- */
+
+static void ask_peers(gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link *link = link_of(node);
+        if (link_is_member(link) && !is_idle(debtor_at(e, link->peer->slot), ASKING_LOOKS)) {
+            gb_sync_sources_ask(e, link);
+        }
+    }
+}
+
+typedef struct census {
+    uint32_t lagging;
+    uint32_t sources; /* linked and synced */
+    uint32_t
+        fresh; /* this node, or linked; in their first generation, so they have lost no write */
+    uint32_t distant; /* on rings: no sync waits for them */
+} census;
+
+static void count_member(const gb_engine *e, const gb_peer *peer, census *c)
+{
+    bool is_linked = peer->link != NULL && link_is_member(peer->link);
+    if (is_linked && peer->link->sync.source == SOURCE_SYNCED) {
+        c->sources++;
+    } else if (is_linked || peer_is_self(e, peer)) {
+        c->fresh += peer->has_restarted ? 0 : 1;
+    } else {
+        c->distant += peer->is_wanted ? 0 : 1;
+    }
+}
+
+static census take_census(const gb_engine *e)
+{
+    census c = {0};
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer *peer = peer_at(e, slot);
+        if (is_idle(debtor_at(e, slot), LAGGING_LOOKS)) {
+            c.lagging++;
+        } else if (peer != NULL && peer->is_announced && peer_is_live(peer)) {
+            count_member(e, peer, &c);
+        }
+    }
+    return c;
+}
+
+/* A majority counts the dead members too, so it may have consisted of dead and lagging ones, and of
+ * those that have restarted since. Fresh members may have joined after it, so they count for
+ * neither side. */
+static bool has_enough_sources(const gb_engine *e, const census *c)
+{
+    const uint32_t *counts = e->members.member_counts;
+    uint32_t listed = counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] + counts[GB_STATUS_DEAD];
+    uint32_t size = listed > e->members.former_size ? listed : e->members.former_size;
+    bool meets_every_majority = 2 * (c->sources + c->distant) + c->fresh >= size;
+    return c->lagging < c->sources && meets_every_majority;
+}
+
+bool gb_lagging_has_sources(const gb_engine *e)
+{
+    if (!e->sync.passes_over) {
+        return true;
+    }
+    const census c = take_census(e);
+    return c.lagging == 0 || has_enough_sources(e, &c);
+}
+
+static bool have_others_delivered(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->sync.debtor_count; slot++) {
+        const gb_debtor *debtor = debtor_at(e, slot);
+        if (is_idle(debtor, 0) && !is_idle(debtor, LAGGING_LOOKS)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Passes over all lagging members, or over none. Returns whether that is a change. */
+static bool set_passing(gb_engine *e, bool is_passing)
+{
+    bool has_changed = false;
+    for (uint32_t slot = 0; slot < e->sync.debtor_count; slot++) {
+        gb_debtor *debtor = &e->sync.debtors[slot];
+        bool is_passed_over = is_passing && is_idle(debtor_at(e, slot), LAGGING_LOOKS);
+        has_changed = has_changed || is_passed_over != debtor->is_passed_over;
+        debtor->is_passed_over = is_passed_over;
+    }
+    e->sync.passes_over = is_passing;
+    return has_changed;
+}
+
+bool gb_lagging_look(gb_engine *e)
+{
+    if (!reserve_debtors(e)) {
+        return false; /* the next look tries again */
+    }
+    bool has_progress = false;
+    bool needs_sources = false;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        if (is_other_live(e, peer_at(e, slot))) {
+            has_progress = measure(e, peer_at(e, slot)) || has_progress;
+            needs_sources = needs_sources || is_idle(debtor_at(e, slot), ASKING_LOOKS);
+        }
+    }
+    if (needs_sources) {
+        ask_peers(e);
+    }
+    const census c = take_census(e);
+    bool has_changed = false;
+    if (c.lagging == 0 || !has_enough_sources(e, &c)) {
+        has_changed = set_passing(e, false);
+    } else if (have_others_delivered(e)) {
+        has_changed = set_passing(e, true);
+    }
+    if (has_progress || has_changed) {
+        note_progress(e);
+    }
+    return has_changed;
+}
+
+void gb_lagging_clear(gb_engine *e)
+{
+    gb_free(e->allocator, e->sync.debtors);
+    e->sync.debtors = NULL;
+    e->sync.debtor_count = 0;
+    e->sync.passes_over = false;
+}
