@@ -51,7 +51,8 @@ byte crash_count, restart_count, leave_count;
 bool is_confirmed;
 
 /* For the properties. No rule reads these. */
-byte write_sources[NODES]; /* had the confirmed write when this node started, and still run */
+byte confirmers;           /* the processes that confirmed the write, and still run */
+byte write_sources[NODES]; /* the same, if they had done so when this node started */
 byte old_sources[NODES];
 
 byte actor, other;
@@ -90,6 +91,7 @@ inline stop(n)
     live = live & ~BIT(n);
     synced = synced & ~BIT(n);
     has_write = has_write & ~BIT(n);
+    confirmers = confirmers & ~BIT(n);
     has_old = has_old & ~BIT(n);
     knows_restart[n] = 0;
     forget_sync(n);
@@ -107,7 +109,7 @@ inline start(n)
     for (i : 0 .. NODES - 1) {
         knows_restart[i] = knows_restart[i] | (IN(live, i) -> listed & BIT(n) : 0)
     }
-    write_sources[n] = (is_confirmed -> has_write : 0);
+    write_sources[n] = confirmers;
     old_sources[n] = has_old;
     listed = listed | BIT(n);
     live = live | BIT(n)
@@ -204,6 +206,7 @@ active proctype cluster()
             has_write = live & (BIT(other + 1) - BIT(actor));
             is_confirmed = IS_ENOUGH;
             has_write = (is_confirmed -> has_write : 0);
+            confirmers = has_write;
             if
             :: is_confirmed -> TELL_OF(actor, "and the nodes up to %c confirm the write", other)
             :: else
