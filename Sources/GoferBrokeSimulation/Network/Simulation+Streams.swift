@@ -28,12 +28,35 @@ extension Simulation {
         let isSlow =
             self.connections[Int(number)].ends[side].stream.isSlow || path.loss > 0
             || self.paths.loss(from: to, to: from) > 0 || self.connections[Int(number)].isSevered
+            || !self.fitsPath(Int(piece.size), from: from, to: to)
         if isSlow {
-            self.enqueue(piece, number, side)
+            self.connections[Int(number)].ends[side].stream.outstanding += self.segments(of: piece).map { UnacknowledgedPiece(piece: $0) }
             self.pump(number, side)
+        } else if self.places[Int(from)].narrowOutbound != nil || self.places[Int(to)].narrowInbound != nil {
+            // A large piece takes seconds there, and its receiver hears of the sender all the while.
+            for segment in self.segments(of: piece) {
+                self.sendFast(segment, number, side, path)
+            }
         } else {
             self.sendFast(piece, number, side, path)
         }
+    }
+
+    /// Cuts a piece into packets, which replace it.
+    private func segments(of piece: StreamPiece) -> [StreamPiece] {
+        guard piece.kind == .bytes, Int(piece.size) > Self.segmentSize else { return [piece] }
+        let bytes = self.payloads.bytes(piece.payload)
+        defer { self.payloads.remove(piece.payload) }
+        return stride(from: 0, to: bytes.count, by: Self.segmentSize).map { begin in
+            let end = min(begin + Self.segmentSize, bytes.count)
+            let part = self.payloads.add(UnsafeRawBufferPointer(rebasing: bytes[begin..<end]))
+            return StreamPiece(kind: .bytes, payload: part, size: Int32(end - begin))
+        }
+    }
+
+    /// Whether no MTU hole drops a packet of so many bytes.
+    private func fitsPath(_ size: Int, from: Int32, to: Int32) -> Bool {
+        min(size, Self.segmentSize) <= min(self.places[Int(from)].largestSegment, self.places[Int(to)].largestSegment)
     }
 
     /// When a packet of this size that is sent now has left.
@@ -61,7 +84,13 @@ extension Simulation {
     private func sendFast(_ piece: StreamPiece, _ number: Int32, _ side: Int, _ path: Path) {
         let from = self.connections[Int(number)].ends[side].node
         let to = self.connections[Int(number)].ends[1 - side].node
-        let left = self.departure(Int(piece.size), from: from, to: to)
+        let size = Int(piece.size)
+        let stream = StreamName(connection: number, use: self.connections[Int(number)].use, side: UInt8(side))
+        let left = max(
+            self.departure(size, from: from, to: to),
+            self.places[Int(from)].narrowOutbound?.pass(size, of: stream, at: self.now) ?? 0,
+            self.places[Int(to)].narrowInbound?.pass(size, of: stream, at: self.now) ?? 0
+        )
         let at = max(left + self.latency(path), self.connections[Int(number)].ends[side].stream.lastArrival)
         self.connections[Int(number)].ends[side].stream.lastArrival = at
         self.push(
@@ -253,24 +282,6 @@ extension Simulation {
 // MARK: - Over paths that lose
 
 extension Simulation {
-    /// Puts a piece, cut into packets, behind what is outstanding.
-    private func enqueue(_ piece: StreamPiece, _ number: Int32, _ side: Int) {
-        guard piece.kind == .bytes, Int(piece.size) > Self.segmentSize else {
-            self.connections[Int(number)].ends[side].stream.outstanding.append(UnacknowledgedPiece(piece: piece))
-            return
-        }
-        let bytes = self.payloads.bytes(piece.payload)
-        var begin = 0
-        while begin < bytes.count {
-            let end = min(begin + Self.segmentSize, bytes.count)
-            let part = self.payloads.add(UnsafeRawBufferPointer(rebasing: bytes[begin..<end]))
-            let segment = StreamPiece(kind: .bytes, payload: part, size: Int32(end - begin))
-            self.connections[Int(number)].ends[side].stream.outstanding.append(UnacknowledgedPiece(piece: segment))
-            begin = end
-        }
-        self.payloads.remove(piece.payload)
-    }
-
     /// Sends what the window allows for the first time.
     private func pump(_ number: Int32, _ side: Int) {
         while true {
@@ -300,7 +311,7 @@ extension Simulation {
         self.connections[Int(number)].ends[side].stream.outstanding[index].sentAt = left
         let stream = self.connections[Int(number)].ends[side].stream
         let path = self.paths.path(from: from, to: to)
-        guard !self.roll({ $0.chance(path.loss) }) else { return }
+        guard !self.roll({ $0.chance(path.loss) }), self.fitsPath(size, from: from, to: to) else { return }
         let at = max(left + self.latency(path), stream.lastArrival)
         self.connections[Int(number)].ends[side].stream.lastArrival = at
         self.push(

@@ -107,6 +107,11 @@ final class NodePlace {
     var uplinkFreeAt: UInt64 = 0
     /// A narrow link that everything sent to this host must pass.
     var downlink: ZoneBottleneck?
+    /// The two directions of a slow link of this host. Only streams that lose nothing pass it.
+    var narrowInbound: NarrowLink?
+    var narrowOutbound: NarrowLink?
+    /// Packets to and from this host are lost if they carry more bytes.
+    var largestSegment = Int.max
     var inbox = Deque<NodeInput>()
     var isWorkDue = false
 

@@ -22,6 +22,8 @@ public struct FaultOutcome: Sendable {
     public var calls: CallCounts?
     /// How often each operation ran, and how often the premises of its checks held.
     package var operations: [String: Int] = [:]
+    /// By check: the longest time that healthy members waited beside half-working ones.
+    package var longestWaits: [String: Duration] = [:]
 }
 
 extension FaultScenario {
@@ -51,6 +53,9 @@ extension FaultScenario {
             place.isBehindNAT = self.behindNAT.contains(number)
         }
         self.zones.apply(to: simulation)
+        if let profile = self.halfWorking {
+            return withExtendedLifetime(simulation) { HalfWorkingRun(simulation, scenario: self, profile: profile).run() }
+        }
         let host = application.map { SwarmHost(simulation, scenario: self, application: $0) }
         defer { host?.close() }
         let clusterOperator = self.operations.isEmpty ? nil : ClusterOperator(simulation, scenario: self)
@@ -162,7 +167,7 @@ extension FaultScenario {
 
     static func name(of number: Int) -> String { "n\(number)" }
 
-    private func start(of place: NodePlace, in simulation: Simulation, keepsData: Bool = false, isMoved: Bool = false) -> Simulation.Start {
+    func start(of place: NodePlace, in simulation: Simulation, keepsData: Bool = false, isMoved: Bool = false) -> Simulation.Start {
         .init(
             seeds: simulation.seeds(for: place),
             keepsData: keepsData,
@@ -284,6 +289,9 @@ extension Simulation {
         self.changePaths { $0.heal() }
         for place in self.places {
             place.downlink = nil
+            place.narrowInbound = nil
+            place.narrowOutbound = nil
+            place.largestSegment = .max
             if place.turnCost > 0 {
                 self.setTurnCost(.zero, of: place)
             }

@@ -28,9 +28,8 @@ extension FaultScenario {
     private static func failure(in outcome: FaultOutcome) -> String? {
         guard let violation = outcome.violations.first else { return nil }
         let check = String(violation.text.prefix { $0 != ":" })
-        let isNamed =
-            ApplicationCheck(rawValue: check) != nil
-            || [SwarmHost.checkPrefix, SharedCheck.prefix, ServiceChecker.prefix, RevertRun.checkPrefix].contains(where: check.hasPrefix)
+        let prefixes = [SwarmHost.checkPrefix, SharedCheck.prefix, ServiceChecker.prefix, RevertRun.checkPrefix, HalfWorkingChecker.prefix]
+        let isNamed = ApplicationCheck(rawValue: check) != nil || prefixes.contains(where: check.hasPrefix)
         return "\(violation.kind) \(isNamed ? check : "")"
     }
 
@@ -56,6 +55,10 @@ extension FaultScenario {
             add { $0.reverts[index].lostWrites /= 2 }
             add { $0.reverts[index].blindWrites /= 2 }
         }
+        for index in (self.halfWorking?.sick ?? []).indices {
+            add { $0.halfWorking?.sick.remove(at: index) }
+        }
+        add { $0.halfWorking?.load = nil }
         add { $0.shared?.writeInterval = .zero }
         add { $0.operations.writeInterval = .zero }
         add { $0.operations.values = [:] }

@@ -65,6 +65,7 @@ public struct FaultScenario: Sendable, Hashable {
     var serviceInterval = Duration.zero
     /// At most one for each node.
     var reverts: [Revert] = []
+    var halfWorking: HalfWorkingProfile?
 
     /// Whether the settings can delay any message for seconds, or make nodes forget members.
     var isHarsh: Bool {
@@ -103,6 +104,7 @@ extension FaultScenario: CustomStringConvertible {
         if let shared = self.shared { lines.append(shared.settingLine) }
         if self.serviceInterval > .zero { lines.append("services-every \(self.serviceInterval.text)") }
         lines += self.reverts.map(\.settingLine)
+        lines += self.halfWorking?.settingLines ?? []
         var losses = self.nat.tableLosses[...]
         func printLosses(before time: Duration?) {
             while let loss = losses.first, time.map({ loss.time < $0 }) ?? true {
@@ -152,6 +154,9 @@ extension FaultScenario: CustomStringConvertible {
         }
         guard self.zones == ZoneLayout() || self.operations.isEmpty else {
             throw FaultScenarioError(line: 0, text: "a scenario cannot have both operations and zones")
+        }
+        guard self.halfWorking == nil || (self.operations.isEmpty && self.calls == CallProfile() && self.reverts.isEmpty) else {
+            throw FaultScenarioError(line: 0, text: "a scenario with half-working members cannot have operations, calls or reverts")
         }
         try self.checkReverts()
         guard self.nodesNamed.allSatisfy({ (0..<self.nodes).contains($0) }) else {
@@ -229,6 +234,9 @@ extension FaultScenario: CustomStringConvertible {
             self.reverts.append(revert)
             return true
         case "zones", "zone-distance", "zone-change": return self.zones.take(setting: setting, &words)
+        case "half-working", "limits", "sick", "regions", "steady-writer", "joiner":
+            var profile = self.halfWorking ?? HalfWorkingProfile()
+            return assign(profile.take(setting: setting, &words) ? profile : nil, to: &self.halfWorking)
         case "router": return self.nat.takeRouter(&words)
         case "without-relay":
             guard let node = words.natural() else { return false }
@@ -255,7 +263,8 @@ extension FaultScenario: CustomStringConvertible {
     private var nodesNamed: [Int] {
         let inSettings: [Int] = self.behindNAT + self.withoutDetector + self.withBuiltInDetector + self.nat.nodesNamed
         let inProfiles: [Int] = (self.shared.map { $0.released + $0.upgraded } ?? []) + self.zones.nodesNamed + self.reverts.map(\.node)
-        return inSettings + inProfiles + self.operations.nodesNamed + self.calls.oldNodes.map(\.node)
+        let inHalfWorking: [Int] = self.halfWorking?.nodesNamed ?? []
+        return inSettings + inProfiles + inHalfWorking + self.operations.nodesNamed + self.calls.oldNodes.map(\.node)
             + self.steps.flatMap { $0.fault.nodes }
     }
 }

@@ -201,6 +201,15 @@ extension DetectorMix {
     }
 }
 
+extension ClusterLayout {
+    fileprivate init(option text: String) throws {
+        guard let layout = ClusterLayout(rawValue: text) else {
+            throw CommandFailure.usage("--half-working must be mesh, rings or zones, not \(text.quoted)")
+        }
+        self = layout
+    }
+}
+
 /// `gofer simulate swarm`
 struct SimulateSwarm: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -220,6 +229,7 @@ struct SimulateSwarm: ParsableCommand {
               gofer simulate swarm --shared --seeds 1..300
               gofer simulate swarm --services --sick --seeds 1..300
               gofer simulate swarm --zones --seeds 1..300
+              gofer simulate swarm --half-working rings --seeds 1..200
               gofer simulate swarm --detectors mixed --seeds 1..300
             """
     )
@@ -244,9 +254,22 @@ struct SimulateSwarm: ParsableCommand {
     @Flag(name: .long, help: "Change service instances in clusters with operations, and check all catalogs.") var services = false
     @Flag(name: .long, help: "With --shared or --services: also start nodes apart, with a wrong clock, directory or seed.") var sick = false
     @Flag(name: .long, help: "Put the nodes into zones, fail whole zones, and count crossings between zones.") var zones = false
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Make a few members slow, starved or otherwise half working, and time the others. The layout is mesh, rings or zones.",
+            valueName: "layout"
+        )
+    )
+    var halfWorking: String?
 
     func run() throws {
         let detectors = try self.detectors.map(DetectorMix.init(option:))
+        let layout = try self.halfWorking.map(ClusterLayout.init(option:))
+        let otherKinds = [self.nat, self.calls, self.operations, self.shards, self.shared, self.services, self.sick, self.zones]
+        guard layout == nil || !otherKinds.contains(true) else {
+            throw CommandFailure.usage("--half-working cannot be combined with another kind of swarm")
+        }
         guard !(self.shards && (self.nat || self.calls || detectors != nil)) else {
             throw CommandFailure.usage("--shards cannot be combined with --nat, --calls or --detectors")
         }
@@ -272,14 +295,15 @@ struct SimulateSwarm: ParsableCommand {
         let clock = ContinuousClock()
         let begin = clock.now
         for seed in range {
-            let faults = self.services ? self.scenario(seed: seed).withServices() : self.scenario(seed: seed)
+            let plain = self.scenario(seed: seed, halfWorking: layout)
+            let faults = self.services ? plain.withServices() : plain
             let scenario = detectors.map(faults.using) ?? faults
             let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
             let mix = detectors.map { " (--detectors \($0.rawValue))" } ?? ""
             let flags = [
                 ("shared --sick", self.sick), ("shards", self.shards), ("shared", self.shared), ("operations", self.operations),
                 ("calls", self.calls), ("nat", self.nat),
-                ("zones", self.zones),
+                ("zones", self.zones), ("half-working \(self.halfWorking ?? "")", layout != nil),
             ]
             let kind = flags.first(where: \.1).map { " with --\($0.0)" } ?? ""
             LastWords.prepare("seed \(seed) of the swarm\(kind)\(self.services ? " (--services)" : "")\(mix)")
@@ -298,7 +322,8 @@ struct SimulateSwarm: ParsableCommand {
         try swarm.failIfBroken()
     }
 
-    private func scenario(seed: UInt64) -> FaultScenario {
+    private func scenario(seed: UInt64, halfWorking layout: ClusterLayout?) -> FaultScenario {
+        if let layout { return .randomWithHalfWorkingMembers(seed: seed, layout: layout) }
         if self.zones { return .randomWithZones(seed: seed) }
         if self.shards { return .randomWithShards(seed: seed) }
         if self.sick { return .randomWithSickNodes(seed: seed) }

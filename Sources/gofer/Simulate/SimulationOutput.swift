@@ -87,6 +87,7 @@ struct SwarmReport {
     /// Nil until a scenario has made calls.
     private var calls: CallCounts?
     private var operations: [String: Int] = [:]
+    private var longestWaits: [String: Duration] = [:]
 
     init(_ name: String, first: UInt64, last: UInt64) {
         self.name = name
@@ -114,6 +115,7 @@ struct SwarmReport {
             self.calls = counts
         }
         self.operations.merge(outcome.operations, uniquingKeysWith: +)
+        self.longestWaits.merge(outcome.longestWaits, uniquingKeysWith: max)
         if let calm = outcome.calm {
             self.calms.append(Double(calm / .milliseconds(1)) / 1_000)
         }
@@ -134,6 +136,10 @@ struct SwarmReport {
 
     private var meanCalm: Double? {
         self.calms.isEmpty ? nil : self.calms.reduce(0, +) / Double(self.calms.count)
+    }
+
+    private var waits: [(check: String, seconds: Double)] {
+        self.longestWaits.sorted { $0.key < $1.key }.map { ($0.key, $0.value / .seconds(1)) }
     }
 
     private var violationTexts: [String] {
@@ -159,6 +165,9 @@ struct SwarmReport {
         }
         for (name, count) in self.operations.sorted(by: { $0.key < $1.key }) {
             fields.append((name, .number(Double(count))))
+        }
+        for (name, seconds) in self.waits {
+            fields.append(("\(name)_s_max", .number(seconds)))
         }
         let metrics = JSONText.object(fields)
         return JSONText.object([
@@ -204,7 +213,15 @@ struct SwarmReport {
                 lines.append("\(title): " + list.map { "\($0.name) \($0.count)" }.joined(separator: ", "))
             }
         }
-        let groups = [("seeds with", "seeds_with_"), ("shared values", "shared_"), ("exempt writes", "exempt_"), ("services", "services_")]
+        if !self.longestWaits.isEmpty {
+            lines.append(
+                "longest waits: " + self.waits.map { "\($0.check) \(SimulationText.number($0.seconds)) s" }.joined(separator: ", ")
+            )
+        }
+        let groups = [
+            ("seeds with", "seeds_with_"), ("shared values", "shared_"), ("exempt writes", "exempt_"), ("services", "services_"),
+            ("checks of healthy members", "healthy_"),
+        ]
         for (title, prefix) in groups {
             let counts = self.operations.filter { $0.key.hasPrefix(prefix) }
             guard !counts.isEmpty else { continue }
