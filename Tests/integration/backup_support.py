@@ -48,11 +48,12 @@ def data_names(archive):
 class SmallDisk:
     """A tmpfs in a mount namespace. It is `path` for a command that begins with `within`, and `view` for the test."""
 
-    def __init__(self, case):
+    def __init__(self, case, size=DISK_SIZE):
         self.place = case.place
+        self.size = size
         self.path = case.place.folder / "disk"
         self.path.mkdir()
-        script = f'mount -t tmpfs -o size={DISK_SIZE} tmpfs "$0" && echo mounted && exec cat'
+        script = f'mount -t tmpfs -o size={size} tmpfs "$0" && echo mounted && exec cat'
         holder = case.place.run(["unshare", "--mount", "sh", "-c", script, str(self.path)], stdin=subprocess.PIPE)
         wait_until(lambda: holder.find("^mounted") or not holder.is_running, "the tmpfs is mounted")
         if not holder.is_running:
@@ -60,12 +61,12 @@ class SmallDisk:
         self.within = ["nsenter", f"--target={holder.popen.pid}", "--mount"]
         self.view = pathlib.Path(f"/proc/{holder.popen.pid}/root{self.path}")
         status = os.statvfs(self.view)
-        case.assertEqual(status.f_blocks * status.f_frsize, DISK_SIZE)
+        case.assertEqual(status.f_blocks * status.f_frsize, size)
 
     def fill(self):
         try:
             with open(self.view / "filler", "ab") as filler:
-                filler.write(bytes(DISK_SIZE))
+                filler.write(bytes(self.size))
         except OSError as error:
             assert error.errno == errno.ENOSPC, error
 

@@ -19,7 +19,8 @@ readonly ci_plan=(
 )
 readonly long_only_plan=(
     'swift-quick c-portable cross swiftbuild arm64 go-programs newest mixed-releases sdks-install swift-tsan planted file-spread backend-folder
-     dns-load catalog-load shared-load event-load slow-link service-recipes large-cluster thousand ten-thousand soak long-use'
+     dns-load catalog-load shared-load event-load slow-link sick-member service-recipes large-cluster thousand ten-thousand soak
+     long-use'
     'consul consul-migration shop hummingbird languages applications neighbour docs release-install package package-install deployment
      standard kubernetes kubernetes-shop'
 )
@@ -107,6 +108,7 @@ needs planted          ''                       "$swift_packages"
 needs file-spread      gofer                    "$namespace_packages"
 needs backend-folder   gofer                    "$namespace_packages"
 needs slow-link        gofer                    "$namespace_packages openssl vde2"
+needs sick-member      gofer                    "$namespace_packages bind9-dnsutils bindfs libfaketime"
 needs shared-load      gofer                    python3
 needs event-load       c-build                  redis-server
 needs dns-load         gofer                    'python3 bind9-dnsutils dnsmasq-base dnsperf'
