@@ -44,6 +44,10 @@ final class FileDownload: Sendable {
         var progressAt: Duration
         /// Requests that may still bring progress, unlike those that only ask what a holder has.
         var openCount = 0
+        /// The holders that have an open request for the manifest, in the order in which they were asked.
+        var askedForManifest: [[UInt8]] = []
+        var nextManifestRequestAt = Duration.zero
+        var receivedManifest: FileManifest?
         var lastError: String?
         var failure: GoferBrokeError?
     }
@@ -81,7 +85,7 @@ final class FileDownload: Sendable {
     /// How long no piece has arrived, and whether one may be on its way.
     var idle: (time: Duration, isWaiting: Bool) {
         let now = self.store.runtime.now
-        return self.state.withLock { (now - $0.progressAt, $0.openCount > 0) }
+        return self.state.withLock { (now - $0.progressAt, $0.openCount > 0 || !$0.askedForManifest.isEmpty) }
     }
 
     func stop(_ error: GoferBrokeError) {
@@ -94,12 +98,18 @@ final class FileDownload: Sendable {
         let manifest = try await self.manifest()
         var swarm = FileSwarm(pieceCount: manifest.pieceCount)
         var updatedAt = runtime.now
-        while content.heldSize < content.size {
+        var tasks: [Int: Task<Void, Never>] = [:]
+        defer { Self.cancel(tasks.sorted { $0.key < $1.key }.map(\.value)) }
+        while true {
             let now = runtime.now
-            let state = try self.takeState()
+            let state = self.takeState()
             for (request, outcome) in state.finished {
-                swarm.finish(request, outcome, now: now)
+                tasks[request.id] = nil
+                if swarm.finish(request, outcome, now: now) { self.noteOvertaking() }
             }
+            // After the outcomes, because the request for the last piece may have overtaken another.
+            if content.heldSize == content.size { break }
+            try self.requireRunning()
             if state.hasNewHolders || now - updatedAt >= .seconds(1) {
                 swarm.update(state.holders, random: self.random)
                 updatedAt = now
@@ -108,15 +118,32 @@ final class FileDownload: Sendable {
             if let error = self.stall(state) {
                 if swarm.requestCount == 0 { throw error }
             } else {
-                pause = min(pause, self.sendRequests(&swarm, manifest, now: now))
+                pause = min(pause, self.sendRequests(&swarm, manifest, tasks: &tasks, now: now))
             }
             _ = await runtime.withTimeout(pause) { await self.signal.wait() }
         }
         try await self.store.slowDisk.run { try content.sync() }
     }
 
+    /// Requests that a silent holder never answers must not outlive their download, or they would fill the node's table of calls.
+    private static func cancel(_ tasks: [Task<Void, Never>]) {
+        for task in tasks {
+            task.cancel()
+        }
+    }
+
+    /// Other downloads may be waiting for the pause that this ends.
+    private func noteOvertaking() {
+        self.store.spareRequests.noteOvertaking()
+        for (_, running) in self.store.state.withLock({ $0.downloads }).sorted(by: { $0.key.hex < $1.key.hex }) {
+            running.download.signal.raise()
+        }
+    }
+
     /// Returns the time until more requests may be due.
-    private func sendRequests(_ swarm: inout FileSwarm, _ manifest: FileManifest, now: Duration) -> Duration {
+    private func sendRequests(_ swarm: inout FileSwarm, _ manifest: FileManifest, tasks: inout [Int: Task<Void, Never>], now: Duration)
+        -> Duration
+    {
         let limiter = self.store.receiveLimiter
         while true {
             let (delay, held) = (limiter.delay(now: now), self.content.held)
@@ -127,14 +154,14 @@ final class FileDownload: Sendable {
                 // After a failure one request goes out of turn, so that other downloads cannot make this one time out.
                 if !swarm.hasFailed || swarm.requestCount > 0 { return delay }
             }
-            guard let request = swarm.next(held: held, now: now, random: self.random) else {
+            guard let request = swarm.next(held: held, now: now, spares: self.store.spareRequests, random: self.random) else {
                 return swarm.wakeTime(after: now).map { $0 - now } ?? .seconds(1)
             }
             let size = request.pieces.min().map { manifest.range(of: $0).count } ?? 0
             _ = limiter.book(size, now: now)
             let weight = request.pieces.isEmpty ? 0 : 1
             self.state.withLock { $0.openCount += weight }
-            self.store.tasks.spawn {
+            tasks[request.id] = self.store.tasks.spawn {
                 let outcome = await self.exchange(request, manifest)
                 switch outcome {
                 case .failed, .answered(_, hasPiece: false): limiter.refund(size)
@@ -153,14 +180,16 @@ final class FileDownload: Sendable {
         Int(self.store.runtime.random() >> 33)
     }
 
-    private func takeState() throws -> State {
-        let state = self.state.withLock { state -> State in
+    private func takeState() -> State {
+        self.state.withLock { state -> State in
             defer { (state.finished, state.hasNewHolders) = ([], false) }
             return state
         }
-        if let failure = state.failure { throw failure }
+    }
+
+    private func requireRunning() throws {
+        if let failure = self.state.withLock({ $0.failure }) { throw failure }
         guard !Task.isCancelled else { throw GoferBrokeError.fileCancelled }
-        return state
     }
 
     private func noteProgress() {
@@ -178,40 +207,77 @@ final class FileDownload: Sendable {
     }
 
     private func manifest() async throws -> FileManifest {
+        let (content, runtime) = (self.content, self.store.runtime)
+        var tasks: [String: Task<Void, Never>] = [:]
+        defer { Self.cancel(tasks.sorted { $0.key < $1.key }.map(\.value)) }
         while true {
-            if let manifest = self.content.manifest { return manifest }
-            let state = try self.takeState()
-            if let error = self.stall(state) { throw error }
-            let complete = state.holders.filter(\.isComplete)
-            let holders = complete.isEmpty || state.lastError != nil ? state.holders : complete
-            if try await !self.fetchManifest(from: holders[self.random() % holders.count]) {
+            if let manifest = content.manifest { return manifest }
+            try self.requireRunning()
+            let state = self.state.withLock { $0 }
+            if let manifest = state.receivedManifest {
+                try await self.save(manifest)
+                return manifest
+            }
+            let now = runtime.now
+            if let error = self.stall(state) {
+                if state.askedForManifest.isEmpty { throw error }
+            } else if let holder = self.nextManifestSource(state, now: now) {
+                self.state.withLock { state in
+                    state.askedForManifest.append(holder.key)
+                    state.nextManifestRequestAt = now + FileSwarm.patience
+                }
+                tasks[holder.name] = self.store.tasks.spawn { await self.fetchManifest(from: holder) }
+            }
+            let pause = state.nextManifestRequestAt > now ? state.nextManifestRequestAt - now : FileSwarm.patience
+            _ = await runtime.withTimeout(pause) { await self.signal.wait() }
+        }
+    }
+
+    /// The holder to ask for the manifest now, if any.
+    private func nextManifestSource(_ state: State, now: Duration) -> FileHolder? {
+        let others = state.holders.filter { !state.askedForManifest.contains($0.key) }
+        guard now >= state.nextManifestRequestAt, !others.isEmpty else { return nil }
+        guard state.askedForManifest.isEmpty || self.store.spareRequests.take(now: now) else { return nil }
+        let complete = others.filter(\.isComplete)
+        let choices = complete.isEmpty || state.lastError != nil ? others : complete
+        return choices[self.random() % choices.count]
+    }
+
+    private func fetchManifest(from holder: FileHolder) async {
+        let content = self.content
+        defer {
+            self.state.withLock { $0.askedForManifest.removeAll { $0 == holder.key } }
+            self.signal.raise()
+        }
+        do {
+            let bytes = try await self.ask(holder, PieceRequest(kind: .manifest, id: content.id))
+            let manifest = try await self.store.disk.run { try FileManifest(bytes, id: content.id, size: content.size) }
+            let hasOvertaken = self.state.withLock { state -> Bool in
+                defer { state.receivedManifest = manifest }
+                return state.receivedManifest == nil && state.askedForManifest.first != holder.key
+            }
+            self.noteProgress()
+            if hasOvertaken { self.noteOvertaking() }
+        } catch {
+            self.note(error, from: holder)
+            let now = self.store.runtime.now
+            self.state.withLock { state in
                 // Without a complete holder, the manifest may not exist on any live member.
-                try await self.store.runtime.sleep(for: .milliseconds(complete.isEmpty ? 1_000 : 100))
+                state.nextManifestRequestAt = now + .milliseconds(state.holders.contains(where: \.isComplete) ? 100 : 1_000)
             }
         }
     }
 
-    /// Returns false if the holder does not send it.
-    private func fetchManifest(from holder: FileHolder) async throws -> Bool {
+    private func save(_ manifest: FileManifest) async throws {
         let content = self.content
         self.state.withLock { $0.openCount += 1 }
         defer { self.state.withLock { $0.openCount -= 1 } }
-        let manifest: FileManifest
-        do {
-            let bytes = try await self.ask(holder, PieceRequest(kind: .manifest, id: content.id))
-            manifest = try await self.store.disk.run { try FileManifest(bytes, id: content.id, size: content.size) }
-        } catch {
-            self.note(error, from: holder)
-            return false
-        }
         try await self.store.serially {
             // The file may have been removed meanwhile, and its files must not reappear.
-            _ = try self.takeState()
+            try self.requireRunning()
             try await self.store.slowDisk.run { try content.create(manifest) }
         }
-        self.setHolders(self.state.withLock { $0.holders })
         self.noteProgress()
-        return true
     }
 
     private func ask(_ holder: FileHolder, _ request: PieceRequest) async throws -> [UInt8] {
@@ -219,6 +285,8 @@ final class FileDownload: Sendable {
     }
 
     private func note(_ error: any Error, from holder: FileHolder) {
+        // A request that this download has cancelled says nothing about its holder.
+        guard !Task.isCancelled else { return }
         let error = GoferBrokeError(file: error)
         self.state.withLock { $0.lastError = "\(holder.name): \(error.reason)" }
         // The holder is at its rate limit, so the download is slow but not stuck.

@@ -116,7 +116,9 @@ extension PieceRequest {
     }
 }
 
-/// What a member does about a request to hold a file. Format: one byte.
+/// What a member does about a request to hold a file.
+///
+/// Format: one byte, and how many bytes of the manifest and the pieces the member has (u64). Releases up to 0.7 know only the first byte.
 enum HoldAnswer: UInt8, Sendable {
     /// The member has the file, fetches it, or will fetch it when a download slot is free.
     case accepted
@@ -124,6 +126,15 @@ enum HoldAnswer: UInt8, Sendable {
     case notYet
     case noRoom
     case failed
+
+    func encoded(fetchedSize: Int) -> [UInt8] {
+        [self.rawValue] + FileBytes.number(fetchedSize, width: 8)
+    }
+
+    static func fetchedSize(in bytes: [UInt8]) -> Int? {
+        var reader = FileBytes(Array(bytes.dropFirst()))
+        return try? reader.number(width: 8)
+    }
 }
 
 /// Format: version 1 (u8), the holder's pieces after their length (u16), the piece's number (u32), and its bytes after their length

@@ -174,7 +174,10 @@ extension FileStore {
         guard !self.isStopped else { throw GoferBrokeError(code: .noHandler, operation: "serve a piece", reason: "the store has stopped") }
         switch request.kind {
         case .hold:
-            return [await self.answerHold(request).rawValue]
+            let answer = await self.answerHold(request)
+            // The manifest counts, because a distant member needs many round trips for its first piece.
+            let fetchedSize = self.content(request.id).map { ($0.manifest?.encoded.count ?? 0) + $0.heldSize }
+            return answer.encoded(fetchedSize: fetchedSize ?? 0)
         case .manifest:
             return try self.offered(request.id).manifest.encoded
         case .check:

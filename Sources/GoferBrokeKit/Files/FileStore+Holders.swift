@@ -22,7 +22,8 @@ extension FileStore {
 
         /// Any `count` other members. The count must not be negative.
         ///
-        /// With a pin, only members that have the tag fetch the file. Without one, the store chooses `count` members to fetch it.
+        /// With a pin, only members that have the tag fetch the file. Without one, the store chooses `count` members to fetch it,
+        /// and one more for each that is late. So more than `count` members may get a copy.
         public static func atLeast(_ count: Int) -> Holders {
             Holders(quota: .atLeast(count))
         }
@@ -168,17 +169,23 @@ extension FileStore {
 
     // MARK: Asking
 
-    /// Gossip says who has the file. Requests, repeated each second, make members fetch it and reveal those that cannot.
-    private func follow(_ wait: HolderWait, of first: FileView, until deadline: Duration) async throws -> HolderReceipt {
+    /// Gossip says who has the file. Requests, repeated each second, make members fetch it and reveal how far they are.
+    private func follow(_ initial: HolderWait, of first: FileView, until deadline: Duration) async throws -> HolderReceipt {
         let request = PieceRequest(kind: .hold, id: first.record.id, name: first.name.bytes).encoded
-        var (wait, askedAt) = (wait, [String: Duration]())
+        let wait = Mutex(initial)
+        var askedAt: [String: Duration] = [:]
         while true {
             guard !self.isStopped else { throw GoferBrokeError.fileClosed }
             let (members, now) = (self.node.members, self.runtime.now)
             guard !members.isEmpty else { throw GoferBrokeError.fileCancelled }
             guard let view = self.view(of: first.name, members: members), view.record.state != .removed, view.record.id == first.record.id
             else { throw Self.superseded }
-            let progress = wait.progress(of: self.otherHolders(view), members: members, now: now)
+            let holders = self.otherHolders(view)
+            let progress = wait.withLock { wait in
+                let progress = wait.progress(of: holders, members: members, now: now)
+                wait.update(progress, holders: holders, spares: self.spareCopies, now: now)
+                return progress
+            }
             if progress.isOver || now >= deadline { return progress.receipt }
             let due = progress.toAsk.filter { name in askedAt[name].map { now - $0 >= .seconds(1) } ?? true }.prefix(64)
             guard !due.isEmpty else {
@@ -187,15 +194,22 @@ extension FileStore {
             }
             do {
                 let timeout = max(min(.seconds(1), deadline - now), .milliseconds(1))
-                for try await answer in try self.node.query(self.requestKey, request, to: MemberFilter(names: Set(due)), timeout: timeout) {
-                    wait.note(answer.result, from: answer.member)
+                let answers = try self.node.query(self.requestKey, request, to: MemberFilter(names: Set(due)), timeout: timeout)
+                // In a task, so that a silent member does not hold up this loop.
+                self.tasks.spawn {
+                    // A query that fails is repeated, and the loop itself notices the end of the node.
+                    var iterator = answers.makeAsyncIterator()
+                    while let answer = try? await iterator.next() {
+                        let now = self.runtime.now
+                        wait.withLock { $0.note(answer.result, from: answer.member, now: now) }
+                    }
                 }
             } catch {
                 // After an overload, the next round asks again.
                 guard error.code == .overloaded else { throw error }
             }
             for name in due {
-                askedAt[name] = self.runtime.now
+                askedAt[name] = now
             }
         }
     }

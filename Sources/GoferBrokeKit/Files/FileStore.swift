@@ -73,6 +73,10 @@ public final class FileStore: Sendable {
     let slowDisk: DiskQueue
     let sendLimiter: FileRateLimiter
     let receiveLimiter: FileRateLimiter
+    /// For asking another holder for a manifest or a piece.
+    let spareRequests = SparePacer()
+    /// For asking another member to hold a file.
+    let spareCopies = SparePacer()
     let state = Mutex(State())
     let work = NodeSignal()
     let tasks: FileTasks

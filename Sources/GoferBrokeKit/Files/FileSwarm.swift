@@ -14,11 +14,16 @@ struct FileHolder: Sendable, Equatable {
 ///
 /// A download uses a few holders at a time, its sources. Every answer lists the source's pieces, and a source with nothing useful is
 /// polled less and less often. The rarest pieces are requested first.
+///
+/// A request reserves its pieces. Once it is late, a source that has nothing else to send may get a spare request for one of them. If
+/// the spare request is answered first, the late one loses all its pieces. It stays open, and so keeps further work from its source.
 struct FileSwarm: Sendable {
     struct Request: Sendable {
+        let id: Int
         let holder: FileHolder
         /// The holder sends one of these. Without any, the request only asks what the holder has.
         let pieces: [Int]
+        let sentAt: Duration
     }
 
     enum Outcome: Sendable {
@@ -39,6 +44,8 @@ struct FileSwarm: Sendable {
         var pausedUntil = Duration.zero
     }
 
+    /// A request is late after this long.
+    static let patience = Duration.seconds(1)
     private static let sourceCountMax = 12
     private static let requestCountMax = 8
     private static let choiceCountMax = 16
@@ -47,8 +54,11 @@ struct FileSwarm: Sendable {
 
     private let pieceCount: Int
     private var sources: [Source] = []
-    /// Pieces that an open request may bring.
+    /// The open requests that nothing has overtaken, oldest first.
+    private var awaited: [Request] = []
+    /// The pieces of those requests.
     private var reserved: PieceSet
+    private var lastID = 0
     private(set) var requestCount = 0
     /// Whether the last request for a piece ended without an intact one.
     private(set) var hasFailed = false
@@ -78,7 +88,7 @@ struct FileSwarm: Sendable {
     }
 
     /// The next request to send, if any. The caller must pass it to ``finish(_:_:now:)`` later.
-    mutating func next(held: PieceSet, now: Duration, random: () -> Int) -> Request? {
+    mutating func next(held: PieceSet, now: Duration, spares: SparePacer, random: () -> Int) -> Request? {
         guard self.requestCount < Self.requestCountMax, !self.sources.isEmpty else { return nil }
         // One request for each source keeps the queues of its link short. Few sources get more, to cover the round trip.
         let depth = max(1, 4 / self.sources.count)
@@ -87,14 +97,18 @@ struct FileSwarm: Sendable {
             let index = (first + offset) % self.sources.count
             let source = self.sources[index]
             guard source.requestCount < depth, source.pausedUntil <= now else { continue }
-            let pieces = self.rarest(of: source, held: held, start: random())
-            guard !pieces.isEmpty || (source.requestCount == 0 && source.pollAt <= now) else { continue }
-            for piece in pieces {
-                self.reserved[piece] = true
+            var pieces = self.rarest(of: source, held: held, start: random())
+            if pieces.isEmpty, source.requestCount == 0, let late = self.latePiece(of: source, held: held, now: now), spares.take(now: now)
+            {
+                pieces = [late]
             }
+            guard !pieces.isEmpty || (source.requestCount == 0 && source.pollAt <= now) else { continue }
+            self.lastID += 1
+            let request = Request(id: self.lastID, holder: source.holder, pieces: pieces, sentAt: now)
+            self.setAwaited(self.awaited + [request])
             self.sources[index].requestCount += 1
             self.requestCount += 1
-            return Request(holder: source.holder, pieces: pieces)
+            return request
         }
         return nil
     }
@@ -106,17 +120,39 @@ struct FileSwarm: Sendable {
         }
     }
 
-    /// The next time at which a source becomes due.
+    /// The next time at which a source becomes due, or a request late.
     func wakeTime(after now: Duration) -> Duration? {
-        self.sources.filter { $0.requestCount == 0 }.map { max($0.pollAt, $0.pausedUntil) }.filter { $0 > now }.min()
+        let due = self.sources.filter { $0.requestCount == 0 }.map { max($0.pollAt, $0.pausedUntil) }
+        let late = self.awaited.map { $0.sentAt + Self.patience }
+        return (due + late).filter { $0 > now }.min()
     }
 
-    mutating func finish(_ request: Request, _ outcome: Outcome, now: Duration) {
+    /// Returns whether the request has overtaken an earlier one.
+    mutating func finish(_ request: Request, _ outcome: Outcome, now: Duration) -> Bool {
         self.requestCount -= 1
-        if case .answered(_, hasPiece: true) = outcome { self.hasFailed = false } else if !request.pieces.isEmpty { self.hasFailed = true }
-        for piece in request.pieces {
+        var overtaken: [Int] = []
+        if case .answered(_, hasPiece: true) = outcome {
+            self.hasFailed = false
+            overtaken = self.awaited.filter { $0.id < request.id && $0.pieces.contains(where: request.pieces.contains) }.map(\.id)
+        } else if !request.pieces.isEmpty {
+            self.hasFailed = true
+        }
+        self.setAwaited(self.awaited.filter { $0.id != request.id && !overtaken.contains($0.id) })
+        self.updateSource(of: request, outcome, now: now)
+        return !overtaken.isEmpty
+    }
+
+    private mutating func setAwaited(_ requests: [Request]) {
+        for piece in self.awaited.flatMap(\.pieces) {
             self.reserved[piece] = false
         }
+        self.awaited = requests
+        for piece in requests.flatMap(\.pieces) {
+            self.reserved[piece] = true
+        }
+    }
+
+    private mutating func updateSource(of request: Request, _ outcome: Outcome, now: Duration) {
         guard let index = self.sources.firstIndex(where: { $0.holder.name.utf8.elementsEqual(request.holder.name.utf8) }) else { return }
         var source = self.sources[index]
         source.requestCount -= 1
@@ -141,6 +177,15 @@ struct FileSwarm: Sendable {
             source.pausedUntil = max(source.pausedUntil, now + pause)
         }
         self.sources[index] = source
+    }
+
+    /// A missing piece that the source has and that a late request has reserved.
+    private func latePiece(of source: Source, held: PieceSet, now: Duration) -> Int? {
+        for request in self.awaited where now - request.sentAt >= Self.patience {
+            // A holder prefers the first of equal choices, so the last one is the least likely to arrive twice.
+            if let piece = request.pieces.last(where: { source.held[$0] && !held[$0] }) { return piece }
+        }
+        return nil
     }
 
     /// Among a sample of the source's useful pieces, those that the fewest sources have.

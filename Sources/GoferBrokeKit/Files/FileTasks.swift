@@ -24,7 +24,8 @@ final class FileTasks: Sendable {
     }
 
     /// After ``cancel()``, `body` still runs, in a cancelled task, so that it can fulfil its promises.
-    func spawn(_ body: @escaping @Sendable () async -> Void) {
+    @discardableResult
+    func spawn(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
         let id = self.state.withLock { state -> Int in
             state.lastID += 1
             state.running[state.lastID] = Running()
@@ -39,6 +40,7 @@ final class FileTasks: Sendable {
             return state.isCancelled
         }
         if isCancelled { task.cancel() }
+        return task
     }
 
     /// Cancels all tasks and waits for their end.

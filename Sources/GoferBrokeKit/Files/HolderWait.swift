@@ -4,14 +4,32 @@
 internal import GoferBroke
 
 /// The state of one wait for holders. It does no I/O.
+///
+/// Without a pin it asks only as many members as it needs. A member that is late keeps fetching, but another one is asked as well.
 struct HolderWait: Sendable {
     struct Progress: Sendable {
         let receipt: FileStore.HolderReceipt
         /// The members that should be fetching the file now.
         let toAsk: [String]
+        /// Whether a member that could fetch the file is not asked.
+        let hasSpare: Bool
 
         var isOver: Bool { self.receipt.isComplete || self.toAsk.isEmpty }
     }
+
+    /// What is known of a member since it was first asked.
+    private struct Fetch: Sendable {
+        let askedAt: Duration
+        /// Otherwise its time does not show how long the whole file takes.
+        let isFromStart: Bool
+        var progressAt: Duration
+        var fetchedSize = 0
+    }
+
+    /// Members report once a second, so this allows for two reports and their way.
+    private static let patience = Duration.milliseconds(2_500)
+    /// A member that takes this many times as long as the fastest one is late, even if it makes progress.
+    private static let slownessMax = 4
 
     /// The members that may be asked, in the order of preference.
     let candidates: [String]
@@ -24,6 +42,11 @@ struct HolderWait: Sendable {
     private var refusals: [String: GoferBrokeError.Code] = [:]
     /// Members whose store does not know the request.
     private var released: Set<String> = []
+    private var fetches: [String: Fetch] = [:]
+    /// The shortest time in which a member has fetched the whole file.
+    private var bestTime: Duration?
+    /// The late members for which another one was asked.
+    private(set) var replaced: Set<String> = []
 
     init(candidates: [String], count: Int?, isPinned: Bool) {
         self.candidates = candidates
@@ -31,15 +54,51 @@ struct HolderWait: Sendable {
         self.isPinned = isPinned
     }
 
-    mutating func note(_ result: Result<[UInt8], GoferBrokeError>, from member: String) {
+    mutating func note(_ result: Result<[UInt8], GoferBrokeError>, from member: String, now: Duration) {
         switch result {
         case .success(let bytes):
             let answer = bytes.first.flatMap(HoldAnswer.init) ?? .failed
             if answer == .noRoom || answer == .failed { self.refusals[member] = answer == .noRoom ? .diskFull : .inputOutput }
+            if answer == .accepted { self.noteReport(of: member, fetchedSize: HoldAnswer.fetchedSize(in: bytes), now: now) }
         case .failure(let error):
             if error.code == .handlerFailed { self.released.insert(member) }
             if error.code == .noHandler || error.code == .peerTooOld { self.refusals[member] = error.code }
         }
+    }
+
+    /// A release that reports no size is trusted while it answers.
+    private mutating func noteReport(of member: String, fetchedSize: Int?, now: Duration) {
+        guard var fetch = self.fetches[member] else { return }
+        if fetchedSize.map({ $0 > fetch.fetchedSize }) ?? true { fetch.progressAt = now }
+        fetch.fetchedSize = fetchedSize ?? 0
+        self.fetches[member] = fetch
+    }
+
+    /// Times the members that are asked, and replaces at most one that is late.
+    mutating func update(_ progress: Progress, holders: [FileHolder], spares: SparePacer, now: Duration) {
+        for name in progress.toAsk where self.fetches[name] == nil {
+            self.fetches[name] = Fetch(askedAt: now, isFromStart: !holders.contains { $0.name == name }, progressAt: now)
+        }
+        for name in progress.receipt.confirmed {
+            guard let fetch = self.fetches.removeValue(forKey: name), fetch.isFromStart else { continue }
+            self.bestTime = min(self.bestTime ?? now - fetch.askedAt, now - fetch.askedAt)
+        }
+        if progress.receipt.isComplete {
+            if self.replaced.contains(where: { self.isLate($0, patience: Self.patience, now: now) }) { spares.noteOvertaking() }
+            return
+        }
+        // If this node's own link is the slow one, every member is late. The doubling keeps the spare copies few.
+        let patience = Self.patience * (1 << min(self.replaced.count, 16))
+        let late = progress.toAsk.first { !self.replaced.contains($0) && self.isLate($0, patience: patience, now: now) }
+        if let late, progress.hasSpare, spares.take(now: now) { self.replaced.insert(late) }
+    }
+
+    private func isLate(_ member: String, patience: Duration, now: Duration) -> Bool {
+        guard let fetch = self.fetches[member] else { return false }
+        // The longer a member has fetched, the longer it may need to flush the file to its disk.
+        let hasStopped = now - fetch.progressAt >= max(patience, fetch.progressAt - fetch.askedAt)
+        let isSlow = self.bestTime.map { now - fetch.askedAt >= max(patience, $0 * Self.slownessMax) } ?? false
+        return hasStopped || isSlow
     }
 
     /// `holders` are those other than this node.
@@ -60,14 +119,18 @@ struct HolderWait: Sendable {
                 open.append(name)
             }
         }
+        let openCount = open.count
         if let count, !self.isPinned {
-            open = Array((open.filter(begun.contains) + open.filter { !begun.contains($0) }).prefix(max(count - confirmed.count, 0)))
+            let others = open.filter { !self.replaced.contains($0) }
+            let preferred = others.filter(begun.contains) + others.filter { !begun.contains($0) }
+            open = open.filter(self.replaced.contains) + preferred.prefix(max(count - confirmed.count, 0))
         }
         missing.merge(open.map { ($0, .timedOut) }) { first, _ in first }
         let isComplete = self.count.map { confirmed.count >= $0 } ?? missing.isEmpty
         return Progress(
             receipt: .init(confirmed: confirmed, tooOld: tooOld.sorted(), missing: isComplete ? [:] : missing, isComplete: isComplete),
-            toAsk: open
+            toAsk: open,
+            hasSpare: open.count < openCount
         )
     }
 }
