@@ -173,6 +173,7 @@ typedef enum gb_values_met {
 typedef struct gb_sync_goal {
     uint64_t generation;
     uint64_t version[GB_LANE_COUNT];
+    uint16_t stated_by[GB_LANE_COUNT]; /* the slot of that member */
 } gb_sync_goal;
 
 struct gb_engine {

@@ -40,9 +40,12 @@ static void add_lane(const gb_engine *e, const gb_link *link, const gb_peer *ori
                      gb_debt *debt)
 {
     const gb_participant *p = peer_participant(e, origin);
-    uint64_t stated;
-    if (!know_version(link, p, lane, &stated)) {
-        return;
+    const gb_sync_goal *goal = goal_of(e, p);
+    uint64_t stated = 0;
+    (void)know_version(link, p, lane, &stated);
+    /* A goal stands even if its peer no longer claims that version. */
+    if (goal != NULL && goal->stated_by[lane] == link->peer->slot && goal->version[lane] > stated) {
+        stated = goal->version[lane];
     }
     uint64_t owed = earlier(stated, awaited_version(e, origin, lane));
     uint64_t version = gb_map_version(p, lane);

@@ -84,11 +84,15 @@ static bool add_goals(gb_engine *e, gb_link *link)
         if (p == NULL || p->is_self) {
             continue;
         }
-        *goal = goal->generation == p->generation ? *goal : (gb_sync_goal){p->generation, {0}};
+        *goal =
+            goal->generation == p->generation ? *goal : (gb_sync_goal){.generation = p->generation};
         for (int lane = 0; lane < GB_LANE_COUNT; lane++) {
             uint64_t version = 0;
             (void)know_version(link, p, (gb_lane)lane, &version);
-            goal->version[lane] = version > goal->version[lane] ? version : goal->version[lane];
+            if (version > goal->version[lane]) {
+                goal->version[lane] = version;
+                goal->stated_by[lane] = link->peer->slot;
+            }
         }
     }
     e->sync.goals_met = 0;

@@ -117,6 +117,24 @@ GB_TEST(lagging, so_it_does_on_rings)
     world_close(w);
 }
 
+GB_TEST(lagging, so_it_does_if_the_member_no_longer_claims_what_it_has_announced)
+{
+    world *w = open_members(t, 4, (world_options){0});
+    keep_restoring(w, SICK);
+    start(w, 4, 0, (start_options){0});
+    world_run(w, 500 * WORLD_MS);
+    gb_engine *e = engine(w, 4);
+    uint32_t slot = world_participant(w, 4, SICK)->slot;
+    e->sync.goals[slot].version[GB_LANE_USER]++;
+    e->sync.goals[slot].stated_by[GB_LANE_USER] = (uint16_t)slot;
+    e->sync.goals_met = 0;
+    expect_ok(gb_values_set_flag(engine(w, SICK), GB_SHARED_FLAG_GROUP, "restored", false));
+    world_flush(w, SICK);
+    expect_false(syncs_within(w, 4, 9 * WORLD_S));
+    expect_true(syncs_within(w, 4, 5 * WORLD_S));
+    world_close(w);
+}
+
 GB_TEST(lagging, so_does_a_restarted_member)
 {
     world *w = open_members(t, 4, (world_options){0});
