@@ -14,7 +14,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#define CONN_NOTSENT_LOWAT (128 * 1024)
+/* The kernel takes no more while this much is unsent. Bytes that it has taken cannot be replaced or
+ * cancelled, and on a slow link every answer waits behind them. Bytes in flight do not count, so a
+ * fast link is not limited. */
+#define CONN_NOTSENT_LOWAT (16 * 1024)
 /* A client that has said nothing for so long is asked for a sign of life, and then six times as
  * often. While something is on its way to it TCP decides, within a quarter of an hour. */
 #define CONN_KEEPALIVE_S 60

@@ -9,8 +9,7 @@
 #include "engine/overlay/zones.h"
 #include "engine/replication/pull.h"
 
-/* A source is measured for this long, which allows for TCP's slow start. */
-#define MEASURING_TIME (2 * ENGINE_S)
+#define MEASURING_TIME ENGINE_S
 /* Bytes a second. A faster source is left alone, and an untried one is assumed to reach this. */
 #define GOOD_RATE UINT64_C(1000000)
 /* Afterwards the link counts as untried again. */

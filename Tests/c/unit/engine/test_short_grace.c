@@ -218,6 +218,7 @@ GB_TEST(short_grace, overlapping_transfers_do_not_add_up)
     churn(w, GB_LANE_USER, COPY_TIME / 8);
     w->nodes[RELAY].is_far = true;
     w->nodes[RELAY].lan = 1;
+    w->nodes[JOINER].lan = 2; /* otherwise the newer one would finish from the older one */
     for (uint32_t turn = 0; turn < 8; turn++) {
         uint32_t older = turn % 2 == 0 ? JOINER : RELAY;
         uint32_t newer = turn % 2 == 0 ? RELAY : JOINER;
