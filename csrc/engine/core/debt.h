@@ -13,20 +13,21 @@ typedef struct gb_debt {
     /* A dial, an answer or the like is awaited. Each new link repeats such steps, so finishing one
      * is no progress while an amount remains. */
     bool has_step;
-    uint64_t staged; /* the sum of the versions that unfinished resets have reached */
-    size_t arrived;  /* bytes of the link's unfinished frame */
-    uint64_t link;   /* 0: there is none */
+    bool is_restoring; /* see shared/completeness.h */
+    uint64_t staged;   /* the sum of the versions that unfinished resets have reached */
+    size_t arrived;    /* bytes of the link's unfinished frame */
+    uint64_t link;     /* 0: there is none */
 } gb_debt;
 
 static inline bool gb_debt_is_open(const gb_debt *debt)
 {
-    return debt->amount > 0 || debt->has_step;
+    return debt->amount > 0 || debt->has_step || debt->is_restoring;
 }
 
 typedef struct gb_debtor {
     uint64_t generation;
     gb_debt debt;            /* at the latest look */
-    uint64_t earlier_amount; /* at the look before that */
+    uint64_t amount_to_beat; /* the least that an earlier link has left, since the last progress */
     uint64_t staged_most;    /* a reset that starts again is no progress below this */
     gb_time_us advanced_at;  /* of the look before the first idle one */
     uint32_t idle_looks;     /* that found a debt and no progress, since the last progress */

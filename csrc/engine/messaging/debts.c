@@ -65,7 +65,7 @@ static void add_link(const gb_engine *e, const gb_link *link, gb_debt *debt)
     debt->link = link->id;
     debt->arrived = gb_parser_pending_size(link->parser);
     debt->has_step |= !link->sync.has_goals || !link->peer->has_record;
-    debt->has_step |= link->inventory.state == INVENTORY_ASKED;
+    debt->has_step |= link->inventory.state == INVENTORY_ASKED || gb_link_has_transfer(e, link);
     debt->amount += gb_id_set_size(&link->inventory.missing);
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *origin = peer_at(e, slot);
@@ -82,7 +82,8 @@ static void add_link(const gb_engine *e, const gb_link *link, gb_debt *debt)
 static void add_own_lanes(const gb_engine *e, const gb_peer *peer, gb_debt *debt)
 {
     const gb_participant *p = peer_participant(e, peer);
-    debt->has_step |= !gb_handover_has_restored(p) || gb_completeness_is_restoring(e, peer);
+    debt->has_step |= !gb_handover_has_restored(p);
+    debt->is_restoring = gb_completeness_is_restoring(e, peer);
     for (gb_lane lane = 0; lane < GB_LANE_COUNT && !has_met_goals(e, p); lane++) {
         if (gb_lane_is_partial(e, peer, lane)) {
             uint64_t whole = gb_transfer_whole_version(peer, lane);

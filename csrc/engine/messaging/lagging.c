@@ -56,12 +56,12 @@ static bool has_advanced(const gb_debtor *debtor, const gb_debt *now)
     if (!gb_debt_is_open(now)) {
         return now->link != 0;
     }
-    /* A debt also shrinks when a link closes, and the next link restores it. */
+    /* A debt also shrinks when a link closes, and each new link may deliver a few small updates
+     * before it stalls again. */
     if (now->link != last->link) {
         return false;
     }
-    /* One look may have counted updates that were just on their way. */
-    bool has_shrunk = now->amount < last->amount && now->amount < debtor->earlier_amount;
+    bool has_shrunk = now->amount < last->amount && now->amount < debtor->amount_to_beat;
     bool is_large_value_arriving = now->arrived > GB_CHUNK_SIZE && now->arrived > last->arrived;
     return has_shrunk || now->staged > debtor->staged_most || is_large_value_arriving;
 }
@@ -71,7 +71,7 @@ static bool measure(gb_engine *e, const gb_peer *peer)
 {
     gb_debtor *debtor = &e->sync.debtors[peer->slot];
     if (debtor->generation != peer->generation) {
-        *debtor = (gb_debtor){.generation = peer->generation, .advanced_at = e->now};
+        *debtor = (gb_debtor){.generation = peer->generation, .amount_to_beat = UINT64_MAX};
     }
     if (debtor->is_passed_over) {
         return false;
@@ -82,6 +82,9 @@ static bool measure(gb_engine *e, const gb_peer *peer)
     if (is_progress) {
         debtor->idle_looks = 0;
         debtor->staged_most = now.staged;
+        debtor->amount_to_beat = UINT64_MAX;
+    } else if (now.link != debtor->debt.link && debtor->debt.link != 0 && debtor->debt.amount > 0) {
+        debtor->amount_to_beat = earlier(debtor->amount_to_beat, debtor->debt.amount);
     }
     if (debtor->idle_looks == 0) {
         debtor->advanced_at = e->now;
@@ -89,7 +92,6 @@ static bool measure(gb_engine *e, const gb_peer *peer)
     if (!is_progress && gb_debt_is_open(&now) && debtor->idle_looks < UINT32_MAX) {
         debtor->idle_looks++;
     }
-    debtor->earlier_amount = debtor->debt.amount;
     debtor->debt = now;
     return is_progress && was_awaited;
 }
@@ -197,11 +199,14 @@ bool gb_lagging_has_sources(const gb_engine *e)
     return c.lagging == 0 || has_enough_sources(e, &c);
 }
 
+/* A member that is only restoring is not waited for, because it waits for the lagging ones itself.
+ * In a rolling restart there would always be one. */
 static bool have_others_delivered(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->sync.debtor_count; slot++) {
         const gb_debtor *debtor = debtor_at(e, slot);
-        if (is_idle(debtor, 0) && !is_idle(debtor, LAGGING_LOOKS)) {
+        if (debtor != NULL && (debtor->debt.amount > 0 || debtor->debt.has_step) &&
+            !is_idle(debtor, LAGGING_LOOKS)) {
             return false;
         }
     }

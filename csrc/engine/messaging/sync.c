@@ -355,7 +355,9 @@ static bool has_caught_up(gb_engine *e)
     if (!e->shared.is_kept) {
         return true;
     }
-    return !gb_completeness_awaits_member(e) && gb_inventory_is_complete(e, &e->sync.due_at) &&
+    /* A node that passes over a member has synced sources, and they have what others restore. */
+    bool awaits_restore = !e->sync.passes_over && gb_completeness_awaits_member(e);
+    return !awaits_restore && gb_inventory_is_complete(e, &e->sync.due_at) &&
            has_followed_moves(e) && gb_values_finish_sync(e) == GB_OK;
 }
 

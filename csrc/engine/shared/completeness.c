@@ -2,7 +2,7 @@
 /* completeness.c: see completeness.h. */
 #include "engine/shared/completeness.h"
 
-#include "engine/core/debt.h"
+#include "engine/core/peer.h"
 #include "engine/shared/holders.h"
 #include "engine/shared/values.h"
 
@@ -20,7 +20,7 @@ bool gb_completeness_awaits_member(const gb_engine *e)
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer *peer = e->members.peers[slot];
         if (peer != NULL && peer_is_live(peer) && !peer_is_self(e, peer) &&
-            !gb_sync_passes_over(e, peer) && gb_completeness_is_restoring(e, peer)) {
+            gb_completeness_is_restoring(e, peer)) {
             return true;
         }
     }

@@ -159,6 +159,24 @@ GB_TEST(lagging, new_members_that_outnumber_the_old_ones_do_not_wait_for_each_ot
     world_close(w);
 }
 
+GB_TEST(lagging, a_joiner_does_not_wait_for_each_restart_of_a_rollout)
+{
+    world *w = open_members(t, 9, (world_options){0});
+    w->nodes[SICK].send_size_max = SMALL_SEND;
+    world_set(w, SICK, "report", large_value());
+    world_flush(w, SICK);
+    start(w, 9, 0, (start_options){0});
+    for (uint32_t index = 3; index < 5; index++) {
+        world_run(w, 4 * WORLD_S);
+        directory stored = save(w, index);
+        world_kill(w, index);
+        start(w, index, 0, (start_options){.stored = &stored});
+        discard(&stored);
+    }
+    expect_true(syncs_within(w, 9, 4 * WORLD_S));
+    world_close(w);
+}
+
 GB_TEST(lagging, a_healthy_join_asks_nobody)
 {
     world *w = open_members(t, 5, (world_options){0});
