@@ -19,9 +19,6 @@
 #include <stdio.h>
 
 #define SECOND_US UINT64_C(1000000)
-/* A link is closed for silence only after several heartbeats were due on it. */
-#define LINK_TIMEOUT_MIN_US (15 * SECOND_US)
-#define LINK_TIMEOUT_HEARTBEATS 4
 /* The engine itself ends a leave after its timeout, so gb_node_stop's own deadline is only a
  * safeguard. The margin also covers the engine's default timeout, for which the setting is 0. */
 #define LEAVE_MARGIN_SECONDS 3
@@ -108,8 +105,6 @@ void gb_start_options_make(const gb_config *config, gb_start_options *out)
     node->security = &out->security;
     node->network = &out->network;
     node->detector = config->has_detector ? &out->detector : NULL;
-    node->settings.link_timeout_us = greatest(
-        LINK_TIMEOUT_MIN_US, LINK_TIMEOUT_HEARTBEATS * node->settings.heartbeat_interval_us);
     /* The engine would take 0 for its default. */
     node->settings.leave_timeout_us = greatest(node->settings.leave_timeout_us, 1);
 }

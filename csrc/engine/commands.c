@@ -203,9 +203,17 @@ void gb_engine_set_client_limits(gb_engine *e, uint32_t count_max, uint32_t hand
     e->client_handshake_count_max = handshake_count_max;
 }
 
+void gb_engine_set_acceptable_pause(gb_engine *e, uint64_t pause_us)
+{
+    e->acceptable_pause.given_us = pause_us;
+    e->acceptable_pause.in_force_us = gb_cluster_acceptable_pause(e);
+}
+
 void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
 {
     gb_engine_settings before = e->settings;
+    uint64_t silence_max_before = gb_link_silence_max(e);
+    e->acceptable_pause.in_force_us = gb_cluster_acceptable_pause(e);
     e->settings = *settings;
     engine_fill_settings(&e->settings);
     flow_configure(e, &before);
@@ -219,7 +227,7 @@ void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
     ENGINE_EACH_LINK(e, link)
     {
         gossip_look_at(link, e->now);
-        if (e->settings.link_timeout_us < before.link_timeout_us) {
+        if (gb_link_silence_max(e) < silence_max_before) {
             link->heard_at = e->now; /* its silence was none until now */
         }
         if (link->heartbeat.heartbeat_at != GB_NO_TIME) {

@@ -486,6 +486,9 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
         err = node_open_engine(node, options, info);
     }
     if (err == GB_OK) {
+        if (options->detector != NULL) {
+            gb_engine_set_acceptable_pause(node->engine, options->detector->acceptable_pause_us);
+        }
         gb_engine_keep_shared(node->engine);
         gb_shared_observe_drops(node->engine, gb_node_on_shared_drops, node);
         gb_node_set_clock(node);

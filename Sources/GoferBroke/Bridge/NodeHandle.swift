@@ -52,7 +52,6 @@ package struct EngineSettings: Sendable, Hashable {
     package var gossipInterval = Duration.zero
     package var heartbeatInterval = Duration.zero
     package var probeTimeout = Duration.zero
-    package var linkTimeout = Duration.zero
     package var tombstoneGrace = Duration.zero
     package var departedRetention = Duration.zero
     package var pullStall = Duration.zero
@@ -84,7 +83,6 @@ package struct EngineSettings: Sendable, Hashable {
         settings.gossip_interval_us = self.gossipInterval.clampedMicroseconds
         settings.heartbeat_interval_us = self.heartbeatInterval.clampedMicroseconds
         settings.probe_timeout_us = self.probeTimeout.clampedMicroseconds
-        settings.link_timeout_us = self.linkTimeout.clampedMicroseconds
         settings.tombstone_grace_us = self.tombstoneGrace.clampedMicroseconds
         settings.departed_retention_us = self.departedRetention.clampedMicroseconds
         settings.pull_stall_us = self.pullStall.clampedMicroseconds

@@ -11,8 +11,6 @@ extension EngineSettings {
         self.gossipInterval = cluster.gossipInterval
         self.heartbeatInterval = cluster.heartbeatInterval
         self.probeTimeout = cluster.probeTimeout
-        // A link is closed for silence only after several heartbeats were due on it.
-        self.linkTimeout = max(.seconds(15), cluster.heartbeatInterval * 4)
         self.tombstoneGrace = cluster.tombstoneGrace
         self.departedRetention = cluster.deadMemberRetention
         self.pullStall = cluster.gossipRoundTimeout

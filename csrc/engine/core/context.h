@@ -194,6 +194,12 @@ struct gb_engine {
     uint32_t client_count_max;
     uint32_t client_handshake_count_max;
     gb_engine_settings settings;
+    /* Cluster.PhiAcceptablePause, which gb_engine_settings has no room for. See
+     * gb_link_silence_max. */
+    struct {
+        uint64_t given_us;    /* by the host */
+        uint64_t in_force_us; /* the cluster's entry, or else that */
+    } acceptable_pause;
     gb_address *addresses;
     uint8_t address_count;
 

@@ -3,9 +3,13 @@
 #include "engine/core/settings.h"
 
 #include "engine/core/base.h"
+#include "engine/core/context.h"
 
 /* Dead members and seeds are dialled one each this long, so that a healed partition re-merges. */
 #define ENGINE_REVIVE_INTERVAL (10 * ENGINE_S)
+/* A link is closed for silence only after several heartbeats were due on it. */
+#define LINK_TIMEOUT_DEFAULT (15 * ENGINE_S)
+#define LINK_TIMEOUT_HEARTBEATS 4u
 #define ENGINE_LEAVE_BOUND (2 * ENGINE_S)
 /* Durations of settings lie between a millisecond and a hundred years: no timer spins, and no sum
  * of one and a clock overflows. */
@@ -51,13 +55,29 @@ static uint64_t within(uint64_t value, uint64_t least, uint64_t most)
     return value < least ? least : value > most ? most : value;
 }
 
+uint64_t gb_link_timeout(uint64_t least_us, uint64_t heartbeat_interval_us)
+{
+    uint64_t least = or_default(least_us, LINK_TIMEOUT_DEFAULT);
+    uint64_t needed = LINK_TIMEOUT_HEARTBEATS * earlier(heartbeat_interval_us, ENGINE_TIME_MAX);
+    return needed > least ? needed : least;
+}
+
+uint64_t gb_link_silence_max(const gb_engine *e)
+{
+    uint64_t pause = e->acceptable_pause.in_force_us;
+    uint64_t extra =
+        pause > ENGINE_ACCEPTABLE_PAUSE_DEFAULT ? pause - ENGINE_ACCEPTABLE_PAUSE_DEFAULT : 0;
+    return e->settings.link_timeout_us + extra;
+}
+
 void engine_fill_settings(gb_engine_settings *s)
 {
     s->gossip_interval_us = or_default(s->gossip_interval_us, ENGINE_S);
     s->heartbeat_interval_us = or_default(s->heartbeat_interval_us, ENGINE_HEARTBEAT_DEFAULT);
     s->probe_timeout_us = or_default(s->probe_timeout_us, 300 * ENGINE_MS);
     s->dial_timeout_us = or_default(s->dial_timeout_us, 3 * ENGINE_S);
-    s->link_timeout_us = or_default(s->link_timeout_us, 15 * ENGINE_S);
+    s->link_timeout_us =
+        or_default(s->link_timeout_us, gb_link_timeout(0, s->heartbeat_interval_us));
     s->tombstone_grace_us = or_default(s->tombstone_grace_us, 3600 * ENGINE_S);
     s->departed_retention_us = or_default(s->departed_retention_us, 86400 * ENGINE_S);
     s->detector_tick_us = or_default(s->detector_tick_us, 100 * ENGINE_MS);

@@ -12,6 +12,13 @@
 #define PPM UINT64_C(1000000)
 
 #define ENGINE_HEARTBEAT_DEFAULT (2 * ENGINE_S)
+#define ENGINE_ACCEPTABLE_PAUSE_DEFAULT ENGINE_S
+
+/* The link timeout for this heartbeat interval. `least_us` is 0 for the default. */
+uint64_t gb_link_timeout(uint64_t least_us, uint64_t heartbeat_interval_us);
+/* How long a member's link may be silent. The link timeout already allows for the default pause.
+ * Waits for a peer that speaks but makes no progress use the link timeout alone. */
+uint64_t gb_link_silence_max(const gb_engine *e);
 
 /* Defaults and bounds of settings. */
 void engine_fill_settings(gb_engine_settings *settings);

@@ -6,6 +6,7 @@
 #include "engine/core/overload.h"
 #include "engine/core/peer.h"
 #include "engine/core/peer_versions.h"
+#include "engine/core/settings.h"
 #include "engine/messaging/sync.h"
 #include "engine/replication/own_copy.h"
 #include "engine/replication/push.h"
@@ -221,7 +222,9 @@ static gb_time_us advance_comparing(gb_engine *e, gb_link *link)
     if (e->timeline.state == TIMELINE_FORKED) {
         gb_timeline_on_lanes_compared(link, link->continuity.compared_lanes);
     } else {
-        link_doom(link, GB_CLOSE_TIMED_OUT);
+        /* After a timeout the detector probes at once, which a paused peer would not survive. */
+        bool may_be_paused = gb_link_silence_max(e) > e->settings.link_timeout_us;
+        link_doom(link, may_be_paused ? GB_CLOSE_BY_US : GB_CLOSE_TIMED_OUT);
     }
     return GB_NO_TIME;
 }

@@ -9,6 +9,7 @@
 #include "engine/core/link_table.h"
 #include "engine/core/overload.h"
 #include "engine/core/peer.h"
+#include "engine/core/settings.h"
 #include "engine/core/transfer.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/detector_actions.h"
@@ -159,7 +160,7 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
     if (link->role != GB_ROLE_MEMBER) {
         return link->role == GB_ROLE_BULK ? bulk_due(e, link) : next;
     }
-    gb_time_us silent_until = link_silent_since(link) + e->settings.link_timeout_us;
+    gb_time_us silent_until = link_silent_since(link) + gb_link_silence_max(e);
     if (e->now >= silent_until) {
         link_close(e, link, GB_CLOSE_TIMED_OUT);
         return next;

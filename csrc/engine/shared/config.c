@@ -274,7 +274,8 @@ bool gb_cluster_config_work(gb_engine *e, bool has_lanes)
     gb_values_follow_config(e);
     gb_event event = event_make(e, GB_EVENT_CONFIG);
     effect_notify(e, &event);
-    return gb_cluster_settings_merge(c);
+    bool has_new_pause = gb_cluster_acceptable_pause(e) != e->acceptable_pause.in_force_us;
+    return gb_cluster_settings_merge(c) || has_new_pause;
 }
 
 bool gb_cluster_config_is_complete(const gb_engine *e)

@@ -79,6 +79,8 @@ void gb_founding_release_file(gb_engine *e);
 
 /* config_settings.c. Computes c->merged, and returns whether it has changed. */
 bool gb_cluster_settings_merge(gb_cluster_config *c);
+/* The cluster's entry, or else the host's value. It also works without a configuration. */
+uint64_t gb_cluster_acceptable_pause(const gb_engine *e);
 /* Takes the host's new settings, and computes c->merged. */
 void gb_cluster_settings_give(gb_cluster_config *c, const gb_engine_settings *given);
 /* The winner of a key has changed, so it counts again. */

@@ -4,10 +4,6 @@
 #include "engine/shared/config.h"
 #include "engine/shared/config_keys.h"
 
-/* A link is closed for silence only after several heartbeats were due on it. */
-#define LINK_TIMEOUT_DEFAULT (15 * ENGINE_S)
-#define LINK_TIMEOUT_HEARTBEATS 4u
-
 static bool read_entry(const gb_cluster_config *c, const gb_config_key *key, double *out)
 {
     const gb_shared_entry *entry = gb_config_find(c, gb_slice_from_str(key->name));
@@ -39,10 +35,8 @@ bool gb_cluster_settings_merge(gb_cluster_config *c)
         has_changed = has_changed || differs(key, &merged, &c->merged);
     }
     if (merged.heartbeat_interval_us != c->given.heartbeat_interval_us) {
-        bool is_given = !c->has_file && merged.link_timeout_us != 0;
-        uint64_t least = is_given ? merged.link_timeout_us : LINK_TIMEOUT_DEFAULT;
-        uint64_t needed = LINK_TIMEOUT_HEARTBEATS * merged.heartbeat_interval_us;
-        merged.link_timeout_us = needed > least ? needed : least;
+        uint64_t least = c->has_file ? 0 : merged.link_timeout_us;
+        merged.link_timeout_us = gb_link_timeout(least, merged.heartbeat_interval_us);
     }
     c->merged = merged;
     return has_changed;
@@ -75,6 +69,13 @@ bool gb_engine_config_number(const gb_engine *e, const char *key, double *out)
 {
     const gb_config_key *known = gb_cluster_key_find(gb_slice_from_str(key));
     return e->config != NULL && known != NULL && read_entry(e->config, known, out);
+}
+
+uint64_t gb_cluster_acceptable_pause(const gb_engine *e)
+{
+    double entry;
+    bool has_entry = gb_engine_config_number(e, "Cluster.PhiAcceptablePause", &entry);
+    return has_entry ? (uint64_t)entry : e->acceptable_pause.given_us;
 }
 
 void gb_engine_read_settings(const gb_engine *e, gb_engine_settings *out)

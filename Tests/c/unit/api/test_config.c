@@ -330,7 +330,7 @@ GB_TEST(config, options_are_derived_as_for_a_swift_node)
     expect_uint(options.node.seed_count, 0);
     expect_null(options.node.advertised);
     expect_null(options.node.data_directory);
-    expect_uint(options.node.settings.link_timeout_us, 15000000);
+    expect_uint(options.node.settings.link_timeout_us, 0); /* the engine computes it */
     expect_uint(options.node.detector->flags + options.network.flags, 0);
     expect_uint(options.security.handshake_count_max, 0);
     static const char *const settings[][2] = {
@@ -357,7 +357,7 @@ GB_TEST(config, options_are_derived_as_for_a_swift_node)
     expect_uint(options.node.security->handshake_count_max, 9);
     expect_str(options.node.security->ca.path, "ca.pem");
     expect_uint(options.node.settings.leave_timeout_us, 1);
-    expect_uint(options.node.settings.link_timeout_us, 40000000);
+    expect_uint(options.node.settings.heartbeat_interval_us, 10000000);
     expect_uint(options.node.detector->suspicion_max_us, 60000000);
     expect_uint(options.node.detector->flags,
                 GB_DETECTOR_NO_FAST_CRASH | GB_DETECTOR_NO_PAUSE | GB_DETECTOR_NO_HELPERS);

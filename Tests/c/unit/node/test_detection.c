@@ -2,6 +2,9 @@
 /* test_detection.c: nodes that run the built-in failure detector. */
 #include "kit/kit.h"
 
+#include "engine/core/context.h"
+#include "node/node.h"
+
 #include <netinet/in.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -32,6 +35,19 @@ GB_TEST(detection, a_closed_node_is_declared_dead_and_the_host_sees_no_facts)
         gb_event_release(a, event);
     }
     expect_true((own_flags & GB_MEMBER_HAS_DETECTOR) != 0);
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
+GB_TEST(detection, the_engine_knows_the_acceptable_pause_of_the_options)
+{
+    kit k;
+    kit_open(&k, t);
+    const gb_detector_options patient = {.size = sizeof patient, .acceptable_pause_us = 60000000};
+    gb_node_options options = kit_options("a");
+    options.detector = &patient;
+    gb_node *a = kit_node(&k, &options);
+    expect_uint(a->engine->acceptable_pause.given_us, 60000000);
     expect_ok(gb_node_close(a));
     kit_close(&k);
 }
