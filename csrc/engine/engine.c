@@ -304,6 +304,7 @@ void gb_engine_close(gb_engine *e)
         return;
     }
     traversal_deinit(e);
+    gb_free(e->allocator, e->own.renewal.peer);
     sync_reset(e);
     gb_lagging_clear(e);
     if (e->calls.state != NULL) {

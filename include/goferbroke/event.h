@@ -28,7 +28,8 @@ enum {
                               has stopped */
     GB_EVENT_REPLACED = 4, /* text: a later life of this name runs; it has stopped: don't restart */
     GB_EVENT_LEFT = 5,     /* flags: GB_LEFT_…: the leave is done; the node has stopped */
-    GB_EVENT_GENERATION = 6, /* generation: the node goes on under this greater one */
+    GB_EVENT_GENERATION = 6, /* generation: the node goes on under this greater one; text: why;
+                                name: of the peer that showed it, or its address; may be empty */
     GB_EVENT_MEMBER = 7,     /* name, generation, incarnation, status, flags, change, address */
     GB_EVENT_DELTA = 8,   /* name, generation, lane, record (NULL: deleted), before (may be NULL) */
     GB_EVENT_LAGGED = 9,  /* count: events that were dropped here; read members and values anew. 0:

@@ -24,7 +24,8 @@ package enum NodeEvent: Sendable {
     case seedAnswered(Endpoint, member: String)
     case stopped(GoferBrokeError)
     case left
-    case generation(UInt64)
+    /// `peer` is a name or an address, and may be empty.
+    case generation(UInt64, peer: String, reason: String)
     case member(Member, MemberNews, time: UInt64)
     case delta(DeltaNews)
     /// A shared value was set, was deleted or has expired.
@@ -106,7 +107,7 @@ extension NodeEvent {
         case GB_EVENT_LEFT:
             self = .left
         case GB_EVENT_GENERATION:
-            self = .generation(event.generation)
+            self = .generation(event.generation, peer: name, reason: event.text.text)
         case GB_EVENT_MEMBER:
             let news: MemberNews
             switch Int(event.change) {

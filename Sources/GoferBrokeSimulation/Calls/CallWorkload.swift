@@ -195,7 +195,7 @@ final class CallWorkload {
         case .delta(let news) where news.lane == .user && news.participant != place.name: self.note(news, at: place)
         case .member(let member, _, _) where !member.isSelf: self.noteChange(of: member.name, at: place)
         case .seedAnswered(_, let member) where self.syncs[place.name]?.firstPeer == nil: self.syncs[place.name]?.firstPeer = member
-        case .generation(let generation) where self.profile.isTooOld(place): self.oldGenerations[place.name]?.insert(generation)
+        case .generation(let generation, _, _) where self.profile.isTooOld(place): self.oldGenerations[place.name]?.insert(generation)
         default: break
         }
     }

@@ -91,7 +91,7 @@ extension Simulation {
         case .joined(let memberCount, _):
             place.isJoined = true
             self.tell { "\(place.name) joined \(memberCount) members" }
-        case .generation(let generation):
+        case .generation(let generation, _, _):
             self.checkRenewal(of: place)
             place.generation = generation
             place.keptGeneration = max(place.keptGeneration, generation)

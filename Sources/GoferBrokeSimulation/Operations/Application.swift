@@ -183,7 +183,7 @@ final class Application {
     private func handle(_ event: NodeEvent, at place: NodePlace) {
         guard let process = self.process(at: place), process.isRunning else { return }
         switch event {
-        case .generation(let generation): process.generations.append(generation)
+        case .generation(let generation, _, _): process.generations.append(generation)
         case .joined: self.noteConfigurationSource(of: process)
         case .call(.done(let outcome, _)) where outcome.id > Self.firstCall:
             if case .failure = outcome.result { return }

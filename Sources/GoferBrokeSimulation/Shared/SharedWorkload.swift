@@ -240,11 +240,11 @@ final class SharedWorkload {
 
     private func handle(_ event: NodeEvent, at place: NodePlace) {
         guard let process = self.checker.process(at: place) else {
-            if case .generation(let generation) = event { self.receipts.releasedGenerations[place.name]?.insert(generation) }
+            if case .generation(let generation, _, _) = event { self.receipts.releasedGenerations[place.name]?.insert(generation) }
             return
         }
         switch event {
-        case .generation(let generation): process.generations.append(generation)
+        case .generation(let generation, _, _): process.generations.append(generation)
         case .left: self.noteLeave(of: process)
         case .call(.answer(let outcome)): self.receipts.noteAnswer(outcome, at: process)
         case .call(.done(let outcome, _)): self.receipts.noteEnd(outcome, at: process)

@@ -3,10 +3,12 @@
 #include "engine/core/context.h"
 
 #include "engine/core/base.h"
+#include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "platform/alloc.h"
 #include "state/map.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* Ticks begin at one of so many moments of their interval: engines that share a clock, as those of
@@ -131,6 +133,22 @@ gb_time_us engine_after(const gb_engine *e, uint64_t pause, uint64_t interval)
     gb_time_us last_tick = e->tick_at - e->tick_us;
     uint64_t ticks = (e->now + pause - last_tick + e->tick_us / 2) / e->tick_us;
     return last_tick + ticks * e->tick_us;
+}
+
+void gb_engine_note_renewal(gb_engine *e, const gb_link *link, const char *reason)
+{
+    char peer[2 * GB_NAME_SIZE_MAX] = "";
+    if (link != NULL && link->peer != NULL) {
+        gb_slice name = peer_name(e, link->peer);
+        (void)snprintf(peer, sizeof peer, "%.*s", (int)name.len, (const char *)name.base);
+    } else if (link != NULL && link->dial.dial_host != NULL) {
+        /* A REJECT does not name its sender. */
+        (void)snprintf(peer, sizeof peer, "%s port %u", link->dial.dial_host,
+                       (unsigned)link->dial.dial_port);
+    }
+    gb_free(e->allocator, e->own.renewal.peer);
+    e->own.renewal.peer = gb_alloc_copy(e->allocator, peer, strlen(peer) + 1);
+    e->own.renewal.reason = reason;
 }
 
 void engine_want_generation(gb_engine *e, uint64_t generation)

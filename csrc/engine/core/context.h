@@ -269,10 +269,15 @@ struct gb_engine {
         gb_time_us conflict_retry_at;
         gb_time_us verdicts_at;    /* the first round from then on publishes them; 0: none wait */
         uint64_t renew_generation; /* our own must become this; 0: no */
-        bool is_publish_due;       /* our node record changed, and there was no memory to say so */
-        bool has_spare_verdicts;   /* some were omitted, because another observer had one */
-        bool is_introduced;        /* self_introduce has succeeded in this generation */
-        gb_record **kept; /* own records of the former generation, not yet published anew */
+        /* Why, and on whose word; for GB_EVENT_GENERATION. */
+        struct {
+            const char *reason; /* a constant text, or NULL */
+            char *peer;         /* owned: a name, or an address; NULL: unknown */
+        } renewal;
+        bool is_publish_due;     /* our node record changed, and there was no memory to say so */
+        bool has_spare_verdicts; /* some were omitted, because another observer had one */
+        bool is_introduced;      /* self_introduce has succeeded in this generation */
+        gb_record **kept;        /* own records of the former generation, not yet published anew */
         uint8_t *kept_lanes;
         size_t kept_count;
         size_t kept_at;
@@ -575,6 +580,8 @@ gb_address *engine_copy_addresses(const gb_engine *e, const gb_address *addresse
 bool engine_is_own_address(const gb_engine *e, gb_slice host, uint16_t port);
 /* Our own generation must become `generation`, as far as that is possible. */
 void engine_want_generation(gb_engine *e, uint64_t generation);
+/* Notes why the next generation will be taken, and on which link that was learnt (may be NULL). */
+void gb_engine_note_renewal(gb_engine *e, const gb_link *link, const char *reason);
 /* Our incarnation must become greater than that one. */
 void self_refute(gb_engine *e, uint64_t incarnation);
 /* When an accusation of us is to be refuted; GB_NO_TIME: none stands. */

@@ -4,6 +4,7 @@
 
 #include "engine/core/context.h"
 #include "engine/core/link.h"
+#include "engine/core/peer.h"
 #include "platform/assert.h"
 #include "state/map.h"
 
@@ -44,6 +45,8 @@ static bool link_check_may_follow(gb_link_check from, gb_link_check to)
     switch (to) {
     case CHECK_OPEN:
         return false;
+    case CHECK_CLAIMED:
+        return !is_comparing && from != CHECK_AHEAD;
     case CHECK_AHEAD:
         return !is_comparing;
     case CHECK_COMPARING:
@@ -116,9 +119,11 @@ void gb_timeline_on_break(gb_timeline *t)
     t->before_break = t->confirmed;
 }
 
-void gb_timeline_on_evidence(gb_timeline *t)
+void gb_timeline_on_evidence(gb_engine *e, const gb_link *link, const char *reason)
 {
+    gb_timeline *t = &e->timeline;
     if (t->state != TIMELINE_FORKED) {
+        gb_engine_note_renewal(e, link, reason);
         timeline_enter(t, TIMELINE_FORKED);
         t->ping = 0; /* its answer must not confirm the writes that need new ids */
     }
@@ -216,9 +221,22 @@ void gb_timeline_on_link_lost(gb_engine *e, const gb_link *link, uint64_t user_v
 
 void gb_timeline_on_peer_ahead(gb_engine *e, gb_link *link)
 {
+    gb_link_continuity *c = &link->continuity;
+    /* A faulty peer repeats its claim in each digest, and each comparison holds back receipts. */
+    bool is_too_soon = e->now < c->next_claim_at && e->timeline.state != TIMELINE_FORKED;
+    if (is_too_soon || !link_check_may_follow(c->check, CHECK_CLAIMED)) {
+        return;
+    }
+    c->next_claim_at = e->now + e->settings.link_timeout_us;
+    e->timeline.checks = CHECKS_CHANGED;
+    link_check_enter(link, CHECK_CLAIMED);
+}
+
+void gb_timeline_on_deltas_ahead(gb_engine *e, gb_link *link)
+{
     e->timeline.checks = CHECKS_CHANGED;
     if (link->continuity.compared_lanes != 0) {
-        gb_timeline_on_evidence(&e->timeline);
+        gb_timeline_on_evidence(e, link, EVIDENCE_IN_LANE);
     } else {
         /* This shows a revert too. But the node must first find the break at which the timelines
          * parted, because the comparison starts from the versions before that break. */

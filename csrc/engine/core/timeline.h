@@ -12,6 +12,10 @@
 /* In GB_GROUP_SHARED; see gb_reissue_mark. */
 #define ENGINE_MARKER_KEY "timeline"
 
+/* Why the node takes a new generation after a revert. */
+#define EVIDENCE_IN_LANE "a peer has changes of this node that this process has not made"
+#define EVIDENCE_IN_TABLE "a peer has shared writes of this process that it has not made"
+
 /* ---- The node -------------------------------------------------------------------------------- */
 
 typedef enum gb_timeline_state {
@@ -99,8 +103,9 @@ void gb_timeline_on_ping(gb_engine *e, uint32_t request_id);
 bool gb_timeline_on_pong(gb_engine *e, const gb_link *link, uint32_t request_id);
 /* No older link vouches for a new one. */
 void gb_timeline_on_break(gb_timeline *t);
-/* A peer has a change of this process that this process has not made. */
-void gb_timeline_on_evidence(gb_timeline *t);
+/* The link's peer has a change of this process that this process has not made. `reason` is a
+ * constant text for the log. */
+void gb_timeline_on_evidence(gb_engine *e, const gb_link *link, const char *reason);
 /* The other timeline's user lane has arrived up to `version`. `is_end`: the peer has no more. */
 void gb_timeline_on_adopted(gb_timeline *t, uint64_t version, bool is_end);
 /* The node has taken a new generation, for any reason. */
@@ -119,7 +124,8 @@ void gb_timeline_check(const gb_engine *e);
 
 typedef enum gb_link_check {
     CHECK_OPEN,      /* it waits for the first exchange, and for an older link to vouch for it */
-    CHECK_AHEAD,     /* the peer has stated an own version that this process lacks */
+    CHECK_CLAIMED,   /* the peer has stated an own version that this process lacks */
+    CHECK_AHEAD,     /* the peer has sent own changes up to such a version */
     CHECK_COMPARING, /* the peer sends its copy of this node's lanes */
     CHECK_SAMPLING,  /* the same, but one frame of each lane is enough unless it differs */
     CHECK_TABLE,     /* the lanes are compared; the peer's shared values may still show a revert */
@@ -135,6 +141,13 @@ typedef struct gb_link_continuity {
     uint32_t ping;          /* the latest confirming PING that was sent on it */
     gb_time_us until;       /* when the check has stalled */
     uint64_t compared_to[GB_LANE_COUNT];
+    gb_time_us next_claim_at; /* a stated version starts no further comparison before this */
+    /* Lanes whose answer has left out the requested part, and that are pulled again. */
+    struct {
+        uint8_t lanes;
+        gb_time_us at;
+        uint64_t pause_us; /* before the next time; 0 after progress */
+    } repeat;
 } gb_link_continuity;
 
 static inline bool gb_link_check_is_done(gb_link_check check)
@@ -144,7 +157,7 @@ static inline bool gb_link_check_is_done(gb_link_check check)
 
 static inline bool gb_link_check_is_waiting(gb_link_check check)
 {
-    return check == CHECK_OPEN || check == CHECK_AHEAD;
+    return check == CHECK_OPEN || check == CHECK_CLAIMED || check == CHECK_AHEAD;
 }
 
 bool gb_timeline_has_verified(const gb_link *link);
@@ -154,8 +167,11 @@ bool gb_timeline_vouches_for(const gb_timeline *t, const gb_link *link);
 void gb_timeline_on_link_opened(gb_engine *e, gb_link *link);
 /* `user_version`: that of the peer's copy of this node's user lane. */
 void gb_timeline_on_link_lost(gb_engine *e, const gb_link *link, uint64_t user_version);
-/* The peer has stated a version of an own lane that this process has not reached. */
+/* The peer has stated a version of an own lane that this process has not reached. That is no
+ * evidence, because the peer may be faulty. It only starts a comparison. */
 void gb_timeline_on_peer_ahead(gb_engine *e, gb_link *link);
+/* The peer has sent DELTAS up to such a version, of a lane that is not being compared. */
+void gb_timeline_on_deltas_ahead(gb_engine *e, gb_link *link);
 /* The node has asked for these lanes, or for none. `check` is CHECK_COMPARING or CHECK_SAMPLING. */
 void gb_timeline_on_lanes_requested(gb_link *link, gb_link_check check, uint8_t lanes);
 void gb_timeline_on_lanes_compared(gb_link *link, uint8_t lanes);

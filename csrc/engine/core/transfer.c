@@ -415,6 +415,14 @@ void gb_transfer_note_withheld(gb_engine *e, gb_peer *peer, gb_lane lane, gb_tim
     }
 }
 
+void gb_transfer_note_resume(gb_engine *e, gb_peer *peer, gb_lane lane)
+{
+    if (transfer_is_tracked(peer)) {
+        peer->transfers[lane].arrivals.resumed_after = version_of(e, peer, lane);
+        peer->transfers[lane].arrivals.resumed_at = e->now;
+    }
+}
+
 void gb_transfer_extend_patience(gb_peer *peer, gb_lane lane, uint64_t patience_us)
 {
     if (transfer_is_tracked(peer) &&

@@ -36,6 +36,8 @@ typedef struct gb_arrivals {
     gb_time_us flowing_until;  /* a push has advanced the lane recently */
     uint64_t withheld_after;   /* a large value follows this version */
     gb_time_us withheld_until; /* it is expected along the tree until then; 0: none was withheld */
+    uint64_t resumed_after;    /* the version that the latest RESUME stated */
+    gb_time_us resumed_at;     /* 0: there was none */
 } gb_arrivals;
 
 /* ---- Queries --------------------------------------------------------------------------------- */
@@ -98,9 +100,10 @@ void gb_transfer_on_paused(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane l
 /* A frame exceeded a limit. The lane must not be pulled or refused already. */
 void gb_transfer_on_refused(gb_engine *e, gb_peer *peer, gb_lane lane);
 
-/* These three change only gb_arrivals. */
+/* These four change only gb_arrivals. */
 void gb_transfer_note_push(gb_engine *e, gb_peer *peer, gb_lane lane);
 void gb_transfer_note_withheld(gb_engine *e, gb_peer *peer, gb_lane lane, gb_time_us until);
+void gb_transfer_note_resume(gb_engine *e, gb_peer *peer, gb_lane lane);
 void gb_transfer_extend_patience(gb_peer *peer, gb_lane lane, uint64_t patience_us);
 
 /* The generation is over, so all its lanes become idle. */

@@ -93,6 +93,8 @@ static void resolve_name_conflict(gb_engine *e, const gb_probe_op *op, uint8_t o
         e->is_stopping = true;
         return;
     }
+    gb_engine_note_renewal(e, link_find(e, op->link),
+                           "a peer knows a newer process with this name, which no longer answers");
     engine_want_generation(e, op->generation + 1);
 }
 

@@ -223,6 +223,8 @@ static GB_NOINLINE gb_err renew_self(gb_engine *e, uint64_t generation)
     peer->incarnation = 0;
     gb_event event = event_make(e, GB_EVENT_GENERATION);
     event.generation = generation;
+    event.name = gb_slice_from_str(e->own.renewal.peer);
+    event.text = gb_slice_from_str(e->own.renewal.reason);
     effect_notify(e, &event);
     ENGINE_EACH_LINK(e, link)
     {

@@ -79,7 +79,7 @@ static void on_own_lane(gb_engine *e, gb_link *link, const gb_participant *p,
     if ((link->continuity.compared_lanes & GB_LANE_BIT(deltas->lane)) != 0) {
         gb_own_copy_compare(e, link, deltas);
     } else if (deltas->to > gb_map_version(p, (gb_lane)deltas->lane)) {
-        gb_timeline_on_peer_ahead(e, link);
+        gb_timeline_on_deltas_ahead(e, link);
     } else {
         on_duplicate(e, link, p, deltas);
     }

@@ -88,6 +88,9 @@ static void choose_source(gb_engine *e, gb_link *paused, gb_peer *peer, gb_lane 
         gb_transfer_extend_patience(peer, lane, e->settings.pull_stall_us);
         return;
     }
+    if (gb_pull_was_just_resumed(e, peer, lane)) {
+        return; /* a faulty peer pauses each RESUME; the GRAFT that follows asks again */
+    }
     if (e->rings.zones != NULL) {
         ring_tree_note_fault(e); /* its end restores the tree, as after a GRAFT */
     }

@@ -12,6 +12,9 @@
 #include "engine/replication/tombstones.h"
 #include "platform/assert.h"
 
+/* The first repetition of a pull leaves at once. The pause then doubles from this. */
+#define REPEAT_PAUSE_MIN (10 * ENGINE_MS)
+
 uint64_t gb_own_copy_version(const gb_engine *e, const gb_link *link, gb_lane lane)
 {
     uint64_t version;
@@ -78,6 +81,28 @@ void gb_own_copy_request(gb_engine *e, gb_link *link, gb_link_check check)
     }
     gb_timeline_on_lanes_requested(link, check, lanes);
     c->until = e->now + e->settings.link_timeout_us;
+    c->repeat.lanes = 0;
+    c->repeat.pause_us = 0;
+}
+
+gb_time_us gb_own_copy_repeat(gb_engine *e, gb_link *link)
+{
+    gb_link_continuity *c = &link->continuity;
+    uint8_t lanes = c->repeat.lanes & c->compared_lanes;
+    if (lanes == 0) {
+        return GB_NO_TIME;
+    }
+    if (e->now < c->repeat.at) {
+        return c->repeat.at;
+    }
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
+        if ((lanes & GB_LANE_BIT(lane)) != 0) {
+            pull_rest(e, link, lane);
+        }
+    }
+    c->repeat.lanes = 0;
+    c->repeat.pause_us = c->repeat.pause_us == 0 ? REPEAT_PAUSE_MIN : 2 * c->repeat.pause_us;
+    return GB_NO_TIME;
 }
 
 /* ---- Comparing ------------------------------------------------------------------------------- */
@@ -177,18 +202,25 @@ void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas)
     gb_lane lane = (gb_lane)deltas->lane;
     bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
     GB_ASSERT((c->compared_lanes & GB_LANE_BIT(lane)) != 0);
-    c->until = e->now + e->settings.link_timeout_us;
     /* The frame starts beyond the compared part, because a digest or an I-HAVE of this node has
-     * raised the peer's estimate. Ignore it, and pull the missing part again when this pull
-     * ends. */
-    if (deltas->from > c->compared_to[lane]) {
+     * raised the peer's estimate. Ignore it, and pull the missing part again when this pull ends. A
+     * faulty peer always answers so, and its comparison must stall. */
+    bool has_gap = deltas->from > c->compared_to[lane];
+    if (!has_gap || !is_end) {
+        c->until = e->now + e->settings.link_timeout_us;
+    }
+    if (has_gap) {
         if (is_end && (deltas->flags & GB_DELTAS_PULLED) != 0) {
-            pull_rest(e, link, lane);
+            c->repeat.lanes |= GB_LANE_BIT(lane);
+            c->repeat.at = e->now + c->repeat.pause_us;
         }
         return;
     }
+    if (deltas->to > c->compared_to[lane]) {
+        c->repeat.pause_us = 0;
+    }
     if (differs(e, deltas, c->compared_to[lane])) {
-        gb_timeline_on_evidence(&e->timeline);
+        gb_timeline_on_evidence(e, link, EVIDENCE_IN_LANE);
     }
     bool is_forked = e->timeline.state == TIMELINE_FORKED;
     if (is_forked && lane == GB_LANE_USER) {

@@ -16,6 +16,9 @@ bool gb_own_copy_is_ahead(const gb_engine *e, const gb_link *link);
 /* Asks for what the peer has beyond the versions before the break. `check` is CHECK_COMPARING or
  * CHECK_SAMPLING. */
 void gb_own_copy_request(gb_engine *e, gb_link *link, gb_link_check check);
+/* Pulls the lanes again whose answer has left out the requested part. Returns when it is next due.
+ */
+gb_time_us gb_own_copy_repeat(gb_engine *e, gb_link *link);
 /* Takes DELTAS of a lane that is being compared. A difference shows a revert. The node adopts
  * the other timeline's user values, except for the keys that it has changed itself. */
 void gb_own_copy_compare(gb_engine *e, gb_link *link, const gb_deltas *deltas);

@@ -73,11 +73,19 @@ void pull_send(gb_engine *e, gb_link *link, const uint32_t *pairs, uint32_t coun
     request(e, link, GB_FRAME_PULL, pairs, count);
 }
 
-void gb_pull_resume(gb_engine *e, gb_link *link, const gb_peer *peer, gb_lane lane)
+void gb_pull_resume(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane)
 {
     uint32_t pair = (uint32_t)peer->slot * GB_LANE_COUNT + lane;
     bool may_pause = (link->features & GB_FEATURE_PAUSE) != 0;
     request(e, link, may_pause ? GB_FRAME_RESUME : GB_FRAME_PULL, &pair, 1);
+    gb_transfer_note_resume(e, peer, lane);
+}
+
+bool gb_pull_was_just_resumed(const gb_engine *e, const gb_peer *peer, gb_lane lane)
+{
+    const gb_arrivals *arrivals = gb_transfer_arrivals(peer, lane);
+    return arrivals->resumed_at != 0 && e->now < arrivals->resumed_at + ENGINE_GAP_PAUSE &&
+           arrivals->resumed_after == gb_map_version(peer_participant(e, peer), lane);
 }
 
 void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor *cursor)

@@ -13,7 +13,9 @@ bool pull_wanted(const gb_engine *e, const gb_link *link, const gb_peer *peer, g
 /* PULL these (slot, lane) pairs: `count` numbers slot * GB_LANE_COUNT + lane. */
 void pull_send(gb_engine *e, gb_link *link, const uint32_t *pairs, uint32_t count);
 /* Pulls one lane, and asks the peer not to pause it. */
-void gb_pull_resume(gb_engine *e, gb_link *link, const gb_peer *peer, gb_lane lane);
+void gb_pull_resume(gb_engine *e, gb_link *link, gb_peer *peer, gb_lane lane);
+/* Whether the lane has not advanced since a RESUME that was sent a moment ago. */
+bool gb_pull_was_just_resumed(const gb_engine *e, const gb_peer *peer, gb_lane lane);
 /* Handles a PULL or RESUME frame. */
 void pull_serve(gb_engine *e, gb_link *link, uint8_t frame_type, gb_list_cursor *cursor);
 void pull_cancel(gb_engine *e, gb_link *link, gb_list_cursor *cursor);

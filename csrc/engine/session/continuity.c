@@ -194,7 +194,8 @@ static gb_time_us advance_open(gb_engine *e, gb_link *link)
     return GB_NO_TIME;
 }
 
-/* The revert is certain. If an older link vouches for this one, it happened at an earlier break. */
+/* After DELTAS the revert is certain, and after a claim only the comparison can show it. If an
+ * older link vouches for this one, it happened at an earlier break. */
 static gb_time_us advance_ahead(gb_engine *e, gb_link *link)
 {
     gb_timeline *t = &e->timeline;
@@ -207,7 +208,9 @@ static gb_time_us advance_ahead(gb_engine *e, gb_link *link)
         }
         note_break(e);
     }
-    gb_timeline_on_evidence(t);
+    if (link->continuity.check == CHECK_AHEAD) {
+        gb_timeline_on_evidence(e, link, EVIDENCE_IN_LANE);
+    }
     gb_own_copy_request(e, link, CHECK_COMPARING);
     return GB_NO_TIME;
 }
@@ -215,7 +218,7 @@ static gb_time_us advance_ahead(gb_engine *e, gb_link *link)
 static gb_time_us advance_comparing(gb_engine *e, gb_link *link)
 {
     if (e->now < link->continuity.until) {
-        return link->continuity.until;
+        return earlier(link->continuity.until, gb_own_copy_repeat(e, link));
     }
     /* The comparison has stalled. After evidence of a revert the node gives it up, so that the new
      * generation is not delayed. Otherwise it closes the link, and the next one compares again. */
@@ -263,7 +266,7 @@ static gb_time_us advance_table(gb_engine *e, gb_link *link)
 {
     gb_timeline *t = &e->timeline;
     if (gb_reissue_has_evidence(e)) {
-        gb_timeline_on_evidence(t);
+        gb_timeline_on_evidence(e, link, EVIDENCE_IN_TABLE);
     }
     bool may_repeat_ids =
         t->has_unconfirmed_ids && t->state != TIMELINE_FORKED && !gb_timeline_vouches_for(t, link);
@@ -280,6 +283,7 @@ static gb_time_us advance_check(gb_engine *e, gb_link *link)
     switch (link->continuity.check) {
     case CHECK_OPEN:
         return advance_open(e, link);
+    case CHECK_CLAIMED:
     case CHECK_AHEAD:
         return advance_ahead(e, link);
     case CHECK_COMPARING:

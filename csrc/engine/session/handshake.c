@@ -506,13 +506,15 @@ void handshake_hello(gb_engine *e, gb_link *link, const gb_frame *frame)
 }
 
 /* Others remember a later life of ours than this one. */
-static void take_later_generation(gb_engine *e, uint64_t least)
+static void take_later_generation(gb_engine *e, const gb_link *link, uint64_t least)
 {
     /* A life of ours that they do not know may have begun with the very next one, in another part
      * of the cluster: drawn from a second's worth of milliseconds, ours is another. */
     if (least < ENGINE_LIFE_MAX - 1000) {
         least += gb_rng_below(&e->rng, 1000);
     }
+    gb_engine_note_renewal(
+        e, link, "a peer has refused this generation, because it knows one that is not lower");
     engine_want_generation(e, least);
 }
 
@@ -525,7 +527,7 @@ void handshake_bye(gb_engine *e, gb_link *link, const gb_notice *notice)
         (void)ring_dial(e, link->peer, DIAL_FOR_VISIT);
     }
     if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0 && !e->is_leaving) {
-        take_later_generation(e, notice->generation);
+        take_later_generation(e, link, notice->generation);
     }
 }
 
@@ -708,7 +710,7 @@ void handshake_reject(gb_engine *e, gb_link *link, const gb_frame *frame)
         if (notice.generation == 0) {
             break; /* there is none that would do */
         }
-        take_later_generation(e, notice.generation);
+        take_later_generation(e, link, notice.generation);
         if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {
             e->join.seeds[link->dial.seed_index].dial_at = e->now;
         }

@@ -44,8 +44,11 @@ extension GossipNode: NodeEventSink {
         case .left:
             self.logger.info("left the cluster")
             self.finish(.left)
-        case .generation(let generation):
-            self.logger.notice("continuing with a higher generation", metadata: ["generation": "\(generation)"])
+        case .generation(let generation, let peer, let reason):
+            self.logger.notice(
+                "continuing with a higher generation",
+                metadata: ["generation": "\(generation)", "peer": "\(peer)", "reason": "\(reason)"]
+            )
         case .lagged(let count):
             if count > 0 {
                 self.messenger?.noteDropped(count)

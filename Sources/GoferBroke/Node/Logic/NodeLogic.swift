@@ -56,7 +56,7 @@ package struct NodeLogic: Sendable {
             self.commands.append(.emit(.joined(memberCount: memberCount)))
         case .configuration(nil): self.readConfiguration(core)
         case .configuration(let event?): self.commands.append(.configurationEvent(event))
-        case .generation(let generation):
+        case .generation(let generation, _, _):
             self.commands.append(.detect(.selfUpdated(name: self.name, generation: generation), time: nil))
             self.commands.append(.emit(.generationChanged(generation)))
         case .lagged(let count):
