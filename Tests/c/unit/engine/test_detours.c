@@ -17,7 +17,9 @@ typedef struct cluster {
     world *world;
     uint32_t count;
     uint32_t bridge_count; /* the last members */
+    bool is_caller_on_bridge;
     outage outage;
+    size_t lost_bytes; /* that were sent into the outage */
     uint64_t id;
     bool is_done;
     gb_err code;
@@ -30,7 +32,7 @@ static uint8_t payload[256 * GB_KIB];
 
 static region region_of(const cluster *c, uint32_t index)
 {
-    if (index >= c->count - c->bridge_count) {
+    if (index >= c->count - c->bridge_count || (index == CALLER && c->is_caller_on_bridge)) {
         return BRIDGE;
     }
     return index % 2 == 0 ? WEST : EAST;
@@ -46,6 +48,12 @@ static bool is_cut(const world *w, uint32_t from, uint32_t to)
         return c->outage == OUTAGE_BOTH_WAYS || c->outage == OUTAGE_WESTWARDS;
     }
     return false;
+}
+
+static void on_send(uint32_t from, uint32_t to, gb_slice bytes, void *user)
+{
+    cluster *c = user;
+    c->lost_bytes += is_cut(c->world, from, to) ? bytes.len : 0;
 }
 
 static void on_event(world_node *node, const gb_event *event, void *user)
@@ -72,6 +80,7 @@ static void cluster_open(cluster *c, gb_test *t, world_options options, uint32_t
     options.has_detector = true; /* so that no member adopts the verdicts of others */
     options.latency_us = WORLD_MS;
     options.is_cut = is_cut;
+    options.on_send = on_send;
     options.on_event = on_event;
     options.on_event_user = c;
     world *w = world_open(t, &options);
@@ -244,6 +253,23 @@ GB_TEST(detours, a_call_does_not_wait_for_the_timeout_of_a_silent_link)
             world_close(c.world);
         }
     }
+}
+
+GB_TEST(detours, a_relay_reports_a_silent_link_and_queues_no_further_call_on_it)
+{
+    cluster c;
+    world_options options = {.node_count = 21, .settings.link_timeout_us = 60 * WORLD_S};
+    cluster_open(&c, t, options, 0, false);
+    c.is_caller_on_bridge = true;
+    c.outage = OUTAGE_BOTH_WAYS;
+    expect_success(&c, (gb_call){.kind = GB_CALL_QUERY, .timeout_us = 60 * WORLD_S}, 10 * WORLD_S);
+    world_run(c.world, 10 * WORLD_S);
+    forget_breaks(&c);
+    c.lost_bytes = 0;
+    const gb_call event = {.kind = GB_CALL_EVENT, .payload = {payload, 8 * GB_KIB}};
+    expect_success(&c, event, 100 * WORLD_MS);
+    expect_true(c.lost_bytes < event.payload.len);
+    world_close(c.world);
 }
 
 GB_TEST(detours, later_calls_know_the_way_until_the_breaks_expire)
