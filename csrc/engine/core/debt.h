@@ -9,7 +9,8 @@
 #include "engine/core/peer.h"
 
 typedef struct gb_debt {
-    uint64_t amount; /* versions and listed writes */
+    bool are_versions_known; /* otherwise `amount` may be too low */
+    uint64_t amount;         /* versions and listed writes */
     /* A dial, an answer or the like is awaited. Each new link repeats such steps, so finishing one
      * is no progress while an amount remains. */
     bool has_step;
@@ -30,7 +31,7 @@ typedef struct gb_debtor {
     uint64_t amount_to_beat; /* the least that an earlier link has left, since the last progress */
     uint64_t staged_most;    /* a reset that starts again is no progress below this */
     gb_time_us advanced_at;  /* of the look before the first idle one */
-    uint32_t idle_looks;     /* that found a debt and no progress, since the last progress */
+    uint32_t idle_looks;     /* with a debt since the last progress, less those without one */
     bool is_passed_over;
 } gb_debtor;
 

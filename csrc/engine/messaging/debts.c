@@ -63,6 +63,7 @@ static void add_lane(const gb_engine *e, const gb_link *link, const gb_peer *ori
 static void add_link(const gb_engine *e, const gb_link *link, gb_debt *debt)
 {
     debt->link = link->id;
+    debt->are_versions_known = link->sync.has_goals;
     debt->arrived = gb_parser_pending_size(link->parser);
     debt->has_step |= !link->sync.has_goals || !link->peer->has_record;
     debt->has_step |= link->inventory.state == INVENTORY_ASKED || gb_link_has_transfer(e, link);

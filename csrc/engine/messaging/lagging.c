@@ -13,6 +13,8 @@
 #define LAGGING_LOOKS 10u
 /* The answers and the exchanges that follow them should be complete by then. */
 #define ASKING_LOOKS (LAGGING_LOOKS - 2)
+/* A member that has recovered is in good standing after so many looks at the latest. */
+#define IDLE_LOOKS_MAX (2 * LAGGING_LOOKS)
 /* A single look can fall between a request and its answer. */
 #define NAMING_LOOKS 2u
 
@@ -50,18 +52,16 @@ static bool reserve_debtors(gb_engine *e)
     return true;
 }
 
+/* Only a transfer that goes on counts. A link that stalls again and again may deliver a few small
+ * updates each time, and each new link brings a new debt. */
 static bool has_advanced(const gb_debtor *debtor, const gb_debt *now)
 {
     const gb_debt *last = &debtor->debt;
-    if (!gb_debt_is_open(now)) {
-        return now->link != 0;
-    }
-    /* A debt also shrinks when a link closes, and each new link may deliver a few small updates
-     * before it stalls again. */
-    if (now->link != last->link) {
+    if (!gb_debt_is_open(now) || now->link != last->link) {
         return false;
     }
-    bool has_shrunk = now->amount < last->amount && now->amount < debtor->amount_to_beat;
+    bool has_shrunk =
+        now->amount > 0 && now->amount < last->amount && now->amount < debtor->amount_to_beat;
     bool is_large_value_arriving = now->arrived > GB_CHUNK_SIZE && now->arrived > last->arrived;
     return has_shrunk || now->staged > debtor->staged_most || is_large_value_arriving;
 }
@@ -76,24 +76,28 @@ static bool measure(gb_engine *e, const gb_peer *peer)
     if (debtor->is_passed_over) {
         return false;
     }
+    const gb_debt last = debtor->debt;
     const gb_debt now = gb_debt_of(e, peer);
     bool is_progress = has_advanced(debtor, &now);
-    bool was_awaited = gb_debt_is_open(&debtor->debt);
+    bool is_settled = now.link != 0 && !gb_debt_is_open(&now);
+    debtor->debt = now;
     if (is_progress) {
         debtor->idle_looks = 0;
         debtor->staged_most = now.staged;
         debtor->amount_to_beat = UINT64_MAX;
-    } else if (now.link != debtor->debt.link && debtor->debt.link != 0 && debtor->debt.amount > 0) {
-        debtor->amount_to_beat = earlier(debtor->amount_to_beat, debtor->debt.amount);
+    } else if (now.link != last.link && last.link != 0 && last.are_versions_known) {
+        debtor->amount_to_beat = earlier(debtor->amount_to_beat, last.amount);
     }
     if (debtor->idle_looks == 0) {
         debtor->advanced_at = e->now;
     }
-    if (!is_progress && gb_debt_is_open(&now) && debtor->idle_looks < UINT32_MAX) {
-        debtor->idle_looks++;
+    if (is_settled) {
+        /* One look can fall between two debts, so it does not clear the count. */
+        debtor->idle_looks -= debtor->idle_looks > 0 ? 1 : 0;
+    } else if (!is_progress && gb_debt_is_open(&now)) {
+        debtor->idle_looks = (uint32_t)earlier(debtor->idle_looks + 1, IDLE_LOOKS_MAX);
     }
-    debtor->debt = now;
-    return is_progress && was_awaited;
+    return is_progress || (is_settled && gb_debt_is_open(&last));
 }
 
 static bool is_idle(const gb_debtor *debtor, uint32_t looks)
