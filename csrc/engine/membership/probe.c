@@ -123,6 +123,7 @@ static void start_for_peer(gb_engine *e, gb_slice name, uint64_t generation, gb_
         ping_target(e, op, target->link);
     }
     gb_probe_op_dial_or_defer(e, op);
+    op_keep_link(op, asker);
 }
 
 static void start_proof(gb_engine *e, gb_slice name, uint64_t generation)

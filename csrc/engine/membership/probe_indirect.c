@@ -25,6 +25,7 @@ static void ask_helper(gb_engine *e, gb_probe_op *op, gb_link *link)
     op->link = link->id;
     op->request_id = engine_request_no(e);
     op->deadline = e->now + 2 * e->settings.probe_timeout_us + REPLY_ALLOWANCE;
+    op_keep_link(op, link);
     gb_probe probe = {.name = op_name(op), .generation = op->generation};
     (void)link_encoded(e, link, gb_probe_encode(&link->out, op->request_id, &probe));
 }

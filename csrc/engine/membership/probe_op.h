@@ -18,6 +18,7 @@
 #define GB_ENGINE_MEMBERSHIP_PROBE_OP_H
 
 #include "engine/core/base.h"
+#include "engine/core/link.h"
 #include "engine/membership/probe.h"
 #include "platform/limits.h"
 #include "platform/list.h"
@@ -124,6 +125,15 @@ static inline bool op_is_sibling(const gb_probe_op *op, const gb_probe_op *other
 {
     return other != op && other->generation == op->generation && op_may_share(op) &&
            op_may_share(other) && gb_slice_equal(op_name(other), op_name(op));
+}
+
+/* A link outside the rings closes when its work is done. That would fail a probe that waits for a
+ * frame on it. */
+static inline void op_keep_link(const gb_probe_op *op, gb_link *link)
+{
+    if (link->messages.kept_until < op->deadline) {
+        link->messages.kept_until = op->deadline;
+    }
 }
 
 /* ---- probe_op.c ------------------------------------------------------------------------------ */

@@ -35,14 +35,19 @@ static void probe_three_times(world *w)
     world_flush(w, PROBER);
 }
 
-static void ask_helper(world *w)
+static void ask_about(world *w, uint32_t asker, uint32_t helper, uint32_t target)
 {
     gb_action action = {.kind = GB_ACT_PROBE_THROUGH,
-                        .name = gb_slice_from_str(w->nodes[TARGET].name),
-                        .generation = w->nodes[TARGET].generation,
-                        .helper = gb_slice_from_str(w->nodes[HELPER].name)};
-    gb_engine_act(w->nodes[PROBER].engine, w->now, &action);
-    world_flush(w, PROBER);
+                        .name = gb_slice_from_str(w->nodes[target].name),
+                        .generation = w->nodes[target].generation,
+                        .helper = gb_slice_from_str(w->nodes[helper].name)};
+    gb_engine_act(w->nodes[asker].engine, w->now, &action);
+    world_flush(w, asker);
+}
+
+static void ask_helper(world *w)
+{
+    ask_about(w, PROBER, HELPER, TARGET);
 }
 
 GB_TEST(probe_cost, a_check_of_a_healthy_member_makes_one_connection)
@@ -177,4 +182,47 @@ GB_TEST(probe_cost, a_working_link_shows_life_although_the_dial_fails)
     expect_true(events[GB_EVENT_ACTIVITY] + events[GB_EVENT_HEARTBEAT] > before);
     expect_uint(outcomes[GB_PROBE_ANSWERED], 0);
     world_close(w);
+}
+
+enum { RING_NODES = 24 };
+
+static uint32_t first_unlinked(world *w, uint32_t first)
+{
+    uint32_t k = first;
+    while (peer_at(w->nodes[PROBER].engine, world_participant(w, PROBER, k)->slot)->link != NULL) {
+        k++;
+    }
+    return k;
+}
+
+/* The probes follow each other so closely that one is always under way. */
+GB_TEST(probe_cost, a_link_that_was_dialled_for_one_probe_stays_for_the_next)
+{
+    for (int is_dialled_by_helper = 0; is_dialled_by_helper < 2; is_dialled_by_helper++) {
+        uint32_t outcomes[8] = {0};
+        world_options options = {.node_count = RING_NODES,
+                                 .latency_us = 20 * WORLD_MS,
+                                 .has_detector = true,
+                                 .on_event = count_outcome,
+                                 .on_event_user = outcomes};
+        world *w = world_open(t, &options);
+        for (uint32_t i = 0; i < RING_NODES; i++) {
+            world_start(w, i, 0);
+        }
+        world_run(w, 60 * WORLD_S);
+        uint32_t helper = first_unlinked(w, 1);
+        uint32_t target = first_unlinked(w, helper + 1);
+        if (is_dialled_by_helper) {
+            ask_about(w, helper, PROBER, target);
+            world_run(w, 300 * WORLD_MS);
+        }
+        for (uint32_t i = 0; i < 100; i++) {
+            ask_about(w, PROBER, helper, target);
+            world_run(w, 30 * WORLD_MS);
+        }
+        world_run(w, 3 * WORLD_S);
+        expect_uint(outcomes[GB_PROBE_ANSWERED], 100);
+        expect_uint(first_unlinked(w, 1), helper);
+        world_close(w);
+    }
 }
