@@ -184,6 +184,7 @@ static void tick_detector(gb_detector *d)
         collect_evidence(d);
         gb_fd_find_component(d);
         review_together(d);
+        gb_fd_expire_detours(d);
     }
     gb_fd_adapt_ticks(d);
 }

@@ -210,9 +210,16 @@ static void note_dial_result(gb_detector *d, gb_fd_member *m, const gb_event *ev
 static void note_helper_result(gb_detector *d, gb_fd_member *m, const gb_event *event)
 {
     m->round.helpers_pending -= m->round.helpers_pending > 0 ? 1 : 0;
+    gb_fd_member *helper = gb_fd_find(d, event->accuser);
     if (event->outcome != GB_PROBE_ANSWERED) {
+        if (helper != NULL && helper->state == GB_FD_ALIVE) {
+            helper->doubted_at = d->now;
+        }
         note_failed_probe(d, m);
         return;
+    }
+    if (helper != NULL) {
+        gb_fd_note_detour(d, m, helper);
     }
     if (m->round.cause != GB_FD_NO_ROUND) {
         gb_fd_grow_patience(m);

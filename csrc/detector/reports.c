@@ -53,6 +53,7 @@ static gb_fd_member *store_report(gb_detector *d, const gb_event *event)
     r->generation = event->generation;
     r->incarnation = event->incarnation;
     r->reason = event->reason;
+    gb_fd_doubt_detours(d, by);
     d->is_component_stale = true;
     return m;
 }
@@ -123,6 +124,7 @@ void gb_fd_report_member(gb_detector *d, gb_fd_member *m, uint8_t reason)
 {
     if (m->own_reason == 0 || (reason == GB_ACCUSE_CRASHED && m->own_reason != reason)) {
         m->own_reason = reason;
+        gb_fd_forget_detour(d, m);
         d->is_component_stale = true;
         gb_fd_owe(d, m, GB_FD_OWES_ACCUSE);
         gb_fd_review(d, m);

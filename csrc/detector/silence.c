@@ -99,11 +99,11 @@ void gb_fd_note_bytes(gb_detector *d, gb_fd_member *m)
     if (!gb_fd_is_linked(m)) {
         m->link.state = GB_FD_LINK_HEARD;
         m->link.round_trip_us = 0;
-        m->patience = 0;
         d->is_component_stale = d->is_component_stale || !m->is_in_component;
         gb_fd_plan_verification(d, m);
         gb_fd_forget_heartbeat_intervals(d, m);
     }
+    m->patience = 0;
     gb_fd_accept_sign_of_life(d, m);
 }
 

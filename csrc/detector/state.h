@@ -12,8 +12,9 @@
  *   decision.c    A majority of the observers makes the member dead. Start reading here.
  *
  * detector.c takes the events, and actions.c hands out the actions. rounds.c runs the probes,
- * members.c follows the cluster map, states.c changes a member's state, own_loop.c keeps a paused
- * or busy node from blaming others, and ticks.c lets a calm one sleep.
+ * helpers.c chooses their helpers, members.c follows the cluster map, states.c changes a member's
+ * state, own_loop.c keeps a paused or busy node from blaming others, and ticks.c lets a calm one
+ * sleep.
  */
 #ifndef GB_DETECTOR_STATE_H
 #define GB_DETECTOR_STATE_H
@@ -30,6 +31,8 @@
 /* Up to this many members all observe each other. Every detector of a cluster must agree on it. */
 #define GB_FD_MESH_MAX 16
 #define GB_FD_HELPERS_MAX 32
+/* Twice as many as a node has neighbours in the largest mesh. */
+#define GB_FD_DETOURS_MAX 32
 
 typedef struct gb_fd_member gb_fd_member;
 
@@ -130,6 +133,7 @@ struct gb_fd_member {
     uint8_t owes;
     gb_fd_state state;
     union {
+        gb_time_us doubted_at;     /* ALIVE: when it last returned, or failed as a helper */
         gb_fd_suspicion suspicion; /* SUSPECT */
         bool is_revival_candidate; /* DEAD: there was a sign of life since the last tick */
     };
@@ -159,6 +163,12 @@ struct gb_fd_member {
     bool is_observed;                  /* this node is its neighbour within the component */
     uint32_t positions[GB_RING_COUNT]; /* on the live rings, while the component is searched */
 };
+
+/* The helper that last reached a member. */
+typedef struct gb_fd_detour {
+    gb_fd_member *member;
+    gb_fd_member *helper;
+} gb_fd_detour;
 
 typedef struct gb_fd_place {
     uint64_t place;
@@ -223,6 +233,9 @@ struct gb_detector {
     gb_fd_member *helpers[GB_FD_HELPERS_MAX]; /* yet to be asked about `helped` */
     uint32_t helper_count;
     gb_fd_member *helped;
+
+    gb_fd_detour detours[GB_FD_DETOURS_MAX]; /* oldest first, at most one for each member */
+    uint32_t detour_count;
 };
 
 /* The first repeated probe comes before a majority can have decided, so that its reporter can
@@ -265,6 +278,12 @@ static inline bool gb_fd_is_watched(const gb_detector *d, const gb_fd_member *m)
 static inline bool gb_fd_is_linked(const gb_fd_member *m)
 {
     return m->link.state == GB_FD_LINK_HEARD || m->link.state == GB_FD_LINK_SILENT;
+}
+
+/* Since its last bytes, the member has refuted this node's report or answered only a helper. */
+static inline bool gb_fd_is_out_of_reach(const gb_fd_member *m)
+{
+    return m->patience > 0;
 }
 
 static inline bool gb_fd_contains(gb_fd_member *const *members, uint32_t count,
@@ -382,8 +401,17 @@ void gb_fd_cancel_round(gb_detector *d, gb_fd_member *m);
 void gb_fd_end_overdue_round(gb_detector *d, gb_fd_member *m);
 void gb_fd_dial(gb_detector *d, gb_fd_member *m, uint8_t count);
 uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m, gb_fd_cause cause);
+bool gb_fd_is_repeated(gb_fd_cause cause);
+
+/* ---- helpers.c ------------------------------------------------------------------------------- */
+
 /* Fills d->helpers for the current round of `m`. */
 void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m);
+void gb_fd_note_detour(gb_detector *d, gb_fd_member *m, gb_fd_member *helper);
+void gb_fd_forget_detour(gb_detector *d, const gb_fd_member *m);
+void gb_fd_forget_detours_of_and_through(gb_detector *d, const gb_fd_member *m);
+void gb_fd_expire_detours(gb_detector *d);
+void gb_fd_doubt_detours(gb_detector *d, const gb_fd_member *helper);
 
 /* ---- decision.c ------------------------------------------------------------------------------ */
 

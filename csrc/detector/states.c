@@ -32,7 +32,12 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, gb_fd_state state)
         d->unsettled_until = d->now + d->options.suspicion_max_us;
     }
     m->state = state;
-    if (state == GB_FD_SUSPECT) {
+    if (state != GB_FD_ALIVE) {
+        gb_fd_doubt_detours(d, m);
+    }
+    if (state == GB_FD_ALIVE) {
+        m->doubted_at = d->now;
+    } else if (state == GB_FD_SUSPECT) {
         m->suspicion = (gb_fd_suspicion){.since = d->now};
         d->counts.suspicions++;
     } else if (state == GB_FD_DEAD) {

@@ -106,6 +106,7 @@ void gb_fd_remove(gb_detector *d, gb_fd_member *m)
         gb_list_remove(&m->in_owing);
     }
     d->helper_count = 0;
+    gb_fd_forget_detours_of_and_through(d, m);
     d->unknown_count -= gb_fd_is_known(m) ? 0 : 1;
     gb_list_remove(&m->in_table);
     (void)gb_hash_map_remove(&d->by_name, gb_hash_bytes(d->hash_seed, m->name), &m->name);

@@ -48,6 +48,8 @@ stage_simulate() {
     run_detection rack-crash --nodes 48 || status=1
     run_detection rack-failure --nodes 48 --handshake-cpu 5ms || status=1
     run_detection flip-flop --nodes 32 --duration 40s || status=1
+    run_detection detour --nodes 17 --seed 15 || status=1
+    run_detection detour --nodes 30 --seed 4 || status=1
     [ "$is_long" = no ] || run_long_detection || status=1
     check query timeout 600 "$gofer" simulate query --nodes 64 || status=1
     replay_regressions || status=1
@@ -77,6 +79,7 @@ run_long_detection() {
     run_detection freezes --nodes 32 || status=1
     run_detection loss --nodes 32 || status=1
     run_detection regions --nodes 30 || status=1
+    run_detection detour --nodes 60 --seed 13 || status=1
     run_detection lossy-minority --nodes 100 || status=1
     run_detection sick-accuser --nodes 64 || status=1
     return $status

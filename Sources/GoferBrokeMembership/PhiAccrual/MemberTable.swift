@@ -46,6 +46,8 @@ struct MemberDetail: Sendable {
     var neighbourSince = DetectorTime.zero
     /// The factor on its allowed silence while it has no link. See `isOverdue`.
     var patience: Int64 = 1
+    /// When it last returned from suspicion, or failed as a helper. See `searchDetour`.
+    var doubtedAt = DetectorTime.zero
     /// Delays the probe rounds that no new event calls for.
     var backoff = Backoff()
     /// See `isSoleObserver`.

@@ -98,6 +98,11 @@ extension PhiAccrualDetector {
         if self.reportedByUs.contains(slot) {
             self.learnFromFalseReport(slot)
         }
+        // A round that began before the refutation would report the new incarnation, and start the other observers' rounds again.
+        // A hang-up may be newer than the refutation, so its round goes on.
+        if !self.table[detail: slot].hasHungUp {
+            self.rounds[slot] = nil
+        }
         self.table[slot].incarnation = incarnation
         self.restartSilence(slot)
         self.dropOutdatedReports(of: slot)

@@ -176,9 +176,11 @@ extension PhiAccrualDetector {
 
     private mutating func noteHelperResult(_ slot: Slot, helper: Slot, _ outcome: ProbeOutcome) {
         guard outcome == .answered else {
+            self.table[detail: helper].doubtedAt = self.now
             self.noteFailedHelper(slot, helper: helper)
             return
         }
+        self.noteDetour(to: slot, through: helper)
         let hasFailedToReach = self.rounds[slot]?.running?.hasFailedDial ?? self.reportedByUs.contains(slot)
         if hasFailedToReach {
             self.health.wasDoubted(now: self.now)

@@ -66,6 +66,7 @@ extension PhiAccrualDetector {
             )
             self.add(report, of: slot)
             self.reportedByUs.insert(slot)
+            self.forgetDetour(to: slot)
         }
         self.publishOwnReport(of: slot)
         self.component.isStale = true
@@ -122,6 +123,7 @@ extension PhiAccrualDetector {
         let isNew = previous?.saysTheSame(as: report) != true
         if isNew {
             self.record(.accused(by: accusation.accuser, reason: report.reason), of: slot)
+            self.doubtDetours(through: reporter)
         }
         if report.hasVerdict, isNew || previous?.hasVerdict == false {
             self.record(.verdict(by: accusation.accuser), of: slot)

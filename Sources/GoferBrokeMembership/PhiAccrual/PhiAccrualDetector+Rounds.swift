@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs probe rounds: queues them, chooses their helpers and timeouts, and collects their failures.
+// Runs probe rounds: queues them, chooses their timeouts, and collects their failures.
 
 extension PhiAccrualDetector {
     /// With the default `ProbeTimeout`, a patient dial outlasts the retransmission of a lost SYN after one second.
@@ -34,7 +34,7 @@ extension PhiAccrualDetector {
     }
 
     mutating func startRound(_ slot: Slot, _ cause: ProbeCause, repeatsLeft: Int) {
-        let helpers = cause.asksHelpers ? self.chooseHelpers(for: slot, cause) : self.provenHelper(for: slot)
+        let helpers = self.chooseHelpers(for: slot, cause)
         let timeout = self.dialTimeout(slot, isPatient: cause.isPatient)
         let dials = self.settings.parallelProbes
         // A helper needs one timeout for its own dial, and its result may take another.
@@ -69,34 +69,6 @@ extension PhiAccrualDetector {
 
     static func boundedAnswerTime(_ duration: Duration) -> Microseconds {
         min(max(duration.wholeMicroseconds, 0), Self.longestAdaptedTimeout)
-    }
-
-    // MARK: - Helpers
-
-    /// Chooses at random among the member's other observers that may reach it.
-    private mutating func chooseHelpers(for slot: Slot, _ cause: ProbeCause) -> [Slot] {
-        var observers = self.liveNeighbours(of: slot).filter { self.mayReach(slot, helper: $0) }
-        for place in observers.indices {
-            observers.swapAt(place, place + self.random.index(below: observers.count - place))
-        }
-        if cause == .overdue, self.settings.helperCount > 0 {
-            // If the member cannot be dialled, only a node with a link to it can reach it. This node cannot know which ones have one.
-            return observers + self.links.slots.filter { self.mayReach(slot, helper: $0) && !observers.contains($0) }
-        }
-        let linked = observers.filter(self.links.contains)
-        // A helper without a link must be dialled first. Only a round of recovery has time for that.
-        let unlinked = cause == .recovery ? observers.filter { !self.links.contains($0) } : []
-        return Array((linked + unlinked).prefix(self.settings.helperCount))
-    }
-
-    /// A helper that has just reached the member is asked in every round. This node may be part of a majority that is cut off.
-    private func provenHelper(for slot: Slot) -> [Slot] {
-        guard let helper = self.answers[slot]?.toHelper?.helper, self.mayReach(slot, helper: helper) else { return [] }
-        return [helper]
-    }
-
-    private func mayReach(_ slot: Slot, helper: Slot) -> Bool {
-        helper != .own && self.table[helper].status == .alive && !self.isReported(slot) { $0.reporter == helper }
     }
 
     // MARK: - Failures
@@ -153,6 +125,7 @@ extension PhiAccrualDetector {
         self.rounds[member] = nil
         self.answers[member] = nil
         self.roundQueue.remove(member)
+        self.detours.removeAll { $0.member == member || $0.helper == member }
         for slot in self.rounds.slots {
             guard var round = self.rounds[slot]?.running else { continue }
             round.helpersPending.removeAll { $0 == member }

@@ -51,6 +51,11 @@ extension PhiAccrualDetector {
         self.table[detail: slot].patience = min(2 * self.table[detail: slot].patience, Self.longestPatience)
     }
 
+    /// Whether the member has refuted this node's report or answered a helper since its last heartbeat.
+    func isOutOfReach(_ slot: Slot) -> Bool {
+        self.table[detail: slot].patience > 1
+    }
+
     /// Bytes from the member, or an answer to a probe of this node or a helper, outweigh all earlier silence. They end the probe round and
     /// this node's report.
     mutating func acceptSignOfLife(_ slot: Slot) {
@@ -120,6 +125,7 @@ extension PhiAccrualDetector {
 
     mutating func noteHeartbeat(_ slot: Slot, roundTrip: Duration?) {
         self.ensureLink(slot)
+        self.table[detail: slot].patience = 1
         self.acceptSignOfLife(slot)
         if let last = self.links[slot]?.lastHeartbeat {
             self.noteInterval(self.now.micros(since: last), of: slot)

@@ -19,6 +19,7 @@ extension PhiAccrualDetector {
         assert(record.status != .alive)
         self.setState(slot, .alive)
         self.table[detail: slot].backoff.pause = 0
+        self.table[detail: slot].doubtedAt = self.now
         self.record(.declaredAlive, of: slot)
         self.actions.append(
             .declareAlive(target: self.table.name(of: slot), generation: record.generation, incarnation: record.incarnation)
@@ -52,6 +53,9 @@ extension PhiAccrualDetector {
         guard state.status != before else { return }
         if state.status < before, before != .left {
             self.network.lastReturn = self.now
+        }
+        if state.status != .alive {
+            self.doubtDetours(through: slot)
         }
         switch before {
         case .suspect: self.suspects.remove(slot)

@@ -10,8 +10,9 @@
 //   +Component   Every node computes the member's observers among the members that it can still reach.
 //   +Decision    A majority of the observers makes the member dead, unless it refutes in time. Start reading here.
 //
-// +Rounds runs the probes, +Members follows the cluster map, +States changes a member's state, and +OwnLoop keeps a paused or busy
-// node from blaming others. docs/internals/ALGORITHM.md lists the rules by the names of their functions. csrc/detector has the same files.
+// +Rounds runs the probes, +Helpers chooses their helpers, +Members follows the cluster map, +States changes a member's state, and
+// +OwnLoop keeps a paused or busy node from blaming others. docs/internals/ALGORITHM.md lists the rules by the names of their
+// functions. csrc/detector has the same files.
 
 /// The default failure detector. It turns silence into a probe, a failed probe into a suspicion report, and the reports of a majority
 /// of a member's observers into a death.
@@ -62,6 +63,8 @@ public struct PhiAccrualDetector: FailureDetector {
     var rounds = SlotMap<RoundState>()
     var roundQueue: RoundQueue
     var answers = SlotMap<RecentAnswers>()
+    /// Oldest first, with at most one for each member.
+    var detours: [Detour] = []
 
     /// By target, with one report for each reporter. Those of non-observers are kept too, because a reporter can become an observer.
     var reports = SlotMap<[Report]>()
@@ -152,6 +155,7 @@ public struct PhiAccrualDetector: FailureDetector {
         self.watchUnlinkedNeighbours()
         self.resumePostponedRounds()
         self.expireAnswers()
+        self.expireDetours()
 
         // Decide, with observers that reflect that evidence.
         let hasChanged = self.component.isStale

@@ -39,7 +39,7 @@ public struct Scenario: Sendable {
     public static let all: [Scenario] = [
         .idle, .killedProcess, .silentHost, .freezes, .loss, .lossyMinority, .flipFlop, .massCrash, .rackCrash, .startStorm, .splitHeal,
         .sickAccuser, .ghosts, .linkChurn, .bigJoiner, .regions, .zones, .query, .paperReconciliation, .paperFlowControl, .memberChanges,
-        .rackFailure, .slowLink,
+        .rackFailure, .slowLink, .detour,
     ]
 
     /// The scenario with that name; nil if there is none.

@@ -22,6 +22,7 @@ extension PhiAccrualDetector {
         if self.table.hasDetail(slot) { return "free, but has a detail" }
         if self.links.contains(slot) || self.rounds.contains(slot) || self.roundQueue.contains(slot) { return "free, but linked or probed" }
         if self.reports.contains(slot) || self.answers.contains(slot) { return "free, but has reports or answers" }
+        if self.detours.contains(where: { $0.member == slot || $0.helper == slot }) { return "free, but part of a detour" }
         return nil
     }
 

@@ -19,6 +19,8 @@ typedef struct peer {
     bool is_quiet;          /* sends no heartbeats */
     uint8_t outcome;        /* of a dial */
     bool answers_helpers;   /* although dials fail */
+    uint32_t bridge;        /* the one helper that reaches it although dials fail; 0: none */
+    uint32_t times_asked;   /* as a helper */
     uint32_t dials_waiting; /* they time out at `dials_end_at` */
     gb_time_us dials_end_at;
     uint32_t dials;
@@ -82,8 +84,11 @@ static void take_actions(rig *r)
                 give(r, k, result);
             }
         } else if (action.kind == GB_ACT_PROBE_THROUGH) {
-            result.accuser = name_of(r, index_of(r, action.helper));
-            result.outcome = p->answers_helpers ? GB_PROBE_ANSWERED : p->outcome;
+            uint32_t helper = index_of(r, action.helper);
+            bool is_answered = p->answers_helpers || helper == p->bridge;
+            r->peers[helper].times_asked++;
+            result.accuser = name_of(r, helper);
+            result.outcome = is_answered ? GB_PROBE_ANSWERED : p->outcome;
             give(r, k, result);
         } else if (action.kind == GB_ACT_ACCUSE || action.kind == GB_ACT_RETRACT) {
             p->reason = action.reason;
@@ -486,6 +491,117 @@ static void report_by_observers(rig *r, uint32_t k, uint64_t apart)
         report(r, index_of(r, observers.members[i]->name), k, GB_ACCUSE_SILENT);
         run(r, i == 0 ? apart : 0);
     }
+}
+
+/* Only `bridge` reaches the neighbour of member 0 that this returns. */
+static uint32_t cut_off_a_neighbour(rig *r, uint32_t bridge)
+{
+    uint32_t k = 1;
+    while (r->peers[k].is_quiet || !gb_fd_find(r->d, name_of(r, k))->is_neighbour) {
+        k++;
+    }
+    silence(r, k)->bridge = bridge;
+    tell(r, k, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_TIMED_OUT});
+    return k;
+}
+
+/* Member `k` refutes each report of member 0. */
+static void run_with_refutations(rig *r, uint32_t k, uint64_t duration)
+{
+    for (gb_time_us end = r->now + duration; r->now < end;) {
+        run(r, 100 * MS);
+        if (r->peers[k].reason != 0) {
+            update(r, k, 1, r->peers[k].reports);
+        }
+    }
+}
+
+/* The last member that neither observes member 0 nor has a link to it, and so is no usual helper.
+ */
+static uint32_t rig_open_with_bridge(rig *r, gb_test *t)
+{
+    rig_open(r, t, MEMBERS_MAX);
+    uint32_t k = MEMBERS_MAX - 1;
+    while (gb_fd_find(r->d, name_of(r, k))->is_observed) {
+        k--;
+    }
+    r->peers[k].is_quiet = true;
+    tell(r, k, (gb_event){.kind = GB_EVENT_LINK_CLOSED, .cause = GB_CLOSE_BY_US});
+    return k;
+}
+
+GB_TEST(detector, a_search_begins_with_the_member_that_was_never_suspected)
+{
+    rig r;
+    uint32_t bridge = rig_open_with_bridge(&r, t);
+    for (uint32_t k = 1; k < r.count; k++) {
+        if (k != bridge) {
+            report(&r, bridge, k, GB_ACCUSE_SILENT);
+            tell(&r, k, (gb_event){.kind = GB_EVENT_RETRACTION, .accuser = name_of(&r, bridge)});
+        }
+    }
+    uint32_t k = cut_off_a_neighbour(&r, bridge);
+    run_with_refutations(&r, k, 600 * S);
+    expect_uint(r.peers[k].reports, 1);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_search_asks_every_member_in_turn_and_its_result_serves_other_members)
+{
+    rig r;
+    uint32_t bridge = rig_open_with_bridge(&r, t);
+    uint32_t first = cut_off_a_neighbour(&r, bridge);
+    run_with_refutations(&r, first, 1200 * S);
+    expect_true(r.peers[first].reports <= MEMBERS_MAX / 8);
+    uint32_t second = cut_off_a_neighbour(&r, bridge);
+    run(&r, 600 * S);
+    expect_uint(r.peers[second].reports, 0);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, the_end_of_a_detour_is_noticed_when_its_helper_reports_or_is_reported)
+{
+    for (int is_reported = 0; is_reported < 2; is_reported++) {
+        rig r;
+        rig_open(&r, t, 5);
+        uint32_t k = cut_off_a_neighbour(&r, 4);
+        run(&r, 120 * S);
+        r.peers[k].bridge = 0;
+        run(&r, 2 * S);
+        expect_uint(r.peers[k].reports, 0);
+        report(&r, is_reported ? 3 : 4, is_reported ? 4 : 3, GB_ACCUSE_SILENT);
+        run(&r, 1500 * MS);
+        expect_uint(r.peers[k].reports, 1);
+        gb_detector_close(r.d);
+    }
+}
+
+GB_TEST(detector, a_detour_and_a_search_end_when_the_member_is_heard_again)
+{
+    rig r;
+    uint32_t bridge = rig_open_with_bridge(&r, t);
+    uint32_t k = cut_off_a_neighbour(&r, bridge);
+    run_with_refutations(&r, k, 1200 * S);
+    expect_uint(r.d->detour_count, 1);
+    r.peers[k].is_quiet = false;
+    run(&r, 15 * S);
+    expect_uint(r.d->detour_count, 0);
+    r.peers[bridge].times_asked = 0;
+    cut_off_a_neighbour(&r, bridge);
+    expect_uint(r.peers[bridge].times_asked, 0);
+    gb_detector_close(r.d);
+}
+
+GB_TEST(detector, a_forgotten_helper_is_not_asked)
+{
+    rig r;
+    rig_open(&r, t, 5);
+    uint32_t k = cut_off_a_neighbour(&r, 4);
+    tell(&r, 4, (gb_event){.kind = GB_EVENT_MEMBER, .change = GB_CHANGE_FORGOTTEN});
+    run(&r, 10 * S);
+    expect_uint(r.peers[4].times_asked, 1);
+    expect_uint(r.peers[k].reports, 1);
+    gb_detector_close(r.d);
 }
 
 GB_TEST(detector, only_its_observers_dial_a_silent_member)
