@@ -71,6 +71,13 @@ static bool awaits_voucher(const gb_engine *e)
     return false;
 }
 
+/* The first witness may be stalled, and the others must answer before a new link stops waiting. */
+static uint64_t repeat_pause(const gb_engine *e)
+{
+    bool is_urgent = e->timeline.checks != CHECKS_DONE && awaits_voucher(e);
+    return is_urgent ? VOUCH_PATIENCE_WITH_VALUES / 2 : REPEAT_PAUSE;
+}
+
 static void send_ping(gb_engine *e, gb_link *link)
 {
     link->continuity.ping = e->timeline.ping;
@@ -86,14 +93,15 @@ static GB_NOINLINE gb_time_us begin_ping(gb_engine *e)
     gb_timeline_on_ping(e, engine_request_no(e));
     gb_reissue_ask(e);
     send_ping(e, witness);
-    return e->now + REPEAT_PAUSE;
+    return e->now + repeat_pause(e);
 }
 
 static GB_NOINLINE gb_time_us repeat_ping(gb_engine *e)
 {
     const gb_timeline *t = &e->timeline;
-    if (e->now < t->asked.at + REPEAT_PAUSE) {
-        return t->asked.at + REPEAT_PAUSE;
+    gb_time_us repeat_at = t->asked.at + repeat_pause(e);
+    if (e->now < repeat_at) {
+        return repeat_at;
     }
     GB_LIST_EACH(node, &e->table.links)
     {

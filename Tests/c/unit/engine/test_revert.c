@@ -675,6 +675,24 @@ GB_TEST(revert, a_frozen_member_does_not_make_a_new_link_a_break)
     }
 }
 
+/* A break would hold up all receipts until the new link has been compared. */
+GB_TEST(revert, a_blocked_witness_is_replaced_before_own_values_stop_waiting)
+{
+    for (uint32_t frozen = 0; frozen < VM; frozen++) {
+        lab l;
+        world *w = open_lab(&l, t, 0);
+        w->nodes[frozen].is_frozen = true;
+        peer_at(engine(w, VM), world_participant(w, VM, frozen)->slot)->link->heard_at = w->now;
+        world_set(w, VM, "kept", "again");
+        world_flush(w, VM);
+        start(w, 3, VM, (start_options){0});
+        world_run(w, WORLD_S);
+        const gb_peer *joiner = peer_at(engine(w, VM), world_participant(w, VM, 3)->slot);
+        expect_uint(joiner->link->continuity.check, CHECK_VOUCHED);
+        close_lab(&l);
+    }
+}
+
 GB_TEST(revert, silent_old_links_hold_up_an_own_value_for_a_quarter_of_a_second)
 {
     lab l;
