@@ -5659,6 +5659,10 @@ static inline bool lane_is_data(gb_lane lane)
 #define ENGINE_MARKER_KEY "timeline"
 
 
+#define EVIDENCE_IN_LANE "a peer has changes of this node that this process has not made"
+#define EVIDENCE_IN_TABLE "a peer has shared writes of this process that it has not made"
+
+
 
 typedef enum gb_timeline_state {
     TIMELINE_STEADY,
@@ -5746,7 +5750,8 @@ bool gb_timeline_on_pong(gb_engine *e, const gb_link *link, uint32_t request_id)
 
 void gb_timeline_on_break(gb_timeline *t);
 
-void gb_timeline_on_evidence(gb_timeline *t);
+
+void gb_timeline_on_evidence(gb_engine *e, const gb_link *link, const char *reason);
 
 void gb_timeline_on_adopted(gb_timeline *t, uint64_t version, bool is_end);
 
@@ -5765,6 +5770,7 @@ void gb_timeline_check(const gb_engine *e);
 
 typedef enum gb_link_check {
     CHECK_OPEN,
+    CHECK_CLAIMED,
     CHECK_AHEAD,
     CHECK_COMPARING,
     CHECK_SAMPLING,
@@ -5781,6 +5787,13 @@ typedef struct gb_link_continuity {
     uint32_t ping;
     gb_time_us until;
     uint64_t compared_to[GB_LANE_COUNT];
+    gb_time_us next_claim_at;
+
+    struct {
+        uint8_t lanes;
+        gb_time_us at;
+        uint64_t pause_us;
+    } repeat;
 } gb_link_continuity;
 
 static inline bool gb_link_check_is_done(gb_link_check check)
@@ -5790,7 +5803,7 @@ static inline bool gb_link_check_is_done(gb_link_check check)
 
 static inline bool gb_link_check_is_waiting(gb_link_check check)
 {
-    return check == CHECK_OPEN || check == CHECK_AHEAD;
+    return check == CHECK_OPEN || check == CHECK_CLAIMED || check == CHECK_AHEAD;
 }
 
 bool gb_timeline_has_verified(const gb_link *link);
@@ -5801,7 +5814,10 @@ void gb_timeline_on_link_opened(gb_engine *e, gb_link *link);
 
 void gb_timeline_on_link_lost(gb_engine *e, const gb_link *link, uint64_t user_version);
 
+
 void gb_timeline_on_peer_ahead(gb_engine *e, gb_link *link);
+
+void gb_timeline_on_deltas_ahead(gb_engine *e, gb_link *link);
 
 void gb_timeline_on_lanes_requested(gb_link *link, gb_link_check check, uint8_t lanes);
 void gb_timeline_on_lanes_compared(gb_link *link, uint8_t lanes);
@@ -6087,17 +6103,8 @@ typedef enum gb_values_met {
 typedef struct gb_sync_goal {
     uint64_t generation;
     uint64_t version[GB_LANE_COUNT];
+    uint16_t stated_by[GB_LANE_COUNT];
 } gb_sync_goal;
-
-
-typedef struct gb_sync_progress {
-    gb_time_us look_at;
-    gb_time_us advanced_at;
-    uint64_t reached;
-    uint64_t lag;
-    size_t arrived;
-    uint64_t link_sum;
-} gb_sync_progress;
 
 struct gb_engine {
     const gb_allocator *allocator;
@@ -6117,6 +6124,12 @@ struct gb_engine {
     uint32_t client_count_max;
     uint32_t client_handshake_count_max;
     gb_engine_settings settings;
+
+
+    struct {
+        uint64_t given_us;
+        uint64_t in_force_us;
+    } acceptable_pause;
     gb_address *addresses;
     uint8_t address_count;
 
@@ -6186,6 +6199,11 @@ struct gb_engine {
         gb_time_us conflict_retry_at;
         gb_time_us verdicts_at;
         uint64_t renew_generation;
+
+        struct {
+            const char *reason;
+            char *peer;
+        } renewal;
         bool is_publish_due;
         bool has_spare_verdicts;
         bool is_introduced;
@@ -6375,7 +6393,12 @@ struct gb_engine {
         uint32_t goals_met;
         uint32_t pass_count;
         gb_time_us due_at;
-        gb_sync_progress progress;
+        gb_time_us look_at;
+
+        gb_time_us advanced_at;
+        struct gb_debtor *debtors;
+        uint32_t debtor_count;
+        bool passes_over;
     } sync;
 
 
@@ -6487,6 +6510,8 @@ gb_address *engine_copy_addresses(const gb_engine *e, const gb_address *addresse
 bool engine_is_own_address(const gb_engine *e, gb_slice host, uint16_t port);
 
 void engine_want_generation(gb_engine *e, uint64_t generation);
+
+void gb_engine_note_renewal(gb_engine *e, const gb_link *link, const char *reason);
 
 void self_refute(gb_engine *e, uint64_t incarnation);
 
@@ -6682,6 +6707,14 @@ typedef struct gb_link_inventory {
         *requests[2];
 } gb_link_inventory;
 
+
+typedef enum gb_source_state {
+    SOURCE_UNASKED,
+    SOURCE_ASKED,
+    SOURCE_COMPARING,
+    SOURCE_SYNCED,
+} gb_source_state;
+
 typedef struct gb_know_page gb_know_page;
 
 typedef struct gb_loose_index gb_loose_index;
@@ -6856,6 +6889,10 @@ typedef struct gb_link {
         uint32_t held_ping;
         gb_time_us pull_at;
         gb_time_us stalled_at;
+
+        gb_time_us measured_since;
+        uint64_t measured_bytes;
+        uint64_t rate;
     } pull;
 
 
@@ -6886,8 +6923,14 @@ typedef struct gb_link {
         size_t queued_bytes;
         bool is_retired;
         bool is_gossip_first;
-        bool has_sync_goals;
     } messages;
+
+
+    struct {
+        gb_source_state source;
+        bool has_goals;
+        bool owes_answer;
+    } sync;
 
     gb_link_continuity continuity;
     gb_link_inventory inventory;
@@ -7051,6 +7094,7 @@ typedef struct gb_peer {
     uint16_t news_ms;
     uint8_t dial_failures : 6;
     bool is_dial_delayed : 1;
+    bool has_restarted : 1;
     uint8_t record_flags : 3;
     bool is_behind_nat : 1;
     uint8_t answered_at : 4;
@@ -7346,6 +7390,10 @@ typedef struct gb_member_outline {
 
 bool gb_engine_outline_member(const gb_engine *e, uint32_t slot, gb_member_outline *out);
 
+
+
+void gb_engine_set_acceptable_pause(gb_engine *engine, uint64_t pause_us);
+
 #endif
 #line 1 "csrc/engine/shared/completeness.h"
 
@@ -7365,6 +7413,8 @@ typedef struct gb_completeness {
 
 
 gb_time_us gb_completeness_work(gb_engine *e, bool has_lanes);
+
+bool gb_completeness_is_restoring(const gb_engine *e, const gb_peer__peer *peer);
 
 bool gb_completeness_awaits_member(const gb_engine *e);
 
@@ -9491,6 +9541,28 @@ enum {
 gb_err gb_inventory_encode(gb_out *out, uint8_t type, uint32_t request_id, gb_slice summary);
 
 #endif
+#line 1 "csrc/codec/synced.h"
+
+
+#ifndef GB_CODEC_SYNCED_H
+#define GB_CODEC_SYNCED_H
+
+
+
+#define GB_FEATURE_SYNCED UINT64_C(0x1000)
+
+enum {
+    GB_FRAME_ASK_SYNCED = 34,
+    GB_FRAME_SYNCED = 35,
+};
+
+
+gb_err gb_ask_synced_encode(gb_out *out);
+
+
+gb_err gb_synced_encode(gb_out *out, const uint32_t *restarted, uint32_t count);
+
+#endif
 #line 1 "csrc/codec/traversal.h"
 
 
@@ -9619,6 +9691,7 @@ bool gb_detector_read_link(const gb_detector *detector, gb_slice name, double *p
 
 
 
+
 #ifndef GB_DETECTOR_STATE_H
 #define GB_DETECTOR_STATE_H
 
@@ -9634,6 +9707,8 @@ bool gb_detector_read_link(const gb_detector *detector, gb_slice name, double *p
 
 #define GB_FD_MESH_MAX 16
 #define GB_FD_HELPERS_MAX 32
+
+#define GB_FD_DETOURS_MAX 32
 
 typedef struct gb_fd_member gb_fd_member;
 
@@ -9734,6 +9809,7 @@ struct gb_fd_member {
     uint8_t owes;
     gb_fd_state state;
     union {
+        gb_time_us doubted_at;
         gb_fd_suspicion suspicion;
         bool is_revival_candidate;
     };
@@ -9763,6 +9839,12 @@ struct gb_fd_member {
     bool is_observed;
     uint32_t positions[GB_RING_COUNT];
 };
+
+
+typedef struct gb_fd_detour {
+    gb_fd_member *member;
+    gb_fd_member *helper;
+} gb_fd_detour;
 
 typedef struct gb_fd_place {
     uint64_t place;
@@ -9827,6 +9909,9 @@ struct gb_detector {
     gb_fd_member *helpers[GB_FD_HELPERS_MAX];
     uint32_t helper_count;
     gb_fd_member *helped;
+
+    gb_fd_detour detours[GB_FD_DETOURS_MAX];
+    uint32_t detour_count;
 };
 
 
@@ -9869,6 +9954,12 @@ static inline bool gb_fd_is_watched(const gb_detector *d, const gb_fd_member *m)
 static inline bool gb_fd_is_linked(const gb_fd_member *m)
 {
     return m->link.state == GB_FD_LINK_HEARD || m->link.state == GB_FD_LINK_SILENT;
+}
+
+
+static inline bool gb_fd_is_out_of_reach(const gb_fd_member *m)
+{
+    return m->patience > 0;
 }
 
 static inline bool gb_fd_contains(gb_fd_member *const *members, uint32_t count,
@@ -9986,8 +10077,17 @@ void gb_fd_cancel_round(gb_detector *d, gb_fd_member *m);
 void gb_fd_end_overdue_round(gb_detector *d, gb_fd_member *m);
 void gb_fd_dial(gb_detector *d, gb_fd_member *m, uint8_t count);
 uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m, gb_fd_cause cause);
+bool gb_fd_is_repeated(gb_fd_cause cause);
+
+
+
 
 void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m);
+void gb_fd_note_detour(gb_detector *d, gb_fd_member *m, gb_fd_member *helper);
+void gb_fd_forget_detour(gb_detector *d, const gb_fd_member *m);
+void gb_fd_forget_detours_of_and_through(gb_detector *d, const gb_fd_member *m);
+void gb_fd_expire_detours(gb_detector *d);
+void gb_fd_doubt_detours(gb_detector *d, const gb_fd_member *helper);
 
 
 
@@ -10974,6 +11074,13 @@ int gb_planted_bug(void);
 #define PPM UINT64_C(1000000)
 
 #define ENGINE_HEARTBEAT_DEFAULT (2 * ENGINE_S)
+#define ENGINE_ACCEPTABLE_PAUSE_DEFAULT ENGINE_S
+
+
+uint64_t gb_link_timeout(uint64_t least_us, uint64_t heartbeat_interval_us);
+
+
+uint64_t gb_link_silence_max(const gb_engine *e);
 
 
 void engine_fill_settings(gb_engine_settings *settings);
@@ -11436,6 +11543,8 @@ void gb_founding_release_file(gb_engine *e);
 
 bool gb_cluster_settings_merge(gb_cluster_config *c);
 
+uint64_t gb_cluster_acceptable_pause(const gb_engine *e);
+
 void gb_cluster_settings_give(gb_cluster_config *c, const gb_engine_settings *given);
 
 void gb_cluster_settings_end_override(gb_cluster_config *c, gb_slice key);
@@ -11834,6 +11943,8 @@ typedef struct gb_arrivals {
     gb_time_us flowing_until;
     uint64_t withheld_after;
     gb_time_us withheld_until;
+    uint64_t resumed_after;
+    gb_time_us resumed_at;
 } gb_arrivals;
 
 
@@ -11899,6 +12010,7 @@ void gb_transfer_on_refused(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 
 void gb_transfer_note_push(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 void gb_transfer_note_withheld(gb_engine *e, gb_peer__peer *peer, gb_lane lane, gb_time_us until);
+void gb_transfer_note_resume(gb_engine *e, gb_peer__peer *peer, gb_lane lane);
 void gb_transfer_extend_patience(gb_peer__peer *peer, gb_lane lane, uint64_t patience_us);
 
 
@@ -12008,6 +12120,89 @@ gb_time_us peer_believe_verdicts(gb_engine *e);
 void adopt_verdicts(gb_engine *e, gb_peer__peer *peer);
 
 #endif
+#line 1 "csrc/engine/core/debt.h"
+
+
+
+#ifndef GB_ENGINE_CORE_DEBT_H
+#define GB_ENGINE_CORE_DEBT_H
+
+
+
+
+
+typedef struct gb_debt {
+    bool are_versions_known;
+    uint64_t amount;
+
+
+    bool has_step;
+    bool is_restoring;
+    uint64_t staged;
+    size_t arrived;
+    uint64_t link;
+} gb_debt;
+
+static inline bool gb_debt_is_open(const gb_debt *debt)
+{
+    return debt->amount > 0 || debt->has_step || debt->is_restoring;
+}
+
+typedef struct gb_debtor {
+    uint64_t generation;
+    gb_debt debt;
+    uint64_t amount_to_beat;
+    uint64_t staged_most;
+    gb_time_us advanced_at;
+    uint32_t idle_looks;
+    bool is_passed_over;
+} gb_debtor;
+
+static inline bool gb_sync_passes_over(const gb_engine *e, const gb_peer__peer *peer)
+{
+    if (!e->sync.passes_over || peer->slot >= e->sync.debtor_count) {
+        return false;
+    }
+    const gb_debtor *debtor = &e->sync.debtors[peer->slot];
+    return debtor->is_passed_over && debtor->generation == peer->generation;
+}
+
+
+static inline bool gb_sync_awaits_link(const gb_engine *e, const gb_link__link *link)
+{
+    return link_is_member(link) && !gb_sync_passes_over(e, link->peer);
+}
+
+#endif
+#line 1 "csrc/engine/messaging/lagging.h"
+
+
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_MESSAGING_LAGGING_H
+#define GB_ENGINE_MESSAGING_LAGGING_H
+
+
+
+#define LAGGING_LOOK_PAUSE ENGINE_S
+
+
+
+bool gb_lagging_look(gb_engine *e);
+
+bool gb_lagging_has_sources(const gb_engine *e);
+
+
+const gb_peer__peer *gb_lagging_worst(const gb_engine *e, uint32_t *count);
+
+void gb_lagging_clear(gb_engine *e);
+
+#endif
 #line 1 "csrc/engine/messaging/messaging.h"
 
 
@@ -12082,6 +12277,13 @@ typedef struct gb_emitter {
     gb_time_us routed_at;
 } gb_emitter;
 
+
+typedef struct gb_breaks {
+    struct gb_break *items;
+    uint32_t count;
+    uint32_t capacity;
+} gb_breaks;
+
 typedef struct gb_messaging {
     size_t blob_bytes;
     size_t buffered_bytes;
@@ -12108,6 +12310,7 @@ typedef struct gb_messaging {
     gb_time_us overdue_look_at;
 
     gb_emitter emitter;
+    gb_breaks breaks;
 
 
     gb_hash_map inbounds;
@@ -12163,6 +12366,23 @@ static inline bool link_takes_calls(const gb_link__link *link)
     return link != NULL && link_is_member(link) && (link->features & GB_FEATURE_CALLS) != 0;
 }
 
+
+
+
+static inline gb_time_us link_silent_at(const gb_engine *e, const gb_link__link *link)
+{
+    if (!link_takes_calls(link) || link->peer->status != GB_STATUS_ALIVE) {
+        return GB_NO_TIME;
+    }
+    return link_silent_since(link) + e->settings.heartbeat_interval_us * 5 / 2;
+}
+
+
+static inline bool link_passes_calls(const gb_engine *e, const gb_link__link *link)
+{
+    return link_takes_calls(link) && e->now < link_silent_at(e, link);
+}
+
 static inline gb_peer__peer *peer_named(const gb_engine *e, gb_slice name)
 {
     const gb_participant *p = gb_map_find(e->map, name);
@@ -12194,7 +12414,7 @@ static inline gb_slice slice_move(gb_slice slice, uint8_t **at)
 
 
 
-#define SYNC_TEXT_SIZE 80
+#define SYNC_TEXT_SIZE (GB_NAME_SIZE_MAX + 128)
 
 
 typedef enum gb_sync_stage {
@@ -12463,7 +12683,9 @@ bool pull_wanted(const gb_engine *e, const gb_link__link *link, const gb_peer__p
 
 void pull_send(gb_engine *e, gb_link__link *link, const uint32_t *pairs, uint32_t count);
 
-void gb_pull_resume(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer, gb_lane lane);
+void gb_pull_resume(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane);
+
+bool gb_pull_was_just_resumed(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane);
 
 void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_cursor *cursor);
 void pull_cancel(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
@@ -12821,7 +13043,7 @@ gb_time_us gossip_due(gb_engine *e);
 
 bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at);
 
-uint64_t gb_inventory_missing_count(const gb_engine *e);
+void gb_inventory_forget(gb_link__link *link);
 
 
 gb_time_us gb_inventory_answer_due(gb_engine *e);
@@ -12949,6 +13171,7 @@ void know_index(gb_engine *e, gb_link__link *link, gb_list_cursor *cursor);
 
 
 
+
 #define PROBE_REDIAL_PAUSE (20 * ENGINE_MS)
 #define PROBE_REDIALS_MAX 9u
 
@@ -13053,6 +13276,15 @@ static inline bool op_is_sibling(const gb_probe_op *op, const gb_probe_op *other
 
 
 
+static inline void op_keep_link(const gb_probe_op *op, gb_link__link *link)
+{
+    if (link->messages.kept_until < op->deadline) {
+        link->messages.kept_until = op->deadline;
+    }
+}
+
+
+
 
 gb_probe_op *gb_probe_op_open(gb_engine *e, gb_probe_kind kind, gb_slice name, uint64_t generation);
 
@@ -13138,6 +13370,25 @@ bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed);
 gb_time_us gb_revive_due(gb_engine *e);
 
 #endif
+#line 1 "csrc/engine/messaging/breaks.h"
+
+
+
+#ifndef GB_ENGINE_MESSAGING_BREAKS_H
+#define GB_ENGINE_MESSAGING_BREAKS_H
+
+
+
+
+#define BREAK_LIFETIME (30 * ENGINE_S)
+
+
+bool gb_breaks_add(gb_engine *e, uint16_t one, uint16_t other);
+
+gb_time_us gb_breaks_reported_at(const gb_engine *e, uint16_t one, uint16_t other);
+void gb_breaks_expire(gb_engine *e);
+
+#endif
 #line 1 "csrc/engine/messaging/channel.h"
 
 
@@ -13173,6 +13424,8 @@ void channel_withdraw(gb_engine *e, const gb_blob *blob);
 uint8_t *channel_grow(gb_out *buffer, size_t size);
 
 
+void gb_channel_dial(gb_engine *e, gb_peer__peer *peer);
+
 
 void channel_send(gb_engine *e, gb_link__link *link, const gb_call_message *message, gb_blob *blob);
 
@@ -13182,6 +13435,21 @@ void channel_feed(gb_engine *e, gb_link__link *link);
 bool channel_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame, gb_call_message *out);
 void channel_consumed(gb_link__link *link);
 void channel_clear(gb_engine *e, gb_link__link *link);
+
+#endif
+#line 1 "csrc/engine/messaging/debts.h"
+
+
+
+
+
+#ifndef GB_ENGINE_MESSAGING_DEBTS_H
+#define GB_ENGINE_MESSAGING_DEBTS_H
+
+
+
+
+gb_debt gb_debt_of(const gb_engine *e, const gb_peer__peer *peer);
 
 #endif
 #line 1 "csrc/engine/messaging/drain.h"
@@ -13209,13 +13477,16 @@ gb_time_us gb_drain_ends_at(const gb_engine *e);
 
 
 
+
 #define ROUTE_NONE UINT16_MAX
 
 
-typedef struct gb_route_edge {
-    uint16_t from;
-    uint16_t to;
-} gb_route_edge;
+typedef struct gb_route_limits {
+
+    gb_time_us retried_at;
+
+    gb_slot_set *doubted;
+} gb_route_limits;
 
 typedef struct gb_route_place {
     uint16_t parent;
@@ -13236,8 +13507,7 @@ typedef struct gb_route {
 
 
 
-bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_count,
-                  gb_route *out);
+bool route_search(gb_engine *e, const gb_route_limits *limits, gb_route *out);
 
 bool route_encode(const gb_engine *e, gb_route *route);
 void route_free(const gb_engine *e, gb_route *route);
@@ -13252,14 +13522,13 @@ void route_free(const gb_engine *e, gb_route *route);
 
 
 
-#define OUTBOUND_AVOIDED_MAX 32u
-
 typedef struct gb_target {
     gb_slice name;
     uint64_t generation;
     uint64_t link;
     uint16_t slot;
     bool is_open;
+    bool was_link_silent;
 } gb_target;
 
 typedef struct gb_outbound {
@@ -13291,14 +13560,16 @@ typedef struct gb_outbound {
 
     bool is_broken;
     bool is_bulk;
+    bool awaits_retry;
+    uint8_t stall_count;
     gb_time_us sent_at;
+    gb_time_us progress_at;
     gb_time_us dialled_until;
     gb_time_us retry_at;
     uint64_t retry_pause;
-    uint16_t *relays;
-    uint32_t relay_count;
-    uint32_t avoided_count;
-    gb_route_edge avoided[OUTBOUND_AVOIDED_MAX];
+    uint16_t *parents;
+    uint32_t parent_count;
+    gb_route_limits limits;
 
     uint32_t target_count;
     gb_target *targets;
@@ -13568,6 +13839,26 @@ uint64_t gb_receipt_renew_version(gb_engine *e, bool is_shared, gb_slice group, 
 gb_err gb_receipt_renew_list(gb_engine *e, bool is_shared, gb_blob *list);
 
 #endif
+#line 1 "csrc/engine/messaging/sync_sources.h"
+
+
+
+
+
+
+#ifndef GB_ENGINE_MESSAGING_SYNC_SOURCES_H
+#define GB_ENGINE_MESSAGING_SYNC_SOURCES_H
+
+
+
+
+void gb_sync_sources_ask(gb_engine *e, gb_link__link *link);
+
+void gb_sync_sources_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame);
+
+void gb_sync_sources_announce(gb_engine *e);
+
+#endif
 #line 1 "csrc/engine/messaging/places.h"
 
 
@@ -13602,7 +13893,8 @@ void places_work(gb_engine *e);
 
 
 
-void sending_advance(gb_engine *e, gb_outbound *call);
+
+gb_time_us sending_advance(gb_engine *e, gb_outbound *call);
 void sending_broken(gb_engine *e, gb_outbound *call, const gb_call_message *report);
 void sending_link_lost(gb_engine *e, gb_outbound *call, const gb_link__link *link);
 void sending_timed_out(gb_engine *e, const gb_outbound *call);
@@ -13650,6 +13942,49 @@ bool gb_origin_tree_is_backup(gb_origin_tree *tree, uint16_t sender, uint16_t me
 uint16_t gb_origin_tree_next(gb_origin_tree *tree, uint16_t member);
 
 uint32_t gb_origin_tree_visit_count(const gb_origin_tree *tree);
+
+#endif
+#line 1 "csrc/engine/replication/digest_out.h"
+
+
+#ifndef GB_ENGINE_REPLICATION_DIGEST_OUT_H
+#define GB_ENGINE_REPLICATION_DIGEST_OUT_H
+
+
+
+
+
+
+
+#define ENGINE_EXCHANGE_BOUND (5 * ENGINE_S)
+
+
+typedef struct gb_digest_plan {
+    uint8_t frame_type;
+    uint32_t request_id;
+    uint8_t bits;
+    bool is_direct;
+    const uint64_t *fingerprints;
+    const uint32_t *buckets;
+    uint32_t bucket_count;
+    const gb_load *load;
+} gb_digest_plan;
+
+void gossip_begin(gb_engine *e, gb_link__link *link);
+
+bool gossip_send(gb_engine *e, gb_link__link *link, const gb_digest_plan *plan, uint32_t count);
+
+uint32_t gossip_list_all(gb_engine *e);
+
+void gossip_begun(gb_engine *e, gb_link__link *link, uint32_t request_id);
+
+void gossip_ended(gb_engine *e, gb_link__link *link);
+
+void gossip_want_elsewhere(gb_engine *e, uint64_t except);
+
+bool list_recent(gb_engine *e, const gb_link__link *link, uint32_t *count);
+void list_bucket(gb_engine *e, uint8_t bits, const uint8_t *is_wanted, uint32_t *count);
+void next_stamp(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/shared/holders.h"
@@ -13953,12 +14288,31 @@ bool gb_own_copy_is_ahead(const gb_engine *e, const gb_link__link *link);
 void gb_own_copy_request(gb_engine *e, gb_link__link *link, gb_link_check check);
 
 
+gb_time_us gb_own_copy_repeat(gb_engine *e, gb_link__link *link);
+
+
 void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *deltas);
 
 
 bool gb_own_copy_holds(const gb_engine *e, const gb_link__link *link, gb_lane lane);
 
 void gb_own_copy_release(gb_engine *e, gb_link__link *link);
+
+#endif
+#line 1 "csrc/engine/replication/slow_source.h"
+
+
+
+
+
+
+#ifndef GB_ENGINE_REPLICATION_SLOW_SOURCE_H
+#define GB_ENGINE_REPLICATION_SLOW_SOURCE_H
+
+
+
+
+void gb_slow_source_note(gb_engine *e, gb_link__link *link, size_t size);
 
 #endif
 #line 1 "csrc/engine/replication/news.h"
@@ -14003,49 +14357,6 @@ gb_news gb_news_read(const gb_engine *e, const gb_participant *p, gb_lane lane, 
 void gb_news_spread(gb_engine *e, const gb_participant *p, gb_news_kind kind);
 
 bool gb_news_is_busy(const gb_engine *e);
-
-#endif
-#line 1 "csrc/engine/replication/digest_out.h"
-
-
-#ifndef GB_ENGINE_REPLICATION_DIGEST_OUT_H
-#define GB_ENGINE_REPLICATION_DIGEST_OUT_H
-
-
-
-
-
-
-
-#define ENGINE_EXCHANGE_BOUND (5 * ENGINE_S)
-
-
-typedef struct gb_digest_plan {
-    uint8_t frame_type;
-    uint32_t request_id;
-    uint8_t bits;
-    bool is_direct;
-    const uint64_t *fingerprints;
-    const uint32_t *buckets;
-    uint32_t bucket_count;
-    const gb_load *load;
-} gb_digest_plan;
-
-void gossip_begin(gb_engine *e, gb_link__link *link);
-
-bool gossip_send(gb_engine *e, gb_link__link *link, const gb_digest_plan *plan, uint32_t count);
-
-uint32_t gossip_list_all(gb_engine *e);
-
-void gossip_begun(gb_engine *e, gb_link__link *link, uint32_t request_id);
-
-void gossip_ended(gb_engine *e, gb_link__link *link);
-
-void gossip_want_elsewhere(gb_engine *e, uint64_t except);
-
-bool list_recent(gb_engine *e, const gb_link__link *link, uint32_t *count);
-void list_bucket(gb_engine *e, uint8_t bits, const uint8_t *is_wanted, uint32_t *count);
-void next_stamp(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/replication/exchange.h"
@@ -18531,12 +18842,8 @@ void gb_snapshot_free(gb_snapshot *snapshot)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("LEAVE_MARGIN_SECONDS")
-#pragma push_macro("LINK_TIMEOUT_HEARTBEATS")
-#pragma push_macro("LINK_TIMEOUT_MIN_US")
 #pragma push_macro("SECOND_US")
 #undef LEAVE_MARGIN_SECONDS
-#undef LINK_TIMEOUT_HEARTBEATS
-#undef LINK_TIMEOUT_MIN_US
 #undef SECOND_US
 #line 1 "csrc/api/start.c"
 
@@ -18560,9 +18867,6 @@ void gb_snapshot_free(gb_snapshot *snapshot)
 #include <stdio.h>
 
 #define SECOND_US UINT64_C(1000000)
-
-#define LINK_TIMEOUT_MIN_US (15 * SECOND_US)
-#define LINK_TIMEOUT_HEARTBEATS 4
 
 
 #define LEAVE_MARGIN_SECONDS 3
@@ -18649,8 +18953,6 @@ void gb_start_options_make(const gb_config *config, gb_start_options *out)
     node->security = &out->security;
     node->network = &out->network;
     node->detector = config->has_detector ? &out->detector : NULL;
-    node->settings.link_timeout_us = greatest__start(
-        LINK_TIMEOUT_MIN_US, LINK_TIMEOUT_HEARTBEATS * node->settings.heartbeat_interval_us);
 
     node->settings.leave_timeout_us = greatest__start(node->settings.leave_timeout_us, 1);
 }
@@ -18837,8 +19139,6 @@ gb_err gb_node_event_wait(gb_node *node, int timeout_ms, const gb_event **out)
     }
 }
 #pragma pop_macro("LEAVE_MARGIN_SECONDS")
-#pragma pop_macro("LINK_TIMEOUT_HEARTBEATS")
-#pragma pop_macro("LINK_TIMEOUT_MIN_US")
 #pragma pop_macro("SECOND_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -21568,6 +21868,7 @@ gb_err gb_inventory_encode(gb_out *out, uint8_t type, uint32_t request_id, gb_sl
 
 
 
+
 #define VARINT32_SIZE_MAX 5
 
 _Static_assert(VARINT32_SIZE_MAX +
@@ -21774,7 +22075,7 @@ bool gb_lane_list_next(uint8_t frame_type, gb_list_cursor *cursor, gb_lane_entry
 
 
 
-gb_err gb_prune_encode(gb_out *out, const uint32_t *indexes, uint32_t count)
+static gb_err encode_indexes__lists(gb_out *out, uint8_t type, const uint32_t *indexes, uint32_t count)
 {
     if (count > GB_LIST_COUNT_MAX) {
         return GB_EINVAL;
@@ -21795,8 +22096,28 @@ gb_err gb_prune_encode(gb_out *out, const uint32_t *indexes, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         gb_writer_varint(&writer, indexes[i]);
     }
-    gb_out_frame_close(out, &writer, size, GB_FRAME_PRUNE, 0);
+    gb_out_frame_close(out, &writer, size, type, 0);
     return GB_OK;
+}
+
+gb_err gb_prune_encode(gb_out *out, const uint32_t *indexes, uint32_t count)
+{
+    return encode_indexes__lists(out, GB_FRAME_PRUNE, indexes, count);
+}
+
+gb_err gb_synced_encode(gb_out *out, const uint32_t *restarted, uint32_t count)
+{
+    return encode_indexes__lists(out, GB_FRAME_SYNCED, restarted, count);
+}
+
+gb_err gb_ask_synced_encode(gb_out *out)
+{
+    gb_writer writer;
+    gb_err err = gb_out_frame_open(out, 0, &writer);
+    if (err == GB_OK) {
+        gb_out_frame_close(out, &writer, 0, GB_FRAME_ASK_SYNCED, 0);
+    }
+    return err;
 }
 
 gb_err gb_prune_decode(gb_slice payload, gb_list_cursor *cursor)
@@ -23563,6 +23884,7 @@ static void tick_detector__detector(gb_detector *d)
         collect_evidence__detector(d);
         gb_fd_find_component(d);
         review_together__detector(d);
+        gb_fd_expire_detours(d);
     }
     gb_fd_adapt_ticks(d);
 }
@@ -23699,6 +24021,190 @@ void gb_detector_follow_config(gb_detector *d, const gb_engine *engine)
     gb_engine_read_settings(engine, &settings);
     gb_detector_configure(d, &settings);
 }
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("SEARCH_WIDTH")
+#undef SEARCH_WIDTH
+#line 1 "csrc/detector/helpers.c"
+
+
+
+
+
+
+
+#include <string.h>
+
+
+#define SEARCH_WIDTH 8
+
+
+
+static gb_fd_member *detour_to__helpers(const gb_detector *d, const gb_fd_member *m)
+{
+    for (uint32_t i = 0; i < d->detour_count; i++) {
+        if (d->detours[i].member == m) {
+            return d->detours[i].helper;
+        }
+    }
+    return NULL;
+}
+
+static void remove_detour__helpers(gb_detector *d, uint32_t index)
+{
+    GB_ASSERT(index < d->detour_count);
+    d->detour_count--;
+    memmove(&d->detours[index], &d->detours[index + 1],
+            (d->detour_count - index) * sizeof *d->detours);
+}
+
+void gb_fd_forget_detour(gb_detector *d, const gb_fd_member *m)
+{
+    for (uint32_t i = d->detour_count; i-- > 0;) {
+        if (d->detours[i].member == m) {
+            remove_detour__helpers(d, i);
+        }
+    }
+}
+
+void gb_fd_forget_detours_of_and_through(gb_detector *d, const gb_fd_member *m)
+{
+    for (uint32_t i = d->detour_count; i-- > 0;) {
+        if (d->detours[i].member == m || d->detours[i].helper == m) {
+            remove_detour__helpers(d, i);
+        }
+    }
+}
+
+void gb_fd_note_detour(gb_detector *d, gb_fd_member *m, gb_fd_member *helper)
+{
+    gb_fd_forget_detour(d, m);
+    if (d->detour_count == GB_FD_DETOURS_MAX) {
+        remove_detour__helpers(d, 0);
+    }
+    d->detours[d->detour_count++] = (gb_fd_detour){.member = m, .helper = helper};
+}
+
+
+void gb_fd_expire_detours(gb_detector *d)
+{
+    for (uint32_t i = d->detour_count; i-- > 0;) {
+        const gb_fd_member *m = d->detours[i].member;
+        bool is_needed = m->is_neighbour && gb_fd_is_live(m) && !gb_fd_is_linked(m);
+        if (m->answered_at == 0 && !is_needed) {
+            remove_detour__helpers(d, i);
+        }
+    }
+}
+
+
+
+
+void gb_fd_doubt_detours(gb_detector *d, const gb_fd_member *helper)
+{
+    for (uint32_t i = 0; i < d->detour_count; i++) {
+        gb_fd_member *m = d->detours[i].member;
+        if (d->detours[i].helper == helper && gb_fd_is_out_of_reach(m)) {
+            m->patience = 1;
+        }
+    }
+}
+
+
+
+static bool may_reach__helpers(const gb_detector *d, const gb_fd_member *helper)
+{
+    return helper != NULL && helper != d->self && helper != d->helped && gb_fd_is_live(helper) &&
+           helper->own_reason == 0 && gb_fd_reason(d, d->helped, helper) == 0 &&
+           !gb_fd_contains(d->helpers, d->helper_count, helper);
+}
+
+static void offer_helper__helpers(gb_detector *d, gb_fd_member *helper, uint32_t most)
+{
+    if (d->helper_count < most && may_reach__helpers(d, helper)) {
+        d->helpers[d->helper_count++] = helper;
+    }
+}
+
+
+static void offer_detour__helpers(gb_detector *d, gb_fd_member *helper)
+{
+    if (helper != NULL && helper->state == GB_FD_ALIVE) {
+        offer_helper__helpers(d, helper, 1);
+    }
+}
+
+
+
+
+static void search_detour__helpers(gb_detector *d)
+{
+    for (uint32_t i = 0; i < SEARCH_WIDTH; i++) {
+        gb_fd_member *best = NULL;
+        GB_LIST_EACH(at, &d->members)
+        {
+            gb_fd_member *m = GB_FD_MEMBER__state(at);
+            bool is_candidate = m->state == GB_FD_ALIVE && may_reach__helpers(d, m);
+            if (is_candidate && (best == NULL || m->doubted_at < best->doubted_at)) {
+                best = m;
+            }
+        }
+        offer_helper__helpers(d, best, GB_FD_HELPERS_MAX);
+    }
+}
+
+
+
+
+static void offer_observers__helpers(gb_detector *d, const gb_fd_member *m)
+{
+    bool is_observer = m->is_observed || m->is_neighbour;
+    bool is_deciding = m->state == GB_FD_ALIVE || m->round.cause == GB_FD_FINAL_PROBE;
+    bool asks_all = is_observer && is_deciding && !m->is_diallable;
+    uint32_t most = asks_all ? GB_FD_HELPERS_MAX : d->helper_count + d->options.helper_count;
+
+    bool may_dial = asks_all || (is_observer && gb_fd_is_repeated(m->round.cause));
+    gb_fd_group group = gb_fd_live_neighbours(d, m);
+    uint32_t first = (uint32_t)(d->now / d->tick_us % GB_FD_MESH_MAX);
+    for (uint32_t i = 0; i < group.count; i++) {
+        gb_fd_member *helper = group.members[(first + i) % group.count];
+        if (gb_fd_is_linked(helper)) {
+            offer_helper__helpers(d, helper, most);
+        }
+    }
+    for (uint32_t i = 0; i < group.count && may_dial; i++) {
+        offer_helper__helpers(d, group.members[(first + i) % group.count], most);
+    }
+    if (asks_all) {
+        GB_LIST_EACH(at, &d->members)
+        {
+            if (gb_fd_is_linked(GB_FD_MEMBER__state(at))) {
+                offer_helper__helpers(d, GB_FD_MEMBER__state(at), most);
+            }
+        }
+    }
+}
+
+
+
+void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
+{
+    d->helped = m;
+    d->helper_count = 0;
+    if (d->options.helper_count == 0) {
+        return;
+    }
+    offer_detour__helpers(d, detour_to__helpers(d, m));
+    bool has_detour = d->helper_count > 0;
+    for (uint32_t i = d->detour_count; i-- > 0;) {
+        offer_detour__helpers(d, d->detours[i].helper);
+    }
+    if (!has_detour && m->state == GB_FD_ALIVE && gb_fd_is_out_of_reach(m)) {
+        search_detour__helpers(d);
+    }
+    offer_observers__helpers(d, m);
+}
+#pragma pop_macro("SEARCH_WIDTH")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/detector/members.c"
@@ -24256,9 +24762,16 @@ static void note_dial_result__probing(gb_detector *d, gb_fd_member *m, const gb_
 static void note_helper_result__probing(gb_detector *d, gb_fd_member *m, const gb_event *event)
 {
     m->round.helpers_pending -= m->round.helpers_pending > 0 ? 1 : 0;
+    gb_fd_member *helper = gb_fd_find(d, event->accuser);
     if (event->outcome != GB_PROBE_ANSWERED) {
+        if (helper != NULL && helper->state == GB_FD_ALIVE) {
+            helper->doubted_at = d->now;
+        }
         note_failed_probe__probing(d, m);
         return;
+    }
+    if (helper != NULL) {
+        gb_fd_note_detour(d, m, helper);
     }
     if (m->round.cause != GB_FD_NO_ROUND) {
         gb_fd_grow_patience(m);
@@ -24418,6 +24931,7 @@ static gb_fd_member *store_report__reports(gb_detector *d, const gb_event *event
     r->generation = event->generation;
     r->incarnation = event->incarnation;
     r->reason = event->reason;
+    gb_fd_doubt_detours(d, by);
     d->is_component_stale = true;
     return m;
 }
@@ -24488,6 +25002,7 @@ void gb_fd_report_member(gb_detector *d, gb_fd_member *m, uint8_t reason)
 {
     if (m->own_reason == 0 || (reason == GB_ACCUSE_CRASHED && m->own_reason != reason)) {
         m->own_reason = reason;
+        gb_fd_forget_detour(d, m);
         d->is_component_stale = true;
         gb_fd_owe(d, m, GB_FD_OWES_ACCUSE);
         gb_fd_review(d, m);
@@ -24582,7 +25097,7 @@ static bool is_urgent__rounds(gb_fd_cause cause)
 }
 
 
-static bool is_repeated__rounds(gb_fd_cause cause)
+bool gb_fd_is_repeated(gb_fd_cause cause)
 {
     return cause == GB_FD_RECOVERY || cause == GB_FD_FINAL_PROBE;
 }
@@ -24593,7 +25108,8 @@ uint64_t gb_fd_dial_timeout(const gb_detector *d, const gb_fd_member *m, gb_fd_c
 {
 
     bool is_overdue = cause == GB_FD_DOUBT && m->state == GB_FD_ALIVE && m->is_in_component;
-    uint64_t least = d->probe_us * (is_repeated__rounds(cause) || is_overdue ? PATIENT_DIAL_FACTOR : 1);
+    uint64_t least =
+        d->probe_us * (gb_fd_is_repeated(cause) || is_overdue ? PATIENT_DIAL_FACTOR : 1);
     return larger(least, 2 * smaller(m->answer_us, ADAPTED_TIMEOUT_MAX_US / 2));
 }
 
@@ -24637,51 +25153,6 @@ void gb_fd_end_overdue_round(gb_detector *d, gb_fd_member *m)
     if (m->round.cause != GB_FD_NO_ROUND && d->now >= m->round.deadline) {
         m->dials_pending = m->dials_owed;
         gb_fd_note_failed_round(d, m);
-    }
-}
-
-
-
-static void offer_helper__rounds(gb_detector *d, gb_fd_member *helper, uint32_t most)
-{
-    if (d->helper_count < most && helper != d->self && helper != d->helped &&
-        gb_fd_is_live(helper) && helper->own_reason == 0 &&
-        gb_fd_reason(d, d->helped, helper) == 0 &&
-        !gb_fd_contains(d->helpers, d->helper_count, helper)) {
-        d->helpers[d->helper_count++] = helper;
-    }
-}
-
-void gb_fd_choose_helpers(gb_detector *d, gb_fd_member *m)
-{
-    d->helped = m;
-    d->helper_count = 0;
-    bool is_observer = m->is_observed || m->is_neighbour;
-
-
-    bool is_deciding = m->state == GB_FD_ALIVE || m->round.cause == GB_FD_FINAL_PROBE;
-    bool asks_all = is_observer && is_deciding && !m->is_diallable && d->options.helper_count > 0;
-    uint32_t most = asks_all ? GB_FD_HELPERS_MAX : d->options.helper_count;
-
-    bool may_dial = asks_all || (is_observer && is_repeated__rounds(m->round.cause));
-    gb_fd_group group = gb_fd_live_neighbours(d, m);
-    uint32_t first = (uint32_t)(d->now / d->tick_us % GB_FD_MESH_MAX);
-    for (uint32_t i = 0; i < group.count; i++) {
-        gb_fd_member *helper = group.members[(first + i) % group.count];
-        if (gb_fd_is_linked(helper)) {
-            offer_helper__rounds(d, helper, most);
-        }
-    }
-    for (uint32_t i = 0; i < group.count && may_dial; i++) {
-        offer_helper__rounds(d, group.members[(first + i) % group.count], most);
-    }
-    if (asks_all) {
-        GB_LIST_EACH(at, &d->members)
-        {
-            if (gb_fd_is_linked(GB_FD_MEMBER__state(at))) {
-                offer_helper__rounds(d, GB_FD_MEMBER__state(at), most);
-            }
-        }
     }
 }
 #pragma pop_macro("ADAPTED_TIMEOUT_MAX_US")
@@ -24802,11 +25273,11 @@ void gb_fd_note_bytes(gb_detector *d, gb_fd_member *m)
     if (!gb_fd_is_linked(m)) {
         m->link.state = GB_FD_LINK_HEARD;
         m->link.round_trip_us = 0;
-        m->patience = 0;
         d->is_component_stale = d->is_component_stale || !m->is_in_component;
         gb_fd_plan_verification(d, m);
         gb_fd_forget_heartbeat_intervals(d, m);
     }
+    m->patience = 0;
     gb_fd_accept_sign_of_life(d, m);
 }
 
@@ -24929,7 +25400,12 @@ void gb_fd_declare(gb_detector *d, gb_fd_member *m, gb_fd_state state)
         d->unsettled_until = d->now + d->options.suspicion_max_us;
     }
     m->state = state;
-    if (state == GB_FD_SUSPECT) {
+    if (state != GB_FD_ALIVE) {
+        gb_fd_doubt_detours(d, m);
+    }
+    if (state == GB_FD_ALIVE) {
+        m->doubted_at = d->now;
+    } else if (state == GB_FD_SUSPECT) {
         m->suspicion = (gb_fd_suspicion){.since = d->now};
         d->counts.suspicions++;
     } else if (state == GB_FD_DEAD) {
@@ -25057,6 +25533,7 @@ void gb_fd_remove(gb_detector *d, gb_fd_member *m)
         gb_list_remove(&m->in_owing);
     }
     d->helper_count = 0;
+    gb_fd_forget_detours_of_and_through(d, m);
     d->unknown_count -= gb_fd_is_known(m) ? 0 : 1;
     gb_list_remove(&m->in_table);
     (void)gb_hash_map_remove(&d->by_name, gb_hash_bytes(d->hash_seed, m->name), &m->name);
@@ -29375,9 +29852,17 @@ void gb_engine_set_client_limits(gb_engine *e, uint32_t count_max, uint32_t hand
     e->client_handshake_count_max = handshake_count_max;
 }
 
+void gb_engine_set_acceptable_pause(gb_engine *e, uint64_t pause_us)
+{
+    e->acceptable_pause.given_us = pause_us;
+    e->acceptable_pause.in_force_us = gb_cluster_acceptable_pause(e);
+}
+
 void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
 {
     gb_engine_settings before = e->settings;
+    uint64_t silence_max_before = gb_link_silence_max(e);
+    e->acceptable_pause.in_force_us = gb_cluster_acceptable_pause(e);
     e->settings = *settings;
     engine_fill_settings(&e->settings);
     flow_configure(e, &before);
@@ -29391,7 +29876,7 @@ void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
     ENGINE_EACH_LINK(e, link)
     {
         gossip_look_at(link, e->now);
-        if (e->settings.link_timeout_us < before.link_timeout_us) {
+        if (gb_link_silence_max(e) < silence_max_before) {
             link->heard_at = e->now;
         }
         if (link->heartbeat.heartbeat_at != GB_NO_TIME) {
@@ -29727,6 +30212,8 @@ bool peer_adopt_addresses(gb_engine *e, gb_peer__peer *peer, const gb_record *be
 
 
 
+
+#include <stdio.h>
 #include <string.h>
 
 
@@ -29851,6 +30338,22 @@ gb_time_us engine_after(const gb_engine *e, uint64_t pause, uint64_t interval)
     gb_time_us last_tick = e->tick_at - e->tick_us;
     uint64_t ticks = (e->now + pause - last_tick + e->tick_us / 2) / e->tick_us;
     return last_tick + ticks * e->tick_us;
+}
+
+void gb_engine_note_renewal(gb_engine *e, const gb_link__link *link, const char *reason)
+{
+    char peer[2 * GB_NAME_SIZE_MAX] = "";
+    if (link != NULL && link->peer != NULL) {
+        gb_slice name = peer_name(e, link->peer);
+        (void)snprintf(peer, sizeof peer, "%.*s", (int)name.len, (const char *)name.base);
+    } else if (link != NULL && link->dial.dial_host != NULL) {
+
+        (void)snprintf(peer, sizeof peer, "%s port %u", link->dial.dial_host,
+                       (unsigned)link->dial.dial_port);
+    }
+    gb_free(e->allocator, e->own.renewal.peer);
+    e->own.renewal.peer = gb_alloc_copy(e->allocator, peer, strlen(peer) + 1);
+    e->own.renewal.reason = reason;
 }
 
 void engine_want_generation(gb_engine *e, uint64_t generation)
@@ -31337,11 +31840,15 @@ void raise_known(gb_engine *e, gb_link__link *link, uint32_t slot, gb_lane lane,
 #pragma push_macro("ENGINE_REVIVE_INTERVAL")
 #pragma push_macro("ENGINE_TIME_MAX")
 #pragma push_macro("ENGINE_VALUE_SIZE_MIN")
+#pragma push_macro("LINK_TIMEOUT_DEFAULT")
+#pragma push_macro("LINK_TIMEOUT_HEARTBEATS")
 #undef ENGINE_KEY_COUNT_MIN
 #undef ENGINE_LEAVE_BOUND
 #undef ENGINE_REVIVE_INTERVAL
 #undef ENGINE_TIME_MAX
 #undef ENGINE_VALUE_SIZE_MIN
+#undef LINK_TIMEOUT_DEFAULT
+#undef LINK_TIMEOUT_HEARTBEATS
 #line 1 "csrc/engine/core/settings.c"
 
 
@@ -31350,7 +31857,11 @@ void raise_known(gb_engine *e, gb_link__link *link, uint32_t slot, gb_lane lane,
 
 
 
+
 #define ENGINE_REVIVE_INTERVAL (10 * ENGINE_S)
+
+#define LINK_TIMEOUT_DEFAULT (15 * ENGINE_S)
+#define LINK_TIMEOUT_HEARTBEATS 4u
 #define ENGINE_LEAVE_BOUND (2 * ENGINE_S)
 
 
@@ -31396,13 +31907,29 @@ static uint64_t within__settings(uint64_t value, uint64_t least, uint64_t most)
     return value < least ? least : value > most ? most : value;
 }
 
+uint64_t gb_link_timeout(uint64_t least_us, uint64_t heartbeat_interval_us)
+{
+    uint64_t least = or_default__settings(least_us, LINK_TIMEOUT_DEFAULT);
+    uint64_t needed = LINK_TIMEOUT_HEARTBEATS * earlier(heartbeat_interval_us, ENGINE_TIME_MAX);
+    return needed > least ? needed : least;
+}
+
+uint64_t gb_link_silence_max(const gb_engine *e)
+{
+    uint64_t pause = e->acceptable_pause.in_force_us;
+    uint64_t extra =
+        pause > ENGINE_ACCEPTABLE_PAUSE_DEFAULT ? pause - ENGINE_ACCEPTABLE_PAUSE_DEFAULT : 0;
+    return e->settings.link_timeout_us + extra;
+}
+
 void engine_fill_settings(gb_engine_settings *s)
 {
     s->gossip_interval_us = or_default__settings(s->gossip_interval_us, ENGINE_S);
     s->heartbeat_interval_us = or_default__settings(s->heartbeat_interval_us, ENGINE_HEARTBEAT_DEFAULT);
     s->probe_timeout_us = or_default__settings(s->probe_timeout_us, 300 * ENGINE_MS);
     s->dial_timeout_us = or_default__settings(s->dial_timeout_us, 3 * ENGINE_S);
-    s->link_timeout_us = or_default__settings(s->link_timeout_us, 15 * ENGINE_S);
+    s->link_timeout_us =
+        or_default__settings(s->link_timeout_us, gb_link_timeout(0, s->heartbeat_interval_us));
     s->tombstone_grace_us = or_default__settings(s->tombstone_grace_us, 3600 * ENGINE_S);
     s->departed_retention_us = or_default__settings(s->departed_retention_us, 86400 * ENGINE_S);
     s->detector_tick_us = or_default__settings(s->detector_tick_us, 100 * ENGINE_MS);
@@ -31435,11 +31962,14 @@ void engine_fill_settings(gb_engine_settings *s)
 #pragma pop_macro("ENGINE_REVIVE_INTERVAL")
 #pragma pop_macro("ENGINE_TIME_MAX")
 #pragma pop_macro("ENGINE_VALUE_SIZE_MIN")
+#pragma pop_macro("LINK_TIMEOUT_DEFAULT")
+#pragma pop_macro("LINK_TIMEOUT_HEARTBEATS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ADOPTION_PATIENCE")
 #undef ADOPTION_PATIENCE
 #line 1 "csrc/engine/core/timeline.c"
+
 
 
 
@@ -31486,6 +32016,8 @@ static bool link_check_may_follow__timeline(gb_link_check from, gb_link_check to
     switch (to) {
     case CHECK_OPEN:
         return false;
+    case CHECK_CLAIMED:
+        return !is_comparing && from != CHECK_AHEAD;
     case CHECK_AHEAD:
         return !is_comparing;
     case CHECK_COMPARING:
@@ -31558,9 +32090,11 @@ void gb_timeline_on_break(gb_timeline *t)
     t->before_break = t->confirmed;
 }
 
-void gb_timeline_on_evidence(gb_timeline *t)
+void gb_timeline_on_evidence(gb_engine *e, const gb_link__link *link, const char *reason)
 {
+    gb_timeline *t = &e->timeline;
     if (t->state != TIMELINE_FORKED) {
+        gb_engine_note_renewal(e, link, reason);
         timeline_enter__timeline(t, TIMELINE_FORKED);
         t->ping = 0;
     }
@@ -31658,9 +32192,22 @@ void gb_timeline_on_link_lost(gb_engine *e, const gb_link__link *link, uint64_t 
 
 void gb_timeline_on_peer_ahead(gb_engine *e, gb_link__link *link)
 {
+    gb_link_continuity *c = &link->continuity;
+
+    bool is_too_soon = e->now < c->next_claim_at && e->timeline.state != TIMELINE_FORKED;
+    if (is_too_soon || !link_check_may_follow__timeline(c->check, CHECK_CLAIMED)) {
+        return;
+    }
+    c->next_claim_at = e->now + e->settings.link_timeout_us;
+    e->timeline.checks = CHECKS_CHANGED;
+    link_check_enter__timeline(link, CHECK_CLAIMED);
+}
+
+void gb_timeline_on_deltas_ahead(gb_engine *e, gb_link__link *link)
+{
     e->timeline.checks = CHECKS_CHANGED;
     if (link->continuity.compared_lanes != 0) {
-        gb_timeline_on_evidence(&e->timeline);
+        gb_timeline_on_evidence(e, link, EVIDENCE_IN_LANE);
     } else {
 
 
@@ -32013,6 +32560,10 @@ static bool take_source__transfer(gb_engine *e, gb_link__link *link, gb_peer__pe
     }
     enter__transfer(transfer, state);
     transfer->pull.source = link->id;
+    if (link->pull.pull_count == 0) {
+        link->pull.measured_since = e->now;
+        link->pull.measured_bytes = 0;
+    }
     link->pull.pull_count++;
     link->pull.pull_at = e->now;
     e->stall_at = earlier(e->stall_at, e->now + e->settings.pull_stall_us);
@@ -32170,6 +32721,14 @@ void gb_transfer_note_withheld(gb_engine *e, gb_peer__peer *peer, gb_lane lane, 
     }
 }
 
+void gb_transfer_note_resume(gb_engine *e, gb_peer__peer *peer, gb_lane lane)
+{
+    if (transfer_is_tracked(peer)) {
+        peer->transfers[lane].arrivals.resumed_after = version_of__transfer(e, peer, lane);
+        peer->transfers[lane].arrivals.resumed_at = e->now;
+    }
+}
+
 void gb_transfer_extend_patience(gb_peer__peer *peer, gb_lane lane, uint64_t patience_us)
 {
     if (transfer_is_tracked(peer) &&
@@ -32259,6 +32818,8 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 #undef ENGINE_EFFECTS_KEPT
 #undef ENGINE_FLUSH_PASSES
 #line 1 "csrc/engine/engine.c"
+
+
 
 
 
@@ -32503,7 +33064,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS | GB_FEATURE_PAUSE |
-                  GB_FEATURE_OUTDATED | (e->has_detector ? GB_FEATURE_SKIP : 0);
+                  GB_FEATURE_OUTDATED | GB_FEATURE_SYNCED | (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
     e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
@@ -32563,7 +33124,9 @@ void gb_engine_close(gb_engine *e)
         return;
     }
     traversal_deinit(e);
+    gb_free(e->allocator, e->own.renewal.peer);
     sync_reset(e);
+    gb_lagging_clear(e);
     if (e->calls.state != NULL) {
         messaging_deinit(e);
     }
@@ -34313,6 +34876,7 @@ gb_err peer_renew(gb_engine *e, gb_peer__peer *peer, uint64_t generation)
     know_forget_slot(e, peer->slot);
     const gb_peer__peer before = *peer;
     peer_begin_life__members(e, peer, generation);
+    peer->has_restarted = true;
     gb_ring_member_changed(e, &before, peer);
     gb_count_early_accusations(e, peer);
 
@@ -34356,6 +34920,7 @@ gb_peer__peer *peer_learn(gb_engine *e, gb_slice name, uint64_t generation, uint
     if (peer == NULL) {
         return NULL;
     }
+    peer->has_restarted = is_buried;
 
     if (is_buried && generation < grave_generation) {
         gb_map_open_grave(e->map, name);
@@ -34626,6 +35191,7 @@ static void start_for_peer__probe(gb_engine *e, gb_slice name, uint64_t generati
         ping_target__probe(e, op, target->link);
     }
     gb_probe_op_dial_or_defer(e, op);
+    op_keep_link(op, asker);
 }
 
 static void start_proof__probe(gb_engine *e, gb_slice name, uint64_t generation)
@@ -35112,6 +35678,7 @@ static void ask_helper__probe_indirect(gb_engine *e, gb_probe_op *op, gb_link__l
     op->link = link->id;
     op->request_id = engine_request_no(e);
     op->deadline = e->now + 2 * e->settings.probe_timeout_us + REPLY_ALLOWANCE;
+    op_keep_link(op, link);
     gb_probe probe = {.name = op_name(op), .generation = op->generation};
     (void)link_encoded(e, link, gb_probe_encode(&link->out, op->request_id, &probe));
 }
@@ -35580,6 +36147,8 @@ static void resolve_name_conflict__probe_report(gb_engine *e, const gb_probe_op 
         e->is_stopping = true;
         return;
     }
+    gb_engine_note_renewal(e, link_find(e, op->link),
+                           "a peer knows a newer process with this name, which no longer answers");
     engine_want_generation(e, op->generation + 1);
 }
 
@@ -36719,6 +37288,8 @@ static GB_NOINLINE gb_err renew_self__self(gb_engine *e, uint64_t generation)
     peer->incarnation = 0;
     gb_event event = event_make(e, GB_EVENT_GENERATION);
     event.generation = generation;
+    event.name = gb_slice_from_str(e->own.renewal.peer);
+    event.text = gb_slice_from_str(e->own.renewal.reason);
     effect_notify(e, &event);
     ENGINE_EACH_LINK(e, link)
     {
@@ -37124,11 +37695,115 @@ gb_time_us peer_believe_verdicts(gb_engine *e)
 #pragma pop_macro("ENGINE_VERDICT_DOUBT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("BREAKS_MAX")
+#pragma push_macro("CAPACITY_MIN")
+#undef BREAKS_MAX
+#undef CAPACITY_MIN
+#line 1 "csrc/engine/messaging/breaks.c"
+
+
+
+
+
+
+#define BREAKS_MAX ((uint32_t)GB_RING_COUNT * GB_PARTICIPANTS_MAX)
+#define CAPACITY_MIN 16u
+
+typedef struct gb_break {
+    uint32_t pair;
+    gb_time_us reported_at;
+} gb_break__breaks;
+
+static uint32_t pair_of__breaks(uint16_t one, uint16_t other)
+{
+    return one < other ? (uint32_t)one << 16 | other : (uint32_t)other << 16 | one;
+}
+
+
+static uint32_t position_of__breaks(const gb_breaks *breaks, uint32_t pair)
+{
+    uint32_t low = 0;
+    uint32_t high = breaks->count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (breaks->items[middle].pair < pair) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static bool make_room__breaks(gb_engine *e, gb_breaks *breaks)
+{
+    if (breaks->count < breaks->capacity) {
+        return true;
+    }
+    uint32_t capacity = breaks->capacity == 0 ? CAPACITY_MIN : 2 * breaks->capacity;
+    gb_break__breaks *items = capacity > BREAKS_MAX
+                          ? NULL
+                          : gb_realloc_array(e->allocator, breaks->items, capacity, sizeof *items);
+    if (items == NULL) {
+        return false;
+    }
+    breaks->items = items;
+    breaks->capacity = capacity;
+    return true;
+}
+
+bool gb_breaks_add(gb_engine *e, uint16_t one, uint16_t other)
+{
+    gb_breaks *breaks = &e->calls.state->breaks;
+    uint32_t pair = pair_of__breaks(one, other);
+    uint32_t at = position_of__breaks(breaks, pair);
+    if (at == breaks->count || breaks->items[at].pair != pair) {
+        if (!make_room__breaks(e, breaks)) {
+            return false;
+        }
+        memmove(breaks->items + at + 1, breaks->items + at,
+                (breaks->count - at) * sizeof *breaks->items);
+        breaks->count++;
+    }
+    breaks->items[at] = (gb_break__breaks){pair, e->now};
+    return true;
+}
+
+gb_time_us gb_breaks_reported_at(const gb_engine *e, uint16_t one, uint16_t other)
+{
+    const gb_breaks *breaks = &e->calls.state->breaks;
+    uint32_t pair = pair_of__breaks(one, other);
+    uint32_t at = position_of__breaks(breaks, pair);
+    bool is_known = at < breaks->count && breaks->items[at].pair == pair;
+    return is_known ? breaks->items[at].reported_at : GB_NO_TIME;
+}
+
+void gb_breaks_expire(gb_engine *e)
+{
+    gb_breaks *breaks = &e->calls.state->breaks;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < breaks->count; i++) {
+        if (e->now < breaks->items[i].reported_at + BREAK_LIFETIME) {
+            breaks->items[kept] = breaks->items[i];
+            kept++;
+        }
+    }
+    breaks->count = kept;
+    if (kept == 0) {
+        gb_free(e->allocator, breaks->items);
+        *breaks = (gb_breaks){0};
+    }
+}
+#pragma pop_macro("BREAKS_MAX")
+#pragma pop_macro("CAPACITY_MIN")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("FRAGMENT_SIZE")
 #pragma push_macro("STACK_HEAD_SIZE")
 #undef FRAGMENT_SIZE
 #undef STACK_HEAD_SIZE
 #line 1 "csrc/engine/messaging/channel.c"
+
 
 
 
@@ -37210,6 +37885,13 @@ uint8_t *channel_grow(gb_out *buffer, size_t size)
     }
     buffer->len += size;
     return buffer->base + buffer->len - size;
+}
+
+void gb_channel_dial(gb_engine *e, gb_peer__peer *peer)
+{
+    if (peer->link == NULL && peer->dialling == NULL && !e->is_leaving) {
+        (void)ring_dial(e, peer, DIAL_FOR_CALL);
+    }
 }
 
 static bool can_send__channel(const gb_engine *e, const gb_link__link *link)
@@ -37373,6 +38055,117 @@ void channel_clear(gb_engine *e, gb_link__link *link)
 }
 #pragma pop_macro("FRAGMENT_SIZE")
 #pragma pop_macro("STACK_HEAD_SIZE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/messaging/debts.c"
+
+
+
+
+
+
+
+
+
+
+
+
+static const gb_sync_goal *goal_of__debts(const gb_engine *e, const gb_participant *p)
+{
+    if (p->slot >= e->sync.goal_count || e->sync.goals[p->slot].generation != p->generation) {
+        return NULL;
+    }
+    return &e->sync.goals[p->slot];
+}
+
+static bool has_met_goals__debts(const gb_engine *e, const gb_participant *p)
+{
+    return goal_of__debts(e, p) != NULL && p->slot < e->sync.goals_met;
+}
+
+
+static uint64_t awaited_version__debts(const gb_engine *e, const gb_peer__peer *origin, gb_lane lane)
+{
+    const gb_participant *p = peer_participant(e, origin);
+    const gb_sync_goal *goal = goal_of__debts(e, p);
+    if (goal != NULL && gb_map_version(p, lane) < goal->version[lane]) {
+        return goal->version[lane];
+    }
+    bool is_open = engine_is_paper(e) || gb_lane_is_in_transfer(e, origin, lane) ||
+                   gb_lane_is_partial(e, origin, lane);
+    return is_open && !has_met_goals__debts(e, p) ? UINT64_MAX : 0;
+}
+
+static void add_lane__debts(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *origin, gb_lane lane,
+                     gb_debt *debt)
+{
+    const gb_participant *p = peer_participant(e, origin);
+    const gb_sync_goal *goal = goal_of__debts(e, p);
+    uint64_t stated = 0;
+    (void)know_version(link, p, lane, &stated);
+
+    if (goal != NULL && goal->stated_by[lane] == link->peer->slot && goal->version[lane] > stated) {
+        stated = goal->version[lane];
+    }
+    uint64_t owed = earlier(stated, awaited_version__debts(e, origin, lane));
+    uint64_t version = gb_map_version(p, lane);
+    if (owed <= version) {
+        return;
+    }
+    debt->amount += owed - version;
+    uint64_t staged;
+    uint64_t staged_floor;
+    if (gb_map_staged(p, lane, &staged, &staged_floor)) {
+        debt->staged += staged;
+    }
+}
+
+static void add_link__debts(const gb_engine *e, const gb_link__link *link, gb_debt *debt)
+{
+    debt->link = link->id;
+    debt->are_versions_known = link->sync.has_goals;
+    debt->arrived = gb_parser_pending_size(link->parser);
+    debt->has_step |= !link->sync.has_goals || !link->peer->has_record;
+    debt->has_step |= link->inventory.state == INVENTORY_ASKED || gb_link_has_transfer(e, link);
+    debt->amount += gb_id_set_size(&link->inventory.missing);
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *origin = peer_at(e, slot);
+        if (origin == NULL || peer_is_self(e, origin)) {
+            continue;
+        }
+        for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+            add_lane__debts(e, link, origin, lane, debt);
+        }
+    }
+}
+
+
+static void add_own_lanes__debts(const gb_engine *e, const gb_peer__peer *peer, gb_debt *debt)
+{
+    const gb_participant *p = peer_participant(e, peer);
+    debt->has_step |= !gb_handover_has_restored(p);
+    debt->is_restoring = gb_completeness_is_restoring(e, peer);
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT && !has_met_goals__debts(e, p); lane++) {
+        if (gb_lane_is_partial(e, peer, lane)) {
+            uint64_t whole = gb_transfer_whole_version(peer, lane);
+            debt->amount +=
+                earlier(whole, awaited_version__debts(e, peer, lane)) - gb_map_version(p, lane);
+        }
+    }
+}
+
+gb_debt gb_debt_of(const gb_engine *e, const gb_peer__peer *peer)
+{
+    GB_ASSERT(peer_is_live(peer) && !peer_is_self(e, peer));
+    gb_debt debt = {0};
+    if (peer->link != NULL && link_is_member(peer->link)) {
+        add_link__debts(e, peer->link, &debt);
+    } else {
+        debt.has_step = peer->is_wanted && peer->dial_failures == 0;
+    }
+    add_own_lanes__debts(e, peer, &debt);
+    return debt;
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ANSWER_HEAD_START")
@@ -38420,9 +39213,30 @@ static void retire__inbound(gb_engine *e, gb_inbound *in)
     history_add(e, in);
 }
 
+static void break_branch__inbound(gb_engine *e, gb_inbound *in, gb_branch *branch)
+{
+    const gb_peer__peer *child = peer_at(e, branch->slot);
+    report_broken__inbound(e, in, child == NULL ? engine_name(e) : peer_name(e, child));
+    branch->link = 0;
+    in->open_count--;
+}
+
+static void break_silent_branches__inbound(gb_engine *e, gb_inbound *in)
+{
+    for (uint32_t i = 0; i < in->branch_count; i++) {
+        gb_time_us silent_at = link_silent_at(e, link_find(e, in->branches[i].link));
+        if (e->now >= silent_at) {
+            break_branch__inbound(e, in, &in->branches[i]);
+        } else {
+            messaging_wake_at(e, silent_at);
+        }
+    }
+}
+
 
 static void settle__inbound(gb_engine *e, gb_inbound *in)
 {
+    break_silent_branches__inbound(e, in);
     if (!in->is_running && in->open_count == 0) {
         send_held__inbound(e, in, true);
         retire__inbound(e, in);
@@ -38638,6 +39452,16 @@ static uint32_t count_children__inbound(gb_slice children)
     return count;
 }
 
+
+static void dial_child__inbound(gb_engine *e, gb_peer__peer *peer)
+{
+    bool can_dial = peer != NULL && !peer_is_self(e, peer) && peer->status == GB_STATUS_ALIVE &&
+                    (!peer->is_behind_nat || peer->is_diallable) && e->now >= peer->dial_at;
+    if (can_dial && !peer->is_wanted) {
+        gb_channel_dial(e, peer);
+    }
+}
+
 static void pass_on__inbound(gb_engine *e, gb_inbound *in, const gb_call_message *message, gb_slice children)
 {
     uint32_t count = count_children__inbound(children);
@@ -38655,9 +39479,10 @@ static void pass_on__inbound(gb_engine *e, gb_inbound *in, const gb_call_message
         copy.route = gb_reader_rest(&reader);
         gb_route_node_read(&reader, &child);
         copy.route.len -= gb_reader_remaining(&reader);
-        const gb_peer__peer *peer = peer_named(e, child.name);
-        if (blob == NULL || peer == NULL || !link_takes_calls(peer->link)) {
+        gb_peer__peer *peer = peer_named(e, child.name);
+        if (blob == NULL || peer == NULL || !link_passes_calls(e, peer->link)) {
             report_broken__inbound(e, in, child.name);
+            dial_child__inbound(e, peer);
             continue;
         }
         in->branches[in->branch_count++] = (gb_branch){peer->link->id, peer->slot};
@@ -38797,10 +39622,7 @@ void inbound_link_lost(gb_engine *e, const gb_link__link *link)
         if (branch == NULL) {
             continue;
         }
-        const gb_peer__peer *child = peer_at(e, branch->slot);
-        report_broken__inbound(e, in, child == NULL ? engine_name(e) : peer_name(e, child));
-        branch->link = 0;
-        in->open_count--;
+        break_branch__inbound(e, in, branch);
         settle__inbound(e, in);
     }
 }
@@ -38852,6 +39674,290 @@ void inbound_deinit(gb_engine *e)
 #pragma pop_macro("HOLD_SIZE")
 #pragma pop_macro("HOLD_TIME")
 #pragma pop_macro("RESERVED_MAX")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("ASKING_LOOKS")
+#pragma push_macro("IDLE_LOOKS_MAX")
+#pragma push_macro("LAGGING_LOOKS")
+#pragma push_macro("NAMING_LOOKS")
+#undef ASKING_LOOKS
+#undef IDLE_LOOKS_MAX
+#undef LAGGING_LOOKS
+#undef NAMING_LOOKS
+#line 1 "csrc/engine/messaging/lagging.c"
+
+
+
+
+
+
+
+
+
+#include <string.h>
+
+
+#define LAGGING_LOOKS 10u
+
+#define ASKING_LOOKS (LAGGING_LOOKS - 2)
+
+#define IDLE_LOOKS_MAX (2 * LAGGING_LOOKS)
+
+#define NAMING_LOOKS 2u
+
+
+
+static bool is_other_live__lagging(const gb_engine *e, const gb_peer__peer *peer)
+{
+    return peer != NULL && peer_is_live(peer) && !peer_is_self(e, peer);
+}
+
+
+static gb_debtor *debtor_at__lagging(const gb_engine *e, uint32_t slot)
+{
+    const gb_peer__peer *peer = peer_at(e, slot);
+    if (slot >= e->sync.debtor_count || !is_other_live__lagging(e, peer)) {
+        return NULL;
+    }
+    return e->sync.debtors[slot].generation == peer->generation ? &e->sync.debtors[slot] : NULL;
+}
+
+static bool reserve_debtors__lagging(gb_engine *e)
+{
+    uint32_t count = e->members.peer_count;
+    uint32_t before = e->sync.debtor_count;
+    if (count <= before) {
+        return true;
+    }
+    gb_debtor *debtors = gb_realloc_array(e->allocator, e->sync.debtors, count, sizeof *debtors);
+    if (debtors == NULL) {
+        return false;
+    }
+    memset(debtors + before, 0, (count - before) * sizeof *debtors);
+    e->sync.debtors = debtors;
+    e->sync.debtor_count = count;
+    return true;
+}
+
+
+
+static bool has_advanced__lagging(const gb_debtor *debtor, const gb_debt *now)
+{
+    const gb_debt *last = &debtor->debt;
+    if (!gb_debt_is_open(now) || now->link != last->link) {
+        return false;
+    }
+    bool has_shrunk =
+        now->amount > 0 && now->amount < last->amount && now->amount < debtor->amount_to_beat;
+    bool is_large_value_arriving = now->arrived > GB_CHUNK_SIZE && now->arrived > last->arrived;
+    return has_shrunk || now->staged > debtor->staged_most || is_large_value_arriving;
+}
+
+
+static bool measure__lagging(gb_engine *e, const gb_peer__peer *peer)
+{
+    gb_debtor *debtor = &e->sync.debtors[peer->slot];
+    if (debtor->generation != peer->generation) {
+        *debtor = (gb_debtor){.generation = peer->generation, .amount_to_beat = UINT64_MAX};
+    }
+    if (debtor->is_passed_over) {
+        return false;
+    }
+    const gb_debt last = debtor->debt;
+    const gb_debt now = gb_debt_of(e, peer);
+    bool is_progress = has_advanced__lagging(debtor, &now);
+    bool is_settled = now.link != 0 && !gb_debt_is_open(&now);
+    debtor->debt = now;
+    if (is_progress) {
+        debtor->idle_looks = 0;
+        debtor->staged_most = now.staged;
+        debtor->amount_to_beat = UINT64_MAX;
+    } else if (now.link != last.link && last.link != 0 && last.are_versions_known) {
+        debtor->amount_to_beat = earlier(debtor->amount_to_beat, last.amount);
+    }
+    if (debtor->idle_looks == 0) {
+        debtor->advanced_at = e->now;
+    }
+    if (is_settled) {
+
+        debtor->idle_looks -= debtor->idle_looks > 0 ? 1 : 0;
+    } else if (!is_progress && gb_debt_is_open(&now)) {
+        debtor->idle_looks = (uint32_t)earlier(debtor->idle_looks + 1, IDLE_LOOKS_MAX);
+    }
+    return is_progress || (is_settled && gb_debt_is_open(&last));
+}
+
+static bool is_idle__lagging(const gb_debtor *debtor, uint32_t looks)
+{
+    return debtor != NULL && gb_debt_is_open(&debtor->debt) && debtor->idle_looks >= looks;
+}
+
+static const gb_peer__peer *find_worst__lagging(const gb_engine *e, uint32_t looks, uint32_t *count)
+{
+    const gb_peer__peer *worst = NULL;
+    *count = 0;
+    for (uint32_t slot = 0; slot < e->sync.debtor_count; slot++) {
+        const gb_debtor *debtor = debtor_at__lagging(e, slot);
+        if (!is_idle__lagging(debtor, looks) || debtor->is_passed_over) {
+            continue;
+        }
+        (*count)++;
+        if (worst == NULL || debtor->advanced_at < e->sync.debtors[worst->slot].advanced_at) {
+            worst = peer_at(e, slot);
+        }
+    }
+    return worst;
+}
+
+const gb_peer__peer *gb_lagging_worst(const gb_engine *e, uint32_t *count)
+{
+    return find_worst__lagging(e, NAMING_LOOKS, count);
+}
+
+
+static void note_progress__lagging(gb_engine *e)
+{
+    uint32_t count;
+    const gb_peer__peer *worst = find_worst__lagging(e, 1, &count);
+    e->sync.advanced_at = worst == NULL ? e->now : e->sync.debtors[worst->slot].advanced_at;
+}
+
+
+
+static void ask_peers__lagging(gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link_is_member(link) && !is_idle__lagging(debtor_at__lagging(e, link->peer->slot), ASKING_LOOKS)) {
+            gb_sync_sources_ask(e, link);
+        }
+    }
+}
+
+typedef struct census__lagging {
+    uint32_t lagging;
+    uint32_t sources;
+    uint32_t
+        fresh;
+    uint32_t distant;
+} census__lagging;
+
+static void count_member__lagging(const gb_engine *e, const gb_peer__peer *peer, census__lagging *c)
+{
+    bool is_linked = peer->link != NULL && link_is_member(peer->link);
+    if (is_linked && peer->link->sync.source == SOURCE_SYNCED) {
+        c->sources++;
+    } else if (is_linked || peer_is_self(e, peer)) {
+        c->fresh += peer->has_restarted ? 0 : 1;
+    } else {
+        c->distant += peer->is_wanted ? 0 : 1;
+    }
+}
+
+static census__lagging take_census__lagging(const gb_engine *e)
+{
+    census__lagging c = {0};
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = peer_at(e, slot);
+        if (is_idle__lagging(debtor_at__lagging(e, slot), LAGGING_LOOKS)) {
+            c.lagging++;
+        } else if (peer != NULL && peer->is_announced && peer_is_live(peer)) {
+            count_member__lagging(e, peer, &c);
+        }
+    }
+    return c;
+}
+
+
+
+
+static bool has_enough_sources__lagging(const gb_engine *e, const census__lagging *c)
+{
+    const uint32_t *counts = e->members.member_counts;
+    uint32_t listed = counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] + counts[GB_STATUS_DEAD];
+    uint32_t size = listed > e->members.former_size ? listed : e->members.former_size;
+    bool meets_every_majority = 2 * (c->sources + c->distant) + c->fresh >= size;
+    return c->lagging < c->sources && meets_every_majority;
+}
+
+bool gb_lagging_has_sources(const gb_engine *e)
+{
+    if (!e->sync.passes_over) {
+        return true;
+    }
+    const census__lagging c = take_census__lagging(e);
+    return c.lagging == 0 || has_enough_sources__lagging(e, &c);
+}
+
+
+
+static bool have_others_delivered__lagging(const gb_engine *e)
+{
+    for (uint32_t slot = 0; slot < e->sync.debtor_count; slot++) {
+        const gb_debtor *debtor = debtor_at__lagging(e, slot);
+        if (debtor != NULL && (debtor->debt.amount > 0 || debtor->debt.has_step) &&
+            !is_idle__lagging(debtor, LAGGING_LOOKS)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+
+static bool set_passing__lagging(gb_engine *e, bool is_passing)
+{
+    bool has_changed = false;
+    for (uint32_t slot = 0; slot < e->sync.debtor_count; slot++) {
+        gb_debtor *debtor = &e->sync.debtors[slot];
+        bool is_passed_over = is_passing && is_idle__lagging(debtor_at__lagging(e, slot), LAGGING_LOOKS);
+        has_changed = has_changed || is_passed_over != debtor->is_passed_over;
+        debtor->is_passed_over = is_passed_over;
+    }
+    e->sync.passes_over = is_passing;
+    return has_changed;
+}
+
+bool gb_lagging_look(gb_engine *e)
+{
+    if (!reserve_debtors__lagging(e)) {
+        return false;
+    }
+    bool has_progress = false;
+    bool needs_sources = false;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        if (is_other_live__lagging(e, peer_at(e, slot))) {
+            has_progress = measure__lagging(e, peer_at(e, slot)) || has_progress;
+            needs_sources = needs_sources || is_idle__lagging(debtor_at__lagging(e, slot), ASKING_LOOKS);
+        }
+    }
+    if (needs_sources) {
+        ask_peers__lagging(e);
+    }
+    const census__lagging c = take_census__lagging(e);
+    bool has_changed = false;
+    if (c.lagging == 0 || !has_enough_sources__lagging(e, &c)) {
+        has_changed = set_passing__lagging(e, false);
+    } else if (have_others_delivered__lagging(e)) {
+        has_changed = set_passing__lagging(e, true);
+    }
+    if (has_progress || has_changed) {
+        note_progress__lagging(e);
+    }
+    return has_changed;
+}
+
+void gb_lagging_clear(gb_engine *e)
+{
+    gb_free(e->allocator, e->sync.debtors);
+    e->sync.debtors = NULL;
+    e->sync.debtor_count = 0;
+    e->sync.passes_over = false;
+}
+#pragma pop_macro("ASKING_LOOKS")
+#pragma pop_macro("IDLE_LOOKS_MAX")
+#pragma pop_macro("LAGGING_LOOKS")
+#pragma pop_macro("NAMING_LOOKS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("FILTER_TAGS_MAX")
@@ -38906,6 +40012,7 @@ void messaging_deinit(gb_engine *e)
     outbound_deinit(e);
     emit_deinit(e);
     inbound_deinit(e);
+    gb_free(e->allocator, e->calls.state->breaks.items);
     gb_free(e->allocator, e->calls.state);
     e->calls.state = NULL;
 }
@@ -39274,7 +40381,8 @@ static gb_call_place place_of__outbound(const gb_engine *e, uint64_t id)
 static void call_free__outbound(gb_engine *e, gb_outbound *call)
 {
     blob_release(e, call->payload);
-    gb_free(e->allocator, call->relays);
+    gb_free(e->allocator, call->parents);
+    gb_free(e->allocator, call->limits.doubted);
     gb_free(e->allocator, call->early_filter);
     if (call->targets != call->first_targets) {
         gb_free(e->allocator, call->targets);
@@ -39363,6 +40471,7 @@ static void close_target__outbound(gb_engine *e, gb_outbound *call, gb_target *t
     release_target__outbound(e, call, target, code);
     target->is_open = false;
     call->open_count--;
+    call->progress_at = e->now;
     call->success_count += code == GB_OK ? 1 : 0;
     call->failure_count += code != GB_OK && code != GB_ETOO_OLD ? 1 : 0;
     if (call->message.kind == GB_CALL_REQUEST) {
@@ -39644,13 +40753,12 @@ static void look_at_targets__outbound(gb_engine *e, gb_outbound *call)
             pause = LEFT_LOOK_PAUSE;
         }
     }
-    bool is_held = must_wait_for_timeline__outbound(e, call);
-    if (!call->is_finished && !call->is_paced && !is_held) {
-        sending_advance(e, call);
+    gb_time_us look_at = earlier(call->deadline, e->now + pause);
+    if (!call->is_finished && !call->is_paced && !must_wait_for_timeline__outbound(e, call)) {
+        look_at = earlier(look_at, sending_advance(e, call));
     }
     call->epoch = e->calls.epoch;
-    call->look_at = earlier(call->deadline, e->now + pause);
-    call->look_at = is_held ? call->look_at : earlier(call->look_at, call->retry_at);
+    call->look_at = look_at;
 }
 
 void outbound_advance(gb_engine *e, gb_outbound *call)
@@ -39772,6 +40880,7 @@ static gb_outbound *call_make_with__outbound(gb_engine *e, const gb_call *reques
     call->open_count = list->count;
     call->is_bulk = request->kind == GB_CALL_REQUEST && (request->flags & GB_CALL_IS_BULK) != 0;
     call->retry_at = GB_NO_TIME;
+    call->limits.retried_at = e->now;
     return call;
 }
 
@@ -40270,26 +41379,60 @@ gb_err gb_receipt_outcome(gb_engine *e, gb_inbound *in, size_t payload_size)
 
 
 
+
+
+
+typedef enum search_stage__route {
+    STAGE_RING_LINKS__route,
+    STAGE_OTHER_LINKS__route,
+    STAGE_DOUBTED_RELAYS__route,
+    STAGE_SILENT_LINKS__route,
+    STAGE_OLD_BREAKS__route,
+} search_stage__route;
+
 typedef struct search__route {
     gb_engine *engine;
     gb_route *route;
-    const gb_route_edge *avoided;
-    uint32_t avoided_count;
+    const gb_route_limits *limits;
+    search_stage__route stage;
     uint32_t expanded;
 } search__route;
+
+static bool can_use_own_link__route(const search__route *s, const gb_link__link *link)
+{
+    return s->stage >= STAGE_SILENT_LINKS__route ? link_takes_calls(link)
+                                          : link_passes_calls(s->engine, link);
+}
+
+static bool can_relay__route(const search__route *s, uint16_t slot)
+{
+    const gb_engine *e = s->engine;
+    const gb_route_place *place = &s->route->places[slot];
+    if (place->parent == ROUTE_NONE || peer_at(e, slot)->status != GB_STATUS_ALIVE ||
+        !link_passes_calls(e, peer_at(e, place->first)->link)) {
+        return false;
+    }
+    return s->stage >= STAGE_DOUBTED_RELAYS__route || s->limits->doubted == NULL ||
+           !gb_slot_set_has(s->limits->doubted, slot);
+}
+
+static bool is_broken__route(const search__route *s, uint16_t from, uint16_t to)
+{
+    if (from == s->engine->self->slot) {
+        return false;
+    }
+    gb_time_us reported_at = gb_breaks_reported_at(s->engine, from, to);
+    return reported_at != GB_NO_TIME &&
+           (s->stage < STAGE_OLD_BREAKS__route || reported_at >= s->limits->retried_at);
+}
 
 static void reach__route(search__route *s, uint16_t from, uint16_t to)
 {
     const gb_engine *e = s->engine;
     const gb_peer__peer *peer = peer_at(e, to);
     if (peer == NULL || !ring_has(e, peer) || peer_is_self(e, peer) || !peer_takes_calls(peer) ||
-        s->route->places[to].parent != ROUTE_NONE) {
+        s->route->places[to].parent != ROUTE_NONE || is_broken__route(s, from, to)) {
         return;
-    }
-    for (uint32_t i = 0; i < s->avoided_count; i++) {
-        if (s->avoided[i].from == from && s->avoided[i].to == to) {
-            return;
-        }
     }
     s->route->places[to].parent = from;
     s->route->places[to].first = from == e->self->slot ? to : s->route->places[from].first;
@@ -40311,9 +41454,8 @@ static void follow_zones__route(search__route *s)
     for (uint16_t to = gb_origin_tree_next(tree, (uint16_t)e->self->slot); to != RING_NONE;
          to = gb_origin_tree_next(tree, to)) {
         uint16_t from = gb_origin_tree_parent(tree, to);
-        bool is_usable = from == e->self->slot ? link_takes_calls(peer_at(e, to)->link)
-                                               : s->route->places[from].parent != ROUTE_NONE &&
-                                                     peer_at(e, from)->status == GB_STATUS_ALIVE;
+        bool is_usable =
+            from == e->self->slot ? can_use_own_link__route(s, peer_at(e, to)->link) : can_relay__route(s, from);
         if (is_usable) {
             reach__route(s, from, to);
         }
@@ -40322,20 +41464,25 @@ static void follow_zones__route(search__route *s)
 }
 
 
-static void spread__route(search__route *s, bool takes_any_link)
+static void spread__route(search__route *s)
 {
     const gb_engine *e = s->engine;
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link__link *link = link_of(node);
-        if (link_takes_calls(link) && link->peer->link == link &&
-            (takes_any_link || link->peer->is_wanted)) {
+        if (can_use_own_link__route(s, link) && link->peer->link == link &&
+            (s->stage >= STAGE_OTHER_LINKS__route || link->peer->is_wanted)) {
             reach__route(s, (uint16_t)e->self->slot, link->peer->slot);
         }
     }
+
+    if ((s->stage == STAGE_DOUBTED_RELAYS__route && s->limits->doubted != NULL) ||
+        (s->stage == STAGE_OLD_BREAKS__route && e->calls.state->breaks.count > 0)) {
+        s->expanded = 0;
+    }
     for (; s->expanded < s->route->count; s->expanded++) {
         uint16_t from = s->route->order[s->expanded];
-        if (peer_at(e, from)->status != GB_STATUS_ALIVE) {
+        if (!can_relay__route(s, from)) {
             continue;
         }
         size_t degree = e->rings.is_mesh ? e->members.peer_count : RING_DEGREE;
@@ -40346,7 +41493,29 @@ static void spread__route(search__route *s, bool takes_any_link)
     }
 }
 
-bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_count, gb_route *out)
+
+
+
+static void reach_past_the_rings__route(search__route *s)
+{
+    const gb_engine *e = s->engine;
+    uint32_t end = s->route->count;
+    uint32_t begin = end > RING_DEGREE ? end - (uint32_t)RING_DEGREE : 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = peer_at(e, slot);
+        if (s->route->places[slot].parent != ROUTE_NONE || peer == NULL ||
+            peer->status != GB_STATUS_ALIVE) {
+            continue;
+        }
+        for (uint32_t i = begin; i < end; i++) {
+            if (can_relay__route(s, s->route->order[i])) {
+                reach__route(s, s->route->order[i], (uint16_t)slot);
+            }
+        }
+    }
+}
+
+bool route_search(gb_engine *e, const gb_route_limits *limits, gb_route *out)
 {
     uint32_t slots = e->members.peer_count;
     *out = (gb_route){.places = gb_alloc_array(e->allocator, slots, sizeof *out->places),
@@ -40358,13 +41527,16 @@ bool route_search(gb_engine *e, const gb_route_edge *avoided, uint32_t avoided_c
     for (uint32_t slot = 0; slot < slots; slot++) {
         out->places[slot] = (gb_route_place){.parent = ROUTE_NONE, .target = GB_ROUTE_NO_TARGET};
     }
-    search__route s = {e, out, avoided, avoided_count, 0};
+    gb_breaks_expire(e);
+    search__route s = {.engine = e, .route = out, .limits = limits, .stage = STAGE_RING_LINKS__route};
     if (zones_are_current(e)) {
         follow_zones__route(&s);
     }
-
-    spread__route(&s, false);
-    spread__route(&s, true);
+    for (int stage = STAGE_RING_LINKS__route; stage <= STAGE_OLD_BREAKS__route; stage++) {
+        s.stage = (search_stage__route)stage;
+        spread__route(&s);
+    }
+    reach_past_the_rings__route(&s);
     return true;
 }
 
@@ -40632,16 +41804,22 @@ gb_member_filter *gb_selection_copy_filter(const gb_engine *e, const gb_member_f
 #pragma GCC diagnostic push
 #pragma push_macro("DIALS_MAX")
 #pragma push_macro("DIAL_PATIENCE")
+#pragma push_macro("EVENT_PATIENCE")
 #pragma push_macro("LEAF_SIZE_MAX")
 #pragma push_macro("LINK_SELF")
+#pragma push_macro("PATIENCES_PER_TIMEOUT")
 #pragma push_macro("RETRY_PAUSE_MAX")
 #pragma push_macro("RETRY_PAUSE_MIN")
+#pragma push_macro("SLOW_BYTES_PER_S")
 #undef DIALS_MAX
 #undef DIAL_PATIENCE
+#undef EVENT_PATIENCE
 #undef LEAF_SIZE_MAX
 #undef LINK_SELF
+#undef PATIENCES_PER_TIMEOUT
 #undef RETRY_PAUSE_MAX
 #undef RETRY_PAUSE_MIN
+#undef SLOW_BYTES_PER_S
 #line 1 "csrc/engine/messaging/sending.c"
 
 
@@ -40659,6 +41837,12 @@ gb_member_filter *gb_selection_copy_filter(const gb_engine *e, const gb_member_f
 #define RETRY_PAUSE_MIN (50 * ENGINE_MS)
 #define RETRY_PAUSE_MAX (2 * ENGINE_S)
 
+
+#define EVENT_PATIENCE ENGINE_S
+#define SLOW_BYTES_PER_S (32 * GB_KIB)
+
+#define PATIENCES_PER_TIMEOUT 3u
+
 #define DIALS_MAX 32u
 
 #define LEAF_SIZE_MAX (GB_NAME_SIZE_MAX + 32)
@@ -40666,16 +41850,26 @@ gb_member_filter *gb_selection_copy_filter(const gb_engine *e, const gb_member_f
 static gb_call_message begin_attempt__sending(gb_engine *e, gb_outbound *call)
 {
     e->calls.state->reroutes += call->sent_at != 0 ? 1 : 0;
+    call->progress_at = call->sent_at == 0 ? e->now : call->progress_at;
     call->sent_at = e->now + 1;
     call->is_broken = false;
     call->message.attempt++;
-    gb_free(e->allocator, call->relays);
-    call->relays = NULL;
-    call->relay_count = 0;
+    gb_free(e->allocator, call->parents);
+    call->parents = NULL;
+    call->parent_count = 0;
+    if (call->payload->reference_count > 1) {
+        channel_withdraw(e, call->payload);
+    }
     gb_call_message message = call->message;
     message.caller = engine_name(e);
     message.timeout_us = call->deadline - e->now;
     return message;
+}
+
+static void set_link__sending(const gb_engine *e, gb_target *target, const gb_link__link *link)
+{
+    target->link = link->id;
+    target->was_link_silent = e->now >= link_silent_at(e, link);
 }
 
 static gb_slice encode_leaf__sending(const gb_outbound *call, const gb_target *target, uint64_t generation,
@@ -40733,31 +41927,24 @@ static gb_link__link *bulk_link__sending(gb_engine *e, const gb_peer__peer *peer
     return link;
 }
 
-static void dial__sending(gb_engine *e, gb_peer__peer *peer)
-{
-    if (peer->link == NULL && peer->dialling == NULL && !e->is_leaving) {
-        (void)ring_dial(e, peer, DIAL_FOR_CALL);
-    }
-}
-
 
 static bool send_directly__sending(gb_engine *e, gb_outbound *call)
 {
     gb_target *target = &call->targets[0];
     gb_peer__peer *peer = peer_at(e, target->slot);
     gb_link__link *link = call->is_bulk && peer_takes_calls(peer) ? bulk_link__sending(e, peer) : NULL;
-    link = link == NULL && link_takes_calls(peer->link) ? peer->link : link;
+    link = link == NULL && link_passes_calls(e, peer->link) ? peer->link : link;
     if (link == NULL) {
         if (call->dialled_until == 0 && (!peer->is_behind_nat || peer->is_diallable)) {
             call->dialled_until = e->now + DIAL_PATIENCE;
-            dial__sending(e, peer);
+            gb_channel_dial(e, peer);
         }
         return peer->dialling != NULL && e->now < call->dialled_until;
     }
     uint8_t leaf[LEAF_SIZE_MAX];
     gb_call_message message = begin_attempt__sending(e, call);
     message.route = encode_leaf__sending(call, target, target->generation, leaf);
-    target->link = link->id;
+    set_link__sending(e, target, link);
     link_keep(e, link);
     channel_send(e, link, &message, call->payload);
     return true;
@@ -40770,18 +41957,19 @@ static bool is_remote__sending(const gb_target *target)
     return target->is_open && target->link != LINK_SELF;
 }
 
-static void send_route__sending(gb_engine *e, gb_outbound *call, const gb_route *route, uint16_t *relays)
+static void send_route__sending(gb_engine *e, gb_outbound *call, const gb_route *route, uint16_t *parents)
 {
     gb_call_message message = begin_attempt__sending(e, call);
-    call->relays = relays;
+    call->parents = parents;
+    call->parent_count = e->members.peer_count;
+    for (uint32_t slot = 0; slot < call->parent_count; slot++) {
+        parents[slot] = route->places[slot].size > 0 ? route->places[slot].parent : ROUTE_NONE;
+    }
     for (uint32_t i = 0; i < route->count; i++) {
         const gb_route_place *place = &route->places[route->order[i]];
         gb_link__link *link = peer_at(e, place->first)->link;
         if (place->target != GB_ROUTE_NO_TARGET) {
-            call->targets[place->target].link = link->id;
-        }
-        if (place->children_size > 0) {
-            relays[call->relay_count++] = route->order[i];
+            set_link__sending(e, &call->targets[place->target], link);
         }
         if (place->size > 0 && place->parent == e->self->slot) {
             message.route = gb_slice_make(route->bytes + place->offset, place->size);
@@ -40796,7 +41984,7 @@ static void send_routed__sending(gb_engine *e, gb_outbound *call)
 {
     gb_route route;
     bool is_useful = false;
-    bool is_found = route_search(e, call->avoided, call->avoided_count, &route);
+    bool is_found = route_search(e, &call->limits, &route);
     for (uint32_t i = 0; is_found && i < call->target_count; i++) {
         const gb_target *target = &call->targets[i];
         if (is_remote__sending(target) && route.places[target->slot].parent != ROUTE_NONE) {
@@ -40804,28 +41992,93 @@ static void send_routed__sending(gb_engine *e, gb_outbound *call)
             is_useful = is_useful || target->link == 0;
         }
     }
-    uint16_t *relays = is_useful && route_encode(e, &route)
-                           ? gb_alloc_array(e->allocator, route.count, sizeof *relays)
-                           : NULL;
-    if (relays != NULL) {
+    uint16_t *parents = is_useful && route_encode(e, &route)
+                            ? gb_alloc_array(e->allocator, e->members.peer_count, sizeof *parents)
+                            : NULL;
+    if (parents != NULL) {
         for (uint32_t i = 0; i < call->target_count; i++) {
             call->targets[i].link = is_remote__sending(&call->targets[i]) ? 0 : call->targets[i].link;
         }
-        send_route__sending(e, call, &route, relays);
+        send_route__sending(e, call, &route, parents);
     }
     route_free(e, &route);
 }
 
-static bool has_lost_relay__sending(const gb_engine *e, const gb_outbound *call)
+
+
+
+
+static uint16_t relay_of__sending(const gb_engine *e, const gb_outbound *call, uint16_t slot)
 {
-    for (uint32_t i = 0; i < call->relay_count; i++) {
-        const gb_peer__peer *relay = peer_at(e, call->relays[i]);
+    bool has_relay = slot < call->parent_count && call->parents[slot] != e->self->slot;
+    return has_relay ? call->parents[slot] : ROUTE_NONE;
+}
+
+static bool is_on_its_way__sending(const gb_target *target)
+{
+    return is_remote__sending(target) && target->link != 0;
+}
+
+
+
+
+static gb_time_us stalled_at__sending(const gb_outbound *call)
+{
+    uint64_t patience = (call->deadline - call->started_at) / PATIENCES_PER_TIMEOUT;
+    if (call->message.kind == GB_CALL_EVENT) {
+        uint64_t first = EVENT_PATIENCE + call->payload->size * ENGINE_S / SLOW_BYTES_PER_S;
+        patience = earlier(patience, first << call->stall_count);
+    }
+    return call->progress_at + patience + 1;
+}
+
+
+static gb_time_us path_fails_at__sending(const gb_engine *e, const gb_outbound *call,
+                                const gb_target *target)
+{
+    gb_time_us at =
+        target->was_link_silent ? GB_NO_TIME : link_silent_at(e, link_find(e, target->link));
+    for (uint16_t slot = relay_of__sending(e, call, target->slot); slot != ROUTE_NONE;
+         slot = relay_of__sending(e, call, slot)) {
+        const gb_peer__peer *relay = peer_at(e, slot);
         if (relay == NULL || relay->status != GB_STATUS_ALIVE) {
-            return true;
+            return e->now;
+        }
+        at = earlier(at, stalled_at__sending(call));
+    }
+    return at;
+}
+
+static gb_time_us any_path_fails_at__sending(const gb_engine *e, const gb_outbound *call)
+{
+    gb_time_us at = GB_NO_TIME;
+    for (uint32_t i = 0; i < call->target_count; i++) {
+        if (is_on_its_way__sending(&call->targets[i])) {
+            at = earlier(at, path_fails_at__sending(e, call, &call->targets[i]));
         }
     }
-    return false;
+    return at;
 }
+
+
+
+static void note_stall__sending(gb_engine *e, gb_outbound *call)
+{
+    call->progress_at = e->now;
+    call->stall_count++;
+    if (call->limits.doubted == NULL && call->parents != NULL) {
+        call->limits.doubted = gb_alloc_zeroed(e->allocator, sizeof *call->limits.doubted);
+    }
+    for (uint32_t i = 0; call->limits.doubted != NULL && i < call->target_count; i++) {
+        const gb_target *target = &call->targets[i];
+        uint16_t slot = is_on_its_way__sending(target) ? relay_of__sending(e, call, target->slot) : ROUTE_NONE;
+        for (; slot != ROUTE_NONE; slot = relay_of__sending(e, call, slot)) {
+            gb_slot_set_add(call->limits.doubted, slot);
+        }
+    }
+}
+
+
 
 static bool has_target_without_path__sending(const gb_outbound *call)
 {
@@ -40845,18 +42098,23 @@ static void retry__sending(gb_engine *e, gb_outbound *call)
         gb_peer__peer *peer = peer_at(e, call->targets[i].slot);
         if (call->targets[i].is_open && call->targets[i].link == 0 && peer->link == NULL &&
             e->now >= peer->dial_at) {
-            dial__sending(e, peer);
+            gb_channel_dial(e, peer);
             dial_count++;
         }
     }
-    call->avoided_count = 0;
+    call->limits.retried_at = e->now;
+    call->awaits_retry = false;
     call->retry_pause = earlier(2 * call->retry_pause, RETRY_PAUSE_MAX);
     call->retry_at = GB_NO_TIME;
 }
 
-void sending_advance(gb_engine *e, gb_outbound *call)
+gb_time_us sending_advance(gb_engine *e, gb_outbound *call)
 {
-    bool is_broken = call->is_broken || has_lost_relay__sending(e, call);
+    bool has_failed_path = e->now >= any_path_fails_at__sending(e, call);
+    if (call->sent_at != 0 && e->now >= stalled_at__sending(call)) {
+        note_stall__sending(e, call);
+    }
+    bool is_broken = call->is_broken || has_failed_path;
     gb_target *self = NULL;
     for (uint32_t i = 0; i < call->target_count; i++) {
         gb_target *target = &call->targets[i];
@@ -40870,17 +42128,16 @@ void sending_advance(gb_engine *e, gb_outbound *call)
         }
     }
     call->is_broken = false;
-    call->relay_count = is_broken ? 0 : call->relay_count;
     if (e->now >= call->retry_at) {
         retry__sending(e, call);
     }
     if (has_target_without_path__sending(call) &&
-        !(call->message.kind == GB_CALL_REQUEST && send_directly__sending(e, call)) &&
-        call->avoided_count < OUTBOUND_AVOIDED_MAX) {
+        !(call->message.kind == GB_CALL_REQUEST && send_directly__sending(e, call)) && !call->awaits_retry) {
         send_routed__sending(e, call);
     }
     if (!has_target_without_path__sending(call)) {
         call->retry_at = GB_NO_TIME;
+        call->awaits_retry = false;
     } else if (call->retry_at == GB_NO_TIME) {
         call->retry_pause = call->retry_pause == 0 ? RETRY_PAUSE_MIN : call->retry_pause;
         call->retry_at = e->now + call->retry_pause;
@@ -40888,23 +42145,21 @@ void sending_advance(gb_engine *e, gb_outbound *call)
     if (self != NULL) {
         deliver_here__sending(e, call, self);
     }
+    return earlier(call->retry_at, any_path_fails_at__sending(e, call));
 }
 
 
 
 void sending_broken(gb_engine *e, gb_outbound *call, const gb_call_message *report)
 {
+    const gb_peer__peer *relay = peer_named(e, report->relay);
+    const gb_peer__peer *child = peer_named(e, report->child);
+    bool is_noted = relay != NULL && child != NULL && gb_breaks_add(e, relay->slot, child->slot);
     if (report->attempt == call->message.attempt) {
+        bool changes_route = is_noted && relay_of__sending(e, call, child->slot) == relay->slot;
+        call->awaits_retry = call->awaits_retry || !changes_route;
         call->is_broken = true;
         messaging_wake_at(e, e->now);
-    }
-    if (call->avoided_count < OUTBOUND_AVOIDED_MAX) {
-
-
-        const gb_peer__peer *relay = peer_named(e, report->relay);
-        const gb_peer__peer *child = peer_named(e, report->child);
-        call->avoided[call->avoided_count++] = (gb_route_edge){
-            relay == NULL ? ROUTE_NONE : relay->slot, child == NULL ? ROUTE_NONE : child->slot};
     }
 }
 
@@ -40947,17 +42202,22 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 }
 #pragma pop_macro("DIALS_MAX")
 #pragma pop_macro("DIAL_PATIENCE")
+#pragma pop_macro("EVENT_PATIENCE")
 #pragma pop_macro("LEAF_SIZE_MAX")
 #pragma pop_macro("LINK_SELF")
+#pragma pop_macro("PATIENCES_PER_TIMEOUT")
 #pragma pop_macro("RETRY_PAUSE_MAX")
 #pragma pop_macro("RETRY_PAUSE_MIN")
+#pragma pop_macro("SLOW_BYTES_PER_S")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("CATCHING_UP_TEXT")
 #pragma push_macro("PASSES_MAX")
-#pragma push_macro("PROGRESS_LOOK_PAUSE")
+#undef CATCHING_UP_TEXT
 #undef PASSES_MAX
-#undef PROGRESS_LOOK_PAUSE
 #line 1 "csrc/engine/messaging/sync.c"
+
+
 
 
 
@@ -40979,7 +42239,7 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 
 
 #define PASSES_MAX 8u
-#define PROGRESS_LOOK_PAUSE ENGINE_S
+#define CATCHING_UP_TEXT "the node has not caught up with its peers"
 
 void sync_reset(gb_engine *e)
 {
@@ -40989,7 +42249,7 @@ void sync_reset(gb_engine *e)
     e->sync.goals_met = 0;
     GB_LIST_EACH(node, &e->table.links)
     {
-        link_of(node)->messages.has_sync_goals = false;
+        link_of(node)->sync.has_goals = false;
     }
 }
 
@@ -41008,7 +42268,7 @@ static bool lacks_shared_values__sync(const gb_engine *e, const gb_link__link *l
 
 void gb_sync_link_lost(gb_engine *e, const gb_link__link *link)
 {
-    if (!link->messages.has_sync_goals) {
+    if (!link->sync.has_goals) {
         return;
     }
     if (e->shared.is_used && lacks_shared_values__sync(e, link)) {
@@ -41042,16 +42302,31 @@ static bool add_goals__sync(gb_engine *e, gb_link__link *link)
         if (p == NULL || p->is_self) {
             continue;
         }
-        *goal = goal->generation == p->generation ? *goal : (gb_sync_goal){p->generation, {0}};
+        *goal =
+            goal->generation == p->generation ? *goal : (gb_sync_goal){.generation = p->generation};
         for (int lane = 0; lane < GB_LANE_COUNT; lane++) {
             uint64_t version = 0;
             (void)know_version(link, p, (gb_lane)lane, &version);
-            goal->version[lane] = version > goal->version[lane] ? version : goal->version[lane];
+            if (version > goal->version[lane]) {
+                goal->version[lane] = version;
+                goal->stated_by[lane] = link->peer->slot;
+            }
         }
     }
     e->sync.goals_met = 0;
-    link->messages.has_sync_goals = true;
+    link->sync.has_goals = true;
     return true;
+}
+
+static bool is_awaited__sync(const gb_engine *e, const gb_peer__peer *peer)
+{
+    return peer != NULL && peer_is_live(peer) && !gb_sync_passes_over(e, peer);
+}
+
+static bool has_more__sync(const gb_link__link *link, const gb_participant *p, gb_lane lane)
+{
+    uint64_t stated;
+    return know_version(link, p, lane, &stated) && stated > gb_map_version(p, lane);
 }
 
 
@@ -41067,9 +42342,7 @@ static bool is_arriving__sync(const gb_engine *e, const gb_participant *p, gb_la
     }
     GB_LIST_EACH(node, &e->table.links)
     {
-        uint64_t stated;
-        if (link_is_member(link_of(node)) && know_version(link_of(node), p, lane, &stated) &&
-            stated > gb_map_version(p, lane)) {
+        if (link_is_member(link_of(node)) && has_more__sync(link_of(node), p, lane)) {
             return true;
         }
     }
@@ -41088,6 +42361,29 @@ bool gb_sync_is_arriving(const gb_engine *e, gb_lane lane)
 }
 
 
+
+static bool awaits_transfer__sync(const gb_engine *e, const gb_participant *p, gb_lane lane)
+{
+    if (!is_arriving__sync(e, p, lane)) {
+        return false;
+    }
+    if (!e->sync.passes_over) {
+        return true;
+    }
+    const gb_peer__peer *peer = peer_at(e, p->slot);
+    if (is_awaited__sync(e, peer) && gb_lane_is_partial(e, peer, lane)) {
+        return true;
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (gb_sync_awaits_link(e, link_of(node)) && has_more__sync(link_of(node), p, lane)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+
 static bool is_met__sync(const gb_engine *e, uint32_t slot, int lane_count)
 {
     const gb_sync_goal *goal = &e->sync.goals[slot];
@@ -41096,7 +42392,7 @@ static bool is_met__sync(const gb_engine *e, uint32_t slot, int lane_count)
          lane++) {
 
         if (gb_map_version(p, (gb_lane)lane) < goal->version[lane] ||
-            is_arriving__sync(e, p, (gb_lane)lane)) {
+            awaits_transfer__sync(e, p, (gb_lane)lane)) {
             return false;
         }
     }
@@ -41109,11 +42405,19 @@ static bool awaits_neighbour__sync(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->is_wanted && peer->link == NULL && peer->dial_failures == 0) {
+        if (peer != NULL && peer->is_wanted && peer->link == NULL && peer->dial_failures == 0 &&
+            !gb_sync_passes_over(e, peer)) {
             return true;
         }
     }
     return e->rings.is_ring_dirty;
+}
+
+
+static bool knows_versions__sync(const gb_link__link *link)
+{
+    return (link->exchange.was_exchanged || link->versions.is_agreed) &&
+           link->sync.source != SOURCE_COMPARING;
 }
 
 
@@ -41123,10 +42427,8 @@ static bool has_goals__sync(gb_engine *e)
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
-        if (link_is_member(link) && !link->messages.has_sync_goals) {
-
-            bool is_known = link->exchange.was_exchanged || link->versions.is_agreed;
-            is_waiting = !(is_known && add_goals__sync(e, link)) || is_waiting;
+        if (gb_sync_awaits_link(e, link) && !link->sync.has_goals) {
+            is_waiting = !(knows_versions__sync(link) && add_goals__sync(e, link)) || is_waiting;
         }
     }
 
@@ -41148,12 +42450,12 @@ static bool awaits_restarted_lane__sync(const gb_engine *e)
     for (uint32_t slot = 0; slot < e->sync.goal_count; slot++) {
         const gb_peer__peer *peer = peer_at(e, slot);
         uint64_t generation = e->sync.goals[slot].generation;
-        if (peer == NULL || generation == 0 || !peer_is_live(peer)) {
+        if (generation == 0 || !is_awaited__sync(e, peer)) {
             continue;
         }
         const gb_participant *p = peer_participant(e, peer);
         if (!gb_handover_has_restored(p) ||
-            (p->generation != generation && is_arriving__sync(e, p, GB_LANE_USER))) {
+            (p->generation != generation && awaits_transfer__sync(e, p, GB_LANE_USER))) {
             return true;
         }
     }
@@ -41165,7 +42467,7 @@ static bool has_peer_without_inventory__sync(const gb_engine *e)
     GB_LIST_EACH(node, &e->table.links)
     {
         const gb_link__link *link = link_of(node);
-        if (link_is_member(link) && (link->features & GB_FEATURE_INVENTORY) == 0) {
+        if (gb_sync_awaits_link(e, link) && (link->features & GB_FEATURE_INVENTORY) == 0) {
             return true;
         }
     }
@@ -41207,10 +42509,8 @@ static bool is_record_offered__sync(const gb_engine *e, const gb_peer__peer *pee
     {
         const gb_link__link *link = link_of(node);
         const gb_participant *p = peer_participant(e, peer);
-        uint64_t stated;
-        if (link_is_member(link) &&
-            (link->peer == peer || (know_version(link, p, GB_LANE_MEMBERSHIP, &stated) &&
-                                    stated > gb_map_version(p, GB_LANE_MEMBERSHIP)))) {
+        if (gb_sync_awaits_link(e, link) &&
+            (link->peer == peer || has_more__sync(link, p, GB_LANE_MEMBERSHIP))) {
             return true;
         }
     }
@@ -41223,7 +42523,7 @@ static bool awaits_member__sync(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer == NULL || !peer->is_announced || !peer_is_live(peer) || peer_is_self(e, peer)) {
+        if (!is_awaited__sync(e, peer) || !peer->is_announced || peer_is_self(e, peer)) {
             continue;
         }
         if (lane_is_pulled(peer, GB_LANE_MEMBERSHIP) || handover_is_ending(e, peer) ||
@@ -41267,13 +42567,15 @@ static bool has_caught_up__sync(gb_engine *e)
         return false;
     }
     if (awaits_lost_member__sync(e) || awaits_neighbour__sync(e) || awaits_member__sync(e) ||
-        awaits_restarted_lane__sync(e)) {
+        awaits_restarted_lane__sync(e) || !gb_lagging_has_sources(e)) {
         return false;
     }
     if (!e->shared.is_kept) {
         return true;
     }
-    return !gb_completeness_awaits_member(e) && gb_inventory_is_complete(e, &e->sync.due_at) &&
+
+    bool awaits_restore = !e->sync.passes_over && gb_completeness_awaits_member(e);
+    return !awaits_restore && gb_inventory_is_complete(e, &e->sync.due_at) &&
            has_followed_moves__sync(e) && gb_values_finish_sync(e) == GB_OK;
 }
 
@@ -41298,60 +42600,13 @@ bool sync_check(gb_engine *e)
     if (e->join.has_met_member && !has_lost_peers) {
         e->sync.is_synced = true;
         sync_reset(e);
+        gb_lagging_clear(e);
+        gb_sync_sources_announce(e);
     }
     return true;
 }
 
 
-
-static uint64_t greatest_stated__sync(const gb_engine *e, const gb_participant *p, gb_lane lane)
-{
-    uint64_t greatest = 0;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        uint64_t stated;
-        if (link_is_member(link_of(node)) && know_version(link_of(node), p, lane, &stated) &&
-            stated > greatest) {
-            greatest = stated;
-        }
-    }
-    return greatest;
-}
-
-static void measure_lane__sync(const gb_engine *e, const gb_participant *p, gb_lane lane,
-                         gb_sync_progress *out)
-{
-    uint64_t goal = e->sync.goals[p->slot].version[lane];
-    uint64_t version = gb_map_version(p, lane);
-    uint64_t staged_floor;
-
-
-    bool is_staged = gb_map_staged(p, lane, &version, &staged_floor);
-    out->reached += earlier(version, goal);
-    if (!is_staged && is_arriving__sync(e, p, lane)) {
-        uint64_t stated = greatest_stated__sync(e, p, lane);
-        out->lag += stated - earlier(stated, version);
-    }
-}
-
-static gb_sync_progress measure__sync(const gb_engine *e)
-{
-    gb_sync_progress now = {.lag = gb_inventory_missing_count(e)};
-    for (uint32_t slot = 0; slot < e->sync.goal_count; slot++) {
-        const gb_participant *p = gb_map_at(e->map, slot);
-        for (gb_lane lane = 0; p != NULL && !p->is_self && lane < GB_LANE_COUNT; lane++) {
-            measure_lane__sync(e, p, lane, &now);
-        }
-    }
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        const gb_link__link *link = link_of(node);
-        size_t size = link_is_member(link) ? gb_parser_pending_size(link->parser) : 0;
-        now.link_sum += link_is_member(link) ? link->id : 0;
-        now.arrived = size > now.arrived ? size : now.arrived;
-    }
-    return now;
-}
 
 static bool waits_by_choice__sync(const gb_engine *e)
 {
@@ -41360,43 +42615,56 @@ static bool waits_by_choice__sync(const gb_engine *e)
 
 
 
-static void note_progress__sync(gb_engine *e, bool is_caught_up)
+static void begin_missing_exchanges__sync(gb_engine *e)
 {
-    gb_sync_progress *last = &e->sync.progress;
-    if (is_caught_up || waits_by_choice__sync(e)) {
-        *last = (gb_sync_progress){0};
-        return;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link_is_member(link) && !knows_versions__sync(link) &&
+            e->now >= link->established_at + LAGGING_LOOK_PAUSE) {
+            gossip_begin(e, link);
+        }
     }
-    if (last->look_at == 0) {
-        *last = (gb_sync_progress){.look_at = e->now + PROGRESS_LOOK_PAUSE, .advanced_at = e->now};
-    }
-    if (e->now < last->look_at) {
-        return;
-    }
-    gb_sync_progress now = measure__sync(e);
-    bool is_large_value_arriving = now.arrived > GB_CHUNK_SIZE && now.arrived > last->arrived;
+}
 
-    bool has_gained = now.lag < last->lag && now.link_sum == last->link_sum;
-    bool has_advanced = now.reached > last->reached || has_gained || is_large_value_arriving;
-    now.reached = now.reached > last->reached ? now.reached : last->reached;
-    now.advanced_at = has_advanced ? e->now : last->advanced_at;
-    now.look_at = e->now + PROGRESS_LOOK_PAUSE;
-    *last = now;
+
+static bool watch_progress__sync(gb_engine *e, bool is_caught_up)
+{
+    if (is_caught_up || waits_by_choice__sync(e)) {
+        e->sync.look_at = 0;
+        return false;
+    }
+    if (e->sync.look_at == 0) {
+        e->sync.look_at = e->now + LAGGING_LOOK_PAUSE;
+        e->sync.advanced_at = e->now;
+    }
+    if (e->now < e->sync.look_at) {
+        return false;
+    }
+    e->sync.look_at = e->now + LAGGING_LOOK_PAUSE;
+    begin_missing_exchanges__sync(e);
+    if (!gb_lagging_look(e)) {
+        return false;
+    }
+    sync_reset(e);
+    return true;
 }
 
 gb_time_us gb_sync_progress_at(const gb_engine *e)
 {
-    return e->sync.is_synced || e->sync.progress.look_at == 0 ? GB_NO_TIME
-                                                              : e->sync.progress.advanced_at;
+    return e->sync.is_synced || e->sync.look_at == 0 ? GB_NO_TIME : e->sync.advanced_at;
 }
 
 
 
 gb_time_us gb_sync_work(gb_engine *e)
 {
-    note_progress__sync(e, sync_check(e));
-    return e->now < e->sync.former_until ? earlier(e->sync.due_at, e->sync.former_until)
-                                         : e->sync.due_at;
+    if (watch_progress__sync(e, sync_check(e))) {
+        (void)sync_check(e);
+    }
+    gb_time_us at =
+        e->sync.look_at == 0 ? e->sync.due_at : earlier(e->sync.due_at, e->sync.look_at);
+    return e->now < e->sync.former_until ? earlier(at, e->sync.former_until) : at;
 }
 
 gb_sync_stage gb_sync_stage_of(gb_engine *e)
@@ -41414,6 +42682,23 @@ gb_sync_stage gb_sync_stage_of(gb_engine *e)
     return knows_members ? SYNC_KNOWS_MEMBERS : SYNC_JOINED;
 }
 
+static gb_slice explain_members__sync(const gb_engine *e, char text[SYNC_TEXT_SIZE])
+{
+    uint32_t count;
+    const gb_peer__peer *worst = gb_lagging_worst(e, &count);
+    if (worst == NULL) {
+        return gb_slice_from_str(CATCHING_UP_TEXT);
+    }
+    char others[32] = "";
+    if (count > 1) {
+        (void)snprintf(others, sizeof others, " and %u more", (unsigned)(count - 1));
+    }
+    const gb_slice name = peer_name(e, worst);
+    (void)snprintf(text, SYNC_TEXT_SIZE, CATCHING_UP_TEXT ": it waits for data from member %.*s%s",
+                   (int)name.len, (const char *)name.base, others);
+    return gb_slice_from_str(text);
+}
+
 gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
 {
     if (!e->join.is_joined) {
@@ -41427,14 +42712,116 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
         return gb_slice_from_str("the node lost all members before it had their shared values");
     }
     if (e->sync.awaited_members == 0) {
-        return gb_slice_from_str("the node has not caught up with its peers");
+        return explain_members__sync(e, text);
     }
     (void)snprintf(text, SYNC_TEXT_SIZE, "the node sees %u of %u members alive (MinimumMembers)",
                    (unsigned)count_alive__sync(e), (unsigned)e->sync.awaited_members);
     return gb_slice_from_str(text);
 }
+#pragma pop_macro("CATCHING_UP_TEXT")
 #pragma pop_macro("PASSES_MAX")
-#pragma pop_macro("PROGRESS_LOOK_PAUSE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/messaging/sync_sources.c"
+
+
+
+
+
+
+
+
+
+
+
+
+void gb_sync_sources_ask(gb_engine *e, gb_link__link *link)
+{
+    if (link->sync.source == SOURCE_UNASKED && (link->features & GB_FEATURE_SYNCED) != 0 &&
+        link_encoded(e, link, gb_ask_synced_encode(&link->out))) {
+        link->sync.source = SOURCE_ASKED;
+    }
+}
+
+static void answer__sync_sources(gb_engine *e, gb_link__link *link)
+{
+    GB_ASSERT(e->sync.is_synced);
+    uint32_t count = 0;
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        const gb_peer__peer *peer = peer_at(e, slot);
+        if (peer != NULL && peer->has_restarted && peer_is_live(peer) && !peer->is_unconfirmed) {
+            e->scratch[count] = slot;
+            count++;
+        }
+    }
+    link->sync.owes_answer = false;
+    if (know_define(e, link, e->scratch, count)) {
+        (void)link_encoded(e, link, gb_synced_encode(&link->out, e->scratch, count));
+    }
+}
+
+void gb_sync_sources_announce(gb_engine *e)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        if (link_is_member(link_of(node)) && link_of(node)->sync.owes_answer) {
+            answer__sync_sources(e, link_of(node));
+        }
+    }
+}
+
+static void take_question__sync_sources(gb_engine *e, gb_link__link *link, gb_slice payload)
+{
+    if (payload.len != 0) {
+        link_fail(e, link, GB_EMALFORMED, "ASK-SYNCED must not have a payload");
+    } else if (e->sync.is_synced) {
+        answer__sync_sources(e, link);
+    } else {
+        link->sync.owes_answer = true;
+    }
+}
+
+
+static void compare_again__sync_sources(gb_engine *e, gb_link__link *link)
+{
+    link->sync.source = SOURCE_COMPARING;
+    link->sync.has_goals = false;
+    link->exchange.exchange_no = 0;
+    gossip_begin(e, link);
+    gb_inventory_forget(link);
+}
+
+static void take_answer__sync_sources(gb_engine *e, gb_link__link *link, gb_slice payload)
+{
+    gb_list_cursor restarted;
+    gb_err err = gb_prune_decode(payload, &restarted);
+    if (err != GB_OK) {
+        link_fail(e, link, err, "malformed SYNCED");
+        return;
+    }
+    if (link->sync.source != SOURCE_ASKED || e->sync.is_synced) {
+        e->stats.frames_ignored++;
+        return;
+    }
+    uint32_t index;
+    while (gb_prune_next(&restarted, &index)) {
+        const gb_participant *p = know_participant(e, link, index);
+        gb_peer__peer *peer = p == NULL ? NULL : peer_at(e, p->slot);
+        if (peer != NULL) {
+            peer->has_restarted = true;
+        }
+    }
+    compare_again__sync_sources(e, link);
+}
+
+void gb_sync_sources_receive(gb_engine *e, gb_link__link *link, const gb_frame *frame)
+{
+    if (frame->type == GB_FRAME_ASK_SYNCED) {
+        take_question__sync_sources(e, link, frame->payload);
+    } else {
+        take_answer__sync_sources(e, link, frame->payload);
+    }
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ATTEMPT_PATIENCE")
@@ -43310,6 +44697,8 @@ void ring_check(const gb_engine *e)
 }
 #pragma pop_macro("ENGINE_TRUNK_RINGS")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_FORMER_MEMBER_WAIT")
 #pragma push_macro("ENGINE_FOUNDING_TIME")
@@ -43813,8 +45202,6 @@ gb_time_us join_due(gb_engine *e)
 #pragma pop_macro("ENGINE_SWEEP_ANSWERS_MAX")
 #pragma pop_macro("ENGINE_SWEEP_PAUSE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("NO_ZONE")
 #pragma push_macro("ZONE_TAG")
@@ -44280,6 +45667,7 @@ void admit_all(gb_engine *e)
 
 
 
+
 static void on_gap__apply(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
 {
     e->stats.gaps++;
@@ -44333,7 +45721,7 @@ static void on_own_lane__apply(gb_engine *e, gb_link__link *link, const gb_parti
     if ((link->continuity.compared_lanes & GB_LANE_BIT(deltas->lane)) != 0) {
         gb_own_copy_compare(e, link, deltas);
     } else if (deltas->to > gb_map_version(p, (gb_lane)deltas->lane)) {
-        gb_timeline_on_peer_ahead(e, link);
+        gb_timeline_on_deltas_ahead(e, link);
     } else {
         on_duplicate(e, link, p, deltas);
     }
@@ -44512,10 +45900,13 @@ static void apply_frame__apply(gb_engine *e, gb_link__link *link, const gb_frame
     if (err != GB_EGAP && (!is_end || transfer_is_tracked(peer) || size >= BULK_FRAME_SIZE)) {
         note_transfer__apply(e, link, peer, &deltas, size, duplicate);
     }
-    if (is_end && is_source__apply(link, peer, lane) &&
-        (deltas.flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0) {
+    if (!is_source__apply(link, peer, lane)) {
+        return;
+    }
+    if (is_end && (deltas.flags & (GB_DELTAS_PULLED | GB_DELTAS_RESET)) != 0) {
         pull_finished(e, peer, lane);
     }
+    gb_slow_source_note(e, link, frame->payload.len);
 }
 
 void push_deltas(gb_engine *e, gb_link__link *link, const gb_frame *frame)
@@ -44620,6 +46011,9 @@ static void choose_source__crossing(gb_engine *e, gb_link__link *paused, gb_peer
 {
     if (arrives_elsewhere__crossing(e, paused, peer, lane)) {
         gb_transfer_extend_patience(peer, lane, e->settings.pull_stall_us);
+        return;
+    }
+    if (gb_pull_was_just_resumed(e, peer, lane)) {
         return;
     }
     if (e->rings.zones != NULL) {
@@ -44917,6 +46311,9 @@ void gossip_ended(gb_engine *e, gb_link__link *link)
     effect_notify(e, &event);
     link->exchange.exchange_no = 0;
     link->exchange.was_exchanged = true;
+    if (link->sync.source == SOURCE_COMPARING) {
+        link->sync.source = SOURCE_SYNCED;
+    }
 }
 
 void gossip_want_elsewhere(gb_engine *e, uint64_t except)
@@ -45738,17 +47135,27 @@ static link_verdict__flow judge_link__flow(const gb_engine *e, gb_link__link *li
     return lag >= lag_before && lag > admitted ? LINK_FALLS_BEHIND__flow : LINK_CATCHES_UP__flow;
 }
 
+
+
 static link_verdict__flow judge_links__flow(gb_engine *e, uint64_t admitted)
 {
     link_verdict__flow worst = LINK_IS_CALM__flow;
+    uint32_t busy_count = 0;
+    uint32_t calm_count = 0;
     e->flow.has_backlog = false;
     GB_LIST_EACH(node, &e->table.links)
     {
-        link_verdict__flow verdict = judge_link__flow(e, link_of(node), admitted);
-        e->flow.has_backlog |= link_of(node)->sending.backed_up_since != GB_NO_TIME;
+        gb_link__link *link = link_of(node);
+        link_verdict__flow verdict = judge_link__flow(e, link, admitted);
+        e->flow.has_backlog |= link->sending.backed_up_since != GB_NO_TIME;
         worst = verdict < worst ? verdict : worst;
+        if (verdict != LINK_IS_CALM__flow) {
+            busy_count++;
+        } else if (link_is_member(link) && !know_is_lazy(link, e->self->slot)) {
+            calm_count++;
+        }
     }
-    return worst;
+    return busy_count > calm_count ? worst : LINK_IS_CALM__flow;
 }
 
 static void overloaded__flow(gb_engine *e, uint64_t admitted)
@@ -47195,6 +48602,8 @@ gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *wh
 #pragma pop_macro("REFERENCE_SIZE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("REPEAT_PAUSE_MIN")
+#undef REPEAT_PAUSE_MIN
 #line 1 "csrc/engine/replication/own_copy.c"
 
 
@@ -47209,6 +48618,9 @@ gb_err gb_offers_expand(const gb_link__link *link, gb_deltas *deltas, gb_out *wh
 
 
 
+
+
+#define REPEAT_PAUSE_MIN (10 * ENGINE_MS)
 
 uint64_t gb_own_copy_version(const gb_engine *e, const gb_link__link *link, gb_lane lane)
 {
@@ -47276,6 +48688,28 @@ void gb_own_copy_request(gb_engine *e, gb_link__link *link, gb_link_check check)
     }
     gb_timeline_on_lanes_requested(link, check, lanes);
     c->until = e->now + e->settings.link_timeout_us;
+    c->repeat.lanes = 0;
+    c->repeat.pause_us = 0;
+}
+
+gb_time_us gb_own_copy_repeat(gb_engine *e, gb_link__link *link)
+{
+    gb_link_continuity *c = &link->continuity;
+    uint8_t lanes = c->repeat.lanes & c->compared_lanes;
+    if (lanes == 0) {
+        return GB_NO_TIME;
+    }
+    if (e->now < c->repeat.at) {
+        return c->repeat.at;
+    }
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
+        if ((lanes & GB_LANE_BIT(lane)) != 0) {
+            pull_rest__own_copy(e, link, lane);
+        }
+    }
+    c->repeat.lanes = 0;
+    c->repeat.pause_us = c->repeat.pause_us == 0 ? REPEAT_PAUSE_MIN : 2 * c->repeat.pause_us;
+    return GB_NO_TIME;
 }
 
 
@@ -47375,18 +48809,25 @@ void gb_own_copy_compare(gb_engine *e, gb_link__link *link, const gb_deltas *del
     gb_lane lane = (gb_lane)deltas->lane;
     bool is_end = (deltas->flags & GB_DELTAS_END) != 0;
     GB_ASSERT((c->compared_lanes & GB_LANE_BIT(lane)) != 0);
-    c->until = e->now + e->settings.link_timeout_us;
 
 
 
-    if (deltas->from > c->compared_to[lane]) {
+    bool has_gap = deltas->from > c->compared_to[lane];
+    if (!has_gap || !is_end) {
+        c->until = e->now + e->settings.link_timeout_us;
+    }
+    if (has_gap) {
         if (is_end && (deltas->flags & GB_DELTAS_PULLED) != 0) {
-            pull_rest__own_copy(e, link, lane);
+            c->repeat.lanes |= GB_LANE_BIT(lane);
+            c->repeat.at = e->now + c->repeat.pause_us;
         }
         return;
     }
+    if (deltas->to > c->compared_to[lane]) {
+        c->repeat.pause_us = 0;
+    }
     if (differs__own_copy(e, deltas, c->compared_to[lane])) {
-        gb_timeline_on_evidence(&e->timeline);
+        gb_timeline_on_evidence(e, link, EVIDENCE_IN_LANE);
     }
     bool is_forked = e->timeline.state == TIMELINE_FORKED;
     if (is_forked && lane == GB_LANE_USER) {
@@ -47445,6 +48886,7 @@ void gb_own_copy_release(gb_engine *e, gb_link__link *link)
         c->held_pulls &= (uint8_t)~bit;
     }
 }
+#pragma pop_macro("REPEAT_PAUSE_MIN")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/replication/partial.c"
@@ -47560,11 +49002,19 @@ void pull_send(gb_engine *e, gb_link__link *link, const uint32_t *pairs, uint32_
     request__pull(e, link, GB_FRAME_PULL, pairs, count);
 }
 
-void gb_pull_resume(gb_engine *e, gb_link__link *link, const gb_peer__peer *peer, gb_lane lane)
+void gb_pull_resume(gb_engine *e, gb_link__link *link, gb_peer__peer *peer, gb_lane lane)
 {
     uint32_t pair = (uint32_t)peer->slot * GB_LANE_COUNT + lane;
     bool may_pause = (link->features & GB_FEATURE_PAUSE) != 0;
     request__pull(e, link, may_pause ? GB_FRAME_RESUME : GB_FRAME_PULL, &pair, 1);
+    gb_transfer_note_resume(e, peer, lane);
+}
+
+bool gb_pull_was_just_resumed(const gb_engine *e, const gb_peer__peer *peer, gb_lane lane)
+{
+    const gb_arrivals *arrivals = gb_transfer_arrivals(peer, lane);
+    return arrivals->resumed_at != 0 && e->now < arrivals->resumed_at + ENGINE_GAP_PAUSE &&
+           arrivals->resumed_after == gb_map_version(peer_participant(e, peer), lane);
 }
 
 void pull_serve(gb_engine *e, gb_link__link *link, uint8_t frame_type, gb_list_cursor *cursor)
@@ -48946,6 +50396,110 @@ void feed_link(gb_engine *e, gb_link__link *link)
 #pragma pop_macro("SAMPLE_VALUE_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("GOOD_RATE")
+#pragma push_macro("MEASURING_TIME")
+#pragma push_macro("RATE_LIFETIME")
+#undef GOOD_RATE
+#undef MEASURING_TIME
+#undef RATE_LIFETIME
+#line 1 "csrc/engine/replication/slow_source.c"
+
+
+
+
+
+
+
+
+
+
+
+#define MEASURING_TIME ENGINE_S
+
+#define GOOD_RATE UINT64_C(1000000)
+
+#define RATE_LIFETIME (120 * ENGINE_S)
+
+static bool has_rate__slow_source(const gb_engine *e, const gb_link__link *link)
+{
+    return link->pull.rate != 0 && e->now < link->pull.measured_since + RATE_LIFETIME;
+}
+
+
+static uint64_t untried_rate__slow_source(const gb_engine *e, const gb_link__link *slow)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        if (link != slow && link_is_member(link) && has_rate__slow_source(e, link) &&
+            link->pull.rate < GOOD_RATE) {
+            return 0;
+        }
+    }
+    return GOOD_RATE;
+}
+
+
+
+static gb_link__link *faster_source__slow_source(const gb_engine *e, const gb_link__link *slow, const gb_participant *p,
+                              gb_lane lane)
+{
+    uint64_t untried = untried_rate__slow_source(e, slow);
+    uint64_t best_rate = 2 * slow->pull.rate;
+    gb_link__link *best = NULL;
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        uint64_t rate = has_rate__slow_source(e, link) ? link->pull.rate : untried;
+        uint64_t known;
+        if (link_is_member(link) && rate > best_rate && !gb_zones_differ(e, link->peer) &&
+            know_version(link, p, lane, &known) && known > gb_map_version(p, lane)) {
+            best = link;
+            best_rate = rate;
+        }
+    }
+    return best;
+}
+
+static void move_pull__slow_source(gb_engine *e, gb_link__link *from, gb_peer__peer *origin, gb_lane lane)
+{
+    gb_link__link *to = faster_source__slow_source(e, from, peer_participant(e, origin), lane);
+    const gb_lane_entry entry = {.index = origin->slot, .lane = (uint8_t)lane};
+    if (to != NULL && know_define(e, from, &entry.index, 1) &&
+        link_encoded(e, from, gb_lane_list_encode(&from->out, GB_FRAME_PULL_CANCEL, &entry, 1))) {
+        (void)gb_transfer_on_pull_ended(e, origin, lane);
+        gb_pull_resume(e, to, origin, lane);
+    }
+}
+
+void gb_slow_source_note(gb_engine *e, gb_link__link *link, size_t size)
+{
+    link->pull.measured_bytes += size;
+    uint64_t elapsed = e->now - link->pull.measured_since;
+    if (elapsed < MEASURING_TIME) {
+        return;
+    }
+    link->pull.rate = 1 + link->pull.measured_bytes * ENGINE_S / elapsed;
+    link->pull.measured_bytes = 0;
+    link->pull.measured_since = e->now;
+
+    if (link->pull.rate >= GOOD_RATE || gb_link_has_leaver(e, link) || overload_defers_work(e)) {
+        return;
+    }
+    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+        gb_peer__peer *origin = peer_at(e, slot);
+        for (gb_lane lane = GB_LANE_SYSTEM; origin != NULL && lane < GB_LANE_COUNT; lane++) {
+            if (gb_transfer_source(origin, lane) == link->id) {
+                move_pull__slow_source(e, link, origin, lane);
+            }
+        }
+    }
+}
+#pragma pop_macro("GOOD_RATE")
+#pragma pop_macro("MEASURING_TIME")
+#pragma pop_macro("RATE_LIFETIME")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("PURGED_KEYS_MAX")
 #pragma push_macro("PURGE_BATCH")
 #undef PURGED_KEYS_MAX
@@ -49898,6 +51452,7 @@ gb_err gb_engine_client_send(gb_engine *e, gb_time_us now, uint64_t id, uint8_t 
 
 
 
+
 #define CONFIRM_PAUSE (100 * ENGINE_MS)
 
 #define REPEAT_PAUSE (500 * ENGINE_MS)
@@ -49953,6 +51508,13 @@ static bool awaits_voucher__continuity(const gb_engine *e)
     return false;
 }
 
+
+static uint64_t repeat_pause__continuity(const gb_engine *e)
+{
+    bool is_urgent = e->timeline.checks != CHECKS_DONE && awaits_voucher__continuity(e);
+    return is_urgent ? VOUCH_PATIENCE_WITH_VALUES / 2 : REPEAT_PAUSE;
+}
+
 static void send_ping__continuity(gb_engine *e, gb_link__link *link)
 {
     link->continuity.ping = e->timeline.ping;
@@ -49968,14 +51530,15 @@ static GB_NOINLINE gb_time_us begin_ping__continuity(gb_engine *e)
     gb_timeline_on_ping(e, engine_request_no(e));
     gb_reissue_ask(e);
     send_ping__continuity(e, witness);
-    return e->now + REPEAT_PAUSE;
+    return e->now + repeat_pause__continuity(e);
 }
 
 static GB_NOINLINE gb_time_us repeat_ping__continuity(gb_engine *e)
 {
     const gb_timeline *t = &e->timeline;
-    if (e->now < t->asked.at + REPEAT_PAUSE) {
-        return t->asked.at + REPEAT_PAUSE;
+    gb_time_us repeat_at = t->asked.at + repeat_pause__continuity(e);
+    if (e->now < repeat_at) {
+        return repeat_at;
     }
     GB_LIST_EACH(node, &e->table.links)
     {
@@ -50077,6 +51640,7 @@ static gb_time_us advance_open__continuity(gb_engine *e, gb_link__link *link)
 }
 
 
+
 static gb_time_us advance_ahead__continuity(gb_engine *e, gb_link__link *link)
 {
     gb_timeline *t = &e->timeline;
@@ -50089,7 +51653,9 @@ static gb_time_us advance_ahead__continuity(gb_engine *e, gb_link__link *link)
         }
         note_break__continuity(e);
     }
-    gb_timeline_on_evidence(t);
+    if (link->continuity.check == CHECK_AHEAD) {
+        gb_timeline_on_evidence(e, link, EVIDENCE_IN_LANE);
+    }
     gb_own_copy_request(e, link, CHECK_COMPARING);
     return GB_NO_TIME;
 }
@@ -50097,14 +51663,16 @@ static gb_time_us advance_ahead__continuity(gb_engine *e, gb_link__link *link)
 static gb_time_us advance_comparing__continuity(gb_engine *e, gb_link__link *link)
 {
     if (e->now < link->continuity.until) {
-        return link->continuity.until;
+        return earlier(link->continuity.until, gb_own_copy_repeat(e, link));
     }
 
 
     if (e->timeline.state == TIMELINE_FORKED) {
         gb_timeline_on_lanes_compared(link, link->continuity.compared_lanes);
     } else {
-        link_doom(link, GB_CLOSE_TIMED_OUT);
+
+        bool may_be_paused = gb_link_silence_max(e) > e->settings.link_timeout_us;
+        link_doom(link, may_be_paused ? GB_CLOSE_BY_US : GB_CLOSE_TIMED_OUT);
     }
     return GB_NO_TIME;
 }
@@ -50143,7 +51711,7 @@ static gb_time_us advance_table__continuity(gb_engine *e, gb_link__link *link)
 {
     gb_timeline *t = &e->timeline;
     if (gb_reissue_has_evidence(e)) {
-        gb_timeline_on_evidence(t);
+        gb_timeline_on_evidence(e, link, EVIDENCE_IN_TABLE);
     }
     bool may_repeat_ids =
         t->has_unconfirmed_ids && t->state != TIMELINE_FORKED && !gb_timeline_vouches_for(t, link);
@@ -50160,6 +51728,7 @@ static gb_time_us advance_check__continuity(gb_engine *e, gb_link__link *link)
     switch (link->continuity.check) {
     case CHECK_OPEN:
         return advance_open__continuity(e, link);
+    case CHECK_CLAIMED:
     case CHECK_AHEAD:
         return advance_ahead__continuity(e, link);
     case CHECK_COMPARING:
@@ -50559,6 +52128,8 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
 
 
 
+
+
 #define MEMBER_WALK_US_PER_MEMBER UINT64_C(1)
 #define MEMBER_WALK_CREDIT (2500 * ENGINE_MS)
 
@@ -50757,6 +52328,14 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
             gb_inventory_receive(e, link, frame);
         } else {
             receive_unknown__dispatch(e, link, frame);
+        }
+        return;
+    case GB_FRAME_ASK_SYNCED:
+    case GB_FRAME_SYNCED:
+        if ((link->features & GB_FEATURE_SYNCED) == 0) {
+            receive_unknown__dispatch(e, link, frame);
+        } else if (charge_member_walk__dispatch(e, link)) {
+            gb_sync_sources_receive(e, link, frame);
         }
         return;
     case GB_FRAME_SYN:
@@ -51462,13 +53041,15 @@ void handshake_hello(gb_engine *e, gb_link__link *link, const gb_frame *frame)
 }
 
 
-static void take_later_generation__handshake(gb_engine *e, uint64_t least)
+static void take_later_generation__handshake(gb_engine *e, const gb_link__link *link, uint64_t least)
 {
 
 
     if (least < ENGINE_LIFE_MAX - 1000) {
         least += gb_rng_below(&e->rng, 1000);
     }
+    gb_engine_note_renewal(
+        e, link, "a peer has refused this generation, because it knows one that is not lower");
     engine_want_generation(e, least);
 }
 
@@ -51481,7 +53062,7 @@ void handshake_bye(gb_engine *e, gb_link__link *link, const gb_notice *notice)
         (void)ring_dial(e, link->peer, DIAL_FOR_VISIT);
     }
     if (notice->code == GB_EREJECTED_GENERATION && notice->generation != 0 && !e->is_leaving) {
-        take_later_generation__handshake(e, notice->generation);
+        take_later_generation__handshake(e, link, notice->generation);
     }
 }
 
@@ -51664,7 +53245,7 @@ void handshake_reject(gb_engine *e, gb_link__link *link, const gb_frame *frame)
         if (notice.generation == 0) {
             break;
         }
-        take_later_generation__handshake(e, notice.generation);
+        take_later_generation__handshake(e, link, notice.generation);
         if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {
             e->join.seeds[link->dial.seed_index].dial_at = e->now;
         }
@@ -53206,6 +54787,7 @@ uint8_t pace_offer(const gb_engine *e, const gb_link__link *link)
 
 
 
+
 #define ENGINE_VISIT_MAX (5 * ENGINE_S)
 
 
@@ -53336,7 +54918,7 @@ static gb_time_us link_due__rounds(gb_engine *e, gb_link__link *link)
     if (link->role != GB_ROLE_MEMBER) {
         return link->role == GB_ROLE_BULK ? bulk_due(e, link) : next;
     }
-    gb_time_us silent_until = link_silent_since(link) + e->settings.link_timeout_us;
+    gb_time_us silent_until = link_silent_since(link) + gb_link_silence_max(e);
     if (e->now >= silent_until) {
         link_close(e, link, GB_CLOSE_TIMED_OUT);
         return next;
@@ -53559,6 +55141,7 @@ bool scope_refuses(const gb_engine *e, const gb_hello *hello, char text[SCOPE_TE
 
 
 
+
 #define STALLS_BEFORE_REPORT 3u
 
 #define STALL_RELINK_BOUND (3 * ENGINE_S)
@@ -53583,7 +55166,7 @@ static gb_stall_streak *streak_begin__stalls(gb_engine *e, const gb_peer__peer *
 {
     for (uint32_t i = 0; i < ENGINE_STALL_STREAKS; i++) {
         gb_stall_streak *streak = &e->stall_streaks[i];
-        if (streak->count == 0 || e->now > streak->stalled_at + 4 * e->settings.link_timeout_us) {
+        if (streak->count == 0 || e->now > streak->stalled_at + 4 * gb_link_silence_max(e)) {
             *streak = (gb_stall_streak){.slot = peer->slot, .generation = peer->generation};
             return streak;
         }
@@ -54013,12 +55596,18 @@ bool gb_candidates_check(const gb_engine *e, const gb_shared_table *table)
 #define RESTORED_FLAG "restored"
 #define FLAG_RETRY ENGINE_S
 
+bool gb_completeness_is_restoring(const gb_engine *e, const gb_peer__peer *peer)
+{
+    return peer->holds_shared &&
+           gb_values_has_flag(peer_participant(e, peer), GB_SHARED_FLAG_GROUP, RESTORED_FLAG);
+}
+
 bool gb_completeness_awaits_member(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
         const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && peer->holds_shared && peer_is_live(peer) && !peer_is_self(e, peer) &&
-            gb_values_has_flag(peer_participant(e, peer), GB_SHARED_FLAG_GROUP, RESTORED_FLAG)) {
+        if (peer != NULL && peer_is_live(peer) && !peer_is_self(e, peer) &&
+            gb_completeness_is_restoring(e, peer)) {
             return true;
         }
     }
@@ -54320,7 +55909,8 @@ bool gb_cluster_config_work(gb_engine *e, bool has_lanes)
     gb_values_follow_config(e);
     gb_event event = event_make(e, GB_EVENT_CONFIG);
     effect_notify(e, &event);
-    return gb_cluster_settings_merge(c);
+    bool has_new_pause = gb_cluster_acceptable_pause(e) != e->acceptable_pause.in_force_us;
+    return gb_cluster_settings_merge(c) || has_new_pause;
 }
 
 bool gb_cluster_config_is_complete(const gb_engine *e)
@@ -54754,20 +56344,12 @@ const char *gb_cluster_key_refusal(gb_slice name, gb_slice text)
 #pragma pop_macro("NO_FIELD")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("LINK_TIMEOUT_DEFAULT")
-#pragma push_macro("LINK_TIMEOUT_HEARTBEATS")
-#undef LINK_TIMEOUT_DEFAULT
-#undef LINK_TIMEOUT_HEARTBEATS
 #line 1 "csrc/engine/shared/config_settings.c"
 
 
 
 
 
-
-
-#define LINK_TIMEOUT_DEFAULT (15 * ENGINE_S)
-#define LINK_TIMEOUT_HEARTBEATS 4u
 
 static bool read_entry__config_settings(const gb_cluster_config *c, const gb_config_key *key, double *out)
 {
@@ -54800,10 +56382,8 @@ bool gb_cluster_settings_merge(gb_cluster_config *c)
         has_changed = has_changed || differs__config_settings(key, &merged, &c->merged);
     }
     if (merged.heartbeat_interval_us != c->given.heartbeat_interval_us) {
-        bool is_given = !c->has_file && merged.link_timeout_us != 0;
-        uint64_t least = is_given ? merged.link_timeout_us : LINK_TIMEOUT_DEFAULT;
-        uint64_t needed = LINK_TIMEOUT_HEARTBEATS * merged.heartbeat_interval_us;
-        merged.link_timeout_us = needed > least ? needed : least;
+        uint64_t least = c->has_file ? 0 : merged.link_timeout_us;
+        merged.link_timeout_us = gb_link_timeout(least, merged.heartbeat_interval_us);
     }
     c->merged = merged;
     return has_changed;
@@ -54838,12 +56418,17 @@ bool gb_engine_config_number(const gb_engine *e, const char *key, double *out)
     return e->config != NULL && known != NULL && read_entry__config_settings(e->config, known, out);
 }
 
+uint64_t gb_cluster_acceptable_pause(const gb_engine *e)
+{
+    double entry;
+    bool has_entry = gb_engine_config_number(e, "Cluster.PhiAcceptablePause", &entry);
+    return has_entry ? (uint64_t)entry : e->acceptable_pause.given_us;
+}
+
 void gb_engine_read_settings(const gb_engine *e, gb_engine_settings *out)
 {
     *out = e->config != NULL ? e->config->merged : e->settings;
 }
-#pragma pop_macro("LINK_TIMEOUT_DEFAULT")
-#pragma pop_macro("LINK_TIMEOUT_HEARTBEATS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/shared/copies.c"
@@ -56593,6 +58178,8 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 }
 #pragma pop_macro("ID_SET_SIZE_MAX")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("ANSWER_CREDIT")
 #pragma push_macro("ANSWER_PAUSE_US_PER_ENTRY")
@@ -56609,6 +58196,7 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 #undef COMPARE_PAUSE_US_PER_ENTRY
 #undef UNREPORTED_AGE_MS
 #line 1 "csrc/engine/shared/inventory.c"
+
 
 
 
@@ -56826,9 +58414,9 @@ static void add_seen__inventory(gb_engine *e, gb_buf *seen)
     gb_id_set_normalize(seen);
 }
 
-static bool is_awaited__inventory(const gb_link__link *link)
+static bool is_awaited__inventory(const gb_engine *e, const gb_link__link *link)
 {
-    return link_is_member(link) && (link->features & GB_FEATURE_INVENTORY) != 0 &&
+    return gb_sync_awaits_link(e, link) && (link->features & GB_FEATURE_INVENTORY) != 0 &&
            link->inventory.state != INVENTORY_MET;
 }
 
@@ -56862,7 +58450,7 @@ static void compare_with_all__inventory(gb_engine *e)
     add_seen__inventory(e, &seen.obsolete);
     GB_LIST_EACH(node, &e->table.links)
     {
-        if (seen.obsolete.err == GB_OK && is_awaited__inventory(link_of(node))) {
+        if (seen.obsolete.err == GB_OK && is_awaited__inventory(e, link_of(node))) {
             compare_with__inventory(e, link_of(node), &seen);
         }
     }
@@ -56874,7 +58462,7 @@ static bool awaits_peer__inventory(const gb_engine *e, gb_inventory_state except
 {
     GB_LIST_EACH(node, &e->table.links)
     {
-        if (is_awaited__inventory(link_of(node)) && link_of(node)->inventory.state != except) {
+        if (is_awaited__inventory(e, link_of(node)) && link_of(node)->inventory.state != except) {
             return true;
         }
     }
@@ -56902,14 +58490,15 @@ bool gb_inventory_is_complete(gb_engine *e, gb_time_us *due_at)
     return !awaits_peer__inventory(e, INVENTORY_MET) && !e->table.has_doomed;
 }
 
-uint64_t gb_inventory_missing_count(const gb_engine *e)
+void gb_inventory_forget(gb_link__link *link)
 {
-    uint64_t count = 0;
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        count += gb_id_set_size(&link_of(node)->inventory.missing);
+    gb_link_inventory *inventory = &link->inventory;
+
+    if (inventory->state == INVENTORY_LISTED || inventory->state == INVENTORY_MET) {
+        gb_id_set_clear(&inventory->missing);
+        inventory->state = INVENTORY_UNASKED;
+        inventory->ask_at = 0;
     }
-    return count;
 }
 #pragma pop_macro("ANSWER_CREDIT")
 #pragma pop_macro("ANSWER_PAUSE_US_PER_ENTRY")
@@ -57173,8 +58762,6 @@ bool gb_legacy_read_stored(gb_delta *delta)
 #pragma pop_macro("MARK_HEADER_SIZE")
 #pragma pop_macro("PURGE_ROW_SIZE")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("TRANSIT_ALLOWANCE")
 #pragma push_macro("WALK_PAUSE")
@@ -64300,8 +65887,9 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "this node has joined but is not synced, and its sync makes no progress",
             .advice =
-                "keep the other members running; look for a slow link or a hung member with "
-                "gofer doctor, and raise Cluster.TombstoneGrace if a join takes longer than that; "
+                "keep the other members running; repair or stop the member that it waits for, unless "
+                "this node's own link is the cause, which gofer doctor can show; "
+                "raise Cluster.TombstoneGrace if a join takes longer than that; "
                 "if all other members are gone for good, remove them with gofer forget",
         },
     [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
@@ -64507,7 +66095,7 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "sustained_pacing",
             .severity = GB_SEVERITY_WARNING,
             .message = "changes are set faster than the cluster can replicate them",
-            .advice = "set fewer or smaller values, or look for a slow member or network link",
+            .advice = "set fewer or smaller values, or check the bandwidth of this node and the load of its peers",
             .delay_us = SECONDS(30),
             .quiet_us = SECONDS(5),
         },
@@ -66281,7 +67869,10 @@ void gb_unlink_unix(const char *path, uint64_t device, uint64_t inode)
 #include <string.h>
 #include <unistd.h>
 
-#define CONN_NOTSENT_LOWAT (128 * 1024)
+
+
+
+#define CONN_NOTSENT_LOWAT (16 * 1024)
 
 
 #define CONN_KEEPALIVE_S 60
@@ -70100,6 +71691,8 @@ bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *add
 }
 #pragma pop_macro("OWN_PAUSE_US")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/admission.c"
 
@@ -70597,8 +72190,6 @@ gb_err gb_node_reauthorize(const gb_node *node, const gb_conn *conn, gb_tls_fail
     return err;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 4
 #pragma GCC diagnostic push
 #line 1 "csrc/node/backup.c"
 
@@ -73635,6 +75226,9 @@ static gb_err node_prepare__open(gb_node *node, const gb_node_options *options, 
         err = node_open_engine__open(node, options, info);
     }
     if (err == GB_OK) {
+        if (options->detector != NULL) {
+            gb_engine_set_acceptable_pause(node->engine, options->detector->acceptable_pause_us);
+        }
         gb_engine_keep_shared(node->engine);
         gb_shared_observe_drops(node->engine, gb_node_on_shared_drops, node);
         gb_node_set_clock(node);
@@ -84060,6 +85654,8 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     return GB_OK;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/digest_select.c"
 
@@ -84170,8 +85766,6 @@ void gb_map_fingerprints(const gb_map *map, uint8_t bits, uint64_t *out)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/expiry.c"
 

@@ -796,6 +796,7 @@ enum {
     GB_EVENT_REPLACED = 4,
     GB_EVENT_LEFT = 5,
     GB_EVENT_GENERATION = 6,
+
     GB_EVENT_MEMBER = 7,
     GB_EVENT_DELTA = 8,
     GB_EVENT_LAGGED = 9,
@@ -1093,6 +1094,8 @@ typedef struct gb_engine_settings {
     uint64_t probe_timeout_us;
     uint64_t dial_timeout_us;
     uint64_t link_timeout_us;
+
+
     uint64_t tombstone_grace_us;
     uint64_t departed_retention_us;
     uint64_t detector_tick_us;
