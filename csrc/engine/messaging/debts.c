@@ -85,7 +85,10 @@ static void add_own_lanes(const gb_engine *e, const gb_peer *peer, gb_debt *debt
     const gb_participant *p = peer_participant(e, peer);
     debt->has_step |= !gb_handover_has_restored(p);
     debt->is_restoring = gb_completeness_is_restoring(e, peer);
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT && !has_met_goals(e, p); lane++) {
+    if (has_met_goals(e, p)) {
+        return;
+    }
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         if (gb_lane_is_partial(e, peer, lane)) {
             uint64_t whole = gb_transfer_whole_version(peer, lane);
             debt->amount +=

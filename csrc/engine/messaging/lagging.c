@@ -94,8 +94,8 @@ static bool measure(gb_engine *e, const gb_peer *peer)
     if (is_settled) {
         /* One look can fall between two debts, so it does not clear the count. */
         debtor->idle_looks -= debtor->idle_looks > 0 ? 1 : 0;
-    } else if (!is_progress && gb_debt_is_open(&now)) {
-        debtor->idle_looks = (uint32_t)earlier(debtor->idle_looks + 1, IDLE_LOOKS_MAX);
+    } else if (!is_progress && gb_debt_is_open(&now) && debtor->idle_looks < IDLE_LOOKS_MAX) {
+        debtor->idle_looks++;
     }
     return is_progress || (is_settled && gb_debt_is_open(&last));
 }

@@ -53,11 +53,10 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "sync_stalled",
             .severity = GB_SEVERITY_WARNING,
             .message = "this node has joined but is not synced, and its sync makes no progress",
-            .advice =
-                "keep the other members running; repair or stop the member that it waits for, unless "
-                "this node's own link is the cause, which gofer doctor can show; "
-                "raise Cluster.TombstoneGrace if a join takes longer than that; "
-                "if all other members are gone for good, remove them with gofer forget",
+            .advice = "keep the other members running; repair or stop the awaited member, unless "
+                      "this node's own link is the cause, which gofer doctor can show; "
+                      "raise Cluster.TombstoneGrace if a join takes longer than that; "
+                      "if all other members are gone for good, remove them with gofer forget",
         },
     [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
         {
@@ -262,7 +261,8 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "sustained_pacing",
             .severity = GB_SEVERITY_WARNING,
             .message = "changes are set faster than the cluster can replicate them",
-            .advice = "set fewer or smaller values, or check the bandwidth of this node and the load of its peers",
+            .advice = "set fewer or smaller values, or check the bandwidth of this node and the "
+                      "load of its peers",
             .delay_us = SECONDS(30),
             .quiet_us = SECONDS(5),
         },

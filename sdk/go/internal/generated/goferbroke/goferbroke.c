@@ -38145,7 +38145,10 @@ static void add_own_lanes__debts(const gb_engine *e, const gb_peer__peer *peer, 
     const gb_participant *p = peer_participant(e, peer);
     debt->has_step |= !gb_handover_has_restored(p);
     debt->is_restoring = gb_completeness_is_restoring(e, peer);
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT && !has_met_goals__debts(e, p); lane++) {
+    if (has_met_goals__debts(e, p)) {
+        return;
+    }
+    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
         if (gb_lane_is_partial(e, peer, lane)) {
             uint64_t whole = gb_transfer_whole_version(peer, lane);
             debt->amount +=
@@ -39781,8 +39784,8 @@ static bool measure__lagging(gb_engine *e, const gb_peer__peer *peer)
     if (is_settled) {
 
         debtor->idle_looks -= debtor->idle_looks > 0 ? 1 : 0;
-    } else if (!is_progress && gb_debt_is_open(&now)) {
-        debtor->idle_looks = (uint32_t)earlier(debtor->idle_looks + 1, IDLE_LOOKS_MAX);
+    } else if (!is_progress && gb_debt_is_open(&now) && debtor->idle_looks < IDLE_LOOKS_MAX) {
+        debtor->idle_looks++;
     }
     return is_progress || (is_settled && gb_debt_is_open(&last));
 }
@@ -65886,11 +65889,10 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "sync_stalled",
             .severity = GB_SEVERITY_WARNING,
             .message = "this node has joined but is not synced, and its sync makes no progress",
-            .advice =
-                "keep the other members running; repair or stop the member that it waits for, unless "
-                "this node's own link is the cause, which gofer doctor can show; "
-                "raise Cluster.TombstoneGrace if a join takes longer than that; "
-                "if all other members are gone for good, remove them with gofer forget",
+            .advice = "keep the other members running; repair or stop the awaited member, unless "
+                      "this node's own link is the cause, which gofer doctor can show; "
+                      "raise Cluster.TombstoneGrace if a join takes longer than that; "
+                      "if all other members are gone for good, remove them with gofer forget",
         },
     [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
         {
@@ -66095,7 +66097,8 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "sustained_pacing",
             .severity = GB_SEVERITY_WARNING,
             .message = "changes are set faster than the cluster can replicate them",
-            .advice = "set fewer or smaller values, or check the bandwidth of this node and the load of its peers",
+            .advice = "set fewer or smaller values, or check the bandwidth of this node and the "
+                      "load of its peers",
             .delay_us = SECONDS(30),
             .quiet_us = SECONDS(5),
         },
