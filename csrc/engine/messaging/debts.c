@@ -73,7 +73,7 @@ static void add_link(const gb_engine *e, const gb_link *link, gb_debt *debt)
         if (origin == NULL || peer_is_self(e, origin)) {
             continue;
         }
-        for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+        for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
             add_lane(e, link, origin, lane, debt);
         }
     }
@@ -88,7 +88,7 @@ static void add_own_lanes(const gb_engine *e, const gb_peer *peer, gb_debt *debt
     if (has_met_goals(e, p)) {
         return;
     }
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         if (gb_lane_is_partial(e, peer, lane)) {
             uint64_t whole = gb_transfer_whole_version(peer, lane);
             debt->amount +=

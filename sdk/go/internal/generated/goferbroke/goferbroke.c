@@ -38133,7 +38133,7 @@ static void add_link__debts(const gb_engine *e, const gb_link__link *link, gb_de
         if (origin == NULL || peer_is_self(e, origin)) {
             continue;
         }
-        for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+        for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
             add_lane__debts(e, link, origin, lane, debt);
         }
     }
@@ -38148,7 +38148,7 @@ static void add_own_lanes__debts(const gb_engine *e, const gb_peer__peer *peer, 
     if (has_met_goals__debts(e, p)) {
         return;
     }
-    for (gb_lane lane = 0; lane < GB_LANE_COUNT; lane++) {
+    for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
         if (gb_lane_is_partial(e, peer, lane)) {
             uint64_t whole = gb_transfer_whole_version(peer, lane);
             debt->amount +=
