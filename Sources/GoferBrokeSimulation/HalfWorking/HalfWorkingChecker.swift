@@ -43,8 +43,10 @@ final class HalfWorkingChecker {
 
     static let prefix = "half-working "
     private static let pollPause = Duration.milliseconds(100)
-    /// The time that probes get to find a detour, after a link broke or a process started.
+    /// The time that calls and probes get to find a detour.
     private static let detourTime: UInt64 = 10_000_000
+    /// A call without faults takes less, so an earlier one cannot meet the break.
+    private static let roundTripMax: UInt64 = 500_000
     /// A sick member's report makes a healthy one suspect everywhere, until it refutes.
     private static let refutationTime = Duration.seconds(1)
 
@@ -73,6 +75,22 @@ final class HalfWorkingChecker {
     /// The healthy processes that are synced and stay.
     var members: [NodePlace] {
         self.simulation.places.filter { self.process(at: $0)?.syncedAt != nil }
+    }
+
+    /// The time for a call that begins now. A link that has just broken must first be found silent.
+    var callLimit: Duration {
+        let now = self.simulation.now
+        let limit = self.profile.limits.delivery
+        let meetsNewBreak = !self.profile.regions.isEmpty && now + Self.roundTripMax >= self.onsetAt && now < self.onsetAt + Self.detourTime
+        return meetsNewBreak ? limit + .microseconds(Self.detourTime) : limit
+    }
+
+    private func limit(of check: Check) -> Duration {
+        switch check {
+        case .sync: self.profile.limits.sync
+        case .call: self.callLimit
+        default: self.profile.limits.delivery
+        }
     }
 
     private func process(at place: NodePlace) -> HealthyProcess? {
@@ -165,7 +183,7 @@ final class HalfWorkingChecker {
             check: check,
             origin: ProcessName(origin),
             since: self.simulation.now,
-            limit: check == .sync ? self.profile.limits.sync : self.profile.limits.delivery,
+            limit: self.limit(of: check),
             waiting: places.map(ProcessName.init),
             isMet: isMet,
             complaint: complaint

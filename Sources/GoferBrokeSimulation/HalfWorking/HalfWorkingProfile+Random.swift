@@ -47,7 +47,8 @@ private struct HalfWorkingMaker {
             // 120 to 200 kB a second, and a table that takes a slow link at least 10 s.
             self.profile.load = .init(writesPerSecond: 10 * self.number(in: 3...5), size: 4_000, keyCount: self.number(in: 150...300))
         }
-        self.scenario.calmAt = self.profile.onset + .seconds(40)
+        // What a start beside a starved member does depends on the order of two frames, so it gets more tries.
+        self.scenario.calmAt = self.profile.onset + .seconds(self.trouble == .starved ? 70 : 40)
         self.addStarts()
         self.scenario.halfWorking = self.profile
         return self.scenario
@@ -89,8 +90,8 @@ private struct HalfWorkingMaker {
             let trouble = node == nodes[0] ? self.trouble : self.random.pick([.slow, .starved, .mtuHole, .crashLoop]) ?? .slow
             guard let ailment = self.ailment(for: trouble) else { continue }
             self.profile.sick.append(.init(node: node, ailment: ailment))
-            // A sync may wait for a member that delivers nothing, before it passes over it.
-            if trouble == .mtuHole { self.profile.limits.sync = .seconds(20) }
+            // A sync waits for such a member, before it passes over it.
+            if ailment.deliversNothing { self.profile.limits.sync = .seconds(20) }
         }
     }
 
@@ -99,8 +100,9 @@ private struct HalfWorkingMaker {
         case .slow: return .slow(bytesPerSecond: 1_000 * self.number(in: 30...60))
         case .starved:
             let paused = self.random.time(in: .milliseconds(700) ... .milliseconds(950))
-            let turnCost = self.random.time(in: .microseconds(100) ... .milliseconds(2))
-            return .starved(paused: paused, running: .seconds(1) - paused, turnCost: turnCost)
+            let inputsPerSecond = self.number(in: self.random.chance(0.25) ? 25...149 : 200...400)
+            let running = Duration.seconds(1) - paused
+            return .starved(paused: paused, running: running, turnCost: .microseconds(Int(running.micros) / inputsPerSecond))
         case .mtuHole: return .mtuHole(largestSegment: self.number(in: 1_100...1_400))
         case .crashLoop:
             let down = self.random.time(in: .milliseconds(100) ... .seconds(3))
@@ -134,8 +136,8 @@ private struct HalfWorkingMaker {
         var waitingJoiners = self.profile.joiners
         var busyUntil: [Int: Duration] = [:]
         var time = self.profile.onset + self.random.time(in: .seconds(1) ... .seconds(4))
-        // What a start beside a starved member does depends on the order of two frames, so it gets more tries.
-        let longestPause: Duration = self.trouble == .starved ? .seconds(2) : .seconds(8)
+        // Starts that overlap can wait for each other. But the next start can also end a stall, and so hide it.
+        let pauses: ClosedRange<Duration> = self.random.chance(0.5) ? .milliseconds(500) ... .seconds(6) : .seconds(7) ... .seconds(9)
         while time + self.profile.limits.sync + .seconds(1) < self.scenario.calmAt {
             let idle = restartable.filter { !waitingJoiners.contains($0) && busyUntil[$0, default: .zero] < time }
             let joiner = self.random.chance(0.4) ? waitingJoiners.popLast() : nil
@@ -147,7 +149,7 @@ private struct HalfWorkingMaker {
                 self.scenario.steps.append(.init(time: time, fault: .start(node, keepsData: self.random.chance(0.7), isMoved: false)))
                 busyUntil[node] = time + self.profile.limits.sync + Simulation.leaveTimeout
             }
-            time += self.random.time(in: .milliseconds(500)...longestPause)
+            time += self.random.time(in: pauses)
         }
     }
 }

@@ -12,6 +12,16 @@ enum Ailment: Sendable, Hashable {
     /// Its process is killed, and starts again with its data.
     case crashLoop(down: Duration, running: Duration)
 
+    /// Whether a request to the member can stay without an answer for as long as the ailment lasts.
+    var deliversNothing: Bool {
+        switch self {
+        case .mtuHole: true
+        // A cluster sends it more than this, so its backlog grows.
+        case .starved(let paused, let running, let turnCost): running / (paused + running) < turnCost / .seconds(1) * 175
+        case .slow, .crashLoop: false
+        }
+    }
+
     var text: String {
         switch self {
         case .slow(let rate): "slow \(rate)"

@@ -115,7 +115,7 @@ final class HalfWorkingWorkload {
 
     @discardableResult
     private func call(_ kind: Call.Kind, from place: NodePlace, size: Int, write: WriteLedger.Write? = nil) -> CallRecord {
-        let call = self.calls.makeCall(kind, from: place, timeout: self.profile.limits.delivery)
+        let call = self.calls.makeCall(kind, from: place, timeout: self.checker.callLimit)
         call.topic = CallWorkload.topic
         call.payload = [UInt8](number: call.id, size: size)
         call.write = write
@@ -135,7 +135,7 @@ final class HalfWorkingWorkload {
         case .all: self.checker.expectAnswers(to: name, from: place, names: nil) { receipt.outcomes[$0] }
         case .majority: self.checker.expectSuccess(of: name, from: place) { receipt.hasSucceeded }
         }
-        var call = Call(.sharedReceipt, timeout: self.profile.limits.delivery, group: write.group, key: write.key)
+        var call = Call(.sharedReceipt, timeout: self.checker.callLimit, group: write.group, key: write.key)
         call.needsMajority = wait == .majority
         self.attempt(at: place) { engine, now in try engine.call(call, id: id, now: now) }
     }
