@@ -140,8 +140,10 @@ private struct HalfWorkingMaker {
         let pauses: ClosedRange<Duration> = self.random.chance(0.5) ? .milliseconds(500) ... .seconds(6) : .seconds(7) ... .seconds(9)
         while time + self.profile.limits.sync + .seconds(1) < self.scenario.calmAt {
             let idle = restartable.filter { !waitingJoiners.contains($0) && busyUntil[$0, default: .zero] < time }
-            let joiner = self.random.chance(0.4) ? waitingJoiners.popLast() : nil
-            if let node = joiner ?? self.random.pick(idle) {
+            // If the sick and the starting members were half of all, only they might have a write that a majority confirmed.
+            let keepsMajority = 2 * (sick.count + busyUntil.values.count { $0 >= time } + 1) < self.founderCount
+            let joiner = keepsMajority && self.random.chance(0.4) ? waitingJoiners.popLast() : nil
+            if keepsMajority, let node = joiner ?? self.random.pick(idle) {
                 if joiner == nil {
                     self.scenario.steps.append(.init(time: time, fault: self.random.chance(0.6) ? .leave(node) : .kill(node)))
                     time += self.random.time(in: .milliseconds(50) ... .seconds(1))
