@@ -24,6 +24,10 @@ private struct HalfWorkingMaker {
 
     /// The nodes below this number are the seeds of all.
     private static let seedCount = 3
+    /// A sync waits for a member that delivers nothing, before it passes over it.
+    private static let syncBesideSilence = Duration.seconds(20)
+    /// A start gives members new neighbours behind the broken link, which they may report before they have found the detour.
+    private static let suspicionsPerStart = 4
 
     private let layout: ClusterLayout
     private let trouble: Trouble
@@ -90,8 +94,7 @@ private struct HalfWorkingMaker {
             let trouble = node == nodes[0] ? self.trouble : self.random.pick([.slow, .starved, .mtuHole, .crashLoop]) ?? .slow
             guard let ailment = self.ailment(for: trouble) else { continue }
             self.profile.sick.append(.init(node: node, ailment: ailment))
-            // A sync waits for such a member, before it passes over it.
-            if ailment.deliversNothing { self.profile.limits.sync = .seconds(20) }
+            if ailment.deliversNothing { self.profile.limits.sync = Self.syncBesideSilence }
         }
     }
 
@@ -113,6 +116,8 @@ private struct HalfWorkingMaker {
 
     /// Each region has a seed. Region b has one to three members, and the others alternate between a and c.
     private mutating func chooseRegions() {
+        // The members of the other side deliver nothing either.
+        self.profile.limits.sync = Self.syncBesideSilence
         let bridge = self.random.sample(self.random.below(3), of: Array(Self.seedCount..<self.founderCount))
         self.profile.regions = self.random.sample(Self.seedCount, of: HalfWorkingProfile.Region.allCases)
         for node in Self.seedCount..<self.scenario.nodes {
@@ -149,6 +154,7 @@ private struct HalfWorkingMaker {
                     time += self.random.time(in: .milliseconds(50) ... .seconds(1))
                 }
                 self.scenario.steps.append(.init(time: time, fault: .start(node, keepsData: self.random.chance(0.7), isMoved: false)))
+                if self.trouble == .brokenLink { self.profile.limits.suspicions += Self.suspicionsPerStart }
                 busyUntil[node] = time + self.profile.limits.sync + Simulation.leaveTimeout
             }
             time += self.random.time(in: pauses)
