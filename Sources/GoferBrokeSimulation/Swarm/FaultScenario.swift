@@ -236,7 +236,9 @@ extension FaultScenario: CustomStringConvertible {
         case "zones", "zone-distance", "zone-change": return self.zones.take(setting: setting, &words)
         case "half-working", "limits", "sick", "regions", "steady-writer", "joiner":
             var profile = self.halfWorking ?? HalfWorkingProfile()
-            return assign(profile.take(setting: setting, &words) ? profile : nil, to: &self.halfWorking)
+            guard profile.take(setting: setting, &words) else { return false }
+            self.halfWorking = profile
+            return true
         case "router": return self.nat.takeRouter(&words)
         case "without-relay":
             guard let node = words.natural() else { return false }
