@@ -2,6 +2,8 @@
 /* completeness.c: see completeness.h. */
 #include "engine/shared/completeness.h"
 
+#include "codec/inventory.h"
+#include "engine/core/link.h"
 #include "engine/core/peer.h"
 #include "engine/shared/holders.h"
 #include "engine/shared/values.h"
@@ -11,7 +13,11 @@
 
 bool gb_completeness_is_restoring(const gb_engine *e, const gb_peer *peer)
 {
-    return peer->holds_shared &&
+    /* An inventory lists the restored entries, and does not depend on the member's own sync. */
+    const gb_link *link = peer->link;
+    bool has_inventory =
+        link != NULL && link_is_member(link) && (link->features & GB_FEATURE_INVENTORY) != 0;
+    return !has_inventory && peer->holds_shared &&
            gb_values_has_flag(peer_participant(e, peer), GB_SHARED_FLAG_GROUP, RESTORED_FLAG);
 }
 

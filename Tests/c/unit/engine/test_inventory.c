@@ -173,7 +173,7 @@ GB_TEST(inventory, a_joiner_has_the_own_values_of_a_member_that_restarts)
 
 GB_TEST(inventory, a_join_that_stands_still_shows_no_progress_under_steady_writes)
 {
-    world *w = open_holders(t, 0);
+    world *w = open_holders(t, GB_FEATURE_INVENTORY);
     /* A member with this flag is still publishing what it has restored. Two of four are too many to
      * be passed over. */
     for (uint32_t i = 0; i < 2; i++) {

@@ -2,6 +2,7 @@
 /* A sync passes over a minority that delivers nothing, and over nobody else. */
 #include "shared_world.h"
 
+#include "codec/inventory.h"
 #include "codec/synced.h"
 #include "engine/core/link.h"
 #include "engine/messaging/sync.h"
@@ -54,10 +55,12 @@ static void open_mtu_hole(world *w, uint32_t index)
     set(w, index, numbered(index), large_value());
 }
 
-/* The member delivers all lanes, but claims that it still has entries to publish. */
+/* The member delivers all lanes, but claims that it still has entries to publish. New links get no
+ * inventory of them. */
 static void keep_restoring(world *w, uint32_t index)
 {
     gb_test *t = w->test;
+    engine(w, index)->features &= ~GB_FEATURE_INVENTORY;
     expect_ok(gb_values_set_flag(engine(w, index), GB_SHARED_FLAG_GROUP, "restored", true));
     world_flush(w, index);
 }
@@ -171,9 +174,19 @@ GB_TEST(lagging, a_joiner_does_not_wait_for_each_restart_of_a_rollout)
         directory stored = save(w, index);
         world_kill(w, index);
         start(w, index, 0, (start_options){.stored = &stored});
+        engine(w, index)->features &= ~GB_FEATURE_INVENTORY; /* as if it were no neighbour */
         discard(&stored);
     }
     expect_true(syncs_within(w, 9, 4 * WORLD_S));
+    world_close(w);
+}
+
+GB_TEST(lagging, an_inventory_replaces_the_wait_for_a_restoring_member)
+{
+    world *w = open_members(t, 3, (world_options){0});
+    expect_ok(gb_values_set_flag(engine(w, SICK), GB_SHARED_FLAG_GROUP, "restored", true));
+    start(w, 3, 0, (start_options){0});
+    expect_true(syncs_within(w, 3, WORLD_S));
     world_close(w);
 }
 

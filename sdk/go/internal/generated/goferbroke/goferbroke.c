@@ -55596,12 +55596,18 @@ bool gb_candidates_check(const gb_engine *e, const gb_shared_table *table)
 
 
 
+
+
 #define RESTORED_FLAG "restored"
 #define FLAG_RETRY ENGINE_S
 
 bool gb_completeness_is_restoring(const gb_engine *e, const gb_peer__peer *peer)
 {
-    return peer->holds_shared &&
+
+    const gb_link__link *link = peer->link;
+    bool has_inventory =
+        link != NULL && link_is_member(link) && (link->features & GB_FEATURE_INVENTORY) != 0;
+    return !has_inventory && peer->holds_shared &&
            gb_values_has_flag(peer_participant(e, peer), GB_SHARED_FLAG_GROUP, RESTORED_FLAG);
 }
 
