@@ -35,6 +35,11 @@ stage_simulate() {
     [ "$is_long" = no ] || zone_seeds=400
     run_swarm swarm-zones "${ZONE_SEEDS:-$zone_seeds}" --zones || status=1
     check zones timeout 600 "$gofer" simulate zones || status=1
+    local half_working_seeds=10 layout
+    [ "$is_long" = no ] || half_working_seeds=200
+    for layout in mesh rings zones; do
+        run_swarm "swarm-half-working-$layout" "${HALF_WORKING_SEEDS:-$half_working_seeds}" --half-working "$layout" || status=1
+    done
     local detector_seeds=10
     [ "$is_long" = no ] || detector_seeds=300
     detector_seeds=${DETECTOR_SEEDS:-$detector_seeds}

@@ -26,6 +26,10 @@ private struct HalfWorkingMaker {
     private static let seedCount = 3
     /// A sync waits for a member that delivers nothing, before it passes over it.
     private static let syncBesideSilence = Duration.seconds(20)
+    /// A second such member may stop delivering only when the first is passed over.
+    private static let laggingTime = Duration.seconds(10)
+    /// Each round trip to a starved member takes a second, and a sync needs up to ten.
+    private static let syncBesideStarvation = Duration.seconds(12)
     /// A start gives members new neighbours behind the broken link, which they may report before they have found the detour.
     private static let suspicionsPerStart = 4
 
@@ -94,7 +98,13 @@ private struct HalfWorkingMaker {
             let trouble = node == nodes[0] ? self.trouble : self.random.pick([.slow, .starved, .mtuHole, .crashLoop]) ?? .slow
             guard let ailment = self.ailment(for: trouble) else { continue }
             self.profile.sick.append(.init(node: node, ailment: ailment))
-            if ailment.deliversNothing { self.profile.limits.sync = Self.syncBesideSilence }
+        }
+        let ailments = self.profile.sick.map(\.ailment)
+        let silentCount = ailments.count(where: \.deliversNothing)
+        if silentCount > 0 {
+            self.profile.limits.sync = Self.syncBesideSilence + Self.laggingTime * (silentCount - 1)
+        } else if ailments.contains(where: { if case .starved = $0 { true } else { false } }) {
+            self.profile.limits.sync = Self.syncBesideStarvation
         }
     }
 
