@@ -10,7 +10,9 @@
 
 typedef struct gb_debt {
     bool are_versions_known; /* otherwise `amount` may be too low */
-    uint64_t amount;         /* versions and listed writes */
+    uint64_t amount;         /* versions up to the goals, and listed writes */
+    uint64_t excess;         /* versions beyond the goals, in transfers that are still open */
+    bool has_partial_lane;   /* this node's copy of one of the member's own lanes is partial */
     /* A dial, an answer or the like is awaited. Each new link repeats such steps, so finishing one
      * is no progress while an amount remains. */
     bool has_step;
@@ -20,15 +22,21 @@ typedef struct gb_debt {
     uint64_t link;     /* 0: there is none */
 } gb_debt;
 
+static inline bool gb_debt_is_open_apart_from_restore(const gb_debt *debt)
+{
+    return debt->amount > 0 || debt->excess > 0 || debt->has_step;
+}
+
 static inline bool gb_debt_is_open(const gb_debt *debt)
 {
-    return debt->amount > 0 || debt->has_step || debt->is_restoring;
+    return gb_debt_is_open_apart_from_restore(debt) || debt->is_restoring;
 }
 
 typedef struct gb_debtor {
     uint64_t generation;
     gb_debt debt;            /* at the latest look */
     uint64_t amount_to_beat; /* the least that an earlier link has left, since the last progress */
+    uint64_t excess_least;   /* since the transfers passed their goals; 0: they have not */
     uint64_t staged_most;    /* a reset that starts again is no progress below this */
     gb_time_us advanced_at;  /* of the look before the first idle one */
     uint32_t idle_looks;     /* with a debt since the last progress, less those without one */

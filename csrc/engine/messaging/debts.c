@@ -23,17 +23,26 @@ static bool has_met_goals(const gb_engine *e, const gb_participant *p)
     return goal_of(e, p) != NULL && p->slot < e->sync.goals_met;
 }
 
-/* The version up to which the sync waits for a lane. An open transfer is awaited to its end. */
-static uint64_t awaited_version(const gb_engine *e, const gb_peer *origin, gb_lane lane)
+/* Adds what the sync awaits of a lane, of which the member has `version`. An open transfer is
+ * awaited to its end, even beyond the goal. Returns whether that is anything. */
+static bool add_versions(const gb_engine *e, const gb_peer *origin, gb_lane lane, uint64_t version,
+                         gb_debt *debt)
 {
     const gb_participant *p = peer_participant(e, origin);
     const gb_sync_goal *goal = goal_of(e, p);
-    if (goal != NULL && gb_map_version(p, lane) < goal->version[lane]) {
-        return goal->version[lane];
+    uint64_t own = gb_map_version(p, lane);
+    if (version <= own) {
+        return false;
+    }
+    if (goal != NULL && own < goal->version[lane]) {
+        debt->amount += earlier(version, goal->version[lane]) - own;
+        return true;
     }
     bool is_open = engine_is_paper(e) || gb_lane_is_in_transfer(e, origin, lane) ||
                    gb_lane_is_partial(e, origin, lane);
-    return is_open && !has_met_goals(e, p) ? UINT64_MAX : 0;
+    bool is_awaited = is_open && !has_met_goals(e, p);
+    debt->excess += is_awaited ? version - own : 0;
+    return is_awaited;
 }
 
 static void add_lane(const gb_engine *e, const gb_link *link, const gb_peer *origin, gb_lane lane,
@@ -47,15 +56,10 @@ static void add_lane(const gb_engine *e, const gb_link *link, const gb_peer *ori
     if (goal != NULL && goal->stated_by[lane] == link->peer->slot && goal->version[lane] > stated) {
         stated = goal->version[lane];
     }
-    uint64_t owed = earlier(stated, awaited_version(e, origin, lane));
-    uint64_t version = gb_map_version(p, lane);
-    if (owed <= version) {
-        return;
-    }
-    debt->amount += owed - version;
     uint64_t staged;
     uint64_t staged_floor;
-    if (gb_map_staged(p, lane, &staged, &staged_floor)) {
+    if (add_versions(e, origin, lane, stated, debt) &&
+        gb_map_staged(p, lane, &staged, &staged_floor)) {
         debt->staged += staged;
     }
 }
@@ -85,15 +89,9 @@ static void add_own_lanes(const gb_engine *e, const gb_peer *peer, gb_debt *debt
     const gb_participant *p = peer_participant(e, peer);
     debt->has_step |= !gb_handover_has_restored(p);
     debt->is_restoring = gb_completeness_is_restoring(e, peer);
-    if (has_met_goals(e, p)) {
-        return;
-    }
     for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
-        if (gb_lane_is_partial(e, peer, lane)) {
-            uint64_t whole = gb_transfer_whole_version(peer, lane);
-            debt->amount +=
-                earlier(whole, awaited_version(e, peer, lane)) - gb_map_version(p, lane);
-        }
+        debt->has_partial_lane |=
+            add_versions(e, peer, lane, gb_transfer_whole_version(peer, lane), debt);
     }
 }
 

@@ -62,8 +62,11 @@ static bool has_advanced(const gb_debtor *debtor, const gb_debt *now)
     }
     bool has_shrunk =
         now->amount > 0 && now->amount < last->amount && now->amount < debtor->amount_to_beat;
+    /* Steady writes make the excess go up and down for as long as they last. */
+    bool is_catching_up = now->amount == 0 && now->excess > 0 && now->excess < debtor->excess_least;
     bool is_large_value_arriving = now->arrived > GB_CHUNK_SIZE && now->arrived > last->arrived;
-    return has_shrunk || now->staged > debtor->staged_most || is_large_value_arriving;
+    return has_shrunk || is_catching_up || now->staged > debtor->staged_most ||
+           is_large_value_arriving;
 }
 
 /* Returns whether the member has delivered something. */
@@ -81,6 +84,12 @@ static bool measure(gb_engine *e, const gb_peer *peer)
     bool is_progress = has_advanced(debtor, &now);
     bool is_settled = now.link != 0 && !gb_debt_is_open(&now);
     debtor->debt = now;
+    if (now.amount == 0 && now.excess > 0) {
+        debtor->excess_least =
+            debtor->excess_least == 0 ? now.excess : earlier(debtor->excess_least, now.excess);
+    } else if (is_progress || is_settled) {
+        debtor->excess_least = 0;
+    }
     if (is_progress) {
         debtor->idle_looks = 0;
         debtor->staged_most = now.staged;
@@ -204,13 +213,18 @@ bool gb_lagging_has_sources(const gb_engine *e)
 }
 
 /* A member that is only restoring is not waited for, because it waits for the lagging ones itself.
- * In a rolling restart there would always be one. */
+ * In a rolling restart there would always be one.
+ *
+ * A partial lane is always waited for. It lacks the keys that its owner has overwritten, and the
+ * sources never send their older values, because this node's version is beyond them. */
 static bool have_others_delivered(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->sync.debtor_count; slot++) {
         const gb_debtor *debtor = debtor_at(e, slot);
-        if (debtor != NULL && (debtor->debt.amount > 0 || debtor->debt.has_step) &&
-            !is_idle(debtor, LAGGING_LOOKS)) {
+        if (debtor == NULL || !gb_debt_is_open_apart_from_restore(&debtor->debt)) {
+            continue;
+        }
+        if (!is_idle(debtor, LAGGING_LOOKS) || debtor->debt.has_partial_lane) {
             return false;
         }
     }

@@ -21,7 +21,6 @@
 /* With a peer that sends no inventory, the goals are raised at most this many times. Under steady
  * writes they would otherwise never be met. */
 #define PASSES_MAX 8u
-#define CATCHING_UP_TEXT "the node has not caught up with its peers"
 
 void sync_reset(gb_engine *e)
 {
@@ -142,8 +141,8 @@ bool gb_sync_is_arriving(const gb_engine *e, gb_lane lane)
     return false;
 }
 
-/* A member that is passed over counts as a departed one: neither its link nor its own partial lane
- * keeps a transfer open. */
+/* A member that is passed over counts as a departed one: its link keeps no transfer open, and nor
+ * do the parts of its own lanes that arrive afterwards. */
 static bool awaits_transfer(const gb_engine *e, const gb_participant *p, gb_lane lane)
 {
     if (!is_arriving(e, p, lane)) {
@@ -469,14 +468,14 @@ static gb_slice explain_members(const gb_engine *e, char text[SYNC_TEXT_SIZE])
     uint32_t count;
     const gb_peer *worst = gb_lagging_worst(e, &count);
     if (worst == NULL) {
-        return gb_slice_from_str(CATCHING_UP_TEXT);
+        return gb_slice_from_str("the node has not caught up with its peers");
     }
     char others[32] = "";
     if (count > 1) {
         (void)snprintf(others, sizeof others, " and %u more", (unsigned)(count - 1));
     }
     const gb_slice name = peer_name(e, worst);
-    (void)snprintf(text, SYNC_TEXT_SIZE, CATCHING_UP_TEXT ": it waits for data from member %.*s%s",
+    (void)snprintf(text, SYNC_TEXT_SIZE, "the node waits for data from member %.*s%s",
                    (int)name.len, (const char *)name.base, others);
     return gb_slice_from_str(text);
 }

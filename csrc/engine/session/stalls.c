@@ -9,7 +9,6 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
-#include "engine/core/settings.h"
 
 #define STALLS_BEFORE_REPORT 3u
 /* The next link must open this soon, or the member was simply out of reach. */
@@ -35,7 +34,7 @@ static gb_stall_streak *streak_begin(gb_engine *e, const gb_peer *peer)
 {
     for (uint32_t i = 0; i < ENGINE_STALL_STREAKS; i++) {
         gb_stall_streak *streak = &e->stall_streaks[i];
-        if (streak->count == 0 || e->now > streak->stalled_at + 4 * gb_link_silence_max(e)) {
+        if (streak->count == 0 || e->now > streak->stalled_at + 4 * e->settings.link_timeout_us) {
             *streak = (gb_stall_streak){.slot = peer->slot, .generation = peer->generation};
             return streak;
         }

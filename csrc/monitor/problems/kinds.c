@@ -53,10 +53,12 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "sync_stalled",
             .severity = GB_SEVERITY_WARNING,
             .message = "this node has joined but is not synced, and its sync makes no progress",
-            .advice = "keep the other members running; repair or stop the awaited member, unless "
-                      "this node's own link is the cause, which gofer doctor can show; "
-                      "raise Cluster.TombstoneGrace if a join takes longer than that; "
-                      "if all other members are gone for good, remove them with gofer forget",
+            .advice = "keep the other members running, and repair the awaited one: check its MTU "
+                      "and its link with gofer doctor; "
+                      "stopping it ends the wait, but gives up the writes that only it has; if "
+                      "many members are awaited, check this node's "
+                      "own link, and raise Cluster.TombstoneGrace if a join takes longer than "
+                      "that; remove members that are gone for good with gofer forget",
         },
     [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
         {

@@ -232,6 +232,47 @@ GB_TEST(lagging, a_joiner_behind_an_mtu_hole_is_not_synced)
     world_close(w);
 }
 
+/* The joiner's first chunk comes from the owner, and skips the keys that it has overwritten. */
+GB_TEST(lagging, a_partial_lane_is_not_passed_over)
+{
+    world *w = open_members(t, 4, (world_options){.byte_rate = 100000});
+    for (uint32_t i = 0; i < 100; i++) {
+        world_set(w, SICK, numbered(i), large_value());
+    }
+    world_flush(w, SICK);
+    world_run(w, 10 * WORLD_S);
+    w->nodes[SICK].send_size_max = SMALL_SEND;
+    world_set(w, SICK, numbered(0), large_value());
+    world_flush(w, SICK);
+    w->nodes[SICK].send_size_max = 0; /* the links that it has now stay blocked */
+    start(w, 4, SICK, (start_options){0});
+    world_run(w, 300 * WORLD_MS);
+    w->nodes[SICK].send_size_max = SMALL_SEND;
+    expect_stall(w, 4, "member n02");
+    expect_uint(world_get(w, 4, SICK, numbered(0)).len, 0);
+    world_close(w);
+}
+
+GB_TEST(lagging, a_joiner_that_is_slower_than_a_writer_reports_no_progress)
+{
+    world *w = open_members(t, 4, (world_options){.bottleneck_rate = 50000});
+    w->nodes[4].is_far = true;
+    for (uint32_t tick = 0; tick < 2400; tick++) {
+        if (tick == 100) {
+            start(w, 4, 0, (start_options){0});
+        }
+        /* The rate varies, and so does the joiner's lag. */
+        for (uint32_t i = 0; i < (tick / 40 % 2 == 0 ? 6u : 2u); i++) {
+            world_set(w, 1, numbered((6 * tick + i) % 200), large_value());
+        }
+        world_flush(w, 1);
+        world_run(w, 50 * WORLD_MS);
+    }
+    expect_false(engine(w, 4)->sync.is_synced);
+    expect_true(gb_sync_progress_at(engine(w, 4)) < w->now - 30 * WORLD_S);
+    world_close(w);
+}
+
 GB_TEST(lagging, half_of_the_peers_are_not_passed_over)
 {
     world *w = open_members(t, 4, (world_options){0});
