@@ -212,7 +212,6 @@ void gb_engine_set_acceptable_pause(gb_engine *e, uint64_t pause_us)
 void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
 {
     gb_engine_settings before = e->settings;
-    uint64_t silence_max_before = gb_link_silence_max(e);
     e->acceptable_pause.in_force_us = gb_cluster_acceptable_pause(e);
     e->settings = *settings;
     engine_fill_settings(&e->settings);
@@ -227,7 +226,7 @@ void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
     ENGINE_EACH_LINK(e, link)
     {
         gossip_look_at(link, e->now);
-        if (gb_link_silence_max(e) < silence_max_before) {
+        if (e->settings.link_timeout_us < before.link_timeout_us) {
             link->heard_at = e->now; /* its silence was none until now */
         }
         if (link->heartbeat.heartbeat_at != GB_NO_TIME) {

@@ -179,8 +179,8 @@ typedef struct gb_member_outline {
 /* False if the slot has no member. */
 bool gb_engine_outline_member(const gb_engine *e, uint32_t slot, gb_member_outline *out);
 
-/* The acceptable pause of the host's detector, until the cluster configuration has one. A silent
- * link stays open for that long. Call it before gb_engine_join. */
+/* The acceptable pause of the host's detector, until the cluster configuration has one.
+ * Call it before gb_engine_join. */
 void gb_engine_set_acceptable_pause(gb_engine *engine, uint64_t pause_us);
 
 #endif

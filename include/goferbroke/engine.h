@@ -31,9 +31,8 @@ typedef struct gb_engine_settings {
     uint64_t heartbeat_interval_us; /* default 2 s */
     uint64_t probe_timeout_us;      /* default 300 ms */
     uint64_t dial_timeout_us;       /* default 3 s */
-    uint64_t link_timeout_us;       /* silence closes a link after this, plus the part of
-                                       Cluster.PhiAcceptablePause above 1 s; default 15 s, or four
-                                       heartbeat intervals if that is more */
+    uint64_t link_timeout_us; /* silence closes a link after this; default 15 s, or four heartbeat
+                                 intervals if that is more */
     uint64_t tombstone_grace_us;    /* default 1 h */
     uint64_t departed_retention_us; /* default 24 h */
     uint64_t detector_tick_us;      /* default 100 ms */

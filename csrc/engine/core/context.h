@@ -195,7 +195,7 @@ struct gb_engine {
     uint32_t client_handshake_count_max;
     gb_engine_settings settings;
     /* Cluster.PhiAcceptablePause, which gb_engine_settings has no room for. See
-     * gb_link_silence_max. */
+     * gb_link_timeout_cause. */
     struct {
         uint64_t given_us;    /* by the host */
         uint64_t in_force_us; /* the cluster's entry, or else that */

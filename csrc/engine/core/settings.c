@@ -62,12 +62,10 @@ uint64_t gb_link_timeout(uint64_t least_us, uint64_t heartbeat_interval_us)
     return needed > least ? needed : least;
 }
 
-uint64_t gb_link_silence_max(const gb_engine *e)
+uint8_t gb_link_timeout_cause(const gb_engine *e)
 {
-    uint64_t pause = e->acceptable_pause.in_force_us;
-    uint64_t extra =
-        pause > ENGINE_ACCEPTABLE_PAUSE_DEFAULT ? pause - ENGINE_ACCEPTABLE_PAUSE_DEFAULT : 0;
-    return e->settings.link_timeout_us + extra;
+    bool may_be_paused = e->acceptable_pause.in_force_us > ENGINE_ACCEPTABLE_PAUSE_DEFAULT;
+    return may_be_paused ? GB_CLOSE_BY_US : GB_CLOSE_TIMED_OUT;
 }
 
 void engine_fill_settings(gb_engine_settings *s)

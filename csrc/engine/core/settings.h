@@ -16,9 +16,9 @@
 
 /* The link timeout for this heartbeat interval. `least_us` is 0 for the default. */
 uint64_t gb_link_timeout(uint64_t least_us, uint64_t heartbeat_interval_us);
-/* How long a member's link may be silent. The link timeout already allows for the default pause.
- * Waits for a peer that speaks but makes no progress use the link timeout alone. */
-uint64_t gb_link_silence_max(const gb_engine *e);
+/* The cause with which a link closes after that time. A detector probes at once after a timeout. So
+ * where longer pauses are acceptable, the link is only replaced, and the detector keeps waiting. */
+uint8_t gb_link_timeout_cause(const gb_engine *e);
 
 /* Defaults and bounds of settings. */
 void engine_fill_settings(gb_engine_settings *settings);

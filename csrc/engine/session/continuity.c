@@ -233,9 +233,7 @@ static gb_time_us advance_comparing(gb_engine *e, gb_link *link)
     if (e->timeline.state == TIMELINE_FORKED) {
         gb_timeline_on_lanes_compared(link, link->continuity.compared_lanes);
     } else {
-        /* After a timeout the detector probes at once, which a paused peer would not survive. */
-        bool may_be_paused = gb_link_silence_max(e) > e->settings.link_timeout_us;
-        link_doom(link, may_be_paused ? GB_CLOSE_BY_US : GB_CLOSE_TIMED_OUT);
+        link_doom(link, gb_link_timeout_cause(e));
     }
     return GB_NO_TIME;
 }

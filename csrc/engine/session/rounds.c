@@ -160,9 +160,9 @@ static gb_time_us link_due(gb_engine *e, gb_link *link)
     if (link->role != GB_ROLE_MEMBER) {
         return link->role == GB_ROLE_BULK ? bulk_due(e, link) : next;
     }
-    gb_time_us silent_until = link_silent_since(link) + gb_link_silence_max(e);
+    gb_time_us silent_until = link_silent_since(link) + e->settings.link_timeout_us;
     if (e->now >= silent_until) {
-        link_close(e, link, GB_CLOSE_TIMED_OUT);
+        link_close(e, link, gb_link_timeout_cause(e));
         return next;
     }
     next =

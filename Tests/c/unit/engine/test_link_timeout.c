@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When a silent link is closed. A detector probes at once after that. */
+/* When and how a silent link is closed. After a timeout, a detector probes at once. */
 #include "world.h"
 
 #include <goferbroke/cluster_config.h>
@@ -70,31 +70,36 @@ GB_TEST(link_timeout, it_is_15_s_or_four_heartbeat_intervals_up_to_the_default_p
     expect_timeout_after(open_pair(t, &timeouts, 10 * WORLD_S, WORLD_S), &timeouts, 40 * WORLD_S);
 }
 
-GB_TEST(link_timeout, it_grows_with_the_pause_of_the_host)
+/* Closes the world. A link that stayed would keep a healthy peer cut off after a partition. */
+static void expect_quiet_replacement(world *w, const uint32_t *timeouts)
 {
-    uint32_t timeouts;
-    expect_timeout_after(open_pair(t, &timeouts, 0, 60 * WORLD_S), &timeouts, 74 * WORLD_S);
+    gb_test *t = w->test;
+    w->nodes[1].is_frozen = true;
+    world_run(w, 16 * WORLD_S);
+    expect_uint(world_links(w, 0), 0);
+    world_run(w, 40 * WORLD_S);
+    expect_uint(*timeouts, 0);
+    w->nodes[1].is_frozen = false;
+    world_run(w, WORLD_S);
+    expect_true(world_links(w, 0) > 0);
+    world_close(w);
 }
 
-GB_TEST(link_timeout, it_follows_the_pause_of_the_cluster)
+GB_TEST(link_timeout, a_longer_pause_of_the_host_makes_it_start_no_probe)
+{
+    uint32_t timeouts;
+    expect_quiet_replacement(open_pair(t, &timeouts, 0, 60 * WORLD_S), &timeouts);
+}
+
+GB_TEST(link_timeout, that_follows_the_pause_of_the_cluster)
 {
     uint32_t timeouts;
     world *w = open_pair(t, &timeouts, 0, WORLD_S);
     set_pause(w, 1, "10m");
-    expect_timeout_after(w, &timeouts, 614 * WORLD_S);
+    expect_quiet_replacement(w, &timeouts);
 
     w = open_pair(t, &timeouts, 0, 60 * WORLD_S);
     set_pause(w, 1, "0s");
-    expect_timeout_after(w, &timeouts, 15 * WORLD_S);
-}
-
-GB_TEST(link_timeout, a_shorter_pause_counts_from_the_change)
-{
-    uint32_t timeouts;
-    world *w = open_pair(t, &timeouts, 0, 60 * WORLD_S);
-    w->nodes[1].is_frozen = true;
-    world_run(w, 30 * WORLD_S);
-    set_pause(w, 0, "1s");
     expect_timeout_after(w, &timeouts, 15 * WORLD_S);
 }
 

@@ -11080,7 +11080,7 @@ int gb_planted_bug(void);
 uint64_t gb_link_timeout(uint64_t least_us, uint64_t heartbeat_interval_us);
 
 
-uint64_t gb_link_silence_max(const gb_engine *e);
+uint8_t gb_link_timeout_cause(const gb_engine *e);
 
 
 void engine_fill_settings(gb_engine_settings *settings);
@@ -12134,6 +12134,8 @@ void adopt_verdicts(gb_engine *e, gb_peer__peer *peer);
 typedef struct gb_debt {
     bool are_versions_known;
     uint64_t amount;
+    uint64_t excess;
+    bool has_partial_lane;
 
 
     bool has_step;
@@ -12143,15 +12145,21 @@ typedef struct gb_debt {
     uint64_t link;
 } gb_debt;
 
+static inline bool gb_debt_is_open_apart_from_restore(const gb_debt *debt)
+{
+    return debt->amount > 0 || debt->excess > 0 || debt->has_step;
+}
+
 static inline bool gb_debt_is_open(const gb_debt *debt)
 {
-    return debt->amount > 0 || debt->has_step || debt->is_restoring;
+    return gb_debt_is_open_apart_from_restore(debt) || debt->is_restoring;
 }
 
 typedef struct gb_debtor {
     uint64_t generation;
     gb_debt debt;
     uint64_t amount_to_beat;
+    uint64_t excess_least;
     uint64_t staged_most;
     gb_time_us advanced_at;
     uint32_t idle_looks;
@@ -29861,7 +29869,6 @@ void gb_engine_set_acceptable_pause(gb_engine *e, uint64_t pause_us)
 void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
 {
     gb_engine_settings before = e->settings;
-    uint64_t silence_max_before = gb_link_silence_max(e);
     e->acceptable_pause.in_force_us = gb_cluster_acceptable_pause(e);
     e->settings = *settings;
     engine_fill_settings(&e->settings);
@@ -29876,7 +29883,7 @@ void gb_engine_apply_settings(gb_engine *e, const gb_engine_settings *settings)
     ENGINE_EACH_LINK(e, link)
     {
         gossip_look_at(link, e->now);
-        if (gb_link_silence_max(e) < silence_max_before) {
+        if (e->settings.link_timeout_us < before.link_timeout_us) {
             link->heard_at = e->now;
         }
         if (link->heartbeat.heartbeat_at != GB_NO_TIME) {
@@ -31914,12 +31921,10 @@ uint64_t gb_link_timeout(uint64_t least_us, uint64_t heartbeat_interval_us)
     return needed > least ? needed : least;
 }
 
-uint64_t gb_link_silence_max(const gb_engine *e)
+uint8_t gb_link_timeout_cause(const gb_engine *e)
 {
-    uint64_t pause = e->acceptable_pause.in_force_us;
-    uint64_t extra =
-        pause > ENGINE_ACCEPTABLE_PAUSE_DEFAULT ? pause - ENGINE_ACCEPTABLE_PAUSE_DEFAULT : 0;
-    return e->settings.link_timeout_us + extra;
+    bool may_be_paused = e->acceptable_pause.in_force_us > ENGINE_ACCEPTABLE_PAUSE_DEFAULT;
+    return may_be_paused ? GB_CLOSE_BY_US : GB_CLOSE_TIMED_OUT;
 }
 
 void engine_fill_settings(gb_engine_settings *s)
@@ -38084,16 +38089,25 @@ static bool has_met_goals__debts(const gb_engine *e, const gb_participant *p)
 }
 
 
-static uint64_t awaited_version__debts(const gb_engine *e, const gb_peer__peer *origin, gb_lane lane)
+
+static bool add_versions__debts(const gb_engine *e, const gb_peer__peer *origin, gb_lane lane, uint64_t version,
+                         gb_debt *debt)
 {
     const gb_participant *p = peer_participant(e, origin);
     const gb_sync_goal *goal = goal_of__debts(e, p);
-    if (goal != NULL && gb_map_version(p, lane) < goal->version[lane]) {
-        return goal->version[lane];
+    uint64_t own = gb_map_version(p, lane);
+    if (version <= own) {
+        return false;
+    }
+    if (goal != NULL && own < goal->version[lane]) {
+        debt->amount += earlier(version, goal->version[lane]) - own;
+        return true;
     }
     bool is_open = engine_is_paper(e) || gb_lane_is_in_transfer(e, origin, lane) ||
                    gb_lane_is_partial(e, origin, lane);
-    return is_open && !has_met_goals__debts(e, p) ? UINT64_MAX : 0;
+    bool is_awaited = is_open && !has_met_goals__debts(e, p);
+    debt->excess += is_awaited ? version - own : 0;
+    return is_awaited;
 }
 
 static void add_lane__debts(const gb_engine *e, const gb_link__link *link, const gb_peer__peer *origin, gb_lane lane,
@@ -38107,15 +38121,10 @@ static void add_lane__debts(const gb_engine *e, const gb_link__link *link, const
     if (goal != NULL && goal->stated_by[lane] == link->peer->slot && goal->version[lane] > stated) {
         stated = goal->version[lane];
     }
-    uint64_t owed = earlier(stated, awaited_version__debts(e, origin, lane));
-    uint64_t version = gb_map_version(p, lane);
-    if (owed <= version) {
-        return;
-    }
-    debt->amount += owed - version;
     uint64_t staged;
     uint64_t staged_floor;
-    if (gb_map_staged(p, lane, &staged, &staged_floor)) {
+    if (add_versions__debts(e, origin, lane, stated, debt) &&
+        gb_map_staged(p, lane, &staged, &staged_floor)) {
         debt->staged += staged;
     }
 }
@@ -38145,15 +38154,9 @@ static void add_own_lanes__debts(const gb_engine *e, const gb_peer__peer *peer, 
     const gb_participant *p = peer_participant(e, peer);
     debt->has_step |= !gb_handover_has_restored(p);
     debt->is_restoring = gb_completeness_is_restoring(e, peer);
-    if (has_met_goals__debts(e, p)) {
-        return;
-    }
     for (gb_lane lane = 0; lane < (gb_lane)GB_LANE_COUNT; lane++) {
-        if (gb_lane_is_partial(e, peer, lane)) {
-            uint64_t whole = gb_transfer_whole_version(peer, lane);
-            debt->amount +=
-                earlier(whole, awaited_version__debts(e, peer, lane)) - gb_map_version(p, lane);
-        }
+        debt->has_partial_lane |=
+            add_versions__debts(e, peer, lane, gb_transfer_whole_version(peer, lane), debt);
     }
 }
 
@@ -39752,8 +39755,11 @@ static bool has_advanced__lagging(const gb_debtor *debtor, const gb_debt *now)
     }
     bool has_shrunk =
         now->amount > 0 && now->amount < last->amount && now->amount < debtor->amount_to_beat;
+
+    bool is_catching_up = now->amount == 0 && now->excess > 0 && now->excess < debtor->excess_least;
     bool is_large_value_arriving = now->arrived > GB_CHUNK_SIZE && now->arrived > last->arrived;
-    return has_shrunk || now->staged > debtor->staged_most || is_large_value_arriving;
+    return has_shrunk || is_catching_up || now->staged > debtor->staged_most ||
+           is_large_value_arriving;
 }
 
 
@@ -39771,6 +39777,12 @@ static bool measure__lagging(gb_engine *e, const gb_peer__peer *peer)
     bool is_progress = has_advanced__lagging(debtor, &now);
     bool is_settled = now.link != 0 && !gb_debt_is_open(&now);
     debtor->debt = now;
+    if (now.amount == 0 && now.excess > 0) {
+        debtor->excess_least =
+            debtor->excess_least == 0 ? now.excess : earlier(debtor->excess_least, now.excess);
+    } else if (is_progress || is_settled) {
+        debtor->excess_least = 0;
+    }
     if (is_progress) {
         debtor->idle_looks = 0;
         debtor->staged_most = now.staged;
@@ -39895,12 +39907,17 @@ bool gb_lagging_has_sources(const gb_engine *e)
 
 
 
+
+
+
 static bool have_others_delivered__lagging(const gb_engine *e)
 {
     for (uint32_t slot = 0; slot < e->sync.debtor_count; slot++) {
         const gb_debtor *debtor = debtor_at__lagging(e, slot);
-        if (debtor != NULL && (debtor->debt.amount > 0 || debtor->debt.has_step) &&
-            !is_idle__lagging(debtor, LAGGING_LOOKS)) {
+        if (debtor == NULL || !gb_debt_is_open_apart_from_restore(&debtor->debt)) {
+            continue;
+        }
+        if (!is_idle__lagging(debtor, LAGGING_LOOKS) || debtor->debt.has_partial_lane) {
             return false;
         }
     }
@@ -42214,9 +42231,7 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 #pragma pop_macro("SLOW_BYTES_PER_S")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("CATCHING_UP_TEXT")
 #pragma push_macro("PASSES_MAX")
-#undef CATCHING_UP_TEXT
 #undef PASSES_MAX
 #line 1 "csrc/engine/messaging/sync.c"
 
@@ -42242,7 +42257,6 @@ void sending_cancel(gb_engine *e, gb_outbound *call)
 
 
 #define PASSES_MAX 8u
-#define CATCHING_UP_TEXT "the node has not caught up with its peers"
 
 void sync_reset(gb_engine *e)
 {
@@ -42690,14 +42704,14 @@ static gb_slice explain_members__sync(const gb_engine *e, char text[SYNC_TEXT_SI
     uint32_t count;
     const gb_peer__peer *worst = gb_lagging_worst(e, &count);
     if (worst == NULL) {
-        return gb_slice_from_str(CATCHING_UP_TEXT);
+        return gb_slice_from_str("the node has not caught up with its peers");
     }
     char others[32] = "";
     if (count > 1) {
         (void)snprintf(others, sizeof others, " and %u more", (unsigned)(count - 1));
     }
     const gb_slice name = peer_name(e, worst);
-    (void)snprintf(text, SYNC_TEXT_SIZE, CATCHING_UP_TEXT ": it waits for data from member %.*s%s",
+    (void)snprintf(text, SYNC_TEXT_SIZE, "the node waits for data from member %.*s%s",
                    (int)name.len, (const char *)name.base, others);
     return gb_slice_from_str(text);
 }
@@ -42721,7 +42735,6 @@ gb_slice sync_explain(const gb_engine *e, char text[SYNC_TEXT_SIZE])
                    (unsigned)count_alive__sync(e), (unsigned)e->sync.awaited_members);
     return gb_slice_from_str(text);
 }
-#pragma pop_macro("CATCHING_UP_TEXT")
 #pragma pop_macro("PASSES_MAX")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -51673,9 +51686,7 @@ static gb_time_us advance_comparing__continuity(gb_engine *e, gb_link__link *lin
     if (e->timeline.state == TIMELINE_FORKED) {
         gb_timeline_on_lanes_compared(link, link->continuity.compared_lanes);
     } else {
-
-        bool may_be_paused = gb_link_silence_max(e) > e->settings.link_timeout_us;
-        link_doom(link, may_be_paused ? GB_CLOSE_BY_US : GB_CLOSE_TIMED_OUT);
+        link_doom(link, gb_link_timeout_cause(e));
     }
     return GB_NO_TIME;
 }
@@ -54921,9 +54932,9 @@ static gb_time_us link_due__rounds(gb_engine *e, gb_link__link *link)
     if (link->role != GB_ROLE_MEMBER) {
         return link->role == GB_ROLE_BULK ? bulk_due(e, link) : next;
     }
-    gb_time_us silent_until = link_silent_since(link) + gb_link_silence_max(e);
+    gb_time_us silent_until = link_silent_since(link) + e->settings.link_timeout_us;
     if (e->now >= silent_until) {
-        link_close(e, link, GB_CLOSE_TIMED_OUT);
+        link_close(e, link, gb_link_timeout_cause(e));
         return next;
     }
     next =
@@ -55144,7 +55155,6 @@ bool scope_refuses(const gb_engine *e, const gb_hello *hello, char text[SCOPE_TE
 
 
 
-
 #define STALLS_BEFORE_REPORT 3u
 
 #define STALL_RELINK_BOUND (3 * ENGINE_S)
@@ -55169,7 +55179,7 @@ static gb_stall_streak *streak_begin__stalls(gb_engine *e, const gb_peer__peer *
 {
     for (uint32_t i = 0; i < ENGINE_STALL_STREAKS; i++) {
         gb_stall_streak *streak = &e->stall_streaks[i];
-        if (streak->count == 0 || e->now > streak->stalled_at + 4 * gb_link_silence_max(e)) {
+        if (streak->count == 0 || e->now > streak->stalled_at + 4 * e->settings.link_timeout_us) {
             *streak = (gb_stall_streak){.slot = peer->slot, .generation = peer->generation};
             return streak;
         }
@@ -65895,10 +65905,12 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "sync_stalled",
             .severity = GB_SEVERITY_WARNING,
             .message = "this node has joined but is not synced, and its sync makes no progress",
-            .advice = "keep the other members running; repair or stop the awaited member, unless "
-                      "this node's own link is the cause, which gofer doctor can show; "
-                      "raise Cluster.TombstoneGrace if a join takes longer than that; "
-                      "if all other members are gone for good, remove them with gofer forget",
+            .advice = "keep the other members running, and repair the awaited one: check its MTU "
+                      "and its link with gofer doctor; "
+                      "stopping it ends the wait, but gives up the writes that only it has; if "
+                      "many members are awaited, check this node's "
+                      "own link, and raise Cluster.TombstoneGrace if a join takes longer than "
+                      "that; remove members that are gone for good with gofer forget",
         },
     [GB_PROBLEM_FOREIGN_DATA_DIRECTORY] =
         {

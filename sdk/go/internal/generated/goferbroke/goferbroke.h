@@ -1095,7 +1095,6 @@ typedef struct gb_engine_settings {
     uint64_t dial_timeout_us;
     uint64_t link_timeout_us;
 
-
     uint64_t tombstone_grace_us;
     uint64_t departed_retention_us;
     uint64_t detector_tick_us;
