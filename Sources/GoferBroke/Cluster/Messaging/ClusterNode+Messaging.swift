@@ -148,6 +148,7 @@ extension ClusterNode {
     }
 
     /// Waits until this node has joined, has seen `MinimumMembers`, and holds everything that its linked members held then.
+    /// After 10 s, it may go on without a minority of members that deliver nothing.
     ///
     /// Once that is so for a node that has met another member, it always returns at once. A timeout says what was missing.
     ///
