@@ -48,6 +48,7 @@ typedef struct gb_outbound {
     uint8_t stall_count;
     gb_time_us sent_at;
     gb_time_us progress_at;   /* its first attempt, or its latest outcome or stall */
+    gb_time_us doubted_at;    /* of the first attempt, or of the latest stall */
     gb_time_us dialled_until; /* a request waits for its own link until then; 0: not dialled */
     gb_time_us retry_at;      /* GB_NO_TIME: every open target has a path */
     uint64_t retry_pause;

@@ -27,7 +27,10 @@
 static gb_call_message begin_attempt(gb_engine *e, gb_outbound *call)
 {
     e->calls.state->reroutes += call->sent_at != 0 ? 1 : 0;
-    call->progress_at = call->sent_at == 0 ? e->now : call->progress_at;
+    if (call->sent_at == 0) {
+        call->progress_at = e->now;
+        call->doubted_at = e->now;
+    }
     call->sent_at = e->now + 1;
     call->is_broken = false;
     call->message.attempt++;
@@ -198,15 +201,17 @@ static bool is_on_its_way(const gb_target *target)
 
 /* When the call has waited too long for members behind relays. A relay can be alive and yet too
  * slow, or lose large frames. That looks like a slow handler or a value that is still on its way,
- * so only events have little patience. */
+ * so only events have little patience. Answers that trickle through a slow relay extend the wait
+ * only by the time that the payload may need. */
 static gb_time_us stalled_at(const gb_outbound *call)
 {
-    uint64_t patience = (call->deadline - call->started_at) / PATIENCES_PER_TIMEOUT;
+    uint64_t share = (call->deadline - call->started_at) / PATIENCES_PER_TIMEOUT;
+    uint64_t transfer_time = call->payload->size * ENGINE_S / SLOW_BYTES_PER_S;
+    uint64_t patience = share;
     if (call->message.kind == GB_CALL_EVENT) {
-        uint64_t first = EVENT_PATIENCE + call->payload->size * ENGINE_S / SLOW_BYTES_PER_S;
-        patience = earlier(patience, first << call->stall_count);
+        patience = earlier(share, (EVENT_PATIENCE + transfer_time) << call->stall_count);
     }
-    return call->progress_at + patience + 1;
+    return earlier(call->progress_at + patience, call->doubted_at + share + transfer_time) + 1;
 }
 
 /* From when the path to this target counts as failed, if nothing arrives until then. */
@@ -242,6 +247,7 @@ static gb_time_us any_path_fails_at(const gb_engine *e, const gb_outbound *call)
 static void note_stall(gb_engine *e, gb_outbound *call)
 {
     call->progress_at = e->now;
+    call->doubted_at = e->now;
     call->stall_count++;
     if (call->limits.doubted == NULL && call->parents != NULL) {
         call->limits.doubted = gb_alloc_zeroed(e->allocator, sizeof *call->limits.doubted);

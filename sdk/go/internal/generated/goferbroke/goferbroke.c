@@ -13572,6 +13572,7 @@ typedef struct gb_outbound {
     uint8_t stall_count;
     gb_time_us sent_at;
     gb_time_us progress_at;
+    gb_time_us doubted_at;
     gb_time_us dialled_until;
     gb_time_us retry_at;
     uint64_t retry_pause;
@@ -41870,7 +41871,10 @@ gb_member_filter *gb_selection_copy_filter(const gb_engine *e, const gb_member_f
 static gb_call_message begin_attempt__sending(gb_engine *e, gb_outbound *call)
 {
     e->calls.state->reroutes += call->sent_at != 0 ? 1 : 0;
-    call->progress_at = call->sent_at == 0 ? e->now : call->progress_at;
+    if (call->sent_at == 0) {
+        call->progress_at = e->now;
+        call->doubted_at = e->now;
+    }
     call->sent_at = e->now + 1;
     call->is_broken = false;
     call->message.attempt++;
@@ -42042,14 +42046,16 @@ static bool is_on_its_way__sending(const gb_target *target)
 
 
 
+
 static gb_time_us stalled_at__sending(const gb_outbound *call)
 {
-    uint64_t patience = (call->deadline - call->started_at) / PATIENCES_PER_TIMEOUT;
+    uint64_t share = (call->deadline - call->started_at) / PATIENCES_PER_TIMEOUT;
+    uint64_t transfer_time = call->payload->size * ENGINE_S / SLOW_BYTES_PER_S;
+    uint64_t patience = share;
     if (call->message.kind == GB_CALL_EVENT) {
-        uint64_t first = EVENT_PATIENCE + call->payload->size * ENGINE_S / SLOW_BYTES_PER_S;
-        patience = earlier(patience, first << call->stall_count);
+        patience = earlier(share, (EVENT_PATIENCE + transfer_time) << call->stall_count);
     }
-    return call->progress_at + patience + 1;
+    return earlier(call->progress_at + patience, call->doubted_at + share + transfer_time) + 1;
 }
 
 
@@ -42085,6 +42091,7 @@ static gb_time_us any_path_fails_at__sending(const gb_engine *e, const gb_outbou
 static void note_stall__sending(gb_engine *e, gb_outbound *call)
 {
     call->progress_at = e->now;
+    call->doubted_at = e->now;
     call->stall_count++;
     if (call->limits.doubted == NULL && call->parents != NULL) {
         call->limits.doubted = gb_alloc_zeroed(e->allocator, sizeof *call->limits.doubted);
