@@ -43,7 +43,9 @@ final class HalfWorkingChecker {
 
     static let prefix = "half-working "
     private static let pollPause = Duration.milliseconds(100)
-    /// The time that calls and probes get to find a detour.
+    /// Each observer behind a broken link reports its members once. That takes up to two rounds, because reports change the observers.
+    private static let probeDetourTime: UInt64 = 20_000_000
+    /// The time that calls get to find a detour.
     private static let detourTime: UInt64 = 10_000_000
     /// A call without faults takes less, so an earlier one cannot meet the break.
     private static let roundTripMax: UInt64 = 500_000
@@ -279,7 +281,7 @@ final class HalfWorkingChecker {
     private func noteSuspicion(of target: NodePlace, by observer: HealthyProcess) {
         let since = self.simulation.now
         guard !self.profile.sick.isEmpty else {
-            let hadTimeForDetour = since >= max(self.onsetAt, target.startedAt) + Self.detourTime
+            let hadTimeForDetour = since >= max(self.onsetAt + Self.probeDetourTime, target.startedAt + Self.detourTime)
             if hadTimeForDetour { self.countSuspicion(of: target, by: observer) }
             return
         }

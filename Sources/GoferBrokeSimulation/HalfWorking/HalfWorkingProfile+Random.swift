@@ -28,8 +28,6 @@ private struct HalfWorkingMaker {
     private static let syncBesideSilence = Duration.seconds(20)
     /// A second such member may stop delivering only when the first is passed over.
     private static let laggingTime = Duration.seconds(10)
-    /// Each round trip to a starved member takes a second, and a sync needs up to ten.
-    private static let syncBesideStarvation = Duration.seconds(12)
     /// A start gives members new neighbours behind the broken link, which they may report before they have found the detour.
     private static let suspicionsPerStart = 4
 
@@ -99,13 +97,8 @@ private struct HalfWorkingMaker {
             guard let ailment = self.ailment(for: trouble) else { continue }
             self.profile.sick.append(.init(node: node, ailment: ailment))
         }
-        let ailments = self.profile.sick.map(\.ailment)
-        let silentCount = ailments.count(where: \.deliversNothing)
-        if silentCount > 0 {
-            self.profile.limits.sync = Self.syncBesideSilence + Self.laggingTime * (silentCount - 1)
-        } else if ailments.contains(where: { if case .starved = $0 { true } else { false } }) {
-            self.profile.limits.sync = Self.syncBesideStarvation
-        }
+        let silentCount = self.profile.sick.count { $0.ailment.mayDeliverNothing }
+        if silentCount > 0 { self.profile.limits.sync = Self.syncBesideSilence + Self.laggingTime * (silentCount - 1) }
     }
 
     private mutating func ailment(for trouble: Trouble) -> Ailment? {

@@ -13,11 +13,10 @@ enum Ailment: Sendable, Hashable {
     case crashLoop(down: Duration, running: Duration)
 
     /// Whether a request to the member can stay without an answer for as long as the ailment lasts.
-    var deliversNothing: Bool {
+    /// A starved member may be too late for each new link's handshake or PING, so that its links are replaced again and again.
+    var mayDeliverNothing: Bool {
         switch self {
-        case .mtuHole: true
-        // A cluster sends it more than this, so its backlog grows.
-        case .starved(let paused, let running, let turnCost): running / (paused + running) < turnCost / .seconds(1) * 175
+        case .mtuHole, .starved: true
         case .slow, .crashLoop: false
         }
     }

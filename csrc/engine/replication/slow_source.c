@@ -34,23 +34,31 @@ static uint64_t untried_rate(const gb_engine *e, const gb_link *slow)
     return GOOD_RATE;
 }
 
-/* The fastest link in this node's zone that has more of the lane, if it is at least twice as fast
- * as `slow`. Between zones, crossing.c chooses the source. */
+/* The fastest link that has more of the lane, if it is at least twice as fast as `slow`. Among
+ * equal ones, it prefers this node's zone. */
 static gb_link *faster_source(const gb_engine *e, const gb_link *slow, const gb_participant *p,
                               gb_lane lane)
 {
     uint64_t untried = untried_rate(e, slow);
-    uint64_t best_rate = 2 * slow->pull.rate;
+    uint64_t best_rank = 2 * slow->pull.rate + 1;
     gb_link *best = NULL;
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
-        uint64_t rate = has_rate(e, link) ? link->pull.rate : untried;
         uint64_t known;
-        if (link_is_member(link) && rate > best_rate && !gb_zones_differ(e, link->peer) &&
-            know_version(link, p, lane, &known) && known > gb_map_version(p, lane)) {
+        if (!link_is_member(link) || !know_version(link, p, lane, &known) ||
+            known <= gb_map_version(p, lane)) {
+            continue;
+        }
+        bool is_near = !gb_zones_differ(e, link->peer);
+        if (!is_near && gb_zones_differ(e, slow->peer)) {
+            continue; /* both probably share the slow path between the zones */
+        }
+        uint64_t rate = has_rate(e, link) ? link->pull.rate : untried;
+        uint64_t rank = rate + (is_near ? 1 : 0);
+        if (rank > best_rank) {
             best = link;
-            best_rate = rate;
+            best_rank = rank;
         }
     }
     return best;

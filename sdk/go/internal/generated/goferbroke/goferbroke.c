@@ -50468,17 +50468,25 @@ static gb_link__link *faster_source__slow_source(const gb_engine *e, const gb_li
                               gb_lane lane)
 {
     uint64_t untried = untried_rate__slow_source(e, slow);
-    uint64_t best_rate = 2 * slow->pull.rate;
+    uint64_t best_rank = 2 * slow->pull.rate + 1;
     gb_link__link *best = NULL;
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
-        uint64_t rate = has_rate__slow_source(e, link) ? link->pull.rate : untried;
         uint64_t known;
-        if (link_is_member(link) && rate > best_rate && !gb_zones_differ(e, link->peer) &&
-            know_version(link, p, lane, &known) && known > gb_map_version(p, lane)) {
+        if (!link_is_member(link) || !know_version(link, p, lane, &known) ||
+            known <= gb_map_version(p, lane)) {
+            continue;
+        }
+        bool is_near = !gb_zones_differ(e, link->peer);
+        if (!is_near && gb_zones_differ(e, slow->peer)) {
+            continue;
+        }
+        uint64_t rate = has_rate__slow_source(e, link) ? link->pull.rate : untried;
+        uint64_t rank = rate + (is_near ? 1 : 0);
+        if (rank > best_rank) {
             best = link;
-            best_rate = rate;
+            best_rank = rank;
         }
     }
     return best;
@@ -85541,6 +85549,8 @@ void gb_map_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/delta_select.c"
 
@@ -85682,8 +85692,6 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     return GB_OK;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/digest_select.c"
 
