@@ -13,7 +13,7 @@ from support import interrupt, wait_until
 class Sickness:
     """The control: the member stays healthy."""
 
-    #: Whether the member sends no state, so that a sync must give up on it.
+    #: Whether the member may send no state for 10 s, so that a sync must give up on it.
     blocks_state = False
 
     def __init__(self, case):
@@ -55,7 +55,9 @@ class MTUHole(Sickness):
 
 
 class SlowLink(Sickness):
-    """400 kbit/s in each direction."""
+    """400 kbit/s in each direction. The files that the member fetches can fill that, so that a new link gets nothing through."""
+
+    blocks_state = True
 
     def begin(self):
         shaper = "root tbf rate 400kbit burst 16k latency 100ms"
