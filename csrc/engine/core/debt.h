@@ -39,7 +39,7 @@ typedef struct gb_debtor {
     uint64_t excess_least;   /* since the transfers passed their goals; 0: they have not */
     uint64_t staged_most;    /* a reset that starts again is no progress below this */
     gb_time_us advanced_at;  /* of the look before the first idle one */
-    uint32_t idle_looks;     /* with a debt since the last progress, less those without one */
+    uint32_t idle_looks;     /* with a debt and no progress, less what other looks made up for */
     bool is_passed_over;
 } gb_debtor;
 

@@ -13,6 +13,9 @@
 #define LAGGING_LOOKS 10u
 /* The answers and the exchanges that follow them should be complete by then. */
 #define ASKING_LOOKS (LAGGING_LOOKS - 2)
+/* Progress makes up for so many idle looks. A transfer needs no more, even at 50 kbit/s, and a link
+ * that lets one update through now and then does not start the count again. */
+#define PROGRESS_LOOKS 3u
 /* A member that has recovered is in good standing after so many looks at the latest. */
 #define IDLE_LOOKS_MAX (2 * LAGGING_LOOKS)
 /* A single look can fall between a request and its answer. */
@@ -91,7 +94,7 @@ static bool measure(gb_engine *e, const gb_peer *peer)
         debtor->excess_least = 0;
     }
     if (is_progress) {
-        debtor->idle_looks = 0;
+        debtor->idle_looks -= (uint32_t)earlier(debtor->idle_looks, PROGRESS_LOOKS);
         debtor->staged_most = now.staged;
         debtor->amount_to_beat = UINT64_MAX;
     } else if (now.link != last.link && last.link != 0 && last.are_versions_known) {

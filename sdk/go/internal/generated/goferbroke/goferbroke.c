@@ -39687,10 +39687,12 @@ void inbound_deinit(gb_engine *e)
 #pragma push_macro("IDLE_LOOKS_MAX")
 #pragma push_macro("LAGGING_LOOKS")
 #pragma push_macro("NAMING_LOOKS")
+#pragma push_macro("PROGRESS_LOOKS")
 #undef ASKING_LOOKS
 #undef IDLE_LOOKS_MAX
 #undef LAGGING_LOOKS
 #undef NAMING_LOOKS
+#undef PROGRESS_LOOKS
 #line 1 "csrc/engine/messaging/lagging.c"
 
 
@@ -39707,6 +39709,9 @@ void inbound_deinit(gb_engine *e)
 #define LAGGING_LOOKS 10u
 
 #define ASKING_LOOKS (LAGGING_LOOKS - 2)
+
+
+#define PROGRESS_LOOKS 3u
 
 #define IDLE_LOOKS_MAX (2 * LAGGING_LOOKS)
 
@@ -39785,7 +39790,7 @@ static bool measure__lagging(gb_engine *e, const gb_peer__peer *peer)
         debtor->excess_least = 0;
     }
     if (is_progress) {
-        debtor->idle_looks = 0;
+        debtor->idle_looks -= (uint32_t)earlier(debtor->idle_looks, PROGRESS_LOOKS);
         debtor->staged_most = now.staged;
         debtor->amount_to_beat = UINT64_MAX;
     } else if (now.link != last.link && last.link != 0 && last.are_versions_known) {
@@ -39979,6 +39984,7 @@ void gb_lagging_clear(gb_engine *e)
 #pragma pop_macro("IDLE_LOOKS_MAX")
 #pragma pop_macro("LAGGING_LOOKS")
 #pragma pop_macro("NAMING_LOOKS")
+#pragma pop_macro("PROGRESS_LOOKS")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("FILTER_TAGS_MAX")
