@@ -186,13 +186,14 @@ static link_verdict judge_link(const gb_engine *e, gb_link *link, uint64_t admit
     return lag >= lag_before && lag > admitted ? LINK_FALLS_BEHIND : LINK_CATCHES_UP;
 }
 
-/* Only the links that get this node's pushes count, because the others carry none of its load. A
- * slow minority of them skips to the newest values, and holds nobody back. */
+/* A slow minority skips to the newest values, and holds nobody back. With zones only a few links
+ * get this node's pushes, and if none of them has room, its own link is probably the slow one. */
 static link_verdict judge_links(gb_engine *e, uint64_t admitted)
 {
     link_verdict worst = LINK_IS_CALM;
     uint32_t busy_count = 0;
     uint32_t calm_count = 0;
+    bool is_any_push_calm = false;
     e->flow.has_backlog = false;
     GB_LIST_EACH(node, &e->table.links)
     {
@@ -202,11 +203,12 @@ static link_verdict judge_links(gb_engine *e, uint64_t admitted)
         worst = verdict < worst ? verdict : worst;
         if (verdict != LINK_IS_CALM) {
             busy_count++;
-        } else if (link_is_member(link) && !know_is_lazy(link, e->self->slot)) {
+        } else if (link_is_member(link)) {
             calm_count++;
+            is_any_push_calm = is_any_push_calm || !know_is_lazy(link, e->self->slot);
         }
     }
-    return busy_count > calm_count ? worst : LINK_IS_CALM;
+    return is_any_push_calm && calm_count >= busy_count ? LINK_IS_CALM : worst;
 }
 
 static void overloaded(gb_engine *e, uint64_t admitted)

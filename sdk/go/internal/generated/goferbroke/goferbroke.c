@@ -47171,6 +47171,7 @@ static link_verdict__flow judge_links__flow(gb_engine *e, uint64_t admitted)
     link_verdict__flow worst = LINK_IS_CALM__flow;
     uint32_t busy_count = 0;
     uint32_t calm_count = 0;
+    bool is_any_push_calm = false;
     e->flow.has_backlog = false;
     GB_LIST_EACH(node, &e->table.links)
     {
@@ -47180,11 +47181,12 @@ static link_verdict__flow judge_links__flow(gb_engine *e, uint64_t admitted)
         worst = verdict < worst ? verdict : worst;
         if (verdict != LINK_IS_CALM__flow) {
             busy_count++;
-        } else if (link_is_member(link) && !know_is_lazy(link, e->self->slot)) {
+        } else if (link_is_member(link)) {
             calm_count++;
+            is_any_push_calm = is_any_push_calm || !know_is_lazy(link, e->self->slot);
         }
     }
-    return busy_count > calm_count ? worst : LINK_IS_CALM__flow;
+    return is_any_push_calm && calm_count >= busy_count ? LINK_IS_CALM__flow : worst;
 }
 
 static void overloaded__flow(gb_engine *e, uint64_t admitted)
