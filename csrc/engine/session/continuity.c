@@ -71,10 +71,14 @@ static bool awaits_voucher(const gb_engine *e)
     return false;
 }
 
-/* The first witness may be stalled, and the others must answer before a new link stops waiting. */
+/* The first witness may be stalled. A new link that holds back own values waits only briefly, and
+ * the other links must answer before that. */
 static uint64_t repeat_pause(const gb_engine *e)
 {
-    bool is_urgent = e->timeline.checks != CHECKS_DONE && awaits_voucher(e);
+    const gb_timeline *t = &e->timeline;
+    bool has_own_values =
+        gb_map_version(e->self, GB_LANE_USER) > t->confirmed.version[GB_LANE_USER];
+    bool is_urgent = t->checks != CHECKS_DONE && has_own_values && awaits_voucher(e);
     return is_urgent ? VOUCH_PATIENCE_WITH_VALUES / 2 : REPEAT_PAUSE;
 }
 

@@ -51548,9 +51548,13 @@ static bool awaits_voucher__continuity(const gb_engine *e)
 }
 
 
+
 static uint64_t repeat_pause__continuity(const gb_engine *e)
 {
-    bool is_urgent = e->timeline.checks != CHECKS_DONE && awaits_voucher__continuity(e);
+    const gb_timeline *t = &e->timeline;
+    bool has_own_values =
+        gb_map_version(e->self, GB_LANE_USER) > t->confirmed.version[GB_LANE_USER];
+    bool is_urgent = t->checks != CHECKS_DONE && has_own_values && awaits_voucher__continuity(e);
     return is_urgent ? VOUCH_PATIENCE_WITH_VALUES / 2 : REPEAT_PAUSE;
 }
 
