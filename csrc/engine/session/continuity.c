@@ -71,41 +71,53 @@ static bool awaits_voucher(const gb_engine *e)
     return false;
 }
 
-/* The first witness may be stalled. A new link that holds back own values waits only briefly, and
- * the other links must answer before that. */
-static uint64_t repeat_pause(const gb_engine *e)
-{
-    const gb_timeline *t = &e->timeline;
-    bool has_own_values =
-        gb_map_version(e->self, GB_LANE_USER) > t->confirmed.version[GB_LANE_USER];
-    bool is_urgent = t->checks != CHECKS_DONE && has_own_values && awaits_voucher(e);
-    return is_urgent ? VOUCH_PATIENCE_WITH_VALUES / 2 : REPEAT_PAUSE;
-}
-
 static void send_ping(gb_engine *e, gb_link *link)
 {
     link->continuity.ping = e->timeline.ping;
     (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, e->timeline.ping));
 }
 
-static GB_NOINLINE gb_time_us begin_ping(gb_engine *e)
+static bool has_waiting_link(const gb_engine *e, const gb_peer *peer)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link *link = link_of(node);
+        if (link_is_member(link) && link->peer == peer &&
+            gb_link_check_is_waiting(link->continuity.check)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A member that opens a second link may have found its first one blocked. A PING there would be
+ * repeated too late to vouch for the new link. */
+static gb_link *choose_witness(const gb_engine *e)
 {
     gb_link *witness = find_witness(e, NULL);
+    bool is_being_replaced =
+        witness != NULL && e->timeline.checks != CHECKS_DONE && has_waiting_link(e, witness->peer);
+    gb_link *other = is_being_replaced ? find_witness(e, witness) : NULL;
+    return other != NULL ? other : witness;
+}
+
+static GB_NOINLINE gb_time_us begin_ping(gb_engine *e)
+{
+    gb_link *witness = choose_witness(e);
     if (witness == NULL) {
         return GB_NO_TIME;
     }
     gb_timeline_on_ping(e, engine_request_no(e));
     gb_reissue_ask(e);
     send_ping(e, witness);
-    return e->now + repeat_pause(e);
+    return e->now + REPEAT_PAUSE;
 }
 
 static GB_NOINLINE gb_time_us repeat_ping(gb_engine *e)
 {
     const gb_timeline *t = &e->timeline;
-    gb_time_us repeat_at = t->asked.at + repeat_pause(e);
-    if (e->now < repeat_at) {
-        return repeat_at;
+    if (e->now < t->asked.at + REPEAT_PAUSE) {
+        return t->asked.at + REPEAT_PAUSE;
     }
     GB_LIST_EACH(node, &e->table.links)
     {

@@ -3,6 +3,8 @@
  */
 #include "revert_lab.h"
 
+#include "engine/overlay/dial.h"
+
 GB_TEST(revert, no_value_is_removed_whenever_and_however_much_the_node_writes)
 {
     for (uint32_t variant = 0; variant < 32; variant++) {
@@ -676,21 +678,32 @@ GB_TEST(revert, a_frozen_member_does_not_make_a_new_link_a_break)
 }
 
 /* A break would hold up all receipts until the new link has been compared. */
-GB_TEST(revert, a_blocked_witness_is_replaced_before_own_values_stop_waiting)
+GB_TEST(revert, a_blocked_link_is_not_asked_to_vouch_for_its_replacement)
 {
-    for (uint32_t frozen = 0; frozen < VM; frozen++) {
-        lab l;
-        world *w = open_lab(&l, t, 0);
-        w->nodes[frozen].is_frozen = true;
-        peer_at(engine(w, VM), world_participant(w, VM, frozen)->slot)->link->heard_at = w->now;
-        world_set(w, VM, "kept", "again");
-        world_flush(w, VM);
-        start(w, 3, VM, (start_options){0});
-        world_run(w, WORLD_S);
-        const gb_peer *joiner = peer_at(engine(w, VM), world_participant(w, VM, 3)->slot);
-        expect_uint(joiner->link->continuity.check, CHECK_VOUCHED);
-        close_lab(&l);
+    static char large[2001];
+    memset(large, 'x', sizeof large - 1);
+    lab l;
+    world *w = open_lab(&l, t, 0);
+    w->nodes[0].send_size_max = 1200;
+    world_set(w, 0, "report", large);
+    world_flush(w, 0);
+    w->nodes[0].send_size_max = 0;
+    world_run(w, 10 * WORLD_MS);
+    /* It was heard last, and so would be the first choice. */
+    gb_link *blocked = peer_at(engine(w, VM), world_participant(w, VM, 0)->slot)->link;
+    blocked->heard_at = w->now + 10 * WORLD_MS;
+    gb_peer *vm = peer_at(engine(w, 0), world_participant(w, 0, VM)->slot);
+    (void)ring_dial(engine(w, 0), vm, DIAL_FOR_CALL);
+    world_flush(w, 0);
+    world_run(w, 20 * WORLD_MS);
+    uint32_t vouched_count = 0;
+    ENGINE_EACH_LINK(engine(w, VM), link)
+    {
+        vouched_count += link_is_member(link) && link->established_at + 20 * WORLD_MS >= w->now &&
+                         link->continuity.check == CHECK_VOUCHED;
     }
+    expect_uint(vouched_count, 1);
+    close_lab(&l);
 }
 
 GB_TEST(revert, silent_old_links_hold_up_an_own_value_for_a_quarter_of_a_second)

@@ -51547,41 +51547,53 @@ static bool awaits_voucher__continuity(const gb_engine *e)
     return false;
 }
 
-
-
-static uint64_t repeat_pause__continuity(const gb_engine *e)
-{
-    const gb_timeline *t = &e->timeline;
-    bool has_own_values =
-        gb_map_version(e->self, GB_LANE_USER) > t->confirmed.version[GB_LANE_USER];
-    bool is_urgent = t->checks != CHECKS_DONE && has_own_values && awaits_voucher__continuity(e);
-    return is_urgent ? VOUCH_PATIENCE_WITH_VALUES / 2 : REPEAT_PAUSE;
-}
-
 static void send_ping__continuity(gb_engine *e, gb_link__link *link)
 {
     link->continuity.ping = e->timeline.ping;
     (void)link_encoded(e, link, gb_empty_encode(&link->out, GB_FRAME_PING, e->timeline.ping));
 }
 
-static GB_NOINLINE gb_time_us begin_ping__continuity(gb_engine *e)
+static bool has_waiting_link__continuity(const gb_engine *e, const gb_peer__peer *peer)
+{
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        const gb_link__link *link = link_of(node);
+        if (link_is_member(link) && link->peer == peer &&
+            gb_link_check_is_waiting(link->continuity.check)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+
+
+static gb_link__link *choose_witness__continuity(const gb_engine *e)
 {
     gb_link__link *witness = find_witness__continuity(e, NULL);
+    bool is_being_replaced =
+        witness != NULL && e->timeline.checks != CHECKS_DONE && has_waiting_link__continuity(e, witness->peer);
+    gb_link__link *other = is_being_replaced ? find_witness__continuity(e, witness) : NULL;
+    return other != NULL ? other : witness;
+}
+
+static GB_NOINLINE gb_time_us begin_ping__continuity(gb_engine *e)
+{
+    gb_link__link *witness = choose_witness__continuity(e);
     if (witness == NULL) {
         return GB_NO_TIME;
     }
     gb_timeline_on_ping(e, engine_request_no(e));
     gb_reissue_ask(e);
     send_ping__continuity(e, witness);
-    return e->now + repeat_pause__continuity(e);
+    return e->now + REPEAT_PAUSE;
 }
 
 static GB_NOINLINE gb_time_us repeat_ping__continuity(gb_engine *e)
 {
     const gb_timeline *t = &e->timeline;
-    gb_time_us repeat_at = t->asked.at + repeat_pause__continuity(e);
-    if (e->now < repeat_at) {
-        return repeat_at;
+    if (e->now < t->asked.at + REPEAT_PAUSE) {
+        return t->asked.at + REPEAT_PAUSE;
     }
     GB_LIST_EACH(node, &e->table.links)
     {
