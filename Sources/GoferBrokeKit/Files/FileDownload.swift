@@ -94,7 +94,8 @@ final class FileDownload: Sendable {
     }
 
     func run() async throws {
-        let (content, runtime) = (self.content, self.store.runtime)
+        let content = self.content
+        let runtime = self.store.runtime
         let manifest = try await self.manifest()
         var swarm = FileSwarm(pieceCount: manifest.pieceCount)
         var updatedAt = runtime.now
@@ -207,7 +208,8 @@ final class FileDownload: Sendable {
     }
 
     private func manifest() async throws -> FileManifest {
-        let (content, runtime) = (self.content, self.store.runtime)
+        let content = self.content
+        let runtime = self.store.runtime
         var tasks: [String: Task<Void, Never>] = [:]
         defer { Self.cancel(tasks.sorted { $0.key < $1.key }.map(\.value)) }
         while true {

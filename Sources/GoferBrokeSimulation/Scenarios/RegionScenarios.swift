@@ -37,7 +37,9 @@ extension Scenario {
         simulation.schedule(after: .zero) { layout.arrange($0) }
         guard run.build(simulation) else { return }
         simulation.run(for: .seconds(35))
-        let (west, middle, east) = (layout.places(.west, simulation), layout.places(.middle, simulation), layout.places(.east, simulation))
+        let west = layout.places(.west, simulation)
+        let middle = layout.places(.middle, simulation)
+        let east = layout.places(.east, simulation)
 
         simulation.changePaths { $0.cut(west, from: east, isOneWay: layout.isOneWay) }
         run.report("suspicions_in_first_30_s", simulation.countSuspicions(for: .seconds(30)))

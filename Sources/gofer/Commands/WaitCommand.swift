@@ -15,7 +15,8 @@ struct WaitCommand: AsyncParsableCommand {
             at the timeout, which is 30s by default.
 
             With --synced it also waits until the node has seen MinimumMembers, and holds everything that its peers held when it \
-            joined. The 3s for which a first node awaits former members can extend the timeout.
+            joined. After 10s, the node may go on without a minority of members that deliver nothing. \
+            The 3s for which a first node awaits former members can extend the timeout.
 
             With --service it also waits until some member offers an instance of that service, which is then healthy or warning. \
             A rolling restart needs --own as well, which waits for all instances that the node itself has of the service.
