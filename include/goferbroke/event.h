@@ -111,9 +111,10 @@ enum {
                               ended. Write it to the log */
 };
 
-/* gb_event.flags of GB_EVENT_LAGGED. Only user events were missed: their sender dropped `count` of
- * them, at most UINT32_MAX. Members and values need not be read again. A slow link can cause many
- * such notices in a second. */
+/* gb_event.flags of GB_EVENT_LAGGED. Only user events were missed: `count` of them, at most
+ * UINT32_MAX. Their sender dropped them, or this node's event queue was full if `code` is
+ * GB_EOVERLOADED. Members and values need not be read again. A slow link can cause many such
+ * notices in a second. */
 #define GB_LAGGED_USER_EVENTS 0x01u
 
 /* gb_event.flags of GB_EVENT_PROBLEM */

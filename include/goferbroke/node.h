@@ -307,7 +307,8 @@ GB_EXTERN gb_err gb_node_sync_shared(gb_node *node, gb_err_info *info);
  *   - beyond GB_CALL_BYTES_MAX of answers, an answer loses its payload, and GB_OK becomes
  *     GB_EANSWER_LOST (the GB_EVENT_CALL_DONE of a query still counts that member);
  *   - beyond event_count_max or GB_CALL_BYTES_MAX of incoming calls, a request or query is answered
- *     with GB_EOVERLOADED, and a user event is dropped and counted in GB_EVENT_LAGGED.
+ *     with GB_EOVERLOADED, and a user event is dropped and counted in a GB_EVENT_LAGGED that has
+ *     GB_LAGGED_USER_EVENTS.
  * Open calls end with GB_ECLOSED when the node has left, or was rejected or replaced. gb_node_close
  * discards them with the event queue. */
 

@@ -223,6 +223,24 @@ func TestAGapInUserEventsResetsNoWatcher(t *testing.T) {
 	equal(t, receive(t, changes).Kind, ChangeSet)
 }
 
+func TestUserEventsThatTheLibraryDropsResetNoWatcher(t *testing.T) {
+	a, b := pair(t)
+	ctx, events := testContext(t), subscribe(t, b)
+	changes, err := b.Watch(ctx, Selector{KeyGroup: "g"})
+	must(t, err)
+	func() {
+		b.mu.Lock() // The pump needs this lock, so the library's queue of 64 MiB overflows.
+		defer b.mu.Unlock()
+		payload := make([]byte, 1<<20)
+		for i := 0; i < 70; i++ {
+			must(t, errorOf(a.SendEvent(ctx, "flood", payload, Target{Names: []string{"b"}})))
+		}
+	}()
+	must(t, b.Set("g", "k", "v"))
+	equal(t, nextEvent(t, events, EventLagged), Event{Kind: EventLagged})
+	equal(t, receive(t, changes).Kind, ChangeSet)
+}
+
 func TestEmittedEventsArriveInOrder(t *testing.T) {
 	a, b := pair(t)
 	ctx, events := testContext(t), subscribe(t, b)

@@ -77,13 +77,20 @@ var memberEventKinds = map[C.uint8_t]EventKind{
 	C.GB_CHANGE_FORGOTTEN: EventMemberForgotten,
 }
 
+func isUserGap(e *C.gb_event) bool {
+	return e.kind == C.GB_EVENT_LAGGED && e.flags&C.GB_LAGGED_USER_EVENTS != 0
+}
+
 // newEvent copies an event of the library. It returns false for kinds that are not published.
 func newEvent(e *C.gb_event) (Event, bool) {
 	kind, ok := eventKinds[e.kind]
 	if e.kind == C.GB_EVENT_MEMBER {
 		kind, ok = memberEventKinds[e.change]
 	}
-	if kind == EventLagged && e.flags&C.GB_LAGGED_USER_EVENTS != 0 {
+	if isUserGap(e) && e.code == C.GB_EOVERLOADED {
+		return Event{Kind: EventLagged}, true // The library's queue was full, which is like a full queue of a listener.
+	}
+	if isUserGap(e) {
 		return Event{Kind: EventUserLagged, Count: uint64(e.count)}, true
 	}
 	if !ok {

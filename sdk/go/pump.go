@@ -73,7 +73,9 @@ func (n *Node) dispatch(e *C.gb_event) {
 	default:
 		if event, ok := newEvent(e); ok {
 			n.publish(event)
-			n.applyEvent(event)
+			if !isUserGap(e) {
+				n.applyEvent(event)
+			}
 		}
 	}
 }

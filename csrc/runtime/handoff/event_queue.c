@@ -85,6 +85,7 @@ gb_err gb_event_queue_init(gb_event_queue *queue, const gb_allocator *allocator,
     atomic_init(&queue->count, 0);
     atomic_init(&queue->size, 0);
     atomic_init(&queue->lag, 0);
+    atomic_init(&queue->user_lag, 0);
     atomic_init(&queue->is_signalled, false);
     queue->entry = entry;
     queue->read_fd = -1;
@@ -327,16 +328,30 @@ static gb_queued_event *queue_take_spare(gb_event_queue *queue, uint64_t time_us
     return queued;
 }
 
+static uint64_t events_in(const gb_event *event)
+{
+    return is_user_gap(event) ? event->count : 1;
+}
+
+/* Adds to the count of a notice that the consumer has not taken yet. false: there is none. */
+static bool add_to_notice(_Atomic uint64_t *lag, uint64_t count)
+{
+    uint64_t before = atomic_load(lag);
+    while (before != 0) {
+        if (atomic_compare_exchange_weak(lag, &before, before + count)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Counts `event` as dropped. The notice never has GB_LAGGED_USER_EVENTS. */
 static void queue_lag(gb_event_queue *queue, const gb_event *event)
 {
-    uint64_t count = is_user_gap(event) ? event->count : 1;
+    uint64_t count = events_in(event);
     queue->has_dropped = true;
-    uint64_t lag = atomic_load(&queue->lag);
-    while (lag != 0) {
-        if (atomic_compare_exchange_weak(&queue->lag, &lag, lag + count)) {
-            return;
-        }
+    if (add_to_notice(&queue->lag, count)) {
+        return;
     }
     gb_queued_event *queued = queue_take_spare(queue, event->time_us);
     queue->uncounted += count;
@@ -345,6 +360,26 @@ static void queue_lag(gb_event_queue *queue, const gb_event *event)
     }
     atomic_store(&queue->lag, queue->uncounted);
     queue->uncounted = 0;
+    queue_push(queue, queued);
+}
+
+/* Dropped user events have a notice of their own, because the general one holds back all events of
+ * members and values. Only without memory do they use the general one, which has a spare. */
+static void queue_user_lag(gb_event_queue *queue, const gb_event *event)
+{
+    if (add_to_notice(&queue->user_lag, events_in(event))) {
+        return;
+    }
+    const gb_event notice = {.kind = GB_EVENT_LAGGED,
+                             .flags = GB_LAGGED_USER_EVENTS,
+                             .code = GB_EOVERLOADED,
+                             .time_us = event->time_us};
+    gb_queued_event *queued = event_copy(queue, &notice);
+    if (queued == NULL) {
+        queue_lag(queue, event);
+        return;
+    }
+    atomic_store(&queue->user_lag, events_in(event));
     queue_push(queue, queued);
 }
 
@@ -365,10 +400,12 @@ static bool stage_call(gb_event_queue *queue, gb_call_backlog *backlog, const gb
         bare.code = event->code == GB_OK && event->payload.len > 0 ? GB_EANSWER_LOST : event->code;
         queued = event_copy(queue, &bare);
     }
-    if (queued == NULL) {
-        queue_lag(queue, event);
-    } else {
+    if (queued != NULL) {
         queue_push(queue, queued);
+    } else if (is_new) {
+        queue_user_lag(queue, event);
+    } else {
+        queue_lag(queue, event);
     }
     return true;
 }
@@ -464,6 +501,15 @@ static void queue_take(gb_event_queue *queue)
     }
 }
 
+static uint64_t take_lag(gb_event_queue *queue, const gb_event *notice)
+{
+    if (!is_user_gap(notice)) {
+        return atomic_exchange(&queue->lag, 0);
+    }
+    uint64_t count = atomic_exchange(&queue->user_lag, 0);
+    return count < UINT32_MAX ? count : UINT32_MAX; /* hosts add these up */
+}
+
 gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
 {
     if (queue->taken == NULL) {
@@ -493,11 +539,9 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
     if (is_about_state(&queued->event)) {
         atomic_fetch_sub(&queue->state_count, 1);
     }
-    if (queued->event.kind == GB_EVENT_LAGGED) {
-        /* One that the engine told carries a count of its own; ours carry 0. */
-        if (queued->event.count == 0) {
-            queued->event.count = atomic_exchange(&queue->lag, 0);
-        }
+    /* One that the engine told carries a count of its own; ours carry 0. */
+    if (queued->event.kind == GB_EVENT_LAGGED && queued->event.count == 0) {
+        queued->event.count = take_lag(queue, &queued->event);
     }
     *out = &queued->event;
     return GB_OK;

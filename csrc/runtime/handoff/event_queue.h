@@ -63,6 +63,8 @@ typedef struct gb_event_queue {
     gb_call_backlog outcomes; /* of own calls; GB_CALLS_MAX and the members bound their count */
     gb_call_backlog problems; /* apart too, so that a lag does not cost the log a problem */
     _Atomic uint64_t lag;     /* dropped since the GB_EVENT_LAGGED that waits; 0: none waits */
+    /* The same for dropped user events, whose notice holds nothing back. */
+    _Atomic uint64_t user_lag;
     _Atomic bool is_signalled;
     /* The time of the first urgent event since the consumer last took one; 0: there was none. */
     _Atomic uint64_t unread_since;

@@ -32,6 +32,17 @@ static void expect_next(gb_test *t, gb_event_queue *queue, uint32_t kind, uint64
     gb_queued_event_release(t->allocator, event);
 }
 
+static void expect_dropped_user_events(gb_test *t, gb_event_queue *queue, uint64_t count)
+{
+    const gb_event *event;
+    expect_ok(gb_event_queue_next(queue, &event));
+    expect_uint(event->kind, GB_EVENT_LAGGED);
+    expect_uint(event->flags, GB_LAGGED_USER_EVENTS);
+    expect_err(event->code, GB_EOVERLOADED);
+    expect_uint(event->count, count);
+    gb_queued_event_release(t->allocator, event);
+}
+
 static void expect_empty(gb_test *t, gb_event_queue *queue)
 {
     const gb_event *event;
@@ -137,12 +148,52 @@ GB_TEST(queue, a_gap_in_user_events_counts_as_a_user_event)
     gb_event_queue_publish(&queue);
     expect_next(t, &queue, GB_EVENT_LAGGED, 5);
     expect_next(t, &queue, GB_EVENT_MEMBER, 1);
-    const gb_event *merged;
-    expect_ok(gb_event_queue_next(&queue, &merged));
-    expect_uint(merged->count, 11);
-    expect_uint(merged->flags, 0);
-    gb_queued_event_release(t->allocator, merged);
+    expect_dropped_user_events(t, &queue, 10);
+    const gb_event *lagged;
+    expect_ok(gb_event_queue_next(&queue, &lagged));
+    expect_uint(lagged->count, 1);
+    expect_uint(lagged->flags, 0);
+    gb_queued_event_release(t->allocator, lagged);
     expect_true(gb_event_queue_is_caught_up(&queue));
+    gb_event_queue_deinit(&queue);
+}
+
+GB_TEST(queue, dropped_user_events_cost_no_other_event)
+{
+    gb_event_queue queue;
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 2, 100000, NULL));
+    for (int round = 0; round < 2; round++) {
+        for (uint64_t i = 1; i <= 5; i++) {
+            stage(&queue, GB_EVENT_USER, i);
+        }
+        expect_true(gb_event_queue_is_caught_up(&queue));
+        stage(&queue, GB_EVENT_DELTA, 6);
+        stage(&queue, GB_EVENT_TICK, 7);
+        gb_event_queue_publish(&queue);
+        expect_next(t, &queue, GB_EVENT_USER, 1);
+        expect_next(t, &queue, GB_EVENT_USER, 2);
+        expect_dropped_user_events(t, &queue, 3);
+        expect_next(t, &queue, GB_EVENT_DELTA, 6);
+        expect_next(t, &queue, GB_EVENT_TICK, 7);
+        gb_event_queue_settle(&queue, true, 0);
+        gb_event_queue_publish(&queue);
+        expect_empty(t, &queue);
+    }
+    gb_event_queue_deinit(&queue);
+}
+
+GB_TEST(queue, the_count_of_dropped_user_events_is_clamped)
+{
+    gb_event_queue queue;
+    expect_ok(gb_event_queue_init(&queue, t->allocator, NULL, 1, 100000, NULL));
+    const gb_event gap = {
+        .kind = GB_EVENT_LAGGED, .flags = GB_LAGGED_USER_EVENTS, .count = UINT32_MAX};
+    for (int i = 0; i < 3; i++) {
+        expect_true(gb_event_queue_stage(&queue, &gap));
+    }
+    gb_event_queue_publish(&queue);
+    expect_next(t, &queue, GB_EVENT_LAGGED, UINT32_MAX);
+    expect_dropped_user_events(t, &queue, UINT32_MAX);
     gb_event_queue_deinit(&queue);
 }
 
@@ -337,7 +388,7 @@ GB_TEST(queue, events_of_calls_have_bounds_of_their_own)
     }
     expect_next(t, &queue, GB_EVENT_USER, 1);
     expect_next(t, &queue, GB_EVENT_TICK, 2);
-    expect_next(t, &queue, GB_EVENT_LAGGED, 1);
+    expect_dropped_user_events(t, &queue, 1);
     expect_next(t, &queue, GB_EVENT_CALL_CANCELLED, 4);
     expect_next(t, &queue, GB_EVENT_CALL_DONE, 5);
     expect_empty(t, &queue);
