@@ -153,10 +153,16 @@ uint64_t gb_bridge_duplicate_bytes(const gb_engine *engine);
 #define GB_BRIDGE_IDENTITY_SIZE 64
 /* For a simulated data directory: writes the cluster ids to store, and returns their size. */
 size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE]);
-/* Takes them back, with the stored addresses of members. Call it after gb_engine_restore_shared
- * and before gb_engine_join. Malformed ids count as none. */
-void gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, const gb_address *addresses,
-                                uint32_t count);
+#define GB_BRIDGE_ADDRESSES_SIZE (24 * 1024)
+/* Writes the addresses to store in place of `previous`, which is empty or an earlier result, and
+ * returns their size. */
+size_t gb_bridge_save_addresses(const gb_engine *engine, gb_slice previous,
+                                uint8_t out[GB_BRIDGE_ADDRESSES_SIZE]);
+/* Takes both back. Call it after gb_engine_restore_shared and before gb_engine_join. What is
+ * malformed counts as empty. Errors: GB_ENOMEM. */
+gb_err gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, gb_slice addresses);
+/* Dials an address as a join call does. Errors: GB_EFULL, GB_ENOMEM. */
+gb_err gb_bridge_add_joined(gb_engine *engine, gb_time_us now, gb_address address);
 
 /* Describes the problem code with this index, without `detail` and `since_ms`. Its texts are
  * static. False beyond the last code. */
@@ -224,7 +230,10 @@ typedef struct gb_bridge_link {
 gb_err gb_bridge_report_health(gb_node *node, const gb_bridge_detector_work *work,
                                const gb_bridge_link *links, size_t count);
 
-/* What new seeds mean for the addresses that join calls have given. */
+/* As gb_node_forget. `*is_done` says that the member was not listed, so that no event follows. */
+gb_err gb_bridge_forget(gb_node *node, gb_slice name, bool *is_done);
+
+/* What new seeds mean for the joined and remembered addresses. */
 typedef enum gb_bridge_seed_change {
     GB_SEEDS_REPLACE, /* they are dropped */
     GB_SEEDS_REFRESH, /* they stay */

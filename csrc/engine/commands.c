@@ -14,6 +14,8 @@
 #include "engine/engine.h"
 #include "engine/membership/detector_actions.h"
 #include "engine/membership/forget.h"
+#include "engine/membership/forget_reaped.h"
+#include "engine/membership/missing.h"
 #include "engine/membership/own_accusations.h"
 #include "engine/membership/probe.h"
 #include "engine/membership/retention.h"
@@ -139,13 +141,6 @@ gb_cluster_ids gb_engine_ids_to_store(const gb_engine *e)
                                          : e->identity.ids;
 }
 
-void gb_engine_restore_identity(gb_engine *e, const gb_cluster_ids *ids,
-                                const gb_address *addresses, uint32_t count)
-{
-    e->identity.ids = *ids;
-    gb_guard_restore(e, addresses, count);
-}
-
 bool gb_engine_take_foreign_peer(gb_engine *e, char out[GB_NAME_SIZE_MAX + 1])
 {
     if (e->identity.refused[0] == '\0') {
@@ -154,27 +149,6 @@ bool gb_engine_take_foreign_peer(gb_engine *e, char out[GB_NAME_SIZE_MAX + 1])
     memcpy(out, e->identity.refused, GB_NAME_SIZE_MAX + 1);
     e->identity.refused[0] = '\0';
     return true;
-}
-
-void gb_engine_join_stored(gb_engine *e, gb_time_us now, const gb_address *stored, uint32_t count)
-{
-    if (count == 0 || e->join.seed_count > 0 || e->join.is_joined ||
-        (e->join.is_joining && !e->join.awaits_seeds) ||
-        gb_engine_set_seeds(e, now, stored, count) != GB_OK) {
-        return;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        e->join.seeds[i].is_hint = true;
-    }
-    gb_engine_join(e, now);
-    e->join.awaits_seeds = true;
-}
-
-void gb_engine_mark_seeds_stored(gb_engine *e)
-{
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        e->join.seeds[i].is_stored = true;
-    }
 }
 
 bool gb_engine_dials_seed(const gb_engine *e, uint64_t id)
@@ -310,7 +284,43 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
 gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
 {
     engine_at(e, now);
-    return e->is_stopped || e->is_leaving ? GB_ECLOSED : forget_request(e, name);
+    if (e->is_stopped || e->is_leaving) {
+        return GB_ECLOSED;
+    }
+    gb_err err = forget_request(e, name);
+    return err == GB_EUNKNOWN_NODE && name.len > 0 ? gb_forget_reaped(e, name) : err;
+}
+
+gb_err gb_engine_forget_missing(gb_engine *e, gb_time_us now)
+{
+    engine_at(e, now);
+    return e->is_stopped || e->is_leaving ? GB_ECLOSED
+                                          : gb_forget_reaped(e, gb_slice_make(NULL, 0));
+}
+
+bool gb_engine_is_majority_blocked(const gb_engine *e)
+{
+    return gb_missing_count(e) > 0;
+}
+
+const char *gb_engine_next_missing(const gb_engine *e, uint32_t *cursor)
+{
+    while (*cursor < e->missing.count) {
+        const gb_unlisted_member *member = &e->missing.members[(*cursor)++];
+        if (member->is_missing) {
+            return member->name;
+        }
+    }
+    return NULL;
+}
+
+bool gb_engine_take_forgetting(gb_engine *e)
+{
+    if (!e->forgetting.is_unreported) {
+        return false;
+    }
+    e->forgetting.is_unreported = false;
+    return true;
 }
 
 /* Whether the action suggests that links of this node may have gone silent. */

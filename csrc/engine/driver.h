@@ -4,6 +4,7 @@
 #define GB_ENGINE_DRIVER_H
 
 #include "codec/cluster_ids.h"
+#include "codec/stored_addresses.h"
 #include "engine/catalog/catalog.h"
 #include "engine/core/authorizer.h"
 #include "engine/core/reserved.h"
@@ -24,10 +25,20 @@ const gb_cluster_ids *gb_engine_cluster_ids(const gb_engine *engine);
 /* The ids to write to the data directory. They are the cluster's ids, but a cluster of one with
  * shared values gets an id too. If the result is empty, the driver keeps the stored ids. */
 gb_cluster_ids gb_engine_ids_to_store(const gb_engine *engine);
-/* For a node with a data directory, with the stored ids and member addresses. Call it after
- * restoring the shared values, and before joining. */
-void gb_engine_restore_identity(gb_engine *engine, const gb_cluster_ids *ids,
-                                const gb_address *addresses, uint32_t count);
+/* The addresses to write to the data directory in place of `previous`. Their hosts are lent until
+ * the next call of the engine, and as long as those of `previous`. Returns false if no other live
+ * member is among them. */
+bool gb_engine_addresses_to_store(const gb_engine *engine, const gb_stored_addresses *previous,
+                                  gb_stored_addresses *out);
+/* For a node with a data directory. Call it after restoring the shared values, and before joining.
+ * Errors: GB_ENOMEM. */
+gb_err gb_engine_restore_identity(gb_engine *engine, const gb_cluster_ids *ids,
+                                  const gb_stored_addresses *stored);
+/* The name or "HOST:PORT" of the next missing member (membership/missing.h), lent; NULL after the
+ * last. `*cursor` starts at 0. */
+const char *gb_engine_next_missing(const gb_engine *engine, uint32_t *cursor);
+/* Whether members were forgotten on request since the last call. */
+bool gb_engine_take_forgetting(gb_engine *engine);
 /* If a connection was refused since the last call because of another cluster's data directory,
  * gives the peer's name or host. */
 bool gb_engine_take_foreign_peer(gb_engine *engine, char out[GB_NAME_SIZE_MAX + 1]);
@@ -35,10 +46,7 @@ bool gb_engine_take_foreign_peer(gb_engine *engine, char out[GB_NAME_SIZE_MAX + 
  * reports, as after a revert. A data directory must then be written again. */
 bool gb_engine_take_rewrite(gb_engine *engine);
 /* See gb_node_join_stored. */
-void gb_engine_join_stored(gb_engine *engine, gb_time_us now, const gb_address *stored,
-                           uint32_t count);
-/* Marks the present seeds as stored addresses, which never merge two unnamed clusters. */
-void gb_engine_mark_seeds_stored(gb_engine *engine);
+void gb_engine_join_stored(gb_engine *engine, gb_time_us now);
 /* For a driver that runs the detector itself and hides provisional events from its host:
  * GB_CHANGE_RESTARTED waits for the member's node record. */
 void gb_engine_delay_restarts(gb_engine *engine);
@@ -50,12 +58,14 @@ bool gb_engine_is_drained(const gb_engine *engine);
 /* The drain no longer waits for calls that have no answer yet. */
 void gb_engine_skip_handlers(gb_engine *engine);
 
-/* Dials the address of a join call, also one that the engine has already. Unless it is a seed, it
- * becomes an attempt (overlay/attempts.h), which gb_engine_set_seeds keeps.
- * Errors: GB_EFULL (repeat the call when another attempt has had its outcome), GB_ENOMEM. */
-gb_err gb_engine_add_attempt(gb_engine *engine, gb_time_us now, gb_address address);
-void gb_engine_remove_attempt(gb_engine *engine, gb_address address);
-void gb_engine_remove_attempts(gb_engine *engine);
+/* Dials the address of a join call, also one that the engine has already.
+ * Errors: GB_EFULL (repeat the call when another address has had its outcome), GB_ENOMEM. */
+gb_err gb_engine_add_joined(gb_engine *engine, gb_time_us now, gb_address address);
+/* Drops the address, unless it is a seed. */
+void gb_engine_remove_joined(gb_engine *engine, gb_address address);
+/* As gb_engine_set_seeds, but the joined and remembered addresses stay. */
+gb_err gb_engine_refresh_seeds(gb_engine *engine, gb_time_us now, const gb_address *seeds,
+                               uint32_t count);
 /* Calls gb_engine_join, unless the engine has begun to join in any way. */
 void gb_engine_ensure_joining(gb_engine *engine, gb_time_us now);
 /* Sets GB_JOIN_IS_SEED. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine.c: opening an engine, input events, the tick, the flush and the output of effects. */
+#include "codec/forget.h"
 #include "codec/hello.h"
 #include "codec/synced.h"
 #include "codec/transfers.h"
@@ -19,6 +20,7 @@
 #include "engine/core/settings.h"
 #include "engine/core/upcalls.h"
 #include "engine/membership/members.h"
+#include "engine/membership/missing.h"
 #include "engine/membership/probe.h"
 #include "engine/membership/records.h"
 #include "engine/membership/retention.h"
@@ -27,6 +29,7 @@
 #include "engine/messaging/lagging.h"
 #include "engine/messaging/messaging.h"
 #include "engine/messaging/sync.h"
+#include "engine/overlay/address_book.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/rings.h"
 #include "engine/overlay/seeds.h"
@@ -244,7 +247,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS | GB_FEATURE_PAUSE |
-                  GB_FEATURE_OUTDATED | GB_FEATURE_SYNCED | (e->has_detector ? GB_FEATURE_SKIP : 0);
+                  GB_FEATURE_OUTDATED | GB_FEATURE_SYNCED | GB_FEATURE_FORGET |
+                  (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
     e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
@@ -287,8 +291,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     if (err == GB_OK) {
         err = gb_engine_set_seeds(e, now, options->seeds, options->seed_count);
     }
-    for (uint32_t i = 0; err == GB_OK && i < options->hint_count && i < e->join.seed_count; i++) {
-        e->join.seeds[e->join.seed_count - 1 - i].is_hint = true;
+    if (err == GB_OK) {
+        gb_book_mark_remembered(e, options->hint_count);
     }
     if (err != GB_OK) {
         gb_engine_close(e);
@@ -322,7 +326,9 @@ void gb_engine_close(gb_engine *e)
     gb_values_close(e);
     gb_catalog_close(e);
     probe_deinit(e);
-    join_deinit(e);
+    gb_book_deinit(e);
+    gb_missing_deinit(e);
+    gb_free(e->allocator, e->forgetting.ids);
     effects_deinit(e);
     self_release_kept(e);
     gb_free(e->allocator, e->floor_holds.items);

@@ -132,13 +132,40 @@ static void check_forgettable(void *user, const gb_member *member)
     *(gb_err *)user = is_gone && (member->flags & GB_MEMBER_IS_SELF) == 0 ? GB_OK : GB_EBUSY;
 }
 
+/* `argument` is the name, or NULL for all missing members. */
+static gb_err forget_unlisted(gb_node *node, void *argument, gb_time_us now)
+{
+    const gb_slice *name = argument;
+    gb_node_mark_dirty(node);
+    return name != NULL ? gb_engine_forget(node->engine, now, *name)
+                        : gb_engine_forget_missing(node->engine, now);
+}
+
+gb_err gb_node_forget_missing(gb_node *node)
+{
+    return gb_node_is_closed(node) ? GB_ECLOSED : gb_command_run(node, forget_unlisted, NULL);
+}
+
 gb_err gb_node_forget(gb_node *node, gb_slice name)
 {
+    bool is_done;
+    return gb_bridge_forget(node, name, &is_done);
+}
+
+gb_err gb_bridge_forget(gb_node *node, gb_slice name, bool *is_done)
+{
+    *is_done = false;
     if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_err refusal = GB_EUNKNOWN_NODE;
     (void)gb_node_member(node, name, check_forgettable, &refusal);
+    if (refusal == GB_EUNKNOWN_NODE) {
+        gb_err err = gb_command_run(node, forget_unlisted, &name);
+        *is_done = err == GB_OK;
+        /* The loop's own thread cannot wait for the loop, and knows only the list. */
+        return err == GB_EBUSY ? GB_EUNKNOWN_NODE : err;
+    }
     if (refusal != GB_OK) {
         return refusal;
     }

@@ -71,7 +71,7 @@ static void dial_queued(gb_node *node, gb_join *join, gb_time_us now)
         if (target->state != TARGET_QUEUED) {
             continue;
         }
-        gb_err err = gb_engine_add_attempt(node->engine, now, address_of(target));
+        gb_err err = gb_engine_add_joined(node->engine, now, address_of(target));
         if (err != GB_OK) {
             return; /* a later turn tries again, until the deadline */
         }
@@ -117,12 +117,10 @@ static gb_err begin(gb_node *node, void *argument, gb_time_us now)
         gb_engine_ensure_joining(node->engine, now);
     }
     /* Otherwise silent addresses at the head of a long list would hide the rest from every call. */
-    if (join->count > GB_JOIN_ATTEMPTS_MAX) {
+    if (join->count > GB_LEARNED_ADDRESSES_MAX) {
         join->first = (uint32_t)(gb_hash_mix(now) % join->count);
     }
     dial_queued(node, join, now);
-    /* The stored addresses would replace these seeds when the node joins. */
-    node->seeds_are_own = node->seeds_are_own || count > 0;
     gb_node_note_seeds(node, seeds, count, now);
     join->deadline = now + join->timeout_us;
     join->next = node->joins.first;
@@ -289,7 +287,7 @@ static bool advance(gb_node *node, gb_join *join, gb_time_us now)
         if (target->state == TARGET_ANSWERED && node->joins.is_joined) {
             (void)gb_node_member(node, gb_slice_from_str(target->member), match_member, target);
         } else if (target->state == TARGET_USELESS) {
-            gb_engine_remove_attempt(node->engine, address_of(target));
+            gb_engine_remove_joined(node->engine, address_of(target));
             gb_node_mark_dirty(node);
             target->state = TARGET_FAILED;
         }

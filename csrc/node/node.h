@@ -347,7 +347,6 @@ struct gb_node {
     gb_time_us addresses_at; /* known addresses are stored next */
     gb_time_us own_at;       /* our own addresses are looked at next; UINT64_MAX: on loopback */
     gb_time_us socket_at; /* whether the client socket is still there; UINT64_MAX: there is none */
-    bool seeds_are_own;   /* the host gave seeds; else what is stored is tried after joining */
 };
 
 /* What is kept of a closed node's memory is everything before this field. */

@@ -112,7 +112,6 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
     node->addresses_at = UINT64_MAX;
     node->own_at = UINT64_MAX;
     node->socket_at = UINT64_MAX;
-    node->seeds_are_own = options->seed_count > 0;
     gb_node_init_conns(node);
     gb_command_list_init(&node->jobs);
     gb_command_list_init(&node->commands);
@@ -340,28 +339,6 @@ static gb_err node_choose_generation(gb_node *node, const gb_node_options *optio
     return node->store == NULL ? GB_OK : gb_store_write_generation(node->store, generation, info);
 }
 
-static gb_err node_add_stored_seeds(const gb_node *node, const gb_node_options *options,
-                                    gb_address_list *seeds)
-{
-    if (node->store == NULL || options->seed_count == 0) {
-        return GB_OK; /* without seeds of the host's they are tried once it has joined */
-    }
-    gb_slice host;
-    uint16_t port;
-    for (uint32_t i = 0; gb_store_address(node->store, i, &host, &port); i++) {
-        bool is_known = seeds->count >= GB_SEEDS_MAX;
-        for (uint32_t at = 0; at < seeds->count && !is_known; at++) {
-            is_known = seeds->addresses[at].port == port &&
-                       gb_slice_equal(seeds->addresses[at].host, host);
-        }
-        if (!is_known) {
-            seeds->addresses[seeds->count] = (gb_address){GB_SCOPE_PUBLIC, host, port};
-            seeds->count++;
-        }
-    }
-    return GB_OK;
-}
-
 static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {
     gb_address_list *lists = gb_alloc_array(node->allocator, 2, sizeof *lists);
@@ -371,10 +348,6 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
     gb_err err = gb_node_advertise(node, options, &lists[0], info);
     if (err == GB_OK) {
         err = gb_node_check_seeds(node, options->seeds, options->seed_count, &lists[1], info);
-    }
-    uint32_t given_count = lists[1].count;
-    if (err == GB_OK) {
-        err = node_add_stored_seeds(node, options, &lists[1]);
     }
     if (err == GB_OK) {
         gb_engine_options engine_options = {
@@ -392,7 +365,6 @@ static gb_err node_open_engine(gb_node *node, const gb_node_options *options, gb
             .address_count = lists[0].count,
             .seeds = lists[1].addresses,
             .seed_count = lists[1].count,
-            .hint_count = lists[1].count - given_count,
             .settings = options->settings,
             .reclaim = gb_node_reclaim,
             .reclaim_user = node,
@@ -496,7 +468,9 @@ static gb_err node_prepare(gb_node *node, const gb_node_options *options, gb_err
     }
     if (err == GB_OK && node->store != NULL) {
         err = gb_node_restore(node, options, info);
-        gb_node_restore_identity(node);
+    }
+    if (err == GB_OK && node->store != NULL) {
+        err = gb_node_restore_identity(node, info);
     }
     if (err == GB_OK) {
         err = gb_engine_keep_config(node->engine);

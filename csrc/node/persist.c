@@ -79,22 +79,13 @@ void gb_node_store_generation(gb_node *node, uint64_t generation)
     }
 }
 
-static uint32_t read_stored_seeds(const gb_node *node, gb_address seeds[GB_SEEDS_MAX])
+gb_err gb_node_restore_identity(gb_node *node, gb_err_info *info)
 {
-    uint32_t count = 0;
-    while (count < GB_SEEDS_MAX &&
-           gb_store_address(node->store, count, &seeds[count].host, &seeds[count].port)) {
-        seeds[count].scope = GB_SCOPE_PUBLIC;
-        count++;
-    }
-    return count;
-}
-
-void gb_node_restore_identity(gb_node *node)
-{
-    gb_address stored[GB_SEEDS_MAX];
-    gb_engine_restore_identity(node->engine, gb_store_cluster_ids(node->store), stored,
-                               read_stored_seeds(node, stored));
+    gb_stored_addresses stored;
+    gb_store_read_addresses(node->store, &stored);
+    gb_err err =
+        gb_engine_restore_identity(node->engine, gb_store_cluster_ids(node->store), &stored);
+    return err == GB_OK ? GB_OK : gb_err_info_set(info, err, 0, "open node: out of memory");
 }
 
 void gb_node_store_identity(gb_node *node)
@@ -103,67 +94,15 @@ void gb_node_store_identity(gb_node *node)
     gb_store_set_cluster_ids(node->store, &ids);
 }
 
-size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE])
-{
-    gb_cluster_ids ids = gb_engine_ids_to_store(engine);
-    return gb_cluster_ids_encode(&ids, out).len;
-}
-
-void gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, const gb_address *addresses,
-                                uint32_t count)
-{
-    gb_cluster_ids decoded = {0};
-    (void)gb_cluster_ids_decode(ids, &decoded);
-    gb_engine_restore_identity(engine, &decoded, addresses, count);
-}
-
-void gb_node_dial_stored(gb_node *node, gb_time_us now)
-{
-    if (node->store != NULL) {
-        gb_address seeds[GB_SEEDS_MAX];
-        gb_engine_join_stored(node->engine, now, seeds, read_stored_seeds(node, seeds));
-    }
-}
-
-void gb_node_use_stored_seeds(gb_node *node)
-{
-    if (node->seeds_are_own || node->store == NULL) {
-        return;
-    }
-    node->seeds_are_own = true; /* once */
-    gb_address seeds[GB_SEEDS_MAX];
-    uint32_t count = read_stored_seeds(node, seeds);
-    if (count > 0) {
-        (void)gb_engine_set_seeds(node->engine, gb_now(), seeds, count);
-        gb_engine_mark_seeds_stored(node->engine);
-        gb_node_mark_dirty(node);
-    }
-}
-
 void gb_node_store_addresses(gb_node *node, gb_time_us now)
 {
-    node->addresses_at = now + (gb_time_us)GB_STORED_ADDRESSES_PAUSE_MS * 1000;
     gb_node_store_identity(node);
-    const gb_member_list *members = atomic_load(&node->members);
-    gb_buf encoded;
-    gb_buf_init(&encoded, node->allocator, 64 * GB_KIB);
-    uint32_t count = 0;
-    const gb_member *member;
-    for (uint32_t at = 0;
-         count < GB_STORED_ADDRESSES_MAX && (member = gb_member_list_next(members, &at)) != NULL;) {
-        bool is_other = (member->flags & GB_MEMBER_IS_SELF) == 0;
-        bool is_there = member->status == GB_STATUS_ALIVE || member->status == GB_STATUS_SUSPECT;
-        if (is_other && is_there && member->host.len > 0 && member->port != 0) {
-            gb_store_encode_address(&encoded, member->host, member->port);
-            count++;
-        }
-    }
-    if (count > 0) {
-        gb_store_set_addresses(node->store, &encoded, count);
-    } else {
-        /* Alone: what an earlier life knew is worth more than nothing. Who comes is stored soon, so
-         * that a life of less than a pause leaves somebody to start from. */
-        node->addresses_at = now + ADDRESSES_FIRST_US;
-    }
-    gb_buf_deinit(&encoded);
+    gb_stored_addresses previous;
+    gb_stored_addresses next;
+    gb_store_read_addresses(node->store, &previous);
+    bool has_live_member = gb_engine_addresses_to_store(node->engine, &previous, &next);
+    gb_store_set_addresses(node->store, &next);
+    /* The first member is stored soon, so that a short run leaves an address to start from. */
+    gb_time_us pause = (gb_time_us)GB_STORED_ADDRESSES_PAUSE_MS * 1000;
+    node->addresses_at = now + (has_live_member ? pause : ADDRESSES_FIRST_US);
 }

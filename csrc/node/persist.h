@@ -12,12 +12,8 @@ void gb_node_on_shared(void *user, const gb_record *record);
 void gb_node_on_shared_drops(void *user, gb_record *const *records, size_t count);
 /* On disk before anything of the new generation leaves. */
 void gb_node_store_generation(gb_node *node, uint64_t generation);
-/* If the host gave no seeds, uses the members' addresses from the data directory as seeds. */
-void gb_node_use_stored_seeds(gb_node *node);
-/* Carries out gb_node_join_stored. Loop thread. */
-void gb_node_dial_stored(gb_node *node, gb_time_us now);
-/* Call after gb_node_restore. */
-void gb_node_restore_identity(gb_node *node);
+/* Call after gb_node_restore. Errors: GB_ENOMEM. */
+gb_err gb_node_restore_identity(gb_node *node, gb_err_info *info);
 /* Writes the cluster ids if they have changed. Loop thread. */
 void gb_node_store_identity(gb_node *node);
 void gb_node_store_addresses(gb_node *node, gb_time_us now);

@@ -21,6 +21,8 @@
 
 #define SECOND_US UINT64_C(1000000)
 #define DEFAULT_SEED_PORT 8081
+/* Room for the longest name of a missing member. */
+#define MISSING_NAMES_SIZE (GB_MISSING_NAME_SIZE_MAX + 2)
 /* The longest time until a jump of the wall clock is noticed. Every other wake-up postpones it. */
 #define CLOCK_PAUSE_MAX_SECONDS 60
 
@@ -186,6 +188,31 @@ static void check_member_types(gb_node *node, uint32_t type)
     gb_free(node->allocator, misfits);
 }
 
+/* The names are those that `gofer forget` takes. */
+static void check_majority(gb_node *node)
+{
+    if (!gb_engine_is_majority_blocked(node->engine)) {
+        gb_problems_resolve(&node->problems, GB_PROBLEM_MAJORITY_BLOCKED, "");
+        return;
+    }
+    char detail[MISSING_NAMES_SIZE + 32] = "";
+    size_t size = 0;
+    uint32_t omitted = 0;
+    uint32_t cursor = 0;
+    for (const char *name; (name = gb_engine_next_missing(node->engine, &cursor)) != NULL;) {
+        if (size + 2 + strlen(name) > MISSING_NAMES_SIZE) {
+            omitted++;
+            continue;
+        }
+        size += (size_t)snprintf(detail + size, sizeof detail - size, "%s%s", size > 0 ? ", " : "",
+                                 name);
+    }
+    if (omitted > 0) {
+        (void)snprintf(detail + size, sizeof detail - size, " and %u more", (unsigned)omitted);
+    }
+    gb_problems_observe(&node->problems, GB_PROBLEM_MAJORITY_BLOCKED, "", detail);
+}
+
 static void check_members(gb_node *node, gb_time_us now)
 {
     gb_problem_checks *checks = &node->checks;
@@ -193,6 +220,7 @@ static void check_members(gb_node *node, gb_time_us now)
         uint32_t alive;
         uint32_t awaited = gb_engine_awaited_members(node->engine, &alive);
         gb_check_member_count(&node->problems, alive, awaited);
+        check_majority(node);
     }
     /* Until then the type is the file's, which the cluster's may replace. */
     if (gb_node_is_config_settled(node)) {
@@ -367,6 +395,10 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     }
     if (checks->are_addresses_due) {
         check_own_addresses(node);
+    }
+    if (gb_engine_take_forgetting(node->engine)) {
+        checks->members_at = now;
+        node->addresses_at = node->store != NULL ? now : node->addresses_at;
     }
     if (now >= checks->members_at) {
         check_members(node, now);

@@ -150,8 +150,7 @@ static gb_err begin(gb_node *node, void *argument, gb_time_us now)
     }
     node->seed_files = all;
     /* As beside other seeds, the stored addresses are dialled from the start. */
-    node->seeds_are_own = true;
-    gb_node_dial_stored(node, now);
+    gb_engine_join_stored(node->engine, now);
     gb_node_apply_seed_files(node, now);
     gb_worker_submit(&all->worker);
     return GB_OK;

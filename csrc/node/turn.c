@@ -135,15 +135,16 @@ static void run_awaited(gb_node *node, const gb_command *command, gb_time_us now
 
 static void run_set_seeds(gb_node *node, const gb_command *command, gb_time_us now)
 {
-    if (command->as.seeds.change == GB_SEEDS_REPLACE) {
-        gb_engine_remove_attempts(node->engine);
-    } else if (command->as.seeds.change == GB_SEEDS_FOUND) {
+    const gb_address *seeds = command->as.seeds.seeds;
+    uint32_t count = command->as.seeds.count;
+    if (command->as.seeds.change == GB_SEEDS_FOUND) {
         gb_engine_allow_founding(node->engine);
     }
-    node->seeds_are_own = true;
-    gb_node_note_seeds(node, command->as.seeds.seeds, command->as.seeds.count, now);
-    if (gb_engine_set_seeds(node->engine, now, command->as.seeds.seeds, command->as.seeds.count) !=
-        GB_OK) {
+    gb_node_note_seeds(node, seeds, count, now);
+    gb_err err = command->as.seeds.change == GB_SEEDS_REPLACE
+                     ? gb_engine_set_seeds(node->engine, now, seeds, count)
+                     : gb_engine_refresh_seeds(node->engine, now, seeds, count);
+    if (err != GB_OK) {
         gb_node_notify_limit(node, GB_ENOMEM, "set seeds: out of memory");
     }
     report_own_seeds(node, command, now);
@@ -162,7 +163,7 @@ static void run_command(gb_node *node, gb_command *command, gb_time_us now)
         }
         break;
     case GB_COMMAND_JOIN_STORED:
-        gb_node_dial_stored(node, now);
+        gb_engine_join_stored(node->engine, now);
         break;
     case GB_COMMAND_LEAVE:
         gb_node_drain(node, now);
@@ -356,9 +357,6 @@ static void node_observe(gb_node *node, const gb_event *event)
         gb_node_store_generation(node, event->generation);
         atomic_store(&node->generation, event->generation);
         node->is_members_dirty = true;
-        break;
-    case GB_EVENT_JOINED:
-        gb_node_use_stored_seeds(node);
         break;
     case GB_EVENT_EXCHANGE:
         gb_histogram_record(&node->metrics.counts.exchanges, event->duration_us);

@@ -65,8 +65,14 @@
 /* Seeds are dialled while fewer dials than this are under way: a long list that leads nowhere
  * leaves room for ring links and probes. */
 #define GB_SEED_DIALS_MAX 32
-/* Addresses from join calls that a node keeps beside its seeds. The least useful makes room. */
-#define GB_JOIN_ATTEMPTS_MAX 128
+/* Addresses that a node keeps beside its seeds. The least useful makes room for a join call. */
+#define GB_LEARNED_ADDRESSES_MAX 128
+/* Reaped members that no majority counts any more, but that a request to forget may still name. */
+#define GB_REAPED_NAMES_MAX 256
+/* A member's name, or "[HOST]:PORT". */
+#define GB_MISSING_NAME_SIZE_MAX (GB_HOST_SIZE_MAX + 8)
+/* Requests to forget that a node recognises. A script can send one for each reaped name at once. */
+#define GB_FORGET_IDS_MAX 1024
 
 /* Connections at one door (members', clients') whose handshake is not done, and how long they may
  * take. A stranger who opens connections and says nothing holds a bounded number of descriptors
@@ -186,6 +192,7 @@
 
 /* Known addresses that are stored, and how often. */
 #define GB_STORED_ADDRESSES_MAX 64
+#define GB_STORED_DEPARTED_MAX 16
 #define GB_STORED_ADDRESSES_PAUSE_MS 60000
 
 /* --- How they hold together --- */

@@ -163,7 +163,6 @@
 #define index_place gb_internal_index_place
 #define is_heard_of gb_internal_is_heard_of
 #define join_check gb_internal_join_check
-#define join_deinit gb_internal_join_deinit
 #define join_due gb_internal_join_due
 #define join_is_refused_everywhere gb_internal_join_is_refused_everywhere
 #define join_seed_closed gb_internal_join_seed_closed

@@ -41,9 +41,9 @@ static gb_err backup_add_small_files(struct gb_backup *backup, const gb_store *s
     if (store->ids.count > 0) {
         gb_ids_file_encode(&backup_add(backup, "cluster-id")->chunk, &store->ids);
     }
-    if (store->addresses.len > 0) {
+    if (store->addresses[ADDRESS_FILE_COUNTED].len > 0) {
         gb_buf_append_slice(&backup_add(backup, "addresses")->chunk,
-                            gb_buf_slice(&store->addresses));
+                            gb_buf_slice(&store->addresses[ADDRESS_FILE_COUNTED]));
     }
     for (size_t i = 0; i < backup->count; i++) {
         backup_file *file = &backup->files[i];

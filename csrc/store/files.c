@@ -361,11 +361,11 @@ void gb_addresses_file_encode(gb_buf *out, uint32_t count, gb_slice addresses)
     file_end(out);
 }
 
-gb_err gb_addresses_file_decode(gb_slice bytes, uint32_t *count, gb_slice *addresses,
-                                gb_err_info *info)
+gb_err gb_addresses_file_decode(gb_slice bytes, const char *name, uint32_t *count,
+                                gb_slice *addresses, gb_err_info *info)
 {
     gb_reader reader;
-    gb_err err = file_check(bytes, ADDRESSES_MAGIC, "addresses", &reader, info);
+    gb_err err = file_check(bytes, ADDRESSES_MAGIC, name, &reader, info);
     if (err != GB_OK) {
         return err;
     }
@@ -376,7 +376,7 @@ gb_err gb_addresses_file_decode(gb_slice bytes, uint32_t *count, gb_slice *addre
         is_valid = read_short(&reader).len > 0 && gb_reader_be16(&reader) > 0;
     }
     if (!is_valid || gb_reader_finish(&reader) != GB_OK) {
-        return gb_err_info_set(info, GB_ESTORE, 0, "addresses: damaged at byte 8: invalid content");
+        return gb_err_info_set(info, GB_ESTORE, 0, "%s: damaged at byte 8: invalid content", name);
     }
     *count = stated;
     *addresses = rest;

@@ -49,8 +49,8 @@ gb_err gb_ids_file_decode(gb_slice bytes, gb_cluster_ids *ids, gb_err_info *info
 void gb_addresses_file_append(gb_buf *out, gb_slice host, uint16_t port);
 void gb_addresses_file_encode(gb_buf *out, uint32_t count, gb_slice addresses);
 /* Checks all of it; `*addresses` lies in `bytes`. */
-gb_err gb_addresses_file_decode(gb_slice bytes, uint32_t *count, gb_slice *addresses,
-                                gb_err_info *info);
+gb_err gb_addresses_file_decode(gb_slice bytes, const char *name, uint32_t *count,
+                                gb_slice *addresses, gb_err_info *info);
 /* Take one from the front of what was checked. */
 void gb_addresses_file_next(gb_slice *addresses, gb_slice *host, uint16_t *port);
 

@@ -4,6 +4,7 @@
 
 #include "platform/alloc.h"
 #include "runtime/loop/os.h"
+#include "store/addresses.h"
 #include "store/backlog.h"
 #include "store/compact.h"
 #include "runtime/loop/fork.h"
@@ -259,10 +260,7 @@ static int job_write_small_files(gb_store *store, const store_job *job)
     if (job->ids.len > 0) {
         status = gb_directory_write(&store->directory, "cluster-id", gb_buf_slice(&job->ids));
     }
-    if (job->addresses.len > 0 && status == 0) {
-        status = gb_directory_write(&store->directory, "addresses", gb_buf_slice(&job->addresses));
-    }
-    return status;
+    return status == 0 ? gb_store_write_addresses(store, job) : status;
 }
 
 /* Appends to `shared`. Unlike own values, these changes depend on each other: a purge removes the
@@ -371,8 +369,13 @@ bool gb_store_has_work(const gb_store *store)
             return true;
         }
     }
-    return store->new_addresses.len > 0 || store->are_ids_unwritten || store->is_sync_due ||
-           store->is_sweep_due || gb_dropped_total(&store->dropped) > 0;
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        if (store->new_addresses[kind].len > 0) {
+            return true;
+        }
+    }
+    return store->are_ids_unwritten || store->is_sync_due || store->is_sweep_due ||
+           gb_dropped_total(&store->dropped) > 0;
 }
 
 static void job_prepare(gb_store *store, store_journal *journal)
@@ -392,7 +395,9 @@ static void job_prepare(gb_store *store, store_journal *journal)
     job->bytes = journal->buffer;
     gb_buf_init(&journal->buffer, store->allocator, GB_JOURNAL_BUFFER_MAX);
     gb_buf_init(&job->ids, store->allocator, SMALL_FILE_SIZE_MAX);
-    gb_buf_init(&job->addresses, store->allocator, SMALL_FILE_SIZE_MAX);
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        gb_buf_init(&job->addresses[kind], store->allocator, SMALL_FILE_SIZE_MAX);
+    }
 }
 
 /* Give the job what waits. */
@@ -413,8 +418,10 @@ void gb_store_job_prepare(gb_store *store)
         store->are_ids_unwritten = job->ids.err != GB_OK;
         gb_buf_truncate(&job->ids, store->are_ids_unwritten ? 0 : job->ids.len);
     }
-    job->addresses = store->new_addresses;
-    gb_buf_init(&store->new_addresses, store->allocator, SMALL_FILE_SIZE_MAX);
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        job->addresses[kind] = store->new_addresses[kind];
+        gb_buf_init(&store->new_addresses[kind], store->allocator, SMALL_FILE_SIZE_MAX);
+    }
 }
 
 /* What was not written comes before what came since. */
@@ -493,17 +500,19 @@ static void job_finish(gb_store *store, store_journal *journal)
     if (job->has_caught_up && job->status == 0 && !journal->is_behind) {
         journal->omitted = (gb_key_filter){0};
     }
-    if (job->addresses_status != 0 && store->new_addresses.len == 0) {
-        gb_buf none = store->new_addresses;
-        store->new_addresses = job->addresses;
-        job->addresses = none;
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        if (job->addresses_status != 0 && store->new_addresses[kind].len == 0) {
+            gb_buf none = store->new_addresses[kind];
+            store->new_addresses[kind] = job->addresses[kind];
+            job->addresses[kind] = none;
+        }
+        gb_buf_deinit(&job->addresses[kind]);
     }
     gb_buf_deinit(&job->bytes);
     if (job->addresses_status != 0 && job->ids.len > 0) {
         store->are_ids_unwritten = true;
     }
     gb_buf_deinit(&job->ids);
-    gb_buf_deinit(&job->addresses);
 }
 
 void gb_store_job_finish(gb_store *store)

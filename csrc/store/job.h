@@ -12,21 +12,28 @@
 
 #define SMALL_FILE_SIZE_MAX (64 * GB_KIB)
 
+/* In the order of writing, so that a crash cannot lose an address that moves to `departed`. */
+typedef enum store_address_file {
+    ADDRESS_FILE_DEPARTED,
+    ADDRESS_FILE_COUNTED,
+    ADDRESS_FILE_COUNT,
+} store_address_file;
+
 /* What the worker is given to write for one journal; nobody else touches it until it is done. The
  * small files go with GB_JOURNAL_OWN. */
 typedef struct store_job {
     gb_buf bytes; /* to append; where the journal can be written anew they are part of that */
     bool wants_rewrite;
-    bool is_rewrite;              /* it is wanted, and there was memory for `snapshot` */
-    bool is_retry;                /* the previous job failed, so room is probably short */
-    bool was_behind;              /* the journal was, before this */
-    gb_journal_snapshot snapshot; /* for a rewrite */
-    uint64_t change_count;        /* the journal's, when `snapshot` was taken */
-    gb_buf addresses;             /* the whole file; empty: leave it */
-    gb_buf ids;                   /* the whole `cluster-id` file; empty: leave it */
+    bool is_rewrite;                      /* it is wanted, and there was memory for `snapshot` */
+    bool is_retry;                        /* the previous job failed, so room is probably short */
+    bool was_behind;                      /* the journal was, before this */
+    gb_journal_snapshot snapshot;         /* for a rewrite */
+    uint64_t change_count;                /* the journal's, when `snapshot` was taken */
+    gb_buf addresses[ADDRESS_FILE_COUNT]; /* whole files; empty: leave it */
+    gb_buf ids;                           /* the whole `cluster-id` file; empty: leave it */
     /* out */
     int status;           /* of the journal */
-    int addresses_status; /* of `cluster-id` and `addresses` */
+    int addresses_status; /* of `cluster-id` and the address files */
     bool needs_rewrite;   /* the journal was removed or the disk is full, and none was attempted */
     int new_fd;           /* the journal written anew; -1: there is none */
     uint64_t journal_size;
@@ -83,9 +90,7 @@ struct gb_store {
     gb_directory directory;
     uint64_t generation;
     store_journal journals[GB_JOURNAL_KIND_COUNT];
-    gb_buf addresses; /* the file as it stands */
-    uint32_t address_count;
-    gb_slice address_list;
+    gb_buf addresses[ADDRESS_FILE_COUNT]; /* the latest content; empty: there is no such file */
     gb_cluster_ids ids;
     bool are_ids_unwritten;
     char warning[GB_ERROR_TEXT_MAX + 1]; /* of the loading; empty: none */
@@ -96,9 +101,9 @@ struct gb_store {
     gb_timer timer;
     gb_worker worker;
     gb_transients transients;
-    gb_buf new_addresses;
-    uint64_t purged_until; /* the latest purge that has caused a rewrite */
-    gb_dropped dropped;    /* the values that wait for the next job */
+    gb_buf new_addresses[ADDRESS_FILE_COUNT]; /* content that no job has taken yet */
+    uint64_t purged_until;                    /* the latest purge that has caused a rewrite */
+    gb_dropped dropped;                       /* the values that wait for the next job */
     store_drop_job drop_job;
     gb_timer sweep_timer;
     bool is_sweep_due;

@@ -7,6 +7,7 @@
 #include "engine/shared/value_form.h"
 #include "platform/alloc.h"
 #include "platform/err_info.h"
+#include "store/addresses.h"
 #include "store/backlog.h"
 #include "store/job.h"
 #include "runtime/loop/fork.h"
@@ -32,29 +33,6 @@ static gb_err store_load_generation(gb_store *store, gb_err_info *info)
     }
     gb_buf_deinit(&buf);
     return err;
-}
-
-/* Hints alone: a file that cannot be read keeps nobody from starting. It is told of, and written
- * anew, so that it is told of once. */
-static gb_err store_load_addresses(gb_store *store)
-{
-    bool is_there = false;
-    gb_err_info info;
-    gb_err err =
-        gb_directory_read(&store->directory, "addresses", &store->addresses, &is_there, &info);
-    if (err == GB_OK && is_there) {
-        err = gb_addresses_file_decode(gb_buf_slice(&store->addresses), &store->address_count,
-                                       &store->address_list, &info);
-    }
-    if (err == GB_OK || err == GB_ENOMEM) {
-        return err;
-    }
-    (void)snprintf(store->warning, sizeof store->warning,
-                   "data directory %.100s: %.100s; ignoring the saved member addresses",
-                   store->path, info.text);
-    gb_buf_deinit(&store->addresses);
-    gb_addresses_file_encode(&store->new_addresses, 0, gb_slice_make(NULL, 0));
-    return store->new_addresses.err;
 }
 
 /* A node without ids adopts those of the members that it meets, so damage is only a warning. */
@@ -105,7 +83,7 @@ static gb_err store_load(gb_store *store, gb_err_info *info)
         err = store_load_ids(store);
     }
     if (err == GB_OK) {
-        err = store_load_addresses(store);
+        err = gb_store_load_addresses(store);
     }
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT && err == GB_OK; kind++) {
         err = gb_store_open_journal(store, &store->journals[kind], info);
@@ -148,8 +126,10 @@ static gb_err store_create(const gb_allocator *allocator, const char *directory,
     store->directory = (gb_directory){.fd = -1, .lock_fd = -1};
     gb_transients_init(&store->transients, allocator);
     gb_dropped_init(&store->dropped, allocator, GB_DROPPED_FILE_SIZE_MAX);
-    gb_buf_init(&store->addresses, allocator, SMALL_FILE_SIZE_MAX);
-    gb_buf_init(&store->new_addresses, allocator, SMALL_FILE_SIZE_MAX);
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        gb_buf_init(&store->addresses[kind], allocator, SMALL_FILE_SIZE_MAX);
+        gb_buf_init(&store->new_addresses[kind], allocator, SMALL_FILE_SIZE_MAX);
+    }
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
         store->journals[kind].kind = (gb_journal_kind)kind;
         store->journals[kind].fd = -1;
@@ -199,8 +179,10 @@ void gb_store_close(gb_store *store)
     gb_store_forget_loaded(store);
     gb_transients_deinit(&store->transients);
     gb_dropped_deinit(&store->dropped);
-    gb_buf_deinit(&store->addresses);
-    gb_buf_deinit(&store->new_addresses);
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        gb_buf_deinit(&store->addresses[kind]);
+        gb_buf_deinit(&store->new_addresses[kind]);
+    }
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
         gb_buf_deinit(&store->journals[kind].buffer);
         if (store->journals[kind].fd >= 0) {
@@ -273,18 +255,6 @@ void gb_store_forget_loaded(gb_store *store)
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
         gb_journal_content_deinit(store->allocator, &store->journals[kind].loaded);
     }
-}
-
-bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port)
-{
-    if (position >= store->address_count) {
-        return false;
-    }
-    gb_slice rest = store->address_list;
-    for (uint32_t i = 0; i <= position; i++) {
-        gb_addresses_file_next(&rest, host, port);
-    }
-    return true;
 }
 
 /* ---- The loop ------------------------------------------------------------------------------- */
@@ -523,29 +493,11 @@ void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids)
     }
 }
 
-void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port)
+void gb_store_set_addresses(gb_store *store, const gb_stored_addresses *addresses)
 {
-    gb_addresses_file_append(out, host, port);
-}
-
-void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count)
-{
-    gb_buf file;
-    gb_buf_init(&file, store->allocator, SMALL_FILE_SIZE_MAX);
-    gb_addresses_file_encode(&file, count, gb_buf_slice(encoded));
-    bool is_same = gb_slice_equal(gb_buf_slice(&file), gb_buf_slice(&store->addresses));
-    if (file.err != GB_OK || encoded->err != GB_OK || is_same) {
-        gb_buf_deinit(&file);
-        return;
+    if (gb_store_encode_addresses(store, addresses)) {
+        store_schedule(store, GB_JOURNAL_SYNC_MS);
     }
-    gb_buf_deinit(&store->new_addresses);
-    gb_buf_init(&store->new_addresses, store->allocator, SMALL_FILE_SIZE_MAX);
-    gb_buf_append_slice(&store->new_addresses, gb_buf_slice(&file));
-    /* What was loaded is no longer read; from now on this is what stands in the file. */
-    gb_buf_deinit(&store->addresses);
-    store->addresses = file;
-    store->address_count = 0;
-    store_schedule(store, GB_JOURNAL_SYNC_MS);
 }
 
 gb_err gb_store_finish(gb_store *store, gb_err_info *info)

@@ -9,6 +9,7 @@
  *   has-shared  empty; shows that `shared` has existed, so that its loss is noticed
  *   addresses   where members were last seen: additional seeds. Hints: a damaged file is warned of
  *               and written anew; damage of the others refuses to open
+ *   departed    the same for members that a majority does not count (addresses.h)
  *   cluster-id  the ids of an unnamed cluster; a damaged file is ignored with a warning
  *   dropped/    copies of dropped shared values (dropped.h); absent while there are none
  *   unfinished-restore/  the work of `gofer restore`; the directory does not open while it exists
@@ -25,6 +26,7 @@
 #define GB_TRANSPORT_STORE_STORE_H
 
 #include "codec/cluster_ids.h"
+#include "codec/stored_addresses.h"
 #include "store/dropped.h"
 #include "store/journal.h"
 #include "store/key_filter.h"
@@ -62,8 +64,8 @@ gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind);
 /* Whether a part of the file was missing at the start, and it has not been rewritten since. That
  * happens as soon as the loop runs. Until then a damaged `shared` takes no other write. */
 bool gb_store_is_damaged(const gb_store *store, gb_journal_kind kind);
-/* Known addresses, lent; false: no more. */
-bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port);
+/* The hosts are lent until gb_store_set_addresses returns. */
+void gb_store_read_addresses(const gb_store *store, gb_stored_addresses *out);
 
 /* The stored ids of an unnamed cluster, lent; empty if there are none. */
 const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store);
@@ -109,9 +111,8 @@ int gb_store_status(const gb_store *store);
 gb_err gb_store_describe(const gb_store *store, int status, gb_err_info *info);
 /* Replaces the stored ids, unless these are empty or the same. */
 void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
-/* Remember these addresses (encoded with gb_store_encode_address). */
-void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
-void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);
+/* Replaces the stored addresses. */
+void gb_store_set_addresses(gb_store *store, const gb_stored_addresses *addresses);
 
 struct gb_backup;
 /* See goferbroke_backup.h. Errors: GB_ENOMEM. */

@@ -204,9 +204,18 @@ GB_EXTERN gb_err gb_engine_set_seeds(gb_engine *engine, gb_time_us now, const gb
 GB_EXTERN void gb_engine_leave(gb_engine *engine, gb_time_us now);
 /* Removes a member that is dead or has left, and its values, from every node without waiting for
  * `departed_retention_us`. Each node reports GB_CHANGE_FORGOTTEN, this one after the next tick. The
- * member returns only if it is running or starts again.
+ * member returns only if it is running or starts again. It also takes a member that was reaped as
+ * dead, or the "HOST:PORT" of a missing one, for which no event follows.
  * Errors: GB_EUNKNOWN_NODE, GB_EBUSY (the member is alive or suspect), GB_ECLOSED. */
 GB_EXTERN gb_err gb_engine_forget(gb_engine *engine, gb_time_us now, gb_slice name);
+/* Whether a majority fails, and counts missing members. Those are not listed, but may be behind a
+ * partition: they were reaped as dead, or have not been seen since the data directory was opened.
+ */
+GB_EXTERN bool gb_engine_is_majority_blocked(const gb_engine *engine);
+/* Makes every connected node stop counting and dialling the members that it no longer lists. Call
+ * it only if they are gone for good: both sides of a partition could then have a majority. Nodes of
+ * release 0.7 and earlier ignore it. Errors: GB_ECLOSED, GB_ENOMEM. */
+GB_EXTERN gb_err gb_engine_forget_missing(gb_engine *engine, gb_time_us now);
 /* Answer a client. frame_type: GB_FRAME_CLIENT_RESPONSE or _ITEM.
  * Errors: GB_ECLOSED (it has gone), GB_EFULL (its queue is over the limit, nothing was queued: try
  * again after a gb_engine_sent of that link), GB_ETOOBIG, GB_ENOMEM. */

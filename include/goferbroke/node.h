@@ -176,8 +176,12 @@ GB_EXTERN gb_err gb_node_join_through(gb_node *node, const char *addresses, uint
  * that long. */
 GB_EXTERN gb_err gb_node_leave(gb_node *node);
 /* As gb_engine_forget, but asynchronous: GB_CHANGE_FORGOTTEN follows, unless the member comes back
- * first. Further errors: GB_EUNKNOWN_NODE, GB_EBUSY (the member is alive or suspect). */
+ * first. For a member that is not listed it waits for the loop instead, and no event follows.
+ * Further errors: GB_EUNKNOWN_NODE, GB_EBUSY (the member is alive or suspect). */
 GB_EXTERN gb_err gb_node_forget(gb_node *node, gb_slice name);
+/* As gb_engine_forget_missing, which ends the problem `majority_blocked`. It returns when this node
+ * has done it. Further errors: GB_EBUSY (the loop's thread). */
+GB_EXTERN gb_err gb_node_forget_missing(gb_node *node);
 GB_EXTERN gb_err gb_node_act(gb_node *node, const gb_action *action);
 /* As gb_engine_configure, for an engine that keeps the cluster configuration. */
 GB_EXTERN gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings);

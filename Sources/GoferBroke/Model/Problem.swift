@@ -78,6 +78,8 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let foreignDataDirectory = Self(rawValue: "foreign_data_directory")
         /// The node has joined, but has waited for `MinimumMembers` for at least 10 seconds and is not ready.
         public static let tooFewMembers = Self(rawValue: "too_few_members")
+        /// Writes that wait for a majority fail, because it counts members that the node no longer lists.
+        public static let majorityBlocked = Self(rawValue: "majority_blocked")
         /// The node has joined but is not synced, and has come no closer to that for 30 seconds.
         public static let syncStalled = Self(rawValue: "sync_stalled")
         /// A member's latest write of a shared value is dated more than 5 minutes ahead of this node's clock.

@@ -12,6 +12,7 @@
 #include <goferbroke/messaging.h>
 #include <goferbroke/traversal.h>
 
+#include "codec/forget.h"
 #include "codec/calls.h"
 #include "codec/hello.h"
 #include "codec/inventory.h"
@@ -144,10 +145,11 @@ static void make_hello(fuzz_state *s, uint8_t type, fuzz_bytes *b)
     hello.map_hash = take_u8(b);
     uint8_t more = take_u8(b);
     hello.role = more % 16 == 15 ? GB_ROLE_BULK : hello.role;
-    hello.features = (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS |
-                      GB_FEATURE_PAUSE | GB_FEATURE_OUTDATED | GB_FEATURE_OFFERS |
-                      GB_FEATURE_INVENTORY | GB_FEATURE_QUIET_LINKS | GB_FEATURE_SYNCED) &
-                     ~(uint64_t)(more >> 6);
+    hello.features =
+        (GB_FEATURES_OURS | GB_FEATURE_TRAVERSAL | GB_FEATURE_CALLS | GB_FEATURE_PAUSE |
+         GB_FEATURE_OUTDATED | GB_FEATURE_OFFERS | GB_FEATURE_INVENTORY | GB_FEATURE_QUIET_LINKS |
+         GB_FEATURE_SYNCED | GB_FEATURE_FORGET) &
+        ~(uint64_t)(more >> 6);
     hello.address_count = more % 3;
     for (uint8_t i = 0; i < hello.address_count; i++) {
         hello.addresses[i] = (gb_address){
@@ -613,6 +615,14 @@ static void make_inventory(fuzz_state *s, uint8_t type, fuzz_bytes *b)
     gb_summary_deinit(&summary);
 }
 
+static void make_forget(fuzz_state *s, fuzz_bytes *b)
+{
+    gb_forget_request request = {.id = take_u8(b) % 8u};
+    request.hops_left = take_u8(b) % 3;
+    request.name = take_u8(b) % 4 == 0 ? gb_slice_make(NULL, 0) : take_name(b);
+    (void)gb_forget_encode(&s->out, &request);
+}
+
 static void command(fuzz_state *s, uint8_t what, fuzz_bytes *b)
 {
     switch (what % 32) {
@@ -647,7 +657,11 @@ static void command(fuzz_state *s, uint8_t what, fuzz_bytes *b)
         break;
     case 1:
     case 2:
-        make_index(s, b);
+        if (what >= 224) {
+            make_forget(s, b);
+        } else {
+            make_index(s, b);
+        }
         break;
     case 3:
     case 4:

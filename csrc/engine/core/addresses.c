@@ -53,6 +53,25 @@ static uint8_t place_of(const gb_address *addresses, uint8_t count, gb_slice hos
     return 0;
 }
 
+bool gb_peer_shown_address(const gb_engine *e, const gb_peer *peer, gb_address *out)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    if (count > 0) {
+        *out = addresses[peer_preferred_address(peer, count)];
+    }
+    return count > 0;
+}
+
+bool gb_peer_has_address(const gb_engine *e, const gb_peer *peer, gb_slice host, uint16_t port)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    return place_of(addresses, count, host, port) != 0;
+}
+
 uint8_t peer_dialled_address(const gb_engine *e, const gb_peer *peer, const gb_link *link)
 {
     gb_node_record memory;

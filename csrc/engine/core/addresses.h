@@ -28,6 +28,10 @@ static inline uint8_t peer_preferred_address(const gb_peer *peer, uint8_t count)
 {
     return peer->answered_at != 0 && peer->answered_at <= count ? peer->answered_at - 1 : 0;
 }
+/* The address that the member list shows, lent until the peer or its record changes. Returns false
+ * if it has none. */
+bool gb_peer_shown_address(const gb_engine *e, const gb_peer *peer, gb_address *out);
+bool gb_peer_has_address(const gb_engine *e, const gb_peer *peer, gb_slice host, uint16_t port);
 /* 1 + the index of the peer's address that `link` dialled; 0 if it dialled none of them. */
 uint8_t peer_dialled_address(const gb_engine *e, const gb_peer *peer, const gb_link *link);
 /* A HELLO says so. Without memory those before stay. */

@@ -54,16 +54,21 @@ typedef struct gb_queued_effect {
     gb_event *event; /* one allocation with its bytes */
 } gb_queued_effect;
 
-/* The state of a seed that only a join call has named; see overlay/attempts.h. */
-typedef enum gb_attempt {
-    ATTEMPT_NONE,       /* the seed has another origin */
-    ATTEMPT_UNTRIED,    /* a call may wait for its first outcome, so it keeps its place */
-    ATTEMPT_UNANSWERED, /* no listed member has answered there */
-    ATTEMPT_ANSWERED,   /* by the member in `slot`, or that member advertises the address */
-    ATTEMPT_REAPED,     /* its member was reaped as dead, and may only be cut off */
-    ATTEMPT_ENDING,     /* its member was forgotten, or was reaped after it had left */
-} gb_attempt;
+/* Where an address came from; see overlay/address_book.h. */
+typedef enum gb_address_kind {
+    ADDRESS_SEED,       /* the host's configuration, or a seed file */
+    ADDRESS_JOINED,     /* a join call */
+    ADDRESS_REMEMBERED, /* a member had it: the data directory says so, or it is missing */
+} gb_address_kind;
 
+/* What a node knows about the member at an address. */
+typedef enum gb_occupant {
+    OCCUPANT_NONE,
+    OCCUPANT_LISTED, /* the member in `slot` answered there, or advertised the address */
+    OCCUPANT_LOST,   /* it is not listed, but has not left either, so it may only be cut off */
+} gb_occupant;
+
+/* An entry of the address book. */
 typedef struct gb_seed {
     char *host;
     uint16_t port;
@@ -71,17 +76,17 @@ typedef struct gb_seed {
     bool is_self; /* it was us who answered there, or nobody at an own address. Dialled now and then
                      all the same: others may share the address, or the name lead to them later */
     bool is_new;  /* given after we had joined, and not dialled yet */
-    bool has_failed; /* nobody of our cluster answered there, once at least */
-    bool is_hint;    /* remembered from an earlier life: neither its silence nor its refusal ends or
-                        holds up anything */
-    bool is_stored;  /* from the data directory of a node that has no configured seeds */
-    bool is_listed;  /* only a seed file names it, so it goes when the file drops it */
-    bool is_refused; /* it said last that its cluster or its protocol is another */
+    bool has_failed;   /* nobody of our cluster answered there, once at least */
+    bool is_from_file; /* only a seed file names it, so it goes when the file drops it */
+    bool is_optional;  /* the node does not wait for its outcome before it starts a cluster */
+    bool is_refused;   /* it said last that its cluster or its protocol is another */
     bool is_unwilling; /* the last dial reached a process that is no member and refused this node */
     bool is_foreign;   /* it has refused this node's tentative ids */
-    bool was_reaped;   /* an untried attempt that replaces one in ATTEMPT_REAPED */
-    gb_attempt attempt;
-    gb_time_us expires_at; /* of an attempt that was tried; a reaped one is then dialled rarely */
+    bool is_untried;   /* a join call may wait for its first outcome, so it keeps its place */
+    gb_address_kind kind;
+    gb_occupant occupant;
+    uint64_t occupant_hash; /* of the name of the latest member there; 0: unknown */
+    gb_time_us occupied_at; /* when it was added, or last had a live member */
     gb_time_us dial_at;
     gb_time_us reported_at; /* of the latest GB_EVENT_SEED_FAILED */
     uint32_t failures;
@@ -285,7 +290,7 @@ struct gb_engine {
 
     gb_timeline timeline; /* core/timeline.c */
 
-    /* overlay/seeds.c, revive.c */
+    /* overlay/address_book.c, seeds.c, revive.c */
     struct {
         bool is_joining;
         bool awaits_seeds; /* it dials only stored addresses, and must not start a cluster */
@@ -312,15 +317,27 @@ struct gb_engine {
         uint32_t member_counts[GB_STATUS_LEFT + 1];
         uint32_t departed_count; /* other peers that are dead or left */
         gb_list accusers;        /* peers whose membership lane accuses somebody */
-        /* The size of the cluster before this node restarted, or began to reap dead members. 0 once
-         * more than half of that number are live. */
-        uint32_t former_size;
         gb_time_us limit_told_at;
         gb_slot_set unlisted;       /* see peer_mark_changed */
         gb_slot_set absent;         /* at least those for which peer_may_be_absent holds */
         gb_slot_set accused_hashes; /* a Bloom filter of the generations that `accusers` name */
         uint32_t new_hash_count;    /* since the filter was last rebuilt */
     } members;
+
+    /* membership/missing.c */
+    struct {
+        struct gb_unlisted_member *members; /* oldest first */
+        uint32_t count;
+        uint32_t counted;      /* those of them that are missing */
+        uint32_t cluster_size; /* when the first of those went missing; 0: none ever did */
+    } missing;
+
+    /* membership/forget_reaped.c */
+    struct {
+        uint32_t *ids;      /* of the latest requests; NULL until the first */
+        uint64_t count;     /* of all requests */
+        bool is_unreported; /* see gb_engine_take_forgetting */
+    } forgetting;
 
     /* membership/retention.c */
     struct {

@@ -101,6 +101,7 @@ static void on_node_record(gb_engine *e, gb_peer *peer, const gb_record *before,
         peer->departed_at = GB_NO_TIME; /* it refuted */
     }
     if (is_restart && peer_is_live(peer)) {
+        gb_status_note_addresses(e, peer);
         report_record_after_restart(e, peer);
         return;
     }

@@ -16,10 +16,11 @@
 #include "engine/membership/accusations.h"
 #include "engine/membership/forget.h"
 #include "engine/membership/members.h"
+#include "engine/membership/missing.h"
 #include "engine/membership/own_accusations.h"
 #include "engine/membership/status.h"
 #include "engine/membership/verdicts.h"
-#include "engine/overlay/attempts.h"
+#include "engine/overlay/address_book.h"
 #include "engine/overlay/dial.h"
 #include "platform/assert.h"
 #include "platform/planted.h"
@@ -165,13 +166,17 @@ static bool forget(gb_engine *e, gb_peer *peer)
         peer_set_status(e, peer, GB_STATUS_DEAD);
         announce(e, peer, false);
     }
+    bool may_be_cut_off =
+        peer->is_announced && peer->status == GB_STATUS_DEAD && !peer->is_forget_requested;
+    if (may_be_cut_off && gb_missing_note_reaping(e, peer) != GB_OK) {
+        return false;
+    }
     if (peer->is_announced) {
         peer_notify(e, peer, GB_CHANGE_FORGOTTEN);
     }
     if (peer->is_forget_requested) {
         forget_forward(e, peer);
-    } else if (peer->is_announced && peer->status == GB_STATUS_DEAD) {
-        gb_status_note_reaping(e);
+        e->forgetting.is_unreported = true;
     }
     ENGINE_EACH_LINK(e, link)
     {
@@ -183,8 +188,9 @@ static bool forget(gb_engine *e, gb_peer *peer)
     if (peer->dialling != NULL) {
         link_close(e, peer->dialling, GB_CLOSE_BY_US);
     }
-    gb_attempts_note_removal(e, peer);
+    gb_book_note_removal(e, peer);
     peer_remove(e, peer);
+    gb_missing_review(e);
     return true;
 }
 

@@ -5,28 +5,10 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/peer.h"
+#include "engine/membership/missing.h"
+#include "engine/overlay/address_book.h"
 #include "engine/overlay/rings.h"
 #include "engine/overlay/revive.h"
-
-uint32_t gb_status_live_count(const gb_engine *e)
-{
-    return e->members.member_counts[GB_STATUS_ALIVE] + e->members.member_counts[GB_STATUS_SUSPECT];
-}
-
-static void end_minority_if_over(gb_engine *e)
-{
-    if (2 * gb_status_live_count(e) > e->members.former_size) {
-        e->members.former_size = 0;
-    }
-}
-
-void gb_status_note_reaping(gb_engine *e)
-{
-    if (e->members.former_size == 0) {
-        e->members.former_size = gb_status_live_count(e) + e->members.member_counts[GB_STATUS_DEAD];
-        end_minority_if_over(e);
-    }
-}
 
 void plan_forgetting(gb_engine *e, const gb_peer *peer)
 {
@@ -44,7 +26,7 @@ void peer_set_status(gb_engine *e, gb_peer *peer, uint8_t status)
     }
     bool was_live = peer_is_live(peer);
     peer_put_status(e, peer, status);
-    end_minority_if_over(e);
+    gb_missing_review(e);
     bool is_live = peer_is_live(peer);
     e->members.departed_count += (was_live ? 1u : 0u) - (is_live ? 1u : 0u);
     if (was_live && !is_live) {
@@ -73,10 +55,17 @@ void peer_set_status(gb_engine *e, gb_peer *peer, uint8_t status)
     }
 }
 
+void gb_status_note_addresses(gb_engine *e, const gb_peer *peer)
+{
+    gb_book_note_member(e, peer);
+    gb_missing_note_member(e, peer);
+}
+
 void announce(gb_engine *e, gb_peer *peer, bool is_changed)
 {
     if (peer->is_announced) {
         if (is_changed) {
+            gb_status_note_addresses(e, peer);
             peer_notify(e, peer, GB_CHANGE_UPDATED);
         }
         return;
@@ -88,7 +77,7 @@ void announce(gb_engine *e, gb_peer *peer, bool is_changed)
     }
     peer->is_announced = true;
     e->members.member_counts[peer->status]++;
-    end_minority_if_over(e);
+    gb_status_note_addresses(e, peer);
     if (!peer_is_self(e, peer) && peer_is_live(peer)) {
         ring_joined(e, peer); /* the rings go by who is announced */
     }

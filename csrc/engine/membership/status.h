@@ -11,10 +11,7 @@ void peer_set_status(gb_engine *e, gb_peer *peer, uint8_t status);
 /* Not at once: what is over by now is seen to in the next turn. */
 void plan_forgetting(gb_engine *e, const gb_peer *peer);
 void announce(gb_engine *e, gb_peer *peer, bool is_changed);
-/* The members that are alive or suspect, with this node. */
-uint32_t gb_status_live_count(const gb_engine *e);
-/* Call before a dead member is reaped for its age. A minority must not become a majority by that.
- */
-void gb_status_note_reaping(gb_engine *e);
+/* The member is listed, and its addresses may be new. `announce` calls this too. */
+void gb_status_note_addresses(gb_engine *e, const gb_peer *peer);
 
 #endif

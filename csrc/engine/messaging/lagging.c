@@ -2,6 +2,7 @@
 /* lagging.c: see lagging.h. */
 #include "engine/messaging/lagging.h"
 
+#include "engine/membership/missing.h"
 #include "engine/messaging/debts.h"
 #include "engine/messaging/sync_sources.h"
 #include "platform/alloc.h"
@@ -199,9 +200,7 @@ static census take_census(const gb_engine *e)
  * neither side. */
 static bool has_enough_sources(const gb_engine *e, const census *c)
 {
-    const uint32_t *counts = e->members.member_counts;
-    uint32_t listed = counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] + counts[GB_STATUS_DEAD];
-    uint32_t size = listed > e->members.former_size ? listed : e->members.former_size;
+    uint32_t size = gb_missing_listed_count(e) + gb_missing_count(e);
     bool meets_every_majority = 2 * (c->sources + c->distant) + c->fresh >= size;
     return c->lagging < c->sources && meets_every_majority;
 }

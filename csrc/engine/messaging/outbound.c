@@ -3,6 +3,7 @@
 
 #include "engine/core/effects.h"
 #include "engine/core/reserved.h"
+#include "engine/membership/missing.h"
 #include "engine/messaging/emit.h"
 #include "engine/messaging/places.h"
 #include "engine/messaging/receipts.h"
@@ -18,6 +19,9 @@
 #define LEFT_LOOK_PAUSE (100 * ENGINE_MS)
 /* The payload of a receipt that a greater write of another process does not satisfy. */
 #define MUST_WIN "\1"
+#define MISSING_TEXT                                                                               \
+    "the change is in effect, but has no majority, because that counts members which this node "   \
+    "no longer lists; only if they are gone for good, run gofer forget --missing"
 #define LOST_WRITE_TEXT                                                                            \
     "the write was made before the node was synced, and may have lost against an earlier one; "    \
     "write it again"
@@ -115,6 +119,7 @@ static void finish(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payloa
     event.call = call->id;
     event.code = code;
     event.flags = call->place == PLACE_OVERDUE ? GB_CALL_WAS_OVERDUE : 0;
+    event.flags |= call->counts_missing ? GB_CALL_COUNTED_MISSING : 0;
     event.count = call->success_count;
     event.dead_count = call->dead_count;
     event.needed = call->needed;
@@ -133,7 +138,9 @@ static void finish_if_complete(gb_engine *e, gb_outbound *call)
     bool has_enough = call->needed > 0 && call->success_count >= call->needed;
     if (has_enough || call->open_count == 0) {
         bool is_success = has_enough || (call->needed == 0 && call->failure_count == 0);
-        finish(e, call, is_success ? GB_OK : GB_EINCOMPLETE, gb_slice_make(NULL, 0));
+        bool is_blocked = !is_success && call->counts_missing;
+        gb_slice text = is_blocked ? gb_slice_from_str(MISSING_TEXT) : gb_slice_make(NULL, 0);
+        finish(e, call, is_success ? GB_OK : GB_EINCOMPLETE, text);
     }
 }
 
@@ -252,11 +259,12 @@ static void count_members(const gb_engine *e, gb_outbound *call, const gb_member
 {
     call->dead_count = gb_selection_dead_count(e, filter);
     if (call->needs_majority) {
-        uint32_t member_count = 1 + call->target_count + call->dead_count;
-        if (member_count < e->members.former_size) {
-            call->dead_count += e->members.former_size - member_count;
-            member_count = e->members.former_size;
+        uint32_t missing_count = gb_missing_count(e);
+        if (missing_count > 0) {
+            call->dead_count = e->members.member_counts[GB_STATUS_DEAD] + missing_count;
+            call->counts_missing = true;
         }
+        uint32_t member_count = 1 + call->target_count + call->dead_count;
         call->needed = member_count / 2; /* this node makes it more than half */
     }
 }

@@ -34,6 +34,7 @@ typedef struct gb_outbound {
     uint32_t edition;    /* e->timeline.edition when a receipt read its versions */
     uint64_t epoch;      /* e->calls.epoch when the targets were last looked at */
     gb_time_us look_at;  /* when they must be looked at in any case */
+    bool counts_missing; /* see GB_CALL_COUNTED_MISSING */
     bool needs_majority; /* `needed` is set when it selects its members */
     uint32_t needed;
     uint32_t dead_count; /* members that it left out */

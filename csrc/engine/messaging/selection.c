@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/messaging/selection.h"
 
-#include "engine/membership/status.h"
+#include "engine/membership/missing.h"
 #include "platform/alloc.h"
 #include "state/record.h"
 
@@ -126,21 +126,19 @@ static bool takes_name(const gb_member_filter *filter, gb_slice name)
     return filter->name_count == 0;
 }
 
-/* Estimates the members that are missing from this node's list. A node that is cut off loses them
- * when it restarts or reaps them, and must not then count as a cluster of one. It uses the
- * cluster's former size, or else the number of seeds. The result is 0 while another member is
- * live. */
+/* A node that is cut off no longer lists the others after it restarts or reaps them, and must not
+ * then count as a cluster of one. It counts its missing members, or its other seeds if it has never
+ * known a member. The result is 0 while another member is live. */
 static uint32_t count_unlisted(const gb_engine *e)
 {
-    if (e->join.has_met_member || e->members.former_size > 0) {
-        uint32_t listed = 1 + e->members.member_counts[GB_STATUS_DEAD];
-        uint32_t size = e->members.former_size;
-        return gb_status_live_count(e) == 1 && size > listed ? size - listed : 0;
+    if (e->join.has_met_member || e->missing.cluster_size > 0) {
+        bool is_alone = gb_missing_listed_count(e) == 1 + e->members.member_counts[GB_STATUS_DEAD];
+        return is_alone ? gb_missing_count(e) : 0;
     }
     uint32_t count = 0;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
         const gb_seed *seed = &e->join.seeds[i];
-        count += seed->is_own || seed->is_self ? 0 : 1;
+        count += seed->is_own || seed->is_self || seed->kind == ADDRESS_REMEMBERED ? 0 : 1;
     }
     return count;
 }

@@ -5,7 +5,7 @@
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/peer.h"
-#include "engine/overlay/attempts.h"
+#include "engine/overlay/address_book.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/seeds.h"
 #include "platform/limits.h"
@@ -56,16 +56,15 @@ static bool lives_at(const gb_engine *e, const gb_peer *peer, const gb_seed *see
  * that member's slot, to find it faster next time. */
 static bool is_known_address(const gb_engine *e, gb_seed *seed)
 {
-    if (lives_at(e, peer_at(e, seed->slot), seed)) {
-        return true;
-    }
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        if (lives_at(e, e->members.peers[slot], seed)) {
-            seed->slot = slot;
-            return true;
+    const gb_peer *peer = peer_at(e, seed->slot);
+    for (uint32_t slot = 0; !lives_at(e, peer, seed); slot++) {
+        if (slot == e->members.peer_count) {
+            return false;
         }
+        peer = e->members.peers[slot];
     }
-    return false;
+    gb_book_note_occupant(e, seed, peer);
+    return true;
 }
 
 /* Whether the seed recently led to a member that is still live and reachable without it. This
@@ -78,10 +77,10 @@ static bool is_met(const gb_engine *e, const gb_seed *seed)
            e->now < seed->dial_at + ENGINE_SEED_REVISIT;
 }
 
-/* Remembered addresses never count as missing. The slower dials in revive() cover them. */
+/* The slower dials in revive() cover the addresses that are not urgent. */
 bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed)
 {
-    if (seed->is_hint || seed->is_stored || seed->is_unwilling) {
+    if (!gb_book_is_urgent(seed) || seed->is_unwilling) {
         return false;
     }
     if (seed->is_self) {
@@ -89,39 +88,36 @@ bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed)
     }
     const gb_peer *met = peer_at(e, seed->slot);
     bool lives_on = met != NULL && met->generation == seed->met_generation && peer_is_live(met);
-    if (!lives_on && !is_known_address(e, seed)) {
-        return true;
-    }
-    if (seed->attempt != ATTEMPT_UNTRIED) {
-        gb_attempt_answered(e, seed); /* a member may have come there without our dial */
-    }
-    return false;
+    return !lives_on && !is_known_address(e, seed);
 }
 
 /* Dials the seed that was tried longest ago, of the missing ones or of the others that need a dial.
- * Each has its turn, so that the one that leads to the other members is not left to luck. Returns
- * whether any seed is of that kind. */
+ * Each has its turn, so that the one that leads to the other members is not left to luck. Learned
+ * addresses take turns of their own in the same way, so they never delay a seed. Returns whether
+ * any address is of that kind. */
 static bool revive_seed(gb_engine *e, bool wants_missing)
 {
     bool is_any = false;
-    uint32_t next = e->join.seed_count;
+    gb_seed *next[2] = {NULL, NULL}; /* a seed, a learned address */
     uint32_t at = e->join.seed_count == 0 ? 0 : (uint32_t)gb_rng_below(&e->rng, e->join.seed_count);
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        uint32_t index = (at + i) % e->join.seed_count;
-        gb_seed *seed = &e->join.seeds[index];
-        bool is_earlier = next == e->join.seed_count || seed->dial_at < e->join.seeds[next].dial_at;
-        if (seed->link != 0 || !is_earlier || gb_attempt_is_paused(e, seed) ||
+        gb_seed *seed = &e->join.seeds[(at + i) % e->join.seed_count];
+        gb_seed **turn = &next[gb_seed_is_learned(seed) ? 1 : 0];
+        bool is_earlier = *turn == NULL || seed->dial_at < (*turn)->dial_at;
+        if (seed->link != 0 || !is_earlier || gb_book_is_paused(e, seed) ||
             gb_revive_is_missing(e, seed) != wants_missing) {
             continue; /* skips the search of all members below */
         }
         is_any = true;
         if (seed->is_self ? e->now >= seed->dial_at
                           : !is_met(e, seed) && !is_known_address(e, seed)) {
-            next = index;
+            *turn = seed;
         }
     }
-    if (next < e->join.seed_count) {
-        gb_seeds_dial(e, next);
+    for (size_t i = 0; i < 2; i++) {
+        if (next[i] != NULL) {
+            gb_seeds_dial(e, (uint32_t)(next[i] - e->join.seeds));
+        }
     }
     return is_any;
 }
@@ -147,7 +143,7 @@ void join_somebody_departed(gb_engine *e)
                                                                           : 0);
 }
 
-/* Dials one random departed member, preferring recent departures, and at most one seed. Members
+/* Dials one random departed member, preferring recent departures, and the next addresses. Members
  * that left are dialled too, because one may have restarted with seeds that no longer exist. Dead
  * members get at least half of the dials, because many that left will never return. */
 static void revive(gb_engine *e)
@@ -209,7 +205,7 @@ static gb_time_us dial_new_seeds(gb_engine *e)
             gb_seeds_dial(e, i);
         } else if (seed->link == 0) {
             gb_slice name = seed->is_self ? engine_name(e) : peer_name(e, peer_at(e, seed->slot));
-            gb_attempt_answered(e, seed);
+            gb_book_note_outcome(e, seed);
             gb_seeds_answered(e, i, name);
         }
     }
@@ -219,7 +215,7 @@ static gb_time_us dial_new_seeds(gb_engine *e)
 
 gb_time_us gb_revive_due(gb_engine *e)
 {
-    gb_attempts_expire(e);
+    gb_book_expire(e);
     if (e->now >= e->join.revive_at) {
         uint64_t interval = revive_interval(e);
         e->join.revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);

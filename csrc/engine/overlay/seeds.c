@@ -2,7 +2,6 @@
 /* seeds.c: dialling seeds to join. */
 #include "engine/overlay/seeds.h"
 
-#include "engine/core/addresses.h"
 #include "engine/core/base.h"
 #include "engine/core/context.h"
 #include "engine/core/effects.h"
@@ -10,7 +9,7 @@
 #include "engine/core/link_table.h"
 #include "engine/core/peer.h"
 #include "engine/core/transfer.h"
-#include "engine/overlay/attempts.h"
+#include "engine/overlay/address_book.h"
 #include "engine/overlay/dial.h"
 #include "engine/overlay/revive.h"
 #include "engine/overlay/sweep.h"
@@ -34,134 +33,11 @@
     "the address is not this node's, but leads back to it; the first node of a cluster needs "     \
     "IsSeed"
 
-static void seeds_free(gb_engine *e, gb_seed *seeds, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        gb_free(e->allocator, seeds[i].host);
-        gb_free(e->allocator, seeds[i].sweep);
-    }
-    gb_free(e->allocator, seeds);
-}
-
-void join_deinit(gb_engine *e)
-{
-    seeds_free(e, e->join.seeds, e->join.seed_count);
-}
-
-gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port)
-{
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        gb_seed *seed = &e->join.seeds[i];
-        if (seed->port == port && gb_slice_equal(gb_slice_from_str(seed->host), host)) {
-            return seed;
-        }
-    }
-    return NULL;
-}
-
-bool gb_seed_is_among(const gb_seed *seed, const gb_address *addresses, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (addresses[i].port == seed->port &&
-            gb_slice_equal(addresses[i].host, gb_slice_from_str(seed->host))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void gb_seeds_remove(gb_engine *e, gb_seed *seed)
-{
-    uint32_t index = (uint32_t)(seed - e->join.seeds);
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link *link = link_of(node);
-        if (link->purpose == PURPOSE_SEED && link->dial.seed_index == index) {
-            link->purpose = PURPOSE_RING;
-        } else if (link->purpose == PURPOSE_SEED && link->dial.seed_index > index) {
-            link->dial.seed_index--;
-        }
-    }
-    gb_free(e->allocator, seed->host);
-    gb_free(e->allocator, seed->sweep);
-    e->join.seed_count--;
-    memmove(seed, seed + 1, (e->join.seed_count - index) * sizeof *seed);
-}
-
-bool gb_seed_is_address_of(const gb_engine *e, const gb_seed *seed, const gb_peer *peer)
-{
-    gb_node_record memory;
-    const gb_address *addresses;
-    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
-    return gb_seed_is_among(seed, addresses, count);
-}
-
-/* Makes `list` the engine's. It holds copies of the `count` seeds, and has room for the attempts,
- * which keep their dials. */
-static void replace_seeds(gb_engine *e, gb_seed *list, const gb_address *seeds, uint32_t count)
-{
-    for (uint32_t i = e->join.seed_count; i > 0; i--) {
-        gb_seed *seed = &e->join.seeds[i - 1];
-        if (seed->attempt == ATTEMPT_NONE || gb_seed_is_among(seed, seeds, count)) {
-            gb_seeds_remove(e, seed);
-        }
-    }
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        list[count + i] = e->join.seeds[i];
-    }
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link *link = link_of(node);
-        if (link->purpose == PURPOSE_SEED) {
-            link->dial.seed_index += count;
-        }
-    }
-    gb_free(e->allocator, e->join.seeds);
-    e->join.seeds = list;
-    e->join.seed_count += count;
-}
-
-gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds, uint32_t count)
-{
-    engine_at(e, now);
-    if (count > GB_SEEDS_MAX) {
-        return GB_EINVAL;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        if (seeds[i].host.len == 0 || seeds[i].host.len > GB_HOST_SIZE_MAX || seeds[i].port == 0) {
-            return GB_EINVAL;
-        }
-    }
-    gb_seed *copy = gb_alloc_zeroed(e->allocator, (count + e->join.seed_count + 1) * sizeof *copy);
-    if (copy == NULL) {
-        return GB_ENOMEM;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        copy[i].host = gb_alloc_copy(e->allocator, seeds[i].host.base, seeds[i].host.len);
-        if (copy[i].host == NULL) {
-            seeds_free(e, copy, i);
-            return GB_ENOMEM;
-        }
-        copy[i].port = seeds[i].port;
-        copy[i].dial_at = e->now;
-        const gb_seed *former = gb_seeds_find(e, seeds[i].host, seeds[i].port);
-        copy[i].is_own = engine_is_own_address(e, seeds[i].host, seeds[i].port);
-        copy[i].is_self = former != NULL && former->is_self;
-        copy[i].self_answers = former != NULL ? former->self_answers : 0;
-        copy[i].is_new = former != NULL ? former->is_new || former->attempt == ATTEMPT_UNTRIED
-                                        : e->join.is_joined;
-    }
-    replace_seeds(e, copy, seeds, count);
-    e->join.has_new_seeds = true;
-    gb_revive_search_soon(e);
-    return GB_OK;
-}
-
 bool join_is_refused_everywhere(const gb_engine *e)
 {
     bool is_any = false;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        if (e->join.seeds[i].is_hint) {
+        if (e->join.seeds[i].kind == ADDRESS_REMEMBERED) {
             continue;
         }
         if (!e->join.seeds[i].is_self && !e->join.seeds[i].is_refused) {
@@ -172,10 +48,19 @@ bool join_is_refused_everywhere(const gb_engine *e)
     return is_any;
 }
 
+/* No configuration names a remembered address. So its silence matters only while the node cannot
+ * join, and only if a member is expected there. */
+static bool is_failure_reported(const gb_engine *e, const gb_seed *seed)
+{
+    return seed->kind != ADDRESS_REMEMBERED ||
+           (!e->join.is_joined && seed->occupant == OCCUPANT_LOST);
+}
+
 static bool is_any_untried(const gb_engine *e)
 {
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        if (!e->join.seeds[i].is_self && !e->join.seeds[i].has_failed) {
+        const gb_seed *seed = &e->join.seeds[i];
+        if (!seed->is_self && !seed->has_failed && is_failure_reported(e, seed)) {
             return true;
         }
     }
@@ -205,8 +90,7 @@ static void sweep_end(gb_engine *e, gb_seed *seed)
 
 static void report_failure(gb_engine *e, gb_seed *seed, gb_err code, gb_slice text)
 {
-    /* Nobody named an address that is only remembered: to a member its silence is no news. */
-    if (code == GB_OK || seed->is_self || e->is_stopped || (seed->is_hint && e->join.is_joined)) {
+    if (code == GB_OK || seed->is_self || e->is_stopped || !is_failure_reported(e, seed)) {
         return;
     }
     /* A member dials a missing seed every second, which would flood the host's events. */
@@ -286,7 +170,7 @@ void join_seed_closed(gb_engine *e, gb_link *link, gb_err code, gb_slice text)
         is_refused_by_all = sweep->left == 0 && sweep->refusal_count == sweep->dial_count;
         sweep_end(e, seed);
     }
-    gb_attempt_tried(e, seed);
+    gb_book_note_outcome(e, seed);
     uint32_t shift = seed->failures < 6 ? seed->failures : 6;
     gb_time_us pause = ENGINE_DIAL_BACKOFF_MIN << shift;
     pause = pause > ENGINE_DIAL_BACKOFF_MAX ? ENGINE_DIAL_BACKOFF_MAX : pause;
@@ -355,9 +239,9 @@ void join_seed_met(gb_engine *e, uint32_t index, const gb_peer *peer)
     bool is_first = seed->met_generation == 0;
     seed->is_self = false;
     seed->self_answers = 0;
-    seed->slot = peer->slot;
     seed->met_generation = peer->generation;
-    gb_attempt_answered(e, seed);
+    gb_book_note_occupant(e, seed, peer);
+    gb_book_note_outcome(e, seed);
     if (!is_widening) {
         report_answer(e, index, peer_name(e, peer));
     }
@@ -423,7 +307,8 @@ static GB_NOINLINE void finish_join_if_done(gb_engine *e)
     uint32_t others = 0;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
         const gb_seed *seed = &e->join.seeds[i];
-        bool is_given_up = seed->has_failed && (seed->is_hint || e->join.is_seed);
+        bool may_fail = seed->kind == ADDRESS_REMEMBERED || e->join.is_seed;
+        bool is_given_up = seed->is_optional || (seed->has_failed && may_fail);
         others += seed->is_self || is_given_up ? 0 : 1;
     }
     if (others == 0 && !e->join.awaits_seeds) {

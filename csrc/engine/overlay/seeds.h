@@ -8,12 +8,6 @@
 #include "engine/core/context.h"
 #include "engine/core/link.h"
 
-/* NULL if no seed has this address. */
-gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port);
-bool gb_seed_is_among(const gb_seed *seed, const gb_address *addresses, uint32_t count);
-bool gb_seed_is_address_of(const gb_engine *e, const gb_seed *seed, const gb_peer *peer);
-/* The later seeds move down by one. A link of the seed stays open. */
-void gb_seeds_remove(gb_engine *e, gb_seed *seed);
 void gb_seeds_dial(gb_engine *e, uint32_t index);
 /* Reports the member that a seed leads to. */
 void gb_seeds_answered(gb_engine *e, uint32_t index, gb_slice name);
@@ -27,6 +21,5 @@ void join_seed_met_self(gb_engine *e, gb_link *link);
 void join_seed_met(gb_engine *e, uint32_t index, const gb_peer *peer);
 /* Are we part of a cluster by now? */
 void join_check(gb_engine *e);
-void join_deinit(gb_engine *e);
 
 #endif

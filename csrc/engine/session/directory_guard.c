@@ -40,7 +40,6 @@ void gb_guard_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
         e->identity.directory = has_values(e) ? DIRECTORY_VALUES_ONLY : DIRECTORY_EMPTY;
         e->identity.tie = GB_TIE_NONE;
     }
-    e->members.former_size = count > 0 ? count + 1 : 0;
     e->identity.stays_until = count > 0 ? e->now + FORMER_CLUSTER_WAIT : 0;
     e->identity.former_count = count < ENGINE_FORMER_MAX ? count : ENGINE_FORMER_MAX;
     for (uint32_t i = 0; i < e->identity.former_count; i++) {

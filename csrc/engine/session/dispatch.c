@@ -2,6 +2,7 @@
 /* dispatch.c: dispatching the frames of a link by state, role and type. */
 #include "engine/session/dispatch.h"
 
+#include "codec/forget.h"
 #include "codec/inventory.h"
 #include "codec/synced.h"
 #include "codec/transfers.h"
@@ -9,6 +10,7 @@
 #include "engine/core/effects.h"
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
+#include "engine/membership/forget_reaped.h"
 #include "engine/membership/index_frame.h"
 #include "engine/membership/probe.h"
 #include "engine/messaging/messaging.h"
@@ -243,6 +245,13 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
             receive_unknown(e, link, frame);
         } else if (charge_member_walk(e, link)) {
             gb_sync_sources_receive(e, link, frame);
+        }
+        return;
+    case GB_FRAME_FORGET:
+        if ((link->features & GB_FEATURE_FORGET) == 0) {
+            receive_unknown(e, link, frame);
+        } else {
+            gb_forget_receive(e, link, frame->payload);
         }
         return;
     case GB_FRAME_SYN:

@@ -8,6 +8,7 @@
 #include "codec/frame.h"
 #include "engine/core/context.h"
 #include "engine/core/peer.h"
+#include "engine/membership/missing.h"
 #include "engine/membership/self.h"
 #include "engine/replication/admission.h"
 #include "engine/session/directory_guard.h"
@@ -46,9 +47,9 @@ static gb_seed *dialled_seed(const gb_engine *e, const gb_link *link)
         /* Nodes that restart with addresses stored by an older release create several ids at
          * once, and may have no seed through which to merge them. */
         bool is_from_older_release = e->identity.directory != DIRECTORY_IDS &&
-                                     seed->met_generation == 0 &&
+                                     seed->occupant_hash == 0 &&
                                      e->now < peer_at(e, e->self->slot)->known_since + UPGRADE_TIME;
-        if (!(seed->is_hint || seed->is_stored) || is_from_older_release) {
+        if (seed->kind != ADDRESS_REMEMBERED || is_from_older_release) {
             return seed;
         }
     }
@@ -297,7 +298,7 @@ static void abandon_cluster(gb_engine *e, const gb_link *kept)
     (void)gb_cluster_ids_merge(&e->identity.abandoned, &e->identity.ids);
     e->identity.ids = (gb_cluster_ids){0};
     e->identity.former_count = 0;
-    e->members.former_size = 0;
+    gb_missing_end(e);
     e->identity.has_moved = true;
 }
 

@@ -45,7 +45,7 @@ static bool is_reaching_seed(const gb_engine *e)
         const gb_link *link = link_find(e, seed->link);
         bool is_pending =
             link == NULL ? seed->sweep != NULL : !link_is_member(link) || !link->peer->has_record;
-        if (is_pending && !seed->is_hint && !seed->is_stored) {
+        if (is_pending && seed->kind != ADDRESS_REMEMBERED) {
             return true;
         }
     }

@@ -48,6 +48,17 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
                       "lower MinimumMembers",
             .delay_us = SECONDS(10),
         },
+    /* The delay covers the usual start of a cluster, whose first nodes miss the others. */
+    [GB_PROBLEM_MAJORITY_BLOCKED] =
+        {
+            .code = "majority_blocked",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "writes that wait for a majority fail, because it counts missing members "
+                       "that this node no longer lists",
+            .advice = "start those members, or repair the network; only if they are gone for good, "
+                      "run gofer forget --missing on one node",
+            .delay_us = SECONDS(15),
+        },
     [GB_PROBLEM_SYNC_STALLED] =
         {
             .code = "sync_stalled",

@@ -95,7 +95,8 @@ extension EngineHandle {
 
     /// Takes the cluster ids of a data directory. Call it after ``restoreShared(_:age:now:)``.
     package func restoreClusterIDs(_ ids: [UInt8]) {
-        ids.withUnsafeBufferPointer { gb_bridge_restore_identity(self.engine, gb_slice($0), nil, 0) }
+        // Without addresses it allocates nothing, so it cannot fail.
+        _ = ids.withUnsafeBufferPointer { gb_bridge_restore_identity(self.engine, gb_slice($0), gb_slice(base: nil, len: 0)) }
     }
 
     /// Merges what was saved `age` milliseconds ago. Call it before ``join(now:)``.

@@ -134,7 +134,7 @@ GB_TEST(join_through, ends_at_its_timeout_when_cancelled_and_when_the_node_leave
 
 GB_TEST(join_through, takes_more_addresses_than_the_node_keeps)
 {
-    enum { CLOSED_COUNT = GB_JOIN_ATTEMPTS_MAX + 8 };
+    enum { CLOSED_COUNT = GB_LEARNED_ADDRESSES_MAX + 8 };
     kit k;
     kit_open(&k, t);
     gb_node *nodes[] = {kit_join(&k, "a", 0), kit_join(&k, "b", 0), kit_join(&k, "c", 0)};

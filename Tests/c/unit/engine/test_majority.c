@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* test_majority.c: the dead members that a receipt leaves out, and receipts from a majority. */
-#include "shared_world.h"
+#include "stored_world.h"
 
+#include "codec/forget.h"
 #include "engine/driver.h"
 #include "engine/messaging/receipt_list.h"
 
@@ -213,14 +214,14 @@ GB_TEST(majority, fails_after_a_full_stop_until_most_members_are_back)
 {
     gb_event end;
     world *w = open_members(t, 5, &end);
-    gb_address stored[4];
+    gb_stored_addresses stored = {.count = 4, .counted = 4};
     for (uint32_t i = 1; i < 5; i++) {
-        stored[i - 1] = (gb_address){.host = TEXT(w->nodes[i].host), .port = 7000};
+        stored.addresses[i - 1] = (gb_address){.host = TEXT(w->nodes[i].host), .port = 7000};
         world_kill(w, i);
     }
     world_kill(w, 0);
     start(w, 0, 0, (start_options){0});
-    gb_engine_restore_identity(engine(w, 0), &(gb_cluster_ids){0}, stored, 4);
+    expect_ok(gb_engine_restore_identity(engine(w, 0), &(gb_cluster_ids){0}, &stored));
     for (uint32_t i = 1; i <= 2; i++) {
         expect_err(confirm(w, 0, MAJORITY), GB_EINCOMPLETE);
         expect_uint(end.dead_count, 5 - i);
@@ -246,6 +247,192 @@ GB_TEST(majority, fails_on_a_seed_that_restarts_while_it_is_cut_off)
     meet(w, 0, 1);
     expect_ok(confirm(w, 0, SHARED_MAJORITY));
     expect_uint(end.dead_count, 0);
+    world_close(w);
+}
+
+/* All but the first `staying` members crash, and are reaped. */
+static world *open_shrunk(gb_test *t, uint32_t count, uint32_t staying, gb_event *end)
+{
+    world *w = open_members(t, count, end);
+    for (uint32_t i = staying; i < count; i++) {
+        crash(w, i);
+    }
+    world_run(w, 2 * RETENTION);
+    return w;
+}
+
+static void expect_blocked(world *w, uint32_t count, bool is_blocked)
+{
+    gb_test *t = w->test;
+    const gb_event *end = w->options.on_event_user;
+    for (uint32_t i = 0; i < count; i++) {
+        expect_true(gb_engine_is_majority_blocked(engine(w, i)) == is_blocked);
+        expect_err(confirm(w, i, MAJORITY), is_blocked ? GB_EINCOMPLETE : GB_OK);
+        expect_true(((end->flags & GB_CALL_COUNTED_MISSING) != 0) == is_blocked);
+    }
+}
+
+static void forget_missing(world *w, uint32_t index)
+{
+    gb_test *t = w->test;
+    expect_ok(gb_engine_forget_missing(engine(w, index), w->now));
+    world_flush(w, index);
+    world_run(w, 100 * WORLD_MS);
+}
+
+GB_TEST(majority, is_not_blocked_by_a_reaped_minority)
+{
+    gb_event end;
+    world *w = open_shrunk(t, 5, 3, &end);
+    expect_blocked(w, 3, false);
+    crash(w, 2);
+    expect_blocked(w, 2, false);
+    world_close(w);
+}
+
+GB_TEST(majority, is_cured_on_all_nodes_by_one_request)
+{
+    static const uint32_t sizes[] = {1, 3, 20};
+    for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
+        gb_event end;
+        world *w = open_shrunk(t, 2 * sizes[i], sizes[i], &end);
+        expect_blocked(w, sizes[i], true);
+        forget_missing(w, 0);
+        expect_blocked(w, sizes[i], false);
+        uint32_t before = w->nodes[sizes[i]].dial_count;
+        world_run(w, HOUR / 4);
+        expect_uint(w->nodes[sizes[i]].dial_count, before);
+        for (uint32_t node = 0; node < sizes[i]; node++) {
+            expect_uint(engine(w, node)->forgetting.count, 1);
+        }
+        world_close(w);
+    }
+}
+
+GB_TEST(majority, is_cured_by_forgetting_reaped_members_by_name)
+{
+    gb_event end;
+    world *w = open_shrunk(t, 7, 3, &end);
+    forget(w, 0, 3);
+    expect_blocked(w, 3, true);
+    forget(w, 1, 4);
+    expect_blocked(w, 3, false);
+    /* A script goes on with the other names. */
+    forget(w, 2, 5);
+    expect_err(gb_engine_forget(engine(w, 0), w->now, TEXT("n05")), GB_EUNKNOWN_NODE);
+    expect_err(gb_engine_forget(engine(w, 0), w->now, TEXT("")), GB_EUNKNOWN_NODE);
+    world_close(w);
+}
+
+GB_TEST(majority, is_cured_by_forgetting_listed_members_after_another_was_reaped)
+{
+    gb_event end;
+    world *w = open_members(t, 6, &end);
+    crash(w, 3);
+    world_run(w, RETENTION / 2);
+    crash(w, 4);
+    crash(w, 5);
+    world_run(w, RETENTION * 3 / 4);
+    expect_blocked(w, 3, true);
+    forget(w, 0, 4);
+    expect_blocked(w, 3, false);
+    world_close(w);
+}
+
+GB_TEST(majority, lets_a_new_member_take_the_place_of_a_missing_one)
+{
+    gb_event end;
+    world *w = open_shrunk(t, 5, 2, &end);
+    expect_blocked(w, 2, true);
+    join(w, 5, 0, (start_options){0});
+    world_run(w, WORLD_S);
+    expect_blocked(w, 2, false);
+    world_close(w);
+}
+
+GB_TEST(majority, stays_blocked_on_a_minority_whose_members_leave_and_return)
+{
+    gb_event end;
+    world *w = open_members(t, 7, &end);
+    cut_off_first(w, 3);
+    world_run(w, 2 * RETENTION);
+    for (uint32_t round = 0; round < 4; round++) {
+        uint32_t index = 1 + round % 2;
+        leave(w, index);
+        world_run(w, 2 * RETENTION);
+        join(w, index, 0, (start_options){0});
+        expect_blocked(w, 1, true);
+    }
+    world_close(w);
+}
+
+GB_TEST(majority, leaves_out_stored_members_that_have_left_meanwhile)
+{
+    gb_event end;
+    world *w = open_members(t, 6, &end);
+    gb_stored_addresses files = {0};
+    store_and_kill(w, 2, &files);
+    for (uint32_t i = 3; i < 6; i++) {
+        leave(w, i);
+    }
+    start_stored(w, 2, 0, &files);
+    expect_blocked(w, 3, false);
+    world_close(w);
+}
+
+GB_TEST(majority, counts_stored_members_until_they_are_forgotten_by_address)
+{
+    gb_event end;
+    world *w = open_members(t, 6, &end);
+    gb_stored_addresses files = {0};
+    store_and_kill(w, 2, &files);
+    for (uint32_t i = 3; i < 6; i++) {
+        leave(w, i);
+        forget(w, 0, i);
+    }
+    start_stored(w, 2, 0, &files);
+    expect_err(confirm(w, 2, MAJORITY), GB_EINCOMPLETE);
+    uint32_t cursor = 0;
+    expect_slice(TEXT(gb_engine_next_missing(engine(w, 2), &cursor)), TEXT("h3:7000"));
+    expect_ok(gb_engine_forget(engine(w, 2), w->now, TEXT("h3:7000")));
+    expect_blocked(w, 3, false);
+    world_close(w);
+}
+
+GB_TEST(majority, after_a_lone_restart_counts_dead_members_but_not_those_that_left)
+{
+    for (uint32_t has_left = 0; has_left < 2; has_left++) {
+        gb_event end;
+        world *w = open_members(t, 3, &end);
+        gb_stored_addresses files = {0};
+        for (uint32_t i = 1; i < 3; i++) {
+            has_left ? leave(w, i) : crash(w, i);
+        }
+        for (uint32_t restart = 0; restart < 2; restart++) {
+            store_and_kill(w, 0, &files);
+            start_stored(w, 0, 0, &files);
+            expect_blocked(w, 1, !has_left);
+        }
+        forget_missing(w, 0);
+        store_and_kill(w, 0, &files);
+        start_stored(w, 0, 0, &files);
+        expect_blocked(w, 1, false);
+        world_close(w);
+    }
+}
+
+GB_TEST(majority, a_request_to_forget_is_not_sent_to_an_older_release)
+{
+    gb_event end;
+    world *w = open_members(t, 1, &end);
+    start(w, 1, 0, (start_options){0});
+    engine(w, 1)->features &= ~GB_FEATURE_FORGET;
+    world_run(w, WORLD_S);
+    uint64_t ignored = engine(w, 1)->stats.frames_ignored;
+    forget_missing(w, 0);
+    expect_uint(engine(w, 1)->stats.frames_ignored, ignored);
+    expect_uint(engine(w, 1)->forgetting.count, 0);
+    expect_uint(world_links(w, 0), 1);
     world_close(w);
 }
 

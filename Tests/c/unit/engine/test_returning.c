@@ -56,7 +56,9 @@ static void start_with(world *w, uint32_t index, const uint32_t *seeds, uint32_t
         if (stored->value_size > 0) {
             expect_ok(gb_engine_restore_shared(e, w->now, &delta, false));
         }
-        gb_engine_restore_identity(e, &stored->ids, &stored->address, stored->address.port != 0);
+        uint32_t count = stored->address.port != 0 ? 1 : 0;
+        const gb_stored_addresses addresses = {{stored->address}, count, count};
+        expect_ok(gb_engine_restore_identity(e, &stored->ids, &addresses));
     }
     gb_engine_join(e, w->now);
     world_flush(w, index);
@@ -236,7 +238,7 @@ static void add_seed(world *w, uint32_t index, uint32_t seed)
 {
     gb_test *t = w->test;
     const gb_address address = {GB_SCOPE_LOCAL, TEXT(w->nodes[seed].host), 7000};
-    expect_ok(gb_engine_add_attempt(w->nodes[index].engine, w->now, address));
+    expect_ok(gb_engine_add_joined(w->nodes[index].engine, w->now, address));
     world_flush(w, index);
 }
 

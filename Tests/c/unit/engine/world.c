@@ -766,7 +766,8 @@ gb_err world_try_start(world *w, uint32_t index, const char *name, uint64_t gene
     }
     gb_engine_set_strict_scope(node->engine, node->strict_scope);
     if (node->stored_ids.count > 0) {
-        gb_engine_restore_identity(node->engine, &node->stored_ids, NULL, 0);
+        (void)gb_engine_restore_identity(node->engine, &node->stored_ids,
+                                         &(gb_stored_addresses){0});
     }
     memset(node->events, 0, sizeof node->events);
     node->bytes_received = 0;

@@ -531,6 +531,29 @@ GB_TEST(data_directory, known_addresses_bring_a_node_back)
     kit_close(&k);
 }
 
+GB_TEST(data_directory, a_member_that_left_is_stored_apart_and_goes_with_the_file_addresses)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *node = open_stored(&k, "a");
+    expect_ok(gb_node_join(node));
+    gb_node *other = kit_join(&k, "other", gb_node_port(node));
+    kit_wait_members(&k, node, GB_STATUS_ALIVE, 2);
+    expect_ok(gb_node_leave(other));
+    kit_wait_members(&k, node, GB_STATUS_LEFT, 1);
+    expect_ok(gb_node_close(other));
+    expect_ok(gb_node_close(node));
+    long empty_size = (long)file_size(&k, "addresses");
+    expect_true(file_size(&k, "departed") > empty_size);
+
+    char path[300];
+    file_path(&k, "addresses", path, sizeof path);
+    expect_int(unlink(path), 0);
+    expect_ok(gb_node_close(open_stored(&k, "a")));
+    expect_int(file_size(&k, "departed"), empty_size);
+    kit_close(&k);
+}
+
 GB_TEST(data_directory, damaged_addresses_are_hints_lost_no_reason_to_refuse)
 {
     kit k;

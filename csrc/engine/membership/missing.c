@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* missing.c: see missing.h. */
+#include "engine/membership/missing.h"
+
+#include "engine/core/addresses.h"
+#include "engine/core/peer.h"
+#include "engine/overlay/address_book.h"
+#include "platform/alloc.h"
+#include "platform/assert.h"
+#include "platform/hash.h"
+#include "platform/limits.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static uint32_t live_count(const gb_engine *e)
+{
+    return e->members.member_counts[GB_STATUS_ALIVE] + e->members.member_counts[GB_STATUS_SUSPECT];
+}
+
+uint32_t gb_missing_listed_count(const gb_engine *e)
+{
+    return live_count(e) + e->members.member_counts[GB_STATUS_DEAD];
+}
+
+uint32_t gb_missing_count(const gb_engine *e)
+{
+    uint32_t listed = gb_missing_listed_count(e);
+    uint32_t places = e->missing.cluster_size > listed ? e->missing.cluster_size - listed : 0;
+    return e->missing.counted < places ? e->missing.counted : places;
+}
+
+static void remove_member(gb_engine *e, uint32_t index)
+{
+    GB_ASSERT(index < e->missing.count);
+    gb_unlisted_member *member = &e->missing.members[index];
+    e->missing.counted -= member->is_missing ? 1 : 0;
+    gb_free(e->allocator, member->name);
+    gb_free(e->allocator, member->host);
+    e->missing.count--;
+    memmove(member, member + 1, (e->missing.count - index) * sizeof *member);
+}
+
+void gb_missing_deinit(gb_engine *e)
+{
+    while (e->missing.count > 0) {
+        remove_member(e, e->missing.count - 1);
+    }
+    gb_free(e->allocator, e->missing.members);
+}
+
+/* Adds a member that is not missing yet. NULL: there is no memory. */
+static gb_unlisted_member *add_member(gb_engine *e, gb_slice name, const gb_address *address)
+{
+    gb_unlisted_member *members =
+        gb_realloc_array(e->allocator, e->missing.members, e->missing.count + 1, sizeof *members);
+    if (members == NULL) {
+        return NULL;
+    }
+    e->missing.members = members;
+    gb_unlisted_member *member = &members[e->missing.count++];
+    *member = (gb_unlisted_member){.name = gb_alloc_copy(e->allocator, name.base, name.len),
+                                   .name_hash = gb_fnv1a(GB_FNV1A_BASIS, name)};
+    if (address != NULL) {
+        member->host = gb_alloc_copy(e->allocator, address->host.base, address->host.len);
+        member->port = address->port;
+    }
+    if (member->name == NULL || (address != NULL && member->host == NULL)) {
+        remove_member(e, e->missing.count - 1);
+        return NULL;
+    }
+    return member;
+}
+
+static void mark_missing(gb_engine *e, gb_unlisted_member *member)
+{
+    GB_ASSERT(!member->is_missing);
+    member->is_missing = true;
+    e->missing.counted++;
+}
+
+static void drop_oldest_names(gb_engine *e)
+{
+    for (uint32_t i = 0; e->missing.count - e->missing.counted > GB_REAPED_NAMES_MAX;) {
+        if (e->missing.members[i].is_missing) {
+            i++;
+        } else {
+            remove_member(e, i);
+        }
+    }
+}
+
+void gb_missing_end(gb_engine *e)
+{
+    for (uint32_t i = 0; i < e->missing.count; i++) {
+        e->missing.members[i].is_missing = false;
+    }
+    e->missing.counted = 0;
+    drop_oldest_names(e);
+}
+
+void gb_missing_review(gb_engine *e)
+{
+    if (e->missing.counted == 0) {
+        return;
+    }
+    uint32_t size = gb_missing_listed_count(e) + e->missing.counted;
+    size = size < e->missing.cluster_size ? size : e->missing.cluster_size;
+    if (2 * live_count(e) > size) {
+        gb_missing_end(e);
+    }
+}
+
+static gb_slice address_text(gb_slice host, uint16_t port, char out[GB_MISSING_NAME_SIZE_MAX + 1])
+{
+    bool is_v6 = memchr(host.base, ':', host.len) != NULL;
+    (void)snprintf(out, GB_MISSING_NAME_SIZE_MAX + 1, "%s%.*s%s:%u", is_v6 ? "[" : "",
+                   (int)host.len, (const char *)host.base, is_v6 ? "]" : "", port);
+    return gb_slice_from_str(out);
+}
+
+gb_err gb_missing_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
+{
+    GB_ASSERT(e->missing.counted == 0);
+    e->missing.cluster_size = count > 0 ? count + 1 : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        char text[GB_MISSING_NAME_SIZE_MAX + 1];
+        gb_slice name = address_text(addresses[i].host, addresses[i].port, text);
+        gb_unlisted_member *member = add_member(e, name, &addresses[i]);
+        if (member == NULL) {
+            return GB_ENOMEM;
+        }
+        mark_missing(e, member);
+    }
+    return GB_OK;
+}
+
+gb_err gb_missing_note_reaping(gb_engine *e, const gb_peer *peer)
+{
+    gb_address address;
+    bool has_address = gb_peer_shown_address(e, peer, &address);
+    gb_unlisted_member *member = add_member(e, peer_name(e, peer), has_address ? &address : NULL);
+    if (member == NULL) {
+        return GB_ENOMEM;
+    }
+    member->has_name = true;
+    if (e->missing.counted == 0) {
+        e->missing.cluster_size = gb_missing_listed_count(e);
+    }
+    bool is_minority = e->missing.counted > 0 || 2 * live_count(e) <= e->missing.cluster_size;
+    /* The second condition bounds the table. More would not change the count. */
+    if (is_minority && e->missing.counted < e->missing.cluster_size) {
+        mark_missing(e, member);
+        /* The majority has no reason to look for this side, so this side must dial. */
+        gb_seed *seed = has_address ? gb_book_remember(e, address, OCCUPANT_LISTED) : NULL;
+        if (seed != NULL) {
+            gb_book_note_occupant(e, seed, peer);
+        }
+    }
+    drop_oldest_names(e);
+    return GB_OK;
+}
+
+static bool is_same_member(const gb_engine *e, const gb_unlisted_member *member,
+                           const gb_peer *peer)
+{
+    if (member->has_name) {
+        return member->name_hash == peer_participant(e, peer)->name_hash &&
+               gb_slice_equal(gb_slice_from_str(member->name), peer_name(e, peer));
+    }
+    return gb_peer_has_address(e, peer, gb_slice_from_str(member->host), member->port);
+}
+
+void gb_missing_note_member(gb_engine *e, const gb_peer *peer)
+{
+    for (uint32_t i = e->missing.count; i > 0; i--) {
+        if (is_same_member(e, &e->missing.members[i - 1], peer)) {
+            remove_member(e, i - 1);
+        }
+    }
+    gb_missing_review(e);
+}
+
+static bool is_called(const gb_unlisted_member *member, gb_slice name)
+{
+    char text[GB_MISSING_NAME_SIZE_MAX + 1];
+    return gb_slice_equal(gb_slice_from_str(member->name), name) ||
+           (member->host != NULL &&
+            gb_slice_equal(address_text(gb_slice_from_str(member->host), member->port, text),
+                           name));
+}
+
+bool gb_missing_forget(gb_engine *e, gb_slice name)
+{
+    bool was_any = gb_book_end_lost(e, name);
+    for (uint32_t i = e->missing.count; i > 0; i--) {
+        const gb_unlisted_member *member = &e->missing.members[i - 1];
+        if (name.len > 0 && !is_called(member, name)) {
+            continue;
+        }
+        /* Another member may have the address by now. */
+        gb_slice host = gb_slice_from_str(member->host != NULL ? member->host : "");
+        const gb_seed *seed = gb_book_find(e, host, member->port);
+        if (seed != NULL && seed->occupant == OCCUPANT_LOST && !seed->is_untried) {
+            gb_book_end_address(e, host, member->port);
+        }
+        remove_member(e, i - 1);
+        was_any = true;
+    }
+    gb_missing_review(e);
+    return was_any;
+}

@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* stored_addresses.c: which addresses a data directory keeps, and what a start makes of them. */
+#include "engine/core/addresses.h"
+#include "engine/core/context.h"
+#include "engine/core/peer.h"
+#include "engine/driver.h"
+#include "engine/membership/missing.h"
+#include "engine/overlay/address_book.h"
+#include "engine/session/directory_guard.h"
+#include "platform/assert.h"
+
+/* ---- Storing --------------------------------------------------------------------------------- */
+
+static bool is_stored(const gb_stored_addresses *stored, gb_address address)
+{
+    for (uint32_t i = 0; i < stored->count; i++) {
+        if (are_equal(&stored->addresses[i], 1, &address, 1)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add(gb_stored_addresses *out, uint32_t count_max, gb_address address)
+{
+    GB_ASSERT(count_max <= sizeof out->addresses / sizeof out->addresses[0]);
+    if (out->count < count_max && !is_stored(out, address)) {
+        out->addresses[out->count++] = address;
+    }
+}
+
+static bool is_other_member(const gb_engine *e, const gb_peer *peer)
+{
+    return peer != NULL && peer->is_announced && !peer_is_self(e, peer);
+}
+
+static void add_live(const gb_engine *e, gb_stored_addresses *out, uint32_t count_max)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count && out->count < count_max; slot++) {
+        const gb_peer *peer = e->members.peers[slot];
+        gb_address address;
+        if (is_other_member(e, peer) && peer_is_live(peer) &&
+            gb_peer_shown_address(e, peer, &address)) {
+            add(out, count_max, address);
+        }
+    }
+}
+
+static void add_missing(const gb_engine *e, gb_stored_addresses *out, uint32_t count_max)
+{
+    for (uint32_t i = 0; i < e->missing.count; i++) {
+        const gb_unlisted_member *member = &e->missing.members[i];
+        if (member->is_missing && member->host != NULL) {
+            add(out, count_max,
+                (gb_address){GB_SCOPE_PUBLIC, gb_slice_from_str(member->host), member->port});
+        }
+    }
+}
+
+static void add_dead_or_left(const gb_engine *e, gb_stored_addresses *out, uint32_t count_max,
+                             const gb_peer *peer)
+{
+    gb_address address;
+    if (is_other_member(e, peer) && !peer_is_live(peer) &&
+        gb_peer_shown_address(e, peer, &address)) {
+        add(out, count_max, address);
+    }
+}
+
+/* An unnamed cluster recognises its seed by this address, when that has lost its ids. */
+static void add_departed_seeds(const gb_engine *e, gb_stored_addresses *out, uint32_t count_max)
+{
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        if (!gb_seed_is_learned(seed) && seed->occupant == OCCUPANT_LISTED) {
+            add_dead_or_left(e, out, count_max, peer_at(e, seed->slot));
+        }
+    }
+}
+
+/* Adds the members that are listed with one of these statuses, the latest departures first. */
+static void add_latest(const gb_engine *e, gb_stored_addresses *out, uint32_t count_max,
+                       uint32_t statuses)
+{
+    while (out->count < count_max) {
+        const gb_peer *latest = NULL;
+        for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+            const gb_peer *peer = e->members.peers[slot];
+            if (!is_other_member(e, peer) || (statuses & 1u << peer->status) == 0) {
+                continue;
+            }
+            bool is_later =
+                latest == NULL || e->now - peer->departed_at < e->now - latest->departed_at;
+            gb_address address;
+            if (is_later && gb_peer_shown_address(e, peer, &address) && !is_stored(out, address)) {
+                latest = peer;
+            }
+        }
+        if (latest == NULL) {
+            return;
+        }
+        add_dead_or_left(e, out, count_max, latest);
+    }
+}
+
+bool gb_engine_addresses_to_store(const gb_engine *e, const gb_stored_addresses *previous,
+                                  gb_stored_addresses *out)
+{
+    out->count = 0;
+    add_live(e, out, GB_STORED_ADDRESSES_MAX);
+    bool is_alone = out->count == 0;
+    if (is_alone) {
+        /* A node that is cut off must not restart as a cluster of one. */
+        uint32_t count_max = previous->counted > 0 ? previous->counted : 1;
+        add_latest(e, out, count_max, 1u << GB_STATUS_DEAD);
+        add_missing(e, out, count_max);
+    }
+    out->counted = out->count;
+
+    uint32_t count_max = out->counted + GB_STORED_DEPARTED_MAX;
+    add_departed_seeds(e, out, count_max);
+    add_latest(e, out, count_max, 1u << GB_STATUS_DEAD | 1u << GB_STATUS_LEFT);
+    add_missing(e, out, count_max);
+    /* No member has told this node what became of these. */
+    for (uint32_t i = 0; !e->join.has_met_member && i < previous->count; i++) {
+        const gb_address *address = &previous->addresses[i];
+        if (gb_book_find(e, address->host, address->port) != NULL) {
+            add(out, count_max, *address);
+        }
+    }
+    return !is_alone;
+}
+
+/* ---- Restoring ------------------------------------------------------------------------------- */
+
+gb_err gb_engine_restore_identity(gb_engine *e, const gb_cluster_ids *ids,
+                                  const gb_stored_addresses *stored)
+{
+    GB_ASSERT(stored->counted <= stored->count);
+    e->identity.ids = *ids;
+    gb_guard_restore(e, stored->addresses, stored->count);
+    /* A node without seeds starts its cluster at once, and dials these addresses afterwards. */
+    bool has_seeds = e->join.seed_count > 0;
+    for (uint32_t i = 0; i < stored->count; i++) {
+        gb_occupant occupant = i < stored->counted ? OCCUPANT_LOST : OCCUPANT_NONE;
+        gb_seed *seed = gb_book_remember(e, stored->addresses[i], occupant);
+        if (seed != NULL) {
+            seed->is_new = !has_seeds;
+            seed->is_optional = !has_seeds;
+        }
+    }
+    e->join.has_new_seeds = true;
+    return gb_missing_restore(e, stored->addresses, stored->counted);
+}
+
+void gb_engine_join_stored(gb_engine *e, gb_time_us now)
+{
+    if (e->join.seed_count == 0 || e->join.is_joined ||
+        (e->join.is_joining && !e->join.awaits_seeds)) {
+        return;
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        if (e->join.seeds[i].kind != ADDRESS_REMEMBERED) {
+            return;
+        }
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        e->join.seeds[i].is_new = false;
+        e->join.seeds[i].is_optional = false;
+    }
+    gb_engine_join_without_founding(e, now);
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* simulated_directory.c: the ids and addresses of a simulated node. See goferbroke_bridge.h. */
+#include <goferbroke_bridge.h>
+
+#include "engine/driver.h"
+#include "platform/assert.h"
+#include "platform/bytes.h"
+
+size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE])
+{
+    gb_cluster_ids ids = gb_engine_ids_to_store(engine);
+    return gb_cluster_ids_encode(&ids, out).len;
+}
+
+static void decode_addresses(gb_slice bytes, gb_stored_addresses *out)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, bytes);
+    out->counted = gb_reader_u8(&reader);
+    out->count = 0;
+    while (reader.err == GB_OK && gb_reader_remaining(&reader) > 0 &&
+           out->count < sizeof out->addresses / sizeof out->addresses[0]) {
+        gb_address *address = &out->addresses[out->count++];
+        address->scope = GB_SCOPE_PUBLIC;
+        address->host = gb_reader_bytes(&reader, gb_reader_u8(&reader));
+        address->port = gb_reader_be16(&reader);
+    }
+    if (gb_reader_finish(&reader) != GB_OK || out->counted > out->count ||
+        out->counted > GB_STORED_ADDRESSES_MAX) {
+        out->count = 0;
+        out->counted = 0;
+    }
+}
+
+size_t gb_bridge_save_addresses(const gb_engine *engine, gb_slice previous,
+                                uint8_t out[GB_BRIDGE_ADDRESSES_SIZE])
+{
+    gb_stored_addresses before;
+    gb_stored_addresses next;
+    decode_addresses(previous, &before);
+    (void)gb_engine_addresses_to_store(engine, &before, &next);
+    gb_writer writer;
+    gb_writer_init(&writer, out, GB_BRIDGE_ADDRESSES_SIZE);
+    gb_writer_u8(&writer, (uint8_t)next.counted);
+    for (uint32_t i = 0; i < next.count; i++) {
+        gb_writer_u8(&writer, (uint8_t)next.addresses[i].host.len);
+        gb_writer_bytes(&writer, next.addresses[i].host);
+        gb_writer_be16(&writer, next.addresses[i].port);
+    }
+    GB_ASSERT(!writer.is_overflowed);
+    return gb_writer_slice_of(&writer).len;
+}
+
+gb_err gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, gb_slice addresses)
+{
+    gb_cluster_ids decoded = {0};
+    (void)gb_cluster_ids_decode(ids, &decoded);
+    gb_stored_addresses stored;
+    decode_addresses(addresses, &stored);
+    return gb_engine_restore_identity(engine, &decoded, &stored);
+}
+
+gb_err gb_bridge_add_joined(gb_engine *engine, gb_time_us now, gb_address address)
+{
+    return gb_engine_add_joined(engine, now, address);
+}
