@@ -206,13 +206,22 @@ func TestAFullEventQueueNeverBlocks(t *testing.T) {
 }
 
 func TestAGapInUserEventsResetsNoWatcher(t *testing.T) {
-	a, b := pair(t)
+	a := start(t, Config{Name: "a"})
+	link := startRelay(t, a)
+	b := joinThrough(t, a, link.address, Config{Name: "b"})
 	ctx, events := testContext(t), subscribe(t, b)
 	changes, err := b.Watch(ctx, Selector{KeyGroup: "g"})
 	must(t, err)
 	payload := make([]byte, 1<<20)
+	emit := func() { must(t, a.Emit(ctx, "flood", payload, Target{Names: []string{"b"}})) }
+	// On one core, a free link keeps up with the sender, which then never drops an event.
+	link.pauseDuring(func() {
+		for i := 0; i < 32; i++ {
+			emit()
+		}
+	})
 	for isLagged := false; !isLagged; {
-		must(t, a.Emit(ctx, "flood", payload, Target{Names: []string{"b"}}))
+		emit()
 		for len(events) > 0 {
 			if event := <-events; event.Kind == EventUserLagged {
 				isLagged = event.Count > 0

@@ -41,7 +41,12 @@ func seeds(n *Node) []string { return []string{fmt.Sprint("127.0.0.1:", n.Port()
 // join starts a node and waits until it and the seed know each other.
 func join(t testing.TB, seed *Node, config Config) *Node {
 	t.Helper()
-	config.Seeds = seeds(seed)
+	return joinThrough(t, seed, seeds(seed)[0], config)
+}
+
+func joinThrough(t testing.TB, seed *Node, address string, config Config) *Node {
+	t.Helper()
+	config.Seeds = []string{address}
 	n := start(t, config)
 	must(t, n.WaitSynced(testContext(t)))
 	eventually(t, "the seed knows the new member", func() bool { return member(t, seed, config.Name).Status == Alive })
