@@ -169,6 +169,14 @@ class WithNode(ClientTest):
         self.assertEqual(wrapper.wait(PATIENCE), 128 + signal.SIGTERM)
         self.assertGreaterEqual(time.monotonic() - signalled_at, 0.3)
 
+    @unittest.skipUnless(sys.platform == "linux", "only Linux lists the threads of another process")
+    def test_the_wrapper_passes_on_a_signal_that_does_not_interrupt_its_main_thread(self):
+        wrapper = self.announced_wrapper(f"exec sleep {2 * PATIENCE}")
+        # The kernel prefers the thread whose id was given. The oldest ones last until the stop.
+        threads = sorted(int(name) for name in os.listdir(f"/proc/{wrapper.pid}/task") if int(name) != wrapper.pid)
+        os.kill(threads[0], signal.SIGTERM)
+        self.assertEqual(wrapper.wait(PATIENCE), 128 + signal.SIGTERM)
+
     def test_a_killed_wrapper_leaves_neither_server_nor_worker(self):
         wrapper = self.announced_wrapper(f"sleep {2 * PATIENCE} & wait")
         wrapper.kill()

@@ -38,7 +38,15 @@ class _Server:
                 os.killpg(self._process.pid, number)
 
     def wait(self) -> int:
-        status = self._process.wait()
+        # Python runs a signal's handler only when the main thread is awake. A blocking wait for the process would miss
+        # a signal that came just before it, or that another thread received.
+        wakeups, sender = os.pipe()
+        os.set_blocking(sender, False)
+        signal.set_wakeup_fd(sender, warn_on_full_buffer=False)
+        signal.signal(signal.SIGCHLD, lambda *_: None)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGCHLD])
+        while (status := self._process.poll()) is None:
+            os.read(wakeups, 1)
         with self._guard:
             self._guard.kill()
         return status
