@@ -5,7 +5,7 @@ A line that starts with "$ " is a command, "> " continues it, and other lines ar
 In the output, "…" stands for any text, a number for any number, and a space for any run of white space.
 The pages for operators also have their `sh` blocks run, on three hosts with stand-ins for systemd and apt (ServiceCase).
 The command reference is compared with the help of the commands.
-RELEASE_0_4_GOFER to RELEASE_0_6_GOFER name the released executables for the rollback.
+RELEASE_0_4_GOFER to RELEASE_0_7_GOFER name the released executables for the rollback.
 
 With MANUAL_ON_HOST=1 the commands use the machine's own network. That suits the README on a disposable machine without namespaces.
 """
@@ -402,6 +402,9 @@ class ReleasedRollbackTests(ServiceCase):
         self.roll_back()
 
     def test_release_0_6(self):
+        self.roll_back()
+
+    def test_release_0_7(self):
         self.roll_back()
 
 

@@ -3,7 +3,7 @@
 
 UPGRADE_FROM_GOFER names a `gofer` of release 0.2 (commit 6a68d4a), and SHARED_VALUES_GOFER one of release 0.3 (commit 5a3caa1).
 RELEASE_0_4_GOFER names one of release 0.4 (commit 764f594), and RELEASE_0_5_GOFER one of release 0.5 (commit ca7ab86).
-RELEASE_0_6_GOFER names one of release 0.6 (commit 222addd).
+RELEASE_0_6_GOFER names one of release 0.6 (commit 222addd), and RELEASE_0_7_GOFER one of release 0.7 (commit 690f327).
 """
 
 import contextlib
@@ -26,6 +26,7 @@ SHARED_VALUES_GOFER = os.environ.get("SHARED_VALUES_GOFER", "")
 RELEASE_0_4_GOFER = os.environ.get("RELEASE_0_4_GOFER", "")
 RELEASE_0_5_GOFER = os.environ.get("RELEASE_0_5_GOFER", "")
 RELEASE_0_6_GOFER = os.environ.get("RELEASE_0_6_GOFER", "")
+RELEASE_0_7_GOFER = os.environ.get("RELEASE_0_7_GOFER", "")
 HOUR_MS = 3_600_000
 TOMBSTONES_MAX = 8
 LOAD_KEYS = 500
@@ -245,6 +246,11 @@ class SharedValuesFrom06Tests(SharedValueUpgrade, Case):
     released = os.path.abspath(RELEASE_0_6_GOFER)
 
 
+@unittest.skipUnless(RELEASE_0_7_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class SharedValuesFrom07Tests(SharedValueUpgrade, Case):
+    released = os.path.abspath(RELEASE_0_7_GOFER)
+
+
 class ConfirmedWriter:
     """Adds, rewrites and deletes own and shared values through one node. Another member must confirm each change."""
 
@@ -322,6 +328,9 @@ class ConfirmedWriteUpgrade(PurgingCluster):
     def upgrade(self, order, erases_shared):
         for name in self.names:
             self.start(name, self.released)
+        self.roll(order, GOFER, erases_shared)
+
+    def roll(self, order, executable, erases_shared):
         for name, writer in self.writers.items():
             writer.start(self.pool, self.nodes[name])
         self.keep_writing()
@@ -335,7 +344,7 @@ class ConfirmedWriteUpgrade(PurgingCluster):
                     (self.place.folder / name / file).unlink()
             self.keep_writing()
             lasting = {(writer.name, *item) for writer in self.writers.values() for item in writer.lasting.copy().items()}
-            self.start(name, GOFER)
+            self.start(name, executable)
             self.assertEqual(lasting - self.listed(self.nodes[name], "shared", "list"), set(), f"{name} is synced without these")
             self.writers[name].start(self.pool, self.nodes[name])
             self.keep_writing()
@@ -366,6 +375,15 @@ class ConfirmedWritesFrom05Tests(ConfirmedWriteUpgrade, Case):
 @unittest.skipUnless(RELEASE_0_6_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
 class ConfirmedWritesFrom06Tests(ConfirmedWriteUpgrade, Case):
     released = os.path.abspath(RELEASE_0_6_GOFER)
+
+
+@unittest.skipUnless(RELEASE_0_7_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")
+class ConfirmedWritesFrom07Tests(ConfirmedWriteUpgrade, Case):
+    released = os.path.abspath(RELEASE_0_7_GOFER)
+
+    def test_every_value_is_kept_through_a_rollback(self):
+        self.upgrade(self.names, erases_shared=False)
+        self.roll(self.names, self.released, erases_shared=False)
 
 
 @unittest.skipUnless(SHARED_VALUES_GOFER, "tests with a released gofer run in scripts/test long mixed-releases")

@@ -6,8 +6,8 @@
 # Set by scripts/lib.sh.
 : "${root:?}" "${c_scratch:?}"
 
-declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a [0.3]=5a3caa1 [0.4]=764f594 [0.5]=ca7ab86 [0.6]=222addd)
-readonly latest_release=0.6
+declare -grA release_commits=([0.1]=2b9ccf3 [0.2]=6a68d4a [0.3]=5a3caa1 [0.4]=764f594 [0.5]=ca7ab86 [0.6]=222addd [0.7]=690f327)
+readonly latest_release=0.7
 # The sources and builds of each release. They never change, so they are made once.
 readonly releases=$root/.build-releases
 readonly compat_scratch=$c_scratch/compat
@@ -133,9 +133,9 @@ run_go_program() {
         (use_sdk_library && CC=gcc go_in "$folder" build -race -buildvcs=false -o program && prints ok "$folder/program")
 }
 
-# The programs of 0.5 and 0.6 start gunicorn and uvicorn. They borrow those of the servers stage, which saves an installation.
+# The programs of 0.5 to 0.7 start gunicorn and uvicorn. They borrow those of the servers stage, which saves an installation.
 run_python_program() (
-    if [[ $version = 0.[56] ]]; then
+    if [[ $version = 0.[5-7] ]]; then
         need_web_servers
         PYTHONPATH=$("$c_scratch/web-servers/bin/python" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
         export PYTHONPATH
@@ -213,6 +213,7 @@ stage_compat() {
     # These mostly wait, so they run while the programs compile.
     check_stored_data >"$compat_scratch/stored-data.log" 2>&1 &
     data_process=$!
+    check_release 0.7 || status=1
     check_release 0.6 || status=1
     check_release 0.5 || status=1
     check_release 0.4 || status=1
@@ -240,11 +241,13 @@ stage_mixed-releases() {
     done
     export RELEASED_GOFER=$releases/0.1/gofer UPGRADE_FROM_GOFER=$releases/0.2/gofer SHARED_VALUES_GOFER=$releases/0.3/gofer
     export RELEASE_0_4_GOFER=$releases/0.4/gofer RELEASE_0_5_GOFER=$releases/0.5/gofer RELEASE_0_6_GOFER=$releases/0.6/gofer
+    export RELEASE_0_7_GOFER=$releases/0.7/gofer
     # Each of these waits for dozens of purges, so it gets a time limit of its own.
     integration_tests test_rolling_upgrade.SharedValuesFrom03Tests || status=1
     integration_tests test_rolling_upgrade.SharedValuesFrom04Tests || status=1
     integration_tests test_rolling_upgrade.{SharedValuesFrom05Tests,ConfirmedWritesFrom05Tests} || status=1
     integration_tests test_rolling_upgrade.{SharedValuesFrom06Tests,ConfirmedWritesFrom06Tests} || status=1
+    integration_tests test_rolling_upgrade.{SharedValuesFrom07Tests,ConfirmedWritesFrom07Tests} || status=1
     integration_tests test_rolling_upgrade.{RollingUpgradeTests,MixedDNSTests} || status=1
     integration_tests test_doctor.MixedClusterTests test_tls_migration.{CertificateTests,ReleasedKeyTests} \
         test_shared.ReleasedNodeTests test_file_transfer.ReleasedTransferTests test_confirmations.ReleasedTests \
