@@ -9,27 +9,14 @@ import Testing
 
 /// Has a loopback port, which refuses connections until ``open()``.
 private final class TestServer: Service {
-    let port: UInt16
     let stoppedAt = Mutex<ContinuousClock.Instant?>(nil)
-    private let descriptor: Int32
+    private let reserved: ReservedPort
 
-    init() throws {
-        var hints = addrinfo()
-        hints.ai_protocol = Int32(IPPROTO_TCP)
-        var list: UnsafeMutablePointer<addrinfo>?
-        _ = getaddrinfo("127.0.0.1", "0", &hints, &list)
-        var address = try #require(list?.pointee)
-        defer { freeaddrinfo(list) }
-        let descriptor = socket(address.ai_family, address.ai_socktype, 0)
-        try #require(bind(descriptor, address.ai_addr, address.ai_addrlen) == 0)
-        _ = getsockname(descriptor, address.ai_addr, &address.ai_addrlen)
-        self.descriptor = descriptor
-        self.port = address.ai_addr.withMemoryRebound(to: sockaddr_in.self, capacity: 1) { UInt16(bigEndian: $0.pointee.sin_port) }
-    }
+    var port: UInt16 { self.reserved.endpoint.port }
 
-    deinit { close(self.descriptor) }
+    init() throws { self.reserved = try ReservedPort() }
 
-    func open() { #expect(listen(self.descriptor, 16) == 0) }
+    func open() { self.reserved.open() }
 
     func run() async throws {
         try await gracefulShutdown()

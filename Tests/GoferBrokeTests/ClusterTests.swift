@@ -499,10 +499,8 @@ import Testing
     }
 
     @Test func aSeedThatIsNotThereYetIsToldAndTriedAgain() async throws {
-        // A port that was free a moment ago.
-        let probe = try GossipNode(configuration: .init(cluster: "probe", name: "probe"), logger: quietLogger())
-        let seed = Endpoint(host: "127.0.0.1", port: probe.port)
-        await probe.shutdown()
+        let reserved = try ReservedPort()
+        let seed = reserved.endpoint
 
         let name = Unique.name("late")
         let early = try GossipNode(configuration: .init(cluster: name, name: "early", seeds: [seed]), logger: quietLogger())
@@ -515,7 +513,9 @@ import Testing
         try early.start()
         let error = try await within("the failure is told") { await failure.value }
         #expect(error?.code == .connectionRefused)
-        let late = try GossipNode(configuration: .init(cluster: name, name: "late", listen: seed), logger: quietLogger())
+        let late = try reserved.handOver {
+            try GossipNode(configuration: .init(cluster: name, name: "late", listen: seed), logger: quietLogger())
+        }
         try late.start()
         try await within("early joins late") { try await early.waitUntilJoined() }
         try await eventually("they see each other") { late.member(named: "early")?.status == .alive }
@@ -524,9 +524,8 @@ import Testing
     }
 
     @Test func aSeedBeginsAClusterWhenNobodyAnswersAndJoinsTheOtherLater() async throws {
-        let probe = try GossipNode(configuration: .init(cluster: "probe", name: "probe"), logger: quietLogger())
-        let absent = Endpoint(host: "127.0.0.1", port: probe.port)
-        await probe.shutdown()
+        let reserved = try ReservedPort()
+        let absent = reserved.endpoint
 
         let name = Unique.name("founded")
         var configuration = GossipNode.Configuration(cluster: name, name: "founder", seeds: [absent])
@@ -535,7 +534,9 @@ import Testing
         try founder.start()
         try await within("the founder is part of its own cluster") { try await founder.waitUntilJoined() }
         #expect(founder.members.map(\.name) == ["founder"])
-        let other = try GossipNode(configuration: .init(cluster: name, name: "other", listen: absent), logger: quietLogger())
+        let other = try reserved.handOver {
+            try GossipNode(configuration: .init(cluster: name, name: "other", listen: absent), logger: quietLogger())
+        }
         try other.start()
         try await eventually("the two become one cluster") { other.member(named: "founder")?.status == .alive }
         await founder.shutdown()

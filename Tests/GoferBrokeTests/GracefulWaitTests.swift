@@ -19,9 +19,9 @@ import Testing
     /// Without the shutdown, each of these would time out or last for ever.
     @Test(arguments: Wait.allCases) func aWaitEndsWithoutFailingTheGroup(wait: Wait) async throws {
         let cluster = Unique.name("graceful")
-        let gone = try GossipNode(configuration: .init(cluster: cluster, name: "gone"), logger: quietLogger())
-        let seed = Endpoint(host: "127.0.0.1", port: gone.port)
-        await gone.shutdown()
+        let reserved = try ReservedPort()
+        defer { withExtendedLifetime(reserved) {} }
+        let seed = reserved.endpoint
         let node = try GossipNode(configuration: .init(cluster: cluster, name: "a", seeds: [seed]), logger: quietLogger())
         let hour = Duration.seconds(3_600)
         let client = try GossipClient(configuration: .init(node: cluster, timeout: hour), logger: quietLogger())
