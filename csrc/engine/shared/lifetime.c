@@ -17,7 +17,8 @@
 gb_lifetime gb_lifetime_of(const gb_shared_entry *entry)
 {
     gb_time_us hides_at = gb_record_expires_us(gb_shared_record(entry));
-    return (gb_lifetime){hides_at, entry->ends_at != 0 ? entry->ends_at : hides_at};
+    gb_time_us ends_at = gb_shared_ends_at(entry);
+    return (gb_lifetime){hides_at, ends_at != 0 ? ends_at : hides_at};
 }
 
 static gb_slice note_key(const gb_record *record, char buffer[GB_WRITE_OWN_KEY_SIZE])
@@ -89,7 +90,7 @@ gb_err gb_lifetime_put(gb_engine *e, gb_shared_entry **entry, const gb_record *r
         err = gb_values_put(e, entry, own);
     }
     if (err == GB_OK) {
-        (*entry)->ends_at = life.ends_at;
+        gb_shared_set_ends_at(*entry, life.ends_at);
         plan_walk(e, *entry);
     }
     gb_record_release(e->allocator, own);
@@ -158,7 +159,7 @@ gb_time_us gb_lifetime_work(gb_engine *e)
     l->due_at = GB_NO_TIME;
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        if (entry->ends_at == 0 || gb_lifetime_end(e, entry)) {
+        if (gb_shared_ends_at(entry) == 0 || gb_lifetime_end(e, entry)) {
             continue;
         }
         const gb_lifetime life = gb_lifetime_of(entry);

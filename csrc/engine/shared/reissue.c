@@ -12,7 +12,7 @@
 #define MARKER_LEAD (MARKER_PAUSE / 4)
 /* A node without links gets no confirmation, so its writes may precede the snapshot by any time.
  * Only those from so shortly before it noticed the revert count as later ones. */
-#define LATER_WRITE_AGE_S 30
+#define LATER_WRITE_AGE (30 * ENGINE_S)
 
 static gb_reissue *reissue_of(const gb_engine *e)
 {
@@ -151,7 +151,7 @@ void gb_reissue_confirm(gb_engine *e)
 /* With the same stamp, the greater process wins. Errors: as gb_engine_set. */
 static gb_err publish_again(gb_engine *e, gb_shared_entry *entry, uint64_t stamp)
 {
-    uint16_t written_s = entry->written_s;
+    gb_time_us written_at = entry->is_written_here ? entry->time.written_at : GB_NO_TIME;
     gb_record *record = gb_record_ref(gb_shared_record(entry));
     gb_write write = gb_write_view(record);
     write.stamp = stamp;
@@ -159,7 +159,9 @@ static gb_err publish_again(gb_engine *e, gb_shared_entry *entry, uint64_t stamp
     gb_err err = gb_values_publish(e, gb_record_group(record), gb_record_key(record), &write,
                                    gb_record_ttl_left_ms(record, e->now));
     gb_record_release(e->allocator, record);
-    entry->written_s = written_s;
+    if (written_at != GB_NO_TIME) {
+        gb_shared_set_written_at(entry, written_at);
+    }
     return err;
 }
 
@@ -352,10 +354,10 @@ static bool may_be_later(const gb_engine *e, const gb_shared_entry *entry)
 {
     const gb_reissue *r = reissue_of(e);
     bool has_noticed = gb_timeline_is_catching_up(&e->timeline);
-    uint16_t noticed_s = gb_reissue_second(has_noticed ? e->timeline.renewed_at : e->now);
+    gb_time_us noticed_at = has_noticed ? e->timeline.renewed_at : e->now;
     /* Before the node has noticed the revert, its later writes have reached no other member. */
-    return entry->written_s != 0 && (has_noticed || entry->copy_count == 0) &&
-           (int16_t)(uint16_t)(noticed_s - entry->written_s) <= LATER_WRITE_AGE_S &&
+    return entry->is_written_here && (has_noticed || entry->copy_count == 0) &&
+           noticed_at <= entry->time.written_at + LATER_WRITE_AGE &&
            lists(&r->unconfirmed, gb_id_set_count(&r->unconfirmed),
                  gb_write_view(gb_shared_record(entry)).id);
 }
@@ -429,7 +431,8 @@ gb_err gb_reissue_above_rival(gb_engine *e, const gb_record *rival)
     GB_ASSERT(entry != NULL && v->reissue.rival_stamp != 0);
     gb_err err = publish_again(e, entry, v->reissue.rival_stamp + 1);
     if (err != GB_OK && err != GB_ENOMEM) {
-        entry->written_s = 0; /* a limit refuses the write, so the rival wins */
+        /* A limit refuses the write. It no longer counts as written here, so the rival wins. */
+        gb_shared_set_ends_at(entry, 0);
     }
     return err == GB_ENOMEM ? err : GB_OK;
 }
@@ -462,7 +465,7 @@ void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry)
     uint64_t process = gb_write_view(gb_shared_record(entry)).id.process;
     /* Reissuing a restored value would lose its separate hiding and end times (lifetime.h), so this
      * node leaves that to other members. */
-    if (entry->ends_at == 0 && process != 0 && gb_values_can_outrank(e, process)) {
+    if (gb_shared_ends_at(entry) == 0 && process != 0 && gb_values_can_outrank(e, process)) {
         entry->has_repeated_id = true;
         r->outranked = gb_later_stamp(r->outranked, process);
         gb_values_of(e)->needs_rescan = true; /* which keeps the flush going */

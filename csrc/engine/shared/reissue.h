@@ -36,12 +36,6 @@ typedef struct gb_reissue {
     gb_time_us marked_at;
 } gb_reissue;
 
-/* A short clock for gb_shared_entry.written_s, which is never 0. */
-static inline uint16_t gb_reissue_second(gb_time_us at)
-{
-    return (uint16_t)(at / ENGINE_S | 1);
-}
-
 void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator);
 void gb_reissue_deinit(gb_reissue *reissue);
 

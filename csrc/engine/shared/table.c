@@ -179,8 +179,7 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
         gb_copies_clear(*entry, table->allocator);
         (*entry)->is_adopted = false;
         (*entry)->has_repeated_id = false;
-        (*entry)->written_s = 0;
-        (*entry)->ends_at = 0;
+        gb_shared_set_ends_at(*entry, 0);
     }
     if (before == NULL) {
         insert(table, *entry);

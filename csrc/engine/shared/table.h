@@ -38,8 +38,11 @@ typedef struct gb_shared_entry {
     bool is_adopted : 1;           /* for a summary (adoption.h); cleared when the winner changes */
     bool has_lost_blind_write : 1; /* see gb_values_lost_blind_write */
     bool has_repeated_id : 1;      /* see gb_reissue_note_repeated */
-    uint16_t written_s; /* gb_reissue_second of a write of this process; 0 for any other */
-    gb_time_us ends_at; /* see lifetime.h; 0: when the record expires */
+    bool is_written_here : 1;      /* by this process, so it ends when its record expires */
+    union {
+        gb_time_us written_at; /* if `is_written_here` */
+        gb_time_us ends_at;    /* otherwise; read it with gb_shared_ends_at */
+    } time;
 } gb_shared_entry;
 
 _Static_assert(sizeof(gb_shared_entry) <= 48, "every node has one for each key");
@@ -87,6 +90,24 @@ void gb_shared_deinit(gb_shared_table *table);
 static inline gb_record *gb_shared_record(const gb_shared_entry *entry)
 {
     return atomic_load_explicit(&entry->record, memory_order_acquire);
+}
+/* See lifetime.h. 0: when the record expires. */
+static inline gb_time_us gb_shared_ends_at(const gb_shared_entry *entry)
+{
+    return entry->is_written_here ? 0 : entry->time.ends_at;
+}
+static inline void gb_shared_set_ends_at(gb_shared_entry *entry, gb_time_us at)
+{
+    entry->is_written_here = false;
+    entry->time.ends_at = at;
+}
+/* A restored value that has stayed the winner keeps its end. */
+static inline void gb_shared_set_written_at(gb_shared_entry *entry, gb_time_us at)
+{
+    if (gb_shared_ends_at(entry) == 0) {
+        entry->is_written_here = true;
+        entry->time.written_at = at;
+    }
 }
 /* As gb_table_walk_next, for a walk that reads each record. It prefetches the entries and records
  * that follow, because a large table would cost several cache misses for each. */

@@ -324,7 +324,7 @@ static gb_err merge_write(gb_engine *e, const gb_record *record, const gb_write 
     if (!wins) {
         return has_rival && !is_obsolete ? note_loser(e, write->id, rival, false) : GB_OK;
     }
-    if (*entry != NULL && (*entry)->written_s != 0 &&
+    if (*entry != NULL && (*entry)->is_written_here &&
         gb_reissue_overtakes(e, *entry, record, write)) {
         return GB_OK;
     }

@@ -246,7 +246,7 @@ static gb_err write_checked(gb_engine *e, gb_slice group, gb_slice key, gb_write
     entry = entry != NULL ? entry : gb_shared_find(&v->table, full_group, key);
     if (err == GB_OK && entry != NULL) {
         entry->has_lost_blind_write = false;
-        entry->written_s = gb_reissue_second(e->now);
+        gb_shared_set_written_at(entry, e->now);
     }
     if (err == GB_EKEYS) {
         v->refused++;

@@ -202,13 +202,15 @@ GB_TEST(revert, so_it_does_if_both_writes_have_the_same_stamp)
     }
 }
 
-GB_TEST(revert, an_old_write_that_nobody_could_confirm_beats_nothing)
+/* All machines stand still for `pause`, which ages the write without simulating that time. */
+static void revert_to_an_old_write(gb_test *t, gb_time_us pause)
 {
     lab l;
     world *w = open_lab(&l, t, 0);
     w->nodes[VM].part = 1;
     world_run(w, 20 * WORLD_S);
     write_now(w, "sale", "old");
+    w->now += pause;
     world_run(w, 40 * WORLD_S);
     expect_ok(try_set(w, VM, "session", "old", 1000, NULL));
     world_run(w, 2 * WORLD_S);
@@ -223,6 +225,19 @@ GB_TEST(revert, an_old_write_that_nobody_could_confirm_beats_nothing)
     expect_everywhere(w, "sale", "confirmed");
     expect_everywhere(w, "session", "confirmed");
     close_lab(&l);
+}
+
+GB_TEST(revert, an_old_write_that_nobody_could_confirm_beats_nothing)
+{
+    revert_to_an_old_write(t, 0);
+}
+
+/* A short clock of any width would take one of these ages for negative. */
+GB_TEST(revert, an_old_write_beats_nothing_after_hours_or_months)
+{
+    for (uint32_t bits = 15; bits <= 24; bits++) {
+        revert_to_an_old_write(t, (UINT64_C(1) << bits) * WORLD_S);
+    }
 }
 
 static bool has_full_summary(world *w, void *user)
