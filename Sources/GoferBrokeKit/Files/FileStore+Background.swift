@@ -10,7 +10,7 @@ private struct FileWatcher: GossipHandler {
 
     func changed(_ change: DeltaChange, on node: any ClusterNode) {
         guard let name = change.key.string, FileStore.isText(name, sizes: 1...255) else { return }
-        self.store?.noteChange(of: [change.key])
+        self.store?.noteRecord(change)
     }
 }
 
@@ -63,6 +63,18 @@ extension FileStore {
         }
     }
 
+    func noteRecord(_ change: DeltaChange) {
+        self.state.withLock { state in
+            guard !state.isStopped else { return }
+            if change.delta == nil {
+                state.dropUnlistedOwners([change.owner], of: change.key)
+            } else {
+                state.unlistedOwners[change.key, default: []].insert(change.owner)
+            }
+        }
+        self.noteChange(of: [change.key])
+    }
+
     func noteChange(of names: [DeltaLabel]) {
         self.state.withLock { state in
             guard !state.isStopped else { return }
@@ -105,10 +117,13 @@ extension FileStore {
     /// Returns whether nothing is left to do for the name.
     private func reconcile(_ name: DeltaLabel, members: [Member]) async throws -> Bool {
         let own = self.record(of: name)
-        self.state.withLock { $0.waiting[name] = nil }
+        self.state.withLock { state in
+            state.waiting[name] = nil
+            state.dropUnlistedOwners(members.lazy.map(\.name), of: name)
+        }
         guard let view = self.view(of: name, members: members) else {
             try await self.gossip(nil, for: name)
-            self.state.withLock { if !$0.changedNames.contains(name) { $0.forget(name) } }
+            self.state.withLock { $0.forget(name) }
             return true
         }
         self.noteRevision(view.history.highestRevision)
@@ -130,6 +145,7 @@ extension FileStore {
             throw error
         }
         try await self.gossip(self.record(of: name), for: name)
+        if isRemoved { self.state.withLock { $0.forget(name) } }
         guard let content, self.record(of: name)?.state == .partial else { return true }
         self.queueDownload(of: content, view)
         return false
@@ -222,5 +238,12 @@ extension FileStore {
         )
         self.noteChange(of: content)
         return nil
+    }
+}
+
+extension FileStore.State {
+    fileprivate mutating func dropUnlistedOwners(_ owners: some Sequence<String>, of name: DeltaLabel) {
+        self.unlistedOwners[name]?.subtract(owners)
+        if self.unlistedOwners[name]?.isEmpty == true { self.unlistedOwners[name] = nil }
     }
 }

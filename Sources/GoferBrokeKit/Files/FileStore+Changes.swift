@@ -130,8 +130,9 @@ extension FileStore.State {
         }
     }
 
-    /// Drops a name of which no member has a record. A feed that never reported it has nothing to say about it.
+    /// Drops a name that has no file, until one of its records changes. A feed that never reported it has nothing to say about it.
     mutating func forget(_ name: DeltaLabel) {
+        guard !self.changedNames.contains(name), self.unlistedOwners[name] == nil else { return }
         self.names.remove(name)
         for id in Array(self.feeds.keys) where self.feeds[id]?.reported[name] == nil {
             self.feeds[id]?.pending.remove(name)

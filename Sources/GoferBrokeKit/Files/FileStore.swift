@@ -38,8 +38,10 @@ public final class FileStore: Sendable {
         /// The sizes of unfinished uploads, by path.
         var uploadSizes: [String: Int] = [:]
         var uploadCount = 0
-        /// Every name of which some member has a record.
+        /// Every name of which some member has a record, except the removed ones for which nothing is left to do.
         var names: Set<DeltaLabel> = []
+        /// The owners of a name's records that no reconciliation has found among the members yet. Values can arrive first.
+        var unlistedOwners: [DeltaLabel: Set<String>] = [:]
         var changedNames: Set<DeltaLabel> = []
         var failures: [DeltaLabel: Failure] = [:]
         var failureCount = 0
