@@ -19,6 +19,7 @@
 #include "runtime/handoff/pending.h"
 #include "runtime/handoff/event_queue.h"
 #include "monitor/problems/conditions.h"
+#include "node/footprint.h"
 #include "node/joins.h"
 #include "node/seed_files.h"
 #include "store/store.h"
@@ -326,6 +327,7 @@ struct gb_node {
     gb_own_network own;
     gb_problem_checks checks;
     gb_own_size_watch own_size;
+    gb_footprint footprint;
     gb_node_joins joins;
     struct gb_seed_files *seed_files; /* NULL: the node has none */
     gb_conn_set net;

@@ -14,6 +14,7 @@
 #include "node/client_answers.h"
 #include "node/cluster_config.h"
 #include "node/detection.h"
+#include "node/footprint.h"
 #include "node/hook.h"
 #include "node/inspection.h"
 #include "node/metrics.h"
@@ -284,6 +285,7 @@ static void node_keep_socket(gb_node *node, gb_time_us now)
 
 static gb_err node_start(gb_node *node)
 {
+    node->footprint.check_at = UINT64_MAX;
     gb_err err = gb_timer_open(&node->timer, node->loop, node_on_timer);
     if (err == GB_OK) {
         err = gb_node_start_listener(node, &node->member_door, GB_ROLE_MEMBER);
@@ -526,6 +528,7 @@ static void node_publish_stats(gb_node *node, gb_time_us now)
         return;
     }
     gb_node_set_clock(node); /* often enough to follow a clock that was set */
+    gb_node_follow_footprint(node, now);
     gb_engine_stats stats;
     gb_engine_read_stats(node->engine, &stats);
     if (pthread_mutex_trylock(&node->stats_mutex) != 0) {
@@ -559,6 +562,7 @@ static void node_set_timer(gb_node *node, gb_time_us now)
     at = earlier(at, node->config_at);
     at = earlier(at, gb_node_checks_deadline(node));
     at = earlier(at, node->socket_at);
+    at = earlier(at, node->footprint.check_at);
     at = earlier(at, gb_inspector_deadline(&node->inspection.inspector));
     if (node->is_stats_dirty) {
         at = earlier(at, node->stats_at + STATS_AGE_MAX_US);
@@ -642,6 +646,9 @@ static void node_on_timer(gb_timer *timer, gb_time_us now)
     }
     if (now >= node->socket_at) {
         node_keep_socket(node, now);
+    }
+    if (now >= node->footprint.check_at) {
+        gb_node_follow_footprint(node, now);
     }
     gb_inspector_run(&node->inspection.inspector, now);
     gb_node_mark_dirty(node);

@@ -53,6 +53,7 @@ typedef struct store_journal {
     int fd; /* -1: there has been no shared value, so there is no file */
     uint64_t size;
     uint64_t compact_at; /* size from which the journal is written anew */
+    uint64_t live_size;  /* at most so much of the file was live when `compact_at` was planned */
     /* Only the job uses these two while it runs. */
     bool has_gap;                  /* a compaction in place is unfinished */
     store_contents incompressible; /* when the latest one found nothing to remove */
@@ -114,9 +115,10 @@ struct gb_store {
     gb_time_us synced_at;
 };
 
-/* The journal was just written anew, or read: of this size, all of it live. */
+/* The journal is rewritten when it has twice the size of its live entries. */
 static inline void store_plan_compaction(store_journal *journal, uint64_t live_size)
 {
+    journal->live_size = live_size;
     journal->compact_at =
         2 * live_size > GB_JOURNAL_COMPACT_MIN ? 2 * live_size : GB_JOURNAL_COMPACT_MIN;
 }

@@ -10,6 +10,7 @@
 #include "platform/alloc.h"
 #include "platform/hints.h"
 #include "state/map.h"
+#include "state/own_size.h"
 #include "store/job.h"
 
 #define SNAPSHOT_PREFETCH_DISTANCE 8
@@ -64,6 +65,11 @@ static void snapshot_own(const gb_store *store, snapshot *s)
 {
     gb_map *map = gb_engine_map(store->engine);
     const gb_participant *self = gb_map_find(map, gb_slice_make(store->name, store->name_size));
+    /* A new generation has had no memory to take over all values, so its lane lacks some. */
+    if (self != NULL && gb_map_is_held(self, GB_LANE_USER)) {
+        s->err = GB_ENOMEM;
+        return;
+    }
     gb_record *record = self == NULL ? NULL : gb_map_first(self, GB_LANE_USER);
     for (; record != NULL; record = record->newer) {
         bool is_outdated = gb_map_waiting_get(map, GB_LANE_USER, gb_record_group(record),
@@ -90,6 +96,16 @@ gb_err gb_store_snapshot(const gb_store *store, gb_journal_kind kind, gb_journal
         snapshot_own(store, &s);
     }
     return s.err;
+}
+
+uint64_t gb_store_live_size(const gb_store *store, gb_journal_kind kind)
+{
+    /* With too low a size, each rewrite would make the next one due. */
+    _Static_assert(offsetof(gb_record, bytes) >= GB_JOURNAL_ENTRY_FIXED_SIZE,
+                   "an own value counts at least as much as its entry takes");
+    return kind == GB_JOURNAL_SHARED
+               ? gb_shared_stored_size(store->engine, GB_JOURNAL_ENTRY_FIXED_SIZE)
+               : gb_map_own_size(gb_engine_map(store->engine));
 }
 
 /* The records are scattered in memory, so cache misses would take most of a walk's time. */

@@ -19,6 +19,9 @@ typedef struct gb_journal_snapshot {
 
 /* On the loop. `out` needs gb_journal_snapshot_deinit also after an error. Errors: GB_ENOMEM. */
 gb_err gb_store_snapshot(const gb_store *store, gb_journal_kind kind, gb_journal_snapshot *out);
+/* On the loop, without a walk. It is about the size that a snapshot would have, or more: it counts
+ * transient values too. */
+uint64_t gb_store_live_size(const gb_store *store, gb_journal_kind kind);
 /* A zeroed snapshot is allowed. */
 void gb_journal_snapshot_deinit(gb_journal_snapshot *snapshot);
 

@@ -305,12 +305,26 @@ static void store_finish_drops(gb_store *store)
     }
 }
 
+/* Brings the rewrite of a journal forward if its values have shrunk. */
+static void store_replan_compactions(gb_store *store)
+{
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
+        store_journal *journal = &store->journals[kind];
+        uint64_t live_size = gb_store_live_size(store, journal->kind);
+        bool is_due = journal->size >= journal->compact_at;
+        if (live_size < journal->live_size && !is_due) {
+            store_plan_compaction(journal, live_size);
+        }
+    }
+}
+
 static void on_job_done(void *user)
 {
     gb_store *store = user;
     const store_journal *own = &store->journals[GB_JOURNAL_OWN];
     const store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
     gb_store_job_finish(store);
+    store_replan_compactions(store);
     store_finish_drops(store);
     int result = own->status != 0 ? own->status : shared->status;
     if ((own->job.needs_rewrite || shared->job.needs_rewrite) && store->is_syncing) {
@@ -457,6 +471,15 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
     }
     journal->change_count++;
     store_schedule(store, GB_JOURNAL_SYNC_MS);
+}
+
+void gb_store_follow_live_size(gb_store *store)
+{
+    /* A running job may plan the next rewrite, so this is done when it ends. */
+    if (!store->worker.is_busy) {
+        store_replan_compactions(store);
+        store_schedule(store, GB_JOURNAL_SYNC_MS);
+    }
 }
 
 void gb_store_rewrite(gb_store *store)

@@ -17,8 +17,9 @@
  * Opening, writing the generation and finishing block. Everything else is the loop's and does not:
  * bytes are collected for at most GB_JOURNAL_SYNC_MS and written by the store's own thread. On a
  * full disk the changes that fit are written (backlog.h), and the rest is retried. The journal is
- * written anew from the map when it has grown to twice what it was then, or when more waited than
- * GB_JOURNAL_BUFFER_MAX. If the disk is full, it is compacted in place instead (compact.h).
+ * written anew from the map when it has twice the least size that its values have had since the
+ * last time, or when more waited than GB_JOURNAL_BUFFER_MAX. If the disk is full, it is compacted
+ * in place instead (compact.h).
  *
  * The same thread writes `shared` in the same way, except that it keeps the order of the changes on
  * a full disk too. That file always holds the state after some prefix of them. */
@@ -94,6 +95,9 @@ gb_transients *gb_store_transients(gb_store *store);
 void gb_store_changed(gb_store *store, const gb_record *record, gb_transient_step step);
 /* The engine has a new winner among the shared values. After a purge the file is rewritten. */
 void gb_store_shared_changed(gb_store *store, const gb_record *record);
+/* Rewrites a journal whose values have shrunk enough. Call it now and then, because the store does
+ * not hear of values that expire. */
+void gb_store_follow_live_size(gb_store *store);
 /* Writes both journals again from the engine, which has changed values without reporting them. */
 void gb_store_rewrite(gb_store *store);
 /* Saves copies of these shared values, before any later change reaches `shared`. If that fails, the

@@ -20,7 +20,9 @@ typedef struct gb_allocator {
     void (*free)(void *user, void *memory);
 } gb_allocator;
 
-/* malloc, realloc and free of the C library. Static storage, safe for all threads. */
+/* malloc, realloc and free of the C library. Static storage, safe for all threads. When the data of
+ * a node with this allocator has shrunk by an eighth of the process's resident memory, the node
+ * calls malloc_trim (glibc) or mi_collect (mimalloc) once. With any other it calls neither. */
 GB_EXTERN const gb_allocator *gb_allocator_default(void);
 
 #endif

@@ -83,6 +83,12 @@ void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_re
     }
 }
 
+uint64_t gb_shared_stored_size(const gb_engine *e, uint64_t overhead)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    return v != NULL ? v->record_bytes + overhead * v->table.count : 0;
+}
+
 void gb_engine_save_shared(const gb_engine *e, gb_time_us now,
                            bool (*visit)(void *user, const gb_delta *delta), void *user)
 {

@@ -17,6 +17,8 @@ void gb_shared_observe(gb_engine *e, gb_shared_observer *observer, void *user);
 /* Visits every record that must be stored, until `visit` returns false. On the engine's thread. */
 void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
                              void *user);
+/* The size of the groups, keys and values of those records, plus `overhead` for each. */
+uint64_t gb_shared_stored_size(const gb_engine *e, uint64_t overhead);
 
 /* Values that the node is about to remove although it holds no later write or deletion of their
  * keys. The array is lent for the call; a record may be referenced. Must not call the engine. */

@@ -160,6 +160,7 @@ static bool count_write(gb_shared_values *v, const gb_record *record, int sign)
 {
     const gb_write write = gb_write_view(record);
     uint64_t one = (uint64_t)(int64_t)sign;
+    v->record_bytes += one * ((uint64_t)record->group_size + record->key_size + record->value_size);
     v->tombstone_count += write.type == GB_VALUE_TOMBSTONE ? one : 0;
     v->bookkeeping_weight += gb_write_is_bookkeeping(&write) ? one * gb_values_weight(&write) : 0;
     v->hidden_count += gb_lifetime_is_hidden(record) ? one : 0;

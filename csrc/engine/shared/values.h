@@ -71,6 +71,7 @@ typedef struct gb_shared_values {
 
     uint64_t key_count;
     uint64_t bytes;
+    uint64_t record_bytes; /* the groups, keys and encoded writes of all entries */
     uint64_t tombstone_count;
     uint64_t hidden_count;
     uint64_t bookkeeping_weight; /* see gb_values_weight */

@@ -21,6 +21,7 @@ static void check_entries(const gb_engine *e, const gb_shared_values *v)
     }
     GB_ASSERT(count == v->table.count && count <= GB_SHARED_ENTRIES_MAX);
     GB_ASSERT(counted.key_count == v->key_count && counted.bytes == v->bytes);
+    GB_ASSERT(counted.record_bytes == v->record_bytes);
     GB_ASSERT(counted.tombstone_count == v->tombstone_count);
     GB_ASSERT(counted.hidden_count == v->hidden_count);
     GB_ASSERT(counted.bookkeeping_weight == v->bookkeeping_weight);

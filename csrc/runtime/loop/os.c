@@ -12,9 +12,14 @@
 #include <netinet/tcp.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
+#ifdef __GLIBC__
+#include <malloc.h>
+#endif
 #ifndef __linux__
 #include <sys/ucred.h>
 #include <sys/un.h>
@@ -306,4 +311,59 @@ void gb_os_keep_loaded(void)
     if (dlopen(self.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE) == NULL) {
         (void)dlerror(); /* the library is part of the executable */
     }
+}
+
+#ifdef __linux__
+
+#define SWEEP_BLOCK_SIZE ((size_t)256 * 1024)
+
+/* NULL unless the host has linked mimalloc. */
+__attribute__((weak, visibility("default"))) void mi_collect(bool force);
+
+/* mi_collect of mimalloc 2.0 keeps the free pages of each 32 MiB segment that still has a block.
+ * So this allocates the free space, discards its pages, and frees it again. */
+static void sweep_heap(size_t size)
+{
+    size_t page_size = (size_t)sysconf(_SC_PAGESIZE);
+    void *latest = NULL; /* each block begins with the address of the one before */
+    for (size_t i = 0; i < size / SWEEP_BLOCK_SIZE; i++) {
+        uint8_t *block = malloc(SWEEP_BLOCK_SIZE);
+        if (block == NULL) {
+            break;
+        }
+        size_t skipped = -(uintptr_t)block % page_size;
+        (void)madvise(block + skipped, (SWEEP_BLOCK_SIZE - skipped) / page_size * page_size,
+                      MADV_DONTNEED);
+        memcpy(block, &latest, sizeof latest);
+        latest = block;
+    }
+    while (latest != NULL) {
+        void *block = latest;
+        memcpy(&latest, block, sizeof latest);
+        free(block);
+    }
+}
+
+#endif
+
+/* A static link must not get glibc's malloc beside the host's own. */
+#ifdef __GLIBC__
+#pragma weak malloc_trim
+#endif
+
+void gb_os_trim_heap(size_t freed_size)
+{
+    (void)freed_size;
+#ifdef __linux__
+    if (mi_collect != NULL) {
+        mi_collect(true); /* takes back the blocks that other threads have freed */
+        sweep_heap(freed_size);
+        mi_collect(true);
+    }
+#endif
+#ifdef __GLIBC__
+    if (malloc_trim != NULL) {
+        (void)malloc_trim(0);
+    }
+#endif
 }

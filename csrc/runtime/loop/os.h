@@ -57,6 +57,13 @@ void gb_os_resume_search(unsigned long saved);
  * or a callback may outlive the host's last call. */
 void gb_os_keep_loaded(void);
 
+/* Asks malloc to give its free pages back to the system, if it is one that keeps them: glibc's or
+ * mimalloc. `freed_size` is about how much that is. It changes no setting. Its time grows with the
+ * heap of the whole process. mimalloc has a heap for each thread, and looks only at the caller's
+ * and at those of threads that have ended.
+ */
+void gb_os_trim_heap(size_t freed_size);
+
 /* How many of the machine's `core_count` cores this process may run on. */
 uint32_t gb_os_usable_cores(uint32_t core_count);
 
