@@ -53,6 +53,26 @@ class MajorityTests(SharedCase):
         failed = a.ask("set", "g", "k", "v", "--wait", "majority", "--json")
         self.assertEqual((failed.json["receipt"]["dead"], failed.error_json["code"]), (2, "not_visible"))
 
+    def test_commands_warn_if_the_others_have_left_and_nobody_confirmed(self):
+        a = self.place.found("a", *self.directory("a"))
+        for done in self.changes(a, "majority"):
+            self.assertEqual((done.code, done.error), (0, ""), "a cluster of one has no other copies to miss")
+        b, c = (self.place.join(name, a, arguments=self.directory(name)) for name in "bc")
+        self.assert_exit(a.ask("wait", "--members", "3", "--synced"), 0)
+        self.assert_exit(c.ask("leave"), 0)
+        wait_until(lambda: a.status_of("c") == "left", "c has left")
+        for done in self.changes(a, "majority"):
+            self.assertEqual((done.code, done.error), (0, ""), "b has a copy")
+        self.assert_exit(b.ask("leave"), 0)
+        wait_until(lambda: a.status_of("b") == "left", "b has left")
+        for whom in ("majority", "all"):
+            for done in self.changes(a, whom):
+                self.assertEqual((done.code, done.error.count("2 members have left"), "--wait N" in done.error), (0, 1, True), done)
+        for words in (("shared", "set", "g", "k", "v"), ("file", "put", self.place.file("content", "text"))):
+            done = a.ask(*words, "--wait", "majority", "--json")
+            self.assertEqual((done.code, done.error, done.json["receipt"]["left"]), (0, "", 2))
+            self.assert_exit(a.ask(*words, "--wait", "1"), 1, "only 0 of the 1 required")
+
     def test_a_seed_that_restarts_without_its_members_is_no_majority(self):
         a = self.place.found("a", *self.directory("a"))
         self.assert_exit(a.ask("set", "g", "k", "v", "--wait", "majority"), 0)

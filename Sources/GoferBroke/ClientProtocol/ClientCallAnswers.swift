@@ -81,16 +81,22 @@ package struct ReceiptAnswer: Codable, Sendable, Hashable {
     package var missing: [String: String] = [:]
     /// The number of dead members that were left out. Nil if there are none.
     package var dead: Int?
+    /// The number of members that have left, if the receipt is complete without any confirmation. Nil otherwise, or if there are none.
+    package var left: Int?
     /// The number of other members that a majority needed. Nil for other waits.
     package var needed: Int?
 
     private enum CodingKeys: String, CodingKey {
-        case complete, confirmed, missing, dead, needed
+        case complete, confirmed, missing, dead, left, needed
         case tooOld = "too_old"
     }
 }
 
 extension ReceiptAnswer {
+    package init(isComplete: Bool) {
+        self.init(complete: isComplete)
+    }
+
     init(_ receipt: Receipt) {
         self.init(
             complete: receipt.isComplete,
@@ -98,6 +104,7 @@ extension ReceiptAnswer {
             tooOld: receipt.tooOld.sorted(),
             missing: receipt.missing.mapValues { ClientFailure.Code($0).rawValue },
             dead: receipt.deadCount > 0 ? receipt.deadCount : nil,
+            left: receipt.leftCount > 0 ? receipt.leftCount : nil,
             needed: receipt.neededForMajority
         )
     }
@@ -111,6 +118,7 @@ extension ReceiptAnswer {
             tooOld: Set(self.tooOld).union(earlier.tooOld).sorted(),
             missing: earlier.missing.merging(self.missing) { first, _ in first },
             dead: [self.dead, earlier.dead].compactMap(\.self).max(),
+            left: [self.left, earlier.left].compactMap(\.self).max(),
             needed: [self.needed, earlier.needed].compactMap(\.self).max()
         )
     }

@@ -30,6 +30,9 @@ public struct Visibility: Sendable, Hashable {
     ///
     /// It fails on the smaller side of a partition. It is no consensus: a failure does not undo the write, and a concurrent write can
     /// replace the value.
+    ///
+    /// A node that stops in an orderly way has left, so the last running node is a majority by itself; see ``Receipt/leftCount``.
+    /// In a cluster of fixed size, ``atLeast(_:)`` always requires other copies.
     public static let majority = Visibility(filter: .live, quota: .majority)
 
     /// Any `count` other members. The count must not be negative.
@@ -60,6 +63,11 @@ public struct Receipt: Sendable, Hashable {
     ///
     /// It is 0 for a client whose node runs release 0.6 or earlier.
     public let deadCount: Int
+    /// If the receipt of a write is complete although no other member confirmed it: the members that have left. Otherwise 0.
+    ///
+    /// Above 0, this node may have the only copy, and those members may return without it. It is 0 for a client whose node runs
+    /// release 0.7 or earlier.
+    public internal(set) var leftCount = 0
     /// The other members that ``Visibility/majority`` needed. Nil for other receipts.
     package let neededForMajority: Int?
 

@@ -139,23 +139,14 @@ package struct FileAnswer: Codable, Sendable {
     }
 }
 
-/// The members that hold a file, in the form of the receipt of `set`.
-package struct FileReceipt: Codable, Sendable {
-    package var complete: Bool
-    package var confirmed: [String]
-    package var tooOld: [String]
-    package var missing: [String: String]
-    package var dead: Int?
-    package var needed: Int?
-
-    private enum CodingKeys: String, CodingKey {
-        case complete, confirmed, missing, dead, needed
-        case tooOld = "too_old"
-    }
-
-    init(_ receipt: FileStore.HolderReceipt) {
-        (self.complete, self.confirmed, self.tooOld) = (receipt.isComplete, receipt.confirmed, receipt.tooOld)
+extension ReceiptAnswer {
+    /// The members that hold a file, in the form of the receipt of `set`.
+    init(holders receipt: FileStore.HolderReceipt) {
+        self.init(isComplete: receipt.isComplete)
+        self.confirmed = receipt.confirmed
+        self.tooOld = receipt.tooOld
         self.dead = receipt.deadCount > 0 ? receipt.deadCount : nil
+        self.left = receipt.leftCount > 0 ? receipt.leftCount : nil
         self.needed = receipt.neededForMajority
         self.missing = receipt.missing.mapValues { ClientFailure(GoferBrokeError(code: $0, operation: "", reason: "")).code.rawValue }
     }
@@ -180,7 +171,7 @@ package struct FileFacts: Codable, Sendable {
     package var partialHolders: [String]
     package var localSize: Int
     /// Only in the answer to `wait`.
-    package var receipt: FileReceipt?
+    package var receipt: ReceiptAnswer?
 
     private enum CodingKeys: String, CodingKey {
         case name, id, size, pin, holders, receipt

@@ -149,7 +149,7 @@ package final class FileService: Sendable {
         let timeout = Duration.milliseconds(try Self.required(request.timeoutMilliseconds, "timeout_ms"))
         let receipt = try await self.store.waitForHolders(holders, of: self.version(request), timeout: timeout)
         var facts = FileFacts(try self.version(request))
-        facts.receipt = FileReceipt(receipt)
+        facts.receipt = ReceiptAnswer(holders: receipt)
         return facts
     }
 

@@ -42,6 +42,10 @@ extension FileStore {
         public let isComplete: Bool
         /// The members that were not asked because this node considers them dead. With a pin, only those with the tag count.
         public internal(set) var deadCount = 0
+        /// If the receipt is complete although no other member holds the file: the members that have left. Otherwise 0.
+        ///
+        /// With a pin, only those with the tag count. Above 0, this node may have the only copy.
+        public internal(set) var leftCount = 0
         /// The other members that ``Holders/majority`` needed. Nil for other receipts.
         package var neededForMajority: Int?
     }
@@ -85,9 +89,10 @@ extension FileStore {
             let order = candidates.map { ($0, self.runtime.random()) }.sorted { $0.1 < $1.1 }.map(\.0)
             let wait = HolderWait(candidates: order, count: majority ?? holders.count, isPinned: view.record.pin != nil)
             var receipt = try await self.follow(wait, of: view, until: deadline)
-            var dead = view.record.pin.map { MemberFilter.tag($0.tag, $0.value) } ?? .live
-            dead.statuses = [.dead]
-            receipt.deadCount = members.count(where: dead.matches)
+            receipt.deadCount = Self.others(in: members, pinnedBy: view.record.pin, with: [.dead]).count
+            if receipt.isComplete, receipt.confirmed.isEmpty {
+                receipt.leftCount = Self.others(in: members, pinnedBy: view.record.pin, with: [.left]).count
+            }
             receipt.neededForMajority = majority
             return receipt
         }
@@ -130,9 +135,11 @@ extension FileStore {
         }
     }
 
-    /// The other live members that have the pin's tag, or all of them without a pin.
-    private static func others(in members: [Member], pinnedBy pin: Pin?) -> [Member] {
-        members.filter { !$0.isSelf && (pin.map { MemberFilter.tag($0.tag, $0.value) } ?? .live).matches($0) }
+    /// The other members that have the pin's tag, or all of them without a pin. By default, only the live ones.
+    private static func others(in members: [Member], pinnedBy pin: Pin?, with statuses: Set<Member.Status>? = nil) -> [Member] {
+        var filter = pin.map { MemberFilter.tag($0.tag, $0.value) } ?? .live
+        filter.statuses = statuses
+        return members.filter { !$0.isSelf && filter.matches($0) }
     }
 
     // MARK: Leaving

@@ -31,7 +31,7 @@ struct BatchSender {
     private var refusal: ClientFailure?
     private var syncRequest: (any ClientRequestMessage)?
     /// For all lines so far.
-    private var receipt: ReceiptAnswer?
+    private(set) var receipt: ReceiptAnswer?
 
     /// Connects. With `--sync`, it throws if the node cannot store changes.
     init(_ verb: ClientVerb, change: ChangeOptions, client: ClientOptions) throws(CommandFailure) {
@@ -113,9 +113,6 @@ struct BatchSender {
         guard let wait, let receipt else { return "" }
         return ReceiptText.lines(ofMany: receipt, wait: wait)
     }
-
-    /// The most dead members that any line has left out.
-    var deadCount: Int? { self.receipt?.dead }
 
     /// Why `--wait` has failed, if it has.
     var shortfall: String? {

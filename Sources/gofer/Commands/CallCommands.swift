@@ -143,7 +143,7 @@ struct EventCommand: ParsableCommand {
         guard !receipt.confirmed.isEmpty else {
             throw CommandFailure(.failed, .incomplete, "every selected member is too old for user events")
         }
-        if !self.client.json { ReceiptText.warn(ofDead: receipt.dead) }
+        if !self.client.json { ReceiptText.warn(about: receipt) }
     }
 }
 

@@ -17,6 +17,8 @@ struct ChangeOptions: ParsableArguments {
             "Return only when all other live members, a majority, or this many others have the change. Otherwise name those that lack it "
                 + "and exit with 1; the change stays in effect. Members that are dead or too old to confirm do not fail all, so it also "
                 + "succeeds on a node that is cut off. A majority is more than half of the members that have not left, including dead ones. "
+                + "A stopped node has left, so the last one is a majority alone, with a warning. In a cluster of fixed size give a "
+                + "number instead: 1 for three nodes, 2 for five. "
                 + "A node that has just started first waits until it has joined, and for a shared value until it is synced.",
             valueName: "all|majority|n"
         ),
@@ -39,7 +41,7 @@ struct ChangeOptions: ParsableArguments {
         let isMany = message.verb == .sharedDeleteMany
         let isTimed = !isMany || (client.timeout != nil && message.wait == nil)
         let (answer, payload) = try self.ask(message, Answer.self, in: session, isTimed: isTimed)
-        if !client.json, answer.receipt?.complete == true { ReceiptText.warn(ofDead: answer.receipt?.dead) }
+        if !client.json { ReceiptText.warn(about: answer.receipt) }
         if isMany, let wait = message.wait, let receipt = answer.receipt {
             try client.print(payload) { _ in done(answer) + ReceiptText.lines(ofMany: receipt, wait: wait) }
             if receipt.complete { return }
@@ -95,9 +97,13 @@ struct ChangeOptions: ParsableArguments {
 /// Receipts as people read them.
 enum ReceiptText {
     /// Warns of the members that a complete receipt left out, if there are any.
-    static func warn(ofDead count: Int?) {
-        guard let count else { return }
-        Console.complain("gofer: warning: did not wait for \(self.dead(count))")
+    static func warn(about receipt: ReceiptAnswer?) {
+        guard let receipt, receipt.complete else { return }
+        if let count = receipt.dead { Console.complain("gofer: warning: did not wait for \(self.dead(count))") }
+        if let count = receipt.left {
+            let cause = "\(InfoText.count(count, "member")) \(count == 1 ? "has" : "have") left and no other confirmed the change"
+            Console.complain("gofer: warning: \(cause), so this node may have the only copy; to require N other copies, use --wait N")
+        }
     }
 
     /// The same as the end of an error message, because a failure prints only one line.

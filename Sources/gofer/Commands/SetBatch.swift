@@ -45,7 +45,7 @@ struct SetBatch {
     /// Returns at the end of the input. It throws if any line has failed.
     mutating func run(_ input: LineReader) throws(CommandFailure) {
         defer { self.typeChanges.warn() }
-        defer { if !self.isJSON, self.sender.shortfall == nil { ReceiptText.warn(ofDead: self.sender.deadCount) } }
+        defer { if !self.isJSON { ReceiptText.warn(about: self.sender.receipt) } }
         // Lines are sent as soon as they are read, so that the input may be a pipe that stays open.
         self.wait(for: input)
         while let lines = try input.nextLines() {

@@ -68,7 +68,7 @@ struct FileCommand: ParsableCommand {
             let file = try FileCommand.transfer("published", self.client) {
                 try $0.put(self.path, name: name, pin: pin, wait: wait, bar: $1)
             }
-            if !self.client.json, file.receipt?.complete == true { ReceiptText.warn(ofDead: file.receipt?.dead) }
+            if !self.client.json { ReceiptText.warn(about: file.receipt) }
             guard let wait, file.receipt?.complete != true else { return }
             var causes: [String] = []
             if let needed = wait.count ?? file.receipt?.needed {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +20,18 @@ func TestMajority(t *testing.T) {
 	receipt, err = a.SetShared(ctx, "g", "k", "v", &WriteOptions{Wait: Majority})
 	fails(t, err, ErrIncomplete)
 	equal(t, receipt.Dead, 1)
+}
+
+func TestMajorityOfOne(t *testing.T) {
+	ctx, a, _, node := twoNodes(t)
+	events, err := a.Events(ctx)
+	check(t, err)
+	check(t, errorOf(events.Next()))
+	check(t, node.process.Signal(os.Interrupt))
+	until(t, events, func(e Event) bool { return e.Kind == "member_left" })
+	receipt, err := a.SetShared(ctx, "g", "k", "v", &WriteOptions{Wait: Majority})
+	check(t, err)
+	equal(t, []int{len(receipt.Confirmed), receipt.Left}, []int{0, 1})
 }
 
 func TestSharedValues(t *testing.T) {

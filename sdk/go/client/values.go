@@ -78,6 +78,9 @@ type Receipt struct {
 	// Dead counts the members that were left out because the node considers them dead. They may be running
 	// behind a partition. Nodes of release 0.6 and earlier report none.
 	Dead int `json:"dead,omitempty"`
+	// Left counts the members that have left, if a change is Complete although no member confirmed it. The node
+	// may then have the only copy. Nodes of release 0.7 and earlier report none.
+	Left int `json:"left,omitempty"`
 }
 
 func (r *Receipt) err() error {
@@ -97,6 +100,9 @@ const AllMembers = -1
 // Majority as WriteOptions.Wait means more than half of the members that have not left, including the node and dead
 // members. It is no consensus: a concurrent write can still replace the value. A node of release 0.6 or earlier
 // answers ErrBadRequest and changes nothing.
+//
+// A stopped node has left, so the last one is a majority alone; see Receipt.Left. In a cluster of fixed size, use a
+// number instead.
 const Majority = -1 << 31
 
 // WriteOptions are the options of Set, Delete, SetShared and DeleteShared. They may be nil.

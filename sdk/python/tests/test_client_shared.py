@@ -20,6 +20,15 @@ class SharedValues(ClientTest):
         self.assertEqual(client.set_shared("g", "k", 2, wait="all").dead, 1)
         self.assertRaises(gb.IncompleteError, client.set_shared, "g", "k", 3, wait="majority")
 
+    def test_a_majority_of_one_counts_the_members_that_have_left(self):
+        first = self.start("a")
+        self.start("b", seed=first)
+        client = self.client("b")
+        self.assertEqual(client.set_shared("g", "k", 1, wait="majority").left, 0)
+        self.client("a").leave()
+        self.until(lambda: any(member.status == gb.Status.LEFT for member in client.members()))
+        self.assertEqual(client.set_shared("g", "k", 2, wait="majority").left, 1)
+
     def test_set_read_watch_and_delete(self):
         a, b = self.two_clients()
         self.assertEqual(b.set_shared("g", "k", -7, type=T.INT16, ttl=3600, wait="all").answers, {"a": b""})

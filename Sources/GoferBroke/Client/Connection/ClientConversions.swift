@@ -139,6 +139,7 @@ extension Receipt {
             missing: missing,
             isComplete: answer.complete,
             deadCount: answer.dead ?? 0,
+            leftCount: answer.left ?? 0,
             neededForMajority: answer.needed
         )
     }

@@ -173,7 +173,13 @@ extension ClusterNode {
     func confirm(_ call: Call) async throws(GoferBrokeError) -> Receipt {
         // `open` selects the members of a service by itself, so the core cannot put that off until they are known.
         if call.filter.service != nil { try await self.requireSynced(timeout: call.timeout) }
-        return try await self.open(call).receipt()
+        var receipt = try await self.open(call).receipt()
+        if receipt.isComplete, receipt.confirmed.isEmpty {
+            var left = call.filter
+            left.statuses = [.left]
+            receipt.leftCount = self.members(matching: left).count { !$0.isSelf }
+        }
+        return receipt
     }
 
     func open(_ call: Call) throws(GoferBrokeError) -> OpenCall {

@@ -166,9 +166,12 @@ class Report:
 
     `is_complete` says whether `needed` members succeeded, or without `needed`, all that run a release with calls.
     `dead` counts the members that a receipt or user event left out as dead. They may be running behind a partition.
+    `left` counts the members that have left, if a client's change is complete although no member confirmed it. The node may then
+    have the only copy. On an embedded node it is 0; there, `answers` is empty and `members()` lists them.
     """
 
     is_complete: bool
     answers: dict[str, bytes]
     errors: dict[str, Error]
     dead: int = field(default=0, compare=False)
+    left: int = field(default=0, compare=False)

@@ -226,7 +226,8 @@ def receipt(answer: Json) -> Report:
     fields = answer["receipt"]
     codes = dict.fromkeys(fields["too_old"], "peer_too_old") | fields["missing"]
     errors = {name: node_error(code) for name, code in codes.items()}
-    return Report(fields["complete"], dict.fromkeys(fields["confirmed"], b""), errors, fields.get("dead", 0))
+    answers = dict.fromkeys(fields["confirmed"], b"")
+    return Report(fields["complete"], answers, errors, fields.get("dead", 0), fields.get("left", 0))
 
 
 def complete_receipt(answer: Json) -> Report:
