@@ -73,12 +73,14 @@ VERBS = ADMINISTRATION | {
     "request": having(TOPICS, node="n1"), "query": TOPICS, "event": TOPICS, "emit": TOPICS,
     "serve": TOPICS, "serve_update": TOPICS,
     "answer": having(ALWAYS, call=1), "user_events": ([{}, {"name": "*"}], [{"name": "secret"}, *RESERVED_TOPICS]),
-    "services": SERVICES, "services_watch": SERVICES,
+    "services": SERVICES, "services_watch": SERVICES, "absent_drains": SERVICES,
     "announce": ([instance("cart")], [instance("prices"), instance("secret", id="cart")]), "announce_renew": ALWAYS,
     "withdraw": having(ALWAYS, id="cart-80"), "report_health": having(ALWAYS, id="cart-80", health="failing"),
 }
 ENDLESS = {"watch", "shared_watch", "services_watch", "user_events", "serve"}
-NOT_OVER_HTTP = {"announce", "announce_renew", "withdraw", "report_health", "capabilities", "backup", "reload", *SERVICE_COMMANDS}
+NOT_OVER_HTTP = {
+    "announce", "announce_renew", "withdraw", "report_health", "capabilities", "backup", "reload", "absent_drains", *SERVICE_COMMANDS,
+}
 ROUTES = {
     "/healthz": 200, "/readyz": 200, "/metrics": 200, "*": 200,
     "/v1/openapi.json": 403, "/v1/prometheus-targets": 403, "/v1/prometheus-service-targets": 403,
@@ -158,6 +160,14 @@ class ScopedTokenTests(AccessCase):
                 return exchange(client, verb, **fields)
 
         self.check_every_verb(ask)
+
+    def test_a_scoped_token_sees_only_the_absent_drains_of_its_services(self):
+        for service in ("cart", "secret"):
+            self.admin.ask(verb="announce", **instance(service, id=f"{service}-gone"))
+            self.assertIsNone(code(self.admin.ask(verb="services_drain", names=[f"{service}-gone"])))
+            self.admin.ask(verb="withdraw", id=f"{service}-gone")
+        for client, ids in ((self.admin, ["cart-gone", "secret-gone"]), (self.connect(), ["cart-gone"])):
+            self.assertEqual([item["id"] for item in exchange(client, "absent_drains")[:-1]], ids)
 
     def test_every_verb_over_http(self):
         def ask(verb, fields):

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Instances that last as long as a client's connection, and watches that outlast a restart of the node."""
 
+import re
+import shlex
 import signal
 import time
 
@@ -105,6 +107,52 @@ class AnnouncementTests(Case):
             client = self.start(*arguments)
         client.ask(verb="announce", instance=CART, health="healthy")
         self.assertEqual(instances(self.node), {"cart-8000": "draining"})
+
+    def test_a_drain_without_its_instance_is_listed_with_the_command_that_ends_it(self):
+        arguments = ["--data-directory", str(self.place.folder / "data")]
+        client = self.start(*arguments)
+        announced = [CART, CART | {"id": "-it's;odd"}, {"service": "web", "port": 80}]
+        for instance in announced:
+            client.ask(verb="announce", instance=instance)
+        self.assert_exit(self.place.gofer("services", "drain", "--node", self.node.socket, "--", "cart-8000", "-it's;odd", "web"), 0)
+        self.assertNotIn("absent_drains", self.node.ask("services", "--json").json)
+        self.assertEqual(self.node.ask("services").error, "")
+        interrupt(self.node)
+        client = self.start(*arguments)
+
+        drains = [{"service": "web"}, {"service": "cart", "id": "-it's;odd"}, {"service": "cart", "id": "cart-8000"}]
+        listed = self.node.ask("services", "--json")
+        self.assertEqual((listed.json, listed.error), ({"services": [], "absent_drains": [{"node": "n1"} | one for one in drains]}, ""))
+        self.assert_exit(self.node.ask("services", "web"), 2, "gofer services resume web")
+        self.assert_exit(self.node.ask("services", "other"), 2, "see gofer services")
+        self.assert_exit(self.node.ask("services", "remove", "cart-8000"), 2, "a drain of that name remains")
+        for words in re.findall(r"gofer services resume (.*)", self.node.ask("services").error):
+            self.assert_exit(self.place.gofer("services", "resume", "--node", self.node.socket, *shlex.split(words)), 0)
+        self.assertEqual(self.node.ask("services", "--json").json, {"services": []})
+        for instance in announced:
+            client.ask(verb="announce", instance=instance)
+        self.assertEqual(list(instances(self.node).values()), ["healthy"] * 3)
+
+    def test_the_drain_of_a_node_is_listed_until_an_instance_shows_it(self):
+        client = self.start()
+        self.assert_exit(self.node.ask("services", "drain"), 0)
+        self.assertEqual(self.node.ask("services", "--json").json["absent_drains"], [{"node": "n1"}])
+        self.assertIn('the drain of the whole node "n1"', self.node.ask("services").error)
+        client.ask(verb="announce", instance=CART)
+        self.assert_exit(self.node.ask("services", "resume", "cart-8000"), 0)
+        self.assertNotIn("absent_drains", self.node.ask("services", "--json").json)
+        client.ask(verb="withdraw", id="cart-8000")
+        self.assertEqual(self.node.ask("services", "--json").json["absent_drains"], [{"node": "n1"}], "an exception is no drain")
+
+    def test_only_json_lists_all_of_many_absent_drains(self):
+        client = self.start()
+        ids = [client.ask(verb="announce", instance=CART | {"port": port})["id"] for port in range(1, 151)]
+        self.assert_exit(self.node.ask("services", "drain", *ids), 0)
+        for one in ids:
+            client.ask(verb="withdraw", id=one)
+        self.assertEqual(len(self.node.ask("services", "--json").json["absent_drains"]), 150)
+        notes = self.node.ask("services").error
+        self.assertEqual((notes.count("gofer services resume"), notes.count("150 drains have no instance")), (20, 1))
 
 
 class ResumedWatchTests(Case):

@@ -180,6 +180,18 @@ extension ServiceDrain {
 
     fileprivate typealias Visitor = @convention(c) (UnsafeMutableRawPointer?, UnsafePointer<gb_service_change>?) -> Void
 
+    fileprivate static func listing(_ list: (Visitor, UnsafeMutableRawPointer) -> gb_err) throws(GoferBrokeError) -> [ServiceDrain] {
+        let visit: Visitor = { user, core in
+            guard let core = core?.pointee, let scope = Scope(rawValue: core.scope) else { return }
+            let rule = ServiceDrain(scope, name: core.name.text, isDrained: Int(core.kind) == GB_SERVICE_DRAIN, reason: core.output.text)
+            user?.assumingMemoryBound(to: [ServiceDrain].self).pointee.append(rule)
+        }
+        var rules: [ServiceDrain] = []
+        let err = withUnsafeMutablePointer(to: &rules) { list(visit, $0) }
+        try GoferBrokeError.check(err, "list drains")
+        return rules
+    }
+
     fileprivate func isFound(by find: (UInt8, gb_slice, Visitor, UnsafeMutableRawPointer) -> Void) -> Bool {
         let visit: Visitor = { user, _ in user?.storeBytes(of: true, as: Bool.self) }
         var name = self.name
@@ -342,6 +354,10 @@ struct NodeCatalog: Sendable {
         drain.isFound { scope, name, visit, user in _ = self.handle.withCore { gb_bridge_find_drain($0, scope, name, visit, user) } }
     }
 
+    func allRules() throws(GoferBrokeError) -> [ServiceDrain] {
+        try ServiceDrain.listing { visit, user in self.handle.withCore { gb_bridge_visit_drains($0, visit, user) } ?? GB_ECLOSED }
+    }
+
     func apply(_ change: ServiceChange) throws(GoferBrokeError) {
         try change.apply { change, info in self.handle.withCore { gb_bridge_change_services($0, change, info) } ?? GB_ECLOSED }
     }
@@ -363,6 +379,13 @@ extension EngineHandle {
 
     func hasRule(like drain: ServiceDrain) -> Bool {
         drain.isFound { gb_catalog_find_drain(self.engine, $0, $1, $2, $3) }
+    }
+
+    func allRules() throws(GoferBrokeError) -> [ServiceDrain] {
+        try ServiceDrain.listing { visit, user in
+            gb_catalog_visit_drains(self.engine, visit, user)
+            return GB_OK
+        }
     }
 
     package func apply(_ change: ServiceChange, now: UInt64) throws(GoferBrokeError) {

@@ -43,6 +43,7 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case sharedSync = "shared_sync"
     case services
     case servicesWatch = "services_watch"
+    case absentDrains = "absent_drains"
     case announce
     case announceRenew = "announce_renew"
     case withdraw

@@ -59,12 +59,19 @@ package struct ServiceAnswer: Codable, Sendable {
     static let countMax = 100
 
     package var services: [Instance] = []
+    /// Only in the output of `gofer services list`. Nil if there are none.
+    package var absentDrains: [AbsentDrain]?
     /// What the operator should know, although the change was made.
     package var notes: [String]?
     /// The DNS servers that have not confirmed a drain or a removal. A note says the same.
     private var unconfirmed: [String]?
     /// For `confirm`. Release 0.3 ignores `member` and `ids`, and answers without this.
     var checkedIDs: Bool?
+
+    private enum CodingKeys: String, CodingKey {
+        case services, notes, unconfirmed, checkedIDs
+        case absentDrains = "absent_drains"
+    }
 
     package init(services: [Instance] = []) {
         self.services = services

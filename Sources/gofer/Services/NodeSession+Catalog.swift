@@ -22,6 +22,19 @@ extension NodeSession {
             return members.instancesInTags.filter { name == nil || $0.service == name }
         }
     }
+
+    /// The node's drains that cover no instance. A node of release 0.7 or earlier reports none.
+    func absentDrains(of name: String?) throws(CommandFailure) -> [AbsentDrain] {
+        var drains: [AbsentDrain] = []
+        do {
+            try self.readAll(Requests.AbsentDrains(name: name)) { payload throws(CommandFailure) in
+                drains.append(try NodeSession.decode(payload))
+            }
+        } catch {
+            guard error.failure.code == .unknownVerb else { throw error }
+        }
+        return drains
+    }
 }
 
 extension MembersAnswer {

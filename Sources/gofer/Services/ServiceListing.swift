@@ -15,6 +15,9 @@ extension ServicesCommand {
                 OUTPUT is the last output of a failing check; --json has it in full, and also the metadata and the checks. The \
                 exit status is 2 if the named service has no instance.
 
+                A drain outlasts its instance. A note names each such drain of the node that answers, and --json has them in \
+                absent_drains. gofer services resume ends one.
+
                 Examples:
 
                   gofer services
@@ -35,11 +38,15 @@ extension ServicesCommand {
                 guard name == nil || !shown.isEmpty else { throw CommandFailure(.temporary, .notJoined, message) }
                 if !self.client.json { Console.complain("note: \(message)") }
             }
+            let drains = try session.absentDrains(of: name)
             if let name, shown.isEmpty {
-                throw CommandFailure(.notFound, .notFound, "no member has the service \(name.quoted); see gofer services")
+                let hint = drains.first.map { AbsentDrainText.note(on: $0).shown() } ?? "see gofer services"
+                throw CommandFailure(.notFound, .notFound, "no member has the service \(name.quoted); \(hint)")
             }
             self.addLatestOutputs(to: &shown, of: name)
-            try ServicesCommand.print(ServiceAnswer(services: shown.map(InstanceAnswer.init)), for: self.client)
+            var answer = ServiceAnswer(services: shown.map(InstanceAnswer.init))
+            answer.absentDrains = drains.isEmpty ? nil : drains
+            try ServicesCommand.print(answer, for: self.client)
             if shown.isEmpty, !self.client.json { Console.complain("(no member has a service; add one with gofer services add NAME=PORT)") }
         }
 
@@ -132,7 +139,7 @@ extension ServicesCommand {
             add(.flexible("OUTPUT", least: 16), ifAny: { !$0.output.isEmpty }, cell: { self.brief($0.output) })
             return table.rendered(for: terminal)
         }
-        for note in answer.notes ?? [] where !client.json {
+        for note in (answer.notes ?? []) + AbsentDrainText.notes(on: answer.absentDrains ?? []) where !client.json {
             Console.complain("note: \(note.shown())")
         }
     }

@@ -23,6 +23,7 @@ final class InstanceBench {
         func instance(_ id: InstanceID) -> ServiceInstance? { self.engine.ownInstance(id: id.text) }
         func allInstances() throws(GoferBrokeError) -> [ServiceInstance] { try self.engine.instances(of: nil) }
         func hasRule(for target: DrainRule.Target) -> Bool { self.engine.hasRule(like: ServiceDrain(target.scope, name: target.name)) }
+        func allRules() throws(GoferBrokeError) -> [ServiceDrain] { try self.engine.allRules() }
         func apply(_ change: ServiceChange) throws(GoferBrokeError) { try self.engine.apply(change, now: self.now) }
 
         func changeTags(set: [String: String], delete: Set<String>) throws(GoferBrokeError) {

@@ -23,6 +23,26 @@ extension Requests {
         package var subject: String? { self.name }
     }
 
+    /// A stream of the node's drains that cover no instance.
+    package struct AbsentDrains: ClientRequestMessage {
+        package static let verb = ClientVerb.absentDrains
+        package static let traits: ClientTraits = [.readOnly, .stream, .notOverHTTP]
+        package var need: ClientNeed { .filtered(.named(.readService, self.name)) }
+
+        /// Leaves out the drains that cannot cover an instance of this service.
+        package var name: String?
+
+        package enum CodingKeys: String, ClientFields {
+            case name
+        }
+
+        package init(name: String?) {
+            self.name = name
+        }
+
+        package var subject: String? { self.name }
+    }
+
     /// A stream of the service instances, and then of their changes.
     package struct ServicesWatch: ClientRequestMessage {
         package static let verb = ClientVerb.servicesWatch

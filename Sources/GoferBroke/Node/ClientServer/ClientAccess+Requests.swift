@@ -48,6 +48,7 @@ extension ClientAccess {
         case let body as SharedKeyAnswer: return reads(body.group, body.key)
         case let body as InstanceAnswer: return self.allows(Rule.named(.readService, body.service))
         case let body as InstanceKey: return self.allows(Rule.named(.readService, body.service))
+        case let body as AbsentDrain: return self.allows(Rule.named(.readService, body.service))
         case let body as IncomingAnswer: return self.allows(Rule.named(.serveTopic, body.name))
         default: return ["started", "synced", "lagged"].contains(item.event)
         }

@@ -67,6 +67,21 @@ extension ClientMessaging {
         return try await Self.list(CatalogEntry.merging(instances, with: []), send: send)
     }
 
+    func listAbsentDrains(of name: String?, send: ClientSend) async throws(ClientFailure) -> Bool {
+        let service = try name.map(ServiceInstance.checkedName)
+        let own = try self.node().ownInstances
+        let drains: [AbsentDrain]
+        do throws(GoferBrokeError) {
+            drains = try await own.read { logic throws(GoferBrokeError) in try logic.absentDrains() }
+        } catch {
+            throw ClientFailure(error)
+        }
+        for drain in drains where service == nil || drain.service == nil || drain.service == service {
+            guard !Task.isCancelled, try await send(ClientItem("set", drain)) else { return false }
+        }
+        return true
+    }
+
     private static func list(_ entries: [CatalogEntry], send: ClientSend) async throws(ClientFailure) -> Bool {
         for entry in entries {
             guard !Task.isCancelled, try await send(ClientItem(entry: entry)) else { return false }

@@ -45,6 +45,7 @@ extension ClientVerb {
         case .sharedSync: Requests.SharedSync.self
         case .services: Requests.Services.self
         case .servicesWatch: Requests.ServicesWatch.self
+        case .absentDrains: Requests.AbsentDrains.self
         case .announce: Requests.Announce.self
         case .announceRenew: Requests.AnnounceRenew.self
         case .withdraw: Requests.Withdraw.self

@@ -63,10 +63,16 @@ extension InstanceLogic {
     {
         guard !names.isEmpty else { return [DrainRule.Target(.node)] }
         return try names.map { name throws(GoferBrokeError) in
-            for target in [DrainRule.Target(.service, name.lowercased()), DrainRule.Target(.instance, name)] {
+            let candidates = [DrainRule.Target(.service, name.lowercased()), DrainRule.Target(.instance, name)]
+            for target in candidates {
                 if self.isInUse(target) || (acceptsRules && self.stored.rules[target] != nil) { return target }
             }
-            throw .noSuchService(name, operation: operation, on: self.catalog.nodeName, among: try self.catalog.allInstances())
+            let all = try self.catalog.allInstances()
+            var error = GoferBrokeError.noSuchService(name, operation: operation, on: self.catalog.nodeName, among: all)
+            if candidates.compactMap({ self.stored.rules[$0] }).contains(where: { $0.kind != .exception }) {
+                error.reason += "; a drain of that name remains, which gofer services resume ends"
+            }
+            throw error
         }
     }
 

@@ -33,6 +33,25 @@ extension InstanceLogic {
         return found.values.sorted { ($0.service, $0.key) < ($1.service, $1.key) }
     }
 
+    /// The drains that no instance shows, the widest first.
+    func absentDrains() throws(GoferBrokeError) -> [AbsentDrain] {
+        var drains = try self.catalog.allRules().filter(\.isDrained).map {
+            (target: DrainRule.Target($0.scope, $0.name), reason: $0.reason)
+        }
+        guard !drains.isEmpty else { return [] }
+        let present = try self.catalog.allInstances().flatMap { Self.targets(of: $0.key, service: $0.service) + [DrainRule.Target(.node)] }
+        let covering = Set(present)
+        drains.removeAll { covering.contains($0.target) }
+        return drains.sorted { $0.target < $1.target }.map { target, reason in
+            AbsentDrain(
+                node: self.catalog.nodeName,
+                service: target.scope == .service ? target.name : self.stored.rules[target]?.service,
+                id: target.scope == .instance ? target.name : nil,
+                reason: reason.isEmpty ? nil : reason
+            )
+        }
+    }
+
     // MARK: Changes
 
     func requireRoom(forRules count: Int) throws(GoferBrokeError) {

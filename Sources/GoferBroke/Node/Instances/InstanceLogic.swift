@@ -12,6 +12,8 @@ protocol OwnCatalog: Sendable {
     func instance(_ id: InstanceID) -> ServiceInstance?
     func allInstances() throws(GoferBrokeError) -> [ServiceInstance]
     func hasRule(for target: DrainRule.Target) -> Bool
+    /// The drains and their exceptions, also those that the embedding program has made.
+    func allRules() throws(GoferBrokeError) -> [ServiceDrain]
     func apply(_ change: ServiceChange) throws(GoferBrokeError)
     /// Makes all of the changes or none.
     func changeTags(set: [String: String], delete: Set<String>) throws(GoferBrokeError)

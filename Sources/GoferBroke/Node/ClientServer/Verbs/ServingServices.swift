@@ -10,6 +10,12 @@ extension Requests.Services: ServedRequest {
     }
 }
 
+extension Requests.AbsentDrains: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        .stream { send throws(ClientFailure) in try await context.messaging.listAbsentDrains(of: self.name, send: send) }
+    }
+}
+
 extension Requests.ServicesWatch: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
         .endless { send throws(ClientFailure) in try await context.messaging.watchServices(self, send: send) }
