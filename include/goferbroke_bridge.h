@@ -67,7 +67,12 @@ typedef struct gb_bridge_own_sizes {
 gb_bridge_own_sizes gb_bridge_read_own_sizes(gb_node *node);
 /* For the simulator, whose engines have no node. `limit` is Cluster.MaxOwnSize, and `write` has
  * valid sizes. Errors: GB_EKEYS (a node would refuse to set this own value). */
-gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit);
+gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit,
+                                gb_err_info *info);
+
+/* A flag of gb_node_set_with: Cluster.MaxOwnSize counts this value, but does not refuse it. It is
+ * for records that have a bound of their own, and without which the node could not free room. */
+#define GB_BRIDGE_SET_BEYOND_OWN_SIZE 0x01000000u
 
 /* gb_call.flags of a receipt: it also covers the keys in `payload`. Each is a group and a key, and
  * each of those is a be16 size and its bytes. The call fails with GB_EAGAIN if it would have to

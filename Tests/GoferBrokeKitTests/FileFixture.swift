@@ -20,9 +20,12 @@ final class FileFixture: Sendable {
     let nodes: [SimulatedNode]
     let root = FileManager.default.temporaryDirectory.path + "/gb-files-\(UUID())"
 
-    init(_ count: Int, bandwidth: UInt64 = 125_000_000, seed: UInt64 = 1) async throws {
+    init(_ count: Int, bandwidth: UInt64 = 125_000_000, seed: UInt64 = 1, configure: (inout SimulatedCluster.Options) -> Void = { _ in })
+        async throws
+    {
         var options = SimulatedCluster.Options(seed: seed)
         options.bandwidth = bandwidth
+        configure(&options)
         let cluster = SimulatedCluster(options)
         self.cluster = cluster
         self.nodes = try (0..<count).map { try cluster.add("n\($0)", tags: $0 == 0 ? [:] : ["role": "api"]) }

@@ -374,10 +374,9 @@ static gb_err own_check_value(const gb_node *node, gb_lane lane, const gb_delta 
     return delta->type == GB_VALUE_TOMBSTONE ? GB_ETYPE : gb_value_check(delta->type, delta->value);
 }
 
-typedef enum own_write { OWN_PLAIN, OWN_ORDERED, OWN_TRANSIENT } own_write;
-
+/* `flags` and `info` are those of gb_node_set_with. */
 static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool is_deletion,
-                      own_write kind)
+                      uint32_t flags, gb_err_info *info)
 {
     gb_err err = own_check(node, lane, delta->group, delta->key, is_deletion);
     if (err == GB_OK && !is_deletion) {
@@ -394,9 +393,11 @@ static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool i
         .place = own_place,
         .user = node,
         .key_count_max = atomic_load(&node->key_count_max),
-        .is_ordered = kind == OWN_ORDERED,
-        .is_transient = kind == OWN_TRANSIENT,
-        .own_size_max = atomic_load(&node->own_size_max),
+        .is_ordered = flags == GB_SET_ORDERED,
+        .is_transient = flags == GB_SET_TRANSIENT,
+        .own_size_max =
+            flags == GB_BRIDGE_SET_BEYOND_OWN_SIZE ? 0 : atomic_load(&node->own_size_max),
+        .refusal = info,
     };
     err = gb_pending_put(&node->pending, lane, record, &map);
     if (err != GB_OK) {
@@ -407,7 +408,7 @@ static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool i
 
 gb_err gb_node_put_change(gb_node *node, const gb_delta *change)
 {
-    return own_put(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, OWN_PLAIN);
+    return own_put(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, 0, NULL);
 }
 
 static gb_err wake_loop(gb_node *node, gb_err err)
@@ -419,35 +420,45 @@ static gb_err wake_loop(gb_node *node, gb_err err)
 }
 
 static gb_err own_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
-                      gb_slice value, uint64_t ttl_ms, own_write kind)
+                      gb_slice value, uint64_t ttl_ms, uint32_t flags, gb_err_info *info)
 {
     const gb_delta delta = {
         .type = type, .ttl_ms = ttl_ms, .group = group, .key = key, .value = value};
-    return wake_loop(node, own_put(node, lane, &delta, false, kind));
+    return wake_loop(node, own_put(node, lane, &delta, false, flags, info));
 }
 
 gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
                    gb_slice value, uint64_t ttl_ms)
 {
-    return own_set(node, lane, group, key, type, value, ttl_ms, OWN_PLAIN);
+    return own_set(node, lane, group, key, type, value, ttl_ms, 0, NULL);
 }
 
 gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
                            gb_slice value, uint64_t ttl_ms)
 {
-    return own_set(node, GB_LANE_USER, group, key, type, value, ttl_ms, OWN_ORDERED);
+    return own_set(node, GB_LANE_USER, group, key, type, value, ttl_ms, GB_SET_ORDERED, NULL);
 }
 
 gb_err gb_node_set_transient(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
                              gb_slice value)
 {
-    return own_set(node, GB_LANE_USER, group, key, type, value, 0, OWN_TRANSIENT);
+    return own_set(node, GB_LANE_USER, group, key, type, value, 0, GB_SET_TRANSIENT, NULL);
+}
+
+gb_err gb_node_set_with(gb_node *node, gb_slice group, gb_slice key, uint8_t type, gb_slice value,
+                        uint64_t ttl_ms, uint32_t flags, gb_err_info *info)
+{
+    bool is_valid = flags == 0 || flags == GB_SET_ORDERED ||
+                    flags == GB_BRIDGE_SET_BEYOND_OWN_SIZE ||
+                    (flags == GB_SET_TRANSIENT && ttl_ms == 0);
+    return is_valid ? own_set(node, GB_LANE_USER, group, key, type, value, ttl_ms, flags, info)
+                    : GB_EINVAL;
 }
 
 gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
 {
     const gb_delta delta = {.type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
-    return wake_loop(node, own_put(node, lane, &delta, true, OWN_PLAIN));
+    return wake_loop(node, own_put(node, lane, &delta, true, 0, NULL));
 }
 
 static gb_err change_tags(gb_node *node, void *changes, gb_time_us now)

@@ -43,11 +43,14 @@ void gb_node_use_own_limit(gb_node *node, const gb_config_entry *entries, uint32
     gb_node_follow_own_limit(node);
 }
 
-gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit)
+gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit,
+                                gb_err_info *info)
 {
     const gb_map *map = gb_engine_map(engine);
     int32_t growth = gb_map_own_growth(map, write);
-    return gb_own_size_refuses(limit, (int64_t)gb_map_own_size(map), growth) ? GB_EKEYS : GB_OK;
+    int64_t size = (int64_t)gb_map_own_size(map);
+    return gb_own_size_refuses(limit, size, growth) ? gb_own_size_refusal(limit, size, growth, info)
+                                                    : GB_OK;
 }
 
 /* ---- All owners ------------------------------------------------------------------------------ */

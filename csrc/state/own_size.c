@@ -2,7 +2,19 @@
 /* own_size.c: see own_size.h. */
 #include "state/own_size.h"
 
+#include "platform/err_info.h"
 #include "state/map_state.h"
+
+#include <inttypes.h>
+
+gb_err gb_own_size_refusal(uint64_t limit, int64_t size, int32_t growth, gb_err_info *info)
+{
+    return gb_err_info_set(info, GB_EKEYS, 0,
+                           "this node's own values would have %" PRId64
+                           " bytes, but the limit is %" PRIu64
+                           " (Cluster.MaxOwnSize); raise the limit, or delete unneeded values",
+                           size + growth, limit);
+}
 
 static uint64_t lane_live_size(const gb_lane_state *lane)
 {

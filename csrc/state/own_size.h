@@ -25,6 +25,9 @@ static inline bool gb_own_size_refuses(uint64_t limit, int64_t size, int32_t gro
     return limit != 0 && growth > 0 && size + growth > (int64_t)limit;
 }
 
+/* Explains that refusal in `info`, which may be NULL. Returns GB_EKEYS. */
+gb_err gb_own_size_refusal(uint64_t limit, int64_t size, int32_t growth, gb_err_info *info);
+
 /* The owner's thread, for all of these. */
 
 /* The size that self will have when the changes that wait for a version are published. */

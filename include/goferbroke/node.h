@@ -253,6 +253,16 @@ GB_EXTERN gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key
 GB_EXTERN gb_err gb_node_set_transient(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
                                        gb_slice value);
 
+/* The flags of gb_node_set_with. */
+#define GB_SET_ORDERED 0x01u   /* as gb_node_set_ordered */
+#define GB_SET_TRANSIENT 0x02u /* as gb_node_set_transient; `ttl_ms` must be 0 */
+
+/* As gb_node_set in GB_LANE_USER, with at most one GB_SET_… flag. `info` may be NULL. It is filled
+ * in for GB_EKEYS only, and then names the limit that was reached, with its numbers. */
+GB_EXTERN gb_err gb_node_set_with(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
+                                  gb_slice value, uint64_t ttl_ms, uint32_t flags,
+                                  gb_err_info *info);
+
 /* As gb_engine_set_tag and gb_engine_delete_tag. On return, readers of this node see the change, so
  * both wait for the loop. Read tags with gb_node_get or gb_node_list in GB_LANE_MEMBERSHIP, group
  * GB_GROUP_TAGS. Further errors: GB_EBUSY (called from the loop's thread), GB_EFULL. */

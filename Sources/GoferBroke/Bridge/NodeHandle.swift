@@ -543,21 +543,40 @@ final class NodeHandle: @unchecked Sendable {
 
     // MARK: Own deltas
 
+    enum WriteKind {
+        case plain, ordered, transient, beyondOwnSize
+
+        fileprivate var flags: UInt32 {
+            switch self {
+            case .plain: 0
+            case .ordered: GB_SET_ORDERED
+            case .transient: GB_SET_TRANSIENT
+            case .beyondOwnSize: GB_BRIDGE_SET_BEYOND_OWN_SIZE
+            }
+        }
+    }
+
+    /// `kind` applies only to the user lane.
     func set(
         lane: DeltaLane,
         group: DeltaLabel,
         key: DeltaLabel,
         type: DeltaValueType,
         bytes: [UInt8],
-        timeToLive: UInt64
+        timeToLive: UInt64,
+        kind: WriteKind = .plain
     ) throws(GoferBrokeError) {
         let operation = { "set \(group):\(key) of \(bytes.count) bytes" }
         try self.withNode(operation()) { node throws(GoferBrokeError) in
             try withSlice(group.bytes) { group throws(GoferBrokeError) in
                 try withSlice(key.bytes) { key throws(GoferBrokeError) in
                     try withSlice(bytes) { value throws(GoferBrokeError) in
-                        let err = gb_node_set(node, lane.rawValue, group, key, type.rawValue, value, timeToLive)
-                        try GoferBrokeError.check(err, operation())
+                        var info = gb_err_info()
+                        let err =
+                            lane == .user
+                            ? gb_node_set_with(node, group, key, type.rawValue, value, timeToLive, kind.flags, &info)
+                            : gb_node_set(node, lane.rawValue, group, key, type.rawValue, value, timeToLive)
+                        try GoferBrokeError.check(err, info, operation())
                     }
                 }
             }

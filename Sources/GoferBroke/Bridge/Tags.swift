@@ -92,18 +92,6 @@ extension NodeHandle {
         throw GoferBrokeError(err ?? GB_ECLOSED, operation: "no tag was changed", reason: reason)
     }
 
-    func setOrdered(group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, bytes: [UInt8], timeToLive: UInt64) throws(GoferBrokeError) {
-        try GoferBrokeError.setting(group, key, bytes) { group, key, value in
-            self.withCore { gb_node_set_ordered($0, group, key, type.rawValue, value, timeToLive) } ?? GB_ECLOSED
-        }
-    }
-
-    func setTransient(group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, bytes: [UInt8]) throws(GoferBrokeError) {
-        try GoferBrokeError.setting(group, key, bytes) { group, key, value in
-            self.withCore { gb_node_set_transient($0, group, key, type.rawValue, value) } ?? GB_ECLOSED
-        }
-    }
-
     /// The member's current tags. They may be those of a newer generation than `member`, which is better than none.
     static func tags(of member: Member, in node: OpaquePointer) -> [String: String] {
         var collector = TagCollector()

@@ -47,7 +47,7 @@ extension GossipNode {
         let limits = self.logic.limits
         let timeToLive = try limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time)
         try await self.whenNotFull("set \(group):\(key)") { () throws(GoferBrokeError) in
-            try self.handle.setOrdered(group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive)
+            try self.handle.set(lane: .user, group: group, key: key, type: type, bytes: bytes, timeToLive: timeToLive, kind: .ordered)
         }
     }
 }

@@ -195,3 +195,12 @@ extension GossipNode {
         DeltaChanges(node: self, filter: ChangeFilter())
     }
 }
+
+extension GossipNode: BookkeepingNode {
+    package func setRecord(group: DeltaLabel, key: DeltaLabel, bytes: [UInt8]) async throws(GoferBrokeError) {
+        _ = try self.logic.limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: nil)
+        try await self.whenNotFull("set \(group):\(key)") { () throws(GoferBrokeError) in
+            try self.handle.set(lane: .user, group: group, key: key, type: .bytes, bytes: bytes, timeToLive: 0, kind: .beyondOwnSize)
+        }
+    }
+}

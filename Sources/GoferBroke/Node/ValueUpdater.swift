@@ -25,7 +25,7 @@ struct ValueUpdater: Sendable {
 
     func hold(group: DeltaLabel, key: DeltaLabel, type: DeltaValueType, bytes: [UInt8]) throws(GoferBrokeError) {
         try self.held.withLock { held throws(GoferBrokeError) in
-            try self.handle.setTransient(group: group, key: key, type: type, bytes: bytes)
+            try self.handle.set(lane: .user, group: group, key: key, type: type, bytes: bytes, timeToLive: 0, kind: .transient)
             held.hold(group: group, key: key)
         }
     }

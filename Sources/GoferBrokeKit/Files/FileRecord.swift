@@ -119,6 +119,7 @@ extension PieceRequest {
 /// What a member does about a request to hold a file.
 ///
 /// Format: one byte, and how many bytes of the manifest and the pieces the member has (u64). Releases up to 0.7 know only the first byte.
+/// So ``tooManyKeys`` is sent as ``noRoom``, followed after the size by its own byte.
 enum HoldAnswer: UInt8, Sendable {
     /// The member has the file, fetches it, or will fetch it when a download slot is free.
     case accepted
@@ -126,9 +127,27 @@ enum HoldAnswer: UInt8, Sendable {
     case notYet
     case noRoom
     case failed
+    /// The member has reached its limit of files or of keys.
+    case tooManyKeys
+
+    init(bytes: [UInt8]) {
+        let exact = bytes.dropFirst(1 + 8).first.flatMap(Self.init(rawValue:))
+        self = exact ?? bytes.first.flatMap(Self.init(rawValue:)) ?? .failed
+    }
+
+    /// Nil if the member has not refused.
+    var refusal: GoferBrokeError.Code? {
+        switch self {
+        case .accepted, .notYet: nil
+        case .noRoom: .diskFull
+        case .failed: .inputOutput
+        case .tooManyKeys: .tooManyKeys
+        }
+    }
 
     func encoded(fetchedSize: Int) -> [UInt8] {
-        [self.rawValue] + FileBytes.number(fetchedSize, width: 8)
+        let size = FileBytes.number(fetchedSize, width: 8)
+        return self == .tooManyKeys ? [Self.noRoom.rawValue] + size + [self.rawValue] : [self.rawValue] + size
     }
 
     static func fetchedSize(in bytes: [UInt8]) -> Int? {

@@ -249,7 +249,12 @@ extension FileStore {
     func gossip(_ record: FileRecord?, for name: DeltaLabel) async throws {
         guard record != self.gossipedRecord(of: name, from: nil) else { return }
         guard let record else { return try await self.node.delete(group: self.group, key: name) }
-        try await self.node.set(group: self.group, key: name, type: .bytes, bytes: record.encoded, expiresAfter: nil)
+        // Reading or removing a file writes a record too, so `Cluster.MaxOwnSize` must not refuse one. `nameCountMax` bounds them.
+        if let node = self.node as? any BookkeepingNode {
+            try await node.setRecord(group: self.group, key: name, bytes: record.encoded)
+        } else {
+            try await self.node.set(group: self.group, key: name, type: .bytes, bytes: record.encoded, expiresAfter: nil)
+        }
     }
 
     func deleteContent(unusedBy entries: [FileEntry]) async {

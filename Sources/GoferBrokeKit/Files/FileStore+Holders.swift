@@ -36,7 +36,8 @@ extension FileStore {
         /// The members whose release cannot be asked to fetch the file, sorted by name. They do not fail ``Holders/all``.
         public let tooOld: [String]
         /// The members that should have the file and do not, each with the cause: `timedOut`, `memberDied`, `diskFull`, `inputOutput`,
-        /// or `noHandler` for a pinned member without a store. It is empty if the receipt is complete.
+        /// `tooManyKeys` at its limit of files or keys, or `noHandler` for a pinned member without a store. It is empty if the receipt is
+        /// complete.
         public let missing: [String: GoferBrokeError.Code]
         /// Whether all required members have the file.
         public let isComplete: Bool
@@ -241,8 +242,12 @@ extension FileStore {
                 return .accepted
             }
         } catch {
-            let code = GoferBrokeError(file: error).code
-            return code == .unreachable ? .notYet : code == .diskFull || code == .tooManyKeys ? .noRoom : .failed
+            switch GoferBrokeError(file: error).code {
+            case .unreachable: return .notYet
+            case .diskFull: return .noRoom
+            case .tooManyKeys: return .tooManyKeys
+            default: return .failed
+            }
         }
     }
 }

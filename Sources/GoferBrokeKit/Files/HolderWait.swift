@@ -57,8 +57,8 @@ struct HolderWait: Sendable {
     mutating func note(_ result: Result<[UInt8], GoferBrokeError>, from member: String, now: Duration) {
         switch result {
         case .success(let bytes):
-            let answer = bytes.first.flatMap(HoldAnswer.init) ?? .failed
-            if answer == .noRoom || answer == .failed { self.refusals[member] = answer == .noRoom ? .diskFull : .inputOutput }
+            let answer = HoldAnswer(bytes: bytes)
+            if let refusal = answer.refusal { self.refusals[member] = refusal }
             if answer == .accepted { self.noteReport(of: member, fetchedSize: HoldAnswer.fetchedSize(in: bytes), now: now) }
         case .failure(let error):
             if error.code == .handlerFailed { self.released.insert(member) }

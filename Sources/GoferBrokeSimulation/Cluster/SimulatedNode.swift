@@ -131,6 +131,21 @@ public final class SimulatedNode: ClusterNode, GossipDiscovery {
     }
 }
 
+extension SimulatedNode: BookkeepingNode {
+    package func setRecord(group: DeltaLabel, key: DeltaLabel, bytes: [UInt8]) async throws(GoferBrokeError) {
+        try self.core.withHost { host throws(GoferBrokeError) in
+            let place = try host.awake(self.slot, "set \(group):\(key)")
+            _ = try SizeLimits(place.configuration.configuration).checkSet(
+                group: group,
+                key: key,
+                valueSize: bytes.count,
+                expiresAfter: nil
+            )
+            try host.simulation.set(place, group: group, key: key, type: .bytes, bytes: bytes, timeToLive: nil)
+        }
+    }
+}
+
 extension SimulatedNode {
     /// How a node is, as a look from outside shows it: its process, not what others believe.
     public enum Status: Sendable, Hashable {

@@ -4,10 +4,12 @@
 
 #include "platform/alloc.h"
 #include "platform/assert.h"
+#include "platform/err_info.h"
 #include "platform/hash.h"
 #include "platform/limits.h"
 #include "state/own_size.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #define TABLE_SLOTS_KEPT 128
@@ -145,10 +147,29 @@ static int32_t pending_growth(gb_lane lane, const gb_record *record, int32_t siz
     return lane == GB_LANE_USER ? gb_own_size_of(record) - size_before : 0;
 }
 
+static int64_t own_size_with_changes(const gb_pending *pending)
+{
+    return (int64_t)pending->own_size + pending->applying->growth + pending->open->growth;
+}
+
 static bool exceeds_own_size(const gb_pending *pending, const gb_pending_map *map, int32_t growth)
 {
-    int64_t size = (int64_t)pending->own_size + pending->applying->growth + pending->open->growth;
-    return gb_own_size_refuses(map->own_size_max, size, growth);
+    return gb_own_size_refuses(map->own_size_max, own_size_with_changes(pending), growth);
+}
+
+static gb_err refuse_size(const gb_pending *pending, const gb_pending_map *map, int32_t growth)
+{
+    return gb_own_size_refusal(map->own_size_max, own_size_with_changes(pending), growth,
+                               map->refusal);
+}
+
+static gb_err refuse_key(const gb_pending_map *map, uint64_t count, uint32_t limit)
+{
+    return gb_err_info_set(map->refusal, GB_EKEYS, 0,
+                           "this node has %" PRIu64 " keys, and the limit is %" PRIu32
+                           " (Cluster.MaxKeysPerParticipant); deleted keys count until "
+                           "TombstoneGrace has passed, and while a transfer to a member needs them",
+                           count, limit);
 }
 
 static gb_err put_locked(gb_pending *pending, const pending_key *key, gb_record *record,
@@ -164,7 +185,7 @@ static gb_err put_locked(gb_pending *pending, const pending_key *key, gb_record 
         }
         int32_t growth = pending_growth(key->lane, record, gb_own_size_of(waiting->record));
         if (exceeds_own_size(pending, map, growth)) {
-            return GB_EKEYS;
+            return refuse_size(pending, map, growth);
         }
         if (size - record_size(waiting->record) > pending->size_max) {
             return GB_EFULL;
@@ -190,11 +211,11 @@ static gb_err put_locked(gb_pending *pending, const pending_key *key, gb_record 
     int of = count_of(key->lane);
     uint32_t most = of == 1 ? GB_CONFIG_KEYS_MAX : map->key_count_max;
     if (is_new && (uint64_t)pending->key_count[of] + pending->new_count[of] >= most) {
-        return GB_EKEYS;
+        return refuse_key(map, (uint64_t)pending->key_count[of] + pending->new_count[of], most);
     }
     int32_t growth = pending_growth(key->lane, record, size_before);
     if (exceeds_own_size(pending, map, growth)) {
-        return GB_EKEYS;
+        return refuse_size(pending, map, growth);
     }
     if (atomic_load(&pending->count) >= pending->count_max ||
         (size > pending->size_max && atomic_load(&pending->count) > 0)) {

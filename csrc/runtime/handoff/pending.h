@@ -74,6 +74,7 @@ typedef struct gb_pending_map {
     bool is_ordered;       /* the change that is put is an ordered write */
     bool is_transient;     /* it is a transient set */
     uint64_t own_size_max; /* of the user lane; 0: no limit */
+    gb_err_info *refusal;  /* may be NULL; gets the limit behind a GB_EKEYS of the user lane */
 } gb_pending_map;
 
 /* Any thread. Takes `record` on success: a set, or a tombstone for a delete.

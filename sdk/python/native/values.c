@@ -15,10 +15,10 @@ static PyObject *handle_set(handle *self, PyObject *args)
         !is_usable(self)) {
         return NULL;
     }
-    gb_err err = is_ordered != 0
-                     ? gb_node_set_ordered(self->node, group, key, type, value, ttl_ms)
-                     : gb_node_set(self->node, GB_LANE_USER, group, key, type, value, ttl_ms);
-    return none_or_fail(self, err, "");
+    gb_err_info info = {0};
+    uint32_t flags = is_ordered != 0 ? GB_SET_ORDERED : 0;
+    gb_err err = gb_node_set_with(self->node, group, key, type, value, ttl_ms, flags, &info);
+    return none_or_fail(self, err, info.text);
 }
 
 static PyObject *handle_delete(handle *self, PyObject *args)

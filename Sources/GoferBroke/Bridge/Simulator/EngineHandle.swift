@@ -295,7 +295,9 @@ package final class EngineHandle {
                     write.key = key
                     write.value = value
                     write.ttl_ms = timeToLive
-                    try GoferBrokeError.check(gb_bridge_check_own_size(self.engine, &write, UInt64(clamping: limit)), operation())
+                    var info = gb_err_info()
+                    let err = gb_bridge_check_own_size(self.engine, &write, UInt64(clamping: limit), &info)
+                    try GoferBrokeError.check(err, info, operation())
                 }
             }
         }

@@ -66,6 +66,62 @@ GB_TEST(own_limit, a_burst_is_refused_exactly_at_the_limit_and_all_accepted_writ
     kit_close(&k);
 }
 
+static gb_err set_with(gb_node *node, const char *key, const char *value, uint32_t flags,
+                       gb_err_info *info)
+{
+    return gb_node_set_with(node, S("test"), gb_slice_from_str(key), GB_VALUE_BYTES,
+                            gb_slice_from_str(value), 0, flags, info);
+}
+
+GB_TEST(own_limit, a_refusal_names_the_limit_that_was_reached)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node_options options = kit_options("a");
+    gb_node *a = kit_node(&k, &options);
+    shared_found(&k, a, LIMIT, "100");
+    expect_ok(set_counted(a, "a", 100));
+    const uint32_t kinds[] = {0, GB_SET_ORDERED, GB_SET_TRANSIENT};
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+        gb_err_info info = {0};
+        expect_err(set_with(a, "b", "12345", kinds[i], &info), GB_EKEYS);
+        expect_not_null(strstr(info.text, "have 150 bytes, but the limit is 100 (" LIMIT ")"));
+    }
+    expect_err(set_with(a, "b", "", GB_SET_ORDERED | GB_SET_TRANSIENT, NULL), GB_EINVAL);
+    expect_err(set_with(a, "b", "", 0x04u, NULL), GB_EINVAL);
+    expect_err(
+        gb_node_set_with(a, S("test"), S("b"), GB_VALUE_BYTES, S(""), 1, GB_SET_TRANSIENT, NULL),
+        GB_EINVAL);
+
+    expect_ok(set_with(a, "b", "12345", GB_BRIDGE_SET_BEYOND_OWN_SIZE, NULL));
+    gb_err_info info = {0};
+    expect_err(set_with(a, "b", "123456", 0, &info), GB_EKEYS);
+    expect_not_null(strstr(info.text, "have 151 bytes"));
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
+GB_TEST(own_limit, the_limit_of_keys_is_not_called_a_limit_of_bytes)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node_options options = kit_options("a");
+    gb_node *a = kit_node(&k, &options);
+    shared_found(&k, a, "Cluster.MaxKeysPerParticipant", "128");
+    gb_err_info info = {0};
+    gb_err err = GB_OK;
+    for (int i = 0; i <= 128 && err == GB_OK; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "%d", i);
+        err = set_with(a, key, "", GB_BRIDGE_SET_BEYOND_OWN_SIZE, &info);
+    }
+    expect_err(err, GB_EKEYS);
+    expect_not_null(strstr(info.text, "128 keys, and the limit is 128 (Cluster.MaxKeysPer"));
+    expect_null(strstr(info.text, LIMIT));
+    expect_ok(gb_node_close(a));
+    kit_close(&k);
+}
+
 GB_TEST(own_limit, the_limit_of_a_file_applies_before_the_node_has_joined)
 {
     kit k;

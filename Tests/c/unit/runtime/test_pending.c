@@ -40,7 +40,8 @@ static gb_err put_in(gb_test *t, gb_pending *pending, gb_lane lane, fake_map *fa
     };
     gb_record *record;
     expect_ok(gb_record_open(t->allocator, &delta, &record));
-    const gb_pending_map map = {fake_place, fake, key_count_max, false, false, fake->own_size_max};
+    const gb_pending_map map = {fake_place,         fake, key_count_max, false, false,
+                                fake->own_size_max, NULL};
     gb_err err = gb_pending_put(pending, lane, record, &map);
     if (err != GB_OK) {
         gb_record_release(t->allocator, record);
@@ -254,7 +255,7 @@ static bool attempt_put(gb_test *t, const gb_allocator *allocator)
                             .key = gb_slice_from_str("k"),
                             .value = gb_slice_from_str("v")};
     fake_map fake = {0};
-    const gb_pending_map map = {fake_place, &fake, 10, false, false, 0};
+    const gb_pending_map map = {fake_place, &fake, 10, false, false, 0, NULL};
     gb_record *record = NULL;
     gb_err err = gb_record_open(allocator, &delta, &record);
     if (err == GB_OK) {
