@@ -79,7 +79,7 @@ class DamagedStateTests(Case):
                 self.assert_works(node)
             else:
                 self.assertGreater(node.end(), 0, node.text)
-                self.assertIn('/services" is unreadable, damaged or of a newer release; delete it', node.text)
+                self.assertIn('/services" is unreadable, damaged or of a newer release; move it aside', node.text)
 
         self.run_seeds("services", check)
 

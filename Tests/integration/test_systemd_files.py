@@ -65,10 +65,28 @@ class ConfigurationTests(Case):
     def test_a_new_name_with_the_old_data_directory_is_refused_with_advice(self):
         data = ("--data-directory", str(self.place.folder / "data"))
         self.assertEqual(interrupt(self.place.found("a", *data)), 0)
-        for name, cluster in (("a", "shop"), ("b", CLUSTER)):
+        for name, cluster in (("a", "shop"), ("b", "shop")):
             node = self.place.launch(name, "--node-port", "0", "--seed", "127.0.0.1:1", *data, cluster=cluster)
             self.assertEqual(node.end(), 1, node.text)
-            self.assertRegex(node.text, f'belongs to node "a" of cluster "{CLUSTER}".*empty or move the data directory')
+            self.assertRegex(node.text, f'belongs to node "a" of cluster "{CLUSTER}".*move the directory aside')
+            self.assertNotIn("remove", node.text)
+
+    def test_a_renamed_host_keeps_its_values_by_following_the_advice(self):
+        folder = self.place.folder / ("\u00e4" * 100) / "data"
+        folder.parent.mkdir()
+        data = ("--data-directory", str(folder))
+        old = self.place.found("a", *data)
+        for kind in ((), ("shared",)):
+            self.assert_exit(old.ask(*kind, "set", "g", "k", "kept", "--sync"), 0)
+        self.assert_exit(old.ask("file", "put", self.place.file("f", "kept")), 0)
+        self.assertEqual(interrupt(old), 0)
+        refused = self.place.launch("b", "--node-port", "0", "--seed", "127.0.0.1:1", *data)
+        self.assertEqual(refused.end(), 1, refused.text)
+        self.assertRegex(refused.text, r'\.\.\.\u00e4+/data: .*node "a".*remove only the file generation to keep the values under the new one')
+        (folder / "generation").unlink()
+        new = self.place.found("b", *data)
+        self.assertEqual([new.ask(*kind, "list", "g", "--json").json["value"] for kind in ((), ("shared",))], ["kept"] * 2)
+        self.assert_exit(new.ask("file", "get", "f", str(self.place.folder / "copy")), 0)
 
 
 @unittest.skipUnless(shutil.which("systemd-analyze"), "systemd-analyze is not installed")

@@ -61,10 +61,11 @@ static gb_err restore_shared(gb_node *node, uint64_t now_ms, gb_err_info *info)
             return err;
         }
         if (err != GB_OK) {
-            return gb_err_info_set(info, GB_ESTORE, 0,
-                                   "data directory %.100s: shared: cannot restore a value: %s; "
-                                   "restore this file from a backup, or remove it",
-                                   node->metrics.data_directory, gb_strerror(err));
+            return gb_err_info_set(
+                info, GB_ESTORE, 0,
+                "data directory %.100s: shared: cannot restore a value: %s; "
+                "move this file aside, and restore it from a backup or start without it",
+                node->metrics.data_directory, gb_strerror(err));
         }
     }
     return GB_OK;

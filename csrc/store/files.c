@@ -316,13 +316,21 @@ gb_err gb_generation_decode(gb_slice bytes, gb_slice cluster, gb_slice name, uin
         return gb_err_info_set(info, GB_ESTORE, 0,
                                "generation: damaged at byte 8: invalid content");
     }
-    if (!gb_slice_equal(its_cluster, cluster) || !gb_slice_equal(its_name, name)) {
+    bool is_same_cluster = gb_slice_equal(its_cluster, cluster);
+    if (!is_same_cluster || !gb_slice_equal(its_name, name)) {
+        /* Only this file has the names. In another cluster, its removal would mix the values. */
+        const char *advice = is_same_cluster
+                                 ? "use that name, or remove only the file generation to keep the "
+                                   "values under the new one"
+                                 : "use those names, or move the directory aside to start "
+                                   "without its values";
         /* No call on a file gives ESRCH, so a host can recognise this cause. */
         return gb_err_info_set(
             info, GB_ESTORE, -ESRCH,
-            "generation: the directory belongs to node \"%.*s\" of cluster \"%.*s\"",
+            "generation: the directory belongs to node \"%.*s\" of cluster \"%.*s\"; %s",
             (int)(its_name.len > 80 ? 80 : its_name.len), (const char *)its_name.base,
-            (int)(its_cluster.len > 80 ? 80 : its_cluster.len), (const char *)its_cluster.base);
+            (int)(its_cluster.len > 80 ? 80 : its_cluster.len), (const char *)its_cluster.base,
+            advice);
     }
     *generation = value;
     return GB_OK;

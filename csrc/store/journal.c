@@ -29,7 +29,7 @@ static const struct {
     uint32_t magic;
     const char *name;
     const char *new_name;
-    const char *without; /* what removing the file means */
+    const char *without; /* what a start without the file means */
 } formats[GB_JOURNAL_KIND_COUNT] = {
     [GB_JOURNAL_OWN] = {0x4742444a, "journal", "journal.new", "start without the stored values"},
     [GB_JOURNAL_SHARED] = {0x47424453, "shared", "shared.new",
@@ -241,10 +241,11 @@ static uint64_t journal_key_hash(const journal_key *key)
 
 static gb_err loader_damaged(const journal_loader *loader, const char *what)
 {
-    return gb_err_info_set(
-        loader->info, GB_ESTORE, 0,
-        "%s: damaged at byte %" PRIu64 ": %s; restore this file from a backup, or remove it to %s",
-        formats[loader->kind].name, loader->at, what, formats[loader->kind].without);
+    return gb_err_info_set(loader->info, GB_ESTORE, 0,
+                           "%s: damaged at byte %" PRIu64
+                           ": %s; move this file aside, and restore it from a backup or %s",
+                           formats[loader->kind].name, loader->at, what,
+                           formats[loader->kind].without);
 }
 
 static gb_err loader_unreadable(const journal_loader *loader)

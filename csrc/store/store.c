@@ -64,8 +64,24 @@ static gb_err store_check_restored(const gb_store *store, gb_err_info *info)
         return GB_OK;
     }
     return gb_err_info_set(info, GB_ESTORE, 0,
-                           "gofer restore has not finished; if it was stopped, empty the directory "
-                           "and run it again");
+                           "gofer restore has not finished; if it was stopped, move the "
+                           "directory's contents aside and run it again");
+}
+
+/* A long path gives way to the advice at the end of the sentence, and keeps its own end. */
+static void store_name_directory(const gb_store *store, gb_err_info *info)
+{
+    if (info == NULL) {
+        return;
+    }
+    size_t used = strlen(info->text) + sizeof "data directory ...: ";
+    size_t room = used < sizeof info->text ? sizeof info->text - used : 0;
+    size_t size = strlen(store->path);
+    const char *shown = store->path + (size > room ? size - room : 0);
+    while (shown > store->path && ((uint8_t)*shown & 0xc0u) == 0x80u) {
+        shown++; /* the rest of a character that was cut */
+    }
+    gb_err_info_wrap(info, "data directory %s%s", shown > store->path ? "..." : "", shown);
 }
 
 static gb_err store_load(gb_store *store, gb_err_info *info)
@@ -89,7 +105,7 @@ static gb_err store_load(gb_store *store, gb_err_info *info)
         err = gb_store_open_journal(store, &store->journals[kind], info);
     }
     if (err != GB_OK) {
-        gb_err_info_wrap(info, "data directory %.120s", store->path);
+        store_name_directory(store, info);
     }
     return err;
 }
@@ -108,7 +124,7 @@ static gb_err store_inspect(gb_store *store, gb_err_info *info)
         err = gb_store_check_journal(store, &store->journals[kind], info);
     }
     if (err != GB_OK) {
-        gb_err_info_wrap(info, "data directory %.120s", store->path);
+        store_name_directory(store, info);
     }
     return err;
 }

@@ -216,12 +216,11 @@ gb_err gb_pem_scan(gb_slice text, unsigned wanted, gb_pem_visitor visit, void *u
     if ((found & wanted) == 0 && !is_mixed) {
         return fail_missing(text, wanted, found, info);
     }
-    return unreadable == NULL
-               ? GB_OK
-               : gb_err_info_set(
-                     info, GB_ETLS, 0,
-                     "line %u has %s; convert that part to PEM with openssl, or remove it",
-                     unreadable_line, unreadable);
+    return unreadable == NULL ? GB_OK
+                              : gb_err_info_set(info, GB_ETLS, 0,
+                                                "line %u has %s; convert that part to PEM with "
+                                                "openssl, or move it to another file",
+                                                unreadable_line, unreadable);
 }
 
 typedef struct output {

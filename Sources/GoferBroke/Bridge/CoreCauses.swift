@@ -12,7 +12,4 @@
 extension GoferBrokeError {
     /// A TLS server has refused our application protocol (csrc/tls/handshake.c).
     var isTLSOfAnotherProtocol: Bool { self.code == .tls && self.systemCode == -EPROTONOSUPPORT }
-
-    /// The data directory has another node's or cluster's name (csrc/store/files.c).
-    package var isDirectoryOfAnotherNode: Bool { self.code == .dataDirectory && self.systemCode == -ESRCH }
 }

@@ -47,7 +47,7 @@ actor EventDispatcher {
                     detail: fault,
                     advice: contents.isWritable
                         ? "compare what the handlers maintain with gofer members, gofer list and gofer shared list"
-                        : "run the newer release, or remove the file and restart",
+                        : "run the newer release, or move the file aside and restart",
                     quietTime: .seconds(contents.isWritable ? 3_600 : 365 * 86_400)
                 )
             }

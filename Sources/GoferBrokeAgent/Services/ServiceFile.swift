@@ -119,7 +119,7 @@ struct ServiceFile: Sendable {
     }
 
     private static func damaged(_ path: String) -> ClientFailure {
-        let advice = "delete it to start without the services that were added or drained at run time"
+        let advice = "move it aside to start without the services that were added or drained at run time"
         return ClientFailure(.dataDirectory, "\(path.quoted) is unreadable, damaged or of a newer release; \(advice)")
     }
 

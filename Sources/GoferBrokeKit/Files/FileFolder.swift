@@ -334,7 +334,7 @@ struct FileFolder: Sendable {
 
     private static func failure(_ error: Errno, _ path: String) -> GoferBrokeError {
         let isFull = error == .noSpace || error == .diskQuotaExceeded
-        let reason = "\(path): \(error)" + (isFull ? "; free disk space or remove files" : "")
+        let reason = "\(path): \(error)" + (isFull ? "; free disk space, or remove files that no member needs" : "")
         return GoferBrokeError(code: isFull ? .diskFull : .inputOutput, operation: "", reason: reason, systemCode: error.rawValue)
     }
 }

@@ -19,7 +19,8 @@ extension FileStore {
 
     private func openFiles(of entries: [FileEntry], in folder: String) throws -> [BackupFile] {
         if let lost = self.folder.lost(among: entries).first {
-            throw GoferBrokeError(file: .dataDirectory, "the content of \(lost) is missing on this node; get, put or remove that file")
+            let advice = "get or put that file again, or remove it if no member needs it"
+            throw GoferBrokeError(file: .dataDirectory, "the content of \(lost) is missing on this node; \(advice)")
         }
         let contents = Set(entries.flatMap(\.contentIDs)).flatMap { ["\($0.hex).manifest", "\($0.hex).data"] }
         return try (["format", "index"] + contents.sorted()).compactMap { name -> BackupFile? in

@@ -191,7 +191,8 @@ extension FileStore {
         var entries = before.filter { $0.name != name }
         if entries.count >= Self.nameCountMax {
             guard let oldest = entries.firstIndex(where: \.contentIDs.isEmpty) ?? entries.firstIndex(where: { !$0.record.isHeld }) else {
-                throw GoferBrokeError(file: .tooManyKeys, "\(self.node.name) holds \(Self.nameCountMax) files, the limit; remove some")
+                let reason = "\(self.node.name) holds \(Self.nameCountMax) files, the limit; remove some that no member needs"
+                throw GoferBrokeError(file: .tooManyKeys, reason)
             }
             self.noteChange(of: [entries.remove(at: oldest).name])
         }

@@ -129,7 +129,7 @@ extension FileStore {
                 .fileFetchFailed,
                 message: "cannot fetch or update a file that this node should hold",
                 detail: "\(name): \(error.reason)",
-                advice: "Fix the cause, or remove the file. The node keeps trying.",
+                advice: "Fix the cause; the node keeps trying. Removing the file would delete it on every member.",
                 quietTime: Self.retryInterval * 2 + min(self.options.stallTimeout, .seconds(3_600))
             )
         }

@@ -81,7 +81,7 @@ extension FileStore {
         let cause = "the file needs \(size) bytes, and the disk of \(self.folder.path) has \(max(room, 0)) free"
         return GoferBrokeError(
             file: .diskFull,
-            "\(cause) beside unfinished transfers and a reserve of 8 MiB; free disk space or remove files"
+            "\(cause) beside unfinished transfers and a reserve of 8 MiB; free disk space, or remove files that no member needs"
         )
     }
 

@@ -98,7 +98,7 @@ final class RestoredDirectory {
     private func requireEmpty(except own: String?) throws {
         let found = try FileManager.default.contentsOfDirectory(atPath: ".").filter { $0 != "lost+found" && $0 != own }
         if found.contains(self.staging) {
-            throw CommandFailure(.failed, .failed, "another restore has not finished there; if it was stopped, empty the directory")
+            throw CommandFailure(.failed, .failed, "another restore has not finished there; if it was stopped, move its files aside")
         }
         guard let first = found.min() else { return }
         throw CommandFailure(

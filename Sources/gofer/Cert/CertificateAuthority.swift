@@ -107,7 +107,8 @@ struct CertificateAuthority {
             let lists = try RevocationList.all(in: file)
             let previous = lists.filter { $0.isSigned(by: self.certificate) }
             guard !previous.isEmpty || file.bytes.isEmpty else {
-                throw CommandFailure.failed("\(path.quoted) has no revocation list of this CA; restore it, or empty it to start a new list")
+                let advice = "restore it, or move it aside and create an empty file, which starts a list without its revocations"
+                throw CommandFailure.failed("\(path.quoted) has no revocation list of this CA; \(advice)")
             }
             let added = try self.revocable(nameOrPath).filter { found in !found.isExpired && !previous.contains { $0.contains(found) } }
             guard !added.isEmpty else { return [] }

@@ -12,7 +12,7 @@ struct LeaveResult: Encodable {
 
     init(node: String, byeText: String?) {
         self.node = node
-        let risk = "data that only this node had in memory may be lost, and other members may declare it dead"
+        let risk = "data or changed settings that only this node had in memory may be lost, and other members may declare it dead"
         switch byeText {
         // Release 0.3 and earlier ones report no outcome.
         case "left": break

@@ -329,10 +329,6 @@ struct NodeCommand: AsyncParsableCommand {
                 let option = hasClientPort ? "--client-port or --node-port" : "--node-port"
                 explained.reason += "; choose another port with \(option)"
                 throw CommandFailure(explained)
-            case _ where error.isDirectoryOfAnotherNode:
-                var explained = error
-                explained.reason += "; use those names, or empty or move the data directory to start under a new node or cluster name"
-                throw CommandFailure(explained)
             default: throw CommandFailure(error)
             }
         }

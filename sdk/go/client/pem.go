@@ -99,7 +99,7 @@ func scanPEM(text, kind string) ([]*pem.Block, error) {
 			return nil, incompletePEM(first)
 		}
 		if what := findUnreadable(line, i == len(lines)-1); what != "" && unreadable == nil {
-			unreadable = fmt.Errorf("line %d has %s; convert that part to PEM with openssl, or remove it", i+1, what)
+			unreadable = fmt.Errorf("line %d has %s; convert that part to PEM with openssl, or move it to another file", i+1, what)
 		}
 		if !strings.HasPrefix(line, pemBegin) {
 			continue

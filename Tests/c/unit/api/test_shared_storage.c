@@ -544,8 +544,8 @@ GB_TEST(shared_storage, damage_stops_the_node_and_the_advice_works)
     kit_open(&k, t);
     store_two(&k);
     shell(&k, "printf X | dd of=a/shared bs=1 seek=80 conv=notrunc 2>/dev/null");
-    expect_refusal(&k, "shared: damaged at byte 45: wrong checksum; restore this file from a "
-                       "backup, or remove it");
+    expect_refusal(&k, "shared: damaged at byte 45: wrong checksum; move this file aside, and "
+                       "restore it from a backup or get the shared values from other members");
     shell(&k, "cp a/journal a/shared");
     expect_refusal(&k, "shared: damaged at byte 0");
 

@@ -164,6 +164,7 @@ GB_TEST(data_directory, two_nodes_cannot_share_one)
     (void)snprintf(owner, sizeof owner, "the directory belongs to node \"a\" of cluster \"%s\"",
                    kit_cluster());
     expect_true(strstr(info.text, owner) != NULL);
+    expect_true(strstr(info.text, "remove only the file generation") != NULL);
     kit_close(&k);
 }
 

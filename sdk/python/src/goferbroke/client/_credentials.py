@@ -136,7 +136,7 @@ class CredentialFile:
             if line.startswith(_END) or (number == len(self._lines) and line and _BEGIN.startswith(line)):
                 raise self.refusal(incomplete)
             if not unreadable and (what := _find_unreadable(line, is_last=number == len(self._lines))):
-                unreadable = f"line {number} has {what}; convert that part to PEM with openssl, or remove it"
+                unreadable = f"line {number} has {what}; convert that part to PEM with openssl, or move it to another file"
             if not line.startswith(_BEGIN):
                 continue
             if (count := count + 1) > _BLOCKS_MAX:
