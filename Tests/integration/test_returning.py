@@ -76,7 +76,7 @@ class ForeignDirectory(Case):
 
         moved = self.place.launch("staging", "--node-port", "0", "--seed", production.address, *stored, cluster="default")
         self.assertNotEqual(moved.end(), 0)
-        moved.expect("another cluster's data directory.*cluster-id and addresses to merge the values")
+        moved.expect("another cluster's data directory, maybe the only copy; .*cluster-id and addresses to merge the values")
         production.expect("foreign_data_directory")
         self.assertEqual(value(production), "production")
 

@@ -226,6 +226,7 @@ void gb_identity_rejected(gb_engine *e, const gb_link *link, gb_notice *notice)
     if (!gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_DIRECTORY_TEXT))) {
         return;
     }
+    notice->text = gb_slice_from_str(FOREIGN_DIRECTORY_ADVICE);
     if (seed != NULL && seed->met_generation == 0 && gb_guard_tie(e) == GB_TIE_TENTATIVE) {
         if (!seed->is_foreign && e->join.is_joined) {
             seed->is_new = true; /* `gofer join` waits for the next dial */

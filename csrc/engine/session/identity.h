@@ -12,6 +12,11 @@
     "one of the two nodes has shared values from another cluster's data directory; empty the "     \
     "directory of the node that was moved, or remove its files cluster-id and addresses to "       \
     "merge the values"
+/* What a dialler reports instead, because an emptied directory may have had the only copy. */
+#define FOREIGN_DIRECTORY_ADVICE                                                                   \
+    "one of the two nodes has shared values from another cluster's data directory, maybe the "     \
+    "only copy; "                                                                                  \
+    "correct the seeds, or remove its files cluster-id and addresses to merge the values"
 
 /* Offers GB_FEATURE_CLUSTER_ID if the cluster is unnamed. */
 void identity_init(gb_engine *e);

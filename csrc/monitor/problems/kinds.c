@@ -77,10 +77,11 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "this node and a peer stay apart, because they have shared values of "
                        "different clusters",
-            .advice = "if a seed's address now belongs to another cluster, remove it from the "
-                      "seeds of the old one; if a node was moved with another cluster's data "
-                      "directory, stop it and empty the directory, or remove the files cluster-id "
-                      "and addresses there to merge the values",
+            .advice =
+                "if a seed's address now belongs to another cluster, remove it from the "
+                "seeds of the old one; if a node was moved with another cluster's data "
+                "directory, stop it and move the directory aside, or remove the files cluster-id "
+                "and addresses there to merge the values",
             .quiet_us = SECONDS(60),
         },
     [GB_PROBLEM_DATA_DIRECTORY_FULL] =
@@ -88,7 +89,8 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "data_directory_full",
             .severity = GB_SEVERITY_ERROR,
             .message = "the disk is full; some changes are in memory only",
-            .advice = "free disk space or delete large values before you stop this node",
+            .advice = "free disk space, delete unneeded large values or run gofer backup before "
+                      "you stop this node",
         },
     [GB_PROBLEM_DATA_DIRECTORY_UNWRITABLE] =
         {
@@ -218,10 +220,12 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "own_values_large",
             .severity = GB_SEVERITY_WARNING,
             .message = "the members' own values take much memory on every node",
-            .advice = "delete values on the largest owners, or run gofer forget NAME for an owner "
-                      "that is gone; limit each writer with gofer config set Cluster.MaxOwnSize "
-                      "SIZE; if the size is intended, give each node a memory limit of five times "
-                      "as much",
+            .advice =
+                "delete unneeded values on the largest owners, or run gofer forget NAME for an "
+                "owner "
+                "that is gone for good; limit each writer with gofer config set Cluster.MaxOwnSize "
+                "SIZE; if the size is intended, give each node a memory limit of five times "
+                "as much",
         },
     [GB_PROBLEM_OWN_SIZE_NEAR_LIMIT] =
         {
@@ -237,8 +241,9 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "out_of_memory",
             .severity = GB_SEVERITY_ERROR,
             .message = "this node ran out of memory, so its data may be incomplete",
-            .advice = "give the process more memory, or remove data; gofer info shows the largest "
-                      "owners, and gofer forget NAME removes one that is gone",
+            .advice = "give the process more memory, or remove unneeded data; gofer info shows the "
+                      "largest "
+                      "owners, and gofer forget NAME removes one that is gone for good",
             .quiet_us = SECONDS(120),
         },
     [GB_PROBLEM_HEARTBEAT_INTERVAL_LONG] =
