@@ -74,7 +74,8 @@ extension FileStore {
         let (used, quota) = (state.usedSize, self.options.quota)
         guard size <= quota - used else {
             let cause = "the file needs \(size) bytes, and \(self.node.name) already uses \(used) of its quota of \(quota) bytes"
-            let removal = size > quota ? "" : state.uploadSizes.isEmpty ? "remove files, or " : "wait for unfinished uploads, or "
+            let relief = state.uploadSizes.isEmpty ? "remove files that no member needs" : "wait for unfinished uploads"
+            let removal = size > quota ? "" : "\(relief), or "
             return GoferBrokeError(file: .diskFull, "\(cause); \(removal)raise the quota (FileQuota in gofer node)")
         }
         guard let room = free.map({ $0 - state.promisedSize }), size > room else { return nil }
