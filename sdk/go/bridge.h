@@ -62,14 +62,11 @@ static inline bridge_value bridge_get(uintptr_t address, _GoString_ member, _GoS
 }
 
 static inline gb_err bridge_set(gb_node *node, _GoString_ group, _GoString_ key, uint8_t type,
-                                _GoString_ value, uint64_t ttl_ms, bool is_ordered)
+                                _GoString_ value, uint64_t ttl_ms, bool is_ordered,
+                                gb_err_info *info)
 {
-    if (is_ordered) {
-        return gb_node_set_ordered(node, bridge_slice(group), bridge_slice(key), type,
-                                   bridge_slice(value), ttl_ms);
-    }
-    return gb_node_set(node, GB_LANE_USER, bridge_slice(group), bridge_slice(key), type,
-                       bridge_slice(value), ttl_ms);
+    return gb_node_set_with(node, bridge_slice(group), bridge_slice(key), type, bridge_slice(value),
+                            ttl_ms, is_ordered ? GB_SET_ORDERED : 0, info);
 }
 
 static inline gb_err bridge_delete(gb_node *node, _GoString_ group, _GoString_ key)

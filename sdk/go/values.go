@@ -114,7 +114,16 @@ func (n *Node) set(group, key string, value any, ttl time.Duration, isOrdered bo
 		return n.stoppedError("set")
 	}
 	defer n.exit()
-	if code := C.bridge_set(n.c, group, key, w.valueType, w.data, w.ttlMs, C.bool(isOrdered)); code != C.GB_OK {
+	code := C.bridge_set(n.c, group, key, w.valueType, w.data, w.ttlMs, C.bool(isOrdered), nil)
+	if code == C.GB_EKEYS {
+		// The explanation costs an allocation, so only a second attempt asks for it.
+		var info C.gb_err_info
+		code = C.bridge_set(n.c, group, key, w.valueType, w.data, w.ttlMs, C.bool(isOrdered), &info)
+		if code == C.GB_EKEYS {
+			return checkInfo(keyOp("set", group, key), code, &info)
+		}
+	}
+	if code != C.GB_OK {
 		op := keyOp("set", group, key)
 		if err := w.explain(op, code); err != nil {
 			return err

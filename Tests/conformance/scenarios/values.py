@@ -95,7 +95,9 @@ class OwnSize(Scenario):
         limit = self.place.file("cluster.conf", "Cluster.MaxOwnSize = 1KiB\n")
         subject = self.subject(self.place.found("founder", "--cluster-config", limit))
         subject.set("g", "first", "x" * 600)
-        self.assertIn("MaxOwnSize", self.assert_refused("too-many-keys", subject.set, "g", "second", "x" * 600).message)
+        message = self.assert_refused("too-many-keys", subject.set, "g", "second", "x" * 600).message
+        # The typed setters of C return only a code.
+        self.assertIn("MaxOwnSize" if self.language == "c" else "the limit is 1024 (Cluster.MaxOwnSize)", message)
         subject.do("delete", "g", "first")
         subject.set("g", "second", "x" * 600)
 
