@@ -97,6 +97,8 @@ final class Simulation {
     var onMember: ((NodePlace, GoferBroke.Member, MemberNews) -> Void)?
     /// Told of each delta in a watched group, and of each event that is for applications.
     var onEvent: ((NodePlace, NodeEvent) -> Void)?
+    /// Called with each address that a node dials.
+    var onDial: ((NodePlace, Endpoint) -> Void)?
     /// Told of each message on a connection without engines: which, and at which end it arrived.
     var onRawArrival: ((Int32, Int) -> Void)?
     /// Called with each command of a node's logic that is for the application.
@@ -374,6 +376,7 @@ final class Simulation {
         self.check(place, engine)
         self.onTurn?(place, engine)
         self.planSharedSave(at: place, engine)
+        self.saveIdentity(at: place, engine)
         self.planTick(place)
     }
 

@@ -40,6 +40,11 @@ stage_simulate() {
     for layout in mesh rings zones; do
         run_swarm "swarm-half-working-$layout" "${HALF_WORKING_SEEDS:-$half_working_seeds}" --half-working "$layout" || status=1
     done
+    local history_seeds=40
+    [ "$is_long" = no ] || history_seeds=1000
+    history_seeds=${HISTORY_SEEDS:-$history_seeds}
+    run_swarm swarm-history-mesh "$history_seeds" --history mesh || status=1
+    run_swarm swarm-history-rings $((history_seeds / 10)) --history rings || status=1
     local detector_seeds=10
     [ "$is_long" = no ] || detector_seeds=300
     detector_seeds=${DETECTOR_SEEDS:-$detector_seeds}
@@ -94,6 +99,8 @@ run_long_detection() {
 run_swarm() {
     local log=$logs/$1 count=$2 first=$swarm_first half=$(($2 / 2)) status=0 output
     local swarm=("$(optimised_gofer)" simulate swarm --keep-going "${@:3}")
+    # The comparison with a new cluster takes longer than the faults do. It is the purpose of a history.
+    [ "${3:-}" = --history ] || swarm+=(--compare-every 7)
     "${swarm[@]}" --seeds "$first..$((first + half - 1))" >"$log-1.log" 2>&1 &
     local other=$!
     "${swarm[@]}" --seeds "$((first + half))..$((first + count - 1))" >"$log-2.log" 2>&1 || status=1

@@ -60,7 +60,7 @@ final class CallWorkload {
         if !start.keepsData { self.writes.dropWrites(of: place.name) }
         place.watchedGroups = [WriteLedger.group]
         if self.profile.isTooOld(place) {
-            engine.disableCalls()
+            place.disableCalls(engine)
             place.shared.isKept = false
             self.oldGenerations[place.name, default: []].insert(place.generation)
             return

@@ -15,6 +15,12 @@ extension Simulation {
         self.disagreement() == nil
     }
 
+    /// Runs until all agree, which they must within the bound of the calm.
+    func requireAgreement() {
+        _ = self.run(within: FaultScenario.calmBound, step: .milliseconds(250), until: self.isAgreed)
+        if self.violations.isEmpty, let violation = self.disagreement() { self.violate(violation) }
+    }
+
     /// The first thing that keeps the cluster from agreement; nil: all is well.
     func disagreement() -> Violation? {
         let running = self.running
@@ -39,7 +45,7 @@ extension Simulation {
     }
 
     /// A node without a file keeps the settings that it was started with, for as long as the cluster has no configuration.
-    private func configuration(at place: NodePlace) -> ClusterConfiguration {
+    func configuration(at place: NodePlace) -> ClusterConfiguration {
         place.hasConfigurationFile || place.configuration.entries.count > 0 ? place.configuration.configuration : self.options.cluster
     }
 

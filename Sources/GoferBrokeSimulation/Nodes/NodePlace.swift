@@ -68,11 +68,17 @@ final class NodePlace {
     /// The engine ended this life: why.
     var stopReason: String?
     var seeds: [Int32] = []
+    /// The seeds that its engine was given. A node that has moved since is no longer at its address here.
+    var seedAddresses: [Endpoint] = []
+    /// False for a process that plays a release without calls.
+    var hasCalls = true
 
     /// By number of the key: what must be there in the end.
     var wishes: [Int: Wish] = [:]
 
     // What survives a life.
+    /// Whether it stores its cluster ids and addresses as a real data directory does.
+    var hasDirectory = false
     var keptGeneration: UInt64 = 0
     /// The greatest generation of its processes that have ended.
     var endedGeneration: UInt64 = 0
@@ -131,6 +137,7 @@ final class NodePlace {
     var heldKeys = HeldKeys()
     var subscribers = DirectSubscribers()
     var shared = SharedPlace()
+    var addresses = AddressPlace()
     var notices: [NodeEvent] = []
     /// Key groups whose user deltas somebody wants to hear of.
     var watchedGroups: Set<DeltaLabel> = [] {
@@ -164,6 +171,12 @@ final class NodePlace {
 
     func clock(_ now: UInt64) -> UInt64 {
         now + self.clockAhead - self.clockBehind
+    }
+
+    /// Call it before the engine joins.
+    func disableCalls(_ engine: EngineHandle) {
+        engine.disableCalls()
+        self.hasCalls = false
     }
 
     /// The detector is told, in the order of events; actions come back.

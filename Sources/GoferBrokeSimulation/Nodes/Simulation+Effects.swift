@@ -28,6 +28,7 @@ extension Simulation: EngineDriver {
     func engineDials(_ endpoint: Endpoint, timeout: UInt64, link: UInt64) {
         guard let place = self.current else { return }
         self.tell { "\(place.name) dials \(endpoint.host)" }
+        self.onDial?(place, endpoint)
         self.dial(endpoint, timeout: timeout, link: link, from: place)
     }
 
@@ -105,6 +106,7 @@ extension Simulation {
         case .left:
             self.tell { "\(place.name) left" }
             self.saveShared(at: place)
+            if place.hasDirectory { place.engine?.saveAddresses(in: &place.addresses.stored) }
             self.end(place, as: .end)
         case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .seedAnswered, .client, .refused, .securityReloaded: break
         case .shared, .service, .problem, .call, .configuration: break
@@ -166,6 +168,7 @@ extension Simulation {
 
     private func observe(_ member: GoferBroke.Member, _ news: MemberNews, at place: NodePlace) {
         guard !member.isSelf else { return }
+        place.addresses.note(member)
         switch news {
         case .forgotten:
             self.tell { "\(place.name) forgets \(member.name)@\(member.generation)" }

@@ -99,6 +99,8 @@ extension Simulation {
         // How long a value has left to live was not written down to the second.
         place.wishes = start.keepsData ? place.wishes.filter { $0.value.endsAt == nil } : [:]
         place.seeds = start.seeds
+        place.hasCalls = true
+        place.addresses.beginProcess(keepsData: start.keepsData, now: self.now)
         place.hasDetector = start.hasDetector
         place.startedAt = self.now
         place.isJoined = false
@@ -138,6 +140,7 @@ extension Simulation {
             let seeds = options.seeds
             options.seeds += place.keptAddresses.filter { !seeds.contains($0) }.prefix(64 - seeds.count)
         }
+        place.seedAddresses = options.seeds
         let local = place.clock(self.now)
         do throws(GoferBrokeError) {
             let engine = try EngineHandle(options, now: local)
@@ -170,6 +173,7 @@ extension Simulation {
             }
             self.onStart?(place, engine, start)
             try self.restoreShared(at: place, engine)
+            if place.hasDirectory { try engine.restoreIdentity(place.addresses.stored) }
             engine.join(now: local)
         } catch {
             self.violate(Violation(kind: .start, observer: place.name, text: "\(error)"))
@@ -177,6 +181,17 @@ extension Simulation {
         }
         self.tell { "\(place.name) starts as generation \(place.generation) at \(place.host)" }
         self.settle(place)
+    }
+
+    /// Replaces the configured seeds of a running node.
+    func setSeeds(_ endpoints: [Endpoint], of place: NodePlace) {
+        do throws(GoferBrokeError) {
+            try place.engine?.setSeeds(endpoints, now: place.clock(self.now))
+            place.seedAddresses = endpoints
+            self.settle(place)
+        } catch {
+            self.violate(.start, at: place, "\(error)")
+        }
     }
 
     /// The process is gone at once; its host goes on, and says so to whoever has a connection to it.

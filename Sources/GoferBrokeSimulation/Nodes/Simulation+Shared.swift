@@ -83,7 +83,7 @@ extension Simulation {
         for record in directory.records {
             try engine.restoreShared(record, age: age, now: place.clock(self.now))
         }
-        if let ids = directory.clusterIDs { engine.restoreClusterIDs(ids) }
+        if let ids = directory.clusterIDs { try engine.restoreIdentity(StoredIdentity(clusterIDs: ids)) }
     }
 
     /// Call it after each turn.

@@ -17,6 +17,8 @@ final class ClusterOperator {
     private var fleet: [NodePlace] = []
     private var publishedSeeds: [Endpoint] = []
     private var isWriting = true
+    private var isSplit = false
+    private var isHistory: Bool { self.scenario.operations.isHistory }
 
     /// Call it after the places were added, and before any node starts.
     init(_ simulation: Simulation, scenario: FaultScenario) {
@@ -39,6 +41,7 @@ final class ClusterOperator {
         for operation in self.scenario.operations.operations where self.simulation.violations.isEmpty {
             self.wait(operation.pause)
             self.perform(operation)
+            if self.isHistory { self.finishStepOfHistory() }
         }
         if self.simulation.violations.isEmpty { self.simulation.run(until: calmAt) }
         self.isWriting = false
@@ -48,7 +51,7 @@ final class ClusterOperator {
     func found() {
         self.fleet = Array(self.simulation.places.prefix(self.scenario.operations.founders))
         self.publishedSeeds = self.seeds.map(\.endpoint)
-        self.spread(self.fleet, over: .milliseconds(500)) { self.launch($0, seeds: $0.slot == 0 ? [] : self.seeds) }
+        self.spread(self.fleet, over: .milliseconds(500)) { self.launch($0, seeds: $0.slot == 0 && !self.isHistory ? [] : self.seeds) }
         _ = self.simulation.run(within: .seconds(5), step: .milliseconds(50)) { self.simulation.isAgreed() }
     }
 
@@ -97,11 +100,21 @@ final class ClusterOperator {
         case .sick: self.runSick(members, operation)
         case .crash: self.crash(members, downFor: operation.time, operation)
         case .crashLoop: self.runCrashLoop(members, operation)
-        case .fail:
+        case .fail, .powerOff:
             for place in members {
                 self.fleet.removeAll { $0 === place }
-                self.simulation.kill(place)
+                if operation.kind == .fail { self.simulation.kill(place) } else { self.simulation.cutPower(place) }
             }
+        case .stop: self.stop(members, over: operation.time)
+        case .start:
+            self.spread(members, over: operation.time) { self.start($0, keepsData: operation.keepsData, isMoved: operation.isMoved) }
+        case .join:
+            for place in members.prefix(3) {
+                self.simulation.join(named.filter { $0 !== place }.map(\.endpoint) + [Simulation.unusedAddress], at: place)
+            }
+        case .split:
+            self.apply(.split([[], operation.nodes]), valueNumber: 0)
+            self.isSplit = true
         case .rewrite:
             for place in members {
                 self.shared?.rewriteTable(at: place, timeout: operation.time)
@@ -122,6 +135,7 @@ final class ClusterOperator {
             if let place = members.first { self.sleep(place, frozenFor: operation.time) }
         case .wake:
             self.apply(.heal, valueNumber: 0)
+            self.isSplit = false
             self.wait(operation.time)
         case .forget:
             for place in members where !place.isFrozen && !place.isLeaving {
@@ -133,6 +147,20 @@ final class ClusterOperator {
             }
         }
         self.publishSeeds()
+    }
+
+    /// Each step leaves a shared value, because a data directory without one is not guarded against other clusters.
+    private func finishStepOfHistory() {
+        guard !self.isSplit, self.fleet.allSatisfy(\.isRunning) else { return }
+        self.simulation.requireAgreement()
+        guard self.simulation.violations.isEmpty, let place = self.random.pick(self.fleet) else { return }
+        let write = SharedWrite(SharedName(group: "history", key: "step"), value: (.bytes, [UInt8](number: self.simulation.now, size: 8)))
+        do throws(GoferBrokeError) {
+            try place.engine?.writeShared(write, now: place.clock(self.simulation.now))
+            self.simulation.settle(place)
+        } catch {
+            self.simulation.violate(.write, at: place, "\(error)")
+        }
     }
 
     private func restart(_ place: NodePlace, _ operation: ClusterOperation) {
@@ -215,7 +243,7 @@ final class ClusterOperator {
     /// By default a node also gets two other members, so that a restarted seed does not begin a cluster of its own.
     func start(_ place: NodePlace, seeds: [NodePlace]? = nil, keepsData: Bool, isMoved: Bool) {
         guard !place.isRunning else { return }
-        let others = self.fleet.dropFirst(self.seeds.count).filter { $0 !== place && $0.isRunning }
+        let others = self.fleet.dropFirst(self.seeds.count).filter { $0 !== place && $0.isRunning && !self.isHistory }
         self.launch(place, seeds: seeds ?? self.seeds + self.random.sample(2, of: others), keepsData: keepsData, isMoved: isMoved)
         if let process = self.application.process(at: place) { self.application.askForSync(process) }
     }
@@ -230,8 +258,8 @@ final class ClusterOperator {
         place.watchedGroups = [ValueLedger.group]
         self.application.ageStoredValues(of: place)
         let start = Simulation.Start(
-            seeds: seeds.filter { $0 !== place }.map(\.slot),
-            keepsData: keepsData,
+            seeds: self.configured(seeds, at: place).map(\.slot),
+            keepsData: keepsData && (place.hasDirectory || !self.isHistory),
             isMoved: isMoved,
             hasDetector: !self.scenario.withoutDetector.contains(node),
             isBuiltIn: self.scenario.withBuiltInDetector.contains(node)
@@ -269,16 +297,16 @@ final class ClusterOperator {
         let seeds = self.seeds
         guard seeds.map(\.endpoint) != self.publishedSeeds else { return }
         self.publishedSeeds = seeds.map(\.endpoint)
-        for place in self.fleet where place.isRunning && place.isJoined && !place.isFrozen && !place.isLeaving {
-            let others = seeds.filter { $0 !== place }
-            do throws(GoferBrokeError) {
-                try place.engine?.setSeeds(others.map(\.endpoint), now: place.clock(self.simulation.now))
-                place.seeds = others.map(\.slot)
-                self.simulation.settle(place)
-            } catch {
-                self.simulation.violate(.start, at: place, "\(error)")
-            }
+        for place in self.fleet where place.isRunning && (place.isJoined || self.isHistory) && !place.isFrozen && !place.isLeaving {
+            let configured = self.configured(seeds, at: place)
+            place.seeds = configured.map(\.slot)
+            self.simulation.setSeeds(configured.map(\.endpoint), of: place)
         }
+    }
+
+    /// In a history, a seed has its own address among its seeds, as it does with one configuration file for all nodes.
+    private func configured(_ seeds: [NodePlace], at place: NodePlace) -> [NodePlace] {
+        seeds.filter { $0 !== place || self.isHistory }
     }
 
     // MARK: Time

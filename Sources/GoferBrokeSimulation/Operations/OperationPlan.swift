@@ -44,6 +44,16 @@ struct ClusterOperation: Sendable, Hashable {
         case sleep
         /// The network heals, and the operator waits for `time`.
         case wake
+        /// The nodes are cut off from all others until `wake`.
+        case split
+        /// The hosts of the nodes lose their power, and nothing replaces them.
+        case powerOff = "power-off"
+        /// The nodes leave, and stay down until `start`.
+        case stop
+        /// The nodes start.
+        case start
+        /// The first three nodes each join the addresses of all these nodes, and one without a node, as `gofer join` does.
+        case join
     }
 
     var pause = Duration.zero
@@ -74,17 +84,26 @@ struct OperationPlan: Sendable, Hashable {
     /// A scenario file can name the checks to run, so that one fault does not hide another.
     var checks = Set(ApplicationCheck.allCases)
     var operations: [ClusterOperation] = []
+    /// Whether the nodes are set up as real ones: all have the same seeds, and a data directory keeps cluster ids and addresses.
+    /// The members must then agree after each operation, unless some are stopped or cut off.
+    var isHistory = false
+    /// In a history, the nodes that have no data directory.
+    var withoutDirectory: [Int] = []
 
     var isEmpty: Bool { self.founders == 0 }
 
     var nodesNamed: [Int] {
-        self.isEmpty ? [] : [self.founders - 1] + self.values.keys + self.operations.flatMap(\.nodes)
+        self.isEmpty ? [] : [self.founders - 1] + self.values.keys + self.withoutDirectory + self.operations.flatMap(\.nodes)
     }
 
     var settingLines: [String] {
         guard !self.isEmpty else { return [] }
         var lines = ["founders \(self.founders)", "seed-count \(self.seedCount)"]
         lines += self.values.sorted { $0.key < $1.key }.map { "values \($0.key) \($0.value.count) \($0.value.size)" }
+        if self.isHistory { lines.append("history") }
+        if !self.withoutDirectory.isEmpty {
+            lines.append((["without-directory"] + self.withoutDirectory.map { "\($0)" }).joined(separator: " "))
+        }
         if self.writeInterval > .zero { lines.append("write-every \(self.writeInterval.text)") }
         if self.checks.count < ApplicationCheck.allCases.count {
             lines.append((["checks"] + self.checks.map(\.rawValue).sorted()).joined(separator: " "))
@@ -114,6 +133,12 @@ struct OperationPlan: Sendable, Hashable {
         case "write-every":
             guard let interval = words.duration(), interval >= .milliseconds(10) else { return false }
             self.writeInterval = interval
+        case "history": self.isHistory = true
+        case "without-directory":
+            repeat {
+                guard let node = words.natural() else { return false }
+                self.withoutDirectory.append(node)
+            } while !words.isAtEnd
         case "checks":
             self.checks = []
             while let word = words.next() {

@@ -51,10 +51,12 @@ extension FaultScenario {
             let place = simulation.addPlace(Self.name(of: number), behind: self.nat.router(of: number))
             place.mayRelay = !self.nat.withoutRelay.contains(number)
             place.isBehindNAT = self.behindNAT.contains(number)
+            place.hasDirectory = self.operations.isHistory && !self.operations.withoutDirectory.contains(number)
         }
         self.zones.apply(to: simulation)
         if let profile = self.halfWorking {
-            return withExtendedLifetime(simulation) { HalfWorkingRun(simulation, scenario: self, profile: profile).run() }
+            let run = HalfWorkingRun(simulation, scenario: self, profile: profile)
+            return withExtendedLifetime(run) { self.addingComparison(of: simulation, to: run.run()) }
         }
         let host = application.map { SwarmHost(simulation, scenario: self, application: $0) }
         defer { host?.close() }
@@ -153,7 +155,7 @@ extension FaultScenario {
         for note in reverts.flatMap(\.notes) {
             totals["seeds_with_\(note)"] = 1
         }
-        return FaultOutcome(
+        let outcome = FaultOutcome(
             violations: simulation.violations,
             calm: calm,
             virtualTime: .microseconds(Int64(simulation.now - 1_000_000)),
@@ -163,6 +165,14 @@ extension FaultScenario {
             calls: workload?.counts,
             operations: totals.merging(services?.checker.counts ?? [:], uniquingKeysWith: +)
         )
+        return self.addingComparison(of: simulation, to: outcome)
+    }
+
+    /// The fingerprint stays that of the run before the comparison.
+    private func addingComparison(of simulation: Simulation, to outcome: FaultOutcome) -> FaultOutcome {
+        var outcome = outcome
+        if self.isCompared, outcome.violations.isEmpty { ClusterComparison.run(on: simulation, adding: &outcome) }
+        return outcome
     }
 
     static func name(of number: Int) -> String { "n\(number)" }
@@ -314,12 +324,7 @@ extension Simulation {
         let acquainted = seedsAll ? [known.slot] : self.acquaintances(of: known, among: staying)
         for place in staying where !acquainted.contains(place.slot) {
             self.tell { "\(place.name) is told of \(known.name): it had no way to it" }
-            do throws(GoferBrokeError) {
-                try place.engine?.setSeeds([known.endpoint], now: place.clock(self.now))
-                self.settle(place)
-            } catch {
-                self.violate(Violation(kind: .start, observer: place.name, text: "\(error)"))
-            }
+            self.setSeeds([known.endpoint], of: place)
         }
     }
 

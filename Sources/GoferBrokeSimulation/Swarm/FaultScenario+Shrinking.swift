@@ -28,7 +28,10 @@ extension FaultScenario {
     private static func failure(in outcome: FaultOutcome) -> String? {
         guard let violation = outcome.violations.first else { return nil }
         let check = String(violation.text.prefix { $0 != ":" })
-        let prefixes = [SwarmHost.checkPrefix, SharedCheck.prefix, ServiceChecker.prefix, RevertRun.checkPrefix, HalfWorkingChecker.prefix]
+        let prefixes = [
+            SwarmHost.checkPrefix, SharedCheck.prefix, ServiceChecker.prefix, RevertRun.checkPrefix, HalfWorkingChecker.prefix,
+            ClusterComparison.prefix,
+        ]
         let isNamed = ApplicationCheck(rawValue: check) != nil || prefixes.contains(where: check.hasPrefix)
         return "\(violation.kind) \(isNamed ? check : "")"
     }

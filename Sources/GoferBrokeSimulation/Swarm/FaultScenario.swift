@@ -66,6 +66,8 @@ public struct FaultScenario: Sendable, Hashable {
     /// At most one for each node.
     var reverts: [Revert] = []
     var halfWorking: HalfWorkingProfile?
+    /// Whether the run ends with a rest, and a comparison with a new cluster.
+    package var isCompared = false
 
     /// Whether the settings can delay any message for seconds, or make nodes forget members.
     var isHarsh: Bool {
@@ -105,6 +107,7 @@ extension FaultScenario: CustomStringConvertible {
         if self.serviceInterval > .zero { lines.append("services-every \(self.serviceInterval.text)") }
         lines += self.reverts.map(\.settingLine)
         lines += self.halfWorking?.settingLines ?? []
+        if self.isCompared { lines.append("comparison on") }
         var losses = self.nat.tableLosses[...]
         func printLosses(before time: Duration?) {
             while let loss = losses.first, time.map({ loss.time < $0 }) ?? true {
@@ -222,6 +225,7 @@ extension FaultScenario: CustomStringConvertible {
         case "bandwidth": return assign(words.natural().flatMap { $0 > 0 ? $0 : nil }, to: &self.bandwidth)
         case "cluster": return assign(words.choice("unnamed", "named"), to: &self.isUnnamed)
         case "fast-crash-detection": return assign(words.choice("on", "off"), to: &self.isFastCrashDetectionOn)
+        case "comparison": return assign(words.choice("on", "off"), to: &self.isCompared)
         case "traversal": return assign(words.choice("on", "off"), to: &self.nat.usesTraversal)
         case "shards":
             self.shards = ShardProfile(&words)

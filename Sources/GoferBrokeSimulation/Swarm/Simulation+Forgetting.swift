@@ -32,6 +32,8 @@ extension Simulation {
         do {
             try place.engine?.forget(member.name, now: place.clock(self.now))
             self.settle(place)
+            place.addresses.noteForget(of: member)
+            self.saveAddressesSoon()
         } catch {
             self.violate(.membership, at: place, "\(error)")
         }

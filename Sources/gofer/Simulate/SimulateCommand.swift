@@ -216,6 +216,8 @@ struct SimulateSwarm: ParsableCommand {
         commandName: "swarm",
         abstract: "Runs random clusters with random faults, and checks that all nodes agree afterwards.",
         discussion: """
+            Each run ends with a rest. Then writes, a join, problems, dials and idle traffic must be those of a new cluster.
+
             The first seed that fails is printed with its scenario. Save that text to run it again with `gofer simulate replay`.
 
             Examples:
@@ -230,6 +232,7 @@ struct SimulateSwarm: ParsableCommand {
               gofer simulate swarm --services --sick --seeds 1..300
               gofer simulate swarm --zones --seeds 1..300
               gofer simulate swarm --half-working rings --seeds 1..200
+              gofer simulate swarm --history mesh --seeds 1..200
               gofer simulate swarm --detectors mixed --seeds 1..300
             """
     )
@@ -262,6 +265,20 @@ struct SimulateSwarm: ParsableCommand {
         )
     )
     var halfWorking: String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Grow, shrink, restart and partition clusters whose nodes have data directories. The layout is mesh or rings.",
+            valueName: "layout"
+        )
+    )
+    var history: String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Compare only the seeds that are multiples of this with a new cluster, to save time.", valueName: "n"),
+        transform: ValueInput.count
+    )
+    var compareEvery = 1
 
     func run() throws {
         let detectors = try self.detectors.map(DetectorMix.init(option:))
@@ -269,6 +286,14 @@ struct SimulateSwarm: ParsableCommand {
         let otherKinds = [self.nat, self.calls, self.operations, self.shards, self.shared, self.services, self.sick, self.zones]
         guard layout == nil || !otherKinds.contains(true) else {
             throw CommandFailure.usage("--half-working cannot be combined with another kind of swarm")
+        }
+        if let history = self.history {
+            guard history == "mesh" || history == "rings" else {
+                throw CommandFailure.usage("--history must be mesh or rings, not \(history.quoted)")
+            }
+            guard layout == nil, !otherKinds.contains(true) else {
+                throw CommandFailure.usage("--history cannot be combined with another kind of swarm")
+            }
         }
         guard !(self.shards && (self.nat || self.calls || detectors != nil)) else {
             throw CommandFailure.usage("--shards cannot be combined with --nat, --calls or --detectors")
@@ -289,6 +314,7 @@ struct SimulateSwarm: ParsableCommand {
         guard !(self.nat && self.calls) else {
             throw CommandFailure.usage("--calls cannot be combined with --nat; a fifth of its clusters are already behind NAT routers")
         }
+        guard self.compareEvery > 0 else { throw CommandFailure.usage("--compare-every must be at least 1, not \(self.compareEvery)") }
         let range = try self.range()
         let progress = ProgressBar(isShown: !self.trace)
         var swarm = SwarmReport("swarm", first: range.lowerBound, last: range.upperBound)
@@ -297,13 +323,15 @@ struct SimulateSwarm: ParsableCommand {
         for seed in range {
             let plain = self.scenario(seed: seed, halfWorking: layout)
             let faults = self.services ? plain.withServices() : plain
-            let scenario = detectors.map(faults.using) ?? faults
+            var scenario = detectors.map(faults.using) ?? faults
+            scenario.isCompared = seed.isMultiple(of: UInt64(self.compareEvery))
             let trace: ((String) -> Void)? = self.trace ? { Console.complain($0) } : nil
             let mix = detectors.map { " (--detectors \($0.rawValue))" } ?? ""
             let flags = [
                 ("shared --sick", self.sick), ("shards", self.shards), ("shared", self.shared), ("operations", self.operations),
                 ("calls", self.calls), ("nat", self.nat),
                 ("zones", self.zones), ("half-working \(self.halfWorking ?? "")", layout != nil),
+                ("history \(self.history ?? "")", self.history != nil),
             ]
             let kind = flags.first(where: \.1).map { " with --\($0.0)" } ?? ""
             LastWords.prepare("seed \(seed) of the swarm\(kind)\(self.services ? " (--services)" : "")\(mix)")
@@ -324,6 +352,7 @@ struct SimulateSwarm: ParsableCommand {
 
     private func scenario(seed: UInt64, halfWorking layout: ClusterLayout?) -> FaultScenario {
         if let layout { return .randomWithHalfWorkingMembers(seed: seed, layout: layout) }
+        if let history = self.history { return .randomHistory(seed: seed, hasRings: history == "rings") }
         if self.zones { return .randomWithZones(seed: seed) }
         if self.shards { return .randomWithShards(seed: seed) }
         if self.sick { return .randomWithSickNodes(seed: seed) }

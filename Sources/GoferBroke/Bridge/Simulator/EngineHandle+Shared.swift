@@ -93,12 +93,6 @@ extension EngineHandle {
         return found
     }
 
-    /// Takes the cluster ids of a data directory. Call it after ``restoreShared(_:age:now:)``.
-    package func restoreClusterIDs(_ ids: [UInt8]) {
-        // Without addresses it allocates nothing, so it cannot fail.
-        _ = ids.withUnsafeBufferPointer { gb_bridge_restore_identity(self.engine, gb_slice($0), gb_slice(base: nil, len: 0)) }
-    }
-
     /// Merges what was saved `age` milliseconds ago. Call it before ``join(now:)``.
     package func restoreShared(_ stored: StoredShared, age: UInt64, now: UInt64) throws(GoferBrokeError) {
         let hasExpired = stored.timeToLive != 0 && age >= stored.timeToLive

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// A cluster without a history, made after the model of one that has one.
+
+internal import GoferBroke
+internal import GoferBrokeConfiguration
+
+extension Simulation {
+    /// Starts a second simulation with this one's network, settings, running members and seeds, and waits until they agree.
+    ///
+    /// All join through `contact` before they get their seeds, because those may be gone.
+    func makeNewCluster(through contact: NodePlace) -> Simulation {
+        var options = self.options
+        options.cluster = self.configuration(at: contact)
+        let new = Simulation(options)
+        new.trace = self.trace.map { trace in { time, line in trace(time, "new cluster: \(line)") } }
+        for place in self.places {
+            new.addPlace(place.name, behind: place.router).takeHost(of: place)
+        }
+        new.placeByHost = self.placeByHost
+        new.paths = self.paths
+        new.onStart = { [unowned self] place, engine, _ in
+            let model = self.places[Int(place.slot)]
+            guard model.isRunning else { return }
+            place.shared.isKept = model.shared.isKept
+            if !model.hasCalls { place.disableCalls(engine) }
+        }
+        for model in [contact] + self.running.filter({ $0 !== contact }) {
+            new.start(new.places[Int(model.slot)], Start(like: model, seeds: model === contact ? [] : [contact.slot], keepsData: false))
+            new.run(for: .milliseconds(50))
+        }
+        new.requireAgreement()
+        for model in self.running {
+            let place = new.places[Int(model.slot)]
+            place.seeds = model.seeds
+            new.setSeeds(model.seedAddresses, of: place)
+        }
+        new.onStart = nil
+        return new
+    }
+}
+
+extension NodePlace {
+    fileprivate func takeHost(of model: NodePlace) {
+        self.host = model.host
+        self.moves = model.moves
+        self.isBehindNAT = model.isBehindNAT
+        self.mayRelay = model.mayRelay
+        self.hasDirectory = model.hasDirectory
+        self.timeOfDayAhead = model.timeOfDayAhead
+        self.configuredTags = model.configuredTags
+    }
+}
+
+extension Simulation.Start {
+    /// A process with the failure detector of the model's latest one.
+    init(like model: NodePlace, seeds: [Int32], keepsData: Bool) {
+        self.init(seeds: seeds, keepsData: keepsData, hasDetector: model.hasDetector, isBuiltIn: model.isBuiltIn)
+    }
+}
