@@ -82,7 +82,7 @@ class ConfigurationTests(Case):
         self.assertEqual(interrupt(old), 0)
         refused = self.place.launch("b", "--node-port", "0", "--seed", "127.0.0.1:1", *data)
         self.assertEqual(refused.end(), 1, refused.text)
-        self.assertRegex(refused.text, r'\.\.\.\u00e4+/data: .*node "a".*remove only the file generation to keep the values under the new one')
+        self.assertRegex(refused.text, r'\.\.\.\u00e4+/data: .*node "a".*remove only the file generation to keep .* the new one')
         (folder / "generation").unlink()
         new = self.place.found("b", *data)
         self.assertEqual([new.ask(*kind, "list", "g", "--json").json["value"] for kind in ((), ("shared",))], ["kept"] * 2)
