@@ -164,6 +164,8 @@ private final class FakeNode: ClientBackend {
         ForgetAnswer(node: node)
     }
 
+    func clientForgetMissing() {}
+
     var clientHasDataDirectory: Bool { true }
 
     func clientSync(group: DeltaLabel, key: DeltaLabel) async throws(ClientFailure) {

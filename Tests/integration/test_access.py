@@ -53,7 +53,7 @@ ADMINISTRATION = SERVICE_COMMANDS | {
     "config_show": NEVER, "leave": NEVER, "monitor": NEVER, "security": NEVER, "survey": NEVER, "trace": NEVER,
     "config_set": having(NEVER, key="Cluster.PhiThreshold", value="9"), "join": having(NEVER, addresses=[]),
     "forget": having(NEVER, node="n2"), "tags_set": having(NEVER, tags={"service.cart": "1"}),
-    "tags_delete": having(NEVER, keys=["offline.cart"]), "backup": NEVER, "reload": NEVER,
+    "tags_delete": having(NEVER, keys=["offline.cart"]), "backup": NEVER, "reload": NEVER, "forget_missing": NEVER,
 }
 CONFIRMATIONS = (
     [{"groups": [{"group": "carts", "keys": ["eu-1"]}], "wait": "all"}],

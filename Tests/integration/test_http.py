@@ -409,6 +409,7 @@ class Description(HTTPCase):
         interrupt(other)
         wait_until(lambda: node.status_of("n2") == "left", "n2 has left")
         ask("forget", node="n2")
+        ask("forget_missing")
         ask("leave")
         self.assertEqual(node.end(), 0)
         self.assertEqual(checked, set(components["responses"]) - {"Health"})

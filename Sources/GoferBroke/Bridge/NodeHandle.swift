@@ -474,12 +474,22 @@ final class NodeHandle: @unchecked Sendable {
         }
     }
 
-    func forget(_ name: String) throws(GoferBrokeError) {
+    /// Returns true if the member was not listed. It is then forgotten already, and no event follows.
+    func forget(_ name: String) throws(GoferBrokeError) -> Bool {
         let operation = "forget \(name.debugDescription)"
-        try self.withNode(operation) { node throws(GoferBrokeError) in
-            let err = Array(name.utf8).withUnsafeBufferPointer { gb_node_forget(node, gb_slice(base: $0.baseAddress, len: $0.count)) }
+        return try self.withNode(operation) { node throws(GoferBrokeError) in
+            var isDone = false
+            let err = Array(name.utf8).withUnsafeBufferPointer { gb_bridge_forget(node, gb_slice($0), &isDone) }
             guard err != GB_EBUSY else { throw GoferBrokeError.memberIsRunning(name, operation) }
             try GoferBrokeError.check(err, operation)
+            return isDone
+        }
+    }
+
+    func forgetMissing() throws(GoferBrokeError) {
+        let operation = "forget the missing members"
+        try self.withNode(operation) { node throws(GoferBrokeError) in
+            try GoferBrokeError.check(gb_node_forget_missing(node), operation)
         }
     }
 

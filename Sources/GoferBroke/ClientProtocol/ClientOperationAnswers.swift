@@ -54,6 +54,14 @@ package struct ForgetAnswer: Codable, Sendable, Hashable {
     package var forgotten = true
 }
 
+/// The answer to `forget_missing`.
+package struct ForgetMissingAnswer: Codable, Sendable, Hashable {
+    /// Always true.
+    package var forgotten = true
+
+    package init() {}
+}
+
 /// A problem in the answer to `info`.
 package struct ProblemAnswer: Codable, Sendable, Hashable {
     /// A stable name in snake case.

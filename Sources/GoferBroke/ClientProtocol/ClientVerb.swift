@@ -17,6 +17,7 @@ package enum ClientVerb: String, Codable, Sendable, Hashable, CaseIterable {
     case list
     case join
     case forget
+    case forgetMissing = "forget_missing"
     case monitor
     case security
     case tags

@@ -7,13 +7,15 @@ extension GossipNode {
     /// Returns when this node has removed the member. Connected nodes follow within milliseconds, and partitioned nodes when they
     /// reconnect. Each reports ``GossipEvent/memberForgotten(_:)``. The member returns only if it is running or starts again.
     ///
+    /// It also takes a member that was reaped as dead, or the `HOST:PORT` of a missing one. No event follows for those.
+    ///
     /// - Throws: ``GoferBrokeError`` with the code `busy` if the member is alive or suspect, `unknownNode` if there is no such member,
     ///   `closed` if this node has stopped, or `cancelled`.
     public func forget(_ name: String) async throws(GoferBrokeError) {
         let operation = "forget \(name.debugDescription)"
         // Subscribing first ensures that the outcome is not missed.
         var events = self.events.makeAsyncIterator()
-        try self.handle.forget(name)
+        if try self.handle.forget(name) { return }
         while let event = await events.next() {
             switch event {
             case .memberForgotten(let member) where member.name == name:
@@ -30,6 +32,16 @@ extension GossipNode {
         }
         if self.hasStopped { throw GoferBrokeError(code: .closed, operation: operation, reason: "the node has stopped") }
         throw GoferBrokeError(code: .cancelled, operation: operation, reason: "the task was cancelled")
+    }
+
+    /// Makes every connected node stop counting and dialling the members that it no longer lists.
+    ///
+    /// That ends the problem ``Problem/Code/majorityBlocked``. Call it only if those members are gone for good. A node cannot tell
+    /// them from a partition, both sides of which could then have a majority. Nodes of release 0.7 and earlier ignore it.
+    ///
+    /// - Throws: ``GoferBrokeError`` with the code `closed` if this node has stopped.
+    public func forgetMissingMembers() throws(GoferBrokeError) {
+        try self.handle.forgetMissing()
     }
 }
 

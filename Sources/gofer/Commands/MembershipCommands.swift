@@ -73,20 +73,40 @@ struct ForgetCommand: ParsableCommand {
         abstract: "Removes a dead or departed member and its values from every node.",
         discussion: """
             Without this command, the cluster keeps such a member for Cluster.DeadMemberRetention. The member returns only if it \
-            runs again. A member that is alive or suspect is refused.
+            runs again. A member that is alive or suspect is refused. One that was reaped as dead can still be named.
+
+            If half or more of the members crash, the others cannot tell that from a partition. So a majority goes on counting them \
+            after their retention, and after a restart. The problem majority_blocked names these missing members, and --missing \
+            forgets them all.
 
             Examples:
 
               gofer forget web-3
               gofer forget web-3 --node web-1 --json
+              gofer forget --missing
             """
     )
 
-    @Argument(help: "The member's name.") var member: String
+    @Argument(help: "The member's name, or the HOST:PORT of a missing member.") var member: String?
+    @Flag(
+        help: ArgumentHelp(
+            "Forget the members that are no longer listed, on every connected node. Use it only if they are gone for good, "
+                + "or both sides of a partition can have a majority."
+        )
+    )
+    var missing = false
     @OptionGroup var client: ClientOptions
 
     func run() throws {
-        let (answer, payload) = try self.client.session().ask(Requests.Forget(node: self.member), ForgetAnswer.self)
-        try self.client.print(payload) { _ in "removed \(answer.node.shown()) and its values from the cluster\n" }
+        switch (self.member, self.missing) {
+        case (let member?, false):
+            let (answer, payload) = try self.client.session().ask(Requests.Forget(node: member), ForgetAnswer.self)
+            try self.client.print(payload) { _ in "removed \(answer.node.shown()) and its values from the cluster\n" }
+        case (nil, true):
+            let payload = try self.client.session().ask(Requests.ForgetMissing(), ForgetMissingAnswer.self).payload
+            try self.client.print(payload) { _ in "forgot the missing members, and asked all connected nodes to do the same\n" }
+        case (nil, false), (_?, true):
+            throw CommandFailure.usage("give either a member's name or --missing")
+        }
     }
 }

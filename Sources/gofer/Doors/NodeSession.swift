@@ -198,7 +198,8 @@ struct NodeSession {
 
     /// The commands that are not named after their verb.
     private static let commands: [ClientVerb: String] = [
-        .security: "cert status", .tagsSet: "tags set", .tagsDelete: "tags delete", .waitSynced: "wait --synced",
+        .forgetMissing: "forget --missing", .security: "cert status", .tagsSet: "tags set", .tagsDelete: "tags delete",
+        .waitSynced: "wait --synced",
         .userEvents: "events --user", .sharedDeleteMany: "shared delete --all|--prefix", .servicesWatch: "services watch",
     ]
 

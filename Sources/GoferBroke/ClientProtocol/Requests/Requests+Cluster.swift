@@ -201,6 +201,16 @@ extension Requests {
         }
     }
 
+    /// Make every node stop counting the members that it no longer lists.
+    package struct ForgetMissing: ClientRequestMessage {
+        package static let verb = ClientVerb.forgetMissing
+        package static let traits: ClientTraits = []
+        package var need: ClientNeed { .administration }
+
+        package enum CodingKeys: ClientFields {}
+        package init() {}
+    }
+
     /// A stream of the node's log.
     package struct Monitor: ClientRequestMessage {
         package static let verb = ClientVerb.monitor

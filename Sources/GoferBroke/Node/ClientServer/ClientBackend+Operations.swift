@@ -44,6 +44,14 @@ extension GossipNode {
         return ForgetAnswer(node: node)
     }
 
+    package func clientForgetMissing() throws(ClientFailure) {
+        do {
+            try self.forgetMissingMembers()
+        } catch {
+            throw ClientFailure(error)
+        }
+    }
+
     package var clientHasDataDirectory: Bool { !self.nodeConfiguration.dataDirectory.isEmpty }
 
     package func clientSync(group: DeltaLabel, key: DeltaLabel) async throws(ClientFailure) {

@@ -50,6 +50,8 @@ package protocol ClientBackend: AnyObject, Sendable {
     func clientJoin(addresses: [String], timeout: Duration) async throws(ClientFailure) -> JoinAnswer
     /// Removes a dead or departed member from every node.
     func clientForget(_ node: String) async throws(ClientFailure) -> ForgetAnswer
+    /// Makes every node stop counting the members that it no longer lists.
+    func clientForgetMissing() throws(ClientFailure)
     /// Whether the node stores its own values.
     var clientHasDataDirectory: Bool { get }
     /// Returns when the latest own change of this key is on disk.

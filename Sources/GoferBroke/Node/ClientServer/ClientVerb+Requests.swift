@@ -19,6 +19,7 @@ extension ClientVerb {
         case .list: Requests.List.self
         case .join: Requests.Join.self
         case .forget: Requests.Forget.self
+        case .forgetMissing: Requests.ForgetMissing.self
         case .monitor: Requests.Monitor.self
         case .security: Requests.Security.self
         case .tags: Requests.Tags.self

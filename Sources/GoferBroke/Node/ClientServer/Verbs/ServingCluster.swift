@@ -98,6 +98,13 @@ extension Requests.Forget: ServedRequest {
     }
 }
 
+extension Requests.ForgetMissing: ServedRequest {
+    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
+        try context.backend().clientForgetMissing()
+        return .answer(ForgetMissingAnswer())
+    }
+}
+
 extension Requests.Monitor: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
         .items(isFinite: false) { () throws(ClientFailure) in try context.backend().clientLog(level: self.level) }
