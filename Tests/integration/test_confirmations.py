@@ -83,6 +83,46 @@ class MajorityTests(SharedCase):
         a = self.place.found("a", *self.directory("a"))
         self.assert_exit(a.ask("shared", "set", "g", "k", "v", "--wait", "majority"), 1, "1 dead")
 
+    def test_one_command_cures_a_majority_that_reaped_members_block(self):
+        self.place.environment["GOFERBROKE_CLUSTER_DEAD_MEMBER_RETENTION"] = "10s"
+        a = self.place.found("a", *self.directory("a"))
+        b, c, d = (self.place.join(name, a, arguments=self.directory(name)) for name in "bcd")
+        for node in a, b:
+            self.assert_exit(node.ask("wait", "--members", "4", "--synced"), 0)
+        c.kill()
+        d.kill()
+
+        def blocked(node):
+            return [problem for problem in node.ask("info", "--json").json["problems"] if problem["code"] == "majority_blocked"]
+
+        wait_until(lambda: blocked(a) and blocked(b), "both nodes raise the problem", interval=0.5)
+        self.assertRegex(blocked(a)[0]["summary"], r"\b[cd], [cd]\b")
+        self.assertIn("gofer forget --missing", blocked(a)[0]["advice"])
+        self.assertIn("majority_blocked", a.ask("doctor", "--json").output)
+        for done in self.changes(a, "majority"):
+            self.assert_exit(done, 1, "only if they are gone for good, run gofer forget --missing")
+        self.assertTrue(a.ask("set", "g", "k", "v", "--wait", "majority", "--json").json["receipt"]["counts_missing"])
+
+        self.assert_exit(a.ask("forget"), 2, "--missing")
+        self.assert_exit(a.ask("forget", "c", "--missing"), 2, "--missing")
+        self.assertEqual(b.ask("forget", "--missing", "--json").json, {"forgotten": True})
+        wait_until(lambda: not blocked(a) and not blocked(b), "the problem ends on both nodes")
+        for node in a, b:
+            self.assert_exit(node.ask("shared", "set", "g", "k", "v", "--wait", "majority"), 0)
+
+    def test_a_stored_member_can_be_forgotten_by_its_address(self):
+        a = self.place.found("a", *self.directory("a"))
+        b = self.place.join("b", a)
+        wait_until(lambda: os.path.exists(os.path.join(self.directory("a")[1], "addresses")), "a has stored the address of b")
+        address = b.address
+        a.kill()
+        b.kill()
+        a = self.place.found("a", *self.directory("a"))
+        self.assert_exit(a.ask("set", "g", "k", "v", "--wait", "majority"), 1, "gofer forget --missing")
+        self.assert_exit(a.ask("forget", address), 0)
+        self.assert_exit(a.ask("set", "g", "k", "v", "--wait", "majority"), 0)
+        self.assert_exit(a.ask("forget", address), 2, "no member is named")
+
 
 class BatchTests(SharedCase):
     def test_confirmed_lines_outlive_their_writer(self):

@@ -210,6 +210,7 @@ struct CallCounts: Sendable {
     var dead = 0
     /// 0 if all selected members were needed.
     var needed = 0
+    var hasMissingMembers = false
 }
 
 /// The outcome of an own call for one member, or for the call as a whole.
@@ -227,6 +228,7 @@ package struct CallOutcome: Sendable {
         self.member = name
         self.generation = event.generation
         self.counts = CallCounts(dead: Int(event.dead_count), needed: Int(event.needed))
+        self.counts.hasMissingMembers = event.flags & UInt32(GB_CALL_COUNTED_MISSING) != 0
         if event.code == GB_OK.rawValue {
             self.result = .success(event.payload.bytes)
         } else if event.code == GB_EHANDLER.rawValue, event.payload.len > 0 {

@@ -85,9 +85,12 @@ package struct ReceiptAnswer: Codable, Sendable, Hashable {
     package var left: Int?
     /// The number of other members that a majority needed. Nil for other waits.
     package var needed: Int?
+    /// True if that majority counted members that are no longer listed. Nil otherwise.
+    package var countsMissing: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case complete, confirmed, missing, dead, left, needed
+        case countsMissing = "counts_missing"
         case tooOld = "too_old"
     }
 }
@@ -105,7 +108,8 @@ extension ReceiptAnswer {
             missing: receipt.missing.mapValues { ClientFailure.Code($0).rawValue },
             dead: receipt.deadCount > 0 ? receipt.deadCount : nil,
             left: receipt.leftCount > 0 ? receipt.leftCount : nil,
-            needed: receipt.neededForMajority
+            needed: receipt.neededForMajority,
+            countsMissing: receipt.countsMissingMembers ? true : nil
         )
     }
 
@@ -119,7 +123,8 @@ extension ReceiptAnswer {
             missing: earlier.missing.merging(self.missing) { first, _ in first },
             dead: [self.dead, earlier.dead].compactMap(\.self).max(),
             left: [self.left, earlier.left].compactMap(\.self).max(),
-            needed: [self.needed, earlier.needed].compactMap(\.self).max()
+            needed: [self.needed, earlier.needed].compactMap(\.self).max(),
+            countsMissing: self.countsMissing ?? earlier.countsMissing
         )
     }
 }

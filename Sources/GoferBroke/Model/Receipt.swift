@@ -68,8 +68,17 @@ public struct Receipt: Sendable, Hashable {
     /// Above 0, this node may have the only copy, and those members may return without it. It is 0 for a client whose node runs
     /// release 0.7 or earlier.
     public internal(set) var leftCount = 0
+    /// Whether ``Visibility/majority`` counted members that the node no longer lists. They are part of ``deadCount``.
+    ///
+    /// If they are gone for good, call ``GossipNode/forgetMissingMembers()``. It is false for a client whose node runs release 0.7
+    /// or earlier.
+    public internal(set) var countsMissingMembers = false
     /// The other members that ``Visibility/majority`` needed. Nil for other receipts.
     package let neededForMajority: Int?
+
+    /// The end of the message of a failed majority.
+    package static let missingMembersClause =
+        "; the majority counts missing members that are no longer listed; only if they are gone for good, run gofer forget --missing"
 
     /// Says why the receipt is not complete, and names at most 20 members.
     func shortfall(of visibility: Visibility) -> String {
@@ -79,8 +88,9 @@ public struct Receipt: Sendable, Hashable {
         if needed != nil { causes += self.tooOld.map { "\($0) (\(GoferBrokeError.Code.peerTooOld))" } }
         var summary = "the value was written, but only \(self.confirmed.count) of \(required) required members confirmed it"
         if self.deadCount > 0 { summary += "; dead members: \(self.deadCount)" }
-        guard !causes.isEmpty else { return "\(summary); there are no other live members" }
+        let advice = self.countsMissingMembers ? Self.missingMembersClause : ""
+        guard !causes.isEmpty else { return "\(summary); there are no other live members\(advice)" }
         let rest = causes.count > 20 ? " and \(causes.count - 20) more" : ""
-        return "\(summary); missing: \(causes.prefix(20).joined(separator: ", "))\(rest)"
+        return "\(summary); missing: \(causes.prefix(20).joined(separator: ", "))\(rest)\(advice)"
     }
 }

@@ -148,6 +148,7 @@ extension ReceiptAnswer {
         self.dead = receipt.deadCount > 0 ? receipt.deadCount : nil
         self.left = receipt.leftCount > 0 ? receipt.leftCount : nil
         self.needed = receipt.neededForMajority
+        self.countsMissing = receipt.countsMissingMembers ? true : nil
         self.missing = receipt.missing.mapValues { ClientFailure(GoferBrokeError(code: $0, operation: "", reason: "")).code.rawValue }
     }
 }

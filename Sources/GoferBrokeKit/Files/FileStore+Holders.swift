@@ -49,6 +49,8 @@ extension FileStore {
         public internal(set) var leftCount = 0
         /// The other members that ``Holders/majority`` needed. Nil for other receipts.
         package var neededForMajority: Int?
+        /// As `Receipt.countsMissingMembers`.
+        package var countsMissingMembers = false
     }
 
     /// As ``put(_:bytes:pin:)``, and then waits as ``waitForHolders(_:of:timeout:)`` does.
@@ -88,25 +90,26 @@ extension FileStore {
             let candidates = Self.others(in: members, pinnedBy: view.record.pin).map(\.name)
             // In random order, so that files without a pin do not all go to the same members.
             let order = candidates.map { ($0, self.runtime.random()) }.sorted { $0.1 < $1.1 }.map(\.0)
-            let wait = HolderWait(candidates: order, count: majority ?? holders.count, isPinned: view.record.pin != nil)
+            let wait = HolderWait(candidates: order, count: majority?.neededForMajority ?? holders.count, isPinned: view.record.pin != nil)
             var receipt = try await self.follow(wait, of: view, until: deadline)
             receipt.deadCount = Self.others(in: members, pinnedBy: view.record.pin, with: [.dead]).count
             if receipt.isComplete, receipt.confirmed.isEmpty {
                 receipt.leftCount = Self.others(in: members, pinnedBy: view.record.pin, with: [.left]).count
             }
-            receipt.neededForMajority = majority
+            receipt.neededForMajority = majority?.neededForMajority
+            receipt.countsMissingMembers = majority?.countsMissingMembers ?? false
             return receipt
         }
     }
 
     /// The core decides how many other members make a majority, in a receipt for this node's record of the file.
-    private func majority(for name: DeltaLabel, timeout: Duration) async throws -> Int? {
+    private func majority(for name: DeltaLabel, timeout: Duration) async throws -> Receipt {
         guard let own = self.record(of: name), own.state == .complete, own.id == self.view(of: name, members: self.node.members)?.record.id
         else {
             throw GoferBrokeError(file: .notFound, "only a node that holds the file can wait for a majority; fetch it first")
         }
         let timeout = max(timeout, .milliseconds(1))
-        return try await self.node.receipt(group: self.group, key: name, visibleOn: .majority, timeout: timeout).neededForMajority
+        return try await self.node.receipt(group: self.group, key: name, visibleOn: .majority, timeout: timeout)
     }
 
     private func put(_ name: String, heldBy holders: Holders, timeout: Duration, _ put: () async throws -> File)
@@ -123,7 +126,8 @@ extension FileStore {
             let rest = all.count > 20 ? " and \(all.count - 20) more" : ""
             let detail = all.isEmpty ? "no other member can fetch it" : "missing: \(all.prefix(20).joined(separator: ", "))\(rest)"
             let summary = "the file was published, but only \(receipt.confirmed.count) of \(required) required members hold it"
-            throw GoferBrokeError(file: .notVisible, "\(summary); \(detail)")
+            let advice = receipt.countsMissingMembers ? Receipt.missingMembersClause : ""
+            throw GoferBrokeError(file: .notVisible, "\(summary); \(detail)\(advice)")
         }
     }
 

@@ -65,7 +65,7 @@ struct ChangeOptions: ParsableArguments {
             .failed,
             .notVisible,
             "the change is in effect, but \([count, missing].filter { !$0.isEmpty }.joined(separator: "; "))"
-                + ReceiptText.clause(onDead: receipt.dead)
+                + ReceiptText.clause(onDeadIn: receipt)
         )
     }
 
@@ -107,8 +107,9 @@ enum ReceiptText {
     }
 
     /// The same as the end of an error message, because a failure prints only one line.
-    static func clause(onDead count: Int?) -> String {
-        count.map { "; the node counts \(self.dead($0))" } ?? ""
+    static func clause(onDeadIn receipt: ReceiptAnswer?) -> String {
+        let dead = receipt?.dead.map { "; the node counts \(self.dead($0))" } ?? ""
+        return dead + (receipt?.countsMissing == true ? Receipt.missingMembersClause : "")
     }
 
     private static func dead(_ count: Int) -> String {
@@ -141,7 +142,7 @@ enum ReceiptText {
         var required = "every other member"
         if let count = wait.count ?? receipt.needed { required = InfoText.count(count, "other member") }
         let cause = receipt.missing.isEmpty ? "too few members can confirm" : "missing: \(self.missing(receipt))"
-        return "the changes are in effect, but not all were confirmed by \(required); \(cause)" + self.clause(onDead: receipt.dead)
+        return "the changes are in effect, but not all were confirmed by \(required); \(cause)" + self.clause(onDeadIn: receipt)
     }
 
     /// Each member that has not confirmed, with the reason.

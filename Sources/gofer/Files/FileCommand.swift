@@ -77,7 +77,7 @@ struct FileCommand: ParsableCommand {
             if let missing = file.receipt?.missing, !missing.isEmpty {
                 causes.append("these members lack it: \(ReceiptText.missing(missing))")
             }
-            let dead = ReceiptText.clause(onDead: file.receipt?.dead)
+            let dead = ReceiptText.clause(onDeadIn: file.receipt)
             throw CommandFailure(.failed, .notVisible, "the file is published, but \(causes.joined(separator: "; "))\(dead)")
         }
     }

@@ -140,6 +140,7 @@ extension Receipt {
             isComplete: answer.complete,
             deadCount: answer.dead ?? 0,
             leftCount: answer.left ?? 0,
+            countsMissingMembers: answer.countsMissing ?? false,
             neededForMajority: answer.needed
         )
     }

@@ -81,6 +81,7 @@ final class OpenCall: Sendable {
                     missing: missing,
                     isComplete: isComplete,
                     deadCount: counts.dead,
+                    countsMissingMembers: counts.hasMissingMembers,
                     neededForMajority: self.call.needsMajority ? counts.needed : nil
                 )
             }
