@@ -103,8 +103,8 @@ class MajorityTests(SharedCase):
             self.assert_exit(done, 1, "only if they are gone for good, run gofer forget --missing")
         self.assertTrue(a.ask("set", "g", "k", "v", "--wait", "majority", "--json").json["receipt"]["counts_missing"])
 
-        self.assert_exit(a.ask("forget"), 2, "--missing")
-        self.assert_exit(a.ask("forget", "c", "--missing"), 2, "--missing")
+        self.assert_exit(a.ask("forget"), 64, "--missing")
+        self.assert_exit(a.ask("forget", "c", "--missing"), 64, "--missing")
         self.assertEqual(b.ask("forget", "--missing", "--json").json, {"forgotten": True})
         wait_until(lambda: not blocked(a) and not blocked(b), "the problem ends on both nodes")
         for node in a, b:
