@@ -153,13 +153,15 @@ struct ClusterComparison {
     }
 
     private func require(_ aged: ProbeAnswers, equalTo new: ProbeAnswers, _ check: String, _ kind: Violation.Kind) {
-        let subjects = Set(aged.keys).union(new.keys).sorted()
-        guard self.isEqualSoFar, let subject = subjects.first(where: { aged[$0] != new[$0] }) else { return }
+        let subjects = Set(aged.keys).union(new.keys).sorted().filter { aged[$0] != new[$0] }
+        // A failure says more than a different count.
+        let failure = subjects.first { aged[$0]?.hasPrefix("fails") == true }
+        guard self.isEqualSoFar, let subject = failure ?? subjects.first else { return }
         let text = "\(Self.prefix)\(check): \(subject): \(aged[subject] ?? "nothing"); in a new cluster: \(new[subject] ?? "nothing")"
         self.aged.simulation.violate(Violation(kind: kind, observer: "all nodes", text: text))
     }
 
-    /// The new cluster has no values, so the aged one also gets the time to transfer its own.
+    /// The new cluster may have fewer values, so the aged one also gets the time to transfer its own.
     private func require(_ aged: ClusterProbe.Start, asQuickAs new: ClusterProbe.Start, _ check: String) {
         let transfer = Duration.seconds(Double(aged.bytes) / Double(self.aged.simulation.options.bandwidth))
         guard self.isEqualSoFar, aged.time > new.time * 1.5 + transfer * 2 + .milliseconds(1_500) else { return }

@@ -35,7 +35,22 @@ extension Simulation {
             new.setSeeds(model.seedAddresses, of: place)
         }
         new.onStart = nil
+        if self.running.contains(where: \.hasDirectory) { self.copySharedValues(of: contact, to: new) }
         return new
+    }
+
+    /// The time of a restart depends on the keys. Each key orders its holders, and a holder without a data directory misses its turn.
+    private func copySharedValues(of model: NodePlace, to new: Simulation) {
+        let place = new.places[Int(model.slot)]
+        for entry in model.engine?.listShared(group: nil, now: model.clock(self.now)).entries ?? [] {
+            let write = SharedWrite(SharedName(group: entry.group, key: entry.key), value: (entry.type, entry.bytes))
+            do throws(GoferBrokeError) {
+                try place.engine?.writeShared(write, now: place.clock(new.now))
+            } catch {
+                new.violate(.write, at: place, "\(error)")
+            }
+        }
+        new.settle(place)
     }
 }
 
