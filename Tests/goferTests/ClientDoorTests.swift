@@ -164,7 +164,7 @@ private final class FakeNode: ClientBackend {
         ForgetAnswer(node: node)
     }
 
-    func clientForgetMissing() {}
+    func clientForgetMissing() -> Int { 0 }
 
     var clientHasDataDirectory: Bool { true }
 

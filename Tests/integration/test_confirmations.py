@@ -105,10 +105,26 @@ class MajorityTests(SharedCase):
 
         self.assert_exit(a.ask("forget"), 64, "--missing")
         self.assert_exit(a.ask("forget", "c", "--missing"), 64, "--missing")
-        self.assertEqual(b.ask("forget", "--missing", "--json").json, {"forgotten": True})
+        self.assertEqual(b.ask("forget", "--missing", "--json").json, {"count": 2})
         wait_until(lambda: not blocked(a) and not blocked(b), "the problem ends on both nodes")
+        self.assertIn("had no missing member", a.ask("forget", "--missing").output)
         for node in a, b:
             self.assert_exit(node.ask("shared", "set", "g", "k", "v", "--wait", "majority"), 0)
+
+    def test_a_majority_of_one_still_warns_after_a_restart_until_the_other_is_forgotten(self):
+        a = self.place.found("a", *self.directory("a"))
+        b = self.place.join("b", a)
+        self.assert_exit(a.ask("wait", "--members", "2", "--synced"), 0)
+        self.assert_exit(b.ask("leave"), 0)
+        wait_until(lambda: a.status_of("b") == "left", "b has left")
+        a.send(signal.SIGTERM)
+        a.end()
+        a = self.place.found("a", *self.directory("a"))
+        for done in self.changes(a, "majority"):
+            self.assertEqual(done.code, 0, done)
+            self.assertIn("1 member has left", done.error)
+        self.assert_exit(a.ask("forget", "b"), 0)
+        self.assertEqual(a.ask("set", "g", "k", "v", "--wait", "majority").error, "")
 
     def test_a_stored_member_can_be_forgotten_by_its_address(self):
         a = self.place.found("a", *self.directory("a"))

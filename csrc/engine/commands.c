@@ -13,7 +13,6 @@
 #include "engine/driver.h"
 #include "engine/engine.h"
 #include "engine/membership/detector_actions.h"
-#include "engine/membership/forget.h"
 #include "engine/membership/forget_reaped.h"
 #include "engine/membership/missing.h"
 #include "engine/membership/own_accusations.h"
@@ -287,31 +286,25 @@ gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
     if (e->is_stopped || e->is_leaving) {
         return GB_ECLOSED;
     }
-    gb_err err = forget_request(e, name);
-    return err == GB_EUNKNOWN_NODE && name.len > 0 ? gb_forget_reaped(e, name) : err;
+    return name.len > 0 ? gb_forget_everywhere(e, name) : GB_EUNKNOWN_NODE;
 }
 
 gb_err gb_engine_forget_missing(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
     return e->is_stopped || e->is_leaving ? GB_ECLOSED
-                                          : gb_forget_reaped(e, gb_slice_make(NULL, 0));
+                                          : gb_forget_everywhere(e, gb_slice_make(NULL, 0));
 }
 
 bool gb_engine_is_majority_blocked(const gb_engine *e)
 {
-    return gb_missing_count(e) > 0;
+    return e->join.is_joined && gb_missing_blocks_majority(e);
 }
 
-const char *gb_engine_next_missing(const gb_engine *e, uint32_t *cursor)
+const char *gb_engine_next_missing(const gb_engine *e, uint32_t *cursor,
+                                   char memory[GB_MISSING_NAME_SIZE_MAX + 1])
 {
-    while (*cursor < e->missing.count) {
-        const gb_unlisted_member *member = &e->missing.members[(*cursor)++];
-        if (member->is_missing) {
-            return member->name;
-        }
-    }
-    return NULL;
+    return gb_missing_next(e, cursor, memory);
 }
 
 bool gb_engine_take_forgetting(gb_engine *e)

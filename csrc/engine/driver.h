@@ -34,9 +34,10 @@ bool gb_engine_addresses_to_store(const gb_engine *engine, const gb_stored_addre
  * Errors: GB_ENOMEM. */
 gb_err gb_engine_restore_identity(gb_engine *engine, const gb_cluster_ids *ids,
                                   const gb_stored_addresses *stored);
-/* The name or "HOST:PORT" of the next missing member (membership/missing.h), lent; NULL after the
- * last. `*cursor` starts at 0. */
-const char *gb_engine_next_missing(const gb_engine *engine, uint32_t *cursor);
+/* The name or "HOST:PORT" of the next missing member (membership/missing.h), lent or in `memory`;
+ * NULL after the last. `*cursor` starts at 0. */
+const char *gb_engine_next_missing(const gb_engine *engine, uint32_t *cursor,
+                                   char memory[GB_MISSING_NAME_SIZE_MAX + 1]);
 /* Whether members were forgotten on request since the last call. */
 bool gb_engine_take_forgetting(gb_engine *engine);
 /* If a connection was refused since the last call because of another cluster's data directory,

@@ -259,6 +259,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     engine_fill_settings(&e->settings);
     flow_init(e);
     e->rings.is_mesh = true;
+    e->rings.mesh_at = GB_NO_TIME;
     e->leave_deadline = GB_NO_TIME;
     e->join.founded_at = GB_NO_TIME;
     e->join.search_at = GB_NO_TIME;
@@ -510,6 +511,9 @@ static void tick_map(gb_engine *e)
         gb_map_expire_graves(e->map, e->now);
         e->retention.departed_check_at = peer_forget_departed(e);
     }
+    if (e->now >= e->rings.mesh_at) {
+        e->rings.is_ring_dirty = true;
+    }
     if (e->now >= e->adoption.verdict_check_at) {
         e->adoption.verdict_check_at = peer_believe_verdicts(e);
     }
@@ -547,6 +551,7 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
     at = earlier(at, e->tombstones.purge_at);
     at = earlier(at, e->retention.departed_check_at);
     at = earlier(at, e->adoption.verdict_check_at);
+    at = earlier(at, e->rings.mesh_at);
     at = earlier(at, e->leave_deadline);
     at = earlier(at, e->next_due);
     at = earlier(at, e->calls.due_at);

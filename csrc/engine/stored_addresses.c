@@ -8,6 +8,7 @@
 #include "engine/overlay/address_book.h"
 #include "engine/session/directory_guard.h"
 #include "platform/assert.h"
+#include "platform/hash.h"
 
 /* ---- Storing --------------------------------------------------------------------------------- */
 
@@ -21,12 +22,23 @@ static bool is_stored(const gb_stored_addresses *stored, gb_address address)
     return false;
 }
 
-static void add(gb_stored_addresses *out, uint32_t count_max, gb_address address)
+/* `out->counted` is UINT32_MAX while the counted addresses are added, which have no names. */
+static void add(gb_stored_addresses *out, uint32_t count_max, gb_address address, gb_slice name)
 {
     GB_ASSERT(count_max <= sizeof out->addresses / sizeof out->addresses[0]);
-    if (out->count < count_max && !is_stored(out, address)) {
-        out->addresses[out->count++] = address;
+    if (out->count >= count_max || is_stored(out, address)) {
+        return;
     }
+    if (out->count >= out->counted) {
+        out->names[out->count - out->counted] = name;
+    }
+    out->addresses[out->count++] = address;
+}
+
+static gb_slice name_at(const gb_stored_addresses *stored, uint32_t index)
+{
+    return index < stored->counted ? gb_slice_make(NULL, 0)
+                                   : stored->names[index - stored->counted];
 }
 
 static bool is_other_member(const gb_engine *e, const gb_peer *peer)
@@ -41,7 +53,7 @@ static void add_live(const gb_engine *e, gb_stored_addresses *out, uint32_t coun
         gb_address address;
         if (is_other_member(e, peer) && peer_is_live(peer) &&
             gb_peer_shown_address(e, peer, &address)) {
-            add(out, count_max, address);
+            add(out, count_max, address, peer_name(e, peer));
         }
     }
 }
@@ -51,8 +63,9 @@ static void add_missing(const gb_engine *e, gb_stored_addresses *out, uint32_t c
     for (uint32_t i = 0; i < e->missing.count; i++) {
         const gb_unlisted_member *member = &e->missing.members[i];
         if (member->is_missing && member->host != NULL) {
-            add(out, count_max,
-                (gb_address){GB_SCOPE_PUBLIC, gb_slice_from_str(member->host), member->port});
+            const gb_address address = {GB_SCOPE_PUBLIC, gb_slice_from_str(member->host),
+                                        member->port};
+            add(out, count_max, address, gb_slice_from_str(member->has_name ? member->name : ""));
         }
     }
 }
@@ -63,7 +76,7 @@ static void add_dead_or_left(const gb_engine *e, gb_stored_addresses *out, uint3
     gb_address address;
     if (is_other_member(e, peer) && !peer_is_live(peer) &&
         gb_peer_shown_address(e, peer, &address)) {
-        add(out, count_max, address);
+        add(out, count_max, address, peer_name(e, peer));
     }
 }
 
@@ -103,10 +116,29 @@ static void add_latest(const gb_engine *e, gb_stored_addresses *out, uint32_t co
     }
 }
 
+/* Whether a node that is alone stores an address again, although it lists no member there. */
+static bool is_still_needed(const gb_engine *e, gb_address address, gb_slice name)
+{
+    const gb_seed *found = gb_book_find(e, address.host, address.port);
+    if (found != NULL && !e->join.has_met_member) {
+        return true; /* nobody has told this node what became of that member */
+    }
+    /* This node may have the only data, and its seed must not refuse it when that starts again. */
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        bool has_led_there = name.len > 0 && seed->occupant_hash == gb_fnv1a(GB_FNV1A_BASIS, name);
+        if (!gb_seed_is_learned(seed) && (seed == found || has_led_there)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool gb_engine_addresses_to_store(const gb_engine *e, const gb_stored_addresses *previous,
                                   gb_stored_addresses *out)
 {
     out->count = 0;
+    out->counted = UINT32_MAX;
     add_live(e, out, GB_STORED_ADDRESSES_MAX);
     bool is_alone = out->count == 0;
     if (is_alone) {
@@ -121,11 +153,9 @@ bool gb_engine_addresses_to_store(const gb_engine *e, const gb_stored_addresses 
     add_departed_seeds(e, out, count_max);
     add_latest(e, out, count_max, 1u << GB_STATUS_DEAD | 1u << GB_STATUS_LEFT);
     add_missing(e, out, count_max);
-    /* No member has told this node what became of these. */
-    for (uint32_t i = 0; !e->join.has_met_member && i < previous->count; i++) {
-        const gb_address *address = &previous->addresses[i];
-        if (gb_book_find(e, address->host, address->port) != NULL) {
-            add(out, count_max, *address);
+    for (uint32_t i = 0; is_alone && i < previous->count; i++) {
+        if (is_still_needed(e, previous->addresses[i], name_at(previous, i))) {
+            add(out, count_max, previous->addresses[i], name_at(previous, i));
         }
     }
     return !is_alone;
@@ -143,7 +173,7 @@ gb_err gb_engine_restore_identity(gb_engine *e, const gb_cluster_ids *ids,
     bool has_seeds = e->join.seed_count > 0;
     for (uint32_t i = 0; i < stored->count; i++) {
         gb_occupant occupant = i < stored->counted ? OCCUPANT_LOST : OCCUPANT_NONE;
-        gb_seed *seed = gb_book_remember(e, stored->addresses[i], occupant);
+        gb_seed *seed = gb_book_remember(e, stored->addresses[i], name_at(stored, i), occupant);
         if (seed != NULL) {
             seed->is_new = !has_seeds;
             seed->is_optional = !has_seeds;

@@ -132,18 +132,30 @@ static void check_forgettable(void *user, const gb_member *member)
     *(gb_err *)user = is_gone && (member->flags & GB_MEMBER_IS_SELF) == 0 ? GB_OK : GB_EBUSY;
 }
 
-/* `argument` is the name, or NULL for all missing members. */
-static gb_err forget_unlisted(gb_node *node, void *argument, gb_time_us now)
+static gb_err forget_unlisted(gb_node *node, void *name, gb_time_us now)
 {
-    const gb_slice *name = argument;
     gb_node_mark_dirty(node);
-    return name != NULL ? gb_engine_forget(node->engine, now, *name)
-                        : gb_engine_forget_missing(node->engine, now);
+    return gb_engine_forget(node->engine, now, *(const gb_slice *)name);
 }
 
-gb_err gb_node_forget_missing(gb_node *node)
+static gb_err forget_missing(gb_node *node, void *argument, gb_time_us now)
 {
-    return gb_node_is_closed(node) ? GB_ECLOSED : gb_command_run(node, forget_unlisted, NULL);
+    uint32_t *count = argument;
+    char memory[GB_MISSING_NAME_SIZE_MAX + 1];
+    for (uint32_t cursor = 0;
+         count != NULL && gb_engine_next_missing(node->engine, &cursor, memory) != NULL;) {
+        (*count)++;
+    }
+    gb_node_mark_dirty(node);
+    return gb_engine_forget_missing(node->engine, now);
+}
+
+gb_err gb_node_forget_missing(gb_node *node, uint32_t *count)
+{
+    if (count != NULL) {
+        *count = 0;
+    }
+    return gb_node_is_closed(node) ? GB_ECLOSED : gb_command_run(node, forget_missing, count);
 }
 
 gb_err gb_node_forget(gb_node *node, gb_slice name)

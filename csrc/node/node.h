@@ -219,6 +219,7 @@ typedef struct gb_problem_checks {
     bool were_keys_near_limit;
     gb_time_us members_at;
     gb_time_us members_from_us; /* the earliest time for the next check */
+    bool is_majority_blocked;   /* in the latest check */
     gb_time_us sync_at;
     gb_time_us sync_progress_at; /* gb_sync_progress_at in the latest check */
     gb_time_us pacing_at;

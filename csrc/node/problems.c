@@ -191,15 +191,18 @@ static void check_member_types(gb_node *node, uint32_t type)
 /* The names are those that `gofer forget` takes. */
 static void check_majority(gb_node *node)
 {
-    if (!gb_engine_is_majority_blocked(node->engine)) {
+    node->checks.is_majority_blocked = gb_engine_is_majority_blocked(node->engine);
+    if (!node->checks.is_majority_blocked) {
         gb_problems_resolve(&node->problems, GB_PROBLEM_MAJORITY_BLOCKED, "");
         return;
     }
     char detail[MISSING_NAMES_SIZE + 32] = "";
     size_t size = 0;
+    char memory[GB_MISSING_NAME_SIZE_MAX + 1];
     uint32_t omitted = 0;
     uint32_t cursor = 0;
-    for (const char *name; (name = gb_engine_next_missing(node->engine, &cursor)) != NULL;) {
+    for (const char *name;
+         (name = gb_engine_next_missing(node->engine, &cursor, memory)) != NULL;) {
         if (size + 2 + strlen(name) > MISSING_NAMES_SIZE) {
             omitted++;
             continue;
@@ -399,6 +402,10 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     if (gb_engine_take_forgetting(node->engine)) {
         checks->members_at = now;
         node->addresses_at = node->store != NULL ? now : node->addresses_at;
+    }
+    /* A change of the seeds has no event. */
+    if (checks->is_majority_blocked != gb_engine_is_majority_blocked(node->engine)) {
+        checks->members_at = now;
     }
     if (now >= checks->members_at) {
         check_members(node, now);

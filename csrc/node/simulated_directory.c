@@ -18,15 +18,19 @@ static void decode_addresses(gb_slice bytes, gb_stored_addresses *out)
     gb_reader_init(&reader, bytes);
     out->counted = gb_reader_u8(&reader);
     out->count = 0;
-    while (reader.err == GB_OK && gb_reader_remaining(&reader) > 0 &&
-           out->count < sizeof out->addresses / sizeof out->addresses[0]) {
+    uint32_t count_max =
+        out->counted <= GB_STORED_ADDRESSES_MAX ? out->counted + GB_STORED_DEPARTED_MAX : 0;
+    while (reader.err == GB_OK && gb_reader_remaining(&reader) > 0 && out->count < count_max) {
         gb_address *address = &out->addresses[out->count++];
         address->scope = GB_SCOPE_PUBLIC;
         address->host = gb_reader_bytes(&reader, gb_reader_u8(&reader));
         address->port = gb_reader_be16(&reader);
+        if (out->count > out->counted) {
+            out->names[out->count - 1 - out->counted] =
+                gb_reader_bytes(&reader, gb_reader_u8(&reader));
+        }
     }
-    if (gb_reader_finish(&reader) != GB_OK || out->counted > out->count ||
-        out->counted > GB_STORED_ADDRESSES_MAX) {
+    if (gb_reader_finish(&reader) != GB_OK || out->counted > out->count) {
         out->count = 0;
         out->counted = 0;
     }
@@ -46,6 +50,10 @@ size_t gb_bridge_save_addresses(const gb_engine *engine, gb_slice previous,
         gb_writer_u8(&writer, (uint8_t)next.addresses[i].host.len);
         gb_writer_bytes(&writer, next.addresses[i].host);
         gb_writer_be16(&writer, next.addresses[i].port);
+        if (i >= next.counted) {
+            gb_writer_u8(&writer, (uint8_t)next.names[i - next.counted].len);
+            gb_writer_bytes(&writer, next.names[i - next.counted]);
+        }
     }
     GB_ASSERT(!writer.is_overflowed);
     return gb_writer_slice_of(&writer).len;

@@ -7,21 +7,50 @@
 static const char *const NAMES[ADDRESS_FILE_COUNT] = {
     [ADDRESS_FILE_DEPARTED] = "departed", [ADDRESS_FILE_COUNTED] = "addresses"};
 
-/* Returns whether the file has changed. Without memory it stays as it is. */
-static bool set_file(gb_store *store, store_address_file kind, const gb_address *addresses,
-                     uint32_t count)
+static void encode_counted(gb_buf *file, const gb_allocator *allocator,
+                           const gb_stored_addresses *stored)
 {
     gb_buf entries;
-    gb_buf_init(&entries, store->allocator, SMALL_FILE_SIZE_MAX);
-    for (uint32_t i = 0; i < count; i++) {
-        gb_addresses_file_append(&entries, addresses[i].host, addresses[i].port);
+    gb_buf_init(&entries, allocator, SMALL_FILE_SIZE_MAX);
+    for (uint32_t i = 0; i < stored->counted; i++) {
+        gb_addresses_file_append(&entries, stored->addresses[i].host, stored->addresses[i].port);
     }
+    if (entries.err == GB_OK) {
+        gb_addresses_file_encode(file, stored->counted, gb_buf_slice(&entries));
+    }
+    gb_buf_deinit(&entries);
+}
+
+/* Appends the file's entries to `out`. Errors: GB_ESTORE, and `out` keeps its counts. */
+static gb_err decode_file(const gb_store *store, store_address_file kind, gb_stored_addresses *out,
+                          gb_err_info *info)
+{
+    gb_slice bytes = gb_buf_slice(&store->addresses[kind]);
+    if (kind == ADDRESS_FILE_DEPARTED) {
+        return gb_departed_file_decode(bytes, out, info);
+    }
+    gb_slice entries;
+    gb_err err = gb_addresses_file_decode(bytes, &out->counted, &entries, info);
+    for (; out->count < out->counted; out->count++) {
+        gb_address *address = &out->addresses[out->count];
+        address->scope = GB_SCOPE_PUBLIC;
+        gb_addresses_file_next(&entries, &address->host, &address->port);
+    }
+    return err;
+}
+
+/* Returns whether the file has changed. Without memory it stays as it is. */
+static bool set_file(gb_store *store, store_address_file kind, const gb_stored_addresses *stored)
+{
     gb_buf file;
     gb_buf_init(&file, store->allocator, SMALL_FILE_SIZE_MAX);
-    gb_addresses_file_encode(&file, count, gb_buf_slice(&entries));
-    bool is_changed = entries.err == GB_OK && file.err == GB_OK &&
+    if (kind == ADDRESS_FILE_DEPARTED) {
+        gb_departed_file_encode(&file, stored);
+    } else {
+        encode_counted(&file, store->allocator, stored);
+    }
+    bool is_changed = file.len > 0 && file.err == GB_OK &&
                       !gb_slice_equal(gb_buf_slice(&file), gb_buf_slice(&store->addresses[kind]));
-    gb_buf_deinit(&entries);
     if (!is_changed) {
         gb_buf_deinit(&file);
         return false;
@@ -41,7 +70,7 @@ static void adopt_file(gb_store *store, store_address_file kind)
 
 static void clear_file(gb_store *store, store_address_file kind)
 {
-    if (set_file(store, kind, NULL, 0)) {
+    if (set_file(store, kind, &(gb_stored_addresses){0})) {
         adopt_file(store, kind);
     }
 }
@@ -52,11 +81,8 @@ bool gb_store_encode_addresses(gb_store *store, const gb_stored_addresses *store
     /* A node that has never known a member creates neither file. */
     bool has_counted = stored->count > 0 || store->addresses[ADDRESS_FILE_COUNTED].len > 0;
     bool has_departed = departed_count > 0 || store->addresses[ADDRESS_FILE_DEPARTED].len > 0;
-    bool is_counted_new =
-        has_counted && set_file(store, ADDRESS_FILE_COUNTED, stored->addresses, stored->counted);
-    bool is_departed_new =
-        has_departed &&
-        set_file(store, ADDRESS_FILE_DEPARTED, stored->addresses + stored->counted, departed_count);
+    bool is_counted_new = has_counted && set_file(store, ADDRESS_FILE_COUNTED, stored);
+    bool is_departed_new = has_departed && set_file(store, ADDRESS_FILE_DEPARTED, stored);
     if (is_counted_new) {
         adopt_file(store, ADDRESS_FILE_COUNTED);
     }
@@ -73,9 +99,7 @@ static gb_err load_file(gb_store *store, store_address_file kind)
     gb_err_info info;
     gb_err err = gb_directory_read(&store->directory, NAMES[kind], file, &is_there, &info);
     if (err == GB_OK && is_there) {
-        uint32_t count;
-        gb_slice entries;
-        err = gb_addresses_file_decode(gb_buf_slice(file), NAMES[kind], &count, &entries, &info);
+        err = decode_file(store, kind, &(gb_stored_addresses){0}, &info);
     }
     if (err == GB_OK || err == GB_ENOMEM) {
         return err;
@@ -101,28 +125,13 @@ gb_err gb_store_load_addresses(gb_store *store)
     return err;
 }
 
-static void read_file(const gb_store *store, store_address_file kind, uint32_t count_max,
-                      gb_stored_addresses *out)
-{
-    uint32_t count;
-    gb_slice entries;
-    gb_slice bytes = gb_buf_slice(&store->addresses[kind]);
-    if (gb_addresses_file_decode(bytes, NAMES[kind], &count, &entries, NULL) != GB_OK) {
-        return; /* there is no such file */
-    }
-    for (uint32_t i = 0; i < count && i < count_max; i++) {
-        gb_address *address = &out->addresses[out->count++];
-        address->scope = GB_SCOPE_PUBLIC;
-        gb_addresses_file_next(&entries, &address->host, &address->port);
-    }
-}
-
 void gb_store_read_addresses(const gb_store *store, gb_stored_addresses *out)
 {
     out->count = 0;
-    read_file(store, ADDRESS_FILE_COUNTED, GB_STORED_ADDRESSES_MAX, out);
-    out->counted = out->count;
-    read_file(store, ADDRESS_FILE_DEPARTED, GB_STORED_DEPARTED_MAX, out);
+    out->counted = 0;
+    /* Both were checked when they were loaded, so only an absent file fails. */
+    (void)decode_file(store, ADDRESS_FILE_COUNTED, out, NULL);
+    (void)decode_file(store, ADDRESS_FILE_DEPARTED, out, NULL);
 }
 
 int gb_store_write_addresses(gb_store *store, const store_job *job)

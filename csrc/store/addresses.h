@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* addresses.h: the files `addresses` and `departed` of a data directory, which have one format.
+/* addresses.h: the files `addresses` and `departed` of a data directory.
  *
  * Releases up to 0.7 count each entry of `addresses` in a majority. So the members that do not
  * count have a file of their own, which those releases ignore. */

@@ -38,7 +38,7 @@ static void restored_visit_addresses(gb_slice bytes, gb_backup_lines_visitor *vi
 {
     uint32_t count = 0;
     gb_slice rest;
-    bool wants_more = gb_addresses_file_decode(bytes, "addresses", &count, &rest, NULL) == GB_OK;
+    bool wants_more = gb_addresses_file_decode(bytes, &count, &rest, NULL) == GB_OK;
     for (uint32_t i = 0; wants_more && i < count; i++) {
         gb_slice host;
         uint16_t port;

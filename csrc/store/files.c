@@ -5,6 +5,7 @@
 #include "platform/bytes.h"
 #include "platform/crc32c.h"
 #include "platform/err_info.h"
+#include "platform/utf8.h"
 #include "runtime/loop/os.h"
 #include "net/address.h"
 #include "runtime/loop/fork.h"
@@ -21,6 +22,7 @@
 
 #define GENERATION_MAGIC UINT32_C(0x4742474e)
 #define ADDRESSES_MAGIC UINT32_C(0x47424144)
+#define DEPARTED_MAGIC UINT32_C(0x47424450)
 #define IDS_MAGIC UINT32_C(0x47424944)
 #define FORMAT_VERSION 1u
 #define SECTOR_SIZE 512u
@@ -369,11 +371,11 @@ void gb_addresses_file_encode(gb_buf *out, uint32_t count, gb_slice addresses)
     file_end(out);
 }
 
-gb_err gb_addresses_file_decode(gb_slice bytes, const char *name, uint32_t *count,
-                                gb_slice *addresses, gb_err_info *info)
+gb_err gb_addresses_file_decode(gb_slice bytes, uint32_t *count, gb_slice *addresses,
+                                gb_err_info *info)
 {
     gb_reader reader;
-    gb_err err = file_check(bytes, ADDRESSES_MAGIC, name, &reader, info);
+    gb_err err = file_check(bytes, ADDRESSES_MAGIC, "addresses", &reader, info);
     if (err != GB_OK) {
         return err;
     }
@@ -384,7 +386,7 @@ gb_err gb_addresses_file_decode(gb_slice bytes, const char *name, uint32_t *coun
         is_valid = read_short(&reader).len > 0 && gb_reader_be16(&reader) > 0;
     }
     if (!is_valid || gb_reader_finish(&reader) != GB_OK) {
-        return gb_err_info_set(info, GB_ESTORE, 0, "%s: damaged at byte 8: invalid content", name);
+        return gb_err_info_set(info, GB_ESTORE, 0, "addresses: damaged at byte 8: invalid content");
     }
     *count = stated;
     *addresses = rest;
@@ -398,4 +400,41 @@ void gb_addresses_file_next(gb_slice *addresses, gb_slice *host, uint16_t *port)
     *host = read_short(&reader);
     *port = gb_reader_be16(&reader);
     *addresses = gb_reader_rest(&reader);
+}
+
+void gb_departed_file_encode(gb_buf *out, const gb_stored_addresses *stored)
+{
+    file_begin(out, DEPARTED_MAGIC);
+    for (uint32_t i = stored->counted; i < stored->count; i++) {
+        gb_addresses_file_append(out, stored->addresses[i].host, stored->addresses[i].port);
+        append_short(out, stored->names[i - stored->counted]);
+    }
+    file_end(out);
+}
+
+gb_err gb_departed_file_decode(gb_slice bytes, gb_stored_addresses *stored, gb_err_info *info)
+{
+    gb_reader reader;
+    gb_err err = file_check(bytes, DEPARTED_MAGIC, "departed", &reader, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    bool is_valid = true;
+    uint32_t count = 0;
+    for (; is_valid && count < GB_STORED_DEPARTED_MAX && gb_reader_remaining(&reader) > 0;
+         count++) {
+        gb_address *address = &stored->addresses[stored->counted + count];
+        address->scope = GB_SCOPE_PUBLIC;
+        address->host = read_short(&reader);
+        address->port = gb_reader_be16(&reader);
+        gb_slice name = read_short(&reader);
+        stored->names[count] = name;
+        is_valid = address->host.len > 0 && address->port > 0 &&
+                   (name.len == 0 || gb_name_validate(name) == GB_OK);
+    }
+    if (!is_valid || gb_reader_finish(&reader) != GB_OK) {
+        return gb_err_info_set(info, GB_ESTORE, 0, "departed: damaged at byte 8: invalid content");
+    }
+    stored->count = stored->counted + count;
+    return GB_OK;
 }

@@ -4,6 +4,7 @@
 #define GB_TRANSPORT_STORE_FILES_H
 
 #include "codec/cluster_ids.h"
+#include "codec/stored_addresses.h"
 #include "platform/buf.h"
 #include "platform/limits.h"
 
@@ -49,9 +50,15 @@ gb_err gb_ids_file_decode(gb_slice bytes, gb_cluster_ids *ids, gb_err_info *info
 void gb_addresses_file_append(gb_buf *out, gb_slice host, uint16_t port);
 void gb_addresses_file_encode(gb_buf *out, uint32_t count, gb_slice addresses);
 /* Checks all of it; `*addresses` lies in `bytes`. */
-gb_err gb_addresses_file_decode(gb_slice bytes, const char *name, uint32_t *count,
-                                gb_slice *addresses, gb_err_info *info);
+gb_err gb_addresses_file_decode(gb_slice bytes, uint32_t *count, gb_slice *addresses,
+                                gb_err_info *info);
 /* Take one from the front of what was checked. */
 void gb_addresses_file_next(gb_slice *addresses, gb_slice *host, uint16_t *port);
+
+/* `departed`: the entries of `stored` that are not counted, with their names. */
+void gb_departed_file_encode(gb_buf *out, const gb_stored_addresses *stored);
+/* Appends them to `stored`, which has only counted entries. They lie in `bytes`.
+ * Errors: GB_ESTORE, and `stored` keeps its count. */
+gb_err gb_departed_file_decode(gb_slice bytes, gb_stored_addresses *stored, gb_err_info *info);
 
 #endif

@@ -208,8 +208,9 @@ GB_EXTERN void gb_engine_leave(gb_engine *engine, gb_time_us now);
  * dead, or the "HOST:PORT" of a missing one, for which no event follows.
  * Errors: GB_EUNKNOWN_NODE, GB_EBUSY (the member is alive or suspect), GB_ECLOSED. */
 GB_EXTERN gb_err gb_engine_forget(gb_engine *engine, gb_time_us now, gb_slice name);
-/* Whether a majority fails, and counts missing members. Those are not listed, but may be behind a
- * partition: they were reaped as dead, or have not been seen since the data directory was opened.
+/* Whether a majority fails only because it counts missing members. Those are not listed, but may be
+ * behind a partition: they were reaped as dead, or have not been seen since the data directory was
+ * opened.
  */
 GB_EXTERN bool gb_engine_is_majority_blocked(const gb_engine *engine);
 /* Makes every connected node stop counting and dialling the members that it no longer lists. Call

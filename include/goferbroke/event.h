@@ -250,6 +250,9 @@ typedef struct gb_event {
      * docs/reference/GUARANTEES.md. */
     uint32_t dead_count;
     uint32_t needed; /* gb_call.needed, or the other members that a majority needed */
+    /* Of a call that no member answered: the members that had left or died before this node
+     * restarted, and that it has not listed since. No majority counts them. */
+    uint32_t departed_count;
 } gb_event;
 
 /* What a host's detector answers. */

@@ -107,7 +107,7 @@ enum {
  * members. `needed` and `filter` must be zero. This is no consensus: a failure does not undo the
  * change, and a concurrent write can replace it. */
 #define GB_CALL_NEEDS_MAJORITY 0x08u
-/* gb_event.flags of GB_EVENT_CALL_DONE: the majority counted members that are no longer listed; see
+/* gb_event.flags of GB_EVENT_CALL_DONE: members that are no longer listed blocked the majority; see
  * gb_node_forget_missing. The `payload` of GB_EINCOMPLETE then says so. */
 #define GB_CALL_COUNTED_MISSING 0x10u
 

@@ -180,8 +180,9 @@ GB_EXTERN gb_err gb_node_leave(gb_node *node);
  * Further errors: GB_EUNKNOWN_NODE, GB_EBUSY (the member is alive or suspect). */
 GB_EXTERN gb_err gb_node_forget(gb_node *node, gb_slice name);
 /* As gb_engine_forget_missing, which ends the problem `majority_blocked`. It returns when this node
- * has done it. Further errors: GB_EBUSY (the loop's thread). */
-GB_EXTERN gb_err gb_node_forget_missing(gb_node *node);
+ * has done it. `*count` is how many members this node was missing; it may be NULL. Further errors:
+ * GB_EBUSY (the loop's thread). */
+GB_EXTERN gb_err gb_node_forget_missing(gb_node *node, uint32_t *count);
 GB_EXTERN gb_err gb_node_act(gb_node *node, const gb_action *action);
 /* As gb_engine_configure, for an engine that keeps the cluster configuration. */
 GB_EXTERN gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings);

@@ -211,6 +211,8 @@ struct CallCounts: Sendable {
     /// 0 if all selected members were needed.
     var needed = 0
     var hasMissingMembers = false
+    /// The members that had departed before this node restarted, and that it has not listed since.
+    var departed = 0
 }
 
 /// The outcome of an own call for one member, or for the call as a whole.
@@ -227,7 +229,7 @@ package struct CallOutcome: Sendable {
         self.id = event.call
         self.member = name
         self.generation = event.generation
-        self.counts = CallCounts(dead: Int(event.dead_count), needed: Int(event.needed))
+        self.counts = CallCounts(dead: Int(event.dead_count), needed: Int(event.needed), departed: Int(event.departed_count))
         self.counts.hasMissingMembers = event.flags & UInt32(GB_CALL_COUNTED_MISSING) != 0
         if event.code == GB_OK.rawValue {
             self.result = .success(event.payload.bytes)

@@ -486,10 +486,13 @@ final class NodeHandle: @unchecked Sendable {
         }
     }
 
-    func forgetMissing() throws(GoferBrokeError) {
+    /// Returns how many members this node was missing.
+    func forgetMissing() throws(GoferBrokeError) -> Int {
         let operation = "forget the missing members"
-        try self.withNode(operation) { node throws(GoferBrokeError) in
-            try GoferBrokeError.check(gb_node_forget_missing(node), operation)
+        return try self.withNode(operation) { node throws(GoferBrokeError) in
+            var count: UInt32 = 0
+            try GoferBrokeError.check(gb_node_forget_missing(node, &count), operation)
+            return Int(count)
         }
     }
 

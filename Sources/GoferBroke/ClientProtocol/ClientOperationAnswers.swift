@@ -56,10 +56,8 @@ package struct ForgetAnswer: Codable, Sendable, Hashable {
 
 /// The answer to `forget_missing`.
 package struct ForgetMissingAnswer: Codable, Sendable, Hashable {
-    /// Always true.
-    package var forgotten = true
-
-    package init() {}
+    /// How many members the node was missing.
+    package var count: Int
 }
 
 /// A problem in the answer to `info`.

@@ -65,10 +65,11 @@ public struct Receipt: Sendable, Hashable {
     public let deadCount: Int
     /// If the receipt of a write is complete although no other member confirmed it: the members that have left. Otherwise 0.
     ///
+    /// They include those that had left before this node restarted.
     /// Above 0, this node may have the only copy, and those members may return without it. It is 0 for a client whose node runs
     /// release 0.7 or earlier.
     public internal(set) var leftCount = 0
-    /// Whether ``Visibility/majority`` counted members that the node no longer lists. They are part of ``deadCount``.
+    /// Whether ``Visibility/majority`` was blocked by members that the node no longer lists. They are part of ``deadCount``.
     ///
     /// If they are gone for good, call ``GossipNode/forgetMissingMembers()``. It is false for a client whose node runs release 0.7
     /// or earlier.
@@ -78,7 +79,7 @@ public struct Receipt: Sendable, Hashable {
 
     /// The end of the message of a failed majority.
     package static let missingMembersClause =
-        "; the majority counts missing members that are no longer listed; only if they are gone for good, run gofer forget --missing"
+        "; some members are missing, and gofer doctor names them; only if they are gone for good, run gofer forget --missing"
 
     /// Says why the receipt is not complete, and names at most 20 members.
     func shortfall(of visibility: Visibility) -> String {

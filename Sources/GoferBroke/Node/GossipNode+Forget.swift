@@ -39,8 +39,10 @@ extension GossipNode {
     /// That ends the problem ``Problem/Code/majorityBlocked``. Call it only if those members are gone for good. A node cannot tell
     /// them from a partition, both sides of which could then have a majority. Nodes of release 0.7 and earlier ignore it.
     ///
+    /// - Returns: How many members this node was missing. Other nodes may have missed others.
     /// - Throws: ``GoferBrokeError`` with the code `closed` if this node has stopped.
-    public func forgetMissingMembers() throws(GoferBrokeError) {
+    @discardableResult
+    public func forgetMissingMembers() throws(GoferBrokeError) -> Int {
         try self.handle.forgetMissing()
     }
 }

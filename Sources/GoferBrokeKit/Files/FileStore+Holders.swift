@@ -94,7 +94,7 @@ extension FileStore {
             var receipt = try await self.follow(wait, of: view, until: deadline)
             receipt.deadCount = Self.others(in: members, pinnedBy: view.record.pin, with: [.dead]).count
             if receipt.isComplete, receipt.confirmed.isEmpty {
-                receipt.leftCount = Self.others(in: members, pinnedBy: view.record.pin, with: [.left]).count
+                receipt.leftCount = majority?.leftCount ?? Self.others(in: members, pinnedBy: view.record.pin, with: [.left]).count
             }
             receipt.neededForMajority = majority?.neededForMajority
             receipt.countsMissingMembers = majority?.countsMissingMembers ?? false

@@ -76,8 +76,8 @@ struct ForgetCommand: ParsableCommand {
             runs again. A member that is alive or suspect is refused. One that was reaped as dead can still be named.
 
             If half or more of the members crash, the others cannot tell that from a partition. So a majority goes on counting them \
-            after their retention, and after a restart. The problem majority_blocked names these missing members, and --missing \
-            forgets them all.
+            after their retention. After a start, it also counts the stored members until they appear. The problem majority_blocked \
+            names these missing members, and --missing forgets them all.
 
             Examples:
 
@@ -103,8 +103,14 @@ struct ForgetCommand: ParsableCommand {
             let (answer, payload) = try self.client.session().ask(Requests.Forget(node: member), ForgetAnswer.self)
             try self.client.print(payload) { _ in "removed \(answer.node.shown()) and its values from the cluster\n" }
         case (nil, true):
-            let payload = try self.client.session().ask(Requests.ForgetMissing(), ForgetMissingAnswer.self).payload
-            try self.client.print(payload) { _ in "forgot the missing members, and asked all connected nodes to do the same\n" }
+            let (answer, payload) = try self.client.session().ask(Requests.ForgetMissing(), ForgetMissingAnswer.self)
+            let result =
+                answer.count > 0
+                ? "forgot \(InfoText.count(answer.count, "missing member"))"
+                : "this node had no missing member; one that is listed as dead needs gofer forget NAME"
+            try self.client.print(payload) { _ in
+                "\(result)\nthe other connected nodes forget theirs, unless they run release 0.7 or earlier\n"
+            }
         case (nil, false), (_?, true):
             throw CommandFailure.usage("give either a member's name or --missing")
         }

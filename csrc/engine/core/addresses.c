@@ -10,6 +10,8 @@
 #include "platform/alloc.h"
 #include "state/map.h"
 
+#include <stdio.h>
+
 static const gb_record *node_record_of(const gb_engine *e, const gb_peer *peer)
 {
     const gb_record *record = gb_map_get(peer_participant(e, peer), GB_LANE_MEMBERSHIP,
@@ -70,6 +72,14 @@ bool gb_peer_has_address(const gb_engine *e, const gb_peer *peer, gb_slice host,
     const gb_address *addresses;
     uint8_t count = peer_addresses(e, peer, &memory, &addresses);
     return place_of(addresses, count, host, port) != 0;
+}
+
+gb_slice gb_address_name(gb_slice host, uint16_t port, char out[GB_MISSING_NAME_SIZE_MAX + 1])
+{
+    bool is_v6 = memchr(host.base, ':', host.len) != NULL;
+    (void)snprintf(out, GB_MISSING_NAME_SIZE_MAX + 1, "%s%.*s%s:%u", is_v6 ? "[" : "",
+                   (int)host.len, (const char *)host.base, is_v6 ? "]" : "", port);
+    return gb_slice_from_str(out);
 }
 
 uint8_t peer_dialled_address(const gb_engine *e, const gb_peer *peer, const gb_link *link)

@@ -6,6 +6,7 @@
 #include <goferbroke/engine.h>
 
 #include "engine/core/peer.h"
+#include "platform/limits.h"
 
 #include <string.h>
 
@@ -32,6 +33,8 @@ static inline uint8_t peer_preferred_address(const gb_peer *peer, uint8_t count)
  * if it has none. */
 bool gb_peer_shown_address(const gb_engine *e, const gb_peer *peer, gb_address *out);
 bool gb_peer_has_address(const gb_engine *e, const gb_peer *peer, gb_slice host, uint16_t port);
+/* "HOST:PORT" in `out`, which stands for a member whose name is unknown. */
+gb_slice gb_address_name(gb_slice host, uint16_t port, char out[GB_MISSING_NAME_SIZE_MAX + 1]);
 /* 1 + the index of the peer's address that `link` dialled; 0 if it dialled none of them. */
 uint8_t peer_dialled_address(const gb_engine *e, const gb_peer *peer, const gb_link *link);
 /* A HELLO says so. Without memory those before stay. */

@@ -86,6 +86,7 @@ typedef struct gb_seed {
     gb_address_kind kind;
     gb_occupant occupant;
     uint64_t occupant_hash; /* of the name of the latest member there; 0: unknown */
+    char *occupant_name;    /* owned; that name, for a remembered address only; NULL: unknown */
     gb_time_us occupied_at; /* when it was added, or last had a live member */
     gb_time_us dial_at;
     gb_time_us reported_at; /* of the latest GB_EVENT_SEED_FAILED */
@@ -329,7 +330,7 @@ struct gb_engine {
         struct gb_unlisted_member *members; /* oldest first */
         uint32_t count;
         uint32_t counted;      /* those of them that are missing */
-        uint32_t cluster_size; /* when the first of those went missing; 0: none ever did */
+        uint32_t cluster_size; /* when the first of those went missing; 0: it has never known one */
     } missing;
 
     /* membership/forget_reaped.c */
@@ -419,6 +420,7 @@ struct gb_engine {
     struct {
         bool is_ring_dirty;
         bool is_mesh;
+        gb_time_us mesh_at; /* when rings that a mesh could replace become one; or GB_NO_TIME */
         uint32_t alive_count;
         uint32_t blind_count; /* of them, without detector */
         uint64_t

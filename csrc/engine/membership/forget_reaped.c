@@ -49,7 +49,7 @@ static void flood(gb_engine *e, gb_forget_request request, const gb_link *source
     }
 }
 
-gb_err gb_forget_reaped(gb_engine *e, gb_slice name)
+gb_err gb_forget_everywhere(gb_engine *e, gb_slice name)
 {
     if (name.len > GB_MISSING_NAME_SIZE_MAX) {
         return GB_EUNKNOWN_NODE;
@@ -57,8 +57,13 @@ gb_err gb_forget_reaped(gb_engine *e, gb_slice name)
     if (!has_room_for_ids(e)) {
         return GB_ENOMEM;
     }
-    if (!gb_missing_forget(e, name) && name.len > 0) {
-        return GB_EUNKNOWN_NODE;
+    /* A member that is listed here may be reaped already on other nodes. */
+    gb_err err = forget_request(e, name);
+    if (err == GB_EUNKNOWN_NODE && (gb_missing_forget(e, name) || name.len == 0)) {
+        err = GB_OK;
+    }
+    if (err != GB_OK) {
+        return err;
     }
     const gb_forget_request request = {
         .id = (uint32_t)gb_hash_mix(e->instance + gb_hash_mix(e->now) + e->forgetting.count),

@@ -9,7 +9,6 @@
 #include "engine/core/name_index.h"
 #include "engine/core/peer.h"
 #include "engine/membership/forget.h"
-#include "engine/membership/forget_reaped.h"
 #include "engine/membership/members.h"
 #include "engine/membership/own_accusations.h"
 #include "engine/membership/retention.h"
@@ -106,9 +105,6 @@ void know_index(gb_engine *e, gb_link *link, gb_list_cursor *cursor)
             continue;
         }
         if (peer_is_over(e, &entry)) {
-            if (entry.departed == FORGET_DEPARTED) {
-                (void)gb_forget_reaped(e, entry.name); /* this node reaped it before the sender */
-            }
             rx_set_loose(e, link, loose);
             continue;
         }

@@ -10,7 +10,6 @@
 #include "platform/hash.h"
 #include "platform/limits.h"
 
-#include <stdio.h>
 #include <string.h>
 
 static uint32_t live_count(const gb_engine *e)
@@ -23,11 +22,54 @@ uint32_t gb_missing_listed_count(const gb_engine *e)
     return live_count(e) + e->members.member_counts[GB_STATUS_DEAD];
 }
 
+/* A node that has never known a member has only its seeds to go by. */
+static bool counts_seeds(const gb_engine *e)
+{
+    return !e->join.has_met_member && e->missing.cluster_size == 0;
+}
+
+static bool stands_for_member(const gb_seed *seed)
+{
+    return !seed->is_own && !seed->is_self && seed->kind != ADDRESS_REMEMBERED;
+}
+
+const char *gb_missing_next(const gb_engine *e, uint32_t *cursor,
+                            char memory[GB_MISSING_NAME_SIZE_MAX + 1])
+{
+    while (counts_seeds(e) && *cursor < e->join.seed_count) {
+        const gb_seed *seed = &e->join.seeds[(*cursor)++];
+        if (stands_for_member(seed)) {
+            (void)gb_address_name(gb_slice_from_str(seed->host), seed->port, memory);
+            return memory;
+        }
+    }
+    while (*cursor < e->missing.count) {
+        const gb_unlisted_member *member = &e->missing.members[(*cursor)++];
+        if (member->is_missing) {
+            return member->name;
+        }
+    }
+    return NULL;
+}
+
 uint32_t gb_missing_count(const gb_engine *e)
 {
+    if (counts_seeds(e)) {
+        uint32_t count = 0;
+        for (uint32_t i = 0; i < e->join.seed_count; i++) {
+            count += stands_for_member(&e->join.seeds[i]) ? 1 : 0;
+        }
+        return count;
+    }
     uint32_t listed = gb_missing_listed_count(e);
     uint32_t places = e->missing.cluster_size > listed ? e->missing.cluster_size - listed : 0;
     return e->missing.counted < places ? e->missing.counted : places;
+}
+
+bool gb_missing_blocks_majority(const gb_engine *e)
+{
+    /* gb_missing_review leaves none missing once the live members are a majority. */
+    return gb_missing_count(e) > 0 && 2 * live_count(e) > gb_missing_listed_count(e);
 }
 
 static void remove_member(gb_engine *e, uint32_t index)
@@ -111,21 +153,13 @@ void gb_missing_review(gb_engine *e)
     }
 }
 
-static gb_slice address_text(gb_slice host, uint16_t port, char out[GB_MISSING_NAME_SIZE_MAX + 1])
-{
-    bool is_v6 = memchr(host.base, ':', host.len) != NULL;
-    (void)snprintf(out, GB_MISSING_NAME_SIZE_MAX + 1, "%s%.*s%s:%u", is_v6 ? "[" : "",
-                   (int)host.len, (const char *)host.base, is_v6 ? "]" : "", port);
-    return gb_slice_from_str(out);
-}
-
 gb_err gb_missing_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
 {
     GB_ASSERT(e->missing.counted == 0);
     e->missing.cluster_size = count > 0 ? count + 1 : 0;
     for (uint32_t i = 0; i < count; i++) {
         char text[GB_MISSING_NAME_SIZE_MAX + 1];
-        gb_slice name = address_text(addresses[i].host, addresses[i].port, text);
+        gb_slice name = gb_address_name(addresses[i].host, addresses[i].port, text);
         gb_unlisted_member *member = add_member(e, name, &addresses[i]);
         if (member == NULL) {
             return GB_ENOMEM;
@@ -152,7 +186,8 @@ gb_err gb_missing_note_reaping(gb_engine *e, const gb_peer *peer)
     if (is_minority && e->missing.counted < e->missing.cluster_size) {
         mark_missing(e, member);
         /* The majority has no reason to look for this side, so this side must dial. */
-        gb_seed *seed = has_address ? gb_book_remember(e, address, OCCUPANT_LISTED) : NULL;
+        gb_seed *seed =
+            has_address ? gb_book_remember(e, address, peer_name(e, peer), OCCUPANT_LISTED) : NULL;
         if (seed != NULL) {
             gb_book_note_occupant(e, seed, peer);
         }
@@ -186,26 +221,21 @@ static bool is_called(const gb_unlisted_member *member, gb_slice name)
     char text[GB_MISSING_NAME_SIZE_MAX + 1];
     return gb_slice_equal(gb_slice_from_str(member->name), name) ||
            (member->host != NULL &&
-            gb_slice_equal(address_text(gb_slice_from_str(member->host), member->port, text),
+            gb_slice_equal(gb_address_name(gb_slice_from_str(member->host), member->port, text),
                            name));
 }
 
 bool gb_missing_forget(gb_engine *e, gb_slice name)
 {
-    bool was_any = gb_book_end_lost(e, name);
+    bool was_any = gb_book_end_unlisted(e, name);
+    if (name.len == 0 && counts_seeds(e)) {
+        e->missing.cluster_size = 1;
+    }
     for (uint32_t i = e->missing.count; i > 0; i--) {
-        const gb_unlisted_member *member = &e->missing.members[i - 1];
-        if (name.len > 0 && !is_called(member, name)) {
-            continue;
+        if (name.len == 0 || is_called(&e->missing.members[i - 1], name)) {
+            remove_member(e, i - 1);
+            was_any = true;
         }
-        /* Another member may have the address by now. */
-        gb_slice host = gb_slice_from_str(member->host != NULL ? member->host : "");
-        const gb_seed *seed = gb_book_find(e, host, member->port);
-        if (seed != NULL && seed->occupant == OCCUPANT_LOST && !seed->is_untried) {
-            gb_book_end_address(e, host, member->port);
-        }
-        remove_member(e, i - 1);
-        was_any = true;
     }
     gb_missing_review(e);
     return was_any;

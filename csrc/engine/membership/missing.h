@@ -4,11 +4,12 @@
  * A minority must not become a majority because it reaps the other side, or restarts. So a member
  * that was reaped as dead, or that the data directory names, is *missing*: a majority counts it.
  * That ends when the member is listed again or is forgotten, or when the live members are a
- * majority all the same. */
+ * majority all the same. A node that has never known a member misses its other seeds instead. */
 #ifndef GB_ENGINE_MEMBERSHIP_MISSING_H
 #define GB_ENGINE_MEMBERSHIP_MISSING_H
 
 #include "engine/core/context.h"
+#include "platform/limits.h"
 
 typedef struct gb_unlisted_member {
     char *name; /* owned; "HOST:PORT" for a member that only the data directory names */
@@ -24,6 +25,11 @@ uint32_t gb_missing_listed_count(const gb_engine *e);
 /* How many members a majority counts beside those. Members that have joined since the first one
  * went missing take the places of missing ones. */
 uint32_t gb_missing_count(const gb_engine *e);
+/* See gb_engine_next_missing. */
+const char *gb_missing_next(const gb_engine *e, uint32_t *cursor,
+                            char memory[GB_MISSING_NAME_SIZE_MAX + 1]);
+/* Whether the live members would be a majority without the missing ones, and are none with them. */
+bool gb_missing_blocks_majority(const gb_engine *e);
 
 /* Takes the addresses of the members that were live before the start. Errors: GB_ENOMEM. */
 gb_err gb_missing_restore(gb_engine *e, const gb_address *addresses, uint32_t count);

@@ -10,6 +10,7 @@
 #include "engine/messaging/selection.h"
 #include "engine/messaging/sending.h"
 #include "engine/messaging/sync.h"
+#include "engine/overlay/address_book.h"
 #include "engine/shared/values.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
@@ -123,6 +124,7 @@ static void finish(gb_engine *e, gb_outbound *call, gb_err code, gb_slice payloa
     event.count = call->success_count;
     event.dead_count = call->dead_count;
     event.needed = call->needed;
+    event.departed_count = call->success_count == 0 ? gb_book_departed_count(e) : 0;
     event.reason = call->message.kind;
     event.duration_us = e->now - call->started_at;
     event.payload = payload;
@@ -262,7 +264,7 @@ static void count_members(const gb_engine *e, gb_outbound *call, const gb_member
         uint32_t missing_count = gb_missing_count(e);
         if (missing_count > 0) {
             call->dead_count = e->members.member_counts[GB_STATUS_DEAD] + missing_count;
-            call->counts_missing = true;
+            call->counts_missing = gb_missing_blocks_majority(e);
         }
         uint32_t member_count = 1 + call->target_count + call->dead_count;
         call->needed = member_count / 2; /* this node makes it more than half */

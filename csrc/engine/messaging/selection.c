@@ -127,20 +127,11 @@ static bool takes_name(const gb_member_filter *filter, gb_slice name)
 }
 
 /* A node that is cut off no longer lists the others after it restarts or reaps them, and must not
- * then count as a cluster of one. It counts its missing members, or its other seeds if it has never
- * known a member. The result is 0 while another member is live. */
+ * then count as a cluster of one. The result is 0 while another member is live. */
 static uint32_t count_unlisted(const gb_engine *e)
 {
-    if (e->join.has_met_member || e->missing.cluster_size > 0) {
-        bool is_alone = gb_missing_listed_count(e) == 1 + e->members.member_counts[GB_STATUS_DEAD];
-        return is_alone ? gb_missing_count(e) : 0;
-    }
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        const gb_seed *seed = &e->join.seeds[i];
-        count += seed->is_own || seed->is_self || seed->kind == ADDRESS_REMEMBERED ? 0 : 1;
-    }
-    return count;
+    bool is_alone = gb_missing_listed_count(e) == 1 + e->members.member_counts[GB_STATUS_DEAD];
+    return is_alone ? gb_missing_count(e) : 0;
 }
 
 uint32_t gb_selection_dead_count(const gb_engine *e, const gb_member_filter *filter)

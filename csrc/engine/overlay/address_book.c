@@ -78,6 +78,7 @@ static void free_entries(gb_engine *e, gb_seed *seeds, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         gb_free(e->allocator, seeds[i].host);
+        gb_free(e->allocator, seeds[i].occupant_name);
         gb_free(e->allocator, seeds[i].sweep);
     }
     gb_free(e->allocator, seeds);
@@ -103,6 +104,7 @@ static void remove_entry(gb_engine *e, gb_seed *seed)
         }
     }
     gb_free(e->allocator, seed->host);
+    gb_free(e->allocator, seed->occupant_name);
     gb_free(e->allocator, seed->sweep);
     e->join.seed_count--;
     memmove(seed, seed + 1, (e->join.seed_count - index) * sizeof *seed);
@@ -253,12 +255,23 @@ static const gb_peer *member_at(const gb_engine *e, const gb_seed *seed)
     return is_there ? peer : NULL;
 }
 
+static void set_occupant_name(const gb_engine *e, gb_seed *seed, gb_slice name)
+{
+    seed->occupant_hash = gb_fnv1a(GB_FNV1A_BASIS, name);
+    if (seed->kind == ADDRESS_REMEMBERED) {
+        gb_free(e->allocator, seed->occupant_name);
+        seed->occupant_name = gb_alloc_copy(e->allocator, name.base, name.len);
+    }
+}
+
 void gb_book_note_occupant(const gb_engine *e, gb_seed *seed, const gb_peer *peer)
 {
     seed->slot = peer->slot;
     seed->occupant = OCCUPANT_LISTED;
-    seed->occupant_hash = peer_participant(e, peer)->name_hash;
     seed->occupied_at = e->now;
+    if (seed->occupant_hash != peer_participant(e, peer)->name_hash) {
+        set_occupant_name(e, seed, peer_name(e, peer));
+    }
 }
 
 /* Several listed members can have one address. A live one is preferred to a dead one, and that to
@@ -379,17 +392,31 @@ gb_err gb_book_add_joined(gb_engine *e, gb_address address)
     return GB_OK;
 }
 
-gb_seed *gb_book_remember(gb_engine *e, gb_address address, gb_occupant occupant)
+gb_seed *gb_book_remember(gb_engine *e, gb_address address, gb_slice name, gb_occupant occupant)
 {
     if (gb_book_find(e, address.host, address.port) != NULL ||
         count_learned(e) >= GB_LEARNED_ADDRESSES_MAX) {
         return NULL;
     }
     gb_seed *seed = append_entry(e, address, ADDRESS_REMEMBERED);
-    if (seed != NULL) {
-        seed->occupant = occupant;
+    if (seed == NULL) {
+        return NULL;
+    }
+    seed->occupant = occupant;
+    if (name.len > 0) {
+        set_occupant_name(e, seed, name);
     }
     return seed;
+}
+
+uint32_t gb_book_departed_count(const gb_engine *e)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        count += seed->kind == ADDRESS_REMEMBERED && seed->occupant == OCCUPANT_NONE ? 1 : 0;
+    }
+    return count;
 }
 
 void gb_book_end_address(gb_engine *e, gb_slice host, uint16_t port)
@@ -409,14 +436,24 @@ void gb_book_end_all(gb_engine *e)
     }
 }
 
-bool gb_book_end_lost(gb_engine *e, gb_slice name)
+static bool is_meant(const gb_seed *seed, gb_slice name)
+{
+    if (name.len == 0) {
+        /* A joined address at which nobody has answered is not that of a member. */
+        return seed->kind == ADDRESS_REMEMBERED || seed->occupant == OCCUPANT_LOST;
+    }
+    char text[GB_MISSING_NAME_SIZE_MAX + 1];
+    return seed->occupant_hash == gb_fnv1a(GB_FNV1A_BASIS, name) ||
+           gb_slice_equal(gb_address_name(gb_slice_from_str(seed->host), seed->port, text), name);
+}
+
+bool gb_book_end_unlisted(gb_engine *e, gb_slice name)
 {
     uint32_t count_before = e->join.seed_count;
-    uint64_t hash = gb_fnv1a(GB_FNV1A_BASIS, name);
     for (uint32_t i = e->join.seed_count; i > 0; i--) {
         gb_seed *seed = &e->join.seeds[i - 1];
-        bool is_meant = name.len == 0 || seed->occupant_hash == hash;
-        if (seed->occupant == OCCUPANT_LOST && !seed->is_untried && is_meant) {
+        if (gb_seed_is_learned(seed) && !seed->is_untried && seed->occupant != OCCUPANT_LISTED &&
+            is_meant(seed, name)) {
             remove_entry(e, seed);
         }
     }

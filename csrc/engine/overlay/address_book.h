@@ -27,16 +27,18 @@ gb_err gb_book_set_file_seeds(gb_engine *e, const gb_address *seeds, uint32_t co
 /* Adds the address of a join call, and dials it afresh if the book has it.
  * Errors: GB_EFULL (another such address must have its outcome first), GB_ENOMEM. */
 gb_err gb_book_add_joined(gb_engine *e, gb_address address);
-/* Adds the address of a member, unless the book has it or is full. Returns the new entry, or NULL.
- */
-gb_seed *gb_book_remember(gb_engine *e, gb_address address, gb_occupant occupant);
+/* Adds the address of a member, unless the book has it or is full. `name` may be empty. Returns the
+ * new entry, or NULL. */
+gb_seed *gb_book_remember(gb_engine *e, gb_address address, gb_slice name, gb_occupant occupant);
+/* The members that had left or died before this node's start, and have not been listed since. */
+uint32_t gb_book_departed_count(const gb_engine *e);
 
 /* Each of these ends learned addresses only. */
 void gb_book_end_address(gb_engine *e, gb_slice host, uint16_t port);
 void gb_book_end_all(gb_engine *e);
-/* Ends the addresses of a lost member, or those of all lost members if `name` is empty. Returns
- * whether there was one. */
-bool gb_book_end_lost(gb_engine *e, gb_slice name);
+/* Ends the addresses of a member that is not listed. `name` is its name or "HOST:PORT", or empty
+ * for all such members. Returns whether there was one. */
+bool gb_book_end_unlisted(gb_engine *e, gb_slice name);
 /* Ends the addresses whose time is over. Only for a node that has joined. */
 void gb_book_expire(gb_engine *e);
 

@@ -17,6 +17,10 @@
 
 #include <string.h>
 
+/* How long rings are kept at a size at which a mesh would be kept too. A node that starts there
+ * forms a mesh, and links between the two kinds skip no heartbeats, so the difference must end. */
+#define RING_HYSTERESIS_TIME (300 * ENGINE_S)
+
 /* Rings along which everybody's news are pushed at first. */
 #define ENGINE_TRUNK_RINGS 2u
 
@@ -314,8 +318,13 @@ void ring_update(gb_engine *e)
         }
     }
     /* Hysteresis, so that a cluster at the border does not re-link at each join and leave. */
-    uint32_t mesh_max = e->rings.is_mesh ? ring_mesh_kept_max(e) : e->settings.full_mesh_max;
-    e->rings.is_mesh = e->rings.alive_count + 1 <= mesh_max;
+    uint32_t count = e->rings.alive_count + 1;
+    bool may_be_mesh = count <= ring_mesh_kept_max(e);
+    e->rings.is_mesh = may_be_mesh && (e->rings.is_mesh || count <= e->settings.full_mesh_max ||
+                                       e->now >= e->rings.mesh_at);
+    e->rings.mesh_at = may_be_mesh && !e->rings.is_mesh
+                           ? earlier(e->rings.mesh_at, e->now + RING_HYSTERESIS_TIME)
+                           : GB_NO_TIME;
     if (e->is_stopped) {
         return;
     }
@@ -388,7 +397,7 @@ void ring_left(gb_engine *e, const gb_peer *peer)
 {
     ring_note_change(e);
     if (!are_plain_rings(e, peer) || peer->is_wanted || is_next_to_us(e, peer) ||
-        e->rings.alive_count <= e->settings.full_mesh_max) {
+        e->rings.alive_count <= ring_mesh_kept_max(e)) {
         e->rings.is_ring_dirty = true;
         return;
     }

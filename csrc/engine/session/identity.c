@@ -70,6 +70,10 @@ static void describe_dial(const gb_engine *e, const gb_link *link, gb_identity *
                                   : peer_at(e, (uint32_t)link->dial.expected_slot);
     if (expected != NULL) {
         ours->expected = peer_name(e, expected);
+    } else if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {
+        /* Otherwise any new node at a former member's address would adopt this cluster. */
+        const char *name = e->join.seeds[link->dial.seed_index].occupant_name;
+        ours->expected = gb_slice_from_str(name != NULL ? name : "");
     }
     const gb_seed *seed = dialled_seed(e, link);
     if (seed == NULL) {

@@ -56,7 +56,7 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .message = "writes that wait for a majority fail, because it counts missing members "
                        "that this node no longer lists",
             .advice = "start those members, or repair the network; only if they are gone for good, "
-                      "run gofer forget --missing on one node",
+                      "run gofer forget --missing on one node, and remove them from the seeds",
             .delay_us = SECONDS(15),
         },
     [GB_PROBLEM_SYNC_STALLED] =

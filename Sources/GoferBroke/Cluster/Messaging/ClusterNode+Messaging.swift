@@ -177,7 +177,7 @@ extension ClusterNode {
         if receipt.isComplete, receipt.confirmed.isEmpty {
             var left = call.filter
             left.statuses = [.left]
-            receipt.leftCount = self.members(matching: left).count { !$0.isSelf }
+            receipt.leftCount += self.members(matching: left).count { !$0.isSelf }
         }
         return receipt
     }

@@ -81,6 +81,7 @@ final class OpenCall: Sendable {
                     missing: missing,
                     isComplete: isComplete,
                     deadCount: counts.dead,
+                    leftCount: isComplete && self.call.filter == .live ? counts.departed : 0,
                     countsMissingMembers: counts.hasMissingMembers,
                     neededForMajority: self.call.needsMajority ? counts.needed : nil
                 )

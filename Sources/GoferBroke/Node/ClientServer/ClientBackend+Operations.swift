@@ -44,9 +44,9 @@ extension GossipNode {
         return ForgetAnswer(node: node)
     }
 
-    package func clientForgetMissing() throws(ClientFailure) {
+    package func clientForgetMissing() throws(ClientFailure) -> Int {
         do {
-            try self.forgetMissingMembers()
+            return try self.forgetMissingMembers()
         } catch {
             throw ClientFailure(error)
         }

@@ -50,8 +50,8 @@ package protocol ClientBackend: AnyObject, Sendable {
     func clientJoin(addresses: [String], timeout: Duration) async throws(ClientFailure) -> JoinAnswer
     /// Removes a dead or departed member from every node.
     func clientForget(_ node: String) async throws(ClientFailure) -> ForgetAnswer
-    /// Makes every node stop counting the members that it no longer lists.
-    func clientForgetMissing() throws(ClientFailure)
+    /// Makes every node stop counting the members that it no longer lists. Returns how many this node was missing.
+    func clientForgetMissing() throws(ClientFailure) -> Int
     /// Whether the node stores its own values.
     var clientHasDataDirectory: Bool { get }
     /// Returns when the latest own change of this key is on disk.

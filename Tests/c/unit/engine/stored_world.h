@@ -21,13 +21,16 @@ static inline void store_and_kill(world *w, uint32_t index, gb_stored_addresses 
 {
     gb_stored_addresses next;
     (void)gb_engine_addresses_to_store(engine(w, index), files, &next);
-    /* The engine only lends the hosts. */
+    /* The engine only lends the hosts and names. */
     for (uint32_t i = 0; i < next.count; i++) {
         uint32_t owner = 0;
         while (!gb_slice_equal(next.addresses[i].host, TEXT(w->nodes[owner].host))) {
             owner++;
         }
         next.addresses[i].host = TEXT(w->nodes[owner].host);
+        if (i >= next.counted && next.names[i - next.counted].len > 0) {
+            next.names[i - next.counted] = TEXT(w->nodes[owner].name);
+        }
     }
     *files = next;
     world_kill(w, index);

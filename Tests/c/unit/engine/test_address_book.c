@@ -358,3 +358,79 @@ GB_TEST(remembered_addresses, let_a_minority_without_seeds_heal_a_long_partition
     expect_healing(w, MINUTE);
     world_close(w);
 }
+
+GB_TEST(remembered_addresses, of_members_that_left_before_the_start_can_be_forgotten)
+{
+    static const char *const names[] = {"n02", "h2:7000", NULL};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        world *w = open_three(t);
+        gb_stored_addresses files = {0};
+        leave(w, 1);
+        leave(w, 2);
+        store_and_kill(w, 0, &files);
+        start_stored(w, 0, 0, &files);
+        gb_engine *e = engine(w, 0);
+        expect_uint(gb_book_departed_count(e), 2);
+        expect_ok(names[i] != NULL ? gb_engine_forget(e, w->now, TEXT(names[i]))
+                                   : gb_engine_forget_missing(e, w->now));
+        expect_true(!is_kept(w, 2) && is_kept(w, 1) == (names[i] != NULL));
+        world_close(w);
+    }
+}
+
+GB_TEST(joined_addresses, that_never_answered_can_be_forgotten_on_a_lone_node)
+{
+    world *w = open_joined(t, 0);
+    world_kill(w, 2);
+    join_address(w, 2);
+    expect_ok(gb_engine_forget(engine(w, 0), w->now, TEXT("h2:7000")));
+    expect_true(!is_dialled(w, 2));
+    world_close(w);
+}
+
+GB_TEST(remembered_addresses, lead_an_unnamed_cluster_to_their_member_but_not_to_another_node)
+{
+    for (uint32_t i = 0; i < 4; i++) {
+        bool has_crashed = i % 2 == 0;
+        bool is_same_name = i / 2 == 0;
+        const world_options options = {.node_count = 2,
+                                       .cluster = "default",
+                                       .has_detector = true,
+                                       .settings = {.departed_retention_us = 10 * MINUTE}};
+        world *w = world_open(t, &options);
+        start(w, 0, 0, (start_options){0});
+        join(w, 1, 0, (start_options){0});
+        if (has_crashed) {
+            crash(w, 1);
+            world_run(w, 20 * MINUTE);
+        } else {
+            const gb_cluster_ids ids = *gb_engine_cluster_ids(engine(w, 0));
+            gb_stored_addresses files = {0};
+            leave(w, 1);
+            store_and_kill(w, 0, &files);
+            start_stored(w, 0, 0, &files);
+            engine(w, 0)->identity.ids = ids;
+            engine(w, 0)->identity.directory = DIRECTORY_IDS;
+        }
+        w->nodes[1].is_join_deferred = false;
+        world_start_with(w, 1, is_same_name ? "n01" : "laptop", 0, NULL, 0);
+        world_run(w, MINUTE);
+        expect_uint(world_live_members(w, 0), is_same_name ? 2 : 1);
+        world_close(w);
+    }
+}
+
+GB_TEST(remembered_addresses, include_the_seed_of_a_lone_node_after_its_retention)
+{
+    world *w = open_three(t);
+    leave(w, 0);
+    leave(w, 1);
+    gb_stored_addresses files = {
+        .addresses = {address_of(w, 0), address_of(w, 1)}, .count = 2, .counted = 2};
+    world_run(w, 3 * MINUTE);
+    store_and_kill(w, 2, &files);
+    expect_uint(files.counted, 0);
+    expect_uint(files.count, 1);
+    expect_slice(files.addresses[0].host, TEXT(w->nodes[0].host));
+    world_close(w);
+}

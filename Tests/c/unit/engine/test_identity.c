@@ -359,8 +359,9 @@ GB_TEST(identity, a_node_that_waits_for_seeds_starts_no_cluster_if_stored_addres
     w->nodes[1].is_join_deferred = true;
     world_start_with(w, 1, "node-1", 1, NULL, 0);
     const gb_address stored = {GB_SCOPE_LOCAL, gb_slice_from_str(w->nodes[0].host), 7000};
-    expect_ok(gb_engine_restore_identity(w->nodes[1].engine, &(gb_cluster_ids){0},
-                                         &(gb_stored_addresses){{stored}, 1, 1}));
+    expect_ok(gb_engine_restore_identity(
+        w->nodes[1].engine, &(gb_cluster_ids){0},
+        &(gb_stored_addresses){.addresses = {stored}, .count = 1, .counted = 1}));
     gb_engine_join_stored(w->nodes[1].engine, w->now);
     world_flush(w, 1);
     world_run(w, 30 * WORLD_S);

@@ -339,6 +339,61 @@ GB_TEST(majority, is_cured_by_forgetting_listed_members_after_another_was_reaped
     world_close(w);
 }
 
+GB_TEST(majority, stays_blocked_when_a_member_comes_over_and_hears_of_the_reaping)
+{
+    gb_event end;
+    world *w = open_members(t, 5, &end);
+    cut_off_first(w, 1);
+    world_run(w, RETENTION + 5 * WORLD_S);
+    w->nodes[1].part = 1;
+    for (uint32_t i = 2; i < 5; i++) {
+        (void)world_cut_link(w, 1, i);
+    }
+    world_run(w, 20 * WORLD_S);
+    separate_parts(w);
+    world_run(w, 5 * WORLD_S);
+    expect_uint(world_live_members(w, 0), 2);
+    expect_blocked(w, 1, true);
+    world_close(w);
+}
+
+GB_TEST(majority, does_not_blame_missing_members_while_listed_dead_ones_block_it_too)
+{
+    gb_event end;
+    world *w = open_members(t, 5, &end);
+    crash(w, 2);
+    world_run(w, RETENTION / 2);
+    crash(w, 3);
+    crash(w, 4);
+    world_run(w, RETENTION * 3 / 4);
+    expect_err(confirm(w, 0, MAJORITY), GB_EINCOMPLETE);
+    expect_uint(end.dead_count, 3);
+    expect_true(!gb_engine_is_majority_blocked(engine(w, 0)));
+    expect_uint(end.flags & GB_CALL_COUNTED_MISSING, 0);
+    world_run(w, RETENTION);
+    expect_blocked(w, 2, true);
+    world_close(w);
+}
+
+GB_TEST(majority, misses_the_other_seeds_of_a_node_that_has_never_known_a_member)
+{
+    gb_event end;
+    world *w = open_members(t, 1, &end);
+    expect_blocked(w, 1, false);
+    world_kill(w, 0);
+    w->nodes[0].join_flags = GB_JOIN_IS_SEED;
+    start(w, 0, 1, (start_options){0});
+    world_run(w, 20 * WORLD_S);
+    expect_blocked(w, 1, true);
+    uint32_t cursor = 0;
+    char memory[GB_MISSING_NAME_SIZE_MAX + 1];
+    expect_slice(TEXT(gb_engine_next_missing(engine(w, 0), &cursor, memory)), TEXT("h1:7000"));
+    expect_null(gb_engine_next_missing(engine(w, 0), &cursor, memory));
+    forget_missing(w, 0);
+    expect_blocked(w, 1, false);
+    world_close(w);
+}
+
 GB_TEST(majority, lets_a_new_member_take_the_place_of_a_missing_one)
 {
     gb_event end;
@@ -393,7 +448,8 @@ GB_TEST(majority, counts_stored_members_until_they_are_forgotten_by_address)
     start_stored(w, 2, 0, &files);
     expect_err(confirm(w, 2, MAJORITY), GB_EINCOMPLETE);
     uint32_t cursor = 0;
-    expect_slice(TEXT(gb_engine_next_missing(engine(w, 2), &cursor)), TEXT("h3:7000"));
+    char memory[GB_MISSING_NAME_SIZE_MAX + 1];
+    expect_slice(TEXT(gb_engine_next_missing(engine(w, 2), &cursor, memory)), TEXT("h3:7000"));
     expect_ok(gb_engine_forget(engine(w, 2), w->now, TEXT("h3:7000")));
     expect_blocked(w, 3, false);
     world_close(w);

@@ -57,7 +57,8 @@ static void start_with(world *w, uint32_t index, const uint32_t *seeds, uint32_t
             expect_ok(gb_engine_restore_shared(e, w->now, &delta, false));
         }
         uint32_t count = stored->address.port != 0 ? 1 : 0;
-        const gb_stored_addresses addresses = {{stored->address}, count, count};
+        const gb_stored_addresses addresses = {
+            .addresses = {stored->address}, .count = count, .counted = count};
         expect_ok(gb_engine_restore_identity(e, &stored->ids, &addresses));
     }
     gb_engine_join(e, w->now);

@@ -303,6 +303,20 @@ GB_TEST(sends, an_origin_pushes_outside_the_rings_to_a_member_that_lacks_neighbo
     world_close(c.world);
 }
 
+GB_TEST(sends, rings_that_have_shrunk_to_the_size_of_a_mesh_become_one_in_the_end)
+{
+    cluster c;
+    cluster_open(t, &c, 100);
+    resize(&c, MESH_KEPT_MAX + 1, 400 * WORLD_S);
+    expect_false(c.world->nodes[0].engine->rings.is_mesh);
+    resize(&c, MESH_KEPT_MAX, 400 * WORLD_S);
+    for (uint32_t i = 0; i < c.size; i++) {
+        expect_uint(world_links(c.world, i), c.size - 1);
+    }
+    expect_few_sends(&c, "shrunk and rested");
+    world_close(c.world);
+}
+
 /* A restarted member of a cluster that has shrunk to 18 forms a mesh, while the others keep the
  * rings and need it as a relay. */
 GB_TEST(sends, a_member_that_keeps_a_mesh_relays_for_those_on_rings)

@@ -544,14 +544,18 @@ GB_TEST(data_directory, a_member_that_left_is_stored_apart_and_goes_with_the_fil
     kit_wait_members(&k, node, GB_STATUS_LEFT, 1);
     expect_ok(gb_node_close(other));
     expect_ok(gb_node_close(node));
-    long empty_size = (long)file_size(&k, "addresses");
-    expect_true(file_size(&k, "departed") > empty_size);
+    expect_true(file_size(&k, "departed") > file_size(&k, "addresses"));
+    node = open_stored(&k, "a");
+    expect_ok(gb_node_close(node));
+    expect_true(file_size(&k, "departed") > file_size(&k, "addresses"));
 
     char path[300];
     file_path(&k, "addresses", path, sizeof path);
     expect_int(unlink(path), 0);
-    expect_ok(gb_node_close(open_stored(&k, "a")));
-    expect_int(file_size(&k, "departed"), empty_size);
+    node = open_stored(&k, "a");
+    expect_err(gb_node_forget(node, gb_slice_from_str("other")), GB_EUNKNOWN_NODE);
+    expect_ok(gb_node_close(node));
+    expect_int(file_size(&k, "departed"), 12);
     kit_close(&k);
 }
 

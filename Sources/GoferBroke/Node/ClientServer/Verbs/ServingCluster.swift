@@ -100,8 +100,7 @@ extension Requests.Forget: ServedRequest {
 
 extension Requests.ForgetMissing: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
-        try context.backend().clientForgetMissing()
-        return .answer(ForgetMissingAnswer())
+        .answer(ForgetMissingAnswer(count: try context.backend().clientForgetMissing()))
     }
 }
 
