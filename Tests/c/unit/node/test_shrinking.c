@@ -209,6 +209,8 @@ GB_TEST(shrinking, values_that_a_new_generation_has_no_memory_for_stay_in_the_jo
 
 #if defined(__GLIBC__) && !defined(HAS_OTHER_MALLOC)
 
+#include <malloc.h>
+
 #define MANY_COUNT 10000U
 #define MANY_SIZE ((size_t)MANY_COUNT * VALUE_SIZE)
 
@@ -246,6 +248,8 @@ GB_TEST(shrinking, a_host_with_glibc_gets_the_memory_of_deleted_values_back)
     kit_open_base(&h.kit, t);
     expect_ok(gb_loop_open(NULL, &h.kit.loop, NULL));
     h.node = kit_join(&h.kit, "a", 0);
+    /* What earlier tests have freed would make this fall too small a part of the process. */
+    (void)malloc_trim(0);
     memory_watch watch = {h.node, resident_size() + MANY_SIZE / 4};
     set_values(&h, MANY_COUNT, 0);
     kit_wait(&h.kit, "all values", map_is_full, &watch);

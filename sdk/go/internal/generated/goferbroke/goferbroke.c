@@ -1056,7 +1056,12 @@ typedef struct gb_bridge_own_sizes {
 gb_bridge_own_sizes gb_bridge_read_own_sizes(gb_node *node);
 
 
-gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit);
+gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit,
+                                gb_err_info *info);
+
+
+
+#define GB_BRIDGE_SET_BEYOND_OWN_SIZE 0x01000000u
 
 
 
@@ -1142,10 +1147,16 @@ uint64_t gb_bridge_duplicate_bytes(const gb_engine *engine);
 #define GB_BRIDGE_IDENTITY_SIZE 64
 
 size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE]);
+#define GB_BRIDGE_ADDRESSES_SIZE (32 * 1024)
 
 
-void gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, const gb_address *addresses,
-                                uint32_t count);
+size_t gb_bridge_save_addresses(const gb_engine *engine, gb_slice previous,
+                                uint8_t out[GB_BRIDGE_ADDRESSES_SIZE]);
+
+
+gb_err gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, gb_slice addresses);
+
+gb_err gb_bridge_add_joined(gb_engine *engine, gb_time_us now, gb_address address);
 
 
 
@@ -1212,6 +1223,9 @@ typedef struct gb_bridge_link {
 
 gb_err gb_bridge_report_health(gb_node *node, const gb_bridge_detector_work *work,
                                const gb_bridge_link *links, size_t count);
+
+
+gb_err gb_bridge_forget(gb_node *node, gb_slice name, bool *is_done);
 
 
 typedef enum gb_bridge_seed_change {
@@ -1777,7 +1791,13 @@ gb_heap_node *gb_heap_pop(gb_heap *heap, uint64_t key_max);
 
 #define GB_SEED_DIALS_MAX 32
 
-#define GB_JOIN_ATTEMPTS_MAX 128
+#define GB_LEARNED_ADDRESSES_MAX 128
+
+#define GB_REAPED_NAMES_MAX 256
+
+#define GB_MISSING_NAME_SIZE_MAX (GB_HOST_SIZE_MAX + 8)
+
+#define GB_FORGET_IDS_MAX 1024
 
 
 
@@ -1897,6 +1917,7 @@ gb_heap_node *gb_heap_pop(gb_heap *heap, uint64_t key_max);
 
 
 #define GB_STORED_ADDRESSES_MAX 64
+#define GB_STORED_DEPARTED_MAX 16
 #define GB_STORED_ADDRESSES_PAUSE_MS 60000
 
 
@@ -2191,6 +2212,13 @@ void gb_os_resume_search(unsigned long saved);
 
 
 void gb_os_keep_loaded(void);
+
+
+
+
+
+
+void gb_os_trim_heap(size_t freed_size);
 
 
 uint32_t gb_os_usable_cores(uint32_t core_count);
@@ -3438,6 +3466,7 @@ typedef struct gb_pending_map {
     bool is_ordered;
     bool is_transient;
     uint64_t own_size_max;
+    gb_err_info *refusal;
 } gb_pending_map;
 
 
@@ -3558,6 +3587,8 @@ typedef struct gb_event_queue {
     gb_call_backlog outcomes;
     gb_call_backlog problems;
     _Atomic uint64_t lag;
+
+    _Atomic uint64_t user_lag;
     _Atomic bool is_signalled;
 
     _Atomic uint64_t unread_since;
@@ -3654,6 +3685,7 @@ typedef enum gb_problem_id {
     GB_PROBLEM_OWN_SIZE_NEAR_LIMIT,
     GB_PROBLEM_OUT_OF_MEMORY,
     GB_PROBLEM_HEARTBEAT_INTERVAL_LONG,
+    GB_PROBLEM_MAJORITY_BLOCKED,
     GB_PROBLEM_CODE_COUNT,
 
     GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
@@ -4000,6 +4032,25 @@ bool gb_describe_own_mismatch(const gb_network_status *status, uint32_t type, ch
                               size_t capacity);
 
 #endif
+#line 1 "csrc/node/footprint.h"
+
+
+
+#ifndef GB_NODE_FOOTPRINT_H
+#define GB_NODE_FOOTPRINT_H
+
+
+
+typedef struct gb_footprint {
+    uint64_t peak_size;
+    uint64_t checked_size;
+    gb_time_us check_at;
+} gb_footprint;
+
+
+void gb_node_follow_footprint(gb_node *node, gb_time_us now);
+
+#endif
 #line 1 "csrc/node/seed_files.h"
 
 
@@ -4057,6 +4108,25 @@ gb_slice gb_cluster_ids_encode(const gb_cluster_ids *ids, uint8_t memory[GB_CLUS
 
 
 bool gb_cluster_ids_decode(gb_slice bytes, gb_cluster_ids *out);
+
+#endif
+#line 1 "csrc/codec/stored_addresses.h"
+
+
+#ifndef GB_CODEC_STORED_ADDRESSES_H
+#define GB_CODEC_STORED_ADDRESSES_H
+
+
+
+
+
+typedef struct gb_stored_addresses {
+    gb_address addresses[GB_STORED_ADDRESSES_MAX + GB_STORED_DEPARTED_MAX];
+    uint32_t count;
+    uint32_t counted;
+
+    gb_slice names[GB_STORED_DEPARTED_MAX];
+} gb_stored_addresses;
 
 #endif
 #line 1 "csrc/platform/buf.h"
@@ -4422,8 +4492,11 @@ void gb_transients_cancel(gb_transients *set, const gb_record *record, gb_transi
 
 
 
+
+
 #ifndef GB_TRANSPORT_STORE_STORE_H
 #define GB_TRANSPORT_STORE_STORE_H
+
 
 
 
@@ -4464,7 +4537,7 @@ gb_journal_loss gb_store_loss(const gb_store *store, gb_journal_kind kind);
 
 bool gb_store_is_damaged(const gb_store *store, gb_journal_kind kind);
 
-bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port);
+void gb_store_read_addresses(const gb_store *store, gb_stored_addresses *out);
 
 
 const gb_cluster_ids *gb_store_cluster_ids(const gb_store *store);
@@ -4494,6 +4567,9 @@ void gb_store_changed(gb_store *store, const gb_record *record, gb_transient_ste
 
 void gb_store_shared_changed(gb_store *store, const gb_record *record);
 
+
+void gb_store_follow_live_size(gb_store *store);
+
 void gb_store_rewrite(gb_store *store);
 
 
@@ -4511,8 +4587,7 @@ gb_err gb_store_describe(const gb_store *store, int status, gb_err_info *info);
 
 void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids);
 
-void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count);
-void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port);
+void gb_store_set_addresses(gb_store *store, const gb_stored_addresses *addresses);
 
 struct gb_backup;
 
@@ -4661,6 +4736,7 @@ int64_t gb_tls_expires_at(const gb_tls_session *session);
 
 #ifndef GB_TRANSPORT_NODE_NODE_H
 #define GB_TRANSPORT_NODE_NODE_H
+
 
 
 
@@ -4875,6 +4951,7 @@ typedef struct gb_problem_checks {
     bool were_keys_near_limit;
     gb_time_us members_at;
     gb_time_us members_from_us;
+    bool is_majority_blocked;
     gb_time_us sync_at;
     gb_time_us sync_progress_at;
     gb_time_us pacing_at;
@@ -4983,6 +5060,7 @@ struct gb_node {
     gb_own_network own;
     gb_problem_checks checks;
     gb_own_size_watch own_size;
+    gb_footprint footprint;
     gb_node_joins joins;
     struct gb_seed_files *seed_files;
     gb_conn_set net;
@@ -5004,7 +5082,6 @@ struct gb_node {
     gb_time_us addresses_at;
     gb_time_us own_at;
     gb_time_us socket_at;
-    bool seeds_are_own;
 };
 
 
@@ -5364,7 +5441,6 @@ typedef gb_err (*gb_authorizer)(void *user, const gb_greeting *claim, gb_ruling 
 #define index_place gb_internal_index_place
 #define is_heard_of gb_internal_is_heard_of
 #define join_check gb_internal_join_check
-#define join_deinit gb_internal_join_deinit
 #define join_due gb_internal_join_due
 #define join_is_refused_everywhere gb_internal_join_is_refused_everywhere
 #define join_seed_closed gb_internal_join_seed_closed
@@ -5985,14 +6061,19 @@ typedef struct gb_queued_effect {
 } gb_queued_effect;
 
 
-typedef enum gb_attempt {
-    ATTEMPT_NONE,
-    ATTEMPT_UNTRIED,
-    ATTEMPT_UNANSWERED,
-    ATTEMPT_ANSWERED,
-    ATTEMPT_REAPED,
-    ATTEMPT_ENDING,
-} gb_attempt;
+typedef enum gb_address_kind {
+    ADDRESS_SEED,
+    ADDRESS_JOINED,
+    ADDRESS_REMEMBERED,
+} gb_address_kind;
+
+
+typedef enum gb_occupant {
+    OCCUPANT_NONE,
+    OCCUPANT_LISTED,
+    OCCUPANT_LOST,
+} gb_occupant;
+
 
 typedef struct gb_seed {
     char *host;
@@ -6002,16 +6083,17 @@ typedef struct gb_seed {
 
     bool is_new;
     bool has_failed;
-    bool is_hint;
-
-    bool is_stored;
-    bool is_listed;
+    bool is_from_file;
+    bool is_optional;
     bool is_refused;
     bool is_unwilling;
     bool is_foreign;
-    bool was_reaped;
-    gb_attempt attempt;
-    gb_time_us expires_at;
+    bool is_untried;
+    gb_address_kind kind;
+    gb_occupant occupant;
+    uint64_t occupant_hash;
+    char *occupant_name;
+    gb_time_us occupied_at;
     gb_time_us dial_at;
     gb_time_us reported_at;
     uint32_t failures;
@@ -6242,15 +6324,27 @@ struct gb_engine {
         uint32_t member_counts[GB_STATUS_LEFT + 1];
         uint32_t departed_count;
         gb_list accusers;
-
-
-        uint32_t former_size;
         gb_time_us limit_told_at;
         gb_slot_set unlisted;
         gb_slot_set absent;
         gb_slot_set accused_hashes;
         uint32_t new_hash_count;
     } members;
+
+
+    struct {
+        struct gb_unlisted_member *members;
+        uint32_t count;
+        uint32_t counted;
+        uint32_t cluster_size;
+    } missing;
+
+
+    struct {
+        uint32_t *ids;
+        uint64_t count;
+        bool is_unreported;
+    } forgetting;
 
 
     struct {
@@ -6332,6 +6426,7 @@ struct gb_engine {
     struct {
         bool is_ring_dirty;
         bool is_mesh;
+        gb_time_us mesh_at;
         uint32_t alive_count;
         uint32_t blind_count;
         uint64_t
@@ -7221,6 +7316,7 @@ void tunnel_deinit(gb_engine *e);
 
 
 
+
 void gb_engine_set_authorizer(gb_engine *engine, gb_authorizer authorize, void *user);
 
 
@@ -7237,8 +7333,19 @@ const gb_cluster_ids *gb_engine_cluster_ids(const gb_engine *engine);
 gb_cluster_ids gb_engine_ids_to_store(const gb_engine *engine);
 
 
-void gb_engine_restore_identity(gb_engine *engine, const gb_cluster_ids *ids,
-                                const gb_address *addresses, uint32_t count);
+
+bool gb_engine_addresses_to_store(const gb_engine *engine, const gb_stored_addresses *previous,
+                                  gb_stored_addresses *out);
+
+
+gb_err gb_engine_restore_identity(gb_engine *engine, const gb_cluster_ids *ids,
+                                  const gb_stored_addresses *stored);
+
+
+const char *gb_engine_next_missing(const gb_engine *engine, uint32_t *cursor,
+                                   char memory[GB_MISSING_NAME_SIZE_MAX + 1]);
+
+bool gb_engine_take_forgetting(gb_engine *engine);
 
 
 bool gb_engine_take_foreign_peer(gb_engine *engine, char out[GB_NAME_SIZE_MAX + 1]);
@@ -7246,10 +7353,7 @@ bool gb_engine_take_foreign_peer(gb_engine *engine, char out[GB_NAME_SIZE_MAX + 
 
 bool gb_engine_take_rewrite(gb_engine *engine);
 
-void gb_engine_join_stored(gb_engine *engine, gb_time_us now, const gb_address *stored,
-                           uint32_t count);
-
-void gb_engine_mark_seeds_stored(gb_engine *engine);
+void gb_engine_join_stored(gb_engine *engine, gb_time_us now);
 
 
 void gb_engine_delay_restarts(gb_engine *engine);
@@ -7263,10 +7367,12 @@ void gb_engine_skip_handlers(gb_engine *engine);
 
 
 
+gb_err gb_engine_add_joined(gb_engine *engine, gb_time_us now, gb_address address);
 
-gb_err gb_engine_add_attempt(gb_engine *engine, gb_time_us now, gb_address address);
-void gb_engine_remove_attempt(gb_engine *engine, gb_address address);
-void gb_engine_remove_attempts(gb_engine *engine);
+void gb_engine_remove_joined(gb_engine *engine, gb_address address);
+
+gb_err gb_engine_refresh_seeds(gb_engine *engine, gb_time_us now, const gb_address *seeds,
+                               uint32_t count);
 
 void gb_engine_ensure_joining(gb_engine *engine, gb_time_us now);
 
@@ -8222,8 +8328,11 @@ typedef struct gb_shared_entry {
     bool is_adopted : 1;
     bool has_lost_blind_write : 1;
     bool has_repeated_id : 1;
-    uint16_t written_s;
-    gb_time_us ends_at;
+    bool is_written_here : 1;
+    union {
+        gb_time_us written_at;
+        gb_time_us ends_at;
+    } time;
 } gb_shared_entry;
 
 _Static_assert(sizeof(gb_shared_entry) <= 48, "every node has one for each key");
@@ -8271,6 +8380,24 @@ void gb_shared_deinit(gb_shared_table *table);
 static inline gb_record *gb_shared_record(const gb_shared_entry *entry)
 {
     return atomic_load_explicit(&entry->record, memory_order_acquire);
+}
+
+static inline gb_time_us gb_shared_ends_at(const gb_shared_entry *entry)
+{
+    return entry->is_written_here ? 0 : entry->time.ends_at;
+}
+static inline void gb_shared_set_ends_at(gb_shared_entry *entry, gb_time_us at)
+{
+    entry->is_written_here = false;
+    entry->time.ends_at = at;
+}
+
+static inline void gb_shared_set_written_at(gb_shared_entry *entry, gb_time_us at)
+{
+    if (gb_shared_ends_at(entry) == 0) {
+        entry->is_written_here = true;
+        entry->time.written_at = at;
+    }
 }
 
 
@@ -8423,12 +8550,6 @@ typedef struct gb_reissue {
     uint64_t marker_version;
     gb_time_us marked_at;
 } gb_reissue;
-
-
-static inline uint16_t gb_reissue_second(gb_time_us at)
-{
-    return (uint16_t)(at / ENGINE_S | 1);
-}
 
 void gb_reissue_init(gb_reissue *reissue, const gb_allocator *allocator);
 void gb_reissue_deinit(gb_reissue *reissue);
@@ -8635,6 +8756,7 @@ typedef struct gb_shared_values {
 
     uint64_t key_count;
     uint64_t bytes;
+    uint64_t record_bytes;
     uint64_t tombstone_count;
     uint64_t hidden_count;
     uint64_t bookkeeping_weight;
@@ -9431,6 +9553,30 @@ static inline uint64_t gb_paused_withheld_size(const gb_lane_entry *entry)
 
 
 bool gb_deltas_peek(gb_slice begin, gb_deltas *deltas);
+
+#endif
+#line 1 "csrc/codec/forget.h"
+
+
+#ifndef GB_CODEC_FORGET_H
+#define GB_CODEC_FORGET_H
+
+
+
+#define GB_FEATURE_FORGET UINT64_C(0x2000)
+
+enum { GB_FRAME_FORGET = 36 };
+
+typedef struct gb_forget_request {
+    uint32_t id;
+    uint8_t hops_left;
+    gb_slice name;
+} gb_forget_request;
+
+
+gb_err gb_forget_encode(gb_out *out, const gb_forget_request *request);
+
+gb_err gb_forget_decode(gb_slice payload, gb_forget_request *out);
 
 #endif
 #line 1 "csrc/codec/frame.h"
@@ -10965,6 +11111,7 @@ bool gb_origin_is_here(const gb_engine *e, const gb_peer__peer *peer, gb_slice h
 
 
 
+
 #include <string.h>
 
 
@@ -10986,6 +11133,12 @@ static inline uint8_t peer_preferred_address(const gb_peer__peer *peer, uint8_t 
 {
     return peer->answered_at != 0 && peer->answered_at <= count ? peer->answered_at - 1 : 0;
 }
+
+
+bool gb_peer_shown_address(const gb_engine *e, const gb_peer__peer *peer, gb_address *out);
+bool gb_peer_has_address(const gb_engine *e, const gb_peer__peer *peer, gb_slice host, uint16_t port);
+
+gb_slice gb_address_name(gb_slice host, uint16_t port, char out[GB_MISSING_NAME_SIZE_MAX + 1]);
 
 uint8_t peer_dialled_address(const gb_engine *e, const gb_peer__peer *peer, const gb_link *link);
 
@@ -11139,11 +11292,7 @@ void act_tick(gb_engine *e, uint64_t interval_us);
 void gb_publish_due_verdicts(gb_engine *e);
 
 #endif
-#line 1 "csrc/engine/membership/forget.h"
-
-
-#ifndef GB_ENGINE_MEMBERSHIP_FORGET_H
-#define GB_ENGINE_MEMBERSHIP_FORGET_H
+#line 1 "csrc/engine/membership/forget_reaped.h"
 
 
 
@@ -11151,14 +11300,68 @@ void gb_publish_due_verdicts(gb_engine *e);
 
 
 
-#define FORGET_DEPARTED UINT64_MAX
+#ifndef GB_ENGINE_MEMBERSHIP_FORGET_REAPED_H
+#define GB_ENGINE_MEMBERSHIP_FORGET_REAPED_H
 
 
-gb_err forget_request(gb_engine *e, gb_slice name);
 
-void forget_forward(gb_engine *e, const gb_peer *peer);
 
-void forget_send_entry(gb_engine *e, gb_link *link, gb_index_entry entry);
+
+
+
+gb_err gb_forget_everywhere(gb_engine *e, gb_slice name);
+
+void gb_forget_receive(gb_engine *e, gb_link__link *link, gb_slice payload);
+
+#endif
+#line 1 "csrc/engine/membership/missing.h"
+
+
+
+
+
+
+
+#ifndef GB_ENGINE_MEMBERSHIP_MISSING_H
+#define GB_ENGINE_MEMBERSHIP_MISSING_H
+
+
+
+
+typedef struct gb_unlisted_member {
+    char *name;
+    uint64_t name_hash;
+    char *host;
+    uint16_t port;
+    bool has_name;
+    bool is_missing;
+} gb_unlisted_member;
+
+
+uint32_t gb_missing_listed_count(const gb_engine *e);
+
+
+uint32_t gb_missing_count(const gb_engine *e);
+
+const char *gb_missing_next(const gb_engine *e, uint32_t *cursor,
+                            char memory[GB_MISSING_NAME_SIZE_MAX + 1]);
+
+bool gb_missing_blocks_majority(const gb_engine *e);
+
+
+gb_err gb_missing_restore(gb_engine *e, const gb_address *addresses, uint32_t count);
+
+gb_err gb_missing_note_reaping(gb_engine *e, const gb_peer *peer);
+
+void gb_missing_note_member(gb_engine *e, const gb_peer *peer);
+
+void gb_missing_review(gb_engine *e);
+
+void gb_missing_end(gb_engine *e);
+
+
+bool gb_missing_forget(gb_engine *e, gb_slice name);
+void gb_missing_deinit(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/membership/own_accusations.h"
@@ -11307,10 +11510,7 @@ void peer_set_status(gb_engine *e, gb_peer__peer *peer, uint8_t status);
 void plan_forgetting(gb_engine *e, const gb_peer__peer *peer);
 void announce(gb_engine *e, gb_peer__peer *peer, bool is_changed);
 
-uint32_t gb_status_live_count(const gb_engine *e);
-
-
-void gb_status_note_reaping(gb_engine *e);
+void gb_status_note_addresses(gb_engine *e, const gb_peer__peer *peer);
 
 #endif
 #line 1 "csrc/engine/replication/flow.h"
@@ -11570,6 +11770,8 @@ void gb_shared_observe(gb_engine *e, gb_shared_observer *observer, void *user);
 
 void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_record *record),
                              void *user);
+
+uint64_t gb_shared_stored_size(const gb_engine *e, uint64_t overhead);
 
 
 
@@ -12453,6 +12655,66 @@ void sync_reset(gb_engine *e);
 void gb_sync_link_lost(gb_engine *e, const gb_link__link *link);
 
 #endif
+#line 1 "csrc/engine/overlay/address_book.h"
+
+
+
+
+
+#ifndef GB_ENGINE_OVERLAY_ADDRESS_BOOK_H
+#define GB_ENGINE_OVERLAY_ADDRESS_BOOK_H
+
+
+
+static inline bool gb_seed_is_learned(const gb_seed *seed)
+{
+    return seed->kind != ADDRESS_SEED;
+}
+
+
+gb_seed *gb_book_find(const gb_engine *e, gb_slice host, uint16_t port);
+bool gb_seed_is_address_of(const gb_engine *e, const gb_seed *seed, const gb_peer *peer);
+void gb_book_deinit(gb_engine *e);
+
+
+gb_err gb_book_set_seeds(gb_engine *e, const gb_address *seeds, uint32_t count);
+
+void gb_book_mark_remembered(gb_engine *e, uint32_t count);
+
+gb_err gb_book_set_file_seeds(gb_engine *e, const gb_address *seeds, uint32_t count);
+
+
+gb_err gb_book_add_joined(gb_engine *e, gb_address address);
+
+
+gb_seed *gb_book_remember(gb_engine *e, gb_address address, gb_slice name, gb_occupant occupant);
+
+uint32_t gb_book_departed_count(const gb_engine *e);
+
+
+void gb_book_end_address(gb_engine *e, gb_slice host, uint16_t port);
+void gb_book_end_all(gb_engine *e);
+
+
+bool gb_book_end_unlisted(gb_engine *e, gb_slice name);
+
+void gb_book_expire(gb_engine *e);
+
+
+void gb_book_note_outcome(const gb_engine *e, gb_seed *seed);
+
+void gb_book_note_occupant(const gb_engine *e, gb_seed *seed, const gb_peer *peer);
+
+void gb_book_note_member(const gb_engine *e, const gb_peer *peer);
+
+void gb_book_note_removal(gb_engine *e, const gb_peer *peer);
+
+
+bool gb_book_is_urgent(const gb_seed *seed);
+
+bool gb_book_is_paused(const gb_engine *e, const gb_seed *seed);
+
+#endif
 #line 1 "csrc/engine/overlay/dial.h"
 
 
@@ -12545,12 +12807,6 @@ void ring_check(const gb_engine *e);
 
 
 
-
-gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port);
-bool gb_seed_is_among(const gb_seed *seed, const gb_address *addresses, uint32_t count);
-bool gb_seed_is_address_of(const gb_engine *e, const gb_seed *seed, const gb_peer *peer);
-
-void gb_seeds_remove(gb_engine *e, gb_seed *seed);
 void gb_seeds_dial(gb_engine *e, uint32_t index);
 
 void gb_seeds_answered(gb_engine *e, uint32_t index, gb_slice name);
@@ -12564,7 +12820,6 @@ void join_seed_met_self(gb_engine *e, gb_link__link *link);
 void join_seed_met(gb_engine *e, uint32_t index, const gb_peer *peer);
 
 void join_check(gb_engine *e);
-void join_deinit(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/overlay/zones.h"
@@ -12934,6 +13189,11 @@ void handshake_answered(gb_engine *e, gb_link__link *link);
     "directory of the node that was moved, or remove its files cluster-id and addresses to "       \
     "merge the values"
 
+#define FOREIGN_DIRECTORY_ADVICE                                                                   \
+    "one of the two nodes has shared values from another cluster's data directory, maybe the "     \
+    "only copy; "                                                                                  \
+    "correct the seeds, or remove its files cluster-id and addresses to merge the values"
+
 
 void identity_init(gb_engine *e);
 
@@ -13139,6 +13399,28 @@ void on_accusation(gb_engine *e, const gb_participant *accuser, const gb_record 
                    const gb_record *after);
 
 #endif
+#line 1 "csrc/engine/membership/forget.h"
+
+
+#ifndef GB_ENGINE_MEMBERSHIP_FORGET_H
+#define GB_ENGINE_MEMBERSHIP_FORGET_H
+
+
+
+
+
+
+
+#define FORGET_DEPARTED UINT64_MAX
+
+
+gb_err forget_request(gb_engine *e, gb_slice name);
+
+void forget_forward(gb_engine *e, const gb_peer *peer);
+
+void forget_send_entry(gb_engine *e, gb_link *link, gb_index_entry entry);
+
+#endif
 #line 1 "csrc/engine/membership/index_frame.h"
 
 
@@ -13331,29 +13613,6 @@ void gb_probe_report_not_started(gb_engine *e, gb_slice name, uint64_t generatio
 
 void gb_probe_reply(gb_engine *e, gb_link__link *link, uint32_t request_id, uint8_t outcome,
                     uint64_t newer);
-
-#endif
-#line 1 "csrc/engine/overlay/attempts.h"
-
-
-#ifndef GB_ENGINE_OVERLAY_ATTEMPTS_H
-#define GB_ENGINE_OVERLAY_ATTEMPTS_H
-
-
-
-
-void gb_attempt_tried(const gb_engine *e, gb_seed *seed);
-
-void gb_attempt_answered(const gb_engine *e, gb_seed *seed);
-
-void gb_attempts_note_removal(gb_engine *e, const gb_peer *peer);
-
-bool gb_attempt_is_paused(const gb_engine *e, const gb_seed *seed);
-
-
-gb_seed *gb_attempts_choose_evicted(const gb_engine *e);
-
-void gb_attempts_expire(gb_engine *e);
 
 #endif
 #line 1 "csrc/engine/overlay/revive.h"
@@ -13558,6 +13817,7 @@ typedef struct gb_outbound {
     uint32_t edition;
     uint64_t epoch;
     gb_time_us look_at;
+    bool counts_missing;
     bool needs_majority;
     uint32_t needed;
     uint32_t dead_count;
@@ -15769,6 +16029,9 @@ static inline bool gb_own_size_refuses(uint64_t limit, int64_t size, int32_t gro
 }
 
 
+gb_err gb_own_size_refusal(uint64_t limit, int64_t size, int32_t growth, gb_err_info *info);
+
+
 
 
 uint64_t gb_map_own_size(const gb_map *map);
@@ -15904,11 +16167,7 @@ void gb_node_on_shared_drops(void *user, gb_record *const *records, size_t count
 
 void gb_node_store_generation(gb_node *node, uint64_t generation);
 
-void gb_node_use_stored_seeds(gb_node *node);
-
-void gb_node_dial_stored(gb_node *node, gb_time_us now);
-
-void gb_node_restore_identity(gb_node *node);
+gb_err gb_node_restore_identity(gb_node *node, gb_err_info *info);
 
 void gb_node_store_identity(gb_node *node);
 void gb_node_store_addresses(gb_node *node, gb_time_us now);
@@ -16451,36 +16710,12 @@ void gb_map_graves_deinit(gb_map *map);
 void gb_map_graves_check(const gb_map *map);
 
 #endif
-#line 1 "csrc/store/backlog.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_STORE_BACKLOG_H
-#define GB_TRANSPORT_STORE_BACKLOG_H
-
-
-
-
-
-bool gb_backlog_add(gb_buf *backlog, const gb_record *record, uint64_t expires_ms);
-bool gb_backlog_add_deletion(gb_buf *backlog, gb_slice group, gb_slice key);
-
-
-bool gb_backlog_add_entries(gb_buf *backlog, gb_slice entries, gb_key_filter *omitted);
-
-
-void gb_backlog_prioritize(gb_buf *backlog);
-
-size_t gb_backlog_prefix(gb_slice entries, uint64_t size_max);
-
-#endif
 #line 1 "csrc/store/files.h"
 
 
 #ifndef GB_TRANSPORT_STORE_FILES_H
 #define GB_TRANSPORT_STORE_FILES_H
+
 
 
 
@@ -16533,6 +16768,12 @@ gb_err gb_addresses_file_decode(gb_slice bytes, uint32_t *count, gb_slice *addre
 
 void gb_addresses_file_next(gb_slice *addresses, gb_slice *host, uint16_t *port);
 
+
+void gb_departed_file_encode(gb_buf *out, const gb_stored_addresses *stored);
+
+
+gb_err gb_departed_file_decode(gb_slice bytes, gb_stored_addresses *stored, gb_err_info *info);
+
 #endif
 #line 1 "csrc/store/snapshot.h"
 
@@ -16556,6 +16797,9 @@ typedef struct gb_journal_snapshot {
 
 
 gb_err gb_store_snapshot(const gb_store *store, gb_journal_kind kind, gb_journal_snapshot *out);
+
+
+uint64_t gb_store_live_size(const gb_store *store, gb_journal_kind kind);
 
 void gb_journal_snapshot_deinit(gb_journal_snapshot *snapshot);
 
@@ -16588,6 +16832,13 @@ uint64_t gb_store_expiry_ms(const gb_record *record);
 #define SMALL_FILE_SIZE_MAX (64 * GB_KIB)
 
 
+typedef enum store_address_file {
+    ADDRESS_FILE_DEPARTED,
+    ADDRESS_FILE_COUNTED,
+    ADDRESS_FILE_COUNT,
+} store_address_file;
+
+
 
 typedef struct store_job {
     gb_buf bytes;
@@ -16597,7 +16848,7 @@ typedef struct store_job {
     bool was_behind;
     gb_journal_snapshot snapshot;
     uint64_t change_count;
-    gb_buf addresses;
+    gb_buf addresses[ADDRESS_FILE_COUNT];
     gb_buf ids;
 
     int status;
@@ -16621,6 +16872,7 @@ typedef struct store_journal {
     int fd;
     uint64_t size;
     uint64_t compact_at;
+    uint64_t live_size;
 
     bool has_gap;
     store_contents incompressible;
@@ -16658,9 +16910,7 @@ struct gb_store {
     gb_directory directory;
     uint64_t generation;
     store_journal journals[GB_JOURNAL_KIND_COUNT];
-    gb_buf addresses;
-    uint32_t address_count;
-    gb_slice address_list;
+    gb_buf addresses[ADDRESS_FILE_COUNT];
     gb_cluster_ids ids;
     bool are_ids_unwritten;
     char warning[GB_ERROR_TEXT_MAX + 1];
@@ -16671,7 +16921,7 @@ struct gb_store {
     gb_timer timer;
     gb_worker worker;
     gb_transients transients;
-    gb_buf new_addresses;
+    gb_buf new_addresses[ADDRESS_FILE_COUNT];
     uint64_t purged_until;
     gb_dropped dropped;
     store_drop_job drop_job;
@@ -16687,6 +16937,7 @@ struct gb_store {
 
 static inline void store_plan_compaction(store_journal *journal, uint64_t live_size)
 {
+    journal->live_size = live_size;
     journal->compact_at =
         2 * live_size > GB_JOURNAL_COMPACT_MIN ? 2 * live_size : GB_JOURNAL_COMPACT_MIN;
 }
@@ -16715,6 +16966,50 @@ void gb_store_job_prepare(gb_store *store);
 void gb_store_job_run(void *user);
 
 void gb_store_job_finish(gb_store *store);
+
+#endif
+#line 1 "csrc/store/addresses.h"
+
+
+
+
+
+#ifndef GB_STORE_ADDRESSES_H
+#define GB_STORE_ADDRESSES_H
+
+
+
+
+gb_err gb_store_load_addresses(gb_store *store);
+
+bool gb_store_encode_addresses(gb_store *store, const gb_stored_addresses *addresses);
+
+int gb_store_write_addresses(gb_store *store, const store_job *job);
+
+#endif
+#line 1 "csrc/store/backlog.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_STORE_BACKLOG_H
+#define GB_TRANSPORT_STORE_BACKLOG_H
+
+
+
+
+
+bool gb_backlog_add(gb_buf *backlog, const gb_record *record, uint64_t expires_ms);
+bool gb_backlog_add_deletion(gb_buf *backlog, gb_slice group, gb_slice key);
+
+
+bool gb_backlog_add_entries(gb_buf *backlog, gb_slice entries, gb_key_filter *omitted);
+
+
+void gb_backlog_prioritize(gb_buf *backlog);
+
+size_t gb_backlog_prefix(gb_slice entries, uint64_t size_max);
 
 #endif
 #line 1 "csrc/store/batch_line.h"
@@ -21417,6 +21712,47 @@ gb_err gb_graft_decode(gb_slice payload, gb_list_cursor *cursor)
 bool gb_graft_next(gb_list_cursor *cursor, gb_digest_entry *entry)
 {
     return gb_digest_entry_next(cursor, entry);
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/codec/forget.c"
+
+
+
+
+
+
+
+
+
+gb_err gb_forget_encode(gb_out *out, const gb_forget_request *request)
+{
+    GB_ASSERT(request->name.len <= GB_MISSING_NAME_SIZE_MAX);
+    size_t size = 4 + 1 + gb_writer_slice_size(request->name.len);
+    gb_writer writer;
+    gb_err err = gb_out_frame_open(out, size, &writer);
+    if (err == GB_OK) {
+        gb_writer_be32(&writer, request->id);
+        gb_writer_u8(&writer, request->hops_left);
+        gb_writer_slice(&writer, request->name);
+        gb_out_frame_close(out, &writer, size, GB_FRAME_FORGET, 0);
+    }
+    return err;
+}
+
+gb_err gb_forget_decode(gb_slice payload, gb_forget_request *out)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, payload);
+    gb_forget_request request;
+    request.id = gb_reader_be32(&reader);
+    request.hops_left = gb_reader_u8(&reader);
+    request.name = gb_read_bytes(&reader, GB_MISSING_NAME_SIZE_MAX, GB_EMALFORMED);
+    if (gb_reader_finish(&reader) != GB_OK) {
+        return GB_EMALFORMED;
+    }
+    *out = request;
+    return GB_OK;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -29691,6 +30027,7 @@ void gb_catalog_sources_check(const gb_engine *e)
 
 
 
+
 void gb_engine_join(gb_engine *e, gb_time_us now)
 {
     engine_at(e, now);
@@ -29797,13 +30134,6 @@ gb_cluster_ids gb_engine_ids_to_store(const gb_engine *e)
                                          : e->identity.ids;
 }
 
-void gb_engine_restore_identity(gb_engine *e, const gb_cluster_ids *ids,
-                                const gb_address *addresses, uint32_t count)
-{
-    e->identity.ids = *ids;
-    gb_guard_restore(e, addresses, count);
-}
-
 bool gb_engine_take_foreign_peer(gb_engine *e, char out[GB_NAME_SIZE_MAX + 1])
 {
     if (e->identity.refused[0] == '\0') {
@@ -29812,27 +30142,6 @@ bool gb_engine_take_foreign_peer(gb_engine *e, char out[GB_NAME_SIZE_MAX + 1])
     memcpy(out, e->identity.refused, GB_NAME_SIZE_MAX + 1);
     e->identity.refused[0] = '\0';
     return true;
-}
-
-void gb_engine_join_stored(gb_engine *e, gb_time_us now, const gb_address *stored, uint32_t count)
-{
-    if (count == 0 || e->join.seed_count > 0 || e->join.is_joined ||
-        (e->join.is_joining && !e->join.awaits_seeds) ||
-        gb_engine_set_seeds(e, now, stored, count) != GB_OK) {
-        return;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        e->join.seeds[i].is_hint = true;
-    }
-    gb_engine_join(e, now);
-    e->join.awaits_seeds = true;
-}
-
-void gb_engine_mark_seeds_stored(gb_engine *e)
-{
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        e->join.seeds[i].is_stored = true;
-    }
 }
 
 bool gb_engine_dials_seed(const gb_engine *e, uint64_t id)
@@ -29968,7 +30277,37 @@ void gb_engine_leave(gb_engine *e, gb_time_us now)
 gb_err gb_engine_forget(gb_engine *e, gb_time_us now, gb_slice name)
 {
     engine_at(e, now);
-    return e->is_stopped || e->is_leaving ? GB_ECLOSED : forget_request(e, name);
+    if (e->is_stopped || e->is_leaving) {
+        return GB_ECLOSED;
+    }
+    return name.len > 0 ? gb_forget_everywhere(e, name) : GB_EUNKNOWN_NODE;
+}
+
+gb_err gb_engine_forget_missing(gb_engine *e, gb_time_us now)
+{
+    engine_at(e, now);
+    return e->is_stopped || e->is_leaving ? GB_ECLOSED
+                                          : gb_forget_everywhere(e, gb_slice_make(NULL, 0));
+}
+
+bool gb_engine_is_majority_blocked(const gb_engine *e)
+{
+    return e->join.is_joined && gb_missing_blocks_majority(e);
+}
+
+const char *gb_engine_next_missing(const gb_engine *e, uint32_t *cursor,
+                                   char memory[GB_MISSING_NAME_SIZE_MAX + 1])
+{
+    return gb_missing_next(e, cursor, memory);
+}
+
+bool gb_engine_take_forgetting(gb_engine *e)
+{
+    if (!e->forgetting.is_unreported) {
+        return false;
+    }
+    e->forgetting.is_unreported = false;
+    return true;
 }
 
 
@@ -30086,6 +30425,8 @@ bool gb_engine_take_rewrite(gb_engine *e)
 
 
 
+#include <stdio.h>
+
 static const gb_record *node_record_of__addresses(const gb_engine *e, const gb_peer__peer *peer)
 {
     const gb_record *record = gb_map_get(peer_participant(e, peer), GB_LANE_MEMBERSHIP,
@@ -30127,6 +30468,33 @@ static uint8_t place_of__addresses(const gb_address *addresses, uint8_t count, g
         }
     }
     return 0;
+}
+
+bool gb_peer_shown_address(const gb_engine *e, const gb_peer__peer *peer, gb_address *out)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    if (count > 0) {
+        *out = addresses[peer_preferred_address(peer, count)];
+    }
+    return count > 0;
+}
+
+bool gb_peer_has_address(const gb_engine *e, const gb_peer__peer *peer, gb_slice host, uint16_t port)
+{
+    gb_node_record memory;
+    const gb_address *addresses;
+    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
+    return place_of__addresses(addresses, count, host, port) != 0;
+}
+
+gb_slice gb_address_name(gb_slice host, uint16_t port, char out[GB_MISSING_NAME_SIZE_MAX + 1])
+{
+    bool is_v6 = memchr(host.base, ':', host.len) != NULL;
+    (void)snprintf(out, GB_MISSING_NAME_SIZE_MAX + 1, "%s%.*s%s:%u", is_v6 ? "[" : "",
+                   (int)host.len, (const char *)host.base, is_v6 ? "]" : "", port);
+    return gb_slice_from_str(out);
 }
 
 uint8_t peer_dialled_address(const gb_engine *e, const gb_peer__peer *peer, const gb_link__link *link)
@@ -30658,8 +31026,6 @@ void effects_deinit(gb_engine *e)
 #pragma pop_macro("BATCH_GROWTH_MAX")
 #pragma pop_macro("ENGINE_STREAM_BYTES")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link.c"
 
@@ -30814,6 +31180,8 @@ gb_slice link_observed_host(const gb_link__link *link)
     return is_valid ? host : gb_slice_from_str("");
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link_table.c"
 
@@ -32894,6 +33262,9 @@ void gb_engine_watch(gb_engine *e, uint64_t bits)
 
 
 
+
+
+
 #include <string.h>
 
 
@@ -33070,7 +33441,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     e->reports_restart_alone = (options->join_flags & GB_JOIN_LATE_RESTARTS) != 0;
     e->reports_restart_early = e->has_detector && !e->reports_restart_alone;
     e->features = GB_FEATURES_OURS | GB_FEATURE_CALLS | GB_FEATURE_QUIET_LINKS | GB_FEATURE_PAUSE |
-                  GB_FEATURE_OUTDATED | GB_FEATURE_SYNCED | (e->has_detector ? GB_FEATURE_SKIP : 0);
+                  GB_FEATURE_OUTDATED | GB_FEATURE_SYNCED | GB_FEATURE_FORGET |
+                  (e->has_detector ? GB_FEATURE_SKIP : 0);
     e->calls.due_at = GB_NO_TIME;
     e->catalog.due_at = GB_NO_TIME;
     atomic_init(&e->watched, UINT64_MAX);
@@ -33081,6 +33453,7 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     engine_fill_settings(&e->settings);
     flow_init(e);
     e->rings.is_mesh = true;
+    e->rings.mesh_at = GB_NO_TIME;
     e->leave_deadline = GB_NO_TIME;
     e->join.founded_at = GB_NO_TIME;
     e->join.search_at = GB_NO_TIME;
@@ -33113,8 +33486,8 @@ gb_err gb_engine_open(const gb_engine_options *options, gb_time_us now, gb_engin
     if (err == GB_OK) {
         err = gb_engine_set_seeds(e, now, options->seeds, options->seed_count);
     }
-    for (uint32_t i = 0; err == GB_OK && i < options->hint_count && i < e->join.seed_count; i++) {
-        e->join.seeds[e->join.seed_count - 1 - i].is_hint = true;
+    if (err == GB_OK) {
+        gb_book_mark_remembered(e, options->hint_count);
     }
     if (err != GB_OK) {
         gb_engine_close(e);
@@ -33148,7 +33521,9 @@ void gb_engine_close(gb_engine *e)
     gb_values_close(e);
     gb_catalog_close(e);
     probe_deinit(e);
-    join_deinit(e);
+    gb_book_deinit(e);
+    gb_missing_deinit(e);
+    gb_free(e->allocator, e->forgetting.ids);
     effects_deinit(e);
     self_release_kept(e);
     gb_free(e->allocator, e->floor_holds.items);
@@ -33330,6 +33705,9 @@ static void tick_map__engine(gb_engine *e)
         gb_map_expire_graves(e->map, e->now);
         e->retention.departed_check_at = peer_forget_departed(e);
     }
+    if (e->now >= e->rings.mesh_at) {
+        e->rings.is_ring_dirty = true;
+    }
     if (e->now >= e->adoption.verdict_check_at) {
         e->adoption.verdict_check_at = peer_believe_verdicts(e);
     }
@@ -33367,6 +33745,7 @@ gb_time_us gb_engine_deadline(const gb_engine *e)
     at = earlier(at, e->tombstones.purge_at);
     at = earlier(at, e->retention.departed_check_at);
     at = earlier(at, e->adoption.verdict_check_at);
+    at = earlier(at, e->rings.mesh_at);
     at = earlier(at, e->leave_deadline);
     at = earlier(at, e->next_due);
     at = earlier(at, e->calls.due_at);
@@ -34604,6 +34983,103 @@ void forget_send_entry(gb_engine *e, gb_link__link *link, gb_index_entry entry)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("FORGET_HOPS")
+#undef FORGET_HOPS
+#line 1 "csrc/engine/membership/forget_reaped.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+#define FORGET_HOPS 32u
+
+static bool has_room_for_ids__forget_reaped(gb_engine *e)
+{
+    if (e->forgetting.ids == NULL) {
+        e->forgetting.ids = gb_alloc_array(e->allocator, GB_FORGET_IDS_MAX, sizeof(uint32_t));
+    }
+    return e->forgetting.ids != NULL;
+}
+
+static bool was_seen__forget_reaped(const gb_engine *e, uint32_t id)
+{
+    for (uint64_t i = 0; i < e->forgetting.count && i < GB_FORGET_IDS_MAX; i++) {
+        if (e->forgetting.ids[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+
+static void flood__forget_reaped(gb_engine *e, gb_forget_request request, const gb_link__link *source)
+{
+    e->forgetting.ids[e->forgetting.count % GB_FORGET_IDS_MAX] = request.id;
+    e->forgetting.count++;
+    e->forgetting.is_unreported = true;
+    if (request.hops_left == 0) {
+        return;
+    }
+    request.hops_left--;
+    ENGINE_EACH_LINK(e, link)
+    {
+        if (link != source && link_is_member(link) && (link->features & GB_FEATURE_FORGET) != 0) {
+            (void)link_encoded(e, link, gb_forget_encode(&link->out, &request));
+        }
+    }
+}
+
+gb_err gb_forget_everywhere(gb_engine *e, gb_slice name)
+{
+    if (name.len > GB_MISSING_NAME_SIZE_MAX) {
+        return GB_EUNKNOWN_NODE;
+    }
+    if (!has_room_for_ids__forget_reaped(e)) {
+        return GB_ENOMEM;
+    }
+
+    gb_err err = forget_request(e, name);
+    if (err == GB_EUNKNOWN_NODE && (gb_missing_forget(e, name) || name.len == 0)) {
+        err = GB_OK;
+    }
+    if (err != GB_OK) {
+        return err;
+    }
+    const gb_forget_request request = {
+        .id = (uint32_t)gb_hash_mix(e->instance + gb_hash_mix(e->now) + e->forgetting.count),
+        .hops_left = FORGET_HOPS,
+        .name = name};
+    flood__forget_reaped(e, request, NULL);
+    return GB_OK;
+}
+
+void gb_forget_receive(gb_engine *e, gb_link__link *link, gb_slice payload)
+{
+    gb_forget_request request;
+    if (gb_forget_decode(payload, &request) != GB_OK) {
+        link_fail(e, link, GB_EMALFORMED, "malformed FORGET");
+        return;
+    }
+    if (!has_room_for_ids__forget_reaped(e) || was_seen__forget_reaped(e, request.id)) {
+        e->stats.frames_ignored++;
+        return;
+    }
+    (void)gb_missing_forget(e, request.name);
+
+    (void)forget_request(e, request.name);
+    flood__forget_reaped(e, request, link);
+}
+#pragma pop_macro("FORGET_HOPS")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("OUTDATED_DEPARTED")
 #undef OUTDATED_DEPARTED
 #line 1 "csrc/engine/membership/index_frame.c"
@@ -34978,6 +35454,251 @@ void peer_hello(gb_engine *e, gb_peer__peer *peer, const gb_hello *hello)
     if (peer->has_record) {
         announce(e, peer, false);
     }
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/membership/missing.c"
+
+
+
+
+
+
+
+
+
+
+
+
+#include <string.h>
+
+static uint32_t live_count__missing(const gb_engine *e)
+{
+    return e->members.member_counts[GB_STATUS_ALIVE] + e->members.member_counts[GB_STATUS_SUSPECT];
+}
+
+uint32_t gb_missing_listed_count(const gb_engine *e)
+{
+    return live_count__missing(e) + e->members.member_counts[GB_STATUS_DEAD];
+}
+
+
+static bool counts_seeds__missing(const gb_engine *e)
+{
+    return !e->join.has_met_member && e->missing.cluster_size == 0;
+}
+
+static bool stands_for_member__missing(const gb_seed *seed)
+{
+    return !seed->is_own && !seed->is_self && seed->kind != ADDRESS_REMEMBERED;
+}
+
+const char *gb_missing_next(const gb_engine *e, uint32_t *cursor,
+                            char memory[GB_MISSING_NAME_SIZE_MAX + 1])
+{
+    while (counts_seeds__missing(e) && *cursor < e->join.seed_count) {
+        const gb_seed *seed = &e->join.seeds[(*cursor)++];
+        if (stands_for_member__missing(seed)) {
+            (void)gb_address_name(gb_slice_from_str(seed->host), seed->port, memory);
+            return memory;
+        }
+    }
+    while (*cursor < e->missing.count) {
+        const gb_unlisted_member *member = &e->missing.members[(*cursor)++];
+        if (member->is_missing) {
+            return member->name;
+        }
+    }
+    return NULL;
+}
+
+uint32_t gb_missing_count(const gb_engine *e)
+{
+    if (counts_seeds__missing(e)) {
+        uint32_t count = 0;
+        for (uint32_t i = 0; i < e->join.seed_count; i++) {
+            count += stands_for_member__missing(&e->join.seeds[i]) ? 1 : 0;
+        }
+        return count;
+    }
+    uint32_t listed = gb_missing_listed_count(e);
+    uint32_t places = e->missing.cluster_size > listed ? e->missing.cluster_size - listed : 0;
+    return e->missing.counted < places ? e->missing.counted : places;
+}
+
+bool gb_missing_blocks_majority(const gb_engine *e)
+{
+
+    return gb_missing_count(e) > 0 && 2 * live_count__missing(e) > gb_missing_listed_count(e);
+}
+
+static void remove_member__missing(gb_engine *e, uint32_t index)
+{
+    GB_ASSERT(index < e->missing.count);
+    gb_unlisted_member *member = &e->missing.members[index];
+    e->missing.counted -= member->is_missing ? 1 : 0;
+    gb_free(e->allocator, member->name);
+    gb_free(e->allocator, member->host);
+    e->missing.count--;
+    memmove(member, member + 1, (e->missing.count - index) * sizeof *member);
+}
+
+void gb_missing_deinit(gb_engine *e)
+{
+    while (e->missing.count > 0) {
+        remove_member__missing(e, e->missing.count - 1);
+    }
+    gb_free(e->allocator, e->missing.members);
+}
+
+
+static gb_unlisted_member *add_member__missing(gb_engine *e, gb_slice name, const gb_address *address)
+{
+    gb_unlisted_member *members =
+        gb_realloc_array(e->allocator, e->missing.members, e->missing.count + 1, sizeof *members);
+    if (members == NULL) {
+        return NULL;
+    }
+    e->missing.members = members;
+    gb_unlisted_member *member = &members[e->missing.count++];
+    *member = (gb_unlisted_member){.name = gb_alloc_copy(e->allocator, name.base, name.len),
+                                   .name_hash = gb_fnv1a(GB_FNV1A_BASIS, name)};
+    if (address != NULL) {
+        member->host = gb_alloc_copy(e->allocator, address->host.base, address->host.len);
+        member->port = address->port;
+    }
+    if (member->name == NULL || (address != NULL && member->host == NULL)) {
+        remove_member__missing(e, e->missing.count - 1);
+        return NULL;
+    }
+    return member;
+}
+
+static void mark_missing__missing(gb_engine *e, gb_unlisted_member *member)
+{
+    GB_ASSERT(!member->is_missing);
+    member->is_missing = true;
+    e->missing.counted++;
+}
+
+static void drop_oldest_names__missing(gb_engine *e)
+{
+    for (uint32_t i = 0; e->missing.count - e->missing.counted > GB_REAPED_NAMES_MAX;) {
+        if (e->missing.members[i].is_missing) {
+            i++;
+        } else {
+            remove_member__missing(e, i);
+        }
+    }
+}
+
+void gb_missing_end(gb_engine *e)
+{
+    for (uint32_t i = 0; i < e->missing.count; i++) {
+        e->missing.members[i].is_missing = false;
+    }
+    e->missing.counted = 0;
+    drop_oldest_names__missing(e);
+}
+
+void gb_missing_review(gb_engine *e)
+{
+    if (e->missing.counted == 0) {
+        return;
+    }
+    uint32_t size = gb_missing_listed_count(e) + e->missing.counted;
+    size = size < e->missing.cluster_size ? size : e->missing.cluster_size;
+    if (2 * live_count__missing(e) > size) {
+        gb_missing_end(e);
+    }
+}
+
+gb_err gb_missing_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
+{
+    GB_ASSERT(e->missing.counted == 0);
+    e->missing.cluster_size = count > 0 ? count + 1 : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        char text[GB_MISSING_NAME_SIZE_MAX + 1];
+        gb_slice name = gb_address_name(addresses[i].host, addresses[i].port, text);
+        gb_unlisted_member *member = add_member__missing(e, name, &addresses[i]);
+        if (member == NULL) {
+            return GB_ENOMEM;
+        }
+        mark_missing__missing(e, member);
+    }
+    return GB_OK;
+}
+
+gb_err gb_missing_note_reaping(gb_engine *e, const gb_peer__peer *peer)
+{
+    gb_address address;
+    bool has_address = gb_peer_shown_address(e, peer, &address);
+    gb_unlisted_member *member = add_member__missing(e, peer_name(e, peer), has_address ? &address : NULL);
+    if (member == NULL) {
+        return GB_ENOMEM;
+    }
+    member->has_name = true;
+    if (e->missing.counted == 0) {
+        e->missing.cluster_size = gb_missing_listed_count(e);
+    }
+    bool is_minority = e->missing.counted > 0 || 2 * live_count__missing(e) <= e->missing.cluster_size;
+
+    if (is_minority && e->missing.counted < e->missing.cluster_size) {
+        mark_missing__missing(e, member);
+
+        gb_seed *seed =
+            has_address ? gb_book_remember(e, address, peer_name(e, peer), OCCUPANT_LISTED) : NULL;
+        if (seed != NULL) {
+            gb_book_note_occupant(e, seed, peer);
+        }
+    }
+    drop_oldest_names__missing(e);
+    return GB_OK;
+}
+
+static bool is_same_member__missing(const gb_engine *e, const gb_unlisted_member *member,
+                           const gb_peer__peer *peer)
+{
+    if (member->has_name) {
+        return member->name_hash == peer_participant(e, peer)->name_hash &&
+               gb_slice_equal(gb_slice_from_str(member->name), peer_name(e, peer));
+    }
+    return gb_peer_has_address(e, peer, gb_slice_from_str(member->host), member->port);
+}
+
+void gb_missing_note_member(gb_engine *e, const gb_peer__peer *peer)
+{
+    for (uint32_t i = e->missing.count; i > 0; i--) {
+        if (is_same_member__missing(e, &e->missing.members[i - 1], peer)) {
+            remove_member__missing(e, i - 1);
+        }
+    }
+    gb_missing_review(e);
+}
+
+static bool is_called__missing(const gb_unlisted_member *member, gb_slice name)
+{
+    char text[GB_MISSING_NAME_SIZE_MAX + 1];
+    return gb_slice_equal(gb_slice_from_str(member->name), name) ||
+           (member->host != NULL &&
+            gb_slice_equal(gb_address_name(gb_slice_from_str(member->host), member->port, text),
+                           name));
+}
+
+bool gb_missing_forget(gb_engine *e, gb_slice name)
+{
+    bool was_any = gb_book_end_unlisted(e, name);
+    if (name.len == 0 && counts_seeds__missing(e)) {
+        e->missing.cluster_size = 1;
+    }
+    for (uint32_t i = e->missing.count; i > 0; i--) {
+        if (name.len == 0 || is_called__missing(&e->missing.members[i - 1], name)) {
+            remove_member__missing(e, i - 1);
+            was_any = true;
+        }
+    }
+    gb_missing_review(e);
+    return was_any;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -36405,6 +37126,7 @@ static void on_node_record__records(gb_engine *e, gb_peer__peer *peer, const gb_
         peer->departed_at = GB_NO_TIME;
     }
     if (is_restart && peer_is_live(peer)) {
+        gb_status_note_addresses(e, peer);
         report_record_after_restart__records(e, peer);
         return;
     }
@@ -36613,6 +37335,7 @@ void peer_on_change(void *user, const gb_participant *participant, gb_lane lane,
 
 
 
+
 #define ENGINE_GIVING_WAY_PART 256u
 
 #define ENGINE_RECORD_PATIENCE (10 * ENGINE_S)
@@ -36752,13 +37475,17 @@ static bool forget__retention(gb_engine *e, gb_peer__peer *peer)
         peer_set_status(e, peer, GB_STATUS_DEAD);
         announce(e, peer, false);
     }
+    bool may_be_cut_off =
+        peer->is_announced && peer->status == GB_STATUS_DEAD && !peer->is_forget_requested;
+    if (may_be_cut_off && gb_missing_note_reaping(e, peer) != GB_OK) {
+        return false;
+    }
     if (peer->is_announced) {
         peer_notify(e, peer, GB_CHANGE_FORGOTTEN);
     }
     if (peer->is_forget_requested) {
         forget_forward(e, peer);
-    } else if (peer->is_announced && peer->status == GB_STATUS_DEAD) {
-        gb_status_note_reaping(e);
+        e->forgetting.is_unreported = true;
     }
     ENGINE_EACH_LINK(e, link)
     {
@@ -36770,8 +37497,9 @@ static bool forget__retention(gb_engine *e, gb_peer__peer *peer)
     if (peer->dialling != NULL) {
         link_close(e, peer->dialling, GB_CLOSE_BY_US);
     }
-    gb_attempts_note_removal(e, peer);
+    gb_book_note_removal(e, peer);
     peer_remove__retention(e, peer);
+    gb_missing_review(e);
     return true;
 }
 
@@ -37368,25 +38096,7 @@ void self_settle(gb_engine *e)
 
 
 
-uint32_t gb_status_live_count(const gb_engine *e)
-{
-    return e->members.member_counts[GB_STATUS_ALIVE] + e->members.member_counts[GB_STATUS_SUSPECT];
-}
 
-static void end_minority_if_over__status(gb_engine *e)
-{
-    if (2 * gb_status_live_count(e) > e->members.former_size) {
-        e->members.former_size = 0;
-    }
-}
-
-void gb_status_note_reaping(gb_engine *e)
-{
-    if (e->members.former_size == 0) {
-        e->members.former_size = gb_status_live_count(e) + e->members.member_counts[GB_STATUS_DEAD];
-        end_minority_if_over__status(e);
-    }
-}
 
 void plan_forgetting(gb_engine *e, const gb_peer__peer *peer)
 {
@@ -37404,7 +38114,7 @@ void peer_set_status(gb_engine *e, gb_peer__peer *peer, uint8_t status)
     }
     bool was_live = peer_is_live(peer);
     peer_put_status(e, peer, status);
-    end_minority_if_over__status(e);
+    gb_missing_review(e);
     bool is_live = peer_is_live(peer);
     e->members.departed_count += (was_live ? 1u : 0u) - (is_live ? 1u : 0u);
     if (was_live && !is_live) {
@@ -37433,10 +38143,17 @@ void peer_set_status(gb_engine *e, gb_peer__peer *peer, uint8_t status)
     }
 }
 
+void gb_status_note_addresses(gb_engine *e, const gb_peer__peer *peer)
+{
+    gb_book_note_member(e, peer);
+    gb_missing_note_member(e, peer);
+}
+
 void announce(gb_engine *e, gb_peer__peer *peer, bool is_changed)
 {
     if (peer->is_announced) {
         if (is_changed) {
+            gb_status_note_addresses(e, peer);
             peer_notify(e, peer, GB_CHANGE_UPDATED);
         }
         return;
@@ -37448,7 +38165,7 @@ void announce(gb_engine *e, gb_peer__peer *peer, bool is_changed)
     }
     peer->is_announced = true;
     e->members.member_counts[peer->status]++;
-    end_minority_if_over__status(e);
+    gb_status_note_addresses(e, peer);
     if (!peer_is_self(e, peer) && peer_is_live(peer)) {
         ring_joined(e, peer);
     }
@@ -39703,6 +40420,7 @@ void inbound_deinit(gb_engine *e)
 
 
 
+
 #include <string.h>
 
 
@@ -39895,9 +40613,7 @@ static census__lagging take_census__lagging(const gb_engine *e)
 
 static bool has_enough_sources__lagging(const gb_engine *e, const census__lagging *c)
 {
-    const uint32_t *counts = e->members.member_counts;
-    uint32_t listed = counts[GB_STATUS_ALIVE] + counts[GB_STATUS_SUSPECT] + counts[GB_STATUS_DEAD];
-    uint32_t size = listed > e->members.former_size ? listed : e->members.former_size;
+    uint32_t size = gb_missing_listed_count(e) + gb_missing_count(e);
     bool meets_every_majority = 2 * (c->sources + c->distant) + c->fresh >= size;
     return c->lagging < c->sources && meets_every_majority;
 }
@@ -40328,11 +41044,13 @@ gb_err gb_engine_read_emits(const gb_engine *e, gb_emit_stats *out)
 #pragma GCC diagnostic push
 #pragma push_macro("LEFT_LOOK_PAUSE")
 #pragma push_macro("LOST_WRITE_TEXT")
+#pragma push_macro("MISSING_TEXT")
 #pragma push_macro("MUST_WIN")
 #pragma push_macro("NUMBER_LEAP")
 #pragma push_macro("NUMBER_STEP_MAX")
 #undef LEFT_LOOK_PAUSE
 #undef LOST_WRITE_TEXT
+#undef MISSING_TEXT
 #undef MUST_WIN
 #undef NUMBER_LEAP
 #undef NUMBER_STEP_MAX
@@ -40354,9 +41072,14 @@ gb_err gb_engine_read_emits(const gb_engine *e, gb_emit_stats *out)
 
 
 
+
+
 #define LEFT_LOOK_PAUSE (100 * ENGINE_MS)
 
 #define MUST_WIN "\1"
+#define MISSING_TEXT                                                                               \
+    "the change is in effect, but has no majority, because that counts members which this node "   \
+    "no longer lists; only if they are gone for good, run gofer forget --missing"
 #define LOST_WRITE_TEXT                                                                            \
     "the write was made before the node was synced, and may have lost against an earlier one; "    \
     "write it again"
@@ -40454,9 +41177,11 @@ static void finish__outbound(gb_engine *e, gb_outbound *call, gb_err code, gb_sl
     event.call = call->id;
     event.code = code;
     event.flags = call->place == PLACE_OVERDUE ? GB_CALL_WAS_OVERDUE : 0;
+    event.flags |= call->counts_missing ? GB_CALL_COUNTED_MISSING : 0;
     event.count = call->success_count;
     event.dead_count = call->dead_count;
     event.needed = call->needed;
+    event.departed_count = call->success_count == 0 ? gb_book_departed_count(e) : 0;
     event.reason = call->message.kind;
     event.duration_us = e->now - call->started_at;
     event.payload = payload;
@@ -40472,7 +41197,9 @@ static void finish_if_complete__outbound(gb_engine *e, gb_outbound *call)
     bool has_enough = call->needed > 0 && call->success_count >= call->needed;
     if (has_enough || call->open_count == 0) {
         bool is_success = has_enough || (call->needed == 0 && call->failure_count == 0);
-        finish__outbound(e, call, is_success ? GB_OK : GB_EINCOMPLETE, gb_slice_make(NULL, 0));
+        bool is_blocked = !is_success && call->counts_missing;
+        gb_slice text = is_blocked ? gb_slice_from_str(MISSING_TEXT) : gb_slice_make(NULL, 0);
+        finish__outbound(e, call, is_success ? GB_OK : GB_EINCOMPLETE, text);
     }
 }
 
@@ -40591,11 +41318,12 @@ static void count_members__outbound(const gb_engine *e, gb_outbound *call, const
 {
     call->dead_count = gb_selection_dead_count(e, filter);
     if (call->needs_majority) {
-        uint32_t member_count = 1 + call->target_count + call->dead_count;
-        if (member_count < e->members.former_size) {
-            call->dead_count += e->members.former_size - member_count;
-            member_count = e->members.former_size;
+        uint32_t missing_count = gb_missing_count(e);
+        if (missing_count > 0) {
+            call->dead_count = e->members.member_counts[GB_STATUS_DEAD] + missing_count;
+            call->counts_missing = gb_missing_blocks_majority(e);
         }
+        uint32_t member_count = 1 + call->target_count + call->dead_count;
         call->needed = member_count / 2;
     }
 }
@@ -41077,6 +41805,7 @@ gb_err outbound_start(gb_engine *e, uint64_t id, const gb_call *request)
 }
 #pragma pop_macro("LEFT_LOOK_PAUSE")
 #pragma pop_macro("LOST_WRITE_TEXT")
+#pragma pop_macro("MISSING_TEXT")
 #pragma pop_macro("MUST_WIN")
 #pragma pop_macro("NUMBER_LEAP")
 #pragma pop_macro("NUMBER_STEP_MAX")
@@ -41744,21 +42473,10 @@ static bool takes_name__selection(const gb_member_filter *filter, gb_slice name)
 
 
 
-
-
 static uint32_t count_unlisted__selection(const gb_engine *e)
 {
-    if (e->join.has_met_member || e->members.former_size > 0) {
-        uint32_t listed = 1 + e->members.member_counts[GB_STATUS_DEAD];
-        uint32_t size = e->members.former_size;
-        return gb_status_live_count(e) == 1 && size > listed ? size - listed : 0;
-    }
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        const gb_seed *seed = &e->join.seeds[i];
-        count += seed->is_own || seed->is_self ? 0 : 1;
-    }
-    return count;
+    bool is_alone = gb_missing_listed_count(e) == 1 + e->members.member_counts[GB_STATUS_DEAD];
+    return is_alone ? gb_missing_count(e) : 0;
 }
 
 uint32_t gb_selection_dead_count(const gb_engine *e, const gb_member_filter *filter)
@@ -42853,15 +43571,11 @@ void gb_sync_sources_receive(gb_engine *e, gb_link__link *link, const gb_frame *
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("ATTEMPT_PATIENCE")
-#pragma push_macro("ATTEMPT_PATIENCE_AFTER_REAPING")
-#pragma push_macro("ATTEMPT_PATIENCE_AT_END")
-#pragma push_macro("ATTEMPT_RARE_DIAL_PAUSE")
-#undef ATTEMPT_PATIENCE
-#undef ATTEMPT_PATIENCE_AFTER_REAPING
-#undef ATTEMPT_PATIENCE_AT_END
-#undef ATTEMPT_RARE_DIAL_PAUSE
-#line 1 "csrc/engine/overlay/attempts.c"
+#pragma push_macro("JOINED_PATIENCE")
+#pragma push_macro("RARE_DIAL_PAUSE")
+#undef JOINED_PATIENCE
+#undef RARE_DIAL_PAUSE
+#line 1 "csrc/engine/overlay/address_book.c"
 
 
 
@@ -42872,147 +43586,498 @@ void gb_sync_sources_receive(gb_engine *e, gb_link__link *link, const gb_frame *
 
 
 
-#define ATTEMPT_PATIENCE (600 * ENGINE_S)
 
 
-#define ATTEMPT_PATIENCE_AFTER_REAPING (3600 * ENGINE_S)
-#define ATTEMPT_RARE_DIAL_PAUSE (600 * ENGINE_S)
 
-#define ATTEMPT_PATIENCE_AT_END (30 * ENGINE_S)
 
-static void keep_attempt__attempts(const gb_engine *e, gb_seed *seed, gb_attempt state, uint64_t patience)
+#include <string.h>
+
+
+#define JOINED_PATIENCE (600 * ENGINE_S)
+
+#define RARE_DIAL_PAUSE (600 * ENGINE_S)
+
+typedef struct address_rules__address_book {
+    bool is_urgent;
+    uint64_t patience_us;
+    bool waits_when_cut_off;
+} address_rules__address_book;
+
+static const address_rules__address_book RULES__address_book[] = {
+    [ADDRESS_SEED] = {.is_urgent = true, .patience_us = UINT64_MAX},
+    [ADDRESS_JOINED] = {.is_urgent = true,
+                        .patience_us = JOINED_PATIENCE,
+                        .waits_when_cut_off = true},
+    [ADDRESS_REMEMBERED] = {.is_urgent = false},
+};
+
+
+
+static bool is_at__address_book(const gb_seed *seed, gb_slice host, uint16_t port)
 {
-    seed->attempt = state;
-    seed->expires_at = e->now + patience;
+    return seed->port == port && gb_slice_equal(gb_slice_from_str(seed->host), host);
 }
 
-
-static const gb_peer__peer *find_member_at__attempts(const gb_engine *e, const gb_seed *seed)
+static bool is_among__address_book(const gb_seed *seed, const gb_address *addresses, uint32_t count)
 {
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        const gb_peer__peer *peer = e->members.peers[slot];
-        if (peer != NULL && !peer_is_self(e, peer) && peer->status != GB_STATUS_LEFT &&
-            gb_seed_is_address_of(e, seed, peer)) {
-            return peer;
+    for (uint32_t i = 0; i < count; i++) {
+        if (is_at__address_book(seed, addresses[i].host, addresses[i].port)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+gb_seed *gb_book_find(const gb_engine *e, gb_slice host, uint16_t port)
+{
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        if (is_at__address_book(&e->join.seeds[i], host, port)) {
+            return &e->join.seeds[i];
         }
     }
     return NULL;
 }
 
-void gb_attempt_tried(const gb_engine *e, gb_seed *seed)
+bool gb_seed_is_address_of(const gb_engine *e, const gb_seed *seed, const gb_peer__peer *peer)
 {
-
-    bool is_first = seed->attempt == ATTEMPT_UNTRIED;
-    const gb_peer__peer *member = is_first ? find_member_at__attempts(e, seed) : NULL;
-    if (member != NULL) {
-        seed->slot = member->slot;
-        gb_attempt_answered(e, seed);
-    } else if (is_first && seed->was_reaped) {
-        keep_attempt__attempts(e, seed, ATTEMPT_REAPED, ATTEMPT_PATIENCE_AFTER_REAPING);
-    } else if (is_first || (seed->attempt == ATTEMPT_UNANSWERED && !e->join.is_joined)) {
-        keep_attempt__attempts(e, seed, ATTEMPT_UNANSWERED, ATTEMPT_PATIENCE);
-    }
+    return gb_peer_has_address(e, peer, gb_slice_from_str(seed->host), seed->port);
 }
 
-void gb_attempt_answered(const gb_engine *e, gb_seed *seed)
+static uint32_t count_learned__address_book(const gb_engine *e)
 {
-    if (seed->attempt != ATTEMPT_NONE) {
-        keep_attempt__attempts(e, seed, ATTEMPT_ANSWERED, ATTEMPT_PATIENCE);
-    }
-}
-
-static bool is_attempt_for__attempts(const gb_engine *e, const gb_seed *seed, const gb_peer__peer *peer)
-{
-    if (seed->attempt == ATTEMPT_ANSWERED) {
-        return seed->slot == peer->slot;
-    }
-    return (seed->attempt == ATTEMPT_UNANSWERED || seed->attempt == ATTEMPT_REAPED) &&
-           gb_seed_is_address_of(e, seed, peer);
-}
-
-void gb_attempts_note_removal(gb_engine *e, const gb_peer__peer *peer)
-{
+    uint32_t count = 0;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        gb_seed *seed = &e->join.seeds[i];
-        if (!is_attempt_for__attempts(e, seed, peer)) {
+        count += gb_seed_is_learned(&e->join.seeds[i]) ? 1 : 0;
+    }
+    return count;
+}
+
+static void free_entries__address_book(gb_engine *e, gb_seed *seeds, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        gb_free(e->allocator, seeds[i].host);
+        gb_free(e->allocator, seeds[i].occupant_name);
+        gb_free(e->allocator, seeds[i].sweep);
+    }
+    gb_free(e->allocator, seeds);
+}
+
+void gb_book_deinit(gb_engine *e)
+{
+    free_entries__address_book(e, e->join.seeds, e->join.seed_count);
+}
+
+
+static void remove_entry__address_book(gb_engine *e, gb_seed *seed)
+{
+    uint32_t index = (uint32_t)(seed - e->join.seeds);
+    GB_ASSERT(index < e->join.seed_count);
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link->purpose == PURPOSE_SEED && link->dial.seed_index == index) {
+            link->purpose = PURPOSE_RING;
+        } else if (link->purpose == PURPOSE_SEED && link->dial.seed_index > index) {
+            link->dial.seed_index--;
+        }
+    }
+    gb_free(e->allocator, seed->host);
+    gb_free(e->allocator, seed->occupant_name);
+    gb_free(e->allocator, seed->sweep);
+    e->join.seed_count--;
+    memmove(seed, seed + 1, (e->join.seed_count - index) * sizeof *seed);
+}
+
+
+static gb_seed make_entry__address_book(const gb_engine *e, gb_address address, gb_address_kind kind)
+{
+    return (gb_seed){
+        .host = gb_alloc_copy(e->allocator, address.host.base, address.host.len),
+        .port = address.port,
+        .kind = kind,
+        .is_own = engine_is_own_address(e, address.host, address.port),
+        .occupied_at = e->now,
+        .dial_at = e->now,
+    };
+}
+
+
+static gb_seed *append_entry__address_book(gb_engine *e, gb_address address, gb_address_kind kind)
+{
+    gb_seed *seeds =
+        gb_realloc_array(e->allocator, e->join.seeds, e->join.seed_count + 1, sizeof *seeds);
+    if (seeds == NULL) {
+        return NULL;
+    }
+    e->join.seeds = seeds;
+    const gb_seed entry = make_entry__address_book(e, address, kind);
+    if (entry.host == NULL) {
+        return NULL;
+    }
+    gb_seed *former = gb_book_find(e, address.host, address.port);
+    if (former != NULL) {
+        remove_entry__address_book(e, former);
+    }
+    seeds[e->join.seed_count] = entry;
+    return &seeds[e->join.seed_count++];
+}
+
+
+static void dial_at_once__address_book(gb_engine *e, gb_seed *seed)
+{
+    seed->is_new = true;
+    e->join.has_new_seeds = true;
+}
+
+
+
+
+
+static void replace_seeds__address_book(gb_engine *e, gb_seed *list, const gb_address *seeds, uint32_t count)
+{
+    for (uint32_t i = e->join.seed_count; i > 0; i--) {
+        gb_seed *seed = &e->join.seeds[i - 1];
+        if (!gb_seed_is_learned(seed) || is_among__address_book(seed, seeds, count)) {
+            remove_entry__address_book(e, seed);
+        }
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        list[count + i] = e->join.seeds[i];
+    }
+    GB_LIST_EACH(node, &e->table.links)
+    {
+        gb_link__link *link = link_of(node);
+        if (link->purpose == PURPOSE_SEED) {
+            link->dial.seed_index += count;
+        }
+    }
+    gb_free(e->allocator, e->join.seeds);
+    e->join.seeds = list;
+    e->join.seed_count += count;
+}
+
+gb_err gb_book_set_seeds(gb_engine *e, const gb_address *seeds, uint32_t count)
+{
+    if (count > GB_SEEDS_MAX) {
+        return GB_EINVAL;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (seeds[i].host.len == 0 || seeds[i].host.len > GB_HOST_SIZE_MAX || seeds[i].port == 0) {
+            return GB_EINVAL;
+        }
+    }
+    gb_seed *list = gb_alloc_zeroed(e->allocator, (count + e->join.seed_count + 1) * sizeof *list);
+    if (list == NULL) {
+        return GB_ENOMEM;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        list[i] = make_entry__address_book(e, seeds[i], ADDRESS_SEED);
+        if (list[i].host == NULL) {
+            free_entries__address_book(e, list, i);
+            return GB_ENOMEM;
+        }
+        list[i].is_new = e->join.is_joined;
+        const gb_seed *former = gb_book_find(e, seeds[i].host, seeds[i].port);
+        if (former != NULL) {
+            list[i].is_self = former->is_self;
+            list[i].self_answers = former->self_answers;
+            list[i].is_new = former->is_new || former->is_untried;
+        }
+    }
+    replace_seeds__address_book(e, list, seeds, count);
+    e->join.has_new_seeds = true;
+    return GB_OK;
+}
+
+void gb_book_mark_remembered(gb_engine *e, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && i < e->join.seed_count; i++) {
+        gb_seed *seed = &e->join.seeds[e->join.seed_count - 1 - i];
+        seed->kind = ADDRESS_REMEMBERED;
+        seed->occupant = OCCUPANT_LOST;
+    }
+}
+
+gb_err gb_book_set_file_seeds(gb_engine *e, const gb_address *seeds, uint32_t count)
+{
+    for (uint32_t i = e->join.seed_count; i > 0; i--) {
+        gb_seed *seed = &e->join.seeds[i - 1];
+        if (seed->is_from_file && !is_among__address_book(seed, seeds, count)) {
+            remove_entry__address_book(e, seed);
+        }
+    }
+    for (uint32_t i = 0; i < count && e->join.seed_count - count_learned__address_book(e) < GB_SEEDS_MAX; i++) {
+        const gb_seed *former = gb_book_find(e, seeds[i].host, seeds[i].port);
+        if (former != NULL && !gb_seed_is_learned(former)) {
             continue;
         }
-        if (peer->is_forget_requested || peer->status == GB_STATUS_LEFT) {
-            keep_attempt__attempts(e, seed, ATTEMPT_ENDING, ATTEMPT_PATIENCE_AT_END);
+        gb_seed *seed = append_entry__address_book(e, seeds[i], ADDRESS_SEED);
+        if (seed == NULL) {
+            return GB_ENOMEM;
+        }
+        seed->is_from_file = true;
+        dial_at_once__address_book(e, seed);
+    }
+    return GB_OK;
+}
+
+
+
+
+static const gb_peer__peer *member_at__address_book(const gb_engine *e, const gb_seed *seed)
+{
+    const gb_peer__peer *peer = seed->occupant == OCCUPANT_LISTED ? peer_at(e, seed->slot) : NULL;
+    bool is_there =
+        peer != NULL && peer->status != GB_STATUS_LEFT &&
+        (peer->generation == seed->met_generation || gb_seed_is_address_of(e, seed, peer));
+    return is_there ? peer : NULL;
+}
+
+static void set_occupant_name__address_book(const gb_engine *e, gb_seed *seed, gb_slice name)
+{
+    seed->occupant_hash = gb_fnv1a(GB_FNV1A_BASIS, name);
+    if (seed->kind == ADDRESS_REMEMBERED) {
+        gb_free(e->allocator, seed->occupant_name);
+        seed->occupant_name = gb_alloc_copy(e->allocator, name.base, name.len);
+    }
+}
+
+void gb_book_note_occupant(const gb_engine *e, gb_seed *seed, const gb_peer__peer *peer)
+{
+    seed->slot = peer->slot;
+    seed->occupant = OCCUPANT_LISTED;
+    seed->occupied_at = e->now;
+    if (seed->occupant_hash != peer_participant(e, peer)->name_hash) {
+        set_occupant_name__address_book(e, seed, peer_name(e, peer));
+    }
+}
+
+
+
+static void offer_member__address_book(const gb_engine *e, gb_seed *seed, const gb_peer__peer *peer)
+{
+    if (peer_is_self(e, peer) || !gb_seed_is_address_of(e, seed, peer)) {
+        return;
+    }
+    const gb_peer__peer *present = member_at__address_book(e, seed);
+    if (present == NULL || (peer_is_live(peer) && !peer_is_live(present))) {
+        gb_book_note_occupant(e, seed, peer);
+    }
+}
+
+void gb_book_note_member(const gb_engine *e, const gb_peer__peer *peer)
+{
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        if (gb_seed_is_learned(&e->join.seeds[i])) {
+            offer_member__address_book(e, &e->join.seeds[i], peer);
+        }
+    }
+}
+
+void gb_book_note_outcome(const gb_engine *e, gb_seed *seed)
+{
+    bool is_first = seed->is_untried;
+    seed->is_untried = false;
+    if (is_first || !e->join.is_joined) {
+        seed->occupied_at = e->now;
+    }
+
+    for (uint32_t slot = 0; is_first && slot < e->members.peer_count; slot++) {
+        if (e->members.peers[slot] != NULL) {
+            offer_member__address_book(e, seed, e->members.peers[slot]);
+        }
+    }
+}
+
+void gb_book_note_removal(gb_engine *e, const gb_peer__peer *peer)
+{
+    bool is_gone_for_good = peer->is_forget_requested || peer->status == GB_STATUS_LEFT;
+    for (uint32_t i = e->join.seed_count; i > 0; i--) {
+        gb_seed *seed = &e->join.seeds[i - 1];
+        if (!gb_seed_is_learned(seed) || seed->occupant != OCCUPANT_LISTED ||
+            seed->occupant_hash != peer_participant(e, peer)->name_hash) {
+            continue;
+        }
+        if (is_gone_for_good && !seed->is_untried) {
+            remove_entry__address_book(e, seed);
         } else {
-            keep_attempt__attempts(e, seed, ATTEMPT_REAPED, ATTEMPT_PATIENCE_AFTER_REAPING);
+            bool may_be_cut_off = !is_gone_for_good && member_at__address_book(e, seed) != NULL;
+            seed->occupant = may_be_cut_off ? OCCUPANT_LOST : OCCUPANT_NONE;
         }
     }
 }
 
 
-static bool attempt_has_member__attempts(const gb_engine *e, const gb_seed *seed)
+
+
+typedef enum address_worth__address_book { WORTH_NOTHING__address_book, WORTH_LOST__address_book, WORTH_MEMBER__address_book } address_worth__address_book;
+
+static address_worth__address_book worth_of__address_book(const gb_engine *e, const gb_seed *seed)
 {
-    const gb_peer__peer *peer = seed->attempt == ATTEMPT_ANSWERED ? peer_at(e, seed->slot) : NULL;
-    return peer != NULL && peer->status != GB_STATUS_LEFT &&
-           (peer->generation == seed->met_generation || gb_seed_is_address_of(e, seed, peer));
-}
-
-bool gb_attempt_is_paused(const gb_engine *e, const gb_seed *seed)
-{
-    return seed->attempt == ATTEMPT_REAPED && e->now >= seed->expires_at &&
-           e->now < seed->dial_at + ATTEMPT_RARE_DIAL_PAUSE;
-}
-
-
-typedef enum attempt_worth__attempts { WORTH_NOTHING__attempts, WORTH_REAPED__attempts, WORTH_MEMBER__attempts } attempt_worth__attempts;
-
-static attempt_worth__attempts worth_of__attempts(const gb_engine *e, const gb_seed *seed)
-{
-    if (attempt_has_member__attempts(e, seed)) {
-        return WORTH_MEMBER__attempts;
+    if (member_at__address_book(e, seed) != NULL) {
+        return WORTH_MEMBER__address_book;
     }
-    return seed->attempt == ATTEMPT_REAPED ? WORTH_REAPED__attempts : WORTH_NOTHING__attempts;
+    return seed->occupant == OCCUPANT_LOST ? WORTH_LOST__address_book : WORTH_NOTHING__address_book;
 }
 
-gb_seed *gb_attempts_choose_evicted(const gb_engine *e)
+
+
+
+static bool make_room_for_joined__address_book(gb_engine *e)
 {
+    if (count_learned__address_book(e) < GB_LEARNED_ADDRESSES_MAX) {
+        return true;
+    }
     gb_seed *chosen = NULL;
-    attempt_worth__attempts least = WORTH_NOTHING__attempts;
+    address_worth__address_book least = WORTH_NOTHING__address_book;
     uint32_t untried_count = 0;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
         gb_seed *seed = &e->join.seeds[i];
-        if (seed->attempt == ATTEMPT_UNTRIED) {
+        if (seed->is_untried) {
             untried_count++;
-        } else if (seed->attempt != ATTEMPT_NONE) {
-            attempt_worth__attempts worth = worth_of__attempts(e, seed);
-            if (chosen == NULL || worth < least) {
-                chosen = seed;
-                least = worth;
-            }
+        } else if (gb_seed_is_learned(seed) && (chosen == NULL || worth_of__address_book(e, seed) < least)) {
+            chosen = seed;
+            least = worth_of__address_book(e, seed);
         }
     }
 
-    return least != WORTH_NOTHING__attempts && untried_count >= GB_SEED_DIALS_MAX ? NULL : chosen;
+    if (chosen == NULL || (least != WORTH_NOTHING__address_book && untried_count >= GB_SEED_DIALS_MAX)) {
+        return false;
+    }
+    remove_entry__address_book(e, chosen);
+    return true;
 }
 
-void gb_attempts_expire(gb_engine *e)
+gb_err gb_book_add_joined(gb_engine *e, gb_address address)
 {
+    const gb_seed *found = gb_book_find(e, address.host, address.port);
+    if (found == NULL && !make_room_for_joined__address_book(e)) {
+        return GB_EFULL;
+    }
+    const gb_seed former = found != NULL ? *found : (gb_seed){.kind = ADDRESS_JOINED};
+    bool is_learned = gb_seed_is_learned(&former);
+    gb_seed *seed = append_entry__address_book(e, address, is_learned ? ADDRESS_JOINED : ADDRESS_SEED);
+    if (seed == NULL) {
+        return GB_ENOMEM;
+    }
+    seed->is_from_file = former.is_from_file;
+    seed->is_untried = is_learned;
+    if (former.occupant == OCCUPANT_LOST) {
+        seed->occupant = OCCUPANT_LOST;
+        seed->occupant_hash = former.occupant_hash;
+    }
+    dial_at_once__address_book(e, seed);
+    return GB_OK;
+}
 
-    bool is_cut_off = e->rings.alive_count == 0 || e->members.former_size > 0;
+gb_seed *gb_book_remember(gb_engine *e, gb_address address, gb_slice name, gb_occupant occupant)
+{
+    if (gb_book_find(e, address.host, address.port) != NULL ||
+        count_learned__address_book(e) >= GB_LEARNED_ADDRESSES_MAX) {
+        return NULL;
+    }
+    gb_seed *seed = append_entry__address_book(e, address, ADDRESS_REMEMBERED);
+    if (seed == NULL) {
+        return NULL;
+    }
+    seed->occupant = occupant;
+    if (name.len > 0) {
+        set_occupant_name__address_book(e, seed, name);
+    }
+    return seed;
+}
+
+uint32_t gb_book_departed_count(const gb_engine *e)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        count += seed->kind == ADDRESS_REMEMBERED && seed->occupant == OCCUPANT_NONE ? 1 : 0;
+    }
+    return count;
+}
+
+void gb_book_end_address(gb_engine *e, gb_slice host, uint16_t port)
+{
+    gb_seed *seed = gb_book_find(e, host, port);
+    if (seed != NULL && gb_seed_is_learned(seed)) {
+        remove_entry__address_book(e, seed);
+    }
+}
+
+void gb_book_end_all(gb_engine *e)
+{
+    for (uint32_t i = e->join.seed_count; i > 0; i--) {
+        if (gb_seed_is_learned(&e->join.seeds[i - 1])) {
+            remove_entry__address_book(e, &e->join.seeds[i - 1]);
+        }
+    }
+}
+
+static bool is_meant__address_book(const gb_seed *seed, gb_slice name)
+{
+    if (name.len == 0) {
+
+        return seed->kind == ADDRESS_REMEMBERED || seed->occupant == OCCUPANT_LOST;
+    }
+    char text[GB_MISSING_NAME_SIZE_MAX + 1];
+    return seed->occupant_hash == gb_fnv1a(GB_FNV1A_BASIS, name) ||
+           gb_slice_equal(gb_address_name(gb_slice_from_str(seed->host), seed->port, text), name);
+}
+
+bool gb_book_end_unlisted(gb_engine *e, gb_slice name)
+{
+    uint32_t count_before = e->join.seed_count;
     for (uint32_t i = e->join.seed_count; i > 0; i--) {
         gb_seed *seed = &e->join.seeds[i - 1];
-        if (seed->attempt == ATTEMPT_NONE || seed->attempt == ATTEMPT_UNTRIED) {
+        if (gb_seed_is_learned(seed) && !seed->is_untried && seed->occupant != OCCUPANT_LISTED &&
+            is_meant__address_book(seed, name)) {
+            remove_entry__address_book(e, seed);
+        }
+    }
+    return e->join.seed_count < count_before;
+}
+
+
+
+static bool is_patience_over__address_book(const gb_engine *e, const gb_seed *seed)
+{
+    uint64_t patience = RULES__address_book[seed->kind].patience_us;
+    return e->now - seed->occupied_at >=
+           (patience != 0 ? patience : e->settings.departed_retention_us);
+}
+
+bool gb_book_is_urgent(const gb_seed *seed)
+{
+    return RULES__address_book[seed->kind].is_urgent;
+}
+
+bool gb_book_is_paused(const gb_engine *e, const gb_seed *seed)
+{
+    return seed->occupant == OCCUPANT_LOST && e->missing.counted == 0 &&
+           is_patience_over__address_book(e, seed) && e->now < seed->dial_at + RARE_DIAL_PAUSE;
+}
+
+void gb_book_expire(gb_engine *e)
+{
+
+    bool is_cut_off = e->rings.alive_count == 0 || e->missing.counted > 0;
+    for (uint32_t i = e->join.seed_count; i > 0; i--) {
+        gb_seed *seed = &e->join.seeds[i - 1];
+        if (!gb_seed_is_learned(seed) || seed->is_untried) {
             continue;
         }
-        bool is_needed =
-            seed->attempt != ATTEMPT_ENDING && (is_cut_off || attempt_has_member__attempts(e, seed));
-        if (is_needed && seed->expires_at < e->now + ATTEMPT_PATIENCE) {
-            seed->expires_at = e->now + ATTEMPT_PATIENCE;
-        } else if (e->now >= seed->expires_at && seed->attempt != ATTEMPT_REAPED) {
-            gb_seeds_remove(e, seed);
+        const gb_peer__peer *member = member_at__address_book(e, seed);
+        if ((member != NULL && peer_is_live(member)) ||
+            (is_cut_off && RULES__address_book[seed->kind].waits_when_cut_off)) {
+            seed->occupied_at = e->now;
+        } else if (worth_of__address_book(e, seed) == WORTH_NOTHING__address_book && is_patience_over__address_book(e, seed)) {
+            remove_entry__address_book(e, seed);
         }
     }
 }
-#pragma pop_macro("ATTEMPT_PATIENCE")
-#pragma pop_macro("ATTEMPT_PATIENCE_AFTER_REAPING")
-#pragma pop_macro("ATTEMPT_PATIENCE_AT_END")
-#pragma pop_macro("ATTEMPT_RARE_DIAL_PAUSE")
+#pragma pop_macro("JOINED_PATIENCE")
+#pragma pop_macro("RARE_DIAL_PAUSE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_DIAL_STAGGER")
@@ -43906,16 +44971,15 @@ static bool lives_at__revive(const gb_engine *e, const gb_peer__peer *peer, cons
 
 static bool is_known_address__revive(const gb_engine *e, gb_seed *seed)
 {
-    if (lives_at__revive(e, peer_at(e, seed->slot), seed)) {
-        return true;
-    }
-    for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
-        if (lives_at__revive(e, e->members.peers[slot], seed)) {
-            seed->slot = slot;
-            return true;
+    const gb_peer__peer *peer = peer_at(e, seed->slot);
+    for (uint32_t slot = 0; !lives_at__revive(e, peer, seed); slot++) {
+        if (slot == e->members.peer_count) {
+            return false;
         }
+        peer = e->members.peers[slot];
     }
-    return false;
+    gb_book_note_occupant(e, seed, peer);
+    return true;
 }
 
 
@@ -43931,7 +44995,7 @@ static bool is_met__revive(const gb_engine *e, const gb_seed *seed)
 
 bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed)
 {
-    if (seed->is_hint || seed->is_stored || seed->is_unwilling) {
+    if (!gb_book_is_urgent(seed) || seed->is_unwilling) {
         return false;
     }
     if (seed->is_self) {
@@ -43939,14 +45003,9 @@ bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed)
     }
     const gb_peer__peer *met = peer_at(e, seed->slot);
     bool lives_on = met != NULL && met->generation == seed->met_generation && peer_is_live(met);
-    if (!lives_on && !is_known_address__revive(e, seed)) {
-        return true;
-    }
-    if (seed->attempt != ATTEMPT_UNTRIED) {
-        gb_attempt_answered(e, seed);
-    }
-    return false;
+    return !lives_on && !is_known_address__revive(e, seed);
 }
+
 
 
 
@@ -43954,24 +45013,26 @@ bool gb_revive_is_missing(const gb_engine *e, gb_seed *seed)
 static bool revive_seed__revive(gb_engine *e, bool wants_missing)
 {
     bool is_any = false;
-    uint32_t next = e->join.seed_count;
+    gb_seed *next[2] = {NULL, NULL};
     uint32_t at = e->join.seed_count == 0 ? 0 : (uint32_t)gb_rng_below(&e->rng, e->join.seed_count);
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        uint32_t index = (at + i) % e->join.seed_count;
-        gb_seed *seed = &e->join.seeds[index];
-        bool is_earlier = next == e->join.seed_count || seed->dial_at < e->join.seeds[next].dial_at;
-        if (seed->link != 0 || !is_earlier || gb_attempt_is_paused(e, seed) ||
+        gb_seed *seed = &e->join.seeds[(at + i) % e->join.seed_count];
+        gb_seed **turn = &next[gb_seed_is_learned(seed) ? 1 : 0];
+        bool is_earlier = *turn == NULL || seed->dial_at < (*turn)->dial_at;
+        if (seed->link != 0 || !is_earlier || gb_book_is_paused(e, seed) ||
             gb_revive_is_missing(e, seed) != wants_missing) {
             continue;
         }
         is_any = true;
         if (seed->is_self ? e->now >= seed->dial_at
                           : !is_met__revive(e, seed) && !is_known_address__revive(e, seed)) {
-            next = index;
+            *turn = seed;
         }
     }
-    if (next < e->join.seed_count) {
-        gb_seeds_dial(e, next);
+    for (size_t i = 0; i < 2; i++) {
+        if (next[i] != NULL) {
+            gb_seeds_dial(e, (uint32_t)(next[i] - e->join.seeds));
+        }
     }
     return is_any;
 }
@@ -44059,7 +45120,7 @@ static gb_time_us dial_new_seeds__revive(gb_engine *e)
             gb_seeds_dial(e, i);
         } else if (seed->link == 0) {
             gb_slice name = seed->is_self ? engine_name(e) : peer_name(e, peer_at(e, seed->slot));
-            gb_attempt_answered(e, seed);
+            gb_book_note_outcome(e, seed);
             gb_seeds_answered(e, i, name);
         }
     }
@@ -44069,7 +45130,7 @@ static gb_time_us dial_new_seeds__revive(gb_engine *e)
 
 gb_time_us gb_revive_due(gb_engine *e)
 {
-    gb_attempts_expire(e);
+    gb_book_expire(e);
     if (e->now >= e->join.revive_at) {
         uint64_t interval = revive_interval__revive(e);
         e->join.revive_at = e->now + interval / 2 + gb_rng_below(&e->rng, interval);
@@ -44088,6 +45149,8 @@ gb_time_us gb_revive_due(gb_engine *e)
 #pragma pop_macro("ENGINE_SEARCH_DIALS")
 #pragma pop_macro("ENGINE_SEED_REVISIT")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/overlay/ring_order.c"
 
@@ -44270,7 +45333,9 @@ void gb_ring_order_check(const gb_engine *e)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_TRUNK_RINGS")
+#pragma push_macro("RING_HYSTERESIS_TIME")
 #undef ENGINE_TRUNK_RINGS
+#undef RING_HYSTERESIS_TIME
 #line 1 "csrc/engine/overlay/rings.c"
 
 
@@ -44290,6 +45355,10 @@ void gb_ring_order_check(const gb_engine *e)
 
 
 #include <string.h>
+
+
+
+#define RING_HYSTERESIS_TIME (300 * ENGINE_S)
 
 
 #define ENGINE_TRUNK_RINGS 2u
@@ -44588,8 +45657,13 @@ void ring_update(gb_engine *e)
         }
     }
 
-    uint32_t mesh_max = e->rings.is_mesh ? ring_mesh_kept_max(e) : e->settings.full_mesh_max;
-    e->rings.is_mesh = e->rings.alive_count + 1 <= mesh_max;
+    uint32_t count = e->rings.alive_count + 1;
+    bool may_be_mesh = count <= ring_mesh_kept_max(e);
+    e->rings.is_mesh = may_be_mesh && (e->rings.is_mesh || count <= e->settings.full_mesh_max ||
+                                       e->now >= e->rings.mesh_at);
+    e->rings.mesh_at = may_be_mesh && !e->rings.is_mesh
+                           ? earlier(e->rings.mesh_at, e->now + RING_HYSTERESIS_TIME)
+                           : GB_NO_TIME;
     if (e->is_stopped) {
         return;
     }
@@ -44662,7 +45736,7 @@ void ring_left(gb_engine *e, const gb_peer__peer *peer)
 {
     ring_note_change(e);
     if (!are_plain_rings__rings(e, peer) || peer->is_wanted || is_next_to_us__rings(e, peer) ||
-        e->rings.alive_count <= e->settings.full_mesh_max) {
+        e->rings.alive_count <= ring_mesh_kept_max(e)) {
         e->rings.is_ring_dirty = true;
         return;
     }
@@ -44725,9 +45799,8 @@ void ring_check(const gb_engine *e)
     GB_ASSERT(e->rings.alive_count == alive && e->rings.blind_count == blind);
 }
 #pragma pop_macro("ENGINE_TRUNK_RINGS")
+#pragma pop_macro("RING_HYSTERESIS_TIME")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_FORMER_MEMBER_WAIT")
 #pragma push_macro("ENGINE_FOUNDING_TIME")
@@ -44764,7 +45837,6 @@ void ring_check(const gb_engine *e)
 
 
 
-
 #define ENGINE_FOUNDING_TIME ENGINE_S
 
 #define ENGINE_FORMER_MEMBER_WAIT (2800 * ENGINE_MS)
@@ -44778,134 +45850,11 @@ void ring_check(const gb_engine *e)
     "the address is not this node's, but leads back to it; the first node of a cluster needs "     \
     "IsSeed"
 
-static void seeds_free__seeds(gb_engine *e, gb_seed *seeds, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        gb_free(e->allocator, seeds[i].host);
-        gb_free(e->allocator, seeds[i].sweep);
-    }
-    gb_free(e->allocator, seeds);
-}
-
-void join_deinit(gb_engine *e)
-{
-    seeds_free__seeds(e, e->join.seeds, e->join.seed_count);
-}
-
-gb_seed *gb_seeds_find(const gb_engine *e, gb_slice host, uint16_t port)
-{
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        gb_seed *seed = &e->join.seeds[i];
-        if (seed->port == port && gb_slice_equal(gb_slice_from_str(seed->host), host)) {
-            return seed;
-        }
-    }
-    return NULL;
-}
-
-bool gb_seed_is_among(const gb_seed *seed, const gb_address *addresses, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (addresses[i].port == seed->port &&
-            gb_slice_equal(addresses[i].host, gb_slice_from_str(seed->host))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void gb_seeds_remove(gb_engine *e, gb_seed *seed)
-{
-    uint32_t index = (uint32_t)(seed - e->join.seeds);
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link__link *link = link_of(node);
-        if (link->purpose == PURPOSE_SEED && link->dial.seed_index == index) {
-            link->purpose = PURPOSE_RING;
-        } else if (link->purpose == PURPOSE_SEED && link->dial.seed_index > index) {
-            link->dial.seed_index--;
-        }
-    }
-    gb_free(e->allocator, seed->host);
-    gb_free(e->allocator, seed->sweep);
-    e->join.seed_count--;
-    memmove(seed, seed + 1, (e->join.seed_count - index) * sizeof *seed);
-}
-
-bool gb_seed_is_address_of(const gb_engine *e, const gb_seed *seed, const gb_peer__peer *peer)
-{
-    gb_node_record memory;
-    const gb_address *addresses;
-    uint8_t count = peer_addresses(e, peer, &memory, &addresses);
-    return gb_seed_is_among(seed, addresses, count);
-}
-
-
-
-static void replace_seeds__seeds(gb_engine *e, gb_seed *list, const gb_address *seeds, uint32_t count)
-{
-    for (uint32_t i = e->join.seed_count; i > 0; i--) {
-        gb_seed *seed = &e->join.seeds[i - 1];
-        if (seed->attempt == ATTEMPT_NONE || gb_seed_is_among(seed, seeds, count)) {
-            gb_seeds_remove(e, seed);
-        }
-    }
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        list[count + i] = e->join.seeds[i];
-    }
-    GB_LIST_EACH(node, &e->table.links)
-    {
-        gb_link__link *link = link_of(node);
-        if (link->purpose == PURPOSE_SEED) {
-            link->dial.seed_index += count;
-        }
-    }
-    gb_free(e->allocator, e->join.seeds);
-    e->join.seeds = list;
-    e->join.seed_count += count;
-}
-
-gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds, uint32_t count)
-{
-    engine_at(e, now);
-    if (count > GB_SEEDS_MAX) {
-        return GB_EINVAL;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        if (seeds[i].host.len == 0 || seeds[i].host.len > GB_HOST_SIZE_MAX || seeds[i].port == 0) {
-            return GB_EINVAL;
-        }
-    }
-    gb_seed *copy = gb_alloc_zeroed(e->allocator, (count + e->join.seed_count + 1) * sizeof *copy);
-    if (copy == NULL) {
-        return GB_ENOMEM;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        copy[i].host = gb_alloc_copy(e->allocator, seeds[i].host.base, seeds[i].host.len);
-        if (copy[i].host == NULL) {
-            seeds_free__seeds(e, copy, i);
-            return GB_ENOMEM;
-        }
-        copy[i].port = seeds[i].port;
-        copy[i].dial_at = e->now;
-        const gb_seed *former = gb_seeds_find(e, seeds[i].host, seeds[i].port);
-        copy[i].is_own = engine_is_own_address(e, seeds[i].host, seeds[i].port);
-        copy[i].is_self = former != NULL && former->is_self;
-        copy[i].self_answers = former != NULL ? former->self_answers : 0;
-        copy[i].is_new = former != NULL ? former->is_new || former->attempt == ATTEMPT_UNTRIED
-                                        : e->join.is_joined;
-    }
-    replace_seeds__seeds(e, copy, seeds, count);
-    e->join.has_new_seeds = true;
-    gb_revive_search_soon(e);
-    return GB_OK;
-}
-
 bool join_is_refused_everywhere(const gb_engine *e)
 {
     bool is_any = false;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        if (e->join.seeds[i].is_hint) {
+        if (e->join.seeds[i].kind == ADDRESS_REMEMBERED) {
             continue;
         }
         if (!e->join.seeds[i].is_self && !e->join.seeds[i].is_refused) {
@@ -44916,10 +45865,19 @@ bool join_is_refused_everywhere(const gb_engine *e)
     return is_any;
 }
 
+
+
+static bool is_failure_reported__seeds(const gb_engine *e, const gb_seed *seed)
+{
+    return seed->kind != ADDRESS_REMEMBERED ||
+           (!e->join.is_joined && seed->occupant == OCCUPANT_LOST);
+}
+
 static bool is_any_untried__seeds(const gb_engine *e)
 {
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        if (!e->join.seeds[i].is_self && !e->join.seeds[i].has_failed) {
+        const gb_seed *seed = &e->join.seeds[i];
+        if (!seed->is_self && !seed->has_failed && is_failure_reported__seeds(e, seed)) {
             return true;
         }
     }
@@ -44949,8 +45907,7 @@ static void sweep_end__seeds(gb_engine *e, gb_seed *seed)
 
 static void report_failure__seeds(gb_engine *e, gb_seed *seed, gb_err code, gb_slice text)
 {
-
-    if (code == GB_OK || seed->is_self || e->is_stopped || (seed->is_hint && e->join.is_joined)) {
+    if (code == GB_OK || seed->is_self || e->is_stopped || !is_failure_reported__seeds(e, seed)) {
         return;
     }
 
@@ -45030,7 +45987,7 @@ void join_seed_closed(gb_engine *e, gb_link__link *link, gb_err code, gb_slice t
         is_refused_by_all = sweep->left == 0 && sweep->refusal_count == sweep->dial_count;
         sweep_end__seeds(e, seed);
     }
-    gb_attempt_tried(e, seed);
+    gb_book_note_outcome(e, seed);
     uint32_t shift = seed->failures < 6 ? seed->failures : 6;
     gb_time_us pause = ENGINE_DIAL_BACKOFF_MIN << shift;
     pause = pause > ENGINE_DIAL_BACKOFF_MAX ? ENGINE_DIAL_BACKOFF_MAX : pause;
@@ -45099,9 +46056,9 @@ void join_seed_met(gb_engine *e, uint32_t index, const gb_peer__peer *peer)
     bool is_first = seed->met_generation == 0;
     seed->is_self = false;
     seed->self_answers = 0;
-    seed->slot = peer->slot;
     seed->met_generation = peer->generation;
-    gb_attempt_answered(e, seed);
+    gb_book_note_occupant(e, seed, peer);
+    gb_book_note_outcome(e, seed);
     if (!is_widening) {
         report_answer__seeds(e, index, peer_name(e, peer));
     }
@@ -45167,7 +46124,8 @@ static GB_NOINLINE void finish_join_if_done__seeds(gb_engine *e)
     uint32_t others = 0;
     for (uint32_t i = 0; i < e->join.seed_count; i++) {
         const gb_seed *seed = &e->join.seeds[i];
-        bool is_given_up = seed->has_failed && (seed->is_hint || e->join.is_seed);
+        bool may_fail = seed->kind == ADDRESS_REMEMBERED || e->join.is_seed;
+        bool is_given_up = seed->is_optional || (seed->has_failed && may_fail);
         others += seed->is_self || is_given_up ? 0 : 1;
     }
     if (others == 0 && !e->join.awaits_seeds) {
@@ -51230,136 +52188,46 @@ gb_time_us push_due(gb_engine *e)
 
 
 
-
-
-
-
-static bool is_remembered__seed_changes(const gb_seed *seed)
+static gb_err search_after_change__seed_changes(gb_engine *e, gb_err err)
 {
-    return seed->is_hint || seed->is_stored;
+    if (err == GB_OK) {
+        gb_revive_search_soon(e);
+    }
+    return err;
 }
 
-static uint32_t count_attempts__seed_changes(const gb_engine *e)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < e->join.seed_count; i++) {
-        count += e->join.seeds[i].attempt != ATTEMPT_NONE ? 1 : 0;
-    }
-    return count;
-}
-
-
-static bool make_room_for_listed__seed_changes(gb_engine *e)
-{
-    uint32_t count_max = GB_SEEDS_MAX + count_attempts__seed_changes(e);
-    for (uint32_t i = e->join.seed_count; i > 0 && e->join.seed_count == count_max; i--) {
-        if (is_remembered__seed_changes(&e->join.seeds[i - 1])) {
-            gb_seeds_remove(e, &e->join.seeds[i - 1]);
-        }
-    }
-    return e->join.seed_count < count_max;
-}
-
-
-static bool make_room_for_attempt__seed_changes(gb_engine *e)
-{
-    if (count_attempts__seed_changes(e) < GB_JOIN_ATTEMPTS_MAX) {
-        return true;
-    }
-    gb_seed *evicted = gb_attempts_choose_evicted(e);
-    if (evicted != NULL) {
-        gb_seeds_remove(e, evicted);
-    }
-    return evicted != NULL;
-}
-
-
-static gb_err append_seed__seed_changes(gb_engine *e, gb_address address, bool is_listed, gb_attempt attempt)
-{
-    gb_seed *seeds =
-        gb_realloc_array(e->allocator, e->join.seeds, e->join.seed_count + 1, sizeof *seeds);
-    if (seeds == NULL) {
-        return GB_ENOMEM;
-    }
-    e->join.seeds = seeds;
-    char *host = gb_alloc_copy(e->allocator, address.host.base, address.host.len);
-    if (host == NULL) {
-        return GB_ENOMEM;
-    }
-    gb_seed *former = gb_seeds_find(e, address.host, address.port);
-    bool was_reaped = false;
-    if (former != NULL) {
-        was_reaped = former->attempt == ATTEMPT_UNTRIED ? former->was_reaped
-                                                        : former->attempt == ATTEMPT_REAPED;
-        gb_seeds_remove(e, former);
-    }
-    seeds[e->join.seed_count++] = (gb_seed){
-        .host = host,
-        .port = address.port,
-        .is_own = engine_is_own_address(e, address.host, address.port),
-
-        .is_new = true,
-        .is_listed = is_listed,
-        .was_reaped = was_reaped,
-        .attempt = attempt,
-        .dial_at = e->now,
-    };
-    e->join.has_new_seeds = true;
-    gb_revive_search_soon(e);
-    return GB_OK;
-}
-
-gb_err gb_engine_add_attempt(gb_engine *e, gb_time_us now, gb_address address)
+gb_err gb_engine_refresh_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds,
+                               uint32_t count)
 {
     engine_at(e, now);
-    const gb_seed *former = gb_seeds_find(e, address.host, address.port);
-    bool has_place = former != NULL && !is_remembered__seed_changes(former);
-    if (has_place && former->attempt == ATTEMPT_NONE) {
-        return append_seed__seed_changes(e, address, former->is_listed, ATTEMPT_NONE);
-    }
-    if (!has_place && !make_room_for_attempt__seed_changes(e)) {
-        return GB_EFULL;
-    }
-    return append_seed__seed_changes(e, address, false, ATTEMPT_UNTRIED);
+    return search_after_change__seed_changes(e, gb_book_set_seeds(e, seeds, count));
 }
 
-void gb_engine_remove_attempt(gb_engine *e, gb_address address)
+gb_err gb_engine_set_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds, uint32_t count)
 {
-    gb_seed *found = gb_seeds_find(e, address.host, address.port);
-    if (found != NULL && found->attempt != ATTEMPT_NONE) {
-        gb_seeds_remove(e, found);
+    gb_err err = gb_engine_refresh_seeds(e, now, seeds, count);
+    if (err == GB_OK) {
+        gb_book_end_all(e);
     }
-}
-
-void gb_engine_remove_attempts(gb_engine *e)
-{
-    for (uint32_t i = e->join.seed_count; i > 0; i--) {
-        if (e->join.seeds[i - 1].attempt != ATTEMPT_NONE) {
-            gb_seeds_remove(e, &e->join.seeds[i - 1]);
-        }
-    }
+    return err;
 }
 
 gb_err gb_engine_set_listed_seeds(gb_engine *e, gb_time_us now, const gb_address *seeds,
                                   uint32_t count)
 {
     engine_at(e, now);
-    for (uint32_t i = e->join.seed_count; i > 0; i--) {
-        gb_seed *seed = &e->join.seeds[i - 1];
-        if (seed->is_listed && !gb_seed_is_among(seed, seeds, count)) {
-            gb_seeds_remove(e, seed);
-        }
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        const gb_seed *former = gb_seeds_find(e, seeds[i].host, seeds[i].port);
-        bool needs_place = former == NULL || former->attempt != ATTEMPT_NONE;
-        bool is_taken = needs_place ? make_room_for_listed__seed_changes(e) : is_remembered__seed_changes(former);
-        gb_err err = is_taken ? append_seed__seed_changes(e, seeds[i], true, ATTEMPT_NONE) : GB_OK;
-        if (err != GB_OK) {
-            return err;
-        }
-    }
-    return GB_OK;
+    return search_after_change__seed_changes(e, gb_book_set_file_seeds(e, seeds, count));
+}
+
+gb_err gb_engine_add_joined(gb_engine *e, gb_time_us now, gb_address address)
+{
+    engine_at(e, now);
+    return search_after_change__seed_changes(e, gb_book_add_joined(e, address));
+}
+
+void gb_engine_remove_joined(gb_engine *e, gb_address address)
+{
+    gb_book_end_address(e, address.host, address.port);
 }
 
 void gb_engine_ensure_joining(gb_engine *e, gb_time_us now)
@@ -51382,7 +52250,7 @@ void gb_engine_join_without_founding(gb_engine *e, gb_time_us now)
 
 bool gb_engine_seed_has_untried(const gb_engine *e, gb_address seed)
 {
-    const gb_seed *found = gb_seeds_find(e, seed.host, seed.port);
+    const gb_seed *found = gb_book_find(e, seed.host, seed.port);
     return found != NULL && found->sweep != NULL;
 }
 #pragma GCC diagnostic pop
@@ -51948,7 +52816,6 @@ void gb_guard_restore(gb_engine *e, const gb_address *addresses, uint32_t count)
         e->identity.directory = has_values__directory_guard(e) ? DIRECTORY_VALUES_ONLY : DIRECTORY_EMPTY;
         e->identity.tie = GB_TIE_NONE;
     }
-    e->members.former_size = count > 0 ? count + 1 : 0;
     e->identity.stays_until = count > 0 ? e->now + FORMER_CLUSTER_WAIT : 0;
     e->identity.former_count = count < ENGINE_FORMER_MAX ? count : ENGINE_FORMER_MAX;
     for (uint32_t i = 0; i < e->identity.former_count; i++) {
@@ -52144,6 +53011,8 @@ bool gb_guard_refuses(const gb_engine *e, const gb_hello *hello, const gb_identi
 #undef MEMBER_WALK_CREDIT
 #undef MEMBER_WALK_US_PER_MEMBER
 #line 1 "csrc/engine/session/dispatch.c"
+
+
 
 
 
@@ -52389,6 +53258,13 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
             receive_unknown__dispatch(e, link, frame);
         } else if (charge_member_walk__dispatch(e, link)) {
             gb_sync_sources_receive(e, link, frame);
+        }
+        return;
+    case GB_FRAME_FORGET:
+        if ((link->features & GB_FEATURE_FORGET) == 0) {
+            receive_unknown__dispatch(e, link, frame);
+        } else {
+            gb_forget_receive(e, link, frame->payload);
         }
         return;
     case GB_FRAME_SYN:
@@ -53598,6 +54474,7 @@ void skip_heartbeat(gb_engine *e, gb_link__link *link)
 
 
 
+
 #include <stdio.h>
 #include <string.h>
 
@@ -53631,9 +54508,9 @@ static gb_seed *dialled_seed__identity(const gb_engine *e, const gb_link__link *
 
 
         bool is_from_older_release = e->identity.directory != DIRECTORY_IDS &&
-                                     seed->met_generation == 0 &&
+                                     seed->occupant_hash == 0 &&
                                      e->now < peer_at(e, e->self->slot)->known_since + UPGRADE_TIME;
-        if (!(seed->is_hint || seed->is_stored) || is_from_older_release) {
+        if (seed->kind != ADDRESS_REMEMBERED || is_from_older_release) {
             return seed;
         }
     }
@@ -53654,6 +54531,10 @@ static void describe_dial__identity(const gb_engine *e, const gb_link__link *lin
                                   : peer_at(e, (uint32_t)link->dial.expected_slot);
     if (expected != NULL) {
         ours->expected = peer_name(e, expected);
+    } else if (link->purpose == PURPOSE_SEED && link->dial.seed_index < e->join.seed_count) {
+
+        const char *name = e->join.seeds[link->dial.seed_index].occupant_name;
+        ours->expected = gb_slice_from_str(name != NULL ? name : "");
     }
     const gb_seed *seed = dialled_seed__identity(e, link);
     if (seed == NULL) {
@@ -53810,6 +54691,7 @@ void gb_identity_rejected(gb_engine *e, const gb_link__link *link, gb_notice *no
     if (!gb_slice_equal(notice->text, gb_slice_from_str(FOREIGN_DIRECTORY_TEXT))) {
         return;
     }
+    notice->text = gb_slice_from_str(FOREIGN_DIRECTORY_ADVICE);
     if (seed != NULL && seed->met_generation == 0 && gb_guard_tie(e) == GB_TIE_TENTATIVE) {
         if (!seed->is_foreign && e->join.is_joined) {
             seed->is_new = true;
@@ -53882,7 +54764,7 @@ static void abandon_cluster__identity(gb_engine *e, const gb_link__link *kept)
     (void)gb_cluster_ids_merge(&e->identity.abandoned, &e->identity.ids);
     e->identity.ids = (gb_cluster_ids){0};
     e->identity.former_count = 0;
-    e->members.former_size = 0;
+    gb_missing_end(e);
     e->identity.has_moved = true;
 }
 
@@ -53963,7 +54845,7 @@ static bool is_reaching_seed__last_holder(const gb_engine *e)
         const gb_link__link *link = link_find(e, seed->link);
         bool is_pending =
             link == NULL ? seed->sweep != NULL : !link_is_member(link) || !link->peer->has_record;
-        if (is_pending && !seed->is_hint && !seed->is_stored) {
+        if (is_pending && seed->kind != ADDRESS_REMEMBERED) {
             return true;
         }
     }
@@ -58845,7 +59727,8 @@ bool gb_legacy_read_stored(gb_delta *delta)
 gb_lifetime gb_lifetime_of(const gb_shared_entry *entry)
 {
     gb_time_us hides_at = gb_record_expires_us(gb_shared_record(entry));
-    return (gb_lifetime){hides_at, entry->ends_at != 0 ? entry->ends_at : hides_at};
+    gb_time_us ends_at = gb_shared_ends_at(entry);
+    return (gb_lifetime){hides_at, ends_at != 0 ? ends_at : hides_at};
 }
 
 static gb_slice note_key__lifetime(const gb_record *record, char buffer[GB_WRITE_OWN_KEY_SIZE])
@@ -58917,7 +59800,7 @@ gb_err gb_lifetime_put(gb_engine *e, gb_shared_entry **entry, const gb_record *r
         err = gb_values_put(e, entry, own);
     }
     if (err == GB_OK) {
-        (*entry)->ends_at = life.ends_at;
+        gb_shared_set_ends_at(*entry, life.ends_at);
         plan_walk__lifetime(e, *entry);
     }
     gb_record_release(e->allocator, own);
@@ -58986,7 +59869,7 @@ gb_time_us gb_lifetime_work(gb_engine *e)
     l->due_at = GB_NO_TIME;
     gb_table_walk walk = gb_table_walk_start(&v->table.index);
     for (gb_shared_entry *entry; (entry = gb_table_walk_next(&walk)) != NULL;) {
-        if (entry->ends_at == 0 || gb_lifetime_end(e, entry)) {
+        if (gb_shared_ends_at(entry) == 0 || gb_lifetime_end(e, entry)) {
             continue;
         }
         const gb_lifetime life = gb_lifetime_of(entry);
@@ -59245,10 +60128,10 @@ void gb_purge_hand_over(gb_engine *e)
 #pragma pop_macro("WAITING_KEPT")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
-#pragma push_macro("LATER_WRITE_AGE_S")
+#pragma push_macro("LATER_WRITE_AGE")
 #pragma push_macro("MARKER_LEAD")
 #pragma push_macro("MARKER_PAUSE")
-#undef LATER_WRITE_AGE_S
+#undef LATER_WRITE_AGE
 #undef MARKER_LEAD
 #undef MARKER_PAUSE
 #line 1 "csrc/engine/shared/reissue.c"
@@ -59266,7 +60149,7 @@ void gb_purge_hand_over(gb_engine *e)
 #define MARKER_LEAD (MARKER_PAUSE / 4)
 
 
-#define LATER_WRITE_AGE_S 30
+#define LATER_WRITE_AGE (30 * ENGINE_S)
 
 static gb_reissue *reissue_of__reissue(const gb_engine *e)
 {
@@ -59405,7 +60288,7 @@ void gb_reissue_confirm(gb_engine *e)
 
 static gb_err publish_again__reissue(gb_engine *e, gb_shared_entry *entry, uint64_t stamp)
 {
-    uint16_t written_s = entry->written_s;
+    gb_time_us written_at = entry->is_written_here ? entry->time.written_at : GB_NO_TIME;
     gb_record *record = gb_record_ref(gb_shared_record(entry));
     gb_write write = gb_write_view(record);
     write.stamp = stamp;
@@ -59413,7 +60296,9 @@ static gb_err publish_again__reissue(gb_engine *e, gb_shared_entry *entry, uint6
     gb_err err = gb_values_publish(e, gb_record_group(record), gb_record_key(record), &write,
                                    gb_record_ttl_left_ms(record, e->now));
     gb_record_release(e->allocator, record);
-    entry->written_s = written_s;
+    if (written_at != GB_NO_TIME) {
+        gb_shared_set_written_at(entry, written_at);
+    }
     return err;
 }
 
@@ -59606,10 +60491,10 @@ static bool may_be_later__reissue(const gb_engine *e, const gb_shared_entry *ent
 {
     const gb_reissue *r = reissue_of__reissue(e);
     bool has_noticed = gb_timeline_is_catching_up(&e->timeline);
-    uint16_t noticed_s = gb_reissue_second(has_noticed ? e->timeline.renewed_at : e->now);
+    gb_time_us noticed_at = has_noticed ? e->timeline.renewed_at : e->now;
 
-    return entry->written_s != 0 && (has_noticed || entry->copy_count == 0) &&
-           (int16_t)(uint16_t)(noticed_s - entry->written_s) <= LATER_WRITE_AGE_S &&
+    return entry->is_written_here && (has_noticed || entry->copy_count == 0) &&
+           noticed_at <= entry->time.written_at + LATER_WRITE_AGE &&
            lists__reissue(&r->unconfirmed, gb_id_set_count(&r->unconfirmed),
                  gb_write_view(gb_shared_record(entry)).id);
 }
@@ -59683,7 +60568,8 @@ gb_err gb_reissue_above_rival(gb_engine *e, const gb_record *rival)
     GB_ASSERT(entry != NULL && v->reissue.rival_stamp != 0);
     gb_err err = publish_again__reissue(e, entry, v->reissue.rival_stamp + 1);
     if (err != GB_OK && err != GB_ENOMEM) {
-        entry->written_s = 0;
+
+        gb_shared_set_ends_at(entry, 0);
     }
     return err == GB_ENOMEM ? err : GB_OK;
 }
@@ -59716,7 +60602,7 @@ void gb_reissue_note_repeated(gb_engine *e, gb_shared_entry *entry)
     uint64_t process = gb_write_view(gb_shared_record(entry)).id.process;
 
 
-    if (entry->ends_at == 0 && process != 0 && gb_values_can_outrank(e, process)) {
+    if (gb_shared_ends_at(entry) == 0 && process != 0 && gb_values_can_outrank(e, process)) {
         entry->has_repeated_id = true;
         r->outranked = gb_later_stamp(r->outranked, process);
         gb_values_of(e)->needs_rescan = true;
@@ -59754,7 +60640,7 @@ gb_err gb_reissue_marked(gb_engine *e)
     r->outranked = err == GB_OK ? 0 : r->outranked;
     return err;
 }
-#pragma pop_macro("LATER_WRITE_AGE_S")
+#pragma pop_macro("LATER_WRITE_AGE")
 #pragma pop_macro("MARKER_LEAD")
 #pragma pop_macro("MARKER_PAUSE")
 #pragma GCC diagnostic pop
@@ -60005,6 +60891,12 @@ void gb_shared_visit_records(const gb_engine *e, bool (*visit)(void *user, gb_re
     }
 }
 
+uint64_t gb_shared_stored_size(const gb_engine *e, uint64_t overhead)
+{
+    const gb_shared_values *v = gb_values_of(e);
+    return v != NULL ? v->record_bytes + overhead * v->table.count : 0;
+}
+
 void gb_engine_save_shared(const gb_engine *e, gb_time_us now,
                            bool (*visit)(void *user, const gb_delta *delta), void *user)
 {
@@ -60014,7 +60906,8 @@ void gb_engine_save_shared(const gb_engine *e, gb_time_us now,
         const gb_record *record = gb_shared_record(entry);
         gb_delta delta = stored_delta__storage(record);
         delta.ttl_ms = gb_record_ttl_left_ms(record, now);
-        delta.version = entry->ends_at > now ? (entry->ends_at - now) / ENGINE_MS : delta.ttl_ms;
+        gb_time_us ends_at = gb_shared_ends_at(entry);
+        delta.version = ends_at > now ? (ends_at - now) / ENGINE_MS : delta.ttl_ms;
         if (!visit(user, &delta)) {
             return;
         }
@@ -60648,8 +61541,7 @@ gb_err gb_shared_put(gb_shared_table *table, gb_shared_entry **entry, const gb_r
         gb_copies_clear(*entry, table->allocator);
         (*entry)->is_adopted = false;
         (*entry)->has_repeated_id = false;
-        (*entry)->written_s = 0;
-        (*entry)->ends_at = 0;
+        gb_shared_set_ends_at(*entry, 0);
     }
     if (before == NULL) {
         insert__table(table, *entry);
@@ -60965,6 +61857,7 @@ static bool count_write__values(gb_shared_values *v, const gb_record *record, in
 {
     const gb_write write = gb_write_view(record);
     uint64_t one = (uint64_t)(int64_t)sign;
+    v->record_bytes += one * ((uint64_t)record->group_size + record->key_size + record->value_size);
     v->tombstone_count += write.type == GB_VALUE_TOMBSTONE ? one : 0;
     v->bookkeeping_weight += gb_write_is_bookkeeping(&write) ? one * gb_values_weight(&write) : 0;
     v->hidden_count += gb_lifetime_is_hidden(record) ? one : 0;
@@ -61129,7 +62022,7 @@ static gb_err merge_write__values(gb_engine *e, const gb_record *record, const g
     if (!wins) {
         return has_rival && !is_obsolete ? note_loser__values(e, write->id, rival, false) : GB_OK;
     }
-    if (*entry != NULL && (*entry)->written_s != 0 &&
+    if (*entry != NULL && (*entry)->is_written_here &&
         gb_reissue_overtakes(e, *entry, record, write)) {
         return GB_OK;
     }
@@ -61442,6 +62335,7 @@ static void check_entries__values_check(const gb_engine *e, const gb_shared_valu
     }
     GB_ASSERT(count == v->table.count && count <= GB_SHARED_ENTRIES_MAX);
     GB_ASSERT(counted.key_count == v->key_count && counted.bytes == v->bytes);
+    GB_ASSERT(counted.record_bytes == v->record_bytes);
     GB_ASSERT(counted.tombstone_count == v->tombstone_count);
     GB_ASSERT(counted.hidden_count == v->hidden_count);
     GB_ASSERT(counted.bookkeeping_weight == v->bookkeeping_weight);
@@ -61947,7 +62841,7 @@ static gb_err write_checked__values_write(gb_engine *e, gb_slice group, gb_slice
     entry = entry != NULL ? entry : gb_shared_find(&v->table, full_group, key);
     if (err == GB_OK && entry != NULL) {
         entry->has_lost_blind_write = false;
-        entry->written_s = gb_reissue_second(e->now);
+        gb_shared_set_written_at(entry, e->now);
     }
     if (err == GB_EKEYS) {
         v->refused++;
@@ -62007,6 +62901,211 @@ gb_err gb_engine_delete_shared(gb_engine *e, gb_time_us now, gb_slice group, gb_
 #pragma pop_macro("EPOCH_SPREAD")
 #pragma pop_macro("EPOCH_US")
 #pragma pop_macro("SMALL_VALUE_SIZE")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/engine/stored_addresses.c"
+
+
+
+
+
+
+
+
+
+
+
+
+
+
+static bool is_stored__stored_addresses(const gb_stored_addresses *stored, gb_address address)
+{
+    for (uint32_t i = 0; i < stored->count; i++) {
+        if (are_equal(&stored->addresses[i], 1, &address, 1)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+
+static void add__stored_addresses(gb_stored_addresses *out, uint32_t count_max, gb_address address, gb_slice name)
+{
+    GB_ASSERT(count_max <= sizeof out->addresses / sizeof out->addresses[0]);
+    if (out->count >= count_max || is_stored__stored_addresses(out, address)) {
+        return;
+    }
+    if (out->count >= out->counted) {
+        out->names[out->count - out->counted] = name;
+    }
+    out->addresses[out->count++] = address;
+}
+
+static gb_slice name_at__stored_addresses(const gb_stored_addresses *stored, uint32_t index)
+{
+    return index < stored->counted ? gb_slice_make(NULL, 0)
+                                   : stored->names[index - stored->counted];
+}
+
+static bool is_other_member__stored_addresses(const gb_engine *e, const gb_peer__peer *peer)
+{
+    return peer != NULL && peer->is_announced && !peer_is_self(e, peer);
+}
+
+static void add_live__stored_addresses(const gb_engine *e, gb_stored_addresses *out, uint32_t count_max)
+{
+    for (uint32_t slot = 0; slot < e->members.peer_count && out->count < count_max; slot++) {
+        const gb_peer__peer *peer = e->members.peers[slot];
+        gb_address address;
+        if (is_other_member__stored_addresses(e, peer) && peer_is_live(peer) &&
+            gb_peer_shown_address(e, peer, &address)) {
+            add__stored_addresses(out, count_max, address, peer_name(e, peer));
+        }
+    }
+}
+
+static void add_missing__stored_addresses(const gb_engine *e, gb_stored_addresses *out, uint32_t count_max)
+{
+    for (uint32_t i = 0; i < e->missing.count; i++) {
+        const gb_unlisted_member *member = &e->missing.members[i];
+        if (member->is_missing && member->host != NULL) {
+            const gb_address address = {GB_SCOPE_PUBLIC, gb_slice_from_str(member->host),
+                                        member->port};
+            add__stored_addresses(out, count_max, address, gb_slice_from_str(member->has_name ? member->name : ""));
+        }
+    }
+}
+
+static void add_dead_or_left__stored_addresses(const gb_engine *e, gb_stored_addresses *out, uint32_t count_max,
+                             const gb_peer__peer *peer)
+{
+    gb_address address;
+    if (is_other_member__stored_addresses(e, peer) && !peer_is_live(peer) &&
+        gb_peer_shown_address(e, peer, &address)) {
+        add__stored_addresses(out, count_max, address, peer_name(e, peer));
+    }
+}
+
+
+static void add_departed_seeds__stored_addresses(const gb_engine *e, gb_stored_addresses *out, uint32_t count_max)
+{
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        if (!gb_seed_is_learned(seed) && seed->occupant == OCCUPANT_LISTED) {
+            add_dead_or_left__stored_addresses(e, out, count_max, peer_at(e, seed->slot));
+        }
+    }
+}
+
+
+static void add_latest__stored_addresses(const gb_engine *e, gb_stored_addresses *out, uint32_t count_max,
+                       uint32_t statuses)
+{
+    while (out->count < count_max) {
+        const gb_peer__peer *latest = NULL;
+        for (uint32_t slot = 0; slot < e->members.peer_count; slot++) {
+            const gb_peer__peer *peer = e->members.peers[slot];
+            if (!is_other_member__stored_addresses(e, peer) || (statuses & 1u << peer->status) == 0) {
+                continue;
+            }
+            bool is_later =
+                latest == NULL || e->now - peer->departed_at < e->now - latest->departed_at;
+            gb_address address;
+            if (is_later && gb_peer_shown_address(e, peer, &address) && !is_stored__stored_addresses(out, address)) {
+                latest = peer;
+            }
+        }
+        if (latest == NULL) {
+            return;
+        }
+        add_dead_or_left__stored_addresses(e, out, count_max, latest);
+    }
+}
+
+
+static bool is_still_needed__stored_addresses(const gb_engine *e, gb_address address, gb_slice name)
+{
+    const gb_seed *found = gb_book_find(e, address.host, address.port);
+    if (found != NULL && !e->join.has_met_member) {
+        return true;
+    }
+
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        const gb_seed *seed = &e->join.seeds[i];
+        bool has_led_there = name.len > 0 && seed->occupant_hash == gb_fnv1a(GB_FNV1A_BASIS, name);
+        if (!gb_seed_is_learned(seed) && (seed == found || has_led_there)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gb_engine_addresses_to_store(const gb_engine *e, const gb_stored_addresses *previous,
+                                  gb_stored_addresses *out)
+{
+    out->count = 0;
+    out->counted = UINT32_MAX;
+    add_live__stored_addresses(e, out, GB_STORED_ADDRESSES_MAX);
+    bool is_alone = out->count == 0;
+    if (is_alone) {
+
+        uint32_t count_max = previous->counted > 0 ? previous->counted : 1;
+        add_latest__stored_addresses(e, out, count_max, 1u << GB_STATUS_DEAD);
+        add_missing__stored_addresses(e, out, count_max);
+    }
+    out->counted = out->count;
+
+    uint32_t count_max = out->counted + GB_STORED_DEPARTED_MAX;
+    add_departed_seeds__stored_addresses(e, out, count_max);
+    add_latest__stored_addresses(e, out, count_max, 1u << GB_STATUS_DEAD | 1u << GB_STATUS_LEFT);
+    add_missing__stored_addresses(e, out, count_max);
+    for (uint32_t i = 0; is_alone && i < previous->count; i++) {
+        if (is_still_needed__stored_addresses(e, previous->addresses[i], name_at__stored_addresses(previous, i))) {
+            add__stored_addresses(out, count_max, previous->addresses[i], name_at__stored_addresses(previous, i));
+        }
+    }
+    return !is_alone;
+}
+
+
+
+gb_err gb_engine_restore_identity(gb_engine *e, const gb_cluster_ids *ids,
+                                  const gb_stored_addresses *stored)
+{
+    GB_ASSERT(stored->counted <= stored->count);
+    e->identity.ids = *ids;
+    gb_guard_restore(e, stored->addresses, stored->count);
+
+    bool has_seeds = e->join.seed_count > 0;
+    for (uint32_t i = 0; i < stored->count; i++) {
+        gb_occupant occupant = i < stored->counted ? OCCUPANT_LOST : OCCUPANT_NONE;
+        gb_seed *seed = gb_book_remember(e, stored->addresses[i], name_at__stored_addresses(stored, i), occupant);
+        if (seed != NULL) {
+            seed->is_new = !has_seeds;
+            seed->is_optional = !has_seeds;
+        }
+    }
+    e->join.has_new_seeds = true;
+    return gb_missing_restore(e, stored->addresses, stored->counted);
+}
+
+void gb_engine_join_stored(gb_engine *e, gb_time_us now)
+{
+    if (e->join.seed_count == 0 || e->join.is_joined ||
+        (e->join.is_joining && !e->join.awaits_seeds)) {
+        return;
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        if (e->join.seeds[i].kind != ADDRESS_REMEMBERED) {
+            return;
+        }
+    }
+    for (uint32_t i = 0; i < e->join.seed_count; i++) {
+        e->join.seeds[i].is_new = false;
+        e->join.seeds[i].is_optional = false;
+    }
+    gb_engine_join_without_founding(e, now);
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/traversal/punch.c"
@@ -65939,6 +67038,17 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
                       "lower MinimumMembers",
             .delay_us = SECONDS(10),
         },
+
+    [GB_PROBLEM_MAJORITY_BLOCKED] =
+        {
+            .code = "majority_blocked",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "writes that wait for a majority fail, because it counts missing members "
+                       "that this node no longer lists",
+            .advice = "start those members, or repair the network; only if they are gone for good, "
+                      "run gofer forget --missing on one node, and remove them from the seeds",
+            .delay_us = SECONDS(15),
+        },
     [GB_PROBLEM_SYNC_STALLED] =
         {
             .code = "sync_stalled",
@@ -65957,10 +67067,11 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .severity = GB_SEVERITY_WARNING,
             .message = "this node and a peer stay apart, because they have shared values of "
                        "different clusters",
-            .advice = "if a seed's address now belongs to another cluster, remove it from the "
-                      "seeds of the old one; if a node was moved with another cluster's data "
-                      "directory, stop it and empty the directory, or remove the files cluster-id "
-                      "and addresses there to merge the values",
+            .advice =
+                "if a seed's address now belongs to another cluster, remove it from the "
+                "seeds of the old one; if a node was moved with another cluster's data "
+                "directory, stop it and move the directory aside, or remove the files cluster-id "
+                "and addresses there to merge the values",
             .quiet_us = SECONDS(60),
         },
     [GB_PROBLEM_DATA_DIRECTORY_FULL] =
@@ -65968,7 +67079,8 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "data_directory_full",
             .severity = GB_SEVERITY_ERROR,
             .message = "the disk is full; some changes are in memory only",
-            .advice = "free disk space or delete large values before you stop this node",
+            .advice = "free disk space, delete unneeded large values or run gofer backup before "
+                      "you stop this node",
         },
     [GB_PROBLEM_DATA_DIRECTORY_UNWRITABLE] =
         {
@@ -66098,10 +67210,12 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "own_values_large",
             .severity = GB_SEVERITY_WARNING,
             .message = "the members' own values take much memory on every node",
-            .advice = "delete values on the largest owners, or run gofer forget NAME for an owner "
-                      "that is gone; limit each writer with gofer config set Cluster.MaxOwnSize "
-                      "SIZE; if the size is intended, give each node a memory limit of five times "
-                      "as much",
+            .advice =
+                "delete unneeded values on the largest owners, or run gofer forget NAME for an "
+                "owner "
+                "that is gone for good; limit each writer with gofer config set Cluster.MaxOwnSize "
+                "SIZE; if the size is intended, give each node a memory limit of five times "
+                "as much",
         },
     [GB_PROBLEM_OWN_SIZE_NEAR_LIMIT] =
         {
@@ -66117,8 +67231,9 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .code = "out_of_memory",
             .severity = GB_SEVERITY_ERROR,
             .message = "this node ran out of memory, so its data may be incomplete",
-            .advice = "give the process more memory, or remove data; gofer info shows the largest "
-                      "owners, and gofer forget NAME removes one that is gone",
+            .advice = "give the process more memory, or remove unneeded data; gofer info shows the "
+                      "largest "
+                      "owners, and gofer forget NAME removes one that is gone for good",
             .quiet_us = SECONDS(120),
         },
     [GB_PROBLEM_HEARTBEAT_INTERVAL_LONG] =
@@ -73176,13 +74291,52 @@ static void check_forgettable__commands(void *user, const gb_member *member)
     *(gb_err *)user = is_gone && (member->flags & GB_MEMBER_IS_SELF) == 0 ? GB_OK : GB_EBUSY;
 }
 
+static gb_err forget_unlisted__commands(gb_node *node, void *name, gb_time_us now)
+{
+    gb_node_mark_dirty(node);
+    return gb_engine_forget(node->engine, now, *(const gb_slice *)name);
+}
+
+static gb_err forget_missing__commands(gb_node *node, void *argument, gb_time_us now)
+{
+    uint32_t *count = argument;
+    char memory[GB_MISSING_NAME_SIZE_MAX + 1];
+    for (uint32_t cursor = 0;
+         count != NULL && gb_engine_next_missing(node->engine, &cursor, memory) != NULL;) {
+        (*count)++;
+    }
+    gb_node_mark_dirty(node);
+    return gb_engine_forget_missing(node->engine, now);
+}
+
+gb_err gb_node_forget_missing(gb_node *node, uint32_t *count)
+{
+    if (count != NULL) {
+        *count = 0;
+    }
+    return gb_node_is_closed(node) ? GB_ECLOSED : gb_command_run(node, forget_missing__commands, count);
+}
+
 gb_err gb_node_forget(gb_node *node, gb_slice name)
 {
+    bool is_done;
+    return gb_bridge_forget(node, name, &is_done);
+}
+
+gb_err gb_bridge_forget(gb_node *node, gb_slice name, bool *is_done)
+{
+    *is_done = false;
     if (gb_node_is_closed(node)) {
         return GB_ECLOSED;
     }
     gb_err refusal = GB_EUNKNOWN_NODE;
     (void)gb_node_member(node, name, check_forgettable__commands, &refusal);
+    if (refusal == GB_EUNKNOWN_NODE) {
+        gb_err err = gb_command_run(node, forget_unlisted__commands, &name);
+        *is_done = err == GB_OK;
+
+        return err == GB_EBUSY ? GB_EUNKNOWN_NODE : err;
+    }
     if (refusal != GB_OK) {
         return refusal;
     }
@@ -73391,10 +74545,9 @@ static gb_err own_check_value__commands(const gb_node *node, gb_lane lane, const
     return delta->type == GB_VALUE_TOMBSTONE ? GB_ETYPE : gb_value_check(delta->type, delta->value);
 }
 
-typedef enum own_write__commands { OWN_PLAIN__commands, OWN_ORDERED__commands, OWN_TRANSIENT__commands } own_write__commands;
 
 static gb_err own_put__commands(gb_node *node, gb_lane lane, const gb_delta *delta, bool is_deletion,
-                      own_write__commands kind)
+                      uint32_t flags, gb_err_info *info)
 {
     gb_err err = own_check__commands(node, lane, delta->group, delta->key, is_deletion);
     if (err == GB_OK && !is_deletion) {
@@ -73411,9 +74564,11 @@ static gb_err own_put__commands(gb_node *node, gb_lane lane, const gb_delta *del
         .place = own_place__commands,
         .user = node,
         .key_count_max = atomic_load(&node->key_count_max),
-        .is_ordered = kind == OWN_ORDERED__commands,
-        .is_transient = kind == OWN_TRANSIENT__commands,
-        .own_size_max = atomic_load(&node->own_size_max),
+        .is_ordered = flags == GB_SET_ORDERED,
+        .is_transient = flags == GB_SET_TRANSIENT,
+        .own_size_max =
+            flags == GB_BRIDGE_SET_BEYOND_OWN_SIZE ? 0 : atomic_load(&node->own_size_max),
+        .refusal = info,
     };
     err = gb_pending_put(&node->pending, lane, record, &map);
     if (err != GB_OK) {
@@ -73424,7 +74579,7 @@ static gb_err own_put__commands(gb_node *node, gb_lane lane, const gb_delta *del
 
 gb_err gb_node_put_change(gb_node *node, const gb_delta *change)
 {
-    return own_put__commands(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, OWN_PLAIN__commands);
+    return own_put__commands(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, 0, NULL);
 }
 
 static gb_err wake_loop__commands(gb_node *node, gb_err err)
@@ -73436,35 +74591,45 @@ static gb_err wake_loop__commands(gb_node *node, gb_err err)
 }
 
 static gb_err own_set__commands(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
-                      gb_slice value, uint64_t ttl_ms, own_write__commands kind)
+                      gb_slice value, uint64_t ttl_ms, uint32_t flags, gb_err_info *info)
 {
     const gb_delta delta = {
         .type = type, .ttl_ms = ttl_ms, .group = group, .key = key, .value = value};
-    return wake_loop__commands(node, own_put__commands(node, lane, &delta, false, kind));
+    return wake_loop__commands(node, own_put__commands(node, lane, &delta, false, flags, info));
 }
 
 gb_err gb_node_set(gb_node *node, gb_lane lane, gb_slice group, gb_slice key, uint8_t type,
                    gb_slice value, uint64_t ttl_ms)
 {
-    return own_set__commands(node, lane, group, key, type, value, ttl_ms, OWN_PLAIN__commands);
+    return own_set__commands(node, lane, group, key, type, value, ttl_ms, 0, NULL);
 }
 
 gb_err gb_node_set_ordered(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
                            gb_slice value, uint64_t ttl_ms)
 {
-    return own_set__commands(node, GB_LANE_USER, group, key, type, value, ttl_ms, OWN_ORDERED__commands);
+    return own_set__commands(node, GB_LANE_USER, group, key, type, value, ttl_ms, GB_SET_ORDERED, NULL);
 }
 
 gb_err gb_node_set_transient(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
                              gb_slice value)
 {
-    return own_set__commands(node, GB_LANE_USER, group, key, type, value, 0, OWN_TRANSIENT__commands);
+    return own_set__commands(node, GB_LANE_USER, group, key, type, value, 0, GB_SET_TRANSIENT, NULL);
+}
+
+gb_err gb_node_set_with(gb_node *node, gb_slice group, gb_slice key, uint8_t type, gb_slice value,
+                        uint64_t ttl_ms, uint32_t flags, gb_err_info *info)
+{
+    bool is_valid = flags == 0 || flags == GB_SET_ORDERED ||
+                    flags == GB_BRIDGE_SET_BEYOND_OWN_SIZE ||
+                    (flags == GB_SET_TRANSIENT && ttl_ms == 0);
+    return is_valid ? own_set__commands(node, GB_LANE_USER, group, key, type, value, ttl_ms, flags, info)
+                    : GB_EINVAL;
 }
 
 gb_err gb_node_delete(gb_node *node, gb_lane lane, gb_slice group, gb_slice key)
 {
     const gb_delta delta = {.type = GB_VALUE_TOMBSTONE, .group = group, .key = key};
-    return wake_loop__commands(node, own_put__commands(node, lane, &delta, true, OWN_PLAIN__commands));
+    return wake_loop__commands(node, own_put__commands(node, lane, &delta, true, 0, NULL));
 }
 
 static gb_err change_tags__commands(gb_node *node, void *changes, gb_time_us now)
@@ -73792,6 +74957,77 @@ bool gb_node_check_token(gb_node *node, gb_slice token, bool *is_read_only)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("CHECK_DELAY_US")
+#pragma push_macro("FALL_SIZE_MIN")
+#pragma push_macro("RESIDENT_PARTS")
+#undef CHECK_DELAY_US
+#undef FALL_SIZE_MIN
+#undef RESIDENT_PARTS
+#line 1 "csrc/node/footprint.c"
+
+
+
+
+
+
+
+
+
+
+#define FALL_SIZE_MIN (2 * GB_MIB)
+
+
+#define CHECK_DELAY_US UINT64_C(8000000)
+
+#define RESIDENT_PARTS 8
+
+static bool is_worth_trimming__footprint(uint64_t freed_size)
+{
+    size_t resident_size = 0;
+    return uv_resident_set_memory(&resident_size) == 0 &&
+           freed_size >= resident_size / RESIDENT_PARTS;
+}
+
+static void follow_memory__footprint(gb_footprint *footprint, uint64_t size, gb_time_us now)
+{
+    if (size > footprint->peak_size) {
+        footprint->peak_size = size;
+        footprint->checked_size = size;
+    }
+    if (size + FALL_SIZE_MIN > footprint->checked_size) {
+        footprint->check_at = UINT64_MAX;
+    } else if (footprint->check_at == UINT64_MAX) {
+        footprint->check_at = now + CHECK_DELAY_US;
+    } else if (now >= footprint->check_at) {
+        footprint->check_at = UINT64_MAX;
+        footprint->checked_size = size;
+        uint64_t freed_size = footprint->peak_size - size;
+        if (is_worth_trimming__footprint(freed_size)) {
+            gb_os_trim_heap((size_t)freed_size);
+            footprint->peak_size = size;
+        }
+    }
+}
+
+void gb_node_follow_footprint(gb_node *node, gb_time_us now)
+{
+    GB_ASSERT_ON_LOOP(node->loop);
+    if (node->store != NULL) {
+        gb_store_follow_live_size(node->store);
+    }
+
+    if (node->allocator == gb_allocator_default()) {
+        uint64_t size;
+        uint64_t key_count;
+        gb_map_totals(node->map, &size, &key_count);
+        follow_memory__footprint(&node->footprint, size, now);
+    }
+}
+#pragma pop_macro("CHECK_DELAY_US")
+#pragma pop_macro("FALL_SIZE_MIN")
+#pragma pop_macro("RESIDENT_PARTS")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("HOOK_DELTAS_PER_FLUSH_MAX")
 #pragma push_macro("HOOK_REQUEST_SIZE_MAX")
 #pragma push_macro("HOOK_VALUE_SIZE_MAX")
@@ -74112,7 +75348,7 @@ static void dial_queued__joins(gb_node *node, gb_join__joins *join, gb_time_us n
         if (target->state != TARGET_QUEUED__joins) {
             continue;
         }
-        gb_err err = gb_engine_add_attempt(node->engine, now, address_of__joins(target));
+        gb_err err = gb_engine_add_joined(node->engine, now, address_of__joins(target));
         if (err != GB_OK) {
             return;
         }
@@ -74158,12 +75394,10 @@ static gb_err begin__joins(gb_node *node, void *argument, gb_time_us now)
         gb_engine_ensure_joining(node->engine, now);
     }
 
-    if (join->count > GB_JOIN_ATTEMPTS_MAX) {
+    if (join->count > GB_LEARNED_ADDRESSES_MAX) {
         join->first = (uint32_t)(gb_hash_mix(now) % join->count);
     }
     dial_queued__joins(node, join, now);
-
-    node->seeds_are_own = node->seeds_are_own || count > 0;
     gb_node_note_seeds(node, seeds, count, now);
     join->deadline = now + join->timeout_us;
     join->next = node->joins.first;
@@ -74330,7 +75564,7 @@ static bool advance__joins(gb_node *node, gb_join__joins *join, gb_time_us now)
         if (target->state == TARGET_ANSWERED__joins && node->joins.is_joined) {
             (void)gb_node_member(node, gb_slice_from_str(target->member), match_member__joins, target);
         } else if (target->state == TARGET_USELESS__joins) {
-            gb_engine_remove_attempt(node->engine, address_of__joins(target));
+            gb_engine_remove_joined(node->engine, address_of__joins(target));
             gb_node_mark_dirty(node);
             target->state = TARGET_FAILED__joins;
         }
@@ -74912,7 +76146,6 @@ static gb_err node_init__open(gb_node *node, const gb_node_options *options)
     node->addresses_at = UINT64_MAX;
     node->own_at = UINT64_MAX;
     node->socket_at = UINT64_MAX;
-    node->seeds_are_own = options->seed_count > 0;
     gb_node_init_conns(node);
     gb_command_list_init(&node->jobs);
     gb_command_list_init(&node->commands);
@@ -75140,28 +76373,6 @@ static gb_err node_choose_generation__open(gb_node *node, const gb_node_options 
     return node->store == NULL ? GB_OK : gb_store_write_generation(node->store, generation, info);
 }
 
-static gb_err node_add_stored_seeds__open(const gb_node *node, const gb_node_options *options,
-                                    gb_address_list *seeds)
-{
-    if (node->store == NULL || options->seed_count == 0) {
-        return GB_OK;
-    }
-    gb_slice host;
-    uint16_t port;
-    for (uint32_t i = 0; gb_store_address(node->store, i, &host, &port); i++) {
-        bool is_known = seeds->count >= GB_SEEDS_MAX;
-        for (uint32_t at = 0; at < seeds->count && !is_known; at++) {
-            is_known = seeds->addresses[at].port == port &&
-                       gb_slice_equal(seeds->addresses[at].host, host);
-        }
-        if (!is_known) {
-            seeds->addresses[seeds->count] = (gb_address){GB_SCOPE_PUBLIC, host, port};
-            seeds->count++;
-        }
-    }
-    return GB_OK;
-}
-
 static gb_err node_open_engine__open(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {
     gb_address_list *lists = gb_alloc_array(node->allocator, 2, sizeof *lists);
@@ -75171,10 +76382,6 @@ static gb_err node_open_engine__open(gb_node *node, const gb_node_options *optio
     gb_err err = gb_node_advertise(node, options, &lists[0], info);
     if (err == GB_OK) {
         err = gb_node_check_seeds(node, options->seeds, options->seed_count, &lists[1], info);
-    }
-    uint32_t given_count = lists[1].count;
-    if (err == GB_OK) {
-        err = node_add_stored_seeds__open(node, options, &lists[1]);
     }
     if (err == GB_OK) {
         gb_engine_options engine_options = {
@@ -75192,7 +76399,6 @@ static gb_err node_open_engine__open(gb_node *node, const gb_node_options *optio
             .address_count = lists[0].count,
             .seeds = lists[1].addresses,
             .seed_count = lists[1].count,
-            .hint_count = lists[1].count - given_count,
             .settings = options->settings,
             .reclaim = gb_node_reclaim,
             .reclaim_user = node,
@@ -75296,7 +76502,9 @@ static gb_err node_prepare__open(gb_node *node, const gb_node_options *options, 
     }
     if (err == GB_OK && node->store != NULL) {
         err = gb_node_restore(node, options, info);
-        gb_node_restore_identity(node);
+    }
+    if (err == GB_OK && node->store != NULL) {
+        err = gb_node_restore_identity(node, info);
     }
     if (err == GB_OK) {
         err = gb_engine_keep_config(node->engine);
@@ -75595,11 +76803,14 @@ void gb_node_use_own_limit(gb_node *node, const gb_config_entry *entries, uint32
     gb_node_follow_own_limit(node);
 }
 
-gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit)
+gb_err gb_bridge_check_own_size(gb_engine *engine, const gb_delta *write, uint64_t limit,
+                                gb_err_info *info)
 {
     const gb_map *map = gb_engine_map(engine);
     int32_t growth = gb_map_own_growth(map, write);
-    return gb_own_size_refuses(limit, (int64_t)gb_map_own_size(map), growth) ? GB_EKEYS : GB_OK;
+    int64_t size = (int64_t)gb_map_own_size(map);
+    return gb_own_size_refuses(limit, size, growth) ? gb_own_size_refusal(limit, size, growth, info)
+                                                    : GB_OK;
 }
 
 
@@ -75757,22 +76968,13 @@ void gb_node_store_generation(gb_node *node, uint64_t generation)
     }
 }
 
-static uint32_t read_stored_seeds__persist(const gb_node *node, gb_address seeds[GB_SEEDS_MAX])
+gb_err gb_node_restore_identity(gb_node *node, gb_err_info *info)
 {
-    uint32_t count = 0;
-    while (count < GB_SEEDS_MAX &&
-           gb_store_address(node->store, count, &seeds[count].host, &seeds[count].port)) {
-        seeds[count].scope = GB_SCOPE_PUBLIC;
-        count++;
-    }
-    return count;
-}
-
-void gb_node_restore_identity(gb_node *node)
-{
-    gb_address stored[GB_SEEDS_MAX];
-    gb_engine_restore_identity(node->engine, gb_store_cluster_ids(node->store), stored,
-                               read_stored_seeds__persist(node, stored));
+    gb_stored_addresses stored;
+    gb_store_read_addresses(node->store, &stored);
+    gb_err err =
+        gb_engine_restore_identity(node->engine, gb_store_cluster_ids(node->store), &stored);
+    return err == GB_OK ? GB_OK : gb_err_info_set(info, err, 0, "open node: out of memory");
 }
 
 void gb_node_store_identity(gb_node *node)
@@ -75781,78 +76983,28 @@ void gb_node_store_identity(gb_node *node)
     gb_store_set_cluster_ids(node->store, &ids);
 }
 
-size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE])
-{
-    gb_cluster_ids ids = gb_engine_ids_to_store(engine);
-    return gb_cluster_ids_encode(&ids, out).len;
-}
-
-void gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, const gb_address *addresses,
-                                uint32_t count)
-{
-    gb_cluster_ids decoded = {0};
-    (void)gb_cluster_ids_decode(ids, &decoded);
-    gb_engine_restore_identity(engine, &decoded, addresses, count);
-}
-
-void gb_node_dial_stored(gb_node *node, gb_time_us now)
-{
-    if (node->store != NULL) {
-        gb_address seeds[GB_SEEDS_MAX];
-        gb_engine_join_stored(node->engine, now, seeds, read_stored_seeds__persist(node, seeds));
-    }
-}
-
-void gb_node_use_stored_seeds(gb_node *node)
-{
-    if (node->seeds_are_own || node->store == NULL) {
-        return;
-    }
-    node->seeds_are_own = true;
-    gb_address seeds[GB_SEEDS_MAX];
-    uint32_t count = read_stored_seeds__persist(node, seeds);
-    if (count > 0) {
-        (void)gb_engine_set_seeds(node->engine, gb_now(), seeds, count);
-        gb_engine_mark_seeds_stored(node->engine);
-        gb_node_mark_dirty(node);
-    }
-}
-
 void gb_node_store_addresses(gb_node *node, gb_time_us now)
 {
-    node->addresses_at = now + (gb_time_us)GB_STORED_ADDRESSES_PAUSE_MS * 1000;
     gb_node_store_identity(node);
-    const gb_member_list *members = atomic_load(&node->members);
-    gb_buf encoded;
-    gb_buf_init(&encoded, node->allocator, 64 * GB_KIB);
-    uint32_t count = 0;
-    const gb_member *member;
-    for (uint32_t at = 0;
-         count < GB_STORED_ADDRESSES_MAX && (member = gb_member_list_next(members, &at)) != NULL;) {
-        bool is_other = (member->flags & GB_MEMBER_IS_SELF) == 0;
-        bool is_there = member->status == GB_STATUS_ALIVE || member->status == GB_STATUS_SUSPECT;
-        if (is_other && is_there && member->host.len > 0 && member->port != 0) {
-            gb_store_encode_address(&encoded, member->host, member->port);
-            count++;
-        }
-    }
-    if (count > 0) {
-        gb_store_set_addresses(node->store, &encoded, count);
-    } else {
+    gb_stored_addresses previous;
+    gb_stored_addresses next;
+    gb_store_read_addresses(node->store, &previous);
+    bool has_live_member = gb_engine_addresses_to_store(node->engine, &previous, &next);
+    gb_store_set_addresses(node->store, &next);
 
-
-        node->addresses_at = now + ADDRESSES_FIRST_US;
-    }
-    gb_buf_deinit(&encoded);
+    gb_time_us pause = (gb_time_us)GB_STORED_ADDRESSES_PAUSE_MS * 1000;
+    node->addresses_at = now + (has_live_member ? pause : ADDRESSES_FIRST_US);
 }
 #pragma pop_macro("ADDRESSES_FIRST_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("CLOCK_PAUSE_MAX_SECONDS")
 #pragma push_macro("DEFAULT_SEED_PORT")
+#pragma push_macro("MISSING_NAMES_SIZE")
 #pragma push_macro("SECOND_US")
 #undef CLOCK_PAUSE_MAX_SECONDS
 #undef DEFAULT_SEED_PORT
+#undef MISSING_NAMES_SIZE
 #undef SECOND_US
 #line 1 "csrc/node/problems.c"
 
@@ -75878,6 +77030,8 @@ void gb_node_store_addresses(gb_node *node, gb_time_us now)
 
 #define SECOND_US UINT64_C(1000000)
 #define DEFAULT_SEED_PORT 8081
+
+#define MISSING_NAMES_SIZE (GB_MISSING_NAME_SIZE_MAX + 2)
 
 #define CLOCK_PAUSE_MAX_SECONDS 60
 
@@ -76043,6 +77197,34 @@ static void check_member_types__problems(gb_node *node, uint32_t type)
     gb_free(node->allocator, misfits);
 }
 
+
+static void check_majority__problems(gb_node *node)
+{
+    node->checks.is_majority_blocked = gb_engine_is_majority_blocked(node->engine);
+    if (!node->checks.is_majority_blocked) {
+        gb_problems_resolve(&node->problems, GB_PROBLEM_MAJORITY_BLOCKED, "");
+        return;
+    }
+    char detail[MISSING_NAMES_SIZE + 32] = "";
+    size_t size = 0;
+    char memory[GB_MISSING_NAME_SIZE_MAX + 1];
+    uint32_t omitted = 0;
+    uint32_t cursor = 0;
+    for (const char *name;
+         (name = gb_engine_next_missing(node->engine, &cursor, memory)) != NULL;) {
+        if (size + 2 + strlen(name) > MISSING_NAMES_SIZE) {
+            omitted++;
+            continue;
+        }
+        size += (size_t)snprintf(detail + size, sizeof detail - size, "%s%s", size > 0 ? ", " : "",
+                                 name);
+    }
+    if (omitted > 0) {
+        (void)snprintf(detail + size, sizeof detail - size, " and %u more", (unsigned)omitted);
+    }
+    gb_problems_observe(&node->problems, GB_PROBLEM_MAJORITY_BLOCKED, "", detail);
+}
+
 static void check_members__problems(gb_node *node, gb_time_us now)
 {
     gb_problem_checks *checks = &node->checks;
@@ -76050,6 +77232,7 @@ static void check_members__problems(gb_node *node, gb_time_us now)
         uint32_t alive;
         uint32_t awaited = gb_engine_awaited_members(node->engine, &alive);
         gb_check_member_count(&node->problems, alive, awaited);
+        check_majority__problems(node);
     }
 
     if (gb_node_is_config_settled(node)) {
@@ -76225,6 +77408,14 @@ void gb_node_run_checks(gb_node *node, gb_time_us now)
     if (checks->are_addresses_due) {
         check_own_addresses__problems(node);
     }
+    if (gb_engine_take_forgetting(node->engine)) {
+        checks->members_at = now;
+        node->addresses_at = node->store != NULL ? now : node->addresses_at;
+    }
+
+    if (checks->is_majority_blocked != gb_engine_is_majority_blocked(node->engine)) {
+        checks->members_at = now;
+    }
     if (now >= checks->members_at) {
         check_members__problems(node, now);
     }
@@ -76336,6 +77527,7 @@ bool gb_bridge_publish_problems(gb_node *node)
 }
 #pragma pop_macro("CLOCK_PAUSE_MAX_SECONDS")
 #pragma pop_macro("DEFAULT_SEED_PORT")
+#pragma pop_macro("MISSING_NAMES_SIZE")
 #pragma pop_macro("SECOND_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -77206,10 +78398,11 @@ static gb_err restore_shared__restore(gb_node *node, uint64_t now_ms, gb_err_inf
             return err;
         }
         if (err != GB_OK) {
-            return gb_err_info_set(info, GB_ESTORE, 0,
-                                   "data directory %.100s: shared: cannot restore a value: %s; "
-                                   "restore this file from a backup, or remove it",
-                                   node->metrics.data_directory, gb_strerror(err));
+            return gb_err_info_set(
+                info, GB_ESTORE, 0,
+                "data directory %.100s: shared: cannot restore a value: %s; "
+                "move this file aside, and restore it from a backup or start without it",
+                node->metrics.data_directory, gb_strerror(err));
         }
     }
     return GB_OK;
@@ -77708,8 +78901,7 @@ static gb_err begin__seed_files(gb_node *node, void *argument, gb_time_us now)
     }
     node->seed_files = all;
 
-    node->seeds_are_own = true;
-    gb_node_dial_stored(node, now);
+    gb_engine_join_stored(node->engine, now);
     gb_node_apply_seed_files(node, now);
     gb_worker_submit(&all->worker);
     return GB_OK;
@@ -78248,6 +79440,83 @@ gb_err gb_node_read_shared(gb_node *node, gb_shared_stats *out)
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/node/simulated_directory.c"
+
+
+
+
+
+
+
+
+size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE])
+{
+    gb_cluster_ids ids = gb_engine_ids_to_store(engine);
+    return gb_cluster_ids_encode(&ids, out).len;
+}
+
+static void decode_addresses__simulated_directory(gb_slice bytes, gb_stored_addresses *out)
+{
+    gb_reader reader;
+    gb_reader_init(&reader, bytes);
+    out->counted = gb_reader_u8(&reader);
+    out->count = 0;
+    uint32_t count_max =
+        out->counted <= GB_STORED_ADDRESSES_MAX ? out->counted + GB_STORED_DEPARTED_MAX : 0;
+    while (reader.err == GB_OK && gb_reader_remaining(&reader) > 0 && out->count < count_max) {
+        gb_address *address = &out->addresses[out->count++];
+        address->scope = GB_SCOPE_PUBLIC;
+        address->host = gb_reader_bytes(&reader, gb_reader_u8(&reader));
+        address->port = gb_reader_be16(&reader);
+        if (out->count > out->counted) {
+            out->names[out->count - 1 - out->counted] =
+                gb_reader_bytes(&reader, gb_reader_u8(&reader));
+        }
+    }
+    if (gb_reader_finish(&reader) != GB_OK || out->counted > out->count) {
+        out->count = 0;
+        out->counted = 0;
+    }
+}
+
+size_t gb_bridge_save_addresses(const gb_engine *engine, gb_slice previous,
+                                uint8_t out[GB_BRIDGE_ADDRESSES_SIZE])
+{
+    gb_stored_addresses before;
+    gb_stored_addresses next;
+    decode_addresses__simulated_directory(previous, &before);
+    (void)gb_engine_addresses_to_store(engine, &before, &next);
+    gb_writer writer;
+    gb_writer_init(&writer, out, GB_BRIDGE_ADDRESSES_SIZE);
+    gb_writer_u8(&writer, (uint8_t)next.counted);
+    for (uint32_t i = 0; i < next.count; i++) {
+        gb_writer_u8(&writer, (uint8_t)next.addresses[i].host.len);
+        gb_writer_bytes(&writer, next.addresses[i].host);
+        gb_writer_be16(&writer, next.addresses[i].port);
+        if (i >= next.counted) {
+            gb_writer_u8(&writer, (uint8_t)next.names[i - next.counted].len);
+            gb_writer_bytes(&writer, next.names[i - next.counted]);
+        }
+    }
+    GB_ASSERT(!writer.is_overflowed);
+    return gb_writer_slice_of(&writer).len;
+}
+
+gb_err gb_bridge_restore_identity(gb_engine *engine, gb_slice ids, gb_slice addresses)
+{
+    gb_cluster_ids decoded = {0};
+    (void)gb_cluster_ids_decode(ids, &decoded);
+    gb_stored_addresses stored;
+    decode_addresses__simulated_directory(addresses, &stored);
+    return gb_engine_restore_identity(engine, &decoded, &stored);
+}
+
+gb_err gb_bridge_add_joined(gb_engine *engine, gb_time_us now, gb_address address)
+{
+    return gb_engine_add_joined(engine, now, address);
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #line 1 "csrc/node/socket_folder.c"
 
 
@@ -78567,6 +79836,7 @@ void gb_node_traversal_effect(gb_node *node, gb_effect *effect)
 
 
 
+
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -78672,15 +79942,16 @@ static void run_awaited__turn(gb_node *node, const gb_command *command, gb_time_
 
 static void run_set_seeds__turn(gb_node *node, const gb_command *command, gb_time_us now)
 {
-    if (command->as.seeds.change == GB_SEEDS_REPLACE) {
-        gb_engine_remove_attempts(node->engine);
-    } else if (command->as.seeds.change == GB_SEEDS_FOUND) {
+    const gb_address *seeds = command->as.seeds.seeds;
+    uint32_t count = command->as.seeds.count;
+    if (command->as.seeds.change == GB_SEEDS_FOUND) {
         gb_engine_allow_founding(node->engine);
     }
-    node->seeds_are_own = true;
-    gb_node_note_seeds(node, command->as.seeds.seeds, command->as.seeds.count, now);
-    if (gb_engine_set_seeds(node->engine, now, command->as.seeds.seeds, command->as.seeds.count) !=
-        GB_OK) {
+    gb_node_note_seeds(node, seeds, count, now);
+    gb_err err = command->as.seeds.change == GB_SEEDS_REPLACE
+                     ? gb_engine_set_seeds(node->engine, now, seeds, count)
+                     : gb_engine_refresh_seeds(node->engine, now, seeds, count);
+    if (err != GB_OK) {
         gb_node_notify_limit(node, GB_ENOMEM, "set seeds: out of memory");
     }
     report_own_seeds__turn(node, command, now);
@@ -78699,7 +79970,7 @@ static void run_command__turn(gb_node *node, gb_command *command, gb_time_us now
         }
         break;
     case GB_COMMAND_JOIN_STORED:
-        gb_node_dial_stored(node, now);
+        gb_engine_join_stored(node->engine, now);
         break;
     case GB_COMMAND_LEAVE:
         gb_node_drain(node, now);
@@ -78820,6 +80091,7 @@ static void node_keep_socket__turn(gb_node *node, gb_time_us now)
 
 static gb_err node_start__turn(gb_node *node)
 {
+    node->footprint.check_at = UINT64_MAX;
     gb_err err = gb_timer_open(&node->timer, node->loop, node_on_timer__turn);
     if (err == GB_OK) {
         err = gb_node_start_listener(node, &node->member_door, GB_ROLE_MEMBER);
@@ -78893,9 +80165,6 @@ static void node_observe__turn(gb_node *node, const gb_event *event)
         gb_node_store_generation(node, event->generation);
         atomic_store(&node->generation, event->generation);
         node->is_members_dirty = true;
-        break;
-    case GB_EVENT_JOINED:
-        gb_node_use_stored_seeds(node);
         break;
     case GB_EVENT_EXCHANGE:
         gb_histogram_record(&node->metrics.counts.exchanges, event->duration_us);
@@ -79065,6 +80334,7 @@ static void node_publish_stats__turn(gb_node *node, gb_time_us now)
         return;
     }
     gb_node_set_clock(node);
+    gb_node_follow_footprint(node, now);
     gb_engine_stats stats;
     gb_engine_read_stats(node->engine, &stats);
     if (pthread_mutex_trylock(&node->stats_mutex) != 0) {
@@ -79098,6 +80368,7 @@ static void node_set_timer__turn(gb_node *node, gb_time_us now)
     at = earlier(at, node->config_at);
     at = earlier(at, gb_node_checks_deadline(node));
     at = earlier(at, node->socket_at);
+    at = earlier(at, node->footprint.check_at);
     at = earlier(at, gb_inspector_deadline(&node->inspection.inspector));
     if (node->is_stats_dirty) {
         at = earlier(at, node->stats_at + STATS_AGE_MAX_US);
@@ -79181,6 +80452,9 @@ static void node_on_timer__turn(gb_timer *timer, gb_time_us now)
     }
     if (now >= node->socket_at) {
         node_keep_socket__turn(node, now);
+    }
+    if (now >= node->footprint.check_at) {
+        gb_node_follow_footprint(node, now);
     }
     gb_inspector_run(&node->inspection.inspector, now);
     gb_node_mark_dirty(node);
@@ -81731,6 +83005,7 @@ gb_err gb_event_queue_init(gb_event_queue *queue, const gb_allocator *allocator,
     atomic_init(&queue->count, 0);
     atomic_init(&queue->size, 0);
     atomic_init(&queue->lag, 0);
+    atomic_init(&queue->user_lag, 0);
     atomic_init(&queue->is_signalled, false);
     queue->entry = entry;
     queue->read_fd = -1;
@@ -81973,16 +83248,30 @@ static gb_queued_event *queue_take_spare__event_queue(gb_event_queue *queue, uin
     return queued;
 }
 
+static uint64_t events_in__event_queue(const gb_event *event)
+{
+    return is_user_gap__event_queue(event) ? event->count : 1;
+}
+
+
+static bool add_to_notice__event_queue(_Atomic uint64_t *lag, uint64_t count)
+{
+    uint64_t before = atomic_load(lag);
+    while (before != 0) {
+        if (atomic_compare_exchange_weak(lag, &before, before + count)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 
 static void queue_lag__event_queue(gb_event_queue *queue, const gb_event *event)
 {
-    uint64_t count = is_user_gap__event_queue(event) ? event->count : 1;
+    uint64_t count = events_in__event_queue(event);
     queue->has_dropped = true;
-    uint64_t lag = atomic_load(&queue->lag);
-    while (lag != 0) {
-        if (atomic_compare_exchange_weak(&queue->lag, &lag, lag + count)) {
-            return;
-        }
+    if (add_to_notice__event_queue(&queue->lag, count)) {
+        return;
     }
     gb_queued_event *queued = queue_take_spare__event_queue(queue, event->time_us);
     queue->uncounted += count;
@@ -81991,6 +83280,26 @@ static void queue_lag__event_queue(gb_event_queue *queue, const gb_event *event)
     }
     atomic_store(&queue->lag, queue->uncounted);
     queue->uncounted = 0;
+    queue_push__event_queue(queue, queued);
+}
+
+
+
+static void queue_user_lag__event_queue(gb_event_queue *queue, const gb_event *event)
+{
+    if (add_to_notice__event_queue(&queue->user_lag, events_in__event_queue(event))) {
+        return;
+    }
+    const gb_event notice = {.kind = GB_EVENT_LAGGED,
+                             .flags = GB_LAGGED_USER_EVENTS,
+                             .code = GB_EOVERLOADED,
+                             .time_us = event->time_us};
+    gb_queued_event *queued = event_copy__event_queue(queue, &notice);
+    if (queued == NULL) {
+        queue_lag__event_queue(queue, event);
+        return;
+    }
+    atomic_store(&queue->user_lag, events_in__event_queue(event));
     queue_push__event_queue(queue, queued);
 }
 
@@ -82011,10 +83320,12 @@ static bool stage_call__event_queue(gb_event_queue *queue, gb_call_backlog *back
         bare.code = event->code == GB_OK && event->payload.len > 0 ? GB_EANSWER_LOST : event->code;
         queued = event_copy__event_queue(queue, &bare);
     }
-    if (queued == NULL) {
-        queue_lag__event_queue(queue, event);
-    } else {
+    if (queued != NULL) {
         queue_push__event_queue(queue, queued);
+    } else if (is_new) {
+        queue_user_lag__event_queue(queue, event);
+    } else {
+        queue_lag__event_queue(queue, event);
     }
     return true;
 }
@@ -82110,6 +83421,15 @@ static void queue_take__event_queue(gb_event_queue *queue)
     }
 }
 
+static uint64_t take_lag__event_queue(gb_event_queue *queue, const gb_event *notice)
+{
+    if (!is_user_gap__event_queue(notice)) {
+        return atomic_exchange(&queue->lag, 0);
+    }
+    uint64_t count = atomic_exchange(&queue->user_lag, 0);
+    return count < UINT32_MAX ? count : UINT32_MAX;
+}
+
 gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
 {
     if (queue->taken == NULL) {
@@ -82139,11 +83459,9 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out)
     if (is_about_state__event_queue(&queued->event)) {
         atomic_fetch_sub(&queue->state_count, 1);
     }
-    if (queued->event.kind == GB_EVENT_LAGGED) {
 
-        if (queued->event.count == 0) {
-            queued->event.count = atomic_exchange(&queue->lag, 0);
-        }
+    if (queued->event.kind == GB_EVENT_LAGGED && queued->event.count == 0) {
+        queued->event.count = take_lag__event_queue(queue, &queued->event);
     }
     *out = &queued->event;
     return GB_OK;
@@ -82906,6 +84224,8 @@ void gb_members_release(const gb_allocator *allocator, gb_members *members)
 
 
 
+
+#include <inttypes.h>
 #include <string.h>
 
 #define TABLE_SLOTS_KEPT 128
@@ -83043,10 +84363,29 @@ static int32_t pending_growth__pending(gb_lane lane, const gb_record *record, in
     return lane == GB_LANE_USER ? gb_own_size_of(record) - size_before : 0;
 }
 
+static int64_t own_size_with_changes__pending(const gb_pending *pending)
+{
+    return (int64_t)pending->own_size + pending->applying->growth + pending->open->growth;
+}
+
 static bool exceeds_own_size__pending(const gb_pending *pending, const gb_pending_map *map, int32_t growth)
 {
-    int64_t size = (int64_t)pending->own_size + pending->applying->growth + pending->open->growth;
-    return gb_own_size_refuses(map->own_size_max, size, growth);
+    return gb_own_size_refuses(map->own_size_max, own_size_with_changes__pending(pending), growth);
+}
+
+static gb_err refuse_size__pending(const gb_pending *pending, const gb_pending_map *map, int32_t growth)
+{
+    return gb_own_size_refusal(map->own_size_max, own_size_with_changes__pending(pending), growth,
+                               map->refusal);
+}
+
+static gb_err refuse_key__pending(const gb_pending_map *map, uint64_t count, uint32_t limit)
+{
+    return gb_err_info_set(map->refusal, GB_EKEYS, 0,
+                           "this node has %" PRIu64 " keys, and the limit is %" PRIu32
+                           " (Cluster.MaxKeysPerParticipant); deleted keys count until "
+                           "TombstoneGrace has passed, and while a transfer to a member needs them",
+                           count, limit);
 }
 
 static gb_err put_locked__pending(gb_pending *pending, const pending_key__pending *key, gb_record *record,
@@ -83062,7 +84401,7 @@ static gb_err put_locked__pending(gb_pending *pending, const pending_key__pendin
         }
         int32_t growth = pending_growth__pending(key->lane, record, gb_own_size_of(waiting->record));
         if (exceeds_own_size__pending(pending, map, growth)) {
-            return GB_EKEYS;
+            return refuse_size__pending(pending, map, growth);
         }
         if (size - record_size__pending(waiting->record) > pending->size_max) {
             return GB_EFULL;
@@ -83088,11 +84427,11 @@ static gb_err put_locked__pending(gb_pending *pending, const pending_key__pendin
     int of = count_of__pending(key->lane);
     uint32_t most = of == 1 ? GB_CONFIG_KEYS_MAX : map->key_count_max;
     if (is_new && (uint64_t)pending->key_count[of] + pending->new_count[of] >= most) {
-        return GB_EKEYS;
+        return refuse_key__pending(map, (uint64_t)pending->key_count[of] + pending->new_count[of], most);
     }
     int32_t growth = pending_growth__pending(key->lane, record, size_before);
     if (exceeds_own_size__pending(pending, map, growth)) {
-        return GB_EKEYS;
+        return refuse_size__pending(pending, map, growth);
     }
     if (atomic_load(&pending->count) >= pending->count_max ||
         (size > pending->size_max && atomic_load(&pending->count) > 0)) {
@@ -84345,8 +85684,10 @@ gb_err gb_loop_close(gb_loop *loop)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("PEER_GROUPS_MAX")
+#pragma push_macro("SWEEP_BLOCK_SIZE")
 #pragma push_macro("_GNU_SOURCE")
 #undef PEER_GROUPS_MAX
+#undef SWEEP_BLOCK_SIZE
 #line 1 "csrc/runtime/loop/os.c"
 
 
@@ -84362,9 +85703,14 @@ gb_err gb_loop_close(gb_loop *loop)
 #include <netinet/tcp.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
+#ifdef __GLIBC__
+#include <malloc.h>
+#endif
 #ifndef __linux__
 #include <sys/ucred.h>
 #include <sys/un.h>
@@ -84657,7 +86003,63 @@ void gb_os_keep_loaded(void)
         (void)dlerror();
     }
 }
+
+#ifdef __linux__
+
+#define SWEEP_BLOCK_SIZE ((size_t)256 * 1024)
+
+
+__attribute__((weak, visibility("default"))) void mi_collect(bool force);
+
+
+
+static void sweep_heap__os(size_t size)
+{
+    size_t page_size = (size_t)sysconf(_SC_PAGESIZE);
+    void *latest = NULL;
+    for (size_t i = 0; i < size / SWEEP_BLOCK_SIZE; i++) {
+        uint8_t *block = malloc(SWEEP_BLOCK_SIZE);
+        if (block == NULL) {
+            break;
+        }
+        size_t skipped = -(uintptr_t)block % page_size;
+        (void)madvise(block + skipped, (SWEEP_BLOCK_SIZE - skipped) / page_size * page_size,
+                      MADV_DONTNEED);
+        memcpy(block, &latest, sizeof latest);
+        latest = block;
+    }
+    while (latest != NULL) {
+        void *block = latest;
+        memcpy(&latest, block, sizeof latest);
+        free(block);
+    }
+}
+
+#endif
+
+
+#ifdef __GLIBC__
+#pragma weak malloc_trim
+#endif
+
+void gb_os_trim_heap(size_t freed_size)
+{
+    (void)freed_size;
+#ifdef __linux__
+    if (mi_collect != NULL) {
+        mi_collect(true);
+        sweep_heap__os(freed_size);
+        mi_collect(true);
+    }
+#endif
+#ifdef __GLIBC__
+    if (malloc_trim != NULL) {
+        (void)malloc_trim(0);
+    }
+#endif
+}
 #pragma pop_macro("PEER_GROUPS_MAX")
+#pragma pop_macro("SWEEP_BLOCK_SIZE")
 #pragma pop_macro("_GNU_SOURCE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -85573,8 +86975,6 @@ void gb_map_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/delta_select.c"
 
@@ -85716,6 +87116,8 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     return GB_OK;
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/digest_select.c"
 
@@ -87055,6 +88457,18 @@ void gb_map_close(gb_map *map)
 
 
 
+
+
+#include <inttypes.h>
+
+gb_err gb_own_size_refusal(uint64_t limit, int64_t size, int32_t growth, gb_err_info *info)
+{
+    return gb_err_info_set(info, GB_EKEYS, 0,
+                           "this node's own values would have %" PRId64
+                           " bytes, but the limit is %" PRIu64
+                           " (Cluster.MaxOwnSize); raise the limit, or delete unneeded values",
+                           size + growth, limit);
+}
 
 static uint64_t lane_live_size__own_size(const gb_lane_state *lane)
 {
@@ -88794,6 +90208,156 @@ gb_time_us gb_map_expire(gb_map *map, gb_time_us now, uint32_t count_max, uint8_
 #pragma pop_macro("EXPIRE_RETRY_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#line 1 "csrc/store/addresses.c"
+
+
+
+
+#include <stdio.h>
+
+static const char *const NAMES__addresses[ADDRESS_FILE_COUNT] = {
+    [ADDRESS_FILE_DEPARTED] = "departed", [ADDRESS_FILE_COUNTED] = "addresses"};
+
+static void encode_counted__addresses(gb_buf *file, const gb_allocator *allocator,
+                           const gb_stored_addresses *stored)
+{
+    gb_buf entries;
+    gb_buf_init(&entries, allocator, SMALL_FILE_SIZE_MAX);
+    for (uint32_t i = 0; i < stored->counted; i++) {
+        gb_addresses_file_append(&entries, stored->addresses[i].host, stored->addresses[i].port);
+    }
+    if (entries.err == GB_OK) {
+        gb_addresses_file_encode(file, stored->counted, gb_buf_slice(&entries));
+    }
+    gb_buf_deinit(&entries);
+}
+
+
+static gb_err decode_file__addresses(const gb_store *store, store_address_file kind, gb_stored_addresses *out,
+                          gb_err_info *info)
+{
+    gb_slice bytes = gb_buf_slice(&store->addresses[kind]);
+    if (kind == ADDRESS_FILE_DEPARTED) {
+        return gb_departed_file_decode(bytes, out, info);
+    }
+    gb_slice entries;
+    gb_err err = gb_addresses_file_decode(bytes, &out->counted, &entries, info);
+    for (; out->count < out->counted; out->count++) {
+        gb_address *address = &out->addresses[out->count];
+        address->scope = GB_SCOPE_PUBLIC;
+        gb_addresses_file_next(&entries, &address->host, &address->port);
+    }
+    return err;
+}
+
+
+static bool set_file__addresses(gb_store *store, store_address_file kind, const gb_stored_addresses *stored)
+{
+    gb_buf file;
+    gb_buf_init(&file, store->allocator, SMALL_FILE_SIZE_MAX);
+    if (kind == ADDRESS_FILE_DEPARTED) {
+        gb_departed_file_encode(&file, stored);
+    } else {
+        encode_counted__addresses(&file, store->allocator, stored);
+    }
+    bool is_changed = file.len > 0 && file.err == GB_OK &&
+                      !gb_slice_equal(gb_buf_slice(&file), gb_buf_slice(&store->addresses[kind]));
+    if (!is_changed) {
+        gb_buf_deinit(&file);
+        return false;
+    }
+    gb_buf_deinit(&store->new_addresses[kind]);
+    store->new_addresses[kind] = file;
+    return true;
+}
+
+
+static void adopt_file__addresses(gb_store *store, store_address_file kind)
+{
+    gb_buf_deinit(&store->addresses[kind]);
+    gb_buf_init(&store->addresses[kind], store->allocator, SMALL_FILE_SIZE_MAX);
+    gb_buf_append_slice(&store->addresses[kind], gb_buf_slice(&store->new_addresses[kind]));
+}
+
+static void clear_file__addresses(gb_store *store, store_address_file kind)
+{
+    if (set_file__addresses(store, kind, &(gb_stored_addresses){0})) {
+        adopt_file__addresses(store, kind);
+    }
+}
+
+bool gb_store_encode_addresses(gb_store *store, const gb_stored_addresses *stored)
+{
+    uint32_t departed_count = stored->count - stored->counted;
+
+    bool has_counted = stored->count > 0 || store->addresses[ADDRESS_FILE_COUNTED].len > 0;
+    bool has_departed = departed_count > 0 || store->addresses[ADDRESS_FILE_DEPARTED].len > 0;
+    bool is_counted_new = has_counted && set_file__addresses(store, ADDRESS_FILE_COUNTED, stored);
+    bool is_departed_new = has_departed && set_file__addresses(store, ADDRESS_FILE_DEPARTED, stored);
+    if (is_counted_new) {
+        adopt_file__addresses(store, ADDRESS_FILE_COUNTED);
+    }
+    if (is_departed_new) {
+        adopt_file__addresses(store, ADDRESS_FILE_DEPARTED);
+    }
+    return is_counted_new || is_departed_new;
+}
+
+static gb_err load_file__addresses(gb_store *store, store_address_file kind)
+{
+    gb_buf *file = &store->addresses[kind];
+    bool is_there = false;
+    gb_err_info info;
+    gb_err err = gb_directory_read(&store->directory, NAMES__addresses[kind], file, &is_there, &info);
+    if (err == GB_OK && is_there) {
+        err = decode_file__addresses(store, kind, &(gb_stored_addresses){0}, &info);
+    }
+    if (err == GB_OK || err == GB_ENOMEM) {
+        return err;
+    }
+    (void)snprintf(store->warning, sizeof store->warning,
+                   "data directory %.100s: %.100s; ignoring the saved member addresses",
+                   store->path, info.text);
+    clear_file__addresses(store, kind);
+    return GB_OK;
+}
+
+gb_err gb_store_load_addresses(gb_store *store)
+{
+    gb_err err = load_file__addresses(store, ADDRESS_FILE_COUNTED);
+    if (err == GB_OK) {
+        err = load_file__addresses(store, ADDRESS_FILE_DEPARTED);
+    }
+
+    if (err == GB_OK && store->addresses[ADDRESS_FILE_COUNTED].len == 0 &&
+        store->addresses[ADDRESS_FILE_DEPARTED].len > 0) {
+        clear_file__addresses(store, ADDRESS_FILE_DEPARTED);
+    }
+    return err;
+}
+
+void gb_store_read_addresses(const gb_store *store, gb_stored_addresses *out)
+{
+    out->count = 0;
+    out->counted = 0;
+
+    (void)decode_file__addresses(store, ADDRESS_FILE_COUNTED, out, NULL);
+    (void)decode_file__addresses(store, ADDRESS_FILE_DEPARTED, out, NULL);
+}
+
+int gb_store_write_addresses(gb_store *store, const store_job *job)
+{
+    int status = 0;
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT && status == 0; kind++) {
+        if (job->addresses[kind].len > 0) {
+            status = gb_directory_write(&store->directory, NAMES__addresses[kind],
+                                        gb_buf_slice(&job->addresses[kind]));
+        }
+    }
+    return status;
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("SMALL_ENTRY_SIZE_MAX")
 #undef SMALL_ENTRY_SIZE_MAX
 #line 1 "csrc/store/backlog.c"
@@ -88997,9 +90561,9 @@ static gb_err backup_add_small_files__backup(struct gb_backup *backup, const gb_
     if (store->ids.count > 0) {
         gb_ids_file_encode(&backup_add__backup(backup, "cluster-id")->chunk, &store->ids);
     }
-    if (store->addresses.len > 0) {
+    if (store->addresses[ADDRESS_FILE_COUNTED].len > 0) {
         gb_buf_append_slice(&backup_add__backup(backup, "addresses")->chunk,
-                            gb_buf_slice(&store->addresses));
+                            gb_buf_slice(&store->addresses[ADDRESS_FILE_COUNTED]));
     }
     for (size_t i = 0; i < backup->count; i++) {
         backup_file__backup *file = &backup->files[i];
@@ -90038,16 +91602,19 @@ bool gb_dropped_sweep(int directory, const char *kept_name, uint64_t wall_ms)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("ADDRESSES_MAGIC")
+#pragma push_macro("DEPARTED_MAGIC")
 #pragma push_macro("FORMAT_VERSION")
 #pragma push_macro("GENERATION_MAGIC")
 #pragma push_macro("IDS_MAGIC")
 #pragma push_macro("SECTOR_SIZE")
 #undef ADDRESSES_MAGIC
+#undef DEPARTED_MAGIC
 #undef FORMAT_VERSION
 #undef GENERATION_MAGIC
 #undef IDS_MAGIC
 #undef SECTOR_SIZE
 #line 1 "csrc/store/files.c"
+
 
 
 
@@ -90071,6 +91638,7 @@ bool gb_dropped_sweep(int directory, const char *kept_name, uint64_t wall_ms)
 
 #define GENERATION_MAGIC UINT32_C(0x4742474e)
 #define ADDRESSES_MAGIC UINT32_C(0x47424144)
+#define DEPARTED_MAGIC UINT32_C(0x47424450)
 #define IDS_MAGIC UINT32_C(0x47424944)
 #define FORMAT_VERSION 1u
 #define SECTOR_SIZE 512u
@@ -90366,13 +91934,21 @@ gb_err gb_generation_decode(gb_slice bytes, gb_slice cluster, gb_slice name, uin
         return gb_err_info_set(info, GB_ESTORE, 0,
                                "generation: damaged at byte 8: invalid content");
     }
-    if (!gb_slice_equal(its_cluster, cluster) || !gb_slice_equal(its_name, name)) {
+    bool is_same_cluster = gb_slice_equal(its_cluster, cluster);
+    if (!is_same_cluster || !gb_slice_equal(its_name, name)) {
+
+        const char *advice = is_same_cluster
+                                 ? "use that name, or remove only the file generation to keep the "
+                                   "values under the new one"
+                                 : "use those names, or move the directory aside to start "
+                                   "without its values";
 
         return gb_err_info_set(
             info, GB_ESTORE, -ESRCH,
-            "generation: the directory belongs to node \"%.*s\" of cluster \"%.*s\"",
+            "generation: the directory belongs to node \"%.*s\" of cluster \"%.*s\"; %s",
             (int)(its_name.len > 80 ? 80 : its_name.len), (const char *)its_name.base,
-            (int)(its_cluster.len > 80 ? 80 : its_cluster.len), (const char *)its_cluster.base);
+            (int)(its_cluster.len > 80 ? 80 : its_cluster.len), (const char *)its_cluster.base,
+            advice);
     }
     *generation = value;
     return GB_OK;
@@ -90441,7 +92017,45 @@ void gb_addresses_file_next(gb_slice *addresses, gb_slice *host, uint16_t *port)
     *port = gb_reader_be16(&reader);
     *addresses = gb_reader_rest(&reader);
 }
+
+void gb_departed_file_encode(gb_buf *out, const gb_stored_addresses *stored)
+{
+    file_begin__files(out, DEPARTED_MAGIC);
+    for (uint32_t i = stored->counted; i < stored->count; i++) {
+        gb_addresses_file_append(out, stored->addresses[i].host, stored->addresses[i].port);
+        append_short__files(out, stored->names[i - stored->counted]);
+    }
+    file_end__files(out);
+}
+
+gb_err gb_departed_file_decode(gb_slice bytes, gb_stored_addresses *stored, gb_err_info *info)
+{
+    gb_reader reader;
+    gb_err err = file_check__files(bytes, DEPARTED_MAGIC, "departed", &reader, info);
+    if (err != GB_OK) {
+        return err;
+    }
+    bool is_valid = true;
+    uint32_t count = 0;
+    for (; is_valid && count < GB_STORED_DEPARTED_MAX && gb_reader_remaining(&reader) > 0;
+         count++) {
+        gb_address *address = &stored->addresses[stored->counted + count];
+        address->scope = GB_SCOPE_PUBLIC;
+        address->host = read_short__files(&reader);
+        address->port = gb_reader_be16(&reader);
+        gb_slice name = read_short__files(&reader);
+        stored->names[count] = name;
+        is_valid = address->host.len > 0 && address->port > 0 &&
+                   (name.len == 0 || gb_name_validate(name) == GB_OK);
+    }
+    if (!is_valid || gb_reader_finish(&reader) != GB_OK) {
+        return gb_err_info_set(info, GB_ESTORE, 0, "departed: damaged at byte 8: invalid content");
+    }
+    stored->count = stored->counted + count;
+    return GB_OK;
+}
 #pragma pop_macro("ADDRESSES_MAGIC")
+#pragma pop_macro("DEPARTED_MAGIC")
 #pragma pop_macro("FORMAT_VERSION")
 #pragma pop_macro("GENERATION_MAGIC")
 #pragma pop_macro("IDS_MAGIC")
@@ -90653,6 +92267,7 @@ int gb_inventory_add_missing(const gb_inventory *inventory, gb_buf *backlog)
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/store/job.c"
+
 
 
 
@@ -90914,10 +92529,7 @@ static int job_write_small_files__job(gb_store *store, const store_job *job)
     if (job->ids.len > 0) {
         status = gb_directory_write(&store->directory, "cluster-id", gb_buf_slice(&job->ids));
     }
-    if (job->addresses.len > 0 && status == 0) {
-        status = gb_directory_write(&store->directory, "addresses", gb_buf_slice(&job->addresses));
-    }
-    return status;
+    return status == 0 ? gb_store_write_addresses(store, job) : status;
 }
 
 
@@ -91026,8 +92638,13 @@ bool gb_store_has_work(const gb_store *store)
             return true;
         }
     }
-    return store->new_addresses.len > 0 || store->are_ids_unwritten || store->is_sync_due ||
-           store->is_sweep_due || gb_dropped_total(&store->dropped) > 0;
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        if (store->new_addresses[kind].len > 0) {
+            return true;
+        }
+    }
+    return store->are_ids_unwritten || store->is_sync_due || store->is_sweep_due ||
+           gb_dropped_total(&store->dropped) > 0;
 }
 
 static void job_prepare__job(gb_store *store, store_journal *journal)
@@ -91047,7 +92664,9 @@ static void job_prepare__job(gb_store *store, store_journal *journal)
     job->bytes = journal->buffer;
     gb_buf_init(&journal->buffer, store->allocator, GB_JOURNAL_BUFFER_MAX);
     gb_buf_init(&job->ids, store->allocator, SMALL_FILE_SIZE_MAX);
-    gb_buf_init(&job->addresses, store->allocator, SMALL_FILE_SIZE_MAX);
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        gb_buf_init(&job->addresses[kind], store->allocator, SMALL_FILE_SIZE_MAX);
+    }
 }
 
 
@@ -91068,8 +92687,10 @@ void gb_store_job_prepare(gb_store *store)
         store->are_ids_unwritten = job->ids.err != GB_OK;
         gb_buf_truncate(&job->ids, store->are_ids_unwritten ? 0 : job->ids.len);
     }
-    job->addresses = store->new_addresses;
-    gb_buf_init(&store->new_addresses, store->allocator, SMALL_FILE_SIZE_MAX);
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        job->addresses[kind] = store->new_addresses[kind];
+        gb_buf_init(&store->new_addresses[kind], store->allocator, SMALL_FILE_SIZE_MAX);
+    }
 }
 
 
@@ -91148,17 +92769,19 @@ static void job_finish__job(gb_store *store, store_journal *journal)
     if (job->has_caught_up && job->status == 0 && !journal->is_behind) {
         journal->omitted = (gb_key_filter){0};
     }
-    if (job->addresses_status != 0 && store->new_addresses.len == 0) {
-        gb_buf none = store->new_addresses;
-        store->new_addresses = job->addresses;
-        job->addresses = none;
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        if (job->addresses_status != 0 && store->new_addresses[kind].len == 0) {
+            gb_buf none = store->new_addresses[kind];
+            store->new_addresses[kind] = job->addresses[kind];
+            job->addresses[kind] = none;
+        }
+        gb_buf_deinit(&job->addresses[kind]);
     }
     gb_buf_deinit(&job->bytes);
     if (job->addresses_status != 0 && job->ids.len > 0) {
         store->are_ids_unwritten = true;
     }
     gb_buf_deinit(&job->ids);
-    gb_buf_deinit(&job->addresses);
 }
 
 void gb_store_job_finish(gb_store *store)
@@ -91423,10 +93046,11 @@ static uint64_t journal_key_hash__journal(const journal_key__journal *key)
 
 static gb_err loader_damaged__journal(const journal_loader__journal *loader, const char *what)
 {
-    return gb_err_info_set(
-        loader->info, GB_ESTORE, 0,
-        "%s: damaged at byte %" PRIu64 ": %s; restore this file from a backup, or remove it to %s",
-        formats__journal[loader->kind].name, loader->at, what, formats__journal[loader->kind].without);
+    return gb_err_info_set(loader->info, GB_ESTORE, 0,
+                           "%s: damaged at byte %" PRIu64
+                           ": %s; move this file aside, and restore it from a backup or %s",
+                           formats__journal[loader->kind].name, loader->at, what,
+                           formats__journal[loader->kind].without);
 }
 
 static gb_err loader_unreadable__journal(const journal_loader__journal *loader)
@@ -91951,6 +93575,7 @@ gb_err gb_store_open_journal(gb_store *store, store_journal *journal, gb_err_inf
 
 
 
+
 #define SNAPSHOT_PREFETCH_DISTANCE 8
 #define SNAPSHOT_CACHE_LINE_SIZE 64
 #define SNAPSHOT_PREFETCH_SIZE 512
@@ -92003,6 +93628,11 @@ static void snapshot_own__snapshot(const gb_store *store, snapshot__snapshot *s)
 {
     gb_map *map = gb_engine_map(store->engine);
     const gb_participant *self = gb_map_find(map, gb_slice_make(store->name, store->name_size));
+
+    if (self != NULL && gb_map_is_held(self, GB_LANE_USER)) {
+        s->err = GB_ENOMEM;
+        return;
+    }
     gb_record *record = self == NULL ? NULL : gb_map_first(self, GB_LANE_USER);
     for (; record != NULL; record = record->newer) {
         bool is_outdated = gb_map_waiting_get(map, GB_LANE_USER, gb_record_group(record),
@@ -92029,6 +93659,16 @@ gb_err gb_store_snapshot(const gb_store *store, gb_journal_kind kind, gb_journal
         snapshot_own__snapshot(store, &s);
     }
     return s.err;
+}
+
+uint64_t gb_store_live_size(const gb_store *store, gb_journal_kind kind)
+{
+
+    _Static_assert(offsetof(gb_record, bytes) >= GB_JOURNAL_ENTRY_FIXED_SIZE,
+                   "an own value counts at least as much as its entry takes");
+    return kind == GB_JOURNAL_SHARED
+               ? gb_shared_stored_size(store->engine, GB_JOURNAL_ENTRY_FIXED_SIZE)
+               : gb_map_own_size(gb_engine_map(store->engine));
 }
 
 
@@ -92101,6 +93741,7 @@ bool gb_journal_snapshot_encode(gb_journal_snapshot *s, gb_buf *chunk)
 
 
 
+
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -92120,29 +93761,6 @@ static gb_err store_load_generation__store(gb_store *store, gb_err_info *info)
     }
     gb_buf_deinit(&buf);
     return err;
-}
-
-
-
-static gb_err store_load_addresses__store(gb_store *store)
-{
-    bool is_there = false;
-    gb_err_info info;
-    gb_err err =
-        gb_directory_read(&store->directory, "addresses", &store->addresses, &is_there, &info);
-    if (err == GB_OK && is_there) {
-        err = gb_addresses_file_decode(gb_buf_slice(&store->addresses), &store->address_count,
-                                       &store->address_list, &info);
-    }
-    if (err == GB_OK || err == GB_ENOMEM) {
-        return err;
-    }
-    (void)snprintf(store->warning, sizeof store->warning,
-                   "data directory %.100s: %.100s; ignoring the saved member addresses",
-                   store->path, info.text);
-    gb_buf_deinit(&store->addresses);
-    gb_addresses_file_encode(&store->new_addresses, 0, gb_slice_make(NULL, 0));
-    return store->new_addresses.err;
 }
 
 
@@ -92174,8 +93792,24 @@ static gb_err store_check_restored__store(const gb_store *store, gb_err_info *in
         return GB_OK;
     }
     return gb_err_info_set(info, GB_ESTORE, 0,
-                           "gofer restore has not finished; if it was stopped, empty the directory "
-                           "and run it again");
+                           "gofer restore has not finished; if it was stopped, move the "
+                           "directory's contents aside and run it again");
+}
+
+
+static void store_name_directory__store(const gb_store *store, gb_err_info *info)
+{
+    if (info == NULL) {
+        return;
+    }
+    size_t used = strlen(info->text) + sizeof "data directory ...: ";
+    size_t room = used < sizeof info->text ? sizeof info->text - used : 0;
+    size_t size = strlen(store->path);
+    const char *shown = store->path + (size > room ? size - room : 0);
+    while (shown > store->path && ((uint8_t)*shown & 0xc0u) == 0x80u) {
+        shown++;
+    }
+    gb_err_info_wrap(info, "data directory %s%s", shown > store->path ? "..." : "", shown);
 }
 
 static gb_err store_load__store(gb_store *store, gb_err_info *info)
@@ -92193,13 +93827,13 @@ static gb_err store_load__store(gb_store *store, gb_err_info *info)
         err = store_load_ids__store(store);
     }
     if (err == GB_OK) {
-        err = store_load_addresses__store(store);
+        err = gb_store_load_addresses(store);
     }
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT && err == GB_OK; kind++) {
         err = gb_store_open_journal(store, &store->journals[kind], info);
     }
     if (err != GB_OK) {
-        gb_err_info_wrap(info, "data directory %.120s", store->path);
+        store_name_directory__store(store, info);
     }
     return err;
 }
@@ -92218,7 +93852,7 @@ static gb_err store_inspect__store(gb_store *store, gb_err_info *info)
         err = gb_store_check_journal(store, &store->journals[kind], info);
     }
     if (err != GB_OK) {
-        gb_err_info_wrap(info, "data directory %.120s", store->path);
+        store_name_directory__store(store, info);
     }
     return err;
 }
@@ -92236,8 +93870,10 @@ static gb_err store_create__store(const gb_allocator *allocator, const char *dir
     store->directory = (gb_directory){.fd = -1, .lock_fd = -1};
     gb_transients_init(&store->transients, allocator);
     gb_dropped_init(&store->dropped, allocator, GB_DROPPED_FILE_SIZE_MAX);
-    gb_buf_init(&store->addresses, allocator, SMALL_FILE_SIZE_MAX);
-    gb_buf_init(&store->new_addresses, allocator, SMALL_FILE_SIZE_MAX);
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        gb_buf_init(&store->addresses[kind], allocator, SMALL_FILE_SIZE_MAX);
+        gb_buf_init(&store->new_addresses[kind], allocator, SMALL_FILE_SIZE_MAX);
+    }
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
         store->journals[kind].kind = (gb_journal_kind)kind;
         store->journals[kind].fd = -1;
@@ -92287,8 +93923,10 @@ void gb_store_close(gb_store *store)
     gb_store_forget_loaded(store);
     gb_transients_deinit(&store->transients);
     gb_dropped_deinit(&store->dropped);
-    gb_buf_deinit(&store->addresses);
-    gb_buf_deinit(&store->new_addresses);
+    for (int kind = 0; kind < ADDRESS_FILE_COUNT; kind++) {
+        gb_buf_deinit(&store->addresses[kind]);
+        gb_buf_deinit(&store->new_addresses[kind]);
+    }
     for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
         gb_buf_deinit(&store->journals[kind].buffer);
         if (store->journals[kind].fd >= 0) {
@@ -92363,18 +94001,6 @@ void gb_store_forget_loaded(gb_store *store)
     }
 }
 
-bool gb_store_address(const gb_store *store, uint32_t position, gb_slice *host, uint16_t *port)
-{
-    if (position >= store->address_count) {
-        return false;
-    }
-    gb_slice rest = store->address_list;
-    for (uint32_t i = 0; i <= position; i++) {
-        gb_addresses_file_next(&rest, host, port);
-    }
-    return true;
-}
-
 
 
 static void store_schedule__store(gb_store *store, uint64_t pause_ms)
@@ -92423,12 +94049,26 @@ static void store_finish_drops__store(gb_store *store)
     }
 }
 
+
+static void store_replan_compactions__store(gb_store *store)
+{
+    for (int kind = 0; kind < GB_JOURNAL_KIND_COUNT; kind++) {
+        store_journal *journal = &store->journals[kind];
+        uint64_t live_size = gb_store_live_size(store, journal->kind);
+        bool is_due = journal->size >= journal->compact_at;
+        if (live_size < journal->live_size && !is_due) {
+            store_plan_compaction(journal, live_size);
+        }
+    }
+}
+
 static void on_job_done__store(void *user)
 {
     gb_store *store = user;
     const store_journal *own = &store->journals[GB_JOURNAL_OWN];
     const store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
     gb_store_job_finish(store);
+    store_replan_compactions__store(store);
     store_finish_drops__store(store);
     int result = own->status != 0 ? own->status : shared->status;
     if ((own->job.needs_rewrite || shared->job.needs_rewrite) && store->is_syncing) {
@@ -92577,6 +94217,15 @@ void gb_store_shared_changed(gb_store *store, const gb_record *record)
     store_schedule__store(store, GB_JOURNAL_SYNC_MS);
 }
 
+void gb_store_follow_live_size(gb_store *store)
+{
+
+    if (!store->worker.is_busy) {
+        store_replan_compactions__store(store);
+        store_schedule__store(store, GB_JOURNAL_SYNC_MS);
+    }
+}
+
 void gb_store_rewrite(gb_store *store)
 {
     store_journal *own = &store->journals[GB_JOURNAL_OWN];
@@ -92611,29 +94260,11 @@ void gb_store_set_cluster_ids(gb_store *store, const gb_cluster_ids *ids)
     }
 }
 
-void gb_store_encode_address(gb_buf *out, gb_slice host, uint16_t port)
+void gb_store_set_addresses(gb_store *store, const gb_stored_addresses *addresses)
 {
-    gb_addresses_file_append(out, host, port);
-}
-
-void gb_store_set_addresses(gb_store *store, const gb_buf *encoded, uint32_t count)
-{
-    gb_buf file;
-    gb_buf_init(&file, store->allocator, SMALL_FILE_SIZE_MAX);
-    gb_addresses_file_encode(&file, count, gb_buf_slice(encoded));
-    bool is_same = gb_slice_equal(gb_buf_slice(&file), gb_buf_slice(&store->addresses));
-    if (file.err != GB_OK || encoded->err != GB_OK || is_same) {
-        gb_buf_deinit(&file);
-        return;
+    if (gb_store_encode_addresses(store, addresses)) {
+        store_schedule__store(store, GB_JOURNAL_SYNC_MS);
     }
-    gb_buf_deinit(&store->new_addresses);
-    gb_buf_init(&store->new_addresses, store->allocator, SMALL_FILE_SIZE_MAX);
-    gb_buf_append_slice(&store->new_addresses, gb_buf_slice(&file));
-
-    gb_buf_deinit(&store->addresses);
-    store->addresses = file;
-    store->address_count = 0;
-    store_schedule__store(store, GB_JOURNAL_SYNC_MS);
 }
 
 gb_err gb_store_finish(gb_store *store, gb_err_info *info)
@@ -96941,12 +98572,11 @@ gb_err gb_pem_scan(gb_slice text, unsigned wanted, gb_pem_visitor visit, void *u
     if ((found & wanted) == 0 && !is_mixed) {
         return fail_missing__pem_text(text, wanted, found, info);
     }
-    return unreadable == NULL
-               ? GB_OK
-               : gb_err_info_set(
-                     info, GB_ETLS, 0,
-                     "line %u has %s; convert that part to PEM with openssl, or remove it",
-                     unreadable_line, unreadable);
+    return unreadable == NULL ? GB_OK
+                              : gb_err_info_set(info, GB_ETLS, 0,
+                                                "line %u has %s; convert that part to PEM with "
+                                                "openssl, or move it to another file",
+                                                unreadable_line, unreadable);
 }
 
 typedef struct output__pem_text {

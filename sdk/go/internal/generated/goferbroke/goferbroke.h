@@ -43,6 +43,8 @@ typedef struct gb_allocator {
 } gb_allocator;
 
 
+
+
 GB_EXTERN const gb_allocator *gb_allocator_default(void);
 
 #endif
@@ -881,6 +883,7 @@ enum {
 
 
 
+
 #define GB_LAGGED_USER_EVENTS 0x01u
 
 
@@ -1016,6 +1019,9 @@ typedef struct gb_event {
 
     uint32_t dead_count;
     uint32_t needed;
+
+
+    uint32_t departed_count;
 } gb_event;
 
 
@@ -1268,7 +1274,17 @@ GB_EXTERN void gb_engine_leave(gb_engine *engine, gb_time_us now);
 
 
 
+
 GB_EXTERN gb_err gb_engine_forget(gb_engine *engine, gb_time_us now, gb_slice name);
+
+
+
+
+GB_EXTERN bool gb_engine_is_majority_blocked(const gb_engine *engine);
+
+
+
+GB_EXTERN gb_err gb_engine_forget_missing(gb_engine *engine, gb_time_us now);
 
 
 
@@ -1735,6 +1751,9 @@ enum {
 
 
 #define GB_CALL_NEEDS_MAJORITY 0x08u
+
+
+#define GB_CALL_COUNTED_MISSING 0x10u
 
 
 typedef struct gb_call {
@@ -2576,7 +2595,12 @@ GB_EXTERN gb_err gb_node_join_through(gb_node *node, const char *addresses, uint
 GB_EXTERN gb_err gb_node_leave(gb_node *node);
 
 
+
 GB_EXTERN gb_err gb_node_forget(gb_node *node, gb_slice name);
+
+
+
+GB_EXTERN gb_err gb_node_forget_missing(gb_node *node, uint32_t *count);
 GB_EXTERN gb_err gb_node_act(gb_node *node, const gb_action *action);
 
 GB_EXTERN gb_err gb_node_configure(gb_node *node, const gb_engine_settings *settings);
@@ -2649,6 +2673,16 @@ GB_EXTERN gb_err gb_node_set_transient(gb_node *node, gb_slice group, gb_slice k
                                        gb_slice value);
 
 
+#define GB_SET_ORDERED 0x01u
+#define GB_SET_TRANSIENT 0x02u
+
+
+
+GB_EXTERN gb_err gb_node_set_with(gb_node *node, gb_slice group, gb_slice key, uint8_t type,
+                                  gb_slice value, uint64_t ttl_ms, uint32_t flags,
+                                  gb_err_info *info);
+
+
 
 
 GB_EXTERN gb_err gb_node_set_tag(gb_node *node, gb_slice key, gb_slice value);
@@ -2698,6 +2732,7 @@ GB_EXTERN bool gb_node_list_shared_prefix(gb_node *node, gb_slice group, gb_slic
 GB_EXTERN gb_err gb_node_read_shared(gb_node *node, gb_shared_stats *out);
 
 GB_EXTERN gb_err gb_node_sync_shared(gb_node *node, gb_err_info *info);
+
 
 
 
