@@ -118,7 +118,7 @@ needs large-cluster    gofer                    'python3 openssl'
 needs thousand         gofer                    python3
 needs ten-thousand     gofer                    "$namespace_packages $browser_packages bind9-dnsutils gcc"
 needs soak             gofer                    "$namespace_packages bind9-dnsutils openssl"
-needs long-use         gofer                    python3
+needs long-use         gofer                    'python3 gcc'
 needs consul           gofer                    "$namespace_packages bind9-dnsutils openssl"
 needs consul-migration gofer                    "$namespace_packages bind9-dnsutils curl jq libnginx-mod-http-js nginx-light"
 needs hummingbird      gofer                    python3

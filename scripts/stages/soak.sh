@@ -7,7 +7,7 @@ stage_soak() {
     SOAK_KEEP=${SOAK_KEEP:-${GB_NODE_LOGS:?}/run} run_suite integration $((900 * ${SOAK_CYCLES:-1})) test_soak
 }
 
-# Half an hour of joins and new keys, in which memory must level off.
+# A quarter of an hour of joins and new keys, in which the allocated bytes must stay level.
 stage_long-use() {
-    run_suite integration $((120 * ${LONG_USE_MINUTES:-30})) test_long_use
+    run_suite integration $((1800 * (1 + ${LONG_USE_SCALE:-1}))) test_long_use
 }
