@@ -316,6 +316,8 @@ void gb_os_keep_loaded(void)
 #ifdef __linux__
 
 #define SWEEP_BLOCK_SIZE ((size_t)256 * 1024)
+/* The heap also has free space that was never used, and may hand that out first. */
+#define SWEEP_EXTRA_SIZE ((size_t)64 * 1024 * 1024)
 
 /* NULL unless the host has linked mimalloc. */
 __attribute__((weak, visibility("default"))) void mi_collect(bool force);
@@ -357,7 +359,7 @@ void gb_os_trim_heap(size_t freed_size)
 #ifdef __linux__
     if (mi_collect != NULL) {
         mi_collect(true); /* takes back the blocks that other threads have freed */
-        sweep_heap(freed_size);
+        sweep_heap(freed_size + freed_size / 2 + SWEEP_EXTRA_SIZE);
         mi_collect(true);
     }
 #endif
