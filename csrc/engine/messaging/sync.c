@@ -395,14 +395,15 @@ static bool waits_by_choice(const gb_engine *e)
 }
 
 /* The dialler begins a link's first exchange, unless it has found the hashes equal. The acceptor
- * has compared them at another time, and may have found a difference. */
+ * has compared them at another time, and may have found a difference. Most links open just after
+ * the join, so a wait of a whole pause would miss the first look. */
 static void begin_missing_exchanges(gb_engine *e)
 {
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link *link = link_of(node);
         if (link_is_member(link) && !knows_versions(link) &&
-            e->now >= link->established_at + LAGGING_LOOK_PAUSE) {
+            e->now >= link->established_at + LAGGING_LOOK_PAUSE / 2) {
             gossip_begin(e, link);
         }
     }

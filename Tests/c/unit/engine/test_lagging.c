@@ -367,7 +367,7 @@ GB_TEST(lagging, a_joiner_begins_the_exchange_that_its_peer_has_omitted)
         link->versions.is_agreed = false;
     }
     world_flush(w, 1);
-    world_run(w, 2 * WORLD_S);
+    world_run(w, WORLD_S);
     expect_true(engine(w, 2)->sync.is_synced);
     world_close(w);
 }
