@@ -17,6 +17,9 @@ struct ClusterComparison {
     private static let mostJoinRetries = 120
     /// An address at which no member has answered is dialled for ten minutes.
     private static let longestRest = Duration.seconds(780)
+    /// After a stop of all members, a sync waits until each restored entry is published again. That takes whole seconds, and
+    /// their number depends on which members the keys prefer, in a new cluster too.
+    private static let longestRestore = Duration.seconds(5)
 
     private let aged: ClusterProbe
     private let new: ClusterProbe
@@ -149,7 +152,7 @@ struct ClusterComparison {
 
     private func compareRestart() {
         self.aged.simulation.tell { "*** all members restart" }
-        self.require(self.aged.restart(), asQuickAs: self.new.restart(), "restart")
+        self.require(self.aged.restart(), asQuickAs: self.new.restart(), "restart", restoreTime: Self.longestRestore)
     }
 
     private func require(_ aged: ProbeAnswers, equalTo new: ProbeAnswers, _ check: String, _ kind: Violation.Kind) {
@@ -162,10 +165,15 @@ struct ClusterComparison {
     }
 
     /// The new cluster may have fewer values, so the aged one also gets the time to transfer its own.
-    private func require(_ aged: ClusterProbe.Start, asQuickAs new: ClusterProbe.Start, _ check: String) {
+    private func require(_ aged: ClusterProbe.Start, asQuickAs new: ClusterProbe.Start, _ check: String, restoreTime: Duration = .zero) {
         let transfer = Duration.seconds(Double(aged.bytes) / Double(self.aged.simulation.options.bandwidth))
-        guard self.isEqualSoFar, aged.time > new.time * 1.5 + transfer * 2 + .milliseconds(1_500) else { return }
-        let text = "\(Self.prefix)\(check): takes \(aged.time.text), and \(new.time.text) in a new cluster"
+        let margin = transfer * 2 + .milliseconds(1_500)
+        let steps = [
+            (goal: "list all members", aged: aged.listingTime, new: new.listingTime, margin: margin),
+            (goal: "sync", aged: aged.time, new: new.time, margin: margin + restoreTime),
+        ]
+        guard self.isEqualSoFar, let late = steps.first(where: { $0.aged > $0.new * 1.5 + $0.margin }) else { return }
+        let text = "\(Self.prefix)\(check): takes \(late.aged.text) to \(late.goal), and \(late.new.text) in a new cluster"
         self.aged.simulation.violate(Violation(kind: .lag, observer: "all nodes", text: text))
     }
 }

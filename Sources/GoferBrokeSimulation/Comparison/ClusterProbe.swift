@@ -25,7 +25,9 @@ final class ClusterProbe {
 
     /// How one or more processes started.
     struct Start {
-        /// Until they were synced, and listed all members.
+        /// Until they listed all members.
+        var listingTime: Duration
+        /// Until they were synced too.
         var time: Duration
         /// The most that one of them received in that time.
         var bytes: Int
@@ -204,12 +206,16 @@ final class ClusterProbe {
     private func waitUntilReady(_ places: [NodePlace]) -> Start {
         let begin = self.simulation.now
         let count = self.simulation.running.count
-        func isReady(_ place: NodePlace) -> Bool {
-            place.engine.map { $0.isSynced && $0.members.count { $0.status == .alive } == count } ?? false
+        func wait(untilAll isReady: (EngineHandle) -> Bool) -> Duration {
+            _ = self.simulation.run(within: FaultScenario.calmBound, step: .milliseconds(100)) {
+                places.allSatisfy { $0.engine.map(isReady) ?? false }
+            }
+            return .microseconds(self.simulation.now - begin)
         }
-        _ = self.simulation.run(within: FaultScenario.calmBound, step: .milliseconds(100)) { places.allSatisfy(isReady) }
+        let listingTime = wait { engine in engine.members.count { $0.status == .alive } == count }
+        let time = wait { $0.isSynced }
         let bytes = places.compactMap { $0.engine?.statistics.bytesReceived }.max() ?? 0
-        return Start(time: .microseconds(self.simulation.now - begin), bytes: Int(bytes))
+        return Start(listingTime: listingTime, time: time, bytes: Int(bytes))
     }
 }
 
