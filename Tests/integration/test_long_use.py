@@ -143,7 +143,8 @@ class LongUse(Case):
             self.run_jobs([f"job-{number:06}-{job:02}" for job in range(JOBS_PER_BATCH)], self.use_own_data)
             wait_until(lambda: all(map(self.lists_no_job, self.nodes)), "the jobs are reaped", interval=0.1)
 
-        growth = self.measure_growth(step, first_count=12, count=30 * SCALE) / JOBS_PER_BATCH
+        # A node remembers the names of 256 reaped members.
+        growth = self.measure_growth(step, first_count=24, count=48 * SCALE) / JOBS_PER_BATCH
         print(f"soak: {growth:.1f} bytes for each join")
         self.assertLessEqual(growth, BYTES_PER_JOIN_MAX)
 

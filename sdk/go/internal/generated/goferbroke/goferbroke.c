@@ -43363,13 +43363,14 @@ static bool waits_by_choice__sync(const gb_engine *e)
 
 
 
+
 static void begin_missing_exchanges__sync(gb_engine *e)
 {
     GB_LIST_EACH(node, &e->table.links)
     {
         gb_link__link *link = link_of(node);
         if (link_is_member(link) && !knows_versions__sync(link) &&
-            e->now >= link->established_at + LAGGING_LOOK_PAUSE) {
+            e->now >= link->established_at + LAGGING_LOOK_PAUSE / 2) {
             gossip_begin(e, link);
         }
     }
@@ -85685,9 +85686,11 @@ gb_err gb_loop_close(gb_loop *loop)
 #pragma GCC diagnostic push
 #pragma push_macro("PEER_GROUPS_MAX")
 #pragma push_macro("SWEEP_BLOCK_SIZE")
+#pragma push_macro("SWEEP_EXTRA_SIZE")
 #pragma push_macro("_GNU_SOURCE")
 #undef PEER_GROUPS_MAX
 #undef SWEEP_BLOCK_SIZE
+#undef SWEEP_EXTRA_SIZE
 #line 1 "csrc/runtime/loop/os.c"
 
 
@@ -86008,6 +86011,8 @@ void gb_os_keep_loaded(void)
 
 #define SWEEP_BLOCK_SIZE ((size_t)256 * 1024)
 
+#define SWEEP_EXTRA_SIZE ((size_t)64 * 1024 * 1024)
+
 
 __attribute__((weak, visibility("default"))) void mi_collect(bool force);
 
@@ -86048,7 +86053,7 @@ void gb_os_trim_heap(size_t freed_size)
 #ifdef __linux__
     if (mi_collect != NULL) {
         mi_collect(true);
-        sweep_heap__os(freed_size);
+        sweep_heap__os(freed_size + freed_size / 2 + SWEEP_EXTRA_SIZE);
         mi_collect(true);
     }
 #endif
@@ -86060,6 +86065,7 @@ void gb_os_trim_heap(size_t freed_size)
 }
 #pragma pop_macro("PEER_GROUPS_MAX")
 #pragma pop_macro("SWEEP_BLOCK_SIZE")
+#pragma pop_macro("SWEEP_EXTRA_SIZE")
 #pragma pop_macro("_GNU_SOURCE")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
