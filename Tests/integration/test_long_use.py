@@ -112,19 +112,24 @@ class LongUse(Case):
         with Client(node.socket) as client:
             return len(self.ask(client, verb="members")["members"]) == len(self.nodes)
 
+    def count_keys(self, node: Node) -> int:
+        with Client(node.socket) as client:
+            return int(self.ask(client, verb="info")["map"]["keys"])
+
     def run_and_rest(self, step: Callable[[int], None], numbers: range) -> list[int]:
         """Returns each node's allocated bytes."""
         for number in numbers:
             next_at = time.monotonic() + 1 / STEPS_PER_SECOND_MAX
             step(number)
             time.sleep(max(0, next_at - time.monotonic()))
+        for node in self.nodes:
+            self.count_keys(node)  # A verb's first use allocates type metadata.
         time.sleep(REST_SECONDS)
         sizes = [read_allocated(node) for node in self.nodes]
         print(f"after {numbers.stop} steps: {sizes} bytes", flush=True)
         self.assertGreater(min(sizes), len(self.nodes) * FIXED_COUNT * FIXED_SIZE, "the meter misses the nodes' allocations")
         for node in self.nodes:
-            with Client(node.socket) as client:
-                self.assertLess(self.ask(client, verb="info")["map"]["keys"], HELD_KEYS_MAX)
+            self.assertLess(self.count_keys(node), HELD_KEYS_MAX)
         return sizes
 
     def measure_growth(self, step: Callable[[int], None], first_count: int, count: int) -> float:
