@@ -87,7 +87,9 @@ enum {
     GB_EVENT_CALL_DONE = 54, /* an own call has ended: call, code, count (members that succeeded),
                                 reason (its GB_CALL_… kind), duration_us (since it was started);
                                 of a request also name, generation and payload; of a receipt or a
-                                user event also dead_count and needed */
+                                user event also dead_count and needed. If no member answered,
+                                incarnation is the number of members that had left or died before
+                                this node restarted, and that it has not listed since */
     /* --- the cluster configuration (cluster_config.h) --- */
     GB_EVENT_CONFIG = 60, /* its entries have changed or are settled now: read them again. A host
                              without a configuration file gets none while there are no entries */
@@ -250,9 +252,6 @@ typedef struct gb_event {
      * docs/reference/GUARANTEES.md. */
     uint32_t dead_count;
     uint32_t needed; /* gb_call.needed, or the other members that a majority needed */
-    /* Of a call that no member answered: the members that had left or died before this node
-     * restarted, and that it has not listed since. No majority counts them. */
-    uint32_t departed_count;
 } gb_event;
 
 /* What a host's detector answers. */

@@ -229,7 +229,7 @@ package struct CallOutcome: Sendable {
         self.id = event.call
         self.member = name
         self.generation = event.generation
-        self.counts = CallCounts(dead: Int(event.dead_count), needed: Int(event.needed), departed: Int(event.departed_count))
+        self.counts = CallCounts(dead: Int(event.dead_count), needed: Int(event.needed), departed: Int(clamping: event.incarnation))
         self.counts.hasMissingMembers = event.flags & UInt32(GB_CALL_COUNTED_MISSING) != 0
         if event.code == GB_OK.rawValue {
             self.result = .success(event.payload.bytes)

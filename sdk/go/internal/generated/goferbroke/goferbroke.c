@@ -41181,7 +41181,8 @@ static void finish__outbound(gb_engine *e, gb_outbound *call, gb_err code, gb_sl
     event.count = call->success_count;
     event.dead_count = call->dead_count;
     event.needed = call->needed;
-    event.departed_count = call->success_count == 0 ? gb_book_departed_count(e) : 0;
+
+    event.incarnation = call->success_count == 0 ? gb_book_departed_count(e) : 0;
     event.reason = call->message.kind;
     event.duration_us = e->now - call->started_at;
     event.payload = payload;

@@ -858,6 +858,8 @@ enum {
 
 
 
+
+
     GB_EVENT_CONFIG = 60,
 
     GB_EVENT_CONFIG_CONFLICT = 61,
@@ -1019,9 +1021,6 @@ typedef struct gb_event {
 
     uint32_t dead_count;
     uint32_t needed;
-
-
-    uint32_t departed_count;
 } gb_event;
 
 
