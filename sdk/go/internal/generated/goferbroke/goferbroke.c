@@ -1147,7 +1147,7 @@ uint64_t gb_bridge_duplicate_bytes(const gb_engine *engine);
 #define GB_BRIDGE_IDENTITY_SIZE 64
 
 size_t gb_bridge_save_identity(const gb_engine *engine, uint8_t out[GB_BRIDGE_IDENTITY_SIZE]);
-#define GB_BRIDGE_ADDRESSES_SIZE (32 * 1024)
+#define GB_BRIDGE_ADDRESSES_SIZE 32768
 
 
 size_t gb_bridge_save_addresses(const gb_engine *engine, gb_slice previous,
