@@ -150,6 +150,16 @@ bool gb_engine_take_foreign_peer(gb_engine *e, char out[GB_NAME_SIZE_MAX + 1])
     return true;
 }
 
+bool gb_engine_take_protocol_error(gb_engine *e, gb_protocol_error *out)
+{
+    if (e->protocol_error.code == GB_OK) {
+        return false;
+    }
+    *out = e->protocol_error;
+    e->protocol_error.code = GB_OK;
+    return true;
+}
+
 bool gb_engine_dials_seed(const gb_engine *e, uint64_t id)
 {
     const gb_link *link = link_find(e, id);

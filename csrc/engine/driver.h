@@ -7,6 +7,7 @@
 #include "codec/stored_addresses.h"
 #include "engine/catalog/catalog.h"
 #include "engine/core/authorizer.h"
+#include "engine/core/protocol_error.h"
 #include "engine/core/reserved.h"
 #include "engine/traversal/tunnel.h"
 
@@ -43,6 +44,8 @@ bool gb_engine_take_forgetting(gb_engine *engine);
 /* If a connection was refused since the last call because of another cluster's data directory,
  * gives the peer's name or host. */
 bool gb_engine_take_foreign_peer(gb_engine *engine, char out[GB_NAME_SIZE_MAX + 1]);
+/* If a link to a member has ended with a protocol error since the last call, gives the latest. */
+bool gb_engine_take_protocol_error(gb_engine *engine, gb_protocol_error *out);
 /* Whether the engine has changed own or shared values since the last call in a way that no observer
  * reports, as after a revert. A data directory must then be written again. */
 bool gb_engine_take_rewrite(gb_engine *engine);

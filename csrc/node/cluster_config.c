@@ -4,9 +4,9 @@
 #include "node/cluster_config.h"
 
 #include "engine/shared/values.h"
-#include "monitor/problems/conditions.h"
 #include "node/commands.h"
 #include "node/own_size.h"
+#include "node/problems.h"
 #include "platform/alloc.h"
 #include "runtime/loop/cancel.h"
 
@@ -96,6 +96,7 @@ void gb_node_follow_settings(gb_node *node)
     if (node->detector != NULL) {
         gb_detector_follow_config(node->detector, node->engine);
     }
+    gb_node_check_settings(node);
 }
 
 void gb_node_follow_config(gb_node *node, gb_time_us now)
@@ -103,9 +104,6 @@ void gb_node_follow_config(gb_node *node, gb_time_us now)
     follow_limits(node); /* before a reader can see the entries */
     node->config_at = replace_snapshot(node) ? UINT64_MAX : now + RETRY_PAUSE_US;
     gb_node_follow_settings(node);
-    gb_engine_settings settings;
-    gb_engine_read_settings(node->engine, &settings);
-    gb_check_heartbeat_interval(&node->problems, settings.heartbeat_interval_us);
 }
 
 bool gb_node_read_config(gb_node *node, gb_config_visitor *visit, void *user)

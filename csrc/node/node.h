@@ -223,6 +223,8 @@ typedef struct gb_problem_checks {
     gb_time_us sync_at;
     gb_time_us sync_progress_at; /* gb_sync_progress_at in the latest check */
     gb_time_us pacing_at;
+    gb_time_us turn_due_at; /* when the node's timer should bring the next turn */
+    gb_pauses pauses;
     gb_time_us shared_at;
     gb_time_us shared_from_us; /* from then on, any turn checks; UINT64_MAX: no shared value yet */
     uint64_t revived_count;    /* the sum of gb_shared_doubts.revived_count */

@@ -30,6 +30,13 @@ static void on_store_changed(void *user, int before, int status)
     }
 }
 
+static void on_store_overdue(void *user, bool is_overdue)
+{
+    gb_node *node = user;
+    gb_problems_set(&node->problems, GB_PROBLEM_DATA_DIRECTORY_HUNG, "",
+                    is_overdue ? node->metrics.data_directory : NULL);
+}
+
 static void on_dropped_saved(void *user, const gb_drop_report *report)
 {
     gb_node *node = user;
@@ -41,6 +48,7 @@ gb_err gb_node_start_store(gb_node *node)
     node->addresses_at = gb_now() + ADDRESSES_FIRST_US;
     static const gb_store_hooks hooks = {.stopped = on_store_stopped,
                                          .changed = on_store_changed,
+                                         .overdue = on_store_overdue,
                                          .synced = gb_node_on_synced,
                                          .saved_dropped = on_dropped_saved};
     return gb_store_start(node->store, node->loop, node->engine, &hooks, node);

@@ -323,6 +323,7 @@ void gb_node_start_checks(gb_node *node)
     node->checks.sync_at = UINT64_MAX;
     node->checks.sync_progress_at = GB_NO_TIME;
     node->checks.pacing_at = UINT64_MAX;
+    node->checks.turn_due_at = UINT64_MAX;
     node->checks.shared_at = UINT64_MAX;
     node->checks.shared_from_us = UINT64_MAX;
     node->own_size.check_at = UINT64_MAX;
@@ -330,6 +331,7 @@ void gb_node_start_checks(gb_node *node)
     gb_shared_visit_records(node->engine, note_restored, node);
     gb_node_check_security(node, NULL);
     check_own_addresses(node);
+    gb_node_check_settings(node);
 }
 
 static bool is_default_seed(const gb_node *node, const gb_event *event)
@@ -381,12 +383,32 @@ void gb_node_check_event(gb_node *node, const gb_event *event)
     }
 }
 
+void gb_node_check_settings(gb_node *node)
+{
+    gb_engine_settings settings;
+    gb_engine_read_settings(node->engine, &settings);
+    gb_check_heartbeat_interval(&node->problems, settings.heartbeat_interval_us);
+}
+
+/* It uses the timer that the node has anyway, so it works with any failure detector or none. */
+void gb_node_check_lateness(gb_node *node, gb_time_us now)
+{
+    gb_problem_checks *checks = &node->checks;
+    if (now > checks->turn_due_at && now - checks->turn_due_at >= GB_PAUSE_MIN_US) {
+        gb_check_pause(&node->problems, &checks->pauses, checks->turn_due_at, now);
+    }
+}
+
 void gb_node_run_checks(gb_node *node, gb_time_us now)
 {
     gb_problem_checks *checks = &node->checks;
     char peer[GB_NAME_SIZE_MAX + 1];
     if (gb_engine_take_foreign_peer(node->engine, peer)) {
         gb_problems_observe(&node->problems, GB_PROBLEM_FOREIGN_DATA_DIRECTORY, peer, peer);
+    }
+    gb_protocol_error error;
+    if (gb_engine_take_protocol_error(node->engine, &error)) {
+        gb_check_protocol_error(&node->problems, &error);
     }
     char mistakes[400];
     if (gb_catalog_take_mistakes(node->engine, mistakes, sizeof mistakes)) {

@@ -14,8 +14,12 @@ void gb_node_check_security(gb_node *node, const gb_err_info *reload);
 /* Before `next` replaces the credentials. A problem is logged only when it begins, so this ends
  * those that will name other lines of the token file. */
 void gb_node_end_token_problems(gb_node *node, const gb_security *next);
+/* After the engine's settings may have changed. */
+void gb_node_check_settings(gb_node *node);
 /* The shared values have changed. It does not call the engine. */
 void gb_node_note_shared(gb_node *node);
+/* At the start of each flush, so that the answers of that flush include the result. */
+void gb_node_check_lateness(gb_node *node, gb_time_us now);
 /* Runs the checks that are due, and stages GB_EVENT_PROBLEM. */
 void gb_node_run_checks(gb_node *node, gb_time_us now);
 gb_time_us gb_node_checks_deadline(const gb_node *node);

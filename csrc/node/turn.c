@@ -573,6 +573,7 @@ static void node_set_timer(gb_node *node, gb_time_us now)
     if (node->store != NULL) {
         at = earlier(at, node->addresses_at);
     }
+    node->checks.turn_due_at = at > now ? at : now;
     gb_timer_set(&node->timer, at);
 }
 
@@ -584,6 +585,7 @@ void gb_node_flush(gb_loop_task *task)
         return;
     }
     gb_time_us now = gb_now();
+    gb_node_check_lateness(node, now);
     gb_node_start_receipts(node, now);
     for (int round = 0; round < FLUSH_ROUNDS_MAX; round++) {
         gb_node_retry_answers(node, now);

@@ -181,6 +181,9 @@
 #define GB_JOURNAL_COMPACT_MIN (64 * GB_KIB)
 #define GB_JOURNAL_SYNC_MS 100
 #define GB_JOURNAL_RETRY_MS 1000
+/* A write is overdue after this time, plus the time to write both journals again at this rate. */
+#define GB_JOURNAL_OVERDUE_MS 8000
+#define GB_JOURNAL_SLOW_BYTES_PER_MS (10 * GB_KIB)
 
 /* Copies of dropped shared values: the size of one file and of all, their number, how long they
  * stay, and how often their age is checked. */

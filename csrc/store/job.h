@@ -101,6 +101,7 @@ struct gb_store {
     void *user;
     gb_timer timer;
     gb_worker worker;
+    gb_timer overdue_timer; /* runs from the start of a job until it ends or is overdue */
     gb_transients transients;
     gb_buf new_addresses[ADDRESS_FILE_COUNT]; /* content that no job has taken yet */
     uint64_t purged_until;                    /* the latest purge that has caused a rewrite */

@@ -334,9 +334,37 @@ static void store_replan_compactions(gb_store *store)
     }
 }
 
+static void on_overdue_timer(gb_timer *timer, gb_time_us now)
+{
+    (void)now;
+    gb_store *store = GB_CONTAINER_OF(timer, gb_store, overdue_timer);
+    GB_ASSERT(store->worker.is_busy);
+    store->hooks->overdue(store->user, true);
+}
+
+static void store_watch_job(gb_store *store, gb_time_us now)
+{
+    uint64_t size = store->journals[GB_JOURNAL_OWN].size + store->journals[GB_JOURNAL_SHARED].size;
+    uint64_t allowed_ms = GB_JOURNAL_OVERDUE_MS + size / GB_JOURNAL_SLOW_BYTES_PER_MS;
+    gb_timer_set(&store->overdue_timer, now + allowed_ms * 1000);
+}
+
+static void store_unwatch_job(gb_store *store)
+{
+    if (store->is_stopped) {
+        return;
+    }
+    if (gb_heap_node_is_linked(&store->overdue_timer.node)) {
+        gb_timer_set(&store->overdue_timer, UINT64_MAX);
+    } else {
+        store->hooks->overdue(store->user, false);
+    }
+}
+
 static void on_job_done(void *user)
 {
     gb_store *store = user;
+    store_unwatch_job(store);
     const store_journal *own = &store->journals[GB_JOURNAL_OWN];
     const store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
     gb_store_job_finish(store);
@@ -376,6 +404,7 @@ static void on_store_timer(gb_timer *timer, gb_time_us now)
         return;
     }
     gb_store_job_prepare(store);
+    store_watch_job(store, now);
     gb_worker_submit(&store->worker);
 }
 
@@ -391,6 +420,9 @@ gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
     gb_err err = gb_timer_open(&store->timer, loop, on_store_timer);
     if (err == GB_OK) {
         err = gb_timer_open(&store->sweep_timer, loop, on_sweep_timer);
+    }
+    if (err == GB_OK) {
+        err = gb_timer_open(&store->overdue_timer, loop, on_overdue_timer);
     }
     if (err == GB_OK) {
         err = gb_transients_start(&store->transients, loop, gb_engine_map(engine));
@@ -410,6 +442,7 @@ void gb_store_stop(gb_store *store)
     store->is_stopped = true;
     gb_timer_close(&store->timer);
     gb_timer_close(&store->sweep_timer);
+    gb_timer_close(&store->overdue_timer);
     gb_transients_stop(&store->transients);
     gb_worker_stop(&store->worker);
 }

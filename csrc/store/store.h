@@ -77,6 +77,8 @@ typedef struct gb_store_hooks {
     void (*stopped)(void *user);
     /* A write had another result than the one before. Each is 0 or -errno. */
     void (*changed)(void *user, int before, int status);
+    /* The current write has taken far too long, or such a write has returned. */
+    void (*overdue)(void *user, bool is_overdue);
     /* The result of gb_store_sync for each journal: 0 or -errno. */
     void (*synced)(void *user, int status, int shared_status);
     /* The result for the values of one or more calls of gb_store_save_dropped. */

@@ -58,6 +58,12 @@ public struct Problem: Sendable, Hashable, CustomStringConvertible {
         public static let revocationListOutdated = Self(rawValue: "revocation_list_outdated")
         /// The node has revocation lists, but none from a CA that it knows.
         public static let revocationListUnmatched = Self(rawValue: "revocation_list_unmatched")
+        /// A write to the data directory has not returned for 10 seconds.
+        public static let dataDirectoryHung = Self(rawValue: "data_directory_hung")
+        /// In the last 2 minutes, this process was paused repeatedly or was starved of CPU time.
+        public static let repeatedPauses = Self(rawValue: "repeated_pauses")
+        /// In the last 2 minutes, a link to a member ended because one side found that the other broke the protocol.
+        public static let protocolErrors = Self(rawValue: "protocol_errors")
         /// The data directory had been used before, but had lost its journal or its shared values when the node started.
         public static let dataDirectoryIncomplete = Self(rawValue: "data_directory_incomplete")
         /// The files in the `Internal.*FilePath` keys cannot be used, so the node runs without TLS.

@@ -19,6 +19,7 @@
 #include "engine/core/base.h"
 #include "engine/core/timeline.h"
 #include "engine/core/dial_reason.h"
+#include "engine/core/protocol_error.h"
 #include "engine/core/shared_limits.h"
 #include "engine/core/slot_set.h"
 #include "platform/hash.h"
@@ -243,6 +244,7 @@ struct gb_engine {
 
     gb_engine_stats stats;
     uint64_t dials_by_reason[DIAL_REASON_COUNT];
+    gb_protocol_error protocol_error; /* see gb_engine_take_protocol_error */
 
     /* session/handshake.c */
     struct {

@@ -10,6 +10,8 @@
 #include "platform/assert.h"
 #include "platform/list.h"
 
+#include <string.h>
+
 uint32_t index_place(const gb_engine *e, uint64_t id)
 {
     uint32_t low = 0;
@@ -66,11 +68,54 @@ bool link_tell_close(gb_engine *e, gb_link *link)
     return true;
 }
 
+/* Correct members also send ERROR: for a lack of room, and to refuse a handshake after WELCOME. */
+static bool is_violation(gb_err code)
+{
+    bool is_rejection = code <= GB_EREJECTED_CLUSTER && code >= GB_EREJECTED_NETWORK;
+    return code != GB_OK && code != GB_ENOMEM && code != GB_EFULL && !is_rejection;
+}
+
+/* Only a member's link has a peer, so a port scanner or a client is never noted. */
+static void note_error(gb_engine *e, const gb_link *link, gb_error_finder finder,
+                       const gb_notice *notice)
+{
+    if (link->peer == NULL || !is_violation((gb_err)notice->code)) {
+        return;
+    }
+    gb_protocol_error *error = &e->protocol_error;
+    *error = (gb_protocol_error){
+        .code = (gb_err)notice->code,
+        .finder = finder,
+        .frame_type = finder == GB_FOUND_BY_THIS_NODE ? link->frame_type : 0,
+    };
+    gb_slice name = peer_name(e, link->peer);
+    GB_ASSERT(name.len < sizeof error->peer && notice->text.len < sizeof error->text);
+    memcpy(error->peer, name.base, name.len);
+    /* A peer's text reaches logs and terminals. */
+    for (size_t i = 0; i < notice->text.len; i++) {
+        uint8_t byte = notice->text.base[i];
+        error->text[i] = (char)(byte >= ' ' && byte <= '~' ? byte : '?');
+    }
+}
+
+void gb_link_receive_error(gb_engine *e, gb_link *link, gb_slice payload)
+{
+    gb_notice notice;
+    if (gb_notice_decode(payload, &notice) == GB_OK) {
+        note_error(e, link, GB_FOUND_BY_PEER, &notice);
+    } else {
+        notice = (gb_notice){.code = GB_EMALFORMED, .text = gb_slice_from_str("malformed ERROR")};
+        note_error(e, link, GB_FOUND_BY_THIS_NODE, &notice);
+    }
+    link_doom(link, GB_CLOSE_PROTOCOL);
+}
+
 void link_fail(gb_engine *e, gb_link *link, gb_err code, const char *text)
 {
     e->stats.protocol_errors += link->role == GB_ROLE_CLIENT ? 0 : 1;
     gb_notice notice = {.code = code, .text = gb_slice_from_str(text)};
     (void)gb_notice_encode(&link->out, GB_FRAME_ERROR, 0, &notice);
+    note_error(e, link, GB_FOUND_BY_THIS_NODE, &notice);
     link_doom(link, code == GB_ENOMEM ? GB_CLOSE_BY_US : GB_CLOSE_PROTOCOL);
     if (code == GB_ENOMEM) {
         gb_event event = event_make(e, GB_EVENT_LIMIT);

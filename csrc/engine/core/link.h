@@ -95,6 +95,7 @@ typedef struct gb_link {
     bool is_gone;    /* the driver has closed it, was told to, or never heard of it */
     uint8_t doom_cause;
     uint8_t client_flags; /* GB_CLIENT_… */
+    uint8_t frame_type;   /* of the latest frame; 0: it could not be parsed */
     uint64_t features;    /* that both sides have */
     gb_peer *peer;        /* open member links alone; NULL else */
     gb_engine *engine;
@@ -322,6 +323,8 @@ static inline void link_touch(gb_link *link)
 }
 /* The peer broke the protocol, or we ran out of memory for it: say so and close. */
 void link_fail(gb_engine *e, gb_link *link, gb_err code, const char *text);
+/* The peer has sent ERROR, with this payload. Closes the link. */
+void gb_link_receive_error(gb_engine *e, gb_link *link, gb_slice payload);
 /* Check the result of an encoder: false (and the link is closed) on an error. */
 bool link_encoded(gb_engine *e, gb_link *link, gb_err err);
 static inline bool link_is_member(const gb_link *link)

@@ -300,7 +300,7 @@ static void receive_member(gb_engine *e, gb_link *link, const gb_frame *frame)
         }
         return;
     case GB_FRAME_ERROR:
-        link_doom(link, GB_CLOSE_PROTOCOL);
+        gb_link_receive_error(e, link, frame->payload);
         return;
     case GB_FRAME_HELLO:
     case GB_FRAME_WELCOME:
@@ -431,6 +431,7 @@ void receive_bytes(gb_engine *e, gb_link *link, gb_slice bytes)
         if (err == GB_EAGAIN) {
             return;
         }
+        link->frame_type = err == GB_OK ? frame.type : 0;
         if (err != GB_OK) {
             link_fail(e, link, err, gb_strerror(err));
             return;

@@ -6,6 +6,7 @@
 
 #include <goferbroke_bridge.h>
 
+#include "engine/core/protocol_error.h"
 #include "monitor/problems/problems.h"
 #include "runtime/memory_limit.h"
 #include "store/dropped.h"
@@ -32,6 +33,7 @@ bool gb_check_use(gb_problems *problems, gb_problem_id id, uint64_t used, uint64
                   const char *what);
 /* For GB_EVENT_LINK_STALLED. */
 void gb_check_stall(gb_problems *problems, const gb_event *event);
+void gb_check_protocol_error(gb_problems *problems, const gb_protocol_error *error);
 /* `result` is that of the latest write to the data directory. */
 void gb_check_storage(gb_problems *problems, const gb_err_info *result);
 /* `awaited` is 0 once the node has seen enough members. */
@@ -58,6 +60,23 @@ static inline bool gb_is_held_back(const gb_engine_stats *stats)
 {
     return stats->is_pacing && stats->pending_count > 0;
 }
+
+/* ---- pauses.c -------------------------------------------------------------------------------- */
+
+/* A shorter delay of a timer is usual on a busy machine. */
+#define GB_PAUSE_MIN_US UINT64_C(500000)
+
+/* The pauses since the score was last zero. All fields begin as zero. */
+typedef struct gb_pauses {
+    uint64_t score_us;
+    uint64_t count;
+    uint64_t total_us;
+    gb_time_us began_at; /* of the first */
+    gb_time_us ended_at; /* of the latest */
+} gb_pauses;
+
+/* The node should have run at `from`, and did not until `until`. */
+void gb_check_pause(gb_problems *problems, gb_pauses *pauses, gb_time_us from, gb_time_us until);
 
 /* ---- own_size.c ------------------------------------------------------------------------------ */
 

@@ -100,6 +100,16 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice =
                 "check the directory's permissions and its file system before you stop this node",
         },
+    /* A write also looks overdue when the whole process was paused. The delay lets it return. */
+    [GB_PROBLEM_DATA_DIRECTORY_HUNG] =
+        {
+            .code = "data_directory_hung",
+            .severity = GB_SEVERITY_ERROR,
+            .message = "a write to the disk does not return; new changes are in memory only",
+            .advice = "check the disk, the network file system and the kernel's log before you "
+                      "stop this node",
+            .delay_us = SECONDS(2),
+        },
     [GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE] =
         {
             .code = "data_directory_incomplete",
@@ -443,6 +453,33 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .message = "links to a member stall after they open",
             .advice = "check the MTU on the path to that member: allow ICMP, clamp the TCP MSS, or "
                       "lower the interface's MTU",
+            .quiet_us = SECONDS(120),
+        },
+    [GB_PROBLEM_PROTOCOL_ERRORS] =
+        {
+            .code = "protocol_errors",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a member sent a frame that breaks the protocol, so its link was closed",
+            .advice = "check that member's version or implementation, and any proxy on the path; "
+                      "between two releases of GoferBroke this is a bug, so please report it",
+            .quiet_us = SECONDS(120),
+        },
+    [GB_PROBLEM_OWN_FRAME_REFUSED] =
+        {
+            .code = "protocol_errors",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a member closed its link, and says that this node broke the protocol",
+            .advice = "check that member's version or implementation, and any proxy on the path; "
+                      "between two releases of GoferBroke this is a bug, so please report it",
+            .quiet_us = SECONDS(120),
+        },
+    [GB_PROBLEM_REPEATED_PAUSES] =
+        {
+            .code = "repeated_pauses",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this process is paused again and again, or is starved of CPU time",
+            .advice = "check its CPU limit, the host's load and swapping, and whatever freezes "
+                      "its container or virtual machine",
             .quiet_us = SECONDS(120),
         },
     [GB_PROBLEM_DISCOVERY_FAILED] =

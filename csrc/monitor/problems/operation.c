@@ -88,6 +88,20 @@ void gb_check_stall(gb_problems *problems, const gb_event *event)
     gb_problems_observe(problems, GB_PROBLEM_LINK_STALLS, member, detail);
 }
 
+void gb_check_protocol_error(gb_problems *problems, const gb_protocol_error *error)
+{
+    char frame[32] = "";
+    if (error->frame_type != 0) {
+        (void)snprintf(frame, sizeof frame, "frame type %u, ", (unsigned)error->frame_type);
+    }
+    char detail[sizeof error->peer + sizeof error->text + 96];
+    (void)snprintf(detail, sizeof detail, "member %s, %serror %d: %s", error->peer, frame,
+                   (int)error->code, error->text);
+    gb_problem_id id = error->finder == GB_FOUND_BY_PEER ? GB_PROBLEM_OWN_FRAME_REFUSED
+                                                         : GB_PROBLEM_PROTOCOL_ERRORS;
+    gb_problems_observe(problems, id, error->peer, detail);
+}
+
 void gb_check_storage(gb_problems *problems, const gb_err_info *result)
 {
     bool is_full = result->system_code == -ENOSPC || result->system_code == -EDQUOT;

@@ -273,6 +273,64 @@ GB_TEST(conditions, each_limit_and_each_stalling_member_is_one_problem_for_2_min
     gb_problems_deinit(&p);
 }
 
+GB_TEST(conditions, the_protocol_errors_of_each_member_are_one_problem_for_2_minutes)
+{
+    gb_problems p;
+    open_virtual(t, &p);
+    gb_protocol_error error = {
+        .code = GB_EMALFORMED, .frame_type = 10, .peer = "b", .text = "malformed digest"};
+    gb_check_protocol_error(&p, &error);
+    expect_at(t, &p, 0, "protocol_errors",
+              "link was closed (member b, frame type 10, error -105: malformed digest)");
+    error.finder = GB_FOUND_BY_PEER;
+    error.frame_type = 0;
+    gb_check_protocol_error(&p, &error);
+    expect_at(t, &p, 119, "protocol_errors",
+              "this node broke the protocol (member b, error -105: malformed digest)");
+    expect_at(t, &p, 120, "", "");
+    gb_problems_deinit(&p);
+}
+
+/* Makes `count` pauses of `paused_ms`, each after `running_ms`. Returns the second of the end. */
+static uint64_t pause_often(gb_problems *problems, gb_pauses *pauses, int count,
+                            uint64_t running_ms, uint64_t paused_ms)
+{
+    for (int i = 0; i < count; i++) {
+        gb_time_us from = virtual_now + running_ms * 1000;
+        virtual_now = from + paused_ms * 1000;
+        gb_check_pause(problems, pauses, from, virtual_now);
+    }
+    return virtual_now / SECOND;
+}
+
+GB_TEST(conditions, rare_pauses_of_any_length_and_a_busy_machine_are_no_problem)
+{
+    gb_problems p;
+    gb_pauses pauses = {0};
+    open_virtual(t, &p);
+    expect_at(t, &p, pause_often(&p, &pauses, 1, 1000, 1000 * DAY), "", "");
+    expect_at(t, &p, pause_often(&p, &pauses, 100, 150000, 60000), "", "");
+    expect_at(t, &p, pause_often(&p, &pauses, 1000, 29000, 900), "", "");
+    expect_at(t, &p, pause_often(&p, &pauses, 8, 100, 800), "", "");
+    gb_problems_deinit(&p);
+}
+
+GB_TEST(conditions, repeated_pauses_and_starvation_are_a_problem_for_2_minutes)
+{
+    gb_problems p;
+    gb_pauses pauses = {0};
+    open_virtual(t, &p);
+    uint64_t end = pause_often(&p, &pauses, 2, 4000, 8000);
+    expect_at(t, &p, end + 119, "repeated_pauses", "(2 pauses took 16 of 20 s)");
+    expect_at(t, &p, end + 120, "", "");
+    /* However bad it was, five minutes later a single pause is no problem again. */
+    expect_at(t, &p, pause_often(&p, &pauses, 1000, 100, 900) + 300, "", "");
+    expect_at(t, &p, pause_often(&p, &pauses, 1, 0, 60000) + 300, "", "");
+    end = pause_often(&p, &pauses, 10, 100, 900);
+    expect_at(t, &p, end, "repeated_pauses", "(10 pauses took 9 of 9 s)");
+    gb_problems_deinit(&p);
+}
+
 GB_TEST(conditions, a_full_disk_has_its_own_code_and_ends_with_a_successful_write)
 {
     gb_problems p;
@@ -494,6 +552,21 @@ GB_TEST(problems, one_that_exists_at_the_start_is_listed_at_once_and_reported)
     gb_node *node = kit_node(&k, &options);
     expect_codes(t, node, "advertised_address_unreachable");
     expect_event(&k, node, "advertised_address_unreachable", 0);
+    expect_ok(gb_node_close(node));
+    kit_close(&k);
+}
+
+GB_TEST(problems, a_long_heartbeat_interval_in_the_own_settings_is_a_problem)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node_options options = kit_options("a");
+    options.settings.heartbeat_interval_us = 40 * SECOND;
+    gb_node *node = kit_node(&k, &options);
+    expect_event(&k, node, "heartbeat_interval_long", 0);
+    options.settings.heartbeat_interval_us = 30 * SECOND;
+    expect_ok(gb_node_configure(node, &options.settings));
+    expect_event(&k, node, "heartbeat_interval_long", GB_PROBLEM_HAS_ENDED);
     expect_ok(gb_node_close(node));
     kit_close(&k);
 }
