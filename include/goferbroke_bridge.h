@@ -148,6 +148,19 @@ uint64_t gb_bridge_token_digest(const char *salt, gb_slice token);
  * False in a named cluster, and until the node has met a member. */
 bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
 
+typedef struct gb_bridge_episodes {
+    uint32_t count;
+    uint32_t span_ms; /* since the first of them ended */
+} gb_bridge_episodes;
+
+typedef struct gb_bridge_history {
+    gb_bridge_episodes crashes;
+    gb_bridge_episodes absences;
+} gb_bridge_history;
+
+/* How often a member was gone and came back in the last five minutes. Any thread. */
+gb_bridge_history gb_bridge_read_history(gb_node *node, gb_slice name);
+
 /* The name of a reason to dial, such as "ring". Reasons count from 0; NULL after the last. */
 const char *gb_bridge_dial_reason(size_t reason);
 /* The engine's dials for that reason. Their sum is gb_engine_stats.dials. */

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 MODULE = "Sources/GoferBroke/"
 
 # A folder may use itself and those to its left.
-FOLDERS = ["Support", "Model", "Bridge", "Streams", "Cluster", "ClientProtocol", "Node", "Client"]
+FOLDERS = ["Support", "Model", "Bridge", "Streams", "Cluster", "ClientProtocol", "Diagnosis", "Node", "Client"]
 
 MODIFIERS = r"(?:(?:@\w+(?:\(\w+\))?|public|package|internal|final|indirect) )*"
 TYPE = r"struct|class|enum|protocol|actor|typealias"

@@ -60,6 +60,18 @@ private struct FixedDetector: FailureDetector {
         #expect(self.conclusion(.suspect, [.suspected], [.unreachable]) == suspect)
     }
 
+    @Test func theRecentPastIsToldWhateverTheStatusIs() {
+        var explanation = self.explanation([.suspected], [])
+        explanation.episodes = [
+            MemberEpisodes(member: "b", kind: .crash, count: 4, spanMilliseconds: 59_999),
+            MemberEpisodes(member: "b", kind: .absence, count: 1, spanMilliseconds: 60_000),
+        ]
+        let past = "It crashed and restarted 4 times in the last minute, and stopped answering and returned once in the last 2 minutes."
+        for status in [GoferBroke.Member.Status.alive, .suspect, .dead] {
+            #expect(explanation.summary(of: GoferBroke.Member(name: "b", generation: 1, status: status)).last?.hasPrefix(past) == true)
+        }
+    }
+
     @Test func reportersThatWereNotCountedAreExplained() {
         func reporters(_ status: GoferBroke.Member.Status, _ event: StoryEvent, judges: [String]) -> String {
             let report = MemberReport(name: "b", generation: 1, accusers: ["a", "c", "d"], reasons: [.crashed], judges: judges)

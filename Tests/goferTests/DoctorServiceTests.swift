@@ -38,9 +38,20 @@ private func findings(_ states: [String]) throws -> [Finding] {
         patient.instances = [
             ServiceInstance(service: "db", node: "b", host: "127.0.0.1", port: 5_432, health: .unreachable),
             ServiceInstance(service: "web", node: "a", host: nil, port: 80, health: .warning),
-            ServiceInstance(service: "web", node: "b", host: nil, port: 80, health: .failing),
+            ServiceInstance(service: "web", node: "b", host: nil, port: 80, health: .draining),
         ]
         #expect(patient.findings == [Finding.instanceUnreachable.about(["b"], "db on b has the address 127.0.0.1:5432")])
+    }
+
+    @Test func failingInstancesAreAWarningUntilTheServiceIsDown() throws {
+        var patient = try Patient()
+        patient.members.members[0].tags = ["service.web": "80"]
+        patient.members.members[1].tags = ["offline.web": "80 failing refused"]
+        patient.members.members[2].tags = ["offline.web": "80 draining"]
+        #expect(patient.brief == ["warning instance_failing b"])
+        #expect(patient.details == ["web has 1 of 3 instances failing on b (refused)"])
+        patient.members.members[0].tags = [:]
+        #expect(patient.brief == ["critical service_down b,c"])
     }
 
     @Test func aMemberIsExcusedDuringItsAnnouncedRestart() throws {

@@ -83,7 +83,7 @@ NOT_OVER_HTTP = {
 }
 ROUTES = {
     "/healthz": 200, "/readyz": 200, "/metrics": 200, "*": 200,
-    "/v1/openapi.json": 403, "/v1/prometheus-targets": 403, "/v1/prometheus-service-targets": 403,
+    "/v1/doctor": 403, "/v1/openapi.json": 403, "/v1/prometheus-targets": 403, "/v1/prometheus-service-targets": 403,
 }
 
 

@@ -11,6 +11,7 @@ import threading
 import unittest
 
 from client import Client, StreamClient
+from http_support import HTTP, fetch
 from support import CLUSTER, Case, alive, interrupt, wait_until
 from tls_support import (
     DAY,
@@ -135,7 +136,9 @@ class FaultTests(TLSCase):
         first = self.place.found("n1", "--tag", "offline.web=80 failing connection refused")
         other = self.place.join("n2", first, arguments=("--tag", "service.web=80"))
         wait_until(lambda: first.members().get("n2", {}).get("tags"), "n1 has the tags of n2")
-        expect_findings(first, {})
+        code, findings = expect_findings(first, {"instance_failing": ["n1"]})
+        self.assertEqual(code, 0)
+        self.assertEqual(findings["instance_failing"]["details"], ["web has 1 of 2 instances failing on n1 (connection refused)"])
         self.assert_exit(other.ask("tags", "delete", "service.web"), 0)
         code, findings = expect_findings(first, {"service_down": ["n1"]})
         self.assertEqual((code, findings["service_down"]["details"]), (1, ["web is failing on n1 (connection refused)"]))
@@ -185,6 +188,70 @@ class FaultTests(TLSCase):
         code, found = expect_findings(first, {"member_dead": ["n3"]})
         self.assertEqual((code, found["member_dead"]["severity"]), (1, "critical"))
         self.assertIn("`gofer forget n3`", found["member_dead"]["advice"])
+
+
+class RecentPastTests(Case):
+    def wait_for(self, nodes, name, status):
+        wait_until(lambda: all(statuses(node).get(name) == status for node in nodes), f"{name} is {status}")
+
+    def restart(self, nodes, index, number, *arguments):
+        """Ends a node with a signal, and starts it again when the others know that."""
+        old = nodes[index]
+        others = [node for node in nodes if node is not old]
+        interrupt(old, number)
+        self.wait_for(others, old.name, "dead" if number == signal.SIGKILL else "left")
+        nodes[index] = self.place.join(old.name, *others, arguments=arguments)
+        self.wait_for(others, old.name, "alive")
+
+    def test_a_crash_loop_is_named_by_the_command_and_over_http_until_the_member_leaves(self):
+        nodes = self.place.cluster(3, *HTTP)
+        for _ in range(3):
+            self.restart(nodes, 2, signal.SIGKILL)
+        for node in (nodes[0], nodes[2]):
+            self.assertEqual(expect_findings(node, {"member_crashing": ["n3"]})[0], 0)
+        wait_until(lambda: fetch(nodes[0], "/v1/doctor").json == nodes[0].ask("doctor", "--json").json, "both have the same findings")
+        self.assertRegex(nodes[0].ask("explain", "n3").output, r"It crashed and restarted 3 times in the last (\d )?minute")
+        interrupt(nodes[2])
+        expect_findings(nodes[0], {})
+
+    def test_a_member_that_is_declared_dead_again_and_again_is_named(self):
+        *others, paused = self.place.cluster(3)
+        configure(paused, PATIENT[0], "1s")
+        for _ in range(3):
+            paused.send(signal.SIGSTOP)
+            self.wait_for(others, "n3", "dead")
+            paused.send(signal.SIGCONT)
+            self.wait_for(others, "n3", "alive")
+        wait_until(lambda: doctor(paused)[1].get("member_flapping", {}).get("nodes") == ["n3"], lambda: f"n3 is named: {doctor(paused)}")
+
+    def test_routine_operations_leave_no_finding(self):
+        service = ("--service", "web=8000")
+        nodes = self.place.cluster(4, *service)
+        for index in range(4):
+            self.restart(nodes, index, signal.SIGUSR2, *service)
+        for _ in range(3):
+            self.restart(nodes, 3, signal.SIGTERM, *service)
+        self.restart(nodes, 3, signal.SIGKILL, *service)
+        self.assert_exit(nodes[1].ask("services", "drain", "web"), 0)
+        interrupt(nodes.pop(2))
+        for node in nodes:
+            expect_findings(node, {})
+
+    def test_a_restart_with_a_wrong_key_after_an_orderly_stop(self):
+        right, wrong = (("--cluster-key-file", str(replace(self.place.folder / name, SharedKey().line))) for name in ("right", "wrong"))
+        first, second = self.place.cluster(2, *right)
+        # It shares its host with the others, so only their dials to a seed can show that it is refused.
+        third = self.place.join("n3", first, second, arguments=right)
+        interrupt(second)
+        self.wait_for([first, third], "n2", "left")
+        address = ("--node-port", str(second.port), "--seed", first.address)
+        refused = self.place.launch("n2", *address, *wrong)
+        _, found = expect_findings(first, {"tls_member_refused": ["n2"]})
+        self.assertIn("shared key", found["tls_member_refused"]["details"][0])
+        interrupt(refused)
+        self.place.launch("n2", *address, *right)
+        self.wait_for([first], "n2", "alive")
+        expect_findings(first, {})
 
 
 class TLSFaultTests(TLSCase):
@@ -316,6 +383,16 @@ class NetworkTests(TopologyCase):
         self.block(hosts[2], "ip saddr 10.1.0.2")
         code, found = expect_findings(nodes[0], {"no_connection": ["n2", "n3"]})
         self.assertEqual((code, found["no_connection"]["details"]), (1, [f"between n2 at 10.1.0.2:{PORT} and n3 at 10.1.0.3:{PORT}"]))
+
+    def test_packet_loss_is_blamed_on_the_member_that_has_it(self):
+        hosts, nodes = self.lan()
+        configure(nodes[0], *PATIENT)
+        self.block(hosts[2], "meta l4proto tcp numgen random mod 100 < 40")
+
+        def blamed():
+            return doctor(nodes[0], "--timeout", "2s")[1].get("packet_loss", {}).get("nodes")
+
+        self.wait(lambda: blamed() == ["n3"], "n3 loses packets", nodes)
 
     def test_a_trace_takes_two_hops_between_nodes_without_a_link(self):
         hosts = [self.net.host("lan", f"10.1.0.{number}") for number in (1, 2, 3)]

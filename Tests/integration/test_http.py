@@ -117,6 +117,7 @@ class Basics(HTTPCase):
         self.assert_refused(fetch(node, "/v1/list?node=nobody"), 404, "nobody")
         for query, word in [
             ("get?group=g", '"key"'), ("members?x=1", '"x"'), ("wait_synced?timeout_ms=soon", "timeout_ms"), ("survey?check=2", "check"),
+            ("doctor?check=true", "timeout_ms"), ("doctor?timeout_ms=-1", "timeout_ms"),
             ("get?group=%4&key=k", "%25"), ("get?key=a&key=b", "twice"), ("members?verb=leave", "verb"),
         ]:
             self.assert_refused(fetch(node, f"/v1/{query}"), 400, word)
@@ -388,6 +389,10 @@ class Description(HTTPCase):
         ask("tags_set", tags={"service.web": "80", "offline.db": "5432 failing refused"})
         self.assertEqual(len(check("services", fetch(node, "/v1/services").json)["services"]), 2)
         ask("services", name="web")
+        diagnosis = fetch(node, "/v1/doctor?timeout_ms=60000").json
+        described = fetch(node, "/v1/openapi.json").json["paths"]["/v1/doctor"]["get"]["responses"]["200"]["content"]["application/json"]
+        jsonschema.Draft202012Validator({**described["schema"], "components": components}).validate(diagnosis)
+        self.assertIn("service_down", [finding["code"] for finding in diagnosis["findings"]])
         changes = self.stream("/v1/services_watch?name=web")[1]
         check("services_watch", next(changes), next(changes))
         ask("tags_delete", keys=["service.web"])

@@ -94,6 +94,21 @@ void gb_conn_authorized(gb_conn *conn, bool is_member_link)
     (void)atomic_fetch_add(conn_link_counter(conn), is_member_link ? 1 : 0);
 }
 
+void gb_conn_set_sample_loss(gb_conn_set *set, gb_time_us now)
+{
+    GB_LIST_EACH_SAFE(at, following, &set->conns)
+    {
+        gb_conn *conn = GB_CONTAINER_OF(at, gb_conn, in_node);
+        uv_os_fd_t fd;
+        gb_os_segments segments;
+        /* A tunnel has no descriptor. */
+        if (conn->is_member_link && conn->state == GB_CONN_OPEN &&
+            uv_fileno(&conn->uv.handle, &fd) == 0 && gb_os_count_segments(fd, &segments) == 0) {
+            gb_loss_sample(&conn->loss, segments, now);
+        }
+    }
+}
+
 static void conn_forget_link(gb_conn *conn)
 {
     if (conn->is_member_link) {

@@ -5,6 +5,7 @@
 #ifndef GB_TRANSPORT_NET_CONN_H
 #define GB_TRANSPORT_NET_CONN_H
 
+#include "net/loss.h"
 #include "platform/hash_map.h"
 #include "runtime/loop/loop.h"
 #include "tls/security.h"
@@ -124,6 +125,7 @@ typedef struct gb_conn {
     gb_timer timer;          /* of the dial, then of the draining */
     uint64_t read_turn;
     size_t read_size; /* in that turn */
+    gb_loss_meter loss;
     struct gb_dial *dial;
     struct gb_guard *guard; /* NULL: no security options apply to it */
 } gb_conn;
@@ -135,6 +137,9 @@ void gb_conn_set_deinit(gb_conn_set *set);
 
 /* The connections without admitted clients and unauthenticated guards, which have other bounds. */
 uint32_t gb_conn_set_load(const gb_conn_set *set);
+
+/* Updates `loss` of each link to a member. Call it every GB_LOSS_PERIOD_US. */
+void gb_conn_set_sample_loss(gb_conn_set *set, gb_time_us now);
 
 /* A listener has accepted `fd` (taken, also on failure) from `peer`. */
 void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct sockaddr_storage *peer);

@@ -40,8 +40,32 @@ static bool is_host_stalled(const gb_node *node, gb_time_us now)
     return node->inspection.has_host_detector && since != 0 && now > since + HOST_STALL_US;
 }
 
+void gb_node_sample_links(gb_node *node, gb_time_us now)
+{
+    if (now >= node->inspection.loss_due_at) {
+        node->inspection.loss_due_at = now + GB_LOSS_PERIOD_US;
+        gb_conn_set_sample_loss(&node->net, now);
+    }
+}
+
+gb_bridge_history gb_bridge_read_history(gb_node *node, gb_slice name)
+{
+    if (gb_node_is_inherited(node)) {
+        return (gb_bridge_history){.crashes = {0}};
+    }
+    (void)pthread_mutex_lock(&node->history_mutex);
+    gb_bridge_history history = gb_episodes_read(&node->history, name, gb_now());
+    (void)pthread_mutex_unlock(&node->history_mutex);
+    return history;
+}
+
 bool gb_node_inspect(gb_node *node, const gb_event *event)
 {
+    if (event->kind == GB_EVENT_MEMBER) {
+        (void)pthread_mutex_lock(&node->history_mutex);
+        gb_episodes_note(&node->history, event);
+        (void)pthread_mutex_unlock(&node->history_mutex);
+    }
     bool is_reserved = gb_event_is_reserved(event);
     if (!is_reserved && event->kind != GB_EVENT_TRACE) {
         return false;

@@ -9,5 +9,7 @@
 void gb_node_open_inspector(gb_node *node, const gb_node_options *options);
 /* Gives an event to the inspector. Returns true if the event is not for the host. */
 bool gb_node_inspect(gb_node *node, const gb_event *event);
+/* Call it in each turn. It needs no timer, because a node with links has heartbeats. */
+void gb_node_sample_links(gb_node *node, gb_time_us now);
 
 #endif

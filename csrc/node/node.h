@@ -8,7 +8,9 @@
 #include <goferbroke_bridge.h>
 
 #include "runtime/handoff/epoch.h"
+#include "monitor/inspect/episodes.h"
 #include "monitor/inspect/inspector.h"
+#include "monitor/inspect/refused.h"
 #include "monitor/metrics/counts.h"
 #include "monitor/metrics/health.h"
 #include "net/interfaces.h"
@@ -176,6 +178,8 @@ typedef struct gb_node_inspection {
     gb_time_us started_at;
     int64_t started_ms; /* since 1970 */
     bool has_host_detector;
+    gb_refused refused;
+    gb_time_us loss_due_at; /* from then on, any turn samples the links */
 } gb_node_inspection;
 
 typedef struct gb_node_metrics_state {
@@ -311,6 +315,8 @@ struct gb_node {
     gb_sync_state sync;
     gb_node_calls calls;
     gb_health health;
+    pthread_mutex_t history_mutex; /* the loop holds it to change `history`, others to read it */
+    gb_episodes history;
     gb_node_metrics_state metrics;
     gb_node_security security;
     gb_node_hook hook;

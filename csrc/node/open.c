@@ -141,6 +141,8 @@ static gb_err node_init(gb_node *node, const gb_node_options *options)
     gb_problems_init(&node->problems, node->allocator);
     (void)pthread_mutex_init(&node->command_mutex, NULL);
     (void)pthread_mutex_init(&node->stats_mutex, NULL);
+    (void)pthread_mutex_init(&node->history_mutex, NULL);
+    node->history = (gb_episodes){.allocator = node->allocator};
     return GB_OK;
 }
 
@@ -196,6 +198,8 @@ static gb_err node_deinit(gb_node *node, gb_err_info *info)
     gb_problems_deinit(&node->problems);
     (void)pthread_mutex_destroy(&node->command_mutex);
     (void)pthread_mutex_destroy(&node->stats_mutex);
+    (void)pthread_mutex_destroy(&node->history_mutex);
+    gb_episodes_deinit(&node->history);
     gb_node_unlink_socket(node);
     close_door(&node->member_door);
     close_door(&node->client_door);

@@ -5,6 +5,7 @@
 
 #include <goferbroke/version.h>
 
+#include "engine/driver.h"
 #include "net/address.h"
 #include "node/problems.h"
 #include "runtime/handoff/member_snapshot.h"
@@ -272,7 +273,14 @@ static bool is_linked(const void *user, const gb_member_outline *member)
     return member->is_linked;
 }
 
-static void write_links(gb_node *node, gb_json_writer *w)
+static bool is_link_lossy(const gb_node *node, const gb_member *member, gb_time_us now)
+{
+    uint64_t link = gb_engine_link_to(node->engine, member->name, member->generation);
+    const gb_conn *conn = link == 0 ? NULL : gb_conn_find(&node->net, link);
+    return conn != NULL && gb_loss_is_high(&conn->loss, now);
+}
+
+static void write_links(gb_node *node, gb_json_writer *w, gb_time_us now)
 {
     gb_members *linked;
     if (gb_members_open_matching(node->allocator, node->engine, is_linked, NULL, &linked) !=
@@ -297,6 +305,9 @@ static void write_links(gb_node *node, gb_json_writer *w)
             gb_json_put_uint(w, "round_trip_us", health.round_trip_us);
         }
         gb_json_put_millionths(w, "phi", (uint64_t)health.phi_milli * 1000);
+        if (is_link_lossy(node, member, now)) {
+            gb_json_put_bool(w, "lossy", true);
+        }
         gb_json_close(w, '}');
         count++;
     }
@@ -334,7 +345,9 @@ void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now)
     write_security(node, w);
     write_network(node, w);
     gb_json_close(w, '}');
-    write_links(node, w);
+    write_links(node, w, now);
+    gb_episodes_write(&node->history, w, now);
+    gb_refused_write(&node->inspection.refused, w, now);
     int64_t clock_ms = wall_clock_ms();
     gb_json_put_uint(w, "clock_ms", clock_ms < 0 ? 0 : (uint64_t)clock_ms);
 }

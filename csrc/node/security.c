@@ -37,6 +37,7 @@ void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal)
         return; /* a test dial of a survey, whose answer reports it */
     }
     gb_time_us now = gb_now();
+    gb_refused_note(&node->inspection.refused, refusal, now);
     gb_time_us paid_until = state->reports_paid_until > now ? state->reports_paid_until : now;
     if (paid_until + REFUSAL_INTERVAL_US > now + REFUSAL_BURST * REFUSAL_INTERVAL_US) {
         state->unreported++;

@@ -621,6 +621,7 @@ void gb_node_flush(gb_loop_task *task)
         gb_event_queue_settle(&node->events, was_behind, now);
     }
     gb_node_run_checks(node, now);
+    gb_node_sample_links(node, now);
     gb_event_queue_publish(&node->events);
     node->reclaim_at = gb_epoch_collect(&node->epoch, GB_RECLAIMS_PER_TURN_MAX)
                            ? UINT64_MAX

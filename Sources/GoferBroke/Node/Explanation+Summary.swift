@@ -29,10 +29,21 @@ extension Explanation {
         let connection = member.links > 0 ? "this node is connected to it" : "this node has no direct connection to it"
         var lines = ["\(member.name) is alive: no member suspects it, and \(connection)"]
         let suspected = self.when { $0 == .suspected }
-        if !suspected.isEmpty {
-            lines.append("It was last suspected\(suspected), and has recovered.")
+        if let past = self.recentPast {
+            lines.append(past)
+        } else if !suspected.isEmpty {
+            lines.append("It was last suspected\(suspected).")
         }
         return lines
+    }
+
+    private var recentPast: String? {
+        self.episodes.isEmpty ? nil : "It \(self.episodes.map(\.phrase).joined(separator: ", and "))."
+    }
+
+    /// Puts the recent past before a last line, so that the summary keeps its three lines.
+    private func afterRecentPast(_ line: String) -> String {
+        self.recentPast.map { "\($0) \(line)" } ?? line
     }
 
     private func suspectSummary(_ member: Member) -> [String] {
@@ -51,7 +62,7 @@ extension Explanation {
             conclusion += "; the suspicion began\(since)"
         }
         let outlook = "It will be declared dead if a majority of its observers report it and it does not refute them in time."
-        return [conclusion] + Self.reported(by: reporters) + [outlook]
+        return [conclusion] + Self.reported(by: reporters) + [self.afterRecentPast(self.tlsCause ?? outlook)]
     }
 
     private func deadSummary(_ member: Member) -> [String] {
@@ -75,7 +86,7 @@ extension Explanation {
         case (.heldForDead?, let ago?): cause = "it had already been declared dead when this node first heard of it \(ago)"
         default: break
         }
-        return ["\(member.name) is dead: \(cause)"] + self.reporters(ofDeath: death?.event) + [hint]
+        return ["\(member.name) is dead: \(cause)"] + self.reporters(ofDeath: death?.event) + [self.afterRecentPast(self.tlsCause ?? hint)]
     }
 
     /// The most specific reason among the current suspicion reports.

@@ -11,6 +11,10 @@ package struct Explanation: Sendable {
     let story: [StoryEntry]
     let facts: [ReachabilityFact]
     let localHealth: Int
+    /// From the core of a real node, which remembers more of them than fit into `story`.
+    package var episodes: [MemberEpisodes] = []
+    /// Why TLS keeps this node from a member that is suspect or dead. It takes the place of the usual advice.
+    var tlsCause: String?
 
     package init(of name: String, by detector: any FailureDetector, at now: DetectorTime) {
         self.now = now

@@ -59,14 +59,23 @@ extension GossipNode {
     /// observers reported this 14 s ago`. The wording may change between releases.
     public func explainSummary(_ name: String) -> [String] {
         guard let member = self.member(named: name) else { return [] }
-        return self.detector.explanation(of: name).summary(of: member)
+        return self.explanation(of: member).summary(of: member)
     }
 
     /// The lines of ``explainSummary(_:)``, followed by the member's details and the failure detector's history of it, oldest entry
     /// first. Empty if the name is not known.
     public func explain(_ name: String) -> [String] {
         guard let member = self.member(named: name) else { return [] }
-        return self.detector.explanation(of: name).lines(of: member)
+        return self.explanation(of: member).lines(of: member)
+    }
+
+    private func explanation(of member: Member) -> Explanation {
+        var explanation = self.detector.explanation(of: member.name)
+        explanation.episodes = self.handle.episodes(of: member.name)
+        if member.status == .suspect || member.status == .dead, self.security.mode != .off {
+            explanation.tlsCause = TLSDiagnosis(survey: Survey(), security: self.clientSecurity()).explanation(ofSilence: member.name)
+        }
+        return explanation
     }
 
     // MARK: Configuration

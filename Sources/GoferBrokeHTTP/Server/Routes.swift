@@ -59,6 +59,8 @@ struct Site: Sendable {
         routes["/metrics"] = Route(.probe, .task { _ in await metrics.response() })
         routes["/v1/prometheus-targets"] = Route(.read, .task { PrometheusTargets.response(to: $0, on: node) })
         routes["/v1/prometheus-service-targets"] = Route(.read, .task { PrometheusTargets.serviceResponse(to: $0, on: node) })
+        let doctor = DoctorRoute(node: node)
+        routes["/v1/doctor"] = Route(.read, .task { await doctor.response(to: $0) })
         routes["/v1/openapi.json"] = Route(.read, .immediate { _ in HTTPResponse(json: EmbeddedFiles.openapi_json) })
         for verb in ClientVerb.overHTTP {
             let isRead = verb.isReadOnly

@@ -157,7 +157,7 @@ enum ReceiptText {
 
     /// An error code in words.
     static func reason(_ code: String) -> String {
-        code == ClientFailure.Code.peerTooOld.rawValue ? "too old" : String(code.map { $0 == "_" ? " " : $0 })
+        SurveyText.words(of: code)
     }
 
     /// Names on one line, safe for a terminal.

@@ -236,7 +236,7 @@ struct ExplainCommand: ParsableCommand {
         // A node of release 0.1 does not know the verb.
         let isAbsent = ["suspect", "dead"].contains(answer.member.status)
         let security = isAbsent ? try? session.ask(Requests.Security(), SecurityAnswer.self).answer : nil
-        let cause = security.flatMap { TLSDiagnosis(survey: Survey(), security: $0).cause(ofSilence: answer.member.name) }
+        let cause = security.flatMap { TLSDiagnosis(survey: Survey(), security: $0).explanation(ofSilence: answer.member.name) }
         try self.client.print(payload) { ExplainText.text(answer, isVerbose: self.verbose, tlsCause: cause, for: $0) }
     }
 }
@@ -249,7 +249,8 @@ enum ExplainText {
         var lines = (summary ?? answer.story).enumerated().map { index, line in
             index == 0 ? terminal.styled(line.shown(), MembersText.look(answer.member.status)) : "  \(line.shown())"
         }
-        if let tlsCause { lines.append("  TLS does not allow a connection: \(tlsCause.shown()). Run `gofer doctor` for advice.") }
+        // A node of release 0.7 or earlier does not name this cause itself.
+        if let tlsCause, !(summary ?? answer.story).contains(where: { $0.hasSuffix(tlsCause) }) { lines.append("  \(tlsCause.shown())") }
         if summary != nil { lines.append(terminal.styled("Use --verbose for the history.", .faint)) }
         return lines.joined(separator: "\n") + "\n"
     }

@@ -11,10 +11,13 @@ struct DoctorCommand: ParsableCommand {
         commandName: "doctor",
         abstract: "Checks the whole cluster, and says what is wrong and what to do.",
         discussion: """
-            It reports the problems of every node, members that are dead or do not answer, services without a healthy instance, \
+            It reports the problems of every node, members that are dead or do not answer, services with failing instances, \
             nodes that disagree on members or lack state, mixed versions, clock skew, TLS settings, keys, CAs and revocation lists \
             that differ, and connections that fail in one or both directions. Each node opens a test connection to at most 20 others. \
             Nothing is changed, so a read-only client may run it.
+
+            It also warns of members that have repeatedly crashed, stopped answering or lost packets. Those warnings end within \
+            five minutes of the repair.
 
             Members whose release is too old to report are listed as not checked. A note says if no member stores the shared \
             values on disk.
@@ -45,41 +48,17 @@ struct DoctorCommand: ParsableCommand {
         let diagnosis = Diagnosis(survey: survey, members: members, instances: instances, versions: versions, security: security)
         let skipped = survey.reports.reduce(0) { $0 + Int($1.check?.skipped ?? 0) }
         let unsampled = survey.unsampledCount
-        let result = DoctorResult(
-            cluster: members.cluster,
-            checked: survey.reports.count,
-            notChecked: survey.unsupported,
-            findings: diagnosis.findings,
-            notes: diagnosis.notes.isEmpty ? nil : diagnosis.notes,
-            skippedDials: skipped > 0 ? skipped : nil,
-            notSampled: unsampled > 0 ? unsampled : nil
-        )
+        var result = diagnosis.result
+        result.skippedDials = skipped > 0 ? skipped : nil
+        result.notSampled = unsampled > 0 ? unsampled : nil
         try self.client.print(try ClientJSON.encode(result), result.text)
         let critical = result.findings.filter { $0.severity == .critical }.map(\.code)
         guard critical.isEmpty else { throw CommandFailure(.failed, .failed, "the cluster is unhealthy: \(SurveyText.names(critical))") }
     }
 }
 
-/// What `gofer doctor` prints.
-struct DoctorResult: Encodable {
+extension DoctorResult {
     private static let detailCountMax = 5
-
-    var cluster: String
-    /// The number of members that reported.
-    var checked: Int
-    var notChecked: [NoReplyAnswer]
-    var findings: [Finding]
-    var notes: [Finding]?
-    var skippedDials: Int?
-    /// The number of members that reported, but were not asked to compare their state and to dial.
-    var notSampled: Int?
-
-    private enum CodingKeys: String, CodingKey {
-        case cluster, checked, findings, notes
-        case notChecked = "not_checked"
-        case skippedDials = "skipped_dials"
-        case notSampled = "not_sampled"
-    }
 
     func text(for terminal: Terminal) -> String {
         var text = ""

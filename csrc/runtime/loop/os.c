@@ -65,6 +65,23 @@ int gb_os_sync_data(int fd)
     return fdatasync(fd);
 }
 
+int gb_os_count_segments(int fd, gb_os_segments *out)
+{
+    /* Words of the kernel's struct tcp_info, which only grows. glibc's copy ends too early. */
+    enum { TOTAL_RETRANS = 25, DATA_SEGS_OUT = 39, WORD_COUNT };
+    uint32_t info[WORD_COUNT];
+    socklen_t size = sizeof info;
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &size) != 0) {
+        return -1;
+    }
+    if (size < sizeof info) {
+        errno = ENOTSUP;
+        return -1;
+    }
+    *out = (gb_os_segments){.sent = info[DATA_SEGS_OUT], .resent = info[TOTAL_RETRANS]};
+    return 0;
+}
+
 uint32_t gb_os_usable_cores(uint32_t core_count)
 {
     /* The affinity mask reflects the cpuset controller. */
@@ -120,6 +137,14 @@ int gb_os_accept(int listener, struct sockaddr_storage *address)
 {
     socklen_t size = sizeof *address;
     return prepare_socket(accept(listener, (struct sockaddr *)address, &size));
+}
+
+int gb_os_count_segments(int fd, gb_os_segments *out)
+{
+    (void)fd;
+    (void)out;
+    errno = ENOTSUP;
+    return -1;
 }
 
 int gb_os_pipe(int ends[2])

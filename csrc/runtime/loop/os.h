@@ -28,6 +28,15 @@ int gb_os_accept(int listener, struct sockaddr_storage *address);
 ssize_t gb_os_send(int fd, const void *bytes, size_t size);
 /* Turns on TCP keepalive, as far as the system allows. Both times are in seconds. */
 void gb_os_keep_alive(int fd, int idle, int interval);
+
+typedef struct gb_os_segments {
+    uint32_t sent; /* TCP segments with data, including the following */
+    uint32_t resent;
+} gb_os_segments;
+
+/* Reads the counters of a TCP connection. Fails with ENOTSUP except on Linux 4.6 and later. */
+int gb_os_count_segments(int fd, gb_os_segments *out);
+
 /* Reads the user of the process at the other end of a Unix socket. */
 int gb_os_peer_user(int fd, uid_t *out);
 /* Whether that process had `group` as its own or a supplementary group when it connected. */

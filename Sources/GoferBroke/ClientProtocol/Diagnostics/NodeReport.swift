@@ -11,9 +11,12 @@ package struct NodeReport: Codable, Sendable, Hashable {
         /// In microseconds. Nil until a heartbeat has measured it.
         package var roundTrip: Int64?
         package var phi: Double
+        /// True if this end has had to send much of its data again in the last two minutes, and otherwise absent.
+        package var isLossy: Bool?
 
         private enum CodingKeys: String, CodingKey {
             case peer, kind, phi
+            case isLossy = "lossy"
             case roundTrip = "round_trip_us"
         }
     }
@@ -22,6 +25,16 @@ package struct NodeReport: Codable, Sendable, Hashable {
     package struct Refusal: Codable, Sendable, Hashable {
         /// The name of a ``SecurityStatus/Refusal``.
         package var reason: String
+        package var message: String
+    }
+
+    /// The connections with one address that TLS has refused, the last of them within a minute.
+    package struct RefusedAddress: Codable, Sendable, Hashable {
+        package var host: String
+        /// Nil for connections that the member accepted.
+        package var port: UInt16?
+        package var count: UInt32
+        /// Of the last one.
         package var message: String
     }
 
@@ -58,9 +71,12 @@ package struct NodeReport: Codable, Sendable, Hashable {
     /// Set by the asking node: the member's clock is ahead of its own by at least this many milliseconds, or behind if negative.
     package var clockSkew: Int64?
     package var check: Check?
+    /// The members that it has seen go and return more than once. Nil from release 0.7 and earlier, as is `refusals`.
+    package var episodes: [MemberEpisodes]?
+    package var refusals: [RefusedAddress]?
 
     private enum CodingKeys: String, CodingKey {
-        case node, info, links, check
+        case node, info, links, check, episodes, refusals
         case clock = "clock_ms"
         case clockSkew = "clock_skew_ms"
     }

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The rules of gofer doctor for TLS modes, shared keys, CAs and revocation lists, without I/O.
 
-internal import GoferBroke
-
 /// Compares what the members have published, which also covers those that cannot report, with the results of the test dials.
-struct TLSDiagnosis {
+package struct TLSDiagnosis {
     private struct Pair<End: Hashable>: Hashable {
         var source: End
         var target: End
@@ -23,6 +21,7 @@ struct TLSDiagnosis {
     private let reporting: Set<String>
     /// Members that are dead or should have reported and did not.
     private let silent: Set<String>
+    private let recentRefusals: [String: String]
     private var dials: [Pair<String>: NodeReport.Dial] = [:]
     /// For each member, the dial to it that TLS refused. Of several, it is the one whose source is first by name.
     private var firstRefusals: [String: (source: String, message: String)] = [:]
@@ -34,7 +33,8 @@ struct TLSDiagnosis {
     /// For each revoked member, the nodes that are known to refuse it.
     private var revokers: [String: Set<String>] = [:]
 
-    init(survey: Survey, security: SecurityAnswer, now: ClientTime = .now()) {
+    /// `refusals` has a recent refusal for some members, as ``RefusalDiagnosis`` words it.
+    package init(survey: Survey, security: SecurityAnswer, refusals: [String: String] = [:], now: ClientTime = .now()) {
         let entries = security.members.filter { $0.status != "left" }.sorted { $0.name < $1.name }
         let byName = Dictionary(entries.map { ($0.name, $0) }) { first, _ in first }
         let profiles = byName.compactMapValues(TLSProfile.init)
@@ -42,6 +42,7 @@ struct TLSDiagnosis {
         let doubted = entries.filter { $0.status == "dead" || ($0.status == "suspect" && !reporting.contains($0.name)) }
         self.asking = security.selfName
         self.now = now
+        self.recentRefusals = refusals
         self.entries = entries
         self.byName = byName
         self.profiles = profiles
@@ -106,7 +107,8 @@ struct TLSDiagnosis {
         let pair = Pair(source: self.asking, target: name)
         if let revokers = self.revokers[name] { return "its certificate is revoked on \(SurveyText.names(revokers.sorted()))" }
         if let expiry = self.expiry(pair) ?? self.expiry(pair.reversed) { return expiry }
-        let refusal: String? = self.firstRefusals[name].map { "a dial from \($0.source) failed: \($0.message)" }
+        let refusal: String? =
+            self.firstRefusals[name].map { "a dial from \($0.source) failed: \($0.message)" } ?? self.recentRefusals[name]
         // One working direction is enough for a link, unless a dial shows that the member runs and still has none.
         guard refusal != nil || (self.obstacle(pair) != nil && self.obstacle(pair.reversed) != nil) else { return nil }
         for direction in [pair.reversed, pair] {
@@ -114,6 +116,11 @@ struct TLSDiagnosis {
             return Self.describe(obstacle, profiles, sources: [direction.source], targets: [direction.target])
         }
         return refusal
+    }
+
+    /// The same as a line for `gofer explain`.
+    package func explanation(ofSilence name: String) -> String? {
+        self.cause(ofSilence: name).map { "TLS does not allow a connection: \($0). Run `gofer doctor` for advice." }
     }
 
     // MARK: Modes, keys and CAs

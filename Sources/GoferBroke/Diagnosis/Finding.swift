@@ -2,22 +2,22 @@
 // What gofer doctor can find. docs/reference/DOCTOR.md lists the codes.
 
 /// One kind of fault, with all nodes that have it.
-struct Finding: Encodable, Equatable {
-    enum Severity: String, Encodable {
+package struct Finding: Encodable, Equatable, Sendable {
+    package enum Severity: String, Encodable, Sendable {
         case critical, warning, note
     }
 
     /// A stable name: one of those below, or the code of a node's problem.
-    var code: String
-    var severity: Severity
+    package var code: String
+    package var severity: Severity
     /// What is wrong.
-    var summary: String
+    package var summary: String
     /// What to do.
-    var advice: String
+    package var advice: String
     /// Sorted.
-    var nodes: [String] = []
+    package var nodes: [String] = []
     /// The single cases, if the summary does not say everything.
-    var details: [String] = []
+    package var details: [String] = []
 
     /// A case of this finding.
     func about(_ nodes: [String], _ detail: String? = nil) -> Finding {
@@ -55,6 +55,26 @@ struct Finding: Encodable, Equatable {
         summary: "a member answers, but is suspected of having failed",
         advice: "see which nodes suspect it with `gofer explain NAME`, and check its load and its network"
     )
+    static let memberCrashing = Finding(
+        code: "member_crashing",
+        severity: .warning,
+        summary: "a member crashes and restarts repeatedly",
+        advice: "read the end of its earlier logs, and look for OOM kills and failed liveness probes on its host; "
+            + "`gofer explain NAME` has its history"
+    )
+    static let memberFlapping = Finding(
+        code: "member_flapping",
+        severity: .warning,
+        summary: "a member repeatedly stops answering and returns: it is paused, overloaded or cut off from the network",
+        advice: "if it reports repeated_pauses, give it more CPU time or memory; otherwise check its network link; "
+            + "`gofer explain NAME` has its history"
+    )
+    static let packetLoss = Finding(
+        code: "packet_loss",
+        severity: .warning,
+        summary: "many packets were lost in the last 2 minutes: a network link is faulty, flaps or is overloaded",
+        advice: "check the interface, cable and switch port of the hosts that are named, for example with `ip -s link` and `ping`"
+    )
     static let reportFailed = Finding(
         code: "report_failed",
         severity: .warning,
@@ -79,6 +99,12 @@ struct Finding: Encodable, Equatable {
         severity: .warning,
         summary: "a service has no healthy instance, because its instances were drained",
         advice: "run `gofer services resume NAME` on a node whose instance is ready; if the service is no longer needed, remove it"
+    )
+    static let instanceFailing = Finding(
+        code: "instance_failing",
+        severity: .warning,
+        summary: "some instances of a service fail their health checks",
+        advice: "see the checks' output with `gofer services NAME`, and repair or remove these instances"
     )
     static let instanceUnreachable = Finding(
         code: "instance_unreachable",
@@ -113,7 +139,8 @@ struct Finding: Encodable, Equatable {
     static let clockSkew = Finding(
         code: "clock_skew",
         severity: .warning,
-        summary: "a node's clock differs from the others by 1 s or more, which affects certificate checks and log times",
+        summary: "a node's clock differs from the others by 1 s or more, which affects conflicting shared writes, certificate checks "
+            + "and log times",
         advice: "synchronize the clocks, for example with NTP"
     )
     static let oneWayLink = Finding(
@@ -179,6 +206,13 @@ struct Finding: Encodable, Equatable {
         severity: .critical,
         summary: "a member is dead or does not answer, and TLS does not allow connections with it",
         advice: "correct the key, certificate or TLS mode that is named, and a member that still runs returns by itself; "
+            + "if it is meant to stay out, stop it and run `gofer forget NAME`"
+    )
+    static let tlsMemberRefused = Finding(
+        code: "tls_member_refused",
+        severity: .warning,
+        summary: "a member has left, and TLS now refuses a process at its address: it has probably restarted with wrong credentials",
+        advice: "give it the cluster's key, or a certificate from the cluster's CA, and it returns by itself; "
             + "if it is meant to stay out, stop it and run `gofer forget NAME`"
     )
     static let sharedNotStored = Finding(

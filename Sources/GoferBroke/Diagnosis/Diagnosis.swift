@@ -1,28 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 // Turns the reports of a survey into findings, without I/O.
 
-internal import GoferBroke
-
-/// The rules of `gofer doctor`.
-struct Diagnosis {
+/// The rules of `gofer doctor` and of the web page.
+package struct Diagnosis {
     private static let skewMillisecondsMin: Int64 = 1_000
+    /// Their advice has a place for a member's name.
+    private static let aboutMembers: [Finding] = [
+        .memberDead, .memberUnresponsive, .memberSuspect, .memberCrashing, .memberFlapping, .tlsMemberCutOff, .tlsMemberRefused,
+    ]
 
     private let survey: Survey
+    private let cluster: String
     private let asking: String
     private let members: [String: MemberAnswer]
     private let instances: [ServiceInstance]
     private let reports: [String: NodeReport]
     private let versions: [String: String]
+    private let refusals: RefusalDiagnosis
     private let tls: TLSDiagnosis
+    private let stability: StabilityDiagnosis
 
     /// - Parameters:
-    ///   - survey: The answers to a survey with `check`.
+    ///   - survey: The answers to a survey. Without `check`, the rules for test dials and differing state find nothing.
     ///   - members: The asking node's view after the survey, so that members that joined or left meanwhile are not faults.
     ///   - instances: Its service catalog.
     ///   - versions: The version that each member has published in the group `system`.
     ///   - security: The TLS status that each member has published.
     ///   - now: The time by which certificates have expired.
-    init(
+    package init(
         survey: Survey,
         members: MembersAnswer,
         instances: [ServiceInstance],
@@ -31,18 +36,34 @@ struct Diagnosis {
         now: ClientTime = .now()
     ) {
         self.survey = survey
+        self.cluster = members.cluster
         self.asking = members.selfName
         self.members = Dictionary(members.members.map { ($0.name, $0) }) { first, _ in first }
         self.reports = Dictionary(survey.reports.map { ($0.node, $0) }) { first, _ in first }
         self.instances = instances
         self.versions = versions
-        self.tls = TLSDiagnosis(survey: survey, security: security, now: now)
+        let refusals = RefusalDiagnosis(reports: survey.reports, members: members.members)
+        self.refusals = refusals
+        self.tls = TLSDiagnosis(survey: survey, security: security, refusals: refusals.causes, now: now)
+        self.stability = StabilityDiagnosis(reports: survey.reports, members: members.members)
+    }
+
+    package var result: DoctorResult {
+        let notes = self.notes
+        return DoctorResult(
+            cluster: self.cluster,
+            checked: self.survey.reports.count,
+            notChecked: self.survey.unsupported,
+            findings: self.findings,
+            notes: notes.isEmpty ? nil : notes
+        )
     }
 
     /// One finding for each code and severity, the critical ones first.
     var findings: [Finding] {
         var cases = self.problems() + self.tls.findings + ServiceDiagnosis.findings(instances: self.instances)
         cases += ServiceDiagnosis.mistypedTags(of: Array(self.members.values), besides: cases)
+        cases += self.stability.findings + self.refusals.findings
         for more in [self.statuses(), self.disagreements(), self.mixedVersions(), self.skews(), self.failedDials()] { cases += more }
         let groups = Dictionary(grouping: cases) { "\($0.severity.rawValue) \($0.code)" }
         return groups.keys.sorted().compactMap { key in
@@ -61,9 +82,7 @@ struct Diagnosis {
                 }
                 finding.summary = isShared ? String(message.dropLast()) : "reported by \(SurveyText.count(finding.nodes.count, "node"))"
             }
-            let isAboutMember = [Finding.memberDead, .memberUnresponsive, .memberSuspect, .tlsMemberCutOff].contains {
-                $0.code == finding.code
-            }
+            let isAboutMember = Self.aboutMembers.contains { $0.code == finding.code }
             return isAboutMember ? finding.filling("NAME", from: finding.nodes) : finding
         }
     }
@@ -115,7 +134,7 @@ struct Diagnosis {
                 found.append(kind.about([name], "\(place) is suspect"))
             } else if let failure = failures[name] {
                 let kind: Finding = failure.code == "timed_out" ? .memberUnresponsive : .reportFailed
-                found.append(kind.about([name], "\(place), asked by \(self.asking): \(ReceiptText.reason(failure.code))"))
+                found.append(kind.about([name], "\(place), asked by \(self.asking): \(SurveyText.words(of: failure.code))"))
             }
         }
         return found
@@ -123,10 +142,11 @@ struct Diagnosis {
 
     private func disagreements() -> [Finding] {
         var (views, lacks): ([String: [String]], [String: [String]]) = ([:], [:])
-        let silent = Set(self.survey.failures.map(\.node))
+        let unsteady = self.stability.unsteadyMembers
+        let silent = unsteady.union(self.survey.failures.map(\.node))
         for report in self.survey.reports {
             guard let check = report.check else { continue }
-            // A member that does not answer has its own finding, and the nodes notice its death at different times.
+            // A member that is unsteady or does not answer has its own finding, and the nodes notice its death at different times.
             for (name, status) in check.disputed where self.isLive(name) && !silent.contains(name) {
                 views["\(name) is live for \(self.asking), but \(status) for", default: []].append(report.node)
             }
@@ -134,7 +154,7 @@ struct Diagnosis {
                 let status = self.members[name]?.status ?? "unknown"
                 views["\(name) is \(status) for \(self.asking), but live for", default: []].append(report.node)
             }
-            for name in check.behind where self.isLive(name) {
+            for name in check.behind where self.isLive(name) && !unsteady.contains(name) {
                 lacks["changes of \(name) are missing on", default: []].append(report.node)
             }
         }
@@ -202,11 +222,13 @@ struct Diagnosis {
         return found
     }
 
-    /// Nil if it was not tried, or if a failure is expected: the target is behind NAT, has restarted or is gone, or TLS is the cause.
+    /// Nil if it was not tried, or if a failure is expected: the target is behind NAT, has restarted or is gone, TLS is the cause,
+    /// or one end is known to be unsteady.
     private func canDial(from source: NodeReport, to target: String) -> Bool? {
         guard let dial = source.check?.dials.first(where: { $0.peer == target }), dial.outcome != "restarted" else { return nil }
         if dial.outcome == "answered" { return true }
         if self.tls.explainsFailure(between: source.node, and: target) { return nil }
+        if !self.stability.unsteadyMembers.isDisjoint(with: [source.node, target]) { return nil }
         return self.isLive(target) && self.members[target]?.reachability != "nat" ? false : nil
     }
 

@@ -4,21 +4,7 @@
 internal import GoferBroke
 internal import GoferBrokeAgent
 
-/// The elements of one `survey` or `trace` stream.
-struct Survey {
-    var reports: [NodeReport] = []
-    var hops: [TraceHop] = []
-    /// Members that should have answered and did not.
-    var failures: [NoReplyAnswer] = []
-    /// Members whose software cannot answer: release 0.1, and C, Go or Python nodes of release 0.2. That is not a fault.
-    var unsupported: [NoReplyAnswer] = []
-
-    /// After a survey with a check: the number of members that reported, and were not in the sample of the second round.
-    var unsampledCount: Int {
-        let failed = Set((self.failures + self.unsupported).map(\.node))
-        return self.reports.count { $0.check == nil && !failed.contains($0.node) }
-    }
-
+extension Survey {
     /// Connects and reads the whole stream. `command` is named in the error if the node is too old.
     static func take(
         _ request: some TimedRequest,
@@ -41,39 +27,19 @@ struct Survey {
         } catch {
             throw error.failure.code == .unknownVerb ? NodeSession.oldRelease(session.node, lacks: command, code: .unknownVerb) : error
         }
-        survey.reports.sort { $0.node < $1.node }
-        survey.failures.sort { $0.node < $1.node }
-        survey.unsupported.sort { $0.node < $1.node }
+        survey.sort()
         return (survey, session)
-    }
-
-    mutating func add(_ failure: NoReplyAnswer) {
-        if ["peer_too_old", "no_handler"].contains(failure.code) {
-            self.unsupported.append(failure)
-        } else {
-            self.failures.append(failure)
-        }
     }
 }
 
-/// Wording that the commands of this folder share.
-enum SurveyText {
-    /// The first few names. They are not yet safe for a terminal.
-    static func names(_ names: [String], limit: Int = 8) -> String {
-        names.prefix(limit).joined(separator: ", ") + (names.count > limit ? " and \(names.count - limit) more" : "")
-    }
-
+extension SurveyText {
     /// Members with the reason why each gave no answer.
     static func reasons(_ failures: [NoReplyAnswer]) -> String {
         self.names(failures.map { "\($0.node) (\(self.reason($0.code)))" })
     }
 
     private static func reason(_ code: String) -> String {
-        code == "no_handler" ? "cannot report" : ReceiptText.reason(code)
-    }
-
-    static func count(_ count: Int, _ noun: String) -> String {
-        "\(count) \(noun)\(count == 1 ? "" : "s")"
+        code == "no_handler" ? "cannot report" : self.words(of: code)
     }
 
     /// Microseconds as milliseconds with two decimals, or a dash.

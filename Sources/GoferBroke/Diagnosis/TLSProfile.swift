@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Predicts from the published status of two members whether TLS lets one dial the other.
 
-internal import GoferBroke
-
 /// The part of a member's TLS status that decides whom it can connect to. Even a large cluster has only a few different ones.
 struct TLSProfile: Hashable {
     /// Why one member cannot dial another.

@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the services without a healthy instance, and the instances that cannot be used.
+// Finds the services without a healthy instance, and the instances that fail or cannot be used.
 
-internal import GoferBroke
-
-/// The rules of `gofer doctor` for services. The web page has the same ones.
-enum ServiceDiagnosis {
+/// The rules for services.
+package enum ServiceDiagnosis {
     static func findings(instances: [ServiceInstance]) -> [Finding] {
         let unreachable = instances.filter { $0.health == .unreachable }.map {
             Finding.instanceUnreachable.about([$0.node], "\($0.id) on \($0.node) has the address \($0.authority)")
         }
-        let outages = Dictionary(grouping: instances, by: \.service).sorted { $0.key < $1.key }.compactMap { service, instances in
-            self.outage(of: service, instances: instances).map { (service: service, finding: $0) }
+        let faults = Dictionary(grouping: instances, by: \.service).sorted { $0.key < $1.key }.compactMap { service, instances in
+            let finding = self.outage(of: service, instances: instances) ?? self.failures(of: service, instances: instances)
+            return finding.map { (service: service, finding: $0) }
         }
-        let services = Dictionary(grouping: outages, by: \.finding.code).mapValues { $0.map(\.service) }
-        return outages.map { $0.finding.filling("NAME", from: services[$0.finding.code] ?? []) } + unreachable
+        let services = Dictionary(grouping: faults, by: \.finding.code).mapValues { $0.map(\.service) }
+        return faults.map { $0.finding.filling("NAME", from: services[$0.finding.code] ?? []) } + unreachable
     }
 
     /// For members of earlier releases, which do not raise this problem themselves.
@@ -39,8 +38,15 @@ enum ServiceDiagnosis {
         return kind.about(instances.map(\.node), "\(service) is \(self.states(of: instances))")
     }
 
+    private static func failures(of service: String, instances: [ServiceInstance]) -> Finding? {
+        let failing = instances.filter { $0.health == .failing }
+        guard !failing.isEmpty else { return nil }
+        let detail = "\(service) has \(failing.count) of \(instances.count) instances \(self.states(of: failing))"
+        return Finding.instanceFailing.about(failing.map(\.node), detail)
+    }
+
     /// Such as "dead on c; failing on a, b (status 503)".
-    static func states(of instances: [ServiceInstance]) -> String {
+    package static func states(of instances: [ServiceInstance]) -> String {
         Dictionary(grouping: instances, by: \.health.rawValue).sorted { $0.key < $1.key }.map(self.cause).joined(separator: "; ")
     }
 

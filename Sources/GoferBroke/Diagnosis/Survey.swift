@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// The answers to the verbs `survey` and `trace`.
+
+/// The elements of one `survey` or `trace` stream.
+package struct Survey {
+    package var reports: [NodeReport] = []
+    package var hops: [TraceHop] = []
+    /// Members that should have answered and did not.
+    package var failures: [NoReplyAnswer] = []
+    /// Members whose software cannot answer: release 0.1, and C, Go or Python nodes of release 0.2. That is not a fault.
+    package var unsupported: [NoReplyAnswer] = []
+
+    /// After a survey with a check: the number of members that reported, and were not in the sample of the second round.
+    package var unsampledCount: Int {
+        let failed = Set((self.failures + self.unsupported).map(\.node))
+        return self.reports.count { $0.check == nil && !failed.contains($0.node) }
+    }
+
+    package init() {}
+
+    package mutating func add(_ failure: NoReplyAnswer) {
+        if ["peer_too_old", "no_handler"].contains(failure.code) {
+            self.unsupported.append(failure)
+        } else {
+            self.failures.append(failure)
+        }
+    }
+
+    /// Orders the answers by the members' names.
+    package mutating func sort() {
+        self.reports.sort { $0.node < $1.node }
+        self.failures.sort { $0.node < $1.node }
+        self.unsupported.sort { $0.node < $1.node }
+    }
+}
+
+/// Wording that the findings and the commands share.
+package enum SurveyText {
+    /// The first few names. They are not yet safe for a terminal.
+    package static func names(_ names: [String], limit: Int = 8) -> String {
+        names.prefix(limit).joined(separator: ", ") + (names.count > limit ? " and \(names.count - limit) more" : "")
+    }
+
+    package static func count(_ count: Int, _ noun: String) -> String {
+        "\(count) \(noun)\(count == 1 ? "" : "s")"
+    }
+
+    /// An error code in words.
+    package static func words(of code: String) -> String {
+        code == ClientFailure.Code.peerTooOld.rawValue ? "too old" : String(code.map { $0 == "_" ? " " : $0 })
+    }
+}
