@@ -294,6 +294,12 @@ gb_err gb_bridge_check_client(const gb_security_options *options, const char *cl
 gb_err gb_bridge_check_store(const char *path, const char *cluster, const char *name,
                              gb_err_info *info);
 
+/* `out` gets the address that an interface or a network stands for, and "" for any other host. It
+ * may wait for a name server. Errors: GB_EHOST (no address), GB_EINVAL (several), GB_EIO. */
+gb_err gb_bridge_choose_host(const char *host, char *out, size_t size, gb_err_info *info);
+/* `out` gets "; this host has …", to end an error about an unknown listen host, or else "". */
+void gb_bridge_interfaces_hint(char *out, size_t size);
+
 /* Binds an address as gb_node_open does, and releases it without listening. `out` gets the numeric
  * host, also if it is in use. Errors: GB_EADDRINUSE, GB_EHOST, GB_EACCES, GB_EIO. */
 gb_err gb_bridge_check_bind(const char *host, uint16_t port, bool is_udp, char *out, size_t size,

@@ -29,6 +29,14 @@ public enum ConfigurationLogOutput: String, Sendable, Hashable, CaseIterable {
     case json
 }
 
+/// The form of a log line.
+package enum ConfigurationLogFormat: String, Sendable, Hashable, CaseIterable {
+    /// Text, unless `Internal.LogOutput` is `json`.
+    case auto
+    case text
+    case json
+}
+
 /// Whether and where a node listens for local clients.
 public enum ClientSocket: Sendable, Hashable {
     /// At the standard path for this user, cluster and node. An embedded node opens it only with `usesStandardClientSocket`.
@@ -52,7 +60,7 @@ public struct NodeConfiguration: KeyedConfiguration {
     ///
     /// A key has 1 to 64 bytes and no `=`, and a value at most 255 bytes. Neither has control characters or spaces at its ends.
     public var tags: [String: String] = [:]
-    /// The address the node listens on.
+    /// The address the node listens on. An interface (`eth1`) or a network (`10.0.0.0/8`) means this machine's one address there.
     public var host = "localhost"
     /// The port the node listens on; 0 lets the system choose.
     public var port: UInt16 = 8_081
@@ -110,6 +118,7 @@ public struct NodeConfiguration: KeyedConfiguration {
     public var fallbackKeyFile = ""
     /// The key `Handlers` and its limits.
     package var scripts = Scripts()
+    package var logFormat = ConfigurationLogFormat.auto
     package var files = Files()
     package var http = HTTP()
     package var services = Services()
@@ -197,7 +206,7 @@ public struct NodeConfiguration: KeyedConfiguration {
         .name("Name", \.name, .restart, "The node's name, or its first part if Id is set"),
         .name("Id", \.id, bytes: 0...255, .restart, "If set, the node is named Name-Id, which can have at most 255 bytes"),
         .tags("Tags", "Up to 32 labels as `KEY=VALUE,KEY=VALUE`, or as a block in a file"),
-        .host("Host", \.host, .restart, "Address that the node listens on"),
+        .host("Host", \.host, .restart, "Address, host name, interface or network that the node listens on"),
         .port("Port", \.port, .restart, "Gossip port; 0 picks a free port"),
         .choice("NetworkType", \.networkType, .restart, "This node's network type; UNDEFINED uses the cluster's type"),
         .boolean("IsSeed", \.isSeed, .restart, "If true, the node starts a new cluster when no seed of this cluster answers"),
@@ -252,6 +261,7 @@ public struct NodeConfiguration: KeyedConfiguration {
             "Directory that keeps the node's generation, values and known addresses across restarts; empty for none"
         ),
         .choice("LogLevel", \.logLevel, .live, "Log level of `gofer node`; an application configures its own logger"),
+        .choice("LogFormat", \.logFormat, .restart, "Log format of `gofer node`; auto is text unless `Internal.LogOutput` is json"),
         .duration(
             "LeaveTimeout",
             \.leaveTimeout,

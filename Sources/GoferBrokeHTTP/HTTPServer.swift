@@ -17,7 +17,7 @@ public import ServiceLifecycle
 public final class HTTPServer: Service {
     /// Where the server listens, and its limits.
     public struct Options: Sendable, Hashable {
-        /// The IP address or host name to listen on. `localhost` means 127.0.0.1.
+        /// The IP address, host name, interface or network (`10.0.0.0/8`) to listen on. `localhost` means 127.0.0.1.
         public var host: String
         /// The TCP port. 0 picks a free one.
         public var port: UInt16
@@ -134,11 +134,17 @@ public final class HTTPServer: Service {
         guard IPv4Form.of(options.host) != .ambiguous else {
             return .failure(self.error(.invalidArgument, "the address is ambiguous: \(IPv4Form.ambiguityHint)"))
         }
-        let host = options.host.lowercased() == "localhost" ? "127.0.0.1" : options.host
+        let host: String
+        do {
+            host =
+                options.host.lowercased() == "localhost" ? "127.0.0.1" : try ListenHost.choose(options.host, operation: "listen for HTTP")
+        } catch {
+            return .failure(self.error(.invalidArgument, error.reason))
+        }
         // The resolver refuses an IPv6 address on a host that has none, but `::` also takes IPv4 connections.
         let literal = try? SocketAddress(ipAddress: host == "::" && !SystemLimits.hasIPv6 ? "0.0.0.0" : host, port: Int(options.port))
         guard let address = literal ?? (try? SocketAddress.makeAddressResolvingHost(host, port: Int(options.port))) else {
-            return .failure(self.error(.invalidArgument, "the host name does not resolve"))
+            return .failure(self.error(.invalidArgument, ListenHost.reasonForUnknownName()))
         }
         let site = Site(node: self.node, options: options, isLoopback: address.isLoopback, application: self.application)
         let pool = ConnectionPool(site: site)

@@ -58,7 +58,7 @@ enum CommandSuggestion {
         "id": ["node-id"],
         "cluster": ["cluster-name", "datacenter", "dc"],
         "cluster-network": ["network", "network-type", "cluster-network-type"],
-        "node-ip": ["host", "ip", "bind", "bind-addr", "listen", "address", "addr"],
+        "node-ip": ["host", "ip", "bind", "bind-addr", "listen", "address", "addr", "iface", "interface"],
         "node-port": ["port", "gossip-port", "bind-port", "serf-lan-port"],
         "advertise": ["advertise-addr", "advertise-address", "advertise-addresses"],
         "seed": ["join", "retry-join", "start-join", "peer", "peers", "seed-servers"],
@@ -67,6 +67,7 @@ enum CommandSuggestion {
         "client-socket": ["socket"],
         "data-directory": ["data-dir", "dir", "snapshot"],
         "log-level": ["verbose", "debug"],
+        "log-format": ["log-json"],
         "mode": ["is-seed", "bootstrap"],
     ]
 

@@ -15,6 +15,19 @@ import Testing
         return direct
     }
 
+    @Test func onlyAListenerTakesANetwork() throws {
+        #expect(try self.node("Host = 10.0.0.0/8 // private").host == "10.0.0.0/8")
+        #expect(try self.node("Host = fd00::/8").host == "fd00::/8")
+        #expect(try self.node("Host = '[fd00::/8]'").host == "fd00::/8")
+        let refused = [
+            "Host = 10.0.0.0/33", "Host = 10/8", "Host = 010.0.0.0/8", "Host = eth0/24", "Seeds = [ { Host = 10.0.0.0/8, Port = 1 } ]",
+            "AdvertiseAddresses = '10.0.0.0/8:1'",
+        ]
+        for text in refused {
+            #expect(throws: ConfigurationError.self, "\(text)") { try self.node(text) }
+        }
+    }
+
     /// Each row has a file, its kind, and either `equals:CLEAN_FILE` or `message:WORDS`.
     @Test func everySampleFileGivesItsExpectedResult() throws {
         func check<Root: KeyedConfiguration>(_ type: Root.Type, _ file: String, _ expected: Substring) throws {

@@ -83,7 +83,7 @@ struct KeyConsumerTests {
         try http(cluster, node.setting(key: "HTTPPort", to: "1", isRunning: false))
     }
     private static let log: Consumer = { _, node in
-        "\(LogSink.Destination(node.logOutput)) from \(LogSink(node).level)"
+        "\(LogSink.Destination(node)) from \(LogSink(node).level)"
     }
     /// The lines of a node that starts.
     private static let startMessages: Consumer = { cluster, node in
@@ -165,6 +165,7 @@ struct KeyConsumerTests {
         "node MaxClients": options,
         "node DataDirectory": options,
         "node LogLevel": log,
+        "node LogFormat": log,
         "node LeaveTimeout": engine,
         "node Handlers": scripts,
         "node HandlerTimeout": scripts,

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clusters on networks of different shapes, and the rules of the network types."""
 
-from support import PATIENCE
+from support import GOFER, PATIENCE
 from topology import TopologyCase, endpoint, members, network_problems, public_address, statuses
 
 STRICT = {"CLUSTER_STRICT_NETWORK_TYPE": "true"}
@@ -57,6 +57,77 @@ class ShapeTests(TopologyCase):
         self.wait(lambda: all(members(node)["seed"]["reachability"] == "public" for node in nodes), "the seed is public", nodes)
         self.wait(lambda: members(seed)["n1"]["reachability"] == "nat", "the seed shows n1 behind NAT", nodes)
         self.assert_works(nodes)
+
+
+class ListenHostTests(TopologyCase):
+    """A listen address that is given as an interface or a network."""
+
+    def machine(self, number):
+        machine = self.net.host("office", f"192.168.0.{number}")
+        return self.net.plug(machine, "lan", f"10.1.0.{number}", f"fd00:1::{number}", device="eth1")
+
+    def refusal(self, machine, host, *arguments, **options):
+        node = self.launch(machine, "refused", "10.1.0.1", *arguments, bind=host, **options)
+        self.wait(lambda: not node.is_running, f"a node on {host} is refused", [node])
+        return node
+
+    def test_members_advertise_the_address_of_their_interface_or_network(self):
+        hosts = ("eth1", "10.0.0.0/8", "fd00::/8")
+        nodes = [
+            self.start(self.machine(number), f"n{number}", "10.1.0.1", network_type="PRIVATE", bind=host)
+            for number, host in enumerate(hosts, 1)
+        ]
+        self.assert_converges(nodes)
+        addresses = {name: member["address"] for name, member in members(nodes[0]).items()}
+        self.assertEqual(addresses, {"n1": "10.1.0.1:8081", "n2": "10.1.0.2:8081", "n3": "[fd00:1::3]:8081"})
+        for node in nodes:
+            self.assertEqual(network_problems(node), {}, node.text)
+
+    def test_the_other_listeners_take_the_same_forms(self):
+        machine = self.machine(1)
+        flags = ("--client-port", "7081", "--http", "eth0:9081", "--consul-api", "[fd00::/8]:8500")
+        node = self.start(machine, "n1", "10.1.0.1", *flags, "--dns", "lo:8600", "--dns", "10.0.0.0/8:8600", bind="eth1")
+        listening = {line.split()[3] for line in machine.run("ss", "-Htln").splitlines()}
+        expected = {"10.1.0.1:8081", "10.1.0.1:7081", "192.168.0.1:9081", "[fd00:1::1]:8500", "127.0.0.1:8600", "10.1.0.1:8600"}
+        self.assertEqual(listening, expected)
+        node.expect(r"node started.* clients=10\.1\.0\.1:7081")
+
+    def test_a_host_name_of_this_machine_wins_over_an_interface(self):
+        machine = self.machine(1)
+        node = self.start(machine, "n1", "10.1.0.1", bind="eth1", hosts_file="192.168.0.1 eth1\n")
+        self.assertEqual(node.address, "eth1:8081")
+        self.assertIn("192.168.0.1:8081", machine.run("ss", "-Htln"))
+
+    def test_errors_list_the_addresses(self):
+        machine = self.machine(1)
+        self.refusal(machine, "0.0.0.0/0").expect(r"ambiguous: it has 192\.168\.0\.1 \(eth0\), 10\.1\.0\.1 \(eth1\);")
+        inventory = r".*this host has 192\.168\.0\.1 \(eth0\), 10\.1\.0\.1 \(eth1\), fd00:1::1 \(eth1\)"
+        self.refusal(machine, "172.16.0.0/12").expect("no usable address" + inventory)
+        self.refusal(machine, "eth2").expect("unknown host or interface" + inventory)
+        self.refusal(machine, "eth1", "--http", "eth2:9081").expect("no interface has that name" + inventory)
+        machine.ip("link set eth1 down")
+        self.refusal(machine, "eth1").expect("the interface eth1 is down")
+
+    def test_the_network_type_applies_to_the_chosen_address(self):
+        machine = self.machine(1)
+        self.refusal(machine, "eth1", network_type="LOCAL").expect(r"network type is LOCAL.*10\.1\.0\.1")
+        self.refusal(machine, "lo", network_type="PRIVATE").expect(r"network type is PRIVATE.*127\.0\.0\.1")
+
+    def test_a_check_and_a_reload_find_that_a_restart_would_fail(self):
+        machine = self.machine(1)
+        path = self.place.file("node.conf", "HTTPHost = 192.168.0.0/16\nHTTPPort = 9081\n")
+        node = self.start(machine, "n1", "10.1.0.1", "--config", path, bind="eth1")
+        flags = ("--cluster-network", "PRIVATE", "--node-ip", "eth1", "--node-port", "0", "--client-socket", "off")
+        check = (GOFER, "config", "check", "--command-line", "node", *flags)
+        machine.run(*check)
+        self.place.file("node.conf", "HTTPHost = 0.0.0.0/0\nHTTPPort = 9081\n")
+        self.assert_exit(node.ask("reload"), 78, "a restart would fail", "ambiguous")
+        machine.ip("addr add 10.1.0.99/24 dev eth1")
+        self.assertRaisesRegex(OSError, "ambiguous", machine.run, *check)
+        # A second address, such as a floating one, does not disturb the running node.
+        self.place.file("node.conf", "HTTPHost = 192.168.0.0/16\nHTTPPort = 9081\n")
+        self.assert_exit(node.ask("reload"), 0)
+        self.assertEqual(members(node)["n1"]["address"], "10.1.0.1:8081")
 
 
 class NetworkTypeTests(TopologyCase):

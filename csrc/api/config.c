@@ -2,6 +2,7 @@
 /* config.c: checks a value against its key, and stores it in a gb_config. */
 #include "api/keys.h"
 
+#include "net/listen_host.h"
 #include "platform/alloc.h"
 #include "platform/assert.h"
 #include "platform/err_info.h"
@@ -114,9 +115,10 @@ static gb_err set_value(gb_config *config, const gb_config_key *key, const char 
         if (gb_ipv4_check(text, info) != GB_OK) {
             return GB_EINVAL;
         }
-        return gb_host_read(&text)
+        return gb_listen_host_read(&text)
                    ? set_string(key, field, text, info)
-                   : refuse(info, "a host name or an IP address without a port", text);
+                   : refuse(info, "a host name, IP address, interface or network without a port",
+                            text);
     case GB_FORM_SEEDS:
     case GB_FORM_ADDRESSES:
     case GB_FORM_TAGS:

@@ -101,6 +101,7 @@ static const struct {
     {"ClientSocket", NULL},
     {"MaxClients", NULL},
     {"LogLevel", NULL},
+    {"LogFormat", NULL},
     {"Handlers", NULL},
     {"HandlerTimeout", NULL},
     {"MaxHandlerOutputSize", NULL},

@@ -5,6 +5,7 @@
 #include <goferbroke/message.h>
 #include <goferbroke/network.h>
 
+#include "net/interfaces.h"
 #include "platform/assert.h"
 #include "platform/err_info.h"
 #include "platform/ipv4.h"
@@ -247,8 +248,10 @@ static gb_err listen_on_host(const char *host, uint16_t port, int type, int *fd,
     struct addrinfo *found = NULL;
     int status = resolve(host, port, 0, &found);
     if (status != 0) {
-        return gb_err_info_set(info, GB_EHOST, 0, "listen on %s: unknown host (%s)", text,
-                               gai_strerror(status));
+        char hint[GB_ERROR_TEXT_MAX + 1];
+        gb_interfaces_hint(hint, sizeof hint);
+        return gb_err_info_set(info, GB_EHOST, 0, "listen on %s: unknown host or interface (%s)%s",
+                               text, gai_strerror(status), hint);
     }
     /* IPv4 first: of the two that "localhost" is, the one that every machine has. The next address
      * is tried only where the machine has not this one: a port that is in use at 127.0.0.1 is in

@@ -4,6 +4,7 @@
 
 #include "runtime/loop/os.h"
 #include "net/address.h"
+#include "platform/assert.h"
 #include "runtime/loop/fork.h"
 
 #include <net/if.h>
@@ -11,6 +12,22 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+struct ifaddrs *gb_interfaces_open(void)
+{
+    struct ifaddrs *interfaces = NULL;
+    gb_fork_postpone(); /* it uses a socket */
+    int status = getifaddrs(&interfaces);
+    gb_fork_allow();
+    return status == 0 ? interfaces : NULL;
+}
+
+void gb_interfaces_close(struct ifaddrs *interfaces)
+{
+    if (interfaces != NULL) {
+        freeifaddrs(interfaces);
+    }
+}
 
 void gb_ip_list_add(gb_ip_list *list, const char *host)
 {
@@ -38,6 +55,11 @@ static gb_ip_text text_of(const struct sockaddr *address)
     uint16_t port;
     gb_sockaddr_host(&copy, host.text, sizeof host.text, &port);
     return host;
+}
+
+gb_ip_text gb_interface_address(const struct ifaddrs *interface)
+{
+    return text_of(interface->ifa_addr);
 }
 
 static bool is_v6(const char *host)
@@ -89,6 +111,46 @@ bool gb_interfaces_are_v6_only(const struct ifaddrs *interfaces)
     gb_interfaces_collect(interfaces, false, &v4);
     gb_interfaces_collect(interfaces, true, &all);
     return v4.count == 0 && all.count > 0;
+}
+
+void gb_interface_listing_add(gb_interface_listing *listing, const struct ifaddrs *interface)
+{
+    const size_t size_max = sizeof listing->text - sizeof " and 4294967295 more";
+    GB_ASSERT(listing->size <= size_max);
+    char *end = listing->text + listing->size;
+    size_t room = sizeof listing->text - listing->size;
+    gb_ip_text address = text_of(interface->ifa_addr);
+    int size = snprintf(end, room, "%s%s (%s%s)", listing->size == 0 ? "" : ", ", address.text,
+                        interface->ifa_name, (interface->ifa_flags & IFF_UP) != 0 ? "" : ", down");
+    if (listing->omitted_count == 0 && size > 0 && listing->size + (size_t)size <= size_max) {
+        listing->size += (size_t)size;
+        return;
+    }
+    listing->omitted_count++;
+    (void)snprintf(end, room, " and %u more", (unsigned)listing->omitted_count);
+}
+
+gb_interface_listing gb_interfaces_list(const struct ifaddrs *interfaces)
+{
+    gb_interface_listing listing = {.text = "no address that other hosts can dial"};
+    for (const struct ifaddrs *at = interfaces; at != NULL; at = at->ifa_next) {
+        gb_ip_text found = text_of(at->ifa_addr);
+        if (can_be_dialled(found.text, true)) {
+            gb_interface_listing_add(&listing, at);
+        }
+    }
+    return listing;
+}
+
+void gb_interfaces_hint(char *out, size_t size)
+{
+    struct ifaddrs *interfaces = gb_interfaces_open();
+    out[0] = '\0';
+    if (interfaces != NULL) {
+        gb_interface_listing listing = gb_interfaces_list(interfaces);
+        (void)snprintf(out, size, "; this host has %s", listing.text);
+    }
+    gb_interfaces_close(interfaces);
 }
 
 /* Connecting a UDP socket only looks up the route and picks the source address. */

@@ -18,6 +18,26 @@ typedef struct gb_ip_list {
     uint32_t count;
 } gb_ip_list;
 
+/* Addresses for an error: "10.0.0.7 (eth0), 10.1.0.7 (eth1, down) and 3 more". */
+typedef struct gb_interface_listing {
+    char text[144]; /* leaves room for a sentence in a gb_err_info */
+    size_t size;    /* of the text without "and 3 more" */
+    uint32_t omitted_count;
+} gb_interface_listing;
+
+/* Returns owned. NULL if the host cannot list them now, for example without a free descriptor. */
+struct ifaddrs *gb_interfaces_open(void);
+/* NULL is allowed. */
+void gb_interfaces_close(struct ifaddrs *interfaces);
+/* The text is empty for an entry that is neither IPv4 nor IPv6. */
+gb_ip_text gb_interface_address(const struct ifaddrs *interface);
+
+void gb_interface_listing_add(gb_interface_listing *listing, const struct ifaddrs *interface);
+/* The addresses that other hosts could dial, also those of interfaces that are down. */
+gb_interface_listing gb_interfaces_list(const struct ifaddrs *interfaces);
+/* Writes "; this host has …", to end an error about an unknown listen host, or else "". */
+void gb_interfaces_hint(char *out, size_t size);
+
 /* Appends `host`, unless the list is full or has it already. */
 void gb_ip_list_add(gb_ip_list *list, const char *host);
 

@@ -7,7 +7,6 @@
 #include "platform/ipv4.h"
 #include "platform/options.h"
 #include "net/address.h"
-#include "runtime/loop/fork.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -27,31 +26,14 @@ static void describe(gb_own_address *out, const char *host, const char *resolved
     (void)snprintf(out->resolved, sizeof out->resolved, "%s", resolved);
 }
 
-/* NULL if the host cannot list its interfaces now, for example without a free descriptor. */
-static struct ifaddrs *interfaces_open(void)
-{
-    struct ifaddrs *interfaces = NULL;
-    gb_fork_postpone(); /* it uses a socket */
-    int status = getifaddrs(&interfaces);
-    gb_fork_allow();
-    return status == 0 ? interfaces : NULL;
-}
-
-static void interfaces_close(struct ifaddrs *interfaces)
-{
-    if (interfaces != NULL) {
-        freeifaddrs(interfaces);
-    }
-}
-
 const char *gb_node_host_to_bind(const gb_node *node)
 {
     if (strcmp(node->listen_host, "0.0.0.0") != 0) {
         return node->listen_host;
     }
-    struct ifaddrs *interfaces = interfaces_open();
+    struct ifaddrs *interfaces = gb_interfaces_open();
     bool is_v6_only = gb_interfaces_are_v6_only(interfaces);
-    interfaces_close(interfaces);
+    gb_interfaces_close(interfaces);
     return is_v6_only ? "::" : node->listen_host;
 }
 
@@ -199,12 +181,12 @@ gb_err gb_node_advertise(gb_node *node, const gb_node_options *options, gb_addre
         own->status.advertised_count = 1;
     }
     if (own->status.bound.address_class != GB_ADDRESS_LOOPBACK) {
-        struct ifaddrs *interfaces = interfaces_open();
+        struct ifaddrs *interfaces = gb_interfaces_open();
         if (own->is_automatic) {
             note_first_seeds(node, options, interfaces);
         }
         refresh(node, interfaces);
-        interfaces_close(interfaces);
+        gb_interfaces_close(interfaces);
         node->own_at = gb_now() + OWN_PAUSE_US;
     }
     node->network_status = own->status;
@@ -215,12 +197,12 @@ gb_err gb_node_advertise(gb_node *node, const gb_node_options *options, gb_addre
 void gb_node_follow_addresses(gb_node *node, gb_time_us now)
 {
     node->own_at = now + OWN_PAUSE_US;
-    struct ifaddrs *interfaces = interfaces_open();
+    struct ifaddrs *interfaces = gb_interfaces_open();
     if (interfaces == NULL) {
         return;
     }
     refresh(node, interfaces);
-    interfaces_close(interfaces);
+    gb_interfaces_close(interfaces);
     if (node->own.is_automatic) {
         gb_address_list list;
         list_advertised(node, &list);
@@ -337,11 +319,12 @@ static bool is_at(const gb_node *node, const struct ifaddrs *interfaces,
 void gb_node_find_own(const gb_node *node, const struct sockaddr_storage *addresses, uint32_t count,
                       bool *is_own)
 {
-    struct ifaddrs *interfaces = gb_host_is_wildcard(node->bound_host) ? interfaces_open() : NULL;
+    struct ifaddrs *interfaces =
+        gb_host_is_wildcard(node->bound_host) ? gb_interfaces_open() : NULL;
     for (uint32_t i = 0; i < count; i++) {
         is_own[i] = is_at(node, interfaces, &addresses[i]);
     }
-    interfaces_close(interfaces);
+    gb_interfaces_close(interfaces);
 }
 
 bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *address)

@@ -5,6 +5,7 @@
 #include "engine/driver.h"
 #include "engine/shared/storage.h"
 #include "net/address.h"
+#include "net/listen_host.h"
 #include "net/conn.h"
 #include "node/addresses.h"
 #include "node/client_answers.h"
@@ -287,11 +288,42 @@ static gb_err node_copy_texts(gb_node *node, const gb_node_options *options)
 /* ---- Doors
  * --------------------------------------------------------------------------------------- */
 
+/* The node advertises its listen host, so an interface or a network is replaced by its address. */
+static gb_err node_choose_host(gb_node *node, gb_err_info *info)
+{
+    gb_ip_text chosen;
+    gb_err err = gb_listen_host_choose(node->listen_host, &chosen, info);
+    if (err != GB_OK || chosen.text[0] == '\0') {
+        return err;
+    }
+    gb_free(node->allocator, node->listen_host);
+    node->listen_host = gb_alloc_copy(node->allocator, chosen.text, strlen(chosen.text));
+    return node->listen_host == NULL ? GB_ENOMEM : GB_OK;
+}
+
+static gb_err node_listen_for_clients(gb_node *node, gb_endpoint wanted, gb_err_info *info)
+{
+    gb_ip_text chosen;
+    struct sockaddr_storage bound;
+    gb_err err = gb_listen_host_choose(wanted.host, &chosen, info);
+    if (err == GB_OK) {
+        err = gb_listen_tcp(chosen.text[0] == '\0' ? wanted.host : chosen.text, wanted.port,
+                            &node->client_door.fd, &bound, info);
+    }
+    if (err == GB_OK) {
+        gb_sockaddr_host(&bound, node->client_host, sizeof node->client_host, &node->client_port);
+    }
+    return err;
+}
+
 static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {
     struct sockaddr_storage bound;
-    gb_err err = gb_listen_tcp(gb_node_host_to_bind(node), options->listen.port,
-                               &node->member_door.fd, &bound, info);
+    gb_err err = node_choose_host(node, info);
+    if (err == GB_OK) {
+        err = gb_listen_tcp(gb_node_host_to_bind(node), options->listen.port, &node->member_door.fd,
+                            &bound, info);
+    }
     if (err != GB_OK) {
         return err;
     }
@@ -300,13 +332,11 @@ static gb_err node_listen(gb_node *node, const gb_node_options *options, gb_err_
     node->member_door.fd = gb_fd_raise(node->member_door.fd);
     gb_sockaddr_host(&bound, node->bound_host, sizeof node->bound_host, &node->port);
     if (options->client_listen.host != NULL) {
-        err = gb_listen_tcp(options->client_listen.host, options->client_listen.port,
-                            &node->client_door.fd, &bound, info);
+        err = node_listen_for_clients(node, options->client_listen, info);
         if (err != GB_OK) {
             gb_err_info_wrap(info, "client port");
             return err;
         }
-        gb_sockaddr_host(&bound, node->client_host, sizeof node->client_host, &node->client_port);
     }
     if (node->socket_path != NULL) {
         gb_node_note_socket_folder(node);

@@ -80,7 +80,8 @@ typedef struct gb_node_options {
     size_t size;         /* sizeof(gb_node_options) */
     const char *cluster; /* 1 … 255 bytes of UTF-8 without control characters */
     const char *name;    /* same */
-    /* Where to listen. host NULL: 127.0.0.1; a name is resolved. port 0: any free one. */
+    /* Where to listen. host NULL: 127.0.0.1; a name is resolved; an interface ("eth1") or a network
+     * ("10.0.0.0/8") means this machine's one address there. port 0: any free one. */
     gb_endpoint listen;
     /* Where others can dial this node. NULL: the listening host and port, or the machine's
      * addresses where it listens on all. A port of 0 means the port that was bound. */

@@ -16,7 +16,7 @@ import (
 type Config struct {
 	Name               string   // unique in the cluster
 	ClusterName        string   // the same on all members
-	Host               string   // where to listen; loopback by default
+	Host               string   // where to listen: an address, an interface or a network; loopback by default
 	Port               int      // 0 picks a free port
 	Seeds              []string // "host:port" of members to join, or "file=PATH"; none starts a new cluster
 	AdvertiseAddresses []string // where others reach this node, if not at Host and Port

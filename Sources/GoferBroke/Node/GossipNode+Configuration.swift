@@ -56,7 +56,7 @@ extension GossipNode {
         /// - Parameters:
         ///   - cluster: The cluster's name. Nodes of different clusters refuse each other.
         ///   - name: The node's name, unique in the cluster.
-        ///   - listen: Where to listen; port 0 lets the system choose.
+        ///   - listen: Where to listen; port 0 lets the system choose. The host may be an interface (`eth1`) or a network (`10.0.0.0/8`).
         ///   - seeds: Addresses of other nodes to join through; none begins a cluster.
         public init(
             cluster: String,
@@ -109,19 +109,33 @@ extension GossipNode {
             try self.options().tryOpening()
         }
 
-        func options() throws(GoferBrokeError) -> NodeOptions {
+        /// Validates both configurations, and returns the host to listen on.
+        private func validatedHost() throws(GoferBrokeError) -> String {
+            let operation = "start node \(self.node.nodeName)"
             do {
                 try self.cluster.configuration.validate()
                 try self.node.validate()
-                try self.node.validate(in: self.cluster.configuration)
             } catch {
-                throw GoferBrokeError(error, operation: "start node \(self.node.nodeName)")
+                throw GoferBrokeError(error, operation: operation)
             }
+            // The network type applies to the address that an interface or a network stands for.
+            var node = self.node
+            node.host = try ListenHost.choose(node.host, operation: operation)
+            do {
+                try node.validate(in: self.cluster.configuration)
+            } catch {
+                throw GoferBrokeError(error, operation: operation)
+            }
+            return node.host
+        }
+
+        func options() throws(GoferBrokeError) -> NodeOptions {
+            let host = try self.validatedHost()
             let cluster = self.cluster.configuration
             var options = NodeOptions(
                 cluster: cluster.name,
                 name: self.node.nodeName,
-                listen: Endpoint(host: self.node.host, port: self.node.port)
+                listen: Endpoint(host: host, port: self.node.port)
             )
             options.tags = self.node.tags
             options.minimumMembers = UInt32(clamping: self.node.minimumMembers)
@@ -133,7 +147,7 @@ extension GossipNode {
             options.seeds = try SeedKeeper.checked(self.effectiveSeeds)
             options.hasDefaultSeed = self.node.seeds.isEmpty && cluster.seedServers.isEmpty && !self.node.seeds(in: cluster).isEmpty
             if let port = self.node.clientPort {
-                options.clientListen = Endpoint(host: self.node.host, port: port)
+                options.clientListen = Endpoint(host: host, port: port)
             }
             options.clientSocketPath = self.clientSocketPath
             if options.clientSocketPath == nil, case .path(let path) = self.node.clientSocket {

@@ -35,7 +35,7 @@ public final class GossipNode: Service {
     public let clientPort: UInt16?
     /// Where clients on this machine find the node; nil if there is no such socket.
     public let clientSocketPath: String?
-    /// What only this node uses, as it was given.
+    /// What only this node uses, as it was given. If the host was an interface or a network, `host` is the address that was chosen.
     public let nodeConfiguration: NodeConfiguration
     /// Carries the node's requests, queries, user events and receipts. Never nil.
     public let messenger: Messenger?
@@ -105,7 +105,9 @@ public final class GossipNode: Service {
         self.port = handle.port
         self.clientPort = handle.clientPort
         self.clientSocketPath = options.clientSocketPath
-        self.nodeConfiguration = configuration.node
+        var nodeConfiguration = configuration.node
+        nodeConfiguration.host = options.listen.host
+        self.nodeConfiguration = nodeConfiguration
         self.absoluteDataDirectory = options.dataDirectory.map { GossipNode.absolutePath($0) }
         let security = handle.security() ?? SecurityStatus()
         self.nodeSecurity = NodeSecurity(handle: handle, status: security, unusable: options.unusableSecurity)

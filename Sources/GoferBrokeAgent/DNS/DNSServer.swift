@@ -36,9 +36,14 @@ package final class DNSServer: Sendable {
         var wanted: [(address: DNSAddress, endpoint: Endpoint)] = []
         for endpoint in settings.endpoints {
             subject = endpoint.description
-            var host = endpoint.host
+            var host: String
+            do {
+                host = try ListenHost.choose(endpoint.host, operation: "listen for DNS")
+            } catch {
+                throw failure(.invalidArgument, error.reason)
+            }
             if DNSAddress(host) == nil { host = await resolver(host) ?? host }
-            guard let address = DNSAddress(host) else { throw failure(.invalidArgument, "the host name does not resolve") }
+            guard let address = DNSAddress(host) else { throw failure(.invalidArgument, ListenHost.reasonForUnknownName()) }
             // Overlapping addresses cannot both be bound, and the wider one serves both.
             if wanted.contains(where: { $0.endpoint.port == endpoint.port && $0.address.covers(address) }) { continue }
             wanted.removeAll { $0.endpoint.port == endpoint.port && address.covers($0.address) }

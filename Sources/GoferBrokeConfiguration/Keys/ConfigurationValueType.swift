@@ -130,6 +130,7 @@ extension ConfigurationKey {
         if takesHandlers { return try handlers(in: text) }
         if let value = try serviceValue(of: text) { return value }
         if let value = try dnsValue(of: text) { return value }
+        if type == .host, let network = try IPNetwork.listenHost(text) { return .text(network) }
         if isTags { return .tags(try TagList(parsing: text).tags) }
         guard takesSeedSources else { return try type.value(of: text, defaultPort: defaultPort) }
         let (addresses, sources) = try seeds(in: text)

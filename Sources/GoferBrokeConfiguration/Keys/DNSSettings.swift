@@ -50,7 +50,8 @@ extension NodeConfiguration {
                 let parts = entry.split(separator: ":", omittingEmptySubsequences: false)
                 let typed = parts.dropLast().joined(separator: ":")
                 let host = typed.isEmpty ? DNS().host : Endpoint.withoutBrackets(typed)
-                guard let port = parts.last.flatMap({ UInt16($0) }), Endpoint.isHost(host), parts.count <= 2 || host != typed else {
+                let isListenHost = try IPNetwork.listenHost(host) != nil || Endpoint.isHost(host)
+                guard let port = parts.last.flatMap({ UInt16($0) }), isListenHost, parts.count <= 2 || host != typed else {
                     throw ValueProblem(code: .wrongType, expected: "HOST:PORT, [IPV6]:PORT or a port", found: String(entry).quotedForError)
                 }
                 try IPv4Form.check(host)

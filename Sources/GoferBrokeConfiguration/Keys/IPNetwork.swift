@@ -30,5 +30,17 @@ package struct IPNetwork: Sendable, Hashable {
         prefix = ((isMapped ? 96 : 0)..<length).map { (bit: Int) in bytes[bit / 8] << (bit % 8) >= 0x80 }
     }
 
+    /// A network that is typed as the host of a listener, without its quotes and brackets. Nil if the text has no prefix length.
+    static func listenHost(_ typed: String) throws(ValueProblem) -> String? {
+        let text = Endpoint.withoutBrackets(typed.unwrapped)
+        let address = String(text.prefix { $0 != "/" })
+        guard address != text, IPv4Form.of(address) != .other || address.count(where: { $0 == ":" }) > 1 else { return nil }
+        try IPv4Form.check(address)
+        guard IPNetwork(text) != nil else {
+            throw ValueProblem(code: .wrongType, expected: "a network such as 10.0.0.0/8 or fd00::/8", found: typed.quotedForError)
+        }
+        return text
+    }
+
     package func contains(_ other: IPNetwork) -> Bool { isIPv4 == other.isIPv4 && other.prefix.starts(with: prefix) }
 }

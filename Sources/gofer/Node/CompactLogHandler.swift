@@ -51,11 +51,12 @@ final class LogSink: Sendable {
         var format: Format
         var descriptor: Int32
 
-        init(_ output: ConfigurationLogOutput) {
-            switch output {
-            case .stdout: (self.format, self.descriptor) = (.text, STDOUT_FILENO)
-            case .stderr: (self.format, self.descriptor) = (.text, STDERR_FILENO)
-            case .json: (self.format, self.descriptor) = (.json, STDOUT_FILENO)
+        init(_ configuration: NodeConfiguration) {
+            self.descriptor = configuration.logOutput == .stderr ? STDERR_FILENO : STDOUT_FILENO
+            switch configuration.logFormat {
+            case .auto: self.format = configuration.logOutput == .json ? .json : .text
+            case .text: self.format = .text
+            case .json: self.format = .json
             }
         }
     }

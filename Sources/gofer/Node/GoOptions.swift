@@ -2,6 +2,7 @@
 // The flags of the original Go program that are more than another spelling of a `gofer node` option.
 
 internal import ArgumentParser
+internal import GoferBroke
 internal import GoferBrokeAgent
 internal import GoferBrokeConfiguration
 
@@ -57,6 +58,11 @@ struct GoOptions: ParsableArguments {
             throw CommandFailure(error)
         }
         guard seed.port != 0 else { throw .usage("--cluster-port: expected a port from 1 to 65535, found 0") }
-        return Endpoint(host: seed.host, port: seed.port)
+        guard host == nil else { return Endpoint(host: seed.host, port: seed.port) }
+        do {
+            return Endpoint(host: try ListenHost.choose(seed.host, operation: "find the seed for --cluster-port"), port: seed.port)
+        } catch {
+            throw CommandFailure(error)
+        }
     }
 }

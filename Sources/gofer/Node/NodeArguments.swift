@@ -12,7 +12,7 @@ enum NodeArguments {
         "tls-ca", "tls-cert", "tls-key", "tls-key-password-file", "tls-crl", "tls-identity", "client-token-file", "handler", "tag",
         "http", "minimum-members", "service", "check", "check-interval", "check-timeout", "check-failures", "check-successes",
         "check-tls-ca", "dns", "dns-domain", "dns-ttl", "dns-negative-ttl", "dns-max-addresses", "consul-api", "consul-check-network",
-        "consul-datacenter", "dns-fallback",
+        "consul-datacenter", "dns-fallback", "log-format",
     ]
     /// The options of `gofer node` that take no value.
     static let switches = [

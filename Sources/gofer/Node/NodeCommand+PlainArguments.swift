@@ -49,6 +49,7 @@ extension NodeCommand {
         (self.clientPort, self.clientSocket) = (last("client-port"), last("client-socket"))
         (self.http, self.httpTLS, self.noRelay) = (last("http"), has("http-tls"), has("no-relay"))
         (self.logLevel, self.handler, self.minimumMembers) = (last("log-level"), all("handler"), last("minimum-members"))
+        self.logFormat = last("log-format")
         (self.showConfig, self.json) = (has("show-config"), has("json"))
     }
 

@@ -72,7 +72,14 @@ struct NodeCommand: AsyncParsableCommand {
         completion: .list(["LOCAL", "PRIVATE", "PUBLIC", "DYNAMIC"])
     )
     var clusterNetwork: String?
-    @Option(name: .customLong("node-ip"), help: ArgumentHelp("The address to listen on (default: localhost).", valueName: "host"))
+    @Option(
+        name: .customLong("node-ip"),
+        help: ArgumentHelp(
+            "The address to listen on (default: localhost). An interface such as eth1, or a network such as 10.0.0.0/8, means this "
+                + "host's one address there.",
+            valueName: "host"
+        )
+    )
     var nodeIP: String?
     @Option(name: .long, help: ArgumentHelp("The gossip port (default: 8081). 0 picks a free port.", valueName: "port")) var nodePort:
         String?
@@ -134,6 +141,12 @@ struct NodeCommand: AsyncParsableCommand {
     var logLevel: String?
     @Option(
         name: .long,
+        help: ArgumentHelp("text (the default), or json for one object per line.", valueName: "format"),
+        completion: .list(["text", "json"])
+    )
+    var logFormat: String?
+    @Option(
+        name: .long,
         help: ArgumentHelp(
             "A shell command to run for events. The filter is member-join, member-leave, member-failed, member-update, member-reap, "
                 + "user[:NAME], query[:NAME], change[:GROUP], shared[:GROUP] or service[:NAME]. Can be repeated. "
@@ -147,7 +160,7 @@ struct NodeCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Neither relay links for members behind NAT nor use relayed links.") var noRelay = false
     @Flag(name: .long, help: "Print every setting and its source, then exit without starting a node.")
     var showConfig = false
-    @Flag(name: .long, help: "Print errors and the output of --show-config as JSON.") var json = false
+    @Flag(name: .long, help: "Print errors and the output of --show-config as JSON. For the log, see --log-format.") var json = false
     @OptionGroup var go: GoOptions
     @OptionGroup(title: "Services") var services: NodeServiceOptions
     @OptionGroup(title: "DNS") var dns: NodeDNSOptions
@@ -173,6 +186,7 @@ struct NodeCommand: AsyncParsableCommand {
                 clusterConfigFile: self.clusterConfig,
                 advertise: self.advertise
             )
+            flags.logFormat = self.logFormat
             flags.tags = self.tag
             flags.http = self.http
             flags.usesHTTPTLS = self.httpTLS
@@ -364,7 +378,7 @@ struct NodeCommand: AsyncParsableCommand {
 extension LogSink {
     /// As the node document says.
     convenience init(_ configuration: NodeConfiguration) {
-        self.init(Destination(configuration.logOutput), level: Logger.Level(configuration.logLevel))
+        self.init(Destination(configuration), level: Logger.Level(configuration.logLevel))
     }
 }
 

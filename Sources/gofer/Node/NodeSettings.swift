@@ -19,6 +19,7 @@ struct NodeFlags: Sendable, Equatable {
     var clientSocket: String?
     var dataDirectory: String?
     var logLevel: String?
+    var logFormat: String?
     var configFile: String?
     var clusterConfigFile: String?
     var advertise: [String] = []
@@ -51,6 +52,7 @@ struct NodeFlags: Sendable, Equatable {
             ("--client-socket", "ClientSocket", self.clientSocket),
             ("--data-directory", "DataDirectory", self.dataDirectory),
             ("--log-level", "LogLevel", self.logLevel),
+            ("--log-format", "LogFormat", self.logFormat),
             ("--handler", "Handlers", self.handlers.isEmpty ? nil : ScriptHandler.joined(self.handlers)),
         ]
     }

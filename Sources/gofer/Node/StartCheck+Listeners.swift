@@ -20,7 +20,7 @@ extension StartCheck {
             guard let port else { return nil }
             let operation = "open the \(name) port"
             let isLoopback = host.isEmpty || (server == .http && host.lowercased() == "localhost")
-            let wanted = Endpoint(host: isLoopback ? "127.0.0.1" : host, port: port)
+            let wanted = Endpoint(host: isLoopback ? "127.0.0.1" : try ListenHost.choose(host, operation: operation), port: port)
             var trial: BindTrial
             do {
                 trial = try BindTrial(wanted, operation: operation)

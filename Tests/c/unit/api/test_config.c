@@ -218,6 +218,8 @@ GB_TEST(config, address_lists_are_read_exactly)
     }
     refuse_value(t, "Seeds", many, "at most 64");
     refuse_value(t, "Host", "a:8081", "without a port");
+    refuse_value(t, "Host", "10.0.0.0/33", "interface or network");
+    refuse_value(t, "Seeds", "10.0.0.0/8:8081", "expected");
 }
 
 GB_TEST(config, strings_lose_only_pasted_padding)

@@ -91,6 +91,23 @@ GB_TEST(own_addresses, many_bridges_do_not_displace_the_routed_address)
     expect_str(list.items[0].text, "10.0.0.1");
 }
 
+GB_TEST(own_addresses, a_network_is_bound_and_advertised_as_its_address)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node_options options = kit_options("a");
+    options.listen.host = "127.0.0.0/31";
+    options.client_listen.host = "127.0.0.0/31";
+    gb_node *node = kit_node(&k, &options);
+    gb_network_status status = {.size = sizeof status};
+    expect_ok(gb_node_read_network(node, &status));
+    expect_str(status.bound.host, "127.0.0.1");
+    expect_str(status.advertised[0].host, "127.0.0.1");
+    expect_true(gb_node_client_port(node) != 0);
+    expect_ok(gb_node_close(node));
+    kit_close(&k);
+}
+
 GB_TEST(own_addresses, the_status_has_what_was_bound_and_resolved)
 {
     kit k;

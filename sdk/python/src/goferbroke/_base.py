@@ -75,6 +75,7 @@ class BaseNode:
 
         The defaults are cluster "default", host "localhost" and port 8081; port 0 picks a free one. `settings` takes the keys of
         docs/reference/CONFIGURATION.md, such as {"Cluster.HeartbeatInterval": "500ms"}. The named arguments take precedence over it.
+        The host may be an interface ("eth1") or a network ("10.0.0.0/8"), which means this machine's one address there.
         """
         self._prepare()
         named: dict[str, object] = {"ClusterName": cluster, "Host": host, "Port": port, "DataDirectory": data_directory}
