@@ -61,10 +61,11 @@ class Browser:
     def open(self, url):
         self.call("/url", {"url": url})
 
-    def set_width(self, width):
+    def set_width(self, width, height=0):
         """A real window cannot be as narrow as a phone. 0 restores the window's width."""
-        metrics = {"width": width, "height": 0, "deviceScaleFactor": 1, "mobile": False}
-        self.call("/goog/cdp/execute", {"cmd": "Emulation.setDeviceMetricsOverride", "params": metrics})
+        metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
+        command = "Emulation.setDeviceMetricsOverride" if width else "Emulation.clearDeviceMetricsOverride"
+        self.call("/goog/cdp/execute", {"cmd": command, "params": metrics if width else {}})
 
     def run(self, script, *arguments):
         return self.call("/execute/sync", {"script": script, "args": arguments})

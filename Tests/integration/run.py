@@ -46,7 +46,7 @@ class Result(unittest.TestResult):
 
 def has_own_stage(module):
     apart = ("test_compatibility", "test_examples", "test_hosts", "test_dns", "test_nat", "test_network_faults", "test_networks")
-    apart += ("test_doctor", "test_http", "test_https", "test_metrics", "test_otlp", "test_page")
+    apart += ("test_doctor", "test_http", "test_https", "test_metrics", "test_otlp", "test_page", "test_page_findings")
     apart += ("test_file_spread", "test_packages", "test_release_install", "test_rolling_restart", "test_soak")
     apart += ("test_backend_folder", "test_dns_hosts", "test_dns_load", "test_catalog_load", "test_slow_link")
     apart += ("test_service_recipes", "test_large_cluster", "test_thousand", "test_shop", "test_servers", "test_server_health")

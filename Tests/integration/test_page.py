@@ -4,9 +4,9 @@
 import os
 import re
 import signal
-import subprocess
 import time
 import unittest
+import urllib.parse
 
 from browser import ENTER, ERASE, IS_INSTALLED, Browser
 from http_support import HTTP, READER, WRITER, fetch, http_address, token_arguments
@@ -20,7 +20,7 @@ class FileTests(Case):
     def test_every_file_is_served_under_the_policy(self):
         node = self.place.found("n1", *HTTP)
         files = [path for path in (ROOT / "Sources/GoferBrokeHTTP/Resources").iterdir() if path.suffix != ".json"]
-        self.assertLess(sum(path.stat().st_size for path in files), 70_000)
+        self.assertLess(sum(path.stat().st_size for path in files), 80_000)
         for path in files:
             response = fetch(node, "/" + path.name.removeprefix("index.html"))
             self.assertEqual(response.bytes, path.read_bytes(), path.name)
@@ -36,11 +36,15 @@ class BrowserCase(Case):
         cls.page = Browser()
         cls.addClassCleanup(cls.page.close)
 
-    def open(self, node):
+    def open(self, node, fragment=""):
         self.page.console()
-        self.page.open(f"http://{http_address(node)}/")
+        self.page.open(f"http://{http_address(node)}/{fragment}")
         # Cleanups run in reverse order, so the page is closed before its node stops.
         self.addCleanup(self.page.open, "about:blank")
+
+    def open_service(self, name):
+        self.page.expect(".service", name)
+        self.page.type(f'[data-service="{name}"]', ENTER)
 
     def set(self, node, key, value, kind="string", group="app"):
         response = fetch(node, "/v1/set", {"group": group, "key": key, "type": kind, "value": value}, token=WRITER)
@@ -71,11 +75,13 @@ class PageTests(BrowserCase):
 
         begin = time.monotonic()
         victim.kill()
-        page.expect("#problems", "victim")
+        page.expect("#graph :is(.warning, .critical)", "victim")
         noticed = time.monotonic() - begin
-        page.expect("#verdict", "1 member dead")
+        page.expect("#census", "1 dead")
         seconds = time.monotonic() - begin
         print(f"     the page showed the kill after {noticed:.2f} s, and as dead after {seconds:.2f} s")
+        page.expect("#findings", "member_dead")
+        page.expect("#verdict", "1 critical finding")
         page.expect("#detail div p", "victim is dead")
         page.expect("#events", "victim was declared dead")
         (panel,) = page.texts("#detail")
@@ -96,17 +102,73 @@ class PageTests(BrowserCase):
         self.addCleanup(page.set_width, 0)
         page.set_width(390)
         self.open(node)
-        labels = """return [...document.querySelectorAll(arguments[0] + ' tr:first-child td')]
+        self.open_service("web")
+        labels = """return [...document.querySelector(arguments[0]).cells]
             .filter(e => e.checkVisibility()).map(e => getComputedStyle(e, '::before').content.replaceAll('"', ''))"""
         for table, expected in {
-            "#instances": ["Service", "Node", "Address", "Health", "Details"],
-            "#members": ["Name", "Status", "Tags", "Version", "Reachability"],
-            "#values": ["Group", "Key", "Owner", "Type", "Value"],
-            "#shared-values": ["Group", "Key", "Written by", "Type", "Value"],
+            ".instance": ["Service", "Node", "Address", "Health", "Details"],
+            "#members tr": ["Name", "Status", "Tags", "Version", "Reachability"],
+            "#values tr": ["Group", "Key", "Owner", "Type", "Value"],
+            "#shared-values tr": ["Group", "Key", "Written by", "Type", "Value"],
         }.items():
             page.expect(table, "n1")
             self.assertEqual(page.run(labels, table), expected)
         page.expect("#detail", "Tags: role=web")
+
+    def test_the_picture_is_on_the_first_screen_and_marks_zones_and_sick_members(self):
+        page = self.page
+        services = ",".join(f"api{number}={8000 + number}" for number in range(8))
+        first = self.place.found("a", *HTTP, "--tag", "zone=west", "--service", services)
+        self.place.join("b", first, arguments=("--tag", "zone=east", "--seed", f"file={self.place.folder}/missing"))
+        self.place.join("c", first, arguments=("--tag", "zone=west"))
+        victim = self.place.join("d", first, arguments=("--tag", "zone=east", "--service", "db=5432"))
+        self.open(first)
+        page.expect(".service", "db")
+        victim.kill()
+        for code in ("member_dead", "service_down", "discovery_failed"):
+            page.expect("#findings code", code)
+        self.assertEqual(page.texts("#legend .zone"), ["east", "west"])
+        self.assertEqual(len(page.texts("#graph .band")), 2)
+        self.assertEqual(page.texts("#graph text[data-member]"), ["b", "d", "a", "c"])
+        page.expect('#graph .sick.critical[data-member="d"]', "\u00d7")
+        page.expect('#graph .sick.warning[data-member="b"]', "!")
+        wait_until(lambda: len(page.texts("#graph .sick")) == 2, "only b and d are marked")
+        self.assertEqual(len(page.texts("#services tr")), 9)
+        self.addCleanup(page.set_width, 0)
+        for width, height in ((1366, 650), (800, 1000), (360, 600)):
+            page.set_width(width, height)
+            self.assertLess(page.run("return document.getElementById('graph-card').getBoundingClientRect().bottom + scrollY"), height)
+
+    def test_a_member_has_an_address(self):
+        page = self.page
+        node = self.place.found("n1", *HTTP)
+        name = "a+b&c=%é#"
+        self.addCleanup(page.set_width, 0)
+        page.set_width(360, 600)
+        self.open(node, "#member=" + urllib.parse.quote(name, safe=""))
+        page.expect("#detail", "n1 knows no member of this name")
+        self.assertLess(page.run("return document.querySelector('#detail h2').getBoundingClientRect().bottom"), 600)
+        self.place.join(name, node, socket=str(self.place.folder / "other.sock"))
+        page.expect("#detail div p", f"{name} is alive")
+        self.assertEqual(page.run("return document.querySelector('#members .selected a').href"), page.run("return location.href"))
+        page.type('#members [data-member="n1"]', ENTER)
+        page.expect("#detail div p", "n1 is alive")
+        self.assertEqual(page.run("return location.hash"), "#member=n1")
+        page.call("/back", {})
+        page.expect("#detail div p", f"{name} is alive")
+        self.assertEqual(page.console(), [])
+
+    def test_a_long_value_takes_two_lines_of_the_events(self):
+        node = self.place.found("n1", *HTTP, "--service", "web=80", "--check", "web=ttl:1h")
+        self.assert_exit(node.ask("shared", "set", "flags", "long", "word " * 400), 0)
+        self.open(node)
+        self.page.expect("#verdict", "Healthy")
+        self.page.expect(".service", "web")
+        self.assert_exit(node.ask("services", "report", "web", "failing", "--output", "text " * 30), 0)
+        self.page.expect("#events", "flags long to word")
+        self.page.expect("#events", "is failing: text")
+        heights = self.page.run("return [...document.querySelectorAll('#events span')].map(e => e.offsetHeight)")
+        self.assertLess(max(heights), 2.5 * min(heights))
 
     def test_advice_can_be_pasted_into_a_shell(self):
         page = self.page
@@ -116,13 +178,11 @@ class PageTests(BrowserCase):
         self.open(node)
         page.expect("#census", "2 alive")
         victim.kill()
-        page.expect("#problems kbd", r"gofer forget 'it'\''s$HOME'")
-        page.expect("#problems kbd", "gofer services resume web")
-        names = ["a  b", "$(echo x)`echo y`;*", "~", "a\\'b", "é\u202e1'\n", "--json"]
-        commands = page.run("return import('./dom.js').then(m => arguments[0].map(n => m.visible(m.command('forget', n))))", names)
-        script = "\n".join([r"""gofer() { shift; printf '%s\0' "$@"; }""", *commands])
-        words = subprocess.check_output(["bash", "-c", script], cwd=self.place.folder).decode().split("\0")
-        self.assertEqual(words, [*names[:-1], "--", "--json", ""])
+        # A name that a shell would interpret is not put into a command.
+        page.expect("#findings kbd", "gofer forget NAME")
+        page.expect("#findings kbd", "gofer services resume web")
+        page.expect("#findings .name", "it's$HOME")
+        self.assertNotIn("$", "".join(page.texts("#findings kbd")))
 
     def test_events_from_before_the_page_opened_are_listed(self):
         page = self.page
@@ -146,9 +206,9 @@ class PageTests(BrowserCase):
         first = self.place.found("n1", *HTTP)
         self.place.join("n2", first, arguments=("--seed", f"file={self.place.folder}/missing")).expect("discovery_failed")
         self.open(first)
-        self.page.expect("#problems .name", "n2")
-        self.page.expect("#problems code", "discovery_failed")
-        self.page.expect("#verdict", "problem")
+        self.page.expect("#findings .name", "n2")
+        self.page.expect("#findings code", "discovery_failed")
+        self.page.expect("#verdict", "1 warning")
         self.page.type("#member-search", "DISCOVERY")
         self.assertEqual(self.page.texts("#members .name"), ["n2"])
 
@@ -160,17 +220,21 @@ class PageTests(BrowserCase):
         self.assertEqual(page.texts("#services-card"), [])
         other = self.place.join("n2", node, arguments=("--tag", "service.web=8002"))
         self.assert_exit(node.ask("tags", "set", f"offline.web=8001 failing <img src=x>{SCRIPT}"), 0)
-        page.expect("#service-counts", "web: 1 of 2 healthy")
+        page.expect(".service", "1 of 2 healthy")
+        self.assertEqual(page.texts("#services tr"), ["web1 of 2 healthy1 failing"])
+        self.open_service("web")
         host = node.address.rpartition(":")[0]
         rows = ["web", "n1", f"{host}:8001", "failing", f"<img src=x>{SCRIPT}", "web", "n2", f"{host}:8002", "healthyno known check", ""]
-        self.assertEqual(page.texts("#instances td"), rows)
-        page.expect("#health.warning", "The service web has 1 failing instance")
-        self.assertEqual(page.texts("#service-counts .warning"), ["1 of 2 healthy"])
+        self.assertEqual(page.texts(".instance td"), rows)
+        page.expect("#findings code", "instance_failing")
+        page.expect("#health.warning", "1 warning")
+        page.click(".service")
+        self.assertEqual(page.texts(".instance"), [])
         self.assertEqual(page.texts("#members .tag"), [])
         other.kill()
-        page.expect("#problems", "The service web has no healthy instance")
-        page.type("#instance-search", "dead")
-        self.assertEqual(page.texts("#instances .name"), ["n2"])
+        page.expect("#findings code", "service_down")
+        page.type("#service-search", "dead")
+        self.assertEqual(page.texts(".instance .name"), ["n2"])
         self.assert_exit(node.ask("forget", "n2"), 0)
         self.assert_exit(node.ask("tags", "delete", "offline.web"), 0)
         page.expect("#verdict", "Healthy")
@@ -181,8 +245,9 @@ class PageTests(BrowserCase):
         node = self.place.found("n1", *HTTP, "--service", f"web=80 tag=a=b meta.v={SCRIPT},web=81 id=slow", "--check", "slow=ttl:1h")
         self.assert_exit(node.ask("services", "report", "slow", "warning"), 0)
         self.open(node)
-        self.page.expect("#service-counts", "web: 1 of 2 healthy, 1 warning")
-        self.assertEqual(self.page.texts("#instances td:last-child small"), ["Tags: a=b", f"Metadata: v={SCRIPT}"])
+        self.open_service("web")
+        self.page.expect(".service", "1 of 2 healthy1 warning")
+        self.assertEqual(self.page.texts(".instance td:last-child small"), ["Tags: a=b", f"Metadata: v={SCRIPT}"])
 
     def test_checks_drains_and_flags_are_shown_at_any_width(self):
         page = self.page
@@ -193,8 +258,10 @@ class PageTests(BrowserCase):
         self.assert_exit(node.ask("shared", "set", "flags", "checkout", "off", "--ttl", "1h"), 0)
         self.assert_exit(node.ask("shared", "delete", "flags", "old"), 0)
         page.expect("#verdict", "Healthy")
-        page.expect("#instances tr:not(.unchecked)", "exec check")
-        page.expect("#instances .unchecked", "192.0.2.7:5432")
+        self.open_service("web")
+        self.open_service("db")
+        page.expect(".instance:not(.unchecked)", "exec check")
+        page.expect(".instance.unchecked", "192.0.2.7:5432")
         for command, event in [("drain", "on n1 is draining"), ("resume", "on n1 was resumed and is healthy")]:
             self.assert_exit(node.ask("services", command), 0)
             page.expect("#events", event)
@@ -203,7 +270,8 @@ class PageTests(BrowserCase):
         self.assertNotIn("was updated", page.texts("#events")[0])
         page.expect("#shared-values", "expires")
         self.assert_exit(node.ask("tags", "set", "offline.api=9000 failing " + "x" * 150, "long=" + "y" * 200), 0)
-        page.expect("#instances", "xxx")
+        self.open_service("api")
+        page.expect(".instance", "xxx")
         self.addCleanup(page.set_width, 0)
         for width in (1400, 390):
             page.set_width(width)

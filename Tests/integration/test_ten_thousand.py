@@ -227,8 +227,10 @@ class TenThousandTests(CrowdCase):
 
     def use_page(self, page):
         page.expect("#census", f"{self.crowd.running_count():,} alive")
-        wait_until(lambda: "were asked" in page.texts("#census")[0], lambda: f"the survey ends: {page.texts('#health')}", STEP_SECONDS)
-        self.assertRegex(page.texts("#verdict")[0], r"^\d+ members dead, 1 other problem ", page.texts("#problems"))
+        wait_until(lambda: "checked at" in page.texts("#census")[0], lambda: f"the check ends: {page.texts('#health')}", STEP_SECONDS)
+        self.assertRegex(page.texts("#verdict")[0], r"^1 critical finding, 1 warning$", page.texts("#findings"))
+        self.assertEqual(page.texts("#findings code"), ["member_dead", "gossip_not_encrypted"])
+        wait_until(lambda: " links " in page.texts("#graph-note")[0], "the links are drawn", STEP_SECONDS)
         (player,) = self.pick(1)
         page.type("#member-search", player.name)
         page.expect("#member-pager", "1 of 1")

@@ -108,7 +108,7 @@ needs planted          ''                       "$swift_packages"
 needs file-spread      gofer                    "$namespace_packages"
 needs backend-folder   gofer                    "$namespace_packages"
 needs slow-link        gofer                    "$namespace_packages openssl vde2"
-needs sick-member      gofer                    "$namespace_packages bind9-dnsutils bindfs libfaketime"
+needs sick-member      gofer                    "$namespace_packages $browser_packages bind9-dnsutils bindfs libfaketime"
 needs shared-load      gofer                    python3
 needs event-load       c-build                  redis-server
 needs dns-load         gofer                    'python3 bind9-dnsutils dnsmasq-base dnsperf'

@@ -29,5 +29,6 @@ stage_sick-member() {
     done
     in_parallel sick_lane "${lanes[@]}" || status=1
     sick_lane LargeTests || status=1
+    run_suite integration 1500 test_page_findings.SicknessTests || status=1
     return $status
 }

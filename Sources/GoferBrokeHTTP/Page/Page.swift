@@ -19,6 +19,8 @@ enum Page {
             "/charts.js": self.file(EmbeddedFiles.charts_js, "text/javascript"),
             "/cluster.js": self.file(EmbeddedFiles.cluster_js, "text/javascript"),
             "/dom.js": self.file(EmbeddedFiles.dom_js, "text/javascript"),
+            "/graph.js": self.file(EmbeddedFiles.graph_js, "text/javascript"),
+            "/health.js": self.file(EmbeddedFiles.health_js, "text/javascript"),
             "/page.js": self.file(EmbeddedFiles.page_js, "text/javascript"),
             "/values.js": self.file(EmbeddedFiles.values_js, "text/javascript"),
             "/views.js": self.file(EmbeddedFiles.views_js, "text/javascript"),

@@ -27,7 +27,11 @@ async function request(verb, fields, signal) {
 export const within = (ms, signal) => AbortSignal.any([signal, AbortSignal.timeout(ms)]);
 
 /** The answer to a verb. A frozen node keeps its connections open, so only the timeout reveals it. */
-export const get = async (verb, fields, signal) => (await request(verb, fields, within(6000, signal))).json();
+export const get = async (verb, fields, signal, ms = 6000) => (await request(verb, fields, within(ms, signal))).json();
+
+/** Why a request failed, in words. */
+export const causeOf = (error) =>
+  (error.name === "TimeoutError" ? "it does not answer" : error instanceof TypeError ? "the connection failed" : error.message);
 
 /** Yields each element of a stream with its JSON text. Leaving the loop closes the stream. */
 export async function* stream(verb, fields, signal) {

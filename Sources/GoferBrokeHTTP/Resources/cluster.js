@@ -1,16 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the page knows about the cluster. Names are keys of Maps, never of objects, because `__proto__` is a valid name.
 
-import { command, count } from "./dom.js";
-
 export const cluster = {
   self: null,
   info: null,
   members: new Map(),
+  // The latest answer of /v1/doctor, with its `time` and the number of `setbacks` when it was asked for.
+  diagnosis: null,
+  diagnosisError: null,
+  // For each member, the findings that name it, the critical ones first.
+  findingsByMember: new Map(),
+  // Counts the changes that can alter the findings, and those of them that put a healthy verdict in doubt.
+  changes: 0,
+  setbacks: 0,
   // Each member's `report` or `failed` element from the latest survey.
   answers: new Map(),
   surveyed: null,
   surveyError: null,
+  // Pairs of names.
+  missingLinks: [],
   // What members have published, for those that give no report.
   versions: new Map(),
   security: new Map(),
@@ -19,6 +27,8 @@ export const cluster = {
   instances: new Map(),
   isSynced: false,
   phiThreshold: null,
+  // The member that the page's address names.
+  linked: null,
   selected: null,
   explanation: null,
   // [time, phi] of the selected member, as this node measures it.
@@ -38,9 +48,8 @@ export const cluster = {
 export const byName = new Intl.Collator("en", { numeric: true }).compare;
 export const isLive = (member) => member?.status === "alive" || member?.status === "suspect";
 export const infoOf = (name) => (name === cluster.self ? cluster.info : cluster.answers.get(name)?.info);
-export const cannotReport = (answer) => answer?.code === "peer_too_old" || answer?.code === "no_handler";
 export const isOffered = ({ health }) => health === "healthy" || health === "warning";
-export const services = () => Map.groupBy(cluster.instances.values(), (i) => i.service);
+export const findingsOf = (name) => cluster.findingsByMember.get(name) ?? [];
 /** Without the tags that describe instances. */
 export const tagsOf = (member) =>
   Object.entries(member?.tags ?? {}).filter((tag) => !/^(service\.[^._]+=\d+$|offline\.[^._]+=\d+ )/.test(tag.join("="))).sort();
@@ -55,6 +64,17 @@ export function select(name) {
   if (name === cluster.selected) return;
   Object.assign(cluster, { selected: name, explanation: null, phi: [] });
   cluster.revision++;
+}
+
+/** Selects the member that the address names. Without one, a failed member is chosen, so that its cause is shown without a click. */
+export function selectLinked(name) {
+  cluster.linked = name;
+  select(name ?? [...cluster.members.values()].find(toneOf)?.name ?? cluster.self);
+}
+
+function noteChange(isSetback) {
+  cluster.changes++;
+  if (isSetback) cluster.setbacks++;
 }
 
 export const earlierLimit = 20;
@@ -140,6 +160,8 @@ export function applyEvent(e) {
       if (cluster.members.get(member.name)?.status === member.status) continue;
       record(e.time, `${member.name} is now ${member.status} (the page missed the event)`, toneOf(member));
     }
+    // Anything may have happened while the page was not listening.
+    noteChange(true);
     cluster.self = e.self;
     cluster.members = new Map(e.members.map((member) => [member.name, member]));
   } else if (e.member) {
@@ -150,14 +172,15 @@ export function applyEvent(e) {
     else cluster.members.set(name, e.member);
     const isOutdated = e.event === "member_restarted" || (e.event === "member_alive" && cluster.answers.get(name)?.code);
     if (isOutdated) cluster.answers.delete(name);
-    if (differs) record(e.time, `${name} ${memberEvents.get(e.event) ?? e.event}`, toneOf(e.member));
+    if (differs) {
+      record(e.time, `${name} ${memberEvents.get(e.event) ?? e.event}`, toneOf(e.member));
+      noteChange(toneOf(e.member) !== "");
+    }
   } else {
     record(e.time, describe(e));
     return;
   }
-  // The page opens on a failed member, so that its cause is shown without a click.
-  if (cluster.selected === null) select(e.members?.find(toneOf)?.name ?? cluster.self);
-  if (!cluster.members.has(cluster.selected)) select(cluster.self);
+  if (!cluster.members.has(cluster.selected)) selectLinked(cluster.linked);
   cluster.revision++;
 }
 
@@ -169,26 +192,21 @@ export function applyInstance(e) {
   if (e.health) cluster.instances.set(e.key, e);
   else cluster.instances.delete(e.key);
   if (!cluster.isSynced || before === e.health) return;
+  noteChange(e.health !== undefined && !isOffered(e));
   const state = `${!before ? "was added and " : before === "draining" && e.health !== "dead" ? "was resumed and " : ""}is ${e.health}`;
   const change = `on ${e.node} ${e.health ? state : "was removed"}`;
   recordChange(change, `${e.service}${e.id ? ` (${e.id})` : ""} ${change}${e.output ? `: ${e.output}` : ""}`, isOffered(e) ? "" : e.health);
 }
 
-/** An outage by the rules of gofer doctor, or else the instances that need attention. Null if there is neither. */
-export function problemOfService(service, instances) {
-  const problem = (severity, code, text, causes, advice = "See Services below for the cause.", commands = []) =>
-    ({ key: `${code} ${service}`, severity, code, summary: `The service ${service} has ${text}`, advice, commands, names: new Set(causes.map((i) => i.node)), service });
-  const judged = instances.filter((i) => i.health !== "starting" && i.health !== "unreachable");
-  if (cluster.isSynced && judged.length && !judged.some(isOffered)) {
-    return judged.every((i) => i.health === "draining")
-      ? problem("warning", "service_drained", "no healthy instance", judged, "On a node whose instance is ready, run:", [command("services resume", service)])
-      : problem("error", "service_down", "no healthy instance", judged);
+/** `diagnosis` is null if the request failed, because an earlier verdict may no longer be true. */
+export function applyDiagnosis(diagnosis, error = null) {
+  cluster.diagnosis = diagnosis;
+  cluster.diagnosisError = error;
+  cluster.findingsByMember = new Map();
+  for (const finding of diagnosis?.findings ?? []) {
+    for (const name of finding.nodes) cluster.findingsByMember.set(name, [...findingsOf(name), finding]);
   }
-  for (const health of ["failing", "unreachable", "warning"]) {
-    const sick = instances.filter((i) => i.health === health);
-    if (sick.length) return problem("warning", `instance_${health}`, count(sick.length, `${health} instance`), sick);
-  }
-  return null;
+  cluster.revision++;
 }
 
 export function applyInfo(info) {
@@ -201,6 +219,21 @@ export function applyInfo(info) {
   cluster.info = info;
 }
 
+// Up to this size, every pair of members has a link. In a larger cluster most pairs have none.
+const meshLimit = 16;
+// A member that has just started is still dialling.
+const linkingTime = 5000;
+
+function findMissingLinks(answers) {
+  if (answers.size > meshLimit) return [];
+  const settled = [...answers.values()].filter((answer) => answer.info?.uptime_ms > linkingTime).sort((a, b) => byName(a.node, b.node));
+  const reports = (a, b) => a.links.some((link) => link.peer === b.node);
+  // Two members behind NAT have a link only if hole punching or a relay is possible.
+  const isBehindNAT = ({ node }) => cluster.members.get(node)?.reachability === "nat";
+  const isMissing = (a, b) => !reports(a, b) && !reports(b, a) && !(isBehindNAT(a) && isBehindNAT(b));
+  return settled.flatMap((a, index) => settled.slice(index + 1).filter((b) => isMissing(a, b)).map((b) => [a.node, b.node]));
+}
+
 export function applySurvey(answers) {
   const highest = new Map();
   for (const answer of answers.values()) {
@@ -209,7 +242,7 @@ export function applySurvey(answers) {
   const history = (name) => cluster.observedPhi.get(name) ?? [];
   const extended = (name) => (highest.has(name) ? append(history(name), [Date.now(), highest.get(name)], 60) : history(name));
   cluster.observedPhi = new Map([...cluster.members.keys()].map((name) => [name, extended(name)]));
-  Object.assign(cluster, { answers, surveyed: Date.now(), surveyError: null });
+  Object.assign(cluster, { answers, surveyed: Date.now(), surveyError: null, missingLinks: findMissingLinks(answers) });
   cluster.revision++;
 }
 
@@ -229,40 +262,4 @@ export function linksOf(member) {
     if (peer !== null && links.get(peer)?.round_trip_us == null) links.set(peer, link);
   });
   return links;
-}
-
-/** The current problems, errors first. Members with the same problem share one entry, which has the first one's text. */
-export function problems() {
-  const found = new Map();
-  const add = (name, severity, code, summary, advice, commands = []) => {
-    const key = `${severity} ${code}`;
-    if (!found.has(key)) found.set(key, { key, severity, code, summary, advice, commands: [], names: new Set() });
-    found.get(key).names.add(name);
-    found.get(key).commands.push(...commands);
-  };
-  const members = [...cluster.members.values()].sort((a, b) => byName(a.name, b.name));
-  for (const { name, status } of members) {
-    if (status === "dead") {
-      add(name, "error", "dead", "Declared dead", "Check the process and its network. If it is gone for good, run:", [command("forget", name)]);
-    }
-    if (status === "suspect") add(name, "warning", "suspect", "Suspected of having failed", "A suspect member is declared dead unless it answers soon.");
-  }
-  for (const { name, status } of members.filter(isLive)) {
-    for (const p of infoOf(name)?.problems ?? []) add(name, p.severity === "warning" ? "warning" : "error", p.code, p.summary, p.advice);
-    const answer = cluster.answers.get(name);
-    if (status === "alive" && answer?.code && answer.code !== "member_died" && !cannotReport(answer)) {
-      add(name, "warning", answer.code, `No answer to the survey: ${answer.message}`, "The member may be frozen or overloaded. Its problems are unknown.");
-    }
-  }
-  for (const [service, instances] of services()) {
-    const problem = problemOfService(service, instances);
-    if (problem) found.set(problem.key, problem);
-  }
-  if (cluster.info?.joined === false && !found.has("warning no_seed_answers")) {
-    add(cluster.self, "warning", "not_joined", "This node has not joined a cluster", "Check its seeds.");
-  }
-  if (cluster.surveyError) {
-    add(cluster.self, "warning", "survey_failed", `The survey failed: ${cluster.surveyError}`, "Other members' problems may be out of date.");
-  }
-  return [...found.values()].sort((a, b) => (b.severity === "error") - (a.severity === "error"));
 }

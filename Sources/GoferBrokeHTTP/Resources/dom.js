@@ -15,17 +15,6 @@ export const roundTrip = (us) => (us == null ? "–" : `${(us / 1000).toFixed(us
 /** The time of day, with the date unless it is today. */
 export const datedClock = (time) => (new Date(time).toDateString() === new Date().toDateString() ? clock(time) : new Date(time).toLocaleString("sv"));
 
-function shellWord(text) {
-  if (/^[\w.:/-]+$/.test(text)) return text;
-  if (visible(text) === text) return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
-  // A control character cannot be copied from the page, so it is written as bytes.
-  const escape = (c) => [...new TextEncoder().encode(c)].map((byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
-  return `$'${text.replace(/[^\w.-]/gu, escape)}'`;
-}
-
-/** A command that is safe to paste into a shell, whatever the name contains. */
-export const command = (verb, name) => `gofer ${verb} ${name.startsWith("-") ? "-- " : ""}${shellWord(name)}`;
-
 function nodes(children) {
   const present = children.flat().filter((child) => child != null && child !== false && child !== "");
   return present.map((child) => (child instanceof Node ? child : new Text(visible(child))));
@@ -40,7 +29,8 @@ function fill(element, attributes, children) {
 export const html = (tag, attributes, ...children) => fill(document.createElement(tag), attributes, children);
 export const svg = (tag, attributes, ...children) => fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, children);
 export const badge = (status) => html("span", { class: `status ${status}` }, status);
-export const memberButton = (name) => html("button", { class: "name", "data-member": name, "data-key": name }, name);
+export const fragmentOf = (name) => `#member=${encodeURIComponent(name)}`;
+export const memberLink = (name) => html("a", { class: "name", href: fragmentOf(name), "data-member": name, "data-key": name }, name);
 
 /** Gives `parent` these children. Nodes that stay are kept, and with them the focus and selected text. */
 export function show(parent, ...children) {
@@ -83,7 +73,10 @@ function reconcile(parent, wanted) {
   }
 }
 
-/** A search field with Previous and Next buttons. Returns a function that picks the rows to show. */
+/**
+ * A search field with Previous and Next buttons. Returns a function that picks the rows to show.
+ * Its `arrange` turns the items that match into rows.
+ */
 export function pager(name, size, render) {
   const search = byId(`${name}-search`);
   const [label, previous, next] = [html("span", {}), html("button", {}, "Previous"), html("button", {}, "Next")];
@@ -93,12 +86,13 @@ export function pager(name, size, render) {
   search.addEventListener("input", () => turn(0));
   previous.addEventListener("click", () => turn(page - 1));
   next.addEventListener("click", () => turn(page + 1));
-  return (all, textOf) => {
+  return (all, textOf, arrange = (items) => items) => {
     const words = search.value.toLowerCase().split(/\s+/).filter(Boolean);
-    const rows = !words.length ? all : all.filter((row) => {
-      const text = textOf(row).toLowerCase();
+    const matching = !words.length ? all : all.filter((item) => {
+      const text = textOf(item).toLowerCase();
       return words.every((word) => text.includes(word));
     });
+    const rows = arrange(matching, words.length > 0);
     const last = Math.max(0, Math.ceil(rows.length / size) - 1);
     page = Math.max(0, Math.min(page, last));
     const shown = rows.slice(page * size, (page + 1) * size);

@@ -1,28 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps the page connected. A browser allows six connections to a host, so the page uses at most five, and a hidden tab none.
 
-import { get, hasToken, setToken, sleep, stream, within } from "./api.js";
-import { byId, clock } from "./dom.js";
-import { append, applyEvent, applyInfo, applyInstance, applyStory, applySurvey, cluster, membersWithHistory, nodeTime, select } from "./cluster.js";
-import { memberAt } from "./charts.js";
+import { causeOf, get, hasToken, setToken, sleep, stream, within } from "./api.js";
+import { byId, clock, fragmentOf } from "./dom.js";
+import {
+  append, applyDiagnosis, applyEvent, applyInfo, applyInstance, applyStory, applySurvey, cluster, membersWithHistory, nodeTime, selectLinked,
+} from "./cluster.js";
+import { memberAt } from "./graph.js";
 import { refreshValues } from "./values.js";
 import { render } from "./views.js";
 
 let connection = new AbortController();
 let outage = { tone: "", title: "Connecting to the node…", text: "" };
 let lastContact = null;
-let nextSurvey = 0;
+let lastCheck = { time: -Infinity, changes: 0, hasFailed: false };
+let mustRevealMember = false;
 let hasEarlierStatuses = false;
 let pendingRender = null;
 let renderTime = 0;
 let pause = new AbortController();
+
+function draw() {
+  render(outage);
+  if (!mustRevealMember || outage) return;
+  mustRevealMember = false;
+  byId("detail").firstChild.scrollIntoView({ block: "nearest" });
+}
 
 /** Draws soon, and once for a burst of events. A large cluster is drawn less often, to leave time for reading. */
 function update() {
   pendingRender ??= setTimeout(() => {
     const begin = performance.now();
     pendingRender = null;
-    render(outage);
+    draw();
     renderTime = performance.now() - begin;
   }, Math.max(cluster.members.size + cluster.instances.size > 100 ? 200 : 30, Math.min(10 * renderTime, 2000)));
 }
@@ -42,6 +52,7 @@ async function loadEarlierStatuses(signal) {
 
 async function explain(signal) {
   const node = cluster.selected;
+  if (!cluster.members.has(node)) return;
   const answer = await explanationOf(node, signal);
   if (!answer || node !== cluster.selected) return;
   cluster.explanation = answer;
@@ -86,17 +97,32 @@ async function survey(signal) {
   cluster.security = new Map((await get("security", {}, signal)).members.map((member) => [member.name, member]));
 }
 
-async function repeatSurveys(signal) {
-  for (;;) {
-    await sleep(nextSurvey - Date.now(), signal);
-    if (signal.aborted) return;
-    // Every member answers a survey, so this holds the cost to ten answers a second.
-    const interval = Math.max(5000, 100 * cluster.members.size);
-    nextSurvey = Date.now() + interval;
-    await survey(signal).catch((error) => {
-      if (!signal.aborted) cluster.surveyError = error.message;
-      if (!cluster.surveyed || !signal.aborted) nextSurvey = Date.now() + Math.min(interval, 15000);
-    });
+async function diagnose(signal) {
+  const { setbacks } = cluster;
+  const answer = await get("doctor", {}, signal, 30000 + 15 * cluster.members.size);
+  applyDiagnosis({ ...answer, time: Date.now(), setbacks });
+}
+
+/** Every member answers twice in a check, so this holds the cost to ten answers a second, or twenty while the cluster changes. */
+function checkInterval() {
+  const { size } = cluster.members;
+  if (lastCheck.hasFailed) return Math.max(5000, Math.min(200 * size, 15000));
+  return lastCheck.changes === cluster.changes ? Math.max(5000, 200 * size) : Math.max(1000, 100 * size);
+}
+
+/** Asks for the findings and then for the links. One request at a time leaves the browser's other connections free. */
+async function repeatChecks(signal) {
+  for (; !signal.aborted; await sleep(200, signal)) {
+    if (performance.now() < lastCheck.time + checkInterval()) continue;
+    const check = { time: performance.now(), changes: cluster.changes, hasFailed: false };
+    lastCheck = check;
+    const reportTo = (report) => (error) => {
+      check.hasFailed = true;
+      if (!signal.aborted) report(causeOf(error));
+    };
+    await diagnose(signal).catch(reportTo((cause) => applyDiagnosis(null, cause)));
+    update();
+    await survey(signal).catch(reportTo((cause) => { cluster.surveyError = cause; }));
     update();
   }
 }
@@ -118,7 +144,7 @@ async function follow(signal, fail) {
     if (isFirst) {
       isFirst = false;
       outage = null;
-      for (const loop of [poll, followServices, repeatSurveys, repeatValues]) loop(signal).catch(fail);
+      for (const loop of [poll, followServices, repeatChecks, repeatValues]) loop(signal).catch(fail);
     }
     update();
   }
@@ -142,25 +168,34 @@ function connect() {
       byId("token").focus();
       return;
     }
-    const cause = error.name === "TimeoutError" ? "it does not answer" : error instanceof TypeError ? "the connection failed" : error.message;
     const age = lastContact ? ` The data below is from ${clock(lastContact)}.` : "";
-    outage = { tone: "error", title: "No connection to the node", text: `Cannot read from ${cluster.self ?? location.host}: ${cause}. Retrying.${age}` };
+    outage = { tone: "error", title: "No connection to the node", text: `Cannot read from ${cluster.self ?? location.host}: ${causeOf(error)}. Retrying.${age}` };
     update();
     setTimeout(() => connection === own && connect(), 2000);
   };
   follow(own.signal, fail).catch(fail);
 }
 
+/** Selects the member of an address such as `#member=web-1`. `reveal` scrolls to its panel. */
+function followAddress(reveal) {
+  const name = new URLSearchParams(location.hash.slice(1)).get("member") || null;
+  selectLinked(name);
+  mustRevealMember = reveal && name !== null;
+  pause.abort();
+  draw();
+}
+
+window.addEventListener("hashchange", () => followAddress(true));
 // A user who fetches a token from another tab must find the prompt unchanged.
 document.addEventListener("visibilitychange", () => { if (!outage?.needsToken || hasToken()) connect(); });
 document.addEventListener("click", (event) => {
   const isInGraph = event.target.closest("#graph");
   const name = event.target.closest("[data-member]")?.dataset.member ?? (isInGraph ? memberAt(event) : undefined);
-  if (name === undefined || outage || !cluster.members.has(name)) return;
-  select(name);
-  pause.abort();
-  render(outage);
-  if (!isInGraph) byId("detail").firstChild.scrollIntoView({ block: "nearest" });
+  // With a modifier key, the browser opens the link elsewhere.
+  if (name === undefined || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  if (name !== cluster.linked) history.pushState(null, "", fragmentOf(name));
+  followAddress(!isInGraph);
 });
 byId("login").addEventListener("submit", (event) => {
   event.preventDefault();
@@ -168,4 +203,5 @@ byId("login").addEventListener("submit", (event) => {
   byId("token").value = "";
   connect();
 });
+followAddress(true);
 connect();

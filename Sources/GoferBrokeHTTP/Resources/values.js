@@ -29,7 +29,7 @@ const moment = (word, time) => !!time && html("small", { class: "muted brief" },
 // The last complete listing. Comparing listings spares a watch, which would download every value.
 let shared = null;
 
-const describeWrite = ([group, key, writer, , value]) => `${writer} set the shared value ${group} ${key} to ${value}`;
+const describeWrite = ([group, key, writer, , value]) => `${writer} set the shared value ${group} ${key} to ${shorten(value, 40)}`;
 
 function compareShared(rows, filter) {
   if (!shared) {

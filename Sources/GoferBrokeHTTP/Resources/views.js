@@ -1,62 +1,48 @@
 // SPDX-License-Identifier: Apache-2.0
-// The problems, the tables of services and members, the selected member and the events.
+// The tables of services and members, the selected member and the events.
 
-import { badge, byId, clock, count, datedClock, html, memberButton, pager, roundTrip, shorten, show, showRows, visible } from "./dom.js";
-import { byName, cannotReport, cluster, infoOf, isLive, isOffered, linksOf, problemOfService, problems, recentEvents, services, tagsOf } from "./cluster.js";
-import { chart, renderGraph, renderTraffic } from "./charts.js";
+import { badge, byId, count, datedClock, html, memberLink, pager, roundTrip, shorten, show, showRows, visible } from "./dom.js";
+import { byName, cluster, findingsOf, infoOf, isLive, isOffered, linksOf, recentEvents, tagsOf } from "./cluster.js";
+import { chart, renderTraffic } from "./charts.js";
+import { renderGraph } from "./graph.js";
+import { renderFindings, renderHealth, renderVerdict } from "./health.js";
 
-const isStatus = ({ code }) => code === "dead" || code === "suspect";
 const sentence = (text = "") => shorten(text, 600).replace(/[^.:…]$/, "$&.");
 
-function renderVerdict(tone, verdict, explanation) {
-  byId("health").className = tone;
-  show(byId("verdict"), verdict);
-  show(byId("census"), explanation);
-  document.title = visible([verdict, cluster.info?.cluster, "GoferBroke"].filter(Boolean).join(" · "));
-}
+// The services that the user has opened or closed. The others are open only during a search.
+const isOpenByService = new Map();
 
-function renderHealth(found) {
-  const members = [...cluster.members.values()];
-  const number = (status) => members.filter((member) => member.status === status).length;
-  const census = ["alive", "suspect", "dead", "left"].filter(number).map((status) => `${number(status).toLocaleString("en")} ${status}`);
-  const silent = members.filter((member) => isLive(member) && cannotReport(cluster.answers.get(member.name))).length;
-  const explanation = [
-    `${count(members.length, "member")}: ${census.join(", ")}.`,
-    cluster.surveyed ? `Members were asked for their problems at ${clock(cluster.surveyed)}.` : "Asking the members for their problems…",
-    silent ? `${count(silent, "member")} cannot report problems (older release).` : "",
-  ].join(" ");
-  const failing = ["dead", "suspect"].filter(number).map((status) => `${count(number(status), "member")} ${status}`);
-  const others = found.length - failing.length;
-  const affected = new Set(found.filter((p) => !isStatus(p)).flatMap((p) => [...p.names]));
-  if (others) failing.push(`${count(others, failing.length ? "other problem" : "problem")} on ${count(affected.size, "member")}`);
-  if (found.length) renderVerdict(found[0].severity, failing.join(", "), explanation);
-  else if (cluster.surveyed && cluster.isSynced) renderVerdict("good", "Healthy", explanation);
-  else renderVerdict("", cluster.surveyed ? "Catching up…" : "Checking…", explanation);
-  show(byId("problems"), found.slice(0, 30).map(({ key, severity, code, summary, advice, commands, names, service }) => {
-    const example = names.size > 1 && !service && !isStatus({ code }) ? ` (as reported for ${[...names][0]})` : "";
-    return html("li", { "data-key": key }, badge(severity), html("div", {},
-      html("p", {}, [...names].slice(0, 8).map(memberButton), names.size > 8 && `and ${names.size - 8} more: `,
-        html("b", {}, shorten(summary ?? "", 600)), example),
-      html("p", { class: "muted" }, sentence(advice), " ", commands.slice(0, 8).map((text) => html("kbd", {}, text)),
-        !isStatus({ code }) && html("code", {}, code))));
-  }));
-}
+byId("service-search").addEventListener("input", () => isOpenByService.clear());
+const pageOfServices = pager("service", 15, () => renderServices());
 
-const pageOfInstances = pager("instance", 10, () => renderServices());
+byId("services").addEventListener("click", (event) => {
+  const button = event.target.closest(".service")?.querySelector("button");
+  if (!button) return;
+  isOpenByService.set(button.dataset.service, button.ariaExpanded !== "true");
+  renderServices();
+});
+
+function serviceRow({ name, instances, isOpen }) {
+  const byHealth = Map.groupBy(instances, (i) => i.health);
+  const healthy = byHealth.get("healthy")?.length ?? 0;
+  byHealth.delete("healthy");
+  return html("tr", { "data-key": name, class: "service" },
+    html("td", {}, html("button", { "data-service": name, "aria-expanded": isOpen }, name)),
+    html("td", { colspan: 4 },
+      html("span", { class: byHealth.size ? "brief" : "status healthy" }, `${healthy} of ${instances.length} healthy`),
+      [...byHealth].map(([health, { length }]) => html("span", { class: `status ${health}` }, `${length} ${health}`))));
+}
 
 function renderServices() {
   byId("services-card").hidden = !cluster.instances.size;
-  const counts = [...services()].map(([name, instances]) => {
-    const offered = instances.filter(isOffered).length;
-    const warnings = instances.filter((i) => i.health === "warning").length;
-    const text = `${offered - warnings} of ${instances.length} healthy${warnings ? `, ${count(warnings, "warning")}` : ""}`;
-    return { name, text, offered, tone: problemOfService(name, instances)?.severity ?? (offered < instances.length ? "" : "good") };
-  }).sort((a, b) => (a.offered > 0) - (b.offered > 0) || (a.tone === "good") - (b.tone === "good") || byName(a.name, b.name));
-  show(byId("service-counts"), counts.slice(0, 24).map(({ name, text, tone }) =>
-    html("span", { class: "tag", "data-key": name }, `${name}: `, html("span", { class: `toned ${tone}` }, text))),
-  counts.length > 24 && `+${counts.length - 24}`);
   const rank = ({ health }) => (health === "failing" || health === "dead" ? 0 : health === "healthy" ? 2 : 1);
+  // Grouping keeps this order, so a service stands where its worst instance would.
   const sorted = [...cluster.instances.values()].sort((a, b) => rank(a) - rank(b) || byName(a.key, b.key));
+  const all = Map.groupBy(sorted, (i) => i.service);
+  const arrange = (matching, isSearch) => [...Map.groupBy(matching, (i) => i.service)].flatMap(([name, instances]) => {
+    const isOpen = isOpenByService.get(name) ?? isSearch;
+    return [{ name, instances: all.get(name), isOpen }, ...isOpen ? instances : []];
+  });
   const addressOf = ({ address, port }) => `${address?.includes(":") ? `[${address}]` : address ?? "unknown"}:${port}`;
   const checksOf = (i) => i.checks?.map((c) => `${shorten(c.name ?? c.kind ?? c.id, 32)} check`).join(", ") ?? (isOffered(i) ? "no known check" : "");
   const factsOf = (i) => [i.restarting && "node restarting", i.weight && `weight ${i.weight}`].filter(Boolean).join(", ");
@@ -65,9 +51,10 @@ function renderServices() {
   const labelled = (label, texts = []) => texts.length > 0 && html("small", { class: "muted" }, `${label}: `,
     texts.slice(0, 8).map((text) => tag([shorten(text, 80)])), texts.length > 8 && `+${texts.length - 8}`);
   const note = (text) => text && html("small", { class: "muted" }, shorten(text, 200));
-  showRows(byId("instances"), pageOfInstances(sorted, textOf).map((i) => html("tr", { "data-key": i.key, class: i.checks ? "" : "unchecked" },
-    [[i.service, note(i.id)], memberButton(i.node), [addressOf(i), note(factsOf(i))], [badge(i.health), note(checksOf(i))],
-      [i.output && html("code", {}, i.output), labelled("Tags", i.tags), labelled("Metadata", metadataOf(i))]].map((cell) => html("td", {}, cell)))));
+  const instanceRow = (i) => html("tr", { "data-key": i.key, class: i.checks ? "instance" : "instance unchecked" },
+    [[i.service, note(i.id)], memberLink(i.node), [addressOf(i), note(factsOf(i))], [badge(i.health), note(checksOf(i))],
+      [i.output && html("code", {}, i.output), labelled("Tags", i.tags), labelled("Metadata", metadataOf(i))]].map((cell) => html("td", {}, cell)));
+  showRows(byId("services"), pageOfServices(sorted, textOf, arrange).map((row) => (row.instances ? serviceRow(row) : instanceRow(row))));
 }
 
 const versionOf = (name) => infoOf(name)?.version ?? cluster.versions.get(name) ?? "–";
@@ -78,31 +65,30 @@ function expiry(name) {
   if (!certificate?.not_after) return "";
   const isCA = certificate.ca_not_after < certificate.not_after;
   const date = isCA ? certificate.ca_not_after : certificate.not_after;
-  const end = Date.parse(date);
-  const left = end - Date.now();
+  const left = Date.parse(date) - Date.now();
   const hours = Math.floor(left / 3600000);
-  const tone = left <= 0 ? "toned error" : left < (end - Date.parse(certificate.not_before)) / 5 ? "toned warning" : "";
+  const isExpiring = findingsOf(name).some(({ code }) => code === "certificate_expiring");
+  const tone = left <= 0 ? "toned error" : isExpiring ? "toned warning" : "";
   const text = left <= 0 ? "expired" : hours < 1 ? "within an hour" : `in ${hours < 48 ? count(hours, "hour") : count(Math.floor(hours / 24), "day")}`;
   return html("span", { class: tone, title: date }, isCA ? `${text} (CA)` : text);
 }
 
-const pageOfMembers = pager("member", 15, () => renderMembers(problems()));
+const pageOfMembers = pager("member", 15, () => renderMembers());
 
-function renderMembers(found) {
-  const troubles = (name) => found.filter((p) => p.names.has(name) && !isStatus(p));
-  const rank = (m) => (m.status === "dead" ? 0 : m.status === "suspect" ? 1 : troubles(m.name).length ? 2 : isLive(m) ? 3 : 4);
+function renderMembers() {
+  const rank = (m) => (m.status === "dead" ? 0 : m.status === "suspect" ? 1 : findingsOf(m.name).length ? 2 : isLive(m) ? 3 : 4);
   const ranks = new Map([...cluster.members.values()].map((m) => [m, rank(m)]));
   const sorted = [...ranks.keys()].sort((a, b) => ranks.get(a) - ranks.get(b) || byName(a.name, b.name));
   const textOf = (m) => [
-    m.name, m.status, m.address, m.reachability, versionOf(m.name), ...tagsOf(m).map((t) => t.join("=")), ...troubles(m.name).map((p) => p.code),
+    m.name, m.status, m.address, m.reachability, versionOf(m.name), ...tagsOf(m).map((t) => t.join("=")), ...findingsOf(m.name).map((f) => f.code),
   ].join(" ");
   showRows(byId("members"), pageOfMembers(sorted, textOf).map((m) => {
     const tags = tagsOf(m).filter(([key]) => key !== "zone");
-    const own = troubles(m.name);
+    const own = findingsOf(m.name);
     const isSelected = m.name === cluster.selected;
     return html("tr", { "data-key": m.name, class: isSelected ? "selected" : "", "aria-current": isSelected },
-      html("td", {}, memberButton(m.name), m.name === cluster.self && html("small", { class: "muted brief" }, " this node")),
-      html("td", { class: "brief" }, badge(m.status), own.length > 0 && html("small", { class: `toned ${own[0].severity}` }, ` ${count(own.length, "problem")}`)),
+      html("td", {}, memberLink(m.name), m.name === cluster.self && html("small", { class: "muted brief" }, " this node")),
+      html("td", { class: "brief" }, badge(m.status), own.length > 0 && html("small", { class: `toned ${own[0].severity}` }, ` ${count(own.length, "finding")}`)),
       html("td", {}, shorten(m.tags?.zone ?? "", 40)),
       html("td", {}, tags.slice(0, 3).map(([key, value]) => tag([key, shorten(value, 32)])), tags.length > 3 && `+${tags.length - 3}`),
       html("td", {}, shorten(versionOf(m.name), 40)),
@@ -126,20 +112,29 @@ function phiChart(member) {
 
 function renderDetail() {
   const member = cluster.members.get(cluster.selected);
-  if (!member) return;
+  byId("history").hidden = !member;
+  if (!member) {
+    show(byId("detail"), html("div", { class: "bar" }, html("h2", {}, shorten(cluster.selected, 200))),
+      html("p", {}, `${cluster.self} knows no member of this name.`));
+    return;
+  }
   const links = [...linksOf(member.name)].sort(([a], [b]) => byName(a, b));
   const own = isLive(member) ? infoOf(member.name)?.problems ?? [] : [];
+  const findings = findingsOf(member.name);
+  const missing = cluster.missingLinks.filter((pair) => pair.includes(member.name)).flat().filter((name) => name !== member.name);
   const { summary = [], story = [] } = cluster.explanation ?? {};
   show(byId("detail"),
-    html("div", { class: "bar" }, html("h2", {}, member.name), badge(member.status)),
+    html("div", { class: "bar" }, html("h2", {}, memberLink(member.name)), badge(member.status)),
     html("p", {}, html("span", { class: "muted" }, "Address: "), member.address ?? "unknown"),
     html("p", {}, tagsOf(member).length > 0 && html("span", { class: "muted" }, "Tags: "), tagsOf(member).map(tag)),
+    html("p", {}, findings.length > 0 && html("span", { class: "muted" }, "Findings: "), findings.map(({ code }) => tag([code]))),
     html("div", {}, summary.map((line) => html("p", {}, line))),
     html("div", {}, own.slice(0, 30).map((p) => html("p", {}, badge(p.severity), ` ${sentence(p.summary)} ${sentence(p.advice)}`))),
     phiChart(member),
     html("h3", {}, links.length ? "Links and round-trip times" : "No links are known"),
     html("ul", { class: "links" }, links.slice(0, 64).map(([peer, link]) => html("li", { "data-key": peer },
-      memberButton(peer), html("span", { class: "muted brief" }, link.kind !== "direct" && `${link.kind}, `, roundTrip(link.round_trip_us))))));
+      memberLink(peer), html("span", { class: "muted brief" }, link.kind !== "direct" && `${link.kind}, `, roundTrip(link.round_trip_us)))),
+    missing.map((peer) => html("li", { "data-key": peer }, memberLink(peer), html("span", { class: "toned error" }, "missing")))));
   show(byId("story"), story.filter((line) => !summary.includes(line)).map((line) => html("p", {}, line)));
 }
 
@@ -152,19 +147,19 @@ export function render(outage) {
   show(byId("connection"), outage ? "Not connected" : "Live");
   if (outage) {
     renderVerdict(outage.tone, outage.title, outage.text);
-    show(byId("problems"));
+    renderFindings([]);
     return;
   }
   show(byId("cluster"), cluster.info?.cluster ?? "GoferBroke");
   show(byId("origin"), `GoferBroke cluster, as seen by ${cluster.self}`);
-  const found = problems();
-  renderHealth(found);
+  renderHealth();
   renderServices();
-  renderMembers(found);
+  renderMembers();
   renderTraffic();
   renderGraph();
   renderDetail();
   show(byId("opened"), datedClock(cluster.opened));
   show(byId("events"), recentEvents().map(({ id, time, text, tone = "", more }) =>
-    html("li", { "data-key": id, class: tone }, html("time", {}, datedClock(time)), html("span", {}, shorten(text, 600), more > 0 && ` (and ${more} more)`))));
+    html("li", { "data-key": id, class: tone }, html("time", {}, datedClock(time)),
+      html("span", { title: visible(shorten(text, 600)) }, shorten(text, 140), more > 0 && ` (and ${more} more)`))));
 }
