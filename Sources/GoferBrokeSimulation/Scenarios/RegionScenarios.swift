@@ -14,7 +14,7 @@ extension Scenario {
     ) { run in
         let simulation = run.makeSimulation { $0.usesTraversal = true }
         // This runs when the places exist and before any node starts, so the cluster also forms on this network.
-        simulation.schedule(after: .zero) { $0.changePaths { $0.spreadOverRegions() } }
+        simulation.schedule(after: .zero) { $0.changePaths { $0.spreadOverRegions(loss: 0.01) } }
         guard run.build(simulation) else { return }
         let duration = run.options.duration ?? .seconds(3_600)
         for step in 1...100 {
@@ -161,8 +161,8 @@ extension PathChanges {
         }
     }
 
-    /// Node n is in region n modulo 3. Every path loses 1 % of its packets, also within a region.
-    fileprivate mutating func spreadOverRegions() {
+    /// Node n is in region n modulo 3. Every path loses the share `loss` of its packets, also within a region.
+    mutating func spreadOverRegions(loss: Double) {
         // One way, for the regions 0 and 1, 0 and 2, and 1 and 2.
         let delays = [80, 150, 220].map { PathDelay(latency: .milliseconds($0), jitter: .microseconds($0 * 100)) }
         for from in self.places {
@@ -170,6 +170,6 @@ extension PathChanges {
                 self.setDelay(delays[Int(from.slot % 3 + to.slot % 3) - 1], from: from, to: to)
             }
         }
-        self.setLossEverywhere(0.01)
+        self.setLossEverywhere(loss)
     }
 }

@@ -101,6 +101,8 @@ package final class EngineHandle {
     package var traceDetector: ((String) -> Void)?
     /// Receives each `GB_EVENT_SHARED` as a program of the C library reads it. It must not call the engine.
     package var onSharedChange: ((SharedChange) -> Void)?
+    /// How often the engine has reported the condition of the problem `link_stalls`.
+    package private(set) var stallReportCount = 0
 
     /// - Throws: ``GoferBrokeError``, with the engine's sentence.
     package init(_ options: EngineOptions, now: UInt64) throws(GoferBrokeError) {
@@ -358,6 +360,7 @@ package final class EngineHandle {
                     if Int(event.pointee.kind) == GB_EVENT_CONFIG { detector.follow(self.engine) }
                     detector.handle(event)
                 }
+                if let event = effect.event, Int(event.pointee.kind) == GB_EVENT_LINK_STALLED { self.stallReportCount += 1 }
                 if let receive = self.onSharedChange, let change = effect.event.flatMap({ SharedChange($0.pointee) }) {
                     receive(change)
                 }
