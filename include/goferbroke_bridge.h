@@ -277,6 +277,7 @@ gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_
 typedef struct gb_bridge_host_state {
     bool is_responsive;        /* the thread that takes the events makes progress */
     bool is_serving;           /* can be false before the core knows of the host's leave */
+    bool cannot_wait;          /* the loop's and the disk's figures may be old or missing */
     uint32_t handlers_running; /* includes those whose call has been cancelled */
 } gb_bridge_host_state;
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CoreMetrics
+import Foundation
 import GoferBrokeConfiguration
 import InMemoryTracing
 import Logging
@@ -69,6 +70,108 @@ import Tracing
         }
         await plain.shutdown()
         await cluster.shutdown()
+    }
+
+    /// The gauges of one node, by their names in Prometheus.
+    private func gauges(of node: GossipNode) -> [(name: String, labels: [String: String], value: Double?)] {
+        Self.metrics.recorders.filter { $0.dimensions.contains { $0 == ("node", node.name) } }.map { gauge in
+            let labels = Dictionary(gauge.dimensions) { first, _ in first }
+            return (gauge.label.replacingOccurrences(of: ".", with: "_"), labels, gauge.lastValue)
+        }
+    }
+
+    private func repositoryFile(_ path: String) throws -> String {
+        let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../..")
+        return try String(contentsOf: root.appendingPathComponent(path), encoding: .utf8)
+    }
+
+    @Test func everyReleasedNameKeepsItsTypeAndDimensions() async throws {
+        let metrics = Self.metrics
+        var cluster = TestCluster()
+        let node = try await cluster.add(Unique.name("metered"))
+        let dimensions = [("node", node.name)]
+        await cluster.shutdown()
+        let counters = """
+            rounds exchanges deltas_sent deltas_applied bytes_sent bytes_received pacing_waits tls_handshakes tls_reloads
+            detector_checks detector_probes detector_probes_through_others detector_probes_answered detector_accusations
+            detector_retractions detector_suspicions detector_deaths detector_deaths_taken_back detector_own_pauses
+            """
+        for name in counters.split(whereSeparator: \.isWhitespace) {
+            _ = try metrics.expectCounter("goferbroke.\(name)", dimensions)
+        }
+        for reason in SecurityStatus.Refusal.allCases {
+            _ = try metrics.expectCounter("goferbroke.connections_refused", dimensions + [("reason", reason.rawValue)])
+        }
+        _ = try metrics.expectTimer("goferbroke.exchange_duration", dimensions)
+        let gauges = """
+            links queued_bytes keys pacing admitted_per_s offered_per_s pending_changes local_health tls_links plain_links
+            certificate_expiry_timestamp_s ca_expiry_timestamp_s revocation_list_next_update_timestamp_s
+            """
+        for name in gauges.split(whereSeparator: \.isWhitespace) {
+            #expect(try metrics.expectGauge("goferbroke.\(name)", dimensions).lastValue == 0, "\(name) of a stopped node")
+        }
+        for status in ["alive", "suspect", "dead", "left"] {
+            #expect(try metrics.expectGauge("goferbroke.members", dimensions + [("status", status)]).lastValue == 0)
+        }
+    }
+
+    @Test func aProblemIsAGaugeWhileItLasts() async throws {
+        _ = Self.metrics
+        var cluster = TestCluster()
+        let node = try await cluster.add(Unique.name("metered"))
+        // An application's family with the same name would give the backend two sets of labels.
+        node.runtime?.addMetrics { [MetricFamily(name: "problems", kind: .gauge, help: "", samples: [.init(7)])] }
+        func shown() -> [[String: String]] {
+            self.gauges(of: node).filter { $0.name == "goferbroke_problems" && $0.value ?? 0 > 0 }.map(\.labels)
+        }
+        node.handle.setProblem(.discoveryFailed, detail: "no file")
+        try await eventually("the problem is shown") {
+            shown() == [["node": node.name, "code": "discovery_failed", "severity": "warning"]]
+        }
+        node.handle.setProblem(.discoveryFailed, detail: nil)
+        try await eventually("the problem has gone") { shown().isEmpty }
+        await cluster.shutdown()
+    }
+
+    @Test func eachAlertHasItsSeriesOrTheManualSaysThatItHasNot() async throws {
+        _ = Self.metrics
+        let authority = try TestAuthority()
+        let name = Unique.name("metered")
+        let security = try authority.issue(name)
+        let directory = authority.path("data")
+        var cluster = TestCluster()
+        let node = try await cluster.add(name) {
+            $0.security = security
+            $0.node.dataDirectory = directory
+        }
+        let announcement = try await node.announce(ServiceDefinition("web", port: 80), health: .healthy)
+        try await eventually("the service and the disk are shown") {
+            let names = Set(self.gauges(of: node).map(\.name))
+            return names.isSuperset(of: ["goferbroke_service_instances", "goferbroke_storage_free_bytes"])
+        }
+        let gauges = self.gauges(of: node)
+        let readable = try Self.metrics.expectGauge("goferbroke.storage_readable", [("node", name)])
+        withExtendedLifetime(announcement) {}
+        await cluster.shutdown()
+        withExtendedLifetime(authority) {}
+
+        func hasSeries(_ name: Substring, matching matchers: Substring?) -> Bool {
+            let wanted = (matchers ?? "").matches(of: /(\w+)=~?"(\w+)/).filter { $0.1 != "job" }
+            return gauges.contains { gauge in gauge.name == name && wanted.allSatisfy { gauge.labels[String($0.1)] == String($0.2) } }
+        }
+        let rules = try self.repositoryFile("deploy/prometheus/alerts.yml").matches(of: /(?s)- alert: (\w+)(.*?)labels:/)
+        let unable = rules.filter { rule in
+            !rule.2.matches(of: /((?:goferbroke|process)_\w+)(\{.*?\})?/).allSatisfy { hasSeries($0.1, matching: $0.2) }
+        }
+        let section = try #require(try self.repositoryFile("docs/reference/METRICS.md").components(separatedBy: "\n## swift-metrics").last)
+        let documented = section.matches(of: /\n- `(GoferBroke\w+)` cannot fire/)
+        #expect(rules.count > 10)
+        #expect(unable.map(\.1) == documented.map(\.1))
+
+        #expect(readable.lastValue == 1, "a backend may keep the last value of a removed series")
+        let left = self.gauges(of: node).map(\.name)
+        #expect(!left.contains("goferbroke_storage_readable"), "a stopped node must not look like a broken disk")
+        #expect(!left.contains("goferbroke_certificate_expiry_timestamp_seconds"), "or like an expired certificate")
     }
 
     /// As the metrics system, the tracer can be set up once.

@@ -192,14 +192,14 @@ static void read_published(gb_node *node, gb_readings *r)
     (void)gb_node_read_revocations(node, &r->revocations);
 }
 
-static gb_err read_all(gb_node *node, gb_readings *r)
+static gb_err read_all(gb_node *node, uint64_t patience_ns, gb_readings *r)
 {
     gb_scraper *scraper = scraper_of(node);
     if (scraper == NULL) {
         return GB_ENOMEM;
     }
     /* The disk and the loop work at the same time, so one deadline serves both. */
-    uint64_t deadline_ns = uv_hrtime() + PATIENCE_NS;
+    uint64_t deadline_ns = uv_hrtime() + patience_ns;
     r->has_storage = scraper->disk != NULL;
     uint64_t disk_read = r->has_storage ? gb_disk_reader_begin(scraper->disk) : 0;
     read_loop(node, scraper, deadline_ns, &r->loop);
@@ -228,7 +228,7 @@ gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_sta
     }
     gb_buf_init(&r->problems, node->allocator, GB_MIB);
     gb_buf_init(&r->instances, node->allocator, GB_MIB);
-    gb_err err = read_all(node, r);
+    gb_err err = read_all(node, host != NULL && host->cannot_wait ? 0 : PATIENCE_NS, r);
     if (err == GB_OK) {
         if (host != NULL) {
             r->is_responsive = r->is_responsive && host->is_responsive;

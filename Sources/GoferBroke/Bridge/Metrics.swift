@@ -5,6 +5,22 @@ internal import CGoferBroke
 internal import GoferBrokeMembership
 
 extension NodeHandle {
+    /// What the core cannot see by itself.
+    struct HostState: Sendable {
+        let isResponsive: Bool
+        let isServing: Bool
+        let runningHandlerCount: Int
+    }
+
+    enum MetricsUse {
+        /// For Prometheus, with the metrics of the process.
+        case scrape
+        /// For swift-metrics, where the process is the application's to describe.
+        case reading
+        /// The same without a wait, so the figures of the event loop and the disk may be old or missing.
+        case lastReading
+    }
+
     static let metricsContentType = GB_METRICS_CONTENT_TYPE
 
     /// Does nothing if the node was closed or the core has no memory. The next report replaces this one anyway.
@@ -34,13 +50,14 @@ extension NodeHandle {
         _ = withExtendedLifetime(pool) { self.withCore { gb_bridge_report_health($0, &work, links, links.count) } }
     }
 
-    /// Blocks for up to a second if the event loop or the disk hangs.
-    func metricsText(isResponsive: Bool, isServing: Bool, runningHandlerCount: Int) throws(GoferBrokeError) -> [UInt8] {
+    /// Blocks for up to a second if the event loop or the disk hangs, except for the last reading.
+    func metricsText(_ state: HostState, for use: MetricsUse) throws(GoferBrokeError) -> [UInt8] {
         let operation = "read the metrics"
         var host = gb_bridge_host_state(
-            is_responsive: isResponsive,
-            is_serving: isServing,
-            handlers_running: UInt32(clamping: runningHandlerCount)
+            is_responsive: state.isResponsive,
+            is_serving: state.isServing,
+            cannot_wait: use == .lastReading,
+            handlers_running: UInt32(clamping: state.runningHandlerCount)
         )
         // Enough for the most links and services with the longest names, because a second call could wait again.
         var capacity = 256 << 10
@@ -49,7 +66,7 @@ extension NodeHandle {
                 let buffer = UnsafeMutablePointer<CChar>.allocate(capacity: capacity)
                 defer { buffer.deallocate() }
                 var size = 0
-                let err = gb_bridge_metrics(node, GB_METRICS_PROCESS, &host, buffer, capacity, &size)
+                let err = gb_bridge_metrics(node, use == .scrape ? GB_METRICS_PROCESS : 0, &host, buffer, capacity, &size)
                 if err != GB_ETOOBIG {
                     try GoferBrokeError.check(err, operation)
                     return [UInt8](UnsafeRawBufferPointer(start: buffer, count: size))

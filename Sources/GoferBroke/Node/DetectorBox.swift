@@ -129,14 +129,6 @@ final class DetectorBox: Sendable {
         self.state.withLock { $0.detector.phi(of: name, at: $0.now()) }
     }
 
-    /// Phi of every member that this node has a link to.
-    func linkedPhis() -> [(name: NodeName, phi: Double)] {
-        self.state.withLock { state in
-            let now = state.now()
-            return state.linked.map { ($0, state.detector.phi(of: $0.text, at: now)) }
-        }
-    }
-
     /// The reports of the members that this node has a link to.
     func linkedReports() -> [MemberReport] {
         self.state.withLock { state in

@@ -24,12 +24,15 @@ extension GossipNode {
 
     package static var metricsContentType: String { NodeHandle.metricsContentType }
 
+    var hostState: NodeHandle.HostState {
+        .init(isResponsive: self.isResponsive, isServing: self.isServing, runningHandlerCount: self.messenger?.runningCount ?? 0)
+    }
+
     /// The node's and the process's metrics in Prometheus' text format. It blocks for up to a second if the event loop or the disk hangs.
     package func metricsText() throws(GoferBrokeError) -> [UInt8] {
-        let running = self.messenger?.runningCount ?? 0
         let own: [UInt8]
         do {
-            own = try self.handle.metricsText(isResponsive: self.isResponsive, isServing: self.isServing, runningHandlerCount: running)
+            own = try self.handle.metricsText(self.hostState, for: .scrape)
         } catch {
             guard error.code == .closed else { throw error }
             // An HTTP server can outlive its node, and alerts read these two.

@@ -114,7 +114,9 @@ public final class GossipNode: Service {
         let bound = NetworkStatus.Address(endpoint: options.listen, resolved: nil, addressClass: .unknown)
         self.lastNetwork = LastKnown(handle.network() ?? NetworkStatus(bound: bound, advertised: []))
         self.updater = ValueUpdater(handle: handle)
-        self.metrics = NodeMetrics(prefix: configuration.metricsPrefix, node: handle.name)
+        self.metrics = NodeMetrics(prefix: configuration.metricsPrefix, node: handle.name) {
+            try? handle.metricsText(.init(isResponsive: true, isServing: false, runningHandlerCount: 0), for: .reading)
+        }
         self.lifetime = NodeLifetime(leaveTimeout: configuration.node.leaveTimeout)
         self.seedKeeper = SeedKeeper(configuration, seeds: options.seeds, handle: handle, lifetime: self.lifetime, logger: self.logger)
         let settings = DetectorSettings(configuration.cluster.configuration)
@@ -123,7 +125,6 @@ public final class GossipNode: Service {
         self.housekeeping = Housekeeping(
             handle: handle,
             detector: self.detector,
-            metrics: self.metrics,
             logger: self.logger,
             areSystemFactsOff: configuration.node.areSystemFactsOff
         )
@@ -299,8 +300,7 @@ public final class GossipNode: Service {
             task.cancel()
         }
         // What was counted since the last tick; once closed the core counts nothing.
-        self.metrics.record(self.handle.statistics(), phi: nil)
-        self.metrics.record(self.security)
+        self.metrics.recordLast { try? self.handle.metricsText(self.hostState, for: .lastReading) }
         self.handle.close { failure in
             Self.tellLoss(failure, self.logger)
             if case .left = end, !self.isEverythingDelivered {

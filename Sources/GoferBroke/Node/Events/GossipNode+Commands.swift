@@ -16,7 +16,11 @@ extension GossipNode {
     }
 
     private func doHousekeeping(time: UInt64) {
-        let localHealth = self.housekeeping.recordMetrics(security: self.security)
+        let localHealth = self.housekeeping.reportDetector()
+        self.metrics.tick {
+            let host = self.hostState
+            return { [handle = self.handle] in try? handle.metricsText(host, for: .reading) }
+        }
         self.carryOut { $0.handle(localHealth: localHealth) }
         let (configuration, isSettled) = self.logic.read { ($0.cluster.configuration, $0.cluster.isSettled) }
         if isSettled { self.housekeeping.tellFacts(time: time, configuration: configuration) }

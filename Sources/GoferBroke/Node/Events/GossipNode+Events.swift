@@ -14,6 +14,7 @@ extension GossipNode: NodeEventSink {
     func handle(_ event: NodeEvent) {
         if case .call(let call) = event { return self.callBackend.deliver(call, to: self.messenger) }
         self.observe(event)
+        if event.changesGauges { self.metrics.noteChange() }
         self.carryOut { $0.handle(event, reading: self.handle) }
         switch event {
         case .joined: self.joined.update { $0.set(.success(())) }
@@ -71,6 +72,16 @@ extension GossipNode: NodeEventSink {
         case .securityReloaded(let error): self.onSecurityReload(error)
         case .problem(let change): change.log(to: self.logger)
         case .member, .delta, .shared, .service, .fact, .call, .configuration: break
+        }
+    }
+}
+
+extension NodeEvent {
+    /// Whether alerts should see its effect without waiting for the next regular reading of the metrics.
+    fileprivate var changesGauges: Bool {
+        switch self {
+        case .joined, .member, .problem, .load, .securityReloaded: true
+        default: false
         }
     }
 }

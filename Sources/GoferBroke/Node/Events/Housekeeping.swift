@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The work that a real node does once a second: metrics and system facts.
+// The work that a real node does once a second: the detector's figures and system facts.
 
 internal import GoferBrokeConfiguration
 internal import GoferBrokeMembership
@@ -17,14 +17,12 @@ final class Housekeeping: Sendable {
     private let state = Mutex(State())
     private let handle: NodeHandle
     private let detector: DetectorBox
-    private let metrics: NodeMetrics
     private let logger: Logger
     private let areSystemFactsOff: Bool
 
-    init(handle: NodeHandle, detector: DetectorBox, metrics: NodeMetrics, logger: Logger, areSystemFactsOff: Bool) {
+    init(handle: NodeHandle, detector: DetectorBox, logger: Logger, areSystemFactsOff: Bool) {
         self.handle = handle
         self.detector = detector
-        self.metrics = metrics
         self.logger = logger
         self.areSystemFactsOff = areSystemFactsOff
     }
@@ -35,19 +33,10 @@ final class Housekeeping: Sendable {
         self.state.withLock { $0.facts.settingsChanged() }
     }
 
-    /// Returns the detector's local health.
-    func recordMetrics(security: SecurityStatus) -> Int {
+    /// Gives the detector's figures to the core, and returns its local health.
+    func reportDetector() -> Int {
         self.state.withLock { $0.lastHousekeeping = .now }
-        self.metrics.record(self.handle.statistics(), phi: self.detector.linkedPhis())
-        let localHealth = self.tellWork()
-        self.metrics.record(security)
-        self.metrics.recordAdded()
-        return localHealth
-    }
-
-    private func tellWork() -> Int {
         let (statistics, localHealth) = self.detector.work()
-        self.metrics.record(statistics, localHealth: localHealth)
         self.handle.reportHealth(statistics, localHealth: localHealth, links: self.detector.linkedReports())
         let paused = self.state.withLock { state in
             defer { state.ownPauseTime = statistics.ownPauseTime }

@@ -45,7 +45,7 @@ final class AddedMetrics: Sendable {
     /// Releases the collectors, which may hold the node.
     func stop() {
         _ = self.collectors.withLock { $0.take() }
-        self.record(prefix: "", dimensions: [])
+        self.record(prefix: "", dimensions: []) { _ in false }
     }
 
     /// The text to append to `own`, the core's text. A name that occurs there is omitted, because a duplicate would fail the scrape.
@@ -70,11 +70,11 @@ final class AddedMetrics: Sendable {
         return Array(text.utf8)
     }
 
-    /// Gives the current values to swift-metrics, and destroys the series that are gone.
-    func record(prefix: String, dimensions: [(String, String)]) {
+    /// Gives the current values to swift-metrics, and destroys the series that are gone. It omits the families whose name `isTaken`.
+    func record(prefix: String, dimensions: [(String, String)], isTaken: (String) -> Bool) {
         var old = self.instruments.withLock { $0 }
         var new: [Series: Instrument] = [:]
-        for (name, family) in self.collect() {
+        for (name, family) in self.collect() where !isTaken(family.first.name) {
             let label = prefix.isEmpty ? family.first.name : "\(prefix).\(family.first.name)"
             for (labels, value) in family.series {
                 let series = Series(name: name, labels: labels)

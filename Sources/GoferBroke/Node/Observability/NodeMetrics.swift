@@ -1,17 +1,40 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node's counters as metrics.
+// Gives the core's metrics to swift-metrics.
 
-internal import GoferBrokeMembership
+internal import Dispatch
 internal import Metrics
 
-/// A node's counters as metrics, recorded once a second. Labels begin with the configured prefix; each has the dimension `node`.
-/// Phi is told for the members that the node has a link to, which are few whatever the size of the cluster.
+/// Labels begin with the configured prefix, and each series has the dimension `node`. Without a backend it does nothing.
 final class NodeMetrics: Sendable {
+    /// Returns the core's text, or nil if the node is closed or has no memory. It may block.
+    typealias Reader = @Sendable () -> [UInt8]?
+
+    /// A reading costs more than all else that an idle node does in a second, and scrapes are rarer than this.
+    private static let ticksPerReading = 5
+
+    private enum Instrument {
+        case counter(Counter)
+        case seconds(FloatingPointCounter)
+        case gauge(Gauge)
+    }
+
+    private struct Series {
+        let name: String
+        let instrument: Instrument
+        var total = 0.0
+    }
+
+    private enum Phase {
+        case idle
+        case reading
+        case stopped
+    }
+
     private struct State {
-        var last = NodeStatistics()
-        var lastOfDetector = DetectorStatistics()
-        var lastOfSecurity = SecurityStatus()
-        var phi: [NodeName: Gauge] = [:]
+        var phase = Phase.idle
+        var ticksUntilReading = 0
+        /// By ``MetricSample/series``. After `init`, only `queue` changes it.
+        var series: [String: Series] = [:]
     }
 
     /// What code that is built on the node contributes.
@@ -20,202 +43,142 @@ final class NodeMetrics: Sendable {
     private let prefix: String
     private let node: String
     private let state = Mutex(State())
-    /// Whether the application has metrics at all.
-    private let isHeard = !(MetricsSystem.factory is NOOPMetricsHandler)
-
-    private let rounds: Counter
-    private let exchanges: Counter
+    /// A reading waits for the event loop and the disk, so it must not run on the queue that handles the node's events.
+    private let queue = DispatchQueue(label: "goferbroke.metrics")
+    private let hasBackend = !(MetricsSystem.factory is NOOPMetricsHandler)
+    /// The core has only buckets of these durations, so each is recorded from its event.
     private let exchangeTime: Timer
-    private let deltasSent: Counter
-    private let deltasApplied: Counter
-    private let bytesSent: Counter
-    private let bytesReceived: Counter
-    private let links: Gauge
-    private let queuedBytes: Gauge
-    private let keys: Gauge
-    private let pacing: Gauge
-    private let admittedRate: Gauge
-    private let offeredRate: Gauge
-    private let pendingChanges: Gauge
-    private let pacingWaits: Counter
-    private let membersAlive: Gauge
-    private let membersSuspect: Gauge
-    private let membersDead: Gauge
-    private let membersLeft: Gauge
-    private let detector: [(counter: Counter, count: @Sendable (DetectorStatistics) -> UInt64)]
-    private let localHealth: Gauge
-    private let security: [(counter: Counter, count: @Sendable (SecurityStatus) -> UInt64)]
-    private let tlsLinks: Gauge
-    private let plainLinks: Gauge
-    private let certificateExpiry: Gauge
-    private let caExpiry: Gauge
-    private let listUpdate: Gauge
 
-    init(prefix: String, node: String) {
+    /// Records a first reading, so that the series exist as soon as the node does.
+    init(prefix: String, node: String, read: () -> [UInt8]?) {
         self.prefix = prefix
         self.node = node
-        let dimensions = [("node", node)]
-        func label(_ name: String) -> String { prefix.isEmpty ? name : "\(prefix).\(name)" }
-        func members(_ status: Member.Status) -> Gauge {
-            Gauge(label: label("members"), dimensions: dimensions + [("status", status.description)])
-        }
-        self.rounds = Counter(label: label("rounds"), dimensions: dimensions)
-        self.exchanges = Counter(label: label("exchanges"), dimensions: dimensions)
-        self.exchangeTime = Timer(label: label("exchange_duration"), dimensions: dimensions)
-        self.deltasSent = Counter(label: label("deltas_sent"), dimensions: dimensions)
-        self.deltasApplied = Counter(label: label("deltas_applied"), dimensions: dimensions)
-        self.bytesSent = Counter(label: label("bytes_sent"), dimensions: dimensions)
-        self.bytesReceived = Counter(label: label("bytes_received"), dimensions: dimensions)
-        self.links = Gauge(label: label("links"), dimensions: dimensions)
-        self.queuedBytes = Gauge(label: label("queued_bytes"), dimensions: dimensions)
-        self.keys = Gauge(label: label("keys"), dimensions: dimensions)
-        self.pacing = Gauge(label: label("pacing"), dimensions: dimensions)
-        self.admittedRate = Gauge(label: label("admitted_per_s"), dimensions: dimensions)
-        self.offeredRate = Gauge(label: label("offered_per_s"), dimensions: dimensions)
-        self.pendingChanges = Gauge(label: label("pending_changes"), dimensions: dimensions)
-        self.pacingWaits = Counter(label: label("pacing_waits"), dimensions: dimensions)
-        self.membersAlive = members(.alive)
-        self.membersSuspect = members(.suspect)
-        self.membersDead = members(.dead)
-        self.membersLeft = members(.left)
-        self.detector = Self.detectorCounters.map { (Counter(label: label($0.label), dimensions: dimensions), $0.count) }
-        self.localHealth = Gauge(label: label("local_health"), dimensions: dimensions)
-        var security: [(counter: Counter, count: @Sendable (SecurityStatus) -> UInt64)] = [
-            (Counter(label: label("tls_handshakes"), dimensions: dimensions), { $0.handshakes }),
-            (Counter(label: label("tls_reloads"), dimensions: dimensions), { $0.reloads }),
-        ]
-        for reason in SecurityStatus.Refusal.allCases {
-            let counter = Counter(label: label("connections_refused"), dimensions: dimensions + [("reason", reason.rawValue)])
-            security.append((counter, { $0.refusals[reason] ?? 0 }))
-        }
-        self.security = security
-        self.tlsLinks = Gauge(label: label("tls_links"), dimensions: dimensions)
-        self.plainLinks = Gauge(label: label("plain_links"), dimensions: dimensions)
-        self.certificateExpiry = Gauge(label: label("certificate_expiry_timestamp_s"), dimensions: dimensions)
-        self.caExpiry = Gauge(label: label("ca_expiry_timestamp_s"), dimensions: dimensions)
-        self.listUpdate = Gauge(label: label("revocation_list_next_update_timestamp_s"), dimensions: dimensions)
-    }
-
-    /// Records the handshakes, reloads and refusals since the last call.
-    func record(_ status: SecurityStatus) {
-        guard self.isHeard else { return }
-        let last = self.state.withLock { state in
-            defer { state.lastOfSecurity = status }
-            return state.lastOfSecurity
-        }
-        for (counter, count) in self.security where count(status) > count(last) {
-            counter.increment(by: Int64(clamping: count(status) - count(last)))
-        }
-        self.tlsLinks.record(status.tlsLinks)
-        self.plainLinks.record(status.plainLinks)
-        self.certificateExpiry.record(status.certificate.map { ClientTime($0.validity.upperBound).milliseconds / 1_000 } ?? 0)
-        self.caExpiry.record(status.certificate?.caValidity.map { ClientTime($0.upperBound).milliseconds / 1_000 } ?? 0)
-        self.listUpdate.record(status.revocations.nextUpdate.map { ClientTime($0).milliseconds / 1_000 } ?? 0)
-    }
-
-    /// What the detector counts, and under which label.
-    private static let detectorCounters: [(label: String, count: @Sendable (DetectorStatistics) -> UInt64)] = [
-        ("detector_checks", { $0.checks }),
-        ("detector_probes", { $0.probes }),
-        ("detector_probes_through_others", { $0.probesThroughOthers }),
-        ("detector_probes_answered", { $0.probesAnswered }),
-        ("detector_accusations", { $0.accusations }),
-        ("detector_retractions", { $0.retractions }),
-        ("detector_suspicions", { $0.suspicions }),
-        ("detector_deaths", { $0.deaths }),
-        ("detector_deaths_taken_back", { $0.deathsTakenBack }),
-        ("detector_own_pauses", { $0.ownPauses }),
-    ]
-
-    /// What the detector did since the last call, and how well the node is: 0 (well) to 8.
-    func record(_ statistics: DetectorStatistics, localHealth: Int) {
-        guard self.isHeard else { return }
-        let last = self.state.withLock { state in
-            defer { state.lastOfDetector = statistics }
-            return state.lastOfDetector
-        }
-        for (counter, count) in self.detector where count(statistics) > count(last) {
-            counter.increment(by: Int64(clamping: count(statistics) - count(last)))
-        }
-        self.localHealth.record(localHealth)
-    }
-
-    func recordAdded() {
-        if self.isHeard { self.added.record(prefix: self.prefix, dimensions: [("node", self.node)]) }
+        self.exchangeTime = Timer(label: Self.label("exchange_duration", prefix: prefix), dimensions: [("node", node)])
+        if self.hasBackend, let text = read() { self.record(text) }
     }
 
     func exchanged(_ duration: Duration) {
         self.exchangeTime.record(duration: duration)
     }
 
-    /// What was counted since the last call. `phi` nil: as it was.
-    func record(_ statistics: NodeStatistics, phi: @autoclosure () -> [(name: NodeName, phi: Double)]?) {
-        guard self.isHeard else { return }
-        let last = self.state.withLock { state in
-            defer { state.last = statistics }
-            return state.last
-        }
-        func add(_ counter: Counter, _ path: KeyPath<NodeStatistics, UInt64>) {
-            let (old, new) = (last[keyPath: path], statistics[keyPath: path])
-            // A node that is closing reads zeros.
-            if new > old {
-                counter.increment(by: Int64(clamping: new - old))
+    /// Makes the next tick read the metrics.
+    func noteChange() {
+        guard self.hasBackend else { return }
+        self.state.withLock { $0.ticksUntilReading = 0 }
+    }
+
+    /// Call it once a second. `makeReader` is called only if a reading is due.
+    func tick(makeReader: () -> Reader) {
+        guard self.hasBackend else { return }
+        self.recordAdded()
+        guard self.beginReadingIfDue() else { return }
+        let read = makeReader()
+        self.queue.async {
+            if let text = read() { self.record(text) }
+            self.state.withLock { state in
+                if state.phase == .reading { state.phase = .idle }
             }
         }
-        add(self.rounds, \.rounds)
-        add(self.exchanges, \.exchangesBegun)
-        add(self.deltasSent, \.deltasSent)
-        add(self.deltasApplied, \.deltasApplied)
-        add(self.bytesSent, \.bytesSent)
-        add(self.bytesReceived, \.bytesReceived)
-        add(self.pacingWaits, \.pacingWaits)
-        self.links.record(statistics.linksOpen)
-        self.queuedBytes.record(statistics.queuedBytes)
-        self.keys.record(statistics.mapKeys)
-        self.pacing.record(statistics.load.isPacing ? 1 : 0)
-        self.admittedRate.record(statistics.load.admittedRate)
-        self.offeredRate.record(statistics.load.offeredRate)
-        self.pendingChanges.record(statistics.load.pendingCount)
-        self.membersAlive.record(statistics.membersAlive)
-        self.membersSuspect.record(statistics.membersSuspect)
-        self.membersDead.record(statistics.membersDead)
-        self.membersLeft.record(statistics.membersLeft)
-        if let phi = phi() {
-            self.record(phi: phi)
+    }
+
+    /// Records what was counted since the latest reading. `read` must not block, so its gauges are ignored: it cannot wait for the disk.
+    func recordLast(_ read: () -> [UInt8]?) {
+        guard self.hasBackend, let text = read() else { return }
+        self.queue.async {
+            let all = self.endReadings()
+            for sample in MetricSample.forSwiftMetrics(MetricSample.all(in: text)) where sample.kind == .counter {
+                var series = all[sample.series] ?? self.makeSeries(for: sample)
+                Self.record(sample.value, in: &series)
+            }
         }
     }
 
-    private func record(phi values: [(name: NodeName, phi: Double)]) {
-        let label = self.prefix.isEmpty ? "phi" : "\(self.prefix).phi"
-        var gauges = self.state.withLock { $0.phi }
-        var kept: [NodeName: Gauge] = [:]
-        for (name, value) in values {
-            let gauge = gauges.removeValue(forKey: name) ?? Gauge(label: label, dimensions: [("node", self.node), ("peer", name.text)])
-            gauge.record(value)
-            kept[name] = gauge
-        }
-        for gauge in gauges.values {
-            gauge.destroy()
-        }
-        self.state.withLock { $0.phi = kept }
-    }
-
-    /// The node has stopped: its gauges mean nothing any more.
+    /// The node has closed, so its gauges become 0. Those for which 0 would be a false statement are removed.
     func stop() {
         self.added.stop()
-        let gauges = self.state.withLock { state in
-            defer { state.phi = [:] }
-            return state.phi
+        guard self.hasBackend else { return }
+        self.queue.sync {
+            for series in self.endReadings().values {
+                guard case .gauge(let gauge) = series.instrument else { continue }
+                if Self.isFalseAtZero(series.name) {
+                    gauge.destroy()
+                } else {
+                    gauge.record(0)
+                }
+            }
         }
-        for gauge in gauges.values {
+    }
+
+    private static func isFalseAtZero(_ name: String) -> Bool {
+        ["storage_", "service_", "peer_", "phi"].contains(where: name.hasPrefix)
+            || ["_info", "_timestamp_seconds"].contains(where: name.hasSuffix)
+    }
+
+    private static func label(_ name: String, prefix: String) -> String {
+        prefix.isEmpty ? name : "\(prefix).\(name)"
+    }
+
+    private func beginReadingIfDue() -> Bool {
+        self.state.withLock { state in
+            state.ticksUntilReading = max(state.ticksUntilReading - 1, 0)
+            guard state.phase == .idle, state.ticksUntilReading == 0 else { return false }
+            state.phase = .reading
+            state.ticksUntilReading = Self.ticksPerReading
+            return true
+        }
+    }
+
+    private func endReadings() -> [String: Series] {
+        self.state.withLock { state in
+            state.phase = .stopped
+            return state.series
+        }
+    }
+
+    private func recordAdded() {
+        let own = self.state.withLock { $0.series }
+        self.added.record(prefix: self.prefix, dimensions: [("node", self.node)]) { name in own.values.contains { $0.name == name } }
+    }
+
+    private func record(_ text: [UInt8]) {
+        guard var old = self.state.withLock({ $0.phase == .stopped ? nil : $0.series }) else { return }
+        var new = [String: Series](minimumCapacity: old.count)
+        for sample in MetricSample.forSwiftMetrics(MetricSample.all(in: text)) {
+            var series = old.removeValue(forKey: sample.series) ?? self.makeSeries(for: sample)
+            Self.record(sample.value, in: &series)
+            new[sample.series] = series
+        }
+        for series in old.values {
+            guard case .gauge(let gauge) = series.instrument else { continue }
+            // A backend that cannot remove a series must not show a problem for ever.
+            if series.name == "problems" { gauge.record(0) }
             gauge.destroy()
         }
-        for gauge in [
-            self.links, self.queuedBytes, self.keys, self.pacing, self.admittedRate, self.offeredRate, self.pendingChanges,
-            self.membersAlive, self.membersSuspect, self.membersDead, self.membersLeft,
-            self.localHealth, self.tlsLinks, self.plainLinks, self.certificateExpiry, self.caExpiry, self.listUpdate,
-        ] {
-            gauge.record(0)
+        self.state.withLock { [new] in $0.series = new }
+    }
+
+    private static func record(_ value: Double, in series: inout Series) {
+        let growth = value - series.total
+        series.total = max(series.total, value)
+        switch series.instrument {
+        case .gauge(let gauge): gauge.record(value)
+        case .seconds(let counter):
+            if growth > 0 { counter.increment(by: growth) }
+        case .counter(let counter):
+            if growth > 0, let count = Int64(exactly: growth) { counter.increment(by: count) }
         }
+    }
+
+    private func makeSeries(for sample: MetricSample) -> Series {
+        let name = sample.name
+        let label = Self.label(name, prefix: self.prefix)
+        let dimensions = [("node", self.node)] + sample.labels
+        if sample.kind == .gauge {
+            return Series(name: name, instrument: .gauge(Gauge(label: label, dimensions: dimensions)))
+        }
+        if name.hasSuffix("_seconds") {
+            return Series(name: name, instrument: .seconds(FloatingPointCounter(label: label, dimensions: dimensions)))
+        }
+        return Series(name: name, instrument: .counter(Counter(label: label, dimensions: dimensions)))
     }
 }
