@@ -28,6 +28,9 @@ static void listener_pause(gb_listener *listener, int code)
 {
     (void)uv_poll_stop(&listener->poll);
     gb_timer_set(&listener->pause, gb_now() + (gb_time_us)GB_ACCEPT_PAUSE_MS * 1000);
+    if (code == EMFILE || code == ENFILE) {
+        listener->policy->lacks_descriptor(listener->set->user, listener);
+    }
     if (listener->was_full) {
         return;
     }

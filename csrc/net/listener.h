@@ -13,6 +13,8 @@ typedef struct gb_listener_policy {
     bool (*may_accept)(void *user, struct gb_listener *listener);
     /* Accepting has begun to fail. `text` is valid only during the call. */
     void (*problem)(void *user, gb_err code, const char *text);
+    /* Called each time that a connection must wait because the process has no descriptor for it. */
+    void (*lacks_descriptor)(void *user, const struct gb_listener *listener);
 } gb_listener_policy;
 
 typedef struct gb_listener {

@@ -168,8 +168,19 @@ static void on_problem(void *user, gb_err code, const char *text)
     gb_node_notify_limit(user, code, text);
 }
 
+static void on_lack_of_descriptors(void *user, const gb_listener *listener)
+{
+    gb_node *node = user;
+    if (listener->role == GB_ROLE_MEMBER) {
+        gb_problems_observe(&node->problems, GB_PROBLEM_OUT_OF_DESCRIPTORS, "descriptors",
+                            "cannot accept member connections");
+    }
+}
+
 gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role)
 {
-    static const gb_listener_policy policy = {.may_accept = may_accept, .problem = on_problem};
+    static const gb_listener_policy policy = {.may_accept = may_accept,
+                                              .problem = on_problem,
+                                              .lacks_descriptor = on_lack_of_descriptors};
     return gb_listener_start(listener, &node->net, &policy, role);
 }

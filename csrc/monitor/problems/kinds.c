@@ -283,6 +283,14 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
                       "the configuration",
             .quiet_us = SECONDS(120),
         },
+    [GB_PROBLEM_OUT_OF_DESCRIPTORS] =
+        {
+            .code = "limit_reached",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "limit reached: this process has too many open files",
+            .advice = "raise its limit of open files, such as LimitNOFILE, or find what holds them",
+            .quiet_us = SECONDS(120),
+        },
     /* Flow control switches on and off under a steady overload, so a short gap is not an end. */
     [GB_PROBLEM_SUSTAINED_PACING] =
         {

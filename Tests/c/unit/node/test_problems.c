@@ -8,12 +8,15 @@
 #include "node/commands.h"
 #include "node/node.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <time.h>
+#include <unistd.h>
 
 #define SECOND UINT64_C(1000000)
 #define HOUR INT64_C(3600)
@@ -567,6 +570,32 @@ GB_TEST(problems, a_long_heartbeat_interval_in_the_own_settings_is_a_problem)
     options.settings.heartbeat_interval_us = 30 * SECOND;
     expect_ok(gb_node_configure(node, &options.settings));
     expect_event(&k, node, "heartbeat_interval_long", GB_PROBLEM_HAS_ENDED);
+    expect_ok(gb_node_close(node));
+    kit_close(&k);
+}
+
+GB_TEST(problems, a_member_port_without_descriptors_is_a_problem)
+{
+    kit k;
+    kit_open(&k, t);
+    gb_node *node = kit_join(&k, "a", 0);
+    const struct sockaddr_in address = {.sin_family = AF_INET,
+                                        .sin_port = htons(gb_node_port(node)),
+                                        .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    expect_true(fd >= 0);
+    struct rlimit before;
+    expect_int(getrlimit(RLIMIT_NOFILE, &before), 0);
+    expect_int(setrlimit(RLIMIT_NOFILE, &(struct rlimit){(rlim_t)fd, before.rlim_max}), 0);
+    int status = connect(fd, (const struct sockaddr *)&address, sizeof address);
+    kit_expect_event(&k, node, GB_EVENT_LIMIT);
+    expect_int(setrlimit(RLIMIT_NOFILE, &before), 0);
+    expect_int(status, 0);
+    listing list = {{0}, {0}};
+    expect_ok(gb_node_problems(node, list_problem, &list));
+    expect_str(list.codes, "limit_reached");
+    expect_not_null(strstr(list.text, "too many open files"));
+    (void)close(fd);
     expect_ok(gb_node_close(node));
     kit_close(&k);
 }
