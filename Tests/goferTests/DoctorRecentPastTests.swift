@@ -51,6 +51,15 @@ extension Patient {
         #expect(patient.brief == [])
     }
 
+    @Test func aMemberThatReturnedDuringTheSurveyHasYetToBeAsked() throws {
+        var patient = try Patient(["a", "b", "c", "d", "e"])
+        patient.survey.reports.removeLast(4)
+        patient.fail("b", "timed_out")
+        patient.fail("c", "peer_too_old")
+        patient.members.members[3].status = "dead"
+        #expect(patient.survey.unasked(among: patient.members.members) == ["e"])
+    }
+
     @Test func twoCrashesAreNoFinding() throws {
         var patient = try Patient(linked: ["a", "b", "c"])
         patient.see("c", .crash, count: 2, from: [0, 1])

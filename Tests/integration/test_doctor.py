@@ -215,8 +215,9 @@ class RecentPastTests(Case):
         expect_findings(nodes[0], {})
 
     def test_a_member_that_is_declared_dead_again_and_again_is_named(self):
+        quick = {"HEARTBEAT_INTERVAL": "200ms", "PHI_ACCEPTABLE_PAUSE": "500ms", "PROBE_TIMEOUT": "500ms", "SUSPICION_TIME": "500ms"}
+        self.place.environment.update({f"GOFERBROKE_CLUSTER_{key}": value for key, value in quick.items()})
         *others, paused = self.place.cluster(3)
-        configure(paused, PATIENT[0], "1s")
         for _ in range(3):
             paused.send(signal.SIGSTOP)
             self.wait_for(others, "n3", "dead")

@@ -2,7 +2,7 @@
 /* loss.c: the rule for a lossy connection. */
 #include "net/loss.h"
 
-/* TCP doubles its timeout, so one outage of any length spoils at most two periods. */
+/* TCP doubles its timeout, so one outage of any length rarely spoils more than two periods. */
 #define LOSS_BAD_PERIODS_MIN 3
 #define LOSS_PERIODS 6
 

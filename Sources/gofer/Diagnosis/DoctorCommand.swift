@@ -40,20 +40,33 @@ struct DoctorCommand: ParsableCommand {
 
     func run() throws {
         let request = Requests.Survey(check: true, sample: self.sample ? true : nil)
-        let (survey, session) = try Survey.take(request, command: "doctor", client: self.client)
+        let (checked, session) = try Survey.take(request, command: "doctor", client: self.client)
         let members = try session.ask(Requests.Members(), MembersAnswer.self).answer
+        let survey = try self.addingLatecomers(to: checked, members: members)
         let security = try session.ask(Requests.Security(), SecurityAnswer.self).answer
         let versions = try session.memberVersions()
         let instances = try session.instances(of: nil, members: members)
         let diagnosis = Diagnosis(survey: survey, members: members, instances: instances, versions: versions, security: security)
         let skipped = survey.reports.reduce(0) { $0 + Int($1.check?.skipped ?? 0) }
-        let unsampled = survey.unsampledCount
+        let unsampled = checked.unsampledCount
         var result = diagnosis.result
         result.skippedDials = skipped > 0 ? skipped : nil
         result.notSampled = unsampled > 0 ? unsampled : nil
         try self.client.print(try ClientJSON.encode(result), result.text)
         let critical = result.findings.filter { $0.severity == .critical }.map(\.code)
         guard critical.isEmpty else { throw CommandFailure(.failed, .failed, "the cluster is unhealthy: \(SurveyText.names(critical))") }
+    }
+
+    /// A member that was dead when the check began, and is back now, would otherwise look healthy without having been asked.
+    private func addingLatecomers(to checked: Survey, members: MembersAnswer) throws(CommandFailure) -> Survey {
+        let latecomers = checked.unasked(among: members.members)
+        guard !latecomers.isEmpty else { return checked }
+        let later = try Survey.take(Requests.Survey(check: nil), command: "doctor", client: self.client).survey
+        var survey = checked
+        survey.reports += later.reports.filter { latecomers.contains($0.node) }
+        for failure in later.failures + later.unsupported where latecomers.contains(failure.node) { survey.add(failure) }
+        survey.sort()
+        return survey
     }
 }
 
