@@ -193,9 +193,6 @@ typedef struct gb_member_outline {
 /* False if the slot has no member. */
 bool gb_engine_outline_member(const gb_engine *e, uint32_t slot, gb_member_outline *out);
 
-/* The open link to a live member of this generation; 0 if there is none. */
-uint64_t gb_engine_link_to(const gb_engine *e, gb_slice name, uint64_t generation);
-
 /* The acceptable pause of the host's detector, until the cluster configuration has one.
  * Call it before gb_engine_join. */
 void gb_engine_set_acceptable_pause(gb_engine *engine, uint64_t pause_us);

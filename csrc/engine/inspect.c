@@ -138,12 +138,6 @@ bool gb_engine_outline_member(const gb_engine *e, uint32_t slot, gb_member_outli
     return true;
 }
 
-uint64_t gb_engine_link_to(const gb_engine *e, gb_slice name, uint64_t generation)
-{
-    const gb_peer *peer = peer_find_live(e, name, generation);
-    return peer == NULL || peer->link == NULL ? 0 : peer->link->id;
-}
-
 void gb_engine_show_member(const gb_engine *e, gb_member *member)
 {
     const gb_participant *shown = gb_member_is_provisional(member->flags, member->status)

@@ -83,7 +83,40 @@ static _Atomic uint32_t *conn_link_counter(const gb_conn *conn)
     return gb_conn_is_tls(conn) ? &conn->set->tls_link_count : &conn->set->plain_link_count;
 }
 
-void gb_conn_authorized(gb_conn *conn, bool is_member_link)
+/* False for a tunnel, which has no descriptor, and where the system has no such counters. */
+static bool conn_count_segments(gb_conn *conn, gb_os_segments *out)
+{
+    uv_os_fd_t fd;
+    return conn->has_handle && uv_fileno(&conn->uv.handle, &fd) == 0 &&
+           gb_os_count_segments(fd, out) == 0;
+}
+
+static void conn_sample_loss(gb_conn *conn, gb_time_us now)
+{
+    GB_ASSERT(conn->is_member_link);
+    gb_os_segments total;
+    if (!conn_count_segments(conn, &total)) {
+        return;
+    }
+    /* The counters wrap around, and so do their differences. */
+    const gb_os_segments added = {.sent = total.sent - conn->segments.sent,
+                                  .resent = total.resent - conn->segments.resent};
+    conn->segments = total;
+    gb_loss_sample(&conn->set->losses, conn->loss_key, added, now);
+}
+
+void gb_conn_set_sample_loss(gb_conn_set *set, gb_time_us now)
+{
+    GB_LIST_EACH_SAFE(at, following, &set->conns)
+    {
+        gb_conn *conn = GB_CONTAINER_OF(at, gb_conn, in_node);
+        if (conn->is_member_link) {
+            conn_sample_loss(conn, now);
+        }
+    }
+}
+
+void gb_conn_authorized(gb_conn *conn, bool is_member_link, gb_slice name)
 {
     if (conn->role == GB_ROLE_CLIENT) {
         GB_ASSERT(!conn->is_authorized && conn->state == GB_CONN_OPEN);
@@ -92,26 +125,17 @@ void gb_conn_authorized(gb_conn *conn, bool is_member_link)
     conn->is_authorized = true;
     conn->is_member_link = is_member_link;
     (void)atomic_fetch_add(conn_link_counter(conn), is_member_link ? 1 : 0);
-}
-
-void gb_conn_set_sample_loss(gb_conn_set *set, gb_time_us now)
-{
-    GB_LIST_EACH_SAFE(at, following, &set->conns)
-    {
-        gb_conn *conn = GB_CONTAINER_OF(at, gb_conn, in_node);
-        uv_os_fd_t fd;
-        gb_os_segments segments;
-        /* A tunnel has no descriptor. */
-        if (conn->is_member_link && conn->state == GB_CONN_OPEN &&
-            uv_fileno(&conn->uv.handle, &fd) == 0 && gb_os_count_segments(fd, &segments) == 0) {
-            gb_loss_sample(&conn->loss, segments, now);
-        }
+    if (is_member_link) {
+        conn->loss_key = gb_loss_key(name);
+        /* A repeated SYN may only mean that the peer was starting or busy. */
+        (void)conn_count_segments(conn, &conn->segments);
     }
 }
 
 static void conn_forget_link(gb_conn *conn)
 {
     if (conn->is_member_link) {
+        conn_sample_loss(conn, gb_now());
         conn->is_member_link = false;
         (void)atomic_fetch_sub(conn_link_counter(conn), 1);
     }

@@ -69,6 +69,7 @@ typedef struct gb_conn_set {
     gb_list unauthenticated[2];     /* guards on the gossip port and on the client port */
     uint32_t unauthenticated_count;
     uint32_t racing_count; /* sockets of race.c */
+    gb_losses losses;
     /* any thread */
     _Atomic uint64_t handshake_count;
     _Atomic uint32_t tls_link_count;
@@ -124,8 +125,9 @@ typedef struct gb_conn {
     gb_conn_piece own_piece; /* for a buffer that finds the queue empty, as nearly all do */
     gb_timer timer;          /* of the dial, then of the draining */
     uint64_t read_turn;
-    size_t read_size; /* in that turn */
-    gb_loss_meter loss;
+    size_t read_size;        /* in that turn */
+    uint64_t loss_key;       /* of the peer, if it is a member link */
+    gb_os_segments segments; /* at the last sample */
     struct gb_dial *dial;
     struct gb_guard *guard; /* NULL: no security options apply to it */
 } gb_conn;
@@ -138,7 +140,7 @@ void gb_conn_set_deinit(gb_conn_set *set);
 /* The connections without admitted clients and unauthenticated guards, which have other bounds. */
 uint32_t gb_conn_set_load(const gb_conn_set *set);
 
-/* Updates `loss` of each link to a member. Call it every GB_LOSS_PERIOD_US. */
+/* Updates `losses` from each link to a member. Call it every GB_LOSS_PERIOD_US. */
 void gb_conn_set_sample_loss(gb_conn_set *set, gb_time_us now);
 
 /* A listener has accepted `fd` (taken, also on failure) from `peer`. */
@@ -147,8 +149,8 @@ void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct socka
 void gb_conn_open_tunnel(gb_conn_set *set, uint64_t link, bool is_accepted);
 /* Bytes have arrived, from the socket or the tunnel. */
 void gb_conn_received(gb_conn *conn, gb_slice bytes);
-/* The owner has accepted the peer's HELLO or WELCOME. */
-void gb_conn_authorized(gb_conn *conn, bool is_member_link);
+/* The owner has accepted the peer's HELLO or WELCOME, which has this name. */
+void gb_conn_authorized(gb_conn *conn, bool is_member_link, gb_slice name);
 /* NULL: the link has none. */
 gb_conn *gb_conn_find(const gb_conn_set *set, uint64_t link);
 

@@ -272,7 +272,8 @@ static gb_err authorize(void *user, const gb_greeting *claim, gb_ruling *out)
             return err;
         }
     }
-    gb_conn_authorized(conn, claim->role == GB_ROLE_MEMBER && conn->role == GB_ROLE_MEMBER);
+    gb_conn_authorized(conn, claim->role == GB_ROLE_MEMBER && conn->role == GB_ROLE_MEMBER,
+                       claim->name);
     return GB_OK;
 }
 

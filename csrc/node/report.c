@@ -5,7 +5,6 @@
 
 #include <goferbroke/version.h>
 
-#include "engine/driver.h"
 #include "net/address.h"
 #include "node/problems.h"
 #include "runtime/handoff/member_snapshot.h"
@@ -273,13 +272,6 @@ static bool is_linked(const void *user, const gb_member_outline *member)
     return member->is_linked;
 }
 
-static bool is_link_lossy(const gb_node *node, const gb_member *member, gb_time_us now)
-{
-    uint64_t link = gb_engine_link_to(node->engine, member->name, member->generation);
-    const gb_conn *conn = link == 0 ? NULL : gb_conn_find(&node->net, link);
-    return conn != NULL && gb_loss_is_high(&conn->loss, now);
-}
-
 static void write_links(gb_node *node, gb_json_writer *w, gb_time_us now)
 {
     gb_members *linked;
@@ -305,7 +297,7 @@ static void write_links(gb_node *node, gb_json_writer *w, gb_time_us now)
             gb_json_put_uint(w, "round_trip_us", health.round_trip_us);
         }
         gb_json_put_millionths(w, "phi", (uint64_t)health.phi_milli * 1000);
-        if (is_link_lossy(node, member, now)) {
+        if (gb_loss_is_high(&node->net.losses, gb_loss_key(member->name), now)) {
             gb_json_put_bool(w, "lossy", true);
         }
         gb_json_close(w, '}');

@@ -1,30 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When a connection counts as lossy, in virtual time. */
+/* When a peer counts as lossy, in virtual time. */
 #include "support/gb_test.h"
 
 #include "net/loss.h"
 
+#define PEER 7
+
 typedef struct metered_link {
-    gb_loss_meter meter;
-    gb_os_segments segments;
+    gb_losses losses;
     gb_time_us now;
 } metered_link;
 
 /* Returns whether the link is lossy after a period with these new segments and retransmissions. */
 static bool pass_period(metered_link *link, uint32_t fresh, uint32_t resent)
 {
-    link->segments.sent += fresh + resent;
-    link->segments.resent += resent;
     link->now += GB_LOSS_PERIOD_US;
-    gb_loss_sample(&link->meter, link->segments, link->now);
-    return gb_loss_is_high(&link->meter, link->now);
+    const gb_os_segments added = {.sent = fresh + resent, .resent = resent};
+    gb_loss_sample(&link->losses, PEER, added, link->now);
+    return gb_loss_is_high(&link->losses, PEER, link->now);
 }
 
 GB_TEST(loss, a_flapping_link_is_lossy_until_it_has_been_quiet)
 {
-    /* The counters wrap around meanwhile. */
-    const gb_os_segments start = {.sent = UINT32_MAX - 9, .resent = UINT32_MAX - 5};
-    metered_link link = {.meter.before = start, .segments = start};
+    metered_link link = {0};
     for (int flap = 1; flap <= 3; flap++) {
         expect_int(pass_period(&link, 1, 4), flap == 3);
         expect_int(pass_period(&link, 6, 0), flap == 3);
@@ -41,6 +39,19 @@ GB_TEST(loss, one_outage_is_not_loss)
     const uint32_t retransmissions[] = {3, 2, 1, 0, 1, 0, 0, 0, 1};
     for (size_t i = 0; i < sizeof retransmissions / sizeof retransmissions[0]; i++) {
         expect_int(pass_period(&link, 0, retransmissions[i]), false);
+    }
+}
+
+GB_TEST(loss, samples_add_up_only_for_one_peer_and_separate_moments)
+{
+    gb_losses losses = {0};
+    const gb_os_segments bad = {.sent = 4, .resent = 3};
+    for (uint64_t key = 1; key <= UINT64_C(2) * GB_LOSS_PEERS_MAX; key++) {
+        gb_time_us now = key * GB_LOSS_PERIOD_US;
+        for (int connection = 0; connection < 3; connection++) {
+            gb_loss_sample(&losses, key, bad, now);
+        }
+        expect_int(gb_loss_is_high(&losses, key, now), false);
     }
 }
 
