@@ -360,6 +360,87 @@ const gb_config_key *gb_config_key_find(gb_slice name, gb_err_info *info);
 gb_config *gb_config_new_with(const gb_allocator *allocator);
 
 #endif
+#line 1 "csrc/net/interfaces.h"
+
+
+#ifndef GB_TRANSPORT_NET_INTERFACES_H
+#define GB_TRANSPORT_NET_INTERFACES_H
+
+
+
+#include <ifaddrs.h>
+
+
+typedef struct gb_ip_text {
+    char text[64];
+} gb_ip_text;
+
+
+typedef struct gb_ip_list {
+    gb_ip_text items[GB_HELLO_ADDRESSES_MAX];
+    uint32_t count;
+} gb_ip_list;
+
+
+typedef struct gb_interface_listing {
+    char text[144];
+    size_t size;
+    uint32_t omitted_count;
+} gb_interface_listing;
+
+
+struct ifaddrs *gb_interfaces_open(void);
+
+void gb_interfaces_close(struct ifaddrs *interfaces);
+
+gb_ip_text gb_interface_address(const struct ifaddrs *interface);
+
+void gb_interface_listing_add(gb_interface_listing *listing, const struct ifaddrs *interface);
+
+gb_interface_listing gb_interfaces_list(const struct ifaddrs *interfaces);
+
+void gb_interfaces_hint(char *out, size_t size);
+
+
+void gb_ip_list_add(gb_ip_list *list, const char *host);
+
+
+bool gb_interfaces_have(const struct ifaddrs *interfaces, const char *host);
+
+
+void gb_interfaces_collect(const struct ifaddrs *interfaces, bool with_v6, gb_ip_list *list);
+
+void gb_routes_collect(const gb_ip_list *targets, bool with_v6, gb_ip_list *list);
+
+bool gb_interfaces_are_v6_only(const struct ifaddrs *interfaces);
+
+#endif
+#line 1 "csrc/net/listen_host.h"
+
+
+
+#ifndef GB_TRANSPORT_NET_LISTEN_HOST_H
+#define GB_TRANSPORT_NET_LISTEN_HOST_H
+
+
+
+
+
+
+bool gb_listen_host_read(gb_slice *text);
+
+
+
+
+gb_err gb_listen_host_choose(const char *host, gb_ip_text *out, gb_err_info *info);
+
+
+
+
+gb_err gb_listen_host_select(const struct ifaddrs *interfaces, const char *host, gb_ip_text *out,
+                             gb_err_info *info);
+
+#endif
 #line 1 "csrc/platform/assert.h"
 
 
@@ -1137,6 +1218,19 @@ uint64_t gb_bridge_token_digest(const char *salt, gb_slice token);
 
 bool gb_bridge_cluster_id(gb_node *node, char out[GB_BRIDGE_CLUSTER_ID_SIZE]);
 
+typedef struct gb_bridge_episodes {
+    uint32_t count;
+    uint32_t span_ms;
+} gb_bridge_episodes;
+
+typedef struct gb_bridge_history {
+    gb_bridge_episodes crashes;
+    gb_bridge_episodes absences;
+} gb_bridge_history;
+
+
+gb_bridge_history gb_bridge_read_history(gb_node *node, gb_slice name);
+
 
 const char *gb_bridge_dial_reason(size_t reason);
 
@@ -1253,6 +1347,7 @@ gb_err gb_bridge_read_seed_list(const char *path, gb_slice text, gb_bridge_seed_
 typedef struct gb_bridge_host_state {
     bool is_responsive;
     bool is_serving;
+    bool cannot_wait;
     uint32_t handlers_running;
 } gb_bridge_host_state;
 
@@ -1269,6 +1364,12 @@ gb_err gb_bridge_check_client(const gb_security_options *options, const char *cl
 
 gb_err gb_bridge_check_store(const char *path, const char *cluster, const char *name,
                              gb_err_info *info);
+
+
+
+gb_err gb_bridge_choose_host(const char *host, char *out, size_t size, gb_err_info *info);
+
+void gb_bridge_interfaces_hint(char *out, size_t size);
 
 
 
@@ -1425,6 +1526,40 @@ void gb_json_put_millionths(gb_json_writer *w, const char *key, uint64_t million
 void gb_json_put_time(gb_json_writer *w, const char *key, int64_t time_ms);
 
 #endif
+#line 1 "csrc/monitor/inspect/episodes.h"
+
+
+
+
+#ifndef GB_MONITOR_INSPECT_EPISODES_H
+#define GB_MONITOR_INSPECT_EPISODES_H
+
+
+
+
+
+
+
+#define GB_EPISODES_WINDOW_US UINT64_C(300000000)
+#define GB_EPISODES_MEMBERS_MAX 32
+
+#define GB_EPISODES_COUNT_MAX 16
+
+
+typedef struct gb_episodes {
+    const gb_allocator *allocator;
+    struct gb_member_history *members[GB_EPISODES_MEMBERS_MAX];
+    size_t count;
+} gb_episodes;
+
+void gb_episodes_deinit(gb_episodes *history);
+
+void gb_episodes_note(gb_episodes *history, const gb_event *event);
+gb_bridge_history gb_episodes_read(const gb_episodes *history, gb_slice name, gb_time_us now);
+
+void gb_episodes_write(const gb_episodes *history, gb_json_writer *w, gb_time_us now);
+
+#endif
 #line 1 "csrc/monitor/inspect/inspector.h"
 
 
@@ -1479,117 +1614,122 @@ void gb_inspector_run(gb_inspector *inspector, gb_time_us now);
 const char *gb_inspector_refusal_name(size_t reason);
 
 #endif
-#line 1 "csrc/monitor/metrics/counts.h"
-
-
-#ifndef GB_TRANSPORT_METRICS_COUNTS_H
-#define GB_TRANSPORT_METRICS_COUNTS_H
+#line 1 "csrc/runtime/loop/os.h"
 
 
 
-#define GB_BUCKET_COUNT 9
 
-typedef struct gb_bucket {
-    uint64_t limit_us;
-    const char *label;
-} gb_bucket;
 
-typedef struct gb_histogram {
-    uint64_t counts[GB_BUCKET_COUNT];
-    uint64_t sum_us;
-} gb_histogram;
+#ifndef GB_TRANSPORT_LOOP_OS_H
+#define GB_TRANSPORT_LOOP_OS_H
 
-gb_bucket gb_histogram_bucket(size_t index);
-void gb_histogram_record(gb_histogram *histogram, uint64_t duration_us);
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/socket.h>
+#include <sys/types.h>
+#include <time.h>
 
-typedef struct gb_counts {
-    uint64_t started[GB_CALL_SYNC + 1];
-    uint64_t failed[GB_CALL_SYNC + 1];
-    uint64_t open;
-    gb_histogram requests;
-    gb_histogram exchanges;
-} gb_counts;
 
-void gb_counts_start_call(gb_counts *counts, uint8_t kind);
+#ifdef __linux__
+#define GB_OS_CLOCK CLOCK_BOOTTIME
+#else
+#define GB_OS_CLOCK CLOCK_MONOTONIC
+#endif
 
-void gb_counts_end_call(gb_counts *counts, const gb_event *event);
+
+int gb_os_socket(int family, int type);
+
+int gb_os_accept(int listener, struct sockaddr_storage *address);
+
+ssize_t gb_os_send(int fd, const void *bytes, size_t size);
+
+void gb_os_keep_alive(int fd, int idle, int interval);
+
+typedef struct gb_os_segments {
+    uint32_t sent;
+    uint32_t resent;
+} gb_os_segments;
+
+
+int gb_os_count_segments(int fd, gb_os_segments *out);
+
+
+int gb_os_peer_user(int fd, uid_t *out);
+
+bool gb_os_peer_has_group(int fd, gid_t group);
+
+
+
+int gb_os_wakeup_open(int *read_fd, int *write_fd);
+
+int gb_os_pipe(int ends[2]);
+
+int gb_os_spare_descriptor(void);
+
+bool gb_os_is_io_uring(int fd);
+
+
+int gb_os_sync(int fd);
+
+int gb_os_sync_data(int fd);
+
+
+
+int gb_os_suspend_search(unsigned long *saved);
+void gb_os_resume_search(unsigned long saved);
+
+
+
+void gb_os_keep_loaded(void);
+
+
+
+
+
+
+void gb_os_trim_heap(size_t freed_size);
+
+
+uint32_t gb_os_usable_cores(uint32_t core_count);
 
 #endif
-#line 1 "csrc/monitor/metrics/health.h"
+#line 1 "csrc/net/loss.h"
 
 
 
 
 
-#ifndef GB_TRANSPORT_METRICS_HEALTH_H
-#define GB_TRANSPORT_METRICS_HEALTH_H
+
+#ifndef GB_NET_LOSS_H
+#define GB_NET_LOSS_H
 
 
 
-#include <pthread.h>
-
-
-#define GB_HEALTH_LINKS_MAX 64
-
-typedef struct gb_link_health {
-    uint32_t phi_milli;
-    uint64_t round_trip_us;
-} gb_link_health;
-
-
-typedef struct gb_health {
-    const gb_allocator *allocator;
-    const gb_detector *detector;
-    pthread_mutex_t mutex;
-    struct gb_health_report *report;
-} gb_health;
-
-void gb_health_init(gb_health *health, const gb_allocator *allocator);
-void gb_health_deinit(gb_health *health);
-
-
-gb_link_health gb_health_of_link(gb_health *health, gb_slice name);
-
-gb_bridge_detector_work gb_health_of_detector(gb_health *health);
-
-
-gb_err gb_health_put(gb_health *health, const gb_bridge_detector_work *work,
-                     const gb_bridge_link *links, size_t count);
-
-#endif
-#line 1 "csrc/net/interfaces.h"
-
-
-#ifndef GB_TRANSPORT_NET_INTERFACES_H
-#define GB_TRANSPORT_NET_INTERFACES_H
 
 
 
-#include <ifaddrs.h>
+#define GB_LOSS_PERIOD_US UINT64_C(3000000)
+
+#define GB_LOSS_QUIET_US UINT64_C(120000000)
+#define GB_LOSS_PEERS_MAX 32
+
+typedef struct gb_lossy_peer {
+    uint64_t key;
+    gb_time_us bad_at[2];
+    gb_time_us lossy_until;
+} gb_lossy_peer;
 
 
-typedef struct gb_ip_text {
-    char text[64];
-} gb_ip_text;
+typedef struct gb_losses {
+    gb_lossy_peer peers[GB_LOSS_PEERS_MAX];
+} gb_losses;
 
 
-typedef struct gb_ip_list {
-    gb_ip_text items[GB_HELLO_ADDRESSES_MAX];
-    uint32_t count;
-} gb_ip_list;
+uint64_t gb_loss_key(gb_slice name);
 
-
-void gb_ip_list_add(gb_ip_list *list, const char *host);
-
-
-bool gb_interfaces_have(const struct ifaddrs *interfaces, const char *host);
-
-
-void gb_interfaces_collect(const struct ifaddrs *interfaces, bool with_v6, gb_ip_list *list);
-
-void gb_routes_collect(const gb_ip_list *targets, bool with_v6, gb_ip_list *list);
-
-bool gb_interfaces_are_v6_only(const struct ifaddrs *interfaces);
+void gb_loss_sample(gb_losses *losses, uint64_t key, gb_os_segments added, gb_time_us now);
+bool gb_loss_is_high(const gb_losses *losses, uint64_t key, gb_time_us now);
 
 #endif
 #line 1 "csrc/platform/hash_map.h"
@@ -1907,6 +2047,9 @@ gb_heap_node *gb_heap_pop(gb_heap *heap, uint64_t key_max);
 #define GB_JOURNAL_SYNC_MS 100
 #define GB_JOURNAL_RETRY_MS 1000
 
+#define GB_JOURNAL_OVERDUE_MS 8000
+#define GB_JOURNAL_SLOW_BYTES_PER_MS (10 * GB_KIB)
+
 
 
 #define GB_DROPPED_FILE_SIZE_MAX (128 * GB_MIB)
@@ -2153,77 +2296,6 @@ int gb_uv_tcp_connect(uv_connect_t *request, uv_tcp_t *tcp, const struct sockadd
 void gb_uv_stream_close(uv_handle_t *stream, uv_close_cb done);
 
 #endif
-#line 1 "csrc/runtime/loop/os.h"
-
-
-
-
-
-#ifndef GB_TRANSPORT_LOOP_OS_H
-#define GB_TRANSPORT_LOOP_OS_H
-
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <sys/socket.h>
-#include <sys/types.h>
-#include <time.h>
-
-
-#ifdef __linux__
-#define GB_OS_CLOCK CLOCK_BOOTTIME
-#else
-#define GB_OS_CLOCK CLOCK_MONOTONIC
-#endif
-
-
-int gb_os_socket(int family, int type);
-
-int gb_os_accept(int listener, struct sockaddr_storage *address);
-
-ssize_t gb_os_send(int fd, const void *bytes, size_t size);
-
-void gb_os_keep_alive(int fd, int idle, int interval);
-
-int gb_os_peer_user(int fd, uid_t *out);
-
-bool gb_os_peer_has_group(int fd, gid_t group);
-
-
-
-int gb_os_wakeup_open(int *read_fd, int *write_fd);
-
-int gb_os_pipe(int ends[2]);
-
-int gb_os_spare_descriptor(void);
-
-bool gb_os_is_io_uring(int fd);
-
-
-int gb_os_sync(int fd);
-
-int gb_os_sync_data(int fd);
-
-
-
-int gb_os_suspend_search(unsigned long *saved);
-void gb_os_resume_search(unsigned long saved);
-
-
-
-void gb_os_keep_loaded(void);
-
-
-
-
-
-
-void gb_os_trim_heap(size_t freed_size);
-
-
-uint32_t gb_os_usable_cores(uint32_t core_count);
-
-#endif
 #line 1 "csrc/runtime/loop/timer.h"
 
 
@@ -2377,6 +2449,7 @@ void gb_loop_post(gb_loop *loop, gb_loop_task *task);
 
 
 
+
 typedef struct gb_refusal {
     uint8_t reason;
     bool is_dialled;
@@ -2435,6 +2508,7 @@ typedef struct gb_conn_set {
     gb_list unauthenticated[2];
     uint32_t unauthenticated_count;
     uint32_t racing_count;
+    gb_losses losses;
 
     _Atomic uint64_t handshake_count;
     _Atomic uint32_t tls_link_count;
@@ -2491,6 +2565,8 @@ typedef struct gb_conn {
     gb_timer timer;
     uint64_t read_turn;
     size_t read_size;
+    uint64_t loss_key;
+    gb_os_segments segments;
     struct gb_dial *dial;
     struct gb_guard *guard;
 } gb_conn;
@@ -2504,13 +2580,16 @@ void gb_conn_set_deinit(gb_conn_set *set);
 uint32_t gb_conn_set_load(const gb_conn_set *set);
 
 
+void gb_conn_set_sample_loss(gb_conn_set *set, gb_time_us now);
+
+
 void gb_conn_accepted(gb_conn_set *set, uint8_t role, int fd, const struct sockaddr_storage *peer);
 
 void gb_conn_open_tunnel(gb_conn_set *set, uint64_t link, bool is_accepted);
 
 void gb_conn_received(gb_conn *conn, gb_slice bytes);
 
-void gb_conn_authorized(gb_conn *conn, bool is_member_link);
+void gb_conn_authorized(gb_conn *conn, bool is_member_link, gb_slice name);
 
 gb_conn *gb_conn_find(const gb_conn_set *set, uint64_t link);
 
@@ -2559,6 +2638,116 @@ void gb_conn_connected(gb_conn *conn);
 void gb_conn_on_handle_closed(uv_handle_t *handle);
 
 #endif
+#line 1 "csrc/monitor/inspect/refused.h"
+
+
+#ifndef GB_MONITOR_INSPECT_REFUSED_H
+#define GB_MONITOR_INSPECT_REFUSED_H
+
+
+
+
+
+#define GB_REFUSED_QUIET_US UINT64_C(60000000)
+#define GB_REFUSED_ADDRESSES_MAX 8
+
+typedef struct gb_refused_address {
+    uint32_t count;
+    uint16_t port;
+    gb_time_us last_at;
+    char host[64];
+    char text[192];
+} gb_refused_address;
+
+
+typedef struct gb_refused {
+    gb_refused_address addresses[GB_REFUSED_ADDRESSES_MAX];
+} gb_refused;
+
+
+void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, gb_time_us now);
+
+void gb_refused_write(const gb_refused *refused, gb_json_writer *w, gb_time_us now);
+
+#endif
+#line 1 "csrc/monitor/metrics/counts.h"
+
+
+#ifndef GB_TRANSPORT_METRICS_COUNTS_H
+#define GB_TRANSPORT_METRICS_COUNTS_H
+
+
+
+#define GB_BUCKET_COUNT 9
+
+typedef struct gb_bucket {
+    uint64_t limit_us;
+    const char *label;
+} gb_bucket;
+
+typedef struct gb_histogram {
+    uint64_t counts[GB_BUCKET_COUNT];
+    uint64_t sum_us;
+} gb_histogram;
+
+gb_bucket gb_histogram_bucket(size_t index);
+void gb_histogram_record(gb_histogram *histogram, uint64_t duration_us);
+
+typedef struct gb_counts {
+    uint64_t started[GB_CALL_SYNC + 1];
+    uint64_t failed[GB_CALL_SYNC + 1];
+    uint64_t open;
+    gb_histogram requests;
+    gb_histogram exchanges;
+} gb_counts;
+
+void gb_counts_start_call(gb_counts *counts, uint8_t kind);
+
+void gb_counts_end_call(gb_counts *counts, const gb_event *event);
+
+#endif
+#line 1 "csrc/monitor/metrics/health.h"
+
+
+
+
+
+#ifndef GB_TRANSPORT_METRICS_HEALTH_H
+#define GB_TRANSPORT_METRICS_HEALTH_H
+
+
+
+#include <pthread.h>
+
+
+#define GB_HEALTH_LINKS_MAX 64
+
+typedef struct gb_link_health {
+    uint32_t phi_milli;
+    uint64_t round_trip_us;
+} gb_link_health;
+
+
+typedef struct gb_health {
+    const gb_allocator *allocator;
+    const gb_detector *detector;
+    pthread_mutex_t mutex;
+    struct gb_health_report *report;
+} gb_health;
+
+void gb_health_init(gb_health *health, const gb_allocator *allocator);
+void gb_health_deinit(gb_health *health);
+
+
+gb_link_health gb_health_of_link(gb_health *health, gb_slice name);
+
+gb_bridge_detector_work gb_health_of_detector(gb_health *health);
+
+
+gb_err gb_health_put(gb_health *health, const gb_bridge_detector_work *work,
+                     const gb_bridge_link *links, size_t count);
+
+#endif
 #line 1 "csrc/net/listener.h"
 
 
@@ -2575,6 +2764,8 @@ typedef struct gb_listener_policy {
     bool (*may_accept)(void *user, struct gb_listener *listener);
 
     void (*problem)(void *user, gb_err code, const char *text);
+
+    void (*lacks_descriptor)(void *user, const struct gb_listener *listener);
 } gb_listener_policy;
 
 typedef struct gb_listener {
@@ -3634,6 +3825,29 @@ gb_err gb_event_queue_next(gb_event_queue *queue, const gb_event **out);
 void gb_queued_event_release(const gb_allocator *allocator, const gb_event *event);
 
 #endif
+#line 1 "csrc/engine/core/protocol_error.h"
+
+
+#ifndef GB_ENGINE_CORE_PROTOCOL_ERROR_H
+#define GB_ENGINE_CORE_PROTOCOL_ERROR_H
+
+
+
+
+typedef enum gb_error_finder {
+    GB_FOUND_BY_THIS_NODE,
+    GB_FOUND_BY_PEER,
+} gb_error_finder;
+
+typedef struct gb_protocol_error {
+    gb_err code;
+    gb_error_finder finder;
+    uint8_t frame_type;
+    char peer[GB_NAME_SIZE_MAX + 1];
+    char text[GB_ERROR_TEXT_MAX + 1];
+} gb_protocol_error;
+
+#endif
 #line 1 "csrc/monitor/problems/kinds.h"
 
 
@@ -3686,6 +3900,9 @@ typedef enum gb_problem_id {
     GB_PROBLEM_OUT_OF_MEMORY,
     GB_PROBLEM_HEARTBEAT_INTERVAL_LONG,
     GB_PROBLEM_MAJORITY_BLOCKED,
+    GB_PROBLEM_DATA_DIRECTORY_HUNG,
+    GB_PROBLEM_REPEATED_PAUSES,
+    GB_PROBLEM_PROTOCOL_ERRORS,
     GB_PROBLEM_CODE_COUNT,
 
     GB_PROBLEM_JOIN_REFUSED_FOR_NETWORK = GB_PROBLEM_CODE_COUNT,
@@ -3697,6 +3914,8 @@ typedef enum gb_problem_id {
     GB_PROBLEM_SHARED_FILE_LOST,
     GB_PROBLEM_SHARED_NEAR_RATE_LIMIT,
     GB_PROBLEM_SHARED_NEAR_ENTRY_LIMIT,
+    GB_PROBLEM_OWN_FRAME_REFUSED,
+    GB_PROBLEM_OUT_OF_DESCRIPTORS,
     GB_PROBLEM_KIND_COUNT,
 } gb_problem_id;
 
@@ -3932,6 +4151,7 @@ bool gb_dropped_sweep(int directory, const char *kept_name, uint64_t wall_ms);
 
 
 
+
 #define GB_ENDPOINT_TEXT_SIZE (GB_HOST_SIZE_MAX + 9)
 
 
@@ -3953,6 +4173,7 @@ bool gb_check_use(gb_problems *problems, gb_problem_id id, uint64_t used, uint64
                   const char *what);
 
 void gb_check_stall(gb_problems *problems, const gb_event *event);
+void gb_check_protocol_error(gb_problems *problems, const gb_protocol_error *error);
 
 void gb_check_storage(gb_problems *problems, const gb_err_info *result);
 
@@ -3979,6 +4200,23 @@ static inline bool gb_is_held_back(const gb_engine_stats *stats)
 {
     return stats->is_pacing && stats->pending_count > 0;
 }
+
+
+
+
+#define GB_PAUSE_MIN_US UINT64_C(500000)
+
+
+typedef struct gb_pauses {
+    uint64_t score_us;
+    uint64_t count;
+    uint64_t total_us;
+    gb_time_us began_at;
+    gb_time_us ended_at;
+} gb_pauses;
+
+
+void gb_check_pause(gb_problems *problems, gb_pauses *pauses, gb_time_us from, gb_time_us until);
 
 
 
@@ -4549,6 +4787,8 @@ typedef struct gb_store_hooks {
 
     void (*changed)(void *user, int before, int status);
 
+    void (*overdue)(void *user, bool is_overdue);
+
     void (*synced)(void *user, int status, int shared_status);
 
     void (*saved_dropped)(void *user, const gb_drop_report *report);
@@ -4758,6 +4998,8 @@ int64_t gb_tls_expires_at(const gb_tls_session *session);
 
 
 
+
+
 typedef enum gb_node_state {
     GB_NODE_ATTACHING,
     GB_NODE_RUNNING,
@@ -4908,6 +5150,8 @@ typedef struct gb_node_inspection {
     gb_time_us started_at;
     int64_t started_ms;
     bool has_host_detector;
+    gb_refused refused;
+    gb_time_us loss_due_at;
 } gb_node_inspection;
 
 typedef struct gb_node_metrics_state {
@@ -4955,6 +5199,8 @@ typedef struct gb_problem_checks {
     gb_time_us sync_at;
     gb_time_us sync_progress_at;
     gb_time_us pacing_at;
+    gb_time_us turn_due_at;
+    gb_pauses pauses;
     gb_time_us shared_at;
     gb_time_us shared_from_us;
     uint64_t revived_count;
@@ -5041,6 +5287,8 @@ struct gb_node {
     gb_sync_state sync;
     gb_node_calls calls;
     gb_health health;
+    pthread_mutex_t history_mutex;
+    gb_episodes history;
     gb_node_metrics_state metrics;
     gb_node_security security;
     gb_node_hook hook;
@@ -6034,6 +6282,7 @@ uint64_t gb_rng_below(gb_rng *rng, uint64_t bound);
 
 
 
+
 #define ENGINE_EVENT_BYTES 64u
 #define ENGINE_EVENTS_KEPT 4u
 #define ENGINE_BUFFERS_KEPT 16u
@@ -6249,6 +6498,7 @@ struct gb_engine {
 
     gb_engine_stats stats;
     uint64_t dials_by_reason[DIAL_REASON_COUNT];
+    gb_protocol_error protocol_error;
 
 
     struct {
@@ -6833,6 +7083,7 @@ typedef struct gb_link {
     bool is_gone;
     uint8_t doom_cause;
     uint8_t client_flags;
+    uint8_t frame_type;
     uint64_t features;
     gb_peer *peer;
     gb_engine *engine;
@@ -7060,6 +7311,8 @@ static inline void link_touch(gb_link__link *link)
 }
 
 void link_fail(gb_engine *e, gb_link__link *link, gb_err code, const char *text);
+
+void gb_link_receive_error(gb_engine *e, gb_link__link *link, gb_slice payload);
 
 bool link_encoded(gb_engine *e, gb_link__link *link, gb_err err);
 static inline bool link_is_member(const gb_link__link *link)
@@ -7317,6 +7570,7 @@ void tunnel_deinit(gb_engine *e);
 
 
 
+
 void gb_engine_set_authorizer(gb_engine *engine, gb_authorizer authorize, void *user);
 
 
@@ -7349,6 +7603,8 @@ bool gb_engine_take_forgetting(gb_engine *engine);
 
 
 bool gb_engine_take_foreign_peer(gb_engine *engine, char out[GB_NAME_SIZE_MAX + 1]);
+
+bool gb_engine_take_protocol_error(gb_engine *engine, gb_protocol_error *out);
 
 
 bool gb_engine_take_rewrite(gb_engine *engine);
@@ -15987,6 +16243,36 @@ void gb_node_follow_config(gb_node *node, gb_time_us now);
 bool gb_node_is_config_settled(const gb_node *node);
 
 #endif
+#line 1 "csrc/node/problems.h"
+
+
+#ifndef GB_NODE_PROBLEMS_H
+#define GB_NODE_PROBLEMS_H
+
+
+
+
+void gb_node_start_checks(gb_node *node);
+
+void gb_node_check_event(gb_node *node, const gb_event *event);
+
+void gb_node_check_security(gb_node *node, const gb_err_info *reload);
+
+
+void gb_node_end_token_problems(gb_node *node, const gb_security *next);
+
+void gb_node_check_settings(gb_node *node);
+
+void gb_node_note_shared(gb_node *node);
+
+void gb_node_check_lateness(gb_node *node, gb_time_us now);
+
+void gb_node_run_checks(gb_node *node, gb_time_us now);
+gb_time_us gb_node_checks_deadline(const gb_node *node);
+
+uint32_t gb_node_network_type(const gb_node *node);
+
+#endif
 #line 1 "csrc/node/test_hooks.h"
 
 
@@ -16097,6 +16383,8 @@ void gb_node_open_inspector(gb_node *node, const gb_node_options *options);
 
 bool gb_node_inspect(gb_node *node, const gb_event *event);
 
+void gb_node_sample_links(gb_node *node, gb_time_us now);
+
 #endif
 #line 1 "csrc/node/report.h"
 
@@ -16171,32 +16459,6 @@ gb_err gb_node_restore_identity(gb_node *node, gb_err_info *info);
 
 void gb_node_store_identity(gb_node *node);
 void gb_node_store_addresses(gb_node *node, gb_time_us now);
-
-#endif
-#line 1 "csrc/node/problems.h"
-
-
-#ifndef GB_NODE_PROBLEMS_H
-#define GB_NODE_PROBLEMS_H
-
-
-
-
-void gb_node_start_checks(gb_node *node);
-
-void gb_node_check_event(gb_node *node, const gb_event *event);
-
-void gb_node_check_security(gb_node *node, const gb_err_info *reload);
-
-
-void gb_node_end_token_problems(gb_node *node, const gb_security *next);
-
-void gb_node_note_shared(gb_node *node);
-
-void gb_node_run_checks(gb_node *node, gb_time_us now);
-gb_time_us gb_node_checks_deadline(const gb_node *node);
-
-uint32_t gb_node_network_type(const gb_node *node);
 
 #endif
 #line 1 "csrc/node/restore.h"
@@ -16920,6 +17182,7 @@ struct gb_store {
     void *user;
     gb_timer timer;
     gb_worker worker;
+    gb_timer overdue_timer;
     gb_transients transients;
     gb_buf new_addresses[ADDRESS_FILE_COUNT];
     uint64_t purged_until;
@@ -17536,6 +17799,7 @@ gb_err gb_event_as_string(const gb_event *event, char *out, size_t capacity, siz
 
 
 
+
 #include <stdio.h>
 #include <unistd.h>
 
@@ -17640,9 +17904,10 @@ static gb_err set_value__config(gb_config *config, const gb_config_key *key, con
         if (gb_ipv4_check(text, info) != GB_OK) {
             return GB_EINVAL;
         }
-        return gb_host_read(&text)
+        return gb_listen_host_read(&text)
                    ? set_string__config(key, field, text, info)
-                   : refuse__config(info, "a host name or an IP address without a port", text);
+                   : refuse__config(info, "a host name, IP address, interface or network without a port",
+                            text);
     case GB_FORM_SEEDS:
     case GB_FORM_ADDRESSES:
     case GB_FORM_TAGS:
@@ -18433,6 +18698,7 @@ static const struct {
     {"ClientSocket", NULL},
     {"MaxClients", NULL},
     {"LogLevel", NULL},
+    {"LogFormat", NULL},
     {"Handlers", NULL},
     {"HandlerTimeout", NULL},
     {"MaxHandlerOutputSize", NULL},
@@ -30144,6 +30410,16 @@ bool gb_engine_take_foreign_peer(gb_engine *e, char out[GB_NAME_SIZE_MAX + 1])
     return true;
 }
 
+bool gb_engine_take_protocol_error(gb_engine *e, gb_protocol_error *out)
+{
+    if (e->protocol_error.code == GB_OK) {
+        return false;
+    }
+    *out = e->protocol_error;
+    e->protocol_error.code = GB_OK;
+    return true;
+}
+
 bool gb_engine_dials_seed(const gb_engine *e, uint64_t id)
 {
     const gb_link__link *link = link_find(e, id);
@@ -31040,6 +31316,8 @@ void effects_deinit(gb_engine *e)
 
 
 
+#include <string.h>
+
 uint32_t index_place(const gb_engine *e, uint64_t id)
 {
     uint32_t low = 0;
@@ -31096,11 +31374,54 @@ bool link_tell_close(gb_engine *e, gb_link__link *link)
     return true;
 }
 
+
+static bool is_violation__link(gb_err code)
+{
+    bool is_rejection = code <= GB_EREJECTED_CLUSTER && code >= GB_EREJECTED_NETWORK;
+    return code != GB_OK && code != GB_ENOMEM && code != GB_EFULL && !is_rejection;
+}
+
+
+static void note_error__link(gb_engine *e, const gb_link__link *link, gb_error_finder finder,
+                       const gb_notice *notice)
+{
+    if (link->peer == NULL || !is_violation__link((gb_err)notice->code)) {
+        return;
+    }
+    gb_protocol_error *error = &e->protocol_error;
+    *error = (gb_protocol_error){
+        .code = (gb_err)notice->code,
+        .finder = finder,
+        .frame_type = finder == GB_FOUND_BY_THIS_NODE ? link->frame_type : 0,
+    };
+    gb_slice name = peer_name(e, link->peer);
+    GB_ASSERT(name.len < sizeof error->peer && notice->text.len < sizeof error->text);
+    memcpy(error->peer, name.base, name.len);
+
+    for (size_t i = 0; i < notice->text.len; i++) {
+        uint8_t byte = notice->text.base[i];
+        error->text[i] = (char)(byte >= ' ' && byte <= '~' ? byte : '?');
+    }
+}
+
+void gb_link_receive_error(gb_engine *e, gb_link__link *link, gb_slice payload)
+{
+    gb_notice notice;
+    if (gb_notice_decode(payload, &notice) == GB_OK) {
+        note_error__link(e, link, GB_FOUND_BY_PEER, &notice);
+    } else {
+        notice = (gb_notice){.code = GB_EMALFORMED, .text = gb_slice_from_str("malformed ERROR")};
+        note_error__link(e, link, GB_FOUND_BY_THIS_NODE, &notice);
+    }
+    link_doom(link, GB_CLOSE_PROTOCOL);
+}
+
 void link_fail(gb_engine *e, gb_link__link *link, gb_err code, const char *text)
 {
     e->stats.protocol_errors += link->role == GB_ROLE_CLIENT ? 0 : 1;
     gb_notice notice = {.code = code, .text = gb_slice_from_str(text)};
     (void)gb_notice_encode(&link->out, GB_FRAME_ERROR, 0, &notice);
+    note_error__link(e, link, GB_FOUND_BY_THIS_NODE, &notice);
     link_doom(link, code == GB_ENOMEM ? GB_CLOSE_BY_US : GB_CLOSE_PROTOCOL);
     if (code == GB_ENOMEM) {
         gb_event event = event_make(e, GB_EVENT_LIMIT);
@@ -31180,8 +31501,6 @@ gb_slice link_observed_host(const gb_link__link *link)
     return is_valid ? host : gb_slice_from_str("");
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/link_table.c"
 
@@ -31357,6 +31676,8 @@ void feed_deinit(gb_engine *e, gb_link__link *link)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 1
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/core/name_index.c"
 
@@ -45151,8 +45472,6 @@ gb_time_us gb_revive_due(gb_engine *e)
 #pragma pop_macro("ENGINE_SEARCH_DIALS")
 #pragma pop_macro("ENGINE_SEED_REVISIT")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #line 1 "csrc/engine/overlay/ring_order.c"
 
@@ -45803,6 +46122,8 @@ void ring_check(const gb_engine *e)
 #pragma pop_macro("ENGINE_TRUNK_RINGS")
 #pragma pop_macro("RING_HYSTERESIS_TIME")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 2
 #pragma GCC diagnostic push
 #pragma push_macro("ENGINE_FORMER_MEMBER_WAIT")
 #pragma push_macro("ENGINE_FOUNDING_TIME")
@@ -53315,7 +53636,7 @@ static void receive_member__dispatch(gb_engine *e, gb_link__link *link, const gb
         }
         return;
     case GB_FRAME_ERROR:
-        link_doom(link, GB_CLOSE_PROTOCOL);
+        gb_link_receive_error(e, link, frame->payload);
         return;
     case GB_FRAME_HELLO:
     case GB_FRAME_WELCOME:
@@ -53446,6 +53767,7 @@ void receive_bytes(gb_engine *e, gb_link__link *link, gb_slice bytes)
         if (err == GB_EAGAIN) {
             return;
         }
+        link->frame_type = err == GB_OK ? frame.type : 0;
         if (err != GB_OK) {
             link_fail(e, link, err, gb_strerror(err));
             return;
@@ -59120,8 +59442,6 @@ uint32_t gb_id_set_last(const gb_buf *set, uint64_t process)
 }
 #pragma pop_macro("ID_SET_SIZE_MAX")
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("ANSWER_CREDIT")
 #pragma push_macro("ANSWER_PAUSE_US_PER_ENTRY")
@@ -59704,6 +60024,8 @@ bool gb_legacy_read_stored(gb_delta *delta)
 #pragma pop_macro("MARK_HEADER_SIZE")
 #pragma pop_macro("PURGE_ROW_SIZE")
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 3
 #pragma GCC diagnostic push
 #pragma push_macro("TRANSIT_ALLOWANCE")
 #pragma push_macro("WALK_PAUSE")
@@ -64944,6 +65266,227 @@ void gb_check_write(const gb_inspector *inspector, const gb_inspection *check, g
 #pragma pop_macro("PROMPT_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
+#pragma push_macro("LASTING_SUSPICION_US")
+#pragma push_macro("history_add")
+#pragma push_macro("history_remove")
+#undef LASTING_SUSPICION_US
+#undef history_add
+#undef history_remove
+#line 1 "csrc/monitor/inspect/episodes.c"
+
+
+
+
+
+
+
+
+
+#include <string.h>
+
+
+#define LASTING_SUSPICION_US UINT64_C(2000000)
+
+typedef struct episode_list__episodes {
+    gb_time_us ended_at[GB_EPISODES_COUNT_MAX];
+    size_t count;
+} episode_list__episodes;
+
+typedef struct gb_member_history {
+    enum { PRESENCE_ALIVE__episodes, PRESENCE_SUSPECT__episodes, PRESENCE_DEAD__episodes } presence;
+    gb_time_us absent_since;
+    uint64_t generation;
+    episode_list__episodes crashes;
+    episode_list__episodes absences;
+    size_t name_size;
+    uint8_t name[GB_NAME_SIZE_MAX];
+} gb_member_history__episodes;
+
+
+
+static void episodes_add__episodes(episode_list__episodes *list, gb_time_us now)
+{
+    if (list->count == GB_EPISODES_COUNT_MAX) {
+        list->count--;
+        memmove(list->ended_at, list->ended_at + 1, list->count * sizeof list->ended_at[0]);
+    }
+    list->ended_at[list->count++] = now;
+}
+
+static gb_bridge_episodes episodes_recent__episodes(const episode_list__episodes *list, gb_time_us now)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        gb_time_us age = now > list->ended_at[i] ? now - list->ended_at[i] : 0;
+        if (age < GB_EPISODES_WINDOW_US) {
+            return (gb_bridge_episodes){.count = (uint32_t)(list->count - i),
+                                        .span_ms = (uint32_t)(age / 1000)};
+        }
+    }
+    return (gb_bridge_episodes){0};
+}
+
+
+
+static gb_slice history_name__episodes(const gb_member_history__episodes *member)
+{
+    return gb_slice_make(member->name, member->name_size);
+}
+
+static uint32_t history_weight__episodes(const gb_member_history__episodes *member, gb_time_us now)
+{
+    return episodes_recent__episodes(&member->crashes, now).count +
+           episodes_recent__episodes(&member->absences, now).count;
+}
+
+
+static size_t history_find__episodes(const gb_episodes *history, gb_slice name)
+{
+    size_t place = 0;
+    while (place < history->count && !gb_slice_equal(history_name__episodes(history->members[place]), name)) {
+        place++;
+    }
+    return place;
+}
+
+static void history_remove__episodes(gb_episodes *history, size_t place)
+{
+    GB_ASSERT(place < history->count);
+    gb_free(history->allocator, history->members[place]);
+    history->count--;
+    for (size_t i = place; i < history->count; i++) {
+        history->members[i] = history->members[i + 1];
+    }
+}
+
+
+
+static gb_member_history__episodes *history_add__episodes(gb_episodes *history, gb_slice name, gb_time_us now)
+{
+    GB_ASSERT(name.len > 0 && name.len <= GB_NAME_SIZE_MAX);
+    gb_member_history__episodes *member = gb_alloc_zeroed(history->allocator, sizeof *member);
+    if (member == NULL) {
+        return NULL;
+    }
+    memcpy(member->name, name.base, name.len);
+    member->name_size = name.len;
+    if (history->count == GB_EPISODES_MEMBERS_MAX) {
+        size_t lightest = 0;
+        for (size_t i = 1; i < history->count; i++) {
+            if (history_weight__episodes(history->members[i], now) <
+                history_weight__episodes(history->members[lightest], now)) {
+                lightest = i;
+            }
+        }
+        history_remove__episodes(history, lightest);
+    }
+    history->members[history->count++] = member;
+    return member;
+}
+
+
+
+static void history_follow__episodes(gb_member_history__episodes *member, const gb_event *event)
+{
+    gb_time_us now = event->time_us;
+    if (member->presence != PRESENCE_ALIVE__episodes && event->generation > member->generation) {
+        episodes_add__episodes(&member->crashes, now);
+        member->presence = PRESENCE_ALIVE__episodes;
+    }
+    member->generation = event->generation;
+    if (event->status == GB_STATUS_SUSPECT || event->status == GB_STATUS_DEAD) {
+        if (member->presence == PRESENCE_ALIVE__episodes) {
+            member->absent_since = now;
+            member->presence = PRESENCE_SUSPECT__episodes;
+        }
+        if (event->status == GB_STATUS_DEAD) {
+            member->presence = PRESENCE_DEAD__episodes;
+        }
+        return;
+    }
+    bool was_suspect_long =
+        member->presence == PRESENCE_SUSPECT__episodes && now >= member->absent_since + LASTING_SUSPICION_US;
+    bool was_absent = member->presence == PRESENCE_DEAD__episodes || was_suspect_long;
+    if (was_absent && event->status == GB_STATUS_ALIVE) {
+        episodes_add__episodes(&member->absences, now);
+    }
+    member->presence = PRESENCE_ALIVE__episodes;
+}
+
+void gb_episodes_note(gb_episodes *history, const gb_event *event)
+{
+    GB_ASSERT(event->kind == GB_EVENT_MEMBER);
+    if ((event->flags & GB_MEMBER_IS_SELF) != 0) {
+        return;
+    }
+    bool is_forgotten = event->change == GB_CHANGE_FORGOTTEN;
+    size_t place = history_find__episodes(history, event->name);
+    if (place == history->count) {
+        bool is_missed = event->status == GB_STATUS_SUSPECT || event->status == GB_STATUS_DEAD;
+        gb_member_history__episodes *added =
+            is_missed && !is_forgotten ? history_add__episodes(history, event->name, event->time_us) : NULL;
+        if (added != NULL) {
+            history_follow__episodes(added, event);
+        }
+        return;
+    }
+    gb_member_history__episodes *member = history->members[place];
+    history_follow__episodes(member, event);
+    bool is_blank =
+        member->presence == PRESENCE_ALIVE__episodes && history_weight__episodes(member, event->time_us) == 0;
+    if (is_forgotten || is_blank) {
+        history_remove__episodes(history, place);
+    }
+}
+
+void gb_episodes_deinit(gb_episodes *history)
+{
+    while (history->count > 0) {
+        history_remove__episodes(history, history->count - 1);
+    }
+}
+
+
+
+gb_bridge_history gb_episodes_read(const gb_episodes *history, gb_slice name, gb_time_us now)
+{
+    size_t place = history_find__episodes(history, name);
+    if (place == history->count) {
+        return (gb_bridge_history){.crashes = {0}};
+    }
+    const gb_member_history__episodes *member = history->members[place];
+    return (gb_bridge_history){.crashes = episodes_recent__episodes(&member->crashes, now),
+                               .absences = episodes_recent__episodes(&member->absences, now)};
+}
+
+static void episodes_write__episodes(gb_json_writer *w, gb_slice name, const char *kind,
+                           gb_bridge_episodes episodes)
+{
+    if (episodes.count < 2) {
+        return;
+    }
+    gb_json_open(w, NULL, '{');
+    gb_json_put_slice(w, "member", name);
+    gb_json_put_text(w, "kind", kind);
+    gb_json_put_uint(w, "count", episodes.count);
+    gb_json_put_uint(w, "span_ms", episodes.span_ms);
+    gb_json_close(w, '}');
+}
+
+void gb_episodes_write(const gb_episodes *history, gb_json_writer *w, gb_time_us now)
+{
+    gb_json_open(w, "episodes", '[');
+    for (size_t i = 0; i < history->count; i++) {
+        const gb_member_history__episodes *member = history->members[i];
+        episodes_write__episodes(w, history_name__episodes(member), "crash", episodes_recent__episodes(&member->crashes, now));
+        episodes_write__episodes(w, history_name__episodes(member), "absence", episodes_recent__episodes(&member->absences, now));
+    }
+    gb_json_close(w, ']');
+}
+#pragma pop_macro("LASTING_SUSPICION_US")
+#pragma pop_macro("history_add")
+#pragma pop_macro("history_remove")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
 #pragma push_macro("AGE_MAX_US")
 #pragma push_macro("ARRIVALS_MAX")
 #pragma push_macro("QUESTIONS_MAX")
@@ -65938,6 +66481,79 @@ bool gb_question_decode_age(gb_slice text, uint64_t *age_us)
     return gb_json_finish(&r) && has_age;
 }
 #pragma pop_macro("MEMBER_TEXT_SIZE_MIN")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/monitor/inspect/refused.c"
+
+
+
+
+
+
+#include <stdio.h>
+#include <string.h>
+
+static bool is_about_credentials__refused(uint8_t reason)
+{
+    return reason == GB_REFUSAL_PLAIN || reason == GB_REFUSAL_CERTIFICATE ||
+           reason == GB_REFUSAL_IDENTITY || reason == GB_REFUSAL_KEY ||
+           reason == GB_REFUSAL_BY_PEER;
+}
+
+static bool refused_is_recent__refused(const gb_refused_address *address, gb_time_us now)
+{
+    return address->count > 0 && now < address->last_at + GB_REFUSED_QUIET_US;
+}
+
+static gb_refused_address *refused_entry__refused(gb_refused *refused, const char *host, uint16_t port,
+                                         gb_time_us now)
+{
+    gb_refused_address *quietest = &refused->addresses[0];
+    for (size_t i = 0; i < GB_REFUSED_ADDRESSES_MAX; i++) {
+        gb_refused_address *address = &refused->addresses[i];
+        if (refused_is_recent__refused(address, now) && address->port == port &&
+            strcmp(address->host, host) == 0) {
+            return address;
+        }
+        quietest = address->last_at < quietest->last_at ? address : quietest;
+    }
+    *quietest = (gb_refused_address){.port = port};
+    (void)snprintf(quietest->host, sizeof quietest->host, "%s", host);
+    return quietest;
+}
+
+void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, gb_time_us now)
+{
+    if (refusal->is_client || refusal->text == NULL || refusal->host[0] == '\0' ||
+        !is_about_credentials__refused(refusal->reason)) {
+        return;
+    }
+    uint16_t port = refusal->is_dialled ? refusal->port : 0;
+    gb_refused_address *address = refused_entry__refused(refused, refusal->host, port, now);
+    address->count += address->count < UINT32_MAX ? 1 : 0;
+    address->last_at = now;
+    (void)snprintf(address->text, sizeof address->text, "%s", refusal->text);
+}
+
+void gb_refused_write(const gb_refused *refused, gb_json_writer *w, gb_time_us now)
+{
+    gb_json_open(w, "refusals", '[');
+    for (size_t i = 0; i < GB_REFUSED_ADDRESSES_MAX; i++) {
+        const gb_refused_address *address = &refused->addresses[i];
+        if (!refused_is_recent__refused(address, now)) {
+            continue;
+        }
+        gb_json_open(w, NULL, '{');
+        gb_json_put_text(w, "host", address->host);
+        if (address->port != 0) {
+            gb_json_put_uint(w, "port", address->port);
+        }
+        gb_json_put_uint(w, "count", address->count);
+        gb_json_put_text(w, "message", address->text);
+        gb_json_close(w, '}');
+    }
+    gb_json_close(w, ']');
+}
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #line 1 "csrc/monitor/metrics/counts.c"
@@ -67092,6 +67708,16 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice =
                 "check the directory's permissions and its file system before you stop this node",
         },
+
+    [GB_PROBLEM_DATA_DIRECTORY_HUNG] =
+        {
+            .code = "data_directory_hung",
+            .severity = GB_SEVERITY_ERROR,
+            .message = "a write to the disk does not return; new changes are in memory only",
+            .advice = "check the disk, the network file system and the kernel's log before you "
+                      "stop this node",
+            .delay_us = SECONDS(2),
+        },
     [GB_PROBLEM_DATA_DIRECTORY_INCOMPLETE] =
         {
             .code = "data_directory_incomplete",
@@ -67265,6 +67891,14 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
                       "the configuration",
             .quiet_us = SECONDS(120),
         },
+    [GB_PROBLEM_OUT_OF_DESCRIPTORS] =
+        {
+            .code = "limit_reached",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "limit reached: this process has too many open files",
+            .advice = "raise its limit of open files, such as LimitNOFILE, or find what holds them",
+            .quiet_us = SECONDS(120),
+        },
 
     [GB_PROBLEM_SUSTAINED_PACING] =
         {
@@ -67435,6 +68069,33 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .message = "links to a member stall after they open",
             .advice = "check the MTU on the path to that member: allow ICMP, clamp the TCP MSS, or "
                       "lower the interface's MTU",
+            .quiet_us = SECONDS(120),
+        },
+    [GB_PROBLEM_PROTOCOL_ERRORS] =
+        {
+            .code = "protocol_errors",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a member sent a frame that breaks the protocol, so its link was closed",
+            .advice = "check that member's version or implementation, and any proxy on the path; "
+                      "between two releases of GoferBroke this is a bug, so please report it",
+            .quiet_us = SECONDS(120),
+        },
+    [GB_PROBLEM_OWN_FRAME_REFUSED] =
+        {
+            .code = "protocol_errors",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "a member closed its link, and says that this node broke the protocol",
+            .advice = "check that member's version or implementation, and any proxy on the path; "
+                      "between two releases of GoferBroke this is a bug, so please report it",
+            .quiet_us = SECONDS(120),
+        },
+    [GB_PROBLEM_REPEATED_PAUSES] =
+        {
+            .code = "repeated_pauses",
+            .severity = GB_SEVERITY_WARNING,
+            .message = "this process is paused again and again, or is starved of CPU time",
+            .advice = "check its CPU limit, the host's load and swapping, and whatever freezes "
+                      "its container or virtual machine",
             .quiet_us = SECONDS(120),
         },
     [GB_PROBLEM_DISCOVERY_FAILED] =
@@ -68070,6 +68731,20 @@ void gb_check_stall(gb_problems *problems, const gb_event *event)
     gb_problems_observe(problems, GB_PROBLEM_LINK_STALLS, member, detail);
 }
 
+void gb_check_protocol_error(gb_problems *problems, const gb_protocol_error *error)
+{
+    char frame[32] = "";
+    if (error->frame_type != 0) {
+        (void)snprintf(frame, sizeof frame, "frame type %u, ", (unsigned)error->frame_type);
+    }
+    char detail[sizeof error->peer + sizeof error->text + 96];
+    (void)snprintf(detail, sizeof detail, "member %s, %serror %d: %s", error->peer, frame,
+                   (int)error->code, error->text);
+    gb_problem_id id = error->finder == GB_FOUND_BY_PEER ? GB_PROBLEM_OWN_FRAME_REFUSED
+                                                         : GB_PROBLEM_PROTOCOL_ERRORS;
+    gb_problems_observe(problems, id, error->peer, detail);
+}
+
 void gb_check_storage(gb_problems *problems, const gb_err_info *result)
 {
     bool is_full = result->system_code == -ENOSPC || result->system_code == -EDQUOT;
@@ -68190,6 +68865,73 @@ bool gb_check_own_sizes(gb_problems *problems, const gb_bridge_own_sizes *sizes,
 }
 #pragma pop_macro("OWN_MEMORY_DIVISOR")
 #pragma pop_macro("OWN_WARNING_SIZE_DEFAULT")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("PAUSE_SCORE_MAX_US")
+#pragma push_macro("PROBLEM_SCORE_US")
+#pragma push_macro("RECOVERY_RATIO")
+#pragma push_macro("SCORE_MAX_US")
+#pragma push_macro("SECOND_US")
+#undef PAUSE_SCORE_MAX_US
+#undef PROBLEM_SCORE_US
+#undef RECOVERY_RATIO
+#undef SCORE_MAX_US
+#undef SECOND_US
+#line 1 "csrc/monitor/problems/pauses.c"
+
+
+
+
+
+
+
+
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define SECOND_US UINT64_C(1000000)
+
+#define PAUSE_SCORE_MAX_US (5 * SECOND_US)
+#define PROBLEM_SCORE_US (8 * SECOND_US)
+#define SCORE_MAX_US (10 * SECOND_US)
+
+
+#define RECOVERY_RATIO 30
+
+_Static_assert(PAUSE_SCORE_MAX_US < PROBLEM_SCORE_US, "one pause is no problem");
+
+static uint64_t at_most__pauses(uint64_t value, uint64_t limit)
+{
+    return value < limit ? value : limit;
+}
+
+void gb_check_pause(gb_problems *problems, gb_pauses *pauses, gb_time_us from, gb_time_us until)
+{
+    GB_ASSERT(pauses->ended_at <= from && from < until);
+    pauses->score_us -= at_most__pauses((from - pauses->ended_at) / RECOVERY_RATIO, pauses->score_us);
+    if (pauses->score_us == 0) {
+        *pauses = (gb_pauses){.began_at = from};
+    }
+    uint64_t added = at_most__pauses(until - from, PAUSE_SCORE_MAX_US);
+    pauses->score_us = at_most__pauses(pauses->score_us + added, SCORE_MAX_US);
+    pauses->count++;
+    pauses->total_us += until - from;
+    pauses->ended_at = until;
+    if (pauses->score_us < PROBLEM_SCORE_US) {
+        return;
+    }
+    char detail[128];
+    (void)snprintf(detail, sizeof detail, "%" PRIu64 " pauses took %" PRIu64 " of %" PRIu64 " s",
+                   pauses->count, pauses->total_us / SECOND_US,
+                   (until - pauses->began_at) / SECOND_US);
+    gb_problems_observe(problems, GB_PROBLEM_REPEATED_PAUSES, "", detail);
+}
+#pragma pop_macro("PAUSE_SCORE_MAX_US")
+#pragma pop_macro("PROBLEM_SCORE_US")
+#pragma pop_macro("RECOVERY_RATIO")
+#pragma pop_macro("SCORE_MAX_US")
+#pragma pop_macro("SECOND_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("RETRY_PAUSE_US")
@@ -68623,6 +69365,7 @@ void gb_report_dropped(gb_problems *problems, const gb_drop_report *report, cons
 
 
 
+
 #include <errno.h>
 #include <fcntl.h>
 #include <netdb.h>
@@ -68858,8 +69601,10 @@ static gb_err listen_on_host__address(const char *host, uint16_t port, int type,
     struct addrinfo *found = NULL;
     int status = resolve__address(host, port, 0, &found);
     if (status != 0) {
-        return gb_err_info_set(info, GB_EHOST, 0, "listen on %s: unknown host (%s)", text,
-                               gai_strerror(status));
+        char hint[GB_ERROR_TEXT_MAX + 1];
+        gb_interfaces_hint(hint, sizeof hint);
+        return gb_err_info_set(info, GB_EHOST, 0, "listen on %s: unknown host or interface (%s)%s",
+                               text, gai_strerror(status), hint);
     }
 
 
@@ -69115,7 +69860,40 @@ static _Atomic uint32_t *conn_link_counter__conn(const gb_conn *conn)
     return gb_conn_is_tls(conn) ? &conn->set->tls_link_count : &conn->set->plain_link_count;
 }
 
-void gb_conn_authorized(gb_conn *conn, bool is_member_link)
+
+static bool conn_count_segments__conn(gb_conn *conn, gb_os_segments *out)
+{
+    uv_os_fd_t fd;
+    return conn->has_handle && uv_fileno(&conn->uv.handle, &fd) == 0 &&
+           gb_os_count_segments(fd, out) == 0;
+}
+
+static void conn_sample_loss__conn(gb_conn *conn, gb_time_us now)
+{
+    GB_ASSERT(conn->is_member_link);
+    gb_os_segments total;
+    if (!conn_count_segments__conn(conn, &total)) {
+        return;
+    }
+
+    const gb_os_segments added = {.sent = total.sent - conn->segments.sent,
+                                  .resent = total.resent - conn->segments.resent};
+    conn->segments = total;
+    gb_loss_sample(&conn->set->losses, conn->loss_key, added, now);
+}
+
+void gb_conn_set_sample_loss(gb_conn_set *set, gb_time_us now)
+{
+    GB_LIST_EACH_SAFE(at, following, &set->conns)
+    {
+        gb_conn *conn = GB_CONTAINER_OF(at, gb_conn, in_node);
+        if (conn->is_member_link) {
+            conn_sample_loss__conn(conn, now);
+        }
+    }
+}
+
+void gb_conn_authorized(gb_conn *conn, bool is_member_link, gb_slice name)
 {
     if (conn->role == GB_ROLE_CLIENT) {
         GB_ASSERT(!conn->is_authorized && conn->state == GB_CONN_OPEN);
@@ -69124,11 +69902,17 @@ void gb_conn_authorized(gb_conn *conn, bool is_member_link)
     conn->is_authorized = true;
     conn->is_member_link = is_member_link;
     (void)atomic_fetch_add(conn_link_counter__conn(conn), is_member_link ? 1 : 0);
+    if (is_member_link) {
+        conn->loss_key = gb_loss_key(name);
+
+        (void)conn_count_segments__conn(conn, &conn->segments);
+    }
 }
 
 static void conn_forget_link__conn(gb_conn *conn)
 {
     if (conn->is_member_link) {
+        conn_sample_loss__conn(conn, gb_now());
         conn->is_member_link = false;
         (void)atomic_fetch_sub(conn_link_counter__conn(conn), 1);
     }
@@ -71234,11 +72018,28 @@ void gb_guard_received(gb_guard *guard, gb_slice bytes)
 
 
 
+
 #include <net/if.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+struct ifaddrs *gb_interfaces_open(void)
+{
+    struct ifaddrs *interfaces = NULL;
+    gb_fork_postpone();
+    int status = getifaddrs(&interfaces);
+    gb_fork_allow();
+    return status == 0 ? interfaces : NULL;
+}
+
+void gb_interfaces_close(struct ifaddrs *interfaces)
+{
+    if (interfaces != NULL) {
+        freeifaddrs(interfaces);
+    }
+}
 
 void gb_ip_list_add(gb_ip_list *list, const char *host)
 {
@@ -71266,6 +72067,11 @@ static gb_ip_text text_of__interfaces(const struct sockaddr *address)
     uint16_t port;
     gb_sockaddr_host(&copy, host.text, sizeof host.text, &port);
     return host;
+}
+
+gb_ip_text gb_interface_address(const struct ifaddrs *interface)
+{
+    return text_of__interfaces(interface->ifa_addr);
 }
 
 static bool is_v6__interfaces(const char *host)
@@ -71319,6 +72125,46 @@ bool gb_interfaces_are_v6_only(const struct ifaddrs *interfaces)
     return v4.count == 0 && all.count > 0;
 }
 
+void gb_interface_listing_add(gb_interface_listing *listing, const struct ifaddrs *interface)
+{
+    const size_t size_max = sizeof listing->text - sizeof " and 4294967295 more";
+    GB_ASSERT(listing->size <= size_max);
+    char *end = listing->text + listing->size;
+    size_t room = sizeof listing->text - listing->size;
+    gb_ip_text address = text_of__interfaces(interface->ifa_addr);
+    int size = snprintf(end, room, "%s%s (%s%s)", listing->size == 0 ? "" : ", ", address.text,
+                        interface->ifa_name, (interface->ifa_flags & IFF_UP) != 0 ? "" : ", down");
+    if (listing->omitted_count == 0 && size > 0 && listing->size + (size_t)size <= size_max) {
+        listing->size += (size_t)size;
+        return;
+    }
+    listing->omitted_count++;
+    (void)snprintf(end, room, " and %u more", (unsigned)listing->omitted_count);
+}
+
+gb_interface_listing gb_interfaces_list(const struct ifaddrs *interfaces)
+{
+    gb_interface_listing listing = {.text = "no address that other hosts can dial"};
+    for (const struct ifaddrs *at = interfaces; at != NULL; at = at->ifa_next) {
+        gb_ip_text found = text_of__interfaces(at->ifa_addr);
+        if (can_be_dialled__interfaces(found.text, true)) {
+            gb_interface_listing_add(&listing, at);
+        }
+    }
+    return listing;
+}
+
+void gb_interfaces_hint(char *out, size_t size)
+{
+    struct ifaddrs *interfaces = gb_interfaces_open();
+    out[0] = '\0';
+    if (interfaces != NULL) {
+        gb_interface_listing listing = gb_interfaces_list(interfaces);
+        (void)snprintf(out, size, "; this host has %s", listing.text);
+    }
+    gb_interfaces_close(interfaces);
+}
+
 
 static void add_route_source__interfaces(const char *target, bool with_v6, gb_ip_list *list)
 {
@@ -71350,6 +72196,218 @@ void gb_routes_collect(const gb_ip_list *targets, bool with_v6, gb_ip_list *list
 
     add_route_source__interfaces("203.0.113.254", with_v6, list);
     add_route_source__interfaces("2001:db8:ffff:ffff::1", with_v6, list);
+}
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#line 1 "csrc/net/listen_host.c"
+
+
+
+
+
+
+
+
+
+
+
+#include <arpa/inet.h>
+#include <net/if.h>
+#include <stdio.h>
+
+
+typedef struct selector__listen_host {
+    enum { SELECTOR_INTERFACE__listen_host, SELECTOR_NETWORK__listen_host } kind;
+    const char *name;
+    int family;
+    uint8_t prefix[16];
+    uint32_t prefix_length;
+    uint32_t prefix_class;
+} selector__listen_host;
+
+static bool selector_read_length__listen_host(gb_slice digits, uint32_t max, uint32_t *out)
+{
+    uint32_t length = 0;
+    for (size_t at = 0; at < digits.len; at++) {
+        if (!gb_form_is_digit(digits.base[at]) || length > max) {
+            return false;
+        }
+        length = length * 10 + (uint32_t)(digits.base[at] - '0');
+    }
+    *out = length;
+    return digits.len > 0 && length <= max;
+}
+
+static bool selector_read_network__listen_host(gb_slice text, selector__listen_host *out)
+{
+    gb_ip_text address;
+    size_t slash = gb_form_find(text, '/');
+    if (slash >= text.len || slash >= sizeof address.text) {
+        return false;
+    }
+    gb_slice typed = gb_form_part(text, 0, slash);
+    gb_form_copy(address.text, typed);
+    bool has_colon = gb_form_count(typed, ':') > 0;
+
+    if (!has_colon &&
+        (gb_form_count(typed, '.') != 3 || gb_ipv4_read(typed, address.text) != GB_IPV4_CLEAR)) {
+        return false;
+    }
+    *out = (selector__listen_host){.kind = SELECTOR_NETWORK__listen_host,
+                      .family = has_colon ? AF_INET6 : AF_INET,
+                      .prefix_class = gb_address_class(address.text)};
+    return inet_pton(out->family, address.text, out->prefix) == 1 &&
+           selector_read_length__listen_host(gb_form_part(text, slash + 1, text.len), has_colon ? 128 : 32,
+                                &out->prefix_length);
+}
+
+bool gb_listen_host_read(gb_slice *text)
+{
+    bool has_brackets = gb_form_is_in_brackets(*text) && gb_form_count(*text, ':') > 1;
+    gb_slice bare = has_brackets ? gb_form_part(*text, 1, text->len - 1) : *text;
+    selector__listen_host network;
+    if (!selector_read_network__listen_host(bare, &network)) {
+        return gb_host_read(text);
+    }
+    *text = bare;
+    return true;
+}
+
+static bool selector_contains__listen_host(const selector__listen_host *network, const char *address)
+{
+    uint8_t bytes[sizeof network->prefix] = {0};
+    GB_ASSERT(network->prefix_length <= 8 * sizeof bytes);
+    if (inet_pton(network->family, address, bytes) != 1) {
+        return false;
+    }
+    for (uint32_t bit = 0; bit < network->prefix_length; bit++) {
+        if (((bytes[bit / 8] ^ network->prefix[bit / 8]) & (0x80U >> (bit % 8))) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+
+
+
+static bool selector_allows__listen_host(const selector__listen_host *wanted, uint32_t address_class)
+{
+    bool is_named = wanted->kind == SELECTOR_NETWORK__listen_host && wanted->prefix_class == address_class;
+    switch (address_class) {
+    case GB_ADDRESS_LOOPBACK:
+        return is_named || wanted->kind == SELECTOR_INTERFACE__listen_host;
+    case GB_ADDRESS_LINK_LOCAL:
+        return is_named && wanted->family == AF_INET;
+    default:
+        return true;
+    }
+}
+
+
+static bool selector_matches__listen_host(const selector__listen_host *wanted, const struct ifaddrs *interface)
+{
+    if (interface->ifa_addr == NULL || interface->ifa_addr->sa_family != wanted->family ||
+        (interface->ifa_flags & IFF_UP) == 0) {
+        return false;
+    }
+    gb_ip_text address = gb_interface_address(interface);
+    if (!selector_allows__listen_host(wanted, gb_address_class(address.text))) {
+        return false;
+    }
+    return wanted->kind == SELECTOR_NETWORK__listen_host ? selector_contains__listen_host(wanted, address.text)
+                                            : strcmp(interface->ifa_name, wanted->name) == 0;
+}
+
+
+static void selector_collect__listen_host(const selector__listen_host *wanted, const struct ifaddrs *interfaces,
+                             gb_ip_list *found, gb_interface_listing *listing)
+{
+    for (const struct ifaddrs *at = interfaces; at != NULL; at = at->ifa_next) {
+        if (selector_matches__listen_host(wanted, at)) {
+            gb_ip_text address = gb_interface_address(at);
+            gb_ip_list_add(found, address.text);
+            gb_interface_listing_add(listing, at);
+        }
+    }
+}
+
+static const struct ifaddrs *interface_named__listen_host(const struct ifaddrs *interfaces, const char *name)
+{
+    const struct ifaddrs *at = interfaces;
+    while (at != NULL && strcmp(at->ifa_name, name) != 0) {
+        at = at->ifa_next;
+    }
+    return at;
+}
+
+static const char *selector_explain_none__listen_host(const selector__listen_host *wanted, const struct ifaddrs *interfaces)
+{
+    if (wanted->kind == SELECTOR_NETWORK__listen_host) {
+        return "has no usable address here";
+    }
+    const struct ifaddrs *interface = interface_named__listen_host(interfaces, wanted->name);
+    bool is_down = interface != NULL && (interface->ifa_flags & IFF_UP) == 0;
+    return is_down ? "is down" : "has no usable address";
+}
+
+gb_err gb_listen_host_select(const struct ifaddrs *interfaces, const char *host, gb_ip_text *out,
+                             gb_err_info *info)
+{
+    selector__listen_host wanted;
+    if (!selector_read_network__listen_host(gb_slice_from_str(host), &wanted)) {
+        wanted = (selector__listen_host){.kind = SELECTOR_INTERFACE__listen_host, .name = host, .family = AF_INET};
+    }
+    gb_ip_list found = {.count = 0};
+    gb_interface_listing listing = {.size = 0};
+    selector_collect__listen_host(&wanted, interfaces, &found, &listing);
+    if (found.count == 0 && wanted.kind == SELECTOR_INTERFACE__listen_host) {
+        wanted.family = AF_INET6;
+        selector_collect__listen_host(&wanted, interfaces, &found, &listing);
+    }
+    const char *noun = wanted.kind == SELECTOR_NETWORK__listen_host ? "network" : "interface";
+    if (found.count == 0) {
+        gb_interface_listing all = gb_interfaces_list(interfaces);
+        return gb_err_info_set(info, GB_EHOST, 0, "the %s %s %s; this host has %s", noun, host,
+                               selector_explain_none__listen_host(&wanted, interfaces), all.text);
+    }
+    if (found.count > 1) {
+        return gb_err_info_set(info, GB_EINVAL, 0,
+                               "the %s %s is ambiguous: it has %s; give one address, or a network "
+                               "with only one",
+                               noun, host, listing.text);
+    }
+    *out = found.items[0];
+    return GB_OK;
+}
+
+
+static bool listen_host_is_interface__listen_host(const struct ifaddrs *interfaces, const char *host)
+{
+    struct sockaddr_storage tried;
+    return interface_named__listen_host(interfaces, host) != NULL &&
+           gb_bind_check(host, 0, SOCK_STREAM, &tried, NULL) == GB_EHOST;
+}
+
+gb_err gb_listen_host_choose(const char *host, gb_ip_text *out, gb_err_info *info)
+{
+    out->text[0] = '\0';
+    bool is_localhost = gb_host_query(host) == NULL;
+    if (is_localhost || gb_address_class(host) != GB_ADDRESS_UNKNOWN) {
+        return GB_OK;
+    }
+    selector__listen_host network;
+    bool is_network = selector_read_network__listen_host(gb_slice_from_str(host), &network);
+    struct ifaddrs *interfaces = gb_interfaces_open();
+    gb_err err = GB_OK;
+    if (is_network && interfaces == NULL) {
+        err = gb_err_info_set(info, GB_EIO, 0, "cannot list the interfaces to find the network %s",
+                              host);
+    } else if (is_network || listen_host_is_interface__listen_host(interfaces, host)) {
+        err = gb_listen_host_select(interfaces, host, out, info);
+    }
+    gb_interfaces_close(interfaces);
+    return err;
 }
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
@@ -71386,6 +72444,9 @@ static void listener_pause__listener(gb_listener *listener, int code)
 {
     (void)uv_poll_stop(&listener->poll);
     gb_timer_set(&listener->pause, gb_now() + (gb_time_us)GB_ACCEPT_PAUSE_MS * 1000);
+    if (code == EMFILE || code == ENFILE) {
+        listener->policy->lacks_descriptor(listener->set->user, listener);
+    }
     if (listener->was_full) {
         return;
     }
@@ -71476,6 +72537,77 @@ void gb_listener_stop(gb_listener *listener)
     }
 }
 #pragma pop_macro("GB_FD_MEMBER")
+#pragma GCC diagnostic pop
+#pragma GCC diagnostic push
+#pragma push_macro("LOSS_GAP_MIN_US")
+#pragma push_macro("LOSS_WINDOW_US")
+#undef LOSS_GAP_MIN_US
+#undef LOSS_WINDOW_US
+#line 1 "csrc/net/loss.c"
+
+
+
+
+
+
+
+
+#define LOSS_WINDOW_US UINT64_C(18000000)
+
+#define LOSS_GAP_MIN_US UINT64_C(2000000)
+
+uint64_t gb_loss_key(gb_slice name)
+{
+    return gb_hash_mix(gb_hash_bytes(0, name));
+}
+
+
+static bool is_bad_sample__loss(gb_os_segments added)
+{
+    return added.resent >= 2 && (uint64_t)added.resent * 4 >= added.sent;
+}
+
+static gb_lossy_peer *loss_entry__loss(gb_losses *losses, uint64_t key)
+{
+    gb_lossy_peer *quietest = &losses->peers[0];
+    for (size_t i = 0; i < GB_LOSS_PEERS_MAX; i++) {
+        gb_lossy_peer *peer = &losses->peers[i];
+        if (peer->key == key) {
+            return peer;
+        }
+        quietest = peer->bad_at[0] < quietest->bad_at[0] ? peer : quietest;
+    }
+    *quietest = (gb_lossy_peer){.key = key};
+    return quietest;
+}
+
+void gb_loss_sample(gb_losses *losses, uint64_t key, gb_os_segments added, gb_time_us now)
+{
+    if (!is_bad_sample__loss(added)) {
+        return;
+    }
+    gb_lossy_peer *peer = loss_entry__loss(losses, key);
+    if (peer->bad_at[0] != 0 && now < peer->bad_at[0] + LOSS_GAP_MIN_US) {
+        return;
+    }
+    if (peer->bad_at[1] != 0 && now < peer->bad_at[1] + LOSS_WINDOW_US) {
+        peer->lossy_until = now + GB_LOSS_QUIET_US;
+    }
+    peer->bad_at[1] = peer->bad_at[0];
+    peer->bad_at[0] = now;
+}
+
+bool gb_loss_is_high(const gb_losses *losses, uint64_t key, gb_time_us now)
+{
+    for (size_t i = 0; i < GB_LOSS_PEERS_MAX; i++) {
+        if (losses->peers[i].key == key) {
+            return now < losses->peers[i].lossy_until;
+        }
+    }
+    return false;
+}
+#pragma pop_macro("LOSS_GAP_MIN_US")
+#pragma pop_macro("LOSS_WINDOW_US")
 #pragma GCC diagnostic pop
 #pragma GCC diagnostic push
 #pragma push_macro("GB_FD_MEMBER")
@@ -72507,7 +73639,6 @@ int gb_name_lookup(const char *name, uint16_t port, uint64_t seed,
 
 
 
-
 #include <stdio.h>
 #include <string.h>
 
@@ -72526,31 +73657,14 @@ static void describe__addresses(gb_own_address *out, const char *host, const cha
     (void)snprintf(out->resolved, sizeof out->resolved, "%s", resolved);
 }
 
-
-static struct ifaddrs *interfaces_open__addresses(void)
-{
-    struct ifaddrs *interfaces = NULL;
-    gb_fork_postpone();
-    int status = getifaddrs(&interfaces);
-    gb_fork_allow();
-    return status == 0 ? interfaces : NULL;
-}
-
-static void interfaces_close__addresses(struct ifaddrs *interfaces)
-{
-    if (interfaces != NULL) {
-        freeifaddrs(interfaces);
-    }
-}
-
 const char *gb_node_host_to_bind(const gb_node *node)
 {
     if (strcmp(node->listen_host, "0.0.0.0") != 0) {
         return node->listen_host;
     }
-    struct ifaddrs *interfaces = interfaces_open__addresses();
+    struct ifaddrs *interfaces = gb_interfaces_open();
     bool is_v6_only = gb_interfaces_are_v6_only(interfaces);
-    interfaces_close__addresses(interfaces);
+    gb_interfaces_close(interfaces);
     return is_v6_only ? "::" : node->listen_host;
 }
 
@@ -72698,12 +73812,12 @@ gb_err gb_node_advertise(gb_node *node, const gb_node_options *options, gb_addre
         own->status.advertised_count = 1;
     }
     if (own->status.bound.address_class != GB_ADDRESS_LOOPBACK) {
-        struct ifaddrs *interfaces = interfaces_open__addresses();
+        struct ifaddrs *interfaces = gb_interfaces_open();
         if (own->is_automatic) {
             note_first_seeds__addresses(node, options, interfaces);
         }
         refresh__addresses(node, interfaces);
-        interfaces_close__addresses(interfaces);
+        gb_interfaces_close(interfaces);
         node->own_at = gb_now() + OWN_PAUSE_US;
     }
     node->network_status = own->status;
@@ -72714,12 +73828,12 @@ gb_err gb_node_advertise(gb_node *node, const gb_node_options *options, gb_addre
 void gb_node_follow_addresses(gb_node *node, gb_time_us now)
 {
     node->own_at = now + OWN_PAUSE_US;
-    struct ifaddrs *interfaces = interfaces_open__addresses();
+    struct ifaddrs *interfaces = gb_interfaces_open();
     if (interfaces == NULL) {
         return;
     }
     refresh__addresses(node, interfaces);
-    interfaces_close__addresses(interfaces);
+    gb_interfaces_close(interfaces);
     if (node->own.is_automatic) {
         gb_address_list list;
         list_advertised__addresses(node, &list);
@@ -72836,11 +73950,12 @@ static bool is_at__addresses(const gb_node *node, const struct ifaddrs *interfac
 void gb_node_find_own(const gb_node *node, const struct sockaddr_storage *addresses, uint32_t count,
                       bool *is_own)
 {
-    struct ifaddrs *interfaces = gb_host_is_wildcard(node->bound_host) ? interfaces_open__addresses() : NULL;
+    struct ifaddrs *interfaces =
+        gb_host_is_wildcard(node->bound_host) ? gb_interfaces_open() : NULL;
     for (uint32_t i = 0; i < count; i++) {
         is_own[i] = is_at__addresses(node, interfaces, &addresses[i]);
     }
-    interfaces_close__addresses(interfaces);
+    gb_interfaces_close(interfaces);
 }
 
 bool gb_node_has_address(const gb_node *node, const struct sockaddr_storage *address)
@@ -73042,9 +74157,20 @@ static void on_problem__admission(void *user, gb_err code, const char *text)
     gb_node_notify_limit(user, code, text);
 }
 
+static void on_lack_of_descriptors__admission(void *user, const gb_listener *listener)
+{
+    gb_node *node = user;
+    if (listener->role == GB_ROLE_MEMBER) {
+        gb_problems_observe(&node->problems, GB_PROBLEM_OUT_OF_DESCRIPTORS, "descriptors",
+                            "cannot accept member connections");
+    }
+}
+
 gb_err gb_node_start_listener(gb_node *node, gb_listener *listener, uint8_t role)
 {
-    static const gb_listener_policy policy = {.may_accept = may_accept__admission, .problem = on_problem__admission};
+    static const gb_listener_policy policy = {.may_accept = may_accept__admission,
+                                              .problem = on_problem__admission,
+                                              .lacks_descriptor = on_lack_of_descriptors__admission};
     return gb_listener_start(listener, &node->net, &policy, role);
 }
 #pragma GCC diagnostic pop
@@ -73324,7 +74450,8 @@ static gb_err authorize__authorize(void *user, const gb_greeting *claim, gb_ruli
             return err;
         }
     }
-    gb_conn_authorized(conn, claim->role == GB_ROLE_MEMBER && conn->role == GB_ROLE_MEMBER);
+    gb_conn_authorized(conn, claim->role == GB_ROLE_MEMBER && conn->role == GB_ROLE_MEMBER,
+                       claim->name);
     return GB_OK;
 }
 
@@ -74088,6 +75215,7 @@ void gb_node_follow_settings(gb_node *node)
     if (node->detector != NULL) {
         gb_detector_follow_config(node->detector, node->engine);
     }
+    gb_node_check_settings(node);
 }
 
 void gb_node_follow_config(gb_node *node, gb_time_us now)
@@ -74095,9 +75223,6 @@ void gb_node_follow_config(gb_node *node, gb_time_us now)
     follow_limits__cluster_config(node);
     node->config_at = replace_snapshot__cluster_config(node) ? UINT64_MAX : now + RETRY_PAUSE_US;
     gb_node_follow_settings(node);
-    gb_engine_settings settings;
-    gb_engine_read_settings(node->engine, &settings);
-    gb_check_heartbeat_interval(&node->problems, settings.heartbeat_interval_us);
 }
 
 bool gb_node_read_config(gb_node *node, gb_config_visitor *visit, void *user)
@@ -75257,8 +76382,32 @@ static bool is_host_stalled__inspection(const gb_node *node, gb_time_us now)
     return node->inspection.has_host_detector && since != 0 && now > since + HOST_STALL_US;
 }
 
+void gb_node_sample_links(gb_node *node, gb_time_us now)
+{
+    if (now >= node->inspection.loss_due_at) {
+        node->inspection.loss_due_at = now + GB_LOSS_PERIOD_US;
+        gb_conn_set_sample_loss(&node->net, now);
+    }
+}
+
+gb_bridge_history gb_bridge_read_history(gb_node *node, gb_slice name)
+{
+    if (gb_node_is_inherited(node)) {
+        return (gb_bridge_history){.crashes = {0}};
+    }
+    (void)pthread_mutex_lock(&node->history_mutex);
+    gb_bridge_history history = gb_episodes_read(&node->history, name, gb_now());
+    (void)pthread_mutex_unlock(&node->history_mutex);
+    return history;
+}
+
 bool gb_node_inspect(gb_node *node, const gb_event *event)
 {
+    if (event->kind == GB_EVENT_MEMBER) {
+        (void)pthread_mutex_lock(&node->history_mutex);
+        gb_episodes_note(&node->history, event);
+        (void)pthread_mutex_unlock(&node->history_mutex);
+    }
     bool is_reserved = gb_event_is_reserved(event);
     if (!is_reserved && event->kind != GB_EVENT_TRACE) {
         return false;
@@ -75857,14 +77006,14 @@ static void read_published__metrics(gb_node *node, gb_readings *r)
     (void)gb_node_read_revocations(node, &r->revocations);
 }
 
-static gb_err read_all__metrics(gb_node *node, gb_readings *r)
+static gb_err read_all__metrics(gb_node *node, uint64_t patience_ns, gb_readings *r)
 {
     gb_scraper__metrics *scraper = scraper_of__metrics(node);
     if (scraper == NULL) {
         return GB_ENOMEM;
     }
 
-    uint64_t deadline_ns = uv_hrtime() + PATIENCE_NS;
+    uint64_t deadline_ns = uv_hrtime() + patience_ns;
     r->has_storage = scraper->disk != NULL;
     uint64_t disk_read = r->has_storage ? gb_disk_reader_begin(scraper->disk) : 0;
     read_loop__metrics(node, scraper, deadline_ns, &r->loop);
@@ -75893,7 +77042,7 @@ gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_sta
     }
     gb_buf_init(&r->problems, node->allocator, GB_MIB);
     gb_buf_init(&r->instances, node->allocator, GB_MIB);
-    gb_err err = read_all__metrics(node, r);
+    gb_err err = read_all__metrics(node, host != NULL && host->cannot_wait ? 0 : PATIENCE_NS, r);
     if (err == GB_OK) {
         if (host != NULL) {
             r->is_responsive = r->is_responsive && host->is_responsive;
@@ -76066,6 +77215,7 @@ void gb_node_set_limits(gb_node *node, const gb_engine_settings *settings)
 
 
 
+
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -76177,6 +77327,8 @@ static gb_err node_init__open(gb_node *node, const gb_node_options *options)
     gb_problems_init(&node->problems, node->allocator);
     (void)pthread_mutex_init(&node->command_mutex, NULL);
     (void)pthread_mutex_init(&node->stats_mutex, NULL);
+    (void)pthread_mutex_init(&node->history_mutex, NULL);
+    node->history = (gb_episodes){.allocator = node->allocator};
     return GB_OK;
 }
 
@@ -76232,6 +77384,8 @@ static gb_err node_deinit__open(gb_node *node, gb_err_info *info)
     gb_problems_deinit(&node->problems);
     (void)pthread_mutex_destroy(&node->command_mutex);
     (void)pthread_mutex_destroy(&node->stats_mutex);
+    (void)pthread_mutex_destroy(&node->history_mutex);
+    gb_episodes_deinit(&node->history);
     gb_node_unlink_socket(node);
     close_door__open(&node->member_door);
     close_door__open(&node->client_door);
@@ -76319,11 +77473,42 @@ static gb_err node_copy_texts__open(gb_node *node, const gb_node_options *option
 
 
 
+
+static gb_err node_choose_host__open(gb_node *node, gb_err_info *info)
+{
+    gb_ip_text chosen;
+    gb_err err = gb_listen_host_choose(node->listen_host, &chosen, info);
+    if (err != GB_OK || chosen.text[0] == '\0') {
+        return err;
+    }
+    gb_free(node->allocator, node->listen_host);
+    node->listen_host = gb_alloc_copy(node->allocator, chosen.text, strlen(chosen.text));
+    return node->listen_host == NULL ? GB_ENOMEM : GB_OK;
+}
+
+static gb_err node_listen_for_clients__open(gb_node *node, gb_endpoint wanted, gb_err_info *info)
+{
+    gb_ip_text chosen;
+    struct sockaddr_storage bound;
+    gb_err err = gb_listen_host_choose(wanted.host, &chosen, info);
+    if (err == GB_OK) {
+        err = gb_listen_tcp(chosen.text[0] == '\0' ? wanted.host : chosen.text, wanted.port,
+                            &node->client_door.fd, &bound, info);
+    }
+    if (err == GB_OK) {
+        gb_sockaddr_host(&bound, node->client_host, sizeof node->client_host, &node->client_port);
+    }
+    return err;
+}
+
 static gb_err node_listen__open(gb_node *node, const gb_node_options *options, gb_err_info *info)
 {
     struct sockaddr_storage bound;
-    gb_err err = gb_listen_tcp(gb_node_host_to_bind(node), options->listen.port,
-                               &node->member_door.fd, &bound, info);
+    gb_err err = node_choose_host__open(node, info);
+    if (err == GB_OK) {
+        err = gb_listen_tcp(gb_node_host_to_bind(node), options->listen.port, &node->member_door.fd,
+                            &bound, info);
+    }
     if (err != GB_OK) {
         return err;
     }
@@ -76332,13 +77517,11 @@ static gb_err node_listen__open(gb_node *node, const gb_node_options *options, g
     node->member_door.fd = gb_fd_raise(node->member_door.fd);
     gb_sockaddr_host(&bound, node->bound_host, sizeof node->bound_host, &node->port);
     if (options->client_listen.host != NULL) {
-        err = gb_listen_tcp(options->client_listen.host, options->client_listen.port,
-                            &node->client_door.fd, &bound, info);
+        err = node_listen_for_clients__open(node, options->client_listen, info);
         if (err != GB_OK) {
             gb_err_info_wrap(info, "client port");
             return err;
         }
-        gb_sockaddr_host(&bound, node->client_host, sizeof node->client_host, &node->client_port);
     }
     if (node->socket_path != NULL) {
         gb_node_note_socket_folder(node);
@@ -76921,6 +78104,13 @@ static void on_store_changed__persist(void *user, int before, int status)
     }
 }
 
+static void on_store_overdue__persist(void *user, bool is_overdue)
+{
+    gb_node *node = user;
+    gb_problems_set(&node->problems, GB_PROBLEM_DATA_DIRECTORY_HUNG, "",
+                    is_overdue ? node->metrics.data_directory : NULL);
+}
+
 static void on_dropped_saved__persist(void *user, const gb_drop_report *report)
 {
     gb_node *node = user;
@@ -76932,6 +78122,7 @@ gb_err gb_node_start_store(gb_node *node)
     node->addresses_at = gb_now() + ADDRESSES_FIRST_US;
     static const gb_store_hooks hooks = {.stopped = on_store_stopped__persist,
                                          .changed = on_store_changed__persist,
+                                         .overdue = on_store_overdue__persist,
                                          .synced = gb_node_on_synced,
                                          .saved_dropped = on_dropped_saved__persist};
     return gb_store_start(node->store, node->loop, node->engine, &hooks, node);
@@ -77334,6 +78525,7 @@ void gb_node_start_checks(gb_node *node)
     node->checks.sync_at = UINT64_MAX;
     node->checks.sync_progress_at = GB_NO_TIME;
     node->checks.pacing_at = UINT64_MAX;
+    node->checks.turn_due_at = UINT64_MAX;
     node->checks.shared_at = UINT64_MAX;
     node->checks.shared_from_us = UINT64_MAX;
     node->own_size.check_at = UINT64_MAX;
@@ -77341,6 +78533,7 @@ void gb_node_start_checks(gb_node *node)
     gb_shared_visit_records(node->engine, note_restored__problems, node);
     gb_node_check_security(node, NULL);
     check_own_addresses__problems(node);
+    gb_node_check_settings(node);
 }
 
 static bool is_default_seed__problems(const gb_node *node, const gb_event *event)
@@ -77392,12 +78585,32 @@ void gb_node_check_event(gb_node *node, const gb_event *event)
     }
 }
 
+void gb_node_check_settings(gb_node *node)
+{
+    gb_engine_settings settings;
+    gb_engine_read_settings(node->engine, &settings);
+    gb_check_heartbeat_interval(&node->problems, settings.heartbeat_interval_us);
+}
+
+
+void gb_node_check_lateness(gb_node *node, gb_time_us now)
+{
+    gb_problem_checks *checks = &node->checks;
+    if (now > checks->turn_due_at && now - checks->turn_due_at >= GB_PAUSE_MIN_US) {
+        gb_check_pause(&node->problems, &checks->pauses, checks->turn_due_at, now);
+    }
+}
+
 void gb_node_run_checks(gb_node *node, gb_time_us now)
 {
     gb_problem_checks *checks = &node->checks;
     char peer[GB_NAME_SIZE_MAX + 1];
     if (gb_engine_take_foreign_peer(node->engine, peer)) {
         gb_problems_observe(&node->problems, GB_PROBLEM_FOREIGN_DATA_DIRECTORY, peer, peer);
+    }
+    gb_protocol_error error;
+    if (gb_engine_take_protocol_error(node->engine, &error)) {
+        gb_check_protocol_error(&node->problems, &error);
     }
     char mistakes[400];
     if (gb_catalog_take_mistakes(node->engine, mistakes, sizeof mistakes)) {
@@ -78267,7 +79480,7 @@ static bool is_linked__report(const void *user, const gb_member_outline *member)
     return member->is_linked;
 }
 
-static void write_links__report(gb_node *node, gb_json_writer *w)
+static void write_links__report(gb_node *node, gb_json_writer *w, gb_time_us now)
 {
     gb_members *linked;
     if (gb_members_open_matching(node->allocator, node->engine, is_linked__report, NULL, &linked) !=
@@ -78292,6 +79505,9 @@ static void write_links__report(gb_node *node, gb_json_writer *w)
             gb_json_put_uint(w, "round_trip_us", health.round_trip_us);
         }
         gb_json_put_millionths(w, "phi", (uint64_t)health.phi_milli * 1000);
+        if (gb_loss_is_high(&node->net.losses, gb_loss_key(member->name), now)) {
+            gb_json_put_bool(w, "lossy", true);
+        }
         gb_json_close(w, '}');
         count++;
     }
@@ -78329,7 +79545,9 @@ void gb_node_write_report(gb_node *node, gb_json_writer *w, gb_time_us now)
     write_security__report(node, w);
     write_network__report(node, w);
     gb_json_close(w, '}');
-    write_links__report(node, w);
+    write_links__report(node, w, now);
+    gb_episodes_write(&node->history, w, now);
+    gb_refused_write(&node->inspection.refused, w, now);
     int64_t clock_ms = wall_clock_ms__report();
     gb_json_put_uint(w, "clock_ms", clock_ms < 0 ? 0 : (uint64_t)clock_ms);
 }
@@ -78528,6 +79746,7 @@ void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal)
         return;
     }
     gb_time_us now = gb_now();
+    gb_refused_note(&node->inspection.refused, refusal, now);
     gb_time_us paid_until = state->reports_paid_until > now ? state->reports_paid_until : now;
     if (paid_until + REFUSAL_INTERVAL_US > now + REFUSAL_BURST * REFUSAL_INTERVAL_US) {
         state->unreported++;
@@ -79574,10 +80793,26 @@ bool gb_node_restore_socket_folder(const gb_node *node)
 
 
 
+
+#include <stdio.h>
+
 gb_err gb_bridge_check_store(const char *path, const char *cluster, const char *name,
                              gb_err_info *info)
 {
     return gb_store_check(path, gb_slice_from_str(cluster), gb_slice_from_str(name), info);
+}
+
+gb_err gb_bridge_choose_host(const char *host, char *out, size_t size, gb_err_info *info)
+{
+    gb_ip_text chosen;
+    gb_err err = gb_listen_host_choose(host, &chosen, info);
+    (void)snprintf(out, size, "%s", chosen.text);
+    return err;
+}
+
+void gb_bridge_interfaces_hint(char *out, size_t size)
+{
+    gb_interfaces_hint(out, size);
 }
 
 gb_err gb_bridge_check_bind(const char *host, uint16_t port, bool is_udp, char *out, size_t size,
@@ -80381,6 +81616,7 @@ static void node_set_timer__turn(gb_node *node, gb_time_us now)
     if (node->store != NULL) {
         at = earlier(at, node->addresses_at);
     }
+    node->checks.turn_due_at = at > now ? at : now;
     gb_timer_set(&node->timer, at);
 }
 
@@ -80392,6 +81628,7 @@ void gb_node_flush(gb_loop_task *task)
         return;
     }
     gb_time_us now = gb_now();
+    gb_node_check_lateness(node, now);
     gb_node_start_receipts(node, now);
     for (int round = 0; round < FLUSH_ROUNDS_MAX; round++) {
         gb_node_retry_answers(node, now);
@@ -80427,6 +81664,7 @@ void gb_node_flush(gb_loop_task *task)
         gb_event_queue_settle(&node->events, was_behind, now);
     }
     gb_node_run_checks(node, now);
+    gb_node_sample_links(node, now);
     gb_event_queue_publish(&node->events);
     node->reclaim_at = gb_epoch_collect(&node->epoch, GB_RECLAIMS_PER_TURN_MAX)
                            ? UINT64_MAX
@@ -85760,6 +86998,23 @@ int gb_os_sync_data(int fd)
     return fdatasync(fd);
 }
 
+int gb_os_count_segments(int fd, gb_os_segments *out)
+{
+
+    enum { TOTAL_RETRANS = 25, DATA_SEGS_OUT = 39, WORD_COUNT };
+    uint32_t info[WORD_COUNT];
+    socklen_t size = sizeof info;
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &size) != 0) {
+        return -1;
+    }
+    if (size < sizeof info) {
+        errno = ENOTSUP;
+        return -1;
+    }
+    *out = (gb_os_segments){.sent = info[DATA_SEGS_OUT], .resent = info[TOTAL_RETRANS]};
+    return 0;
+}
+
 uint32_t gb_os_usable_cores(uint32_t core_count)
 {
 
@@ -85815,6 +87070,14 @@ int gb_os_accept(int listener, struct sockaddr_storage *address)
 {
     socklen_t size = sizeof *address;
     return prepare_socket__os(accept(listener, (struct sockaddr *)address, &size));
+}
+
+int gb_os_count_segments(int fd, gb_os_segments *out)
+{
+    (void)fd;
+    (void)out;
+    errno = ENOTSUP;
+    return -1;
 }
 
 int gb_os_pipe(int ends[2])
@@ -86982,6 +88245,8 @@ void gb_map_check(const gb_map *map)
     }
 }
 #pragma GCC diagnostic pop
+#endif
+#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/delta_select.c"
 
@@ -87123,8 +88388,6 @@ gb_err gb_map_select(const gb_map *map, const gb_participant *participant, gb_la
     return GB_OK;
 }
 #pragma GCC diagnostic pop
-#endif
-#if !defined(GB_PART) || GB_PART == 5
 #pragma GCC diagnostic push
 #line 1 "csrc/state/digest_select.c"
 
@@ -94069,9 +95332,37 @@ static void store_replan_compactions__store(gb_store *store)
     }
 }
 
+static void on_overdue_timer__store(gb_timer *timer, gb_time_us now)
+{
+    (void)now;
+    gb_store *store = GB_CONTAINER_OF(timer, gb_store, overdue_timer);
+    GB_ASSERT(store->worker.is_busy);
+    store->hooks->overdue(store->user, true);
+}
+
+static void store_watch_job__store(gb_store *store, gb_time_us now)
+{
+    uint64_t size = store->journals[GB_JOURNAL_OWN].size + store->journals[GB_JOURNAL_SHARED].size;
+    uint64_t allowed_ms = GB_JOURNAL_OVERDUE_MS + size / GB_JOURNAL_SLOW_BYTES_PER_MS;
+    gb_timer_set(&store->overdue_timer, now + allowed_ms * 1000);
+}
+
+static void store_unwatch_job__store(gb_store *store)
+{
+    if (store->is_stopped) {
+        return;
+    }
+    if (gb_heap_node_is_linked(&store->overdue_timer.node)) {
+        gb_timer_set(&store->overdue_timer, UINT64_MAX);
+    } else {
+        store->hooks->overdue(store->user, false);
+    }
+}
+
 static void on_job_done__store(void *user)
 {
     gb_store *store = user;
+    store_unwatch_job__store(store);
     const store_journal *own = &store->journals[GB_JOURNAL_OWN];
     const store_journal *shared = &store->journals[GB_JOURNAL_SHARED];
     gb_store_job_finish(store);
@@ -94111,6 +95402,7 @@ static void on_store_timer__store(gb_timer *timer, gb_time_us now)
         return;
     }
     gb_store_job_prepare(store);
+    store_watch_job__store(store, now);
     gb_worker_submit(&store->worker);
 }
 
@@ -94126,6 +95418,9 @@ gb_err gb_store_start(gb_store *store, gb_loop *loop, gb_engine *engine,
     gb_err err = gb_timer_open(&store->timer, loop, on_store_timer__store);
     if (err == GB_OK) {
         err = gb_timer_open(&store->sweep_timer, loop, on_sweep_timer__store);
+    }
+    if (err == GB_OK) {
+        err = gb_timer_open(&store->overdue_timer, loop, on_overdue_timer__store);
     }
     if (err == GB_OK) {
         err = gb_transients_start(&store->transients, loop, gb_engine_map(engine));
@@ -94145,6 +95440,7 @@ void gb_store_stop(gb_store *store)
     store->is_stopped = true;
     gb_timer_close(&store->timer);
     gb_timer_close(&store->sweep_timer);
+    gb_timer_close(&store->overdue_timer);
     gb_transients_stop(&store->transients);
     gb_worker_stop(&store->worker);
 }

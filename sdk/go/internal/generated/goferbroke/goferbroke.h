@@ -2498,6 +2498,7 @@ typedef struct gb_node_options {
     const char *cluster;
     const char *name;
 
+
     gb_endpoint listen;
 
 
