@@ -60,6 +60,13 @@ extension Patient {
         #expect(patient.survey.unasked(among: patient.members.members) == ["e"])
     }
 
+    @Test func aMemberThatWasDeadDuringTheSurveyHasItsCausesNamed() throws {
+        var patient = try Patient()
+        patient.fail("c", "member_died")
+        #expect(patient.brief == ["warning report_failed c"])
+        #expect(patient.details.first?.hasSuffix("restarted, or was frozen or cut off") == true)
+    }
+
     @Test func twoCrashesAreNoFinding() throws {
         var patient = try Patient(linked: ["a", "b", "c"])
         patient.see("c", .crash, count: 2, from: [0, 1])

@@ -134,10 +134,16 @@ package struct Diagnosis {
                 found.append(kind.about([name], "\(place) is suspect"))
             } else if let failure = failures[name] {
                 let kind: Finding = failure.code == "timed_out" ? .memberUnresponsive : .reportFailed
-                found.append(kind.about([name], "\(place), asked by \(self.asking): \(SurveyText.words(of: failure.code))"))
+                found.append(kind.about([name], "\(place), asked by \(self.asking): \(Self.reason(for: failure))"))
             }
         }
         return found
+    }
+
+    /// Of a member that is alive now.
+    private static func reason(for failure: NoReplyAnswer) -> String {
+        guard failure.code == "member_died" else { return SurveyText.words(of: failure.code) }
+        return "it was gone during the check and is back, so it restarted, or was frozen or cut off"
     }
 
     private func disagreements() -> [Finding] {
