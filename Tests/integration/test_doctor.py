@@ -388,9 +388,14 @@ class NetworkTests(TopologyCase):
     def test_packet_loss_is_blamed_on_the_member_that_has_it(self):
         hosts, nodes = self.lan()
         configure(nodes[0], *PATIENT)
-        self.block(hosts[2], "meta l4proto tcp numgen random mod 100 < 40")
+        # Every second segment with data. Random loss can stall a link for so long that too few segments are sent.
+        for source in hosts[:2]:
+            self.block(hosts[2], f"ip saddr {source.address} tcp flags & psh == psh numgen inc mod 2 == 0")
 
         def blamed():
+            for node in nodes[:2]:
+                for key in range(5):
+                    self.assert_exit(node.ask("set", "load", str(key), secrets.token_hex(4)), 0)
             return doctor(nodes[0], "--timeout", "2s")[1].get("packet_loss", {}).get("nodes")
 
         self.wait(lambda: blamed() == ["n3"], "n3 loses packets", nodes)
