@@ -120,9 +120,10 @@ import Testing
         )
         let outcome = scenario.run()
         #expect(outcome.violations == [])
-        // SharedSwarmTests and the regressions of shared values run the others.
+        // SharedSwarmTests, the regressions of shared values and the histories run the others.
         let kinds = Set(ClusterOperation.Kind.allCases).subtracting([
             .forget, .coldStart, .sick, .crash, .crashLoop, .fail, .rewrite, .erase, .slowJoin, .awaitSync, .sleep, .wake,
+            .split, .powerOff, .stop, .start, .join,
         ])
         #expect(outcome.operations.keys.count { $0.hasPrefix("operation_") } == kinds.count)
         for premise in ["leaves", "returns", "expiries", "restored_values", "synced_members", "synced_configurations"] {
