@@ -108,8 +108,9 @@ enum ReceiptText {
 
     /// The same as the end of an error message, because a failure prints only one line.
     static func clause(onDeadIn receipt: ReceiptAnswer?) -> String {
-        guard let count = receipt?.dead else { return "" }
-        guard receipt?.countsMissing == true else { return "; the node counts \(self.dead(count))" }
+        let countsMissing = receipt?.countsMissing == true
+        guard let count = receipt?.dead else { return countsMissing ? Receipt.missingMembersClause : "" }
+        guard countsMissing else { return "; the node counts \(self.dead(count))" }
         return "; the node counts \(InfoText.count(count, "dead or unreachable member"))\(Receipt.missingMembersClause)"
     }
 
