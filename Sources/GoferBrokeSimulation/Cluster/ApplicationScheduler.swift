@@ -48,6 +48,9 @@ final class ApplicationScheduler: Sendable {
     /// Set in the task that runs the cluster.
     @TaskLocal private static var isRunner = false
 
+    /// A task can end while its thread still holds an actor. The job that it has resumed there arrives only when the thread lets go,
+    /// and Swift does not report that.
+    private static let actorReleaseTime = Duration.milliseconds(10)
     /// After so many jobs, other tasks may have the thread.
     private static let batchSize = 1_024
     /// Two million jobs at one instant take seconds, and mean a loop without a wait.
@@ -95,9 +98,18 @@ final class ApplicationScheduler: Sendable {
 
     /// Calls `onEnd` once the shutdown handlers have returned, and the tasks that they have started have ended.
     private static func callHandlers(of scope: ShutdownScope, as activity: Activity, onEnd: @escaping @Sendable () -> Void) {
-        TaskToken.$current.withValue(TaskToken(onRelease: onEnd)) {
+        let isCalling = Mutex(true)
+        let onRelease: @Sendable () -> Void = {
+            if isCalling.withLock({ $0 }) { return onEnd() }
+            Task.detached {
+                try? await Task.sleep(for: Self.actorReleaseTime)
+                onEnd()
+            }
+        }
+        TaskToken.$current.withValue(TaskToken(onRelease: onRelease)) {
             Waits.$observer.withValue(activity) { scope.shutDown() }
         }
+        isCalling.withLock { $0 = false }
     }
 
     /// Cancels the activities of a process, or with nil those of the test. Time no longer stands still for them.
