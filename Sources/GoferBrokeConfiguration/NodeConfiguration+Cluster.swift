@@ -34,7 +34,7 @@ extension NodeConfiguration {
                 key: "NetworkType",
                 expected: "UNDEFINED or the cluster's network type \(clusterType.rawValue)",
                 found: networkType.rawValue,
-                hint: "set ClusterNetworkType to DYNAMIC to mix network types"
+                hint: "to mix network types, set Cluster.ClusterNetworkType to DYNAMIC in the cluster configuration file"
             )
         }
         switch effectiveNetworkType(in: cluster) {
@@ -52,7 +52,8 @@ extension NodeConfiguration {
                 key: key,
                 expected: "a loopback address such as 127.0.0.1 because the network type is LOCAL",
                 found: host.quotedForError,
-                hint: "for several machines, set ClusterNetworkType (--cluster-network) to PRIVATE, PUBLIC or DYNAMIC"
+                hint: "for several machines, set --cluster-network, or Cluster.ClusterNetworkType in the cluster configuration file, "
+                    + "to PRIVATE, PUBLIC or DYNAMIC"
             )
         }
     }
