@@ -196,6 +196,44 @@ struct DoctorTests {
         #expect(patient.details == [detail])
     }
 
+    @Test func aMemberThatCannotDialOutIsNamedAlone() throws {
+        var patient = try Patient()
+        patient.survey.reports[1].check?.dials = ["a", "c"].map { .init(peer: $0, outcome: "unreachable") }
+        #expect(patient.brief == ["warning one_way_link a,b,c"])
+        #expect(patient.text.hasPrefix("WARNING one_way_link: b\n"))
+        #expect(patient.text.contains("allow outgoing TCP connections from b"))
+    }
+
+    @Test func aMemberWithoutDescriptorsIsNoFirewall() throws {
+        var patient = try Patient()
+        patient.survey.reports[1].check?.dials = ["a", "c"].map { .init(peer: $0, outcome: "unreachable") }
+        for index in [0, 2] { patient.survey.reports[index].check?.dials = [.init(peer: "b", outcome: "unreachable")] }
+        #expect(patient.text.hasPrefix("CRITICAL no_connection: b\n") && patient.text.contains("firewalls"))
+        patient.survey.reports[1].info.problems = [problem("limit_reached", "warning")]
+        #expect(patient.text.contains("first repair limit_reached on b") && !patient.text.contains("firewalls"))
+    }
+
+    @Test func theMemberAtTheEndOfAllStalledLinksIsNamed() throws {
+        var patient = try Patient()
+        var stalls = problem("link_stalls", "warning")
+        stalls.member = "c"
+        patient.survey.reports[0].info.problems = [stalls]
+        #expect(patient.findings.map(\.blamed) == [["a"]], "either end of one link can be the cause")
+        patient.survey.reports[1].info.problems = [stalls]
+        #expect(patient.findings.map(\.blamed) == [["c"]])
+        stalls.member = "b"
+        patient.survey.reports[0].info.problems?.append(stalls)
+        #expect(patient.findings.map(\.culprit) == [nil])
+    }
+
+    @Test func writesFromTheFutureAreBlamedOnTheWrongClock() throws {
+        var patient = try Patient()
+        for index in [0, 1] { patient.survey.reports[index].info.problems = [problem("shared_clock_skew", "warning")] }
+        #expect(patient.findings.map(\.blamed) == [["a", "b"]])
+        patient.survey.reports[2].clockSkew = 7_200_000
+        #expect(patient.findings.map(\.blamed) == [["c"], ["c"]])
+    }
+
     @Test func aMemberBehindNATIsNoFinding() throws {
         var patient = try Patient()
         patient.members.members[2].reachability = "nat"

@@ -46,6 +46,8 @@ def expect_agreement(page, node, is_expected, fields=ALL_FIELDS, ignored_codes=(
         findings = [finding for finding in answer.json["findings"] if finding["code"] not in ignored_codes]
         for finding in findings:
             finding["advice"] = "What to do: " + finding["advice"].replace("`", "")
+            if "culprit" in finding:
+                finding["nodes"] = [finding["culprit"]]
         verdict, shown = page.run(READ_PAGE)
         seen["findings"] = findings
         seen["command"] = (verdict_of(findings), selected(findings))

@@ -135,6 +135,9 @@ static bool write_problem(void *user, const gb_problem *problem)
     gb_json_put_parts(w, "summary", summary, problem->detail.len == 0 ? 1 : 4);
     gb_json_put_slice(w, "advice", problem->advice);
     gb_json_put_time(w, "since", problem->since_ms);
+    if (problem->member.len > 0) {
+        gb_json_put_slice(w, "member", problem->member);
+    }
     gb_json_close(w, '}');
     return true;
 }

@@ -24,6 +24,7 @@ typedef struct gb_problem {
     gb_slice advice;   /* what to do */
     int64_t since_ms;  /* when the condition began, in milliseconds since 1970 */
     uint32_t severity; /* GB_SEVERITY_… */
+    gb_slice member;   /* of a problem between this node and one member: its name; else empty */
 } gb_problem;
 
 /* Calls `visit` on the caller's thread for each current problem, oldest first, until it returns

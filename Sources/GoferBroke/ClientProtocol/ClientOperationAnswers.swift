@@ -72,6 +72,8 @@ package struct ProblemAnswer: Codable, Sendable, Hashable {
     package var advice: String
     /// When it began, in RFC 3339.
     package var since: String
+    /// In the report of a survey: the other end, if the problem lies between the node and one member.
+    package var member: String?
 }
 
 /// A `log` element of `monitor`.

@@ -82,9 +82,34 @@ package struct Diagnosis {
                 }
                 finding.summary = isShared ? String(message.dropLast()) : "reported by \(SurveyText.count(finding.nodes.count, "node"))"
             }
+            finding.culprit = self.culprit(of: group)
+            finding.advice = self.adviceOnCulprit(of: finding) ?? finding.advice
             let isAboutMember = Self.aboutMembers.contains { $0.code == finding.code }
             return isAboutMember ? finding.filling("NAME", from: finding.nodes) : finding
         }
+    }
+
+    private func culprit(of cases: [Finding]) -> String? {
+        if cases.first?.code == "shared_clock_skew" {
+            let skewed = self.skews().flatMap(\.nodes)
+            return skewed.count == 1 ? skewed.first : nil
+        }
+        let pairs = Set(cases.flatMap(\.pairs))
+        guard pairs.count > 1, let first = pairs.first else { return nil }
+        return pairs.reduce(first) { $0.intersection($1) }.first
+    }
+
+    /// The usual advice for failed dials leads to the firewall of the dialled host.
+    private func adviceOnCulprit(of finding: Finding) -> String? {
+        guard let name = finding.culprit, let report = self.reports[name],
+            [Finding.oneWayLink, .dialFailed, .noConnection].contains(where: { $0.code == finding.code })
+        else { return nil }
+        if (report.info.problems ?? []).contains(where: { $0.code == "limit_reached" }) {
+            return "first repair limit_reached on \(name), because a node without file descriptors has no new connections"
+        }
+        let dialsFail = (report.check?.dials ?? []).count { self.canDial(from: report, to: $0.peer) == false } > 1
+        guard dialsFail, finding.code != Finding.noConnection.code else { return nil }
+        return "allow outgoing TCP connections from \(name) to the addresses shown"
     }
 
     /// Facts that may be intended, so that the cluster still counts as healthy.
@@ -109,7 +134,7 @@ package struct Diagnosis {
                 if problem.code == "advertised_address_unreachable", self.tls.refusesDials(to: report.node) { continue }
                 let severity: Finding.Severity = problem.severity == "error" ? .critical : .warning
                 let finding = Finding(code: problem.code, severity: severity, summary: problem.summary, advice: problem.advice)
-                found.append(finding.about([report.node]))
+                found.append(finding.about([report.node]).between(report.node, and: problem.member.map { [$0] } ?? []))
             }
         }
         return found
@@ -219,11 +244,12 @@ package struct Diagnosis {
             }
             let place = "\(target) at \(self.address(of: target))"
             for (kind, sources) in [(Finding.oneWayLink, oneWay), (Finding.dialFailed, untested)] where !sources.isEmpty {
-                found.append(kind.about(sources + [target], "\(SurveyText.names(sources)) cannot dial \(place)"))
+                let finding = kind.about(sources + [target], "\(SurveyText.names(sources)) cannot dial \(place)")
+                found.append(finding.between(target, and: sources))
             }
             guard !neither.isEmpty else { continue }
             let others = SurveyText.names(neither.map { "\($0) at \(self.address(of: $0))" }, limit: 4)
-            found.append(Finding.noConnection.about(neither + [target], "between \(place) and \(others)"))
+            found.append(Finding.noConnection.about(neither + [target], "between \(place) and \(others)").between(target, and: neither))
         }
         return found
     }

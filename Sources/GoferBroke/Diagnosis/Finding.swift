@@ -18,12 +18,32 @@ package struct Finding: Encodable, Equatable, Sendable {
     package var nodes: [String] = []
     /// The single cases, if the summary does not say everything.
     package var details: [String] = []
+    /// Of a fault between several pairs of members: the one member that is in all of them. The other `nodes` only suffer from it.
+    package var culprit: String?
+    /// The pairs of members between which the fault lies. Empty for other faults.
+    var pairs: Set<Set<String>> = []
+
+    private enum CodingKeys: String, CodingKey {
+        case code, severity, summary, advice, nodes, details, culprit
+    }
+
+    /// The members to look at.
+    package var blamed: [String] {
+        self.culprit.map { [$0] } ?? self.nodes
+    }
 
     /// A case of this finding.
     func about(_ nodes: [String], _ detail: String? = nil) -> Finding {
         var finding = self
         finding.nodes = nodes
         finding.details = detail.map { [$0] } ?? []
+        return finding
+    }
+
+    /// A case that lies between one member and each of some others.
+    func between(_ member: String, and others: [String]) -> Finding {
+        var finding = self
+        finding.pairs = Set(others.map { [member, $0] })
         return finding
     }
 

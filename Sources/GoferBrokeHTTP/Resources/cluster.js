@@ -204,6 +204,7 @@ export function applyDiagnosis(diagnosis, error = null) {
   cluster.diagnosisError = error;
   cluster.findingsByMember = new Map();
   for (const finding of diagnosis?.findings ?? []) {
+    if (finding.culprit) finding.nodes = [finding.culprit];
     for (const name of finding.nodes) cluster.findingsByMember.set(name, [...findingsOf(name), finding]);
   }
   cluster.revision++;

@@ -77,7 +77,7 @@ extension DoctorResult {
         var text = ""
         for finding in self.findings + (self.notes ?? []) {
             text += terminal.styled(finding.severity.rawValue.uppercased(), finding.severity == .critical ? .bad : .doubtful)
-            text += " \(finding.code): \(SurveyText.names(finding.nodes))".shown() + "\n"
+            text += " \(finding.code): \(SurveyText.names(finding.blamed))".shown() + "\n"
             var lines = [finding.summary] + finding.details.prefix(Self.detailCountMax).map { "- \($0)" }
             let hidden = finding.details.count - Self.detailCountMax
             if hidden > 0 { lines.append("- and \(hidden) more; --json shows all") }

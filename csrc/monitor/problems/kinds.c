@@ -462,6 +462,7 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "check the MTU on the path to that member: allow ICMP, clamp the TCP MSS, or "
                       "lower the interface's MTU",
             .quiet_us = SECONDS(120),
+            .is_about_link = true,
         },
     [GB_PROBLEM_PROTOCOL_ERRORS] =
         {
@@ -471,6 +472,7 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "check that member's version or implementation, and any proxy on the path; "
                       "between two releases of GoferBroke this is a bug, so please report it",
             .quiet_us = SECONDS(120),
+            .is_about_link = true,
         },
     [GB_PROBLEM_OWN_FRAME_REFUSED] =
         {
@@ -480,6 +482,7 @@ static const gb_problem_kind kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "check that member's version or implementation, and any proxy on the path; "
                       "between two releases of GoferBroke this is a bug, so please report it",
             .quiet_us = SECONDS(120),
+            .is_about_link = true,
         },
     [GB_PROBLEM_REPEATED_PAUSES] =
         {

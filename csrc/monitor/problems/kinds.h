@@ -77,6 +77,8 @@ typedef struct gb_problem_kind {
     gb_time_us delay_us;
     /* The condition ends when it has not been observed for this long. 0: when it is resolved. */
     gb_time_us quiet_us;
+    /* The subject is the name of a member, and either end can be the cause. */
+    bool is_about_link;
 } gb_problem_kind;
 
 const gb_problem_kind *gb_problem_kind_of(gb_problem_id id);

@@ -33,7 +33,8 @@ static gb_slice bounded(const char *text)
 
 static size_t texts_size(const gb_problem *problem)
 {
-    return problem->code.len + problem->message.len + problem->detail.len + problem->advice.len;
+    return problem->code.len + problem->message.len + problem->detail.len + problem->advice.len +
+           problem->member.len;
 }
 
 static void move_text(gb_slice *text, uint8_t **at)
@@ -50,6 +51,7 @@ static void move_texts(gb_problem *problem, uint8_t **at)
     move_text(&problem->code, at);
     move_text(&problem->message, at);
     move_text(&problem->advice, at);
+    move_text(&problem->member, at);
     uint8_t *detail = *at;
     move_text(&problem->detail, at);
     /* A detail can quote a path, which need not be UTF-8. */
@@ -68,6 +70,7 @@ static bool set_texts(const gb_problem_list *list, gb_condition *condition,
     problem.message = bounded(kind->message);
     problem.advice = bounded(kind->advice);
     problem.detail = bounded(detail);
+    problem.member = kind->is_about_link ? subject : gb_slice_make(NULL, 0);
     if (condition->texts != NULL && gb_slice_equal(problem.detail, condition->problem.detail) &&
         gb_slice_equal(problem.message, condition->problem.message) &&
         gb_slice_equal(problem.advice, condition->problem.advice)) {

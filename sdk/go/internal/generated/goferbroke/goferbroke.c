@@ -3928,6 +3928,8 @@ typedef struct gb_problem_kind {
     gb_time_us delay_us;
 
     gb_time_us quiet_us;
+
+    bool is_about_link;
 } gb_problem_kind;
 
 const gb_problem_kind *gb_problem_kind_of(gb_problem_id id);
@@ -68070,6 +68072,7 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "check the MTU on the path to that member: allow ICMP, clamp the TCP MSS, or "
                       "lower the interface's MTU",
             .quiet_us = SECONDS(120),
+            .is_about_link = true,
         },
     [GB_PROBLEM_PROTOCOL_ERRORS] =
         {
@@ -68079,6 +68082,7 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "check that member's version or implementation, and any proxy on the path; "
                       "between two releases of GoferBroke this is a bug, so please report it",
             .quiet_us = SECONDS(120),
+            .is_about_link = true,
         },
     [GB_PROBLEM_OWN_FRAME_REFUSED] =
         {
@@ -68088,6 +68092,7 @@ static const gb_problem_kind kinds__kinds[GB_PROBLEM_KIND_COUNT] = {
             .advice = "check that member's version or implementation, and any proxy on the path; "
                       "between two releases of GoferBroke this is a bug, so please report it",
             .quiet_us = SECONDS(120),
+            .is_about_link = true,
         },
     [GB_PROBLEM_REPEATED_PAUSES] =
         {
@@ -68177,7 +68182,8 @@ static gb_slice bounded__list(const char *text)
 
 static size_t texts_size__list(const gb_problem *problem)
 {
-    return problem->code.len + problem->message.len + problem->detail.len + problem->advice.len;
+    return problem->code.len + problem->message.len + problem->detail.len + problem->advice.len +
+           problem->member.len;
 }
 
 static void move_text__list(gb_slice *text, uint8_t **at)
@@ -68194,6 +68200,7 @@ static void move_texts__list(gb_problem *problem, uint8_t **at)
     move_text__list(&problem->code, at);
     move_text__list(&problem->message, at);
     move_text__list(&problem->advice, at);
+    move_text__list(&problem->member, at);
     uint8_t *detail = *at;
     move_text__list(&problem->detail, at);
 
@@ -68212,6 +68219,7 @@ static bool set_texts__list(const gb_problem_list *list, gb_condition__list *con
     problem.message = bounded__list(kind->message);
     problem.advice = bounded__list(kind->advice);
     problem.detail = bounded__list(detail);
+    problem.member = kind->is_about_link ? subject : gb_slice_make(NULL, 0);
     if (condition->texts != NULL && gb_slice_equal(problem.detail, condition->problem.detail) &&
         gb_slice_equal(problem.message, condition->problem.message) &&
         gb_slice_equal(problem.advice, condition->problem.advice)) {
@@ -79343,6 +79351,9 @@ static bool write_problem__report(void *user, const gb_problem *problem)
     gb_json_put_parts(w, "summary", summary, problem->detail.len == 0 ? 1 : 4);
     gb_json_put_slice(w, "advice", problem->advice);
     gb_json_put_time(w, "since", problem->since_ms);
+    if (problem->member.len > 0) {
+        gb_json_put_slice(w, "member", problem->member);
+    }
     gb_json_close(w, '}');
     return true;
 }

@@ -3344,6 +3344,7 @@ typedef struct gb_problem {
     gb_slice advice;
     int64_t since_ms;
     uint32_t severity;
+    gb_slice member;
 } gb_problem;
 
 
