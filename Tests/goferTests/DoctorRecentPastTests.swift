@@ -12,6 +12,7 @@ extension Patient {
         try self.init(names)
         for (index, name) in names.enumerated() {
             self.survey.reports[index].episodes = []
+            self.survey.reports[index].info.uptimeMilliseconds = 3_600_000
             self.survey.reports[index].links = names.filter { $0 != name }.map { .init(peer: $0, kind: "direct", phi: 0) }
             self.members.members[index].address = "10.0.0.\(index + 1):8081"
         }
@@ -33,7 +34,7 @@ extension Patient {
     fileprivate mutating func refuseLast(status: String = "left", port: UInt16?, count: UInt32 = 3) {
         self.members.members[3].status = status
         self.survey.reports.removeLast()
-        self.survey.reports[0].refusals = [.init(host: "10.0.0.4", port: port, count: count, message: "no key")]
+        self.survey.reports[0].refusals = [.init(host: "10.0.0.4", port: port, seed: port != nil, count: count, message: "no key")]
     }
 }
 
@@ -81,6 +82,23 @@ extension Patient {
         #expect(patient.brief == ["warning member_flapping a"])
     }
 
+    @Test func aNodeThatIsCutOffCallsNoOtherMemberFlapping() throws {
+        var patient = try Patient(linked: ["a", "b", "c"])
+        for name in ["b", "c"] {
+            patient.see(name, .absence, from: [0])
+            patient.fail(name, "timed_out")
+        }
+        #expect(patient.findings.map(\.code) == ["member_unresponsive"])
+    }
+
+    @Test func aMemberThatHasJustStartedDoesNotHideACrashLoop() throws {
+        var patient = try Patient(linked: ["a", "b", "c"])
+        patient.see("c", .crash, from: [0])
+        #expect(patient.brief == [])
+        patient.survey.reports[1].info.uptimeMilliseconds = 10_000
+        #expect(patient.brief == ["warning member_crashing c"])
+    }
+
     @Test func membersOfOlderReleasesAreNoWitnesses() throws {
         var patient = try Patient(linked: ["a", "b", "c", "d"])
         patient.survey.reports[1].episodes = nil
@@ -110,7 +128,9 @@ extension Patient {
         #expect(patient.findings.map(\.code) == ["dial_failed", "members_differ", "one_way_link", "state_behind"])
         let paused = ProblemAnswer(code: "repeated_pauses", severity: "warning", summary: "", advice: "", since: "")
         patient.survey.reports[2].info.problems = [paused]
-        #expect(patient.brief == ["warning repeated_pauses c"])
+        #expect(patient.findings.map(\.code) == ["dial_failed", "one_way_link", "repeated_pauses"])
+        #expect(patient.findings.map(\.blamed) == [["c"], ["c"], ["c"]])
+        #expect(patient.findings.prefix(2).allSatisfy { $0.advice.hasPrefix("first repair the other findings of c") })
     }
 
     @Test(
@@ -122,6 +142,15 @@ extension Patient {
             #expect(patient.brief == [finding])
             #expect(patient.details.first?.hasSuffix("\(cause): no key") == true)
         }
+    }
+
+    @Test func anotherClusterAtADepartedMembersAddressIsNoFinding() throws {
+        var patient = try Patient(linked: ["a", "b", "c", "d"])
+        patient.refuseLast(port: 8_081)
+        patient.survey.reports[0].refusals?[0].seed = nil
+        #expect(patient.brief == [])
+        patient.survey.reports[1].refusals = [.init(host: "10.0.0.4", port: nil, count: 3, message: "no key")]
+        #expect(patient.details == ["d at 10.0.0.4:8081: a dial from a failed: no key"])
     }
 
     @Test(

@@ -37,7 +37,9 @@ void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal)
         return; /* a test dial of a survey, whose answer reports it */
     }
     gb_time_us now = gb_now();
-    gb_refused_note(&node->inspection.refused, refusal, now);
+    bool is_seed = refusal->is_dialled && node->state == GB_NODE_RUNNING &&
+                   gb_engine_dials_seed(node->engine, refusal->link);
+    gb_refused_note(&node->inspection.refused, refusal, is_seed, now);
     gb_time_us paid_until = state->reports_paid_until > now ? state->reports_paid_until : now;
     if (paid_until + REFUSAL_INTERVAL_US > now + REFUSAL_BURST * REFUSAL_INTERVAL_US) {
         state->unreported++;

@@ -95,8 +95,9 @@ package struct Diagnosis {
             return skewed.count == 1 ? skewed.first : nil
         }
         let pairs = Set(cases.flatMap(\.pairs))
-        guard pairs.count > 1, let first = pairs.first else { return nil }
-        return pairs.reduce(first) { $0.intersection($1) }.first
+        let common = pairs.reduce(pairs.first ?? []) { $0.intersection($1) }
+        let candidates = common.count > 1 ? common.intersection(self.stability.unsteadyMembers) : common
+        return candidates.count == 1 ? candidates.first : nil
     }
 
     /// The usual advice for failed dials leads to the firewall of the dialled host.
@@ -106,6 +107,9 @@ package struct Diagnosis {
         else { return nil }
         if (report.info.problems ?? []).contains(where: { $0.code == "limit_reached" }) {
             return "first repair limit_reached on \(name), because a node without file descriptors has no new connections"
+        }
+        if self.stability.unsteadyMembers.contains(name) {
+            return "first repair the other findings of \(name), which can make dials fail; if this one stays, \(finding.advice)"
         }
         let dialsFail = (report.check?.dials ?? []).count { self.canDial(from: report, to: $0.peer) == false } > 1
         guard dialsFail, finding.code != Finding.noConnection.code else { return nil }
@@ -254,13 +258,11 @@ package struct Diagnosis {
         return found
     }
 
-    /// Nil if it was not tried, or if a failure is expected: the target is behind NAT, has restarted or is gone, TLS is the cause,
-    /// or one end is known to be unsteady.
+    /// Nil if it was not tried, or if a failure is expected: the target is behind NAT, has restarted or is gone, or TLS is the cause.
     private func canDial(from source: NodeReport, to target: String) -> Bool? {
         guard let dial = source.check?.dials.first(where: { $0.peer == target }), dial.outcome != "restarted" else { return nil }
         if dial.outcome == "answered" { return true }
         if self.tls.explainsFailure(between: source.node, and: target) { return nil }
-        if !self.stability.unsteadyMembers.isDisjoint(with: [source.node, target]) { return nil }
         return self.isLive(target) && self.members[target]?.reachability != "nat" ? false : nil
     }
 

@@ -232,8 +232,8 @@ package struct Finding: Encodable, Equatable, Sendable {
         code: "tls_member_refused",
         severity: .warning,
         summary: "a member has left, and TLS now refuses a process at its address: it has probably restarted with wrong credentials",
-        advice: "give it the cluster's key, or a certificate from the cluster's CA, and it returns by itself; "
-            + "if it is meant to stay out, stop it and run `gofer forget NAME`"
+        advice: "if that process is this member, correct its key or certificate, and it returns by itself; "
+            + "otherwise remove the address from the seeds, and run `gofer forget NAME`"
     )
     static let sharedNotStored = Finding(
         code: "shared_not_stored",

@@ -26,9 +26,11 @@ struct RefusalDiagnosis {
             let successors = neighbours.filter { Self.isLive($0.member) || $0.member.generation > member.generation }
             guard !successors.contains(where: { $0.address.port == address.port }) else { continue }
             let candidates = byHost[address.host, default: []]
-            if let dialled = candidates.first(where: { $0.refusal.port == address.port }) {
+            let accepted = candidates.first { $0.refusal.port == nil }
+            // Another cluster may have got the address. A member with wrong credentials dials its seeds, unless it is the seed.
+            if let dialled = candidates.first(where: { $0.refusal.port == address.port && ($0.refusal.seed == true || accepted != nil) }) {
                 self.causes[member.name] = "a dial from \(dialled.node) failed: \(dialled.refusal.message)"
-            } else if successors.isEmpty, let accepted = candidates.first(where: { $0.refusal.port == nil }) {
+            } else if successors.isEmpty, let accepted {
                 // An accepted connection shows only its host, so it may come from any member there.
                 self.causes[member.name] = "\(accepted.node) refuses connections from its host: \(accepted.refusal.message)"
             }

@@ -17,17 +17,19 @@ struct StabilityDiagnosis {
         self.unsteadyMembers = Set(self.findings.flatMap(\.nodes) + paused.map(\.node))
     }
 
-    /// Episodes count if most of the other members that keep a history have seen them.
+    /// Episodes count if most of the other members that can remember them have seen them.
     private static func repeatedEpisodes(in reports: [NodeReport], among present: Set<String>) -> [Finding] {
-        let witnesses = Set(reports.filter { $0.episodes != nil }.map(\.node))
+        let witnesses = reports.filter { $0.episodes != nil }
         let claims = reports.flatMap { $0.episodes ?? [] }.filter { $0.count >= self.episodeCountMin && present.contains($0.member) }
         var found: [Finding] = []
         for (kind, finding) in [(MemberEpisodes.Kind.crash, Finding.memberCrashing), (.absence, .memberFlapping)] {
             let byMember = Dictionary(grouping: claims.filter { $0.kind == kind }, by: \.member)
             for (member, seen) in byMember.sorted(by: { $0.key < $1.key }) {
-                let witnessCount = witnesses.count - (witnesses.contains(member) ? 1 : 0)
-                guard 2 * seen.count > witnessCount else { continue }
                 let median = seen.sorted { $0.count < $1.count }[(seen.count - 1) / 2]
+                let witnessCount = witnesses.count { $0.node != member && $0.info.uptimeMilliseconds >= median.spanMilliseconds }
+                // A node whose own link is down gets no report but its own, in which all others come and go.
+                let countMin = kind == .absence && present.count > 2 ? 2 : 1
+                guard seen.count >= countMin, 2 * seen.count > witnessCount else { continue }
                 found.append(finding.about([member], "\(member) \(median.phrase)"))
             }
         }

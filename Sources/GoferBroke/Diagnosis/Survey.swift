@@ -26,6 +26,19 @@ package struct Survey {
         }
     }
 
+    /// The members that are alive, and have neither reported nor failed to.
+    package func unasked(among members: [MemberAnswer]) -> Set<String> {
+        let asked = self.reports.map(\.node) + (self.failures + self.unsupported).map(\.node)
+        return Set(members.filter { $0.status == "alive" }.map(\.name)).subtracting(asked)
+    }
+
+    /// Takes the answers of these members from a later survey.
+    package mutating func add(_ members: Set<String>, from later: Survey) {
+        self.reports += later.reports.filter { members.contains($0.node) }
+        for failure in later.failures + later.unsupported where members.contains(failure.node) { self.add(failure) }
+        self.sort()
+    }
+
     /// Orders the answers by the members' names.
     package mutating func sort() {
         self.reports.sort { $0.node < $1.node }

@@ -38,7 +38,9 @@ extension Explanation {
     }
 
     private var recentPast: String? {
-        self.episodes.isEmpty ? nil : "It \(self.episodes.map(\.phrase).joined(separator: ", and "))."
+        guard !self.episodes.isEmpty else { return nil }
+        let doubt = self.episodes.contains { $0.kind == .absence } ? " The cause of a silence can also be this node's own link." : ""
+        return "It \(self.episodes.map(\.phrase).joined(separator: ", and ")).\(doubt)"
     }
 
     /// Puts the recent past before a last line, so that the summary keeps its three lines.

@@ -28,14 +28,21 @@ final class DoctorRoute: Sendable {
         }
     }
 
-    private func diagnosis(for request: HTTPRequest) async throws(ClientFailure) -> Diagnosis {
+    private func takeSurvey(for request: HTTPRequest) async throws(ClientFailure) -> Survey {
         var survey = Survey()
         for item in try await self.items(of: try self.survey(inQueryOf: request), access: request.access) {
             if let report = item.body as? NodeReport { survey.reports.append(report) }
             if let failure = item.body as? NoReplyAnswer { survey.add(failure) }
         }
         survey.sort()
+        return survey
+    }
+
+    private func diagnosis(for request: HTTPRequest) async throws(ClientFailure) -> Diagnosis {
+        var survey = try await self.takeSurvey(for: request)
         let members = self.node.clientMembers()
+        let latecomers = survey.unasked(among: members.members)
+        if !latecomers.isEmpty { survey.add(latecomers, from: try await self.takeSurvey(for: request)) }
         var versions: [String: String] = [:]
         for member in members.members { versions[member.name] = self.node.fact("version", of: member.name) }
         let listed = try await self.items(of: Requests.Services(name: nil), access: request.access)
@@ -59,12 +66,14 @@ final class DoctorRoute: Sendable {
     private func survey(inQueryOf request: HTTPRequest) throws(ClientFailure) -> Requests.Survey {
         var message = Requests.Survey(check: nil)
         // The node reads a few kilobytes from each member.
-        message.timeoutMilliseconds = max(4_000, 2 * UInt64(clamping: self.node.statistics.membersAlive))
+        let usual = max(4_000, 2 * UInt64(clamping: self.node.statistics.membersAlive))
+        message.timeoutMilliseconds = usual
         for (name, value) in try VerbFields.parameters(in: request.query) {
             guard name == "timeout_ms", let timeout = UInt64(String(decoding: value, as: UTF8.self)) else {
                 throw ClientFailure(.badRequest, "\(request.path) takes only the query parameter \"timeout_ms\", which is a number")
             }
-            message.timeoutMilliseconds = timeout
+            // A diagnosis keeps its place even if its client has gone.
+            message.timeoutMilliseconds = min(timeout, 3 * usual)
         }
         return message
     }

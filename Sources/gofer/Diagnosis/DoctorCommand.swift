@@ -63,9 +63,7 @@ struct DoctorCommand: ParsableCommand {
         guard !latecomers.isEmpty else { return checked }
         let later = try Survey.take(Requests.Survey(check: nil), command: "doctor", client: self.client).survey
         var survey = checked
-        survey.reports += later.reports.filter { latecomers.contains($0.node) }
-        for failure in later.failures + later.unsupported where latecomers.contains(failure.node) { survey.add(failure) }
-        survey.sort()
+        survey.add(latecomers, from: later)
         return survey
     }
 }

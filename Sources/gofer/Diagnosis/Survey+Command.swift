@@ -5,12 +5,6 @@ internal import GoferBroke
 internal import GoferBrokeAgent
 
 extension Survey {
-    /// The members that are alive, and have neither reported nor failed to.
-    func unasked(among members: [MemberAnswer]) -> Set<String> {
-        let asked = self.reports.map(\.node) + (self.failures + self.unsupported).map(\.node)
-        return Set(members.filter { $0.status == "alive" }.map(\.name)).subtracting(asked)
-    }
-
     /// Connects and reads the whole stream. `command` is named in the error if the node is too old.
     static func take(
         _ request: some TimedRequest,

@@ -36,7 +36,7 @@ static gb_refused_address *refused_entry(gb_refused *refused, const char *host, 
     return quietest;
 }
 
-void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, gb_time_us now)
+void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, bool is_seed, gb_time_us now)
 {
     if (refusal->is_client || refusal->text == NULL || refusal->host[0] == '\0' ||
         !is_about_credentials(refusal->reason)) {
@@ -45,6 +45,7 @@ void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, gb_time_us 
     uint16_t port = refusal->is_dialled ? refusal->port : 0;
     gb_refused_address *address = refused_entry(refused, refusal->host, port, now);
     address->count += address->count < UINT32_MAX ? 1 : 0;
+    address->is_seed = address->is_seed || is_seed;
     address->last_at = now;
     (void)snprintf(address->text, sizeof address->text, "%s", refusal->text);
 }
@@ -61,6 +62,9 @@ void gb_refused_write(const gb_refused *refused, gb_json_writer *w, gb_time_us n
         gb_json_put_text(w, "host", address->host);
         if (address->port != 0) {
             gb_json_put_uint(w, "port", address->port);
+        }
+        if (address->is_seed) {
+            gb_json_put_bool(w, "seed", true);
         }
         gb_json_put_uint(w, "count", address->count);
         gb_json_put_text(w, "message", address->text);

@@ -13,6 +13,7 @@
 typedef struct gb_refused_address {
     uint32_t count; /* 0: the entry is free */
     uint16_t port;  /* 0: the connections were accepted */
+    bool is_seed;   /* it was dialled as one */
     gb_time_us last_at;
     char host[64];
     char text[192];
@@ -24,7 +25,7 @@ typedef struct gb_refused {
 } gb_refused;
 
 /* Keeps only refusals that show a node with other credentials, and not clients or port scans. */
-void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, gb_time_us now);
+void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, bool is_seed, gb_time_us now);
 /* Writes the field "refusals" of a report. */
 void gb_refused_write(const gb_refused *refused, gb_json_writer *w, gb_time_us now);
 

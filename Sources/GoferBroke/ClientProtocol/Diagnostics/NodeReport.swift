@@ -33,6 +33,8 @@ package struct NodeReport: Codable, Sendable, Hashable {
         package var host: String
         /// Nil for connections that the member accepted.
         package var port: UInt16?
+        /// True if the member dialled it as a seed.
+        package var seed: Bool?
         package var count: UInt32
         /// Of the last one.
         package var message: String

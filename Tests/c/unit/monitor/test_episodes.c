@@ -132,7 +132,7 @@ GB_TEST(episodes, refusals_of_nodes_are_kept_for_a_minute)
         {.reason = GB_REFUSAL_KEY, .host = "::3", .text = "a client", .is_client = true},
     };
     for (size_t i = 0; i < sizeof refusals / sizeof refusals[0]; i++) {
-        gb_refused_note(&refused, &refusals[i], SECOND);
+        gb_refused_note(&refused, &refusals[i], false, SECOND);
     }
     gb_json_writer w = {.allocator = t->allocator};
     gb_refused_write(&refused, &w, 60 * SECOND);

@@ -2654,6 +2654,7 @@ void gb_conn_on_handle_closed(uv_handle_t *handle);
 typedef struct gb_refused_address {
     uint32_t count;
     uint16_t port;
+    bool is_seed;
     gb_time_us last_at;
     char host[64];
     char text[192];
@@ -2665,7 +2666,7 @@ typedef struct gb_refused {
 } gb_refused;
 
 
-void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, gb_time_us now);
+void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, bool is_seed, gb_time_us now);
 
 void gb_refused_write(const gb_refused *refused, gb_json_writer *w, gb_time_us now);
 
@@ -66524,7 +66525,7 @@ static gb_refused_address *refused_entry__refused(gb_refused *refused, const cha
     return quietest;
 }
 
-void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, gb_time_us now)
+void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, bool is_seed, gb_time_us now)
 {
     if (refusal->is_client || refusal->text == NULL || refusal->host[0] == '\0' ||
         !is_about_credentials__refused(refusal->reason)) {
@@ -66533,6 +66534,7 @@ void gb_refused_note(gb_refused *refused, const gb_refusal *refusal, gb_time_us 
     uint16_t port = refusal->is_dialled ? refusal->port : 0;
     gb_refused_address *address = refused_entry__refused(refused, refusal->host, port, now);
     address->count += address->count < UINT32_MAX ? 1 : 0;
+    address->is_seed = address->is_seed || is_seed;
     address->last_at = now;
     (void)snprintf(address->text, sizeof address->text, "%s", refusal->text);
 }
@@ -66549,6 +66551,9 @@ void gb_refused_write(const gb_refused *refused, gb_json_writer *w, gb_time_us n
         gb_json_put_text(w, "host", address->host);
         if (address->port != 0) {
             gb_json_put_uint(w, "port", address->port);
+        }
+        if (address->is_seed) {
+            gb_json_put_bool(w, "seed", true);
         }
         gb_json_put_uint(w, "count", address->count);
         gb_json_put_text(w, "message", address->text);
@@ -79757,7 +79762,9 @@ void gb_node_report_refusal(gb_node *node, const gb_refusal *refusal)
         return;
     }
     gb_time_us now = gb_now();
-    gb_refused_note(&node->inspection.refused, refusal, now);
+    bool is_seed = refusal->is_dialled && node->state == GB_NODE_RUNNING &&
+                   gb_engine_dials_seed(node->engine, refusal->link);
+    gb_refused_note(&node->inspection.refused, refusal, is_seed, now);
     gb_time_us paid_until = state->reports_paid_until > now ? state->reports_paid_until : now;
     if (paid_until + REFUSAL_INTERVAL_US > now + REFUSAL_BURST * REFUSAL_INTERVAL_US) {
         state->unreported++;
