@@ -240,6 +240,10 @@ class InventoryTests(DataCase):
         enlarge_services(node)
         for words in (("services", "drain", "cart"), ("tags", "set", "a=b"), ("config", "set", "Cluster.PhiThreshold", "9"), ("reload",)):
             self.assert_exit(node.ask(*words), 0)
+        visitor = self.place.join("c", node, cluster=UNNAMED)
+        self.assert_exit(visitor.ask("wait", "--synced"), 0)
+        self.assertEqual(interrupt(visitor), 0)
+        wait_until(lambda: must(node, "info")["members"]["left"] == 1, "the node knows of the leave")
         self.assertEqual(interrupt(node, signal.SIGUSR2), 0)
 
         # The next start drops a shared value whose deletion was purged, and a journal that has lost its `services`.
