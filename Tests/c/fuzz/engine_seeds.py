@@ -28,7 +28,7 @@ STORIES = {
 OPTIONS = (0, 1, 2 | 32, 4 | 8 | 32, 16)
 DELTAS = 9
 SYNCED = 35
-FRAME_TYPE_COUNT = 36
+FRAME_TYPE_COUNT = 37
 
 # Commands of fuzz_engine.c.
 HELLO, LISTS, SMALL, CONNECTED, ACCEPT, OFFERS, ANY_FRAME, SEEN, INVENTORY = (64 + number for number in (0, 8, 11, 15, 17, 26, 29, 30, 31))

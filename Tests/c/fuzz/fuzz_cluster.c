@@ -9,8 +9,8 @@
 #include <goferbroke/cluster_config.h>
 #include <goferbroke/messaging.h>
 
+#include "codec/forget.h"
 #include "codec/inventory.h"
-#include "codec/synced.h"
 #include "codec/offers.h"
 #include "engine/core/link.h"
 #include "engine/core/peer.h"
@@ -24,7 +24,7 @@
 
 #define NODE_COUNT 4u
 #define STEP_COUNT_MAX 64u
-#define FRAME_TYPE_COUNT (GB_FRAME_SYNCED + 1u)
+#define FRAME_TYPE_COUNT (GB_FRAME_FORGET + 1u)
 #define KEPT_FRAME_SIZE_MAX 512u
 #define WALL_CLOCK_START (UINT64_C(1800000000) * WORLD_S)
 #define TEXT(string) gb_slice_from_str(string)

@@ -783,7 +783,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         rest.at += argument.left;
         rest.left -= argument.left;
         if (what < 64) {
-            raw_frame(&s, what % (GB_FRAME_SYNCED + 1), &argument);
+            raw_frame(&s, what % (GB_FRAME_FORGET + 1), &argument);
         } else {
             command(&s, what, &argument);
         }
