@@ -14,10 +14,11 @@ from ._calls import Calls
 from ._catalog import ServiceBuffer, ServiceWatch, definition_fields, health_number, instance_of, name_or_all
 from ._closing import Closer, Steps
 from ._errors import EAGAIN, ECLOSED, EREPLACED, ClosedError, Error, NotFoundError, NotSyncedError, UnknownMemberError, error_for
-from ._events import LAGGED_USER_EVENTS, LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log, log_event, summary_of
+from ._events import LAGGED_USER_EVENTS, LEFT_UNDELIVERED, SEVERITY_ERROR, Kind, RawEvent, log_event, summary_of
 from ._feeding import Feed
 from ._following import Contact, Followed, FollowedShared
 from ._instances import Health, Instance, ServiceDefinition, default_id, definition_of
+from ._log import log
 from ._monitoring import Problem, Severity, Statistics
 from ._native import Handle, shared_watch_bit, watch_bit
 from ._placement import ShardTable

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from ._errors import ClosedError, Error
-from ._events import log
+from ._log import log
 from ._native import Handle
 from ._threads import in_background
 from ._waiting import Outcome

@@ -5,9 +5,9 @@ import enum
 import logging
 from typing import NamedTuple
 
+from ._log import log
 from ._native import describe_error
 
-log = logging.getLogger("goferbroke")
 SEVERITY_ERROR = 2
 LEFT_UNDELIVERED = 0x01
 LAGGED_USER_EVENTS = 0x01

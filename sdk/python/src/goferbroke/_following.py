@@ -3,7 +3,6 @@
 
 import dataclasses
 import enum
-import logging
 import math
 import os
 import random
@@ -16,13 +15,13 @@ from ._codes import CODES
 from ._conversion import converter_for
 from ._errors import EAGAIN, ECLOSED, EINVAL, NotSyncedError, error_for
 from ._instances import Health, Instance
+from ._log import log
 from ._runtime import process_id
 from ._values import Value
 from ._waiting import Reader, Source
 
 T = TypeVar("T")
 V = TypeVar("V", bound=Value)
-log = logging.getLogger("goferbroke")
 _LOST_SECONDS_MAX = 3600
 _LOST_COUNT_MAX = 1024
 

@@ -8,7 +8,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from ._errors import EBUSY, EDIED, EHANDLER, EINVAL, ENO_HANDLER, EOVERLOADED, ClosedError, Error, error_for
-from ._events import RawEvent, log
+from ._events import RawEvent
+from ._log import log
 from ._native import Handle
 from ._types import Request
 from ._values import Payload, payload_bytes

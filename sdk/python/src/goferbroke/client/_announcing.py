@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Self
 
 from .._errors import Error
 from .._instances import Health
+from .._log import log
 from . import _messages
-from ._errors import failure, log
+from ._errors import failure
 from ._session import HealthReport, Hold, Link, Session
 from ._waiters import Waiter, run_blocking, sleep_until
 

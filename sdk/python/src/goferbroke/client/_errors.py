@@ -1,13 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The exceptions that only a client has, and how the error codes of docs/reference/CLIENT.md map to the package's exceptions."""
 
-import logging
-
 from .._codes import CODES
 from .._errors import Error, NetworkError, error_for
 from . import _released
-
-log = logging.getLogger("goferbroke")
 
 
 class NoNodeError(NetworkError):

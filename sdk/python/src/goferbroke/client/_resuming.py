@@ -13,10 +13,11 @@ from typing import TypeVar
 from .._errors import Error
 from .._following import Candidate, put_or_delete, sorted_instances
 from .._instances import Instance
+from .._log import log
 from .._values import check_seconds
 from . import _messages
 from ._connection import Connection
-from ._errors import DisconnectedError, failure, log
+from ._errors import DisconnectedError, failure
 from ._messages import Json
 from ._pool import Pool, closed_error
 from ._retrying import Backoff, is_passing

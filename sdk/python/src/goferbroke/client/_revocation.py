@@ -8,9 +8,10 @@ those of csrc/tls/revocation.c, and Tests/revocation has the cases that all clie
 import ssl
 from typing import Any, NamedTuple
 
+from .._log import log
 from . import _signatures
 from ._credentials import CERTIFICATE, CredentialFile, Source
-from ._errors import failure, log
+from ._errors import failure
 
 _INTEGER, _SEQUENCE, _KEY_ID, _TAGGED_0, _TAGGED_3 = 0x02, 0x30, 0x80, 0xA0, 0xA3
 _AUTHORITY_KEY, _REASON, _REMOVE_FROM_LIST = b"\x55\x1d\x23", b"\x55\x1d\x15", b"\x0a\x01\x08"

@@ -11,12 +11,13 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 from .._errors import Error, NotFoundError
+from .._log import log
 from .._types import Request
 from .._values import Payload, payload_bytes
 from .._waiting import Outcome
 from . import _messages, _wire
 from ._connection import UNANSWERED_MAX, Connection
-from ._errors import NoNodeError, disconnected, log, malformed
+from ._errors import NoNodeError, disconnected, malformed
 from ._pool import Pool
 from ._retrying import Backoff
 from ._waiters import Waiter

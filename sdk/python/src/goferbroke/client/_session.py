@@ -18,11 +18,12 @@ from typing import Any, Literal, NamedTuple, Protocol
 from .._errors import Error
 from .._following import Contact, Followed, FollowedService, FollowedShared
 from .._instances import default_id
+from .._log import log
 from .._runtime import start_native_thread, unpatched
 from .._waiting import Outcome
 from . import _messages, _released, _wire
 from ._connection import UNANSWERED_MAX, Connection
-from ._errors import disconnected, failure, log
+from ._errors import disconnected, failure
 from ._messages import Json
 from ._pool import Pool, closed_error
 from ._retrying import Backoff, is_passing

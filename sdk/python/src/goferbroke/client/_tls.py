@@ -10,9 +10,10 @@ from collections.abc import Iterator
 from typing import Any
 
 from .._errors import Error
+from .._log import log
 from .._types import TLS, Path
 from ._credentials import CERTIFICATE, PRIVATE_KEY, CredentialFile, Source, Sources
-from ._errors import failure, log
+from ._errors import failure
 from ._revocation import Revocations
 from ._wire import TOKEN_MAX
 

@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, MutableMapping
 from typing import Any
 
 from .._instances import ServiceDefinition, definition_of
+from .._log import log
 from ..client._clients import AsyncClient, Client
-from ..client._errors import log
 from ..testing import FakeClient, _default_stand_in, _FakeOperations
 from ._checks import health_request
 from ._offer import Offer, check_definition

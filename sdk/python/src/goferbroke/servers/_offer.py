@@ -16,11 +16,12 @@ from typing import Any, TypeVar
 
 from .._errors import Error
 from .._instances import ServiceDefinition
+from .._log import log
 from .._runtime import start_native_thread
 from .._waiting import Outcome
 from ..client import AsyncAnnouncement, _messages
 from ..client._clients import AsyncClient, Client
-from ..client._errors import failure, log
+from ..client._errors import failure
 from ..client._operations import Operations
 from ..client._retrying import is_passing
 from ..client._session import Hold, NodeChecks
