@@ -234,6 +234,17 @@ struct DoctorTests {
         #expect(patient.findings.map(\.blamed) == [["c"], ["c"]])
     }
 
+    @Test(arguments: [("PRIVATE", ["warning advertised_address_unreachable c"]), ("DYNAMIC", [])])
+    func aMemberThatHasJustBecomeUndiallableIsNamedUnlessNATIsExpected(type: String, findings: [String]) throws {
+        var patient = try Patient()
+        let network = """
+            {"type":"\(type)","reachability":"nat","bound":{"address":"10.0.0.3:7946","class":"private","lost":false},
+             "advertised":[],"relayed_links":0,"relayed_bytes":0}
+            """
+        patient.survey.reports[2].info.network = try ClientJSON.decode(NetworkAnswer.self, from: Array(network.utf8))
+        #expect(patient.brief == findings)
+    }
+
     @Test func aMemberBehindNATIsNoFinding() throws {
         var patient = try Patient()
         patient.members.members[2].reachability = "nat"

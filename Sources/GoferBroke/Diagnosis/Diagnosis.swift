@@ -65,6 +65,7 @@ package struct Diagnosis {
         cases += ServiceDiagnosis.mistypedTags(of: Array(self.members.values), besides: cases)
         cases += self.stability.findings + self.refusals.findings
         for more in [self.statuses(), self.disagreements(), self.mixedVersions(), self.skews(), self.failedDials()] { cases += more }
+        cases += self.undialled(besides: cases)
         let groups = Dictionary(grouping: cases) { "\($0.severity.rawValue) \($0.code)" }
         return groups.keys.sorted().compactMap { key in
             guard let group = groups[key], var finding = group.first else { return nil }
@@ -142,6 +143,15 @@ package struct Diagnosis {
             }
         }
         return found
+    }
+
+    /// No test dial goes to a member that counts as behind NAT, and its own problem begins only 15 s later.
+    private func undialled(besides cases: [Finding]) -> [Finding] {
+        let known = Set(cases.filter { $0.code == Finding.addressUnreachable.code }.flatMap(\.nodes))
+        return self.survey.reports.filter { report in
+            guard let network = report.info.network, network.reachability == "nat" else { return false }
+            return ["PRIVATE", "PUBLIC"].contains(network.type) && !known.contains(report.node) && !self.tls.refusesDials(to: report.node)
+        }.map { Finding.addressUnreachable.about([$0.node]) }
     }
 
     private func statuses() -> [Finding] {

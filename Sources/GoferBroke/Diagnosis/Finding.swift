@@ -169,6 +169,12 @@ package struct Finding: Encodable, Equatable, Sendable {
         summary: "connections between two nodes can be opened in only one direction",
         advice: "allow incoming TCP connections to the address shown, or correct the address that the node advertises (--advertise)"
     )
+    static let addressUnreachable = Finding(
+        code: "advertised_address_unreachable",
+        severity: .warning,
+        summary: "other members cannot dial this node",
+        advice: "open or forward the gossip port, correct AdvertiseAddresses (--advertise), or use the network type DYNAMIC behind NAT"
+    )
     static let noConnection = Finding(
         code: "no_connection",
         severity: .critical,
