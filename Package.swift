@@ -53,8 +53,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-service-context", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-system", from: "1.6.0"),
-        // Any release may change the SPI that Sources/GoferBroke/Cluster/Runtime/GracefulShutdown.swift uses.
-        .package(url: "https://github.com/swift-server/swift-service-lifecycle", "2.10.0"..."2.13.0"),
+        .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.10.0"),
     ],
     targets: [
         .systemLibrary(name: "CGoferBrokeCares", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"]), .brew(["c-ares"])]),
