@@ -24,9 +24,6 @@ struct LocalServer: Sendable {
         let code: Int32
     }
 
-    /// As in "HTTP/1.1 200".
-    private static let statusSize = 12
-
     /// An IP address.
     let host: String
     let port: UInt16
@@ -88,19 +85,18 @@ struct LocalServer: Sendable {
         let request = Array("GET \(path) HTTP/1.1\r\nHost: \(check.hostHeader(for: self.endpoint))\r\nConnection: close\r\n\r\n".utf8)
         // It fits the buffer of a new socket.
         guard send(descriptor, request, request.count, Int32(MSG_NOSIGNAL)) == request.count else { throw SystemError(code: errno) }
-        var answer: [UInt8] = []
+        var answer = FinalStatusReader()
         var chunk = [UInt8](repeating: 0, count: 4_096)
-        while answer.count < Self.statusSize {
+        while true {
             try Self.wait(for: POLLIN, on: descriptor, until: deadline)
             let count = recv(descriptor, &chunk, chunk.count, 0)
             guard count > 0 else { throw SystemError(code: count == 0 ? ECONNRESET : errno) }
-            answer += chunk.prefix(count)
+            switch answer.read(chunk.prefix(count)) {
+            case .incomplete: continue
+            case .invalid(let cause): return self.failure(of: check, cause)
+            case .status(let status): return (200...299).contains(status) ? .passed : self.failure(of: check, "HTTP status \(status)")
+            }
         }
-        let digits = String(decoding: answer.prefix(Self.statusSize).suffix(3), as: UTF8.self)
-        guard answer.starts(with: "HTTP/1.".utf8), let status = Int(digits) else {
-            return self.failure(of: check, "the answer is not HTTP/1.x")
-        }
-        return (200...299).contains(status) ? .passed : self.failure(of: check, "HTTP status \(status)")
     }
 
     private static func wait(for events: Int32, on descriptor: Int32, until deadline: ContinuousClock.Instant) throws(SystemError) {
