@@ -122,6 +122,23 @@ private final class TestServer: Service {
         }
     }
 
+    @Test func aStandInGetsAServerThatFailsItsFirstCheckAsANodeDoes() async throws {
+        let gofer = FakeClient()
+        let carts = try await gofer.follow(service: "cart")
+        self.server.open()
+        let service = gofer.announcing(
+            self.server,
+            as: ServiceDefinition("cart", port: self.server.port),
+            healthPath: "/health",
+            healthTimeout: .milliseconds(100),
+            logger: quietLogger()
+        )
+        let life = Task { try await service.run() }
+        defer { life.cancel() }
+        try await eventually("it is picked as timed out") { (try? carts.pick(allowTimedOut: true))?.isTimedOut == true }
+        #expect(gofer.announced.isEmpty)
+    }
+
     @Test func aServerThatNeverListensCanBeShutDown() async throws {
         let group = self.group(on: FakeClient())
         async let life: Void = group.run()

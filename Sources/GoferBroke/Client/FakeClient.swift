@@ -18,13 +18,20 @@ public import Logging
 ///
 /// Each change is visible when its call returns. No time passes, so a time to live never ends, and no instance becomes a fallback.
 /// It refuses the names, addresses and sizes that a node with default limits refuses.
-public final class FakeClient: GossipDiscovery {
+public final class FakeClient: GossipDiscovery, CheckingDiscovery {
+    private struct Announced {
+        let serial: UInt64
+        var instance: ServiceInstance
+        /// It is an announced server whose checks have never passed.
+        var awaitsChecks: Bool
+    }
+
     private struct State {
         var values: [DeltaLabel: [DeltaLabel: SharedEntry]] = [:]
         /// The instances that the test has set, by service.
         var instances: [String: [ServiceInstance]] = [:]
         /// By id.
-        var announced: [String: (serial: UInt64, instance: ServiceInstance)] = [:]
+        var announced: [String: Announced] = [:]
         /// Counts the changes.
         var serial: UInt64 = 0
         /// Each updates one copy, and returns false once that was released.
@@ -44,6 +51,7 @@ public final class FakeClient: GossipDiscovery {
                 state.announced[self.id]?.instance.health = report.health
                 state.announced[self.id]?.instance.output = report.health == .healthy ? "" : report.output
                 state.announced[self.id]?.instance.isTimedOut = report.isTimedOut
+                if report.health.isOffered { state.announced[self.id]?.awaitsChecks = false }
                 return true
             }
             if !isHeld { throw self.withdrawnError }
@@ -76,8 +84,10 @@ public final class FakeClient: GossipDiscovery {
     // MARK: For the test
 
     /// What the application has announced and not withdrawn, with the last reported health, ordered by id.
+    ///
+    /// A server that is wrapped by `announcing` appears here once its checks have passed. Follow its service to see it before that.
     public var announced: [ServiceInstance] {
-        self.state.withLock { $0.announced.values.map(\.instance) }.sorted { $0.id < $1.id }
+        self.state.withLock { $0.announced.values.filter { !$0.awaitsChecks }.map(\.instance) }.sorted { $0.id < $1.id }
     }
 
     /// Sets a shared value.
@@ -133,13 +143,19 @@ public final class FakeClient: GossipDiscovery {
     /// Adds the instance to ``announced`` and to its service. It refuses the definitions that a client or a node refuses.
     @discardableResult
     public func announce(_ definition: ServiceDefinition, health: ServiceInstance.Health?) async throws(GoferBrokeError) -> Announcement {
+        try await self.announce(definition, health: health, checks: nil)
+    }
+
+    func announce(_ definition: ServiceDefinition, health: ServiceInstance.Health?, checks: ServerChecks?) async throws(GoferBrokeError)
+        -> Announcement
+    {
         let complete = try ClientInstance(announcing: definition, health: health).definition
         // The default id also counts towards the limits.
         try complete.validate()
         var instance = Self.instance(complete, on: Self.node)
         instance.health = health ?? .healthy
         return try self.change("announce \(instance.id)") { state in
-            state.announced[instance.id] = (state.serial, instance)
+            state.announced[instance.id] = Announced(serial: state.serial, instance: instance, awaitsChecks: checks != nil && health != nil)
             return Announcement(Hold(id: instance.id, serial: state.serial, client: self))
         }
     }

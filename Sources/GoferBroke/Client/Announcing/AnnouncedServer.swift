@@ -19,7 +19,6 @@ extension GossipDiscovery {
     ///
     /// A closed port is withdrawn within 2 s, and a server that hangs within 12 s. A `gofer node` runs these checks. If the node
     /// cannot, this process does. The instance is listed once its port is open, with the check's output if the health path fails.
-    /// A ``FakeClient`` gets it only when the checks have passed.
     ///
     /// At a graceful shutdown, it withdraws the instance, waits for the settle time, and only then shuts the server down. List it after
     /// the client or node. It logs an error if the server listens only on loopback while the instance has another address.
@@ -84,6 +83,14 @@ extension GossipDiscovery {
     }
 }
 
+/// A client, or its stand-in. Its announcements know their checks.
+protocol CheckingDiscovery: GossipDiscovery {
+    func announce(_ definition: ServiceDefinition, health: ServiceInstance.Health?, checks: ServerChecks?) async throws(GoferBrokeError)
+        -> Announcement
+}
+
+extension GossipClient: CheckingDiscovery {}
+
 private struct Announcer: Service {
     /// How long a server may take to listen before that is logged.
     private static let patience = Duration.seconds(10)
@@ -98,18 +105,18 @@ private struct Announcer: Service {
     func run() async throws {
         try self.validate()
         // Behind a mapped port, the node would reach the container's proxy, which accepts connections without the server.
-        let client = self.discovery as? GossipClient
-        let runner: ServerChecks.Runner = client != nil && self.port.number == self.definition.port ? .node : .thisProcess
+        let canNodeCheck = self.discovery is GossipClient && self.port.number == self.definition.port
+        let runner: ServerChecks.Runner = canNodeCheck ? .node : .thisProcess
         let wanted = try self.checks()
         guard let server = await cancelWhenGracefulShutdown({ await self.waitForServer() }) else { return }
         let checks = ServerChecks(wanted, of: server, runner: runner, logger: self.logger)
         var failure: HealthReport?
-        if runner == .thisProcess { failure = await cancelWhenGracefulShutdown { await self.firstFailure(of: checks) } }
+        if runner == .thisProcess { failure = await cancelWhenGracefulShutdown { await checks.runFirst() } }
         guard !Task.isCancelled, !Task.isShuttingDownGracefully else { return }
         // A shutdown does not interrupt this call: the node may have the instance already, and it must then settle.
         let health: ServiceInstance.Health? = failure == nil ? nil : .starting
         let announcement =
-            if let client {
+            if let client = self.discovery as? any CheckingDiscovery {
                 try await client.announce(self.definition, health: health, checks: checks)
             } else {
                 try await self.discovery.announce(self.definition, health: health)
@@ -144,16 +151,6 @@ private struct Announcer: Service {
         } catch {
             throw GoferBrokeError(error, operation: "announce \(self.definition.service)")
         }
-    }
-
-    /// With the stand-in it waits until they pass, because applications' tests take ``FakeClient/announced`` to mean that.
-    private func firstFailure(of checks: ServerChecks) async -> HealthReport? {
-        var backoff = ReconnectBackoff()
-        while let failure = await checks.runFirst() {
-            guard self.discovery is FakeClient, !Task.isCancelled else { return failure }
-            try? await Task.sleep(for: backoff.next())
-        }
-        return nil
     }
 
     /// Returns nil if the task is cancelled first.
