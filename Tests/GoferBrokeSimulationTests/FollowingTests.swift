@@ -23,6 +23,19 @@ import Testing
         #expect((Duration.seconds(9)...(.seconds(11))).contains(web.age))
     }
 
+    @Test func ofTwoSpellingsOfAKeyTheLowerBytesWin() async throws {
+        let cluster = SimulatedCluster(seed: 1)
+        let node = try cluster.add("a")
+        for number in 0..<20 {
+            try await node.shared.set(SharedKey("limits", "jos\u{e9}\(number)"), to: 1)
+            try await node.shared.set(SharedKey("limits", "jose\u{301}\(number)"), to: 2)
+        }
+        // A value of another type does not hide the other spelling.
+        try await node.shared.set(SharedKey("limits", "jose\u{301}0"), to: "text")
+        let limits = try await cluster.run { try await node.follow(group: "limits", as: Int.self) }
+        #expect(limits.values.values.sorted() == [1] + Array(repeating: 2, count: 19))
+    }
+
     @Test func aTypedGroupFollowsItsValuesAndLeavesOutOtherTypes() async throws {
         struct Job: CodableDeltaValue, Equatable { var command: String }
         let cluster = SimulatedCluster(seed: 1)

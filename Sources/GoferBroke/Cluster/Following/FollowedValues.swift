@@ -47,6 +47,8 @@ public final class FollowedValues<Value: DeltaValue>: AsyncSequence, Sendable {
     }
 
     /// All values by key. A key that is not UTF-8 is in hexadecimal. The first read after a change visits the whole group.
+    ///
+    /// Swift takes two Unicode spellings of a text for one string. If both are set, this has the one with the lower bytes.
     public var values: [String: Value] { self.snapshot.values }
 
     /// The value of one key; nil if it is not set. Its cost does not depend on the size of the group.
@@ -75,12 +77,17 @@ public final class FollowedValues<Value: DeltaValue>: AsyncSequence, Sendable {
         let previous = self.latest.withLock { $0 }
         if previous.revision >= revision { return previous }
         var next = Snapshot(revision: revision)
+        var chosen: [String: DeltaLabel] = [:]
         for (key, entry) in entries {
             let write = SharedCursor.WriteID(entry)
             let known = previous.decoded[key].flatMap { $0.write == write ? $0 : nil }
             let decoded = known ?? (write, self.group.convert(entry))
             next.decoded[key] = decoded
-            next.values[key.description] = decoded.value
+            // Keys with different bytes can be equal as strings. The lower bytes win, so that all nodes choose the same value.
+            let text = key.description
+            guard let value = decoded.value, chosen[text].map({ key < $0 }) != false else { continue }
+            chosen[text] = key
+            next.values[text] = value
         }
         self.latest.withLock { $0 = next }
         return next
