@@ -122,6 +122,8 @@ final class Simulation {
     var handshakeTime: UInt64 = 0
     /// A crash loses the changes of shared values in this last time, as it does on a real node.
     var sharedSaveDelay = Duration.milliseconds(100)
+    /// Whether own values reach the data directory with a delay too.
+    var losesUnsyncedWrites = false
     /// When the two cores that all nodes share have finished their handshakes.
     private var coresFreeAt: (first: UInt64, second: UInt64) = (0, 0)
 
@@ -376,6 +378,7 @@ final class Simulation {
         self.check(place, engine)
         self.onTurn?(place, engine)
         self.planSharedSave(at: place, engine)
+        self.planOwnSave(at: place, engine)
         self.saveIdentity(at: place, engine)
         self.planTick(place)
     }

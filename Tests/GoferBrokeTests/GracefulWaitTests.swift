@@ -13,7 +13,7 @@ import Testing
     }
 
     enum Wait: CaseIterable {
-        case sync, shortSync, joined, join, members, flag, clientSync, clientFlag
+        case sync, shortSync, joined, join, members, flag, clientSync, clientFlag, strictSync, strictClientSync
     }
 
     /// Without the shutdown, each of these would time out or last for ever.
@@ -39,6 +39,12 @@ import Testing
                 let followed = try await node.follow(flag, default: true, timeout: hour)
                 #expect(followed.value)
             case .clientSync: try await client.waitUntilSynced(timeout: hour)
+            case .strictSync:
+                let error = await #expect(throws: GoferBrokeError.self) { try await node.requireSynced(timeout: hour) }
+                #expect(error?.code == .cancelled)
+            case .strictClientSync:
+                let error = await #expect(throws: GoferBrokeError.self) { try await client.requireSynced(timeout: hour) }
+                #expect(error?.code == .cancelled)
             case .clientFlag:
                 let followed = try await client.follow(flag, default: true)
                 #expect(followed.value)
@@ -48,5 +54,29 @@ import Testing
         async let running: Void = group.run()
         await group.triggerGracefulShutdown()
         try await running
+    }
+
+    @Test(arguments: [Wait.sync, .joined, .members]) func aWaitOnANodeThatIsNeverStartedIsLoggedOnce(wait: Wait) async throws {
+        let message = "a call waits for the cluster, but the node has not been started"
+        let lateLog = LogRecorder()
+        let neverLog = LogRecorder()
+        let reserved = try ReservedPort()
+        defer { withExtendedLifetime(reserved) {} }
+        let nodes = try [lateLog, neverLog].map { log in
+            try GossipNode(configuration: .init(cluster: Unique.name("idle"), name: "a", seeds: [reserved.endpoint]), logger: log.logger())
+        }
+        let waits = (nodes + nodes).map { node in
+            Task {
+                if wait == .sync { try await node.requireSynced(timeout: .seconds(3_600)) }
+                if wait == .joined { try await node.waitUntilJoined() }
+                if wait == .members { try await node.waitForMembers(atLeast: 2) }
+            }
+        }
+        try nodes[0].start()
+        try await eventually("it is logged") { !neverLog.with(message).isEmpty }
+        for node in nodes { await node.shutdown() }
+        for task in waits { _ = await task.result }
+        #expect(neverLog.with(message).count == 1)
+        #expect(lateLog.with(message).isEmpty)
     }
 }

@@ -72,7 +72,7 @@ extension GossipClient {
         {
             let pick = try InstancePick(service, tag: tag, fallback: fallback, allowTimedOut: allowTimedOut)
             if let instance = try await self.attempt(pick) { return instance }
-            try await self.client.requireSynced(timeout: self.client.session.configuration.timeout)
+            try await self.client.waitForSync(timeout: self.client.session.configuration.timeout)
             guard let instance = try await self.attempt(pick) else { throw pick.notFound }
             return instance
         }

@@ -130,7 +130,7 @@ extension GossipClient {
         while !Task.isCancelled, !self.session.state.read(\.isClosed) {
             do throws(GoferBrokeError) {
                 let link = self.session.state.read(\.link)
-                try await self.requireSynced()
+                try await self.waitForSync()
                 let value = try await read()
                 if link === self.session.state.read(\.link) { return value }
             } catch {

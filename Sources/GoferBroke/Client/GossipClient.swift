@@ -112,15 +112,22 @@ public final class GossipClient: GossipDiscovery, Service {
         return answer.members.map { Member($0, isSelf: $0.name == answer.selfName) }.filter(filter.matches)
     }
 
-    /// Waits until the node has caught up with its cluster. A graceful shutdown ends it as it ends ``ClusterNode/waitUntilSynced(timeout:)``.
-    public func waitUntilSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
-        try await GracefulShutdown.endingWait(for: "the first sync", on: nil, log: self.session.log) { () throws(GoferBrokeError) in
-            try await self.requireSynced(timeout: timeout)
+    /// Waits until the node has caught up with its cluster, as ``ClusterNode/requireSynced(timeout:)`` does.
+    public func requireSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
+        try await GracefulShutdown.failingWait(for: "the first sync", on: nil) { () throws(GoferBrokeError) in
+            try await self.waitForSync(timeout: timeout)
         }
     }
 
-    /// It returns only if the node is synced, also during a graceful shutdown.
-    func requireSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
+    /// As ``requireSynced(timeout:)``, but a graceful shutdown ends it without an error, as it ends ``ClusterNode/waitUntilSynced(timeout:)``.
+    public func waitUntilSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
+        try await GracefulShutdown.endingWait(for: "the first sync", on: nil, log: self.session.log) { () throws(GoferBrokeError) in
+            try await self.waitForSync(timeout: timeout)
+        }
+    }
+
+    /// The wait without regard to a graceful shutdown, for calls that must go on then.
+    func waitForSync(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
         try await self.session.ask(Requests.WaitSynced(), for: SyncedAnswer.self, timeout: timeout)
     }
 

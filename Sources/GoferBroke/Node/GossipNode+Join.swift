@@ -69,6 +69,7 @@ extension GossipNode {
     ///
     /// - Throws: ``GoferBrokeError``: the reason why the node has stopped, or `cancelled`.
     public func waitForMembers(atLeast count: Int) async throws(GoferBrokeError) {
+        self.callBackend.noteWait()
         try await GracefulShutdown.endingWait(for: "\(count) members", on: self.runtime, log: self.log) { () throws(GoferBrokeError) in
             let isReached = await self.waitUntilJoined { self.handle.aliveCount >= count }
             guard isReached else { throw self.lifetime.interruption(of: "wait for \(count) members") }

@@ -95,9 +95,11 @@ public final class GossipNode: Service {
         logger[metadataKey: "node"] = "\(handle.name)"
         logger[metadataKey: "cluster"] = "\(handle.cluster)"
         self.logger = self.logTap.logger(wrapping: logger)
-        let callBackend = NodeCallBackend(handle)
+        self.lifetime = NodeLifetime(leaveTimeout: configuration.node.leaveTimeout)
+        let log = ApplicationLog(self.logger)
+        let callBackend = NodeCallBackend(handle, lifetime: self.lifetime, log: log)
         self.callBackend = callBackend
-        let messenger = Messenger(node: handle.name, backend: callBackend, log: ApplicationLog(self.logger))
+        let messenger = Messenger(node: handle.name, backend: callBackend, log: log)
         self.messenger = messenger
         self.syncWait = SyncWait(messenger)
         self.name = handle.name
@@ -117,7 +119,6 @@ public final class GossipNode: Service {
         self.metrics = NodeMetrics(prefix: configuration.metricsPrefix, node: handle.name) {
             try? handle.metricsText(.init(isResponsive: true, isServing: false, runningHandlerCount: 0), for: .reading)
         }
-        self.lifetime = NodeLifetime(leaveTimeout: configuration.node.leaveTimeout)
         self.seedKeeper = SeedKeeper(configuration, seeds: options.seeds, handle: handle, lifetime: self.lifetime, logger: self.logger)
         let settings = DetectorSettings(configuration.cluster.configuration)
         let seed = UInt64.random(in: .min ... .max)
@@ -216,6 +217,7 @@ public final class GossipNode: Service {
     ///
     /// - Throws: ``GoferBrokeError``: why the node has stopped instead, or `cancelled`.
     public func waitUntilJoined() async throws(GoferBrokeError) {
+        self.callBackend.noteWait()
         try await GracefulShutdown.endingWait(for: "the join", on: self.runtime, log: self.log) { () throws(GoferBrokeError) in
             guard !self.hasStopped, let outcome = await self.joined.next() else { throw self.lifetime.interruption(of: "join the cluster") }
             try outcome.get()

@@ -4,11 +4,15 @@
 /// The backend of a ``GossipNode``'s messenger.
 struct NodeCallBackend: CallBackend {
     private let handle: NodeHandle
+    private let lifetime: NodeLifetime
+    private let log: ApplicationLog
     /// Held from the start of a call until the messenger knows its id, because the core may answer in between.
     private let starting = Mutex(())
 
-    init(_ handle: NodeHandle) {
+    init(_ handle: NodeHandle, lifetime: NodeLifetime, log: ApplicationLog) {
         self.handle = handle
+        self.lifetime = lifetime
+        self.log = log
     }
 
     /// Passes an event to the messenger, on the event thread.
@@ -20,7 +24,12 @@ struct NodeCallBackend: CallBackend {
         messenger?.handle(event)
     }
 
+    func noteWait() {
+        self.lifetime.noteWait(log: self.log)
+    }
+
     func start(_ call: Call, opened: (UInt64) -> Void) throws(GoferBrokeError) {
+        self.noteWait()
         try self.starting.withLock { _ throws(GoferBrokeError) in opened(try self.handle.call(call)) }
     }
 

@@ -21,6 +21,7 @@ final class NodeLifetime: Sendable {
     private struct State {
         var leaveTimeout: Duration
         var isStarted = false
+        var hasWaitedForStart = false
         /// Set before the closures of `beforeLeaving` run, and `isLeaving` after them.
         var hasBegunLeaving = false
         var isLeaving = false
@@ -52,6 +53,18 @@ final class NodeLifetime: Sendable {
         }
         if let end { throw end.error(operation: "start the node") }
         return isFirst
+    }
+
+    /// Call it before a wait for the cluster. It logs one warning if the node is still not started 5 s after the first such wait.
+    func noteWait(log: ApplicationLog) {
+        guard self.state.withLock({ !$0.isStarted && !exchange(&$0.hasWaitedForStart, with: true) }) else { return }
+        self.keep(
+            Task.detached { [weak self] in
+                guard (try? await Task.sleep(for: .seconds(5))) != nil, self?.isStarted == false else { return }
+                let advice = "list the node in a ServiceGroup, or call its run() or start()"
+                log.warn("a call waits for the cluster, but the node has not been started", [("advice", advice)])
+            }
+        )
     }
 
     func beginLeave() {

@@ -47,7 +47,7 @@ extension GossipNode {
     fileprivate func startAndSync(timeout: Duration) async throws(GoferBrokeError) {
         try self.start()
         do {
-            try await self.requireSynced(timeout: timeout)
+            try await self.waitForSync(timeout: timeout)
         } catch {
             // The wait knows only that the node has stopped, and not that the cluster refused it.
             if case .failed(let cause)? = self.lifetime.end { throw cause }

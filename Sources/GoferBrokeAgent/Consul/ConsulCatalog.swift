@@ -107,7 +107,7 @@ final class ConsulCatalog: Sendable {
 
     /// As ``followServices()``.
     func followMembers() async {
-        while (try? await self.node.requireSynced()) == nil {
+        while (try? await self.node.waitForSync()) == nil {
             guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { return }
         }
         for await event in self.node.events {

@@ -31,7 +31,7 @@ struct DNSUpdates: Sendable {
                 } while self.node.members(matching: .live).count < self.node.nodeConfiguration.minimumMembers
                 await self.followMembers(.partial)
             }
-            while !Task.isCancelled, (try? await self.node.requireSynced()) == nil { try? await Task.sleep(for: .milliseconds(50)) }
+            while !Task.isCancelled, (try? await self.node.waitForSync()) == nil { try? await Task.sleep(for: .milliseconds(50)) }
             group.cancelAll()
         }
         if !Task.isCancelled { await self.followMembers(.complete) }

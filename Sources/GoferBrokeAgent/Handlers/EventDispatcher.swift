@@ -145,7 +145,7 @@ actor EventDispatcher {
         while self.ledger.isCatchingUp, !Task.isCancelled, !self.node.hasStopped {
             // Read before the wait, because a node that was synced alone syncs again when it meets a member.
             let earlier = Set(self.node.members.map { Array($0.name.utf8) })
-            let isSynced = (try? await self.node.requireSynced()) != nil
+            let isSynced = (try? await self.node.waitForSync()) != nil
             // The event streams get time to deliver what the sync brought.
             guard (try? await Task.sleep(for: .milliseconds(500))) != nil, isSynced else { continue }
             let (present, isAlone) = (Set(self.node.members.map { Array($0.name.utf8) }), earlier.count <= 1)

@@ -20,7 +20,7 @@ extension NodeServices {
     func awaitDNSServers(_ instances: [ServiceInstance], services: [String]? = nil) async throws -> [String] {
         guard !instances.isEmpty || services != nil else { return [] }
         // Members that this node does not know yet may still offer the instances of its previous process.
-        let isSynced = (try? await self.node.requireSynced(timeout: Self.syncTime)) != nil
+        let isSynced = (try? await self.node.waitForSync(timeout: Self.syncTime)) != nil
         let unknown = isSynced ? [] : ["any that this node does not know, because it has not synced"]
         // Only those are asked, because other members might run a catch-all script for the query.
         let known = self.node.members.filter { self.node.fact(Self.dnsFact, of: $0.name) != nil }

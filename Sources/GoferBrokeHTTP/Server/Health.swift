@@ -34,7 +34,7 @@ final class Health: Sendable {
     func watchSync() async {
         while true {
             do {
-                try await self.node.requireSynced(timeout: .seconds(1))
+                try await self.node.waitForSync(timeout: .seconds(1))
                 return self.obstacle.withLock { $0 = nil }
             } catch  where error.code == .timedOut {
                 self.obstacle.withLock { $0 = "not synced with the cluster yet: \(error.reason)" }

@@ -86,7 +86,7 @@ extension FileStore {
     /// A node that has not heard the cluster's revisions yet would make a change that loses to an earlier one.
     func waitForRevisions() async throws {
         do {
-            try await self.node.requireSynced(timeout: .seconds(10))
+            try await self.node.waitForSync(timeout: .seconds(10))
         } catch  where error.code == .timedOut {
             throw GoferBrokeError(file: .timedOut, "the node has not joined its cluster and caught up within 10 s; check its seeds")
         }
@@ -101,7 +101,7 @@ extension FileStore {
             state.catchUpDeadline = state.catchUpDeadline ?? now + .seconds(10)
             return state.catchUpDeadline ?? now
         }
-        if now < deadline { try? await self.node.requireSynced(timeout: deadline - now) }
+        if now < deadline { try? await self.node.waitForSync(timeout: deadline - now) }
         guard !Task.isCancelled else { throw GoferBrokeError.fileCancelled }
     }
 

@@ -253,7 +253,7 @@ public final class FileStore: Sendable {
         try await self.perform("fetch file \(name)") {
             let label = try Self.label(name)
             // An unknown name has no local copy to fall back on, so each call waits.
-            if self.file(named: name) == nil { try? await self.node.requireSynced(timeout: .seconds(5)) }
+            if self.file(named: name) == nil { try? await self.node.waitForSync(timeout: .seconds(5)) }
             if self.file(named: name) != nil { try await self.catchUp() }
             do {
                 return try await self.fetchNewest(label)

@@ -137,6 +137,7 @@ final class ClusterHost {
         inner.makeDetector = options.detector.make
         self.init(Simulation(inner), traceLineCount: options.traceLineCount)
         self.simulation.deaths.isFatal = options.isFalseDeathFatal
+        self.simulation.losesUnsyncedWrites = options.losesUnsyncedWrites
         if options.traceLineCount > 0 {
             self.simulation.trace = { [unowned self] time, line in
                 self.lines.append("[\(Double((time - 1_000_000) / 1_000) / 1_000)] \(line)")

@@ -275,6 +275,9 @@ extension SimulatedCluster {
         /// Whether it is a ``Violation`` that ends the run when a healthy node holds one for dead that ran and could be reached for the
         /// last 8 s. Turn it off for detectors that do this: ``SimulatedCluster/violations`` lists them all the same.
         public var isFalseDeathFatal = true
+        /// Whether a kill or a power cut undoes the node's own writes of up to the last 100 ms, as on a real node, unless they were
+        /// made with `sync: true`. Set it, so that a test notices a missing `sync`. Shared values always behave so.
+        public var losesUnsyncedWrites = false
         /// How many lines of ``SimulatedCluster/trace`` are kept; 0: none is made.
         public var traceLineCount = 10_000
         /// The real time for which simulated time stands still while code waits for something other than the cluster: 0.1 s to 24 hours.

@@ -85,7 +85,7 @@ extension SimulatedNode: DataNode {
     }
 
     package func sync(group: DeltaLabel, key: DeltaLabel) async throws(GoferBrokeError) {
-        try self.core.withHost { host throws(GoferBrokeError) in _ = try host.awake(self.slot, "sync") }
+        try self.core.withHost { host throws(GoferBrokeError) in host.simulation.saveOwnValues(at: try host.awake(self.slot, "sync")) }
     }
 
     package var streamSource: StreamSource {

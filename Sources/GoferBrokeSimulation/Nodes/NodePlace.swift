@@ -83,6 +83,7 @@ final class NodePlace {
     /// The greatest generation of its processes that have ended.
     var endedGeneration: UInt64 = 0
     var keptDeltas: [Delta] = []
+    var ownOnDisk = OwnValuesOnDisk()
     var keptAddresses: [Endpoint] = []
 
     // How its host is.

@@ -106,6 +106,7 @@ extension Simulation {
         case .left:
             self.tell { "\(place.name) left" }
             self.saveShared(at: place)
+            self.saveOwnValues(at: place)
             if place.hasDirectory { place.engine?.saveAddresses(in: &place.addresses.stored) }
             self.end(place, as: .end)
         case .fact, .delta, .lagged, .load, .limit, .exchange, .seedFailed, .seedAnswered, .client, .refused, .securityReloaded: break

@@ -95,6 +95,7 @@ extension Simulation {
         place.generation = generation
         place.keptGeneration = generation
         place.keptDeltas = []
+        place.ownOnDisk = OwnValuesOnDisk(deltas: deltas)
         if !start.keepsData { place.shared.directory = SharedDirectory() }
         // How long a value has left to live was not written down to the second.
         place.wishes = start.keepsData ? place.wishes.filter { $0.value.endsAt == nil } : [:]
@@ -227,7 +228,7 @@ extension Simulation {
     /// The process ends.
     func end(_ place: NodePlace, as kind: StreamPiece.Kind) {
         guard let engine = place.engine else { return }
-        place.keptDeltas = engine.ownDeltas(lane: .user, name: place.name).filter { !place.heldKeys.contains(group: $0.group, key: $0.key) }
+        place.keptDeltas = self.storedOwnValues(at: place, engine)
         place.heldKeys = HeldKeys()
         place.keptGeneration = max(place.keptGeneration, place.generation)
         place.endedGeneration = max(place.endedGeneration, place.generation)

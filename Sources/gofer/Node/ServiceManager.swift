@@ -95,7 +95,7 @@ final class ServiceManager: Sendable {
     private func waitForMinimumMembers() async {
         while self.state.withLock({ $0.awaitsMembers }) {
             do {
-                try await self.node.requireSynced(timeout: min(self.watchdogInterval ?? .seconds(1), .seconds(1)))
+                try await self.node.waitForSync(timeout: min(self.watchdogInterval ?? .seconds(1), .seconds(1)))
                 self.state.withLock { $0.awaitsMembers = false }
             } catch  where error.code == .timedOut {
                 let message = "EXTEND_TIMEOUT_USEC=30000000\nSTATUS=Not ready: \(error.reason)"

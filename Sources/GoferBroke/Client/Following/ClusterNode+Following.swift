@@ -101,7 +101,7 @@ extension ClusterNode {
             }
             if await runtime.poll(until: { catalog.isSynced }) {
                 // That flag is set in the middle of the loop's turn. This call ends after the turn has published the members.
-                try? await self.requireSynced()
+                try? await self.waitForSync()
                 await body { replica.complete(with: $0) }
             }
             replica.interrupt(forGood: true)

@@ -114,7 +114,7 @@ extension ClusterNode {
 
     /// Sets an own value and, if `sync` is true, waits until it is on disk. Other changes that do not fit do not make it fail.
     ///
-    /// A simulated node stores every change at once.
+    /// A simulated node stores every change at once, unless its cluster has the option `losesUnsyncedWrites`.
     ///
     /// - Throws: As ``set(_:to:expiresAfter:)`` and ``GossipNode/sync()``. If only the second step fails, the value stays set in memory.
     public func set<Value: DeltaValue>(_ key: DeltaKey<Value>, to value: Value, sync: Bool) async throws(GoferBrokeError) {

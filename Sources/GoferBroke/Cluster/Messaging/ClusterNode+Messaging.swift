@@ -152,18 +152,26 @@ extension ClusterNode {
     ///
     /// Once that is so for a node that has met another member, it always returns at once. A timeout says what was missing.
     ///
-    /// **In a service it also returns one second after a graceful shutdown**, with a warning in the log, although the node is not synced.
-    /// So check `Task.isShuttingDownGracefully` before you decide anything on what you read.
+    /// If it returns, the node is synced. In a service it throws `cancelled` one second after a graceful shutdown.
     ///
     /// - Throws: ``GoferBrokeError``: `timedOut`, `invalidArgument` for a timeout above 24 hours, `overloaded`, `closed`, `cancelled`.
-    public func waitUntilSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
-        try await GracefulShutdown.endingWait(for: "the first sync", on: self.runtime, log: self.log) { () throws(GoferBrokeError) in
-            try await self.requireSynced(timeout: timeout)
+    public func requireSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
+        try await GracefulShutdown.failingWait(for: "the first sync", on: self.runtime) { () throws(GoferBrokeError) in
+            try await self.waitForSync(timeout: timeout)
         }
     }
 
-    /// As ``waitUntilSynced(timeout:)``, but it returns only if the node is synced, also during a graceful shutdown.
-    package func requireSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
+    /// As ``requireSynced(timeout:)``, which code that goes on to read should use.
+    ///
+    /// **In a service it also returns one second after a graceful shutdown**, with a warning in the log, although the node is not synced.
+    public func waitUntilSynced(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
+        try await GracefulShutdown.endingWait(for: "the first sync", on: self.runtime, log: self.log) { () throws(GoferBrokeError) in
+            try await self.waitForSync(timeout: timeout)
+        }
+    }
+
+    /// The wait without regard to a graceful shutdown, for calls that must go on then.
+    package func waitForSync(timeout: Duration = .seconds(60)) async throws(GoferBrokeError) {
         _ = try await self.open(Call(.sync, timeout: timeout)).result()
     }
 
@@ -172,7 +180,7 @@ extension ClusterNode {
     /// Runs a receipt to its end.
     func confirm(_ call: Call) async throws(GoferBrokeError) -> Receipt {
         // `open` selects the members of a service by itself, so the core cannot put that off until they are known.
-        if call.filter.service != nil { try await self.requireSynced(timeout: call.timeout) }
+        if call.filter.service != nil { try await self.waitForSync(timeout: call.timeout) }
         var receipt = try await self.open(call).receipt()
         if receipt.isComplete, receipt.confirmed.isEmpty {
             var left = call.filter

@@ -15,8 +15,14 @@ public final class Messenger: Sendable {
     }
 
     private struct Running: Sendable {
+        let serviceID: UInt64
         let byteCount: Int
         var task: Task<Void, Never>?
+    }
+
+    private struct Finishing: Sendable {
+        var runningCount: Int
+        let idle = NodePromise<Void>()
     }
 
     private struct Subscriber: Sendable {
@@ -31,9 +37,17 @@ public final class Messenger: Sendable {
         /// A cancelled handler stays here until it returns, so that handlers that ignore cancellation cannot pile up.
         var running: [UInt64: Running] = [:]
         var runningByteCount = 0
+        /// By id, the services that have stopped while handlers ran.
+        var finishing: [UInt64: Finishing] = [:]
         var subscribers: [Subscriber] = []
         var lastID: UInt64 = 0
         var isStopped = false
+
+        /// Returns the promise to fulfil, if that was the last handler of a service that has stopped.
+        mutating func noteReturn(ofService id: UInt64) -> NodePromise<Void>? {
+            self.finishing[id]?.runningCount -= 1
+            return self.finishing[id]?.runningCount == 0 ? self.finishing.removeValue(forKey: id)?.idle : nil
+        }
     }
 
     let log: ApplicationLog
@@ -99,6 +113,9 @@ public final class Messenger: Sendable {
         }
         for id in last.running.keys.sorted() {
             last.running[id]?.task?.cancel()
+        }
+        for id in last.finishing.keys.sorted() {
+            last.finishing[id]?.idle.fulfill(())
         }
         for subscriber in last.subscribers {
             subscriber.queue.finish()
@@ -195,16 +212,21 @@ public final class Messenger: Sendable {
         return RequestService(name: topic) { [weak self] in self?.stopServing(topic, id: id) }
     }
 
-    private func stopServing(_ topic: String, id: UInt64) {
+    /// Returns nil if none of the service's handlers runs.
+    private func stopServing(_ topic: String, id: UInt64) -> NodePromise<Void>? {
         // The handler is released outside the locks, because what it captured may call the node from a deinit.
         _ = self.serving.withLock { _ -> Served? in
             let removed = self.state.withLock { state -> Served? in
-                state.served[topic]?.id == id ? state.served.removeValue(forKey: topic) : nil
+                guard state.served[topic]?.id == id else { return nil }
+                let count = state.running.values.count { $0.serviceID == id }
+                if count > 0 { state.finishing[id] = Finishing(runningCount: count) }
+                return state.served.removeValue(forKey: topic)
             }
             // If this fails, the core still reports such calls, and `run` refuses them.
             if removed != nil { try? self.backend.serve(topic, isServed: false) }
             return removed
         }
+        return self.state.withLock { $0.finishing[id]?.idle }
     }
 
     private func run(_ call: IncomingCall) {
@@ -213,7 +235,7 @@ public final class Messenger: Sendable {
             guard state.running.count < Call.countMax, state.runningByteCount + call.payload.count <= Call.byteCountMax else {
                 return (served, false)
             }
-            state.running[call.id] = Running(byteCount: call.payload.count)
+            state.running[call.id] = Running(serviceID: served.id, byteCount: call.payload.count)
             state.runningByteCount += call.payload.count
             return (served, true)
         }
@@ -221,13 +243,14 @@ public final class Messenger: Sendable {
         guard hasRoom else { return self.backend.answer(call.id, with: .overloaded) }
         let task = self.backend.spawnHandler(of: call.sender.topic) {
             let reply = await self.reply(to: call, by: served.handler)
-            let isWanted = self.state.withLock { state -> Bool in
-                guard let running = state.running.removeValue(forKey: call.id) else { return false }
+            let (isWanted, idle) = self.state.withLock { state -> (Bool, NodePromise<Void>?) in
+                guard let running = state.running.removeValue(forKey: call.id) else { return (false, nil) }
                 state.runningByteCount -= running.byteCount
-                return true
+                return (true, state.noteReturn(ofService: running.serviceID))
             }
             // After `stop`, the caller should learn that this node is gone, not that its handler was cancelled.
             if isWanted { self.backend.answer(call.id, with: reply) }
+            idle?.fulfill(())
         }
         let isStopped = self.state.withLock { state -> Bool in
             state.running[call.id]?.task = task

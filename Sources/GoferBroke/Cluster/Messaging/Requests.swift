@@ -27,16 +27,28 @@ public struct RequestKey<Input: DeltaValue, Output: DeltaValue>: Sendable, Hasha
 public struct RequestService: Sendable {
     /// The name that is served.
     public let name: String
-    private let stop: @Sendable () -> Void
+    /// Stops serving. Its promise is fulfilled when no handler can answer any more.
+    private let stop: @Sendable () -> NodePromise<Void>?
 
-    init(name: String, stop: @escaping @Sendable () -> Void) {
+    init(name: String, stop: @escaping @Sendable () -> NodePromise<Void>?) {
         self.name = name
         self.stop = stop
     }
 
-    /// Stops serving. Handlers that already run still answer. Calling it again does nothing.
+    /// Stops serving. Handlers that already run still answer; ``finish()`` waits for them. Calling it again does nothing.
     public func cancel() {
-        self.stop()
+        _ = self.stop()
+    }
+
+    /// Stops serving, and waits until the running handlers have returned. State that you save afterwards has every answered request.
+    ///
+    /// Later requests get `noHandler`. A handler is cancelled when its caller gives up, which bounds the wait unless it ignores that.
+    /// The wait also ends when the node stops, because no handler answers then. Do not call it from one of these handlers.
+    ///
+    /// - Throws: ``GoferBrokeError``: `cancelled`, and handlers may then still run.
+    public func finish() async throws(GoferBrokeError) {
+        guard let idle = self.stop(), await idle.value() == nil else { return }
+        throw GoferBrokeError(code: .cancelled, operation: "finish serving \(self.name)", reason: "the task was cancelled")
     }
 }
 

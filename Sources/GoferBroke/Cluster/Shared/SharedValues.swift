@@ -152,7 +152,7 @@ public struct SharedValues: Sendable {
     /// A value from the data directory is returned before the node is synced, and may be outdated until then.
     ///
     /// - Throws: ``GoferBrokeError``: `notSynced` if the node does not know the key and has not caught up with the cluster (see
-    ///   ``ClusterNode/waitUntilSynced(timeout:)``), and `wrongType` if the value is not a `Value`.
+    ///   ``ClusterNode/requireSynced(timeout:)``), and `wrongType` if the value is not a `Value`.
     public func value<Value: DeltaValue>(of key: SharedKey<Value>) throws(GoferBrokeError) -> Value? {
         guard let entry = try self.entry(of: key) else { return nil }
         if let value: Value = entry.value() { return value }

@@ -114,7 +114,7 @@ package struct ClientMessaging: Sendable {
         do throws(GoferBrokeError) {
             if await node.syncWait.outcome(within: timeout, on: node.processRuntime) != .synced {
                 // The shared wait gives no reason for its failure. A separate short wait throws an error that names what is missing.
-                try await node.requireSynced(timeout: .milliseconds(1))
+                try await node.waitForSync(timeout: .milliseconds(1))
             }
             return SyncedAnswer(node: node.name)
         } catch {
