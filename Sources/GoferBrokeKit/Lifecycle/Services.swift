@@ -34,7 +34,9 @@ extension FileStore: Service {
 }
 
 extension Shards {
-    /// Takes shards, and calls `apply` for each change, until they are handed over. Call it from the `run()` of a service.
+    /// Takes shards, and calls `apply` for each change, until they are handed over. Prefer ``run(start:stop:)``.
+    ///
+    /// The shards of a change wait for each other. So `apply` must not throw for one shard, or make a request by key.
     ///
     /// ```swift
     /// func run() async throws {

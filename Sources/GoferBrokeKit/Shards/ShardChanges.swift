@@ -21,6 +21,17 @@ public struct ShardChange: Sendable, Hashable {
     public internal(set) var takenOver: [Int] = []
     /// The lost shards that any other member had meanwhile, including those of which this node is the newer owner.
     var revokedCount = 0
+
+    /// Adds what the announcement of this entry will change.
+    mutating func add(_ entry: ShardLedger.Entry, of shard: Int) {
+        if entry.announced == .unowned { self.gained.append(shard) }
+        if entry.granted == .unowned { self.lost.append(shard) }
+        if entry.granted == .primary { self.promoted.append(shard) }
+        if entry.announced == .primary { self.demoted.append(shard) }
+        if entry.hasGain, entry.isForced { self.timedOut.append(shard) }
+        if entry.isRevoked { self.revokedCount += 1 }
+        if entry.isTakenOver { self.takenOver.append(shard) }
+    }
 }
 
 /// The changes of the shards that this node owns; see ``Shards/changes``.
@@ -62,25 +73,31 @@ public struct ShardChanges: AsyncSequence, Sendable {
         /// - Returns: Nil if the task is cancelled, or after the last shards were reported as lost.
         /// - Throws: ``/GoferBroke/GoferBrokeError``: `busy` if another iterator is in use.
         public func next() async throws(GoferBrokeError) -> ShardChange? {
-            self.isConsumer =
-                self.isConsumer
-                || self.shards.state.withLock { state in
-                    defer { state.hasConsumer = true }
-                    return !state.hasConsumer
-                }
-            guard self.isConsumer else {
-                let reason = "another loop is already reading them; read `changes` in one task only"
-                throw GoferBrokeError(code: .busy, operation: "read shard changes", reason: reason)
-            }
-            let change = await withGracefulShutdownHandler {
-                await self.shards.nextChange()
-            } onGracefulShutdown: { [shards = self.shards] in
-                shards.reduceParticipation(to: .routingOnly)
-                // A simulated node waits before its leave only for code that the shutdown wakes.
-                shards.signals.consumer.raise()
-            }
+            if !self.isConsumer { try self.shards.becomeConsumer() }
+            self.isConsumer = true
+            let change = await self.shards.handingOverAtShutdown { await self.shards.nextChange() }
             if change == nil { self.logUnreleased() }
             return change
+        }
+    }
+}
+
+extension Shards {
+    /// Only one loop may start and stop the shards.
+    func becomeConsumer() throws(GoferBrokeError) {
+        guard self.state.withLock({ exchange(&$0.hasConsumer, with: true) }) else { return }
+        let reason = "another loop is already reading them; call `run` or read `changes` in one task only"
+        throw GoferBrokeError(code: .busy, operation: "read shard changes", reason: reason)
+    }
+
+    /// Runs `body`, and begins the handover if the calling service is shut down gracefully.
+    func handingOverAtShutdown<Value>(_ body: () async -> Value) async -> Value {
+        await withGracefulShutdownHandler {
+            await body()
+        } onGracefulShutdown: {
+            self.reduceParticipation(to: .routingOnly)
+            // A simulated node waits before its leave only for code that the shutdown wakes.
+            self.signals.consumer.raise()
         }
     }
 }

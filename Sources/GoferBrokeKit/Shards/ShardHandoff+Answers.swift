@@ -4,8 +4,8 @@
 internal import GoferBroke
 
 extension ShardHandoff {
-    /// Handles a request, and returns the answer.
-    mutating func answer(_ request: ShardMessage?, from peer: Peer, now: Duration) -> ShardMessage {
+    /// Handles a request, and returns the answer. A shard in `failed` counts as ready, so that waiting requests come and get the cause.
+    mutating func answer(_ request: ShardMessage?, from peer: Peer, failed: Set<Int> = [], now: Duration) -> ShardMessage {
         defer { self.records[peer]?.wasAnswered = true }
         if self.records[peer] == nil, request?.hasShards == true {
             self.unlisted = self.unlisted.filter { $0.peer != peer }.suffix(Self.unlistedCountMax - 1) + [(peer, now)]
@@ -22,7 +22,10 @@ extension ShardHandoff {
         case .takenOver: for shard in request.shards { self.ledger.revoke(shard, now: now, knowsEpoch: request.history != nil) }
         case .starting: self.noteStart(request, by: peer, now: now)
         case .ready:
-            return self.message(.claims, levels: self.ledger.entries.map { $0.takesRequests && !self.isInDoubt ? .primary : .unowned })
+            let levels = self.ledger.entries.enumerated().map { shard, entry -> ShardLevel in
+                (entry.takesRequests && !self.isInDoubt) || failed.contains(shard) ? .primary : .unowned
+            }
+            return self.message(.claims, levels: levels)
         case .ask, .claims: break
         }
         return self.message(.claims, levels: self.ledger.claims, withHistory: request.history != nil)

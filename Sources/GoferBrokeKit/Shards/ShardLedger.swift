@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // What this node should own, may own and has announced to the application, for each shard.
 
+/// What the application must do for one shard. A promotion counts as a start, and a demotion as a stop.
+enum ShardStep: Sendable {
+    case start, stop
+}
+
 /// The local state of all shards. Changes are computed from it instead of being queued, so they are bounded and none is dropped.
 struct ShardLedger {
     /// An acquisition in progress.
@@ -38,11 +43,23 @@ struct ShardLedger {
         var wait: Wait?
 
         var takesRequests: Bool { self.isStarted && self.granted == .primary }
+        var isTakenOver: Bool { self.isRevoked && (self.mayBeOutdated || self.knownEpoch > self.announcedEpoch) }
+        /// A loss waits for the shard's running handlers.
+        var hasLoss: Bool { self.granted < self.announced && self.handlerCount == 0 }
+        var hasGain: Bool { self.granted > self.announced }
+
+        /// It is meaningful only while the application is not working on the shard.
+        var nextStep: ShardStep? {
+            if self.hasLoss || self.held > self.announced { return .stop }
+            return self.hasGain || (self.granted == .primary && !self.isStarted) ? .start : nil
+        }
     }
 
     private(set) var entries: [Entry]
     /// The number of the latest round of requests.
     var round: UInt64 = 0
+    /// The shards whose next step may have changed. One shard's work then never costs a walk over all.
+    private var changed = Set<Int>()
 
     init(count: Int) {
         self.entries = Array(repeating: Entry(), count: count)
@@ -62,6 +79,7 @@ struct ShardLedger {
         self.entries[shard].wanted = level
         // A loss that the application has not seen can be cancelled, because the claim never ended.
         self.entries[shard].granted = entry.isRevoked ? .unowned : min(level, max(entry.granted, entry.announced))
+        self.changed.insert(shard)
         self.restartWait(shard, now: now)
     }
 
@@ -69,6 +87,7 @@ struct ShardLedger {
         if !knowsEpoch { self.entries[shard].mayBeOutdated = self.entries[shard].held != .unowned }
         self.entries[shard].granted = .unowned
         self.entries[shard].isRevoked = self.entries[shard].held != .unowned
+        self.changed.insert(shard)
         self.restartWait(shard, now: self.entries[shard].wait?.since ?? now)
     }
 
@@ -83,6 +102,7 @@ struct ShardLedger {
         self.entries[shard].grantRound = self.round
         self.entries[shard].grantedEpoch = epoch
         self.entries[shard].wait = nil
+        self.changed.insert(shard)
     }
 
     /// Records an ownership of any member.
@@ -113,53 +133,72 @@ struct ShardLedger {
     /// Returns whether a loss was waiting for this handler.
     mutating func endHandler(of shard: Int) -> Bool {
         self.entries[shard].handlerCount -= 1
-        return self.entries[shard].handlerCount == 0 && !self.entries[shard].takesRequests
+        guard self.entries[shard].hasLoss else { return false }
+        self.changed.insert(shard)
+        return true
     }
+
+    // MARK: One shard at a time
+
+    /// The application is given the shard's gain or loss.
+    mutating func announce(_ shard: Int) {
+        let entry = self.entries[shard]
+        if entry.hasGain { self.entries[shard].announcedEpoch = entry.grantedEpoch }
+        self.entries[shard].announced = entry.granted
+        self.entries[shard].held = max(entry.held, entry.granted)
+        self.entries[shard].isStarted = false
+    }
+
+    /// The application has finished with what was announced. Returns whether that released anything.
+    ///
+    /// `precedesTakeover` says that no other member can have taken the shard yet. Its epoch is then forgotten, so that
+    /// `skipsHandoff` does not report the next owner as an overlap.
+    @discardableResult
+    mutating func complete(_ shard: Int, now: Duration, precedesTakeover: Bool) -> Bool {
+        let entry = self.entries[shard]
+        self.entries[shard].isStarted = entry.announced == .primary
+        guard entry.held > entry.announced else { return false }
+        self.entries[shard].held = entry.announced
+        self.entries[shard].releaseRound = self.round
+        if entry.announced == .unowned {
+            self.entries[shard].isRevoked = false
+            self.entries[shard].mayBeOutdated = false
+            if precedesTakeover { self.entries[shard].announcedEpoch = 0 }
+        }
+        self.restartWait(shard, now: now)
+        return true
+    }
+
+    /// The application could not start the shard, and has only what it had before. The grant stays, so it can be announced again.
+    mutating func retract(_ shard: Int, to level: ShardLevel, now: Duration) {
+        self.entries[shard].announced = level
+        self.complete(shard, now: now, precedesTakeover: false)
+    }
+
+    mutating func markChanged(_ shards: some Sequence<Int>) {
+        self.changed.formUnion(shards)
+    }
+
+    mutating func takeChangedShards() -> [Int] {
+        exchange(&self.changed, with: []).sorted()
+    }
+
+    // MARK: All shards as one change
 
     /// The application has finished with the last change. Returns whether that released anything.
-    ///
-    /// `precedesTakeover` says that no other member can have taken the shards yet. Their epochs are then forgotten, so that
-    /// `skipsHandoff` does not report the next owner as an overlap.
     mutating func release(now: Duration, precedesTakeover: Bool = false) -> Bool {
-        var hasReleased = false
-        for shard in self.entries.indices {
-            let entry = self.entries[shard]
-            self.entries[shard].isStarted = entry.announced == .primary
-            guard entry.held > entry.announced else { continue }
-            self.entries[shard].held = entry.announced
-            self.entries[shard].releaseRound = self.round
-            if entry.announced == .unowned { (self.entries[shard].isRevoked, self.entries[shard].mayBeOutdated) = (false, false) }
-            if entry.announced == .unowned, precedesTakeover { self.entries[shard].announcedEpoch = 0 }
-            self.restartWait(shard, now: now)
-            hasReleased = true
-        }
-        return hasReleased
+        self.entries.indices.count { self.complete($0, now: now, precedesTakeover: precedesTakeover) } > 0
     }
 
-    /// The next change for the application. Losses come first and alone, so that slow gains do not delay their release. A loss waits
-    /// for the shard's running handlers.
+    /// The next change for the application. Losses come first and alone, so that slow gains do not delay their release.
     mutating func takeChange() -> ShardChange? {
-        var shards = self.entries.indices.filter {
-            self.entries[$0].granted < self.entries[$0].announced && self.entries[$0].handlerCount == 0
-        }
-        if shards.isEmpty { shards = self.entries.indices.filter { self.entries[$0].granted > self.entries[$0].announced } }
+        var shards = self.entries.indices.filter { self.entries[$0].hasLoss }
+        if shards.isEmpty { shards = self.entries.indices.filter { self.entries[$0].hasGain } }
         guard !shards.isEmpty else { return nil }
         var change = ShardChange()
         for shard in shards {
-            let entry = self.entries[shard]
-            if entry.announced == .unowned { change.gained.append(shard) }
-            if entry.granted == .unowned { change.lost.append(shard) }
-            if entry.granted == .primary { change.promoted.append(shard) }
-            if entry.announced == .primary { change.demoted.append(shard) }
-            if entry.isRevoked { change.revokedCount += 1 }
-            if entry.isRevoked, entry.mayBeOutdated || entry.knownEpoch > entry.announcedEpoch { change.takenOver.append(shard) }
-            if entry.granted > entry.announced {
-                if entry.isForced { change.timedOut.append(shard) }
-                self.entries[shard].announcedEpoch = entry.grantedEpoch
-            }
-            self.entries[shard].announced = entry.granted
-            self.entries[shard].held = max(entry.held, entry.granted)
-            self.entries[shard].isStarted = false
+            change.add(self.entries[shard], of: shard)
+            self.announce(shard)
         }
         return change
     }

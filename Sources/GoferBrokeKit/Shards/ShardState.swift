@@ -36,6 +36,7 @@ struct ShardState {
     /// That of the options, with its service resolved for the next review.
     var filter: MemberFilter
     var handoff: ShardHandoff
+    var scheduler: ShardScheduler
     var router = ShardRouter()
     var counts = Counts()
     var reader = Reader.notStarted
@@ -76,6 +77,7 @@ struct ShardState {
     init(options: Shards.Options, node: String, table: ShardTable, now: Duration) {
         (self.options, self.node, self.table, self.lastTime) = (options, node, table, now)
         self.handoff = ShardHandoff(options: options, node: node)
+        self.scheduler = ShardScheduler(options: options)
         self.filter = options.filter
         self.patience = options.handoffTimeout
         self.tagKey = ShardTag.key(for: options.name)
@@ -101,19 +103,70 @@ struct ShardState {
     mutating func readerAsks(now: Duration) -> Bool {
         if self.tag.state == .stalled, self.readerNeededSince != nil { self.patience = min(self.patience * 2, .seconds(86_400)) }
         (self.reader, self.readerNeededSince) = (.waiting, nil)
-        // This node suspects the larger side before that side declares it dead. That side then waits for the settle time.
-        let precedesTakeover = self.majorityShortfall.map { now - $0.since <= self.options.settleTime } ?? false
-        let hasReleased = self.handoff.ledger.release(now: now, precedesTakeover: precedesTakeover)
+        let hasReleased = self.handoff.ledger.release(now: now, precedesTakeover: self.precedesTakeover(now: now))
         return hasReleased || self.tag.state == .idle || self.tag.state == .stalled
     }
 
     mutating func takeChange() -> ShardChange? {
-        // After a pause, even a loss must wait, because the application needs to know whether it may save the shard.
-        guard !self.handoff.isInDoubt || self.hasEnded, let change = self.handoff.ledger.takeChange() else { return nil }
+        guard self.mayAnnounce, let change = self.handoff.ledger.takeChange() else { return nil }
+        self.count(change)
+        return change
+    }
+
+    /// After a pause, even a loss must wait, because the application needs to know whether it may save the shard.
+    private var mayAnnounce: Bool { !self.handoff.isInDoubt || self.hasEnded }
+
+    /// This node suspects the larger side before that side declares it dead. That side then waits for the settle time.
+    private func precedesTakeover(now: Duration) -> Bool {
+        self.majorityShortfall.map { now - $0.since <= self.options.settleTime } ?? false
+    }
+
+    private mutating func count(_ change: ShardChange) {
         self.counts.gained += change.gained.count
         self.counts.timedOut += change.timedOut.count
         self.counts.takenOver += change.takenOver.count
-        return change
+    }
+
+    // MARK: Calls for single shards
+
+    /// The reader counts as waiting from now on, because a slow call delays only its own shard.
+    mutating func beginCalls() {
+        self.reader = .waiting
+        self.readerNeededSince = nil
+        self.handoff.ledger.markChanged(0..<self.options.count)
+    }
+
+    mutating func planCalls(now: Duration) -> ShardScheduler.Plan {
+        guard self.mayAnnounce else { return ShardScheduler.Plan() }
+        let plan = self.scheduler.plan(&self.handoff.ledger, now: now)
+        self.count(plan.change)
+        return plan
+    }
+
+    mutating func end(_ call: ShardScheduler.Call, with outcome: ShardScheduler.Outcome, now: Duration) -> ShardScheduler.Verdict {
+        let verdict = self.scheduler.end(call, with: outcome, now: now)
+        switch (verdict, call.input) {
+        case (.done, _), (.abandoned, _):
+            self.handoff.ledger.complete(call.shard, now: now, precedesTakeover: self.precedesTakeover(now: now))
+        case (.retried, .start(let start)):
+            self.handoff.ledger.retract(call.shard, to: start.isPromotion ? .replica : .unowned, now: now)
+        case (.retried, .stop):
+            break
+        }
+        self.handoff.ledger.markChanged([call.shard])
+        return verdict
+    }
+
+    mutating func endCalls(now: Duration) {
+        self.reader = .away(since: now)
+        self.hasConsumer = false
+        self.scheduler = ShardScheduler(options: self.options)
+    }
+
+    /// Why the requests for a shard fail at once, although this node is its primary.
+    func startFailure(of shard: Int) -> String? {
+        guard self.handoff.ledger.entries[shard].granted == .primary, !self.handoff.isInDoubt else { return nil }
+        return self.scheduler.startFailure(of: shard)
     }
 
     // MARK: The table

@@ -14,6 +14,12 @@ extension Problem.Code {
     public static let shardChangesNotRead = Self(rawValue: "shard_changes_not_read")
     /// Shards have had no owner that serves them for longer than the time limit.
     public static let shardsUnserved = Self(rawValue: "shards_unserved")
+    /// The application's `start` of a shard throws, or has not returned within the time limit.
+    public static let shardStartFailed = Self(rawValue: "shard_start_failed")
+    /// The application's `stop` of a shard throws, or has not returned within the time limit.
+    public static let shardStopFailed = Self(rawValue: "shard_stop_failed")
+    /// A shard was released although its `stop` never succeeded.
+    public static let shardReleasedUnsaved = Self(rawValue: "shard_released_unsaved")
     /// The epochs of all shards do not fit in `Cluster.MaxValueSize`.
     public static let shardHistoryTooLarge = Self(rawValue: "shard_history_too_large")
 }
@@ -59,6 +65,14 @@ extension Shards {
                 )
             )
         }
+        if let detail = self.describeFailures(of: .start, in: state.scheduler, now: now) {
+            let advice = "Fix the cause, such as a database that is down or data that cannot be read. A failed start is retried."
+            found.append((.shardStartFailed, "Shards cannot be started, so their requests fail.", detail, advice))
+        }
+        if let detail = self.describeFailures(of: .stop, in: state.scheduler, now: now) {
+            let advice = "Fix the cause at once. After handoffTimeout, their next owner starts without what this node has not saved."
+            found.append((.shardStopFailed, "Shards cannot be stopped, so their next owner waits.", detail, advice))
+        }
         if let (since, reason) = state.unserved, now - since >= limit {
             let advice =
                 state.majorityShortfall == nil
@@ -76,6 +90,39 @@ extension Shards {
             )
         }
         return found
+    }
+
+    /// The shards whose step fails or hangs, with the cause of the first. Nil if there are none.
+    private func describeFailures(of step: ShardStep, in scheduler: ShardScheduler, now: Duration) -> String? {
+        let limit = self.options.handoffTimeout
+        var causes = scheduler.failures.filter { $0.value.step == step }.mapValues(\.cause)
+        for (shard, call) in scheduler.running where call.step == step && now - call.began >= limit {
+            causes[shard] = "its \(step) has not returned within \(limit)"
+        }
+        guard let first = causes.min(by: { $0.key < $1.key }) else { return nil }
+        let others = causes.count == 1 ? "" : "; \(causes.count) shards in all: \(Self.list(causes.keys.sorted().map(\.description)))"
+        return "shard \(first.key) of \(self.quotedName): \(first.value)\(others)"
+    }
+
+    /// Logs the first error of each run of failures, because a problem shows only one shard's cause.
+    func report(_ cause: String, of call: ShardScheduler.Call, verdict: ShardScheduler.Verdict) {
+        let metadata = [("name", self.options.name), ("shard", "\(call.shard)"), ("error", cause)]
+        switch verdict {
+        case .done, .retried(isFirst: false):
+            break
+        case .retried(isFirst: true):
+            self.node.log?.warn("cannot \(call.step) a shard; trying again", metadata)
+            self.signals.review.raise()
+        case .abandoned:
+            self.node.log?.warn("releasing a shard whose stop keeps failing; its unsaved state is lost", metadata)
+            self.runtime.report(
+                .shardReleasedUnsaved,
+                message: "This node released shards that it could not save.",
+                detail: "shard \(call.shard) of \(self.quotedName): \(cause)",
+                advice: "Check the data of the shards that the log names. To outlast a longer outage, raise handoffTimeout.",
+                quietTime: .seconds(300)
+            )
+        }
     }
 
     func reportUnreleased(_ count: Int, by members: [String]) {
@@ -107,7 +154,7 @@ extension Shards {
             "the loop over the shard changes ended without handing over its shards; their unsaved state is lost",
             [
                 ("name", self.options.name), ("count", "\(held.count)"), ("shards", Self.ranges(held)),
-                ("advice", "do not cancel the task of Shards.run, and catch the errors in its closure"),
+                ("advice", "do not cancel the task of Shards.run; use run(start:stop:), which survives the errors of its closures"),
             ]
         )
     }
@@ -128,9 +175,11 @@ extension Shards {
 
     var metrics: [MetricFamily] {
         let (entries, counts, waiting) = self.state.withLock { ($0.handoff.ledger.entries, $0.counts, $0.router.waitingCount) }
+        let failingCount = self.state.withLock { $0.scheduler.failures.count }
         let figures: [(name: String, kind: MetricFamily.Kind, help: String, value: Int)] = [
             ("owned", .gauge, "Shards that this node has gained and not released.", entries.count { $0.held != .unowned }),
             ("awaited", .gauge, "Shards that this node should own and cannot start yet.", entries.count { $0.wait != nil }),
+            ("failing", .gauge, "Shards whose start or stop has failed on this node, and is retried.", failingCount),
             ("gained", .counter, "Shards that this node has gained.", counts.gained),
             ("timed_out", .counter, "Shards that this node started without a release.", counts.timedOut),
             ("taken_over", .counter, "Shards that this node lost because another member had them meanwhile.", counts.takenOver),

@@ -39,27 +39,29 @@ extension Keyed: FramedValue {
     }
 }
 
-/// The handler in whose task a request by key is made.
-private final class RunningHandler: Sendable {
-    @TaskLocal static var current: RunningHandler?
-
-    let shards: Shards
-    let shard: Int
-    /// A task that the handler has started can outlive it.
-    let hasReturned = Mutex(false)
-
-    init(of shards: Shards, _ shard: Int) {
-        (self.shards, self.shard) = (shards, shard)
-    }
-
-    var delaysRelease: Bool {
-        !self.hasReturned.withLock { $0 } && !self.shards.state.withLock { $0.handoff.ledger.entries[self.shard].takesRequests }
-    }
-}
-
 extension Shards {
-    /// How long a handler's own request waits for an owner before it checks whether it delays the release of the handler's shard.
-    private static let nestedWaitTime = Duration.seconds(2)
+    /// What an owner answers for a shard that it could not start. Its name and field are part of the protocol between members.
+    struct StartFailure: Error, Codable, CustomStringConvertible {
+        /// With JSON's escapes, the error must stay within the 900 bytes of a typed error.
+        private static let causeSizeMax = 400
+
+        let cause: String
+
+        /// A member of release 0.7 or earlier shows this text.
+        var description: String { "the shard could not be started: \(self.cause)" }
+
+        static func cause(of error: any Error) -> String {
+            var text = String.UnicodeScalarView()
+            var size = 0
+            for scalar in "\(error)".unicodeScalars {
+                size += UTF8.width(scalar)
+                guard size <= Self.causeSizeMax else { return String(text) + "..." }
+                text.append(scalar.properties.generalCategory == .control ? " " : scalar)
+            }
+            return String(text)
+        }
+    }
+
     private static let probeDelays = Duration.milliseconds(10)...Duration.milliseconds(100)
     /// After these errors, the handler is known not to have run.
     private static let refusals: [GoferBrokeError.Code] = [.noHandler, .overloaded, .unknownNode, .peerTooOld]
@@ -67,9 +69,8 @@ extension Shards {
     /// Answers ``request(_:key:_:timeout:)`` for the shards of which this node is the primary, until the service is cancelled or the
     /// shards stop.
     ///
-    /// A handler runs only after the loop over ``changes`` has finished starting the key's shard. The loss of a shard is reported only
-    /// when its handlers have returned. Handlers run concurrently, also for one key. Their errors reach the caller as those of a plain
-    /// request do.
+    /// A handler runs only after the key's shard has started, and a shard is stopped only when its handlers have returned. Handlers run
+    /// concurrently, also for one key. Their errors reach the caller as those of a plain request do.
     ///
     /// - Throws: ``/GoferBroke/GoferBrokeError``: as the node's `serve`. The request name is `NAME.shards.` followed by the key's name.
     @discardableResult
@@ -80,12 +81,11 @@ extension Shards {
         let service = try self.node.serve(self.keyed(request)) { call, _ in
             let shard = self.shard(of: call.key)
             guard self.update({ state, _ in !state.handoff.isInDoubt && state.handoff.ledger.beginHandler(of: shard) }) else {
+                if let cause = self.state.withLock({ $0.startFailure(of: shard) }) { throw StartFailure(cause: cause) }
                 throw GoferBrokeError(code: .noHandler, operation: "", reason: "this node does not serve the shard")
             }
             defer { if self.state.withLock({ $0.handoff.ledger.endHandler(of: shard) }) { self.signals.consumer.raise() } }
-            let running = RunningHandler(of: self, shard)
-            defer { running.hasReturned.withLock { $0 = true } }
-            return try await RunningHandler.$current.withValue(running) { try await handler(call.key, call.input) }
+            return try await ShardCaller(handling: shard, of: self).run { try await handler(call.key, call.input) }
         }
         let hasEnded = self.state.withLock { state in
             if !state.hasEnded { state.services[request.name] = service }
@@ -102,9 +102,9 @@ extension Shards {
     /// a refusal, which includes `overloaded`. Concurrent requests may arrive in any order. A node that never reads ``changes`` can
     /// make requests without getting shards. The timeout includes the wait; it must be positive and at most 24 hours.
     ///
-    /// - Throws: ``/GoferBroke/GoferBrokeError``. The handler has not run after `unreachable` (no owner took the request in time),
-    ///   `queueFull` (``Options/waitingRequestLimit``), `valueSize`, `invalidName` and `invalidArgument`. It may have run after
-    ///   `handlerFailed`, `memberDied`, `timedOut`, `answerLost`, `cancelled` and `closed`.
+    /// - Throws: ``/GoferBroke/GoferBrokeError``. The handler has not run after `unreachable` (no owner took the request in time, or
+    ///   the shard's start has failed), `queueFull` (``Options/waitingRequestLimit``), `valueSize`, `invalidName` and `invalidArgument`.
+    ///   It may have run after `handlerFailed`, `memberDied`, `timedOut`, `answerLost`, `cancelled` and `closed`.
     public func request<Input: DeltaValue, Output: DeltaValue>(
         _ request: RequestKey<Input, Output>,
         key: String,
@@ -131,23 +131,30 @@ extension Shards {
                 do {
                     return try await self.node.request(self.keyed(request), Keyed(key: key, input: input), to: owner, timeout: remaining)
                 } catch {
+                    if let start = error.handlerError(as: StartFailure.self) {
+                        throw failure(.unreachable, "it has not run, because \(owner) could not start the shard: \(start.cause)")
+                    }
                     guard Self.refusals.contains(error.code) else { throw error }
                     self.state.withLock { $0.counts.retries += 1 }
                     (refusal, isOverloaded) = (error, error.code == .overloaded)
                 }
             }
+            let caller = ShardCaller.current
+            if let reason = caller?.reasonNotToWait(for: shard, of: self) {
+                throw failure(.unreachable, "it has not run, and cannot wait for an owner because \(reason)")
+            }
             guard self.state.withLock({ $0.router.beginWaiting(limit: self.options.waitingRequestLimit) }) else {
                 throw failure(.queueFull, "\(self.options.waitingRequestLimit) requests already wait for an owner (waitingRequestLimit)")
             }
+            caller?.beginWaiting()
             // An overloaded owner has its shard, and so has one that keeps refusing because it lacks the handler.
             if isOverloaded || attempt > 1 { await self.backOff(attempt: attempt, until: deadline) }
-            let caller = RunningHandler.current
-            let end = caller == nil ? deadline : min(deadline, self.runtime.now + Self.nestedWaitTime)
+            let end = min(deadline, self.runtime.now + (caller?.patience ?? timeout))
             if !isOverloaded { await self.waitForOwner(of: shard, until: end) }
             self.state.withLock { $0.router.endWaiting() }
-            // The new owner of the wanted shard may in turn be waiting for this handler to return.
-            if let caller, self.runtime.now >= end, caller.delaysRelease {
-                throw failure(.unreachable, "it has not run, and cannot wait longer because its handler's shard \(caller.shard) is moving")
+            // The new owner of the wanted shard may in turn be waiting for the caller to return.
+            if end < deadline, self.runtime.now >= end, let reason = caller?.reasonToStopWaiting {
+                throw failure(.unreachable, "it has not run, and cannot wait longer because \(reason)")
             }
             (remaining, attempt) = (deadline - self.runtime.now, attempt + 1)
             guard !Task.isCancelled else { throw failure(.cancelled, "the task was cancelled") }

@@ -32,7 +32,7 @@ extension Shards {
     private func followMembers() async {
         while true {
             do {
-                try await self.node.requireSynced()
+                try await self.node.waitForSync()
                 break
             } catch {
                 guard error.code != .closed, await self.pause(Self.retryDelays.upperBound) else { return }
@@ -89,7 +89,10 @@ extension Shards {
     // MARK: The handoff
 
     private func answer(_ request: ShardMessage?, from sender: CallSender) -> ShardMessage {
-        let answer = self.withMembers { $0.handoff.answer(request, from: .init(sender.name, sender.generation), now: $1) }
+        let answer = self.withMembers { state, now in
+            let failed = Set(state.scheduler.failures.keys.filter { state.startFailure(of: $0) != nil })
+            return state.handoff.answer(request, from: .init(sender.name, sender.generation), failed: failed, now: now)
+        }
         if request?.kind != .ready { self.signals.review.raise() }
         return answer
     }

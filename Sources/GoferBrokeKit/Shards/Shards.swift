@@ -7,13 +7,14 @@ public import GoferBroke
 ///
 /// ```swift
 /// let shards = try Shards(on: node)
-/// try await shards.run { change in
-///     for shard in change.lost { await stop(shard) }
-///     for shard in change.gained { await start(shard) }
+/// try await shards.run { start in
+///     try await load(start.shard)
+/// } stop: { stop in
+///     try await unload(stop.shard, save: !stop.isTakenOver)
 /// }
 /// ```
 ///
-/// Members that call ``run(isolation:_:)`` get shards, and ``request(_:key:_:timeout:)`` finds a key's owner.
+/// Members that call ``run(start:stop:)`` get shards, and ``request(_:key:_:timeout:)`` finds a key's owner.
 ///
 /// A new owner starts only after a live old owner has released the shard, or after a time limit, which is reported. So a shard has at
 /// most one active primary and at most ``Options/replicas`` active owners.
@@ -66,6 +67,12 @@ public final class Shards: Sendable {
         /// Two owners can still overlap until the smaller side has noticed the partition and its application has stopped the shards.
         /// `docs/build/SHARDS.md` in the repository gives the times.
         public var majorityOf: Int?
+        /// How many starts of ``Shards/run(start:stop:)`` run at once, and besides them how many stops: 1 to 65,536.
+        ///
+        /// A call no longer counts once it has run for ``overdueTime``, or has had to wait for the owner of another shard.
+        public var concurrencyLimit = 16
+        /// How long a start or stop counts towards ``concurrencyLimit``: above 0 and at most 24 hours. It is not cancelled then.
+        public var overdueTime = Duration.seconds(2)
 
         /// Makes settings. ``Shards/init(on:options:)`` checks them.
         public init(
@@ -130,6 +137,14 @@ public final class Shards: Sendable {
             let reason = "expected 1 <= majorityOf <= 65536, found \(size)"
             throw GoferBrokeError(code: .invalidArgument, operation: "start shards", reason: reason)
         }
+        guard (1...65_536).contains(options.concurrencyLimit) else {
+            let reason = "expected 1 <= concurrencyLimit <= 65536, found \(options.concurrencyLimit)"
+            throw GoferBrokeError(code: .invalidArgument, operation: "start shards", reason: reason)
+        }
+        guard options.overdueTime > .zero, options.overdueTime <= .seconds(86_400) else {
+            let reason = "expected 0 < overdueTime <= 24 hours, found \(options.overdueTime)"
+            throw GoferBrokeError(code: .invalidArgument, operation: "start shards", reason: reason)
+        }
         let table = try ShardTable(members: [], count: options.count, replicas: options.replicas)
         self.options = options
         self.node = node
@@ -145,8 +160,8 @@ public final class Shards: Sendable {
         self.state.withLock { $0.table }
     }
 
-    /// The shards that this node gains and loses. Read them in one loop. ``run(isolation:_:)`` does that, and also ends at
-    /// the right moment of a `ServiceGroup`'s shutdown.
+    /// The shards that this node gains and loses. Read them in one loop. Prefer ``run(start:stop:)``, in which a slow or
+    /// failing shard does not hold up the others.
     ///
     /// **Asking for the next change releases the losses of the previous one**, so finish stopping them inside the loop's body.
     /// A slow reader gets merged changes: a gain and a loss of the same shard that it has not seen cancel each other. When the node

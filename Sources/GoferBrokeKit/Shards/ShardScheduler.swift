@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides when the application's `start` and `stop` run for each shard. It does no I/O.
+//
+// The ledger says what a shard needs. This adds the order, the limit of concurrent calls and the retries. A shard has at most one call
+// at a time. Starts and stops have separate queues and places, so that a stop never waits behind a start.
+
+internal import DequeModule
+internal import GoferBroke
+
+struct ShardScheduler {
+    /// One run of the application's closure.
+    struct Call: Sendable {
+        enum Input: Sendable {
+            case start(ShardStart)
+            case stop(ShardStop)
+        }
+
+        let shard: Int
+        let input: Input
+        let began: Duration
+        /// Fulfilled when the shard is no longer wanted, which only a start cares about.
+        let cancellation = NodePromise<Void>()
+
+        var step: ShardStep {
+            if case .start = self.input { .start } else { .stop }
+        }
+    }
+
+    enum Outcome {
+        case returned
+        case failed(cause: String)
+        case cancelled
+    }
+
+    /// A step whose last attempt has failed.
+    struct Failure {
+        let step: ShardStep
+        let since: Duration
+        var cause: String
+        var count = 1
+        /// Nil once the retry is queued.
+        var retryTime: Duration?
+    }
+
+    /// What the end of a call means for the shard.
+    enum Verdict {
+        case done
+        case retried(isFirst: Bool)
+        /// The stop has failed for too long, so the shard is released without it.
+        case abandoned
+    }
+
+    struct Plan: Sendable {
+        var calls: [Call] = []
+        var cancellations: [NodePromise<Void>] = []
+        /// The gains and losses that these calls are the first attempt of.
+        var change = ShardChange()
+        /// When to plan again, even if nothing happens.
+        var due: Duration?
+    }
+
+    /// The queue and the places of one step.
+    private struct Lane {
+        private var queue = Deque<Int>()
+        private var queued = Set<Int>()
+        /// By shard, when its call began.
+        var places: [Int: Duration] = [:]
+
+        var isEmpty: Bool { self.queue.isEmpty }
+
+        mutating func append(_ shard: Int) {
+            if self.queued.insert(shard).inserted { self.queue.append(shard) }
+        }
+
+        mutating func popFirst() -> Int? {
+            self.queue.popFirst().flatMap { self.queued.remove($0) }
+        }
+    }
+
+    private static let retryDelays = Duration.milliseconds(100)...Duration.seconds(5)
+
+    private(set) var running: [Int: Call] = [:]
+    private(set) var failures: [Int: Failure] = [:]
+    private let options: Shards.Options
+    private var lanes: [ShardStep: Lane] = [.start: Lane(), .stop: Lane()]
+    private var nextRetryTime: Duration?
+
+    init(options: Shards.Options) {
+        self.options = options
+    }
+
+    /// A failed stop is tried for this long. It ends before a new owner would start without a release.
+    var stopRetryTime: Duration { self.options.handoffTimeout - self.options.settleTimeLimit }
+
+    /// Why the shard's start has failed, until an attempt succeeds or the shard is lost.
+    func startFailure(of shard: Int) -> String? {
+        self.failures[shard].flatMap { $0.step == .start ? $0.cause : nil }
+    }
+
+    // MARK: Beginning calls
+
+    mutating func plan(_ ledger: inout ShardLedger, now: Duration) -> Plan {
+        var plan = Plan()
+        for shard in ledger.takeChangedShards() + self.takeDueRetries(now: now) {
+            let entry = ledger.entries[shard]
+            if let call = self.running[shard], call.step == .start, entry.granted < entry.announced {
+                plan.cancellations.append(call.cancellation)
+            }
+            self.enqueue(shard, in: ledger)
+        }
+        var dueTimes = [self.nextRetryTime]
+        for step in [ShardStep.stop, .start] {
+            dueTimes.append(self.fillPlaces(of: step, from: &ledger, into: &plan, now: now))
+        }
+        plan.due = dueTimes.compactMap(\.self).min()
+        return plan
+    }
+
+    /// The shard's call waits for another shard, which may need its place.
+    mutating func freePlace(of shard: Int, in step: ShardStep) {
+        self.lanes[step]?.places[shard] = nil
+    }
+
+    private mutating func enqueue(_ shard: Int, in ledger: ShardLedger) {
+        guard self.running[shard] == nil else { return }
+        let step = ledger.entries[shard].nextStep
+        if self.failures[shard]?.step != step { self.failures[shard] = nil }
+        if let step, self.failures[shard]?.retryTime == nil { self.lanes[step]?.append(shard) }
+    }
+
+    private mutating func takeDueRetries(now: Duration) -> [Int] {
+        guard let time = self.nextRetryTime, time <= now else { return [] }
+        let due = self.failures.filter { $0.value.retryTime.map { $0 <= now } == true }.keys.sorted()
+        for shard in due { self.failures[shard]?.retryTime = nil }
+        // Many failures would otherwise be searched once for each of them.
+        let earliest = now + Self.retryDelays.lowerBound
+        self.nextRetryTime = self.failures.values.compactMap(\.retryTime).min().map { max($0, earliest) }
+        return due
+    }
+
+    /// Returns when a place will be free at the latest, if shards still wait for one.
+    private mutating func fillPlaces(of step: ShardStep, from ledger: inout ShardLedger, into plan: inout Plan, now: Duration) -> Duration?
+    {
+        guard var lane = self.lanes.removeValue(forKey: step) else { return nil }
+        lane.places = lane.places.filter { now - $0.value < self.options.overdueTime }
+        while lane.places.count < self.options.concurrencyLimit, let shard = lane.popFirst() {
+            // The shard may have changed while it was queued.
+            guard self.running[shard] == nil, ledger.entries[shard].nextStep == step else { continue }
+            let call = Call(shard: shard, input: self.announce(step, of: shard, in: &ledger, into: &plan.change), began: now)
+            self.running[shard] = call
+            lane.places[shard] = now
+            plan.calls.append(call)
+        }
+        self.lanes[step] = lane
+        return lane.isEmpty ? nil : lane.places.values.min().map { $0 + self.options.overdueTime }
+    }
+
+    private func announce(_ step: ShardStep, of shard: Int, in ledger: inout ShardLedger, into change: inout ShardChange) -> Call.Input {
+        let before = ledger.entries[shard]
+        if self.failures[shard] == nil { change.add(before, of: shard) }
+        ledger.announce(shard)
+        let entry = ledger.entries[shard]
+        switch step {
+        case .start: return .start(ShardStart(shard, entry, isPromotion: before.held == .replica))
+        case .stop: return .stop(ShardStop(shard, entry))
+        }
+    }
+
+    // MARK: Ending calls
+
+    /// Records the outcome. The caller then updates the ledger.
+    mutating func end(_ call: Call, with outcome: Outcome, now: Duration) -> Verdict {
+        self.running[call.shard] = nil
+        self.freePlace(of: call.shard, in: call.step)
+        switch outcome {
+        case .returned:
+            self.failures[call.shard] = nil
+            return .done
+        case .cancelled:
+            return .retried(isFirst: false)
+        case .failed(let cause):
+            return self.noteFailure(of: call, cause: cause, now: now)
+        }
+    }
+
+    private mutating func noteFailure(of call: Call, cause: String, now: Duration) -> Verdict {
+        let previous = self.failures.removeValue(forKey: call.shard)
+        var failure = Failure(step: call.step, since: previous?.since ?? call.began, cause: cause, count: (previous?.count ?? 0) + 1)
+        var retryTime = now + min(Self.retryDelays.lowerBound * (1 << min(failure.count - 1, 10)), Self.retryDelays.upperBound)
+        if call.step == .stop {
+            let end = failure.since + self.stopRetryTime
+            guard now < end else { return .abandoned }
+            retryTime = min(retryTime, end)
+        }
+        failure.retryTime = retryTime
+        self.failures[call.shard] = failure
+        self.nextRetryTime = min(self.nextRetryTime ?? retryTime, retryTime)
+        return .retried(isFirst: previous == nil)
+    }
+}
