@@ -9,6 +9,7 @@ let package = Package(
     platforms: [.macOS(.v15)],
     dependencies: [
         .package(name: "goferbroke", path: "../.."),
+        .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0", traits: []),
         .package(url: "https://github.com/apple/swift-log", from: "1.11.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.10.0"),
     ],
@@ -16,6 +17,7 @@ let package = Package(
         .target(
             name: "Samples",
             dependencies: [
+                .product(name: "Configuration", package: "swift-configuration"),
                 .product(name: "GoferBroke", package: "goferbroke"),
                 .product(name: "GoferBrokeHTTP", package: "goferbroke"),
                 .product(name: "GoferBrokeKit", package: "goferbroke"),

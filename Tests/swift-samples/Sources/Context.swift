@@ -21,6 +21,7 @@ struct BuildingAnApplicationPage {
     let server: Server
     let connection: Connection
     let connectionID: String
+    let counter: Counter
     let queues: Queues
     let seats: Seats
     let shard: Int
@@ -96,8 +97,9 @@ struct SHARDSPage {
     let shards: Shards
     let counts: Counts
 
-    func start(_ shard: Int) async throws {}
-    func stop(_ shard: Int, save: Bool) async {}
+    func load(_ shard: Int, epoch: UInt64) async throws {}
+    func save(_ shard: Int, epoch: UInt64) async throws {}
+    func drop(_ shard: Int) async {}
 }
 
 struct SharingValuesPage {
@@ -139,8 +141,9 @@ struct CartShard: CodableDeltaValue {}
 
 actor CartState {
     func add(_ item: String, to cart: String, in shard: Int) -> Int { 0 }
-    func start(_ shard: Int) throws {}
-    func stop(_ shard: Int, save: Bool) {}
+    func load(_ shard: Int) throws {}
+    func save(_ shard: Int) throws {}
+    func drop(_ shard: Int) {}
 }
 
 struct Checkout {

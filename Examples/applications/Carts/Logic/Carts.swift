@@ -29,9 +29,13 @@ public struct Carts: Service {
         [self.prices, self, server]
     }
 
-    /// Loads and drops shards as they move. At a graceful shutdown it hands them all over.
+    /// Loads and drops each shard as it moves. A load that fails is retried. At a graceful shutdown it hands all shards over.
     public func run() async throws {
-        try await self.shards.run { change in try await self.owned.apply(change, of: self.shards) }
+        try await self.shards.run { start in
+            try await self.owned.load(start.shard, epoch: start.epoch)
+        } stop: { stop in
+            await self.owned.drop(stop.shard)
+        }
     }
 
     /// Adds one piece of an item that has a price.

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import GoferBrokeKit
-
 /// The carts of the shards that this node owns. Reads use the memory, and a change is saved before it is confirmed.
 actor OwnedCarts {
     private struct Shard {
@@ -18,15 +16,14 @@ actor OwnedCarts {
         self.database = database
     }
 
-    /// A shard is lost only after its requests have ended, so the next owner loads all their changes.
-    func apply(_ change: ShardChange, of shards: Shards) throws {
-        for shard in change.lost {
-            self.shards[shard] = nil
-        }
-        for shard in change.gained {
-            let owner = Database.Owner(epoch: shards.epoch(of: shard) ?? 0, node: self.node)
-            self.shards[shard] = Shard(owner: owner, carts: try self.database.claim(shard, for: owner))
-        }
+    func load(_ shard: Int, epoch: UInt64) throws {
+        let owner = Database.Owner(epoch: epoch, node: self.node)
+        self.shards[shard] = Shard(owner: owner, carts: try self.database.claim(shard, for: owner))
+    }
+
+    /// A shard is stopped only after its requests have ended, so the next owner loads all their changes.
+    func drop(_ shard: Int) {
+        self.shards[shard] = nil
     }
 
     func perform(_ command: Command, on id: String, in number: Int) throws -> Cart {

@@ -55,8 +55,11 @@ private func id(_ text: String) throws -> ID {
     try #require(ID(text))
 }
 
-private func withShop(seed: UInt64, _ test: @escaping @Sendable (Deployment<Carts>, Customers) async throws -> Void) async throws {
-    let folder = FileManager.default.temporaryDirectory.appending(path: "carts-\(UUID())")
+private func withShop(
+    seed: UInt64,
+    in folder: URL = FileManager.default.temporaryDirectory.appending(path: "carts-\(UUID())"),
+    _ test: @escaping @Sendable (Deployment<Carts>, Customers) async throws -> Void
+) async throws {
     defer { try? FileManager.default.removeItem(at: folder) }
     let database = try Database(folder: folder.path)
     let deployment = try Deployment(on: SimulatedCluster(seed: seed)) {
@@ -80,6 +83,26 @@ func aRollingRestartLosesNothingAndFailsNoRequest(seed: UInt64) async throws {
         }
         try await customers.check(after: "a rolling restart")
         #expect(deployment.cluster.trace.filter { $0.contains("has the problem") || $0.contains("without handing over") } == [])
+    }
+}
+
+@Test(arguments: seeds)
+func aShardThatCannotBeLoadedFailsOnlyItsCarts(seed: UInt64) async throws {
+    let folder = FileManager.default.temporaryDirectory.appending(path: "carts-\(UUID())")
+    try await withShop(seed: seed, in: folder) { deployment, customers in
+        let damaged = customers.anyServer.shards.shard(of: Customers.carts[0])
+        let file = folder.appending(path: "shard-\(damaged).json")
+        let content = try Data(contentsOf: file)
+        try Data("damaged".utf8).write(to: file)
+        try await deployment.rollingRestart(drainTime: .seconds(2))
+        for cart in Customers.carts {
+            let bill = try? await customers.anyServer.bill(of: id(cart))
+            #expect((bill == nil) == (customers.anyServer.shards.shard(of: cart) == damaged))
+        }
+
+        try content.write(to: file)
+        try await deployment.cluster.sleep(for: .seconds(6))
+        try await customers.check(after: "the repair of a shard")
     }
 }
 

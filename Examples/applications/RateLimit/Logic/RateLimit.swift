@@ -35,8 +35,12 @@ public struct RateLimiter: Service {
 
     /// Call it before the first request. A node that does not know the earlier counts would allow too much.
     public func prepare() async throws {
-        try await self.node.waitUntilSynced()
-        guard !Task.isShuttingDownGracefully else { return }
+        do {
+            try await self.node.requireSynced()
+        } catch {
+            guard Task.isShuttingDownGracefully else { throw error }
+            return
+        }
         try await self.counts.restore()
     }
 
