@@ -285,6 +285,9 @@ typedef struct gb_bridge_host_state {
 gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_state *host, char *out,
                          size_t capacity, size_t *size);
 
+/* Whether gb_client_open_secure could use these credentials now. */
+bool gb_bridge_can_load_for_client(const gb_security_options *options);
+
 /* As gb_security_check, but the certificate and key are a client's, which a node with the other
  * options must admit. */
 gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,

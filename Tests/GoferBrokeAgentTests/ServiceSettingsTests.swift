@@ -10,6 +10,19 @@ import Testing
         try ConfigurationLayers<NodeConfiguration>(flags: values).resolved().configuration
     }
 
+    @Test func theWaitForADeadDNSServerGrowsWithTheDetectorsTimes() {
+        func wait(_ change: (inout ClusterConfiguration) -> Void) -> Duration {
+            var cluster = ClusterConfiguration()
+            change(&cluster)
+            return NodeServices.lateVerdictTime(in: cluster)
+        }
+        #expect(wait { _ in } == .seconds(30))
+        #expect(wait { $0.nodeFaultyAfter = .seconds(1) } == .seconds(30))
+        for time in [\ClusterConfiguration.nodeFaultyAfter, \.suspicionTime, \.heartbeatInterval, \.phiAcceptablePause] {
+            #expect(wait { $0[keyPath: time] = .seconds(60) } > .seconds(90))
+        }
+    }
+
     /// Each + or - is a result, and each letter is the first of the health after it.
     @Test(arguments: [("++--+-++", "shhhhhhh"), ("+-+---+-++", "sssssffffh"), ("++----", "shhhff")])
     func resultsInARowChangeTheState(results: String, expected: String) throws {

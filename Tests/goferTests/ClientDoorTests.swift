@@ -24,11 +24,14 @@ private final class FakeNode: ClientBackend {
         var gone: Set<UInt64> = []
         /// What the client does as soon as it has an answer, once.
         var onAnswer: (@Sendable () -> Void)?
+        /// Durable writes wait for it. Without it, they fail.
+        var fsync: NodePromise<Void>?
     }
 
     private let state = Mutex(State())
     private let news = AsyncStream.makeStream(of: Void.self)
     let items = AsyncStream.makeStream(of: ClientItem.self)
+    private let syncs = AsyncStream.makeStream(of: Void.self)
 
     let clientMessaging = ClientMessaging(node: nil)
 
@@ -47,6 +50,18 @@ private final class FakeNode: ClientBackend {
 
     func onAnswer(_ body: @escaping @Sendable () -> Void) {
         self.state.withLock { $0.onAnswer = body }
+    }
+
+    func delaySyncs() -> NodePromise<Void> {
+        let fsync = NodePromise<Void>()
+        self.state.withLock { $0.fsync = fsync }
+        return fsync
+    }
+
+    /// Waits until so many more writes wait for the disk.
+    func waitForSyncs(_ count: Int) async {
+        var iterator = self.syncs.stream.makeAsyncIterator()
+        for _ in 0..<count { await iterator.next() }
     }
 
     var hasLeft: Bool { self.state.withLock { $0.hasLeft } }
@@ -169,7 +184,9 @@ private final class FakeNode: ClientBackend {
     var clientHasDataDirectory: Bool { true }
 
     func clientSync(group: DeltaLabel, key: DeltaLabel) async throws(ClientFailure) {
-        throw ClientFailure(.dataDirectory, "the disk is full")
+        guard let fsync = self.state.withLock({ $0.fsync }) else { throw ClientFailure(.dataDirectory, "the disk is full") }
+        self.syncs.continuation.yield()
+        guard await fsync.value() != nil else { throw ClientFailure(.cancelled, "the request was cancelled") }
     }
 
     func clientEvents() -> ClientItems {
@@ -317,6 +334,53 @@ struct ClientDoorTests {
         self.ask(3, #"{"verb":"set","group":"g","key":"k","value":"v","sync":false}"#)
         self.ask(4, #"{"verb":"delete","group":"g","key":"k"}"#)
         #expect(await self.node.sent(4).map { $0.text.contains("the disk is full") } == [true, true, false, false])
+    }
+
+    private func setDurably(_ requestID: UInt32) {
+        self.ask(requestID, #"{"verb":"set","group":"g","key":"k","type":"int","value":\#(requestID),"sync":true}"#)
+    }
+
+    @Test func durableWritesWaitForOneFsyncAndAllAnswersKeepTheirOrder() async {
+        let fsync = self.node.delaySyncs()
+        self.setDurably(1)
+        self.ask(2, #"{"verb":"get","group":"g","key":"k"}"#)
+        self.ask(3, "nonsense")
+        self.setDurably(4)
+        self.ask(5, #"{"verb":"delete","group":"g","key":"k","sync":true}"#)
+        await self.node.waitForSyncs(3)
+        self.ask(1, #"{"verb":"members"}"#, link: 2)
+        #expect(await self.node.sent(1).map(\.link) == [2])
+        fsync.fulfill(())
+        let sent = await self.node.sent(6).dropFirst()
+        #expect(sent.map(\.requestID) == [1, 2, 3, 4, 5])
+        #expect(sent.map { $0.text.contains(#""value":1,"#) } == [true, true, false, false, false])
+    }
+
+    @Test func aStreamAndALeaveBeginOnlyAfterEarlierDurableWrites() async {
+        let fsync = self.node.delaySyncs()
+        self.node.items.continuation.yield(ClientItem("set", KeyAnswer(node: "n", group: "g", key: "k")))
+        self.setDurably(1)
+        self.ask(2, #"{"verb":"leave"}"#)
+        self.ask(3, #"{"verb":"watch"}"#)
+        await self.node.waitForSyncs(1)
+        self.ask(1, #"{"verb":"members"}"#, link: 2)
+        _ = await self.node.sent(1)
+        #expect(!self.node.hasLeft)
+        fsync.fulfill(())
+        #expect(await self.node.sent(4).dropFirst().map(\.requestID) == [1, 2, 3])
+    }
+
+    @Test func writesThatWaitForTheDiskCountAsRequestsAndCanBeCancelled() async {
+        let fsync = self.node.delaySyncs()
+        let limit = UInt32(ClientDoor.requestCountMax)
+        for requestID in 1...limit { self.setDurably(requestID) }
+        await self.node.waitForSyncs(Int(limit))
+        self.setDurably(limit + 1)
+        #expect(await self.node.sent(1)[0].text.contains(#""code":"busy""#))
+        self.door.handle(.cancel(link: 1, requestID: 1))
+        #expect(await self.node.sent(2)[1].text.contains(#""code":"cancelled""#))
+        fsync.fulfill(())
+        #expect(await self.node.sent(Int(limit) + 1).dropFirst().map(\.requestID) == Array(1...limit))
     }
 
     @Test func orderedReachesTheNode() async {

@@ -5,12 +5,14 @@ import contextlib
 import http.server
 import signal
 import socket
+import ssl
 import threading
 
 import network
 from client import StreamClient
 from dns_support import dig, serving
 from support import PATIENCE, Case, Node, interrupt, wait_until
+from tls_support import Authority
 
 TCP = {"kind": "tcp"}
 HEALTH = {"kind": "http", "path": "/health"}
@@ -39,8 +41,10 @@ class AnnouncedCheckTests(Case):
         self.port = listener.getsockname()[1]
         return listener
 
-    def serve(self, status: int) -> http.server.HTTPServer:
+    def serve(self, status: int, tls: ssl.SSLContext | None = None) -> http.server.HTTPServer:
         server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Handler))
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         server.status = status
         server.hosts = []
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
@@ -102,6 +106,16 @@ class AnnouncedCheckTests(Case):
         self.start("--service", "web=80", "--check", f"web=host=web.example:80 http://127.0.0.1:{self.port}/health", name="n2")
         self.wait_for("healthy")
         self.assertEqual(set(server.hosts), {"cart.example", "web.example:80"})
+
+    def test_the_host_is_the_tls_server_name(self) -> None:
+        pair = Authority(self.place.folder).issue("server", names=["DNS:cart.example"])
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(pair.certificate, pair.key)
+        tls.sni_callback = lambda _, name, __: None if name == "cart.example" else ssl.ALERT_DESCRIPTION_UNRECOGNIZED_NAME
+        self.serve(200, tls)
+        instance = {"service": "cart", "port": self.port}
+        self.client.ask(verb="announce", instance=instance, checks=[HEALTH | {"kind": "https"}], check_host="cart.example:8443")
+        self.wait_for("healthy")
 
     def test_dns_can_answer_with_what_only_timed_out_until_it_is_drained_or_closed(self) -> None:
         def ports(node: Node, name: str = "cart") -> list[int]:

@@ -117,6 +117,18 @@ class InstanceTests(ServiceCase):
         self.assertEqual(answer.code, 75, (answer, b.members()))
         self.assert_exit(answer, 75, "have not confirmed")
 
+    def test_a_strict_removal_can_be_repeated_until_the_dns_server_confirms(self) -> None:
+        self.place.detect_only_crashes()
+        a = self.place.found("a", "--service", "web=80")
+        server = self.place.join("dns", a, arguments=("--dns", "0"))
+        self.assert_exit(server.ask("shared", "set", "seen", "dns", "yes", "--wait", "all"), 0)
+        server.send(signal.SIGSTOP)
+        self.assert_exit(a.ask("services", "remove", "web", "--strict"), 75, "the removal is in force")
+        server.send(signal.SIGCONT)
+        self.assert_exit(a.ask("services", "remove", "web", "--strict"), 0)
+        self.assert_exit(a.ask("services", "remove", "web"), 2)
+        self.assert_exit(a.ask("services", "remove", "wbe", "--strict"), 2)
+
     def test_a_strict_change_names_the_dns_servers_that_died_within_their_fallback_or_during_the_wait(self) -> None:
         self.place.detect_only_crashes()
         a = self.place.found("a", "--service", "web=80", "--service", "api=81", "--service", "db=82")
@@ -131,6 +143,7 @@ class InstanceTests(ServiceCase):
         answer = a.ask("services", "remove", "api", "--strict")
         self.assert_exit(answer, 75, "the removal is in force")
         self.assertEqual([name for name in servers if name in answer.error], ["lasting", "expired"])
+        self.assert_exit(a.ask("services", "remove", "api", "--strict"), 75, "lasting")
         wait_until(lambda: "expired" not in a.ask("services", "drain", "db", "--strict").error, "the server has had time to notice a cut")
 
         servers["frozen"].send(signal.SIGSTOP)

@@ -165,6 +165,10 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
     }
     memcpy(out->bytes, word.base, word.len);
     out->len = (uint8_t)word.len;
+    if (origin == GB_TOKENS_OF_CLIENT) {
+        out->access = GB_ACCESS_READ_WRITE;
+        return GB_OK;
+    }
     if (has_rules(rest)) {
         out->access = GB_ACCESS_SCOPED;
         mistake = gb_token_read_scope(rest, out->scope);
@@ -180,7 +184,7 @@ static gb_err parse_token(gb_slice word, gb_slice rest, unsigned number, gb_toke
                                "\"TOKEN read-only\", and begin a comment with #",
                                number);
     }
-    bool is_clear = role.len > 0 || is_key || origin == GB_TOKENS_OF_CLIENT ||
+    bool is_clear = role.len > 0 || is_key ||
                     (origin == GB_TOKENS_CHOSEN ? gb_token_may_be_chosen(word)
                                                 : gb_token_looks_generated(word));
     if (!is_clear) {
@@ -239,7 +243,7 @@ static gb_err parse_tokens(gb_slice text, gb_token_origin origin, gb_tokens *out
     unsigned roles_above = 0; /* of the heading of this run of tokens */
     bool follows_token = false;
     gb_lines lines = gb_lines_make(text);
-    for (gb_slice line; gb_lines_next(&lines, &line);) {
+    for (gb_slice line; earlier.count < out->count && gb_lines_next(&lines, &line);) {
         gb_slice rest = line;
         gb_slice word = gb_text_take_word(&rest);
         if (word.len == 0) {
@@ -292,6 +296,9 @@ gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_or
     size_t count = gb_tokens_count(text);
     if (count == 0) {
         return gb_err_info_set(info, GB_ETLS, 0, "no token found; make one with `gofer keygen`");
+    }
+    if (origin == GB_TOKENS_OF_CLIENT) {
+        count = 1;
     }
     if (count > GB_TOKENS_MAX) {
         return gb_err_info_set(info, GB_ETLS, 0, "more than %d tokens; remove some", GB_TOKENS_MAX);

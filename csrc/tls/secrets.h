@@ -45,7 +45,7 @@ typedef struct gb_tokens {
 typedef enum gb_token_origin {
     GB_TOKENS_IN_LIST,   /* a file of several lines, in which a word may be a label */
     GB_TOKENS_CHOSEN,    /* a file's only token, or bytes from a program */
-    GB_TOKENS_OF_CLIENT, /* they grant nothing, and may have a role in the node's file */
+    GB_TOKENS_OF_CLIENT, /* only the first token is read; its rights are the node's business */
 } gb_token_origin;
 
 /* Overwrites memory with zeros in a way that the compiler cannot remove. */

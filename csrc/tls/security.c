@@ -27,7 +27,7 @@ static gb_err load_tokens(gb_security *security, const gb_sources *sources, gb_e
     if (err == GB_ENOMEM) {
         return gb_err_info_set(info, err, 0, "load tokens: out of memory");
     }
-    bool allows_scopes = sources->settings.is_client || sources->settings.policy.enforces_scopes;
+    bool allows_scopes = sources->settings.policy.enforces_scopes;
     for (size_t i = 0; i < security->tokens.count && !allows_scopes; i++) {
         if (security->tokens.items[i].access == GB_ACCESS_SCOPED) {
             return gb_sources_fail(
@@ -82,6 +82,15 @@ gb_err gb_security_open_client(const gb_allocator *allocator, const gb_security_
     }
     gb_sources_close(sources);
     return err;
+}
+
+bool gb_bridge_can_load_for_client(const gb_security_options *options)
+{
+    gb_security *security = NULL;
+    gb_err_info info;
+    gb_err err = gb_security_open_client(gb_allocator_default(), options, &security, &info);
+    gb_security_release(security);
+    return err == GB_OK;
 }
 
 gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,

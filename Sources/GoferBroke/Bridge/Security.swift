@@ -106,6 +106,13 @@ extension SecurityOptions {
         try GoferBrokeError.check(err, info, operation)
         return SecurityStatus(status)
     }
+
+    /// Whether a client could connect with these credentials, as far as it can tell by itself. It blocks while it reads the files.
+    var isUsableByClient: Bool {
+        let pool = CStringPool()
+        guard let options = try? self.lend(from: pool, operation: "check the credentials") else { return false }
+        return withExtendedLifetime(pool) { gb_bridge_can_load_for_client(options) }
+    }
 }
 
 /// The text in a C array of characters.

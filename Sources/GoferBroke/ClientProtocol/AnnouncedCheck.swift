@@ -64,6 +64,13 @@ package enum AnnouncedCheck: Sendable, Hashable {
         return String(authority.dropLast(":\(server.port)".count))
     }
 
+    /// The name in a given `Host`, for servers that choose their certificate by it. TLS allows no address there.
+    package var serverName: String? {
+        guard let host = self.options?.host, !host.hasPrefix("["), host.count(where: { $0 == ":" }) <= 1 else { return nil }
+        let name = host.prefix { $0 != ":" }
+        return name.contains { !$0.isNumber && $0 != "." } ? String(name) : nil
+    }
+
     /// Ends the output of a failure, because servers often refuse a `Host` that they do not know.
     package func hostNote(for server: Endpoint) -> String { self == .port ? "" : " (Host: \(self.hostHeader(for: server)))" }
 

@@ -33,6 +33,7 @@ struct AnnouncedProbe {
                 of: self.instance,
                 settings: NodeConfiguration.Services().applying(check),
                 networks: self.node.nodeConfiguration.consul.checkNetworks,
+                serverName: self.check.serverName,
                 environment: [:],
                 logger: self.node.logger
             ).run()

@@ -33,6 +33,7 @@ package struct CheckProbe: Sendable {
     ///   - instance: The instance that it belongs to.
     ///   - settings: The timeout and the TLS settings.
     ///   - networks: For a client's check, where it may connect apart from this machine. Nil means anywhere.
+    ///   - serverName: The TLS server name, if it is not the URL's host.
     ///   - environment: The variables of an `exec:` check. Those that describe the instance are added.
     ///   - logger: Gets a debug line for each run.
     /// - Throws: `invalidArgument` if the check needs the CA file and cannot use it.
@@ -41,6 +42,7 @@ package struct CheckProbe: Sendable {
         of instance: ServiceRegistration,
         settings: NodeConfiguration.Services,
         networks: [IPNetwork]? = nil,
+        serverName: String? = nil,
         environment: [String: String],
         logger: Logger
     )
@@ -50,7 +52,8 @@ package struct CheckProbe: Sendable {
         switch check.target {
         case .http(let host, let port, let path, let usesTLS):
             let tls = usesTLS ? try Self.tls(settings) : nil
-            let client = HTTPClient(host: host, port: Int(port), tls: tls, timeout: settings.timeout, networks: networks)
+            var client = HTTPClient(host: host, port: Int(port), tls: tls, timeout: settings.timeout, networks: networks)
+            client.serverName = serverName
             let (method, headers) = (check.method ?? "GET", check.headers ?? [:])
             let server = Endpoint(host: host, port: port)
             self.action = .request(client, method: method, path: path, headers: headers, body: check.body ?? "", server: server)

@@ -2,6 +2,7 @@
 // What `gofer services` needs from other members: the confirmation of a drain, and the latest output of their checks.
 
 internal import GoferBroke
+package import GoferBrokeConfiguration
 
 extension NodeServices {
     /// The host fact of a member that serves DNS.
@@ -9,8 +10,6 @@ extension NodeServices {
     /// Its `DNSFallback` in milliseconds. Release 0.6 and earlier lack it.
     static let dnsFallbackFact: DeltaLabel = "dns_fallback_ms"
     private static let fallbackMax = Duration.seconds(3_600)
-    /// A node that is cut off has no majority of observers, so it declares the others dead later than they do: 8 s later among three.
-    private static let lateVerdictTime = Duration.seconds(30)
     private static let confirmationTime = Duration.seconds(3)
     private static let syncTime = Duration.seconds(2)
 
@@ -50,7 +49,15 @@ extension NodeServices {
     /// A server that is cut off answers until it declares this node dead, and then for its fallback time.
     private func mayStillAnswer(_ server: String) async throws -> Bool {
         let fallback = self.node.fact(Self.dnsFallbackFact, of: server).flatMap { UInt32($0) }.map { Duration.milliseconds($0) }
-        return try await self.node.timeSinceDeparture(of: server) < Self.lateVerdictTime + (fallback ?? Self.fallbackMax)
+        return try await self.node.timeSinceDeparture(of: server) < Self.lateVerdictTime(in: self.node.configuration)
+            + (fallback ?? Self.fallbackMax)
+    }
+
+    /// A node that is cut off has no majority of observers, so it declares the others dead later than they do. This is twice what it
+    /// needs to miss two heartbeats and wait out a suspicion alone, and at least the 30 s of the default settings.
+    package static func lateVerdictTime(in cluster: ClusterConfiguration) -> Duration {
+        let silence = cluster.heartbeatInterval * 2 + cluster.phiAcceptablePause
+        return max(.seconds(30), (silence + max(cluster.nodeFaultyAfter, cluster.suspicionTime)) * 2)
     }
 
     /// Answers once this node no longer offers what the request names.

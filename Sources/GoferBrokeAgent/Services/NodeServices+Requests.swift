@@ -40,8 +40,8 @@ extension NodeServices: ClientAgent {
         return ServiceAnswer(showing: added, notes: notes)
     }
 
-    package func remove(_ names: [String]) async throws -> ServiceAnswer {
-        var (removed, notes) = try await self.change(.remove(names: names))
+    package func remove(_ names: [String], isRepetition: Bool) async throws -> ServiceAnswer {
+        var (removed, notes) = try await self.change(.remove(names: names, isRepetition: isRepetition))
         if removed.count > names.count {
             notes.insert("removed \(removed.count) instances: \(ServiceInstance.shortList(removed.map(\.id)))", at: 0)
         }

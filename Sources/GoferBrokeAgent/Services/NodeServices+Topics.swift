@@ -57,7 +57,7 @@ extension NodeServices {
             let report = HealthReport(ServiceInstance.Health(rawValue: given.health), output: given.output)
             return try await self.report(report, of: id, check: given.check)
         case .remove:
-            return try await self.remove(names)
+            return try await self.remove(names, isRepetition: false)
         case .drain, .resume:
             return try await self.changeDrains(of: names, isDrain: request.op == .drain)
         case .awaitDrain, .awaitResume:

@@ -45,7 +45,9 @@ final class ClientExchange: @unchecked Sendable {
     {
         let ended = self.start { channel in
             let pipeline = channel.pipeline.syncOperations
-            if let tls = self.client.tls { try pipeline.addHandler(TLSHandler(client: ClientTLSSession(tls, host: self.client.host))) }
+            if let tls = self.client.tls {
+                try pipeline.addHandler(TLSHandler(client: ClientTLSSession(tls, host: self.client.serverName ?? self.client.host)))
+            }
             try pipeline.addHandler(ResponseSizeLimit())
             if isLenient { try pipeline.addHandler(LenientResponseHead()) }
             try pipeline.addHTTPClientHandlers()

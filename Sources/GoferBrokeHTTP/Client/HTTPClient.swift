@@ -65,6 +65,8 @@ package struct HTTPClient: Sendable {
     let tls: ClientTLS?
     let timeout: Duration
     let networks: [IPNetwork]?
+    /// The TLS server name, if it is not `host`.
+    package var serverName: String?
 
     /// - Parameters:
     ///   - host: A name, or an IP address without brackets.

@@ -13,7 +13,7 @@ extension ServicesCommand {
             abstract: "Removes services from a node.",
             discussion: """
                 If the node lacks one of them, nothing is changed and the exit status is 2. A service of the node's configuration \
-                returns at the next start.
+                returns at the next start. With --strict, the command can be repeated until the DNS servers have confirmed.
 
                 Examples:
 
@@ -27,7 +27,7 @@ extension ServicesCommand {
 
         func run() throws {
             try ServicesCommand.refuseEmpty(self.names)
-            let answer = try ServicesSession(self.client).ask(Requests.ServicesRemove(names: self.names))
+            let answer = try ServicesSession(self.client).remove(self.names, mayRepeat: self.strict)
             if self.strict { try ServicesCommand.requireConfirmed(answer, change: "removal") }
             try ServicesCommand.print(answer, for: self.client)
         }

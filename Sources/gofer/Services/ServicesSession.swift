@@ -31,6 +31,20 @@ struct ServicesSession {
         }
     }
 
+    /// With `mayRepeat`, a name that the node has just removed is no error.
+    func remove(_ names: [String], mayRepeat: Bool) throws -> ServiceAnswer {
+        do {
+            return try self.ask(Requests.ServicesRemove(names: names))
+        } catch let notFound as CommandFailure where mayRepeat && notFound.failure.code == .notFound {
+            do {
+                return try self.call(Requests.ServicesRemove(names: names, isRepetition: true), ServiceAnswer.self)
+            } catch {
+                // Release 0.7 and earlier know no repetition.
+                throw [.badRequest, .unknownVerb].contains(error.failure.code) ? notFound : error
+            }
+        }
+    }
+
     /// Without `member`, it changes the node that the client is connected to.
     func changeDrains(of names: [String], on member: String?, isDrain: Bool) throws -> ServiceAnswer {
         if let member, member != self.node { return try self.changeDrains(of: names, inApplication: member, isDrain: isDrain) }

@@ -58,12 +58,36 @@ import Testing
         try self.probe(path, .failing, .failing)
         #expect(self.bench["w"]?.isTimedOut == false)
         try timeOut()
+        #expect(self.bench["w"]?.isTimedOut == false, "until the next pass, because each change is gossiped")
+        try self.probe(path, .healthy)
+        try timeOut()
         #expect(self.bench["w"]?.isTimedOut == true)
         try self.probe(.port, .failing, .failing)
         #expect(self.bench["w"]?.isTimedOut == false)
         try self.probe(.port, .healthy)
         try self.bench.send(.command(.drain(names: ["web"])))
         #expect(self.bench["w"]?.isTimedOut == false)
+    }
+
+    @Test func aClientsOwnCheckReportsOnlyTheFirstErrorAfterTimeouts() {
+        let timeout = HealthReport(.failing, output: "no answer", isTimedOut: true)
+        let error = HealthReport(.failing, output: "HTTP status 503")
+        var last: HealthReport?
+        let reports = [timeout, timeout, error, timeout, HealthReport(.failing, output: "HTTP status 500")].map { failure in
+            last = ServerChecks.next(last, after: failure)
+            return last
+        }
+        #expect(reports == [timeout, timeout, error, error, error])
+    }
+
+    @Test(
+        arguments: [
+            ("cart.example", "cart.example"), ("cart.example:8443", "cart.example"), ("1a", "1a"), ("10.0.0.1", nil), ("10.0.0.1:80", nil),
+            ("[::1]:80", nil), ("fe80::1", nil), (nil, nil),
+        ] as [(String?, String?)]
+    )
+    func onlyANameIsATLSServerName(host: String?, name: String?) {
+        #expect(self.path.applying(AnnouncedCheck.Options(host: host)).serverName == name)
     }
 
     @Test func aHealthPathMustPassFirstUnlessTheInstanceIsOffered() throws {

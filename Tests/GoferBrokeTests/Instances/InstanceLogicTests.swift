@@ -27,6 +27,43 @@ import Testing
         #expect(try bench.catalog.allInstances().map(\.port) == [90, 80])
     }
 
+    @Test func aRepeatedRemovalSelectsWhatWasRemovedAndChangesNothing() throws {
+        let bench = try InstanceBench()
+        func repeatRemoval(_ names: String...) throws(GoferBrokeError) -> [String] {
+            try bench.send(.command(.remove(names: names, isRepetition: true))).instances.map(\.id)
+        }
+        try bench.send(.command(.add([ServiceRegistration("web", port: 80, id: "w"), ServiceRegistration("api", port: 90, id: "a")])))
+        try bench.send(.command(.drain(names: [])))
+        try bench.send(.command(.remove(names: ["web"])))
+        let (rules, effectCount) = (try bench.catalog.allRules(), bench.effectCount)
+        #expect(try repeatRemoval("web") == ["w"])
+        #expect(try repeatRemoval("w") == ["w"])
+        #expect(#expect(throws: GoferBrokeError.self) { try repeatRemoval("api", "wbe") }?.code == .notFound)
+        #expect(throws: GoferBrokeError.self) { try bench.send(.command(.remove(names: ["web"]))) }
+        #expect(try bench.catalog.allRules() == rules)
+        #expect(bench.effectCount == effectCount)
+
+        #expect(try repeatRemoval("api", "web") == ["a", "w"])
+        #expect(bench["a"] == nil)
+        try bench.pass(RecentRemovals.lifetime)
+        #expect(throws: GoferBrokeError.self) { try repeatRemoval("web") }
+    }
+
+    @Test func aRepeatedRemovalEndsNoDrainOfAnAbsentService() throws {
+        let bench = try InstanceBench()
+        let web = ServiceRegistration("web", port: 80, id: "w")
+        try bench.send(.command(.add([web])))
+        try bench.send(.command(.remove(names: ["web"])))
+        try bench.send(self.announce(nil, link: 1))
+        try bench.send(.command(.drain(names: ["web"])))
+        try bench.send(.linkClosed(1))
+        try bench.pass(.seconds(200))
+        try #require(bench["w"] == nil)
+        try bench.send(.command(.remove(names: ["web"], isRepetition: true)))
+        try bench.send(.command(.add([web])))
+        #expect(bench["w"]?.isDraining == true)
+    }
+
     @Test func theConfigurationWinsOverStoredServices() throws {
         let bench = try InstanceBench(InstanceBench.configured(["Services": "web=80"]))
         try bench.send(.command(.add([ServiceRegistration("web", port: 81), ServiceRegistration("api", port: 90)])))

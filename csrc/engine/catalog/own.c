@@ -137,9 +137,14 @@ static gb_time_us grace_ends_at(const gb_instance_check *check, const gb_check_t
                                                : 0;
 }
 
+static bool is_timed_out(const gb_check_times *times)
+{
+    return times->failure == GB_CHECK_FAILURE_TIMEOUTS;
+}
+
 static gb_time_us check_expires_at(const gb_instance_check *check, const gb_check_times *times)
 {
-    if (check->ttl_ms == 0 || (check->health == GB_HEALTH_FAILING && !times->is_timed_out)) {
+    if (check->ttl_ms == 0 || (check->health == GB_HEALTH_FAILING && !is_timed_out(times))) {
         return GB_NO_TIME;
     }
     gb_time_us at = times->reported_at + check->ttl_ms * ENGINE_MS;
@@ -184,7 +189,7 @@ static gb_err add_application_check(gb_instance_form *form, uint32_t ttl_ms, gb_
 static bool has_only_timeouts(const gb_own_instance *own, const gb_instance *in)
 {
     for (uint32_t i = 0; i < in->check_count; i++) {
-        if (!gb_health_is_offered(in->checks[i].health) && !own->times[i].is_timed_out) {
+        if (!gb_health_is_offered(in->checks[i].health) && !is_timed_out(&own->times[i])) {
             return false;
         }
     }
@@ -282,7 +287,7 @@ static gb_err inherit_checks(const gb_own_instance *old, gb_own_instance *own,
             form->checks[i].health = same->health;
             form->checks[i].output = same->output;
             own->times[i].started_at = old->times[same - before.checks].started_at;
-            own->times[i].is_timed_out = old->times[same - before.checks].is_timed_out;
+            own->times[i].failure = old->times[same - before.checks].failure;
         }
     }
     return err;
@@ -298,8 +303,9 @@ static gb_err replace_own(gb_engine *e, gb_own_instance *old, gb_own_service *se
         return GB_ENOMEM;
     }
     for (uint32_t i = 0; i < form->instance.check_count; i++) {
-        own->times[i].is_timed_out = form->checks[i].health == GB_HEALTH_FAILING &&
-                                     (form->instance.flags & GB_INSTANCE_IS_TIMED_OUT) != 0;
+        bool has_timeouts = form->checks[i].health == GB_HEALTH_FAILING &&
+                            (form->instance.flags & GB_INSTANCE_IS_TIMED_OUT) != 0;
+        own->times[i].failure = has_timeouts ? GB_CHECK_FAILURE_TIMEOUTS : GB_CHECK_FAILURE_NONE;
     }
     gb_map_exempt_system_lane(e->map);
     gb_err err = old != NULL ? inherit_checks(old, own, form, info) : GB_OK;
@@ -372,7 +378,7 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
 /* Applies a result to the check that it names, or to all checks with a TTL if it names none.
  * Returns whether any check matched. */
 static bool apply_report(const gb_engine *e, gb_own_instance *own, gb_instance_form *form,
-                         const gb_instance_check *report, bool is_timed_out)
+                         const gb_instance_check *report, gb_check_failure failure)
 {
     bool is_found = false;
     for (uint32_t i = 0; i < form->instance.check_count; i++) {
@@ -385,11 +391,15 @@ static bool apply_report(const gb_engine *e, gb_own_instance *own, gb_instance_f
         if (report->health == GB_HEALTH_STARTING) {
             own->times[i].started_at = e->now;
         }
-        bool is_change =
-            check->health != report->health || own->times[i].is_timed_out != is_timed_out;
-        if (is_change && (report->health != GB_HEALTH_FAILING ||
-                          e->now >= grace_ends_at(check, &own->times[i]))) {
-            own->times[i].is_timed_out = is_timed_out;
+        bool is_failing = report->health == GB_HEALTH_FAILING;
+        if (is_failing && e->now < grace_ends_at(check, &own->times[i])) {
+            continue;
+        }
+        bool was_timed_out = is_timed_out(&own->times[i]);
+        if (!is_failing || failure > own->times[i].failure) {
+            own->times[i].failure = failure;
+        }
+        if (check->health != report->health || was_timed_out != is_timed_out(&own->times[i])) {
             check->health = report->health;
             check->output = report->output;
         }
@@ -410,8 +420,11 @@ gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change
                                 .output = gb_instance_line(report->output, line)};
     gb_instance_form form;
     (void)gb_instance_decode(own->record, &form);
-    bool is_timed_out = report->is_timed_out && report->health == GB_HEALTH_FAILING;
-    if (!apply_report(e, own, &form, &result, is_timed_out)) {
+    gb_check_failure failure = GB_CHECK_FAILURE_NONE;
+    if (report->health == GB_HEALTH_FAILING) {
+        failure = report->is_timed_out ? GB_CHECK_FAILURE_TIMEOUTS : GB_CHECK_FAILURE_OTHER;
+    }
+    if (!apply_report(e, own, &form, &result, failure)) {
         char shown[GB_SHOWN_SIZE];
         gb_err err = result.id.len == 0 ? add_application_check(&form, 0, info)
                                         : gb_err_info_set(info, GB_ENOTFOUND, 0,
@@ -421,7 +434,7 @@ gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change
             return err;
         }
         result.id = gb_slice_from_str(GB_CHECK_APPLICATION);
-        (void)apply_report(e, own, &form, &result, is_timed_out);
+        (void)apply_report(e, own, &form, &result, failure);
     }
     return publish_own(e, own, &form);
 }
@@ -446,7 +459,7 @@ static gb_err refresh_own(gb_engine *e, gb_own_instance *own)
         if (e->now >= check_expires_at(&form.checks[i], &own->times[i])) {
             form.checks[i].health = GB_HEALTH_FAILING;
             form.checks[i].output = gb_slice_from_str("no report within the TTL");
-            own->times[i].is_timed_out = false;
+            own->times[i].failure = GB_CHECK_FAILURE_OTHER;
         }
     }
     return publish_own(e, own, &form);

@@ -5,10 +5,18 @@
 
 #include "engine/catalog/state.h"
 
+/* Why a check has failed since it last had another state. It only moves down this list, because an
+ * overloaded server alternates between timeouts and errors, and each change would be gossiped. */
+typedef enum gb_check_failure {
+    GB_CHECK_FAILURE_NONE, /* also for a check that was announced as failing, without a cause */
+    GB_CHECK_FAILURE_TIMEOUTS,
+    GB_CHECK_FAILURE_OTHER,
+} gb_check_failure;
+
 typedef struct gb_check_times {
     gb_time_us reported_at;
     gb_time_us started_at; /* when it last became GB_HEALTH_STARTING */
-    bool is_timed_out;     /* it is GB_HEALTH_FAILING because it got no answer in time */
+    gb_check_failure failure;
 } gb_check_times;
 
 /* A service of which this node has announced at least one instance. */

@@ -53,6 +53,12 @@ final class ServerChecks: Sendable {
         failures[.port] ?? failures.values.first ?? HealthReport(.healthy)
     }
 
+    /// Within one period of failure, only the first error after timeouts is news. A node of release 0.7 would gossip each switch.
+    static func next(_ last: HealthReport?, after failure: HealthReport) -> HealthReport {
+        guard let last, last.health == .failing else { return failure }
+        return last.isTimedOut && !failure.isTimedOut ? failure : last
+    }
+
     /// They never go back to a node, because the last report would then stay for good.
     ///
     /// The node may have refused because the server is down. So they run once first, and `noteFailure` gets what the announcement must say.
@@ -81,7 +87,7 @@ final class ServerChecks: Sendable {
             let next = ContinuousClock.now + check.interval
             switch await self.server.run(check) {
             case .passed: if streak.add(.healthy) { self.failures.update { $0[check] = nil } }
-            case .failed(let cause): if streak.add(.failing) { self.failures.update { $0[check] = cause } }
+            case .failed(let cause): if streak.add(.failing) { self.failures.update { $0[check] = Self.next($0[check], after: cause) } }
             case .unknown: break
             }
             try? await Task.sleep(until: next, clock: .continuous)

@@ -86,12 +86,14 @@ final class ClientSession: Sendable {
     let state = Observed(State.starting(ClientFailure(.noNode, "no node has answered yet")))
     /// The session's background tasks, which end when the client is closed.
     let tasks = SpawnedTasks()
+    private let credentials: RenewedCredentials
     /// Is set by the first call that waits while the session is starting.
     private let startDeadline = Mutex<ContinuousClock.Instant?>(nil)
 
     init(_ configuration: GossipClient.Configuration, logger: Logger) {
         (self.configuration, self.logger) = (configuration, logger)
         self.log = ApplicationLog(logger)
+        self.credentials = RenewedCredentials(configuration.security, logger: logger)
         _ = self.tasks.spawn { await self.stayConnected() }
     }
 
@@ -134,10 +136,12 @@ final class ClientSession: Sendable {
 
     private func dial(_ target: String?) throws(ClientFailure) -> ClientLink {
         let options = self.configuration
-        return try ClientLink(heartbeatInterval: options.heartbeatInterval) { () throws(ClientFailure) in
+        return try ClientLink(heartbeatInterval: options.heartbeatInterval) { [credentials] () throws(ClientFailure) in
             let finder = DoorFinder(folders: SocketFolder.all()) { (door: String) throws(GoferBrokeError) in
                 let heartbeat = ClientHeartbeat(interval: options.heartbeatInterval)
-                return try ClientConnection(door: door, timeout: options.timeout, security: options.security, heartbeat: heartbeat)
+                // A Unix socket needs no credentials.
+                let security = door.contains("/") ? options.security : credentials.current()
+                return try ClientConnection(door: door, timeout: options.timeout, security: security, heartbeat: heartbeat)
             }
             return try finder.open(target)
         }

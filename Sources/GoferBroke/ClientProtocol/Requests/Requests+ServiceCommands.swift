@@ -30,15 +30,19 @@ extension Requests {
         package var need: ClientNeed { .administration }
 
         package var names: [String]
+        /// Whether a name may also be one that the node has removed recently. The DNS servers are then asked again.
+        package var isRepetition: Bool?
         package var timeoutMilliseconds: UInt64?
 
         package enum CodingKeys: String, ClientFields {
             case names
+            case isRepetition = "repeated"
             case timeoutMilliseconds = "timeout_ms"
         }
 
-        package init(names: [String]) {
+        package init(names: [String], isRepetition: Bool? = nil) {
             self.names = names
+            self.isRepetition = isRepetition
         }
     }
 

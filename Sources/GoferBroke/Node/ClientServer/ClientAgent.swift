@@ -13,7 +13,7 @@ package protocol ClientAgent: AnyObject, Sendable {
     func passes(_ check: AnnouncedCheck, of instance: ServiceRegistration) async -> Bool
 
     func add(_ instances: [ServiceRegistration]) async throws -> Answer
-    func remove(_ names: [String]) async throws -> Answer
+    func remove(_ names: [String], isRepetition: Bool) async throws -> Answer
     func changeDrains(of names: [String], isDrain: Bool) async throws -> Answer
     func report(_ report: HealthReport, of id: String, check: String?) async throws -> Answer
     func awaitChange(of names: [String], on member: String, isDrain: Bool) async throws -> Answer

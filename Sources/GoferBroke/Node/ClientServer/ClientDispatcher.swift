@@ -97,7 +97,7 @@ extension ClientReply {
     func complete(send: ClientSend) async throws(ClientFailure) -> [UInt8] {
         switch self {
         case .answer(let answer): return try ClientJSON.encode(answer)
-        case .call(let wait): return try ClientJSON.encode(try await wait())
+        case .stored(let wait), .call(let wait): return try ClientJSON.encode(try await wait())
         case .stream(let sendAll):
             let isComplete = try await sendAll(send)
             return try ClientJSON.encode(EndAnswer(reason: Task.isCancelled ? "cancelled" : isComplete ? EndAnswer.complete : "closed"))

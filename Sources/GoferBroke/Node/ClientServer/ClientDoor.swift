@@ -5,6 +5,9 @@
 // client keeps its own tasks waiting and nobody else: what it does not read waits in the bounded queue of its link, then in the
 // bounded buffer of the node's sequence, which drops and says so. The bounds: 64 requests, 16 streams and 256 calls a client.
 // A call is a request that waits for other members. It starts after the earlier requests, and runs concurrently with other calls.
+//
+// A durable write makes its change in order, but waits for the disk beside the later requests, so that several share an fsync. The
+// answers of those requests are held until the write has had its own.
 
 /// Keeps the order and the limits of each client's requests.
 package final class ClientDoor: Sendable {
@@ -19,6 +22,10 @@ package final class ClientDoor: Sendable {
     /// The most calls of a client that wait for other members.
     package static let callCountMax = 256
 
+    /// A request or answer of this size is not held, so that all held ones stay within ``requestBytesMax``.
+    private static let heldSizeMax = ClientDoor.requestBytesMax / ClientDoor.requestCountMax
+
+    private typealias Outcome = Result<[UInt8], ClientFailure>
     /// Where an answer goes. A request that was read is not kept for that.
     private typealias Asker = ClientStream
     private typealias Kind = ClientRequestKind
@@ -31,9 +38,19 @@ package final class ClientDoor: Sendable {
         var streams: [UInt32: Task<Void, Never>] = [:]
         /// The kind of each of `streams`.
         var kinds: [UInt32: Kind] = [:]
+        /// The requests that were served, and whose answers wait for the disk or for an earlier answer.
+        var held: [UInt32: Task<Void, Never>] = [:]
+        /// It ends when all held answers have been sent. Nil afterwards.
+        var lastHeld: Task<Void, Never>?
+        var unsentCount = 0
+
+        /// Whether an earlier request still has to be answered before a new one.
+        var owesAnswer: Bool { self.isServed || self.unsentCount > 0 }
+        var isIdle: Bool { !self.owesAnswer && self.streams.isEmpty }
 
         func has(_ requestID: UInt32) -> Bool {
-            self.current?.requestID == requestID || self.streams[requestID] != nil || self.waiting.contains { $0.requestID == requestID }
+            self.current?.requestID == requestID || self.streams[requestID] != nil || self.held[requestID] != nil
+                || self.waiting.contains { $0.requestID == requestID }
         }
     }
 
@@ -74,7 +91,7 @@ package final class ClientDoor: Sendable {
         queuedCount == 0
             || self.state.withLockIfAvailable { state in
                 state.inputCounts[request.link] == queuedCount
-                    && state.clients[request.link].map { !$0.isServed && !$0.has(request.requestID) } ?? true
+                    && state.clients[request.link].map { !$0.owesAnswer && !$0.has(request.requestID) } ?? true
             } == true
     }
 
@@ -98,7 +115,7 @@ package final class ClientDoor: Sendable {
             guard !client.has(request.requestID) else {
                 return .refused(ClientFailure(.badRequest, "the request id \(request.requestID) is in use on this connection"))
             }
-            let count = client.waiting.count + (client.current == nil ? 0 : 1)
+            let count = client.waiting.count + client.held.count + (client.current == nil ? 0 : 1)
             guard count < ClientDoor.requestCountMax else {
                 return .refused(ClientFailure(.busy, "more than \(ClientDoor.requestCountMax) requests are waiting on this connection"))
             }
@@ -127,6 +144,7 @@ package final class ClientDoor: Sendable {
             state.inputCounts[link, default: 0] += 1
             guard var client = state.clients[link] else { return nil }
             client.streams[requestID]?.cancel()
+            client.held[requestID]?.cancel()
             if client.current?.requestID == requestID { client.current?.task.cancel() }
             guard let index = client.waiting.firstIndex(where: { $0.requestID == requestID }) else { return nil }
             let request = client.waiting.remove(at: index)
@@ -145,6 +163,7 @@ package final class ClientDoor: Sendable {
         }
         client?.current?.task.cancel()
         client?.streams.values.forEach { $0.cancel() }
+        client?.held.values.forEach { $0.cancel() }
         Task {
             guard let node = try? self.dispatcher.backend().clientMessaging.node() else { return }
             await node.ownInstances.notify(.linkClosed(link))
@@ -170,7 +189,7 @@ package final class ClientDoor: Sendable {
             guard !client.waiting.isEmpty else {
                 client.current = nil
                 client.isServed = false
-                state.clients[link] = client.streams.isEmpty ? nil : client
+                state.clients[link] = client.isIdle ? nil : client
                 return nil
             }
             let request = client.waiting.removeFirst()
@@ -185,34 +204,85 @@ package final class ClientDoor: Sendable {
         let asker = Asker(request)
         do throws(ClientFailure) {
             if ClientBinaryMessage.isBinary(request.payload) {
-                let payload = try await self.dispatcher.answerBinary(request)
-                self.free(asker)
-                return await self.delivery.finish(asker, payload: payload)
+                return await self.sendInOrder(.success(try await self.dispatcher.answerBinary(request)), to: asker)
             }
             let message = try Requests.decode(request.payload)
             try self.checkRoom(for: asker, kind: message.kind)
+            // The elements of a stream are not held.
+            if message.kind != .plain, message.kind != .call { await self.lastHeld(of: asker)?.value }
             let reply = try await self.dispatcher.serve(message, access: request.access, origin: asker)
-            guard message.kind == .plain else {
-                return try self.start(asker, kind: message.kind) { await self.complete(reply, for: asker) }
+            guard message.kind == .plain else { return try self.start(reply, kind: message.kind, for: asker) }
+            if case .stored = reply, request.payload.count <= Self.heldSizeMax {
+                return self.hold(asker) { await self.complete(reply, for: asker) }
             }
-            await self.complete(reply, for: asker)
-            if message.verb == .leave { try? await self.dispatcher.backend().clientLeave() }
+            await self.sendInOrder(await self.complete(reply, for: asker), to: asker)
+            guard message.verb == .leave else { return }
+            await self.lastHeld(of: asker)?.value
+            try? await self.dispatcher.backend().clientLeave()
         } catch {
-            self.free(asker)
-            await self.delivery.finish(asker, with: error)
+            await self.sendInOrder(.failure(error), to: asker)
         }
     }
 
-    private func complete(_ reply: ClientReply, for asker: Asker) async {
+    /// Does the rest of a request's work, and returns its last answer.
+    private func complete(_ reply: ClientReply, for asker: Asker) async -> Outcome {
         do throws(ClientFailure) {
             let payload = try await reply.complete { item throws(ClientFailure) in
                 await self.delivery.deliver(asker, payload: try item.payload(), isLast: false)
             }
-            self.free(asker)
-            guard case .call = reply else { return await self.delivery.finish(asker, payload: payload) }
-            try await self.delivery.finish(call: asker, payload: payload)
+            return .success(payload)
         } catch {
-            self.free(asker)
+            return .failure(error)
+        }
+    }
+
+    // MARK: Last answers
+
+    private func sendInOrder(_ outcome: Outcome, to asker: Asker) async {
+        guard let earlier = self.lastHeld(of: asker) else { return await self.send(outcome, to: asker) }
+        guard case .success(let payload) = outcome, payload.count > Self.heldSizeMax else { return self.hold(asker) { outcome } }
+        await earlier.value
+        await self.send(outcome, to: asker)
+    }
+
+    private func lastHeld(of asker: Asker) -> Task<Void, Never>? {
+        self.state.withLock { $0.clients[asker.link]?.lastHeld }
+    }
+
+    /// Runs `finish` beside the client's later requests, and sends its answer after the earlier ones.
+    private func hold(_ asker: Asker, finish: @escaping @Sendable () async -> Outcome) {
+        self.state.withLock { state in
+            guard var client = state.clients[asker.link] else { return }
+            let task = Task { [earlier = client.lastHeld] in
+                let outcome = await finish()
+                await earlier?.value
+                await self.send(outcome, to: asker)
+                self.noteSent(to: asker)
+            }
+            if Task.isCancelled { task.cancel() }
+            client.current = nil
+            client.held[asker.requestID] = task
+            client.lastHeld = task
+            client.unsentCount += 1
+            state.clients[asker.link] = client
+        }
+    }
+
+    private func noteSent(to asker: Asker) {
+        self.state.withLock { state in
+            guard var client = state.clients[asker.link] else { return }
+            client.unsentCount -= 1
+            if client.unsentCount == 0 { client.lastHeld = nil }
+            state.clients[asker.link] = client.isIdle ? nil : client
+        }
+    }
+
+    private func send(_ outcome: Outcome, to asker: Asker, isCall: Bool = false) async {
+        self.free(asker)
+        do throws(ClientFailure) {
+            guard isCall else { return await self.delivery.finish(asker, payload: try outcome.get()) }
+            try await self.delivery.finish(call: asker, payload: try outcome.get())
+        } catch {
             await self.delivery.finish(asker, with: error)
         }
     }
@@ -224,7 +294,8 @@ package final class ClientDoor: Sendable {
             if client.current?.requestID == asker.requestID { client.current = nil }
             client.streams[asker.requestID] = nil
             client.kinds[asker.requestID] = nil
-            state.clients[asker.link] = client.streams.isEmpty && !client.isServed ? nil : client
+            client.held[asker.requestID] = nil
+            state.clients[asker.link] = client.isIdle ? nil : client
         }
     }
 
@@ -246,13 +317,17 @@ package final class ClientDoor: Sendable {
         throw ClientFailure(.busy, "this connection has reached the limit of \(limit.count) \(limit.name)")
     }
 
-    /// Runs `body` concurrently with the client's later requests. It must send the last answer.
-    private func start(_ asker: Asker, kind: Kind, _ body: @escaping @Sendable () async -> Void) throws(ClientFailure) {
+    /// Runs the rest of a call or stream concurrently with the client's later requests.
+    private func start(_ reply: ClientReply, kind: Kind, for asker: Asker) throws(ClientFailure) {
         let refusal = self.state.withLock { state -> ClientFailure? in
             // A client that has gone needs no answer.
             guard var client = state.clients[asker.link] else { return nil }
             guard !Task.isCancelled else { return ClientFailure(.cancelled, "the request was cancelled") }
-            client.streams[asker.requestID] = Task { await body() }
+            client.streams[asker.requestID] = Task { [earlier = client.lastHeld] in
+                let outcome = await self.complete(reply, for: asker)
+                await earlier?.value
+                await self.send(outcome, to: asker, isCall: reply.isCall)
+            }
             client.kinds[asker.requestID] = kind
             state.clients[asker.link] = client
             return nil

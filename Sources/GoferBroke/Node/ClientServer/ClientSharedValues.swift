@@ -16,8 +16,8 @@ extension ClientMessaging {
         return SharedValueAnswer(entry)
     }
 
-    /// Serves `shared_set` and `shared_delete`, apart from their field `wait`.
-    func change(_ write: SharedWrite, sync: Bool) async throws(ClientFailure) -> SharedKeyAnswer {
+    /// Serves `shared_set` and `shared_delete`, apart from their fields `sync` and `wait`.
+    func change(_ write: SharedWrite) async throws(ClientFailure) -> SharedKeyAnswer {
         let node = try self.node()
         let oldType = node.handle.sharedType(changedBy: write)
         do {
@@ -25,14 +25,18 @@ extension ClientMessaging {
         } catch {
             throw ClientFailure(error)
         }
-        do {
-            if sync { try await node.syncShared() }
-        } catch {
-            throw ClientFailure(notStored: error)
-        }
         var answer = SharedKeyAnswer(group: write.name.group, key: write.name.key)
         answer.typeChange = TypeChangeAnswer(from: oldType, to: write.value?.type)
         return answer
+    }
+
+    func storeShared() async throws(ClientFailure) {
+        let node = try self.node()
+        do {
+            try await node.syncShared()
+        } catch {
+            throw ClientFailure(notStored: error)
+        }
     }
 
     func sharedList(group: DeltaLabel?, key: DeltaLabel?) throws(ClientFailure) -> ClientItems {

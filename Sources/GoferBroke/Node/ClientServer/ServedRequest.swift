@@ -15,10 +15,16 @@ package enum ClientReply: Sendable {
     package typealias Answer = any Encodable & Sendable
 
     case answer(Answer)
+    /// Waits for the disk, and returns the answer. Later requests are served meanwhile, but their answers follow this one.
+    case stored(@Sendable () async throws(ClientFailure) -> Answer)
     /// Waits for other members, and returns the answer.
     case call(@Sendable () async throws(ClientFailure) -> Answer)
     /// Returns whether a finite stream has sent all of its elements.
     case stream(@Sendable (ClientSend) async throws(ClientFailure) -> Bool)
+
+    var isCall: Bool {
+        if case .call = self { true } else { false }
+    }
 
     static var empty: Self { .answer([String: String]()) }
 

@@ -12,8 +12,8 @@ struct CheckState: Sendable {
     var streak = CheckStreak(failures: 1, successes: 1)
     /// The latest result that the thresholds let count. The catalog has only the first output, because later ones would cause gossip.
     var result: HealthReport?
-    /// Whether the catalog has it as timed out. Nil until this state has published a result.
-    var isListedAsTimedOut: Bool?
+    /// Of the last result that this state has given to the catalog, which decides whether that changes the instance.
+    var wasPublishedAsTimedOut: Bool?
     /// Whether its latest run in this process did not fail.
     var isVerified = false
     /// Nil unless it fails and has a time limit for that.
@@ -114,13 +114,13 @@ extension InstanceLogic {
         let results = entry.checks.filter { $0.id == checkID }.map { $0.result ?? HealthReport(listed.health) }
         let timeoutsLast = results.filter { !$0.isTimedOut } + results.filter(\.isTimedOut)
         let worst = Self.worstFirst.compactMap { health in timeoutsLast.first { $0.health == health } }.first ?? result
-        let isOtherFailure = worst.health == .failing && worst.isTimedOut != entry.checks[probe.index].isListedAsTimedOut
+        let isOtherFailure = worst.health == .failing && worst.isTimedOut != entry.checks[probe.index].wasPublishedAsTimedOut
         guard worst.health != listed.health || isOtherFailure else { return }
         // After an error, the next result tries again.
         self.attempt(on: probe.id) { logic throws(GoferBrokeError) in
             try logic.publish(worst, of: probe.id, check: checkID)
             for (index, state) in entry.checks.enumerated() where state.id == checkID {
-                logic.checked[probe.id]?.checks[index].isListedAsTimedOut = worst.isTimedOut
+                logic.checked[probe.id]?.checks[index].wasPublishedAsTimedOut = worst.isTimedOut
             }
         }
         self.observe(probe.id)

@@ -9,8 +9,10 @@ extension InstanceLogic {
         switch command {
         case .add(let registrations):
             return try self.add(registrations.map { OwnedRegistration($0, owner: .command) })
-        case .remove(let names):
+        case .remove(let names, isRepetition: false):
             return try self.remove(names)
+        case .remove(let names, isRepetition: true):
+            return try self.repeatRemoval(of: names)
         case .drain(let names):
             return try self.changeDrains(of: self.targets(names, for: "drain"), to: .drain)
         case .resume(let names):
@@ -54,8 +56,30 @@ extension InstanceLogic {
         let chosen = try self.instances(under: self.targets(names, for: "remove"))
         for id in chosen.map(\.key) { try InstanceRequester.administrator.require(.change, over: self.owner(of: id), id: id) }
         for instance in chosen { try self.unregister(instance.key) }
+        self.removals.add(chosen, now: self.now)
         let configured = chosen.compactMap { self.configured.entry($0.key) }
         return InstanceOutcome(instances: chosen, notes: configured.map { .returnsAtNextStart($0) })
+    }
+
+    /// A name that is in use again is removed again.
+    private mutating func repeatRemoval(of names: [String]) throws(GoferBrokeError) -> InstanceOutcome {
+        var others: [String] = []
+        var earlier: [InstanceID: ServiceInstance] = [:]
+        for name in names {
+            let removed = self.removals.instances(named: name, now: self.now)
+            if removed.isEmpty || Self.candidates(for: name).contains(where: self.isInUse) { others.append(name) }
+            // An id that another service has taken stays offered, so no DNS server could confirm its end.
+            for instance in removed where self.catalog.instance(instance.key) == nil { earlier[instance.key] = instance }
+        }
+        var outcome = try self.remove(others)
+        let repeated = earlier.values.sorted { $0.key < $1.key }
+        self.removals.add(repeated, now: self.now)
+        outcome.instances += repeated
+        return outcome
+    }
+
+    private static func candidates(for name: String) -> [DrainRule.Target] {
+        [DrainRule.Target(.service, name.lowercased()), DrainRule.Target(.instance, name)]
     }
 
     /// With `acceptsRules`, a name may also be that of a drain whose application is absent.
@@ -63,7 +87,7 @@ extension InstanceLogic {
     {
         guard !names.isEmpty else { return [DrainRule.Target(.node)] }
         return try names.map { name throws(GoferBrokeError) in
-            let candidates = [DrainRule.Target(.service, name.lowercased()), DrainRule.Target(.instance, name)]
+            let candidates = Self.candidates(for: name)
             for target in candidates {
                 if self.isInUse(target) || (acceptsRules && self.stored.rules[target] != nil) { return target }
             }

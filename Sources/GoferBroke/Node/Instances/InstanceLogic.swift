@@ -46,6 +46,7 @@ package struct InstanceLogic: Sendable {
     var idsByLink: [UInt64: Set<InstanceID>] = [:]
     package private(set) var stored = StoredInstances()
     private(set) var exceptions: Set<DrainRule.Target> = []
+    var removals = RecentRemovals()
     var lastProbeRun: UInt64 = 0
     private var deadlines: [InstanceID: Duration] = [:]
 

@@ -36,7 +36,8 @@ package enum InstanceRequest: Sendable {
     /// `gofer services`. A name is a service, or else an id. Draining or resuming no name means the node.
     package enum Command: Sendable {
         case add([ServiceRegistration])
-        case remove(names: [String])
+        /// A repetition also takes the names of recent removals, and selects their instances without changing anything.
+        case remove(names: [String], isRepetition: Bool = false)
         case drain(names: [String])
         case resume(names: [String])
         case report(HealthReport, id: String, check: String?)

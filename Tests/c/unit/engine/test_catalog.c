@@ -849,6 +849,26 @@ GB_TEST(catalog, a_pick_may_choose_what_only_timed_out_if_nothing_is_offered)
     world_close(w);
 }
 
+GB_TEST(catalog, an_instance_is_timed_out_only_while_all_its_failures_are_timeouts)
+{
+    world *w = start_provider(t);
+    expect_ok(report(w, "c", GB_HEALTH_FAILING, "status 503"));
+    expect_ok(report_timeout(w, "a", ""));
+    expect_str(picked_with(w, "", 0, true), "T---");
+    expect_ok(report(w, "a", GB_HEALTH_FAILING, "status 503"));
+    expect_str(picked_with(w, "", 0, true), "----");
+    uint64_t change_no = gb_engine_change_no(w->nodes[1].engine);
+    for (int i = 0; i < 3; i++) {
+        expect_ok(report_timeout(w, "a", ""));
+        expect_ok(report(w, "a", GB_HEALTH_FAILING, "status 500"));
+    }
+    expect_true(gb_engine_change_no(w->nodes[1].engine) == change_no);
+    expect_ok(report(w, "a", GB_HEALTH_HEALTHY, ""));
+    expect_ok(report_timeout(w, "a", ""));
+    expect_str(picked_with(w, "", 0, true), "T---");
+    world_close(w);
+}
+
 GB_TEST(catalog, a_reported_timeout_ends_with_the_ttl)
 {
     world *w = start_provider(t);

@@ -9,7 +9,7 @@ extension Requests.ServicesAdd: ServedRequest {
 
 extension Requests.ServicesRemove: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
-        try await self.callAgent(in: context) { try await $0.remove(self.names) }
+        try await self.callAgent(in: context) { try await $0.remove(self.names, isRepetition: self.isRepetition == true) }
     }
 }
 

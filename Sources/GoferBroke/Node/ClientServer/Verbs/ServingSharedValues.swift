@@ -27,14 +27,15 @@ extension Requests.SharedSet: ServedRequest {
         try self.checkOptions(in: context)
         var write = SharedWrite(self.name, value: (try self.valueType(), try self.valueBytes()))
         write.timeToLive = try Requests.duration(self.ttlMilliseconds, field: "ttl_ms")
-        return try self.reply(await context.messaging.change(write, sync: self.sync == true), in: context)
+        return try self.reply(await context.messaging.change(write), in: context, store: context.messaging.storeShared)
     }
 }
 
 extension Requests.SharedDelete: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
         try self.checkOptions(in: context)
-        return try self.reply(await context.messaging.change(SharedWrite(self.name, value: nil), sync: self.sync == true), in: context)
+        let answer = try await context.messaging.change(SharedWrite(self.name, value: nil))
+        return try self.reply(answer, in: context, store: context.messaging.storeShared)
     }
 }
 
@@ -47,8 +48,10 @@ extension Requests.SharedDeleteMany: ServedRequest {
 
 extension Requests.SharedSync: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
-        try await context.messaging.sync(isShared: true)
-        return .answer(["stored": true])
+        .stored { () throws(ClientFailure) in
+            try await context.messaging.sync(isShared: true)
+            return ["stored": true]
+        }
     }
 }
 

@@ -31,9 +31,7 @@ extension Requests.Watch: ServedRequest {
 extension Requests.SetValue: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
         try self.checkOptions(in: context)
-        let answer = try await self.set(in: context)
-        if self.sync == true { try await context.backend().clientSync(group: self.group.label, key: self.key.label) }
-        return try self.reply(answer, in: context)
+        return try self.reply(await self.set(in: context), in: context, store: self.storeOwnValue(in: context))
     }
 
     private func set(in context: ClientContext) async throws(ClientFailure) -> DeltaAnswer {
@@ -63,24 +61,28 @@ extension Requests.SetValue: ServedRequest {
 extension Requests.Delete: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
         try self.checkOptions(in: context)
-        let backend = try context.backend()
+        let store = self.storeOwnValue(in: context)
         let answer: KeyAnswer
         do {
-            answer = try await backend.clientDelete(group: self.group.label, key: self.key.label)
+            answer = try await context.backend().clientDelete(group: self.group.label, key: self.key.label)
         } catch {
+            guard self.sync == true, error.code == .notFound else { throw error }
             // This may be the retry of a deletion that is in effect but still not on disk.
-            if self.sync == true, error.code == .notFound { try await backend.clientSync(group: self.group.label, key: self.key.label) }
-            throw error
+            return .stored { () throws(ClientFailure) in
+                try await store()
+                throw error
+            }
         }
-        if self.sync == true { try await backend.clientSync(group: self.group.label, key: self.key.label) }
-        return try self.reply(answer, in: context)
+        return try self.reply(answer, in: context, store: store)
     }
 }
 
 extension Requests.Sync: ServedRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
-        try await context.messaging.sync(isShared: false)
-        return .answer(["stored": true])
+        .stored { () throws(ClientFailure) in
+            try await context.messaging.sync(isShared: false)
+            return ["stored": true]
+        }
     }
 }
 
@@ -104,14 +106,23 @@ extension ChangeRequest {
 }
 
 extension ChangeRequest where Self: KeyRequest {
-    /// With `wait`, the answer to a change gets a receipt.
-    func reply(_ change: any ChangeAnswer, in context: ClientContext) throws(ClientFailure) -> ClientReply {
-        guard let wait else { return .answer(change) }
+    typealias Store = @Sendable () async throws(ClientFailure) -> Void
+
+    func storeOwnValue(in context: ClientContext) -> Store {
+        { [name] () throws(ClientFailure) in try await context.backend().clientSync(group: name.group, key: name.key) }
+    }
+
+    /// With `sync`, the answer to a change waits for `store`. With `wait`, it then gets a receipt.
+    func reply(_ change: any ChangeAnswer, in context: ClientContext, store: @escaping Store) throws(ClientFailure) -> ClientReply {
+        guard self.sync == true || self.wait != nil else { return .answer(change) }
         let timeout = try self.callTimeout()
-        return .call { [verb, name] () throws(ClientFailure) in
+        let finish: @Sendable () async throws(ClientFailure) -> ClientReply.Answer = { [verb, name, sync, wait] () throws(ClientFailure) in
+            if sync == true { try await store() }
+            guard let wait else { return change }
             var answer = change
             answer.receipt = try await context.messaging.receipt(of: verb, group: name.group, key: name.key, wait: wait, timeout: timeout)
             return answer
         }
+        return self.wait == nil ? .stored(finish) : .call(finish)
     }
 }

@@ -1356,6 +1356,9 @@ gb_err gb_bridge_metrics(gb_node *node, uint32_t flags, const gb_bridge_host_sta
                          size_t capacity, size_t *size);
 
 
+bool gb_bridge_can_load_for_client(const gb_security_options *options);
+
+
 
 gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,
                               gb_err_info *info);
@@ -10804,10 +10807,18 @@ void gb_lost_close(gb_engine *e);
 
 
 
+
+
+typedef enum gb_check_failure {
+    GB_CHECK_FAILURE_NONE,
+    GB_CHECK_FAILURE_TIMEOUTS,
+    GB_CHECK_FAILURE_OTHER,
+} gb_check_failure;
+
 typedef struct gb_check_times {
     gb_time_us reported_at;
     gb_time_us started_at;
-    bool is_timed_out;
+    gb_check_failure failure;
 } gb_check_times;
 
 
@@ -28354,9 +28365,14 @@ static gb_time_us grace_ends_at__own(const gb_instance_check *check, const gb_ch
                                                : 0;
 }
 
+static bool is_timed_out__own(const gb_check_times *times)
+{
+    return times->failure == GB_CHECK_FAILURE_TIMEOUTS;
+}
+
 static gb_time_us check_expires_at__own(const gb_instance_check *check, const gb_check_times *times)
 {
-    if (check->ttl_ms == 0 || (check->health == GB_HEALTH_FAILING && !times->is_timed_out)) {
+    if (check->ttl_ms == 0 || (check->health == GB_HEALTH_FAILING && !is_timed_out__own(times))) {
         return GB_NO_TIME;
     }
     gb_time_us at = times->reported_at + check->ttl_ms * ENGINE_MS;
@@ -28401,7 +28417,7 @@ static gb_err add_application_check__own(gb_instance_form *form, uint32_t ttl_ms
 static bool has_only_timeouts__own(const gb_own_instance *own, const gb_instance *in)
 {
     for (uint32_t i = 0; i < in->check_count; i++) {
-        if (!gb_health_is_offered(in->checks[i].health) && !own->times[i].is_timed_out) {
+        if (!gb_health_is_offered(in->checks[i].health) && !is_timed_out__own(&own->times[i])) {
             return false;
         }
     }
@@ -28499,7 +28515,7 @@ static gb_err inherit_checks__own(const gb_own_instance *old, gb_own_instance *o
             form->checks[i].health = same->health;
             form->checks[i].output = same->output;
             own->times[i].started_at = old->times[same - before.checks].started_at;
-            own->times[i].is_timed_out = old->times[same - before.checks].is_timed_out;
+            own->times[i].failure = old->times[same - before.checks].failure;
         }
     }
     return err;
@@ -28515,8 +28531,9 @@ static gb_err replace_own__own(gb_engine *e, gb_own_instance *old, gb_own_servic
         return GB_ENOMEM;
     }
     for (uint32_t i = 0; i < form->instance.check_count; i++) {
-        own->times[i].is_timed_out = form->checks[i].health == GB_HEALTH_FAILING &&
-                                     (form->instance.flags & GB_INSTANCE_IS_TIMED_OUT) != 0;
+        bool has_timeouts = form->checks[i].health == GB_HEALTH_FAILING &&
+                            (form->instance.flags & GB_INSTANCE_IS_TIMED_OUT) != 0;
+        own->times[i].failure = has_timeouts ? GB_CHECK_FAILURE_TIMEOUTS : GB_CHECK_FAILURE_NONE;
     }
     gb_map_exempt_system_lane(e->map);
     gb_err err = old != NULL ? inherit_checks__own(old, own, form, info) : GB_OK;
@@ -28589,7 +28606,7 @@ gb_err gb_own_announce(gb_engine *e, const gb_instance *given, gb_err_info *info
 
 
 static bool apply_report__own(const gb_engine *e, gb_own_instance *own, gb_instance_form *form,
-                         const gb_instance_check *report, bool is_timed_out)
+                         const gb_instance_check *report, gb_check_failure failure)
 {
     bool is_found = false;
     for (uint32_t i = 0; i < form->instance.check_count; i++) {
@@ -28602,11 +28619,15 @@ static bool apply_report__own(const gb_engine *e, gb_own_instance *own, gb_insta
         if (report->health == GB_HEALTH_STARTING) {
             own->times[i].started_at = e->now;
         }
-        bool is_change =
-            check->health != report->health || own->times[i].is_timed_out != is_timed_out;
-        if (is_change && (report->health != GB_HEALTH_FAILING ||
-                          e->now >= grace_ends_at__own(check, &own->times[i]))) {
-            own->times[i].is_timed_out = is_timed_out;
+        bool is_failing = report->health == GB_HEALTH_FAILING;
+        if (is_failing && e->now < grace_ends_at__own(check, &own->times[i])) {
+            continue;
+        }
+        bool was_timed_out = is_timed_out__own(&own->times[i]);
+        if (!is_failing || failure > own->times[i].failure) {
+            own->times[i].failure = failure;
+        }
+        if (check->health != report->health || was_timed_out != is_timed_out__own(&own->times[i])) {
             check->health = report->health;
             check->output = report->output;
         }
@@ -28627,8 +28648,11 @@ gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change
                                 .output = gb_instance_line(report->output, line)};
     gb_instance_form form;
     (void)gb_instance_decode(own->record, &form);
-    bool is_timed_out = report->is_timed_out && report->health == GB_HEALTH_FAILING;
-    if (!apply_report__own(e, own, &form, &result, is_timed_out)) {
+    gb_check_failure failure = GB_CHECK_FAILURE_NONE;
+    if (report->health == GB_HEALTH_FAILING) {
+        failure = report->is_timed_out ? GB_CHECK_FAILURE_TIMEOUTS : GB_CHECK_FAILURE_OTHER;
+    }
+    if (!apply_report__own(e, own, &form, &result, failure)) {
         char shown[GB_SHOWN_SIZE];
         gb_err err = result.id.len == 0 ? add_application_check__own(&form, 0, info)
                                         : gb_err_info_set(info, GB_ENOTFOUND, 0,
@@ -28638,7 +28662,7 @@ gb_err gb_own_report(gb_engine *e, gb_own_instance *own, const gb_service_change
             return err;
         }
         result.id = gb_slice_from_str(GB_CHECK_APPLICATION);
-        (void)apply_report__own(e, own, &form, &result, is_timed_out);
+        (void)apply_report__own(e, own, &form, &result, failure);
     }
     return publish_own__own(e, own, &form);
 }
@@ -28663,7 +28687,7 @@ static gb_err refresh_own__own(gb_engine *e, gb_own_instance *own)
         if (e->now >= check_expires_at__own(&form.checks[i], &own->times[i])) {
             form.checks[i].health = GB_HEALTH_FAILING;
             form.checks[i].output = gb_slice_from_str("no report within the TTL");
-            own->times[i].is_timed_out = false;
+            own->times[i].failure = GB_CHECK_FAILURE_OTHER;
         }
     }
     return publish_own__own(e, own, &form);
@@ -101587,6 +101611,10 @@ static gb_err parse_token__secrets(gb_slice word, gb_slice rest, unsigned number
     }
     memcpy(out->bytes, word.base, word.len);
     out->len = (uint8_t)word.len;
+    if (origin == GB_TOKENS_OF_CLIENT) {
+        out->access = GB_ACCESS_READ_WRITE;
+        return GB_OK;
+    }
     if (has_rules__secrets(rest)) {
         out->access = GB_ACCESS_SCOPED;
         mistake = gb_token_read_scope(rest, out->scope);
@@ -101602,7 +101630,7 @@ static gb_err parse_token__secrets(gb_slice word, gb_slice rest, unsigned number
                                "\"TOKEN read-only\", and begin a comment with #",
                                number);
     }
-    bool is_clear = role.len > 0 || is_key || origin == GB_TOKENS_OF_CLIENT ||
+    bool is_clear = role.len > 0 || is_key ||
                     (origin == GB_TOKENS_CHOSEN ? gb_token_may_be_chosen(word)
                                                 : gb_token_looks_generated(word));
     if (!is_clear) {
@@ -101661,7 +101689,7 @@ static gb_err parse_tokens__secrets(gb_slice text, gb_token_origin origin, gb_to
     unsigned roles_above = 0;
     bool follows_token = false;
     gb_lines lines = gb_lines_make(text);
-    for (gb_slice line; gb_lines_next(&lines, &line);) {
+    for (gb_slice line; earlier.count < out->count && gb_lines_next(&lines, &line);) {
         gb_slice rest = line;
         gb_slice word = gb_text_take_word(&rest);
         if (word.len == 0) {
@@ -101714,6 +101742,9 @@ gb_err gb_tokens_parse(const gb_allocator *allocator, gb_slice text, gb_token_or
     size_t count = gb_tokens_count(text);
     if (count == 0) {
         return gb_err_info_set(info, GB_ETLS, 0, "no token found; make one with `gofer keygen`");
+    }
+    if (origin == GB_TOKENS_OF_CLIENT) {
+        count = 1;
     }
     if (count > GB_TOKENS_MAX) {
         return gb_err_info_set(info, GB_ETLS, 0, "more than %d tokens; remove some", GB_TOKENS_MAX);
@@ -101829,7 +101860,7 @@ static gb_err load_tokens__security(gb_security *security, const gb_sources *sou
     if (err == GB_ENOMEM) {
         return gb_err_info_set(info, err, 0, "load tokens: out of memory");
     }
-    bool allows_scopes = sources->settings.is_client || sources->settings.policy.enforces_scopes;
+    bool allows_scopes = sources->settings.policy.enforces_scopes;
     for (size_t i = 0; i < security->tokens.count && !allows_scopes; i++) {
         if (security->tokens.items[i].access == GB_ACCESS_SCOPED) {
             return gb_sources_fail(
@@ -101884,6 +101915,15 @@ gb_err gb_security_open_client(const gb_allocator *allocator, const gb_security_
     }
     gb_sources_close(sources);
     return err;
+}
+
+bool gb_bridge_can_load_for_client(const gb_security_options *options)
+{
+    gb_security *security = NULL;
+    gb_err_info info;
+    gb_err err = gb_security_open_client(gb_allocator_default(), options, &security, &info);
+    gb_security_release(security);
+    return err == GB_OK;
 }
 
 gb_err gb_bridge_check_client(const gb_security_options *options, const char *cluster,
