@@ -74,6 +74,7 @@ actor ClientDriver {
             self.flag = try await self.discovery.follow(SharedKey<Bool>(word[0], word[1]), default: false, allowStale: self.allowStale)
             self.group = try await self.discovery.follow(group: word[0], allowStale: self.allowStale)
             self.service = try await self.discovery.follow(service: word[2], allowStale: self.allowStale)
+        case "pick-directly": return [[try await self.client.catalog.pick(word[0]).authority]]
         case "read": return [[try await self.client.shared.value(of: SharedKey<String>(word[0], word[1])) ?? ""]]
         case "write": try await self.client.shared.set(SharedKey<String>(word[0], word[1]), to: word[2])
         case "call": return [[try await self.client.request(Topic(word[1]), word[2], to: word[0], timeout: .seconds(30))]]
@@ -95,10 +96,7 @@ actor ClientDriver {
         case ("pick-with", let tag?):
             let instance = try service.pick(tag: tag, fallback: milliseconds(word[1]))
             return [[instance.authority, "\(instance.isFallback)"]]
-        case ("convert", "bool"): return [["\(group.value(of: word[1], default: word[2] == "true"))"]]
-        case ("convert", "int"): return [["\(group.value(of: word[1], default: try parse(word[2], as: Int.self)))"]]
-        case ("convert", "float64"): return [["\(group.value(of: word[1], default: try parse(word[2], as: Double.self)))"]]
-        case ("convert", "string"): return [[hex(group.value(of: word[1], default: text(fromHex: word[2])).utf8)]]
+        case ("convert", let type?): return [[try group.convert(type, key: word[1], default: word[2])]]
         case ("spin", let count?):
             let reads = try 0..<parse(count, as: Int.self)
             // The lock in `say` calls gettid the first time that a thread releases it, which is after the write.
@@ -146,6 +144,10 @@ extension FakeClient {
         switch word[2] {
         case "bool": try self.setShared(SharedKey(word[0], word[1]), to: word[3] == "true")
         case "int": try self.setShared(SharedKey(word[0], word[1]), to: parse(word[3], as: Int.self))
+        case "int8": try self.setShared(SharedKey(word[0], word[1]), to: parse(word[3], as: Int8.self))
+        case "uint8": try self.setShared(SharedKey(word[0], word[1]), to: parse(word[3], as: UInt8.self))
+        case "uint64": try self.setShared(SharedKey(word[0], word[1]), to: parse(word[3], as: UInt64.self))
+        case "bytes": try self.setShared(SharedKey(word[0], word[1]), to: bytes(fromHex: word[3]))
         case "float64": try self.setShared(SharedKey(word[0], word[1]), to: parse(word[3], as: Double.self))
         case "string": try self.setShared(SharedKey(word[0], word[1]), to: text(fromHex: word[3]))
         default: throw BadCommand(word: word[2])

@@ -32,6 +32,7 @@ final class Driver: Sendable {
     private let node: GossipNode
     private let isReleased = Mutex(false)
     private let server = Mutex<HTTPServer?>(nil)
+    private let followedGroup = Mutex<FollowedGroup?>(nil)
 
     static func main() async throws {
         var settings: [String: String] = [:]
@@ -136,6 +137,14 @@ final class Driver: Sendable {
             }
         case "shared-flush":
             try await self.node.shared.sync()
+        case "follow-group":
+            let group = try await self.node.follow(group: word[0])
+            self.followedGroup.withLock { $0 = group }
+        case "follow-service":
+            return [try await self.node.follow(service: text(fromHex: word[0])).instances.map(\.id)]
+        case "convert":
+            guard let group = self.followedGroup.withLock({ $0 }) else { throw BadCommand(word: verb) }
+            return [[try group.convert(word[0], key: word[1], default: word[2])]]
         case _ where verb.hasPrefix("service-"):
             return try await self.node.catalog.perform(verb, word)
         case "members":
