@@ -61,7 +61,7 @@ import Testing
         try #require(bench["w"] == nil)
         try bench.send(.command(.remove(names: ["web"], isRepetition: true)))
         try bench.send(.command(.add([web])))
-        #expect(bench["w"]?.isDraining == true)
+        #expect(bench["w"]?.health == .draining)
     }
 
     @Test func theConfigurationWinsOverStoredServices() throws {
