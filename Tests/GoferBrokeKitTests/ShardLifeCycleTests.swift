@@ -237,6 +237,48 @@ private typealias DatabaseDown = ShardedCounters.DatabaseDown
         #expect(scene.timedOut.isEmpty)
     }
 
+    @Test func theApplicationIsToldToDropWhatItCouldNotSave() async throws {
+        let scene = try Scene()
+        _ = try await scene.addToAll(1)
+        scene.application.onStop { _, stop in if !stop.isTakenOver { throw ShardedCounters.DatabaseDown() } }
+        let nodes = try scene.nodes + scene.application.add(["d"], to: scene.cluster)
+        try await scene.cluster.run(for: .seconds(35))
+        #expect(try nodes.map { try scene.application.process($0).counts.withLock { $0.count } }.reduce(0, +) == 32)
+        #expect(scene.cluster.trace.contains { $0.contains("has the problem shard_released_unsaved") })
+        #expect(scene.timedOut.isEmpty)
+    }
+
+    @Test func aShardThatReturnsWhileItsStopFailsKeepsItsState() async throws {
+        let scene = try Scene()
+        _ = try await scene.addToAll(1)
+        scene.application.onStop { _, _ in throw ShardedCounters.DatabaseDown() }
+        let visitor = try scene.application.add(["d"], to: scene.cluster)[0]
+        try await scene.cluster.run(for: .seconds(4))
+        scene.cluster.leave(visitor)
+        try await scene.cluster.run(for: .seconds(60))
+        scene.application.onStop { _, _ in }
+        #expect(try await scene.addToAll(0).counts == Array(repeating: 1, count: 32))
+    }
+
+    @Test(arguments: [false, true]) func onlyALoneNodeRetriesASaveAfterItHasStopped(isAlone: Bool) async throws {
+        let cluster = SimulatedCluster(seed: 1)
+        let application = ShardedCounters(Shards.Options(count: 8))
+        let node = try cluster.add("a")
+        let process = try application.process(on: node)
+        if !isAlone { _ = try application.add(["b"], to: cluster) }
+        let survivor = try cluster.add("c").requireRuntime(for: "run")
+        _ = survivor.spawn { try? await process.run() }
+        try await cluster.run(for: .seconds(30))
+        let count = process.counts.withLock { $0.count }
+        try #require(count > 0)
+        application.onStop { _, _ in throw ShardedCounters.DatabaseDown() }
+        cluster.leave(node)
+        #expect(try await cluster.run(until: { !node.isRunning }, within: .seconds(20)))
+        application.onStop { _, _ in }
+        try await cluster.run(for: .seconds(10))
+        #expect(application.stops.withLock { $0.map(\.call.isTakenOver) } == Array(repeating: !isAlone, count: count))
+    }
+
     @Test func aStopThatHangsFreesItsPlaceAndIsNotCancelled() async throws {
         let scene = try Scene { $0.concurrencyLimit = 1 }
         _ = try await scene.addToAll(1)

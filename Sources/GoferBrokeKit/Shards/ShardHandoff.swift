@@ -123,6 +123,9 @@ struct ShardHandoff {
         self.peers.filter { self.records[$0]?.legacy.map { self.isSame($0.count, $0.replicas) } == true }
     }
 
+    /// Whether another live member would take this node's shards.
+    var hasSuccessor: Bool { self.records.values.contains { $0.settings?.state == .serving } }
+
     /// Whether this process was paused, and has not yet learnt what happened meanwhile.
     var isInDoubt: Bool { self.witnesses != nil }
 

@@ -18,6 +18,8 @@ struct ShardScheduler {
         let shard: Int
         let input: Input
         let began: Duration
+        /// The error of the stop that this call gives up on. The call tells the application not to save, and is not retried.
+        var unsavedCause: String?
         /// Fulfilled when the shard is no longer wanted, which only a start cares about.
         let cancellation = NodePromise<Void>()
 
@@ -38,16 +40,18 @@ struct ShardScheduler {
         let since: Duration
         var cause: String
         var count = 1
+        /// The stop has failed for too long.
+        var hasExpired = false
         /// Nil once the retry is queued.
         var retryTime: Duration?
     }
 
     /// What the end of a call means for the shard.
     enum Verdict {
-        case done
+        case done(isRecovery: Bool)
         case retried(isFirst: Bool)
-        /// The stop has failed for too long, so the shard is released without it.
-        case abandoned
+        /// The shard is released, although no stop has saved it.
+        case abandoned(cause: String)
     }
 
     struct Plan: Sendable {
@@ -79,6 +83,8 @@ struct ShardScheduler {
 
     private static let retryDelays = Duration.milliseconds(100)...Duration.seconds(5)
 
+    /// The node has left members behind, which take its shards without a release. A retry could save over their state.
+    var isReplaced = false
     private(set) var running: [Int: Call] = [:]
     private(set) var failures: [Int: Failure] = [:]
     private let options: Shards.Options
@@ -91,6 +97,9 @@ struct ShardScheduler {
 
     /// A failed stop is tried for this long. It ends before a new owner would start without a release.
     var stopRetryTime: Duration { self.options.handoffTimeout - self.options.settleTimeLimit }
+
+    /// Whether no call runs or waits for a place.
+    var isIdle: Bool { self.running.isEmpty && self.lanes.values.allSatisfy(\.isEmpty) }
 
     /// Why the shard's start has failed, until an attempt succeeds or the shard is lost.
     func startFailure(of shard: Int) -> String? {
@@ -146,7 +155,7 @@ struct ShardScheduler {
         while lane.places.count < self.options.concurrencyLimit, let shard = lane.popFirst() {
             // The shard may have changed while it was queued.
             guard self.running[shard] == nil, ledger.entries[shard].nextStep == step else { continue }
-            let call = Call(shard: shard, input: self.announce(step, of: shard, in: &ledger, into: &plan.change), began: now)
+            let call = self.announce(step, of: shard, in: &ledger, into: &plan.change, now: now)
             self.running[shard] = call
             lane.places[shard] = now
             plan.calls.append(call)
@@ -155,42 +164,52 @@ struct ShardScheduler {
         return lane.isEmpty ? nil : lane.places.values.min().map { $0 + self.options.overdueTime }
     }
 
-    private func announce(_ step: ShardStep, of shard: Int, in ledger: inout ShardLedger, into change: inout ShardChange) -> Call.Input {
+    private func announce(_ step: ShardStep, of shard: Int, in ledger: inout ShardLedger, into change: inout ShardChange, now: Duration)
+        -> Call
+    {
         let before = ledger.entries[shard]
         if self.failures[shard] == nil { change.add(before, of: shard) }
         ledger.announce(shard)
         let entry = ledger.entries[shard]
         switch step {
-        case .start: return .start(ShardStart(shard, entry, isPromotion: before.held == .replica))
-        case .stop: return .stop(ShardStop(shard, entry))
+        case .start:
+            return Call(shard: shard, input: .start(ShardStart(shard, entry, isPromotion: before.held == .replica)), began: now)
+        case .stop:
+            let cause = self.failures[shard].flatMap { $0.hasExpired || self.isReplaced ? $0.cause : nil }
+            return Call(shard: shard, input: .stop(ShardStop(shard, entry, isTooLate: cause != nil)), began: now, unsavedCause: cause)
         }
     }
 
     // MARK: Ending calls
 
     /// Records the outcome. The caller then updates the ledger.
-    mutating func end(_ call: Call, with outcome: Outcome, now: Duration) -> Verdict {
+    mutating func end(_ call: Call, with outcome: Outcome, entry: ShardLedger.Entry, now: Duration) -> Verdict {
         self.running[call.shard] = nil
         self.freePlace(of: call.shard, in: call.step)
+        if let cause = call.unsavedCause {
+            self.failures[call.shard] = nil
+            return .abandoned(cause: cause)
+        }
         switch outcome {
         case .returned:
-            self.failures[call.shard] = nil
-            return .done
+            return .done(isRecovery: self.failures.removeValue(forKey: call.shard) != nil)
         case .cancelled:
             return .retried(isFirst: false)
         case .failed(let cause):
-            return self.noteFailure(of: call, cause: cause, now: now)
+            return self.noteFailure(of: call, cause: cause, isAwaited: entry.isRevoked || entry.wanted < entry.held, now: now)
         }
     }
 
-    private mutating func noteFailure(of call: Call, cause: String, now: Duration) -> Verdict {
+    /// A stop's time runs only while another member may be waiting. The table can give the shard back to this node meanwhile.
+    private mutating func noteFailure(of call: Call, cause: String, isAwaited: Bool, now: Duration) -> Verdict {
         let previous = self.failures.removeValue(forKey: call.shard)
-        var failure = Failure(step: call.step, since: previous?.since ?? call.began, cause: cause, count: (previous?.count ?? 0) + 1)
+        let since = isAwaited ? previous?.since ?? call.began : now
+        var failure = Failure(step: call.step, since: since, cause: cause, count: (previous?.count ?? 0) + 1)
         var retryTime = now + min(Self.retryDelays.lowerBound * (1 << min(failure.count - 1, 10)), Self.retryDelays.upperBound)
         if call.step == .stop {
             let end = failure.since + self.stopRetryTime
-            guard now < end else { return .abandoned }
-            retryTime = min(retryTime, end)
+            failure.hasExpired = now >= end
+            retryTime = max(now, min(retryTime, end))
         }
         failure.retryTime = retryTime
         self.failures[call.shard] = failure

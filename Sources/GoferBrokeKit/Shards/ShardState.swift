@@ -138,13 +138,14 @@ struct ShardState {
 
     mutating func planCalls(now: Duration) -> ShardScheduler.Plan {
         guard self.mayAnnounce else { return ShardScheduler.Plan() }
+        self.scheduler.isReplaced = self.hasEnded && self.handoff.hasSuccessor
         let plan = self.scheduler.plan(&self.handoff.ledger, now: now)
         self.count(plan.change)
         return plan
     }
 
     mutating func end(_ call: ShardScheduler.Call, with outcome: ShardScheduler.Outcome, now: Duration) -> ShardScheduler.Verdict {
-        let verdict = self.scheduler.end(call, with: outcome, now: now)
+        let verdict = self.scheduler.end(call, with: outcome, entry: self.handoff.ledger.entries[call.shard], now: now)
         switch (verdict, call.input) {
         case (.done, _), (.abandoned, _):
             self.handoff.ledger.complete(call.shard, now: now, precedesTakeover: self.precedesTakeover(now: now))
@@ -201,7 +202,8 @@ struct ShardState {
 
     /// Whether the loop over the changes has had its last change.
     func isLoopOver(now: Duration) -> Bool {
-        self.hasEnded ? self.handoff.ledger.holdsNothing : self.participation == .routingOnly && self.isHandedOver(now: now)
+        guard self.scheduler.isIdle else { return false }
+        return self.hasEnded ? self.handoff.ledger.holdsNothing : self.participation == .routingOnly && self.isHandedOver(now: now)
     }
 
     private mutating func ownState(among live: [Member], now: Duration) -> ShardTag.State {

@@ -104,17 +104,19 @@ extension Shards {
         return "shard \(first.key) of \(self.quotedName): \(first.value)\(others)"
     }
 
-    /// Logs the first error of each run of failures, because a problem shows only one shard's cause.
-    func report(_ cause: String, of call: ShardScheduler.Call, verdict: ShardScheduler.Verdict) {
-        let metadata = [("name", self.options.name), ("shard", "\(call.shard)"), ("error", cause)]
-        switch verdict {
-        case .done, .retried(isFirst: false):
-            break
-        case .retried(isFirst: true):
-            self.node.log?.warn("cannot \(call.step) a shard; trying again", metadata)
+    /// Logs the first error and the end of each run of failures, because a problem shows only one shard's cause.
+    func report(_ outcome: ShardScheduler.Outcome, of call: ShardScheduler.Call, verdict: ShardScheduler.Verdict) {
+        var metadata: [(String, String)] { [("name", self.options.name), ("shard", "\(call.shard)")] }
+        switch (verdict, outcome) {
+        case (.retried(isFirst: true), .failed(let cause)):
+            self.node.log?.warn("cannot \(call.step) a shard; trying again", metadata + [("error", cause)])
             self.signals.review.raise()
-        case .abandoned:
-            self.node.log?.warn("releasing a shard whose stop keeps failing; its unsaved state is lost", metadata)
+        case (.done(isRecovery: true), _):
+            self.node.log?.warn("a retry of a shard's \(call.step) has succeeded", metadata)
+        case (.done, _), (.retried, _):
+            break
+        case (.abandoned(let cause), _):
+            self.node.log?.warn("releasing a shard whose stop keeps failing; its unsaved state is lost", metadata + [("error", cause)])
             self.runtime.report(
                 .shardReleasedUnsaved,
                 message: "This node released shards that it could not save.",

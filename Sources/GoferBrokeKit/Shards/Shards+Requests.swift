@@ -161,7 +161,7 @@ extension Shards {
             guard remaining >= .milliseconds(1) else {
                 let cause = self.state.withLock { state in
                     if state.tag.state == .excluded { return "this node has another count or replicas than the members that serve" }
-                    let owner = state.router.owner(of: shard).map { refusal?.description ?? "\($0) has not started the shard" }
+                    let owner = state.router.owner(of: shard).map { Self.reasonForRefusal(refusal, by: $0) }
                     return state.unserved?.reason ?? owner ?? "the shard has no live owner"
                 }
                 throw failure(.unreachable, "no owner took it within \(timeout), so it has not run; \(cause)")
@@ -182,6 +182,13 @@ extension Shards {
         } catch {
             throw error.handlerError(as: failure) ?? error
         }
+    }
+
+    /// A node refuses with `noHandler` both a name that it does not serve and a shard that it has not started.
+    private static func reasonForRefusal(_ refusal: GoferBrokeError?, by owner: String) -> String {
+        let notStarted = "\(owner) has not started the shard, perhaps because its last owner is still stopping it"
+        guard let refusal else { return notStarted }
+        return refusal.code == .noHandler ? "\(notStarted), or has no handler for this name" : refusal.description
     }
 
     private func keyed<Input, Output>(_ request: RequestKey<Input, Output>) -> RequestKey<Keyed<Input>, Output> {

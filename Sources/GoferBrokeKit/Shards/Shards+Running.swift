@@ -35,15 +35,16 @@ public struct ShardStop: Sendable, Hashable {
     public let role: Shards.Role
     /// The shard stays here as a replica, and only stops being the primary.
     public let isDemotion: Bool
-    /// A newer owner had the shard meanwhile, as in a partition. Do not save this node's state over that owner's.
+    /// A newer owner had the shard meanwhile, as in a partition, or will not wait for a stop that has kept failing. Do not save this
+    /// node's state over that owner's.
     public let isTakenOver: Bool
 
-    init(_ shard: Int, _ entry: ShardLedger.Entry) {
+    init(_ shard: Int, _ entry: ShardLedger.Entry, isTooLate: Bool) {
         self.shard = shard
         self.epoch = entry.announcedEpoch
         self.role = entry.held == .primary ? .primary : .replica
         self.isDemotion = entry.announced == .replica
-        self.isTakenOver = entry.isTakenOver
+        self.isTakenOver = entry.isTakenOver || isTooLate
     }
 }
 
@@ -70,8 +71,8 @@ extension Shards {
     ///   - start: The shard serves requests once this has returned. If it throws, it is called again after 0.1 to 5 s, and the shard's
     ///     requests fail with its error meanwhile. No `stop` follows a `start` that threw. It is cancelled if the shard moves away.
     ///   - stop: It is called when the shard's handlers have returned, and the shard is released once it has returned. If it throws, it
-    ///     is called again, so keep the state until it is saved. After `handoffTimeout - settleTimeLimit` (25 s) of failures, the shard
-    ///     is released unsaved, and that is reported.
+    ///     is called again after 0.1 to 5 s, so keep the state until it is saved. After `handoffTimeout - settleTimeLimit` (25 s) of
+    ///     failures, or when the node has left, a last call has ``ShardStop/isTakenOver``, and the shard is reported as unsaved.
     /// - Throws: ``/GoferBroke/GoferBrokeError``: `busy` if another loop reads the changes.
     public func run(
         start: @escaping @Sendable (ShardStart) async throws -> Void,
@@ -144,9 +145,9 @@ extension Shards {
     private func end(_ call: ShardScheduler.Call, with outcome: ShardScheduler.Outcome) {
         let (verdict, needsReview) = self.update { state, now in
             let verdict = state.end(call, with: outcome, now: now)
-            return (verdict, state.scheduler.running.isEmpty || state.handoff.ledger.entries[call.shard].wait != nil)
+            return (verdict, state.scheduler.isIdle || state.handoff.ledger.entries[call.shard].wait != nil)
         }
-        if case .failed(let cause) = outcome { self.report(cause, of: call, verdict: verdict) }
+        self.report(outcome, of: call, verdict: verdict)
         self.signals.consumer.raise()
         // A review walks all shards, so it does not follow each call.
         if needsReview { self.signals.review.raise() }
