@@ -26,11 +26,12 @@ typedef bool gb_bridge_hook(void *user, const gb_event *event, uint64_t queued_c
 /* Call once, from any thread. `user` must stay valid until the node is closed. */
 void gb_bridge_set_hook(gb_node *node, gb_bridge_hook *hook, void *user);
 
-/* Only inside the hook. Sets an own user value, or deletes it if its type is GB_VALUE_TOMBSTONE,
- * and applies that before it returns. It fills in the version: 0 for a deletion, and for a value
- * that another thread has already replaced. Errors: GB_EAGAIN (earlier changes or flow control
- * would delay it), and as gb_node_set and gb_node_delete. After an error nothing has changed. */
-gb_err gb_bridge_write(gb_node *node, gb_delta *change);
+/* Only inside the hook or a job. Sets an own user value, or deletes it if its type is
+ * GB_VALUE_TOMBSTONE, and applies that before it returns. It fills in the version: 0 for a
+ * deletion, and for a value that another thread has already replaced. Errors: GB_EAGAIN (earlier
+ * changes or flow control would delay it), and as gb_node_set and gb_node_delete. After an error
+ * nothing has changed. */
+gb_err gb_bridge_write(gb_node *node, gb_delta *change, bool is_ordered);
 
 /* How many members gb_node_members lists as alive. Any thread. */
 uint32_t gb_bridge_alive_count(gb_node *node);

@@ -29,9 +29,27 @@ struct SimpleJSONTests {
         #"{"verb":"get","node":"n","group":"g","key":"k"}"#,
         #"{"verb":"delete","group":"g","key":"k"}"#,
         #"{"verb":"shared_get","group":"g","key":"k"}"#,
+        #"{"verb":"set","group":"g","key":"k","value":"v","ordered":true,"sync":false,"wait":"all","timeout_ms":10}"#,
+        #"{"verb":"shared_set","group":"g","key":"k","value":"v","sync":true,"wait":2147483647}"#,
+        #"{"verb":"delete","group":"g","key":"k","wait":"majority"}"#,
+        #"{"verb":"shared_delete","group":"g","key":"k","wait":1,"sync":true}"#,
         #"{"verb":"watch","group":"g"}"#,
         #"{"verb":"watch"}"#,
     ]
+
+    /// Each bit of `choice` decides one field.
+    private static func receipt(_ choice: Int) -> ReceiptAnswer {
+        func has(_ bit: Int) -> Bool { choice >> bit & 1 == 1 }
+        var receipt = ReceiptAnswer(isComplete: has(0))
+        receipt.confirmed = has(1) ? ["a", "b\"/é"] : []
+        receipt.tooOld = has(2) ? ["c"] : []
+        receipt.dead = has(3) ? 1 : nil
+        receipt.left = has(4) ? 20 : nil
+        receipt.needed = has(5) ? 0 : nil
+        receipt.countsMissing = has(6) ? true : nil
+        receipt.missing = has(7) ? ["e": "timed_out", "D": "member_died"] : [:]
+        return receipt
+    }
 
     /// Returns whether the simple reader accepts the request.
     private func compare(_ payload: [UInt8]) throws -> Bool {
@@ -104,6 +122,46 @@ struct SimpleJSONTests {
         #expect(acceptedCount > 1_000)
     }
 
+    @Test(arguments: ["get", "shared_get", "watch", "delete", "shared_set"]) func aVerbTakesOnlyItsOwnOptions(verb: String) throws {
+        for option in [#""ordered":true"#, #""sync":true"#, #""wait":1"#, #""wait":0"#, #""timeout_ms":1"#] {
+            let value = verb == "shared_set" ? #","value":"v""# : ""
+            _ = try self.compare(Array(#"{"verb":"\#(verb)","group":"g","key":"k"\#(value),\#(option)}"#.utf8))
+        }
+    }
+
+    /// Its bytes include the neighbours of the special ones, which a search by words could mistake for them.
+    @Test func longStringsHaveEachSpecialByteAtEachOffsetOfAWord() throws {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        var random = DetectorRandom(seed: 128)
+        let plain = Array(" !#[]a~\u{7f}".utf8)
+        func text(_ count: Int) -> [UInt8] { (0..<count).compactMap { _ in plain.randomElement(using: &random) } }
+        let others: [[UInt8]] = [
+            [0x22], [0x5c], [0x80], [0xa2], [0xdc], [0xff], [0x22, 0x23], [0x5c, 0x5d], [0x1f, 0x20], Array("é😀".utf8),
+        ]
+        for special in (0..<0x20).map({ [UInt8($0)] }) + others {
+            for offset in Array(0..<24) + Array(1_000..<1_008) {
+                let bytes = text(offset) + special + text(Int.random(in: 0..<20, using: &random))
+                let label = DeltaLabel(bytes: bytes)
+                let answer = DeltaAnswer(
+                    Delta(participant: "n", generation: 1, group: "g", key: label, version: 1, type: .string, bytes: bytes)
+                )
+                try #require(answer.json() == Array(try encoder.encode(answer)))
+                let head = Array(#"{"verb":"set","group":"g","key":"k","value":"#.utf8)
+                try #require(try self.compare(head + encoder.encode(answer.value) + [UInt8(ascii: "}")]))
+                _ = try self.compare(head + [0x22] + bytes + [0x22, UInt8(ascii: "}")])
+            }
+        }
+    }
+
+    @Test func aStringBecomesBase64OnlyIfItsEscapesMakeItTooLong() {
+        let count = ClientValue.stringSizeMax / 6
+        func isText(_ bytes: [UInt8]) -> Bool { if case .text = ClientValue(text: bytes) { true } else { false } }
+        let controls = [UInt8](repeating: 1, count: count - 1)
+        #expect(isText(controls + Array(#"a"a\"#.utf8)))
+        #expect(!isText(controls + Array(#"a"a\a"#.utf8)))
+    }
+
     @Test func answersHaveTheBytesOfJSONEncoder() throws {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -126,8 +184,16 @@ struct SimpleJSONTests {
             var answer = DeltaAnswer(delta)
             answer.ownerStatus = round % 4 == 0 ? "dead" : nil
             try #require(String(decoding: answer.json(), as: UTF8.self) == String(decoding: try encoder.encode(answer), as: UTF8.self))
-            let deleted = KeyAnswer(node: delta.participant, group: delta.group, key: delta.key, generation: round % 2 == 0 ? 7 : nil)
+            answer.receipt = round % 3 == 0 ? Self.receipt(round / 3) : nil
+            try #require(try ClientJSON.encode(answer) == Array(try encoder.encode(answer)))
+            answer.receipt = nil
+            var shared = SharedKeyAnswer(group: delta.group, key: delta.key)
+            shared.receipt = Self.receipt(round)
+            try #require(try ClientJSON.encode(shared) == Array(try encoder.encode(shared)))
+            var deleted = KeyAnswer(node: delta.participant, group: delta.group, key: delta.key, generation: round % 2 == 0 ? 7 : nil)
             try #require(deleted.json() == Array(try encoder.encode(deleted)))
+            deleted.receipt = shared.receipt
+            try #require(try ClientJSON.encode(deleted) == Array(try encoder.encode(deleted)))
             try #require(answer.json(event: "set") == (try ClientJSON.encode(event: "set", answer)))
         }
     }

@@ -418,9 +418,9 @@ static gb_err own_put(gb_node *node, gb_lane lane, const gb_delta *delta, bool i
     return err;
 }
 
-gb_err gb_node_put_change(gb_node *node, const gb_delta *change)
+gb_err gb_node_put_change(gb_node *node, const gb_delta *change, uint32_t flags)
 {
-    return own_put(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, 0, NULL);
+    return own_put(node, GB_LANE_USER, change, change->type == GB_VALUE_TOMBSTONE, flags, NULL);
 }
 
 static gb_err wake_loop(gb_node *node, gb_err err)

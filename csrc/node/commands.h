@@ -16,6 +16,6 @@ gb_err gb_command_post(gb_node *node, gb_command *command);
 gb_err gb_command_run(gb_node *node, gb_command_work *work, void *argument);
 /* Checks a user change and leaves it for the loop, without waking that. A change of type
  * GB_VALUE_TOMBSTONE deletes. Errors: as gb_node_set and gb_node_delete. */
-gb_err gb_node_put_change(gb_node *node, const gb_delta *change);
+gb_err gb_node_put_change(gb_node *node, const gb_delta *change, uint32_t flags);
 
 #endif

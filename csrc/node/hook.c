@@ -75,7 +75,7 @@ static uint64_t stored_version(gb_node *node, const gb_delta *change)
     return version;
 }
 
-gb_err gb_bridge_write(gb_node *node, gb_delta *change)
+gb_err gb_bridge_write(gb_node *node, gb_delta *change, bool is_ordered)
 {
     GB_ASSERT_ON_LOOP(node->loop);
     gb_time_us now = gb_now();
@@ -83,7 +83,7 @@ gb_err gb_bridge_write(gb_node *node, gb_delta *change)
         return GB_EAGAIN;
     }
     /* Going through the pending changes keeps the key limit exact while other threads write. */
-    gb_err err = gb_node_put_change(node, change);
+    gb_err err = gb_node_put_change(node, change, is_ordered ? GB_SET_ORDERED : 0);
     if (err != GB_OK) {
         return err;
     }

@@ -49,11 +49,16 @@ extension ClientRequest {
 }
 
 extension NodeHandle {
-    /// Sets an own user value, or deletes it if `value` is nil. Only for ``LoopServing``.
+    /// Sets an own user value, or deletes it if `value` is nil. Only for ``LoopServing`` and in a job.
     ///
     /// - Returns: The version, as `gb_bridge_write` reports it. Nil if the change is refused or would have to wait; nothing has changed
     ///   then.
-    func writeOnLoop(group: DeltaLabel, key: DeltaLabel, value: (type: DeltaValueType, bytes: [UInt8], timeToLive: UInt64)?) -> UInt64? {
+    func writeOnLoop(
+        group: DeltaLabel,
+        key: DeltaLabel,
+        value: (type: DeltaValueType, bytes: [UInt8], timeToLive: UInt64)?,
+        isOrdered: Bool = false
+    ) -> UInt64? {
         var change = gb_delta()
         change.type = value?.type.rawValue ?? UInt8(GB_VALUE_TOMBSTONE)
         change.ttl_ms = value?.timeToLive ?? 0
@@ -62,7 +67,7 @@ extension NodeHandle {
                 key.bytes.withUnsafeBufferPointer { key in
                     (value?.bytes ?? []).withUnsafeBufferPointer { bytes in
                         (change.group, change.key, change.value) = (gb_slice(group), gb_slice(key), gb_slice(bytes))
-                        return gb_bridge_write(node, &change)
+                        return gb_bridge_write(node, &change, isOrdered)
                     }
                 }
             }
@@ -75,7 +80,7 @@ extension NodeHandle {
         var change = gb_delta()
         change.type = DeltaValueType.string.rawValue
         (change.group, change.key, change.value) = (gb_slice(set.group), gb_slice(set.key), gb_slice(set.value))
-        return self.withCore { gb_bridge_write($0, &change) } == GB_OK ? change.version : nil
+        return self.withCore { gb_bridge_write($0, &change, false) } == GB_OK ? change.version : nil
     }
 
     /// The size of a user value in bytes, without copying the value. It is 0 if there is none.

@@ -13,10 +13,10 @@ internal import GoferBrokeConfiguration
 package enum ClientJSON {
     /// The JSON of a message, keys sorted.
     package static func encode(_ message: some Encodable) throws(ClientFailure) -> [UInt8] {
-        if let answer = message as? DeltaAnswer, answer.receipt == nil, answer.typeChange == nil { return answer.json() }
-        if let answer = message as? KeyAnswer, answer.receipt == nil { return answer.json() }
+        if let answer = message as? DeltaAnswer, answer.missesNoMember, answer.typeChange == nil { return answer.json() }
+        if let answer = message as? KeyAnswer, answer.missesNoMember { return answer.json() }
         if let answer = message as? SharedValueAnswer { return answer.json() }
-        if let answer = message as? SharedKeyAnswer, answer.receipt == nil, answer.typeChange == nil { return answer.json() }
+        if let answer = message as? SharedKeyAnswer, answer.missesNoMember, answer.typeChange == nil { return answer.json() }
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         do {
@@ -67,4 +67,9 @@ package enum ClientJSON {
     private static func path(_ context: DecodingError.Context) -> String {
         context.codingPath.map(\.stringValue).joined(separator: ".").clientQuoted
     }
+}
+
+extension ChangeAnswer {
+    /// Otherwise only JSONEncoder can write it, because the order of a dictionary's keys is its own.
+    fileprivate var missesNoMember: Bool { self.receipt?.missing.isEmpty ?? true }
 }

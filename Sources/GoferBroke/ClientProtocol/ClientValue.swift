@@ -56,12 +56,28 @@ package enum ClientValue: Codable, Sendable, Hashable {
 
     /// Text where the bytes are UTF-8 and stay short as a JSON string, else base64.
     package init(text bytes: [UInt8]) {
-        // A control character becomes up to six bytes, a quote or backslash two.
-        let size = bytes.reduce(bytes.count) { $0 + ($1 < 0x20 ? 5 : ($1 == 0x22 || $1 == 0x5c ? 1 : 0)) }
-        if size <= ClientValue.stringSizeMax, let text = bytes.withUnsafeBufferPointer({ String(validUTF8: $0) }) {
-            self = .text(text)
-        } else {
-            self = .base64(bytes)
+        let text = bytes.withUnsafeBufferPointer { Self.isShortAsString($0) ? String(validUTF8: $0) : nil }
+        self = text.map(Self.text) ?? .base64(bytes)
+    }
+
+    /// A control character becomes up to six bytes, a quote or backslash two.
+    private static func isShortAsString(_ bytes: UnsafeBufferPointer<UInt8>) -> Bool {
+        guard bytes.count > Self.stringSizeMax / 6 else { return true }
+        var size = bytes.count
+        var index = bytes.firstJSONSpecial(from: 0)
+        while index < bytes.count {
+            size += bytes[index] < 0x20 ? 5 : 1
+            index = bytes.firstJSONSpecial(from: index + 1)
+        }
+        return size <= Self.stringSizeMax
+    }
+
+    /// The bytes of a string or of base64's content. Any other value has at most 8.
+    var size: Int {
+        switch self {
+        case .text(let text): text.utf8.count
+        case .base64(let bytes): bytes.count
+        case .signed, .unsigned, .number, .bool: 8
         }
     }
 
@@ -146,7 +162,7 @@ extension ClientValue {
     package func bytes(of type: DeltaValueType) throws(ClientFailure) -> [UInt8] {
         switch type {
         case .string:
-            if case .text(let text) = self { return Array(text.utf8) }
+            if case .text(var text) = self { return text.withUTF8 { Array($0) } }
             if case .base64(let bytes) = self, String(validating: bytes, as: UTF8.self) != nil { return bytes }
         case .bytes:
             if case .base64(let bytes) = self { return bytes }

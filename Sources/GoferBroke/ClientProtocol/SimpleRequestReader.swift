@@ -26,6 +26,12 @@ struct SimpleRequest {
     var type: DeltaValueType?
     var value: ClientValue?
     var ttlMilliseconds: UInt64?
+    var timeoutMilliseconds: UInt32?
+    var wait: ClientWait?
+    var sync: Bool?
+    var ordered: Bool?
+
+    var hasOptions: Bool { self.timeoutMilliseconds != nil || self.wait != nil || self.sync != nil || self.ordered != nil }
 }
 
 extension SimpleRequest {
@@ -51,7 +57,7 @@ extension PlainSet {
 
 private struct SimpleRequestReader {
     private struct Fields: OptionSet {
-        let rawValue: UInt8
+        let rawValue: UInt16
 
         static let verb = Self(rawValue: 1)
         static let node = Self(rawValue: 2)
@@ -60,6 +66,12 @@ private struct SimpleRequestReader {
         static let type = Self(rawValue: 16)
         static let value = Self(rawValue: 32)
         static let ttl = Self(rawValue: 64)
+        static let timeout = Self(rawValue: 128)
+        static let wait = Self(rawValue: 256)
+        static let sync = Self(rawValue: 512)
+        static let ordered = Self(rawValue: 1_024)
+
+        static let ofChange: Self = [.timeout, .wait, .sync]
     }
 
     /// A Double holds every integer with this many digits, so no check for rounding is needed.
@@ -103,25 +115,26 @@ private struct SimpleRequestReader {
 
     private mutating func restOfPlainString() -> UnsafeBufferPointer<UInt8>? {
         let start = self.index
-        while let byte = self.peek(), byte >= 0x20, byte < 0x80, byte != UInt8(ascii: "\\") {
-            self.index += 1
-            if byte == UInt8(ascii: "\"") { return UnsafeBufferPointer(rebasing: self.bytes[start..<self.index - 1]) }
-        }
-        return nil
+        self.index = self.bytes.firstJSONSpecial(from: start, orNonASCII: true)
+        guard self.peek() == UInt8(ascii: "\"") else { return nil }
+        self.index += 1
+        return UnsafeBufferPointer(rebasing: self.bytes[start..<self.index - 1])
     }
 
     private static func isValid(_ request: SimpleRequest, fields: Fields) -> Bool {
         let named: Fields = [.verb, .group, .key]
         switch request.verb {
         case .get: return fields.subtracting(.node) == named
-        case .delete, .sharedGet, .sharedDelete: return fields == named
+        case .sharedGet: return fields == named
+        case .delete, .sharedDelete: return fields.subtracting(.ofChange) == named
         case .watch: return (fields == .verb || fields.union(.key) == named) && request.group?.bytes.isEmpty != true
         case .set, .sharedSet:
             let isFloat = request.type == .float64
+            guard request.verb == .set || !fields.contains(.ordered) else { return false }
             switch request.value {
             case .number? where !isFloat: return false
             case .signed(let number)? where isFloat && number.magnitude >= 1 << 53: return false
-            default: return fields.subtracting([.type, .ttl]) == named.union(.value)
+            default: return fields.subtracting([.type, .ttl, .ordered, .ofChange]) == named.union(.value)
             }
         default: return false
         }
@@ -134,7 +147,11 @@ private struct SimpleRequestReader {
         if self.skip("\"value\"") { return .value }
         if self.skip("\"type\"") { return .type }
         if self.skip("\"node\"") { return .node }
-        return self.skip("\"ttl_ms\"") ? .ttl : nil
+        if self.skip("\"ttl_ms\"") { return .ttl }
+        if self.skip("\"wait\"") { return .wait }
+        if self.skip("\"sync\"") { return .sync }
+        if self.skip("\"ordered\"") { return .ordered }
+        return self.skip("\"timeout_ms\"") ? .timeout : nil
     }
 
     private mutating func read(_ field: Fields, into request: inout SimpleRequest) -> Bool {
@@ -157,11 +174,24 @@ private struct SimpleRequestReader {
         case .type:
             guard case .text(let name)? = self.value(), let type = DeltaValueType(name: name) else { return false }
             request.type = type
+        case .wait:
+            guard let wait = self.wait() else { return false }
+            request.wait = wait
+        case .sync, .ordered:
+            guard case .bool(let isSet)? = self.value() else { return false }
+            if field == .sync { request.sync = isSet } else { request.ordered = isSet }
         default:
             guard case .signed(let number)? = self.value(), (1...Int64(UInt32.max)).contains(number) else { return false }
-            request.ttlMilliseconds = UInt64(number)
+            if field == .ttl { request.ttlMilliseconds = UInt64(number) } else { request.timeoutMilliseconds = UInt32(number) }
         }
         return true
+    }
+
+    private mutating func wait() -> ClientWait? {
+        if self.skip("\"all\"") { return .all }
+        if self.skip("\"majority\"") { return .majority }
+        guard case .signed(let number)? = self.value(), number > 0 else { return nil }
+        return Int32(exactly: number).map(ClientWait.count)
     }
 
     private mutating func label() -> DeltaLabel? {
@@ -213,18 +243,30 @@ private struct SimpleRequestReader {
 
     /// Reads up to and including the closing quote.
     private mutating func restOfString() -> String? {
-        var unescaped: [UInt8] = []
-        var start = self.index
+        let start = self.index
+        self.index = self.bytes.firstJSONSpecial(from: start)
+        guard self.peek() == UInt8(ascii: "\"") else { return self.restOfEscapedString(from: start) }
+        self.index += 1
+        return String(validUTF8: UnsafeBufferPointer(rebasing: self.bytes[start..<self.index - 1]))
+    }
+
+    /// The reader stands at the string's first special byte.
+    private mutating func restOfEscapedString(from start: Int) -> String? {
+        // No escape is shorter than what it stands for.
+        let unescaped = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: self.bytes.count - start)
+        defer { unescaped.deallocate() }
+        var (runStart, count) = (start, 0)
         while let byte = self.peek(), byte >= 0x20 {
+            count = unescaped[count...].initialize(fromContentsOf: UnsafeBufferPointer(rebasing: self.bytes[runStart..<self.index]))
             self.index += 1
-            guard byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") else { continue }
-            let run = UnsafeBufferPointer(rebasing: self.bytes[start..<self.index - 1])
-            if byte == UInt8(ascii: "\""), unescaped.isEmpty { return String(validUTF8: run) }
-            unescaped += run
-            if byte == UInt8(ascii: "\"") { return unescaped.withUnsafeBufferPointer { String(validUTF8: $0) } }
+            if byte == UInt8(ascii: "\"") { return String(validUTF8: UnsafeBufferPointer(rebasing: unescaped[..<count])) }
             guard let scalar = self.restOfEscape() else { return nil }
-            unescaped += scalar.utf8
-            start = self.index
+            UTF8.encode(scalar) { unit in
+                unescaped[count] = unit
+                count += 1
+            }
+            runStart = self.index
+            self.index = self.bytes.firstJSONSpecial(from: runStart)
         }
         return nil
     }

@@ -8,7 +8,7 @@
 #endif
 
 extension DeltaAnswer {
-    /// The JSON of an answer that has no receipt. With `event` it is an element of a stream.
+    /// The JSON of an answer whose receipt, if any, misses no member. With `event` it is an element of a stream.
     func json(event: String? = nil) -> [UInt8] {
         var writer = ValueAnswerWriter(event: event)
         writer.add("generation", self.generation)
@@ -16,6 +16,7 @@ extension DeltaAnswer {
         writer.add("key", self.key)
         writer.add("node", .text(self.node))
         if let status = self.ownerStatus { writer.add("owner_status", .text(status)) }
+        if let receipt = self.receipt { writer.add(receipt) }
         if let time = self.ttlMilliseconds { writer.add("ttl_ms", .signed(time)) }
         writer.add("type", .text(self.type))
         writer.add("value", self.value)
@@ -40,13 +41,14 @@ extension PlainSet {
 }
 
 extension KeyAnswer {
-    /// The JSON of an answer that has no receipt. With `event` it is an element of a stream.
+    /// The JSON of an answer whose receipt, if any, misses no member. With `event` it is an element of a stream.
     func json(event: String? = nil) -> [UInt8] {
         var writer = ValueAnswerWriter(event: event)
         writer.add("generation", self.generation.map(ClientValue.unsigned))
         writer.add("group", self.group)
         writer.add("key", self.key)
         writer.add("node", .text(self.node))
+        if let receipt = self.receipt { writer.add(receipt) }
         return writer.finish()
     }
 }
@@ -68,11 +70,12 @@ extension SharedValueAnswer {
 }
 
 extension SharedKeyAnswer {
-    /// The JSON of an answer that has no receipt. With `event` it is an element of a stream.
+    /// The JSON of an answer whose receipt, if any, misses no member. With `event` it is an element of a stream.
     func json(event: String? = nil) -> [UInt8] {
         var writer = ValueAnswerWriter(event: event)
         writer.add("group", self.group)
         writer.add("key", self.key)
+        if let receipt = self.receipt { writer.add(receipt) }
         return writer.finish()
     }
 }
@@ -113,12 +116,35 @@ private struct ValueAnswerWriter: ~Copyable {
 
     mutating func add(_ name: StaticString, _ label: ClientLabel) {
         label.label.bytes.withUnsafeBufferPointer { bytes in
-            if bytes.allSatisfy({ $0 >= 0x20 && $0 < 0x80 && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\") }) {
+            if bytes.firstJSONSpecial(from: 0, orNonASCII: true) == bytes.count {
                 self.add(name, plain: bytes)
             } else {
                 self.add(name, ClientValue(text: label.label.bytes))
             }
         }
+    }
+
+    mutating func add(_ receipt: ReceiptAnswer) {
+        self.begin("receipt")
+        self.append(receipt.complete ? "{\"complete\":true" : "{\"complete\":false")
+        self.add("confirmed", names: receipt.confirmed)
+        self.add("counts_missing", receipt.countsMissing.map(ClientValue.bool))
+        self.add("dead", receipt.dead.map { .signed(Int64($0)) })
+        self.add("left", receipt.left.map { .signed(Int64($0)) })
+        self.append(",\"missing\":{}")
+        self.add("needed", receipt.needed.map { .signed(Int64($0)) })
+        self.add("too_old", names: receipt.tooOld)
+        self.append("}")
+    }
+
+    private mutating func add(_ name: StaticString, names: [String]) {
+        self.begin(name)
+        self.append("[")
+        for (index, var member) in names.enumerated() {
+            if index > 0 { self.append(",") }
+            member.withUTF8 { self.append(quoting: $0) }
+        }
+        self.append("]")
     }
 
     /// `text` needs no escape.
@@ -175,7 +201,8 @@ private struct ValueAnswerWriter: ~Copyable {
     private mutating func append(quoting text: UnsafeBufferPointer<UInt8>, _ escapes: JSONEscapes = .short) {
         self.append("\"")
         var start = 0
-        for (index, byte) in text.enumerated() where byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") {
+        while case let index = text.firstJSONSpecial(from: start), index < text.count {
+            let byte = text[index]
             self.append(bytes: UnsafeBufferPointer(rebasing: text[start..<index]))
             start = index + 1
             switch byte {
@@ -234,7 +261,7 @@ private struct ValueAnswerWriter: ~Copyable {
     }
 
     @inline(never) private mutating func grow(by extra: Int) {
-        let larger = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 2 * self.count + extra)
+        let larger = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 2 * self.count + extra + 64)
         _ = larger.initialize(fromContentsOf: self.buffer[..<self.count])
         self.buffer.deallocate()
         self.buffer = larger

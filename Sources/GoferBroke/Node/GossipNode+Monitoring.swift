@@ -71,6 +71,6 @@ extension GossipNode {
         access: ClientAccess,
         send: (ClientItem) async throws(ClientFailure) -> Bool
     ) async throws(ClientFailure) -> [UInt8] {
-        try await self.clientDoor.dispatcher.serve(message, access: access, origin: nil).complete(send: send)
+        try await self.clientDoor.dispatcher.serveAlone(message, access: access).complete(send: send)
     }
 }

@@ -149,7 +149,7 @@ public final class GossipNode: Service {
         handle.setProblem(.tlsFilesUnusable, detail: options.unusableSecurity?.reason)
         handle.activate(self) { [logger = self.logger] in $0.log(to: logger) }
         if options.clientSocketPath != nil || handle.clientPort != nil {
-            handle.serveOnLoop(ClientFastPath(handle: handle, door: self.clientDoor, hub: self.hub, inForce: self.logic.inForce))
+            handle.serveOnLoop(ClientFastPath(writer: self.loopWriter, door: self.clientDoor, hub: self.hub))
         }
         for handler in configuration.handlers {
             self.add(handler)

@@ -6,6 +6,8 @@ internal import GoferBrokeConfiguration
 extension GossipNode: ClientBackend {
     package var clientMessaging: ClientMessaging { ClientMessaging(node: self) }
 
+    var loopWriter: LoopWriter { LoopWriter(handle: self.handle, inForce: self.logic.inForce) }
+
     package func clientMembers() -> MembersAnswer {
         let isJoined = self.isJoined
         return MembersAnswer(cluster: self.cluster, selfName: self.name, isJoined: isJoined, members: self.members)

@@ -38,8 +38,15 @@ final class ClientDelivery: Sendable {
         await self.finish(asker, payload: payload)
     }
 
-    /// Sends the last answer. In a task of its own, because it is owed even where the request was cancelled.
+    /// Sends the last answer. It is owed even where the request was cancelled, so any wait has a task of its own.
     func finish(_ asker: ClientStream, payload: [UInt8]) async {
+        let sent: Void? = try? self.dispatcher.backend().sendToClient(
+            link: asker.link,
+            requestID: asker.requestID,
+            payload: payload,
+            isLast: true
+        )
+        guard sent == nil else { return }
         await Task { _ = await self.deliver(asker, payload: payload, isLast: true) }.value
     }
 

@@ -65,21 +65,43 @@ final class ClientDispatcher: Sendable {
 
     /// `origin` is nil for a request without a connection of the core.
     func serve(_ message: any ServedRequest, access: ClientAccess, origin: ClientStream?) async throws(ClientFailure) -> ClientReply {
+        let reply = try await message.serve(in: self.admit(message, access: access, origin: origin))
+        guard access.filters(message), case .stream(let sendAll) = reply else { return reply }
+        return .stream { send throws(ClientFailure) in
+            try await sendAll { item throws(ClientFailure) in access.shows(item) ? try await send(item) : true }
+        }
+    }
+
+    /// Nil also if the request is refused. ``serve(_:access:origin:)`` then says why, in the request's turn.
+    func loopStep(of message: any ServedRequest, access: ClientAccess, origin: ClientStream?) -> LoopStep? {
+        guard !message.verb.isReadOnly else { return nil }
+        return try? message.loopStep(in: self.admit(message, access: access, origin: origin))
+    }
+
+    /// Returns the outcomes up to the first step that declines.
+    func run(_ steps: [LoopStep]) async -> [Result<ClientReply, ClientFailure>] {
+        guard let writer = try? self.backend().clientMessaging.node().loopWriter else { return [] }
+        return await writer.run(steps)
+    }
+
+    /// Serves a request that has no connection, and so no others to go with it.
+    func serveAlone(_ message: any ServedRequest, access: ClientAccess) async throws(ClientFailure) -> ClientReply {
+        if let step = self.loopStep(of: message, access: access, origin: nil), let outcome = await self.run([step]).first {
+            return try outcome.get()
+        }
+        return try await self.serve(message, access: access, origin: nil)
+    }
+
+    private func admit(_ message: any ServedRequest, access: ClientAccess, origin: ClientStream?) throws(ClientFailure) -> ClientContext {
         try access.check(message)
-        let isFiltered = access.filters(message)
-        let context = ClientContext(
+        return ClientContext(
             dispatcher: self,
             messaging: try self.backend().clientMessaging,
             link: origin?.link ?? access.linkWithoutConnection,
             access: access,
             // The loop's thread must not send changes past the filter.
-            stream: isFiltered ? nil : origin
+            stream: access.filters(message) ? nil : origin
         )
-        let reply = try await message.serve(in: context)
-        guard isFiltered, case .stream(let sendAll) = reply else { return reply }
-        return .stream { send throws(ClientFailure) in
-            try await sendAll { item throws(ClientFailure) in access.shows(item) ? try await send(item) : true }
-        }
     }
 
     func answerBinary(_ request: ClientRequest) async throws(ClientFailure) -> [UInt8] {

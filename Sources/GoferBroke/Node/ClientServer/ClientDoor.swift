@@ -8,6 +8,10 @@
 //
 // A durable write makes its change in order, but waits for the disk beside the later requests, so that several share an fsync. The
 // answers of those requests are held until the write has had its own.
+//
+// Changes that follow each other go to the loop in one job, because waking a thread costs more than making a change.
+
+internal import DequeModule
 
 /// Keeps the order and the limits of each client's requests.
 package final class ClientDoor: Sendable {
@@ -30,32 +34,28 @@ package final class ClientDoor: Sendable {
     private typealias Asker = ClientStream
     private typealias Kind = ClientRequestKind
 
-    private struct Client {
-        var waiting: [ClientRequest] = []
-        var current: (requestID: UInt32, task: Task<Void, Never>)?
-        var isServed = false
-        /// The streams and the calls.
-        var streams: [UInt32: Task<Void, Never>] = [:]
-        /// The kind of each of `streams`.
-        var kinds: [UInt32: Kind] = [:]
-        /// The requests that were served, and whose answers wait for the disk or for an earlier answer.
-        var held: [UInt32: Task<Void, Never>] = [:]
-        /// It ends when all held answers have been sent. Nil afterwards.
-        var lastHeld: Task<Void, Never>?
-        var unsentCount = 0
+    /// A request that has been decoded.
+    private struct Begun: Sendable {
+        let request: ClientRequest
+        /// Nil for a binary request.
+        let message: Result<any ServedRequest, ClientFailure>?
+        /// Nil if it is served alone.
+        var step: LoopStep?
 
-        /// Whether an earlier request still has to be answered before a new one.
-        var owesAnswer: Bool { self.isServed || self.unsentCount > 0 }
-        var isIdle: Bool { !self.owesAnswer && self.streams.isEmpty }
+        var asker: Asker { Asker(self.request) }
+    }
 
-        func has(_ requestID: UInt32) -> Bool {
-            self.current?.requestID == requestID || self.streams[requestID] != nil || self.held[requestID] != nil
-                || self.waiting.contains { $0.requestID == requestID }
-        }
+    /// What the server does with the first of its begun requests.
+    private enum Turn {
+        case together([LoopStep])
+        case alone
+        case cancelled
+        /// The client has gone, or another task serves it.
+        case end
     }
 
     private struct State {
-        var clients: [UInt64: Client] = [:]
+        var clients: [UInt64: ClientQueue] = [:]
         /// By link: the requests and cancellations that `handle` has received.
         var inputCounts: [UInt64: UInt64] = [:]
     }
@@ -100,125 +100,146 @@ package final class ClientDoor: Sendable {
         Task { [asker = Asker(request)] in await self.delivery.finish(asker, payload: payload) }
     }
 
-    // MARK: Taking requests
-
-    private enum Decision {
-        case serve
-        case queued
-        case refused(ClientFailure)
+    /// Returns nil if the client has no requests, or has gone.
+    @discardableResult
+    private func withQueue<Value: Sendable>(of link: UInt64, _ body: (inout ClientQueue) -> Value?) -> Value? {
+        self.state.withLock { state in
+            guard let index = state.clients.index(forKey: link) else { return nil }
+            let value = body(&state.clients.values[index])
+            if state.clients.values[index].isIdle { state.clients.remove(at: index) }
+            return value
+        }
     }
 
+    // MARK: Taking requests
+
     private func take(_ request: ClientRequest) {
-        let decision = self.state.withLock { state -> Decision in
-            state.inputCounts[request.link, default: 0] += 1
-            var client = state.clients[request.link] ?? Client()
-            guard !client.has(request.requestID) else {
-                return .refused(ClientFailure(.badRequest, "the request id \(request.requestID) is in use on this connection"))
+        do throws(ClientFailure) {
+            try self.state.withLock { state throws(ClientFailure) in
+                state.inputCounts[request.link, default: 0] += 1
+                try state.clients[request.link, default: ClientQueue()].add(request)
+                guard state.clients[request.link]?.server == nil else { return }
+                state.clients[request.link]?.server = Task { [link = request.link] in await self.serve(link) }
             }
-            let count = client.waiting.count + client.held.count + (client.current == nil ? 0 : 1)
-            guard count < ClientDoor.requestCountMax else {
-                return .refused(ClientFailure(.busy, "more than \(ClientDoor.requestCountMax) requests are waiting on this connection"))
-            }
-            let bytes = client.waiting.reduce(request.payload.count) { $0 + $1.payload.count }
-            guard bytes <= ClientDoor.requestBytesMax else {
-                return .refused(
-                    ClientFailure(.busy, "more than \(ClientDoor.requestBytesMax) bytes of requests are waiting on this connection")
-                )
-            }
-            client.waiting.append(request)
-            let starts = !client.isServed
-            client.isServed = true
-            state.clients[request.link] = client
-            return starts ? .serve : .queued
-        }
-        switch decision {
-        case .serve: Task { await self.serve(request.link) }
-        case .queued: break
-        // At most as many as the core lets a client have without an answer.
-        case .refused(let failure): Task { [asker = Asker(request)] in await self.delivery.finish(asker, with: failure) }
+        } catch {
+            // At most as many as the core lets a client have without an answer.
+            Task { [asker = Asker(request)] in await self.delivery.finish(asker, with: error) }
         }
     }
 
     private func cancel(link: UInt64, requestID: UInt32) {
-        let dropped = self.state.withLock { state -> Asker? in
+        let isDropped = self.state.withLock { state in
             state.inputCounts[link, default: 0] += 1
-            guard var client = state.clients[link] else { return nil }
-            client.streams[requestID]?.cancel()
-            client.held[requestID]?.cancel()
-            if client.current?.requestID == requestID { client.current?.task.cancel() }
-            guard let index = client.waiting.firstIndex(where: { $0.requestID == requestID }) else { return nil }
-            let request = client.waiting.remove(at: index)
-            state.clients[link] = client
-            return Asker(request)
+            return state.clients[link]?.cancel(requestID) == true
         }
-        if let dropped {
-            Task { await self.delivery.finish(dropped, with: EndAnswer(reason: "cancelled")) }
-        }
+        guard isDropped else { return }
+        Task { await self.delivery.finish(Asker(link: link, requestID: requestID), with: EndAnswer(reason: "cancelled")) }
     }
 
     private func close(_ link: UInt64) {
-        let client = self.state.withLock { state in
+        let queue = self.state.withLock { state in
             state.inputCounts[link] = nil
             return state.clients.removeValue(forKey: link)
         }
-        client?.current?.task.cancel()
-        client?.streams.values.forEach { $0.cancel() }
-        client?.held.values.forEach { $0.cancel() }
-        Task {
+        queue?.cancelAll()
+        Task { [server = queue?.server] in
             guard let node = try? self.dispatcher.backend().clientMessaging.node() else { return }
             await node.ownInstances.notify(.linkClosed(link))
             // A request that was under way may still add a hold.
-            guard let request = client?.current?.task else { return }
-            await request.value
+            guard let server else { return }
+            await server.value
             await node.ownInstances.notify(.linkClosed(link))
         }
     }
 
     // MARK: Serving
 
-    private func serve(_ link: UInt64) async {
-        while let task = self.next(link) {
-            await task.value
-        }
-    }
-
-    /// Starts the next request that waits; nil when there is none, or the client is gone.
-    private func next(_ link: UInt64) -> Task<Void, Never>? {
-        self.state.withLock { state in
-            guard var client = state.clients[link] else { return nil }
-            guard !client.waiting.isEmpty else {
-                client.current = nil
-                client.isServed = false
-                state.clients[link] = client.isIdle ? nil : client
-                return nil
+    private func serve(_ link: UInt64, _ begun: Deque<Begun> = []) async {
+        var begun = begun
+        while self.readAhead(link, into: &begun) {
+            switch self.withQueue(of: link, { self.nextTurn(of: begun, in: &$0, link: link) }) ?? .end {
+            case .together(let steps):
+                let outcomes = await self.dispatcher.run(steps)
+                if outcomes.count < steps.count { begun[outcomes.count].step = nil }
+                for outcome in outcomes { await self.answer(begun.removeFirst(), with: outcome) }
+            case .alone:
+                await self.serveAlone(begun.removeFirst())
+            case .cancelled:
+                await self.sendInOrder(
+                    Result { () throws(ClientFailure) in try ClientJSON.encode(EndAnswer(reason: "cancelled")) },
+                    to: begun.removeFirst().asker
+                )
+            case .end:
+                return
             }
-            let request = client.waiting.removeFirst()
-            let task = Task { await self.answer(request) }
-            client.current = (request.requestID, task)
-            state.clients[link] = client
-            return task
         }
     }
 
-    private func answer(_ request: ClientRequest) async {
-        let asker = Asker(request)
+    /// Begins requests up to the first that is no step for the loop. Returns false if there are none, and the server has ended.
+    private func readAhead(_ link: UInt64, into begun: inout Deque<Begun>) -> Bool {
+        var size = begun.reduce(0) { $0 + $1.request.payload.count }
+        while begun.last.map({ $0.step != nil }) ?? true, size < LoopStep.sizeMax {
+            let next = self.withQueue(of: link) { queue in
+                let request = queue.beginNext()
+                if request == nil, begun.isEmpty { queue.server = nil }
+                return request
+            }
+            guard let next else { break }
+            size += next.payload.count
+            begun.append(self.decode(next))
+        }
+        return !begun.isEmpty
+    }
+
+    private func decode(_ request: ClientRequest) -> Begun {
+        guard !ClientBinaryMessage.isBinary(request.payload) else { return Begun(request: request, message: nil) }
+        let message = Result { () throws(ClientFailure) in try Requests.decode(request.payload) }
+        let step = (try? message.get()).flatMap { self.dispatcher.loopStep(of: $0, access: request.access, origin: Asker(request)) }
+        return Begun(request: request, message: message, step: step)
+    }
+
+    private func nextTurn(of begun: Deque<Begun>, in queue: inout ClientQueue, link: UInt64) -> Turn {
+        if Task.isCancelled {
+            queue.server = Task { await self.serve(link, begun) }
+            return .end
+        }
+        // Any of them may become a call.
+        let room = Self.callCountMax - queue.count(of: .call)
+        let steps = begun.prefix(room).prefix { $0.step != nil && !queue.isCancelled($0.request.requestID) }.compactMap(\.step)
+        guard steps.isEmpty, let first = begun.first?.request.requestID else { return .together(steps) }
+        guard !queue.isCancelled(first) else { return .cancelled }
+        queue.current = first
+        return .alone
+    }
+
+    private func serveAlone(_ begun: Begun) async {
+        let asker = begun.asker
         do throws(ClientFailure) {
-            if ClientBinaryMessage.isBinary(request.payload) {
-                return await self.sendInOrder(.success(try await self.dispatcher.answerBinary(request)), to: asker)
+            guard let message = try begun.message?.get() else {
+                return await self.sendInOrder(.success(try await self.dispatcher.answerBinary(begun.request)), to: asker)
             }
-            let message = try Requests.decode(request.payload)
             try self.checkRoom(for: asker, kind: message.kind)
             // The elements of a stream are not held.
             if message.kind != .plain, message.kind != .call { await self.lastHeld(of: asker)?.value }
-            let reply = try await self.dispatcher.serve(message, access: request.access, origin: asker)
-            guard message.kind == .plain else { return try self.start(reply, kind: message.kind, for: asker) }
-            if case .stored = reply, request.payload.count <= Self.heldSizeMax {
-                return self.hold(asker) { await self.complete(reply, for: asker) }
-            }
-            await self.sendInOrder(await self.complete(reply, for: asker), to: asker)
+            await self.answer(begun, with: .success(try await self.dispatcher.serve(message, access: begun.request.access, origin: asker)))
             guard message.verb == .leave else { return }
             await self.lastHeld(of: asker)?.value
             try? await self.dispatcher.backend().clientLeave()
+        } catch {
+            await self.sendInOrder(.failure(error), to: asker)
+        }
+    }
+
+    /// The part of the request that must keep its place is done.
+    private func answer(_ begun: Begun, with outcome: Result<ClientReply, ClientFailure>) async {
+        let asker = begun.asker
+        do throws(ClientFailure) {
+            let reply = try outcome.get()
+            if let kind = try begun.message?.get().kind, kind != .plain { return try self.start(reply, kind: kind, for: asker) }
+            if case .stored = reply, begun.request.payload.count <= Self.heldSizeMax {
+                return self.hold(asker) { await self.complete(reply, for: asker) }
+            }
+            await self.sendInOrder(await self.complete(reply, for: asker), to: asker)
         } catch {
             await self.sendInOrder(.failure(error), to: asker)
         }
@@ -251,51 +272,25 @@ package final class ClientDoor: Sendable {
 
     /// Runs `finish` beside the client's later requests, and sends its answer after the earlier ones.
     private func hold(_ asker: Asker, finish: @escaping @Sendable () async -> Outcome) {
-        self.state.withLock { state in
-            guard var client = state.clients[asker.link] else { return }
-            let task = Task { [earlier = client.lastHeld] in
+        self.withQueue(of: asker.link) { queue in
+            let task = Task { [earlier = queue.lastHeld] in
                 let outcome = await finish()
                 await earlier?.value
                 await self.send(outcome, to: asker)
-                self.noteSent(to: asker)
+                self.withQueue(of: asker.link) { $0.noteHeldAnswerSent() }
             }
-            if Task.isCancelled { task.cancel() }
-            client.current = nil
-            client.held[asker.requestID] = task
-            client.lastHeld = task
-            client.unsentCount += 1
-            state.clients[asker.link] = client
-        }
-    }
-
-    private func noteSent(to asker: Asker) {
-        self.state.withLock { state in
-            guard var client = state.clients[asker.link] else { return }
-            client.unsentCount -= 1
-            if client.unsentCount == 0 { client.lastHeld = nil }
-            state.clients[asker.link] = client.isIdle ? nil : client
+            return queue.hold(asker.requestID, task: task)
         }
     }
 
     private func send(_ outcome: Outcome, to asker: Asker, isCall: Bool = false) async {
-        self.free(asker)
+        // First, because whoever has the answer may use the id again.
+        self.withQueue(of: asker.link) { $0.free(asker.requestID) }
         do throws(ClientFailure) {
             guard isCall else { return await self.delivery.finish(asker, payload: try outcome.get()) }
             try await self.delivery.finish(call: asker, payload: try outcome.get())
         } catch {
             await self.delivery.finish(asker, with: error)
-        }
-    }
-
-    /// Before its last answer goes out: whoever has that may use the id again.
-    private func free(_ asker: Asker) {
-        self.state.withLock { state in
-            guard var client = state.clients[asker.link] else { return }
-            if client.current?.requestID == asker.requestID { client.current = nil }
-            client.streams[asker.requestID] = nil
-            client.kinds[asker.requestID] = nil
-            client.held[asker.requestID] = nil
-            state.clients[asker.link] = client.isIdle ? nil : client
         }
     }
 
@@ -310,26 +305,22 @@ package final class ClientDoor: Sendable {
         case .call: limit = (Self.callCountMax, "calls")
         case .follow: limit = (Self.followCountMax, "followed values and services")
         }
-        let count = self.state.withLock { state in
-            state.clients[asker.link]?.kinds.values.count { $0 == kind } ?? 0
-        }
+        let count = self.withQueue(of: asker.link) { $0.count(of: kind) } ?? 0
         guard count >= limit.count else { return }
         throw ClientFailure(.busy, "this connection has reached the limit of \(limit.count) \(limit.name)")
     }
 
     /// Runs the rest of a call or stream concurrently with the client's later requests.
     private func start(_ reply: ClientReply, kind: Kind, for asker: Asker) throws(ClientFailure) {
-        let refusal = self.state.withLock { state -> ClientFailure? in
-            // A client that has gone needs no answer.
-            guard var client = state.clients[asker.link] else { return nil }
-            guard !Task.isCancelled else { return ClientFailure(.cancelled, "the request was cancelled") }
-            client.streams[asker.requestID] = Task { [earlier = client.lastHeld] in
+        // A client that has gone needs no answer.
+        let refusal = self.withQueue(of: asker.link) { queue -> ClientFailure? in
+            guard !queue.isCancelled(asker.requestID) else { return ClientFailure(.cancelled, "the request was cancelled") }
+            let task = Task { [earlier = queue.lastHeld] in
                 let outcome = await self.complete(reply, for: asker)
                 await earlier?.value
                 await self.send(outcome, to: asker, isCall: reply.isCall)
             }
-            client.kinds[asker.requestID] = kind
-            state.clients[asker.link] = client
+            queue.start(asker.requestID, kind: kind, task: task)
             return nil
         }
         if let refusal { throw refusal }

@@ -12,13 +12,13 @@ final class ClientFastPath: LoopServing {
     private let handle: NodeHandle
     private let door: ClientDoor
     private let hub: Hub
-    private let inForce: Mutex<SettingsInForce>
+    private let writer: LoopWriter
 
-    init(handle: NodeHandle, door: ClientDoor, hub: Hub, inForce: Mutex<SettingsInForce>) {
-        self.handle = handle
+    init(writer: LoopWriter, door: ClientDoor, hub: Hub) {
+        self.handle = writer.handle
         self.door = door
         self.hub = hub
-        self.inForce = inForce
+        self.writer = writer
     }
 
     // MARK: Requests
@@ -41,7 +41,7 @@ final class ClientFastPath: LoopServing {
     }
 
     private func answer(_ set: PlainSet) -> [UInt8]? {
-        guard self.inForce.withLock({ $0.limits }).allowsSet(group: set.group, keySize: set.key.count, valueSize: set.value.count),
+        guard self.writer.limits.allowsSet(group: set.group, keySize: set.key.count, valueSize: set.value.count),
             self.handle.ownType(otherThan: .string, group: set.group, key: set.key) == nil,
             let version = self.handle.writeOnLoop(set)
         else { return nil }
@@ -49,14 +49,15 @@ final class ClientFastPath: LoopServing {
     }
 
     private func answer(_ message: SimpleRequest, access: ClientAccess) -> [UInt8]? {
-        guard let group = message.group, let key = message.key else { return nil }
+        guard !message.hasOptions, let group = message.group, let key = message.key else { return nil }
         guard access == .readWrite || (try? message.typed.map(access.check)) != nil else { return nil }
         switch message.verb {
         case .get: return self.get(node: message.node, group: group, key: key)
-        case .set: return self.set(message, group: group, key: key)
-        case .delete:
-            guard self.handle.writeOnLoop(group: group, key: key, value: nil) != nil else { return nil }
-            return KeyAnswer(node: self.handle.name, group: group, key: key, generation: self.handle.generation).json()
+        case .set:
+            let (type, time) = (message.type ?? .string, message.ttlMilliseconds.map { Duration.milliseconds($0) })
+            guard let bytes = try? message.value?.bytes(of: type) else { return nil }
+            return self.writer.set(group: group, key: key, type: type, bytes: bytes, expiresAfter: time)?.json()
+        case .delete: return self.writer.delete(group: group, key: key)?.json()
         case .sharedGet:
             // The answer for a missing key may have to wait for former members.
             let entry = self.handle.sharedValue(SharedName(group: group, key: key), sizeMax: Self.valueSizeMax)
@@ -64,19 +65,16 @@ final class ClientFastPath: LoopServing {
         case .sharedSet:
             let (type, time) = (message.type ?? .string, message.ttlMilliseconds.map { Duration.milliseconds($0) })
             guard let bytes = try? message.value?.bytes(of: type) else { return nil }
-            let write = SharedWrite(SharedName(group: group, key: key), value: (type, bytes), timeToLive: time)
-            return self.handle.sharedType(changedBy: write) == nil ? self.write(write) : nil
+            return self.write(SharedWrite(SharedName(group: group, key: key), value: (type, bytes), timeToLive: time))
         case .sharedDelete: return self.write(SharedWrite(SharedName(group: group, key: key), value: nil))
         default: return nil
         }
     }
 
     /// A refusal is answered here, because the core has counted it and the request's event is no longer valid.
-    private func write(_ write: SharedWrite) -> [UInt8] {
+    private func write(_ write: SharedWrite) -> [UInt8]? {
         do throws(GoferBrokeError) {
-            try self.inForce.withLock { $0.limits }.check(write)
-            try self.handle.writeShared(write)
-            return SharedKeyAnswer(group: write.name.group, key: write.name.key).json()
+            return try self.writer.write(write)?.json()
         } catch {
             return (try? ClientJSON.encode(ClientFailure(error))) ?? []
         }
@@ -89,20 +87,6 @@ final class ClientFastPath: LoopServing {
         } catch {
             return try? ClientJSON.encode(error)
         }
-    }
-
-    private func set(_ message: SimpleRequest, group: DeltaLabel, key: DeltaLabel) -> [UInt8]? {
-        let limits = self.inForce.withLock { $0.limits }
-        let time = message.ttlMilliseconds.map { Duration.milliseconds($0) }
-        let type = message.type ?? .string
-        guard let bytes = try? message.value?.bytes(of: type),
-            let timeToLive = try? limits.checkSet(group: group, key: key, valueSize: bytes.count, expiresAfter: time),
-            self.handle.ownType(otherThan: type, group: group, key: key) == nil,
-            let version = self.handle.writeOnLoop(group: group, key: key, value: (type, bytes, timeToLive))
-        else { return nil }
-        var delta = self.handle.unversionedDelta(group: group, key: key, type: type, bytes: bytes, timeToLive: time)
-        delta.version = version
-        return DeltaAnswer(delta).json()
     }
 
     // MARK: Changes

@@ -85,15 +85,27 @@ extension SimpleRequest {
     var typed: (any ServedRequest)? {
         switch (self.verb, self.group, self.key, self.value) {
         case (.watch, let group, let key, _): return Requests.Watch(group: group, key: key)
-        case (.delete, let group?, let key?, _): return Requests.Delete(group: group, key: key)
-        case (.sharedDelete, let group?, let key?, _): return Requests.SharedDelete(group: group, key: key)
+        case (.delete, let group?, let key?, _): return self.withOptions(Requests.Delete(group: group, key: key))
+        case (.sharedDelete, let group?, let key?, _): return self.withOptions(Requests.SharedDelete(group: group, key: key))
         case (.sharedGet, let group?, let key?, _): return Requests.SharedGet(group: group, key: key)
         case (.get, let group?, let key?, _): return Requests.Get(node: self.node, group: group, key: key)
         case (.set, let group?, let key?, let value?):
-            return Requests.SetValue(group: group, key: key, type: self.type, value: value, ttlMilliseconds: self.ttlMilliseconds)
+            var set = Requests.SetValue(group: group, key: key, type: self.type, value: value, ttlMilliseconds: self.ttlMilliseconds)
+            set.ordered = self.ordered
+            return self.withOptions(set)
         case (.sharedSet, let group?, let key?, let value?):
-            return Requests.SharedSet(group: group, key: key, type: self.type, value: value, ttlMilliseconds: self.ttlMilliseconds)
+            return self.withOptions(
+                Requests.SharedSet(group: group, key: key, type: self.type, value: value, ttlMilliseconds: self.ttlMilliseconds)
+            )
         default: return nil
         }
+    }
+
+    private func withOptions<Change: ChangeRequest>(_ change: Change) -> Change {
+        var change = change
+        change.sync = self.sync
+        change.wait = self.wait
+        change.timeoutMilliseconds = self.timeoutMilliseconds.map(UInt64.init)
+        return change
     }
 }

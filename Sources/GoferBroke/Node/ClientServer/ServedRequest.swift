@@ -5,6 +5,12 @@
 package protocol ServedRequest: ClientRequestMessage {
     /// Does the part that must keep its place among the client's requests. The client's rights have been checked.
     func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply
+    /// The same as a step for the loop, if the request is a change that needs no wait. It has no effect by itself.
+    func loopStep(in context: ClientContext) throws(ClientFailure) -> LoopStep?
+}
+
+extension ServedRequest {
+    package func loopStep(in context: ClientContext) throws(ClientFailure) -> LoopStep? { nil }
 }
 
 /// Sends an element of a stream, and waits while the client reads slowly. Returns false if the stream must end.

@@ -22,21 +22,44 @@ extension Requests.SharedWatch: ServedRequest {
     }
 }
 
-extension Requests.SharedSet: ServedRequest {
+/// A request that makes one write of a shared value.
+package protocol SharedChangeRequest: ServedRequest, KeyRequest, ChangeRequest {
+    func write() throws(ClientFailure) -> SharedWrite
+}
+
+extension SharedChangeRequest {
     package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
         try self.checkOptions(in: context)
-        var write = SharedWrite(self.name, value: (try self.valueType(), try self.valueBytes()))
-        write.timeToLive = try Requests.duration(self.ttlMilliseconds, field: "ttl_ms")
-        return try self.reply(await context.messaging.change(write), in: context, store: context.messaging.storeShared)
+        return try self.reply(await context.messaging.change(self.write()), in: context, store: context.messaging.storeShared)
+    }
+
+    package func loopStep(in context: ClientContext) throws(ClientFailure) -> LoopStep? {
+        try self.checkOptions(in: context)
+        let write = try self.write()
+        return LoopStep(size: write.value?.bytes.count ?? 0) { writer throws(ClientFailure) in
+            let answer: SharedKeyAnswer?
+            do throws(GoferBrokeError) {
+                answer = try writer.write(write)
+            } catch {
+                guard error.code == .queueFull else { throw ClientFailure(error) }
+                return nil
+            }
+            guard let answer else { return nil }
+            return try self.reply(answer, in: context, store: context.messaging.storeShared)
+        }
     }
 }
 
-extension Requests.SharedDelete: ServedRequest {
-    package func serve(in context: ClientContext) async throws(ClientFailure) -> ClientReply {
-        try self.checkOptions(in: context)
-        let answer = try await context.messaging.change(SharedWrite(self.name, value: nil))
-        return try self.reply(answer, in: context, store: context.messaging.storeShared)
+extension Requests.SharedSet: SharedChangeRequest {
+    package func write() throws(ClientFailure) -> SharedWrite {
+        var write = SharedWrite(self.name, value: (try self.valueType(), try self.valueBytes()))
+        write.timeToLive = try Requests.duration(self.ttlMilliseconds, field: "ttl_ms")
+        return write
     }
+}
+
+extension Requests.SharedDelete: SharedChangeRequest {
+    package func write() -> SharedWrite { SharedWrite(self.name, value: nil) }
 }
 
 extension Requests.SharedDeleteMany: ServedRequest {

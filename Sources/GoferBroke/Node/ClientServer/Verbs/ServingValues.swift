@@ -34,11 +34,34 @@ extension Requests.SetValue: ServedRequest {
         return try self.reply(await self.set(in: context), in: context, store: self.storeOwnValue(in: context))
     }
 
+    package func loopStep(in context: ClientContext) throws(ClientFailure) -> LoopStep? {
+        guard !self.isConditional, self.value.size <= LoopStep.sizeMax else { return nil }
+        try self.checkOptions(in: context)
+        let (type, bytes) = (try self.valueType(), try self.valueBytes())
+        let time = try Requests.duration(self.ttlMilliseconds, field: "ttl_ms")
+        return LoopStep(size: bytes.count) { writer throws(ClientFailure) in
+            let (group, key) = (self.group.label, self.key.label)
+            guard
+                let answer = writer.set(
+                    group: group,
+                    key: key,
+                    type: type,
+                    bytes: bytes,
+                    expiresAfter: time,
+                    isOrdered: self.ordered == true
+                )
+            else { return nil }
+            return try self.reply(answer, in: context, store: self.storeOwnValue(in: context))
+        }
+    }
+
+    private var isConditional: Bool { self.ifBytes != nil || self.ifAbsent == true }
+
     private func set(in context: ClientContext) async throws(ClientFailure) -> DeltaAnswer {
         let type = try self.valueType()
         let bytes = try self.valueBytes()
         let timeToLive = try Requests.duration(self.ttlMilliseconds, field: "ttl_ms")
-        if self.ifBytes != nil || self.ifAbsent == true {
+        if self.isConditional {
             return try await context.messaging.replace(
                 self,
                 group: self.group.label,
@@ -74,6 +97,14 @@ extension Requests.Delete: ServedRequest {
             }
         }
         return try self.reply(answer, in: context, store: store)
+    }
+
+    package func loopStep(in context: ClientContext) throws(ClientFailure) -> LoopStep? {
+        try self.checkOptions(in: context)
+        return LoopStep { writer throws(ClientFailure) in
+            guard let answer = writer.delete(group: self.group.label, key: self.key.label) else { return nil }
+            return try self.reply(answer, in: context, store: self.storeOwnValue(in: context))
+        }
     }
 }
 

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+// Searches the bytes of a JSON string a word at a time.
+
+extension UnsafeBufferPointer<UInt8> {
+    /// The index of the first quote, backslash or control character from `start` on, or `count`.
+    ///
+    /// With `orNonASCII`, a byte from 0x80 counts too.
+    @inline(__always) func firstJSONSpecial(from start: Int, orNonASCII: Bool = false) -> Int {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        let raw = UnsafeRawBufferPointer(self)
+        var index = start
+        while self.count &- index >= 8 {
+            let word = UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: index, as: UInt64.self))
+            // Subtracting sets the top bit of a smaller byte. The borrow can mark later bytes too, but no earlier one.
+            let isBelow = (word &- ones &* 0x20) | ((word ^ (ones &* 0x22)) &- ones) | ((word ^ (ones &* 0x5c)) &- ones)
+            let marks = (orNonASCII ? isBelow | word : isBelow & ~word) & (ones &* 0x80)
+            if marks != 0 { return index &+ marks.trailingZeroBitCount / 8 }
+            index &+= 8
+        }
+        while index < self.count {
+            let byte = self[index]
+            if byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") || (orNonASCII && byte >= 0x80) { break }
+            index &+= 1
+        }
+        return index
+    }
+}
